@@ -799,17 +799,43 @@ static void every_default_is_inside_its_range(void **state)
     assert_in_range(numbers, 25, 200);
 }
 
-/* | `sockets[].timeout_ms` | number, 1000 to 86400000 | 60000 | … */
+static void put_value(struct buf *out, const char *value)
+{
+    if (value[0])
+        buf_printf(out, "`%s`", value);
+    else
+        buf_printf(out, "none");
+}
+
+/* The newest default, and the earlier ones: `7000` (before 0.6: `15000`; before 0.5: `0`) */
+static void put_defaults(struct buf *out, const struct config_option *o)
+{
+    size_t end = 0;
+    while (o->since && o->since[end])
+        end += 2;
+    put_value(out, end ? o->since[end - 1] : o->fallback);
+    for (size_t i = end; i > 0; i -= 2) {
+        buf_printf(out, "%sbefore %s: ", i == end ? " (" : "; ", o->since[i - 2]);
+        put_value(out, i > 2 ? o->since[i - 3] : o->fallback);
+    }
+    if (end)
+        buf_putc(out, ')');
+}
+
+/* | `sockets[].timeout_ms` | number, 1000 to 86400000 | `60000` | */
 static void table_row(const struct config_option *o, char *out, size_t size)
 {
-    size_t n = (size_t)snprintf(out, size, "| `%s` | %s", o->path, o->kind);
+    struct buf row = {0};
+    buf_printf(&row, "| `%s` | %s", o->path, o->kind);
     if (strcmp(o->kind, "number") == 0)
-        n += (size_t)snprintf(out + n, size - n, ", %llu to %llu", (unsigned long long)o->min,
-                              (unsigned long long)o->max);
+        buf_printf(&row, ", %llu to %llu", (unsigned long long)o->min, (unsigned long long)o->max);
     for (size_t i = 0; o->words && o->words[i]; i++)
-        n += (size_t)snprintf(out + n, size - n, "%s `%s`", i ? "," : "", o->words[i]);
-    snprintf(out + n, size - n, " | %s%s%s |", o->required ? "required" : o->fallback[0] ? "`" : "none",
-             o->fallback[0] ? o->fallback : "", !o->required && o->fallback[0] ? "`" : "");
+        buf_printf(&row, "%s `%s`", i ? "," : "", o->words[i]);
+    buf_printf(&row, " | %s", o->required ? "required" : "");
+    if (!o->required)
+        put_defaults(&row, o);
+    snprintf(out, size, "%.*s |", (int)row.len, (const char *)row.data);
+    buf_fini(&row);
 }
 
 static void the_documentation_names_every_option_with_its_range_and_default(void **state)

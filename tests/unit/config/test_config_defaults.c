@@ -130,27 +130,24 @@ static void an_unknown_number_is_refused_once_with_the_known_ones(void **state)
     expect(BASE, "9.9", "--defaults: \"9.9\"" KNOWN);
 }
 
-static void the_manual_lists_what_the_table_says(void **state)
+static void the_manual_says_how_each_older_default_behaves(void **state)
 {
     (void)state;
     struct buf page = {0};
     struct err e;
     struct config_option o;
-    unsigned rows = 0;
-    assert_int_equal(file_read("docs/configuration.md", 1 << 20, &page, NULL, &e), BG_OK);
+    assert_int_equal(file_read("docs/upgrading.md", 1 << 20, &page, NULL, &e), BG_OK);
     buf_putc(&page, '\0');
-    for (const char *p = (char *)page.data; (p = strstr(p + 1, "\n| `0.")) != NULL;)
-        rows++;
     for (size_t pos = 0; config_next_option(&pos, &o);) {
         for (const char *const *pair = o.since; pair && pair[0]; pair += 2) {
-            char row[256];
-            snprintf(row, sizeof(row), "| `%s` | `%s` | `%s` |", pair[0], o.path, pair[1]);
-            if (!strstr((char *)page.data, row))
-                fail_msg("docs/configuration.md lacks: %s", row);
-            rows--;
+            char heading[64];
+            snprintf(heading, sizeof(heading), "### Before `defaults: %s`", pair[0]);
+            const char *section = strstr((char *)page.data, heading);
+            const char *row = section ? strstr(section, o.path) : NULL;
+            if (!row || row > strstr(section, "\n#"))
+                fail_msg("docs/upgrading.md lacks a row for %s under %s", o.path, heading);
         }
     }
-    assert_int_equal(rows, 0);
     buf_fini(&page);
 }
 
@@ -163,7 +160,7 @@ int main(void)
         cmocka_unit_test(the_values_of_the_release_are_shown_as_defaults),
         cmocka_unit_test(the_flag_wins_over_the_file),
         cmocka_unit_test(an_unknown_number_is_refused_once_with_the_known_ones),
-        cmocka_unit_test(the_manual_lists_what_the_table_says),
+        cmocka_unit_test(the_manual_says_how_each_older_default_behaves),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
