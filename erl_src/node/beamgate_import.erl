@@ -45,7 +45,7 @@ document(Flags) ->
     Needs = code_needs(Configs),
     Old = lists:usort([old || {Key, Nodes} <- entries(Served) ++ Needs, Key =/= note, is_list(Nodes), old <- Nodes]),
     [{comment, ["beamgate --import wrote this file from ", quoted(node()), ". See docs/moving.md."]},
-     {defaults, {verbatim, "0.6"}},
+     {defaults, {verbatim, "0.7"}},
      {node, {map, own_node(Flags, Old)}},
      {listen, {map, listen(Endpoint, Flags)}}
      | Served]
