@@ -28,9 +28,10 @@ struct parameter {
 enum query_form api_query_form(enum arg_type type)
 {
     static const enum query_form forms[] = {
-        [ARG_NUM] = QUERY_LITERAL,     [ARG_BOOLEAN] = QUERY_LITERAL,   [ARG_LIST_STRING] = QUERY_TEXTS,
-        [ARG_LIST_UUID] = QUERY_TEXTS, [ARG_LIST_NUM] = QUERY_LITERALS, [ARG_LIST] = QUERY_JSON,
-        [ARG_LIST_MAP] = QUERY_JSON,   [ARG_MAP] = QUERY_JSON,          [ARG_ANY] = QUERY_JSON};
+#define ARG_TYPE(id, name, takes, check, query, declared, json_type, keywords) [id] = (query),
+#include "functions/rules/arg_types.def"
+#undef ARG_TYPE
+    };
     return forms[type];
 }
 

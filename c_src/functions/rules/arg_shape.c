@@ -11,17 +11,18 @@ struct declared {
     const struct declared *parts; /* of an array or an object */
 };
 
-static const struct declared anything = {SHAPE_ANY, &anything}, string = {SHAPE_STRING, NULL},
-                             number = {SHAPE_NUMBER, NULL}, scalar = {SCALAR, NULL}, object = {SHAPE_OBJECT, &anything},
-                             map_value = {SCALAR | SHAPE_ARRAY, &scalar}, checked_map = {SHAPE_OBJECT, &map_value};
+static const struct declared exact = {0, NULL};
+static const struct declared anything = {SHAPE_ANY, &anything};
+static const struct declared string = {SHAPE_STRING, NULL}, strings = {SHAPE_ARRAY, &string};
+static const struct declared number = {SHAPE_NUMBER, NULL}, numbers = {SHAPE_ARRAY, &number};
+static const struct declared scalar = {SCALAR, NULL}, scalars = {SHAPE_ARRAY, &scalar};
+static const struct declared object = {SHAPE_OBJECT, &anything}, objects = {SHAPE_ARRAY, &object};
+static const struct declared map_value = {SCALAR | SHAPE_ARRAY, &scalar}, checked_map = {SHAPE_OBJECT, &map_value};
 
-/* The types that are left out are exact, so a spec cannot narrow them. */
-static const struct declared declared_types[] = {
-    [ARG_STRING] = {SHAPE_STRING, NULL},     [ARG_NUM] = {SHAPE_NUMBER, NULL},
-    [ARG_LIST] = {SHAPE_ARRAY, &scalar},     [ARG_LIST_STRING] = {SHAPE_ARRAY, &string},
-    [ARG_LIST_NUM] = {SHAPE_ARRAY, &number}, [ARG_LIST_UUID] = {SHAPE_ARRAY, &string},
-    [ARG_LIST_MAP] = {SHAPE_ARRAY, &object}, [ARG_MAP] = {SHAPE_OBJECT, &anything},
-    [ARG_ANY] = {SHAPE_ANY, &anything},
+static const struct declared *const declared_types[] = {
+#define ARG_TYPE(id, name, takes, check, query, declared, json_type, keywords) [id] = &(declared),
+#include "functions/rules/arg_types.def"
+#undef ARG_TYPE
 };
 
 /* A shape with what it is still to be filled from. */
@@ -197,7 +198,7 @@ static struct narrowed_arg narrow(struct arena *memory, const struct fun_config 
 {
     struct narrowing n = {.memory = memory, .arg = arg};
     const struct declared *declared =
-        arg->type == ARG_MAP && arg->checked_map ? &checked_map : &declared_types[arg->type];
+        arg->type == ARG_MAP && arg->checked_map ? &checked_map : declared_types[arg->type];
     if (!declared->kinds || !member(json, "kinds").len)
         return (struct narrowed_arg){.source = ARG_ADDS_NOTHING};
     const struct arg_shape *shape = add(&n, json, declared, 0);

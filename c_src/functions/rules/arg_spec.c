@@ -21,24 +21,13 @@ enum {
     TAKES_KEYS = 8        /* required, accept */
 };
 
-/* F-060, F-061 want. */
 static const struct {
     const char *name;
     unsigned takes;
 } type_rows[] = {
-    [ARG_STRING] = {"string", TAKES_BYTES},
-    [ARG_NUM] = {"num", 0},
-    [ARG_BOOLEAN] = {"boolean", 0},
-    [ARG_UUID] = {"uuid", 0},
-    [ARG_DATETIME] = {"datetime", 0},
-    [ARG_NAIVE_DATETIME] = {"naive_datetime", 0},
-    [ARG_LIST] = {"list", TAKES_ITEMS},
-    [ARG_LIST_STRING] = {"list_string", TAKES_ITEMS | TAKES_ITEM_BYTES},
-    [ARG_LIST_NUM] = {"list_num", TAKES_ITEMS},
-    [ARG_LIST_UUID] = {"list_uuid", TAKES_ITEMS},
-    [ARG_LIST_MAP] = {"list_map", TAKES_ITEMS},
-    [ARG_MAP] = {"map", TAKES_ITEMS | TAKES_KEYS},
-    [ARG_ANY] = {"any", 0},
+#define ARG_TYPE(id, name, takes, check, query, declared, json_type, keywords) [id] = {name, takes},
+#include "functions/rules/arg_types.def"
+#undef ARG_TYPE
 };
 
 const char *arg_type_name(enum arg_type type)

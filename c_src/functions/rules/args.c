@@ -358,40 +358,76 @@ static int fail_item(const struct build *b, struct slice item)
 }
 
 /* E-117: what a typed list may hold. */
-static bool typed_item_fits(const struct build *b, const struct arg_spec *spec, struct slice item)
-{
-    switch (spec->type) {
-    case ARG_LIST_STRING:
-        return arg_kind(b->terms, item) == JSON_STRING &&
-               !string_over(b, item, limit_of(spec->max_item_bytes, b->lim->string_max_bytes));
-    case ARG_LIST_NUM:
-        return arg_kind(b->terms, item) == JSON_NUMBER;
-    case ARG_LIST_UUID:
-        return raw_is_uuid(b, item);
-    default:
-        return arg_kind(b->terms, item) == JSON_OBJECT;
-    }
-}
+typedef bool item_fits_fn(const struct build *b, const struct arg_spec *spec, struct slice item);
 
-/* A list that is too long is refused for that, whatever it holds: so the first bad item waits for the last one. */
-static int check_list(const struct build *b, const struct arg_spec *spec, struct slice raw)
+/* A list that is too long is refused for that, whatever it holds: so the first bad item waits for the last one.
+ * fits is NULL for an untyped list. */
+static int check_items(const struct build *b, const struct arg_spec *spec, struct slice raw, item_fits_fn *fits)
 {
     struct arg_items it;
     struct slice key, item, bad = SLICE_NONE;
     uint64_t max = limit_of(spec->max_items, b->lim->list_max_items), n = 0;
-    bool untyped = spec->type == ARG_LIST;
     if (arg_kind(b->terms, raw) != JSON_ARRAY)
         return fail_type(b, spec, raw, "");
     arg_items_init(&it, b->terms, raw);
     while (arg_items_next(&it, &key, &item)) {
         if (n++ == max)
             return fail_items(b, spec, max);
-        if (!bad.ptr && (untyped ? item_refusal(b, item) != NULL : !typed_item_fits(b, spec, item)))
+        if (!bad.ptr && (fits ? !fits(b, spec, item) : item_refusal(b, item) != NULL))
             bad = item;
     }
     if (!bad.ptr)
         return put_value(b, raw);
-    return untyped ? fail_item(b, bad) : fail_value(b, "unsupported type of ", bad, " in list");
+    return fits ? fail_value(b, "unsupported type of ", bad, " in list") : fail_item(b, bad);
+}
+
+static int check_list(const struct build *b, const struct arg_spec *spec, struct slice raw)
+{
+    return check_items(b, spec, raw, NULL);
+}
+
+static bool item_is_string(const struct build *b, const struct arg_spec *spec, struct slice item)
+{
+    return arg_kind(b->terms, item) == JSON_STRING &&
+           !string_over(b, item, limit_of(spec->max_item_bytes, b->lim->string_max_bytes));
+}
+
+static int check_list_string(const struct build *b, const struct arg_spec *spec, struct slice raw)
+{
+    return check_items(b, spec, raw, item_is_string);
+}
+
+static bool item_is_num(const struct build *b, const struct arg_spec *spec, struct slice item)
+{
+    (void)spec;
+    return arg_kind(b->terms, item) == JSON_NUMBER;
+}
+
+static int check_list_num(const struct build *b, const struct arg_spec *spec, struct slice raw)
+{
+    return check_items(b, spec, raw, item_is_num);
+}
+
+static bool item_is_uuid(const struct build *b, const struct arg_spec *spec, struct slice item)
+{
+    (void)spec;
+    return raw_is_uuid(b, item);
+}
+
+static int check_list_uuid(const struct build *b, const struct arg_spec *spec, struct slice raw)
+{
+    return check_items(b, spec, raw, item_is_uuid);
+}
+
+static bool item_is_map(const struct build *b, const struct arg_spec *spec, struct slice item)
+{
+    (void)spec;
+    return arg_kind(b->terms, item) == JSON_OBJECT;
+}
+
+static int check_list_map(const struct build *b, const struct arg_spec *spec, struct slice raw)
+{
+    return check_items(b, spec, raw, item_is_map);
 }
 
 static bool listed(const struct build *b, struct slice key_raw, const struct slice *names, uint32_t count)
@@ -533,11 +569,9 @@ static int check_any(const struct build *b, const struct arg_spec *spec, struct 
 }
 
 static int (*const check_type[])(const struct build *, const struct arg_spec *, struct slice raw) = {
-    [ARG_STRING] = check_string,  [ARG_NUM] = check_num,           [ARG_BOOLEAN] = check_boolean,
-    [ARG_UUID] = check_uuid,      [ARG_DATETIME] = check_datetime, [ARG_NAIVE_DATETIME] = check_datetime,
-    [ARG_LIST] = check_list,      [ARG_LIST_STRING] = check_list,  [ARG_LIST_NUM] = check_list,
-    [ARG_LIST_UUID] = check_list, [ARG_LIST_MAP] = check_list,     [ARG_MAP] = check_map,
-    [ARG_ANY] = check_any,
+#define ARG_TYPE(id, name, takes, check, query, declared, json_type, keywords) [id] = (check),
+#include "functions/rules/arg_types.def"
+#undef ARG_TYPE
 };
 
 /* -- the list ------------------------------------------------------------------------------------ */

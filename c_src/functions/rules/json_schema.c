@@ -19,19 +19,9 @@ static const struct {
     const char *type;
     const char *keywords;
 } forms[] = {
-    [ARG_STRING] = {"string", ""},
-    [ARG_NUM] = {"number", ""},
-    [ARG_BOOLEAN] = {"boolean", ""},
-    [ARG_UUID] = {"string", ",\"format\":\"uuid\""},
-    [ARG_DATETIME] = {"string", ",\"format\":\"date-time\""},
-    [ARG_NAIVE_DATETIME] = {"string", ",\"description\":\"ISO 8601 date and time, as in 2026-03-01T10:00:00\""},
-    [ARG_LIST] = {"array", ",\"items\":" SCALARS},
-    [ARG_LIST_STRING] = {"array", ""},
-    [ARG_LIST_NUM] = {"array", ",\"items\":{\"type\":\"number\"}"},
-    [ARG_LIST_UUID] = {"array", ",\"items\":{\"type\":\"string\",\"format\":\"uuid\"}"},
-    [ARG_LIST_MAP] = {"array", ",\"items\":{\"type\":\"object\",\"additionalProperties\":true}"},
-    [ARG_MAP] = {"object", ""},
-    [ARG_ANY] = {NULL, ""},
+#define ARG_TYPE(id, name, takes, check, query, declared, json_type, keywords) [id] = {json_type, keywords},
+#include "functions/rules/arg_types.def"
+#undef ARG_TYPE
 };
 
 /* Appends a piece of a schema. With single_types, SCALARS is spelled without an array of types. */

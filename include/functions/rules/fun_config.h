@@ -16,19 +16,9 @@ enum choose_node_mode { CHOOSE_RANDOM, CHOOSE_HASH, CHOOSE_HASH_KEY, CHOOSE_ROUN
 enum permission_kind { PERMIT_ALL, PERMIT_AUTHENTICATED, PERMIT_ARG, PERMIT_ROLE };
 enum retry_mode { RETRY_NONE, RETRY_SAME_NODE, RETRY_ALL_NODES };
 enum arg_type {
-    ARG_STRING,
-    ARG_NUM,
-    ARG_BOOLEAN,
-    ARG_UUID,
-    ARG_DATETIME,
-    ARG_NAIVE_DATETIME,
-    ARG_LIST,
-    ARG_LIST_STRING,
-    ARG_LIST_NUM,
-    ARG_LIST_UUID,
-    ARG_LIST_MAP,
-    ARG_MAP,
-    ARG_ANY
+#define ARG_TYPE(id, name, takes, check, query, declared, json_type, keywords) id,
+#include "functions/rules/arg_types.def"
+#undef ARG_TYPE
 };
 
 /* In a limit 0 is the default of the gateway's configuration (F-067), and this a limit of nothing. */
