@@ -10,7 +10,7 @@
 #   BASELINE=path/to/beamgate   another program, which the cases compare, edge and gen_api measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
 #                start broadcast tls crowds edge large workers micro http batch specs fleet memory gen_api deploys releases phoenix pages
-#   PEER=program  with ONLY=peer: another server to compare with (docs/performance.md)
+#   PEER=program  with ONLY=peer: another server to compare with (docs/internals/benchmarks.md)
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
 build=$(cd "${1:?usage: run.sh BUILD_DIR}" && pwd) || exit 1
