@@ -141,7 +141,7 @@ static inline bool call(struct visit *v)
     struct slice node = slice_str(site.nodes[v->node].at.name);
     struct fun_config fc = {.service = SLICE_LIT("shop"), .nodes = &node, .nodes_count = 1};
     struct request r = {
-        .gw = &site.gateway, .asker = &v->asker, .sent = f->how != OUTCOME_REFUSED, .candidate_count = 1};
+        .gw = &site.gateway, .asker = &v->asker, .tries.was_sent = f->how != OUTCOME_REFUSED, .candidate_count = 1};
     if (f->name) {
         fc.request_type = slice_str(f->name);
         r.fc = &fc;

@@ -14,9 +14,9 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "cluster/discovery/node_exports.h"
 #include "functions/rules/args.h"
 #include "functions/rules/breaker.h"
-#include "cluster/discovery/node_exports.h"
 #include "request_after.h"
 #include "request_answer.h"
 #include "request_backlog.h"
@@ -36,6 +36,7 @@
 #include "request_result.h"
 #include "request_share.h"
 #include "request_spec.h"
+#include "request_state.h"
 #include "request_stream.h"
 #include "request_terms.h"
 
@@ -104,7 +105,7 @@ struct gateway *gateway_new(const struct gateway_options *o)
     asker_init(&gw->others, 0, false);
     list_init(&gw->turns);
     list_init(&gw->spare.in_channel);
-    list_init(&gw->spare.in_queue);
+    list_init(&gw->spare.share.in_queue);
     list_init(&gw->spare.waits);
     list_init(&gw->lines);
     list_init(&gw->for_link);
@@ -221,7 +222,7 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
     enum config_lookup found = named ? config_db_find(gw->o.db, service, type, version, &fc) : CONFIG_NOT_FOUND;
     if (found == CONFIG_NOT_FOUND && named && (fc = native_find(gw, service, type)) != NULL)
         found = CONFIG_FOUND;
-    if (r->dispatched && (found != CONFIG_FOUND || fc->response_type != r->fc->response_type))
+    if (r->progress.is_acknowledged && (found != CONFIG_FOUND || fc->response_type != r->fc->response_type))
         return step_failed(f, refused);
     if (found == CONFIG_FOUND && has_code_nodes(gw) && code_nodes_pending(gw, fc) && link_wait(r))
         return STEP_AGAIN;
@@ -241,8 +242,8 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
     r->epoch = gw->o.offers ? gw->o.offers->epoch : 0;
     r->is_latest = !version.ptr || slice_is(version, "0.0.0");
     bool may_begin_again = fc->digest && is_on(gw->o.set.per_node_configs) && a->payload.len <= REQUEST_KEEP_BYTES / 2;
-    if ((fc->after_execute.present || may_begin_again) && r->payload.len == 0)
-        r->payload = request_keep(r, a->payload);
+    if (fc->after_execute.present || may_begin_again)
+        request_keep_payload(r, a->payload);
     return STEP_NEXT;
 }
 
@@ -250,7 +251,8 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
 static enum step stage_room(struct request *r, struct asked *a, struct failure *f)
 {
     (void)a;
-    return r->fc->response_type == RESPONSE_SYNC || r->dispatched || share_reserve(r) ? STEP_NEXT : step_failed(f, refused);
+    bool needs_place = r->fc->response_type != RESPONSE_SYNC && !r->progress.is_acknowledged;
+    return !needs_place || share_reserve(r) ? STEP_NEXT : step_failed(f, refused);
 }
 
 /* The request is accepted and waits from now on. async, stream and none are answered before the work is done
@@ -261,7 +263,7 @@ static enum step stage_dispatch(struct request *r, struct asked *a, struct failu
     static const struct response stream = {.async = true, .has_more = true, .result_json = {"\"init\"", 6}};
     enum response_type type = r->fc->response_type;
     const struct response *ack = type == RESPONSE_ASYNC ? &async : type == RESPONSE_STREAM ? &stream : NULL;
-    if (r->dispatched)
+    if (r->progress.is_acknowledged)
         return STEP_NEXT;
     if (type == RESPONSE_STREAM && !stream_open(r))
         return step_failed(f, refused);
@@ -272,11 +274,11 @@ static enum step stage_dispatch(struct request *r, struct asked *a, struct failu
     }
     if (type != RESPONSE_SYNC) {
         request_reply_ok(r);
-        r->dispatched = true;
+        request_acknowledge(r);
         order_leave(r);
     }
     (void)a;
-    if (type != RESPONSE_STREAM || !(r->stopped || line_of(r)))
+    if (type != RESPONSE_STREAM || !(r->stream.was_stopped || line_of(r)))
         return STEP_NEXT;
     stream_stop(r);
     return STEP_LEFT;
@@ -288,7 +290,7 @@ static void put_request_info(struct request *r, const struct asked *a)
     const struct gateway *gw = r->gw;
     struct buf *out = &r->args;
     uint32_t about_caller = caller_key_count(&gw->o);
-    term_put_map(out, 3 + about_caller + (r->stream != HANDLE_NONE) + (r->span != 0));
+    term_put_map(out, 3 + about_caller + (request_has_stream(r)) + (r->span != 0));
     if (about_caller)
         caller_put_pairs(out, &gw->o, a->who);
     put_asked(out, a, "request_id", a->f.request_id, &gw->o.json);
@@ -298,12 +300,10 @@ static void put_request_info(struct request *r, const struct asked *a)
         term_put_atom(out, "traceparent");
         span_put_parent(r, out);
     }
-    if (r->stream == HANDLE_NONE)
+    if (!request_has_stream(r))
         return;
-    term_put_atom(out, "stream_pid");
-    size_t at = out->len;
-    gw->o.stream.put_pid(gw->o.stream.ctx, r->stream, out);
-    r->stream_pid = (struct span){(uint32_t)at, (uint32_t)(out->len - at)};
+    term_put_atom(out, "stream_pid"); /* It must be the last of all arguments: see stream_calling(). */
+    gw->o.stream.put_pid(gw->o.stream.ctx, r->stream.process, out);
 }
 
 /* E-208: the library's text for what is no map does not say which argument is meant. */
@@ -368,37 +368,33 @@ static enum step stage_arguments(struct request *r, struct asked *a, struct fail
     return STEP_LEFT;
 }
 
-/* A large payload that was kept for a hook or a permission callback is not kept for the call, unless the after hook is to see
- * it, or the request may have to begin again. */
+/* A large payload that was kept for a hook or a permission callback is not kept for the call, unless the after hook is
+ * to see it, or the request may have to begin again. */
 static void forget_payload(struct request *r)
 {
-    struct span *const others[] = {&r->ref, &r->request_id, &r->request_type, &r->facts};
-    struct span gone = {r->payload.at, r->payload.len + r->hooked_len};
     struct buf rest;
     if (r->fc->after_execute.present || choice_is_in_doubt(r) || !buf_ok(&r->text))
         return;
     buf_init(&rest, 0);
-    buf_add(&rest, r->text.data, gone.at);
-    buf_add(&rest, r->text.data + gone.at + gone.len, r->text.len - gone.at - gone.len);
+    buf_add(&rest, r->text.data, r->payload.at);
     if (!buf_ok(&rest)) {
         buf_fini(&rest);
         return;
     }
-    for (size_t i = 0; i < ARRAY_SIZE(others); i++)
-        if (others[i]->at > gone.at)
-            others[i]->at -= gone.len;
     buf_fini(&r->text);
     r->text = rest;
-    r->payload.len = r->hooked_len = 0;
+    r->payload.len = 0;
+    hook_forget(r);
 }
 
 /* S-206: a request that has not been sent yet has to begin again if its FunConfig changes meanwhile. */
 static void settle_payload(struct request *r, struct slice payload)
 {
-    bool is_needed = !r->sent && is_on(r->gw->o.set.per_node_configs) && r->gw->kept.used < common_free(&r->gw->kept);
-    if (is_needed && r->payload.len == 0)
-        r->payload = request_keep(r, payload);
-    else if (!is_needed && r->payload.len + r->hooked_len > REQUEST_KEEP_BYTES)
+    bool is_needed =
+        !r->tries.was_sent && is_on(r->gw->o.set.per_node_configs) && r->gw->kept.used < common_free(&r->gw->kept);
+    if (is_needed)
+        request_keep_payload(r, payload);
+    else if (r->payload.len + r->hook.payload.len + r->hook.request.len > REQUEST_KEEP_BYTES)
         forget_payload(r);
     share_weigh(r);
 }
@@ -424,34 +420,42 @@ static enum step stage_call(struct request *r, struct asked *a, struct failure *
         return STEP_LEFT;
     }
     struct gateway *gw = r->gw;
-    handle_t large = a->payload.len + r->hooked_len > REQUEST_KEEP_BYTES / 2 ? r->self : HANDLE_NONE;
+    handle_t large = a->payload.len + r->hook.request.len > REQUEST_KEEP_BYTES / 2 ? r->self : HANDLE_NONE;
     share_weigh(r);
-    if (r->fc->response_type == RESPONSE_SYNC || r->runs)
+    if (r->fc->response_type == RESPONSE_SYNC || r->share.has_started) {
         call_begin(r);
-    else
+    } else {
+        request_enter(r, REQUEST_QUEUED);
         share_start(r, on_place);
-    if (large != HANDLE_NONE && (r = request_find(gw, large)) != NULL && r->restarts == 0)
+    }
+    if (large != HANDLE_NONE && (r = request_find(gw, large)) != NULL && r->progress.restarts == 0)
         settle_payload(r, a->payload);
     return STEP_LEFT;
 }
 
-static enum step (*const stages[])(struct request *r, struct asked *a, struct failure *f) = {
-    stage_config, stage_nodes, stage_before_hook, stage_hooks_nodes,
-    stage_permission, stage_rate_limit, stage_room, stage_dispatch, stage_arguments, stage_call,
+static enum step (*const stages[STAGES])(struct request *r, struct asked *a, struct failure *f) = {
+    [STAGE_CONFIG] = stage_config,
+    [STAGE_NODES] = stage_nodes,
+    [STAGE_BEFORE_HOOK] = stage_before_hook,
+    [STAGE_HOOKS_NODES] = stage_hooks_nodes,
+    [STAGE_PERMISSION] = stage_permission,
+    [STAGE_RATE_LIMIT] = stage_rate_limit,
+    [STAGE_ROOM] = stage_room,
+    [STAGE_DISPATCH] = stage_dispatch,
+    [STAGE_ARGUMENTS] = stage_arguments,
+    [STAGE_CALL] = stage_call,
 };
 
 /* Runs stages while they say so, beginning with what the last one said. Every way out has answered or waits. */
 static void advance(struct request *r, struct asked *a, enum step step, struct failure *f)
 {
     while (step == STEP_NEXT) /* The last stage never returns it. */
-        step = stages[r->stage++](r, a, f);
+        step = stages[request_next_stage(r)](r, a, f);
     if (step == STEP_FAILED) {
         finish_failure(r, f);
     } else if (step != STEP_LEFT) {
-        if (step == STEP_AGAIN)
-            r->stage--;
-        if (r->payload.len == 0)
-            r->payload = request_keep(r, a->payload);
+        request_suspend(r, step);
+        request_keep_payload(r, a->payload);
         share_enter(r);
         share_weigh(r);
     }
@@ -464,8 +468,8 @@ static void request_drop(struct request *r)
     request_finish(r);
 }
 
-/* Its request_id found no memory: nobody could tell whose answer it is, so the client is closed. A node that asked waits for
- * this one answer. */
+/* Its request_id found no memory: nobody could tell whose answer it is, so the client is closed. A node that asked
+ * waits for this one answer. */
 static void finish_unnamed(struct request *r)
 {
     const struct client_ops *client = &r->gw->o.client;
@@ -492,6 +496,8 @@ static void resume(struct request *r, const struct failure *failed)
     } else if (!buf_ok(&r->text)) {
         finish_failure(r, &internal);
     } else {
+        if (request_is(r, REQUEST_IN_LINE))
+            request_enter(r, REQUEST_CHECKING);
         request_recall(r, who, &a);
         advance(r, &a, STEP_NEXT, &f);
     }
@@ -505,11 +511,13 @@ static bool refuse_undecodable(struct request *r, const struct asked *a, const s
     struct gateway *gw = r->gw;
     struct slice user = a->overridden ? a->who->user_id : SLICE_NONE;
     if (rules->require_verified_user_id && a->who->user_id.len == 0) {
-        finish_not_run(r, (struct failure){.kind = FAILURE_NO_USER, .text = slice_str(failure_rows[FAILURE_NO_USER].text)});
+        finish_not_run(
+            r, (struct failure){.kind = FAILURE_NO_USER, .text = slice_str(failure_rows[FAILURE_NO_USER].text)});
         return true;
     }
     if (a->payload.ptr ? json_kind(a->payload) != JSON_OBJECT : a->payload.len == 0) {
-        finish_not_run(r, (struct failure){.kind = FAILURE_UNDECODED, .text = SLICE_LIT("the payload must be a JSON object")});
+        finish_not_run(
+            r, (struct failure){.kind = FAILURE_UNDECODED, .text = SLICE_LIT("the payload must be a JSON object")});
         return true;
     }
     if (request_size_check(a->payload, &a->f, user, gw->o.set.max_payload_bytes, &gw->o.json, &gw->message) == BG_OK &&
@@ -519,22 +527,13 @@ static bool refuse_undecodable(struct request *r, const struct asked *a, const s
     return true;
 }
 
-/* Keeps what all telemetry events of the request say: the fields as they came, but the session's user (E-002). */
-static void begin_telemetry(struct request *r, const struct asked *a)
+/* E-012 */
+static enum step enter_line(struct request *r, const struct session *who, struct failure *f)
 {
-    const struct json_limits *lim = &r->gw->o.json;
-    struct buf b;
-    r->came_us = clock_now_us();
-    buf_init(&b, 0);
-    put_field(&b, "request_id", a->f.request_id, lim);
-    put_field(&b, "request_type", a->f.request_type, lim);
-    put_field(&b, "service", a->f.service, lim);
-    put_user(&b, a, lim);
-    r->told = buf_ok(&b);
-    r->facts = request_keep(r, buf_slice(&b));
-    buf_fini(&b);
-    if (r->told)
-        tell_start(r);
+    enum step step = order_enter(r, who, f);
+    if (step == STEP_WAITS)
+        request_enter(r, REQUEST_IN_LINE);
+    return step;
 }
 
 void gateway_request(struct gateway *gw, handle_t channel, struct request_list *waiting, const struct session *who,
@@ -573,11 +572,11 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
     if (refuse_undecodable(r, &a, rules))
         return;
     if (gw->telemetry->wanted)
-        begin_telemetry(r, &a);
+        tell_start(r, &a);
     if (r->self == HANDLE_NONE)
         finish_failure(r, &refused);
     else
-        advance(r, &a, rules->in_order ? order_enter(r, who, &f) : STEP_NEXT, &f);
+        advance(r, &a, rules->in_order ? enter_line(r, who, &f) : STEP_NEXT, &f);
 }
 
 void gateway_channel_closed(struct gateway *gw, struct request_list *waiting)
@@ -613,17 +612,16 @@ uint32_t gateway_lines_end(struct gateway *gw)
 bool gateway_stream_stop(struct request_list *waiting, struct slice request_id)
 {
     struct list *it, *next;
-    list_each_safe(it, next, &waiting->head)
-    {
+    list_each_safe (it, next, &waiting->head) {
         struct request *r = container_of(it, struct request, in_channel);
-        bool in_line = r->order != ORDER_NONE && !r->stopped;
-        if ((r->stream == HANDLE_NONE && !in_line) || !slice_eq(request_text(r, r->request_id), request_id))
+        bool in_line = r->order != ORDER_NONE && !r->stream.was_stopped;
+        if ((!request_has_stream(r) && !in_line) || !slice_eq(request_text(r, r->request_id), request_id))
             continue;
-        if (r->stream != HANDLE_NONE) {
+        if (request_has_stream(r)) {
             stream_stop(r);
             return true;
         }
-        r->stopped = true;
+        stream_stop_before_turn(r);
         return r->fc ? r->fc->response_type == RESPONSE_STREAM : names_stream(r);
     }
     return false;

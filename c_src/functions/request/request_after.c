@@ -61,7 +61,7 @@ static struct after_hook *hook_new(const struct request *r, after_done_fn *done)
     if (!h)
         return NULL;
     *h = (struct after_hook){
-        .gw = r->gw, .fc = fun_config_ref(r->fc), .done = done, .asker = r->asker->id, .told = r->told};
+        .gw = r->gw, .fc = fun_config_ref(r->fc), .done = done, .asker = r->asker->id, .told = r->telemetry.is_on};
     list_append(&r->gw->after_hooks, &h->all);
     if (done || run_alone(h))
         return h;
@@ -88,14 +88,14 @@ static void on_done(void *owner, uint64_t tag, enum call_outcome outcome, struct
     if (!r)
         return;
     r->call = HANDLE_NONE;
-    r->after = NULL;
+    r->after.hook = NULL;
     done(r, outcome, value);
 }
 
 bool after_leave(struct request *r)
 {
-    struct after_hook *h = r->after;
-    r->after = NULL;
+    struct after_hook *h = r->after.hook;
+    r->after.hook = NULL;
     if (!h || run_alone(h))
         return h != NULL;
     hook_end(h, NULL, CALL_BUSY, SLICE_NONE);
@@ -105,7 +105,7 @@ bool after_leave(struct request *r)
 /* async and stream: it sees the acknowledgement, not the result. */
 static bool is_shown(const struct request *r, const struct response *resp)
 {
-    return r->fc && r->fc->after_execute.present && r->payload.len > 0 && (!r->dispatched || resp->async);
+    return r->fc && r->fc->after_execute.present && r->payload.len > 0 && (!r->progress.is_acknowledged || resp->async);
 }
 
 static void put_arguments(struct request *r, const struct response *resp, struct buf *out)
@@ -144,7 +144,7 @@ bool after_ask(struct request *r, const struct response *resp, after_done_fn *do
     handle_t call = HANDLE_NONE;
     if (!is_shown(r, resp))
         return false;
-    r->after_asked = true;
+    r->after.was_asked = true;
     struct after_hook *h = hook_new(r, done);
     if (!h) {
         report_loss(r->gw, r->fc, r, CALL_BUSY, SLICE_NONE);
@@ -160,7 +160,7 @@ bool after_ask(struct request *r, const struct response *resp, after_done_fn *do
     }
     if (done) {
         r->call = call;
-        r->after = h;
+        r->after.hook = h;
     }
     return done != NULL;
 }

@@ -9,22 +9,20 @@
 #include "request_answer.h"
 
 #include "request_after.h"
+#include "request_held.h"
 #include "request_large.h"
 #include "request_lifecycle.h"
 #include "request_report.h"
 #include "request_share.h"
+#include "request_state.h"
 #include "request_structs.h"
-
-/* The byte in front of a held error also has its failure_kind, above these bits. */
-enum held_kind { HELD_RESULT, HELD_ERROR, HELD_ERROR_RETRY, HELD_KINDS = 4 };
-_Static_assert((int)FAILURE_KINDS * (int)HELD_KINDS <= 256, "both fit into one byte");
 
 static const struct response *with_type(const struct request *r, const struct response *resp, struct response *typed)
 {
     *typed = *resp;
     typed->code = r->error.code != API_OK ? r->error.code : (uint8_t)api_code_of(resp->failure);
     typed->status = r->error.status;
-    typed->details = request_text(r, (struct span){r->error.details_at, r->error.details_len});
+    typed->details = request_text(r, r->error.details);
     return typed;
 }
 
@@ -67,8 +65,8 @@ static int push(const struct request *r, const struct response *resp, struct err
         rc = err_set(e, BG_ELIMIT, 0, "%s", too_large);
     if (r->traced && rc == BG_OK)
         trace_send(r, resp, out->len - before);
-    /* What has no result of a service is as small as it gets: without room for it the client must not be left waiting, and is
-     * closed by whoever ends a frame that failed. */
+    /* What has no result of a service is as small as it gets: without room for it the client must not be left waiting,
+     * and is closed by whoever ends a frame that failed. */
     bool hopeless = !buf_ok(out) && resp->result_term.len == 0;
     client->push_end(client->ctx, r->channel, rc == BG_OK || hopeless);
     return rc;
@@ -100,7 +98,7 @@ int request_push(struct request *r, const struct response *resp, struct err *e)
 void request_reply_ok(const struct request *r)
 {
     const struct client_ops *client = &r->gw->o.client;
-    if (r->told)
+    if (r->telemetry.is_on)
         tell_stop(r);
     client->reply(client->ctx, r->channel, request_text(r, r->ref), "ok", request_text(r, r->request_type));
 }
@@ -127,56 +125,25 @@ static void log_failed(struct request *r, const struct failure *f)
 
 /* -- what is held -------------------------------------------------------------------------------- */
 
-void answer_forget(struct request *r)
-{
-    buf_fini(&r->held);
-    large_forget(r);
-    share_weigh(r);
-}
-
-struct slice answer_held(const struct request *r)
-{
-    return r->large ? large_value(r) : slice_make(r->held.data + 1, r->held.len - 1);
-}
-
-bool answer_hold_large(struct request *r, uint8_t kind, struct slice bytes)
-{
-    assert_always(r->held.len == 0);
-    if (!asker_fits(r->asker, &r->gw->kept, bytes.len))
-        return false;
-    buf_add(&r->held, &kind, 1);
-    if (!buf_ok(&r->held) || !large_keep(r, bytes))
-        buf_fini(&r->held);
-    share_weigh(r);
-    return r->large != NULL;
-}
-
-void answer_hold(struct request *r, uint8_t kind, struct slice bytes)
+static void finish_unkept(struct request *r)
 {
     static const struct failure unkept = {.kind = FAILURE_INTERNAL,
                                           .what = "result cannot be kept while the service is asked about it",
                                           .words = "no memory"};
-    assert_always(r->held.len == 0);
-    if (large_is(r->gw, bytes) && answer_hold_large(r, kind, bytes))
-        return;
-    if (!asker_fits(r->asker, &r->gw->kept, bytes.len))
-        r->held.failed = true;
-    buf_add(&r->held, &kind, 1);
-    buf_add_slice(&r->held, bytes);
-    share_weigh(r);
-    if (buf_ok(&r->held))
-        return;
     request_cancel_call(r);
-    answer_forget(r);
     finish_failure(r, &unkept);
+}
+
+void answer_hold(struct request *r, enum held_kind kind, struct slice bytes)
+{
+    if (!held_keep(r, kind, bytes))
+        finish_unkept(r);
 }
 
 static void hold_response(struct request *r, const struct response *resp)
 {
-    if (resp->error.ptr)
-        answer_hold(r, (uint8_t)(resp->failure * HELD_KINDS + (resp->can_retry ? HELD_ERROR_RETRY : HELD_ERROR)), resp->error);
-    else
-        answer_hold(r, HELD_RESULT, resp->result_term);
+    if (!held_keep_response(r, resp))
+        finish_unkept(r);
 }
 
 /* -- the terminal answer -------------------------------------------------------------------------- */
@@ -189,7 +156,7 @@ static bool send_last(struct request *r, const struct response *resp)
     struct response failed;
     struct err e;
     e.text[0] = '\0'; /* the rest need not be cleared for each request */
-    bool heard = answer_is_heard(r) || (resp->error.ptr && !r->sent && r->waiting->hears_refusals);
+    bool heard = answer_is_heard(r) || (resp->error.ptr && !r->tries.was_sent && r->waiting->hears_refusals);
     int rc = heard ? request_push(r, resp, &e) : BG_OK;
     if (rc == PUSH_LATER) {
         r->go_on = send_held;
@@ -206,9 +173,9 @@ static bool send_last(struct request *r, const struct response *resp)
     r->failed = resp->error.ptr != NULL;
     if (!r->failed)
         r->result = RESULT_OK;
-    if (r->failed && r->told)
-        r->failure = request_keep(r, resp->error);
-    if (!r->dispatched)
+    if (r->failed && r->telemetry.is_on)
+        tell_keep_error(r, resp->error);
+    if (!r->progress.is_acknowledged)
         request_reply_ok(r);
     request_finish(r);
     return true;
@@ -216,13 +183,9 @@ static bool send_last(struct request *r, const struct response *resp)
 
 static void send_held(struct request *r, const struct failure *f)
 {
-    struct slice bytes = answer_held(r);
-    const struct response result = {.result_term = bytes};
-    const struct response error = {.error = bytes,
-                                   .can_retry = r->held.data[0] % HELD_KINDS == HELD_ERROR_RETRY,
-                                   .failure = r->held.data[0] / HELD_KINDS};
+    const struct response resp = held_response(r);
     (void)f;
-    (void)send_last(r, r->held.data[0] == HELD_RESULT ? &result : &error);
+    (void)send_last(r, &resp);
 }
 
 /* A returned %Response{} counts, its request_id apart: the client knows its own. */
@@ -249,8 +212,11 @@ static struct slice error_as_json(const struct request *r, struct slice response
         return SLICE_NONE;
     if (term_to_json(error, json, NULL, &e) == BG_OK && buf_ok(json))
         return buf_slice(json);
-    request_log(r, &(struct failure){.what = "the error of after_execute cannot be sent", .words = "it is no plain JSON, "
-                                     "or larger than 64 KiB"}, NULL);
+    request_log(r,
+                &(struct failure){.what = "the error of after_execute cannot be sent",
+                                  .words = "it is no plain JSON, "
+                                           "or larger than 64 KiB"},
+                NULL);
     return SLICE_NONE;
 }
 
@@ -261,12 +227,13 @@ static void on_after_done(struct request *r, enum call_outcome outcome, struct s
     if (outcome == CALL_RETURN && read_response(value, &resp)) {
         const struct failure made = {.kind = resp.can_retry ? FAILURE_UNAVAILABLE : FAILURE_INTERNAL,
                                      .what = "after_execute made an error of the result"};
-        if (resp.error.ptr && r->held.data[0] == HELD_RESULT)
+        bool was_result = r->held.kind == HELD_RESULT;
+        if (resp.error.ptr && was_result)
             log_failed(r, &made);
-        resp.failure = (uint8_t)(r->held.data[0] == HELD_RESULT ? made.kind : r->held.data[0] / HELD_KINDS);
+        resp.failure = was_result ? (uint8_t)made.kind : r->held.failure;
         if (resp.error.ptr)
             resp.error_json = error_as_json(r, value, &json);
-        answer_forget(r);
+        held_forget(r);
         finish_response(r, &resp);
         buf_fini(&json);
         return;
@@ -277,12 +244,13 @@ static void on_after_done(struct request *r, enum call_outcome outcome, struct s
 /* Only an answer that goes before the reply is shown to the hook while it may still be changed, and once. */
 void finish_response(struct request *r, const struct response *resp)
 {
-    bool asks = r->fc && r->fc->after_execute.present && !r->dispatched && !r->after_asked;
+    bool asks = r->fc && r->fc->after_execute.present && !r->progress.is_acknowledged && !r->after.was_asked;
+    request_enter(r, REQUEST_ANSWERING);
     if (asks && after_ask(r, resp, on_after_done)) {
         share_enter(r);
         share_weigh(r);
     } else if (large_is(r->gw, resp->result_term) && !resp->error.ptr && !resp->can_retry &&
-               answer_hold_large(r, HELD_RESULT, resp->result_term)) {
+               held_keep_large(r, HELD_RESULT, resp->result_term)) {
         send_held(r, NULL);
         return;
     } else if (send_last(r, resp)) {
@@ -298,8 +266,8 @@ void finish_response(struct request *r, const struct response *resp)
 static struct response response_of(const struct failure *f, struct slice text)
 {
     const struct failure_row *row = &failure_rows[f->kind];
-    return (struct response){.error = text.len ? text : slice_str(row->text), .can_retry = row->can_retry,
-                             .failure = (uint8_t)f->kind};
+    return (struct response){
+        .error = text.len ? text : slice_str(row->text), .can_retry = row->can_retry, .failure = (uint8_t)f->kind};
 }
 
 /* "TEXT OF THE KIND: more" */
@@ -323,7 +291,7 @@ void finish_not_run(struct request *r, struct failure f)
     bool says_why = why == FAILURE_ARGUMENTS && is_on(r->gw->o.set.typed_errors);
     const struct response resp = response_of(&f, says_why ? reason : buf_slice(&text));
     log_failed(r, &f);
-    if (r->told)
+    if (r->telemetry.is_on)
         tell_exception(r, reason);
     request_push(r, &resp, NULL);
     after_ask(r, &resp, NULL);
@@ -336,7 +304,7 @@ static void finish_with_text(struct request *r, const struct failure *f, struct 
 {
     const struct response resp = response_of(f, text);
     log_failed(r, f);
-    if (r->told && r->stream != HANDLE_NONE)
+    if (r->telemetry.is_on && request_has_stream(r))
         tell_stream_end(r, resp.error, f->kind);
     finish_response(r, &resp);
 }
@@ -345,8 +313,9 @@ static void finish_denied(struct request *r, const struct failure *f)
 {
     struct response resp = response_of(f, SLICE_NONE);
     resp.reason = f->words ? f->words : f->what;
+    request_enter(r, REQUEST_ANSWERING);
     log_failed(r, f);
-    if (r->told)
+    if (r->telemetry.is_on)
         tell_denied(r, f);
     after_ask(r, &resp, NULL);
     if (!send_last(r, &resp))

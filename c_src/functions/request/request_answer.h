@@ -15,16 +15,8 @@ int request_push(struct request *r, const struct response *resp, struct err *e);
 int request_push_large(struct request *r, const struct response *resp, struct err *e);
 /* Sends the reply with status ok. */
 void request_reply_ok(const struct request *r);
-/* Keeps one value in request.held, behind a byte for its kind, while a node is asked. It ends the request if it cannot.
- */
-void answer_hold(struct request *r, uint8_t kind, struct slice bytes);
-/* The same for a value of which large_is() is true, so that request_push() converts it on another thread. Returns
- * false, and nothing is held, if the asker's share or the memory has no room for it. */
-bool answer_hold_large(struct request *r, uint8_t kind, struct slice bytes) MUST_CHECK;
-/* Returns the value that is held. */
-struct slice answer_held(const struct request *r);
-/* Frees that value. */
-void answer_forget(struct request *r);
+/* As held_keep(), but it ends the request if it cannot. */
+void answer_hold(struct request *r, enum held_kind kind, struct slice bytes);
 /* Sends the Response, and the reply where it is still owed (E-005). One that cannot be sent becomes an error (E-010).
  */
 void finish_response(struct request *r, const struct response *resp);
@@ -38,7 +30,7 @@ void finish_not_run(struct request *r, struct failure f);
 /* After none has been dispatched nobody listens (E-137). */
 static inline bool answer_is_heard(const struct request *r)
 {
-    return !r->dispatched || r->fc->response_type != RESPONSE_NONE;
+    return !r->progress.is_acknowledged || r->fc->response_type != RESPONSE_NONE;
 }
 
 #endif

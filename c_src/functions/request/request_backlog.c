@@ -62,7 +62,7 @@ static bool client_is_behind(const struct request *r)
 
 static bool waits_for_service(const struct request *r)
 {
-    return !r->streaming || r->held.len > 0;
+    return !request_is(r, REQUEST_STREAMING) || answer_is_held(r);
 }
 
 bool backlog_is_clear(const struct request *r)

@@ -1,24 +1,26 @@
 /*
  * request_call.c: the call of a request: its nodes in order, and retry with growing pauses.
  *
- * A function that may have run is run again only when the config's retry says so, or the operator chose the library's way
- * (E-182). may_have_run() is the one place that decides; nodes and rounds, and what the client is told about trying again,
- * follow it.
+ * A function that may have run is run again only when the config's retry says so, or the operator chose the library's
+ * way (E-182). may_have_run() is the one place that decides; nodes and rounds, and what the client is told about trying
+ * again, follow it.
  */
 #include "request_call.h"
 
 #include "base/backoff.h"
-#include "functions/rules/breaker.h"
 #include "cluster/discovery/node_exports.h"
+#include "functions/rules/breaker.h"
 #include "request_answer.h"
 #include "request_choice.h"
 #include "request_error.h"
+#include "request_held.h"
 #include "request_link.h"
 #include "request_nodes.h"
 #include "request_report.h"
 #include "request_result.h"
 #include "request_share.h"
 #include "request_spec.h"
+#include "request_state.h"
 #include "request_stream.h"
 
 enum {
@@ -51,7 +53,7 @@ static void finish_result(struct request *r, struct slice value)
 /* A stream has no other round, since its producer may be at work. */
 static bool round_left(const struct request *r)
 {
-    return r->fc->retry_mode != RETRY_NONE && r->round < r->fc->retry_count && r->stream == HANDLE_NONE;
+    return r->fc->retry_mode != RETRY_NONE && r->tries.round < r->fc->retry_count && !request_has_stream(r);
 }
 
 /* Pauses before the next round. False when no round is left. */
@@ -59,11 +61,11 @@ static bool retry_later(struct request *r)
 {
     if (!round_left(r))
         return false;
-    uint64_t ms = backoff_pause(BACKOFF_FIRST_MS, r->round, BACKOFF_MAX_MS);
+    uint64_t ms = backoff_pause(BACKOFF_FIRST_MS, r->tries.round, BACKOFF_MAX_MS);
     uint64_t pause_us = ms * 500 + random_u64() % (ms * 1000);
-    if (r->told)
+    if (r->telemetry.is_on)
         tell_retry(r, pause_us / 1000);
-    r->round++;
+    r->tries.round++;
     metric_inc(r->gw->o.metrics, METRIC_CALLS_RETRIED);
     return timer_arm_in(r->gw->o.timers, &r->timer, pause_us) == BG_OK;
 }
@@ -73,11 +75,11 @@ static void finish_exhausted(struct request *r, const struct failure *last, stru
 {
     const struct gateway_options *o = &r->gw->o;
     struct failure f = *last;
-    if (r->told)
+    if (r->telemetry.is_on)
         tell_exhausted(r, reason);
-    if (r->round > 0)
+    if (r->tries.round > 0)
         f.kind = FAILURE_RETRIES;
-    if (r->round == 0 || is_on(o->set.detail_error) || (returned && is_on(o->set.pass_error_reason)))
+    if (r->tries.round == 0 || is_on(o->set.detail_error) || (returned && is_on(o->set.pass_error_reason)))
         finish_detailed(r, &f, reason, returned ? DETAIL_RETURNED : DETAIL_CALL);
     else
         finish_failure(r, &f);
@@ -87,7 +89,7 @@ static void finish_exhausted(struct request *r, const struct failure *last, stru
 static bool is_nowhere(const struct request *r)
 {
     uint64_t now = r->gw->o.timers->now_us;
-    if (r->lacking < r->candidate_count || r->candidate_count == 0)
+    if (r->tries.lacking < r->candidate_count || r->candidate_count == 0)
         return false;
     if (r->fc->lacked_since_us == 0)
         r->fc->lacked_since_us = now;
@@ -101,11 +103,11 @@ static void round_failed(struct request *r, const struct failure *last)
         request_log(r, last, NULL);
         return;
     }
-    if (r->ran || is_nowhere(r)) {
+    if (r->tries.may_have_run || is_nowhere(r)) {
         finish_exhausted(r, last, last->reason, false);
         return;
     }
-    if (r->told)
+    if (r->telemetry.is_on)
         tell_exhausted(r, last->reason);
     struct failure f = *last;
     f.ending = ENDING_REFUSED;
@@ -138,7 +140,8 @@ static void returned(struct request *r, struct slice value)
         finish_result(r, value);
     } else if (tuple_element(value, SLICE_LIT("error"), &arity, &second) && arity <= 3) {
         returned_error(r, value, second);
-    } else if (tuple_element(value, SLICE_LIT("EXIT"), &arity, &second) && arity == 2) { /* what `catch` gives for a crash */
+    } else if (tuple_element(value, SLICE_LIT("EXIT"), &arity, &second) &&
+               arity == 2) { /* what `catch` gives for a crash */
         finish_detailed(r, &f, second, DETAIL_CALL);
     } else {
         f.kind = FAILURE_RESULT;
@@ -155,11 +158,12 @@ static const struct failure outcomes[] = {
     [CALL_BUSY] = {.kind = FAILURE_NODE_LOST, .what = "the call did not reach the service node"},
     [CALL_ABSENT] = {.kind = FAILURE_NODE_LOST,
                      .what = "the service node has just come up and does not have the function yet"},
-    [CALL_UNREAD] = {.kind = FAILURE_INTERNAL, .what = "the service node's answer is too large or of a kind that is not read"},
+    [CALL_UNREAD] = {.kind = FAILURE_INTERNAL,
+                     .what = "the service node's answer is too large or of a kind that is not read"},
 };
 
-/* An answer of any kind speaks for the node, a time-out against it. A lost connection does neither: it shows in node_up() at
- * once, and one loss ends many calls. */
+/* An answer of any kind speaks for the node, a time-out against it. A lost connection does neither: it shows in
+ * node_up() at once, and one loss ends many calls. */
 static void report(const struct request *r, enum call_outcome outcome)
 {
     if (outcome == CALL_TIMEOUT)
@@ -179,12 +183,12 @@ void call_breaker_changed(void *ctx, struct slice node, bool open)
     }
     metric_inc(gw->o.metrics, METRIC_BREAKERS_OPENED);
     log_warning("request", "circuit breaker opened: the node does not answer",
-                "node=%s calls_without_answer=%u cooldown_ms=%u hint=\"is the node overloaded or stopped?\"", log_text(node),
-                gw->o.set.breaker_threshold, gw->o.set.breaker_cooldown_ms);
+                "node=%s calls_without_answer=%u cooldown_ms=%u hint=\"is the node overloaded or stopped?\"",
+                log_text(node), gw->o.set.breaker_threshold, gw->o.set.breaker_cooldown_ms);
 }
 
-/* {undef, [{M, F, Args or Arity, _} | _]} with exactly the function that was called: its node does not have it, or not yet.
- * An undef from deeper inside has another one there. */
+/* {undef, [{M, F, Args or Arity, _} | _]} with exactly the function that was called: its node does not have it, or not
+ * yet. An undef from deeper inside has another one there. */
 static bool is_unknown_there(const struct request *r, struct slice reason)
 {
     struct term_reader t = term_reader(reason);
@@ -215,7 +219,8 @@ static void call_failed(struct request *r, enum call_outcome outcome, struct sli
     f.node = call_node_now(r);
     if (outcome == CALL_EXIT && may_have_run(r, outcome, value))
         exception_report(r, value);
-    if (outcome == CALL_UNREAD || call_lost_runner(outcome, value)) /* For the former, another node would answer the same. */
+    if (outcome == CALL_UNREAD ||
+        call_lost_runner(outcome, value)) /* For the former, another node would answer the same. */
         finish_detailed(r, &f, value, DETAIL_CALL);
     else if (!may_have_run(r, outcome, value) || is_on(r->gw->o.set.fallback_on_exit))
         call_next(r, &f);
@@ -234,7 +239,7 @@ static void call_ended(struct request *r, enum error_origin origin, struct slice
     if (origin == ERROR_RAISED && form != ERROR_WAITS && form != ERROR_UNTYPED && !error_is_refusal(&error.type))
         exception_report(r, value);
     if (form == ERROR_WAITS)
-        answer_hold(r, (uint8_t)origin, value);
+        answer_hold(r, origin == ERROR_RETURNED ? HELD_RETURNED : HELD_RAISED, value);
     else if (form == ERROR_UNTYPED && origin == ERROR_RETURNED)
         returned(r, value);
     else if (form == ERROR_UNTYPED)
@@ -249,11 +254,11 @@ static void call_ended(struct request *r, enum error_origin origin, struct slice
 static void on_error_known(struct request *r, const struct failure *f)
 {
     static const struct failure unkept = {.what = "function returned an error", .words = "no memory"};
-    enum error_origin origin = (enum error_origin)r->held.data[0];
+    enum error_origin origin = r->held.kind == HELD_RETURNED ? ERROR_RETURNED : ERROR_RAISED;
     struct buf value = {0};
     (void)f;
-    buf_add_slice(&value, answer_held(r));
-    answer_forget(r);
+    buf_add_slice(&value, held_value(r));
+    held_forget(r);
     if (buf_ok(&value)) {
         call_ended(r, origin, buf_slice(&value));
     } else {
@@ -275,16 +280,16 @@ static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, s
     if (r->span)
         span_returned(r, outcome == CALL_RETURN ? NULL : failure_class(outcomes[outcome].kind));
     report(r, outcome);
-    uint32_t took_us = (uint32_t)r->gw->o.timers->now_us - r->called_us;
+    uint32_t took_us = (uint32_t)(r->gw->o.timers->now_us - r->tries.called_us); /* Calls take under an hour. */
     function_times_call(r->gw->times, r->fc, call_node_now(r), took_us)->failures += outcome != CALL_RETURN;
     struct term_reader result = term_reader(value);
     node_selector_note_call(r->fc, outcome == CALL_RETURN && !term_read_tagged_of(&result, "error", 2), took_us);
     bool ran = may_have_run(r, outcome, value);
-    r->ran = r->ran || ran;
+    r->tries.may_have_run = r->tries.may_have_run || ran;
     if (ran)
         r->fc->lacked_since_us = 0;
     else if (outcome == CALL_EXIT)
-        r->lacking++;
+        r->tries.lacking++;
     if (is_on(r->gw->o.set.typed_errors) && (outcome == CALL_RETURN || outcome == CALL_EXIT))
         call_ended(r, outcome == CALL_RETURN ? ERROR_RETURNED : ERROR_RAISED, value);
     else if (outcome == CALL_RETURN)
@@ -308,23 +313,25 @@ static void forget_arguments(struct request *r)
 static bool call_node(struct request *r, struct slice node, bool *coming)
 {
     const struct call_ops *call = &r->gw->o.call;
-    const struct call_ops *opener = r->stream != HANDLE_NONE ? &r->gw->o.stream_call : call;
+    const struct call_ops *opener = request_has_stream(r) ? &r->gw->o.stream_call : call;
     const struct fun_config *fc = r->fc;
     enum call_outcome why;
     if (call->node_closed && call->node_closed(call->ctx, node))
         return false;
-    if (!breaker_allows(r->gw->breakers, node) || (r->stream != HANDLE_NONE && !stream_calling(r)))
+    if (!breaker_allows(r->gw->breakers, node) || (request_has_stream(r) && !stream_calling(r)))
         return false;
     struct buf *out = NULL;
     if (r->span)
         span_calling(r);
-    /* What has run on one node and may run on the next does not wait for a word about the module: it would begin anew. */
-    if (node_exports_may_call(r->gw->exports, node, fc->mfa.module, &why) || (r->ran && why == CALL_CONNECTING))
+    /* What has run on one node and may run on the next does not wait for a word about the module: it would begin anew.
+     */
+    if (node_exports_may_call(r->gw->exports, node, fc->mfa.module, &why) ||
+        (r->tries.may_have_run && why == CALL_CONNECTING))
         out = opener->begin(opener->ctx, node, fc->mfa.module, fc->mfa.function, r->args_count, &why);
     if (!out) {
         *coming = *coming || why == CALL_CONNECTING;
         if (why == CALL_ABSENT)
-            r->lacking++;
+            r->tries.lacking++;
         return false;
     }
     buf_add_slice(out, buf_slice(&r->args));
@@ -332,10 +339,10 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
     r->call = call->commit(call->ctx, (uint64_t)timeout_ms * 1000, on_call_done, r->gw, r->self);
     if (r->call == HANDLE_NONE)
         return false;
-    r->sent = true;
+    r->tries.was_sent = true;
     if (r->span)
         span_called(r);
-    r->called_us = (uint32_t)r->gw->o.timers->now_us;
+    r->tries.called_us = r->gw->o.timers->now_us;
     if (r->traced)
         trace_call(r, node);
     return true;
@@ -344,16 +351,29 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
 static void call_again(struct request *r, const struct failure *last)
 {
     r->candidate_next = 0;
-    r->lacking = 0;
+    r->tries.lacking = 0;
     call_next(r, last);
 }
 
-/* E-181: a key's own node may hold state for it, so it is not passed over merely because it is being asked for the module. */
+/* S-206: lets the request begin again if none of its nodes is left, and another offers the function. tried is the
+ * number of its nodes that have failed it. Returns false if it does not. */
+static bool begin_again(struct request *r, uint32_t tried)
+{
+    if (!choice_is_in_doubt(r) || !choice_is_outdated(r, tried) || !request_may_restart(r))
+        return false;
+    r->tries.lacking = 0;
+    request_restart(r);
+    r->go_on(r, NULL);
+    return true;
+}
+
+/* E-181: a key's own node may hold state for it, so it is not passed over merely because it is being asked for the
+ * module. */
 static bool awaits_own_node(const struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
     enum choose_node_mode mode = r->fc->choose_node_mode;
-    return mode != CHOOSE_RANDOM && mode != CHOOSE_ROUND_ROBIN && r->candidate_next == 1 && !r->ran &&
+    return mode != CHOOSE_RANDOM && mode != CHOOSE_ROUND_ROBIN && r->candidate_next == 1 && !r->tries.may_have_run &&
            call->node_up(call->ctx, call_node_name(r, 0));
 }
 
@@ -362,7 +382,7 @@ static bool is_worse_than_waiting(const struct request *r, struct slice node)
 {
     const struct call_ops *call = &r->gw->o.call;
     bool may_wait = r->link_until_us == 0 || r->gw->o.timers->now_us < r->link_until_us;
-    return may_wait && !r->ran && !call->node_up(call->ctx, node);
+    return may_wait && !r->tries.may_have_run && !call->node_up(call->ctx, node);
 }
 
 /* E-1292: a wrong argument is answered as in stage_arguments(). */
@@ -407,10 +427,10 @@ static void call_next(struct request *r, const struct failure *last)
         forget_arguments(r);
         return;
     }
-    if (choice_is_in_doubt(r) && choice_begin_again(r, 0))
-        r->go_on(r, NULL);
-    else if (!coming || r->ran || !link_wait(r))
-        round_failed(r, last ? last : r->lacking ? &outcomes[CALL_ABSENT] : &nobody);
+    if (begin_again(r, 0))
+        return;
+    if (!coming || r->tries.may_have_run || !link_wait(r))
+        round_failed(r, last ? last : r->tries.lacking ? &outcomes[CALL_ABSENT] : &nobody);
     else if (last)
         request_log(r, last, NULL);
 }
@@ -419,10 +439,8 @@ static void call_next(struct request *r, const struct failure *last)
 static void on_pause_over(struct timer *t)
 {
     struct request *r = container_of(t, struct request, timer);
-    if (r->fc->retry_mode == RETRY_ALL_NODES && choice_is_in_doubt(r) && choice_begin_again(r, r->round)) {
-        r->go_on(r, NULL);
+    if (r->fc->retry_mode == RETRY_ALL_NODES && begin_again(r, r->tries.round))
         return;
-    }
     if (r->fc->retry_mode == RETRY_ALL_NODES && r->candidate_count > 1) {
         uint16_t first = r->candidate[0];
         memmove(r->candidate, r->candidate + 1, (r->candidate_count - 1) * sizeof(r->candidate[0]));
@@ -434,6 +452,7 @@ static void on_pause_over(struct timer *t)
 
 void call_begin(struct request *r)
 {
+    request_enter(r, REQUEST_CALLING);
     if (r->fc->response_type == RESPONSE_STREAM)
         stream_begin(r);
     else

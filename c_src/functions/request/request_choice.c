@@ -12,7 +12,7 @@
 #include "request_nodes.h"
 
 /* What is added to a node's rank. The lowest sum is the first choice. */
-enum { COST_AWAITED = 8, COST_AWAY = 16, COST_MISFIT = 32, COST_BARRED = 64, RESTARTS_MAX = 3 };
+enum { COST_AWAITED = 8, COST_AWAY = 16, COST_MISFIT = 32, COST_BARRED = 64 };
 
 struct chooser {
     const struct request *r;
@@ -36,7 +36,7 @@ static bool is_usable(const struct chooser *ch, const struct definition *d)
 {
     const struct fun_config *fc = ch->r->fc;
     return d->digest == fc->digest ||
-           (!d->is_disabled && (!ch->r->dispatched || d->fc->response_type == fc->response_type));
+           (!d->is_disabled && (!ch->r->progress.is_acknowledged || d->fc->response_type == fc->response_type));
 }
 
 /* Only the names count, so that a wrong value gets its error from any release. */
@@ -134,8 +134,9 @@ static unsigned cost_among_offers(struct chooser *ch, struct slice node, enum no
     if (!fc)
         return COST_BARRED;
     bool is_away = rank == NODE_RANK_AWAY || !breaker_allows(ch->r->gw->breakers, node);
-    bool comes_last =
-        (n && n->is_awaited) || (ch->r->restarts && ch->r->round && (uint32_t)fc->digest == ch->r->left_config);
+    const struct request_progress *progress = &ch->r->progress;
+    bool has_failed_it = progress->restarts > 0 && ch->r->tries.round > 0 && fc->digest == progress->left_digest;
+    bool comes_last = (n && n->is_awaited) || has_failed_it;
     unsigned cost =
         is_away ? COST_AWAY + (unsigned)!(n && n->state.is_connected) : rank + (comes_last ? COST_AWAITED : 0);
     /* A FunConfig without arguments ignores the client's, so it is better than a node that is away. */
@@ -240,7 +241,7 @@ static void choose_spread(struct request *r, const struct asked *a, struct choos
         r->candidate_count = 0;
 }
 
-static void forget_nodes(struct request *r)
+void choice_forget(struct request *r)
 {
     node_list_unref(r->nodes);
     r->nodes = NULL;
@@ -288,14 +289,12 @@ static enum step choose_among_offers(struct request *r, const struct asked *a, c
         else
             r->candidate_count = order_nodes(r, a, &(struct chooser){.r = r});
     }
-    if (r->payload.len == 0)
-        r->payload = request_keep(r, a->payload);
+    request_keep_payload(r, a->payload);
     r->is_mixed = true;
     if (!awaits_offer(r, s) || !link_wait(r))
         return STEP_NEXT;
-    forget_nodes(r);
-    r->stage = 0;
-    return STEP_WAITS;
+    choice_forget(r);
+    return STEP_ANEW;
 }
 
 static enum step choose(struct request *r, const struct asked *a, struct failure *f, bool may_be_mixed)
@@ -323,7 +322,7 @@ enum step stage_nodes(struct request *r, struct asked *a, struct failure *f)
 
 enum step stage_hooks_nodes(struct request *r, struct asked *a, struct failure *f)
 {
-    return r->candidate_count > 0 || !r->hooked_len ? STEP_NEXT : choose(r, a, f, false);
+    return r->candidate_count > 0 || !r->hook.request.len ? STEP_NEXT : choose(r, a, f, false);
 }
 
 /* ---- after the choice ---- */
@@ -342,7 +341,7 @@ bool choice_allows(const struct request *r, struct slice node, bool *coming)
            !(n && n->is_awaited && is_offered(&(struct chooser){r, ch.offers, .is_latest = r->is_latest}, true));
 }
 
-bool choice_begin_again(struct request *r, uint32_t tried)
+bool choice_is_outdated(const struct request *r, uint32_t tried)
 {
     struct gateway *gw = r->gw;
     struct chooser ch = {r, map_get(&gw->o.offers->services, r->fc->service), .is_latest = r->is_latest};
@@ -360,16 +359,5 @@ bool choice_begin_again(struct request *r, uint32_t tried)
         usable += call_node_rank(&gw->o.call, node) != NODE_RANK_AWAY && breaker_allows(gw->breakers, node) &&
                   choice_allows(r, node, &coming);
     }
-    if (!has_other || usable > tried || r->payload.len == 0 || !buf_ok(&r->text) || r->restarts == RESTARTS_MAX)
-        return false;
-    forget_nodes(r);
-    buf_reset(&r->args);
-    if (r->hooked_len)
-        memcpy(&r->payload, r->text.data + r->payload.at - sizeof(r->payload), sizeof(r->payload));
-    r->stream_pid = (struct span){0, 0};
-    r->hooked_len = r->lacking = r->stage = 0;
-    r->left_config = (uint32_t)r->fc->digest;
-    r->restarts++;
-    r->go_on = gw->resume;
-    return true;
+    return has_other && usable <= tried;
 }

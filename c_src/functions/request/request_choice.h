@@ -19,8 +19,10 @@ static inline bool choice_is_in_doubt(const struct request *r)
 
 /* In such a doubt, returns whether the node may be called. Sets *coming if its offer is worth waiting for. */
 bool choice_allows(const struct request *r, struct slice node, bool *coming);
-/* In such a doubt, sets the request back to its first stage if none of its nodes is left and another offers the
- * function. tried is the number of its nodes that have failed it. The caller then lets it go on. */
-bool choice_begin_again(struct request *r, uint32_t tried);
+/* In such a doubt, returns whether none of the request's nodes is left and another offers the function. tried is the
+ * number of its nodes that have failed it. */
+bool choice_is_outdated(const struct request *r, uint32_t tried);
+/* Takes the request's nodes from it, so that stage_nodes() chooses anew. */
+void choice_forget(struct request *r);
 
 #endif

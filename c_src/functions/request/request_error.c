@@ -185,7 +185,7 @@ static int put_details(struct request *r, const struct reason *reason, struct bu
 
 static struct error_type type_of(enum api_code code, unsigned status)
 {
-    return (struct error_type){.status = status & 0x3ff, .code = code & 0x1f};
+    return (struct error_type){.status = (uint16_t)status, .code = (uint8_t)code};
 }
 
 /* The message of an exception may hold a query or a value, so a client reads only the code, as in Phoenix. */

@@ -11,6 +11,8 @@ enum step stage_permission(struct request *r, struct asked *a, struct failure *f
 /* Opens a call of a hook with own arguments before its own. NULL: nobody takes it. Then *why is CALL_CONNECTING if
  * a node is being connected, CALL_ABSENT if all nodes lack the hook, and something else otherwise. */
 struct buf *hook_begin(const struct request *r, const struct mfa *hook, uint32_t own, enum call_outcome *why);
+/* Forgets the Request that the before hook gave, so that the client's payload counts again. */
+void hook_forget(struct request *r);
 /* Says for the log why a hook has failed that gave no reason. */
 const char *hook_words(enum call_outcome outcome);
 

@@ -254,7 +254,7 @@ static int begin(struct request *r, const struct response *resp, struct slice te
     buf_add_slice(&w->request_id, request_text(r, r->request_id));
     if (!gw->o.client.push_form(gw->o.client.ctx, r->channel, &w->form) || !buf_ok(&w->request_id) ||
         !buf_ok(&w->form.head) || !buf_ok(&w->form.tail) || !take_structs(c, r)) {
-        r->json.overrides_wanted = false;
+        structs_need_no_overrides(r);
         conversion_free(c);
         return BG_EGONE;
     }
@@ -276,7 +276,8 @@ static void give_structs(struct gateway *gw, struct work *w)
 static int deliver(struct request *r, struct work *w, struct err *e)
 {
     const struct client_ops *client = &r->gw->o.client;
-    r->json.overrides_wanted = r->json.overrides_wanted && w->overrides_asked;
+    if (!w->overrides_asked)
+        structs_need_no_overrides(r);
     if (w->rc == BG_EMORE)
         give_structs(r->gw, w);
     if (w->rc != BG_OK)

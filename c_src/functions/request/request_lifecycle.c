@@ -5,13 +5,13 @@
 
 #include "request_after.h"
 #include "request_backlog.h"
+#include "request_held.h"
 #include "request_large.h"
 #include "request_link.h"
 #include "request_order.h"
 #include "request_report.h"
 #include "request_share.h"
-
-enum { POOL_MAX = 1024 /* pooled requests */ };
+#include "request_state.h"
 
 static void request_fini(struct request *r)
 {
@@ -23,25 +23,21 @@ static void request_fini(struct request *r)
     buf_fini(&r->text);
     buf_fini(&r->args);
     backlog_forget(r);
-    buf_fini(&r->held);
+    buf_fini(&r->held.bytes);
     large_forget(r);
 }
 
 static struct request *pool_take(struct gateway *gw)
 {
-    struct request *r = gw->pool;
-    if (!r) {
-        r = calloc(1, sizeof(*r));
-        if (!r)
-            return NULL;
-        list_init(&r->in_channel);
-        list_init(&r->in_queue);
-        list_init(&r->waits);
-        r->gw = gw;
-        return r;
-    }
-    gw->pool = r->next_free;
-    gw->pooled--;
+    if (gw->pooled > 0)
+        return gw->pool[--gw->pooled];
+    struct request *r = calloc(1, sizeof(*r));
+    if (!r)
+        return NULL;
+    list_init(&r->in_channel);
+    list_init(&r->share.in_queue);
+    list_init(&r->waits);
+    r->gw = gw;
     return r;
 }
 
@@ -52,9 +48,19 @@ static void pool_give(struct gateway *gw, struct request *r)
         free(r);
         return;
     }
-    r->next_free = gw->pool;
-    gw->pool = r;
-    gw->pooled++;
+    gw->pool[gw->pooled++] = r;
+}
+
+/* The other parts are left clear by request_finish(). */
+static void clear_parts(struct request *r)
+{
+    r->tries = (struct request_tries){0};
+    r->stream = (struct request_stream){0};
+    r->hook = (struct request_hook){0};
+    r->raised = (struct request_raised){0};
+    r->after = (struct request_after){0};
+    r->structs = (struct request_structs){0};
+    r->telemetry = (struct request_telemetry){0};
 }
 
 struct request *request_take(struct gateway *gw, handle_t channel, struct request_list *waiting,
@@ -70,30 +76,21 @@ struct request *request_take(struct gateway *gw, handle_t channel, struct reques
     r->waiting = waiting;
     r->asker = waiting->asker ? waiting->asker : &gw->others;
     r->channel = channel;
-    r->call = r->stream = HANDLE_NONE;
-    r->stage = 0;
-    r->is_mixed = false;
-    r->restarts = 0;
-    r->nodes_waits = 0;
-    r->traced = 0;
-    r->told = false;
-    r->dispatched = r->failed = false;
-    r->sent = r->ran = r->stopped = false;
-    r->stream_pid = (struct span){0, 0};
-    r->after = NULL;
-    r->after_asked = false;
-    r->error = (struct error_type){0};
-    r->json = (struct structs_state){0};
+    request_begin(r);
+    clear_parts(r);
     r->since_us = gw->o.timers->now_us;
-    r->result = RESULT_DROPPED;
-    r->span = 0;
-    r->round = r->chunks = 0;
-    r->args_count = 0;
-    r->link_until_us = 0;
     r->payload = (struct span){0, 0};
-    r->hooked_len = 0;
+    r->args_count = 0;
+    r->is_mixed = false;
+    r->nodes_waits = 0;
     r->candidate_count = r->candidate_next = 0;
-    r->lacking = 0;
+    r->call = HANDLE_NONE;
+    r->link_until_us = 0;
+    r->result = RESULT_DROPPED;
+    r->failed = false;
+    r->span = 0;
+    r->traced = 0;
+    r->error = (struct error_type){0};
     buf_reset(&r->text);
     buf_reset(&r->args);
     return r;
@@ -148,17 +145,13 @@ void request_finish(struct request *r)
     if (r->order != ORDER_NONE)
         order_leave(r);
     share_leave(r);
-    if (r->stream != HANDLE_NONE) {
-        gw->o.stream.close(gw->o.stream.ctx, r->stream);
-        r->stream = HANDLE_NONE;
-        r->streaming = r->producer_gone = r->timed_out = false;
+    if (request_has_stream(r)) {
+        gw->o.stream.close(gw->o.stream.ctx, r->stream.process);
         backlog_forget(r);
     }
-    if (r->held.cap > 0) {
-        buf_fini(&r->held);
-        large_forget(r);
-    }
-    if (r->place != PLACE_NONE || r->runs)
+    if (answer_is_held(r))
+        held_forget(r);
+    if (r->share.place != PLACE_NONE || r->share.has_started)
         share_release(r); /* the last to tell of it: what it bears is needed until here */
     fun_config_unref(r->fc);
     r->fc = NULL;
@@ -166,6 +159,7 @@ void request_finish(struct request *r)
     r->nodes = NULL;
     buf_shrink(&r->text, REQUEST_KEEP_BYTES);
     buf_shrink(&r->args, REQUEST_KEEP_BYTES);
+    request_enter(r, REQUEST_FREE);
     if (r->self == HANDLE_NONE)
         return;
     slots_remove(&gw->requests, r->self);
@@ -186,8 +180,8 @@ void requests_free(struct gateway *gw)
         list_remove(&r->in_channel);
         request_fini(r);
     }
-    while ((r = gw->pool) != NULL) {
-        gw->pool = r->next_free;
+    while (gw->pooled > 0) {
+        r = gw->pool[--gw->pooled];
         request_fini(r);
         free(r);
     }

@@ -74,12 +74,12 @@ enum step stage_rate_limit(struct request *r, struct asked *a, struct failure *f
 {
     struct gateway *gw = r->gw;
     struct rate_result res;
-    if (!gw->o.limiter || r->restarts > 0 || (!r->told && rate_limiter_is_idle(gw->o.limiter)))
+    if (!gw->o.limiter || r->progress.restarts > 0 || (!r->telemetry.is_on && rate_limiter_is_idle(gw->o.limiter)))
         return STEP_NEXT;
     const struct rate_subject s = subject_of(r, a);
-    uint64_t since_us = r->told ? clock_now_us() : 0;
+    uint64_t since_us = r->telemetry.is_on ? clock_now_us() : 0;
     enum rate_verdict verdict = rate_limiter_check(gw->o.limiter, gw->o.timers->now_us, &s, &res);
-    if (r->told)
+    if (r->telemetry.is_on)
         tell_limit(r, verdict, &res, verdict == RATE_LIMITED ? log_value(res.refused.limit, &s) : SLICE_NONE, since_us);
     if (res.dry.limit) {
         metric_inc(gw->o.metrics, METRIC_REQUESTS_RATE_DRY_RUN);

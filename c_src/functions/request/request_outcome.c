@@ -15,7 +15,7 @@ static void count(const struct request *r, uint64_t client, enum outcome how, co
     outcome_add(all, &a, fc ? OUTCOME_OK : how, reason);
     if (!fc)
         return;
-    const struct slice node = r->sent ? call_node_now(r) : SLICE_NONE;
+    const struct slice node = r->tries.was_sent ? call_node_now(r) : SLICE_NONE;
     a = (struct attempt){ATTEMPT_CALL, fc->request_type, fc->service, fc->attempt_key, a.client, node};
     if (!a.key)
         fc->attempt_key = attempt_key(&a);
@@ -60,8 +60,8 @@ void request_count_end(const struct request *r, uint64_t took_us)
     const struct outcomes *all = r->gw->o.metrics->outcomes;
     if (!all)
         return;
-    if (r->result == RESULT_OK || (r->result == RESULT_DROPPED && r->streaming))
+    if (r->result == RESULT_OK || (r->result == RESULT_DROPPED && request_is(r, REQUEST_STREAMING)))
         count(r, asker_client(r->asker), OUTCOME_OK, NULL);
-    else if (r->result == RESULT_DROPPED && !r->dispatched && took_us >= outcome_patience_us(all))
+    else if (r->result == RESULT_DROPPED && !r->progress.is_acknowledged && took_us >= outcome_patience_us(all))
         count(r, asker_client(r->asker), OUTCOME_ABANDONED, "the function has not answered");
 }

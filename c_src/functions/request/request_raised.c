@@ -1,7 +1,4 @@
-/*
- * request_raised.c: see request_raised.h. Only a node knows its implementations of Plug.Exception. The reason is kept
- * in request.args, since a request whose hook has raised never gets arguments.
- */
+/* request_raised.c: see request_raised.h. Only a node knows its implementations of Plug.Exception. */
 #include "request_raised.h"
 
 #include "request_share.h"
@@ -15,11 +12,11 @@ static bool read_exception(struct slice reason, struct slice *exception)
 
 static bool keep_reason(struct request *r, struct slice reason)
 {
-    if (r->args.len == 0 && asker_fits(r->asker, &r->gw->kept, reason.len)) {
-        buf_add_slice(&r->args, reason);
+    if (r->raised.reason.len == 0 && asker_fits(r->asker, &r->gw->kept, reason.len)) {
+        r->raised.reason = request_keep(r, reason);
         share_weigh(r);
     }
-    return r->args.len > 0 && buf_ok(&r->args);
+    return r->raised.reason.len > 0 && buf_ok(&r->text);
 }
 
 bool raised_ask(struct request *r, struct slice node, struct slice reason, call_done_fn *done)
@@ -38,7 +35,7 @@ bool raised_ask(struct request *r, struct slice node, struct slice reason, call_
                                         .done = done,
                                         .owner = r->gw,
                                         .tag = r->self};
-    r->call = buf_ok(&question) ? node_json_ask(&r->gw->o.call, node, &call, &r->json.step) : HANDLE_NONE;
+    r->call = buf_ok(&question) ? node_json_ask(&r->gw->o.call, node, &call, &r->raised.step) : HANDLE_NONE;
     buf_fini(&question);
     return r->call != HANDLE_NONE;
 }
@@ -48,7 +45,7 @@ int raised_read(struct request *r, enum call_outcome outcome, struct slice value
     struct slice json, key, item;
     struct json_iter it;
     struct err why;
-    int rc = node_json_read(outcome, value, &r->json.step, &json, &why);
+    int rc = node_json_read(outcome, value, &r->raised.step, &json, &why);
     if (rc != BG_OK)
         return rc;
     if (json_kind(json) != JSON_ARRAY)
@@ -57,7 +54,6 @@ int raised_read(struct request *r, enum call_outcome outcome, struct slice value
     double status = json_iter_next(&it, &key, &item) && json_kind(item) == JSON_NUMBER ? json_number_double(item) : 0;
     if (status < 400 || status > 499)
         return BG_EINVAL;
-    r->error =
-        (struct error_type){.status = (unsigned)status & 0x3ff, .code = api_code_of_status((unsigned)status) & 0x1f};
+    r->error = (struct error_type){.status = (uint16_t)status, .code = (uint8_t)api_code_of_status((unsigned)status)};
     return BG_OK;
 }

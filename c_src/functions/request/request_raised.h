@@ -15,7 +15,7 @@ int raised_read(struct request *r, enum call_outcome outcome, struct slice value
 /* Returns the reason that raised_ask() has kept. */
 static inline struct slice raised_reason(const struct request *r)
 {
-    return buf_slice(&r->args);
+    return request_text(r, r->raised.reason);
 }
 
 #endif

@@ -11,7 +11,7 @@ struct slice request_user(struct gateway *gw, const struct asked *a)
 
 void request_take_session(const struct request *r, struct asked *a)
 {
-    bool overrides = r->override && !r->hooked_len; /* A payload that a hook gave keeps the hook's user. */
+    bool overrides = r->override && !r->hook.request.len; /* A payload that a hook gave keeps the hook's user. */
     a->overridden = overrides && a->who->user_id.len > 0;
     if (overrides && !a->overridden)
         a->f.user_id = SLICE_NONE;
@@ -37,8 +37,7 @@ static uint32_t read_roles(struct slice term, struct slice *roles)
 
 static struct slice hooked_request(const struct request *r)
 {
-    const struct span span = {r->payload.at + r->payload.len, r->hooked_len};
-    return r->hooked_len && buf_ok(&r->text) ? request_text(r, span) : SLICE_NONE;
+    return r->hook.request.len && buf_ok(&r->text) ? request_text(r, r->hook.request) : SLICE_NONE;
 }
 
 const struct session *request_session(const struct request *r)
@@ -47,7 +46,7 @@ const struct session *request_session(const struct request *r)
     struct gateway *gw = r->gw;
     const struct line *line = line_of(r);
     const struct session *who = line ? &line->who : gw->o.client.session(gw->o.client.ctx, r->channel);
-    if (!who || !r->hooked_len || !term_map_get(hooked_request(r), "user_roles", &roles))
+    if (!who || !r->hook.request.len || !term_map_get(hooked_request(r), "user_roles", &roles))
         return who;
     gw->hook_session = *who;
     gw->hook_session.roles = gw->hook_roles;
@@ -57,7 +56,8 @@ const struct session *request_session(const struct request *r)
 
 void request_recall(const struct request *r, const struct session *who, struct asked *a)
 {
-    *a = (struct asked){.payload = request_text(r, r->payload), .hooked = hooked_request(r), .who = who};
+    struct span payload = r->hook.request.len ? r->hook.payload : r->payload;
+    *a = (struct asked){.payload = request_text(r, payload), .hooked = hooked_request(r), .who = who};
     request_fields_read(a->payload, &a->f);
     request_take_session(r, a);
 }

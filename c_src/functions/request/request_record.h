@@ -7,7 +7,8 @@
  *   error                             typed errors
  *   answer                            the frames to the client
  *   lifecycle                         the one exit, which releases what the files below hold for a request
- *   order, line, share, backlog       places and queues
+ *   state                             the transitions between a request's states, and its restart
+ *   order, line, held, share, backlog   places, queues and what is kept
  *   large                             results that are converted on another thread
  *   after, structs, hook, raised, limit, native, choice, nodes, spec, link    questions and checks
  * Any of them may report (request_report.h). What waited goes back up only through a callback, mostly request.go_on.
@@ -34,6 +35,7 @@ enum {
     CANDIDATES_MAX = 32,         /* nodes tried for one request */
     TIMEOUT_INFINITY_MS = 25000, /* E-181 */
     REQUEST_KEEP_BYTES = 1024,   /* memory a pooled request keeps in each buffer */
+    POOL_MAX = 1024,             /* pooled requests */
     INSPECT_MAX = 2048,          /* bytes of an inspected reason */
     HOOK_ROLES_MAX = 256         /* roles that a hook may give; more are dropped, which only takes rights away */
 };
@@ -46,10 +48,9 @@ struct span {
 
 /* What a client reads of an error beside its text, with typed_errors. */
 struct error_type {
-    uint32_t details_at; /* place of the details, as raw JSON, in the request's text */
-    unsigned details_len : 17;
-    unsigned status : 10; /* 0, like the code, unless the function has chosen it */
-    unsigned code : 5;
+    struct span details; /* raw JSON */
+    uint16_t status;     /* 0, like the code, unless the function has chosen it */
+    uint8_t code;        /* enum api_code */
 };
 
 /* Tells whether the error is an expected answer, and no failure of the service. */
@@ -90,6 +91,7 @@ enum step {
     STEP_NEXT,
     STEP_WAITS,  /* wait for request.go_on, then the next stage */
     STEP_AGAIN,  /* wait for request.go_on, then this stage again */
+    STEP_ANEW,   /* wait for request.go_on, then the first stage */
     STEP_FAILED, /* with the failure filled in, whose texts last until the next stage runs */
     STEP_LEFT    /* only in request.c: handed on, so the record may be another request's */
 };
@@ -98,25 +100,44 @@ struct request;
 /* Continues a request after a wait. f is NULL unless the wait has failed. The request may have ended afterwards. */
 typedef void go_on_fn(struct request *r, const struct failure *f);
 
+/* Where a request is in its life. request_state.c has the transitions. */
+enum __attribute__((packed)) request_state {
+    REQUEST_FREE,      /* in the pool of records */
+    REQUEST_CHECKING,  /* in the stages before its call, which may ask nodes */
+    REQUEST_IN_LINE,   /* behind earlier requests of its channel (E-012) */
+    REQUEST_QUEUED,    /* waiting for a place (E-210) */
+    REQUEST_CALLING,   /* with its call under way, or waiting for a node or for a retry */
+    REQUEST_STREAMING, /* passing on what its producer sends, after the first call has returned */
+    REQUEST_ANSWERING, /* with its outcome known, and the last answer on its way */
+    REQUEST_STATES
+};
+
+/* The steps of REQUEST_CHECKING, in their order (E-037). */
+enum __attribute__((packed)) stage {
+    STAGE_CONFIG,
+    STAGE_NODES,
+    STAGE_BEFORE_HOOK,
+    STAGE_HOOKS_NODES,
+    STAGE_PERMISSION,
+    STAGE_RATE_LIMIT,
+    STAGE_ROOM,
+    STAGE_DISPATCH,
+    STAGE_ARGUMENTS,
+    STAGE_CALL,
+    STAGES
+};
+
 /* Of a request on a channel with in_order, until it has had its reply. */
-enum order { ORDER_NONE, ORDER_WAITS, ORDER_FIRST };
+enum __attribute__((packed)) order { ORDER_NONE, ORDER_WAITS, ORDER_FIRST };
 
 /* Of a request that runs beside its channel. */
-enum place { PLACE_NONE, PLACE_AWAITED, PLACE_HELD };
+enum __attribute__((packed)) place { PLACE_NONE, PLACE_AWAITED, PLACE_HELD };
 
 /* The requests of one asker that wait for a place. There while he holds any of gateway.queue. */
 struct waiting {
     struct asker *asker;
     struct list requests; /* the oldest first */
     struct list turn;     /* in gateway.turns while there are requests */
-};
-
-/* How far a request has got with the structs of its result: see request_structs.c. */
-struct structs_state {
-    uint8_t overrides : TERM_STRUCT_FORMS; /* result of term_structs.overridden, once known */
-    bool overrides_known : 1;
-    bool overrides_wanted : 1; /* whether the node must be asked for them before the result can be written */
-    enum node_json_step step;  /* private to node_json_ask() */
 };
 
 /* The struct forms for which a node implements Nestru.Encoder. */
@@ -126,88 +147,163 @@ struct node_overrides {
     uint8_t forms;
 };
 
+/* Each of the following parts of a request is written only by the file that it names, and begins all zero. */
+
+/* request_state.c */
+struct request_progress {
+    uint64_t left_digest; /* digest of the FunConfig that it had before its last restart */
+    enum request_state state;
+    enum stage stage;     /* the next to run */
+    uint8_t restarts;     /* times that it has begun again with another FunConfig */
+    bool is_acknowledged; /* whether an async, stream or none request has had its reply */
+};
+
+/* request_share.c */
+struct request_share {
+    struct list in_queue; /* entry in its asker's list, while it waits for a place */
+    size_t weight;        /* bytes of gateway.kept */
+    enum place place;
+    uint8_t pool;     /* index in gateway.pools, once it waits for a place */
+    bool has_started; /* whether it has had its place, and counts as running in its pool */
+};
+
+/* request_call.c */
+struct request_tries {
+    uint64_t called_us; /* time of the last call */
+    uint32_t round;     /* round of retry, from 0 */
+    uint16_t lacking;   /* nodes of this round that do not have the function */
+    bool was_sent;      /* whether the function has been called on some node */
+    bool may_have_run;  /* whether it may have run there, even if the call failed */
+};
+
+/* request_stream.c */
+struct request_stream {
+    handle_t process;      /* HANDLE_NONE: it is no stream, or is not open yet */
+    uint32_t chunks;       /* chunks that the client was sent */
+    bool is_producer_gone; /* an end that waits for the first call or for the backlog */
+    bool has_timed_out;    /* an end that waits for the backlog */
+    bool was_stopped;      /* a stop that came before the stream's turn */
+};
+
+/* request_hook.c */
+struct request_hook {
+    struct span request; /* the Request that the before hook gave, as a term; len 0: none did */
+    struct span payload; /* the same as JSON, for the gateway's own rules */
+    uint8_t absent;      /* nodes that had only just come up, and lacked the hook or callback */
+};
+
+/* request_raised.c */
+struct request_raised {
+    struct span reason; /* what a hook or callback has raised, while its node is asked for the status */
+    enum node_json_step step;
+};
+
+/* request_after.c */
+struct request_after {
+    struct after_hook *hook; /* the hook whose question request.call is; NULL: none */
+    bool was_asked;          /* whether after_execute has been shown the answer */
+};
+
+/* request_structs.c */
+struct request_structs {
+    uint32_t asked;    /* structs in the question that is under way */
+    uint8_t overrides; /* result of term_structs.overridden, once known */
+    bool overrides_known;
+    bool overrides_wanted;    /* whether the node must be asked for them before the result can be written */
+    enum node_json_step step; /* private to node_json_ask() */
+};
+
+/* What a request holds while a node is asked about it, or another thread converts it. */
+enum __attribute__((packed)) held_kind {
+    HELD_NOTHING,
+    HELD_RESULT,      /* the result of the last answer, as a term */
+    HELD_ERROR,       /* the error of the last answer, as text */
+    HELD_RETURNED,    /* a value that the function has returned, which may be a typed error */
+    HELD_RAISED,      /* the reason with which its call has ended, likewise */
+    HELD_FIRST_CHUNK, /* the value of a stream's first call */
+    HELD_MESSAGE      /* a message of a stream's producer */
+};
+
+/* request_held.c */
+struct request_held {
+    struct buf bytes; /* the value, unless it is in request.large */
+    enum held_kind kind;
+    uint8_t failure; /* enum failure_kind, of HELD_ERROR */
+    bool can_retry;  /* likewise */
+};
+
+/* request_telemetry.c */
+struct request_telemetry {
+    uint64_t came_us;    /* time of its first event */
+    uint64_t started_us; /* start of the before hook or task that runs */
+    struct span facts;   /* pairs of a map: whose request it is, and for what */
+    struct span error;   /* text of the error with which it was answered */
+    bool is_on;          /* whether handlers are told of it */
+};
+
 struct request {
-    struct list in_channel;
-    struct list in_queue; /* linked while it waits for a place, in the list of its asker */
-    struct list waits;    /* linked while it waits for a connection, or for nodes */
-    union {
-        go_on_fn *go_on;
-        struct request *next_free; /* while it is in the pool */
-    };
-    uint64_t link_until_us;       /* how long it may; 0: it never has */
-    struct request_list *waiting; /* the list of its channel, which outlives it */
-    struct asker *asker;          /* so does he */
-    size_t weight;                /* bytes of gateway.kept */
     struct gateway *gw;
     handle_t self; /* HANDLE_NONE for the spare, which only carries a refusal */
+    struct request_progress progress;
+
+    /* Who asks. */
     handle_t channel;
-    handle_t call;
-    handle_t stream;
-    struct timer timer; /* the end of the wait for a place, the pause before a retry, or the end of a stream */
-    struct fun_config *fc;
-    struct after_hook *after; /* call is its question; NULL: another, or none */
-    uint8_t stage;            /* the next to run */
-    bool dispatched;          /* async, stream and none have had their reply */
-    bool runs;                /* beside its channel, and has begun */
-    bool override;            /* E-002, the channel's rule */
-    bool streaming;           /* the initial call has returned */
-    bool producer_gone : 1;   /* before it has, or while its backlog waits */
-    bool timed_out : 1;       /* while its backlog waits */
-    bool stopped : 1;         /* a stream that its client has stopped before its turn */
-    bool null_is_absent : 1;  /* E-2302, the channel's rule */
-    unsigned order : 2;       /* enum order */
-    bool after_asked : 1;     /* after_execute has been shown the answer */
-    bool is_latest : 1;       /* no version of the client's */
-    bool is_mixed : 1;        /* nodes that were chosen among different offers */
-    unsigned restarts : 2;    /* times that it has begun again with another FunConfig */
-    unsigned nodes_waits : 2; /* waits for a nodes function (E-160) */
-    bool sent;                /* the function has been called on some node... */
-    bool ran;                 /* ...and may have run there, although the call failed */
-    bool failed;              /* answered with an error */
-    bool told;                /* telemetry is told of it */
-    uint8_t result;           /* enum request_result; while it runs, what it would be if it ended now */
-    uint8_t place;            /* enum place */
-    uint16_t lacking;         /* nodes of this round that do not have the function */
-    uint8_t absent;           /* nodes that had only just come up and did not have what was asked */
-    uint8_t pool;             /* of gateway.pools, once it waits for a place */
-    uint32_t traced;          /* a bit for each trace that wants to see it */
-    struct buf text;          /* raw JSON that must outlive the frame */
+    struct list in_channel;
+    struct request_list *waiting; /* the list of its channel, which outlives it */
+    struct asker *asker;          /* its asker, who outlives it too */
+    uint64_t since_us;            /* time of its arrival, by the loop's clock */
+
+    /* What is asked. */
+    struct buf text; /* raw JSON and terms that must outlive the frame; the spans refer to it */
     struct span ref;
     struct span request_id;
     struct span request_type;
-    struct span payload;     /* len 0: not kept; that of a hook has the span of the client's before it */
-    uint32_t hooked_len;     /* of the Request that a hook gave, which follows payload; 0: none did */
-    uint32_t epoch;          /* of the offers, when its FunConfig was looked up */
-    struct span stream_pid;  /* of args: the stream's pid; len 0: the function is not told */
-    struct buf args;         /* the call's argument terms, kept for the next node */
-    struct backlog *backlog; /* NULL: no message of its stream waits */
-    struct buf held;         /* see answer_hold() */
-    struct large *large;     /* a large value that is held, see request_large.c; NULL: none */
-    uint32_t structs_asked;
-    struct structs_state json;
+    struct span payload; /* the client's, behind all other texts of its arrival; len 0: not kept */
+    struct fun_config *fc;
+    struct buf args; /* the call's argument terms, kept for the next node */
     uint16_t args_count;
-    union {
-        uint32_t called_us;   /* time of the last call, without the higher half: calls take under an hour */
-        uint32_t left_config; /* after a restart, the lower half of its former FunConfig's digest */
-    };
-    uint32_t round; /* of retry, from 0 */
-    uint16_t span;  /* its place in gateway.spans; 0: it is not sampled */
+    bool override;       /* E-002, the channel's rule */
+    bool null_is_absent; /* E-2302, the channel's rule */
+    bool is_latest;      /* whether the client has named no version */
+
+    /* Where it goes. */
+    bool is_mixed;       /* whether its nodes were chosen among different offers */
+    uint8_t nodes_waits; /* waits for a nodes function (E-160) */
     uint8_t candidate_count;
     uint8_t candidate_next;
     uint16_t candidate[CANDIDATES_MAX]; /* indices into request_nodes(), in the order to try */
-    uint32_t chunks;                    /* that a stream has sent */
+    uint32_t epoch;                     /* epoch of the offers, when its FunConfig was looked up */
     struct node_list *nodes;            /* what the config's {M, F, A} gave; NULL: the config's own list */
-    uint64_t since_us;                  /* when it came, by the loop's clock */
-    uint64_t came_us;                   /* this and what follows while told only */
-    uint64_t step_us;                   /* when the hook was asked, or the task has begun */
-    struct span facts;                  /* pairs of a map: whose request it is, and for what */
-    union {
-        struct error_type error; /* until the last answer is pushed */
-        struct span failure;     /* then the text of the error, once failed */
-    };
+
+    /* What it waits for. */
+    go_on_fn *go_on;
+    handle_t call;
+    struct timer timer;      /* the timeout or pause of its state */
+    struct list waits;       /* entry in the list of those that wait for a connection, or for nodes */
+    uint64_t link_until_us;  /* end of its wait for a connection; 0: it has not waited */
+    struct backlog *backlog; /* NULL: no message of its stream waits */
+    struct large *large;     /* a large value that is held, see request_large.c; NULL: none */
+    enum order order;
+
+    /* How it ends, and who is told. */
+    uint8_t result;  /* enum request_result; while it runs, what it would be if it ended now */
+    bool failed;     /* whether it was answered with an error */
+    uint16_t span;   /* its place in gateway.spans; 0: it is not sampled */
+    uint32_t traced; /* a bit for each trace that wants to see it */
+    struct error_type error;
+
+    struct request_share share;
+    struct request_tries tries;
+    struct request_stream stream;
+    struct request_hook hook;
+    struct request_raised raised;
+    struct request_after after;
+    struct request_structs structs;
+    struct request_held held;
+    struct request_telemetry telemetry;
 };
 
-_Static_assert(sizeof(struct request) <= 512, "100,000 in flight take 50 MB, texts and terms not counted");
+_Static_assert(sizeof(struct request) <= 640, "100,000 in flight take 64 MB, texts and terms not counted");
 
 /* The requests in order of a channel that has ended, with a copy of its session. */
 struct line {
@@ -231,7 +327,7 @@ struct gateway {
     struct open_spans *spans; /* NULL: nobody wants any */
     struct node_exports *exports;
     struct slots requests;
-    struct request *pool;
+    struct request *pool[POOL_MAX]; /* records for later requests */
     uint32_t pooled;
     struct request spare; /* for the answer to a request that found no place */
     struct common in_flight;
@@ -312,17 +408,41 @@ static inline struct span request_keep(struct request *r, struct slice raw)
     return s;
 }
 
+/* Keeps the client's payload, unless it is kept already. */
+static inline void request_keep_payload(struct request *r, struct slice payload)
+{
+    if (r->payload.len == 0)
+        r->payload = request_keep(r, payload);
+}
+
 /* Keeps the details of an error, which have at most ERROR_DETAILS_MAX bytes. */
 static inline void request_keep_details(struct request *r, struct slice json, struct error_type *type)
 {
-    type->details_at = request_keep(r, json).at;
-    type->details_len = (buf_ok(&r->text) ? json.len : 0) & 0x1ffff;
+    struct span details = request_keep(r, json);
+    type->details = buf_ok(&r->text) ? details : (struct span){0, 0};
 }
 
 /* Returns the request behind a call's or a stream's tag, or NULL when it has ended. */
 static inline struct request *request_find(const struct gateway *gw, uint64_t tag)
 {
     return slots_get(&gw->requests, tag);
+}
+
+static inline bool request_is(const struct request *r, enum request_state state)
+{
+    return r->progress.state == state;
+}
+
+/* Returns whether the request has the process of a stream. */
+static inline bool request_has_stream(const struct request *r)
+{
+    return r->stream.process != HANDLE_NONE;
+}
+
+/* Returns whether the request holds a value. */
+static inline bool answer_is_held(const struct request *r)
+{
+    return r->held.kind != HELD_NOTHING;
 }
 
 /* Returns the line that the request is in, or NULL while it has its channel. */

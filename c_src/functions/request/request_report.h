@@ -1,4 +1,4 @@
-/* request_report.h: the log, traces, spans and telemetry. They read a request and never change it. */
+/* request_report.h: the log, traces, spans and telemetry. Of a request they write only request.telemetry. */
 #ifndef BEAMGATE_REQUEST_REPORT_H
 #define BEAMGATE_REQUEST_REPORT_H
 
@@ -54,11 +54,13 @@ void span_called(const struct request *r);
 void span_returned(const struct request *r, const char *error);
 void span_end(const struct request *r);
 
-/* request_telemetry.c is called only for requests that are told of (r->told), but for the first and the last. */
+/* request_telemetry.c is called only for requests with telemetry.is_on, but for the first two and the last. */
 /* Reports that the request cannot be decoded, and why. */
 void tell_undecoded(const struct request *r, struct slice reason);
-/* A request that can be read: the first event. */
-void tell_start(const struct request *r);
+/* A request that can be read: the first event. It turns telemetry on for the request, unless memory is short. */
+void tell_start(struct request *r, const struct asked *a);
+/* Keeps the text of the error with which the request is answered, for the end of its task. */
+void tell_keep_error(struct request *r, struct slice text);
 /* Reports the Response, as the library's executor means it: a result, an acknowledgement or an error. */
 void tell_stop(const struct request *r);
 /* Reports that the request did not run because of its arguments, which raises in the library. */
@@ -67,7 +69,7 @@ void tell_exception(const struct request *r, struct slice reason);
 void tell_stream_end(const struct request *r, struct slice text, enum failure_kind why);
 /* Reports that the user lacks permission or, when f says more, that nobody could decide. */
 void tell_denied(const struct request *r, const struct failure *f);
-/* Another round begins in so many ms; r->round is that of the one that failed. */
+/* Another round begins in so many ms; r->tries.round is that of the one that failed. */
 void tell_retry(const struct request *r, uint64_t backoff_ms);
 /* No round is left. */
 void tell_exhausted(const struct request *r, struct slice reason);
@@ -76,11 +78,11 @@ void tell_limit(const struct request *r, enum rate_verdict verdict, const struct
                 uint64_t since_us);
 /* A hook is asked, and has answered, perhaps after the request has ended. value is the reason unless it returned. */
 enum hook_kind { HOOK_BEFORE, HOOK_AFTER };
-void tell_hook_start(const struct request *r, enum hook_kind kind);
+void tell_hook_start(struct request *r, enum hook_kind kind);
 void tell_hook_end(struct telemetry *t, const struct fun_config *fc, enum hook_kind kind, uint64_t since_us,
                    enum call_outcome outcome, struct slice value);
 /* Report that an async request has got one of the limited places, and that it gives the place back. */
-void tell_task_start(const struct request *r);
+void tell_task_start(struct request *r);
 void tell_task_end(const struct request *r);
 /* The breaker of the node has opened, or is closed again. */
 void tell_breaker(const struct gateway *gw, struct slice node, bool open);

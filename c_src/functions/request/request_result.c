@@ -4,6 +4,7 @@
 #include "request_answer.h"
 #include "request_code.h"
 #include "request_nodes.h"
+#include "request_state.h"
 
 /* {ok, X} counts as X. When it fails its failure is the answer, never what it was there to change. */
 static void on_encoder_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
@@ -47,6 +48,7 @@ void finish_value(struct request *r, struct slice value)
 {
     static const struct failure unasked = {
         .kind = FAILURE_ENCODER, .what = "result_encoder cannot be run", .words = "its node cannot be asked"};
+    request_enter(r, REQUEST_ANSWERING);
     if (!r->fc->result_encoder.present || !answer_is_heard(r))
         finish_response(r, &(struct response){.result_term = value});
     else if (!encode_result(r, value))

@@ -19,7 +19,8 @@
 #include "request_large.h"
 #include "request_report.h"
 
-/* Askers who wait and may have nothing more are passed over, but not thousands of them for each place that gets free. */
+/* Askers who wait and may have nothing more are passed over, but not thousands of them for each place that gets free.
+ */
 enum { PASSED_OVER_MAX = 32 };
 
 /* True when a limit says no; without limits the shares are all there is. */
@@ -67,10 +68,12 @@ static enum metric counter_of_scope(const struct request_list *waiting, uint32_t
 {
     if (waiting->count >= max)
         return METRIC_LIMIT_CHANNEL_IN_FLIGHT;
-    return waiting->of_socket && *waiting->of_socket >= max ? METRIC_LIMIT_SOCKET_IN_FLIGHT : METRIC_LIMIT_USER_IN_FLIGHT;
+    return waiting->of_socket && *waiting->of_socket >= max ? METRIC_LIMIT_SOCKET_IN_FLIGHT
+                                                            : METRIC_LIMIT_USER_IN_FLIGHT;
 }
 
-bool share_has_room(const struct gateway *gw, const struct request_list *waiting, const struct session *who, size_t bytes)
+bool share_has_room(const struct gateway *gw, const struct request_list *waiting, const struct session *who,
+                    size_t bytes)
 {
     const struct asker *a = waiting->asker ? waiting->asker : &gw->others;
     if (waiting->closing)
@@ -95,8 +98,8 @@ static void count_in_flight(struct request *r, uint32_t by)
 /* Less is more than SIZE_MAX: the sums come out right. */
 static void set_weight(struct request *r, size_t bytes)
 {
-    asker_take(r->asker, &r->gw->kept, bytes - r->weight);
-    r->weight = bytes;
+    asker_take(r->asker, &r->gw->kept, bytes - r->share.weight);
+    r->share.weight = bytes;
     r->gw->o.metrics->value[METRIC_REQUESTS_KEPT_BYTES] = r->gw->kept.used;
 }
 
@@ -105,7 +108,7 @@ void share_weigh(struct request *r)
     if (!list_linked(&r->in_channel))
         return;
     size_t waiting = (r->backlog ? backlog_weight(r) : 0) + (r->large ? large_weight(r) : 0);
-    set_weight(r, sizeof(*r) + r->text.cap + r->args.cap + r->held.cap + waiting);
+    set_weight(r, sizeof(*r) + r->text.cap + r->args.cap + r->held.bytes.cap + waiting);
 }
 
 void share_enter(struct request *r)
@@ -157,30 +160,28 @@ bool share_reserve(struct request *r)
     bool others_wait = a->waiting && !list_empty(&a->waiting->requests);
     if (!others_wait && asker_fits(a, &gw->places, 1)) {
         asker_take(a, &gw->places, 1);
-        r->place = PLACE_HELD;
+        r->share.place = PLACE_HELD;
     } else if (enter_queue(gw, a)) {
-        r->place = PLACE_AWAITED;
+        r->share.place = PLACE_AWAITED;
     }
-    return r->place != PLACE_NONE;
+    return r->share.place != PLACE_NONE;
 }
 
 static void start(struct request *r)
 {
-    r->runs = true;
-    r->gw->pools[r->pool].running++;
-    if (r->told) {
-        r->step_us = clock_now_us();
+    r->share.has_started = true;
+    r->gw->pools[r->share.pool].running++;
+    if (r->telemetry.is_on)
         tell_task_start(r);
-    }
     r->go_on(r, NULL);
 }
 
 static void leave_queue(struct request *r)
 {
     struct asker *a = r->asker;
-    if (list_linked(&r->in_queue))
-        r->gw->pools[r->pool].queued--;
-    list_remove(&r->in_queue);
+    if (list_linked(&r->share.in_queue))
+        r->gw->pools[r->share.pool].queued--;
+    list_remove(&r->share.in_queue);
     timer_disarm(r->gw->o.timers, &r->timer);
     if (list_empty(&a->waiting->requests))
         list_remove(&a->waiting->turn);
@@ -198,17 +199,18 @@ void share_queue_run(struct gateway *gw)
     if (gw->queue_held)
         return;
     gw->queue_held = true;
-    for (unsigned passed = 0; passed < PASSED_OVER_MAX && common_free(&gw->places) && !list_empty(&gw->turns); passed++) {
+    for (unsigned passed = 0; passed < PASSED_OVER_MAX && common_free(&gw->places) && !list_empty(&gw->turns);
+         passed++) {
         struct waiting *w = container_of(gw->turns.next, struct waiting, turn);
         struct asker *a = w->asker;
         list_remove(&w->turn);
         list_append(&gw->turns, &w->turn);
         if (!asker_fits(a, &gw->places, 1))
             continue;
-        struct request *r = container_of(w->requests.next, struct request, in_queue);
+        struct request *r = container_of(w->requests.next, struct request, share.in_queue);
         leave_queue(r);
         asker_take(a, &gw->places, 1);
-        r->place = PLACE_HELD;
+        r->share.place = PLACE_HELD;
         start(r);
         passed = 0;
     }
@@ -228,14 +230,14 @@ void share_start(struct request *r, go_on_fn *go_on)
 {
     struct gateway *gw = r->gw;
     r->go_on = go_on;
-    r->pool = r->stream != HANDLE_NONE;
-    if (r->place == PLACE_HELD) {
+    r->share.pool = request_has_stream(r);
+    if (r->share.place == PLACE_HELD) {
         start(r);
         return;
     }
-    gw->pools[r->pool].queued++;
+    gw->pools[r->share.pool].queued++;
     struct waiting *w = r->asker->waiting;
-    list_append(&w->requests, &r->in_queue);
+    list_append(&w->requests, &r->share.in_queue);
     if (!list_linked(&w->turn))
         list_append(&gw->turns, &w->turn);
     r->timer.fn = on_waited_too_long;
@@ -244,11 +246,11 @@ void share_start(struct request *r, go_on_fn *go_on)
 
 static void leave_place(struct request *r)
 {
-    if (r->place == PLACE_HELD)
+    if (r->share.place == PLACE_HELD)
         asker_give(r->asker, &r->gw->places, 1);
-    else if (r->place == PLACE_AWAITED)
+    else if (r->share.place == PLACE_AWAITED)
         leave_queue(r);
-    r->place = PLACE_NONE;
+    r->share.place = PLACE_NONE;
 }
 
 void share_place_free(struct request *r)
@@ -259,15 +261,15 @@ void share_place_free(struct request *r)
 
 void share_release(struct request *r)
 {
-    struct gateway_pool *pool = &r->gw->pools[r->pool];
+    struct gateway_pool *pool = &r->gw->pools[r->share.pool];
     leave_place(r);
-    if (!r->runs)
+    if (!r->share.has_started)
         return;
-    r->runs = false;
+    r->share.has_started = false;
     pool->running--;
     pool->executed++;
     pool->failed += r->failed;
-    if (r->told)
+    if (r->telemetry.is_on)
         tell_task_end(r);
 }
 

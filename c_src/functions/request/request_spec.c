@@ -299,14 +299,11 @@ static enum spec_verdict check(struct request *r, struct module_specs *m, const 
     struct gateway *gw = r->gw;
     struct buf details = {.limit = ERROR_DETAILS_MAX};
     struct slice wrong;
-    size_t before = r->args.len;
     buf_reset(&gw->message);
     int rc = arg_shapes_check(shapes, r->fc, r->null_is_absent, &r->args, &gw->message, &wrong,
                               is_on(gw->o.set.typed_errors) ? &details : NULL);
-    if (rc != BG_EINVAL) {
-        r->stream_pid.at += (uint32_t)(r->args.len - before); /* The pid stands behind the client's arguments. */
+    if (rc != BG_EINVAL)
         return rc == BG_OK ? SPEC_FITS : SPEC_UNKNOWN;
-    }
     *f = (struct failure){.kind = FAILURE_ARGUMENTS, .text = buf_slice(&gw->message), .argument = wrong};
     bool waits = false;
     if (m->as_of_us < r->since_us && ask(m)) {
@@ -322,7 +319,7 @@ static enum spec_verdict check(struct request *r, struct module_specs *m, const 
 enum spec_verdict spec_check(struct request *r, struct slice node, struct failure *f)
 {
     /* What may have run is past being refused. */
-    if (r->fc->args_count == 0 || r->ran)
+    if (r->fc->args_count == 0 || r->tries.may_have_run)
         return SPEC_FITS;
     struct module_specs *m = find_or_add(r->gw, node, r->fc->mfa.module);
     if (!m)

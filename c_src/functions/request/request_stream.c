@@ -1,6 +1,6 @@
 /*
- * request_stream.c: requests that are answered in pieces (E-145..E-155). The service sends plain messages to the stream's
- * pid, a process that stands for the request; each becomes a push, in the order they came.
+ * request_stream.c: requests that are answered in pieces (E-145..E-155). The service sends plain messages to the
+ * stream's pid, a process that stands for the request; each becomes a push, in the order they came.
  *
  * A stream ends with exactly one frame whose has_more is false: the producer's last word, its error, the timeout of the
  * config, or the loss of its node. A client that leaves ends it in silence, and the producer's messages are
@@ -8,20 +8,19 @@
  */
 #include "request_stream.h"
 
-#include "functions/rules/breaker.h"
 #include "cluster/discovery/node_exports.h"
+#include "functions/rules/breaker.h"
 #include "request_answer.h"
 #include "request_backlog.h"
 #include "request_error.h"
+#include "request_held.h"
 #include "request_large.h"
 #include "request_lifecycle.h"
 #include "request_report.h"
 #include "request_share.h"
 #include "request_spec.h"
+#include "request_state.h"
 #include "request_structs.h"
-
-/* What is passed on: the value of the initial call, or a message of the producer. */
-enum piece { PIECE_CALLED, PIECE_MESSAGE };
 
 enum delivery {
     DELIVERED,
@@ -56,7 +55,7 @@ static enum delivery push_chunk(struct request *r, const struct response *chunk)
     int rc = request_push(r, chunk, &e);
     if (rc != BG_OK)
         return not_written(r, rc, "part of a stream cannot be sent", &e);
-    r->chunks += chunk->result_term.len > 0;
+    r->stream.chunks += chunk->result_term.len > 0;
     return DELIVERED;
 }
 
@@ -67,7 +66,7 @@ static enum delivery finish_stream(struct request *r, struct slice last)
     if (how != DELIVERED)
         return how;
     r->result = RESULT_OK;
-    if (r->told)
+    if (r->telemetry.is_on)
         tell_stream_end(r, SLICE_NONE, FAILURE_INTERNAL);
     request_finish(r);
     return DELIVERY_ENDED;
@@ -156,8 +155,8 @@ static void on_backlog_done(struct request *r, const struct failure *f)
     static const struct failure gone = {.kind = FAILURE_PRODUCER_GONE};
     if (f)
         finish_failure(r, f);
-    else if (r->producer_gone || r->timed_out)
-        finish_failure(r, r->producer_gone ? &gone : &timed_out);
+    else if (r->stream.is_producer_gone || r->stream.has_timed_out)
+        finish_failure(r, r->stream.is_producer_gone ? &gone : &timed_out);
 }
 
 static bool is_last_word(struct slice msg)
@@ -169,24 +168,25 @@ static bool is_last_word(struct slice msg)
 
 /* While another thread converts a piece, later ones fill the backlog. Before that can overflow, pieces are converted on
  * the loop, which reads nothing meanwhile and so slows the producer down. */
-static bool hold_large(struct request *r, enum piece kind, struct slice bytes)
+static bool hold_large(struct request *r, enum held_kind kind, struct slice bytes)
 {
-    return (kind == PIECE_CALLED || is_last_word(bytes) || backlog_has_room(r, bytes.len)) &&
-           answer_hold_large(r, (uint8_t)kind, bytes);
+    return (kind == HELD_FIRST_CHUNK || is_last_word(bytes) || backlog_has_room(r, bytes.len)) &&
+           held_keep_large(r, kind, bytes);
 }
 
-/* Passes on the piece and then the backlog, or holds it while it is converted or its node is asked. The request may end. */
-static void pass_on(struct request *r, enum piece kind, struct slice bytes)
+/* Passes on the piece and then the backlog, or holds it while it is converted or its node is asked. The request may
+ * end. */
+static void pass_on(struct request *r, enum held_kind kind, struct slice bytes)
 {
-    if (r->held.len == 0 && large_is(r->gw, bytes) && hold_large(r, kind, bytes))
-        bytes = answer_held(r);
-    enum delivery how = kind == PIECE_CALLED ? push_first(r, bytes) : push_message(r, bytes);
-    if (how == DELIVERY_WAITS && r->held.len == 0)
-        answer_hold(r, (uint8_t)kind, bytes);
+    if (!answer_is_held(r) && large_is(r->gw, bytes) && hold_large(r, kind, bytes))
+        bytes = held_value(r);
+    enum delivery how = kind == HELD_FIRST_CHUNK ? push_first(r, bytes) : push_message(r, bytes);
+    if (how == DELIVERY_WAITS && !answer_is_held(r))
+        answer_hold(r, kind, bytes);
     if (how != DELIVERED)
         return;
-    answer_forget(r);
-    if (r->place != PLACE_NONE)
+    held_forget(r);
+    if (r->share.place != PLACE_NONE)
         share_place_free(r);
     if (r->backlog)
         backlog_send(r);
@@ -197,40 +197,40 @@ static void pass_on(struct request *r, enum piece kind, struct slice bytes)
 static void pass_held(struct request *r, const struct failure *f)
 {
     (void)f;
-    pass_on(r, (enum piece)r->held.data[0], answer_held(r));
+    pass_on(r, r->held.kind, held_value(r));
 }
 
 static void pass_message(struct request *r, struct slice msg)
 {
     structs_next_piece(r);
-    pass_on(r, PIECE_MESSAGE, msg);
+    pass_on(r, HELD_MESSAGE, msg);
 }
 
-/* In the arguments the new pid takes the old one's place: all have the same length. */
+/* The pid is the end of the arguments, if the function is told of it, and all pids have the same length. */
 static void replace_pid(struct request *r)
 {
     const struct stream_ops *ops = &r->gw->o.stream;
     struct buf pid;
     buf_init(&pid, 0);
-    ops->put_pid(ops->ctx, r->stream, &pid);
-    if (buf_ok(&pid) && pid.len == r->stream_pid.len)
-        memcpy(r->args.data + r->stream_pid.at, pid.data, pid.len);
+    ops->put_pid(ops->ctx, r->stream.process, &pid);
+    if (r->fc->request_info && buf_ok(&pid) && pid.len <= r->args.len)
+        memcpy(r->args.data + r->args.len - pid.len, pid.data, pid.len);
     buf_fini(&pid);
 }
 
 bool stream_calling(struct request *r)
 {
     const struct stream_ops *ops = &r->gw->o.stream;
-    if (!r->sent)
+    if (!r->tries.was_sent)
         return true;
     handle_t next = ops->open(ops->ctx, r->self);
     if (next == HANDLE_NONE)
         return false;
-    ops->close(ops->ctx, r->stream);
-    r->stream = next;
-    r->producer_gone = false;
+    ops->close(ops->ctx, r->stream.process);
+    r->stream.process = next;
+    r->stream.is_producer_gone = false;
     backlog_forget(r);
-    answer_forget(r);
+    held_forget(r);
     replace_pid(r);
     return true;
 }
@@ -241,13 +241,14 @@ void gateway_stream_message(struct gateway *gw, uint64_t tag, struct slice msg)
 {
     static const struct backlog_ops ops = {pass_message, on_backlog_done};
     struct request *r = request_find(gw, tag);
-    if (!r || r->stream == HANDLE_NONE || r->timed_out || backlog_has_end(r))
+    if (!r || !request_has_stream(r) || r->stream.has_timed_out || backlog_has_end(r))
         return;
     if (backlog_is_clear(r)) {
         pass_message(r, msg);
         return;
     }
-    const struct failure f = {.kind = FAILURE_INTERNAL, .what = "a stream sent too much before it could be passed on",
+    const struct failure f = {.kind = FAILURE_INTERNAL,
+                              .what = "a stream sent too much before it could be passed on",
                               .words = backlog_add(r, msg, is_last_word(msg), &ops)};
     if (f.words)
         finish_failure(r, &f);
@@ -256,14 +257,14 @@ void gateway_stream_message(struct gateway *gw, uint64_t tag, struct slice msg)
 void gateway_stream_down(struct gateway *gw, uint64_t tag, const char *why)
 {
     struct request *r = request_find(gw, tag);
-    if (!r || r->stream == HANDLE_NONE || r->timed_out || backlog_has_end(r))
+    if (!r || !request_has_stream(r) || r->stream.has_timed_out || backlog_has_end(r))
         return;
     const struct failure f = {.kind = FAILURE_PRODUCER_GONE, .what = "a stream has lost its producer", .words = why};
-    if (r->streaming && r->held.len == 0 && !r->backlog) {
+    if (request_is(r, REQUEST_STREAMING) && !answer_is_held(r) && !r->backlog) {
         finish_failure(r, &f);
     } else {
         request_log(r, &f, NULL);
-        r->producer_gone = true; /* what its call returns, and what it had sent, goes first (E-154) */
+        r->stream.is_producer_gone = true; /* what its call returns, and what it had sent, goes first (E-154) */
     }
 }
 
@@ -275,7 +276,7 @@ void gateway_node_down(struct gateway *gw, struct slice node)
     structs_node_down(gw, node);
     specs_forget(gw, node);
     for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
-        if (r->streaming && r->candidate_next > 0 && slice_eq(call_node_now(r), node))
+        if (request_is(r, REQUEST_STREAMING) && r->candidate_next > 0 && slice_eq(call_node_now(r), node))
             gateway_stream_down(gw, r->self, "the stream's node went down");
 }
 
@@ -283,7 +284,7 @@ bool gateway_has_streams_on(const struct gateway *gw, struct slice node)
 {
     const struct request *r;
     for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
-        if (r->streaming && r->candidate_next > 0 && slice_eq(call_node_now(r), node))
+        if (request_is(r, REQUEST_STREAMING) && r->candidate_next > 0 && slice_eq(call_node_now(r), node))
             return true;
     return false;
 }
@@ -291,6 +292,11 @@ bool gateway_has_streams_on(const struct gateway *gw, struct slice node)
 void stream_stop(struct request *r)
 {
     finish_stream(r, SLICE_NONE);
+}
+
+void stream_stop_before_turn(struct request *r)
+{
+    r->stream.was_stopped = true;
 }
 
 bool gateway_stream_view(const struct gateway *gw, uint64_t tag, struct stream_view *v)
@@ -302,7 +308,7 @@ bool gateway_stream_view(const struct gateway *gw, uint64_t tag, struct stream_v
                               .service = r->fc->service,
                               .request_type = r->fc->request_type,
                               .request_id = request_text(r, r->request_id),
-                              .started = r->streaming};
+                              .started = request_is(r, REQUEST_STREAMING)};
     return true;
 }
 
@@ -310,8 +316,8 @@ bool gateway_stream_view(const struct gateway *gw, uint64_t tag, struct stream_v
 static void on_stream_timeout(struct timer *t)
 {
     struct request *r = container_of(t, struct request, timer);
-    if (r->streaming && (r->backlog || large_is_converting(r)))
-        r->timed_out = true;
+    if (request_is(r, REQUEST_STREAMING) && (r->backlog || large_is_converting(r)))
+        r->stream.has_timed_out = true;
     else
         finish_failure(r, &timed_out);
 }
@@ -319,8 +325,8 @@ static void on_stream_timeout(struct timer *t)
 bool stream_open(struct request *r)
 {
     const struct stream_ops *ops = &r->gw->o.stream;
-    r->stream = ops->open ? ops->open(ops->ctx, r->self) : HANDLE_NONE;
-    return r->stream != HANDLE_NONE;
+    r->stream.process = ops->open ? ops->open(ops->ctx, r->self) : HANDLE_NONE;
+    return request_has_stream(r);
 }
 
 void stream_begin(struct request *r)
@@ -333,7 +339,7 @@ void stream_begin(struct request *r)
 void stream_called(struct request *r, struct slice value)
 {
     const struct stream_ops *ops = &r->gw->o.stream;
-    ops->called(ops->ctx, r->stream);
-    r->streaming = true;
-    pass_on(r, PIECE_CALLED, value);
+    ops->called(ops->ctx, r->stream.process);
+    request_enter(r, REQUEST_STREAMING);
+    pass_on(r, HELD_FIRST_CHUNK, value);
 }

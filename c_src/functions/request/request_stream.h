@@ -15,5 +15,7 @@ bool stream_calling(struct request *r) MUST_CHECK;
 void stream_called(struct request *r, struct slice value);
 /* Ends the request with an empty last chunk, since the client wants no more (E-152). */
 void stream_stop(struct request *r);
+/* The same for a request that has not begun. If it turns out to be a stream, it ends then, without a call. */
+void stream_stop_before_turn(struct request *r);
 
 #endif

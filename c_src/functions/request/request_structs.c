@@ -59,8 +59,8 @@ void structs_node_down(struct gateway *gw, struct slice node)
 
 static void set_overrides(struct request *r, unsigned forms)
 {
-    r->json.overrides = forms & ALL_OVERRIDES;
-    r->json.overrides_known = true;
+    r->structs.overrides = forms & ALL_OVERRIDES;
+    r->structs.overrides_known = true;
 }
 
 /* Implements term_structs.overridden. A request keeps the first answer, so that both passes find the same structs. */
@@ -68,8 +68,8 @@ static unsigned overridden(void *ctx)
 {
     struct request *r = ctx;
     struct slice node = call_node_now(r);
-    if (r->json.overrides_known)
-        return r->json.overrides;
+    if (r->structs.overrides_known)
+        return r->structs.overrides;
     if (!node.len)
         return 0;
     const struct node_overrides *entry = cached(r->gw, node);
@@ -78,8 +78,13 @@ static unsigned overridden(void *ctx)
         set_overrides(r, entry->forms);
         return entry->forms;
     }
-    r->json.overrides_wanted = true;
+    r->structs.overrides_wanted = true;
     return ALL_OVERRIDES;
+}
+
+void structs_need_no_overrides(struct request *r)
+{
+    r->structs.overrides_wanted = false;
 }
 
 static const char *implementation(unsigned form, char *name, size_t size)
@@ -195,9 +200,9 @@ static bool find_more(struct request *r, struct slice value, struct buf *scratch
     uint32_t count = structs->count;
     buf_reset(scratch);
     int rc = term_to_json(value, scratch, &options, NULL);
-    if ((rc == BG_OK || rc == BG_EMORE) && !r->json.overrides_wanted)
+    if ((rc == BG_OK || rc == BG_EMORE) && !r->structs.overrides_wanted)
         return true;
-    r->json.overrides_wanted = false;
+    r->structs.overrides_wanted = false;
     structs->count = count;
     if (buf_ok(&structs->found))
         buf_truncate(&structs->found, len);
@@ -211,7 +216,7 @@ void structs_look_ahead(struct request *r, piece_value_fn *value_of)
     struct buf scratch;
     struct slice msg;
     size_t bytes = 0;
-    if (!r->backlog || backlog_ahead(r)->one_by_one || r->json.overrides_wanted || structs_have_failed(r))
+    if (!r->backlog || backlog_ahead(r)->one_by_one || r->structs.overrides_wanted || structs_have_failed(r))
         return;
     struct encoded_ahead *ahead = backlog_ahead(r);
     forget_ahead(ahead);
@@ -241,7 +246,7 @@ static void skip_texts(struct json_iter *texts, uint32_t count)
 static void keep_ahead(struct request *r, struct slice json)
 {
     struct encoded_ahead *ahead = backlog_ahead(r);
-    uint32_t own = r->structs_asked, count;
+    uint32_t own = r->structs.asked, count;
     for (size_t at = 0; at < ahead->counts.len; at += sizeof(count)) {
         memcpy(&count, ahead->counts.data + at, sizeof(count));
         own -= count;
@@ -267,7 +272,7 @@ static void batch_answered(struct request *r)
         keep_ahead(r, gw->structs_json);
     } else if (structs_have_failed(r)) {
         gw->structs_failed = HANDLE_NONE;
-        r->json.step = NODE_JSON_FIRST;
+        r->structs.step = NODE_JSON_FIRST;
         backlog_ahead(r)->one_by_one = true;
     }
 }
@@ -307,13 +312,13 @@ static void on_json(void *owner, uint64_t tag, enum call_outcome outcome, struct
     if (!r)
         return;
     r->call = HANDLE_NONE;
-    int rc = node_json_read(outcome, value, &r->json.step, &json, &gw->structs_error);
+    int rc = node_json_read(outcome, value, &r->structs.step, &json, &gw->structs_error);
     if (rc == BG_EINVAL)
         gw->structs_failed = r->self;
     if (rc == BG_OK) {
-        r->json.step = NODE_JSON_FIRST;
+        r->structs.step = NODE_JSON_FIRST;
         gw->structs_json = json;
-        gw->structs.known = read_texts(json, r->structs_asked, &gw->structs.text);
+        gw->structs.known = read_texts(json, r->structs.asked, &gw->structs.text);
         if (!gw->structs.known)
             fail(r, "the node's JSON library did not return one value for each struct");
     }
@@ -332,8 +337,8 @@ static bool ask_json(struct request *r)
                                         .done = on_json,
                                         .owner = gw,
                                         .tag = r->self};
-    r->structs_asked = call.count;
-    r->call = node_json_ask(&gw->o.call, call_node_now(r), &call, &r->json.step);
+    r->structs.asked = call.count;
+    r->call = node_json_ask(&gw->o.call, call_node_now(r), &call, &r->structs.step);
     return r->call != HANDLE_NONE;
 }
 
@@ -346,14 +351,14 @@ bool structs_ask(struct request *r, go_on_fn *go_on, struct err *e)
 {
     bool failed = structs_have_failed(r);
     bool can_ask = !failed && call_node_now(r).len && buf_ok(&r->gw->structs.found);
-    bool wants_overrides = r->json.overrides_wanted;
-    r->json.overrides_wanted = false;
+    bool wants_overrides = r->structs.overrides_wanted;
+    r->structs.overrides_wanted = false;
     r->go_on = go_on;
     if (can_ask && (wants_overrides ? ask_overrides(r) : ask_json(r)))
         return true;
     const char *why = failed ? r->gw->structs_error.text : "its node cannot be asked to encode its structs";
     r->gw->structs_failed = HANDLE_NONE;
-    r->json.step = NODE_JSON_FIRST;
+    r->structs.step = NODE_JSON_FIRST;
     (void)err_set(e, BG_EINVAL, 0, "%s", why);
     return false;
 }

@@ -16,6 +16,8 @@ typedef struct slice piece_value_fn(struct slice msg);
 void structs_look_ahead(struct request *r, piece_value_fn *value_of);
 /* Must be called for each message of a stream, right before it is passed on for the first time. */
 void structs_next_piece(struct request *r);
+/* Must be called when a result was written without its node's overrides after all, so that they are not asked for. */
+void structs_need_no_overrides(struct request *r);
 /* The node may come back with other code. */
 void structs_node_down(struct gateway *gw, struct slice node);
 /* Whether its node has just failed to encode them, which structs_ask() will say. */

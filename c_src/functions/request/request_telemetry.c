@@ -3,10 +3,11 @@
  * request is told of from its start or not at all, so that whoever counts starts and stops can compare them; only a
  * client that leaves ends one without a stop.
  *
- * What a client or a service sent is in no event: not the arguments, not the results, and not an argument by whose value
- * a rate limit counts. Texts of errors are, as the client reads them.
+ * What a client or a service sent is in no event: not the arguments, not the results, and not an argument by whose
+ * value a rate limit counts. Texts of errors are, as the client reads them.
  */
 #include "request_report.h"
+#include "request_terms.h"
 
 enum { FACTS = 4 };
 
@@ -27,12 +28,35 @@ static void end(const struct request *r)
 static void put_facts(const struct request *r, uint32_t more, struct buf *b)
 {
     term_put_map(b, FACTS + more);
-    buf_add_slice(b, request_text(r, r->facts));
+    buf_add_slice(b, request_text(r, r->telemetry.facts));
 }
 
-void tell_start(const struct request *r)
+/* Keeps what all events of the request say: the fields as they came, but the session's user (E-002). */
+static bool keep_facts(struct request *r, const struct asked *a)
 {
-    struct buf *b = begin(r, TELEMETRY_REQUEST_START);
+    const struct json_limits *lim = &r->gw->o.json;
+    struct buf b;
+    buf_init(&b, 0);
+    put_field(&b, "request_id", a->f.request_id, lim);
+    put_field(&b, "request_type", a->f.request_type, lim);
+    put_field(&b, "service", a->f.service, lim);
+    put_user(&b, a, lim);
+    bool is_whole = buf_ok(&b);
+    r->telemetry.facts = request_keep(r, buf_slice(&b));
+    buf_fini(&b);
+    return is_whole;
+}
+
+void tell_keep_error(struct request *r, struct slice text)
+{
+    r->telemetry.error = request_keep(r, text);
+}
+
+void tell_start(struct request *r, const struct asked *a)
+{
+    r->telemetry.came_us = clock_now_us();
+    r->telemetry.is_on = keep_facts(r, a);
+    struct buf *b = r->telemetry.is_on ? begin(r, TELEMETRY_REQUEST_START) : NULL;
     if (!b)
         return;
     telemetry_put_system_time(b);
@@ -47,7 +71,7 @@ void tell_stop(const struct request *r)
     if (!b)
         return;
     bool beside = r->fc && (r->fc->response_type == RESPONSE_ASYNC || r->fc->response_type == RESPONSE_STREAM);
-    telemetry_put_duration(b, r->came_us);
+    telemetry_put_duration(b, r->telemetry.came_us);
     put_facts(r, 2, b);
     pair_atom(b, "success", r->failed ? "false" : "true");
     pair_atom(b, "async", beside && !r->failed ? "true" : "false");
@@ -59,7 +83,7 @@ void tell_exception(const struct request *r, struct slice reason)
     struct buf *b = begin(r, TELEMETRY_REQUEST_EXCEPTION);
     if (!b)
         return;
-    telemetry_put_duration(b, r->came_us);
+    telemetry_put_duration(b, r->telemetry.came_us);
     put_facts(r, 3, b);
     pair_atom(b, "kind", "error");
     telemetry_put_text(b, "reason", reason);
@@ -81,7 +105,7 @@ void tell_retry(const struct request *r, uint64_t backoff_ms)
     if (!b)
         return;
     term_put_map(b, 2);
-    pair_uint(b, "attempt", r->fc->retry_count - r->round);
+    pair_uint(b, "attempt", r->fc->retry_count - r->tries.round);
     pair_uint(b, "backoff_ms", backoff_ms);
     term_put_map(b, 3);
     pair_atom(b, "mode", retry_mode(r));
@@ -97,9 +121,9 @@ void tell_retry(const struct request *r, uint64_t backoff_ms)
 
 void tell_exhausted(const struct request *r, struct slice reason)
 {
-    bool retried = r->fc->retry_mode != RETRY_NONE && r->stream == HANDLE_NONE;
+    bool retried = r->fc->retry_mode != RETRY_NONE && !request_has_stream(r);
     struct buf *b = retried ? begin(r, TELEMETRY_RETRY_EXHAUSTED) : NULL, text;
-    struct term_reader facts = term_reader(request_text(r, r->facts));
+    struct term_reader facts = term_reader(request_text(r, r->telemetry.facts));
     struct slice key, id;
     if (!b || term_skip(&facts, &key) != BG_OK || term_skip(&facts, &id) != BG_OK)
         return;
@@ -128,7 +152,7 @@ void tell_exhausted(const struct request *r, struct slice reason)
 /* The facts whose keys are among the wanted, which stand in their order. */
 static void put_some_facts(const struct request *r, const char *const *wanted, struct buf *b)
 {
-    struct term_reader facts = term_reader(request_text(r, r->facts));
+    struct term_reader facts = term_reader(request_text(r, r->telemetry.facts));
     struct slice key, value;
     for (unsigned i = 0; i < FACTS && term_skip(&facts, &key) == BG_OK && term_skip(&facts, &value) == BG_OK; i++) {
         if (!*wanted || !term_is_atom(key, *wanted))
@@ -197,14 +221,14 @@ void tell_stream_end(const struct request *r, struct slice text, enum failure_ki
     struct buf *b = begin(r, text.ptr ? TELEMETRY_STREAM_EXCEPTION : TELEMETRY_STREAM_STOP);
     if (!b)
         return;
-    telemetry_put_duration(b, r->came_us);
+    telemetry_put_duration(b, r->telemetry.came_us);
     term_put_map(b, 5);
     put_some_facts(r, whose, b);
     if (text.ptr) {
         pair_atom(b, "failure_class", failure_class(why));
         telemetry_put_text(b, "reason", text);
     } else {
-        pair_uint(b, "chunks", r->chunks);
+        pair_uint(b, "chunks", r->stream.chunks);
         pair_atom(b, "reason", "normal");
     }
     end(r);
@@ -216,7 +240,8 @@ static void put_permission_mode(const struct fun_config *fc, struct buf *b)
     struct slice mode = SLICE_NONE, callback = SLICE_NONE;
     (void)fun_config_field(fc->term, "check_permission", &mode);
     term_put_atom(b, "permission_mode");
-    if (!fc->callback_of_args && fun_config_field(fc->term, "permission_callback", &callback) && !term_is_nil(callback)) {
+    if (!fc->callback_of_args && fun_config_field(fc->term, "permission_callback", &callback) &&
+        !term_is_nil(callback)) {
         term_put_tagged(b, "callback", 2);
         mode = callback;
     }
@@ -288,8 +313,10 @@ void tell_hook_end(struct telemetry *t, const struct fun_config *fc, enum hook_k
     telemetry_end(t);
 }
 
-void tell_hook_start(const struct request *r, enum hook_kind kind)
+void tell_hook_start(struct request *r, enum hook_kind kind)
 {
+    if (kind == HOOK_BEFORE) /* An after hook may outlast the request, and keeps its own time. */
+        r->telemetry.started_us = clock_now_us();
     struct buf *b = begin(r, kind == HOOK_BEFORE ? TELEMETRY_HOOK_BEFORE_START : TELEMETRY_HOOK_AFTER_START);
     if (!b)
         return;
@@ -300,14 +327,15 @@ void tell_hook_start(const struct request *r, enum hook_kind kind)
 
 /* ---- pools --------------------------------------------------------------------------------------------- */
 
-void tell_task_start(const struct request *r)
+void tell_task_start(struct request *r)
 {
+    r->telemetry.started_us = clock_now_us();
     struct buf *b = begin(r, TELEMETRY_TASK_START);
     if (!b)
         return;
     telemetry_put_system_time(b);
     term_put_map(b, 1);
-    pair_atom(b, "pool_name", pool_names[r->pool]);
+    pair_atom(b, "pool_name", pool_names[r->share.pool]);
     end(r);
 }
 
@@ -317,12 +345,12 @@ void tell_task_end(const struct request *r)
     struct buf *b = begin(r, r->failed ? TELEMETRY_TASK_EXCEPTION : TELEMETRY_TASK_STOP);
     if (!b)
         return;
-    telemetry_put_duration(b, r->step_us);
+    telemetry_put_duration(b, r->telemetry.started_us);
     term_put_map(b, r->failed ? 4 : 1);
-    pair_atom(b, "pool_name", pool_names[r->pool]);
+    pair_atom(b, "pool_name", pool_names[r->share.pool]);
     if (r->failed) {
         pair_atom(b, "kind", "error");
-        telemetry_put_text(b, "reason", request_text(r, r->failure));
+        telemetry_put_text(b, "reason", request_text(r, r->telemetry.error));
         pair_atom(b, "stacktrace", "nil");
     }
     end(r);

@@ -121,7 +121,7 @@ void trace_send(const struct request *r, const struct response *resp, size_t byt
     struct trace_event e = event_of(r, TRACE_SEND);
     e.error = resp->error;
     e.bytes = bytes;
-    e.more = resp->has_more || (resp->async && !r->dispatched);
+    e.more = resp->has_more || (resp->async && !r->progress.is_acknowledged);
     tell(r, r->traced, &e);
 }
 

@@ -10,7 +10,7 @@ void gateway_each_work(const struct gateway *gw, uint32_t max, work_fn *fn, void
     const struct request *r;
     for (uint32_t pos = 0; gw && max && (r = slots_next(&gw->requests, &pos, NULL)) != NULL; max--) {
         char name[128];
-        if (!r->fc || r->streaming)
+        if (!r->fc || request_is(r, REQUEST_STREAMING))
             continue;
         const struct session *who = request_session(r);
         (void)snprintf(name, sizeof(name), "%.*s/%.*s", (int)r->fc->service.len, r->fc->service.ptr,
@@ -20,6 +20,6 @@ void gateway_each_work(const struct gateway *gw, uint32_t max, work_fn *fn, void
                                .begun_us = r->since_us,
                                .name = slice_str(name),
                                .peer = who ? who->ip_address : SLICE_NONE,
-                               .node = r->sent ? call_node_now(r) : SLICE_NONE});
+                               .node = r->tries.was_sent ? call_node_now(r) : SLICE_NONE});
     }
 }

@@ -1,0 +1,44 @@
+/* request_state.h: the transitions of a request. Nothing else writes request.progress. */
+#ifndef BEAMGATE_REQUEST_STATE_H
+#define BEAMGATE_REQUEST_STATE_H
+
+#include "request_record.h"
+
+/* Whether a request may go from the first state to the second. */
+extern const bool request_transitions[REQUEST_STATES][REQUEST_STATES];
+
+/* Moves the request to that state. Any other transition than those of the table ends the program. */
+static inline void request_enter(struct request *r, enum request_state state)
+{
+    assert_always(request_transitions[r->progress.state][state]);
+    r->progress.state = state;
+}
+
+/* Makes a free record that of a request before its first stage. */
+static inline void request_begin(struct request *r)
+{
+    assert_always(request_is(r, REQUEST_FREE));
+    r->progress = (struct request_progress){.state = REQUEST_CHECKING, .stage = STAGE_CONFIG};
+}
+
+/* Returns the stage to run, and takes it for passed. */
+static inline enum stage request_next_stage(struct request *r)
+{
+    return r->progress.stage++;
+}
+
+/* Notes that an async, stream or none request has had its reply. That also holds after a restart. */
+static inline void request_acknowledge(struct request *r)
+{
+    r->progress.is_acknowledged = true;
+}
+
+/* Sets the stage at which the request goes on, after the last one has returned STEP_WAITS, STEP_AGAIN or STEP_ANEW. */
+void request_suspend(struct request *r, enum step step);
+/* Returns whether request_restart() is possible: the payload is kept, and it has not begun again too often. */
+bool request_may_restart(const struct request *r);
+/* Takes a request that is being called back to its first stage, since its nodes have another FunConfig now (S-206).
+ * It keeps its acknowledgement, its place and its retries. The caller then calls request.go_on. */
+void request_restart(struct request *r);
+
+#endif
