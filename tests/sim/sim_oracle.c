@@ -13,8 +13,8 @@
  * Between two events these hold:
  *   requests_total == requests_ok_total + requests_error_total + requests_dropped_total + requests in flight
  *   requests_in_flight == gateway_in_flight() == what the channels' lists hold
- * and each request in flight waits for exactly one thing: its call, its turn, its pause, a connection, the earlier
- * requests of its channel, the conversion of its result, or its stream's producer.
+ * and each request in flight waits for exactly one thing: its call, its turn, its pause, a connection, the earlier requests
+ * of its channel, the conversion of its result, or its stream's producer.
  *
  * On a channel with in_order nothing is done for a request before all earlier ones have had their reply (E-012).
  * Those without a reply outlive the channel and keep their order, unless calls are made by SPAWN_REQUEST.
@@ -109,8 +109,7 @@ static struct frame read_frame(struct sim *s, struct slice json)
     f.can_retry = is_true(value[5]);
     f.has_more = is_true(value[6]);
     sim_rule(s, f.success == (json_kind(f.error) == JSON_NULL), "success and error of a frame disagree");
-    sim_rule(s, f.success || (!f.async && !f.has_more && json_kind(f.result) == JSON_NULL),
-             "an error that is not final");
+    sim_rule(s, f.success || (!f.async && !f.has_more && json_kind(f.result) == JSON_NULL), "an error that is not final");
     return f;
 }
 
@@ -132,8 +131,7 @@ static bool has_to_wait(const struct sim *s, const struct sim_request *q)
 static void check_order(struct sim *s, const struct sim_request *q)
 {
     bool gave_up = s->timers.now_us - q->sent_us >= UINT64_C(3600) * 1000 * 1000;
-    rule_frame(s, q, !has_to_wait(s, q) || (q->refused && (q->arriving || gave_up)),
-               "its reply overtakes another (E-012)");
+    rule_frame(s, q, !has_to_wait(s, q) || (q->refused && (q->arriving || gave_up)), "its reply overtakes another (E-012)");
     rule_frame(s, q, !q->in_drain || (q->refused && q->arriving), "it was taken during a drain");
 }
 
@@ -149,8 +147,7 @@ static void check_result(struct sim *s, const struct sim_request *q, struct slic
 {
     rule_frame(s, q, q->returned && q->ok, "success, but its function returned none");
     if (q->serial && (uint32_t)json_number_double(result) != q->serial)
-        sim_violation(s, "request %u: got %.*s, its function returned %u", q->number, (int)result.len, result.ptr,
-                      q->serial);
+        sim_violation(s, "request %u: got %.*s, its function returned %u", q->number, (int)result.len, result.ptr, q->serial);
 }
 
 static bool result_is(const struct frame *f, const char *json)
@@ -177,16 +174,14 @@ static void first_push(struct sim *s, struct sim_request *q, const struct frame 
         q->refused = true;
         return;
     }
-    rule_frame(s, q, q->hooked || (q->type >= 0 && q->type != RESPONSE_NONE),
-               "a push where only a reply or an error may come");
+    rule_frame(s, q, q->hooked || (q->type >= 0 && q->type != RESPONSE_NONE), "a push where only a reply or an error may come");
     if (q->type == RESPONSE_SYNC || q->hooked) {
         rule_frame(s, q, !f->async && !f->has_more, "the answer is not final");
         check_result(s, q, f->result);
         return;
     }
     rule_frame(s, q, f->async && f->has_more == (q->type == RESPONSE_STREAM), "the first frame is no acknowledgement");
-    rule_frame(s, q, result_is(f, q->type == RESPONSE_STREAM ? "\"init\"" : "null"),
-               "the acknowledgement has a result");
+    rule_frame(s, q, result_is(f, q->type == RESPONSE_STREAM ? "\"init\"" : "null"), "the acknowledgement has a result");
     q->acked = true;
 }
 
@@ -248,8 +243,7 @@ static void later_push(struct sim *s, struct sim_request *q, const struct frame 
     last_frame(s, q, f->success);
 }
 
-/* A frame that did not fit. Only a value may be taken back, and must be followed by an error (check_owed() sees to it).
- */
+/* A frame that did not fit. Only a value may be taken back, and must be followed by an error (check_owed() sees to it). */
 static void push_taken_back(struct sim *s, struct sim_client *c, struct slice json)
 {
     static const char value[] = "{\"error\":null";
@@ -273,8 +267,7 @@ void oracle_push(struct sim *s, struct sim_client *c, struct slice json, bool ta
         push_taken_back(s, c, json);
         return;
     }
-    sim_trace(s, "  push to client %u: %.*s", (unsigned)(c - s->client), json.len > 220 ? 220 : (int)json.len,
-              json.ptr);
+    sim_trace(s, "  push to client %u: %.*s", (unsigned)(c - s->client), json.len > 220 ? 220 : (int)json.len, json.ptr);
     struct frame f = read_frame(s, json);
     struct sim_request *q = request_of_frame(s, c, f.request_id);
     sim_rule(s, !c->owes_reply, "a push for request %u between push and reply of request %u", q->number,
@@ -307,8 +300,8 @@ void oracle_reply(struct sim *s, struct sim_client *c, struct slice ref, const c
     sim_rule(s, q, "a reply to nobody: %.*s", (int)ref.len, ref.ptr);
     rule_frame(s, q, q->channel == c->handle, "a reply on another's channel");
     rule_frame(s, q, !q->replied && !q->over, "a second reply");
-    sim_rule(s, !c->owes_reply || c->owes_reply == q, "request %u: a reply between push and reply of request %u",
-             q->number, c->owes_reply ? c->owes_reply->number : 0);
+    sim_rule(s, !c->owes_reply || c->owes_reply == q, "request %u: a reply between push and reply of request %u", q->number,
+             c->owes_reply ? c->owes_reply->number : 0);
     bool none = q->type == RESPONSE_NONE && !q->refused && !q->hooked;
     rule_frame(s, q, c->owes_reply == q || none, "a reply without its push");
     check_reply(s, q, status, response);
@@ -360,8 +353,8 @@ static bool asks_late(const struct sim_call *call)
 
 void oracle_call_begun(struct sim *s, const struct sim_call *call)
 {
-    if ((call->asks == ASKS_AFTER && call->tag == HANDLE_NONE) || call->asks == ASKS_ALIVE ||
-        call->asks == ASKS_NODES || call->asks == ASKS_MODULE)
+    if ((call->asks == ASKS_AFTER && call->tag == HANDLE_NONE) || call->asks == ASKS_ALIVE || call->asks == ASKS_NODES ||
+        call->asks == ASKS_MODULE)
         return; /* nobody's, or several requests' */
     struct sim_request *q = oracle_request_by_tag(s, call->tag);
     sim_rule(s, q, "a call for a request that has ended");
@@ -372,8 +365,7 @@ void oracle_call_begun(struct sim *s, const struct sim_call *call)
     rule_frame(s, q, call->asks != ASKS_MAIN || q->type == RESPONSE_SYNC || q->replied || q->lost,
                "a call before its dispatch");
     rule_frame(s, q, !has_to_wait(s, q), "its call overtakes an earlier request (E-012)");
-    rule_frame(s, q, call->asks != ASKS_MAIN || q->type != RESPONSE_STREAM || !q->stopping,
-               "a stopped stream is called");
+    rule_frame(s, q, call->asks != ASKS_MAIN || q->type != RESPONSE_STREAM || !q->stopping, "a stopped stream is called");
     rule_frame(s, q, call->asks != ASKS_MAIN || call->sends == (sim_is_like_erpc(s) && q->type == RESPONSE_STREAM),
                "what is linked to its call has the wrong fate (E-187)");
     rule_frame(s, q, !q->denied || asks_late(call), "a call after it was denied");
@@ -389,8 +381,8 @@ void oracle_call_begun(struct sim *s, const struct sim_call *call)
     q->producer_gone = false;
 }
 
-/* An encoder's answer takes the place of the function's, a hook's where it is a Response; what structs become is looked
- * up when it is asked (load_answer()). */
+/* An encoder's answer takes the place of the function's, a hook's where it is a Response; what structs become is looked up
+ * when it is asked (load_answer()). */
 static void change_result(struct sim_request *q, const struct sim_call *call, enum call_outcome outcome)
 {
     if (call->asks == ASKS_STRUCTS || (call->asks == ASKS_AFTER && (outcome != CALL_RETURN || !call->changes)))
@@ -466,32 +458,28 @@ static void check_record(struct sim *s, const struct request *r, bool gone)
         rule_frame(s, q, !q->over || q->type == RESPONSE_NONE, "in flight after its last frame");
     bool queued = list_linked(&r->share.in_queue);
     bool pause = timer_armed(&r->timer) && !request_has_stream(r) && !queued; /* there it is the end of the wait */
+    bool streaming = request_is(r, REQUEST_STREAMING);
     q->in_line = r->progress.stage == STAGE_CONFIG;
     if (q->in_line && q->raw_id)
         q->type = load_type_of(s, q); /* what counts is the store when its turn comes */
     if (q->in_line && !q->lost && !has_to_wait(s, q))
         rule_frame(s, q, timer_armed(&r->timer) && r->timer.deadline_us <= s->timers.now_us + 1, "it waits for nobody");
-    bool backlog = r->backlog && (r->stream.has_timed_out || request_is(r, REQUEST_STREAMING));
+    bool backlog = r->backlog && (r->stream.has_timed_out || streaming);
     bool converts = large_is_converting(r);
     sim_rule(s, !converts || s->job, "request %u: nobody will convert its result", q->number);
     sim_rule(s, !backlog || r->call != HANDLE_NONE || converts || timer_armed(&s->gw->backlog_timer),
              "request %u: nobody will pass its backlog on", q->number);
-    bool held = request_is(r, REQUEST_STREAMING) &&
-                (r->call != HANDLE_NONE || converts); /* a piece waits for its JSON, and others behind it */
+    bool held = streaming && (r->call != HANDLE_NONE || converts); /* a piece waits for its JSON, and others behind it */
     sim_rule(s, !held || answer_is_held(r), "request %u: its stream waits for nothing", q->number);
     bool link = list_linked(&r->waits);
-    int reasons =
-        (r->call != HANDLE_NONE) + converts + queued + pause + link + (request_is(r, REQUEST_STREAMING) && !held);
-    sim_rule(s, reasons == 1, "request %u (%s) waits for %d things: call=%d queue=%d pause=%d link=%d stream=%d",
-             q->number, type_name(q), reasons, r->call != HANDLE_NONE, queued, pause, link,
-             request_is(r, REQUEST_STREAMING));
-    sim_rule(s,
-             !request_has_stream(r) || !r->fc->timeout_ms || timer_armed(&r->timer) ||
-                 ((backlog || held) && r->stream.has_timed_out),
+    int reasons = (r->call != HANDLE_NONE) + converts + queued + pause + link + (streaming && !held);
+    sim_rule(s, reasons == 1, "request %u (%s) waits for %d things: call=%d queue=%d pause=%d link=%d stream=%d", q->number,
+             type_name(q), reasons, r->call != HANDLE_NONE, queued, pause, link, streaming);
+    sim_rule(s, !request_has_stream(r) || !r->fc->timeout_ms || timer_armed(&r->timer) ||
+                    ((backlog || held) && r->stream.has_timed_out),
              "request %u: no end in sight (E-149)", q->number);
-    sim_rule(s, !request_is(r, REQUEST_STREAMING) || held || backlog || !q->producer_gone,
-             "request %u: its stream goes on without a producer", q->number);
-    sim_rule(s, !request_is(r, REQUEST_STREAMING) || held || backlog || gone || q->fifo_count == 0,
+    sim_rule(s, !streaming || held || backlog || !q->producer_gone, "request %u: its stream goes on without a producer", q->number);
+    sim_rule(s, !streaming || held || backlog || gone || q->fifo_count == 0,
              "request %u: a word of its stream was not passed on", q->number);
 }
 
@@ -503,8 +491,7 @@ static uint32_t check_client(struct sim *s, const struct sim_client *c)
     sim_rule(s, !c->owes_reply, "request %u: a push without its reply", c->owes_reply ? c->owes_reply->number : 0);
     for (struct list *it = c->channel->waiting.head.next; it != &c->channel->waiting.head; it = it->next, n++)
         check_record(s, container_of(it, struct request, in_channel), c->gone);
-    sim_rule(s, n == c->channel->waiting.count, "a channel's list has %u requests and counts %u", n,
-             c->channel->waiting.count);
+    sim_rule(s, n == c->channel->waiting.count, "a channel's list has %u requests and counts %u", n, c->channel->waiting.count);
     return n;
 }
 
@@ -521,8 +508,7 @@ static uint32_t check_lines(struct sim *s)
             const struct request *r = container_of(it, struct request, in_channel);
             const struct sim_request *q = request_by_raw(s, request_text(r, r->ref));
             check_record(s, r, true);
-            rule_frame(s, q, q->number > before && (!held_up || r->progress.stage == STAGE_CONFIG),
-                       "it overtakes in its line (E-012)");
+            rule_frame(s, q, q->number > before && (!held_up || r->progress.stage == STAGE_CONFIG), "it overtakes in its line (E-012)");
             rule_frame(s, q, !request_has_stream(r), "a stream runs for nobody");
             before = q->number;
             held_up = held_up || !r->progress.is_acknowledged;
@@ -594,8 +580,7 @@ static void check_breakers(struct sim *s)
         for (uint32_t i = s->calls; tries && !found && i-- > 0;)
             found = s->call[i]->state == CALL_OPEN && s->call[i]->asks == ASKS_ALIVE &&
                     slice_is(info.node, sim_node_name(s->call[i]->node));
-        sim_rule(s, !tries || found, "the breaker of %.*s tries, but no call is on its way", (int)info.node.len,
-                 info.node.ptr);
+        sim_rule(s, !tries || found, "the breaker of %.*s tries, but no call is on its way", (int)info.node.len, info.node.ptr);
     }
 }
 
@@ -609,13 +594,12 @@ void oracle_step(struct sim *s)
     check_owed(s);
     check_shares(s);
     check_breakers(s);
-    sim_rule(s, in_flight == gateway_in_flight(s->gw), "%u requests in flight, the channels know %u",
-             gateway_in_flight(s->gw), in_flight);
+    sim_rule(s, in_flight == gateway_in_flight(s->gw), "%u requests in flight, the channels know %u", gateway_in_flight(s->gw),
+             in_flight);
     sim_rule(s, in_flight == m[METRIC_REQUESTS_IN_FLIGHT], "%u requests in flight, the metric says %llu", in_flight,
              (unsigned long long)m[METRIC_REQUESTS_IN_FLIGHT]);
     uint64_t ended = m[METRIC_REQUESTS_OK] + m[METRIC_REQUESTS_ERROR] + m[METRIC_REQUESTS_DROPPED];
-    sim_rule(s, m[METRIC_REQUESTS] == ended + in_flight,
-             "%llu requests: %llu ok + %llu error + %llu dropped + %u in flight",
+    sim_rule(s, m[METRIC_REQUESTS] == ended + in_flight, "%llu requests: %llu ok + %llu error + %llu dropped + %u in flight",
              (unsigned long long)m[METRIC_REQUESTS], (unsigned long long)m[METRIC_REQUESTS_OK],
              (unsigned long long)m[METRIC_REQUESTS_ERROR], (unsigned long long)m[METRIC_REQUESTS_DROPPED], in_flight);
     oracle_told_step(s);

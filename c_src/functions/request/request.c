@@ -14,9 +14,9 @@
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "cluster/discovery/node_exports.h"
 #include "functions/rules/args.h"
 #include "functions/rules/breaker.h"
+#include "cluster/discovery/node_exports.h"
 #include "request_after.h"
 #include "request_answer.h"
 #include "request_backlog.h"
@@ -368,8 +368,8 @@ static enum step stage_arguments(struct request *r, struct asked *a, struct fail
     return STEP_LEFT;
 }
 
-/* A large payload that was kept for a hook or a permission callback is not kept for the call, unless the after hook is
- * to see it, or the request may have to begin again. */
+/* A large payload that was kept for a hook or a permission callback is not kept for the call, unless the after hook is to see
+ * it, or the request may have to begin again. */
 static void forget_payload(struct request *r)
 {
     struct buf rest;
@@ -390,8 +390,7 @@ static void forget_payload(struct request *r)
 /* S-206: a request that has not been sent yet has to begin again if its FunConfig changes meanwhile. */
 static void settle_payload(struct request *r, struct slice payload)
 {
-    bool is_needed =
-        !r->tries.was_sent && is_on(r->gw->o.set.per_node_configs) && r->gw->kept.used < common_free(&r->gw->kept);
+    bool is_needed = !r->tries.was_sent && is_on(r->gw->o.set.per_node_configs) && r->gw->kept.used < common_free(&r->gw->kept);
     if (is_needed)
         request_keep_payload(r, payload);
     else if (r->payload.len + r->hook.payload.len + r->hook.request.len > REQUEST_KEEP_BYTES)
@@ -468,8 +467,8 @@ static void request_drop(struct request *r)
     request_finish(r);
 }
 
-/* Its request_id found no memory: nobody could tell whose answer it is, so the client is closed. A node that asked
- * waits for this one answer. */
+/* Its request_id found no memory: nobody could tell whose answer it is, so the client is closed. A node that asked waits for
+ * this one answer. */
 static void finish_unnamed(struct request *r)
 {
     const struct client_ops *client = &r->gw->o.client;
@@ -511,13 +510,11 @@ static bool refuse_undecodable(struct request *r, const struct asked *a, const s
     struct gateway *gw = r->gw;
     struct slice user = a->overridden ? a->who->user_id : SLICE_NONE;
     if (rules->require_verified_user_id && a->who->user_id.len == 0) {
-        finish_not_run(
-            r, (struct failure){.kind = FAILURE_NO_USER, .text = slice_str(failure_rows[FAILURE_NO_USER].text)});
+        finish_not_run(r, (struct failure){.kind = FAILURE_NO_USER, .text = slice_str(failure_rows[FAILURE_NO_USER].text)});
         return true;
     }
     if (a->payload.ptr ? json_kind(a->payload) != JSON_OBJECT : a->payload.len == 0) {
-        finish_not_run(
-            r, (struct failure){.kind = FAILURE_UNDECODED, .text = SLICE_LIT("the payload must be a JSON object")});
+        finish_not_run(r, (struct failure){.kind = FAILURE_UNDECODED, .text = SLICE_LIT("the payload must be a JSON object")});
         return true;
     }
     if (request_size_check(a->payload, &a->f, user, gw->o.set.max_payload_bytes, &gw->o.json, &gw->message) == BG_OK &&
@@ -612,7 +609,8 @@ uint32_t gateway_lines_end(struct gateway *gw)
 bool gateway_stream_stop(struct request_list *waiting, struct slice request_id)
 {
     struct list *it, *next;
-    list_each_safe (it, next, &waiting->head) {
+    list_each_safe(it, next, &waiting->head)
+    {
         struct request *r = container_of(it, struct request, in_channel);
         bool in_line = r->order != ORDER_NONE && !r->stream.was_stopped;
         if ((!request_has_stream(r) && !in_line) || !slice_eq(request_text(r, r->request_id), request_id))

@@ -65,8 +65,8 @@ static int push(const struct request *r, const struct response *resp, struct err
         rc = err_set(e, BG_ELIMIT, 0, "%s", too_large);
     if (r->traced && rc == BG_OK)
         trace_send(r, resp, out->len - before);
-    /* What has no result of a service is as small as it gets: without room for it the client must not be left waiting,
-     * and is closed by whoever ends a frame that failed. */
+    /* What has no result of a service is as small as it gets: without room for it the client must not be left waiting, and is
+     * closed by whoever ends a frame that failed. */
     bool hopeless = !buf_ok(out) && resp->result_term.len == 0;
     client->push_end(client->ctx, r->channel, rc == BG_OK || hopeless);
     return rc;
@@ -212,11 +212,8 @@ static struct slice error_as_json(const struct request *r, struct slice response
         return SLICE_NONE;
     if (term_to_json(error, json, NULL, &e) == BG_OK && buf_ok(json))
         return buf_slice(json);
-    request_log(r,
-                &(struct failure){.what = "the error of after_execute cannot be sent",
-                                  .words = "it is no plain JSON, "
-                                           "or larger than 64 KiB"},
-                NULL);
+    request_log(r, &(struct failure){.what = "the error of after_execute cannot be sent", .words = "it is no plain JSON, "
+                                     "or larger than 64 KiB"}, NULL);
     return SLICE_NONE;
 }
 
@@ -266,8 +263,8 @@ void finish_response(struct request *r, const struct response *resp)
 static struct response response_of(const struct failure *f, struct slice text)
 {
     const struct failure_row *row = &failure_rows[f->kind];
-    return (struct response){
-        .error = text.len ? text : slice_str(row->text), .can_retry = row->can_retry, .failure = (uint8_t)f->kind};
+    return (struct response){.error = text.len ? text : slice_str(row->text), .can_retry = row->can_retry,
+                             .failure = (uint8_t)f->kind};
 }
 
 /* "TEXT OF THE KIND: more" */

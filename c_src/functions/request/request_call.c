@@ -1,15 +1,15 @@
 /*
  * request_call.c: the call of a request: its nodes in order, and retry with growing pauses.
  *
- * A function that may have run is run again only when the config's retry says so, or the operator chose the library's
- * way (E-182). may_have_run() is the one place that decides; nodes and rounds, and what the client is told about trying
- * again, follow it.
+ * A function that may have run is run again only when the config's retry says so, or the operator chose the library's way
+ * (E-182). may_have_run() is the one place that decides; nodes and rounds, and what the client is told about trying again,
+ * follow it.
  */
 #include "request_call.h"
 
 #include "base/backoff.h"
-#include "cluster/discovery/node_exports.h"
 #include "functions/rules/breaker.h"
+#include "cluster/discovery/node_exports.h"
 #include "request_answer.h"
 #include "request_choice.h"
 #include "request_error.h"
@@ -140,8 +140,7 @@ static void returned(struct request *r, struct slice value)
         finish_result(r, value);
     } else if (tuple_element(value, SLICE_LIT("error"), &arity, &second) && arity <= 3) {
         returned_error(r, value, second);
-    } else if (tuple_element(value, SLICE_LIT("EXIT"), &arity, &second) &&
-               arity == 2) { /* what `catch` gives for a crash */
+    } else if (tuple_element(value, SLICE_LIT("EXIT"), &arity, &second) && arity == 2) { /* what `catch` gives for a crash */
         finish_detailed(r, &f, second, DETAIL_CALL);
     } else {
         f.kind = FAILURE_RESULT;
@@ -158,12 +157,11 @@ static const struct failure outcomes[] = {
     [CALL_BUSY] = {.kind = FAILURE_NODE_LOST, .what = "the call did not reach the service node"},
     [CALL_ABSENT] = {.kind = FAILURE_NODE_LOST,
                      .what = "the service node has just come up and does not have the function yet"},
-    [CALL_UNREAD] = {.kind = FAILURE_INTERNAL,
-                     .what = "the service node's answer is too large or of a kind that is not read"},
+    [CALL_UNREAD] = {.kind = FAILURE_INTERNAL, .what = "the service node's answer is too large or of a kind that is not read"},
 };
 
-/* An answer of any kind speaks for the node, a time-out against it. A lost connection does neither: it shows in
- * node_up() at once, and one loss ends many calls. */
+/* An answer of any kind speaks for the node, a time-out against it. A lost connection does neither: it shows in node_up() at
+ * once, and one loss ends many calls. */
 static void report(const struct request *r, enum call_outcome outcome)
 {
     if (outcome == CALL_TIMEOUT)
@@ -183,12 +181,12 @@ void call_breaker_changed(void *ctx, struct slice node, bool open)
     }
     metric_inc(gw->o.metrics, METRIC_BREAKERS_OPENED);
     log_warning("request", "circuit breaker opened: the node does not answer",
-                "node=%s calls_without_answer=%u cooldown_ms=%u hint=\"is the node overloaded or stopped?\"",
-                log_text(node), gw->o.set.breaker_threshold, gw->o.set.breaker_cooldown_ms);
+                "node=%s calls_without_answer=%u cooldown_ms=%u hint=\"is the node overloaded or stopped?\"", log_text(node),
+                gw->o.set.breaker_threshold, gw->o.set.breaker_cooldown_ms);
 }
 
-/* {undef, [{M, F, Args or Arity, _} | _]} with exactly the function that was called: its node does not have it, or not
- * yet. An undef from deeper inside has another one there. */
+/* {undef, [{M, F, Args or Arity, _} | _]} with exactly the function that was called: its node does not have it, or not yet.
+ * An undef from deeper inside has another one there. */
 static bool is_unknown_there(const struct request *r, struct slice reason)
 {
     struct term_reader t = term_reader(reason);
@@ -219,8 +217,7 @@ static void call_failed(struct request *r, enum call_outcome outcome, struct sli
     f.node = call_node_now(r);
     if (outcome == CALL_EXIT && may_have_run(r, outcome, value))
         exception_report(r, value);
-    if (outcome == CALL_UNREAD ||
-        call_lost_runner(outcome, value)) /* For the former, another node would answer the same. */
+    if (outcome == CALL_UNREAD || call_lost_runner(outcome, value)) /* For the former, another node would answer the same. */
         finish_detailed(r, &f, value, DETAIL_CALL);
     else if (!may_have_run(r, outcome, value) || is_on(r->gw->o.set.fallback_on_exit))
         call_next(r, &f);
@@ -323,10 +320,8 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
     struct buf *out = NULL;
     if (r->span)
         span_calling(r);
-    /* What has run on one node and may run on the next does not wait for a word about the module: it would begin anew.
-     */
-    if (node_exports_may_call(r->gw->exports, node, fc->mfa.module, &why) ||
-        (r->tries.may_have_run && why == CALL_CONNECTING))
+    /* What has run on one node and may run on the next does not wait for a word about the module: it would begin anew. */
+    if (node_exports_may_call(r->gw->exports, node, fc->mfa.module, &why) || (r->tries.may_have_run && why == CALL_CONNECTING))
         out = opener->begin(opener->ctx, node, fc->mfa.module, fc->mfa.function, r->args_count, &why);
     if (!out) {
         *coming = *coming || why == CALL_CONNECTING;
@@ -367,8 +362,7 @@ static bool begin_again(struct request *r, uint32_t tried)
     return true;
 }
 
-/* E-181: a key's own node may hold state for it, so it is not passed over merely because it is being asked for the
- * module. */
+/* E-181: a key's own node may hold state for it, so it is not passed over merely because it is being asked for the module. */
 static bool awaits_own_node(const struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;

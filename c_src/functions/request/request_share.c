@@ -19,8 +19,7 @@
 #include "request_large.h"
 #include "request_report.h"
 
-/* Askers who wait and may have nothing more are passed over, but not thousands of them for each place that gets free.
- */
+/* Askers who wait and may have nothing more are passed over, but not thousands of them for each place that gets free. */
 enum { PASSED_OVER_MAX = 32 };
 
 /* True when a limit says no; without limits the shares are all there is. */
@@ -68,12 +67,10 @@ static enum metric counter_of_scope(const struct request_list *waiting, uint32_t
 {
     if (waiting->count >= max)
         return METRIC_LIMIT_CHANNEL_IN_FLIGHT;
-    return waiting->of_socket && *waiting->of_socket >= max ? METRIC_LIMIT_SOCKET_IN_FLIGHT
-                                                            : METRIC_LIMIT_USER_IN_FLIGHT;
+    return waiting->of_socket && *waiting->of_socket >= max ? METRIC_LIMIT_SOCKET_IN_FLIGHT : METRIC_LIMIT_USER_IN_FLIGHT;
 }
 
-bool share_has_room(const struct gateway *gw, const struct request_list *waiting, const struct session *who,
-                    size_t bytes)
+bool share_has_room(const struct gateway *gw, const struct request_list *waiting, const struct session *who, size_t bytes)
 {
     const struct asker *a = waiting->asker ? waiting->asker : &gw->others;
     if (waiting->closing)
@@ -199,8 +196,7 @@ void share_queue_run(struct gateway *gw)
     if (gw->queue_held)
         return;
     gw->queue_held = true;
-    for (unsigned passed = 0; passed < PASSED_OVER_MAX && common_free(&gw->places) && !list_empty(&gw->turns);
-         passed++) {
+    for (unsigned passed = 0; passed < PASSED_OVER_MAX && common_free(&gw->places) && !list_empty(&gw->turns); passed++) {
         struct waiting *w = container_of(gw->turns.next, struct waiting, turn);
         struct asker *a = w->asker;
         list_remove(&w->turn);

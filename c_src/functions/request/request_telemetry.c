@@ -3,8 +3,8 @@
  * request is told of from its start or not at all, so that whoever counts starts and stops can compare them; only a
  * client that leaves ends one without a stop.
  *
- * What a client or a service sent is in no event: not the arguments, not the results, and not an argument by whose
- * value a rate limit counts. Texts of errors are, as the client reads them.
+ * What a client or a service sent is in no event: not the arguments, not the results, and not an argument by whose value
+ * a rate limit counts. Texts of errors are, as the client reads them.
  */
 #include "request_report.h"
 #include "request_terms.h"
@@ -240,8 +240,7 @@ static void put_permission_mode(const struct fun_config *fc, struct buf *b)
     struct slice mode = SLICE_NONE, callback = SLICE_NONE;
     (void)fun_config_field(fc->term, "check_permission", &mode);
     term_put_atom(b, "permission_mode");
-    if (!fc->callback_of_args && fun_config_field(fc->term, "permission_callback", &callback) &&
-        !term_is_nil(callback)) {
+    if (!fc->callback_of_args && fun_config_field(fc->term, "permission_callback", &callback) && !term_is_nil(callback)) {
         term_put_tagged(b, "callback", 2);
         mode = callback;
     }
