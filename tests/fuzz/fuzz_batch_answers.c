@@ -37,7 +37,7 @@ static void receive(handle_t to, struct slice term)
     term_put_tuple(&b, 2);
     term_put_uint(&b, to);
     term_put_raw(&b, term);
-    assert_always(remote_call_on_message(rc, &cluster.link, SLICE_NONE, buf_slice(&b)));
+    assert_always(remote_call_on_message(rc, svc_link, SLICE_NONE, buf_slice(&b)));
     buf_fini(&b);
 }
 
@@ -55,8 +55,7 @@ static handle_t start_runner(struct timers *timers)
     receive(handle_make(1, 2), SLICE_LIT("w\6loaded"));
     node_put_ref(&self, &encoded, runner);
     struct term_reader r = term_reader(buf_slice(&encoded));
-    assert_always(term_read_ref(&r, &ref) == BG_OK &&
-                  remote_call_on_spawn_reply(rc, &cluster.link, &ref, buf_slice(&pid)));
+    assert_always(term_read_ref(&r, &ref) == BG_OK && remote_call_on_spawn_reply(rc, svc_link, &ref, buf_slice(&pid)));
     buf_fini(&encoded);
     buf_fini(&pid);
     return runner;
@@ -83,8 +82,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     log_set_level(LOG_ERROR);
     memset(ends, 0, sizeof(ends));
     timers_init(&timers, 1);
-    cluster.link.up = true;
-    cluster.link.handle = handle_make(0, 1);
+    svc_link_up();
     rc = remote_calls_new(&self, &cluster, &timers, &metrics, 2 * CALLS);
     assert_always(rc);
     remote_calls_set_pid(rc, handle_make(9, 1));
@@ -99,8 +97,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (term_check(data, size, TERM_DEPTH_DEFAULT - 1, &used, NULL) == BG_OK)
         receive(runner, slice_make(data, used));
 
-    cluster.link.up = false;
-    remote_call_on_link_down(rc, &cluster.link);
+    svc_link->up = false;
+    remote_call_on_link_down(rc, svc_link);
     for (unsigned i = 0; i <= CALLS; i++)
         assert_always(ends[i] == 1);
     assert_always(remote_calls_in_flight(rc) == 0 && timers.count == 0);

@@ -132,8 +132,8 @@ static void learn_user(struct world *w)
     term_put_tuple(&b, 2);
     term_put_int(&b, (int64_t)handle_make(0, 1));
     term_put_pid(&b, &(struct term_pid){SLICE_LIT("svc@h"), 50, 0, 99});
-    dist_dispatch_packet(w->d, &cluster.link, buf_slice(&b));
-    assert_always(remote_calls_in_flight(w->rc) == 0 && !cluster.link.closed);
+    dist_dispatch_packet(w->d, svc_link, buf_slice(&b));
+    assert_always(remote_calls_in_flight(w->rc) == 0 && !svc_link->closed);
     buf_fini(&b);
 }
 
@@ -143,9 +143,7 @@ static void start(struct world *w)
     table = (struct rpc_table){.entries = entries, .count = ARRAY_SIZE(entries), .ctx = w};
     log_set_level(LOG_ERROR);
     timers_init(&w->timers, 1);
-    cluster.link.up = true;
-    cluster.link.closed = false;
-    cluster.link.handle = handle_make(0, handle_generation(cluster.link.handle) + 1);
+    svc_link_up();
     w->pt = process_table_new(&self, &cluster, &w->metrics, MAX_PROCESSES);
     w->rc = remote_calls_new(&self, &cluster, &w->timers, &w->metrics, MAX_CALLS);
     w->d = dist_dispatch_new(&self, w->pt, w->rc, &table, &w->metrics);
@@ -153,7 +151,7 @@ static void start(struct world *w)
     handle_t actor = process_start(w->pt, &actor_ops, w), plain = process_start(w->pt, &plain_ops, w);
     assert_always(process_register(w->pt, actor, SLICE_LIT("actor")) == BG_OK);
     assert_always(process_register(w->pt, plain, SLICE_LIT("plain")) == BG_OK);
-    assert_always(process_monitor(w->pt, actor, &cluster.link, SLICE_LIT("w\4room")) != HANDLE_NONE);
+    assert_always(process_monitor(w->pt, actor, svc_link, SLICE_LIT("w\4room")) != HANDLE_NONE);
     learn_user(w);
     start_calls(w);
 }
@@ -161,8 +159,8 @@ static void start(struct world *w)
 static void finish(struct world *w)
 {
     timers_run(&w->timers, 2, 0);
-    cluster.link.up = false;
-    dist_dispatch_link_down(w->d, &cluster.link);
+    svc_link->up = false;
+    dist_dispatch_link_down(w->d, svc_link);
     assert_always(process_relations(w->pt) == 0);
     assert_always(remote_calls_in_flight(w->rc) == 0 && w->timers.count == 0);
     for (unsigned i = 0; i < MAX_CALLS; i++)
@@ -205,12 +203,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         if (len > size - 2)
             len = size - 2;
         check_while_arriving(slice_make(data + 2, len));
-        dist_dispatch_packet(w.d, &cluster.link, slice_make(data + 2, len));
-        assert_always(!cluster.link.writing);
+        dist_dispatch_packet(w.d, svc_link, slice_make(data + 2, len));
+        assert_always(!svc_link->writing);
         data += 2 + len;
         size -= 2 + len;
-        if (cluster.link.closed)
-            cluster.link.closed = false; /* what a slow close lets through must do no harm either */
+        if (svc_link->closed)
+            svc_link->closed = false; /* what a slow close lets through must do no harm either */
     }
     finish(&w);
     return 0;

@@ -16,18 +16,10 @@
 
 static const struct node_identity self = {.name = "gw@127.0.0.1", .creation = 77, .flags = DIST_FLAGS_DEFAULT};
 
-bool cluster_next_missing(const struct cluster *c, size_t *pos, struct missing_node *m)
-{
-    (void)c, (void)pos, (void)m;
-    return false;
-}
-
 static void link_up(void)
 {
-    cluster.link.up = true;
-    cluster.link.closed = false;
-    cluster.link.handle++;
-    rig_link(&cluster.link, true);
+    svc_link_up();
+    rig_link(svc_link, true);
 }
 
 static void request(unsigned i, unsigned kind)
@@ -55,15 +47,15 @@ static void happen(unsigned what)
     } else if (what < 24) {
         rig_turn(what == 20 ? 1 : what == 21 ? 20000 : what == 22 ? 1600000 : 16000000);
     } else if (what == 24) {
-        cluster.link.up = false;
-        rig_link(&cluster.link, false);
+        svc_link->up = false;
+        rig_link(svc_link, false);
         link_up();
     } else if (what == 25) {
         rig_answer(CALL_TIMEOUT, SLICE_NONE);
     } else if (what == 26) {
         rig.clients[0].deaf = !rig.clients[0].deaf;
     } else {
-        rig_make_ready(&cluster.link);
+        rig_make_ready(svc_link);
     }
 }
 
@@ -78,7 +70,7 @@ static void tell_item(uint32_t arity, int64_t nth, struct term_reader rest)
     term_put_int(&batch, (int64_t)id);
     buf_add(&batch, rest.p, (size_t)(rest.end - rest.p));
     term_put_nil(&batch);
-    rig_send(&cluster.link, "beamgate", SLICE_NONE, buf_slice(&batch));
+    rig_send(svc_link, "beamgate", SLICE_NONE, buf_slice(&batch));
     buf_fini(&batch);
 }
 
@@ -97,7 +89,7 @@ static void take(struct slice term)
             rig.ops->message(g, utf8_valid_prefix(bytes.ptr, bytes.len) == bytes.len ? FRAME_TEXT : FRAME_BINARY,
                              bytes);
     } else if (term_kind(term) == TERM_LIST) {
-        rig_send(&cluster.link, "beamgate", SLICE_NONE, term);
+        rig_send(svc_link, "beamgate", SLICE_NONE, term);
     } else if (term_read_tuple(&r, &arity) == BG_OK && arity > 0 && term_read_int(&r, &n) == BG_OK) {
         tell_item(arity, n, r);
     } else {
@@ -110,9 +102,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     size_t used;
     rig_begin(&cluster, &self);
     link_up();
-    rig_make_ready(&cluster.link);
+    rig_make_ready(svc_link);
     for (; size && term_check(data, size, TERM_DEPTH_DEFAULT, &used, NULL) == BG_OK; data += used, size -= used)
         take(slice_make(data, used));
-    rig_end(&cluster.link);
+    rig_end(svc_link);
     return 0;
 }

@@ -54,13 +54,6 @@ enum name_clash cluster_name_clash(const struct cluster *c, const char **witness
     return NAME_OURS;
 }
 
-bool cluster_next_missing(const struct cluster *c, size_t *pos, struct missing_node *m)
-{
-    (void)c;
-    *m = (struct missing_node){.node = SLICE_LIT("gone@h"), .reason = "closed by peer"};
-    return (*pos)++ == 0;
-}
-
 bool cluster_registered(const struct cluster *c)
 {
     (void)c;
@@ -89,8 +82,9 @@ static void world_new(void)
     memset(&node, 0, sizeof(node));
     memcpy(node.self.name, "gw@127.0.0.1", sizeof("gw@127.0.0.1"));
     node.self.creation = 77;
-    cluster.link = (struct dist_link){.handle = handle_make(1, 1), .up = true};
-    buf_init(&cluster.link.out, 0);
+    svc_link_up();
+    cluster.missing = (struct missing_node){.node = SLICE_LIT("gone@h"), .reason = "closed by peer"};
+    buf_init(&svc_link->out, 0);
     timers_init(&node.timers, 2000000);
     node.facts = (struct facts){.config = &node.config,
                                 .self = &node.self,
@@ -109,14 +103,14 @@ static void world_new(void)
     assert_always(node.observer && rpc_table_index(&node.rpc) == BG_OK);
     for (unsigned i = 0; i < 3; i++)
         assert_always(process_start(node.facts.processes, &channel_ops, NULL) != HANDLE_NONE);
-    observer_link_up(node.observer, &cluster.link);
+    observer_link_up(node.observer, svc_link);
 }
 
 static void world_free(uint32_t processes)
 {
-    observer_link_down(node.observer, &cluster.link);
-    cluster.link.up = false;
-    process_link_down(node.facts.processes, &cluster.link);
+    observer_link_down(node.observer, svc_link);
+    svc_link->up = false;
+    process_link_down(node.facts.processes, svc_link);
     for (unsigned i = 0; i < TURNS; i++)
         timers_run(&node.timers, node.timers.now_us + 1000, 0);
     assert_always(node.observer->worker_count == 0);
@@ -128,7 +122,7 @@ static void world_free(uint32_t processes)
     config_db_free(node.facts.db);
     config_failed_free(node.facts.failed);
     timers_fini(&node.timers);
-    buf_fini(&cluster.link.out);
+    buf_fini(&svc_link->out);
 }
 
 /* ---- deeds ---- */
@@ -218,7 +212,7 @@ static void call_function(struct input *in, const struct rpc_entry *e, bool spaw
                             .function = slice_str(e->function),
                             .caller_node = SLICE_LIT("svc@h"),
                             .caller = buf_slice(&caller),
-                            .link = &cluster.link};
+                            .link = svc_link};
     term_put_list(&args, (uint32_t)e->arity);
     for (int i = 0; i < e->arity; i++)
         put_argument(&args, in);
@@ -265,7 +259,7 @@ static void send_message(struct input *in, uint8_t how)
         put_argument(&msg, in);
     }
     if (buf_ok(&msg))
-        process_deliver(node.facts.processes, &cluster.link, buf_slice(&caller), to, buf_slice(&msg));
+        process_deliver(node.facts.processes, svc_link, buf_slice(&caller), to, buf_slice(&msg));
     buf_fini(&msg);
     buf_fini(&caller);
 }
@@ -278,7 +272,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint32_t processes = process_count(node.facts.processes);
     for (unsigned n = 0; n < MAX_DEEDS && in.p < in.end; n++) {
         uint8_t deed = next_byte(&in), how = next_byte(&in);
-        cluster.link.closed = false; /* what a slow close lets through must do no harm either */
+        svc_link->closed = false; /* what a slow close lets through must do no harm either */
         if (deed < 200)
             call_function(&in, &observer_entries[deed % observer_entries_count], how & 1);
         else if (deed < 240)

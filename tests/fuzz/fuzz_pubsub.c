@@ -107,14 +107,6 @@ void topics_gap(struct topics *ts, struct slice topic)
     (void)topic;
 }
 
-bool cluster_next_missing(const struct cluster *c, size_t *pos, struct missing_node *m)
-{
-    (void)c;
-    (void)pos;
-    (void)m;
-    return false;
-}
-
 /* ---- the node ---- */
 
 static void world_new(void)
@@ -125,8 +117,8 @@ static void world_new(void)
     memset(&node, 0, sizeof(node));
     memcpy(node.self.name, "gw@127.0.0.1", sizeof("gw@127.0.0.1"));
     node.self.creation = 77;
-    cluster.link = (struct dist_link){.handle = handle_make(1, 1), .up = true};
-    buf_init(&cluster.link.out, 0);
+    svc_link_up();
+    buf_init(&svc_link->out, 0);
     timers_init(&node.timers, 2000000);
     node.processes = process_table_new(&node.self, &cluster, &node.metrics, 1000);
     node.calls = remote_calls_new(&node.self, &cluster, &node.timers, &node.metrics, 1000);
@@ -143,15 +135,15 @@ static void world_new(void)
     assert_always(node.broadcasts);
     const struct rpc_group group = rpc_broadcasts(node.broadcasts);
     assert_always(rpc_table_join(&node.rpc, &group, 1) == BG_OK);
-    pubsub_link_up(node.pubsub, &cluster.link);
-    gateways_link_up(node.gateways, &cluster.link);
+    pubsub_link_up(node.pubsub, svc_link);
+    gateways_link_up(node.gateways, svc_link);
 }
 
 static void world_free(void)
 {
-    cluster.link.up = false;
-    process_link_down(node.processes, &cluster.link);
-    remote_call_on_link_down(node.calls, &cluster.link);
+    svc_link->up = false;
+    process_link_down(node.processes, svc_link);
+    remote_call_on_link_down(node.calls, svc_link);
     pubsub_free(node.pubsub);
     gateways_free(node.gateways);
     broadcasts_free(node.broadcasts);
@@ -159,7 +151,7 @@ static void world_free(void)
     remote_calls_free(node.calls);
     process_table_free(node.processes);
     timers_fini(&node.timers);
-    buf_fini(&cluster.link.out);
+    buf_fini(&svc_link->out);
 }
 
 /* ---- deeds ---- */
@@ -261,7 +253,7 @@ static void send_message(struct input *in, uint8_t shape)
         put_tuple(&b, "forward_to_local", 3, in);
     else
         put_term(&b, in);
-    process_deliver(node.processes, &cluster.link, SLICE_NONE, to, buf_slice(&b));
+    process_deliver(node.processes, svc_link, SLICE_NONE, to, buf_slice(&b));
     buf_fini(&b);
 }
 
@@ -272,14 +264,14 @@ static void answer_call(struct input *in)
     struct gen_call call;
     struct buf b;
     struct err e;
-    if (!cluster.link.out.len || dist_message_parse(buf_slice(&cluster.link.out), &m, &e) != BG_OK ||
+    if (!svc_link->out.len || dist_message_parse(buf_slice(&svc_link->out), &m, &e) != BG_OK ||
         !gen_call_read(m.payload, &call))
         return;
     buf_init(&b, 0);
     term_put_tuple(&b, 2);
     term_put_raw(&b, call.tag);
     put_term(&b, in);
-    (void)remote_call_on_message(node.calls, &cluster.link, SLICE_NONE, buf_slice(&b));
+    (void)remote_call_on_message(node.calls, svc_link, SLICE_NONE, buf_slice(&b));
     buf_fini(&b);
 }
 
@@ -291,7 +283,7 @@ static void check_payload(void)
     struct buf json;
     struct err e;
     uint32_t n;
-    if (!cluster.link.out.len || dist_message_parse(buf_slice(&cluster.link.out), &m, &e) != BG_OK || !m.payload.len)
+    if (!svc_link->out.len || dist_message_parse(buf_slice(&svc_link->out), &m, &e) != BG_OK || !m.payload.len)
         return;
     struct term_reader r = term_reader(m.payload);
     if (term_read_tagged(&r, "forward_to_local", &n) != BG_OK && term_read_tuple(&r, &n) != BG_OK)

@@ -156,21 +156,14 @@ struct sim_runner {
     uint32_t count;
 };
 
-struct dist_link {
-    struct sim *sim;
-    uint32_t node;
-    handle_t handle;
-    bool up;
-    bool closed; /* no longer up, which is yet to be told */
-    bool busy;
-    bool writing;
-    struct buf out;
+#define FAKE_LINK_MEMBERS \
+    struct sim *sim;      \
+    uint32_t node;        \
+    bool busy;            \
     struct sim_runner runner;
-};
+#include "fake_cluster.h"
 
-struct cluster {
-    struct dist_link link[SIM_NODES];
-};
+_Static_assert((int)SIM_NODES == (int)FAKE_LINKS, "each node has a link");
 
 struct hosting;
 
@@ -242,6 +235,8 @@ void *sim_grow(void *array, uint32_t count, size_t size);
 
 /* sim_cluster.c */
 void sim_cluster_init(struct sim *s);
+/* Gives the node a link that is down. */
+void sim_link_init(struct sim *s, uint32_t node);
 struct call_ops sim_call_ops(struct sim *s);
 /* What opens the calls of streams. */
 struct call_ops sim_stream_call_ops(struct sim *s);

@@ -1,6 +1,6 @@
 /*
  * sim_cluster.c: the nodes and the calls to them. Over all ways but WAY_OWN the real remote_call.c runs on the links
- * below (this file stands in for cluster.c and dist_link.c), so late and repeated answers meet its own check of handles;
+ * below (those of fake_cluster.h), so late and repeated answers meet its own check of handles;
  * over WAY_OWN a table of handles does the same, and a call may end in ways that rex does not know.
  *
  * Whoever answers here is wrapped: a callback for a call that was cancelled or has ended is a violation.
@@ -10,6 +10,8 @@
 #include "cluster/dist/dist_message.h"
 #include "sim.h"
 
+#include "fake_cluster_functions.h"
+
 static const char *const node_names[SIM_NODES] = {"n0@h", "n1@h", "n2@h", "n3@h"};
 static const handle_t calls_pid = UINT64_C(0x300000001);
 
@@ -18,72 +20,22 @@ const char *sim_node_name(uint32_t node)
     return node_names[node];
 }
 
-/* ---- links, in the place of dist_link.c and cluster.c ---- */
+/* ---- what becomes of packets ---- */
 
-struct slice dist_link_node(const struct dist_link *l)
+void sim_link_init(struct sim *s, uint32_t node)
 {
-    return slice_str(node_names[l->node]);
+    s->cluster.link[node] = (struct dist_link){
+        .name = node_names[node], .flags = DIST_FLAGS_DEFAULT, .handle = handle_make(node, 1), .sim = s, .node = node};
 }
 
-uint64_t dist_link_flags(const struct dist_link *l)
+static bool on_packet_begin(struct dist_link *l, enum link_urgency urgency)
 {
-    (void)l;
-    return DIST_FLAGS_DEFAULT;
-}
-
-handle_t dist_link_handle(const struct dist_link *l)
-{
-    return l->handle;
-}
-
-bool dist_link_is_otp_29(const struct dist_link *l)
-{
-    (void)l;
-    return false;
-}
-
-bool dist_link_is_gateway(const struct dist_link *l)
-{
-    (void)l;
-    return false;
-}
-
-bool dist_link_is_hidden(const struct dist_link *l)
-{
-    (void)l;
-    return false;
-}
-
-/* Every packet is gone at once. */
-uint64_t dist_link_position(const struct dist_link *l)
-{
-    (void)l;
-    return 0;
-}
-
-bool dist_link_has_checked(const struct dist_link *l)
-{
-    (void)l;
-    return false;
-}
-
-bool dist_link_keeps(const struct dist_link *l, uint64_t position)
-{
-    (void)l;
-    (void)position;
-    return false;
-}
-
-struct buf *dist_link_begin(struct dist_link *l, enum link_urgency urgency)
-{
-    sim_rule(l->sim, !l->writing, "a packet was begun inside another");
-    if (!l->up || (l->busy && urgency == LINK_DATA))
-        return NULL;
-    l->writing = true;
+    if (l->busy && urgency == LINK_DATA)
+        return false;
     buf_fini(&l->out);
     bool spared = l->sim->sent && urgency == LINK_PROTOCOL; /* without exit signals processes would be left behind */
     buf_init(&l->out, !spared && sim_chance(l->sim, l->sim->memory_ends) ? 40 : 0);
-    return &l->out;
+    return true;
 }
 
 /* Steps over one term of a packet, with its version byte. */
@@ -114,11 +66,9 @@ static void note_own_question(struct dist_link *l, struct slice message)
     call_new(l->sim, l->node, ASKS_USER)->wire_tag = tag;
 }
 
-int dist_link_commit(struct dist_link *l)
+static int on_packet(struct dist_link *l)
 {
     struct sim *s = l->sim;
-    sim_rule(s, l->writing, "a packet was sent that was not begun");
-    l->writing = false;
     if (!buf_ok(&l->out))
         return BG_ENOMEM;
     if (s->sent) {
@@ -148,70 +98,9 @@ int dist_link_commit(struct dist_link *l)
     return BG_OK;
 }
 
-void dist_link_abort(struct dist_link *l)
-{
-    sim_rule(l->sim, l->writing, "a packet was taken back that was not begun");
-    l->writing = false;
-}
-
-void dist_link_close(struct dist_link *l, const char *reason)
+static void on_link_close(struct dist_link *l, const char *reason)
 {
     sim_violation(l->sim, "a link was closed: %s", reason);
-}
-
-bool cluster_want(struct cluster *c, struct slice node, bool now)
-{
-    (void)c;
-    (void)node;
-    (void)now;
-    return false;
-}
-
-bool cluster_expects(const struct cluster *c, struct slice node)
-{
-    (void)c;
-    (void)node;
-    return false;
-}
-
-uint32_t dist_link_creation(const struct dist_link *l)
-{
-    (void)l;
-    return 1;
-}
-
-bool cluster_next_missing(const struct cluster *c, size_t *pos, struct missing_node *m)
-{
-    (void)c;
-    (void)pos;
-    (void)m;
-    return false;
-}
-
-struct dist_link *cluster_link(const struct cluster *c, struct slice node)
-{
-    for (uint32_t i = 0; i < SIM_NODES; i++)
-        if (c->link[i].up && slice_is(node, node_names[i]))
-            return (struct dist_link *)(uintptr_t)&c->link[i];
-    return NULL;
-}
-
-struct dist_link *cluster_link_by_handle(const struct cluster *c, handle_t h)
-{
-    for (uint32_t i = 0; i < SIM_NODES; i++)
-        if (c->link[i].up && c->link[i].handle == h)
-            return (struct dist_link *)(uintptr_t)&c->link[i];
-    return NULL;
-}
-
-struct dist_link *cluster_next_link(const struct cluster *c, uint32_t *pos)
-{
-    while (*pos < SIM_NODES) {
-        const struct dist_link *l = &c->link[(*pos)++];
-        if (l->up)
-            return (struct dist_link *)(uintptr_t)l;
-    }
-    return NULL;
 }
 
 /* ---- calls ---- */
@@ -652,8 +541,10 @@ struct stream_ops sim_stream_ops(struct sim *s)
 
 void sim_cluster_init(struct sim *s)
 {
-    for (uint32_t i = 0; i < SIM_NODES; i++)
-        s->cluster.link[i] = (struct dist_link){.sim = s, .node = i, .handle = handle_make(i, 1), .up = sim_chance(s, 80)};
+    for (uint32_t i = 0; i < SIM_NODES; i++) {
+        sim_link_init(s, i);
+        s->cluster.link[i].up = sim_chance(s, 80);
+    }
     slots_init(&s->own_calls, 100000);
     s->self = (struct node_identity){.name = "gw@h", .alive = "gw", .host = "h", .creation = 5, .flags = DIST_FLAGS_DEFAULT};
     if (s->way == WAY_OWN)

@@ -476,7 +476,7 @@ static void start(struct hosting *w)
     start_gateway(w);
     start_parts(w);
     for (uint32_t i = 0; i < SIM_NODES; i++) {
-        s->cluster.link[i] = (struct dist_link){.sim = s, .node = i, .handle = handle_make(i, 1)};
+        sim_link_init(s, i);
         beam_init(&w->beam[i], w, &s->cluster.link[i]);
         beam_start(&w->beam[i]);
         link_up(&w->beam[i]);

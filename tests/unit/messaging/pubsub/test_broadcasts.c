@@ -421,7 +421,7 @@ static void member_comes(const struct parts *p, struct dist_link *l)
     const char *scope = pid_text(process_whereis(world.pt, SLICE_LIT("Elixir.Phoenix.PubSub")));
     pubsub_link_up(p->pubsub, l);
     feed_from(l, textf("{2,'',%s}", scope),
-              textf("{sync,<%s:9.0>,[{'Elixir.MyApp.PubSub.Adapter',[<%s:20.0>]}]}", l->node, l->node));
+              textf("{sync,<%s:9.0>,[{'Elixir.MyApp.PubSub.Adapter',[<%s:20.0>]}]}", l->name, l->name));
     expect_said("missed;");
     expect_call_on(l, "pg,get_members", "[]");
     assert_true(topics.histories.missing); /* B-111 */
@@ -436,7 +436,7 @@ static void a_gap_lasts_while_others_list_a_lost_node(void **state)
     (void)state;
     struct parts p = new_parts();
     member_comes(&p, world.l);
-    fake_cluster.lost_us = 1;
+    fake_cluster.missing = (struct missing_node){.node = SLICE_LIT("web@h"), .down_us = 1, .reason = ""};
     for (int listed = 0; listed < 2; listed++) {
         struct dist_link *web = fake_link_up(1, "web@h");
         member_comes(&p, web);
@@ -456,7 +456,6 @@ static void a_gap_lasts_while_others_list_a_lost_node(void **state)
     link_down(world.l); /* nobody is left to say whether it still runs */
     pass(60000000);
     assert_true(topics.histories.missing);
-    fake_cluster.lost_us = 0;
     free_parts(&p);
 }
 

@@ -263,14 +263,13 @@ static void a_lost_node_that_others_still_have_is_told_as_gone(void **state)
     node_has(p, 1);
     expect_heard(" +svc@h");
     for (int lost = 0; lost < 2; lost++) {
-        fake_cluster.lost_us = (uint64_t)lost;
+        fake_cluster.missing = (struct missing_node){.node = SLICE_LIT("web@h"), .down_us = (uint64_t)lost, .reason = ""};
         expect_call("pg,get_members", "[" WORKER ",<web@h:3.0>]");
         expect_heard(lost ? " -web@h" : "");
         if (!lost)
             expect_call("pg,get_members", "[<" GW ":1.1>]"); /* B-111 */
         timers_run(&world.timers, world.timers.now_us + 1000000, 0);
     }
-    fake_cluster.lost_us = 0;
     pubsub_free(p);
 }
 
