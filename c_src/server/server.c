@@ -633,7 +633,7 @@ static int start_broadcasts(struct server *s, struct err *e)
     s->broadcasts = broadcasts_new(&o, e);
     if (!s->broadcasts || !o.topics->limits)
         return s->broadcasts ? BG_OK : BG_ENOMEM;
-    const struct history_fetch_options fetch = {o.topics, s->gateways, s->cluster, &s->timers, &s->nodes};
+    const struct history_fetch_options fetch = {o.topics, s->gateways, &s->timers, &s->nodes};
     s->history_fetch = history_fetch_new(&fetch, e);
     return s->history_fetch ? BG_OK : BG_ENOMEM;
 }

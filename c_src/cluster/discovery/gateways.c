@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "base/map.h"
 #include "base/text.h"
+#include "cluster/discovery/node_set.h"
 #include "cluster/otp/process_state.h"
 #include "cluster/otp/rpc_args.h"
 
@@ -557,6 +558,26 @@ bool gateways_all_met(const struct gateways *g, const char *name)
         if (n->is_gateway && !n->has_left && !slice_is(name_of(n), g->o.self->name) && !gateways_has(g, name_of(n), name))
             return false;
     return g->questions == 0 && (g->has_asked || g->hidden.count);
+}
+
+static bool expects_node(const struct gateways *g, const struct node_registry *nodes, enum absent_node_wait wait)
+{
+    struct missing_node m;
+    for (size_t pos = 0; cluster_next_missing(g->o.cluster, &pos, &m);) {
+        bool has_failed = m.reason && m.reason[0];
+        if (wait == WAIT_FOR_CONNECTION || !has_failed)
+            return true;
+    }
+    return node_registry_has_patterns(nodes); /* Discovery may yet find one. */
+}
+
+/* Gateways of all releases with histories have the part "broadcasts", and show all their parts at once. */
+bool gateways_none_to_come(const struct gateways *g, const struct node_registry *nodes, enum absent_node_wait wait)
+{
+    uint32_t pos = 0;
+    if (cluster_next_link(g->o.cluster, &pos))
+        return gateways_all_met(g, "broadcasts");
+    return !expects_node(g, nodes, wait);
 }
 
 uint32_t gateways_creation(const struct gateways *g, struct slice node)

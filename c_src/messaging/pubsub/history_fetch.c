@@ -8,7 +8,6 @@
 #include <stdlib.h>
 
 #include "base/log.h"
-#include "cluster/discovery/node_set.h"
 #include "edge/history_copy.h"
 
 #define PART "history" /* among gateways; only those with histories have it */
@@ -105,19 +104,6 @@ static bool choose_gateway(struct history_fetch *f)
     return seen > 0;
 }
 
-/* Whether no other gateway is going to appear. All have the part "broadcasts", with histories or without. */
-static bool knows_all(const struct history_fetch *f)
-{
-    struct missing_node m;
-    uint32_t link = 0;
-    if (cluster_next_link(f->o.cluster, &link))
-        return gateways_all_met(f->o.gateways, "broadcasts");
-    for (size_t pos = 0; cluster_next_missing(f->o.cluster, &pos, &m);)
-        if (!m.reason || !m.reason[0]) /* its first attempt is under way */
-            return false;
-    return !node_registry_has_patterns(f->o.nodes); /* discovery may yet find a node */
-}
-
 static void on_timer(struct timer *t)
 {
     struct history_fetch *f = container_of(t, struct history_fetch, timer);
@@ -129,7 +115,7 @@ static void on_timer(struct timer *t)
     } else if (!f->asked_us || now - f->asked_us > ANSWER_US) {
         if (choose_gateway(f))
             ask(f, 0);
-        else if (knows_all(f))
+        else if (gateways_none_to_come(f->o.gateways, f->o.nodes, WAIT_FOR_FIRST_ATTEMPT))
             finish(f);
     }
 }

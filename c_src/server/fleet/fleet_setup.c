@@ -104,15 +104,10 @@ static bool can_serve(void *membership)
     return s->facts.ready || !facts_patient(&s->facts);
 }
 
-/* Gateways of all releases with histories have the part "broadcasts", and show all their parts at once. */
 static bool has_met_all(void *membership)
 {
     const struct server *s = ((struct membership *)membership)->s;
-    struct missing_node missing;
-    uint32_t link = 0;
-    if (cluster_next_link(s->cluster, &link))
-        return gateways_all_met(s->gateways, "broadcasts");
-    return !cluster_next_missing(s->cluster, &(size_t){0}, &missing) && !node_registry_has_patterns(&s->nodes);
+    return gateways_none_to_come(s->gateways, &s->nodes, WAIT_FOR_CONNECTION);
 }
 
 static bool is_listed(void *membership, struct slice node)

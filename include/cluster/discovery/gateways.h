@@ -12,6 +12,7 @@
 #include "cluster/otp/rpc_server.h"
 
 struct gateways;
+struct node_registry;
 
 struct gateways_options {
     const struct node_identity *self;
@@ -66,6 +67,12 @@ void gateways_call_others(struct gateways *g, const char *name, const char *func
 bool gateways_next_node(const struct gateways *g, size_t *pos, struct slice *node);
 /* Whether the nodes have told us of all other gateways, and each has shown its part of that name or has left. */
 bool gateways_all_met(const struct gateways *g, const char *name);
+
+/* How long a node that is listed, but not connected, counts as one that may yet name a gateway. */
+enum absent_node_wait { WAIT_FOR_FIRST_ATTEMPT, WAIT_FOR_CONNECTION };
+/* Whether a gateway that starts can expect no further one, of any release. While a node is connected, all must have been met.
+ * Without a node, none may be on its way: by the rule of wait, or through a pattern in nodes. */
+bool gateways_none_to_come(const struct gateways *g, const struct node_registry *nodes, enum absent_node_wait wait);
 /* Returns a number that differs after that gateway has restarted, or 0 if it is not connected. */
 uint32_t gateways_creation(const struct gateways *g, struct slice node);
 /* Whether that node is a gateway with a part of that name. */

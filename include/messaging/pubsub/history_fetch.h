@@ -13,7 +13,6 @@ struct history_fetch;
 struct history_fetch_options {
     struct topics *topics;
     struct gateways *gateways;
-    const struct cluster *cluster;
     struct timers *timers;
     const struct node_registry *nodes;
 };

@@ -2,6 +2,7 @@
 #include "dist_world.h"
 
 #include "cluster/discovery/gateways.h"
+#include "cluster/discovery/node_set.h"
 
 static char heard[256];
 
@@ -229,6 +230,51 @@ static void parts_of_one_name_reach_each_other(void **state)
     gateways_free(g);
 }
 
+/* Histories wait for a first attempt, a fleet for a connection, and relay groups until a node has answered. */
+static void without_a_node_the_waits_for_other_gateways_differ(void **state)
+{
+    static const struct {
+        const char *missing; /* why a listed node is not connected; "" during the first attempt */
+        bool has_pattern, after_first_attempt, after_connection;
+    } rows[] = {{NULL, false, true, true}, {"", false, false, false}, {"refused", false, true, false},
+                {NULL, true, false, false}, {"refused", true, false, false}};
+    char pattern[] = "app*@*";
+    struct err e = {0};
+    (void)state;
+    world.l->up = false;
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        struct gateways *g = new_gateways();
+        struct node_registry nodes;
+        node_registry_init(&nodes, NULL, NULL, NULL);
+        if (rows[i].has_pattern)
+            assert_non_null(node_set_of(&nodes, "nodes", (char *[]){pattern}, 1, &e));
+        fake_cluster.missing =
+            (struct missing_node){.node = rows[i].missing ? SLICE_LIT("app@h") : SLICE_NONE, .reason = rows[i].missing};
+        assert_int_equal(gateways_none_to_come(g, &nodes, WAIT_FOR_FIRST_ATTEMPT), rows[i].after_first_attempt);
+        assert_int_equal(gateways_none_to_come(g, &nodes, WAIT_FOR_CONNECTION), rows[i].after_connection);
+        assert_false(gateways_all_met(g, "relay"));
+        node_registry_fini(&nodes);
+        gateways_free(g);
+    }
+}
+
+static void with_a_node_only_its_answers_count(void **state)
+{
+    (void)state;
+    struct gateways *g = new_gateways();
+    struct node_registry nodes;
+    node_registry_init(&nodes, NULL, NULL, NULL);
+    fake_cluster.missing = (struct missing_node){.node = SLICE_LIT("app@h"), .reason = ""};
+    gateways_link_up(g, world.l);
+    assert_false(gateways_none_to_come(g, &nodes, WAIT_FOR_FIRST_ATTEMPT));
+    expect_call(world.l, "nodes", "[]");
+    assert_true(gateways_none_to_come(g, &nodes, WAIT_FOR_CONNECTION));
+    assert_int_equal(gateways_add(g, SLICE_LIT("gw2@h")), BG_OK);
+    assert_false(gateways_none_to_come(g, &nodes, WAIT_FOR_FIRST_ATTEMPT));
+    node_registry_fini(&nodes);
+    gateways_free(g);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, world_setup, world_teardown)
 
 int main(void)
@@ -242,6 +288,8 @@ int main(void)
         TEST(questions_are_taken_back_when_nobody_waits_any_more),
         TEST(nonsense_in_place_of_a_list_does_no_harm),
         TEST(parts_of_one_name_reach_each_other),
+        TEST(without_a_node_the_waits_for_other_gateways_differ),
+        TEST(with_a_node_only_its_answers_count),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
