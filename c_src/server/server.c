@@ -629,7 +629,8 @@ static int start_broadcasts(struct server *s, struct err *e)
                                          .timers = &s->timers,
                                          .calls = s->calls,
                                          .metrics = &s->metrics,
-                                         .topics = edge_topics(s->edge)};
+                                         .topics = edge_topics(s->edge),
+                                         .exports = s->exports};
     s->broadcasts = broadcasts_new(&o, e);
     if (!s->broadcasts || !o.topics->limits)
         return s->broadcasts ? BG_OK : BG_ENOMEM;

@@ -129,8 +129,9 @@ static void world_new(void)
     const struct pubsub_options po = {&set, &node.self, &cluster, node.processes, &node.timers, node.calls, NULL, NULL, NULL};
     node.gateways = gateways_new(&go, NULL);
     node.pubsub = pubsub_new(&po, NULL);
-    const struct broadcasts_options bo = {&set, NULL, node.pubsub, node.gateways, &cluster, &node.timers, node.calls, &node.metrics,
-                                          &topics};
+    const struct broadcasts_options bo = {&set, NULL, node.pubsub, node.gateways,
+                                          &cluster, &node.timers, node.calls, &node.metrics,
+                                          &topics, NULL};
     node.broadcasts = broadcasts_new(&bo, NULL);
     assert_always(node.broadcasts);
     const struct rpc_group group = rpc_broadcasts(node.broadcasts);

@@ -11,6 +11,7 @@
 
 #include "base/log.h"
 #include "broadcast_delay.h"
+#include "broadcast_forward.h"
 #include "broadcast_sources.h"
 #include "cluster/otp/rpc_args.h"
 #include "codec/term_pairs.h"
@@ -20,7 +21,6 @@
 enum { QUEUE_FACTOR = 64, KEEP_BYTES = 64 * 1024, BINARY_NAME_MAX = 255 /* of topic and event, in a binary frame (P-033) */ };
 #define PART "broadcasts" /* among gateways */
 #define MISSED "missed"   /* to one that has not got what we have broadcast */
-#define DISPATCHER "Elixir.Phoenix.Channel.Server"
 
 static const struct slice missed = SLICE_LIT("w\6" MISSED);
 
@@ -29,6 +29,7 @@ struct broadcasts {
     struct broadcast_queue queue;
     struct broadcast_delay delay;
     struct broadcast_sources sources;
+    struct broadcast_forward forward;
     struct buf json;
     struct buf term;
     bool has_sent;
@@ -102,7 +103,7 @@ static void on_foreign(const struct broadcasts *b, const struct broadcast *m)
 /* Any other dispatcher decides on the node who gets a message, and we cannot ask it (B-027). */
 static bool gives_to_all(struct slice dispatcher)
 {
-    return slice_is(dispatcher, DISPATCHER) || slice_is(dispatcher, "Elixir.Phoenix.PubSub");
+    return slice_is(dispatcher, DISPATCHER_OF_CHANNELS) || slice_is(dispatcher, DISPATCHER_OF_PUBSUB);
 }
 
 static void on_broadcast(void *ctx, const struct pubsub_message *in)
@@ -145,7 +146,7 @@ static void on_broadcast(void *ctx, const struct pubsub_message *in)
 static void on_gateway_message(void *ctx, struct slice node, struct slice msg)
 {
     struct broadcasts *b = ctx;
-    struct pubsub_message in = {.own = true, .node = node, .dispatcher = SLICE_LIT(DISPATCHER)};
+    struct pubsub_message in = {.own = true, .node = node, .dispatcher = SLICE_LIT(DISPATCHER_OF_CHANNELS)};
     struct term_reader r = term_reader(msg);
     if (node.len)
         broadcast_sources_gateway_sent(&b->sources, node);
@@ -228,7 +229,7 @@ static bool send_all(struct broadcasts *b, const struct broadcast *m)
     for (uint32_t i = 0; i < set->names_count; i++)
         for (size_t pos = 0; pubsub_next_node(b->o.pubsub, &pos, &node);)
             if (!gateways_has(b->o.gateways, node, PART))
-                pubsub_send_to(b->o.pubsub, slice_str(set->names[i]), node, m->topic, message, DISPATCHER);
+                broadcast_forward(&b->forward, node, &(struct forwarded){slice_str(set->names[i]), m->topic, message});
     if (slice_is(m->event, "disconnect"))
         disconnect_elsewhere(b, m->topic);
     return true;
@@ -341,6 +342,9 @@ struct broadcasts *broadcasts_new(const struct broadcasts_options *o, struct err
                                             .timers = o->timers};
         b->sources = (struct broadcast_sources){
             .histories = &o->topics->histories, .cluster = o->cluster, .pubsub = o->pubsub, .timers = o->timers};
+        b->forward = (struct broadcast_forward){
+            .pubsub = o->pubsub, .cluster = o->cluster, .exports = o->exports, .max_bytes = b->queue.max_bytes};
+        broadcast_forward_init(&b->forward);
         broadcast_sources_init(&b->sources);
         broadcast_queue_init(&b->queue);
         buf_init(&b->json, 0);
@@ -358,6 +362,7 @@ void broadcasts_free(struct broadcasts *b)
     if (!b)
         return;
     broadcast_delay_stop(&b->delay);
+    broadcast_forward_fini(&b->forward);
     broadcast_sources_fini(&b->sources);
     broadcast_queue_fini(&b->queue);
     buf_fini(&b->json);

@@ -11,6 +11,7 @@
 #include "messaging/pubsub/pubsub.h"
 
 struct broadcasts;
+struct node_exports;
 
 struct broadcasts_options {
     const struct pubsub_settings *settings;
@@ -22,6 +23,7 @@ struct broadcasts_options {
     struct remote_calls *calls;
     struct metrics *metrics;
     struct topics *topics; /* those of the edge */
+    struct node_exports *exports; /* NULL: every node has Phoenix */
 };
 
 /* All is borrowed. NULL: e says why. */

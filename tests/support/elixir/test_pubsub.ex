@@ -9,8 +9,12 @@ defmodule TestPubSub do
   def group(1), do: @adapter
   def group(n), do: :"#{@adapter}_#{n}"
 
-  def start(pool_size \\ 1) do
+  # phoenix: false is a node that has Phoenix.PubSub alone, and so lacks the dispatcher of channels.
+  def start(pool_size \\ 1, options \\ []) do
     parent = self()
+
+    if Keyword.get(options, :phoenix, true) and not Code.ensure_loaded?(Phoenix.Channel.Server),
+      do: Module.create(Phoenix.Channel.Server, quote(do: def(dispatch(_, _, _), do: :ok)), __ENV__)
 
     spawn(fn ->
       :ets.new(__MODULE__, [:named_table, :public, :bag])
@@ -69,12 +73,15 @@ defmodule TestPubSub do
 
   # Subscribers, which are few here, are known by topic; heard/1 tells what came.
   def subscribe(topic), do: :ets.insert(__MODULE__, {{:subscribed, topic}, true})
+  def dispatchers(topic), do: for({_, module} <- :ets.lookup(__MODULE__, {:dispatcher, topic}), do: module)
   def heard(topic), do: for({_, message} <- :ets.lookup(__MODULE__, {:heard, topic}), do: message)
 
   defp dispatch(topic, message, dispatcher) when is_binary(topic) do
     if :ets.member(__MODULE__, {:subscribed, topic}) do
       true = dispatcher in [Phoenix.Channel.Server, Phoenix.PubSub]
+      true = dispatcher == Phoenix.PubSub or function_exported?(dispatcher, :dispatch, 3)
       if dispatcher == Phoenix.Channel.Server, do: encode(message)
+      :ets.insert(__MODULE__, {{:dispatcher, topic}, dispatcher})
       :ets.insert(__MODULE__, {{:heard, topic}, message})
     end
   end

@@ -114,8 +114,9 @@ static struct parts new_parts(void)
     const struct gateways_options go = {&fake_self, &fake_cluster, world.pt, &world.timers, world.rc, NULL, NULL, NULL, false};
     const struct pubsub_options po = {&set, &fake_self, &fake_cluster, world.pt, &world.timers, world.rc, NULL, NULL, NULL};
     struct parts p = {.gateways = gateways_new(&go, NULL), .pubsub = pubsub_new(&po, NULL)};
-    const struct broadcasts_options bo = {&set, NULL, p.pubsub, p.gateways, &fake_cluster, &world.timers, world.rc, &world.metrics,
-                                          &topics};
+    const struct broadcasts_options bo = {&set, NULL, p.pubsub, p.gateways,
+                                          &fake_cluster, &world.timers, world.rc, &world.metrics,
+                                          &topics, NULL};
     p.broadcasts = broadcasts_new(&bo, NULL);
     assert_non_null(p.broadcasts);
     const struct rpc_group group = rpc_broadcasts(p.broadcasts);
