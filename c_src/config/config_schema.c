@@ -175,9 +175,10 @@ static const char *check_presence_key(const char *text)
 static const char *check_atom(const char *text)
 {
     char atom[256 * 4];
-    return config_atom(slice_str(text), atom, sizeof(atom)) == BG_OK
-               ? NULL
-               : "is not a name; write MyApp.Supporter, :my_mod or my_mod";
+    if (config_atom(slice_str(text), atom, sizeof(atom)) == BG_OK)
+        return NULL;
+    return strpbrk(text, "/(") ? "is not a name; leave out the arity and the parentheses, as in get_config"
+                               : "is not a name; write MyApp.Supporter, :my_mod or my_mod";
 }
 
 /* Services know these names as atoms or as texts. Refusing the colon makes the reader try the name without it. */

@@ -10,8 +10,10 @@
  */
 #include "phoenix_internal.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
+#include "base/recent_failures.h"
 #include "codec/json_skim.h"
 #include "codec/term.h"
 #include "codec/toon.h"
@@ -378,6 +380,19 @@ bool channel_has_event(const struct channel *ch, struct slice event)
     return is_own_event(ch, event, SLICE_NONE);
 }
 
+/* The client reads only channel_crash, as from Phoenix. */
+static void note_unknown_event(const struct channel *ch, const struct channel_frame *f, struct slice event)
+{
+    char reason[sizeof(((struct recent_failure *)0)->reason)];
+    snprintf(reason, sizeof(reason), "unknown event %s: this channel's event is \"%s\"", log_text(event), ch->config->event);
+    const struct failure_texts texts = {
+        .class = SLICE_LIT("event"), .function = json_unquoted(f->topic), .reason = slice_str(reason)};
+    recent_refusal_add(ch->socket->px->metrics->failures, &texts);
+    log_limited(LOG_INFO, "edge", "unknown event, closing the channel", "conn=%u topic=%s event=%s expected=%s hint=\"%s\"",
+                ch->socket->transport->id, log_text(json_unquoted(f->topic)), log_text(event),
+                log_text(slice_str(ch->config->event)), "push the expected event, or set sockets[].channels[].event");
+}
+
 /* The channel's own event, or one that it has no clause for, which ends it (P-057). */
 void channel_event(struct channel *ch, const struct channel_frame *f, struct slice event)
 {
@@ -392,8 +407,7 @@ void channel_event(struct channel *ch, const struct channel_frame *f, struct sli
         stop_stream(ch, f);
         return;
     }
-    log_limited(LOG_DEBUG, "edge", "unknown event, closing the channel", "conn=%u topic=%s event=%s",
-                ch->socket->transport->id, log_text(f->topic), log_text(f->event));
+    note_unknown_event(ch, f, event);
     channel_end(ch, EXIT_CRASHED);
 }
 

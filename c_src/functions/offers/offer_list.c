@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "offer_conflicts.h"
+
 enum { DEFINITION_BYTES_MAX = 256 * 1024 * 1024, NODES_COMPARED = 16 };
 
 /* ---- terms ---- */
@@ -273,6 +275,7 @@ static bool read_item(struct offer_reader *o, struct slice config)
     if (!d)
         return false;
     d->refs++;
+    offer_conflicts_note(o, config);
     judge(o, config, d, &why);
     if (why.count > 0)
         refuse(o, config, d->type, &why);
@@ -310,10 +313,15 @@ bool offer_reader_step(struct offer_reader *o, bool at_once)
             return end_with(o, NULL);
     if (o->left > 0)
         return false;
-    list_each (known, struct offer_list, link, &o->service->lists)
-        if (known->digest == o->list->digest)
-            return end_with(o, known);
+    list_each (known, struct offer_list, link, &o->service->lists) {
+        if (known->digest == o->list->digest) {
+            end_with(o, known);
+            offer_conflicts_report(o, false);
+            return true;
+        }
+    }
     qsort(o->list->items, o->list->count, sizeof(o->list->items[0]), compare_items);
     list_append(&o->service->lists, &o->list->link);
+    offer_conflicts_report(o, true);
     return true;
 }

@@ -68,7 +68,10 @@ static int spec_type(struct spec_reader *sr, struct slice term)
             return BG_OK;
         }
     }
-    return spec_bad(sr, "unknown type", term);
+    int rc = spec_bad(sr, "unknown type", term);
+    for (size_t i = 0; i < ARRAY_SIZE(type_rows); i++)
+        buf_printf(sr->detail, "%s:%s", i ? " " : "; use one of ", type_rows[i].name);
+    return rc;
 }
 
 /* 0 allows what is empty. */

@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "cluster/discovery/node_set.h"
 #include "functions/rules/args.h"
+#include "functions/rules/function_name.h"
 
 enum { CHECKS_MAX = 1024, FINDINGS_MAX = 64 /* of one field */, TRIES = 5, CONFIGS_PER_TURN = 1000 };
 enum { RETRY_US = 2000000, RECHECK_US = 60000000 };
@@ -109,13 +110,14 @@ static struct finding **find(struct finding **f, const struct missing_function *
 
 static struct finding *finding_new(const struct missing_function *m)
 {
-    struct finding *f = calloc(1, sizeof(*f) + m->request_type.len + m->name.len + m->node.len);
+    struct finding *f = calloc(1, sizeof(*f) + m->request_type.len + m->name.len + m->elixir_name.len + m->node.len);
     if (!f)
         return NULL;
     char *at = f->text;
     f->what = *m;
     f->what.request_type = slice_keep(&at, m->request_type);
     f->what.name = slice_keep(&at, m->name);
+    f->what.elixir_name = slice_keep(&at, m->elixir_name);
     f->what.node = slice_keep(&at, m->node);
     return f;
 }
@@ -123,16 +125,19 @@ static struct finding *finding_new(const struct missing_function *m)
 static void add_finding(struct check *k, const struct fun_config *fc, const struct export_query *q)
 {
     struct pass *p = &k->pass;
-    struct buf name;
-    buf_init(&name, 0);
+    struct buf name = {0}, elixir_name = {0};
     buf_printf(&name, "%.*s:%.*s/%d", (int)q->module.len, q->module.ptr, (int)q->function.len, q->function.ptr, q->arity);
-    const struct missing_function m = {k->service, fc->request_type, field_names[p->field], buf_slice(&name), q->node, 1};
+    function_name_put(&elixir_name, q->module, q->function);
+    buf_printf(&elixir_name, "/%d", q->arity);
+    const struct missing_function m = {
+        k->service, fc->request_type, field_names[p->field], buf_slice(&name), buf_slice(&elixir_name), q->node, 1};
     struct finding **f = find(&p->findings, &m);
     if (*f)
         (*f)->what.configs++;
-    else if (buf_ok(&name) && p->found[p->field]++ < FINDINGS_MAX)
+    else if (buf_ok(&name) && buf_ok(&elixir_name) && p->found[p->field]++ < FINDINGS_MAX)
         *f = finding_new(&m);
     buf_fini(&name);
+    buf_fini(&elixir_name);
 }
 
 /* Each is logged once. The functions themselves get one line together. */
@@ -150,15 +155,15 @@ static void log_news(struct check *k, const struct finding *all)
             log_warning("config", "a FunConfig names a function that its node lacks",
                         "service=%s request_type=%s field=%s function=%s node=%s count=%u hint=\"it runs on the service's "
                         "node, so its module must be there; see beamgate ctl missing\"",
-                        log_text(m->service), log_text(m->request_type), m->field, log_text(m->name), log_text(m->node),
-                        m->configs);
+                        log_text(m->service), log_text(m->request_type), m->field, log_text(m->elixir_name),
+                        log_text(m->node), m->configs);
         }
     }
     if (first)
         log_warning("config", "functions do not exist",
                     "service=%s node=%s count=%u first=%s hint=\"requests for them will fail: check the name, and the "
                     "arguments with request_info, against the module\"",
-                    log_text(k->service), log_text(first->node), functions, log_text(first->name));
+                    log_text(k->service), log_text(first->node), functions, log_text(first->elixir_name));
 }
 
 /* ---- a pass ---- */
@@ -340,6 +345,14 @@ void function_checks_node_up(struct function_checks *c, struct slice node)
             return;
         }
     }
+}
+
+bool function_checks_are_asking(const struct function_checks *c)
+{
+    for (const struct list *it = c ? c->all.next : NULL; it && it != &c->all; it = it->next)
+        if (container_of(it, struct check, all)->pass.configs)
+            return true;
+    return false;
 }
 
 const struct missing_function *function_checks_missing(const struct function_checks *c, size_t index)

@@ -48,8 +48,7 @@ const char *pull_hint(const struct pulled_service *s)
     case CALL_EXIT:
     case CALL_ABSENT:
         return "is its application still starting? Else the function does not exist or raised: check module, function "
-               "and "
-               "args, and the node's own log";
+               "and args. The log hides an exception's message; beamgate ctl services shows it";
     case CALL_TIMEOUT:
         return "the function took longer than the pull timeout";
     case CALL_NODEDOWN:

@@ -109,6 +109,28 @@ static enum ctl_step step_nodes(struct ctl_job *job, struct buf *out)
     return job->asked > 0 ? CTL_WAIT : step_table(job, out);
 }
 
+static void look_at_checks(struct timer *t)
+{
+    struct ctl_job *job = container_of(t, struct ctl_job, timer);
+    job->waits = false;
+    ctl_tell(job);
+}
+
+static void end_missing(struct ctl_job *job)
+{
+    timer_disarm(job->o->timers, &job->timer);
+}
+
+/* Right after a pull or a push, an empty table would only mean that the nodes have not answered yet. */
+static enum ctl_step step_missing(struct ctl_job *job, struct buf *out)
+{
+    enum { LOOK_US = 10000, LOOKS_MAX = 500 };
+    bool waits = job->pos.at == 0 && job->looks++ < LOOKS_MAX && function_checks_are_asking(job->o->facts->checks);
+    job->timer.fn = look_at_checks;
+    job->end = end_missing;
+    return waits && timer_arm_in(job->o->timers, &job->timer, LOOK_US) == BG_OK ? CTL_WAIT : step_table(job, out);
+}
+
 /* ---- Diagnostics --------------------------------------------------------------------------------------- */
 
 #define DIAGNOSTICS "Elixir.PhoenixGenApi.Diagnostics"
@@ -314,70 +336,6 @@ static enum ctl_step step_cordon(struct ctl_job *job, struct buf *out)
     return how;
 }
 
-/* ---- pulling ------------------------------------------------------------------------------------------- */
-
-static bool is_pulled(const struct ctl_job *job, const struct config_puller_status *s)
-{
-    return job->request.argc == 0 || slice_eq(s->config->service, job->request.args[0]);
-}
-
-/* What each service has given, or why it has not. */
-static void put_pulled(struct ctl_job *job)
-{
-    struct config_puller_status s;
-    const char *before = "{\"value\":{";
-    for (size_t pos = 0; config_puller_next(job->o->puller, &pos, &s);) {
-        if (!is_pulled(job, &s))
-            continue;
-        buf_puts(&job->later, before);
-        json_put_text(&job->later, s.config->service);
-        buf_putc(&job->later, ':');
-        if (s.last_error[0])
-            json_put_text(&job->later, slice_str(s.last_error_in_full));
-        else
-            buf_printf(&job->later, "\"%zu functions\"", config_db_source_count(job->o->facts->db, s.config->service));
-        if (s.last_error[0])
-            err_set(&job->error, BG_EINVAL, 0, "not all could be pulled");
-        before = ",";
-    }
-    buf_puts(&job->later, before[0] == ',' ? "}}\n" : "{\"value\":{}}\n");
-}
-
-/* Pulls have time-outs of their own, so this ends. */
-static void look_at_pulls(struct timer *t)
-{
-    enum { LOOK_US = 20000 };
-    struct ctl_job *job = container_of(t, struct ctl_job, timer);
-    struct config_puller_status s;
-    bool going_on = false;
-    for (size_t pos = 0; config_puller_next(job->o->puller, &pos, &s);)
-        going_on = going_on || (is_pulled(job, &s) && s.next_pull_us == 0);
-    if (going_on && timer_arm_in(job->o->timers, t, LOOK_US) == BG_OK)
-        return;
-    put_pulled(job);
-    ctl_end(job, NULL);
-}
-
-static void end_pull(struct ctl_job *job)
-{
-    timer_disarm(job->o->timers, &job->timer);
-}
-
-static enum ctl_step step_pull(struct ctl_job *job, struct buf *out)
-{
-    (void)out;
-    if (job->request.argc == 0) {
-        config_puller_pull(job->o->puller, true);
-    } else if (!config_puller_pull_one(job->o->puller, job->request.args[0])) {
-        err_set(&job->error, BG_EINVAL, 0, "no such service; `services` shows them");
-        return CTL_FAILED;
-    }
-    job->timer.fn = look_at_pulls;
-    job->end = end_pull;
-    look_at_pulls(&job->timer);
-    return CTL_WAIT;
-}
-
 /* ---- the log ------------------------------------------------------------------------------------------- */
 
 static enum ctl_step step_log_level(struct ctl_job *job, struct buf *out)
@@ -478,7 +436,8 @@ const struct ctl_command ctl_commands[] = {
             "FunConfigs that were refused, and why", TABLE, .max_args = 1,
             .help = "The newest first. They are kept for 24 hours."),
     COMMAND("missing", "[SERVICE]", FUNCTIONS, ANY_WORKER,
-            "functions and hooks that FunConfigs name and their nodes lack", TABLE, .max_args = 1,
+            "functions and hooks that FunConfigs name and their nodes lack", .view = VIEW_TABLE, .step = step_missing,
+            .max_args = 1,
             .help = "TYPE is one of the CONFIGS that name it. What is missing is looked for again each minute."),
     COMMAND("pools", "", FUNCTIONS, ROWS_BY_KEY(RUNNING, "running waiting free executed failed"),
             "async requests and streams: running, waiting, ended", TABLE),
@@ -554,8 +513,9 @@ const struct ctl_command ctl_commands[] = {
                     "meanwhile. The\n"
                     "command waits for the end; if the first new worker cannot start, the old ones go on (exit code 1)."),
     COMMAND("pull", "[SERVICE]", CONTROL, EACH(EVERYBODY),
-            "ask services for their functions now, and wait for the answer", .view = VIEW_TREE, .step = step_pull,
-            .max_args = 1, .changes = true),
+            "ask services for their functions now, and wait for the answer", .view = VIEW_TREE, .step = ctl_step_pull,
+            .max_args = 1, .changes = true,
+            .help = "Exit code 1 when a service cannot be pulled, or, with control.strict_pull, a FunConfig is refused."),
     COMMAND("disconnect", "[ID]", CONTROL, SUMS(EVERYBODY, "closed", NULL),
             "close the sockets with this id, as a broadcast of \"disconnect\" does, or of this user", .view = VIEW_TREE,
             .step = step_disconnect, .max_args = 1, .options = whom_options, .changes = true,

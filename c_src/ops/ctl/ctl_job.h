@@ -63,6 +63,8 @@ struct ctl_job {
     uint32_t trace;
     uint32_t asked; /* So many nodes have yet to answer. */
     uint64_t lost;
+    uint32_t looks; /* times that it has waited for something under way */
+    int64_t began_wall_ms;
 };
 
 /* job->later or job->over has changed. */
@@ -71,6 +73,7 @@ void ctl_tell(struct ctl_job *job);
 void ctl_end(struct ctl_job *job, const char *error);
 
 ctl_step_fn ctl_step_call;  /* ctl_call.c */
+ctl_step_fn ctl_step_pull;  /* ctl_pull.c */
 ctl_step_fn ctl_step_top;   /* ctl_top.c */
 ctl_step_fn ctl_step_trace; /* ctl_trace.c */
 ctl_step_fn ctl_step_types; /* ctl_types.c */
@@ -79,6 +82,10 @@ extern const struct fact_table ctl_specs_table;
 ctl_step_fn ctl_step_workers; /* ctl_workers.c; in the parent of workers it answers every command */
 /* The commands that the parent answers itself. */
 ctl_step_fn ctl_parent_workers, ctl_parent_upgrade, ctl_parent_drain, ctl_parent_undrain;
+
+struct config_failed_entry;
+/* Appends the reasons for which a FunConfig was refused, as one line of text (ctl_pull.c). */
+void ctl_put_reasons(const struct config_failed_entry *e, struct buf *out);
 
 /* Appends any checked term as JSON (ctl_json.c): atoms as strings, tuples and lists as arrays, what JSON cannot hold as
  * the text that inspect gives. */

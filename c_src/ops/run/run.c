@@ -324,6 +324,9 @@ int run_supervise(const struct run_options *o)
         log_error("run", "cannot start", "reason=\"%s\"", e.text);
         return EXIT_FAILED;
     }
+    if (o->config->services_count > 0)
+        log_info("run", "the port opens when the command's Phoenix endpoint serves", "hint=\"%s\"",
+                 "in a project without an endpoint, start the node by itself, and the gateway without run");
     int rc = supervise(&s);
     run_child_close(&s.child);
     close(s.signals);

@@ -127,19 +127,28 @@ static void check_collector(const struct server *s, struct health *h)
 
 /* ---- services and applications ------------------------------------------------------------------------- */
 
+static const char *pull_remedy(const struct server *s, const struct config_puller_status *p)
+{
+    struct missing_node m;
+    for (size_t pos = 0; cluster_next_missing(s->cluster, &pos, &m);)
+        if (m.doubts_cookie && node_set_find(p->nodes, m.node) < p->nodes->count)
+            return "Its node likely has another cookie: give both the same one";
+    return "Check its nodes and its supporter";
+}
+
 static void check_pulls(const struct server *s, struct health *h)
 {
     struct config_puller_status p;
     for (size_t pos = 0; config_puller_next(s->puller, &pos, &p);) {
         struct slice name = p.config->service;
         if (p.node.len == 0 && p.config->start != PULL_PUSHED)
-            health_error(h, name, "The service %.*s has never been loaded (%s). Check its nodes and its supporter.",
-                         SLICE_ARGS(name), p.last_error[0] ? p.last_error : "no node has answered");
+            health_error(h, name, "The service %.*s has never been loaded (%s). %s.", SLICE_ARGS(name),
+                         p.last_error[0] ? p.last_error : "no node has answered", pull_remedy(s, &p));
         else if (p.failures > 0)
             health_warning(h, name,
-                           "The service %.*s cannot be pulled (%s), so its functions may be outdated. Check its nodes "
-                           "and its supporter, then run `beamgate ctl pull`.",
-                           SLICE_ARGS(name), p.last_error);
+                           "The service %.*s cannot be pulled (%s), so its functions may be outdated. %s, then run "
+                           "`beamgate ctl pull`.",
+                           SLICE_ARGS(name), p.last_error, pull_remedy(s, &p));
     }
 }
 
@@ -200,12 +209,12 @@ static void check_missing_hooks(const struct server *s, struct health *h)
     for (size_t i = 0; s->checks && (m = function_checks_missing(s->checks, i)); i++)
         if (strcmp(m->field, "mfa") != 0)
             health_error(h, m->name, "The %s %.*s of %.*s is missing on %.*s. Deploy it there.", m->field,
-                         SLICE_ARGS(m->name), SLICE_ARGS(m->service), SLICE_ARGS(m->node));
+                         SLICE_ARGS(m->elixir_name), SLICE_ARGS(m->service), SLICE_ARGS(m->node));
         else
             health_error(h, m->name,
                          "The function %.*s of %.*s is missing on %.*s. Check its name, and its arguments with "
                          "request_info.",
-                         SLICE_ARGS(m->name), SLICE_ARGS(m->service), SLICE_ARGS(m->node));
+                         SLICE_ARGS(m->elixir_name), SLICE_ARGS(m->service), SLICE_ARGS(m->node));
 }
 
 static void check_code_nodes(const struct server *s, struct health *h)
@@ -406,13 +415,27 @@ static void check_gateways(const struct server *s, struct health *h)
                          SLICE_ARGS(m.node), why_missing(&m));
 }
 
+static void report_node(const struct server *s, struct health *h, const struct missing_node *m)
+{
+    if (gateways_listing(s->gateways, m->node) == LISTING_UNKNOWN && node_registry_configures(&s->nodes, m->node))
+        health_warning(h, m->node, "The node %.*s is not connected (%s). %s", SLICE_ARGS(m->node), why_missing(m),
+                       m->doubts_cookie ? "Give both the same cookie." : "Start it, or correct the options.");
+}
+
+/* Waiting cures no wrong cookie. A node that has been connected may only seem to have one, while it restarts. */
+static void check_cookies(const struct server *s, struct health *h)
+{
+    struct missing_node m;
+    for (size_t pos = 0; cluster_next_missing(s->cluster, &pos, &m);)
+        if (m.doubts_cookie && m.down_us == 0)
+            report_node(s, h, &m);
+}
+
 static void check_nodes(const struct server *s, struct health *h)
 {
     struct missing_node m;
     for (size_t pos = 0; cluster_next_missing(s->cluster, &pos, &m);)
-        if (gateways_listing(s->gateways, m.node) == LISTING_UNKNOWN && node_registry_configures(&s->nodes, m.node))
-            health_warning(h, m.node, "The node %.*s is not connected (%s). %s", SLICE_ARGS(m.node), why_missing(&m),
-                           m.doubts_cookie ? "Give both the same cookie." : "Start it, or correct the options.");
+        report_node(s, h, &m);
 }
 
 static void check_breakers(const struct server *s, struct health *h)
@@ -557,6 +580,7 @@ static const struct {
     {"fleet_member", SETTLED, check_fleet_members},
     {"fleet_functions", AFTER_RESTART, check_fleet_functions},
     {"gateway_link", AFTER_RESTART, check_gateways},
+    {"node", AT_ONCE, check_cookies},
     {"node", AFTER_RESTART, check_nodes},
     {"breaker", AT_ONCE, check_breakers},
     {"worker_silent", AT_ONCE, check_silent_workers},

@@ -69,6 +69,7 @@ struct offer_reader {
     struct term_reader r;
     uint32_t left;
     uint32_t added;
+    char other_service[128]; /* the first other service that a FunConfig names, or empty */
 };
 
 /* Begins to read a checked list, which must stay until the end. Returns BG_OK, BG_EINVAL, BG_ELIMIT or BG_ENOMEM. */

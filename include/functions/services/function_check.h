@@ -25,6 +25,7 @@ struct missing_function {
     struct slice request_type; /* of one FunConfig that names it */
     const char *field;         /* "mfa", "after_execute", ... */
     struct slice name;         /* Module:function/arity */
+    struct slice elixir_name;  /* the same for messages: Module.function/arity */
     struct slice node;
     uint32_t configs; /* So many FunConfigs name it. */
 };
@@ -39,6 +40,8 @@ void function_checks_free(struct function_checks *c);
 void function_check(struct function_checks *c, struct slice service);
 /* Checks the services of a node again a minute after it has connected, since it may run other code. c may be NULL. */
 void function_checks_node_up(struct function_checks *c, struct slice node);
+/* Returns whether some check waits for a node's answer, so that the list below may change. c may be NULL. */
+bool function_checks_are_asking(const struct function_checks *c);
 /* Returns what is missing, from index 0 on, and NULL at the end. It is valid until the loop runs again. */
 const struct missing_function *function_checks_missing(const struct function_checks *c, size_t index);
 

@@ -79,7 +79,7 @@ describe("a function that its module does not have", () => {
     await gateway.waitLine(/functions do not exist.*service="wrong".*count=2 /, 10000, from);
     await svc.run(`TestService.Supporter.extra([${funs("user_service")}] ++ ${wrong("user_service")})
       TestService.Supporter.set_version("wrong")`);
-    await gateway.waitLine(/functions do not exist.*service="user_service".*first="Elixir.TestService:/, 10000, from);
+    await gateway.waitLine(/functions do not exist.*service="user_service".*first="TestService\./, 10000, from);
   });
 });
 

@@ -81,8 +81,9 @@ before(async () => {
 after(() => run?.stop());
 
 it("the pull logs each with its name, and accepts the FunConfigs", async () => {
+  const inElixir = (name) => name.replace("Elixir.", "").replace(":", ".");
   for (const [field, name] of MISSING)
-    await gateway.waitLine(new RegExp(`level=warning.*field=${field} function="${name}" node="svc@127`));
+    await gateway.waitLine(new RegExp(`level=warning.*field=${field} function="${inElixir(name)}" node="svc@127`));
   assert.equal(JSON.parse(await gateway.ctl("--json", "flows")).length, configs.length);
   assert.equal((await call("complete")).result, "secret");
 });
@@ -91,7 +92,7 @@ it("ctl missing lists just these, and ctl health names one and still succeeds", 
   const rows = await missing(gateway, "shop");
   assert.deepEqual(rows.map((row) => [row.field, row.function, row.configs]).sort(), MISSING);
   assert.match(await gateway.ctl("missing"), /shop +after_execute +Elixir.Gateway.Hooks:audit\/3 +svc@127/);
-  assert.match(await gateway.ctl("health"), /error: The \w+ Elixir\.\S+ of shop is missing on svc@127/);
+  assert.match(await gateway.ctl("health"), /error: The \w+ [\w.]+\/\d of shop is missing on svc@127/);
 });
 
 it("the pull says what an infinite timeout means (E-181)", async () => {
@@ -152,7 +153,7 @@ it("a permission reads the client's key, not a hook's atom of the same name (E-0
 
 it("a push is checked on the node that would run the hook, and a mended one leaves the list", async () => {
   assert.equal(await push("1", `after_execute: {Shop, :audit}, nodes: [:"${other.node}"]`), "{:ok, :accepted}");
-  await gateway.waitLine(/service="pushed".*function="Elixir.Shop:audit\/3" node="other@127/);
+  await gateway.waitLine(/service="pushed".*function="Shop.audit\/3" node="other@127/);
   assert.equal((await missing(gateway, "pushed")).length, 1);
   assert.equal(await push("2", "after_execute: {Shop, :audit}"), "{:ok, :accepted}");
   await eventually(async () => (await missing(gateway, "pushed")).length === 0, "nothing is missing");
@@ -161,7 +162,7 @@ it("a push is checked on the node that would run the hook, and a mended one leav
 it("with requests.hook_node, the hooks are looked for there", async () => {
   await other.run("defmodule Gateway.Hooks do def audit(_, _, _), do: :ok; def check(_, _), do: :ok end; :ok");
   const second = await start("second", `requests: {hook_node: ${other.node}}`);
-  await second.waitLine(/function="Elixir.Shop:before\/3" node="other@127/);
+  await second.waitLine(/function="Shop.before\/3" node="other@127/);
   const hooks = (await missing(second, "shop")).filter((row) => row.field.endsWith("_execute"));
   const names = ["Elixir.Shop:audit/3", "Elixir.Shop:before/3", "Elixir.Shop:crash/3"];
   assert.deepEqual(hooks.map((row) => row.function).sort(), names);

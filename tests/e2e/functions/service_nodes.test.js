@@ -127,8 +127,8 @@ it("workers that start after the node of the last push was lost serve the earlie
 it("health names a hook or function that is missing, until it is loaded", async () => {
   const funs = '[Chat.fun("hooked", "1", before_execute: {Late, :check}, mfa: {Chat, :late, []})]';
   assert.equal(await a.run(`Chat.push("hooked", "1", ${funs})`), ACCEPTED);
-  await finds("missing_hook", /^error: The before_execute Elixir.Late:check\/2 of hooked is missing on a@127/);
-  await finds("missing_hook", /^error: The function Elixir.Chat:late\/0 of hooked is missing on a@127/);
+  await finds("missing_hook", /^error: The before_execute Late.check\/2 of hooked is missing on a@127/);
+  await finds("missing_hook", /^error: The function Chat.late\/0 of hooked is missing on a@127/);
   await a.run("defmodule Late do def check(request, config), do: {:ok, request, config} end; :ok");
   assert.equal(await a.run(`Chat.push("hooked", "2", ${funs.replace(", mfa: {Chat, :late, []}", "")})`), ACCEPTED);
   await isCured("missing_hook");

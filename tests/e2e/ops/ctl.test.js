@@ -347,7 +347,9 @@ describe("what is done", () => {
   });
 
   it("pull asks a service, and says what came of it", async () => {
-    assert.match((await json(["pull", "user_service"])).user_service, /^\d\d+ functions$/);
+    const { code, out } = await ctl(["--json", "pull", "user_service"]);
+    assert.match(JSON.parse(out).user_service, /^\d\d+ functions; refused .*local_svc \(/);
+    assert.equal(code, 1);
     assert.equal((await ctl(["pull", "nobody"])).code, 1);
   });
 

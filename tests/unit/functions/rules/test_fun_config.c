@@ -625,6 +625,10 @@ static void keyword_specs_give_options(void **state)
     fun_config_unref(fc);
 }
 
+#define ALL_TYPES \
+    "; use one of :string :num :boolean :uuid :datetime :naive_datetime :list :list_string :list_num :list_uuid " \
+    ":list_map :map :any"
+
 /* E-128, F-036: the second text says which argument and what. */
 static void bad_specs_are_told_by_name(void **state)
 {
@@ -632,8 +636,8 @@ static void bad_specs_are_told_by_name(void **state)
     static const struct {
         const char *spec, *more;
     } bad[] = {
-        {":text", "argument \"x\": unknown type :text"},
-        {"nil", "argument \"x\": unknown type nil"},
+        {":text", "argument \"x\": unknown type :text" ALL_TYPES},
+        {"nil", "argument \"x\": unknown type nil" ALL_TYPES},
         {"[max_bytes: 1]", "argument \"x\": no type in [max_bytes: 1]"},
         {"[]", "argument \"x\": no type in []"},
         {"\"string\"", "argument \"x\": no type, tuple or keyword list: \"string\""},

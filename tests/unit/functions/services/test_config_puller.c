@@ -883,7 +883,8 @@ static void log_tells_what_was_pulled_and_refused(void **state)
     unsigned lines = 0;
     for (const char *p = text; *p; p++)
         lines += *p == '\n';
-    assert_int_equal(lines, 3);
+    assert_int_equal(lines, 4);
+    assert_non_null(strstr(text, "msg=\"a FunConfig names another service\" service=\"user\" named=\"x\""));
     assert_non_null(
         strstr(text, "msg=\"functions pulled\" service=\"user\" node=\"a@h\" count=1 refused=1 removed=0\n"));
     const char *refused = strstr(text, "msg=\"functions refused\" service=\"user\" node=\"a@h\" refused=1 first=\"put\" "

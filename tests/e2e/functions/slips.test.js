@@ -1,0 +1,151 @@
+// The slips of a developer's day: each tool names the cause that the gateway knows (S-057, P-057, E-201).
+"use strict";
+const assert = require("node:assert/strict");
+const { spawnSync } = require("node:child_process");
+const { after, before, it } = require("node:test");
+const { Conn } = require("../client");
+const { BINARY, Run, ctl, eventually, freePort, httpGet } = require("../harness");
+const { start, write } = require("../support/manual");
+
+const SERVICE = `defmodule Shop do
+  defstruct [:name]
+  def first, do: "first"
+  def second, do: "second"
+  def one(id), do: id
+  def two(_, _), do: :ok
+  def item, do: %Shop{name: "pen"}
+  def triple, do: {:ok, 1, 2}
+  def find, do: {:error, :not_found}
+  def audit(_request, _config, response), do: response
+
+  def fun(service, type, function, args \\\\ [], more \\\\ []),
+    do: TestPusher.fun(service, type, function, args, [mfa: {Shop, function, []}] ++ more)
+
+  def configs("shop") do
+    {:ok, [
+      fun("shop", "one", :one, [{"id", :string}]),
+      fun("shop", "one", :one, [{"id", :string}]),
+      fun("shop", "one", :one, [{"id", :string}], version: "2.0.0"),
+      fun("shop", "two", :two, [{"id", :string}]),
+      fun("shop", "item", :item),
+      fun("shop", "triple", :triple),
+      fun("shop", "audited", :triple, [], after_execute: {Shop, :audit}),
+      fun("shop", "find", :find)
+    ]}
+  end
+
+  def configs("user"), do: {:ok, [fun("users", "get_user", :first)]}
+  def configs("copied"), do: {:ok, copied("copied")}
+  def configs("refused"), do: {:ok, [fun("refused", "pay", :one, [{"amount", :integer}])]}
+  def configs("raising"), do: raise("the database is away")
+
+  def copied(service),
+    do: [fun(service, "list", :first, [], check_permission: {:role, ["admin"]}), fun(service, "list", :second)]
+end
+:ok`;
+const SERVICES = ["shop", "user", "copied", "refused", "raising"];
+const BASE = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
+listen: {port: @PORT@}
+sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
+`;
+const entry = (name) => `{service: ${name}, nodes: [app@127.0.0.1], module: Shop, function: configs, args: [${name}]}`;
+
+let run, app, gateway, admin;
+
+before(async () => {
+  run = await Run.start();
+  app = await run.beam("app");
+  await app.run(SERVICE);
+  admin = await freePort();
+  const more = `control: {socket: ${run.dir}/ctl.sock}\nadmin: {port: ${admin}}\n`;
+  gateway = await run.gateway(`${BASE}${more}services: [${SERVICES.map(entry)}]`);
+});
+after(() => run?.stop());
+
+const lines = (pattern) => gateway.lines.filter((line) => pattern.test(line));
+
+it("ctl pull names the FunConfigs that it refuses, and fails", async () => {
+  const { code, out } = await ctl(gateway, "pull", "refused");
+  assert.match(out, /^refused: 0 functions; refused pay \(.*"amount": unknown type :integer; use one of .*:num /);
+  assert.equal(code, 1);
+  const sound = await ctl(gateway, "--json", "pull", "shop");
+  assert.deepEqual([sound.code, sound.json], [0, { shop: "7 functions" }]);
+});
+
+it("with older defaults, ctl pull answers as it did", async () => {
+  const text = `${BASE}control: {socket: ${run.dir}/older.sock}\nservices: [${entry("refused")}]`;
+  const older = await run.gateway(text, { name: "older", defaults: "0.6" });
+  const { code, json } = await ctl(older, "--json", "pull");
+  assert.deepEqual([code, json], [0, { refused: "0 functions" }]);
+  await older.stop();
+});
+
+it("a FunConfig that names another service is logged once, with both names", async () => {
+  assert.equal((await ctl(gateway, "pull", "user")).code, 0);
+  await gateway.state();
+  const logged = lines(/names another service/).filter((line) => !/ worker=(?!1$)/.test(line));
+  assert.equal(logged.length, 1, gateway.log());
+  assert.match(logged[0], /level=warning.* service="user" named="users"/);
+});
+
+it("a FunConfig that a later one replaces is in the log, in ctl failed and in ctl pull", async () => {
+  const replaced = /Shop\.second serves in place of Shop\.first/;
+  const pulled = await ctl(gateway, "pull", "copied");
+  assert.match(pulled.out, replaced);
+  assert.equal(pulled.code, 1);
+  assert.match((await ctl(gateway, "--json", "failed", "copied")).out, replaced);
+  await gateway.waitLine(/same request_type.*"copied".* request_type="list" serves="Shop.second" dropped="Shop.first"/);
+  assert.deepEqual(lines(/same request_type.*"shop"/), [], "neither an equal copy nor another version conflicts");
+  assert.equal((await ctl(gateway, "call", "copied", "list")).out, '"second"\n');
+});
+
+it("a push has such a conflict logged too", async () => {
+  const push = `TestPusher.push(:"${gateway.node}", TestPusher.config("pushed", "1", Shop.copied("pushed")))`;
+  assert.equal(await app.run(push), "{:ok, :accepted}");
+  await gateway.state();
+  assert.ok(lines(/same request_type.* service="pushed"/).length, gateway.log());
+});
+
+it("an unknown event is in the log and in the console, with the event that the channel has", async () => {
+  const conn = await (await Conn.open(gateway)).join();
+  conn.send(["1", "2", "api:lobby", "phoenix_gen_api", {}]);
+  assert.equal((await conn.recvJson())[3], "phx_error");
+  await conn.close();
+  const { body } = await httpGet(admin, "/failures.json");
+  assert.match(body, /unknown event \\"phoenix_gen_api\\": this channel's event is \\"api\\"/);
+  await gateway.waitLine(/unknown event.* event="phoenix_gen_api" expected="api"/);
+});
+
+it("the log of a supporter that raises points to the command that has the message", async () => {
+  const [, command] = /beamgate ctl (\w+)/.exec(await gateway.waitLine(/functions not pulled.*"raising"/)) ?? [];
+  assert.equal(command, "services");
+  assert.match((await ctl(gateway, "--json", command)).out, /the database is away/);
+});
+
+it("health writes a missing function as Elixir does, and ctl missing waits for the node's answer", async () => {
+  assert.deepEqual((await ctl(gateway, "--json", "missing")).json.map((row) => row.function), ["Elixir.Shop:two/1"]);
+  assert.match((await ctl(gateway, "health")).out, /The function Shop\.two\/1 of shop is missing/);
+});
+
+it("health names a wrong cookie at once", async () => {
+  const cookie = write(run.dir, "other.cookie", "another");
+  const text = `${BASE.replace("@COOKIE_FILE@", cookie)}control: {socket: ${run.dir}/stranger.sock}\n`;
+  const stranger = await run.gateway(`${text}services: [${entry("shop")}]`, { name: "stranger", wait: false });
+  await stranger.waitLine(/cannot connect.*cookie/);
+  const health = await eventually(async () => (await ctl(stranger, "health")).out, "an answer");
+  assert.match(health, /app@127.0.0.1 is not connected \(it likely has another cookie\)\. Give both the same cookie/);
+  await stranger.stop();
+});
+
+it("a function that is written with its arity gets advice about that", () => {
+  const text = `${BASE.replace("@PORT@", 0)}services: [${entry("shop").replace("configs", "get_config/0")}]`;
+  const { stderr } = spawnSync(BINARY, ["--check", write(run.dir, "arity.yml", text)], { encoding: "utf8" });
+  assert.match(stderr, /"get_config\/0" is not a name; leave out the arity/);
+});
+
+it("run with a service says at once that it waits for an endpoint", async () => {
+  const flags = "--service shop=Shop.configs --auth param:user_id";
+  const child = start(run, `beamgate run ${flags} -- true`);
+  await child.exited;
+  assert.match(child.log(), /the port opens when the command's Phoenix endpoint serves.*without run/);
+});
