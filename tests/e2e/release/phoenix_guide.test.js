@@ -101,9 +101,10 @@ describe("the guide for a Phoenix application", () => {
   });
 
   it("a node is taken out of service and put back, and step 5 stops it", async () => {
-    await output(next("beamgate ctl cordon", local));
+    const [cordon, uncordon] = read("cluster.md").match(/beamgate ctl (un)?cordon .*/g);
+    await output(start(run, local(cordon)));
     assert.match(await output(start(run, "beamgate ctl applications")), /myapp5@127\.0\.0\.1 +cordoned/);
-    await output(next("beamgate ctl uncordon", local));
+    await output(start(run, local(uncordon)));
     old.process.kill("SIGTERM");
     while (!old.exit) assert.equal(await secure("/page").finally(() => sleep(20)), 200);
     assert.equal((await gateway.kill("SIGTERM")).code, 0);
