@@ -160,7 +160,7 @@ static void on_message(void *ctx, struct slice message)
     } else if (term_as_pair(message, "notice", &value) && term_as_binary(value, &value)) {
         log_warning("run", "this differs from a start without the gateway", "reason=%s", log_long_text(value));
     } else if (term_as_pair(message, "bypass", &value) && term_as_binary(value, &value)) {
-        log_warning("run", "visitors of another port pass the gateway by", "reason=%s", log_long_text(value));
+        log_warning("run", "clients of another port bypass the gateway", "reason=%s", log_long_text(value));
     } else if (term_as_pair(message, "error", &value) && term_as_binary(value, &value)) {
         refuse(s, value);
     }
