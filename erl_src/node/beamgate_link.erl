@@ -7,33 +7,84 @@
 -include("beamgate_sys.hrl").
 
 -define(IPPROTO_TCP, 6).
+-define(TCP_INFO, 11).
 -define(TCP_USER_TIMEOUT, 18).
+-define(BYTES_ACKED_AT, 120). % in struct tcp_info
+-define(STALL_MS, 5000).
+-define(LOOK_MS, 500).
+%% Ticks end a link that is not full. This ends a full one if its guard has been killed.
+-define(UNGUARDED_MS, 75000).
 
 %% Sets a timeout on the node's side of the link, and starts the link's guard.
 -spec protect(node()) -> ok | ignored | {error, term()}.
 protect(Gateway) ->
-    case net_kernel:setopts(Gateway, options(os:type())) of
-        ok -> spawn(fun() -> guard(Gateway) end), ok;
+    Socket = socket_of(Gateway, os:type()),
+    case net_kernel:setopts(Gateway, options(os:type(), Socket)) of
+        ok -> spawn(fun() -> guard(Gateway, Socket) end), ok;
         Refusal -> Refusal
     end.
 
-%% Linux ends the connection when data stays unacknowledged, or the window closed, for 5 s. Any progress restarts that
-%% time, so a slow gateway keeps its link. Elsewhere the BEAM closes the socket when one write waits for 4 s, which
-%% OTP 25 doubles on a TLS link.
-options({unix, linux}) -> [{raw, ?IPPROTO_TCP, ?TCP_USER_TIMEOUT, <<5000:32/native>>}];
-options(_) -> [{send_timeout, 4000}, {send_timeout_close, true}].
+%% Where the guard cannot watch the socket, a timeout does its work. Linux ends the connection when data stays
+%% unacknowledged, or the window closed, for that time. Elsewhere the BEAM closes the socket when one write waits for
+%% 4 s, which OTP 25 doubles on a TLS link.
+options({unix, linux}, none) -> [{raw, ?IPPROTO_TCP, ?TCP_USER_TIMEOUT, <<?STALL_MS:32/native>>}];
+options({unix, linux}, _) -> [{raw, ?IPPROTO_TCP, ?TCP_USER_TIMEOUT, <<?UNGUARDED_MS:32/native>>}];
+options(_, _) -> [{send_timeout, 4000}, {send_timeout_close, true}].
 
-guard(Gateway) ->
+%% With TLS a process controls the link, so its socket is known only by the peer's address.
+socket_of(Gateway, {unix, linux}) ->
+    case {lists:keyfind(Gateway, 1, erlang:system_info(dist_ctrl)), net_kernel:node_info(Gateway, address)} of
+        {{_, Port}, _} when is_port(Port) -> Port;
+        {_, {ok, {net_address, Peer, _, _, _}}} ->
+            case [Port || Port <- erlang:ports(), erlang:port_info(Port, name) =:= {name, "tcp_inet"},
+                          inet:peername(Port) =:= {ok, Peer}] of
+                [Port] -> Port;
+                _ -> none
+            end;
+        _ -> none
+    end;
+socket_of(_, _) ->
+    none.
+
+guard(Gateway, Socket) ->
     put('$process_label', {beamgate, link_guard, Gateway}),
     monitor_node(Gateway, true),
-    await_loss(Gateway).
+    await_loss(Gateway, Socket, flowing, 0).
 
-await_loss(Gateway) ->
+%% Cuts the link when it has made no progress for STALL_MS and suspends its senders. A slow gateway keeps its link, and
+%% so does one whose packets are lost while the buffers have room.
+await_loss(Gateway, Socket, Before, StalledMs) ->
     receive
-        {nodedown, Gateway} -> watch(Gateway, 0);
-        {system, {_, _}, _} = Message -> answer_sys(Message, #{gateway => Gateway}), await_loss(Gateway);
-        _ -> await_loss(Gateway)
+        {nodedown, Gateway} ->
+            watch(Gateway, 0);
+        Message ->
+            [answer_sys(Message, #{gateway => Gateway}) || {system, {_, _}, _} <- [Message]],
+            await_loss(Gateway, Socket, Before, StalledMs)
+    after case Socket of none -> infinity; _ -> ?LOOK_MS end ->
+        Now = progress(Socket),
+        Ms = case Now =:= Before andalso Now =/= flowing of true -> StalledMs + ?LOOK_MS; false -> 0 end,
+        _ = Ms >= ?STALL_MS - ?LOOK_MS andalso suspends_senders(Gateway) andalso cut(Socket),
+        await_loss(Gateway, Socket, Now, Ms)
     end.
+
+%% Returns `flowing` while the kernel takes all that is sent. Otherwise the result changes with any progress.
+progress(Socket) ->
+    case inet:getstat(Socket, [send_pend]) of
+        {ok, [{send_pend, Pending}]} when Pending > 0 ->
+            case inet:getopts(Socket, [{raw, ?IPPROTO_TCP, ?TCP_INFO, ?BYTES_ACKED_AT + 8}]) of
+                {ok, [{raw, _, _, <<_:?BYTES_ACKED_AT/binary, Acked:8/binary>>}]} -> {Pending, Acked};
+                _ -> Pending
+            end;
+        _ ->
+            flowing
+    end.
+
+suspends_senders(Gateway) -> erlang:send({beamgate_guard, Gateway}, probe, [nosuspend, noconnect]) =:= nosuspend.
+
+%% The port takes this for the peer's close, and so releases a sender that waits for it. Killing the port would not.
+cut(Socket) ->
+    _ = inet:setopts(Socket, [{linger, {true, 0}}]),
+    gen_tcp:shutdown(Socket, read).
 
 %% The guard ends when the link is back, or after 1,000 looks that found nothing to do.
 watch(Gateway, Idle) ->
@@ -41,10 +92,10 @@ watch(Gateway, Idle) ->
     Idle >= 1000 orelse lists:member(Gateway, nodes(connected))
         orelse watch(Gateway, try abort(Gateway) of _ -> 0 catch error:_ -> Idle + 1 end).
 
-%% Ends the node's own attempt to reach the gateway if that suspends a sender, which a send with nosuspend reveals.
+%% Ends the node's own attempt to reach the gateway if that suspends a sender.
 abort(Gateway) ->
     {ok, pending} = net_kernel:node_info(Gateway, state),
-    nosuspend = erlang:send({beamgate_guard, Gateway}, probe, [nosuspend, noconnect]),
+    true = suspends_senders(Gateway),
     {ok, Owner} = net_kernel:node_info(Gateway, owner),
     true = is_dialling(Owner),
     exit(Owner, shutdown).

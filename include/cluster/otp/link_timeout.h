@@ -1,11 +1,12 @@
 /*
- * link_timeout.h: asks each node to drop its link to this gateway when the gateway takes no data for seconds (D-27).
+ * link_timeout.h: asks each node to drop its link to this gateway when a full link stands still for seconds (D-27).
  *
  * A BEAM suspends every process that sends on a full link, and its tick timeout does not end a full link to a hidden
  * node. Without this timeout, a dead or frozen gateway would stop the node's broadcasts until TCP gives up.
  *
- * A process that goes on sending after the drop makes the node dial again, and is suspended by that attempt too. So
- * each link also gets a guard: a process on the node that ends such attempts.
+ * Each link gets a guard: a process on the node that tells a full link from one that merely loses packets. A process
+ * that goes on sending after the drop makes the node dial again, and is suspended by that attempt too. The guard ends
+ * such attempts.
  */
 #ifndef BEAMGATE_LINK_TIMEOUT_H
 #define BEAMGATE_LINK_TIMEOUT_H

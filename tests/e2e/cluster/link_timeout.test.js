@@ -12,7 +12,9 @@ const { Conn } = require("../client");
 const settings = (svc, more = "", name = "@NAME@") => `
 node: {name: "${name}", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 500${more}}
 listen: {port: @PORT@}
-sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "news:*", broadcasts: true}]}]
+sockets:
+  - {path: /socket, user_id_param: user_id,
+     channels: [{topic: "news:*", broadcasts: true}, {topic: "api:*", event: api}]}
 services:
   - {service: user_service, nodes: ["${svc}"], module: TestService.Supporter,
      function: get_config, args: [user_service]}
@@ -60,7 +62,9 @@ async function newRun(t) {
 async function start(t, link) {
   const run = await newRun(t);
   const [svc, text] = await LINKS[link](run);
-  await svc.run("TestPubSub.start()");
+  await svc.run(`alias TestService.Supporter
+    Supporter.extra([Supporter.fun("long", :slow, [{"ms", :num}], timeout: 60_000)])
+    TestPubSub.start()`);
   const gateway = await run.gateway(text);
   await eventually(() => isMember(svc), "the gateway is in the PubSub");
   await eventually(async () => (await guards(svc)) === 1, "the link has its timeout, and then a guard");
@@ -80,6 +84,15 @@ const fanOut = (svc) =>
     text = String.duplicate("x", 10_000)
     task = Task.async(fn -> :timer.tc(fn -> for _ <- 1..2000, do: send(pid, text) end) end)
     case Task.yield(task, 20_000), do: ({:ok, {us, _}} -> div(us, 1000); nil -> :stalled)`);
+
+// With an IP_MINTTL of 255 the node's socket drops all that comes, so none of its own packets is acknowledged.
+const losePackets = (ms) => `[gateway] = Node.list(:hidden)
+  {:ok, {:net_address, peer, _, _, _}} = :net_kernel.node_info(gateway, :address)
+  [socket] = for port <- Port.list(), Port.info(port, :name) == {:name, ~c"tcp_inet"},
+    :inet.peername(port) == {:ok, peer}, do: port
+  :ok = :inet.setopts(socket, [{:raw, 0, 21, <<255::native-32>>}])
+  Process.sleep(${ms})
+  :inet.setopts(socket, [{:raw, 0, 21, <<0::native-32>>}])`;
 
 const KEEP_PID = `:persistent_term.put(:gateway_pid,
   Enum.find(:pg.get_members(Phoenix.PubSub, MyApp.PubSub.Adapter), &(node(&1) != node())))`;
@@ -130,6 +143,30 @@ describe("links", { concurrency: true }, () => {
       await comesBack(gateway, svc);
       await eventually(async () => (await guards(svc)) === 1, "only the new link has a guard");
       assert.doesNotMatch(svc.lines.slice(from).join("\n"), /error|crash|warning/i);
+    });
+
+  for (const link of ["plain", "TLS"])
+    it(`eight seconds of lost packets end no call or stream on a link that is not full: ${link} (D-27)`, async (t) => {
+      const { svc, gateway } = await start(t, link);
+      const conn = await (await Conn.open(gateway)).join();
+      const request = (type, args) => ({ service: "user_service", request_type: type, request_id: type, args });
+      conn.send(["1", "2", "api:lobby", "api", request("stream_ticks", { ms: 250 })]);
+      conn.send(["1", "3", "api:lobby", "api", request("long", { ms: 2000 })]);
+      const ticks = [];
+      let call;
+      const hear = async () => {
+        const [, , , event, response] = await conn.recvJson(30000);
+        if (event !== "api") return;
+        assert.equal(response.success, true, JSON.stringify(response));
+        if (response.request_id === "long") call = response.result;
+        else if (response.result?.tick) ticks.push(response.result.tick);
+      };
+      while (!ticks.length) await hear();
+      assert.equal(await svc.run(losePackets(8000), 30000), ":ok");
+      while (!call || ticks.length < 40) await hear();
+      await conn.close();
+      assert.deepEqual(ticks, Array.from(ticks.keys(), (i) => i + 1));
+      assert.doesNotMatch(gateway.log(1000), /link down/);
     });
 
   it("a frozen gateway holds up no process of a node that broadcasts to hosted clients (A-033, A-034)", async (t) => {
