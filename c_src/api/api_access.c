@@ -184,6 +184,7 @@ static bool admit_user(struct api_visit *v)
                               .traceparent = slice_str(who->traceparent)};
     identity_tell(v->endpoint->socket, buf_slice(&who->assigns), who->has_claims, &v->who);
     v->role_texts = buf_slice(&who->roles);
+    v->expires_ms = who->expires_ms;
     return admit_to_channel(v);
 }
 

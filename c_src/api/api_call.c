@@ -72,6 +72,20 @@ void api_call_end(struct api_call *c, enum api_code code, const char *message)
     api_call_send(c);
 }
 
+/* Other calls end soon by themselves. A token may expire before the call is known to be a stream (P-086). */
+static void end_expired_stream(struct api_call *c)
+{
+    if (c->is_stream && c->token_expired)
+        api_call_end(c, API_UNAUTHENTICATED, "\"the token has expired\"");
+}
+
+static void on_token_expired(void *owner)
+{
+    struct api_call *c = owner;
+    c->token_expired = true;
+    end_expired_stream(c);
+}
+
 /* A stream has ended well, and its last item is among the collected ones. */
 static void take_collected(struct api_call *c)
 {
@@ -177,6 +191,7 @@ static int on_response(void *owner, struct slice request_id, const struct respon
     }
     if (resp->async && c->state == CALL_RESPONDED) { /* the acknowledgement (E-136, E-145) */
         c->is_stream = resp->has_more;
+        end_expired_stream(c);
         return BG_OK;
     }
     if (c->is_stream)
@@ -374,6 +389,7 @@ static void call_free(struct api_call *c)
     if (c->format->release)
         c->format->release(c);
     free(c->context);
+    expiry_free(c->expiry);
     timer_disarm(api->o.timers, &c->step);
     list_remove(&c->all);
     list_remove(&c->ready);
@@ -544,7 +560,10 @@ struct api_call *api_call_open(const struct api_visit *v, const struct api_order
         c->asker = gate_asker(v->req->from->at);
         gate_hold(c->asker);
     }
-    if (c && c->asker)
+    if (c && v->expires_ms)
+        c->expiry =
+            expiry_new(caller_expiries(api->o.edge), (uint64_t)clock_wall_ms(), v->expires_ms, on_token_expired, c);
+    if (c && c->asker && (c->expiry || !v->expires_ms))
         c->client = http_exchange_open(api->server, &exchange_events, c, 0);
     if (!c || c->client == HANDLE_NONE) {
         if (c)

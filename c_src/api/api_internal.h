@@ -9,6 +9,7 @@
 #include "api/api.h"
 #include "api_error.h"
 #include "edge/caller.h"
+#include "edge/expiry.h"
 #include "functions/services/function_docs.h"
 #include "idempotency.h"
 
@@ -65,6 +66,7 @@ struct api_visit {
     struct slice id;           /* the request_id, in characters that need no escape in JSON or a header */
     struct session who;        /* without roles; see role_texts */
     struct slice role_texts;   /* the roles, each followed by a zero byte */
+    uint64_t expires_ms;       /* as in struct identity */
     struct slice body;         /* already inflated */
     struct slice tool;         /* the tool that an MCP request calls */
     bool is_get;               /* GET or HEAD */
@@ -169,6 +171,7 @@ struct api_call {
     struct timer timer;         /* for the deadline, or for the next sign of life */
     struct timer step;          /* for another look at the call in a later turn of the loop */
     uint64_t deadline_us;       /* 0: none */
+    struct expiry *expiry;      /* the end of its caller's token, or NULL */
     struct api_outcome outcome; /* with its text in result */
     struct buf result;
     struct blob *large;   /* the JSON of a large result, in place of result; or NULL */
@@ -181,6 +184,7 @@ struct api_call {
     uint64_t hash;
     uint32_t items;
     bool may_detach, is_stream;
+    bool token_expired;
     bool is_final;              /* whether its error would come again, so that a reconnect is of no use */
     bool is_open;               /* whether the head of a streamed response has been sent */
     struct idempotency_key key; /* name 0 unless entered as running or being replayed */

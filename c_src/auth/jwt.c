@@ -138,7 +138,15 @@ static bool read_date(struct slice claims, const char *name, double *at, bool *g
     return true;
 }
 
-static enum token_verdict check_times(const struct jwt_rules *rules, struct slice claims, uint64_t now_ms)
+/* Rounds up. A time beyond any life of a gateway is none. */
+static uint64_t expiry_ms(double seconds)
+{
+    const double ms = seconds * 1000;
+    return ms < 1e15 ? (uint64_t)ms + ((double)(uint64_t)ms < ms) : 0;
+}
+
+static enum token_verdict check_times(const struct jwt_rules *rules, struct slice claims, uint64_t now_ms,
+                                      uint64_t *expires_ms)
 {
     double exp = 0, nbf = 0, iat = 0, now = (double)now_ms / 1000, leeway = rules->leeway_s;
     bool has_exp, has_nbf, has_iat;
@@ -147,8 +155,11 @@ static enum token_verdict check_times(const struct jwt_rules *rules, struct slic
         return TOKEN_BAD_CONTENT;
     if (rules->max_age_s ? !has_iat : !has_exp) /* a token that never ends is none */
         return TOKEN_BAD_CONTENT;
-    if ((has_exp && now >= exp + leeway) || (rules->max_age_s && now >= iat + rules->max_age_s + leeway))
+    if (rules->max_age_s && (!has_exp || iat + rules->max_age_s < exp))
+        exp = iat + rules->max_age_s;
+    if (now >= exp + leeway)
         return TOKEN_EXPIRED;
+    *expires_ms = expiry_ms(exp + leeway);
     return has_nbf && now + leeway < nbf ? TOKEN_NOT_YET : TOKEN_OK;
 }
 
@@ -247,14 +258,15 @@ void jwt_put_required_scopes(const struct jwt_rules *rules, struct buf *out)
             buf_printf(out, " %.*s", (int)scope.len, scope.ptr);
 }
 
-static enum token_verdict check_claims(const struct jwt_rules *rules, struct slice claims, uint64_t now_ms)
+static enum token_verdict check_claims(const struct jwt_rules *rules, struct slice claims, uint64_t now_ms,
+                                       uint64_t *expires_ms)
 {
     struct slice iss;
     if (rules->issuer && (!member(claims, "iss", &iss) || !is_text(iss, rules->issuer)))
         return TOKEN_WRONG_ISSUER;
     if (!names_an_audience(rules, claims))
         return TOKEN_WRONG_AUDIENCE;
-    return check_times(rules, claims, now_ms);
+    return check_times(rules, claims, now_ms, expires_ms);
 }
 
 /* Three parts with two dots. */
@@ -269,7 +281,7 @@ static bool split(struct slice token, struct slice part[3])
 }
 
 static enum token_verdict verify_parts(const struct jwt_keys *keys, const struct jwt_rules *rules, struct slice part[3],
-                                       uint64_t now_ms, struct buf *work, struct slice *claims)
+                                       uint64_t now_ms, struct buf *work, struct slice *claims, uint64_t *expires_ms)
 {
     struct slice object, text = slice_make(part[0].ptr, part[0].len + 1 + part[1].len);
     const struct jwt_key *k = NULL;
@@ -285,11 +297,11 @@ static enum token_verdict verify_parts(const struct jwt_keys *keys, const struct
         return TOKEN_BAD_SIGNATURE;
     if (read_object(part[1], work, claims) != BG_OK)
         return TOKEN_BAD_CONTENT;
-    return check_claims(rules, *claims, now_ms);
+    return check_claims(rules, *claims, now_ms, expires_ms);
 }
 
 enum token_verdict jwt_verify(const struct jwt_keys *keys, const struct jwt_rules *rules, struct slice token,
-                              uint64_t now_ms, struct buf *scratch, struct slice *data)
+                              uint64_t now_ms, struct buf *scratch, struct token_content *content)
 {
     struct slice part[3], claims;
     struct buf work;
@@ -297,12 +309,12 @@ enum token_verdict jwt_verify(const struct jwt_keys *keys, const struct jwt_rule
         return TOKEN_MALFORMED;
     buf_init(&work, TOKEN_MAX);
     buf_reset(scratch);
-    enum token_verdict v = verify_parts(keys, rules, part, now_ms, &work, &claims);
+    enum token_verdict v = verify_parts(keys, rules, part, now_ms, &work, &claims, &content->expires_ms);
     if (v == TOKEN_OK && json_to_term(claims, scratch, &bounds, NULL) != BG_OK)
         v = TOKEN_BAD_CONTENT;
-    *data = buf_slice(scratch);
+    content->data = buf_slice(scratch);
     if (v == TOKEN_OK)
-        v = check_required_claims(rules->required, *data);
+        v = check_required_claims(rules->required, content->data);
     buf_fini(&work);
     return v;
 }

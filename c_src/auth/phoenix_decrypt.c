@@ -187,7 +187,7 @@ out:
 }
 
 enum token_verdict phoenix_token_decrypt(const struct phoenix_key *key, struct slice token, uint64_t now_ms,
-                                         uint32_t max_age_s, struct buf *scratch, struct slice *data)
+                                         uint32_t max_age_s, struct buf *scratch, struct token_content *content)
 {
     enum token_verdict v = TOKEN_MALFORMED;
     buf_reset(scratch);
@@ -197,5 +197,5 @@ enum token_verdict phoenix_token_decrypt(const struct phoenix_key *key, struct s
         v = open_xcp(key, token, scratch);
     else if (slice_take(&token, slice_str(gcm_prefix)))
         v = open_gcm(key, token, scratch);
-    return v == TOKEN_OK ? phoenix_token_payload(buf_slice(scratch), now_ms, max_age_s, data) : v;
+    return v == TOKEN_OK ? phoenix_token_payload(buf_slice(scratch), now_ms, max_age_s, content) : v;
 }

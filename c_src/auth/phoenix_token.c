@@ -92,14 +92,14 @@ static int read_payload(struct slice term, struct slice *data, int64_t *signed_m
 }
 
 /* As Plug.Crypto: an age of 0 is always over, and the last millisecond still counts. */
-static bool expired(int64_t signed_ms, uint64_t age_s, uint64_t now_ms)
+static enum token_verdict check_age(int64_t signed_ms, uint64_t age_s, uint64_t now_ms, uint64_t *expires_ms)
 {
-    if (age_s > UINT32_MAX)
-        return false;
-    return age_s == 0 || (uint64_t)signed_ms + age_s * 1000 < now_ms;
+    *expires_ms = age_s > UINT32_MAX ? 0 : (uint64_t)signed_ms + age_s * 1000 + 1;
+    return age_s == 0 || (*expires_ms && *expires_ms <= now_ms) ? TOKEN_EXPIRED : TOKEN_OK;
 }
 
-enum token_verdict phoenix_token_payload(struct slice bytes, uint64_t now_ms, uint32_t max_age_s, struct slice *data)
+enum token_verdict phoenix_token_payload(struct slice bytes, uint64_t now_ms, uint32_t max_age_s,
+                                         struct token_content *content)
 {
     size_t used = 0;
     int64_t signed_ms;
@@ -108,13 +108,13 @@ enum token_verdict phoenix_token_payload(struct slice bytes, uint64_t now_ms, ui
         return TOKEN_BAD_CONTENT;
     struct slice term = slice_make(bytes.ptr + 1, bytes.len - 1);
     if (term_check(term.ptr, term.len, TOKEN_DEPTH_MAX, &used, NULL) != BG_OK || used != term.len ||
-        read_payload(term, data, &signed_ms, &age_s) != BG_OK)
+        read_payload(term, &content->data, &signed_ms, &age_s) != BG_OK)
         return TOKEN_BAD_CONTENT;
-    return expired(signed_ms, max_age_s ? max_age_s : age_s, now_ms) ? TOKEN_EXPIRED : TOKEN_OK;
+    return check_age(signed_ms, max_age_s ? max_age_s : age_s, now_ms, &content->expires_ms);
 }
 
 enum token_verdict phoenix_token_verify(const struct phoenix_key *key, struct slice token, uint64_t now_ms,
-                                        uint32_t max_age_s, struct buf *scratch, struct slice *data)
+                                        uint32_t max_age_s, struct buf *scratch, struct token_content *content)
 {
     const size_t head = sizeof(prefix) - 1;
     if (token.len > TOKEN_MAX || token.len < head || memcmp(token.ptr, prefix, head) != 0)
@@ -132,5 +132,5 @@ enum token_verdict phoenix_token_verify(const struct phoenix_key *key, struct sl
     int rc = base64_decode(slice_make(text.ptr + head, text.len - head), scratch);
     if (rc != BG_OK)
         return rc == BG_ENOMEM ? TOKEN_NO_MEMORY : TOKEN_BAD_CONTENT;
-    return phoenix_token_payload(buf_slice(scratch), now_ms, max_age_s, data);
+    return phoenix_token_payload(buf_slice(scratch), now_ms, max_age_s, content);
 }

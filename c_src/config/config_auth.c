@@ -111,6 +111,7 @@ static const char *stray_key(const struct auth_settings *a, unsigned takes)
         {"roles_path", KEY_USER, a->roles_path != NULL},
         {"device_id_path", KEY_USER, a->device_id_path != NULL},
         {"max_age_s", KEY_MAX_AGE, a->max_age_s != 0},
+        {"close_on_expiry", KEY_MAX_AGE, is_on(a->close_on_expiry)},
         {"module", KEY_REMOTE, a->module != NULL},
         {"function", KEY_REMOTE, a->function != NULL},
         {"nodes", KEY_REMOTE, a->nodes_count != 0},

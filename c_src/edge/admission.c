@@ -95,7 +95,7 @@ static bool ask_service(struct edge *ed, const struct http_head *h, const struct
     int rc = connects_ask(ed->connects, h, from, &ed->upgrade, &tag);
     if (rc == BG_OK)
         return true;
-    res->status = 403;
+    res->status = upgrade_refusal_status(&ed->upgrade);
     if (rc == BG_EMORE) {
         handle_t client = http_exchange_open(ed->http, &admission_connect_events, ed, tag);
         connects_hold(ed->connects, tag, client);
@@ -106,9 +106,10 @@ static bool ask_service(struct edge *ed, const struct http_head *h, const struct
     return false;
 }
 
-static void refuse_client(struct edge *ed, handle_t client, const struct refusal *how)
+static void refuse_client(struct edge *ed, handle_t client, const struct upgrade *up)
 {
-    struct http_response res = {.status = how ? how->status : 403};
+    const struct refusal *how = up->refusal;
+    struct http_response res = {.status = how ? how->status : upgrade_refusal_status(up)};
     if (how && how->body) {
         res.content_type = "text/plain; charset=utf-8";
         buf_puts(&res.body, how->body);
@@ -133,11 +134,11 @@ static void on_connect(void *ctx, handle_t client, struct upgrade *up, bool acce
     }
     if (up->polls) {
         ed->upgrade = *up;
-        answer_poller(ed, client, accepted ? 0 : up->undecided ? 500 : 403);
+        answer_poller(ed, client, accepted ? 0 : upgrade_refusal_status(up));
         return;
     }
     if (!accepted) {
-        refuse_client(ed, client, up->refusal);
+        refuse_client(ed, client, up);
         return;
     }
     ed->upgrade = *up; /* on_upgrade() is called next and reads it. */
@@ -168,7 +169,7 @@ static bool ask_origin(struct edge *ed, struct http_response *res)
     int rc = origin_checks_ask(ed->origins, ed->upgrade.config, ed->upgrade.ask_origin, &tag);
     if (rc == BG_OK)
         return true;
-    res->status = 403;
+    res->status = ed->upgrade.config->outage_status;
     if (rc == BG_EMORE) {
         handle_t client = http_exchange_open(ed->http, &admission_origin_events, ed, tag);
         origin_checks_hold(ed->origins, tag, client);

@@ -319,6 +319,7 @@ static void forget(struct identity *who)
     buf_reset(&who->device_id);
     buf_reset(&who->assigns);
     who->has_claims = false;
+    who->expires_ms = 0;
 }
 
 static const char *take_rest(const struct auth_method *method, struct slice data, struct identity *who)
@@ -332,12 +333,14 @@ static const char *take_rest(const struct auth_method *method, struct slice data
     return buf_ok(&who->assigns) ? NULL : "there is too much in it";
 }
 
-static const char *take_identity(const struct auth_method *method, struct slice data, struct identity *who)
+static const char *take_identity(const struct auth_method *method, const struct token_content *content,
+                                 struct identity *who)
 {
-    struct slice at;
+    struct slice at, data = content->data;
     bool found = token_find(data, method->user_id_path, &at) && token_put_id(at, &who->user_id) == BG_OK &&
                  who->user_id.len <= USER_ID_MAX;
     who->has_claims = found;
+    who->expires_ms = method->close_on_expiry ? content->expires_ms : 0;
     return found ? take_rest(method, data, who) : "token names no user (see user_id_path)";
 }
 
@@ -358,23 +361,23 @@ const char *identity_take_assigns(const struct auth_method *method, struct slice
 }
 
 static enum token_verdict verify_jwt(const struct auth_method *m, const struct identity *who, struct slice token,
-                                     uint64_t now_ms, struct buf *scratch, struct slice *data)
+                                     uint64_t now_ms, struct buf *scratch, struct token_content *content)
 {
     struct jwt_rules rules = m->jwt_rules;
     if (who->policy && who->policy->audiences_count) {
         rules.audiences = who->policy->audiences;
         rules.audiences_count = who->policy->audiences_count;
     }
-    return jwt_verify(m->jwt_keys, &rules, token, now_ms, scratch, data);
+    return jwt_verify(m->jwt_keys, &rules, token, now_ms, scratch, content);
 }
 
-static enum token_verdict verify(struct inquiry *q, const struct auth_method *m, struct slice *data)
+static enum token_verdict verify(struct inquiry *q, const struct auth_method *m, struct token_content *content)
 {
     struct slice token = buf_slice(&q->token);
     if (m->type == AUTH_JWT)
-        return verify_jwt(m, q->who, token, q->now_ms, &q->scratch, data);
+        return verify_jwt(m, q->who, token, q->now_ms, &q->scratch, content);
     return (m->type == AUTH_PHOENIX_TOKEN ? phoenix_token_verify : phoenix_token_decrypt)(
-        &m->key, token, q->now_ms, m->max_age_s, &q->scratch, data);
+        &m->key, token, q->now_ms, m->max_age_s, &q->scratch, content);
 }
 
 /* An issuer may also replace a key and keep its id, or name none. */
@@ -397,11 +400,11 @@ static void note_verdict(struct identity *who, enum token_verdict v)
 
 static int take_token(struct inquiry *q, const struct auth_method *method)
 {
-    struct slice data = SLICE_NONE;
+    struct token_content content = {0};
     if (!find_token(q, token_param(q, method)))
         return BG_EGONE;
-    enum token_verdict v = verify(q, method, &data);
-    const char *why = v == TOKEN_OK ? take_identity(method, data, q->who) : token_verdict_text(v);
+    enum token_verdict v = verify(q, method, &content);
+    const char *why = v == TOKEN_OK ? take_identity(method, &content, q->who) : token_verdict_text(v);
     if (!why)
         return BG_OK;
     if (!q->refusal || v != TOKEN_MALFORMED) /* of several methods, the one whose token it was */
@@ -446,13 +449,13 @@ static bool is_token(const struct auth_method *method)
 /* All methods have refused. Only now are issuers asked, so that the tokens of one issuer cause no fetches at another. */
 static int ask_issuers(struct inquiry *q)
 {
-    struct slice data;
+    struct token_content content;
     for (uint32_t i = 0; i < q->config->auth_count && !q->signed_by_known_key; i++) {
         const struct auth_method *m = &q->config->auth[i];
         if (!m->key_source || !find_token(q, token_param(q, m)))
             continue;
         /* A signature is not checked twice: without keys, only the form of the token is. */
-        if (jwt_verify(NULL, &m->jwt_rules, buf_slice(&q->token), q->now_ms, &q->scratch, &data) != TOKEN_NO_KEY)
+        if (jwt_verify(NULL, &m->jwt_rules, buf_slice(&q->token), q->now_ms, &q->scratch, &content) != TOKEN_NO_KEY)
             continue;
         m->key_source->refresh(m->key_source);
         if (!m->jwt_keys) {
@@ -470,7 +473,7 @@ static int ask_issuers(struct inquiry *q)
 int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms, struct identity *who, const char **why)
 {
     struct buf scratch;
-    struct slice data;
+    struct token_content content;
     bool awaited = false, has_key = false, unknown = false;
     buf_init(&scratch, TOKEN_MAX);
     *why = token_verdict_text(TOKEN_NO_KEY);
@@ -481,12 +484,12 @@ int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms,
             continue;
         awaited = awaited || m->key_source->awaited;
         forget(who);
-        enum token_verdict v = verify_jwt(m, who, buf_slice(&who->token), now_ms, &scratch, &data);
+        enum token_verdict v = verify_jwt(m, who, buf_slice(&who->token), now_ms, &scratch, &content);
         has_key = has_key || v != TOKEN_NO_KEY;
         unknown = unknown || !m->jwt_keys;
         note_verdict(who, v);
         if (v != TOKEN_NO_KEY)
-            *why = v == TOKEN_OK ? take_identity(m, data, who) : token_verdict_text(v);
+            *why = v == TOKEN_OK ? take_identity(m, &content, who) : token_verdict_text(v);
     }
     buf_fini(&scratch);
     if (!*why)

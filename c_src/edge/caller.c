@@ -96,6 +96,7 @@ static void put_credentials(struct buf *out, const struct socket_config *config,
 static void remember(struct edge *ed, struct buf *credentials, const struct identity *who, bool with_claims)
 {
     struct buf known = {0};
+    buf_add(&known, &who->expires_ms, sizeof(who->expires_ms));
     put_counted(&known, buf_slice(&who->user_id));
     put_counted(&known, buf_slice(&who->roles));
     put_counted(&known, buf_slice(&who->device_id));
@@ -117,6 +118,8 @@ static int authenticate(struct edge *ed, const struct socket_config *config, con
         put_credentials(&credentials, config, h, who->policy);
     bool has_key = credentials.len && buf_ok(&credentials);
     if (has_key && yes_cache_find(&ed->verified, buf_slice(&credentials), ed->o.timers->now_us, &known)) {
+        memcpy(&who->expires_ms, known.ptr, sizeof(who->expires_ms));
+        known = slice_drop(known, sizeof(who->expires_ms));
         take_counted(&known, &who->user_id);
         take_counted(&known, &who->roles);
         take_counted(&known, &who->device_id);
@@ -205,6 +208,11 @@ void caller_set_watch(struct edge *ed, const struct caller_watch *w)
 uint32_t caller_disconnect(struct edge *ed, struct slice id, struct slice user)
 {
     return ed->caller_watch ? ed->caller_watch->disconnect(ed->caller_watch->ctx, id, user) : 0;
+}
+
+struct expiries *caller_expiries(struct edge *ed)
+{
+    return &ed->phoenix.expiries;
 }
 
 struct gate *caller_gate(struct edge *ed)

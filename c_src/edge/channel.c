@@ -185,7 +185,7 @@ static bool push_relayed(struct channel *ch, struct slice msg)
         return false;
     buf_init(&json, 0);
     bool is_json = term_to_json(response, &json, NULL, NULL) == BG_OK && buf_ok(&json);
-    if (is_json)
+    if (is_json && !client_is_locked_out(ch->socket))
         push(ch, result_event(ch), buf_slice(&json), NULL);
     buf_fini(&json);
     return is_json;
@@ -445,6 +445,8 @@ static void push(struct channel *ch, struct slice event, struct slice payload, s
 
 static void send_message(struct channel *ch, bool wants_position, struct message *msg)
 {
+    if (client_is_locked_out(ch->socket))
+        return;
     enum serializer v = ch->socket->config->toon ? SERIALIZER_TOON : client_serializer(ch->socket);
     struct shared_frames *frames = message_frames(msg, v, wants_position);
     if (msg->kind == MESSAGE_PUSH)

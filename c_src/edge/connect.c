@@ -16,6 +16,8 @@
 
 enum { KEY_MAX = 64, REASON_MAX = 200, KEYS_LOOK_US = 50000, KEYS_WAIT_US = 8000000 };
 
+static const char bad_parameters[] = "got parameters that are not acceptable";
+
 struct question {
     struct client_question base; /* about, empty: not to be kept; what is kept are the assigns */
     struct upgrade up;
@@ -200,7 +202,7 @@ static bool send_question(struct connects *cs, struct question *q, const struct 
     struct buf *out = client_question_begin(&cs->questions, fn, &q->base, 2, why);
     if (!out)
         return false;
-    *why = "got parameters that are not acceptable";
+    *why = bad_parameters;
     if (query_to_term(h->query, out) != BG_OK) {
         cs->o.call.abort(cs->o.call.ctx);
         return false;
@@ -245,6 +247,7 @@ static int await_keys(struct connects *cs, struct upgrade *up, uint64_t *tag)
             return BG_EMORE;
         client_question_forget(&cs->questions, *tag);
     }
+    up->undecided = true;
     refuse(cs, up, "too many clients wait for the keys of the issuer");
     return BG_EINVAL;
 }
@@ -273,6 +276,7 @@ int connects_ask(struct connects *cs, const struct http_head *h, const struct cl
     }
     if (known)
         return BG_OK;
+    up->undecided = why != bad_parameters;
     metric_inc(cs->o.metrics, METRIC_CONNECT_FAILURES);
     snprintf(reason, sizeof(reason), "the connect function %s", why);
     fail(cs, q ? &q->up : up, reason);

@@ -148,6 +148,7 @@ struct edge *edge_new(const struct edge_options *o, struct err *e)
     ed->phoenix.timers = o->timers;
     ed->phoenix.gateway = o->gateway;
     ed->phoenix.json = &ed->o.json;
+    expiries_init(&ed->phoenix.expiries, o->timers);
     if (rc != BG_OK)
         err_set(e, rc, 0, "no memory");
     start_transports(ed);
@@ -177,6 +178,7 @@ void edge_free(struct edge *ed)
     long_polls_free(ed->polls);
     (void)edge_drain_rest(ed); /* These are the sessions of edge_admit_session(). */
     edge_flush(ed);
+    expiries_fini(&ed->phoenix.expiries);
     phoenix_fini(&ed->phoenix);
     transports_fini(&ed->transports);
     gate_free(ed->gate);

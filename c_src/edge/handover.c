@@ -1,5 +1,6 @@
 /*
- * handover.c: moves a client to another worker without failing or losing a request (P-085).
+ * handover.c: moves a client to another worker (P-085), or to a connection with a fresh token (P-086), without failing
+ * or losing a request.
  *
  * A request that crosses a close frame cannot be answered. So the client is first told that its channels have failed,
  * which makes it keep new requests until it has joined again. Its pong shows that it has read this.
@@ -15,6 +16,8 @@
 #define SCRIPT_US UINT64_C(100000)
 /* A client that polls has no pong. It gets this time to fetch the notice, and to send what crosses it. */
 #define FETCH_US UINT64_C(500000)
+/* Requests that are on their way when a token expires are still served. */
+#define EXPIRED_PATIENCE_MS 2000
 
 static const struct slice ping_payload = SLICE_LIT("beamgate:handover");
 
@@ -76,6 +79,21 @@ static bool awaits_application(const struct handover *h, uint64_t waited_us)
            s->px->guests->awaits_reply(client_guest(s));
 }
 
+/* A stream may never end by itself. One that waits for its turn on the channel is found by a later look. */
+static void end_streams(struct phoenix_socket *s)
+{
+    for (struct channel *ch = s->channels; ch; ch = ch->next)
+        gateway_streams_expire(&ch->waiting);
+}
+
+static void close_client(struct phoenix_socket *s)
+{
+    if (s->token_expired)
+        transport_close_with(s->transport, CLOSE_POLICY, SLICE_LIT("token expired"));
+    else
+        transport_close(s->transport, CLOSE_RESTART);
+}
+
 /* A client with a long request is looked at less and less often. */
 static void on_look(struct timer *t)
 {
@@ -85,12 +103,14 @@ static void on_look(struct timer *t)
     h->awaits_pong = false;
     if (client_guest(s) && s->px->guests->release(client_guest(s)))
         return;
+    if (s->token_expired)
+        end_streams(s);
     if (!handover_is_idle(s) || awaits_application(h, waited_us)) {
         if (waited_us >= h->patience_us)
             handover_refuse_requests(s);
         look_in(h, pause_us < LOOK_MAX_US ? pause_us : LOOK_MAX_US);
     } else if (h->announced || !announce(h)) {
-        transport_close(s->transport, CLOSE_RESTART);
+        close_client(s);
     }
 }
 
@@ -107,6 +127,21 @@ struct handover *handover_new(struct phoenix_socket *s, uint32_t patience_ms)
         return h;
     free(h);
     return NULL;
+}
+
+void handover_expire(struct phoenix_socket *s)
+{
+    struct handover *h = s->extra->handover;
+    log_client("edge", "the client's token has expired", "conn=%u", s->transport->id);
+    s->token_expired = true;
+    if (h) {
+        uint64_t patience_us = s->px->timers->now_us - h->begun_us + (uint64_t)EXPIRED_PATIENCE_MS * 1000;
+        h->patience_us = patience_us < h->patience_us ? patience_us : h->patience_us;
+        return;
+    }
+    s->extra->handover = handover_new(s, EXPIRED_PATIENCE_MS);
+    if (!s->extra->handover)
+        close_client(s);
 }
 
 void handover_free(struct handover *h)

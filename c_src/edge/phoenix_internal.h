@@ -2,7 +2,7 @@
  * phoenix_internal.h: a client's Phoenix socket and its channels, as the files that make them up see them. Each calls
  * only those below it:
  *   phoenix_socket.c  the client: its messages, heartbeats, limits, beginning and end
- *   handover.c        its move to another worker
+ *   handover.c        its move to another worker, or to a connection with a fresh token
  *   channel_join.c    whether it may join a topic
  *   recovery.c        what it has missed there
  *   channel.c         a topic that it has joined
@@ -30,6 +30,7 @@ struct extra {
     struct socket_id *id; /* NULL: it has none */
     struct list by_id;
     struct handover *handover; /* NULL: it stays */
+    struct expiry *expiry;     /* NULL: it outlasts its token */
 };
 
 struct phoenix_socket {
@@ -50,6 +51,7 @@ struct phoenix_socket {
     bool closing : 1; /* as soon as its requests are answered */
     bool traced : 1;  /* a traceparent is the last of the texts */
     bool has_claims : 1; /* the assigns are the content of a token */
+    bool token_expired : 1;
     struct person person;
     char text[]; /* ip address; of the person: user id, roles, device id, assigns; traceparent */
 };
@@ -109,6 +111,12 @@ static inline struct hosted_client *client_guest(const struct phoenix_socket *s)
 static inline struct slice client_user(const struct phoenix_socket *s)
 {
     return slice_make(s->text + s->ip_len, s->person.user_len);
+}
+
+/* Tells whether its token has expired and it gets nothing but the answers to its running calls (P-086). */
+static inline bool client_is_locked_out(const struct phoenix_socket *s)
+{
+    return s->closing && s->token_expired;
 }
 
 /* The client has reached a limit: as limit_refuse(). */
@@ -208,6 +216,8 @@ bool handover_is_idle(const struct phoenix_socket *s);
 void handover_refuse_requests(struct phoenix_socket *s);
 /* Begins to close the socket as P-085 says. Its requests are served for patience_ms. Returns NULL without memory. */
 struct handover *handover_new(struct phoenix_socket *s, uint32_t patience_ms) MUST_CHECK;
+/* Begins to close the socket as P-086 says, or makes the handover that is under way do so. */
+void handover_expire(struct phoenix_socket *s);
 /* The following functions allow NULL. */
 void handover_free(struct handover *h);
 /* Notes that the client has been sent an answer, which may be the last that it waits for. */

@@ -51,7 +51,7 @@ bool poll_check(const struct socket_paths *r, const struct http_head *h, struct 
     else if (rc == BG_OK && upgrade_check_client(r, h, up))
         up->wish = POLL_OPEN;
     else if (rc != BG_EMORE)
-        http_poll_answer(res, up->origin == ORIGIN_UNDECIDED ? 500 : 403);
+        http_poll_answer(res, upgrade_refusal_status(up));
     return up->wish != POLL_NOTHING || rc == BG_EMORE;
 }
 

@@ -120,6 +120,16 @@ bool upgrade_check_client(const struct socket_paths *r, const struct http_head *
     return edge_authenticate(up->config, h, (uint64_t)clock_wall_ms(), r->options->metrics, &up->who) != BG_EINVAL;
 }
 
+unsigned upgrade_refusal_status(const struct upgrade *up)
+{
+    const bool function_failed = up->undecided || up->origin == ORIGIN_UNDECIDED;
+    const bool issuer_failed = up->who.verdict == TOKEN_KEYS_UNKNOWN;
+    const unsigned status = function_failed || issuer_failed ? up->config->outage_status : 403;
+    if (up->polls) /* phoenix.js knows no other status. */
+        return function_failed || status != 403 ? 500 : 403;
+    return status;
+}
+
 static void log_bad_handshake(const struct upgrade *up, const struct http_response *res)
 {
     log_limited(LOG_WARNING, "edge", "invalid WebSocket request, refusing",
@@ -141,11 +151,11 @@ bool upgrade_check(const struct socket_paths *r, const struct http_head *h, stru
     }
     int rc = upgrade_check_origin(r, h, up);
     if (rc == BG_EINVAL)
-        res->status = 403;
+        res->status = upgrade_refusal_status(up);
     if (rc != BG_OK)
         return rc == BG_EMORE;
     if (!upgrade_check_client(r, h, up)) {
-        res->status = 403;
+        res->status = upgrade_refusal_status(up);
         return false;
     }
     up->deflate = deflate_offer_of(h);

@@ -53,8 +53,8 @@ void jwt_put_required_scopes(const struct jwt_rules *rules, struct buf *out);
 
 /* A token that names a kid is verified with the key of that kid and its algorithm; one that names none with the only
  * key for its algorithm, if there is exactly one. now_ms: Unix time. *scratch (the caller's, initialised) takes the
- * claims as a term, a map with binary keys, and *data is that map. keys may be NULL while there are none. */
+ * claims as a term, a map with binary keys, and content->data is that map. keys may be NULL while there are none. */
 enum token_verdict jwt_verify(const struct jwt_keys *keys, const struct jwt_rules *rules, struct slice token,
-                              uint64_t now_ms, struct buf *scratch, struct slice *data) MUST_CHECK;
+                              uint64_t now_ms, struct buf *scratch, struct token_content *content) MUST_CHECK;
 
 #endif

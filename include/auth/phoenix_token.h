@@ -31,15 +31,15 @@ int phoenix_token_key(struct slice secret_key_base, struct slice salt, const str
                       struct phoenix_key *key) MUST_CHECK;
 
 /* max_age_s: how old a token may be; 0: as old as the token itself says. now_ms: Unix time. *scratch (the caller's,
- * initialised) takes the decoded token, and *data points into it. */
+ * initialised) takes the decoded token, and content->data points into it. */
 enum token_verdict phoenix_token_verify(const struct phoenix_key *key, struct slice token, uint64_t now_ms,
-                                        uint32_t max_age_s, struct buf *scratch, struct slice *data) MUST_CHECK;
+                                        uint32_t max_age_s, struct buf *scratch, struct token_content *content) MUST_CHECK;
 /* The same for an encrypted token. The key has 32 bytes, for the older form also 16 or 24. */
 enum token_verdict phoenix_token_decrypt(const struct phoenix_key *key, struct slice token, uint64_t now_ms,
-                                         uint32_t max_age_s, struct buf *scratch, struct slice *data) MUST_CHECK;
+                                         uint32_t max_age_s, struct buf *scratch, struct token_content *content) MUST_CHECK;
 
 /* What both do once the payload is trusted: checks the term (with its version byte), and its age. For fuzzing too. */
-enum token_verdict phoenix_token_payload(struct slice bytes, uint64_t now_ms, uint32_t max_age_s, struct slice *data)
-    MUST_CHECK;
+enum token_verdict phoenix_token_payload(struct slice bytes, uint64_t now_ms, uint32_t max_age_s,
+                                         struct token_content *content) MUST_CHECK;
 
 #endif

@@ -25,6 +25,12 @@ enum token_verdict {
     TOKEN_KEYS_UNKNOWN /* It cannot be judged, because the keys of an issuer could not be fetched. */
 };
 
+/* What a valid token holds. */
+struct token_content {
+    struct slice data;   /* a term */
+    uint64_t expires_ms; /* first Unix time at which the token is refused; 0: never */
+};
+
 /* For log lines. */
 const char *token_verdict_text(enum token_verdict v);
 

@@ -1,6 +1,7 @@
 /*
  * authenticate.h: who may come in, decided once, from the upgrade request: is the page allowed (Origin), and who is
- * behind the socket (connect parameter, or a verified token). Nothing later asks again.
+ * behind the socket (connect parameter, or a verified token). Nothing later asks again, but a socket may end with
+ * its token (expiry.h).
  */
 #ifndef BEAMGATE_AUTHENTICATE_H
 #define BEAMGATE_AUTHENTICATE_H
@@ -31,6 +32,7 @@ struct identity {
     struct buf token;        /* for that function: what came in Authorization or the subprotocol */
     char traceparent[TRACEPARENT_LEN + 1]; /* of its requests that bring none; empty: none */
     uint64_t network;        /* client_source_network() of the client, which the caller sets */
+    uint64_t expires_ms;     /* Unix time at which its sockets and streams end (P-086); 0: never */
     bool has_claims;         /* The assigns are the content of a token. */
     bool phoenix_subprotocol; /* to be answered with sec-websocket-protocol: phoenix (P-015) */
 };

@@ -31,5 +31,7 @@ void caller_set_watch(struct edge *ed, const struct caller_watch *w);
 
 /* Returns the gate, at which callers are counted. */
 struct gate *caller_gate(struct edge *ed);
+/* Returns the queue in which streams wait for the end of their tokens, beside the sockets. */
+struct expiries *caller_expiries(struct edge *ed);
 
 #endif

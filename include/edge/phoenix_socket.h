@@ -10,6 +10,7 @@
 #include "codec/channel_frame.h"
 #include "edge/authenticate.h"
 #include "edge/edge.h"
+#include "edge/expiry.h"
 #include "edge/join.h"
 #include "edge/topics.h"
 #include "net/gate.h"
@@ -38,6 +39,7 @@ struct phoenix {
     size_t frame_start;     /* where the payload of the open frame begins in its buffer */
     struct fanout fanout;
     struct topics topics;
+    struct expiries expiries; /* of sockets, and of the HTTP API's streams */
     struct list replays; /* channels that are behind: recovery.c */
     uint32_t replays_count;
     struct timer replay;

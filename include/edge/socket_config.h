@@ -65,6 +65,7 @@ struct auth_method {
     const char *roles_path;     /* path of a role or a list of roles; NULL: none */
     const char *device_id_path; /* path of the device; NULL: each request names it */
     uint32_t max_age_s;
+    bool close_on_expiry; /* whether sockets and streams end with their token (P-086) */
     uint64_t secret_hash; /* the hash by which a reload knows a new secret */
     struct phoenix_key key;
     struct jwt_keys *jwt_keys;     /* owned by the server, which may replace them between turns of the loop */
@@ -89,6 +90,7 @@ struct socket_config {
     uint32_t auth_count;
     const struct refusal *refusals; /* answers by reason; any other gets 403 without a body */
     uint32_t refusals_count;
+    uint32_t outage_status;   /* status of an upgrade about which no function or issuer could be asked (P-007) */
     uint32_t timeout_ms;      /* idle time after which a client is closed (P-043) */
     uint32_t poll_ms;         /* longest wait of a poll (L-041); 0: no long polling */
     bool toon;                /* text frames as the TOON of V2 frames */

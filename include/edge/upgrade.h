@@ -65,6 +65,9 @@ bool poll_check(const struct socket_paths *r, const struct http_head *h, struct 
 int upgrade_check_origin(const struct socket_paths *r, const struct http_head *h, struct upgrade *up);
 /* Finds the serializer and the user. A refusal is counted and logged, and returns false. */
 bool upgrade_check_client(const struct socket_paths *r, const struct http_head *h, struct upgrade *up);
+/* Returns the status for a client that is not let in and has no entry in `refusals`: 403, or that of an outage (P-007).
+ * With long polling it is the status in the body (L-032). */
+unsigned upgrade_refusal_status(const struct upgrade *up);
 /* Adds the headers of long polling for pages of any origin (L-010), and {"status":status} unless status is 0. */
 void http_poll_answer(struct http_response *res, unsigned status);
 

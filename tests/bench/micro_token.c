@@ -81,7 +81,8 @@ void token_forget(void)
 
 static void verify(enum token_kind k)
 {
-    struct slice data, token = slice_str(tokens[k]);
+    struct token_content data;
+    struct slice token = slice_str(tokens[k]);
     enum token_verdict v = keys[k]        ? jwt_verify(keys[k], &rules, token, AT_MS, &scratch, &data)
                            : k == SIGNED ? phoenix_token_verify(&phoenix, token, AT_MS, 0, &scratch, &data)
                                          : phoenix_token_decrypt(&phoenix, token, AT_MS, 0, &scratch, &data);

@@ -40,9 +40,9 @@ static void look_for_user(struct slice term)
 /* As if the signature, or the tag, had been right: the way to the content is open. */
 static void check_content(struct slice bytes)
 {
-    struct slice data;
-    if (phoenix_token_payload(bytes, 0, 0, &data) == TOKEN_OK)
-        look_for_user(data);
+    struct token_content content;
+    if (phoenix_token_payload(bytes, 0, 0, &content) == TOKEN_OK)
+        look_for_user(content.data);
 }
 
 static void check_base64(struct slice text)
@@ -56,7 +56,7 @@ static void check_base64(struct slice text)
 static void check_phoenix(struct slice text)
 {
     struct buf scratch;
-    struct slice found;
+    struct token_content found;
     buf_init(&scratch, TOKEN_MAX);
     assert_always(phoenix_token_verify(&key, text, 0, 0, &scratch, &found) != TOKEN_OK);
     assert_always(phoenix_token_decrypt(&key, text, 0, 0, &scratch, &found) != TOKEN_OK);
@@ -76,12 +76,12 @@ static const struct jwt_keys *hmac_key(void)
 static void check_jwt(struct slice token, bool may_pass)
 {
     struct buf scratch;
-    struct slice claims;
+    struct token_content claims;
     buf_init(&scratch, TOKEN_MAX);
     enum token_verdict v = jwt_verify(hmac_key(), &rules, token, 0, &scratch, &claims);
     assert_always(may_pass || v != TOKEN_OK);
     if (v == TOKEN_OK)
-        look_for_user(claims);
+        look_for_user(claims.data);
     buf_fini(&scratch);
 }
 

@@ -204,6 +204,11 @@ bool gateway_stream_stop(struct request_list *waiting, struct slice request_id)
     return slice_is(request_id, "\"s\"");
 }
 
+void gateway_streams_expire(struct request_list *waiting)
+{
+    waiting->token_expired = true;
+}
+
 struct fun_config *config_db_next(const struct config_db *db, size_t *pos)
 {
     struct fun_config *const *list = (void *)(uintptr_t)db;

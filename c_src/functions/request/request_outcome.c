@@ -37,12 +37,20 @@ static enum outcome outcome_of(const struct failure *f)
     return refuses && !f->what ? OUTCOME_REFUSED : OUTCOME_FAILED;
 }
 
+/* A subscription has done its work when its time is over, or that of its client's token. */
+static bool is_end_of_subscription(const struct request *r, const struct failure *f)
+{
+    const bool has_delivered = r->stream.chunks > 0;
+    const bool has_expired = f->kind == FAILURE_NO_USER && r->stream.process != HANDLE_NONE;
+    return has_expired || (f->kind == FAILURE_STREAM_TIMEOUT && has_delivered);
+}
+
 void request_count_failure(const struct request *r, const struct failure *f)
 {
     struct buf text = {0};
     if (!r->gw->o.metrics->outcomes)
         return;
-    enum outcome how = outcome_of(f);
+    enum outcome how = is_end_of_subscription(r, f) ? OUTCOME_OK : outcome_of(f);
     if (how != OUTCOME_OK)
         request_put_cause(f, true, &text);
     if (!r->fc && f->service.len)

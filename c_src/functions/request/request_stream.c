@@ -28,7 +28,6 @@ enum delivery {
     DELIVERY_ENDED  /* the request has ended, its record may be another's */
 };
 
-static const struct failure timed_out = {.kind = FAILURE_STREAM_TIMEOUT, .what = "stream timed out"};
 static go_on_fn pass_held;
 
 static piece_value_fn value_of;
@@ -149,14 +148,23 @@ static enum delivery push_first(struct request *r, struct slice value)
     return how;
 }
 
+static void finish_timed_out(struct request *r)
+{
+    static const struct failure timed_out = {.kind = FAILURE_STREAM_TIMEOUT, .what = "stream timed out"};
+    static const struct failure expired = {.kind = FAILURE_NO_USER};
+    finish_failure(r, r->waiting->token_expired ? &expired : &timed_out);
+}
+
 /* Nothing waits any more: an end that has come meanwhile is due. */
 static void on_backlog_done(struct request *r, const struct failure *f)
 {
     static const struct failure gone = {.kind = FAILURE_PRODUCER_GONE};
     if (f)
         finish_failure(r, f);
-    else if (r->stream.is_producer_gone || r->stream.has_timed_out)
-        finish_failure(r, r->stream.is_producer_gone ? &gone : &timed_out);
+    else if (r->stream.is_producer_gone)
+        finish_failure(r, &gone);
+    else if (r->stream.has_timed_out)
+        finish_timed_out(r);
 }
 
 static bool is_last_word(struct slice msg)
@@ -317,7 +325,15 @@ static void on_stream_timeout(struct timer *t)
     if (request_is(r, REQUEST_STREAMING) && (r->backlog || large_is_converting(r)))
         r->stream.has_timed_out = true;
     else
-        finish_failure(r, &timed_out);
+        finish_timed_out(r);
+}
+
+void gateway_streams_expire(struct request_list *waiting)
+{
+    waiting->token_expired = true;
+    list_each (r, struct request, in_channel, &waiting->head)
+        if (r->timer.fn == on_stream_timeout)
+            (void)timer_arm_in(r->gw->o.timers, &r->timer, 0);
 }
 
 bool stream_open(struct request *r)

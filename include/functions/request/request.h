@@ -200,6 +200,7 @@ struct request_list {
     bool closing;        /* the client is about to be closed: more requests are refused, as if there were no room */
     bool left;           /* its channel has ended, and the gateway owns the list */
     bool hears_refusals; /* it is told if a function of type none does not run, which a channel is not (E-137) */
+    bool token_expired;  /* whether its streams end for that reason, and not at their timeout */
     struct asker *asker; /* who asks; NULL: no client. He outlives the list */
     uint32_t *of_socket; /* the same count for all channels of the socket, or NULL */
 };
@@ -263,6 +264,8 @@ void gateway_keep_nodes(struct gateway *gw, bool (*keep)(void *ctx, struct slice
 /* The client wants no more of a stream of its channel (E-152 want): it ends with F-118. request_id: raw JSON. False when
  * the channel has no such stream. */
 bool gateway_stream_stop(struct request_list *waiting, struct slice request_id);
+/* The token of the channel's client has expired: the time of each stream that has begun is over (P-086). */
+void gateway_streams_expire(struct request_list *waiting);
 /* For showing them; valid as long as the gateway. */
 const struct breakers *gateway_breakers(const struct gateway *gw);
 struct node_selector *gateway_node_selector(const struct gateway *gw);

@@ -32,7 +32,7 @@ const comesIn = async (gateway, path, how, options = {}) => {
   try {
     return await Conn.open(gateway, `vsn=2.0.0&how=${how}`, { path: `/${path}/websocket`, ...options });
   } catch (e) {
-    assert.equal(e.status, 403, e.message);
+    assert.ok([403, 503].includes(e.status), e.message); // outages.test.js tells them apart.
     return null;
   }
 };

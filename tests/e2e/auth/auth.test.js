@@ -188,9 +188,10 @@ describe("a connect function of a service", () => {
     assert.match(await svc.run("AuthService.last()"), /"a" => %\{"b" => \["c"\]\}.*"x" => %\{"y" => "z"\}/);
   });
 
-  it("refuses, raises, hangs or says something odd: 403", async () => {
-    for (const token of ["expired", "raise", "odd", "nobody"]) await refused(open("remote", `&token=${token}`));
-    await refused(open("hasty", "&token=hang"));
+  it("refuses or says something odd: 403; raises or hangs: 503 (P-007)", async () => {
+    for (const token of ["expired", "odd", "nobody"]) await refused(open("remote", `&token=${token}`));
+    await refused(open("remote", "&token=raise"), 503);
+    await refused(open("hasty", "&token=hang"), 503);
   });
 
   it("that is slow holds nobody else up", async (t) => {
@@ -238,13 +239,14 @@ describe("an Origin function of a service (P-009)", () => {
     }
   });
 
-  it("refuses with 403 what it does not allow, when it raises, hangs, or returns no boolean; the log says which", async () => {
+  it("refuses with 403 what it does not allow or answers with no boolean, with 503 when it raises or hangs; the log says which", async () => {
     const why = { "evil.example": "says no", "raise.example": "raised or exited", "hang.example": "did not answer in time",
                   "odd.example": "returned neither true nor false" };
     const before = await gateway.metric("client_origin_refused_total");
     for (const [host, text] of Object.entries(why)) {
       const from = gateway.lines.length;
-      await refused(page(`https://${host}`, "", host === "hang.example" ? "pages/hasty" : "pages"));
+      const status = ["raise.example", "hang.example"].includes(host) ? 503 : 403;
+      await refused(page(`https://${host}`, "", host === "hang.example" ? "pages/hasty" : "pages"), status);
       await gateway.waitLine(new RegExp(`Origin is not allowed.*${host}.*reason="the function ${text}"`), 5000, from);
     }
     assert.equal((await gateway.metric("client_origin_refused_total")) - before, 4);
@@ -275,7 +277,7 @@ describe("an Origin function of a service (P-009)", () => {
 
   it("that hangs for three hundred pages holds nobody else up, and they are all refused", async () => {
     const [calls, requests] = [await gateway.metric("origin_calls_total"), await gateway.metric("http_requests_total")];
-    const hanging = Array.from({ length: 300 }, () => refused(page("https://hang.example", "", "pages/hasty")));
+    const hanging = Array.from({ length: 300 }, () => refused(page("https://hang.example", "", "pages/hasty"), 503));
     await eventually(async () => (await gateway.metric("http_requests_total")) === requests + 300, "all are there");
     assert.ok((await gateway.metric("origin_calls_total")) < calls + 100, "pages of one Origin share a question");
     const conn = await (await open("open", "")).join("api:x");
@@ -288,7 +290,7 @@ describe("an Origin function of a service (P-009)", () => {
 
   it("refuses when its node goes while it is asked, and when it is gone; what it allowed stays allowed", async () => {
     const [calls, hung] = [await gateway.metric("origin_calls_total"), await asked("hang.example")];
-    const waiting = refused(page("https://hang.example"));
+    const waiting = refused(page("https://hang.example"), 503);
     await eventually(async () => (await gateway.metric("origin_calls_total")) === calls + 1, "the question is sent");
     await eventually(async () => (await asked("hang.example")) > hung, "the function runs");
     const down = await gateway.metric("calls_nodedown_total");
@@ -296,9 +298,9 @@ describe("an Origin function of a service (P-009)", () => {
     await waiting;
     // Another call to that node may have been under way too.
     assert.ok((await gateway.metric("calls_nodedown_total")) > down, "the question has ended with the node");
-    await refused(page("https://shop.example"));
+    await refused(page("https://shop.example"), 503);
     await allowed("https://shop.example", "", "pages/kept");
-    await refused(page("https://other.example", "", "pages/kept"));
+    await refused(page("https://other.example", "", "pages/kept"), 503);
     await (await open("pages", "")).close();
   });
 });

@@ -180,7 +180,7 @@ describe("keys", { concurrency: true }, () => {
 
   it("a bad certificate, a redirect and a huge answer give no keys", async () => {
     for (const name of ["untrusted", "misnamed", "moved", "large"])
-      assert.equal(await status(name, jwt({})), 403, name);
+      assert.equal(await status(name, jwt({})), 503, name);
     for (const reason of [/local issuer certificate/, /subject name/, /answers 302/, /too large/])
       await gateway.waitLine(new RegExp(`tokens of this issuer are refused.*${reason.source}`));
   });

@@ -170,7 +170,7 @@ describe("keys", { concurrency: true }, () => {
     assert.equal(await status(gateway, "oauth", jwt(`${base}/other`)), 403);
     await gateway.waitLine(/it names another issuer: https:.*else/);
     await gateway.waitLine(/its jwks_uri is no https/);
-    for (const name of ["other", "plain"]) assert.equal(await status(gateway, name, jwt(`${base}/${name}`)), 403);
+    for (const name of ["other", "plain"]) assert.equal(await status(gateway, name, jwt(`${base}/${name}`)), 503);
 
     pages["/moved"] = json({ keys: [jwk(second, "b")] });
     pages[`/openid/${OPENID}`] = metadata("openid/", { jwks_uri: `${base}/moved` });

@@ -220,7 +220,7 @@ describe("connect and join functions", () => {
       await conn.close();
       return [response.connect, response.join];
     };
-    await assert.rejects(asked(), { status: 403 });
+    await assert.rejects(asked(), { status: 503 });
     await unload(worker);
     await Promise.all([worker, one, two].map(connect));
     for (const node of [one, two])

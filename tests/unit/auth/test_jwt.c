@@ -28,15 +28,16 @@ static enum token_verdict verify(const char *alg, const char *file, const struct
 {
     struct err e = {0};
     struct buf scratch, id;
-    struct slice data, at;
+    struct token_content content = {0};
+    struct slice at;
     struct jwt_keys *k = strcmp(alg, "jwks") == 0 ? jwt_keys_parse(file_text(file), NULL, &e)
                                                    : jwt_keys_new(alg, file_text(file), &e);
     if (!k)
         fail_msg("%s: %s", alg, e.text);
     buf_init(&scratch, 0);
     buf_init(&id, 0);
-    enum token_verdict v = jwt_verify(k, with, slice_str(token), AT_MS, &scratch, &data);
-    bool found = v == TOKEN_OK && token_find(data, "sub", &at) && token_put_id(at, &id) == BG_OK;
+    enum token_verdict v = jwt_verify(k, with, slice_str(token), AT_MS, &scratch, &content);
+    bool found = v == TOKEN_OK && token_find(content.data, "sub", &at) && token_put_id(at, &id) == BG_OK;
     slice_cstr(found ? buf_slice(&id) : SLICE_LIT("-"), user, size);
     buf_fini(&scratch);
     buf_fini(&id);

@@ -22,11 +22,12 @@ static int make_key(void **state)
 static enum token_verdict verify(const char *token, const char *path, uint32_t max_age_s, char *user, size_t size)
 {
     struct buf scratch, id;
-    struct slice data, at;
+    struct token_content content;
+    struct slice at;
     buf_init(&scratch, TOKEN_MAX);
     buf_init(&id, 0);
-    enum token_verdict v = phoenix_token_verify(&key, slice_str(token), AT_MS, max_age_s, &scratch, &data);
-    bool found = v == TOKEN_OK && token_find(data, path, &at) && token_put_id(at, &id) == BG_OK;
+    enum token_verdict v = phoenix_token_verify(&key, slice_str(token), AT_MS, max_age_s, &scratch, &content);
+    bool found = v == TOKEN_OK && token_find(content.data, path, &at) && token_put_id(at, &id) == BG_OK;
     slice_cstr(found ? buf_slice(&id) : SLICE_LIT("-"), user, size);
     buf_fini(&scratch);
     buf_fini(&id);
@@ -63,11 +64,11 @@ static void tokens_of_erlang_are_judged_as_plug_crypto_does(void **state)
 static enum token_verdict decrypt(const struct phoenix_key *with, const char *token, char *user, size_t size)
 {
     struct buf scratch, id;
-    struct slice data;
+    struct token_content content;
     buf_init(&scratch, TOKEN_MAX);
     buf_init(&id, 0);
-    enum token_verdict v = phoenix_token_decrypt(with, slice_str(token), AT_MS, 0, &scratch, &data);
-    bool found = v == TOKEN_OK && token_put_id(data, &id) == BG_OK;
+    enum token_verdict v = phoenix_token_decrypt(with, slice_str(token), AT_MS, 0, &scratch, &content);
+    bool found = v == TOKEN_OK && token_put_id(content.data, &id) == BG_OK;
     slice_cstr(found ? buf_slice(&id) : SLICE_LIT("-"), user, size);
     buf_fini(&scratch);
     buf_fini(&id);

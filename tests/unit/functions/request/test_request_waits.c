@@ -1,6 +1,8 @@
 /* test_request_waits.c: requests that wait for earlier ones (E-012), and pieces that wait for their client (E-154). */
 #include "fake_world.h"
 
+#include "base/outcomes.h"
+
 #define ASK(type, id) "{\"service\":\"svc\",\"request_type\":\"" type "\",\"request_id\":\"" id "\"}"
 
 enum { KEPT_BYTES = 1024 * 1024, PIECE_BYTES = 1000 };
@@ -141,6 +143,27 @@ static void what_was_sent_in_time_comes_before_the_timeout(void **state)
     assert_last_has(w, "Stream timed out");
 }
 
+static void only_a_stream_that_times_out_without_data_is_a_failure(void **state)
+{
+    struct fake_world *w = *state;
+    struct outcomes outcomes = {&w->timers, OUTCOME_STEP_US, calloc(1, outcome_pages_size(1)), 1, 0, NULL};
+    struct outcome_row row;
+    w->metrics.outcomes = &outcomes;
+    for (int has_data = 1; has_data >= 0; has_data--) {
+        fake_request(w, "1", ASK("feed", "s"));
+        fake_answer(w, w->calls - 1, CALL_RETURN, ":started");
+        if (has_data)
+            says(w, "{:result, 1}");
+        pass(w, 1100000);
+        assert_last_has(w, "Stream timed out");
+        assert_true(outcome_next_row(&outcomes, 1u << ATTEMPT_CALL, &(uint32_t){0}, &row));
+        assert_int_equal(row.counts[OUTCOME_OK], 1);
+        assert_int_equal(row.counts[OUTCOME_FAILED], !has_data);
+    }
+    w->metrics.outcomes = NULL;
+    free(outcomes.pages);
+}
+
 static void a_backlog_is_passed_on_in_slices(void **state)
 {
     struct fake_world *w = *state;
@@ -180,6 +203,7 @@ int main(void)
         TEST(a_running_stream_holds_up_no_request),
         TEST(a_complete_stream_outlasts_its_timeout_and_its_producer),
         TEST(what_was_sent_in_time_comes_before_the_timeout),
+        TEST(only_a_stream_that_times_out_without_data_is_a_failure),
         TEST(a_backlog_is_passed_on_in_slices),
         TEST(a_backlog_takes_no_more_than_its_share),
     };

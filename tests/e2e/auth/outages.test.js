@@ -1,0 +1,59 @@
+// 403 means that somebody has refused the client. If nobody could be asked, it gets the status of an outage (P-007).
+"use strict";
+const assert = require("node:assert/strict");
+const crypto = require("node:crypto");
+const { after, before, it } = require("node:test");
+const { Run, freePort, httpGet } = require("../harness");
+const { Conn } = require("../client");
+
+const b64 = (value) => Buffer.from(JSON.stringify(value)).toString("base64url");
+const SIGNATURE = crypto.randomBytes(256).toString("base64url");
+const TOKEN = `${b64({ alg: "RS256", kid: "a" })}.${b64({ sub: "u" })}.${SIGNATURE}`;
+const AWAY = '["away@127.0.0.1"]';
+let run, text;
+
+before(async () => {
+  run = await Run.start();
+  text = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
+listen: {address: 127.0.0.1, port: @PORT@}
+sockets:
+  - path: /function
+    auth: [{type: remote, param: token, module: Auth, function: connect, nodes: ${AWAY}}]
+    channels: [{topic: "*"}]
+  - path: /issuer
+    auth: [{type: jwt, jwks_url: "http://127.0.0.1:${await freePort()}/keys", audience: web}]
+    channels: [{topic: "*"}]
+  - path: /origin
+    auth: [{type: param, param: token}]
+    check_origin: remote
+    origin_module: Auth
+    origin_function: allowed?
+    origin_nodes: ${AWAY}
+    channels: [{topic: "*"}]
+`;
+});
+after(() => run?.stop());
+
+// Returns the status of a WebSocket, and that in the body of long polling.
+async function statuses(gateway, socket, token = TOKEN) {
+  const query = `vsn=2.0.0${token ? `&token=${token}` : ""}`;
+  const headers = socket === "origin" ? { origin: "https://shop.example" } : {};
+  const upgrade = await Conn.open(gateway, query, { path: `/${socket}/websocket`, headers }).catch((e) => e);
+  const poll = await httpGet(gateway.port, `/${socket}/longpoll?${query}`, { headers });
+  return [upgrade.status, JSON.parse(poll.body).status];
+}
+
+it("a function without a node, and an issuer that has never answered, give 503", async () => {
+  const gateway = await run.gateway(text);
+  for (const socket of ["function", "issuer", "origin"])
+    assert.deepEqual(await statuses(gateway, socket), [503, 500], socket);
+  assert.deepEqual(await statuses(gateway, "function", null), [403, 403], "no token");
+  assert.deepEqual(await statuses(gateway, "issuer", "nonsense"), [403, 403], "a token that no key could mend");
+});
+
+it("with defaults: 0.6 they give 403", async () => {
+  const gateway = await run.gateway(text, { name: "older", defaults: "0.6" });
+  assert.deepEqual(await statuses(gateway, "function"), [403, 500]);
+  assert.deepEqual(await statuses(gateway, "issuer"), [403, 403]);
+  assert.deepEqual(await statuses(gateway, "origin"), [403, 403]);
+});

@@ -1,0 +1,191 @@
+// With close_on_expiry, sockets and event streams end with their token (P-086).
+"use strict";
+const assert = require("node:assert/strict");
+const crypto = require("node:crypto");
+const { after, before, describe, it } = require("node:test");
+const { Run, atLast, config, eventually, httpGet, within } = require("../harness");
+const { Conn } = require("../client");
+const { settled, spySocket } = require("../support/phoenix_client");
+const { Poller } = require("../support/poller");
+
+const SECRET = "0123456789abcdef".repeat(4);
+const LIFE_S = 2;
+const EXPIRED = { code: 1008, reason: "token expired" };
+// Its call lasts until the test lets it go.
+const HELD = `defmodule Held do
+  def call do
+    Process.register(self(), :held)
+    receive do: (:go -> {:ok, "done"})
+  end
+end
+TestService.Supporter.extra([TestService.Supporter.fun("held", :call, [], mfa: {Held, :call, []}, timeout: 120_000)])`;
+const CHANNELS = '[{topic: "api:*", event: api, broadcasts: true}]';
+const JWT = `type: jwt, algorithm: HS256, secret: "${SECRET}", audience: web`;
+const SOCKETS = `sockets:
+  - path: /socket
+    channels: ${CHANNELS}
+    auth:
+      - {${JWT}, close_on_expiry: true}
+      - {type: phoenix_token, secret: "${SECRET}", salt: salt, close_on_expiry: true}
+  - {path: /aged, auth: [{${JWT}, close_on_expiry: true, max_age_s: 60, leeway_s: 30}], channels: ${CHANNELS}}
+  - {path: /lasting, auth: [{${JWT}}], channels: ${CHANNELS}}
+`;
+let run, svc, gateway;
+
+const b64 = (value) => Buffer.from(value).toString("base64url");
+const signed = (text, key) => `${text}.${crypto.createHmac("sha256", key).update(text).digest("base64url")}`;
+const now = () => Date.now() / 1000;
+const claims = (times) => JSON.stringify({ sub: crypto.randomUUID(), aud: "web", ...times });
+const jwt = (times) => signed(`${b64('{"alg":"HS256"}')}.${b64(claims(times))}`, SECRET);
+const open = (token, socket = "socket") =>
+  Conn.open(gateway, `vsn=2.0.0&token=${token}`, { path: `/${socket}/websocket` });
+const closed = (conn) => within(atLast(10000), conn.closed, "the close");
+const request = (type, id, args = {}) => [
+  "1",
+  id,
+  "api:lobby",
+  "api",
+  { service: "user_service", request_type: type, request_id: id, args },
+];
+
+// The term {"u", SignedMs, MaxAgeS}, as Phoenix.Token.sign/4 wraps it.
+function phoenixToken(lifeS) {
+  const term = Buffer.from([131, 104, 3, 109, 0, 0, 0, 1, 117, 110, 6, 0, 0, 0, 0, 0, 0, 0, 97, lifeS]);
+  term.writeUIntLE(Date.now(), 12, 6);
+  return signed(`${b64("HS256")}.${b64(term)}`, crypto.pbkdf2Sync(SECRET, "salt", 1000, 32, "sha256"));
+}
+
+// On a busy machine a short token may be over before the test has set its scene. Then it gets a longer one.
+async function inTime(prepare) {
+  for (let lifeS = LIFE_S; ; lifeS *= 2) {
+    const exp = now() + lifeS;
+    try {
+      return await prepare(exp, lifeS);
+    } catch (error) {
+      if (now() < exp || lifeS > 30) throw error;
+    }
+  }
+}
+
+async function framesUntil(conn, isLast) {
+  const frames = [await conn.recvJson()];
+  while (!isLast(frames.at(-1))) frames.push(await conn.recvJson());
+  return frames;
+}
+
+before(async () => {
+  run = await Run.start();
+  svc = await run.beam("svc");
+  await svc.run(`${HELD}\nTestPubSub.start()`);
+  const text = config().replace(/^sockets:\n(?: .*\n|\n)*/m, SOCKETS);
+  gateway = await run.gateway(`${text}\npubsub: {names: [MyApp.PubSub]}\nhttp_api: {path: /api, socket: /socket}\n`);
+});
+after(() => run?.stop());
+
+describe("a token's end", { concurrency: true }, () => {
+  const tokens = {
+    "a JWT's exp": ["socket", (exp) => jwt({ exp })],
+    "exp with leeway_s": ["aged", (exp) => jwt({ iat: now(), exp: exp - 30 })],
+    "max_age_s before exp": ["aged", (exp) => jwt({ iat: exp - 90, exp: exp + 3600 })],
+    "a Phoenix.Token's age": ["socket", (_, lifeS) => phoenixToken(lifeS)],
+  };
+  for (const [name, [socket, make]] of Object.entries(tokens)) {
+    it(`by ${name} closes the socket, and not before the token is refused`, async () => {
+      let token;
+      const conn = await inTime((...life) => open((token = make(...life)), socket));
+      assert.deepEqual(await closed(conn), EXPIRED);
+      await assert.rejects(open(token, socket), { status: 403 });
+    });
+  }
+
+  it("closes no socket without the option, and none whose token goes on", async () => {
+    const [lasting, ending] = await inTime((exp) =>
+      Promise.all([open(jwt({ exp }), "lasting"), open(jwt({ exp: exp + 0.5 }))]),
+    );
+    const far = await open(jwt({ exp: 1e300 }));
+    await closed(ending);
+    for (const conn of [lasting, far])
+      assert.equal((await (await conn.join()).call("echo", { msg: "m" })).push.result, "m");
+  });
+
+  it("makes phoenix.js connect with a fresh token, and none of its calls fails", async (t) => {
+    const { socket, frames } = spySocket(gateway, { params: () => ({ token: jwt({ exp: now() + LIFE_S }) }) });
+    t.after(() => socket.disconnect());
+    const channel = socket.channel("api:lobby");
+    const results = [];
+    channel.on("api", (response) => results.push(response.result));
+    channel.join(atLast(10000));
+    let calls = 0;
+    for (let isLast = false; !isLast; calls++) {
+      isLast = frames.closes.includes(EXPIRED.code);
+      const payload = request("slow", `r${calls}`, { ms: 50 })[4];
+      assert.equal((await settled(channel.push("api", payload, atLast(10000))))[0], "ok");
+    }
+    assert.deepEqual(results, Array(calls).fill({ slept: 50 }));
+  });
+
+  it("ends streams and lets nothing new in or out, but the close waits for a running call", async () => {
+    const topic = "api:news";
+    const conn = await inTime(async (exp) => {
+      const fresh = await (await (await open(jwt({ exp }))).join()).join(topic, "2");
+      fresh.send(request("stream_ticks", "stream", { ms: 100 }));
+      fresh.send(request("held", "held"));
+      await fresh.fence();
+      return fresh;
+    });
+    const end = (await framesUntil(conn, (frame) => frame[4].request_id === "stream" && !frame[4].has_more)).at(-1)[4];
+    assert.deepEqual([end.success, end.error], [false, "Authentication required"]);
+    await eventually(async () => (await conn.call("echo", { msg: "m" })).push.can_retry, "a refusal of new calls");
+
+    const listener = await (await open(jwt({ exp: now() + 3600 }))).join(topic);
+    await svc.run(`TestPubSub.broadcast("${topic}", "secret", %{})`);
+    assert.equal((await listener.recvJson())[3], "secret");
+    conn.send(["3", "3", "api:more", "phx_join", {}]);
+    assert.deepEqual(await conn.fence(), []);
+
+    await svc.run("send(:held, :go)");
+    assert.equal((await conn.recvJson())[4].result, "done");
+    assert.deepEqual(await closed(conn), EXPIRED);
+  });
+
+  it("ends a session of long polling", async (t) => {
+    let poller;
+    t.after(() => poller.agent.destroy());
+    const exp = await inTime(async (at) => {
+      poller = new Poller(gateway, `vsn=2.0.0&token=${jwt({ exp: at })}`);
+      await poller.open();
+      return at;
+    });
+    const headers = { "x-phoenix-longpoll-token": poller.token };
+    await eventually(async () => (await poller.request("GET", { headers })).json.status === 500, "the session's end");
+    assert.ok(now() >= exp);
+  });
+
+  it("ends event streams and NDJSON with an error, but answers a call", async () => {
+    const post = (name, token, accept, args) =>
+      httpGet(gateway.port, `/api/user_service/${name}`, {
+        method: "POST",
+        headers: { authorization: `Bearer ${token}`, "content-type": "application/json", accept },
+        body: JSON.stringify(args),
+        ms: 60000,
+      });
+    const [events, lines, call] = await inTime(async (exp, lifeS) => {
+      const token = jwt({ exp });
+      const answers = await Promise.all([
+        post("stream_ticks", token, "text/event-stream", { ms: 100 }),
+        post("stream_ticks", token, "*/*", { ms: 100 }),
+        post("slow", token, "*/*", { ms: lifeS * 1000 + 300 }),
+      ]);
+      for (const { status } of answers) assert.equal(status, 200);
+      return answers;
+    });
+    assert.match(events.body, /"tick":2[^]*event: error\ndata: .*"unauthenticated".*the token has expired.*\n\n$/);
+    assert.match(lines.body, /"tick":2[^]*\{"error":.*the token has expired.*\n$/);
+    assert.match(call.body, /slept/);
+  });
+
+  it("closes all of a crowd", async () => {
+    const crowd = await inTime((exp) => Promise.all(Array.from({ length: 80 }, () => open(jwt({ exp })))));
+    for (const conn of crowd) assert.deepEqual(await closed(conn), EXPIRED);
+  });
+});
