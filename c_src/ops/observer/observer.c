@@ -87,12 +87,18 @@ static void put_size(struct buf *b, const char *key, uint64_t bytes)
     term_put_uint(b, 0);
 }
 
+struct observer_heap observer_heap(void)
+{
+    struct heap_usage m = heap_usage();
+    uint64_t used = m.used_bytes + m.mapped_bytes, held = m.used_bytes + m.free_bytes + m.mapped_bytes;
+    return (struct observer_heap){.used_bytes = used, .held_bytes = held > used ? held : used + 1};
+}
+
 /* [{malloc, [{instance, 0, [{mbcs, [{blocks, [{malloc, [{size, ...}]}]}, {carriers_size, ...}]}]}]}]: one instance of
  * one allocator. Used and held bytes are never 0, which Observer would divide by. */
 static void put_allocators(struct buf *b)
 {
-    struct heap_usage m = heap_usage();
-    uint64_t used = m.used_bytes + m.mapped_bytes, held = m.used_bytes + m.free_bytes + m.mapped_bytes;
+    const struct observer_heap heap = observer_heap();
     term_put_list(b, 1);
     prop_key(b, "malloc");
     term_put_list(b, 1);
@@ -105,15 +111,15 @@ static void put_allocators(struct buf *b)
     term_put_list(b, 1);
     prop_key(b, "malloc");
     term_put_list(b, 1);
-    put_size(b, "size", used);
+    put_size(b, "size", heap.used_bytes);
     term_put_nil(b); /* malloc's blocks */
     term_put_nil(b); /* all blocks */
-    put_size(b, "carriers_size", held > used ? held : used + 1);
+    put_size(b, "carriers_size", heap.held_bytes);
     for (unsigned i = 0; i < 4; i++)
         term_put_nil(b); /* mbcs, instance, malloc's instances, allocators */
 }
 
-static void put_architecture(struct buf *b)
+void observer_put_architecture(struct buf *b)
 {
     struct utsname u = {0};
     char text[160];
@@ -129,7 +135,7 @@ static uint64_t processors(int which)
 }
 
 /* A port is a descriptor. */
-static uint64_t port_limit(void)
+uint64_t observer_port_limit(void)
 {
     struct rlimit r = {0};
     getrlimit(RLIMIT_NOFILE, &r);
@@ -160,7 +166,7 @@ static void put_numbers(const struct facts *f, struct buf *b)
         {"process_count", process_count(f->processes)},
         {"process_limit", f->config->limits.max_processes},
         {"port_count", usage_sockets(f)},
-        {"port_limit", port_limit()},
+        {"port_limit", observer_port_limit()},
         {"ets_count", observer_table_count(f)},
         {"dist_buf_busy_limit", f->config->node.max_output_bytes},
     };
@@ -175,7 +181,7 @@ static void put_system(const struct observer *o, struct buf *out)
     prop_key(out, "version");
     term_put_string(out, BEAMGATE_VERSION);
     prop_key(out, "system_architecture");
-    put_architecture(out);
+    observer_put_architecture(out);
     prop_atom(out, "smp_support", "false");
     prop_atom(out, "threads", "false");
     put_numbers(o->facts, out);
@@ -234,7 +240,7 @@ static enum rpc_outcome vsn(void *ctx, const struct rpc_call *call, struct buf *
 void observer_put_application(struct buf *b)
 {
     term_put_tagged(b, "beamgate", 3);
-    term_put_string(b, "Phoenix channels without a BEAM");
+    term_put_string(b, OBSERVER_DESCRIPTION);
     term_put_string(b, BEAMGATE_VERSION);
 }
 

@@ -11,36 +11,15 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 
-#include "codec/ip_address.h"
 #include "net/tcp_bytes.h"
 
 /* 28 bits make a port's number. A client's is what the log calls it (conn=N) and 100000. */
 enum { NEW_PORT_EXT = 89, LINK_PORT_BASE = 0x10, CLIENT_PORT_BASE = 100000 };
 enum { CLIENT_PORTS = (1 << 28) - CLIENT_PORT_BASE };
 
-/* One end of a connection; port 0: there is none. */
-struct end {
-    struct ip_address ip;
-    uint16_t port;
-};
-
-/* One row. */
-struct port {
-    uint32_t id;
-    int fd;           /* -1: not told */
-    const char *name; /* what it is: the configuration's word or a node's name */
-    const char *rest; /* or NULL: not a socket, but this text about those that have no row */
-    handle_t owner;
-    uint64_t input;
-    uint64_t output;
-    size_t queued;
-    struct end local;
-    struct end remote;
-};
-
 typedef void put_port_fn(const struct observer *o, struct buf *b, const struct port *p);
 
-static void put_port_id(const struct observer *o, struct buf *b, uint32_t id)
+void observer_put_port_id(const struct observer *o, struct buf *b, uint32_t id)
 {
     uint8_t number[8];
     buf_putc(b, NEW_PORT_EXT);
@@ -48,6 +27,22 @@ static void put_port_id(const struct observer *o, struct buf *b, uint32_t id)
     put_be32(number, id);
     put_be32(number + 4, o->facts->self->creation);
     buf_add(b, number, sizeof(number));
+}
+
+bool observer_read_port_id(const struct observer *o, struct slice term, uint32_t *id)
+{
+    enum { V4_PORT_EXT = 120, CREATION_BYTES = 4 };
+    struct slice node;
+    if (term_kind(term) != TERM_PORT)
+        return false;
+    uint8_t tag = (uint8_t)term.ptr[0];
+    struct term_reader r = term_reader(slice_make(term.ptr + 1, term.len - 1));
+    if ((tag != NEW_PORT_EXT && tag != V4_PORT_EXT) || term_read_atom(&r, &node) != BG_OK)
+        return false;
+    uint64_t number = tag == V4_PORT_EXT ? get_be64(r.p) : get_be32(r.p);
+    *id = (uint32_t)number;
+    return number == *id && slice_is(node, o->facts->self->name) &&
+           get_be32(r.end - CREATION_BYTES) == o->facts->self->creation;
 }
 
 /* ---- the Ports tab --------------------------------------------------------------------------------------- */
@@ -87,7 +82,7 @@ static void put_port(const struct observer *o, struct buf *b, const struct port 
     if (p->name)
         prop_atom(b, "registered_name", p->name);
     prop_key(b, "port_id");
-    put_port_id(o, b, p->id);
+    observer_put_port_id(o, b, p->id);
     prop_uint(b, "id", p->id);
     prop_key(b, "name");
     term_put_string(b, p->rest ? p->rest : "tcp_inet");
@@ -110,12 +105,19 @@ static void put_string_pair(struct buf *b, const char *key, const char *text)
     term_put_string(b, text);
 }
 
+void observer_end_text(const struct end *e, char text[END_TEXT_MAX])
+{
+    char ip[IP_TEXT_MAX];
+    ip_text(&e->ip, ip);
+    text[0] = '\0';
+    if (e->port)
+        snprintf(text, END_TEXT_MAX, ip_is_v4(&e->ip) ? "%s:%u" : "[%s]:%u", ip, e->port);
+}
+
 static void put_end_text(struct buf *b, const char *key, const struct end *e)
 {
-    char ip[IP_TEXT_MAX], text[IP_TEXT_MAX + 8] = "";
-    ip_text(&e->ip, ip);
-    if (e->port)
-        snprintf(text, sizeof(text), ip_is_v4(&e->ip) ? "%s:%u" : "[%s]:%u", ip, e->port);
+    char text[END_TEXT_MAX];
+    observer_end_text(e, text);
     put_string_pair(b, key, text);
 }
 
@@ -127,7 +129,7 @@ static void put_socket(const struct observer *o, struct buf *b, const struct por
     snprintf(id, sizeof(id), "#Socket<0.%u>", p->id);
     term_put_map(b, 11 + ARRAY_SIZE(empty));
     pair_key(b, "id");
-    put_port_id(o, b, p->id);
+    observer_put_port_id(o, b, p->id);
     put_string_pair(b, "id_str", p->rest ? p->rest : id);
     pair_atom(b, "kind", "plain");
     pair_key(b, "fd");
@@ -160,8 +162,9 @@ struct rows {
     struct term_list_mark mark;
 };
 
-static void add(struct rows *r, const struct port *p)
+static void add(void *rows, const struct port *p)
 {
+    struct rows *r = rows;
     r->put(r->o, r->out, p);
     r->mark.count++;
 }
@@ -175,20 +178,18 @@ static struct end end_at(const char *host, size_t len, uint16_t port)
     return e;
 }
 
-static void add_listener(struct rows *r, uint32_t id, const char *name, enum observer_part owner, const char *address,
-                         uint16_t port)
+static void give_listeners(const struct observer *o, observer_port_fn *fn, void *ctx)
 {
-    add(r, &(struct port){.id = id, .fd = -1, .name = name, .owner = r->o->part[owner],
-                          .local = end_at(address, strlen(address), port)});
-}
-
-static void add_listeners(struct rows *r)
-{
-    const struct facts *f = r->o->facts;
-    const char *address = f->config->node.listen_address;
-    add_listener(r, 1, "nodes", PART_CLUSTER, address ? address : "0.0.0.0", cluster_port(f->cluster));
-    for (uint32_t i = 0; f->edge && i <= f->config->listeners_count; i++)
-        add_listener(r, 2 + i, "clients", PART_CLIENTS, config_listener(f->config, i).address, edge_port(f->edge, i));
+    const struct facts *f = o->facts;
+    const char *address = f->config->node.listen_address ? f->config->node.listen_address : "0.0.0.0";
+    fn(ctx, &(struct port){.id = 1, .fd = -1, .name = "nodes", .is_listener = true, .owner = o->part[PART_CLUSTER],
+                           .local = end_at(address, strlen(address), cluster_port(f->cluster))});
+    for (uint32_t i = 0; f->edge && i <= f->config->listeners_count; i++) {
+        address = config_listener(f->config, i).address;
+        fn(ctx, &(struct port){.id = 2 + i, .fd = -1, .name = "clients", .is_listener = true,
+                               .owner = o->part[PART_CLIENTS],
+                               .local = end_at(address, strlen(address), edge_port(f->edge, i))});
+    }
 }
 
 /* From 127.0.0.1:4711 or [::1]:4711. */
@@ -201,21 +202,24 @@ static struct end end_of_link(const char *text)
     return end_at(text + v6, (size_t)(colon - text) - 2 * v6, (uint16_t)strtoul(colon + 1, NULL, 10));
 }
 
-static void add_links(struct rows *r)
+void observer_each_own_port(const struct observer *o, observer_port_fn *fn, void *ctx)
 {
     struct dist_link *l;
-    for (uint32_t pos = 0; (l = cluster_next_link(r->o->facts->cluster, &pos)) != NULL;) {
+    if (!o->facts->cluster)
+        return;
+    give_listeners(o, fn, ctx);
+    for (uint32_t pos = 0; (l = cluster_next_link(o->facts->cluster, &pos)) != NULL;) {
         struct dist_link_stats st;
         char node[NODE_NAME_MAX + 1];
         dist_link_stats(l, &st);
-        add(r, &(struct port){.id = LINK_PORT_BASE + handle_index(dist_link_handle(l)),
-                              .fd = -1,
-                              .name = slice_cstr(dist_link_node(l), node, sizeof(node)),
-                              .owner = observer_link_process(r->o, l),
-                              .input = st.bytes_in,
-                              .output = st.bytes_out,
-                              .queued = st.queued_bytes,
-                              .remote = end_of_link(st.address)});
+        fn(ctx, &(struct port){.id = LINK_PORT_BASE + handle_index(dist_link_handle(l)),
+                               .fd = -1,
+                               .name = slice_cstr(dist_link_node(l), node, sizeof(node)),
+                               .owner = observer_link_process(o, l),
+                               .input = st.bytes_in,
+                               .output = st.bytes_out,
+                               .queued = st.queued_bytes,
+                               .remote = end_of_link(st.address)});
     }
 }
 
@@ -231,24 +235,34 @@ static struct end end_of_socket(int rc, const struct sockaddr_storage *a)
     return e;
 }
 
+struct port observer_client_port(const struct observer *o, const struct edge_client *c)
+{
+    return (struct port){.id = CLIENT_PORT_BASE + c->id % CLIENT_PORTS,
+                         .fd = c->fd,
+                         .name = c->transport,
+                         .owner = c->process != HANDLE_NONE ? c->process : o->part[PART_CLIENTS],
+                         .queued = c->unsent_bytes};
+}
+
+void observer_ask_kernel(struct port *p)
+{
+    struct sockaddr_storage local, remote;
+    socklen_t local_len = sizeof(local), remote_len = sizeof(remote);
+    if (p->fd < 0)
+        return;
+    struct tcp_bytes bytes = tcp_bytes(p->fd);
+    p->input = bytes.received;
+    p->output = bytes.acknowledged;
+    p->local = end_of_socket(getsockname(p->fd, (struct sockaddr *)&local, &local_len), &local);
+    p->remote = end_of_socket(getpeername(p->fd, (struct sockaddr *)&remote, &remote_len), &remote);
+}
+
 static void add_client(void *ctx, const struct edge_client *c)
 {
     struct rows *r = ctx;
-    int fd = c->fd;
-    struct tcp_bytes bytes = tcp_bytes(fd);
-    struct sockaddr_storage local, remote;
-    socklen_t local_len = sizeof(local), remote_len = sizeof(remote);
-    int local_rc = getsockname(fd, (struct sockaddr *)&local, &local_len);
-    int remote_rc = getpeername(fd, (struct sockaddr *)&remote, &remote_len);
-    add(r, &(struct port){.id = CLIENT_PORT_BASE + c->id % CLIENT_PORTS,
-                          .fd = fd,
-                          .name = "websocket",
-                          .owner = c->process != HANDLE_NONE ? c->process : r->o->part[PART_CLIENTS],
-                          .input = bytes.received,
-                          .output = bytes.acknowledged,
-                          .queued = c->unsent_bytes,
-                          .local = end_of_socket(local_rc, &local),
-                          .remote = end_of_socket(remote_rc, &remote)});
+    struct port p = observer_client_port(r->o, c);
+    observer_ask_kernel(&p);
+    add(r, &p);
 }
 
 /* A list that is cut says so; by its number that row is the first. */
@@ -257,10 +271,7 @@ static enum rpc_outcome put_list(const struct observer *o, struct buf *out, put_
     struct rows r = {.o = o, .out = out, .put = put, .mark = term_list_open(out)};
     const struct facts *f = o->facts;
     char rest[64];
-    if (f->cluster) {
-        add_listeners(&r);
-        add_links(&r);
-    }
+    observer_each_own_port(o, add, &r);
     uint32_t shown = f->edge ? edge_next_clients(f->edge, 0, PORTS_SHOWN, add_client, &r) : 0;
     uint64_t all = f->metrics->value[METRIC_CLIENT_CONNECTED];
     if (shown == PORTS_SHOWN && all > shown) {

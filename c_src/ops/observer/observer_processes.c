@@ -15,7 +15,7 @@
 enum { RELATIONS_SHOWN = 1000, PROCESSES_LISTED = 100000 };
 
 /* An atom of at most 255 characters, whatever the configuration calls it. */
-static void put_initial_call(const struct process_usage *u, struct buf *b)
+void observer_put_initial_call(const struct process_usage *u, struct buf *b)
 {
     enum { GROUP_BYTES = 200 };
     char name[GROUP_BYTES + 32];
@@ -39,7 +39,7 @@ static void put_row(const struct observer *o, struct buf *b, handle_t p, bool fo
     if (u.info.name.len)
         term_put_atom_slice(b, u.info.name);
     else
-        put_initial_call(&u, b);
+        observer_put_initial_call(&u, b);
     term_put_uint(b, 0);
     if (u.row.about[0] && !for_etop)
         term_put_string(b, u.row.about);
@@ -86,8 +86,7 @@ enum rpc_outcome observer_registered(void *ctx, const struct rpc_call *call, str
 
 /* ---- one process --------------------------------------------------------------------------------------- */
 
-/* False when the term is no pid of this node; *p is HANDLE_NONE when the process is gone. */
-static bool read_pid(const struct observer *o, struct slice term, handle_t *p)
+bool observer_read_pid(const struct observer *o, struct slice term, handle_t *p)
 {
     struct term_reader r = term_reader(term);
     struct term_pid pid;
@@ -145,8 +144,7 @@ static void put_rest(struct buf *b)
     term_put_nil(b);
 }
 
-/* [{Item, Value}] of all that Observer's window of a process asks for. */
-static void put_items(const struct observer *o, handle_t p, struct buf *b)
+void observer_put_process_items(const struct observer *o, handle_t p, struct buf *b)
 {
     const struct process_usage u = usage_process(o->facts, p);
     const struct process_ops *ops = process_ops(o->processes, p);
@@ -158,7 +156,7 @@ static void put_items(const struct observer *o, handle_t p, struct buf *b)
     else
         term_put_nil(b);
     prop_key(b, "initial_call");
-    put_initial_call(&u, b);
+    observer_put_initial_call(&u, b);
     prop_key(b, "current_function");
     observer_put_function(b, "wait");
     prop_uint(b, "message_queue_len", u.row.waiting);
@@ -234,7 +232,7 @@ enum rpc_outcome observer_process_info(void *ctx, const struct rpc_call *call, s
     const struct observer *o = ctx;
     struct buf items;
     handle_t p;
-    if (!read_pid(o, call->argv[0], &p))
+    if (!observer_read_pid(o, call->argv[0], &p))
         return rpc_badarg(out);
     if (p == HANDLE_NONE)
         return rpc_put_atom(out, "undefined");
@@ -244,7 +242,7 @@ enum rpc_outcome observer_process_info(void *ctx, const struct rpc_call *call, s
         return RPC_RETURN;
     }
     buf_init(&items, 0);
-    put_items(o, p, &items);
+    observer_put_process_items(o, p, &items);
     enum rpc_outcome how = RPC_RETURN;
     if (call->argc == 1)
         copy_usual_items(buf_slice(&items), has_name, out);
@@ -258,7 +256,7 @@ enum rpc_outcome observer_process_info(void *ctx, const struct rpc_call *call, s
 enum rpc_outcome observer_is_alive(void *ctx, const struct rpc_call *call, struct buf *out)
 {
     handle_t p;
-    if (!read_pid(ctx, call->argv[0], &p))
+    if (!observer_read_pid(ctx, call->argv[0], &p))
         return rpc_badarg(out);
     return rpc_put_atom(out, p != HANDLE_NONE ? "true" : "false");
 }
@@ -269,9 +267,9 @@ enum rpc_outcome observer_initial_call(void *ctx, const struct rpc_call *call, s
 {
     const struct observer *o = ctx;
     handle_t p;
-    if (read_pid(o, call->argv[0], &p) && p != HANDLE_NONE) {
+    if (observer_read_pid(o, call->argv[0], &p) && p != HANDLE_NONE) {
         const struct process_usage u = usage_process(o->facts, p);
-        put_initial_call(&u, out);
+        observer_put_initial_call(&u, out);
         return RPC_RETURN;
     }
     term_put_tagged(out, "proc_lib", 3);
@@ -284,7 +282,7 @@ enum rpc_outcome observer_label(void *ctx, const struct rpc_call *call, struct b
 {
     const struct observer *o = ctx;
     handle_t p = HANDLE_NONE;
-    if (!read_pid(o, call->argv[0], &p))
+    if (!observer_read_pid(o, call->argv[0], &p))
         return rpc_put_atom(out, "undefined");
     const struct process_row row = process_row(o->processes, p);
     if (!row.about[0])

@@ -21,8 +21,7 @@ uint32_t observer_table_count(const struct facts *f)
 
 /* ---- the list ------------------------------------------------------------------------------------------- */
 
-/* As ets:info/1, which counts memory in words. */
-static void put_info(const struct observer *o, const struct fact_table *t, struct buf *b)
+void observer_put_table_info(const struct observer *o, const struct fact_table *t, struct buf *b)
 {
     static const char *const off[] = {"compressed", "read_concurrency", "write_concurrency", "decentralized_counters"};
     prop_atom(b, "id", t->ets_name);
@@ -48,7 +47,7 @@ static void put_table(const struct observer *o, const struct fact_table *t, stru
     prop_atom(b, "id", "ignore");
     prop_atom(b, "reg_name", "beamgate");
     prop_uint(b, "memory", fact_table_bytes(t, o->facts));
-    put_info(o, t, b);
+    observer_put_table_info(o, t, b);
     term_list_end(b, m);
 }
 
@@ -73,7 +72,7 @@ enum rpc_outcome observer_table_info(void *ctx, const struct rpc_call *call, str
     if (!t)
         return rpc_put_atom(out, "undefined");
     struct term_list_mark m = term_list_open(out);
-    put_info(ctx, t, out);
+    observer_put_table_info(ctx, t, out);
     term_list_end(out, m);
     return RPC_RETURN;
 }
@@ -88,7 +87,7 @@ enum rpc_outcome observer_table_item(void *ctx, const struct rpc_call *call, str
         return rpc_put_atom(out, "undefined");
     buf_init(&info, 0);
     struct term_list_mark m = term_list_open(&info);
-    put_info(ctx, t, &info);
+    observer_put_table_info(ctx, t, &info);
     term_list_end(&info, m);
     bool known = observer_item(buf_slice(&info), call->argv[1], &value);
     if (known)

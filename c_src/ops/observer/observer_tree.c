@@ -8,16 +8,7 @@
 
 #include <stdio.h>
 
-enum { BOX_TEXT = 320, TREE_DEPTH = 8 };
-
-struct tree {
-    const struct observer *o;
-    handle_t drawn[TREE_NODES];
-    unsigned count;
-    struct buf *names; /* [{Pid, Text}] */
-    struct buf edges;  /* [{ParentText, Text}] */
-    struct term_list_mark names_mark, edges_mark;
-};
+enum { BOX_TEXT = 320 };
 
 /* Where a process belongs that does not say itself. */
 static enum observer_part part_of(const struct process_info *info)
@@ -61,83 +52,94 @@ static void box_text(const struct observer *o, handle_t p, char text[BOX_TEXT])
                  handle_generation(p));
 }
 
-/* A box under parent; under none that is the root. */
-static void put_box(struct tree *t, handle_t p, const char *text, handle_t parent)
+/* Returns t->count when it has no box. */
+static unsigned box_of(const struct observer_tree *t, handle_t p)
 {
-    char above[BOX_TEXT];
-    term_put_tuple(t->names, 2);
-    observer_put_pid(t->o, t->names, p);
-    term_put_string(t->names, text);
-    t->names_mark.count++;
-    if (parent == HANDLE_NONE)
-        return;
-    box_text(t->o, parent, above);
-    term_put_tuple(&t->edges, 2);
-    term_put_string(&t->edges, above);
-    term_put_string(&t->edges, text);
-    t->edges_mark.count++;
-}
-
-static bool is_drawn(const struct tree *t, handle_t p)
-{
-    for (unsigned i = 0; i < t->count; i++)
-        if (t->drawn[i] == p)
-            return true;
-    return false;
+    unsigned i = 0;
+    while (i < t->count && t->boxes[i].process != p)
+        i++;
+    return i;
 }
 
 /* With all above it that are not yet there; nothing when they do not all fit. */
-static void draw(struct tree *t, handle_t p)
+static void draw(const struct observer *o, struct observer_tree *t, handle_t p)
 {
     handle_t chain[TREE_DEPTH];
-    char text[BOX_TEXT];
     unsigned n = 0;
-    for (; p != HANDLE_NONE && !is_drawn(t, p); p = observer_parent_of(t->o, p)) {
+    for (; p != HANDLE_NONE && box_of(t, p) == t->count; p = observer_parent_of(o, p)) {
         if (n == TREE_DEPTH)
             return;
         chain[n++] = p;
     }
     if (t->count + n > TREE_NODES)
         return;
-    while (n-- > 0) {
-        box_text(t->o, chain[n], text);
-        put_box(t, chain[n], text, observer_parent_of(t->o, chain[n]));
-        t->drawn[t->count++] = chain[n];
-    }
+    for (; n > 0; p = chain[--n])
+        t->boxes[t->count++] = (struct observer_box){.process = chain[n - 1], .parent = p};
 }
 
-/* A box is all those that have none. Their number is rounded down, for a tree that is another is drawn anew. */
-static void draw_rest(struct tree *t)
+/* Their number is rounded down, for a tree that is another is drawn anew. */
+static void name_rest(const struct observer *o, struct observer_tree *t)
 {
-    char text[BOX_TEXT];
-    uint32_t rest = process_count(t->o->processes) - t->count, unit = 1;
+    uint32_t rest = process_count(o->processes) - t->count, unit = 1;
     while (rest / unit >= 100)
         unit *= 10;
-    snprintf(text, sizeof(text), "%s%u processes more", unit > 1 ? "over " : "", rest / unit * unit);
     if (rest > 0)
-        put_box(t, t->o->part[PART_CLIENTS], text, t->o->part[PART_CLIENTS]);
+        snprintf(t->rest, sizeof(t->rest), "%s%u processes more", unit > 1 ? "over " : "", rest / unit * unit);
 }
 
 /* The parts come first, so no number of channels keeps them, and with them the root, out of the tree. */
-void observer_put_tree(const struct observer *o, struct buf *b)
+void observer_choose_tree(const struct observer *o, struct observer_tree *t)
 {
-    struct tree t = {.o = o, .names = b};
     uint32_t pos = 0;
     handle_t p;
+    *t = (struct observer_tree){.count = 0};
+    for (unsigned i = 0; i < OBSERVER_PARTS; i++)
+        draw(o, t, o->part[i]);
+    for (unsigned i = 0; i < 2 * TREE_NODES && (p = process_next(o->processes, &pos)) != HANDLE_NONE; i++)
+        draw(o, t, p);
+    name_rest(o, t);
+}
+
+/* {Pid, Text} */
+static void put_name(const struct observer *o, struct buf *b, handle_t p, const char *text)
+{
+    term_put_tuple(b, 2);
+    observer_put_pid(o, b, p);
+    term_put_string(b, text);
+}
+
+/* {ParentText, Text} */
+static void put_edge(const struct observer *o, struct buf *b, handle_t parent, const char *text)
+{
+    char above[BOX_TEXT];
+    box_text(o, parent, above);
+    term_put_tuple(b, 2);
+    term_put_string(b, above);
+    term_put_string(b, text);
+}
+
+void observer_put_tree(const struct observer *o, struct buf *b)
+{
+    struct observer_tree t;
+    char text[BOX_TEXT];
+    observer_choose_tree(o, &t);
     term_put_tuple(b, 4);
     term_put_string(b, "beamgate");
-    t.names_mark = term_list_open(b);
-    buf_init(&t.edges, 0);
-    t.edges_mark = term_list_open(&t.edges);
-    for (unsigned i = 0; i < OBSERVER_PARTS; i++)
-        draw(&t, o->part[i]);
-    for (unsigned i = 0; i < 2 * TREE_NODES && (p = process_next(o->processes, &pos)) != HANDLE_NONE; i++)
-        draw(&t, p);
-    draw_rest(&t);
-    term_list_close(b, &t.names_mark);
-    term_list_close(&t.edges, &t.edges_mark);
-    b->failed |= t.edges.failed;
-    buf_add_slice(b, buf_slice(&t.edges));
+    struct term_list_mark names = term_list_open(b);
+    for (unsigned i = 0; i < t.count; i++) {
+        box_text(o, t.boxes[i].process, text);
+        put_name(o, b, t.boxes[i].process, text);
+    }
+    if (t.rest[0])
+        put_name(o, b, o->part[PART_CLIENTS], t.rest);
+    term_list_end(b, names);
+    struct term_list_mark edges = term_list_open(b);
+    for (unsigned i = 1; i < t.count; i++) {
+        box_text(o, t.boxes[i].process, text);
+        put_edge(o, b, t.boxes[i].parent, text);
+    }
+    if (t.rest[0])
+        put_edge(o, b, o->part[PART_CLIENTS], t.rest);
+    term_list_end(b, edges);
     term_put_nil(b);
-    buf_fini(&t.edges);
 }
