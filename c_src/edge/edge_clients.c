@@ -1,5 +1,6 @@
 /* edge_clients.c: lists, counts and disconnects clients. */
 #include "edge_internal.h"
+#include "phoenix_internal.h"
 
 struct next_clients {
     void (*fn)(void *ctx, const struct edge_client *c);
@@ -7,15 +8,30 @@ struct next_clients {
     uint32_t count;
 };
 
-static void shown(void *ctx, const struct transport *t)
+static struct edge_client client_of(const struct transport *t)
 {
-    struct next_clients *n = ctx;
     struct edge_client client = {.id = t->id, .unsent_bytes = transport_unsent(t), .transport = t->ops->name};
     client.process = phoenix_socket_process(t->socket);
     client.fd = t->ops->tcp(t);
     phoenix_socket_show(t->socket, &client);
+    return client;
+}
+
+static void shown(void *ctx, const struct transport *t)
+{
+    struct next_clients *n = ctx;
+    const struct edge_client client = client_of(t);
     n->fn(n->ctx, &client);
     n->count++;
+}
+
+bool edge_client_of(const struct edge *ed, handle_t process, struct edge_client *client)
+{
+    const struct phoenix_socket *s = socket_by_handle(&ed->phoenix, process);
+    const bool has_opened = s && list_linked(&s->transport->all);
+    if (has_opened)
+        *client = client_of(s->transport);
+    return has_opened;
 }
 
 uint32_t edge_next_clients(const struct edge *ed, uint32_t after, uint32_t max,

@@ -5,6 +5,7 @@
 #include "server_state.h"
 
 #include "ops/diagnostics/diagnostics.h"
+#include "ops/observer/dashboard.h"
 #include "ops/observer/observer.h"
 #include "ops/rpc/rpc_sync.h"
 #include "ops/rpc/telemetry_handlers.h"
@@ -45,8 +46,11 @@ int server_rpc_start(struct server *s)
     s->later = rpc_later_new(s->processes, s->cluster, RPC_WAITERS_MAX);
     s->diagnostics = s->later ? diagnostics_new(&s->facts, &s->rpc, s->calls, s->later) : NULL;
     s->telemetry_handlers = telemetry_handlers_new(&s->telemetry, &s->timers, &s->metrics, s->calls);
+    s->dashboard = dashboard_new(s->observer, s->later);
     s->rpc.gather = &s->gather;
-    if (!s->diagnostics || !s->telemetry_handlers)
+    s->rpc.on_undef = dashboard_on_undef;
+    s->rpc.undef_ctx = s->dashboard;
+    if (!s->diagnostics || !s->telemetry_handlers || !s->dashboard)
         return BG_ENOMEM;
     fill_contexts(s);
     const struct rpc_group groups[] = {
@@ -64,6 +68,7 @@ int server_rpc_start(struct server *s)
         rpc_telemetry(s->telemetry_handlers),
         {observer_entries, observer_entries_count, s->observer},
         observer_shell(s->observer),
+        rpc_dashboard(s->dashboard),
         rpc_gateways(s->gateways),
         rpc_broadcasts(s->broadcasts),
         server_rpc_cordons(s),
@@ -89,6 +94,8 @@ void server_rpc_end(struct server *s)
     rpc_table_fini(&s->rpc);
     diagnostics_free(s->diagnostics);
     s->diagnostics = NULL;
+    dashboard_free(s->dashboard);
+    s->dashboard = NULL;
     rpc_print_end(&s->print_api);
     rpc_relay_end(&s->relay_api);
     rpc_later_free(s->later);

@@ -106,6 +106,7 @@ struct server {
     struct rules_api rules_api;
     struct library_servers library;
     struct observer *observer;
+    struct dashboard *dashboard;
     struct diagnostics *diagnostics;
     struct config_db *db;
     struct config_failed *failed;

@@ -114,6 +114,8 @@ struct edge_client {
  * they came. Returns how many these were. fn changes nothing. */
 uint32_t edge_next_clients(const struct edge *ed, uint32_t after, uint32_t max,
                            void (*fn)(void *ctx, const struct edge_client *c), void *ctx);
+/* Fills *client with the one for which this process stands. False if it is no client's socket. */
+bool edge_client_of(const struct edge *ed, handle_t process, struct edge_client *client);
 /* Closes the sockets with that id (socket_config.id) with 1001, as a broadcast of "disconnect" does in Phoenix (P-010),
  * and forgets what connect functions have said about them. Returns how many that were. */
 uint32_t edge_disconnect(struct edge *ed, struct slice id);

@@ -71,6 +71,9 @@ struct rpc_table {
      * one by one. */
     uint16_t *order;
     struct rpc_entry *joined; /* the entries, when rpc_table_join() has made them */
+    /* The listener for calls that rpc_run() answers with undef, and its context; NULL: there is none. */
+    void (*on_undef)(void *ctx, struct slice module, struct slice function, unsigned arity);
+    void *undef_ctx;
 };
 
 /* Functions of one part of the program, and what is handed to them. */

@@ -1,0 +1,90 @@
+/* dashboard_search.c: what the dashboard's search box finds. It sends the text in lower case, whatever was typed. */
+#define _GNU_SOURCE /* memmem */
+#include "dashboard_internal.h"
+
+#include <stdio.h>
+#include <wctype.h>
+
+#include "base/text.h"
+#include "codec/json.h"
+
+/* Reads the character that the text begins with, if it has several bytes. Returns their number, or else 0. */
+static size_t read_wide_character(struct slice text, wint_t *character)
+{
+    const uint8_t first = (uint8_t)text.ptr[0];
+    if (first < 0x80)
+        return 0;
+    const size_t size = 2U + (first >= 0xe0) + (first >= 0xf0);
+    if (size > text.len || utf8_valid_prefix(text.ptr, size) != size)
+        return 0;
+    *character = first & (0x7fU >> size);
+    for (size_t i = 1; i < size; i++)
+        *character = *character << 6 | ((uint8_t)text.ptr[i] & 0x3fU);
+    return size;
+}
+
+void dashboard_add_lower(const struct dashboard *d, struct buf *out, struct slice text)
+{
+    while (text.len > 0) {
+        const char byte = text.ptr[0];
+        wint_t character;
+        const size_t size = d->unicode ? read_wide_character(text, &character) : 0;
+        if (size > 0)
+            (void)utf8_put(out, towlower_l(character, d->unicode));
+        else
+            buf_putc(out, byte >= 'A' && byte <= 'Z' ? byte - 'A' + 'a' : byte);
+        text = slice_drop(text, size > 0 ? size : 1);
+    }
+}
+
+static bool contains(struct slice text, struct slice part)
+{
+    return part.len == 0 || (text.len >= part.len && memmem(text.ptr, text.len, part.ptr, part.len));
+}
+
+static bool finds_with_prefix(struct dashboard_list *l, const char *prefix, struct slice text)
+{
+    if (l->query.search.len == 0)
+        return true;
+    l->lower.len = 0; /* A failure stays, for the list's end. */
+    buf_puts(&l->lower, prefix);
+    dashboard_add_lower(l->dashboard, &l->lower, text);
+    return contains(buf_slice(&l->lower), l->query.search);
+}
+
+bool dashboard_finds(struct dashboard_list *l, struct slice text)
+{
+    return finds_with_prefix(l, "", text);
+}
+
+/* A pid's first number is the one that the dashboard's node has given to ours, so only the other two are compared. A
+ * number alone is more likely a user's id. */
+bool dashboard_finds_pid(struct dashboard_list *l, handle_t p)
+{
+    struct slice search = l->query.search;
+    char pid[32];
+    if (search.len == 0 || !memchr(search.ptr, '.', search.len))
+        return false;
+    (void)slice_take(&search, SLICE_LIT("#pid"));
+    if (slice_take(&search, SLICE_LIT("<"))) {
+        const size_t node_digits = slice_split(&(struct slice){search.ptr, search.len}, '.').len;
+        search = slice_drop(search, node_digits);
+    }
+    (void)snprintf(pid, sizeof(pid), ".%u.%u>", handle_index(p), handle_generation(p));
+    return contains(slice_str(pid), search);
+}
+
+/* The text of a row names the user only as far as there is room, and that of a stream or a LiveView not at all. */
+bool dashboard_finds_user(struct dashboard_list *l, handle_t p)
+{
+    const struct facts *f = l->dashboard->observer->facts;
+    struct edge_client client;
+    for (unsigned depth = 0; f->edge && p != HANDLE_NONE && depth < TREE_DEPTH; depth++) {
+        if (edge_client_of(f->edge, p, &client)) {
+            const size_t len = client.user_id.len < DASHBOARD_SEARCH_MAX ? client.user_id.len : DASHBOARD_SEARCH_MAX;
+            return len > 0 && finds_with_prefix(l, "user ", slice_make(client.user_id.ptr, len));
+        }
+        p = process_row(f->processes, p).parent;
+    }
+    return false;
+}
