@@ -113,6 +113,7 @@ const MORE = [
     run: "make phoenix-app", needs: realPeers, env: { E2E_JOBS: "2" },
   },
   { name: "phoenix-gen-api", what: "the real PhoenixGenApi", run: "make phoenix-gen-api", needs: realPeers },
+  { name: "phoenix-dashboard", what: "the real LiveDashboard", run: "make phoenix-dashboard", needs: realPeers },
   { name: "systemd", what: "the Debian package in a booted systemd", run: "make systemd", read: checks },
   {
     name: "unit-timed", what: "unit tests with their bounds on time", read: cmocka("TIMED=1 make unit"),

@@ -171,10 +171,32 @@ phoenix-app bench: export MIX_ENV := prod
 phoenix-app bench: export MIX_BUILD_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/app
 phoenix-app bench: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/deps
 phoenix: phoenix-app ## a real Phoenix application, PHOENIX=1.5 to 1.8, behind the gateway, and its Phoenix.Tracker (needs hex, or DEPS_DIR)
-	$(Q)$(if $(filter 1.8,$(PHOENIX)),$(MAKE) --no-print-directory phoenix-gen-api)
+	$(Q)$(if $(filter 1.8,$(PHOENIX)),$(MAKE) --no-print-directory phoenix-gen-api phoenix-dashboard)
 phoenix-app: all erl_src
 	$(Q)$(PEER_PATH) cd tests/hosted/phoenix_app && $(GET_DEPS) && mix compile
 	$(Q)$(PEER_PATH) PHOENIX_APP=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js endpoint_table pages/ host_module phoenix_app hosted_sockets hosted_nodes presence gaps presence_options manual phoenix_guide
+
+# DASHBOARD_MAIN: a checkout of LiveDashboard's main branch, which is driven after the release. RECORD=1 writes the calls
+# for `make test` into tests/dashboard/recorded.json.
+DASHBOARD_MAIN ?= $(if $(DEPS_DIR),$(wildcard $(DEPS_DIR)/phoenix_live_dashboard_main))
+.PHONY: phoenix-dashboard
+phoenix-dashboard: export MIX_ENV := prod
+phoenix-dashboard: export MIX_BUILD_PATH := $(CURDIR)/build/dashboard/app
+phoenix-dashboard: export MIX_DEPS_PATH := $(CURDIR)/build/dashboard/deps
+phoenix-dashboard: all erl_src ## the part of `make phoenix` that drives the real LiveDashboard; pictures in build/dashboard
+	$(Q)$(PEER_PATH) cd tests/dashboard && $(GET_DEPS) && mix compile
+	$(Q)$(PEER_PATH) DASHBOARD=release BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js dashboard_browser
+	$(Q)$(if $(DASHBOARD_MAIN),$(MAKE) --no-print-directory phoenix-dashboard-main,\
+		echo "skip LiveDashboard's main branch: name a checkout in DASHBOARD_MAIN")
+
+.PHONY: phoenix-dashboard-main
+phoenix-dashboard-main: export MIX_ENV := prod
+phoenix-dashboard-main: export MIX_BUILD_PATH := $(CURDIR)/build/dashboard-main/app
+phoenix-dashboard-main: export MIX_DEPS_PATH := $(CURDIR)/build/dashboard-main/deps
+phoenix-dashboard-main: export DASHBOARD_DIR := $(abspath $(DASHBOARD_MAIN))
+phoenix-dashboard-main: all erl_src
+	$(Q)$(PEER_PATH) cd tests/dashboard && $(GET_DEPS) && mix compile
+	$(Q)$(PEER_PATH) DASHBOARD=main BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js dashboard_browser
 
 # PhoenixGenApi needs Elixir 1.18 or later.
 phoenix-gen-api phoenix-record: export MIX_ENV := prod

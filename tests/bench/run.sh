@@ -9,7 +9,7 @@
 #   ROUNDS=5     of the cases budget and compare
 #   BASELINE=path/to/beamgate   another program, which the cases compare, edge and gen_api measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
-#                start broadcast tls crowds edge large workers micro http batch specs fleet memory gen_api deploys releases phoenix pages
+#                start broadcast tls crowds edge large workers micro http batch specs fleet dashboard memory gen_api deploys releases phoenix pages
 #   PEER=program  with ONLY=peer: another server to compare with (docs/internals/benchmarks.md)
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
@@ -26,7 +26,7 @@ warmup=${warmup:-1}
 repeat=${REPEAT:-1}
 rounds=${quick:+1}
 rounds=${rounds:-${ROUNDS:-5}}
-only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers micro http batch specs fleet memory gen_api deploys phoenix pages}
+only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers micro http batch specs fleet dashboard memory gen_api deploys phoenix pages}
 connections="1 16 64 256"
 service_nodes=bench_service@127.0.0.1
 idle_connections=10000
@@ -524,6 +524,10 @@ fi
 if wants fleet; then
     echo
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/fleet.js" || die "case fleet failed"
+fi
+if wants dashboard; then
+    echo
+    (ulimit -n "$(ulimit -Hn)" && BEAMGATE="$build/beamgate" node "$here/dashboard.js") || die "case dashboard failed"
 fi
 if wants specs; then
     echo

@@ -84,13 +84,15 @@ describe("beamgate as a Mix dependency", () => {
     assert.doesNotMatch(said, /No such file/);
   });
 
-  it("is built by mix compile, which adds nothing to the project but the tasks", async () => {
+  it("is built by mix compile, which adds nothing to the project but the tasks and the page", async () => {
     const said = await finish(start("mix", ["do", "deps.compile", "beamgate", "--force,", "compile"]));
     assert.doesNotMatch(said, /warning.*\n.*erl_src/);
     assert.doesNotMatch(said, /built programs|No such file/);
     assert.match(said, /\[120\/\d+\]/);
     assert.equal(fs.existsSync(path.join(project, "deps/beamgate/build")), false, "the sources stay as they are");
     assert.deepEqual(fs.readdirSync(path.join(project, "_build/prod/lib/beamgate/ebin")).sort(), [
+      "Elixir.Beamgate.Dashboard.Tables.beam",
+      "Elixir.Beamgate.Dashboard.beam",
       "Elixir.Beamgate.Portable.beam",
       "Elixir.Beamgate.Release.beam",
       "Elixir.Mix.Tasks.Beamgate.beam",
@@ -125,6 +127,16 @@ describe("beamgate as a Mix dependency", () => {
     assert.match(await finish(start("mix", ["beamgate", "--no such flag"]), 2), /--no such flag/);
     await mix.kill("SIGKILL");
     await eventually(() => httpGet(port, "/health").then(() => false, () => true), "the gateway has stopped");
+  });
+
+  it("has the page for LiveDashboard in a release that loads the package", async () => {
+    const file = path.join(project, "mix.exs");
+    const option = block("observer.md", "elixir", "applications:").trim();
+    write(file, fs.readFileSync(file, "utf8").replace("steps:", `${option}, steps:`).replace(", :tar", ""));
+    await finish(start("mix", ["release", "--overwrite"]));
+    const release = path.join(project, "_build/prod/rel/myapp/bin/myapp");
+    const said = await finish(start(release, ["eval", "IO.inspect(Beamgate.Dashboard.menu_link(%{}, %{}))"]));
+    assert.match(said, /\{:ok, "beamgate"\}/);
   });
 
   it("never ships the program of another target or compiler", async () => {
