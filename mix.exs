@@ -19,6 +19,9 @@ defmodule Beamgate.MixProject do
     ]
   end
 
+  # Beamgate.Test signs tokens.
+  def application, do: [extra_applications: [:crypto]]
+
   # `make package` puts these files into build/package, and only there is the folder programs.
   defp package do
     [

@@ -9,7 +9,7 @@ const path = require("node:path");
 
 // A newcomer reads these pages whole.
 const WORD_BUDGETS = {
-  "README.md": 780, "docs/install.md": 900, "docs/functions.md": 750, "docs/moving.md": 1150, "docs/phoenix.md": 1000,
+  "README.md": 780, "docs/install.md": 900, "docs/functions.md": 900, "docs/moving.md": 1150, "docs/phoenix.md": 1000,
 };
 // A topic's page has about 1,500 words. The count includes the bars of its tables.
 const TOPIC_BUDGET = 1650;

@@ -82,7 +82,9 @@ lack(Module) ->
         case {code:ensure_loaded(Module), 'Elixir.Code.Typespec':fetch_specs(Module), code:get_object_code(Module)} of
             {{error, _}, _, _} -> absent;
             {_, {ok, _}, {_, Beam, _}} ->
-                case beam_lib:md5(Beam) =:= {ok, {Module, Module:module_info(md5)}} of
+                %% `mix test --cover` runs that file's code with counters added.
+                case beam_lib:md5(Beam) =:= {ok, {Module, Module:module_info(md5)}}
+                         orelse code:which(Module) =:= cover_compiled of
                     true -> none;
                     false -> replaced
                 end;

@@ -1,5 +1,6 @@
 // Follows the manual as a new user does. Files, code and commands are taken from the pages; only addresses, ports and
 // paths are replaced. `make phoenix` runs this with the real PhoenixGenApi and Phoenix, `make test` with stand-ins.
+// @partly-timed
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
@@ -15,9 +16,10 @@ const harness = require("../harness");
   require("../harness");
 const { phoenixToken, post } = require("../support/http_client");
 const { block, blocks, fill, output, read, start, write } = require("../support/manual");
+const { JSON_STAND_IN, dependency } = require("../support/mix_project");
 const { demoEnv } = require("../support/demo");
 
-const { BINARY, ROOT, Run, atLast, eventually, freePort, httpGet, linesOf, newestDefaults, within } = harness;
+const { BINARY, ROOT, Run, TIMED, atLast, eventually, freePort, httpGet, linesOf, newestDefaults, within } = harness;
 const REAL = Boolean(process.env.PHOENIX_APP);
 const PRODUCTION = {
   POD_IP: "127.0.0.1",
@@ -49,7 +51,8 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
     env.MIX_HOME = process.env.MIX_HOME || path.join(process.env.HOME, ".mix");
     // A copy of the runtime from conda-forge would not find its OpenSSL.
     const releases = fill(/`(releases: .*?)`/.exec(read(page))[1], { strip_beams: "include_erts: false, strip_beams" });
-    const project = `[app: :my_app, version: "0.1.0", deps: [${dependencies()}], ${releases}]`;
+    const deps = [dependency(dir, "only: :test"), dependencies()].filter(Boolean).join(", ");
+    const project = `[app: :my_app, version: "0.1.0", deps: [${deps}], ${releases}]`;
     write(dir, "mix.exs", `defmodule MyApp.MixProject do\n use Mix.Project\n def project, do: ${project}\nend\n`);
     write(dir, "config/config.exs", block(page, "elixir", "client_mode"));
     const both = { "[\n       %FunConfig": "[\n       MyApp.Counter.config(),\n       %FunConfig" };
@@ -57,9 +60,10 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
     write(dir, "lib/counter.ex", block("services.md", "elixir", "MyApp.Counter"));
     const standIn = path.join(ROOT, "tests/support/elixir/phoenix_gen_api.ex");
     if (!REAL) fs.copyFileSync(standIn, path.join(dir, "lib/stand_in.ex"));
+    if (!REAL) write(dir, "lib/json.ex", JSON_STAND_IN);
     if (REAL && !process.env.DEPS_DIR) await output(start(run, "mix deps.get", { cwd: dir, env }), 300000);
     await output(start(run, "mix compile", { cwd: dir, env }), 600000);
-    app = start(run, command("elixir --name"), { cwd: dir, env });
+    app = start(run, command("iex --name"), { cwd: dir, env });
     const port = await freePort();
     ports = { 4000: port, 9568: await freePort() };
     write(dir, "beamgate.yml", fill(block(page, "yaml"), ports));
@@ -105,6 +109,57 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
     await conn.close();
   });
 
+  const edit = (values) => {
+    const text = fill(fs.readFileSync(path.join(dir, "lib/users.ex"), "utf8"), values);
+    write(dir, "lib/users.ex", text);
+  };
+
+  async function recompile() {
+    const from = app.lines.length;
+    app.process.stdin.write('IO.puts("recompile: #{recompile()}")\n');
+    await app.waitLine(/recompile: ok/, 60000, from);
+  }
+
+  // Resolves when the command ends with this code, and with TIMED fails if that took more than two seconds.
+  async function soon(line, code) {
+    const began = Date.now();
+    let child;
+    await eventually(async () => (await (child = start(run, line)).exited).code === code, line, 20000);
+    assert.ok(!TIMED || Date.now() - began <= 2000, `only after ${Date.now() - began} ms`);
+    return child.lines.join("\n");
+  }
+
+  it("takes a new FunConfig after recompile, and calls with a role", async () => {
+    assert.match(block(page, "yaml"), /^pull: \{interval_ms: 1000\}/m);
+    const added = /`(def delete.*?)`/.exec(read(page))[1];
+    const config = block(page, "elixir", "check_permission").trim();
+    edit({ "end\n\ndefmodule": `${added}\nend\n\ndefmodule`, "Counter.config(),": `Counter.config(), ${config},` });
+    await recompile();
+    const line = command("beamgate ctl call users delete_user");
+    assert.deepEqual(JSON.parse(await soon(line, 0)), { deleted: "1" });
+    assert.match(await soon(line.replace(/ --roles.*/, ""), 1), /Permission denied: .*roles: admin/);
+  });
+
+  it("passes its ExUnit tests, which fail without the permission and with a slip in it", async () => {
+    const test = async (code) => {
+      const child = start(run, "mix test", { cwd: dir, env: { ...env, MIX_ENV: "test", MIX_BUILD_PATH: undefined } });
+      assert.equal((await within(atLast(600000), child.exited, () => child.log())).code, code, child.log());
+      return child.lines.join("\n");
+    };
+    const helper = (from) => write(dir, "test/test_helper.exs", `ExUnit.start()\n${block(from, "elixir", "start!")}`);
+    const counts = block("testing.md", "elixir", "counts down");
+    write(dir, "test/users_test.exs", block(page, "elixir", "ExUnit.Case").replace(/end\n$/, `${counts}end\n`));
+    helper(page);
+    assert.match(await test(0), /2 tests, 0 failures/);
+    helper("testing.md");
+    edit({ 'check_permission: {:role, ["admin"]}': "check_permission: false" });
+    assert.match(await test(2), /right: \{:ok, %\{"deleted" => "1"\}\}[^]*2 tests, 1 failure/);
+    edit({ "check_permission: false": `check_permission: ${/such as `(\{:role.*?)`/.exec(read(page))[1]}` });
+    const printed = await test(1);
+    assert.ok(printed.includes(block("testing.md", "text").trim()), printed);
+    edit({ '{:role, "admin"}': '{:role, ["admin"]}' });
+  });
+
   it("pushes its functions with ConfigPusher", async () => {
     await gateway.kill("SIGTERM");
     write(dir, "beamgate.yml", fill(block(page, "yaml"), ports).replace(/^services:\n.*/m, ""));
@@ -121,6 +176,7 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
     await Promise.all([gateway.kill("SIGTERM"), app.kill()]);
     const here = { " 0.0.0.0": " 127.0.0.1", 4000: ports[4000], auto: 2 };
     const file = fill(block(page, "yaml"), { ...ports, "app@127.0.0.1": '"my_app*@*"' })
+      .replace(/^pull:.*\n/m, "")
       .replace(/origins:.*/, `origins: [${/your website, such as `(.*?)`/.exec(read(page))[1]}]`)
       .replace(/user_id_param.*\n/, block(page, "yaml", "auth:"))
       .replace(/^node:.*\nlisten:.*\n/m, fill(block(page, "yaml", "discovery:"), here));

@@ -90,7 +90,8 @@ describe("beamgate as a Mix dependency", () => {
     assert.doesNotMatch(said, /built programs|No such file/);
     assert.match(said, /\[120\/\d+\]/);
     assert.equal(fs.existsSync(path.join(project, "deps/beamgate/build")), false, "the sources stay as they are");
-    assert.deepEqual(fs.readdirSync(path.join(project, "_build/prod/lib/beamgate/ebin")).sort(), [
+    const modules = fs.readdirSync(path.join(project, "_build/prod/lib/beamgate/ebin"));
+    assert.deepEqual(modules.filter((name) => !name.startsWith("Elixir.Beamgate.Test.")).sort(), [
       "Elixir.Beamgate.Dashboard.Tables.beam",
       "Elixir.Beamgate.Dashboard.beam",
       "Elixir.Beamgate.Portable.beam",

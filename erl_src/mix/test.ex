@@ -1,0 +1,162 @@
+defmodule Beamgate.Test do
+  @moduledoc """
+  Calls your functions in ExUnit tests through the real gateway, as a client does.
+
+  Start the gateway in the last line of `test/test_helper.exs`, with each service and its supporter:
+
+      Beamgate.Test.start!(services: [users: MyApp.Supporter])
+
+  A test then calls a function as a user with roles, or as nobody:
+
+      defmodule MyApp.UsersTest do
+        use ExUnit.Case, async: true
+        import Beamgate.Test
+
+        test "only an admin deletes a user" do
+          assert {:ok, _} = call("users", "delete_user", %{id: "1"}, user: "ada", roles: ["admin"])
+          assert {:error, %{code: "permission_denied"}} = call("users", "delete_user", %{id: "1"}, user: "bob")
+          assert {:error, %{code: "unauthenticated"}} = call("users", "delete_user", %{id: "1"})
+        end
+      end
+
+  Each call connects to the gateway, joins a channel and sends one request. So permissions, hooks, argument checks and
+  JSON apply as in production, and results have string keys. Calls of several tests may run at the same time.
+
+  ## Ecto's sandbox
+
+  A function runs in a process that the gateway starts, and not in the test's. It reaches the test's transaction only in
+  the sandbox's shared mode, which Phoenix's `DataCase` takes for `async: false`. Likewise, Mox needs its global mode.
+
+  ## The test VM
+
+  A VM without a name gets one, listens on loopback only, and needs no epmd. Elixir cannot define a module in a script
+  after that script has named its VM, so `start!/1` comes last. If your tests start other nodes, or your application keeps
+  `node()` from its start, name the VM yourself: `elixir --sname test -S mix test`.
+
+  The gateway ends with the VM, also if that is killed.
+  """
+
+  alias Beamgate.Test.{Channel, Gateway}
+
+  @typedoc "A module with `get_config/0`, or any function that returns `{:ok, fun_configs}`."
+  @type supporter :: module() | {module(), atom(), [term()]}
+
+  @type start_option ::
+          {:services, [{atom() | String.t(), supporter()}]}
+          | {:config, keyword()}
+          | {:channel, keyword()}
+          | {:program, Path.t()}
+
+  @type call_option ::
+          {:user, String.t() | integer() | nil}
+          | {:roles, [String.t() | atom()]}
+          | {:claims, map()}
+          | {:assigns, map()}
+          | {:device_id, String.t()}
+          | {:version, String.t()}
+
+  @typedoc """
+  An error as a client gets it. `code` is `nil` without `requests.typed_errors`. `reason` is the cause in the gateway's
+  log, which no client sees; it is for people, and its words may change.
+  """
+  @type error :: %{
+          code: String.t() | nil,
+          message: term(),
+          details: term(),
+          can_retry: boolean(),
+          reason: String.t() | nil
+        }
+
+  @call_options [:user, :roles, :claims, :assigns, :device_id, :version]
+
+  @doc """
+  Starts the gateway for this VM, in place of an earlier one.
+
+  It raises with the gateway's reasons if a FunConfig is refused or replaced by a later one, or names a function or hook
+  that does not exist.
+
+  ## Options
+
+    * `:services` - the name of each service, with its `t:supporter/0`. Each supporter is called once. A list in a
+      FunConfig's `nodes` is replaced by this node; a function there must return this node itself.
+    * `:config` - options of the gateway's file, as keyword lists. Give those of production that change answers, such as
+      `[defaults: "0.6", requests: [request_info: [:roles]]]`. Without `defaults`, the newest apply.
+    * `:channel` - options of the channel, such as `[require_verified_user_id: false]`.
+    * `:program` - the path of a `beamgate` program, in place of the one that Mix has built.
+  """
+  @spec start!([start_option()]) :: :ok
+  def start!(options) do
+    options |> Keyword.validate!([:services, :program, config: [], channel: []]) |> Gateway.start!()
+  end
+
+  @doc "Stops the gateway before the VM ends. The VM keeps its name."
+  @spec stop() :: :ok
+  def stop, do: Gateway.stop()
+
+  @doc """
+  Calls a function, and waits for its result or its error. That includes an `:async` function.
+
+  A `:none` function gives `:ok` once the gateway has accepted the call, which may be before it runs. Like a client, the
+  test hears nothing of what fails after that. For a `:stream` function, use `stream/4`.
+
+  ## Options
+
+    * `:user` - the caller's id. Without it, the caller is nobody.
+    * `:roles` - the user's roles.
+    * `:claims` - further claims of the user's token, for `requests.claims`.
+    * `:assigns` - what a connect or join function has assigned, for `requests.request_info`.
+    * `:device_id`, `:version` - these fields of the request.
+  """
+  @spec call(String.t() | atom(), String.t() | atom(), map(), [call_option()]) ::
+          {:ok, term()} | {:error, error()} | :ok
+  def call(service, request_type, args \\ %{}, options \\ []) do
+    channel = Channel.request!(service, request_type, args, Keyword.validate!(options, @call_options))
+
+    try do
+      case Channel.first_answer(channel) do
+        :stream -> raise ArgumentError, "#{request_type} of #{service} is a stream. Read it with Beamgate.Test.stream/4"
+        answer -> answer
+      end
+    after
+      Channel.close(channel)
+    end
+  end
+
+  @doc """
+  Returns the chunks of a `:stream` function as a lazy enumerable, which calls the function when it is read. It takes the
+  options of `call/4`.
+
+  Each item is `{:ok, chunk}`, and the first is what the function has returned. If the call is refused or the stream
+  fails, the last is `{:error, error}`. A stream that is not read to its end, as with `Enum.take/2`, is stopped.
+
+      assert Enum.to_list(stream("users", "countdown", %{n: 2}, user: "ada")) == [ok: "started", ok: 2, ok: 1]
+  """
+  @spec stream(String.t() | atom(), String.t() | atom(), map(), [call_option()]) :: Enumerable.t()
+  def stream(service, request_type, args \\ %{}, options \\ []) do
+    options = Keyword.validate!(options, @call_options)
+
+    Stream.resource(
+      fn -> {:first, Channel.request!(service, request_type, args, options)} end,
+      &read_stream/1,
+      fn {_, channel} -> Channel.close(channel) end
+    )
+  end
+
+  @typep reading :: {:first | :more | :done, Channel.t()}
+
+  @spec read_stream(reading()) :: {[{:ok, term()} | {:error, error()}] | :halt, reading()}
+  defp read_stream({:first, channel}) do
+    case Channel.first_answer(channel) do
+      :stream -> {[], {:more, channel}}
+      {:error, _} = refusal -> {[refusal], {:done, channel}}
+      _ -> raise ArgumentError, "this function is no stream. Call it with Beamgate.Test.call/4"
+    end
+  end
+
+  defp read_stream({:more, channel}) do
+    {next, items} = Channel.next_chunk(channel)
+    {items, {next, channel}}
+  end
+
+  defp read_stream({:done, _} = reading), do: {:halt, reading}
+end

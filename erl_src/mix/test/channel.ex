@@ -1,0 +1,165 @@
+defmodule Beamgate.Test.Channel do
+  @moduledoc false
+  # One request on a channel of its own, as docs/clients.md describes it. Nothing here has a timeout: the gateway ends
+  # each call by its FunConfig's, and ExUnit each test.
+
+  alias Beamgate.Test.{Gateway, Json, Log, WebSocket}
+
+  @enforce_keys [:socket, :request, :request_id, :log, :log_position]
+  defstruct @enforce_keys
+
+  @type t :: %__MODULE__{
+          socket: :gen_tcp.socket(),
+          request: binary(),
+          request_id: String.t(),
+          log: Path.t(),
+          log_position: non_neg_integer()
+        }
+  @typep answer :: {:ok, term()} | {:error, Beamgate.Test.error()}
+
+  @topic "api:test"
+  @token_lifetime_s 3600
+
+  @doc "The claim with the user's roles. Its name leaves the usual ones to the test."
+  @spec roles_claim() :: String.t()
+  def roles_claim, do: "beamgate_test_roles"
+
+  @doc "Connects, and begins to join. The request is sent when the join has succeeded. `options` are those of `Beamgate.Test.call/4`."
+  @spec request!(String.t() | atom(), String.t() | atom(), map(), keyword()) :: t()
+  def request!(service, request_type, args, options) do
+    gateway = Gateway.info!()
+    id = "test-#{System.unique_integer([:positive])}"
+    named = [service: service, request_type: request_type, request_id: id, args: args]
+    payload = Map.new(named ++ Keyword.take(options, [:version, :device_id]))
+    request = Json.encode!(["1", "call", @topic, "api", payload])
+    assigns = sign(:erlang.term_to_binary(Map.new(options[:assigns] || %{})), gateway.secret)
+    position = Log.position(gateway.log)
+
+    case WebSocket.connect(gateway.port, "/socket/websocket?vsn=2.0.0", credentials(options, gateway.secret)) do
+      {:ok, socket} ->
+        WebSocket.send_text(socket, Json.encode!(["1", "join", @topic, "phx_join", %{assigns: assigns}]))
+        %__MODULE__{socket: socket, request: request, request_id: id, log: gateway.log, log_position: position}
+
+      {:error, reason} ->
+        lost!("refused the connection (#{inspect(reason)})", gateway.log, position)
+    end
+  end
+
+  @spec close(t()) :: :ok
+  def close(channel), do: :gen_tcp.close(channel.socket)
+
+  @doc "Waits for a function's answer, or for the beginning of its stream. A `:none` function gives `:ok`."
+  @spec first_answer(t()) :: answer() | :ok | :stream
+  def first_answer(channel) do
+    case next_message(channel) do
+      :reply -> :ok
+      %{"success" => true, "async" => true, "has_more" => true} -> :stream
+      %{"success" => true, "async" => true} -> answer(channel, next_response(channel))
+      response -> answer(channel, response)
+    end
+  end
+
+  @doc "Waits for a stream's next response. Returns whether more follow, and its chunk, which the last may lack."
+  @spec next_chunk(t()) :: {:more | :done, [answer()]}
+  def next_chunk(%{request_id: id} = channel) do
+    case next_response(channel) do
+      %{"success" => true, "has_more" => false, "result" => nil} -> {:done, []}
+      %{"result" => %{"request_id" => ^id, "has_more" => _} = returned} -> {:more, [answer(channel, returned)]}
+      response -> {if(response["has_more"], do: :more, else: :done), [answer(channel, response)]}
+    end
+  end
+
+  @doc "The channel's join function. It gives the channel the assigns that `request!/4` has signed."
+  @spec join(String.t(), map(), map()) :: {:ok, map()} | {:error, map()}
+  def join(_topic, %{"assigns" => signed}, _client) do
+    term = signed |> String.split(".") |> hd() |> Base.url_decode64!(padding: false)
+    if signed == sign(term, Gateway.info!().secret), do: {:ok, :erlang.binary_to_term(term)}, else: {:error, %{}}
+  end
+
+  ## Who calls
+
+  @spec credentials(keyword(), String.t()) :: [{String.t(), String.t()}]
+  defp credentials(options, secret) do
+    case {options[:user], Keyword.take(options, [:roles, :claims])} do
+      {nil, of_user} ->
+        for {key, value} <- of_user,
+            value not in [nil, [], %{}],
+            do: raise(ArgumentError, "#{inspect(key)} needs a :user")
+
+        []
+
+      {user, _} ->
+        own = %{"sub" => user, roles_claim() => options[:roles] || []}
+        given = Map.new(options[:claims] || %{}, fn {key, value} -> {"#{key}", value} end)
+        claims = given |> Map.put_new("exp", System.os_time(:second) + @token_lifetime_s) |> Map.merge(own)
+        head = encode64(~s({"alg":"HS256"})) <> "." <> encode64(Json.encode!(claims))
+        [{"authorization", "Bearer #{head}.#{signature(head, secret)}"}]
+    end
+  end
+
+  # Any local user can reach the port, and must not make this VM decode a term.
+  @spec sign(binary(), String.t()) :: String.t()
+  defp sign(bytes, secret), do: encode64(bytes) <> "." <> signature(bytes, secret)
+
+  @spec signature(binary(), String.t()) :: String.t()
+  defp signature(bytes, secret), do: encode64(:crypto.mac(:hmac, :sha256, secret, bytes))
+
+  @spec encode64(binary()) :: String.t()
+  defp encode64(bytes), do: Base.url_encode64(bytes, padding: false)
+
+  ## What comes back
+
+  @spec next_response(t()) :: map()
+  defp next_response(channel), do: with(:reply <- next_message(channel), do: next_response(channel))
+
+  # A refused join reads as a response with its reason.
+  @spec next_message(t()) :: map() | :reply
+  defp next_message(%{request_id: id} = channel) do
+    case with({:ok, text} <- WebSocket.receive_text(channel.socket), do: Json.decode!(text)) do
+      [_, _, _, _, %{"request_id" => ^id} = response] ->
+        response
+
+      [_, "join", _, "phx_reply", %{"status" => "ok"}] ->
+        WebSocket.send_text(channel.socket, channel.request)
+        next_message(channel)
+
+      [_, "join", _, "phx_reply", %{"status" => "error", "response" => why}] ->
+        %{"error" => why["reason"]}
+
+      [_, "call", _, "phx_reply", %{"status" => "error", "response" => why}] ->
+        %{"error" => why}
+
+      [_, "call", _, "phx_reply", _] ->
+        :reply
+
+      [_, _, _, ending, _] when ending in ["phx_error", "phx_close"] ->
+        lost!("ended the channel", channel.log, channel.log_position)
+
+      {:error, reason} ->
+        lost!("closed the connection (#{inspect(reason)})", channel.log, channel.log_position)
+
+      _ ->
+        next_message(channel)
+    end
+  end
+
+  @spec answer(t(), map()) :: answer()
+  defp answer(_, %{"success" => true, "result" => result}), do: {:ok, result}
+
+  defp answer(channel, response) do
+    {:error,
+     %{
+       code: response["code"],
+       message: response["error"],
+       details: response["details"],
+       can_retry: response["can_retry"] == true,
+       reason: Log.cause(Log.failure(channel.log, channel.log_position, channel.request_id))
+     }}
+  end
+
+  @spec lost!(String.t(), Path.t(), non_neg_integer()) :: no_return()
+  defp lost!(what, log, position) do
+    lines = for line <- Log.lines(log, position, [~s("edge"), ~s("limit"), ~s("error")]), do: inspect(line)
+    raise Enum.join(["the gateway has #{what}. Its log says:" | Enum.take(lines, -5)], "\n")
+  end
+end

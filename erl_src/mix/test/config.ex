@@ -1,0 +1,91 @@
+defmodule Beamgate.Test.Config do
+  @moduledoc false
+  # The configuration of the test gateway, as JSON, which is YAML too.
+
+  alias Beamgate.Test.{Channel, Gateway, Json}
+
+  @day_ms 86_400_000
+
+  # They would lead the gateway to other nodes and ports, or take from this module what it relies on.
+  @fixed ~w(admin applications control discovery fleet listen listeners log node services sockets workers)
+
+  @type facts :: %{
+          release: String.t(),
+          name: node(),
+          cookie: String.t(),
+          secret: String.t(),
+          control: Path.t(),
+          node_port: :inet.port_number() | :epmd,
+          services: [String.t()]
+        }
+
+  @doc "Returns the text of the file. `options` are those of `Beamgate.Test.start!/1`."
+  @spec text(facts(), keyword()) :: binary()
+  def text(facts, options) do
+    given = plain(options[:config], %{})
+
+    for key <- Map.keys(given), key in @fixed do
+      raise ArgumentError, "Beamgate.Test sets #{key} itself, so leave it out of :config"
+    end
+
+    usual(facts)
+    |> merge(given)
+    |> merge(fixed(facts, plain(options[:channel], %{})))
+    |> allow_join_function()
+    |> Json.encode!()
+  end
+
+  # All tests come from one address, and often as one user, faster than any client.
+  @spec usual(facts()) :: map()
+  defp usual(facts) do
+    limits = ~w(connects_per_s connects_per_s_per_address max_connections_per_address max_connections_per_user)
+
+    plain(
+      defaults: facts.release,
+      limits: Map.new(limits, &{&1, 1_000_000}),
+      pull: [interval_ms: @day_ms],
+      drain: [node_timeout_ms: 0]
+    )
+  end
+
+  @spec fixed(facts(), map()) :: map()
+  defp fixed(facts, channel) do
+    nodes = [if(facts.node_port == :epmd, do: "#{node()}", else: "#{node()}:#{facts.node_port}")]
+    token = [type: :jwt, algorithm: "HS256", secret: facts.secret, roles_path: Channel.roles_claim()]
+    join = [topic: "api:*", event: "api", join_module: Channel, join_function: :join, join_nodes: nodes]
+
+    plain(
+      node: [name: facts.name, cookie: facts.cookie, listen_address: "127.0.0.1", epmd: facts.node_port == :epmd],
+      listen: [address: "127.0.0.1", port: 0],
+      sockets: [
+        [path: "/socket", timeout_ms: @day_ms, auth: [token, [type: :none]], channels: [merge(channel, plain(join))]]
+      ],
+      services:
+        for {service, index} <- Enum.with_index(facts.services) do
+          [service: service, nodes: nodes, module: Gateway, function: :offer, args: [index]]
+        end,
+      control: [socket: facts.control],
+      log: [level: :debug, format: :json]
+    )
+  end
+
+  @spec allow_join_function(map()) :: map()
+  defp allow_join_function(%{"security" => %{"mfa_allowlist" => list}} = config) when is_list(list),
+    do: put_in(config["security"]["mfa_allowlist"], ["#{Channel}:join" | list])
+
+  defp allow_join_function(config), do: config
+
+  @spec merge(term(), term()) :: term()
+  defp merge(%{} = old, %{} = new), do: Map.merge(old, new, fn _, a, b -> merge(a, b) end)
+  defp merge(_, new), do: new
+
+  # Turns keyword lists into maps with string keys. An empty list may be either, so the caller says which.
+  @spec plain(term(), [] | %{}) :: term()
+  defp plain(term, empty \\ [])
+  defp plain([], empty), do: empty
+  defp plain([{_, _} | _] = pairs, _), do: Map.new(pairs, fn {key, value} -> {"#{key}", plain(value)} end)
+  defp plain(%{} = map, _), do: plain(Map.to_list(map), %{})
+  defp plain(list, _) when is_list(list), do: Enum.map(list, &plain/1)
+  defp plain(atom, _) when is_atom(atom) and atom not in [nil, true, false], do: Atom.to_string(atom)
+  defp plain(other, _), do: other
+end

@@ -1,0 +1,96 @@
+// Beamgate.Test in the project of tests/mix: its ExUnit tests, and what it leaves behind.
+// @partly-timed
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const path = require("node:path");
+const { after, before, it } = require("node:test");
+const { ROOT, Run, TIMED, eventually, freePort } = require("../harness");
+const { output, start, write } = require("../support/manual");
+const { JSON_STAND_IN, dependency } = require("../support/mix_project");
+
+const START = "Beamgate.Test.start!(services: [shop: Shop])";
+const CALL = 'IO.inspect(Beamgate.Test.call("shop", "echo", %{value: 1}, user: "ada"))';
+let run, project, env;
+
+before(async () => {
+  run = await Run.start();
+  project = path.join(run.dir, "my shop");
+  fs.cpSync(path.join(ROOT, "tests/mix"), project, { recursive: true });
+  fs.cpSync(path.join(ROOT, "tests/support/elixir/phoenix_gen_api.ex"), path.join(project, "lib/stand_in.ex"));
+  if (!process.env.PHOENIX_APP) write(project, "lib/json.ex", JSON_STAND_IN);
+  write(project, "mix.exs", `defmodule Shop.MixProject do
+    use Mix.Project
+    def project, do: [app: :shop, version: "0.1.0", test_coverage: [summary: false], deps: [${dependency(project)}]]
+    def application, do: [extra_applications: [:logger]]
+  end`);
+  // No epmd has this port. The variables would lead another gateway astray.
+  env = { ERL_EPMD_PORT: await freePort(), BEAMGATE_COOKIE: "another", MIX_ENV: "test", TMPDIR: `${run.dir}/tmp` };
+  Object.assign(env, { MIX_BUILD_PATH: undefined, MIX_DEPS_PATH: undefined });
+  fs.mkdirSync(env.TMPDIR);
+  await output(start(run, "mix compile", { cwd: project, env }), 300000);
+});
+after(() => run?.stop());
+
+function script(code, flags = "", more = {}) {
+  const file = write(project, `script${run.children.length}.exs`, code);
+  const paths = "-pa _build/test/lib/beamgate/ebin -pa _build/test/lib/shop/ebin";
+  return start(run, `elixir ${flags} ${paths} '${file}'`, { cwd: project, env: { ...env, ...more } });
+}
+
+// The processes that the project's VMs have started have their environment.
+function processes() {
+  const has = (pid) => {
+    try {
+      return fs.readFileSync(`/proc/${pid}/environ`, "latin1").includes(`TMPDIR=${env.TMPDIR}\0`);
+    } catch {
+      return false;
+    }
+  };
+  return fs.readdirSync("/proc").filter((name) => /^\d+$/.test(name) && has(name));
+}
+
+async function leavesNothing() {
+  await eventually(() => processes().length === 0, "all processes have ended");
+  assert.deepEqual(fs.readdirSync(env.TMPDIR).filter((name) => name.startsWith("beamgate")), []);
+}
+
+it("passes the project's tests in a VM without a name or epmd, also under --cover", async () => {
+  const printed = await output(start(run, "mix test --cover", { cwd: project, env }), 300000);
+  assert.match(printed, /^\d\d tests, 0 failures$/m);
+  await leavesNothing();
+});
+
+it("starts within two seconds, listens on loopback only, and leaves nothing when the VM is killed", async () => {
+  const vm = script(`{us, _} = :timer.tc(fn -> ${START}; ${CALL} end)
+    IO.puts("took #{div(us, 1000)}"); Process.sleep(:infinity)`);
+  const [ms] = /\d+/.exec(await vm.waitLine(/^took/));
+  assert.ok(!TIMED || ms <= 2000, `it took ${ms} ms`);
+  const filesOf = (pid) => fs.readdirSync(`/proc/${pid}/fd`).map((fd) => `/proc/${pid}/fd/${fd}`);
+  const own = processes().flatMap(filesOf).filter(fs.existsSync).map((file) => fs.readlinkSync(file));
+  const rows = ["tcp", "tcp6"].map((name) => `/proc/net/${name}`).filter(fs.existsSync)
+    .flatMap((file) => fs.readFileSync(file, "utf8").split("\n")).map((row) => row.trim().split(/\s+/));
+  const listening = rows.filter((row) => row[3] === "0A" && own.includes(`socket:[${row[9]}]`));
+  assert.deepEqual(listening.map((row) => row[1].split(":")[0]), Array(3).fill("0100007F"));
+  await vm.kill("SIGKILL");
+  await leavesNothing();
+});
+
+it("serves several VMs at once, with and without names of their own", async () => {
+  const code = `${START}; ${CALL}`, epmd = { ERL_EPMD_PORT: run.epmdPort };
+  const named = ["--sname mine@localhost", "--name other@127.0.0.1", ""].map((flags) => script(code, flags, epmd));
+  for (const vm of [...named, script(code), script(code)]) assert.match(await output(vm), /^\{:ok, 1\}$/m);
+  await leavesNothing();
+});
+
+it("says so if the gateway has died", async () => {
+  const vm = script(`${START}; IO.gets("started\\n"); ${CALL}`);
+  await vm.waitLine(/^started/);
+  const gateway = processes().find((pid) => fs.readFileSync(`/proc/${pid}/comm`, "utf8") === "beamgate\n");
+  process.kill(Number(gateway), "SIGKILL");
+  await eventually(() => !processes().includes(gateway), "it has died");
+  vm.process.stdin.write("\n");
+  assert.equal((await vm.exited).code, 1);
+  assert.match(vm.log(), /the gateway has refused the connection \(:econnrefused\)/);
+  await leavesNothing();
+});

@@ -1,0 +1,75 @@
+# These tests replace the gateway, which ExUnit lets them do after the concurrent ones.
+defmodule StartTest do
+  use ExUnit.Case, async: false
+  import Beamgate.Test
+  import Shop, only: [fun: 3, fun: 4]
+
+  @value [{"value", :any}]
+
+  defp start(configs, options), do: start!([services: [shop: {Shop, :offer, [configs]}]] ++ options)
+  defp refusal(configs, options \\ []), do: assert_raise(RuntimeError, fn -> start(configs, options) end).message
+
+  test "refused FunConfigs fail the start, each with its reason, and leave no gateway" do
+    message =
+      refusal([
+        fun("sound", :echo, @value),
+        fun("guarded", :echo, @value, check_permission: {:role, "admin"}),
+        fun("pay", :echo, [{"amount", :integer}]),
+        fun("nowhere", :echo, @value, nodes: []),
+        fun("absent", :echo, @value, mfa: {NoSuchModule, :echo, []})
+      ])
+
+    assert message =~ ~r/shop guarded is refused: .*check_permission/
+    assert message =~ ~r/shop pay is refused: .*unknown type :integer/
+    assert message =~ ~r/shop nowhere is refused: .*nodes/
+    assert message =~ ~r/shop absent is refused: .*NoSuchModule/
+    refute message =~ "sound"
+    assert_raise RuntimeError, ~r/no gateway runs/, fn -> call("shop", "sound", %{value: 1}, user: "ada") end
+  end
+
+  test "a function or hook that does not exist fails the start" do
+    message = refusal([fun("typo", :ecko, @value), fun("hooked", :echo, @value, before_execute: {Shop, :check})])
+    assert message =~ "shop typo has the mfa Shop.ecko/1, which does not exist"
+    assert message =~ "shop hooked has the before_execute Shop.check/2, which does not exist"
+    assert refusal([fun("arity", :echo, @value, request_info: true)]) =~ "Shop.echo/2"
+  end
+
+  test "a copy that takes another FunConfig's place fails the start" do
+    assert refusal([fun("echo", :echo, @value), fun("echo", :taken, [])]) =~ "Shop.taken serves in place of Shop.echo"
+  end
+
+  test "a supporter that raises or returns something else fails the start" do
+    assert_raise RuntimeError, "the shelf is empty", fn -> start!(services: [shop: {Shop, :crash, []}]) end
+
+    assert_raise RuntimeError, ~r/supporter of shop must return \{:ok, fun_configs\}/, fn ->
+      start!(services: [shop: {Shop, :taken, []}])
+    end
+  end
+
+  test "wrong options fail the start" do
+    assert refusal([], config: [requests: [typed_erors: true]]) =~ "typed_errors"
+    assert_raise ArgumentError, ~r/sets discovery itself/, fn -> start([], config: [discovery: [dns: ["x"]]]) end
+    assert_raise ArgumentError, ~r/name the services/, fn -> start!([]) end
+    assert_raise ArgumentError, ~r/no program/, fn -> start([], program: "no-such-beamgate") end
+  end
+
+  test "the options of production apply" do
+    limit = [key: :user_id, max_requests: 1, window_ms: 600_000]
+    config = [defaults: "0.3", rate_limiter: [global_limits: [limit]], security: [mfa_allowlist: [Shop]]]
+    start([fun("echo", :echo, @value)], config: config, channel: [require_verified_user_id: false])
+    assert {:ok, 1} = call("shop", "echo", %{value: 1})
+    assert {:ok, 1} = call("shop", "echo", %{value: 1}, user: "ada")
+    assert {:error, %{code: nil, can_retry: true}} = call("shop", "echo", %{value: 1}, user: "ada")
+
+    start([fun("echo", :echo, @value)], channel: [roles: [:staff]])
+    assert {:error, %{message: "unauthorized"}} = call("shop", "echo", %{value: 1}, user: "ada")
+  end
+
+  test "a request that closes its socket raises" do
+    start([fun("echo", :echo, @value)], config: [requests: [max_depth: 4]])
+
+    assert_raise RuntimeError, ~r/closed the connection/, fn ->
+      call("shop", "echo", %{value: [[[[[1]]]]]}, user: "ada")
+    end
+  end
+end
