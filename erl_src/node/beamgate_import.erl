@@ -8,6 +8,7 @@
 -include("beamgate_import_yaml.hrl").
 -include("beamgate_import_proof.hrl").
 -include("beamgate_import_channels.hrl").
+-include("beamgate_import_routes.hrl").
 
 -define(DB, 'Elixir.PhoenixGenApi.ConfigDb').
 -define(PULLER, 'Elixir.PhoenixGenApi.ConfigPuller').
@@ -57,7 +58,7 @@ document(Flags) ->
         {rate_limiter, {map, rate_limiter()}},
         {relay_groups, {map, relay_groups()}},
         {requests, {map, [{code_nodes, Old} | requests()]}}]
-    ++ [Note || {note, _} = Note <- Needs] ++ other_notes(Configs, Old).
+    ++ port_notes(Endpoint) ++ [Note || {note, _} = Note <- Needs] ++ other_notes(Configs, Old).
 
 %%% The application's environment
 

@@ -76,4 +76,6 @@ async function tellsChannelsApart(run, elixir) {
     assert.deepEqual(topicsOf(stdout, `${option}: false`), ["public"]);
 }
 
-module.exports = { GUARDED, channelsOf, tellsChannelsApart, topicsOf, compileOdd, compileOld, elixirText, startOld };
+module.exports = {
+  GUARDED, channelsOf, tellsChannelsApart, topicsOf, compileOdd, compileOld, compileStripped, elixirText, startOld,
+};
