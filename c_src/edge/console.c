@@ -5,6 +5,7 @@
 #include "codec/json.h"
 #include "codec/transcode.h"
 #include "functions/rules/arg_shape.h"
+#include "functions/rules/permission.h"
 #include "functions/services/function_docs.h"
 
 enum { PHOENIX_JS_MAX = 4 * 1024 * 1024 };
@@ -113,11 +114,27 @@ static void put_args(struct buf *out, const struct console *c, const struct fun_
     arg_shapes_free(shapes);
 }
 
-static void put_function(struct buf *out, const struct console *c, const struct fun_config *fc)
+/* Any client can see the console on its port, and is not told the roles or what the code says about itself. */
+static void put_for_operators(struct buf *out, const struct console *c, const struct fun_config *fc)
+{
+    struct slice description = c->docs ? function_docs_find(c->docs, fc).description : SLICE_NONE;
+    struct buf permission = {0};
+    permission_describe(fc, &permission);
+    put_member(out, ',', "permission", buf_slice(&permission));
+    buf_fini(&permission);
+    if (description.len) {
+        buf_puts(out, ",\"description\":");
+        buf_add_slice(out, description);
+    }
+}
+
+static void put_function(struct buf *out, const struct console *c, const struct fun_config *fc, bool is_admin)
 {
     put_member(out, '{', "service", fc->service);
     put_member(out, ',', "request_type", fc->request_type);
     put_member(out, ',', "version", fc->version);
+    if (is_admin)
+        put_for_operators(out, c, fc);
     if (c->http_api.path && c->http_api.offers(c->http_api.ctx, fc))
         buf_puts(out, ",\"http\":true");
     buf_printf(out, ",\"response_type\":\"%s\",\"args\":[", response_type_name(fc->response_type));
@@ -176,7 +193,8 @@ static void get_functions(void *ctx, const struct http_request *req, struct http
     struct fun_config *fc = NULL;
     size_t pos = first_asked(req->head), end = pos + FUNCTIONS_A_PAGE;
     const char *comma = "";
-    if (c->docs) /* The page asks again every few seconds, and then gets what the nodes have said. */
+    /* The page asks again every few seconds, and then gets what the nodes have said. */
+    if (c->docs && (req->from->admin || function_docs_options(c->docs).spec_arguments))
         (void)function_docs_refresh(c->docs, NULL);
     res->content_type = "application/json";
     buf_printf(out, "{%s\"sockets\":[", req->from->admin ? "\"admin\":true," : "");
@@ -189,7 +207,7 @@ static void get_functions(void *ctx, const struct http_request *req, struct http
         if (fc->disabled)
             continue;
         buf_puts(out, comma);
-        put_function(out, c, fc);
+        put_function(out, c, fc, req->from->admin);
         comma = ",";
     }
     buf_putc(out, ']');

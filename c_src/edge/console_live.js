@@ -1,8 +1,8 @@
 // The console's Live tab, which only the admin port serves. It uses make() of console.html, so all texts stay text.
 import { chart } from "/chart.js";
 
-const LOOK_MS = 2000, LOOKS_KEPT = 15, FAILURES_SHOWN = 100, FUNCTIONS_SHOWN = 15, ROUTES_SHOWN = 10, ROWS_MAX = 200;
-const HIDDEN_LOOK_MS = 10000, ROUTES_KEPT_S = 900;
+const LOOK_MS = 2000, LOOKS_KEPT = 15, FAILURES_SHOWN = 100, FUNCTIONS_SHOWN = 100, ROUTES_SHOWN = 10;
+const ROWS_MAX = 200, HIDDEN_LOOK_MS = 10000, ROUTES_KEPT_S = 900;
 const PLAIN_NAMES = new Map([["lvu:*", "uploads of LiveViews"], ["lv:*", "other LiveViews"]]);
 const FAILED = ["internal", "timeout", "unavailable"];
 const REFUSED = ["invalid_request", "permission_denied", "rate_limited"];
@@ -97,7 +97,8 @@ const tables = {
   routes: table("routes", "Routes", ["last 20 s", "#pages/s", "#refused", "#failed", "#mean"], orders.routes),
   views: table("views", "LiveViews and channels", ["last 20 s", "#joins/s", "#failed", "#mean", "#events/s", "#mean",
     "#crashes"], orders.views),
-  functions: table("functions", "Functions", ["by time spent", "#calls/s", "#refused", "#failed", "#mean"]),
+  functions: table("functions", "Functions", ["by time spent", "#calls/s", "#refused", "#failed", "#mean", "#all calls",
+    "#all refused", "#all failed", "permission"]),
   releases: table("releases", "Releases that differ", ["service", "release"]),
   fleet: table("fleet", "Fleet", ["member", "state", "version", "#clients", "#requests/s", "findings"]),
   nodes: table("nodes", "Nodes", ["name", "state", "#calls/s", "#failed", "#in flight", "#p99", "#KiB/s in", "#out"]),
@@ -108,7 +109,9 @@ const tables = {
 let page, timer, lastFailures;
 
 function showFindings(list) {
-  const marked = (text) => text.split("`").map((part, i) => (i % 2 ? code(part) : part));
+  // Only backticks around whole words mark code. Any other belongs to a name.
+  const marked = (text) =>
+    text.split(/(?<=^|[ (])`((?:(?! `).)+?)`(?=$|[.,;:)]*(?: |$))/).map((part, i) => (i % 2 ? code(part) : part));
   const row = (tone, word, text) => make("p", { className: tone }, pill(word, tone), make("span", null, ...text));
   const since = (s) => (s ? [make("small", { className: "soft" }, ` for ${age(Date.now() / 1000 - s)}`)] : []);
   const rows = list.map(({ severity, text, since_s }) =>
@@ -142,23 +145,29 @@ const share = (part, all, tone) =>
   make("span", { className: part ? tone : "soft" }, all ? `${round((100 * part) / all)} %` : "–");
 
 function showFunctions() {
-  const byName = new Map();
-  for (const part of ["count", "sum"]) {
-    for (const sample of rates(`request_duration_seconds_${part}`)) {
+  const byName = new Map(), name = "request_duration_seconds";
+  const parts = { count: rates(`${name}_count`), sum: rates(`${name}_sum`), total: looks.at(-1)[`${name}_count`] };
+  for (const [part, samples = []] of Object.entries(parts)) {
+    for (const sample of samples) {
       const key = JSON.stringify([sample.labels.service, sample.labels.request_type]);
-      if (!byName.has(key)) byName.set(key, { ...sample.labels, count: [], sum: [] });
+      if (!byName.has(key)) byName.set(key, { ...sample.labels, count: [], sum: [], total: [] });
       byName.get(key)[part].push(sample);
     }
   }
-  const called = [...byName.values()].sort((a, b) => sum(b.sum) - sum(a.sum));
-  const shareOf = (f, results, tone) =>
-    share(sum(f.count, (labels) => results.includes(labels.result)), sum(f.count), tone);
+  const called = [...byName.values()].sort((a, b) => sum(b.sum) - sum(a.sum) || sum(b.total) - sum(a.total));
+  const ended = (samples, results) => sum(samples, (labels) => results.includes(labels.result));
+  const total = (n, tone) => make("span", { className: n ? tone : "soft" }, n.toLocaleString());
   const rows = called.slice(0, FUNCTIONS_SHOWN).map((f) => [
     f.service === "_OTHER" ? "unknown or other" : named(f.service, f.request_type), round(sum(f.count)),
-    shareOf(f, REFUSED, "warn"), shareOf(f, FAILED, "bad"),
-    sum(f.count) ? duration((sum(f.sum) / sum(f.count)) * 1000) : null]);
+    share(ended(f.count, REFUSED), sum(f.count), "warn"), share(ended(f.count, FAILED), sum(f.count), "bad"),
+    sum(f.count) ? duration((sum(f.sum) / sum(f.count)) * 1000) : null,
+    total(sum(f.total), ""), total(ended(f.total, REFUSED), "warn"), total(ended(f.total, FAILED), "bad"),
+    page.permissionOf(f.service, f.request_type) || null]);
+  const rest = called.length - rows.length;
   tables.functions.hidden = rows.length + page.functionCount() === 0;
-  tables.functions.fill(rows, rows.length ? "" : `${page.functionCount()} loaded, none called yet`);
+  tables.functions.fill(rows, rows.length
+    ? `Rates are of the last 30 s, and "all" counts since the start.${rest ? ` ${rest} more were called.` : ""}`
+    : `${page.functionCount()} loaded, none called yet`);
 }
 
 const attempts = (row) => (row ? row.ok + row.refused + row.failed : 0);
@@ -325,9 +334,10 @@ export async function look() {
   timer = setTimeout(look, LOOK_MS);
 }
 
-// Builds the tab in `element`. formOf(service, type) returns the address of a function's form, if it has one.
-export function start({ element, formOf, functionCount }) {
-  page = { element, formOf, functionCount };
+// Builds the tab in `element`. formOf(service, type) returns the address of a function's form, if it has one, and
+// permissionOf(service, type) who may call it.
+export function start({ element, formOf, permissionOf, functionCount }) {
+  page = { element, formOf, permissionOf, functionCount };
   document.head.append(make("link", { rel: "stylesheet", href: "/live.css" }));
   for (const name of ["applications", "routes", "views", "sockets", "channels", "limits", "fleet", "releases"])
     tables[name].hidden = true;

@@ -400,7 +400,7 @@ static int start_routes(struct server *s, struct err *e)
                                 c->listen.ready_path};
     probes_add_routes(&s->probes, routes);
     s->console = (struct console){.admin_only = !is_on(c->console.enabled), .phoenix_js = c->console.phoenix_js,
-                                  .docs = is_on(c->requests.spec_arguments) ? s->docs : NULL,
+                                  .docs = s->docs,
                                   .db = s->db, .sockets = s->sockets, .sockets_count = c->sockets_count};
     if (c->http_api.path && start_openapi(s, routes, e) != BG_OK)
         return BG_ENOMEM;

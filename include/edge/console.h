@@ -22,7 +22,7 @@ struct console {
     bool admin_only;        /* served only on ports for operators */
     const char *phoenix_js; /* file that the page loads; NULL: a small built-in client */
     struct config_db *db;
-    struct function_docs *docs; /* NULL without requests.spec_arguments */
+    struct function_docs *docs; /* NULL: no descriptions */
     const struct socket_config *sockets;
     uint32_t sockets_count;
     struct console_http_api http_api;

@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "codec/json.h"
+#include "functions/rules/function_name.h"
 
 /* The first value under key, as the JSON decoders of the library choose. */
 static bool object_get(struct slice object, struct slice key, struct slice *value)
@@ -99,5 +100,24 @@ void permission_explain(const struct fun_config *fc, struct slice user_id, char 
                  fc->permission_arg.ptr);
     } else {
         snprintf(text, size, "check_permission needs a user, and the request has none");
+    }
+}
+
+void permission_describe(const struct fun_config *fc, struct buf *out)
+{
+    if (fc->permission_callback.present) {
+        buf_puts(out, "callback ");
+        function_name_put(out, fc->permission_callback.module, fc->permission_callback.function);
+    } else if (fc->permission == PERMIT_ROLE) {
+        buf_puts(out, fc->roles_count ? "role " : "nobody");
+        for (uint32_t i = 0; i < fc->roles_count; i++) {
+            buf_puts(out, i ? " or " : "");
+            buf_add_slice(out, fc->roles[i]);
+        }
+    } else if (fc->permission == PERMIT_ARG) {
+        buf_puts(out, "user in argument ");
+        buf_add_slice(out, fc->permission_arg);
+    } else {
+        buf_puts(out, fc->permission == PERMIT_AUTHENTICATED ? "any user" : "everybody on the channel");
     }
 }

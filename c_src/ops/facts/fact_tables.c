@@ -12,6 +12,7 @@
 #include "fleet/fleet.h"
 #include "functions/rules/breaker.h"
 #include "functions/rules/function_times.h"
+#include "functions/rules/permission.h"
 #include "functions/rules/node_selector.h"
 #include "ops/facts/facts.h"
 #include "ops/facts/health.h"
@@ -47,7 +48,7 @@ static const struct fact_column flow_columns[] = {
     {"service", FACT_TEXT, "SERVICE"},   {"request_type", FACT_TEXT, "TYPE"}, {"version", FACT_TEXT, "VERSION"},
     {"config", FACT_TERM, NULL},         {"response", FACT_ATOM, "RESPONSE"}, {"state", FACT_ATOM, "STATE"},
     {"nodes", FACT_TEXTS, "NODES"},      {"module", FACT_ATOM, NULL},         {"function", FACT_ATOM, NULL},
-    {"timeout_ms", FACT_DURATION_MS, NULL},
+    {"timeout_ms", FACT_DURATION_MS, NULL}, {"permission", FACT_TEXT, "PERMISSION"},
 };
 
 static bool step_flows(struct fact_walk *w)
@@ -57,10 +58,13 @@ static bool step_flows(struct fact_walk *w)
     if (!fc)
         return false;
     bool ask = fc->nodes_kind == NODES_MFA;
+    struct buf permission = {0};
+    permission_describe(fc, &permission);
     GIVE(w, flow_columns, TEXT(fc->service), TEXT(fc->request_type), TEXT(fc->version), TEXT(fc->term),
          WORD(response_type_name(fc->response_type)), WORD(fc->disabled ? "disabled" : "enabled"),
          TEXTS(ask ? &asked : fc->nodes, ask ? 1 : fc->nodes_count), TEXT(fc->mfa.module), TEXT(fc->mfa.function),
-         NUMBER(fc->timeout_ms));
+         NUMBER(fc->timeout_ms), TEXT(buf_slice(&permission)));
+    buf_fini(&permission);
     return true;
 }
 

@@ -22,6 +22,9 @@ enum permission permission_check(const struct fun_config *fc, struct slice user_
  * the client has sent. */
 void permission_explain(const struct fun_config *fc, struct slice user_id, char *text, size_t size);
 
+/* Appends who may call the function, in a few words for an operator. The channel's own rules come on top. */
+void permission_describe(const struct fun_config *fc, struct buf *out);
+
 /* Anybody may call it: then nobody need be looked at. */
 static inline bool permission_is_free(const struct fun_config *fc)
 {

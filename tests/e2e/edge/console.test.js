@@ -7,7 +7,7 @@ const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { promisify } = require("node:util");
 const { Conn } = require("../client");
-const { BINARY, ROOT, Run, atLast, config, eventually, freePort, httpGet } = require("../harness");
+const { BINARY, ROOT, Run, atLast, config, ctl, eventually, freePort, httpGet } = require("../harness");
 const { launchBrowser, needsBrowser } = require("../support/browser");
 
 const exec = promisify(execFile);
@@ -97,6 +97,7 @@ describe("the console of a gateway with functions", needsBrowser, () => {
     }, "all calls of add are refused");
     await at("table-nodes").locator("td").first().waitFor();
     assert.match(await at("findings").innerText(), /^error\s+The gateway has refused \d+ of the FunConfigs/);
+    assert.ok((await at("findings").locator("code").allInnerTexts()).includes("beamgate ctl failed"));
     assert.match(await at("table-nodes").innerText(), /svc@127\.0\.0\.1\s+up/);
     assert.equal(await at("status").isVisible(), false);
     assert.match(await at("gateway-name").innerText(), /^\w+@127\.0\.0\.1 up \d+ /);
@@ -148,7 +149,7 @@ describe("the console of a gateway with functions", needsBrowser, () => {
     await row.waitFor();
     assert.equal(await page.evaluate("document.documentElement.scrollWidth"), 390);
     await picture("phone");
-    await row.locator("td").last().click();
+    await row.locator("td:visible").last().click();
     await at("arg-b").waitFor();
     await page.goBack();
     await at("live").waitFor();
@@ -158,6 +159,92 @@ describe("the console of a gateway with functions", needsBrowser, () => {
   it("does not call a gateway healthy that has gone", async () => {
     await gateway.stop();
     await at("findings").getByText("The gateway does not answer").waitFor();
+  });
+});
+
+describe("the console of a developer", needsBrowser, () => {
+  const ODD = "a`b\u202ec";
+  const SERVICE = `[{_, beam}] = Code.compile_string(~S"""
+  defmodule Desk do
+    @doc "Clears the <b>desk</b>."
+    def clear, do: {:error, :not_found}
+    def count(info), do: (send(info.stream_pid, :complete); {:ok, "begun"})
+    def fun(type, name, more), do: TestPusher.fun("desk", type, name, [], [mfa: {Desk, name, []}] ++ more)
+
+    def configs, do: {:ok, [fun("clear", :clear, []), fun("guarded", :clear, check_permission: {:role, [:admin, "a"]}),
+      fun("count", :count, response_type: :stream, request_info: true), fun("odd", :"a\`b\\u202ec", [])]}
+  end
+  """)
+  File.write!("Elixir.Desk.beam", beam); Code.prepend_path(File.cwd!())`;
+  let gateway, admin;
+
+  async function choose(name) {
+    await at("tab-calls").click();
+    await at("list").getByRole("button", { name: new RegExp(`^${name}`) }).click();
+  }
+
+  before(async () => {
+    await (await run.beam("desk")).run(SERVICE);
+    admin = await freePort();
+    gateway = await run.gateway(`node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
+listen: {port: @PORT@}
+admin: {port: ${admin}}
+console: {enabled: true}
+control: {socket: ${run.dir}/desk.sock}
+sockets:
+  - {path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}
+  - {path: /tokens, auth: [{type: jwt, algorithm: HS256, secret: ${"k".repeat(32)}}], channels: [{topic: "api:*"}]}
+services: [{service: desk, nodes: [desk@127.0.0.1], module: Desk, function: configs}]`, { name: "developer" });
+    await httpGet(admin, "/functions.json"); // The gateway begins to ask for the @doc.
+    await page.goto(`http://127.0.0.1:${admin}/`);
+  });
+
+  it("shows a function's @doc and permission, but not to clients", async () => {
+    await choose("guarded");
+    await at("about").getByText("Clears").waitFor();
+    assert.match(await at("about").innerText(), /^Clears the <b>desk<\/b>\.\s+Permission: role admin or a$/);
+    await picture("about");
+    assert.match((await ctl(gateway, "flows")).out, /^desk +guarded .* role admin or a$/m);
+    assert.doesNotMatch((await httpGet(gateway.port, "/functions.json")).body, /admin|Clears/);
+  });
+
+  it("shows the first piece of a stream without its envelope", async () => {
+    await choose("count");
+    await at("send").click();
+    const card = at("cards").locator("article[data-state=ok]");
+    assert.equal(await card.locator("div > pre").innerText(), '"begun"');
+  });
+
+  it("keeps each function's totals when its rates have fallen to nothing", async () => {
+    const conn = await (await Conn.open(gateway)).join();
+    for (const type of ["guarded", "guarded", "odd"]) await conn.call(type, {}, { service: "desk" });
+    await conn.close();
+    await at("tab-live").click();
+    await page.reload(); // The rates begin anew.
+    const table = () => at("table-functions").innerText();
+    await eventually(async () => /desk · guarded\s+0\s+–\s+–\s+–/.test(await table()), "no rate is left");
+    assert.match(await table(), /desk · guarded\s+0\s+–\s+–\s+–\s+2\s+2\s+0\s+role admin or a\n/);
+    assert.match(await table(), /desk · odd\s+0\s+–\s+–\s+–\s+1\s+0\s+1\s+everybody on the channel\n/);
+    await picture("totals");
+  });
+
+  it("keeps a backtick in a finding's name, and spells out a change of the writing direction", async () => {
+    const finding = at("findings").locator("p", { hasText: "is missing" });
+    assert.ok((await finding.innerText()).includes(`Desk.${ODD.replace("\u202e", "\\u202e")}/0 of desk is missing`));
+    assert.equal(await finding.locator("code").count(), 0);
+  });
+
+  it("says why a connection is refused", async () => {
+    await choose("clear");
+    await at("socket").selectOption("/tokens");
+    await at("send").click();
+    await at("cards").getByText("not sent: connection refused: no token").waitFor();
+    await page.goto(`http://127.0.0.1:${gateway.port}/`);
+    await at("socket").selectOption("/tokens");
+    await at("join").click();
+    await at("status").getByText("no token was entered").waitFor();
+    await page.goto("about:blank");
+    await gateway.stop();
   });
 });
 

@@ -91,7 +91,7 @@ describe("what is shown", () => {
 
   it("flows: sorted, all versions, of one service", async () => {
     const lines = await table(["flows"]);
-    assert.match(lines[0], /^SERVICE +TYPE +VERSION +RESPONSE +STATE +NODES$/);
+    assert.match(lines[0], /^SERVICE +TYPE +VERSION +RESPONSE +STATE +NODES +PERMISSION$/);
     assert.deepEqual(lines.slice(1), [...lines.slice(1)].sort(), "sorted");
     assert.match(lines.find((l) => / get_user +0.9.0 /.test(l)), /disabled/);
     const rows = await json(["flows", "user_service"]);
