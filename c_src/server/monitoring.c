@@ -37,6 +37,9 @@ static void on_second(struct timer *t)
     server_update_health(s);
     if (s->admin)
         activity_sample(&s->monitoring.activity, &s->facts, s->timers.now_us - SECOND_US / 2);
+    /* Whoever pulls that often is changing code, and a stricter @spec is such a change. */
+    if (s->gateway && !s->closing)
+        gateway_renew_specs(s->gateway, s->live->pull.interval_ms * UINT64_C(1000) - SECOND_US / 2);
     heap_watch_sample(&s->monitoring.heap, &s->timers, edge_connections(s->edge));
     if (timer_arm_in(&s->timers, t, SECOND_US - s->timers.now_us % SECOND_US) != BG_OK)
         log_error("server", "no memory for a timer: the health checks run only on request", "");

@@ -139,6 +139,7 @@ void gateway_free(struct gateway *gw)
     release_exports(gw);
     function_times_free(gw->times);
     free(gw->spans);
+    buf_fini(&gw->cause);
     struct buf *const texts[] = {&gw->service, &gw->type, &gw->version, &gw->user, &gw->message, &gw->structs.found};
     for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
         buf_fini(texts[i]);

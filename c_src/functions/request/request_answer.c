@@ -42,9 +42,14 @@ static int explain_refusal(struct gateway *gw, struct slice result, int rc, stru
 
 static int push(const struct request *r, const struct response *resp, struct err *e)
 {
-    struct response typed;
+    struct response typed, explained;
     if (resp->error.ptr && is_on(r->gw->o.set.typed_errors))
         resp = with_type(r, resp, &typed);
+    if (resp->error.ptr && !resp->reason && request_cause(r)) {
+        explained = *resp;
+        explained.reason = request_cause(r);
+        resp = &explained;
+    }
     const struct client_ops *client = &r->gw->o.client;
     struct term_structs *structs = &r->gw->structs;
     struct slice request_id = request_text(r, r->request_id);
@@ -119,6 +124,7 @@ static void log_failed(struct request *r, const struct failure *f)
     r->result = (uint8_t)failure_rows[f->kind].class;
     request_log(r, f, failure_class(f->kind));
     request_count_failure(r, f);
+    request_keep_cause(r, f);
     if (r->gw->o.metrics->failures)
         request_keep_failure(r, f);
 }

@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "base/recent_failures.h"
+#include "functions/rules/api_code.h"
 #include "functions/rules/args.h"
 
 enum { SHAPE_MAX = 600 };
@@ -30,15 +31,35 @@ static struct slice node_of(const struct request *r, const struct failure *f)
     return r->fc && r->candidate_next > 0 ? call_node_now(r) : SLICE_LIT("");
 }
 
-void request_log_facts(struct log_line *line, const struct request *r, struct slice node)
+/* A refusal that the function has chosen needs no operator, so it has no `what`. */
+static const char *headline_of(const struct failure *f)
+{
+    return f->what ? f->what : f->answer == ANSWER_EXPECTED ? "function returned an error" : failure_rows[f->kind].text;
+}
+
+/* Returns what the gateway has found wrong with a request, without the client's values. */
+static struct slice complaint_of(const struct failure *f)
+{
+    if (f->reason.len || f->words)
+        return SLICE_NONE;
+    return f->kind == FAILURE_ARGUMENTS ? args_message_head(f->text) : f->kind == FAILURE_UNDECODED ? f->text : SLICE_NONE;
+}
+
+/* asked_service stands for that of the FunConfig, if none was found. */
+static void add_facts(struct log_line *line, const struct request *r, struct slice node, struct slice asked_service)
 {
     const struct session *who = request_session(r);
     const struct slice none = SLICE_LIT("");
     log_add(line, "request_id=%s user=%s conn=%u service=%s request_type=%s node=%s duration_ms=%.1f",
             log_text(json_unquoted(request_text(r, r->request_id))), log_text(who ? who->user_id : none),
-            who ? who->conn : 0, log_text(r->fc ? r->fc->service : none),
+            who ? who->conn : 0, log_text(r->fc ? r->fc->service : asked_service),
             log_text(json_unquoted(request_text(r, r->request_type))), log_text(node),
             (double)(r->gw->o.timers->now_us - r->since_us) / 1000);
+}
+
+void request_log_facts(struct log_line *line, const struct request *r, struct slice node)
+{
+    add_facts(line, r, node, SLICE_LIT(""));
 }
 
 /* The hook may be NULL. */
@@ -57,9 +78,9 @@ static void write_line(const struct request *r, const struct failure *f, enum lo
                        struct slice reason, uint64_t suppressed)
 {
     struct log_line line;
-    log_begin(&line, level, "request", f->what ? f->what : failure_rows[f->kind].text);
+    log_begin(&line, level, "request", headline_of(f));
     log_add(&line, "class=%s", class);
-    request_log_facts(&line, r, node_of(r, f));
+    add_facts(&line, r, node_of(r, f), f->service);
     if (f->argument.len)
         log_add(&line, "argument=%s", log_text(f->argument));
     exception_log(&line, f->reason);
@@ -94,11 +115,9 @@ static void put_shown_reason(const struct failure *f, struct buf *out)
 /* The text of an invalid request is the gateway's own, unless a function has given a reason. */
 void request_put_cause(const struct failure *f, bool brief, struct buf *out)
 {
-    struct slice detail = f->kind == FAILURE_ARGUMENTS   ? args_message_head(f->text)
-                          : f->kind == FAILURE_UNDECODED ? f->text
-                                                         : SLICE_NONE;
+    struct slice complaint = complaint_of(f);
     bool has_reason = f->reason.len || f->words;
-    buf_add_slice(out, detail.len && !has_reason ? detail : slice_str(f->what ? f->what : failure_rows[f->kind].text));
+    buf_add_slice(out, complaint.len ? complaint : slice_str(headline_of(f)));
     buf_puts(out, has_reason ? ": " : "");
     if (!brief || !exception_put(out, f->reason))
         put_shown_reason(f, out);
@@ -111,7 +130,9 @@ void request_keep_failure(const struct request *r, const struct failure *f)
     bool is_refusal = class == RESULT_INVALID || class == RESULT_DENIED || class == RESULT_RATE_LIMITED;
     struct buf text = {0};
     request_put_cause(f, false, &text);
-    const struct failure_texts texts = {.class = slice_str(request_result_name[class]),
+    bool is_typed = f->answer == ANSWER_EXPECTED && r->error.code != API_OK;
+    const char *name = is_typed ? api_code_name(r->error.code) : request_result_name[class];
+    const struct failure_texts texts = {.class = slice_str(name),
                                         .service = r->fc ? r->fc->service : f->service,
                                         .function = json_unquoted(request_text(r, r->request_type)),
                                         .node = node_of(r, f),
@@ -119,6 +140,28 @@ void request_keep_failure(const struct request *r, const struct failure *f)
                                         .reason = buf_slice(&text)};
     (is_refusal ? recent_refusal_add : recent_failure_add)(all, &texts);
     buf_fini(&text);
+}
+
+void request_keep_cause(const struct request *r, const struct failure *f)
+{
+    const struct session *who = request_session(r);
+    struct buf *text = &r->gw->cause;
+    if (!who || !who->is_operator)
+        return;
+    buf_reset(text);
+    buf_puts(text, f->what ? f->what : "");
+    buf_puts(text, f->what && (f->reason.len || f->words) ? ": " : "");
+    if (f->reason.len)
+        term_inspect(f->reason, text, INSPECT_MAX);
+    else if (f->words)
+        buf_puts(text, f->words);
+    buf_putc(text, '\0');
+    r->gw->cause_channel = buf_ok(text) && text->len > 1 ? r->channel : HANDLE_NONE;
+}
+
+const char *request_cause(const struct request *r)
+{
+    return r->channel != HANDLE_NONE && r->channel == r->gw->cause_channel ? (const char *)r->gw->cause.data : NULL;
 }
 
 void request_log(const struct request *r, const struct failure *f, const char *class)
@@ -129,6 +172,7 @@ void request_log(const struct request *r, const struct failure *f, const char *c
         return;
     buf_init(&text, 0);
     put_shown_reason(f, &text);
+    buf_add_slice(&text, complaint_of(f));
     write_line(r, f, f->what ? LOG_WARNING : LOG_INFO, class, buf_slice(&text), suppressed);
     buf_reset(&text);
     if (f->reason.len && log_enabled(LOG_DEBUG)) {

@@ -373,6 +373,8 @@ struct gateway {
     struct buf version;
     struct buf user;
     struct buf message;
+    struct buf cause;            /* why the request of an operator has last failed, with a zero byte */
+    handle_t cause_channel;      /* that request's channel */
     struct session hook_session; /* what request_session() gives for a request whose hook gave roles */
     struct slice hook_roles[HOOK_ROLES_MAX];
 };

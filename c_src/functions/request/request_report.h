@@ -11,6 +11,10 @@ void request_log(const struct request *r, const struct failure *f, const char *c
 void request_put_cause(const struct failure *f, bool brief, struct buf *out);
 /* Adds a request that fails of f to metrics.failures, and hides values as the log does above debug. */
 void request_keep_failure(const struct request *r, const struct failure *f);
+/* Keeps the cause with its values in place of the last one, if the request is an operator's. */
+void request_keep_cause(const struct request *r, const struct failure *f);
+/* Returns that text, or NULL if none is kept for this request. It lasts until the next failure. */
+const char *request_cause(const struct request *r);
 /* Logs that an answer of fc goes out without its after hook, at a bounded rate. r is NULL if no request waits for the
  * hook. The line has the shape of reason, or else the words. */
 void after_hook_log(struct fun_config *fc, const struct request *r, const char *words, struct slice reason);

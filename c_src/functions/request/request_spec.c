@@ -235,6 +235,14 @@ static enum spec_verdict ask_first(struct request *r, struct module_specs *m)
     return SPEC_FITS;
 }
 
+void gateway_renew_specs(struct gateway *gw, uint64_t age_us)
+{
+    struct module_specs *m;
+    for (size_t pos = 0; age_us < RENEW_US && (m = map_next(&gw->specs, &pos, NULL)) != NULL;)
+        if (m->digest && gw->o.timers->now_us - m->as_of_us > age_us && gw->o.call.node_up(gw->o.call.ctx, m->node))
+            (void)ask(m);
+}
+
 bool gateway_next_unchecked(const struct gateway *gw, size_t *pos, struct unchecked_module *out)
 {
     const struct module_specs *m;

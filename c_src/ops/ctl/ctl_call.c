@@ -9,15 +9,87 @@
 #include "base/text.h"
 #include "codec/json.h"
 #include "functions/request/response.h"
+#include "functions/rules/failure.h"
 #include "functions/services/executor.h"
 #include "ops/facts/facts.h"
 
-enum { ROLES_MOST = 64, TIMEOUT_MAX_MS = 86400000 };
+enum { SERVICES_SHOWN = 10, ROLES_MOST = 64, TIMEOUT_MAX_MS = 86400000 };
 
 static void put_member(struct buf *b, const char *key, struct slice text)
 {
     buf_printf(b, ",\"%s\":", key);
     json_put_text(b, text);
+}
+
+/* ---- why a function is not there ----------------------------------------------------------------------- */
+
+static bool put_refusal(const struct facts *f, struct slice service, struct slice type, struct buf *out)
+{
+    struct config_failed_entry e;
+    for (size_t pos = 0; config_failed_next(f->failed, &pos, &e);) {
+        if (slice_eq(e.service, service) && slice_eq(e.request_type, type)) {
+            buf_puts(out, "its FunConfig was refused: ");
+            ctl_put_reasons(&e, out);
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool put_pull_error(const struct facts *f, struct slice service, struct buf *out)
+{
+    struct config_puller_status s;
+    for (size_t pos = 0; config_puller_next(f->puller, &pos, &s);) {
+        if (slice_eq(s.config->service, service) && s.last_error[0]) {
+            buf_printf(out, "the service cannot be pulled: %s", s.last_error_in_full);
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_among(struct slice name, const struct slice *names, uint32_t count)
+{
+    while (count > 0 && !slice_eq(name, names[count - 1]))
+        count--;
+    return count > 0;
+}
+
+/* A typo may be in either name, and the client's text blames the function for both. */
+static void put_known_names(const struct facts *f, struct slice service, struct buf *out)
+{
+    struct slice others[SERVICES_SHOWN];
+    uint32_t count = 0;
+    const struct fun_config *fc;
+    for (size_t pos = 0; (fc = config_db_next(f->db, &pos)) != NULL;) {
+        if (slice_eq(fc->service, service)) {
+            buf_puts(out, "`beamgate ctl flows` shows the functions and versions of this service");
+            return;
+        }
+        if (count < SERVICES_SHOWN && !is_among(fc->service, others, count))
+            others[count++] = fc->service;
+    }
+    buf_printf(out, "no function has the service \"%.*s\"", (int)service.len, service.ptr);
+    for (uint32_t i = 0; i < count; i++)
+        buf_printf(out, "%s%.*s", i ? ", " : "; services with functions include ", (int)others[i].len, others[i].ptr);
+}
+
+/* Appends the cause of an error, unless its text has that already, as that of an exception has (E-201). */
+static void put_reason(const struct ctl_job *job, const struct response *resp, struct buf *out)
+{
+    const struct facts *f = job->o->facts;
+    struct slice service = job->request.args[0], type = job->request.args[1];
+    const struct failure_row *row = &failure_rows[resp->failure];
+    bool is_bare = slice_is(resp->error, row->text);
+    bool is_of_hook = resp->failure == FAILURE_HOOK_CRASHED || resp->failure == FAILURE_HOOK_LOST;
+    bool is_unknown = resp->failure == FAILURE_UNSUPPORTED;
+    if (resp->reason && (is_bare || is_of_hook)) {
+        buf_puts(out, resp->reason);
+    } else if (is_unknown || (is_bare && resp->failure == FAILURE_UNAVAILABLE)) {
+        bool is_told = put_refusal(f, service, type, out) || put_pull_error(f, service, out);
+        if (!is_told && is_unknown)
+            put_known_names(f, service, out);
+    }
 }
 
 /* ---- what the pipeline says ---------------------------------------------------------------------------- */
@@ -30,11 +102,15 @@ static int on_response(void *owner, struct slice request_id, const struct respon
     size_t start = job->later.len;
     buf_puts(&job->later, "{\"row\":");
     int rc = response_put(&job->later, request_id, resp, structs, &e);
-    if (rc == BG_OK && resp->reason) {
+    struct buf reason = {0};
+    if (rc == BG_OK && resp->error.ptr)
+        put_reason(job, resp, &reason);
+    if (reason.len) {
         buf_truncate(&job->later, job->later.len - 1); /* The object is opened again. */
-        put_member(&job->later, "reason", slice_str(resp->reason));
+        put_member(&job->later, "reason", buf_slice(&reason));
         buf_putc(&job->later, '}');
     }
+    buf_fini(&reason);
     if (rc == BG_OK)
         buf_puts(&job->later, "}\n");
     else

@@ -50,6 +50,7 @@ defmodule Beamgate.Test.Gateway do
       log = Path.join(folder, "log")
       port = await_link(log, System.monotonic_time(:millisecond) + @start_timeout_ms)
       check_functions!(facts.control)
+      warn_of_other_services(log)
       GenServer.call(__MODULE__, {:serves, %{port: port, secret: facts.secret, log: log}})
     rescue
       error ->
@@ -164,6 +165,16 @@ defmodule Beamgate.Test.Gateway do
         Enum.map(command(control, "missing"), &missing/1)
 
     if problems != [], do: raise(Enum.join(["the gateway cannot serve all FunConfigs:\n" | problems], "\n  * ") <> "\n")
+    :ok
+  end
+
+  # Production serves such a FunConfig too, under the name that its file has.
+  @spec warn_of_other_services(Path.t()) :: :ok
+  defp warn_of_other_services(log) do
+    for line <- Log.lines(log, 0, ["a FunConfig names another service"]) do
+      IO.warn("the service #{line["service"]} has a FunConfig that names the service #{line["named"]}", [])
+    end
+
     :ok
   end
 

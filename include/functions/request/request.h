@@ -278,6 +278,9 @@ struct unchecked_module {
 };
 /* Walks those that have been called although their @spec should be checked: start with *pos = 0. False at the end. */
 bool gateway_next_unchecked(const struct gateway *gw, size_t *pos, struct unchecked_module *out);
+/* Asks the nodes again for the specs that are older than age_us. It does nothing for an age at which the next call asks
+ * by itself. */
+void gateway_renew_specs(struct gateway *gw, uint64_t age_us);
 /* What a stream is about, for people; the slices are borrowed until the loop turns. False on a stale tag. */
 struct stream_view {
     handle_t channel;

@@ -17,7 +17,7 @@ struct response {
     struct slice result_json; /* raw JSON; used when result_term is empty */
     struct slice result_term; /* an encoded term */
     struct slice nested_term; /* beside result_json, which is then a whole Response: the result in that one (E-146) */
-    const char *reason;       /* NULL, or why a permission was denied; only `beamgate ctl call` shows it */
+    const char *reason;       /* NULL, or the cause of the error; only `beamgate ctl call` shows it */
     struct blob *large;       /* borrowed; unless NULL its bytes are result_json, which can so be kept without a copy */
     bool async;
     bool has_more;

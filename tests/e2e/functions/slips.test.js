@@ -64,6 +64,55 @@ after(() => run?.stop());
 
 const lines = (pattern) => gateway.lines.filter((line) => pattern.test(line));
 
+it("ctl call prints the cause of each failure", async () => {
+  for (const [call, cause] of [
+    [["shop", "two", '{"id":"1"}'], /Service temporarily unavailable: .*:undef.*Shop.*two/],
+    [["shop", "item"], /Internal Server Error: result cannot be sent: .*Shop/],
+    [["shop", "triple"], /Unexpected execution result: .*\{:ok, 1, 2\}/],
+    [["shop", "audited"], /Unexpected execution result: .*\{:ok, 1, 2\}/],
+    [["refused", "pay"], /: its FunConfig was refused: .*unknown type :integer/],
+    [["raising", "any"], /: the service cannot be pulled: .*the database is away/],
+    [["users", "get_user"], /latest: no function has the service "users"; services with .*\buser\b/],
+    [["shop", "three"], /latest: `beamgate ctl flows` shows the functions/],
+    [["shop", "find"], /^beamgate ctl: not_found\n$/],
+  ]) {
+    const { code, err } = await ctl(gateway, "call", ...call);
+    assert.match(err, cause);
+    assert.equal(code, 1);
+  }
+});
+
+it("a client is told none of that", async () => {
+  const conn = await (await Conn.open(gateway)).join();
+  for (const type of ["two", "item", "triple", "audited"]) {
+    await ctl(gateway, "call", "shop", type);
+    const { push } = await conn.call(type, type === "two" ? { id: "1" } : {}, { service: "shop" });
+    assert.doesNotMatch(JSON.stringify(push), /reason|Shop|1, 2/);
+  }
+  await conn.close();
+});
+
+it("the log names a service that a client has misspelt, and an argument that is too many", async () => {
+  const text = `${BASE}services: [${entry("shop")}]`;
+  const quiet = await run.gateway(text, { name: "quiet" }); // The lines about refusals have one rate limit.
+  const conn = await (await Conn.open(quiet)).join();
+  await conn.call("one", {}, { service: "shpo", request_id: "typo" });
+  await conn.call("one", { id: "1", full: "a secret" }, { service: "shop", request_id: "extra" });
+  await conn.close();
+  assert.match(await quiet.waitLine(/request_id="typo"/), / service="shpo" request_type="one"/);
+  assert.match(await quiet.waitLine(/request_id="extra"/), / reason="extra arguments for \\"one\\""/);
+  await quiet.stop();
+});
+
+it("the console lists a function's own error under its code", async () => {
+  const conn = await (await Conn.open(gateway)).join();
+  await conn.call("find", {}, { service: "shop", request_id: "own" });
+  await conn.close();
+  const { refused } = JSON.parse((await httpGet(admin, "/failures.json")).body);
+  const row = refused.find((it) => it.request_id === "own");
+  assert.deepEqual([row.class, row.reason], ["not_found", "function returned an error: {:error, :not_found}"]);
+});
+
 it("ctl pull names the FunConfigs that it refuses, and fails", async () => {
   const { code, out } = await ctl(gateway, "pull", "refused");
   assert.match(out, /^refused: 0 functions; refused pay \(.*"amount": unknown type :integer; use one of .*:num /);
@@ -125,6 +174,17 @@ it("the log of a supporter that raises points to the command that has the messag
 it("health writes a missing function as Elixir does, and ctl missing waits for the node's answer", async () => {
   assert.deepEqual((await ctl(gateway, "--json", "missing")).json.map((row) => row.function), ["Elixir.Shop:two/1"]);
   assert.match((await ctl(gateway, "health")).out, /The function Shop\.two\/1 of shop is missing/);
+});
+
+it("with frequent pulls, a @spec is read again without a call, so that the first after recompile has it", async () => {
+  const eager = await run.gateway(`${BASE}pull: {interval_ms: 1000}\nservices: [${entry("shop")}]`, { name: "eager" });
+  assert.equal((await ctl(eager, "call", "shop", "one", '{"id":"1"}')).code, 0);
+  const module = await app.run('hd(for {m, _} <- :code.all_loaded(), "#{m}" =~ "beamgate_docs_code", do: m)');
+  const STAMP = `{${module}, :stamp, 1}`;
+  assert.equal(await app.run(`:erlang.trace_pattern(${STAMP}, true, [:call_count])`), "1");
+  const count = () => app.run(`elem(:erlang.trace_info(${STAMP}, :call_count), 1)`);
+  await eventually(async () => (await count()) > 0, "the node is asked");
+  await eager.stop();
 });
 
 it("health names a wrong cookie at once", async () => {

@@ -19,7 +19,8 @@ const { block, blocks, fill, output, read, start, write } = require("../support/
 const { JSON_STAND_IN, dependency } = require("../support/mix_project");
 const { demoEnv } = require("../support/demo");
 
-const { BINARY, ROOT, Run, TIMED, atLast, eventually, freePort, httpGet, linesOf, newestDefaults, within } = harness;
+const { BINARY, ROOT, Run, TIMED, atLast, eventually, freePort, httpGet, linesOf, newestDefaults, sleep, within } =
+  harness;
 const REAL = Boolean(process.env.PHOENIX_APP);
 const PRODUCTION = {
   POD_IP: "127.0.0.1",
@@ -138,6 +139,17 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
     const line = command("beamgate ctl call users delete_user");
     assert.deepEqual(JSON.parse(await soon(line, 0)), { deleted: "1" });
     assert.match(await soon(line.replace(/ --roles.*/, ""), 1), /Permission denied: .*roles: admin/);
+  });
+
+  it("applies a stricter @spec after recompile", async () => {
+    const line = command("beamgate ctl call users delete_user").replace('"1"', '""');
+    await output(start(run, line));
+    edit({ "def delete": "@spec delete(:all | :none) :: {:ok, map()}\ndef delete" });
+    await recompile();
+    if (TIMED) await sleep(1900); // The very first call must get the new rule.
+    if (TIMED) assert.equal((await start(run, line).exited).code, 1);
+    assert.match(await soon(line, 1), /argument "id"/);
+    edit({ "@spec delete(:all | :none) :: {:ok, map()}\n": "" });
   });
 
   it("passes its ExUnit tests, which fail without the permission and with a slip in it", async () => {

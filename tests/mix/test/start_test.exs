@@ -38,6 +38,11 @@ defmodule StartTest do
     assert refusal([fun("echo", :echo, @value), fun("echo", :taken, [])]) =~ "Shop.taken serves in place of Shop.echo"
   end
 
+  test "a service that its FunConfigs name otherwise gives a warning" do
+    printed = ExUnit.CaptureIO.capture_io(:stderr, fn -> start!(services: [shops: Shop]) end)
+    assert printed =~ "the service shops has a FunConfig that names the service shop"
+  end
+
   test "a supporter that raises or returns something else fails the start" do
     assert_raise RuntimeError, "the shelf is empty", fn -> start!(services: [shop: {Shop, :crash, []}]) end
 
