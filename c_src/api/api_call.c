@@ -3,7 +3,8 @@
  *
  * A call lives while it has a client or a run. The pipeline's callbacks only note what has come and put the call into
  * api->ready. Writing, cancelling and freeing happen from there before the loop waits again, so never below the
- * pipeline. When the client leaves the run is cancelled, unless it was answered with 202 or has an Idempotency-Key.
+ * pipeline. When the client leaves the run is cancelled, unless it has an Idempotency-Key. After a 202 the pipeline
+ * sees to the request alone.
  */
 #include "api_internal.h"
 
@@ -251,8 +252,10 @@ static void on_gone(void *ctx, uint64_t tag, struct slice unsent)
 {
     (void)tag;
     (void)unsent;
-    forget_client(ctx);
-    api_call_send(ctx);
+    struct api_call *c = ctx;
+    executor_note_unanswered(api_of(c)->o.executor, c->run, UNANSWERED_LEFT);
+    forget_client(c);
+    api_call_send(c);
 }
 
 static void on_writable(void *ctx)
@@ -357,7 +360,11 @@ static void on_timer(struct timer *t)
     static const char late[] = "\"Connect-Timeout-Ms is over\"";
     if (api_call_has_ended(c))
         return;
-    if (!c->deadline_us || c->deadline_us > api_of(c)->o.timers->now_us) {
+    bool is_late = c->deadline_us && c->deadline_us <= api_of(c)->o.timers->now_us;
+    bool has_had_items = c->format->item && c->items > 0;
+    if (is_late && !has_had_items)
+        executor_note_unanswered(api_of(c)->o.executor, c->run, UNANSWERED_DEADLINE);
+    if (!is_late) {
         if (c->is_stream)
             buf_puts(&c->out, ":\n\n");
         arm_timer(c);
@@ -500,7 +507,9 @@ static void flush_call(struct api_call *c)
         send_outcome(c, outcome);
     else if (c->client != HANDLE_NONE && c->out.len)
         send_items(c);
-    if (c->client == HANDLE_NONE && !goes_on && (!c->key.name || c->state == CALL_REPLAYING))
+    if (goes_on)
+        executor_detach(api_of(c)->o.executor, c->run);
+    if (c->client == HANDLE_NONE && (!c->key.name || c->state == CALL_REPLAYING))
         call_free(c);
 }
 

@@ -87,6 +87,11 @@ uint64_t outcome_patience_us(const struct outcomes *o)
     return 3 * (o ? o->step_us : OUTCOME_STEP_US) / 2;
 }
 
+uint64_t outcome_push_timeout_us(const struct outcomes *o)
+{
+    return 5 * (o ? o->step_us : OUTCOME_STEP_US);
+}
+
 uint64_t outcome_window_us(const struct outcomes *o)
 {
     return (OUTCOME_STEPS - 1) * o->step_us + o->timers->now_us % o->step_us;

@@ -112,18 +112,16 @@ static void on_line_ended(const struct line_owner *owner)
     struct phoenix *px = owner->ctx;
     struct phoenix_socket *s = socket_by_handle(px, owner->socket);
     if (s)
-        s->in_flight -= owner->count;
-    gate_release(px->gate, owner->asker, px->timers->now_us);
+        s->in_flight--;
 }
 
-/* E-012: requests in order go on, and count for their socket and their asker until the last of them has ended. */
+/* Requests that go on without the channel count for its socket until they end (E-012, E-216). */
 static void end_requests(struct channel *ch)
 {
     struct phoenix *px = ch->socket->px;
     const struct line_owner owner = {
         .ended = on_line_ended, .ctx = px, .socket = ch->socket->process, .topic = topic_of(ch)};
-    if (gateway_channel_left(px->gateway, &ch->waiting, &owner) > 0)
-        gate_hold(ch->waiting.asker);
+    (void)gateway_channel_left(px->gateway, &ch->waiting, &owner);
     gateway_channel_closed(px->gateway, &ch->waiting);
 }
 
@@ -593,6 +591,26 @@ static bool ops_is_behind(void *ctx, handle_t channel)
     return unsent >= BEHIND_BYTES || unsent >= t->shared->o.max_buffered_bytes / 2;
 }
 
+/* Below this mark one more frame of any size fits (E-013). Streams wait earlier, and so leave room for results. */
+static bool ops_is_full(void *ctx, handle_t channel)
+{
+    const struct channel *ch = channel_by_handle(ctx, channel);
+    const struct transport *t = ch ? ch->socket->transport : NULL;
+    return t && t->out && transport_unsent(t) >= t->shared->o.max_buffered_bytes / 2;
+}
+
+static void ops_hold(void *ctx, struct asker *a)
+{
+    (void)ctx;
+    gate_hold(a);
+}
+
+static void ops_release(void *ctx, struct asker *a)
+{
+    struct phoenix *px = ctx;
+    gate_release(px->gate, a, px->timers->now_us);
+}
+
 struct client_ops phoenix_client_ops(struct phoenix *px)
 {
     return (struct client_ops){.ctx = px,
@@ -602,5 +620,8 @@ struct client_ops phoenix_client_ops(struct phoenix *px)
                                .push_form = ops_push_form,
                                .push_packed = ops_push_packed,
                                .reply = ops_reply,
-                               .is_behind = ops_is_behind};
+                               .is_behind = ops_is_behind,
+                               .is_full = ops_is_full,
+                               .hold = ops_hold,
+                               .release = ops_release};
 }

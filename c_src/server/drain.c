@@ -24,7 +24,10 @@ static void leave_when_idle(struct timer *t)
 {
     enum { LOOK_US = 50000, LEAVING_US = 2000000 };
     struct server *s = container_of(t, struct server, leave_timer);
-    bool busy = executor_count(s->executor) > 0 || gateway_has_lines(s->gateway) || (s->otlp && !otlp_finish(s->otlp));
+    bool has_requests = executor_count(s->executor) > 0 || gateway_has_lines(s->gateway);
+    bool busy = has_requests || (s->otlp && !otlp_finish(s->otlp));
+    if (!has_requests) /* Nothing waits for their places any more. */
+        gateway_cancel_abandoned(s->gateway);
     uint32_t abandoned = remote_calls_abandoned(s->calls);
     busy = busy || (abandoned > 0 && s->timers.now_us + LEAVING_US < s->drain_timer.deadline_us);
     if (busy && timer_arm_in(&s->timers, t, LOOK_US) == BG_OK)

@@ -503,7 +503,7 @@ static int start_gateway(struct server *s, struct err *e)
     o.limiter = s->limiter;
     o.limits = &s->limits;
     o.call = remote_calls_request_ops(s->calls, client_call_way(s), false);
-    o.keep_lines = call_way(s) != CALL_SPAWN;
+    o.calls_run_on = call_way(s) != CALL_SPAWN;
     o.stream_call = remote_calls_request_ops(s->calls, call_way(s) == CALL_ERPC ? CALL_ERPC_STREAM : call_way(s), true);
     s->executor = executor_new(s->processes, &s->timers, edge_client_ops(s->edge));
     if (s->executor)

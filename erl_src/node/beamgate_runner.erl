@@ -25,6 +25,7 @@
 -define(ANSWER_OVERHEAD, 24).
 -define(ONE_BY_ONE_US, 250).
 -define(TURNS, 4).
+-define(LONG_QUEUE, 256).
 
 -record(runner, {gateway :: pid(), tag :: tag()}).
 
@@ -107,8 +108,13 @@ add(R, Answers, Bytes, Tag, Encoded) ->
 -spec let_others_run() -> term().
 let_others_run() ->
     Few = erlang:system_info(schedulers_online),
-    _ = ready() > 0 andalso (ready() =< Few orelse get(turns) > 0) andalso yield(),
+    _ = ready() > 0 andalso (ready() =< Few orelse get(turns) > 0) andalso give_way(ready()),
     put(turns, case ready() =< Few of true -> ?TURNS; false -> max(get(turns) - 1, 0) end).
+
+%% A turn behind a long run queue can take seconds, in which the runner would start no call and send no answer.
+-spec give_way(Ready :: non_neg_integer()) -> term().
+give_way(Ready) when Ready > ?LONG_QUEUE -> receive after 1 -> ok end;
+give_way(_) -> yield().
 
 ready() -> statistics(total_run_queue_lengths).
 

@@ -14,8 +14,10 @@
 enum common_kind {
     COMMON_REQUESTS,      /* requests in flight */
     COMMON_REQUEST_BYTES, /* the memory that they keep */
-    COMMON_PLACES,        /* places for requests that run beside their channel */
+    COMMON_PLACES,        /* places for async and none requests, which run beside their channel */
     COMMON_QUEUE,         /* requests that wait for such a place */
+    COMMON_STREAM_PLACES, /* the same two for streams */
+    COMMON_STREAM_QUEUE,
     COMMON_MESSAGE_BYTES, /* unfinished messages */
     COMMON_KINDS
 };
@@ -31,14 +33,14 @@ struct waiting;
 /* Embedded in what stands for the user or the address; outlives whatever he holds. */
 struct asker {
     uint64_t id;             /* who he is, the same when he comes again */
-    struct waiting *waiting; /* his requests that wait for a place; NULL: there are none */
+    struct waiting *waiting; /* his requests in each queue that has some; NULL: there are none */
     uint32_t held[COMMON_KINDS];
     bool is_user;
     bool published; /* the other workers know of its requests in flight */
     uint16_t network; /* short hash of the network that it last came from; 0 for a verified user */
 };
 
-_Static_assert(sizeof(struct asker) <= 40, "there may be one per connection, which may take 3 KB in all");
+_Static_assert(sizeof(struct asker) <= 48, "there may be one per connection, which may take 3 KB in all");
 
 /* One who holds nothing. id: the hash of his name or address, 0 for all who have none. is_user: he has been verified,
  * and is no address. */

@@ -102,6 +102,8 @@ void outcome_add_anonymous(const struct outcomes *o);
 uint64_t outcome_late_us(const struct outcomes *o);
 /* Returns how long a client must have waited for its leaving to count as OUTCOME_ABANDONED. o may be NULL. */
 uint64_t outcome_patience_us(const struct outcomes *o);
+/* Returns how long phoenix.js waits for a reply. o may be NULL. */
+uint64_t outcome_push_timeout_us(const struct outcomes *o);
 
 enum { OUTCOME_MANY_CLIENTS = 10, OUTCOME_CLIENTS_MAX = 1000 };
 

@@ -21,7 +21,7 @@ defmodule Trouble do
   defp turn?(count, percent), do: rem(:atomics.add_get(count, 1, percent), 100) < percent
 
   @functions ~w(plain raises exits tuple slow hooked guarded limited finds spread
-                hangs flaky pending)
+                hangs late flaky pending)
 
   def offer(service), do: unless_broken(service, {:ok, Enum.map(@functions, &config(service, &1))})
 

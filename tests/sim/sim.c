@@ -211,7 +211,7 @@ static void world_init(struct sim *s, uint64_t seed)
     s->o.metrics = &s->metrics;
     s->o.call = sim_call_ops(s);
     s->o.stream_call = sim_stream_call_ops(s);
-    s->o.keep_lines = s->way != WAY_SPAWN;
+    s->o.calls_run_on = s->way != WAY_SPAWN;
     s->o.set.max_stream_backlog_bytes = 1024 * 1024;
     s->o.client = sim_client_ops(s);
     s->o.stream = sim_stream_ops(s);
@@ -328,7 +328,8 @@ static void event_reading(struct sim *s)
     if (!c)
         return;
     c->behind = sim_chance(s, 40);
-    sim_trace(s, "client %u %s", (unsigned)(c - s->client), c->behind ? "falls behind" : "has read all");
+    c->full = c->behind && sim_chance(s, 50);
+    sim_trace(s, "client %u %s", (unsigned)(c - s->client), c->full ? "is full" : c->behind ? "falls behind" : "has read all");
 }
 
 /* As the edge does it: the client gets what it has asked for, and nothing new is taken from it. */
@@ -369,11 +370,14 @@ static void end_by_time(struct sim *s)
     for (uint32_t i = 0; i < SIM_NODES; i++)
         s->cluster.link[i].busy = false;
     for (uint32_t i = 0; i < SIM_CLIENTS; i++)
-        s->client[i].behind = false;
-    for (uint32_t round = 0; gateway_in_flight(s->gw) > 0; round++) {
+        s->client[i].behind = s->client[i].full = false;
+    for (uint32_t round = 0; gateway_in_flight(s->gw) + s->metrics.value[METRIC_REQUESTS_ABANDONED] > 0; round++) {
         sim_rule(s, round < ROUNDS_MAX, "%u requests have no end", gateway_in_flight(s->gw));
         s->step++;
         timers_run(&s->timers, s->timers.now_us + 400000000, 0);
+        for (uint32_t i = 0; round == 200 && i < SIM_NODES; i++) /* Acknowledged calls wait for a silent node. */
+            if (s->cluster.link[i].up)
+                sim_node_down(s, i);
         oracle_step(s);
         for (uint32_t i = 0; i < s->streams; i++) /* not by chance: an old one must come to its turn too */
             if (s->stream[i].open)

@@ -5,6 +5,7 @@
  *   sim_runner.c   the process that runs batches of calls on a node
  *   sim_client.c   channels that come, leave and read slowly
  *   sim_oracle.c   what may be answered to a request, and what must hold after every event
+ *   sim_life.c     that an acknowledged call runs, and that limits count what runs
  *   sim_told.c     telemetry handlers and traces, and what they may be told
  *   sim_load.c     functions, requests, answers and stream messages, valid and not
  *   sim_groups.c   another world: relay groups on several gateways
@@ -73,7 +74,20 @@ struct sim_call {
 /* A word of a stream's producer. */
 enum sim_word { WORD_RESULT, WORD_LAST, WORD_COMPLETE, WORD_ERROR, WORD_UNSENDABLE, WORD_COUNT };
 
+/* What sim_life.c knows of a request. */
+struct sim_life {
+    bool is_promised;   /* an async or none call whose client has had its reply, until it ends */
+    bool has_no_nodes;  /* whether its function had none then */
+    bool wants_retry;   /* whether its last run has failed in a way that `retry` repeats */
+    uint32_t reply_step;
+    uint32_t most_runs; /* by its `retry` */
+    uint32_t runs;
+    uint32_t outages;   /* sim.outages at its reply */
+    uint32_t abandoned; /* the step in which it was last seen running for nobody */
+};
+
 struct sim_request {
+    struct sim_life life;
     uint32_t number; /* from 1: request id and ref are made of it */
     uint32_t client;
     handle_t channel;
@@ -137,6 +151,8 @@ struct sim_client {
     bool gone;                 /* takes nothing any more; its end is yet to be told to the gateway */
     uint32_t frames_until_gone; /* 0: stays */
     bool behind;               /* it has much to read */
+    bool full;                 /* so much that results wait */
+    uint32_t holds;            /* of its asker, by the gateway */
     size_t room;               /* bytes that one frame may have; 0: no bound */
     struct session session;
     struct slice roles[SIM_ROLES];
@@ -214,6 +230,10 @@ struct sim {
     uint32_t configs;
     struct buf term; /* the term under way */
     uint64_t answered_ok, answered_error;
+    uint32_t outages;       /* times that a call has found no node, no function or no memory */
+    uint32_t outage_step;   /* the step of the last */
+    bool lacks_module;      /* whether a node has said so, which the gateway remembers */
+    uint64_t invalid_before; /* requests that were invalid before this step */
 
     struct telemetry telemetry;
     bool told_all; /* every event is wanted, from the first to the last */
@@ -307,6 +327,14 @@ void oracle_nothing_left(struct sim *s);
 void oracle_quiet(struct sim *s);
 /* How many requests on the client's channel with in_order have not had their reply. */
 uint32_t oracle_unreplied_in_order(const struct sim *s, const struct sim_client *c);
+
+/* sim_life.c: the client has had a reply that accepts the request. */
+void life_acknowledged(struct sim *s, struct sim_request *q, const struct fun_config *fc, uint32_t nodes);
+/* A call has found no node, no function or no memory, which may end an acknowledged one. */
+void life_outage(struct sim *s);
+void life_call_ended(struct sim *s, const struct sim_call *call, enum call_outcome outcome, struct slice value);
+/* What must hold between two events, once the requests in flight have their stamps. */
+void life_step(struct sim *s);
 
 /* sim_groups.c: a run of its own, in an empty world. */
 void sim_groups_run(struct sim *s);

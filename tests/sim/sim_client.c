@@ -4,6 +4,7 @@
  */
 #include <stdlib.h>
 
+#include "base/text.h"
 #include "sim.h"
 
 static struct sim_client *client_of(struct sim *s, handle_t channel)
@@ -14,10 +15,11 @@ static struct sim_client *client_of(struct sim *s, handle_t channel)
     return c->channel && c->handle == channel && !c->gone ? c : NULL;
 }
 
+/* As at the edge, a channel has its session until its end has been told. */
 static const struct session *op_session(void *ctx, handle_t channel)
 {
-    struct sim_client *c = client_of(ctx, channel);
-    return c ? &c->session : NULL;
+    struct sim_client *c = &((struct sim *)ctx)->client[handle_index(channel)];
+    return c->channel && c->handle == channel ? &c->session : NULL;
 }
 
 static struct buf *op_push_begin(void *ctx, handle_t channel)
@@ -57,6 +59,8 @@ static void op_push_end(void *ctx, handle_t channel, bool keep)
         oracle_client_gone(s, c);
         return;
     }
+    bool is_result = slice_begins(buf_slice(&c->push), SLICE_LIT("{\"error\":null,\"async\":false"));
+    sim_rule(s, !is_result || !c->full, "a result for a client that is full (E-013)");
     oracle_push(s, c, buf_slice(&c->push), !keep);
     frame_taken(s, c);
 }
@@ -76,6 +80,25 @@ static bool op_is_behind(void *ctx, handle_t channel)
 {
     const struct sim_client *c = client_of(ctx, channel);
     return c && c->behind;
+}
+
+static bool op_is_full(void *ctx, handle_t channel)
+{
+    const struct sim_client *c = client_of(ctx, channel);
+    return c && c->full;
+}
+
+static void op_hold(void *ctx, struct asker *a)
+{
+    (void)ctx;
+    container_of(a, struct sim_client, asker)->holds++;
+}
+
+static void op_release(void *ctx, struct asker *a)
+{
+    struct sim_client *c = container_of(a, struct sim_client, asker);
+    sim_rule(ctx, c->holds > 0, "an asker is let go that was not held");
+    c->holds--;
 }
 
 static void *pack(const struct push_form *form, struct slice text)
@@ -105,7 +128,8 @@ struct client_ops sim_client_ops(struct sim *s)
 {
     return (struct client_ops){.ctx = s, .session = op_session, .push_begin = op_push_begin, .push_end = op_push_end,
                                .reply = op_reply, .is_behind = op_is_behind, .push_form = op_push_form,
-                               .push_packed = op_push_packed};
+                               .push_packed = op_push_packed, .is_full = op_is_full, .hold = op_hold,
+                               .release = op_release};
 }
 
 void sim_job_end(struct sim *s)
@@ -150,7 +174,7 @@ void sim_client_join(struct sim *s, uint32_t client)
     c->channel->waiting.asker = &c->asker;
     c->channel->waiting.of_socket = &c->of_socket;
     c->handle = handle_make(client, ++c->generation);
-    c->gone = c->behind = false;
+    c->gone = c->behind = c->full = false;
     c->frames_until_gone = sim_chance(s, 15) ? 1 + sim_random(s, 12) : 0;
     c->room = rooms[sim_random(s, ARRAY_SIZE(rooms))];
     c->roles[0] = SLICE_LIT("admin");
@@ -167,11 +191,6 @@ void sim_client_join(struct sim *s, uint32_t client)
               c->rules.require_verified_user_id, c->rules.in_order, c->room, c->frames_until_gone);
 }
 
-static void on_line_ended(const struct line_owner *owner)
-{
-    (void)owner; /* The askers of the simulator last for ever. */
-}
-
 /* As the edge does it: from then on the channel's handle finds nothing. */
 void sim_client_leave(struct sim *s, uint32_t client)
 {
@@ -179,10 +198,10 @@ void sim_client_leave(struct sim *s, uint32_t client)
     if (!c->channel)
         return;
     sim_trace(s, "client %u leaves", client);
-    const struct line_owner owner = {.ended = on_line_ended};
-    uint32_t owed = s->o.keep_lines && !c->gone ? oracle_unreplied_in_order(s, c) : 0;
+    const struct line_owner owner = {0};
+    uint32_t owed = s->o.calls_run_on && !c->gone ? oracle_unreplied_in_order(s, c) : 0;
     uint32_t kept = gateway_channel_left(s->gw, &c->channel->waiting, &owner);
-    sim_rule(s, kept == owed, "%u requests in order outlive their channel, and %u should (E-012)", kept, owed);
+    sim_rule(s, kept >= owed, "%u requests outlive their channel, and %u in order should (E-012)", kept, owed);
     c->of_socket -= kept;
     c->gone = c->closing = true;
     oracle_client_gone(s, c);
@@ -204,6 +223,7 @@ struct sim_client *sim_client_pick(struct sim *s)
 void sim_clients_fini(struct sim *s)
 {
     for (uint32_t i = 0; i < SIM_CLIENTS; i++) {
+        sim_rule(s, s->client[i].holds == 0, "the asker of client %u is still held", i);
         free(s->client[i].channel);
         s->client[i].channel = NULL;
         buf_fini(&s->client[i].push);

@@ -163,10 +163,14 @@ static struct buf *begin(struct sim *s, const struct call_ops *real, struct slic
     sim_rule(s, !s->opened, "a call was begun inside another");
     const struct dist_link *l = cluster_link(&s->cluster, node);
     *why = sim_chance(s, 40) ? CALL_CONNECTING : CALL_NODEDOWN;
-    if (!l)
+    if (!l) {
+        life_outage(s);
         return NULL;
+    }
     struct buf *out = s->way == WAY_OWN ? own_begin(s, l, nargs, why)
                                         : real->begin(real->ctx, node, module, function, nargs, why);
+    if (!out && *why != CALL_BUSY)
+        life_outage(s);
     if (out) {
         s->opened = call_new(s, l->node, asks_of(function));
         s->opened->nargs = nargs;
@@ -200,6 +204,7 @@ static void on_done(void *owner, uint64_t tag, enum call_outcome outcome, struct
     call->not_run = outcome == CALL_BUSY;
     sim_rule(s, !call->not_run || !call->arrived, "a call that its runner has is said not to have run (E-188)");
     oracle_call_ended(s, call, outcome);
+    life_call_ended(s, call, outcome, value);
     struct sim_request *before = s->current;
     s->current = call->q;
     call->done(call->owner, call->tag, outcome, value);
@@ -244,10 +249,12 @@ static handle_t op_commit(void *ctx, uint64_t timeout_us, call_done_fn *done, vo
     call->batched = s->way == WAY_BATCH && call->handle != HANDLE_NONE && !call->spawned;
     sim_trace(s, "  call %u to %s: %s, %llu ms%s", call->index, node_names[call->node], names[call->asks],
               (unsigned long long)timeout_us / 1000, call->spawned ? ", spawned" : call->batched ? ", batched" : "");
-    if (call->handle == HANDLE_NONE)
+    if (call->handle == HANDLE_NONE) {
         call->state = CALL_CANCELLED;
-    else
+        life_outage(s);
+    } else {
         oracle_call_begun(s, call);
+    }
     return call->handle;
 }
 

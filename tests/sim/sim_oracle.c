@@ -18,11 +18,13 @@
  *
  * On a channel with in_order nothing is done for a request before all earlier ones have had their reply (E-012).
  * Those without a reply outlive the channel and keep their order, unless calls are made by SPAWN_REQUEST.
+ * sim_life.c has what holds for acknowledged calls, and for those that run for nobody.
  */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "c_src/functions/request/request_large.h"
+#include "c_src/functions/request/request_queue.h"
 #include "functions/rules/breaker.h"
 #include "sim.h"
 
@@ -292,6 +294,13 @@ static void check_reply(struct sim *s, const struct sim_request *q, const char *
     oracle_told_reply(s, q, ok);
 }
 
+static void note_promise(struct sim *s, struct sim_request *q, const struct sim_client *c)
+{
+    list_each (r, const struct request, in_channel, &c->channel->waiting.head)
+        if (request_by_raw(s, request_text(r, r->ref)) == q)
+            life_acknowledged(s, q, r->fc, r->candidate_count);
+}
+
 void oracle_reply(struct sim *s, struct sim_client *c, struct slice ref, const char *status, struct slice response)
 {
     sim_trace(s, "  reply to client %u, ref %.*s: %s %.*s", (unsigned)(c - s->client), (int)ref.len, ref.ptr, status,
@@ -312,6 +321,8 @@ void oracle_reply(struct sim *s, struct sim_client *c, struct slice ref, const c
         last_frame(s, q, !q->refused);
     else if (none)
         q->over = true;
+    if (none || (q->acked && q->type == RESPONSE_ASYNC))
+        note_promise(s, q, c);
 }
 
 uint32_t oracle_unreplied_in_order(const struct sim *s, const struct sim_client *c)
@@ -361,7 +372,7 @@ void oracle_call_begun(struct sim *s, const struct sim_call *call)
     ((struct sim_call *)(uintptr_t)call)->q = q;
     const struct sim_client *c = &s->client[q->client];
     rule_frame(s, q, q->type == RESPONSE_NONE || !q->over, "a call after its last frame");
-    rule_frame(s, q, !c->closing || c->handle != q->channel, "a call for a client that is leaving");
+    rule_frame(s, q, !c->closing || c->handle != q->channel || q->life.is_promised, "a call for a client that is leaving");
     rule_frame(s, q, call->asks != ASKS_MAIN || q->type == RESPONSE_SYNC || q->replied || q->lost,
                "a call before its dispatch");
     rule_frame(s, q, !has_to_wait(s, q), "its call overtakes an earlier request (E-012)");
@@ -456,13 +467,13 @@ static void check_record(struct sim *s, const struct request *r, bool gone)
     q->calls_open = 0;
     if (!gone)
         rule_frame(s, q, !q->over || q->type == RESPONSE_NONE, "in flight after its last frame");
-    bool queued = list_linked(&r->share.in_queue);
+    bool queued = list_linked(&r->in_queue);
     bool pause = timer_armed(&r->timer) && !request_has_stream(r) && !queued; /* there it is the end of the wait */
     bool streaming = request_is(r, REQUEST_STREAMING);
-    q->in_line = r->progress.stage == STAGE_CONFIG;
+    q->in_line = r->progress.stage <= STAGE_CONFIG;
     if (q->in_line && q->raw_id)
         q->type = load_type_of(s, q); /* what counts is the store when its turn comes */
-    if (q->in_line && !q->lost && !has_to_wait(s, q))
+    if (request_is(r, REQUEST_IN_LINE) && !q->lost && !has_to_wait(s, q))
         rule_frame(s, q, timer_armed(&r->timer) && r->timer.deadline_us <= s->timers.now_us + 1, "it waits for nobody");
     bool backlog = r->backlog && (r->stream.has_timed_out || streaming);
     bool converts = large_is_converting(r);
@@ -508,7 +519,7 @@ static uint32_t check_lines(struct sim *s)
             const struct request *r = container_of(it, struct request, in_channel);
             const struct sim_request *q = request_by_raw(s, request_text(r, r->ref));
             check_record(s, r, true);
-            rule_frame(s, q, q->number > before && (!held_up || r->progress.stage == STAGE_CONFIG), "it overtakes in its line (E-012)");
+            rule_frame(s, q, q->number > before && (!held_up || request_is(r, REQUEST_IN_LINE)), "it overtakes in its line (E-012)");
             rule_frame(s, q, !request_has_stream(r), "a stream runs for nobody");
             before = q->number;
             held_up = held_up || !r->progress.is_acknowledged;
@@ -524,6 +535,8 @@ static void check_calls(struct sim *s)
         struct sim_call *call = s->call[i];
         if (call->state != CALL_OPEN || !call->q || (call->asks == ASKS_AFTER && call->q->stamp != s->step))
             continue; /* a hook may end its work after the client has left */
+        if (call->q->life.abandoned == s->step)
+            continue;
         rule_frame(s, call->q, call->q->stamp == s->step, "a call outlives its request");
         rule_frame(s, call->q, ++call->q->calls_open == 1, "two calls at a time");
     }
@@ -547,7 +560,9 @@ static void check_owed(struct sim *s)
 static void check_shares(struct sim *s)
 {
     struct gateway *gw = s->gw;
-    const struct common *const things[] = {&gw->in_flight, &gw->kept, &gw->places, &gw->queue};
+    const struct common *const things[] = {&gw->in_flight, &gw->kept, &gw->pools[POOL_ASYNC].places,
+                                           &gw->pools[POOL_ASYNC].room, &gw->pools[POOL_STREAM].places,
+                                           &gw->pools[POOL_STREAM].room};
     for (size_t i = 0; i < ARRAY_SIZE(things); i++) {
         size_t held = gw->others.held[things[i]->kind];
         for (uint32_t c = 0; c < SIM_CLIENTS; c++)
@@ -560,14 +575,14 @@ static void check_shares(struct sim *s)
              gw->after_alone.used);
     for (uint32_t c = 0; c < SIM_CLIENTS; c++) {
         const struct asker *a = &s->client[c].asker;
-        const struct waiting *w = a->waiting;
-        sim_rule(s, (w != NULL) == (a->held[COMMON_QUEUE] > 0), "client %u waits for nothing, or nowhere", c);
-        if (!w)
-            continue;
-        sim_rule(s, list_empty(&w->requests) != list_linked(&w->turn),
-                 "client %u waits and has no turn, or has one for nothing", c);
-        sim_rule(s, list_empty(&w->requests) || !asker_fits(a, &gw->places, 1),
-                 "client %u waits although there is a place", c);
+        bool waits = a->held[COMMON_QUEUE] + a->held[COMMON_STREAM_QUEUE] > 0;
+        sim_rule(s, (a->waiting != NULL) == waits, "client %u waits for nothing, or nowhere", c);
+        for (const struct pool *p = gw->pools; p < gw->pools + POOL_KINDS; p++) {
+            bool has_turn = queue_has_asker(&p->queue, a);
+            sim_rule(s, !has_turn || a->held[p->room.kind] > 0, "client %u has a turn for nothing", c);
+            sim_rule(s, !has_turn || !asker_fits(a, &p->places, 1) || gw->is_ending,
+                     "client %u waits although there is a place", c);
+        }
     }
 }
 
@@ -590,6 +605,7 @@ void oracle_step(struct sim *s)
     uint32_t in_flight = check_lines(s);
     for (uint32_t i = 0; i < SIM_CLIENTS; i++)
         in_flight += check_client(s, &s->client[i]);
+    life_step(s);
     check_calls(s);
     check_owed(s);
     check_shares(s);
@@ -611,8 +627,10 @@ void oracle_nothing_left(struct sim *s)
 {
     const struct gateway *gw = s->gw;
     sim_rule(s, gateway_in_flight(gw) == 0, "%u requests are left in flight", gateway_in_flight(gw));
-    sim_rule(s, gw->in_flight.used + gw->kept.used + gw->places.used + gw->queue.used == 0,
-             "what all share is not given back");
+    size_t used = gw->in_flight.used + gw->kept.used;
+    for (const struct pool *p = gw->pools; p < gw->pools + POOL_KINDS; p++)
+        used += p->places.used + p->room.used;
+    sim_rule(s, used == 0, "what all share is not given back");
     sim_rule(s, s->streams_open == 0, "%u streams are left open", s->streams_open);
 }
 

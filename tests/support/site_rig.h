@@ -30,6 +30,7 @@ struct flow {
     unsigned clients;       /* so many clients make all visits, at a site of any size; 0: each visit has its own */
     unsigned node;          /* the number of their node, from 1; 0: the first two in turn */
     unsigned takes, leaves; /* times of the answer or the crash, and of the client's leaving */
+    unsigned in_line;       /* seconds that a call waits for earlier ones of its channel */
     unsigned status;
     unsigned event_every, crash_every;
     const char *header; /* a line of a page's request */
@@ -39,6 +40,8 @@ struct flow {
     enum attempt_kind kind;
     enum outcome how;
     bool anonymous, breaks_off, uploads, on_cowboy, behind_proxy, navigates, saves, gets_errors, shares_frames, insists;
+    bool runs_on;      /* whether a call goes on after its client has left */
+    bool has_deadline; /* whether that client gets 504 instead */
 };
 
 struct visit {
@@ -136,21 +139,28 @@ static inline bool page(struct visit *v)
 static inline bool call(struct visit *v)
 {
     const struct flow *f = v->flow;
-    if (v->age != f->takes && !is_time(v, f->leaves))
+    bool is_over = v->age == f->takes;
+    if (!is_over && (f->runs_on || !is_time(v, f->leaves)))
         return true;
     struct slice node = slice_str(site.nodes[v->node].at.name);
     struct fun_config fc = {.service = SLICE_LIT("shop"), .nodes = &node, .nodes_count = 1};
-    struct request r = {
-        .gw = &site.gateway, .asker = &v->asker, .tries.was_sent = f->how != OUTCOME_REFUSED, .candidate_count = 1};
+    struct request_list channel = {0};
+    struct request r = {.gw = &site.gateway, .asker = &v->asker, .waiting = &channel, .candidate_count = 1};
+    r.tries.was_sent = f->how != OUTCOME_REFUSED;
     if (f->name) {
         fc.request_type = slice_str(f->name);
         r.fc = &fc;
     }
-    r.result = v->age == f->takes ? RESULT_OK : RESULT_DROPPED;
-    if (f->how != OUTCOME_OK && v->age == f->takes)
+    r.since_us = site.server.timers.now_us - (uint64_t)f->in_line * SITE_SECOND_US;
+    request_note_turn(&r);
+    r.since_us = site.server.timers.now_us - (uint64_t)f->leaves * SITE_SECOND_US;
+    if (f->leaves && v->age >= f->leaves)
+        request_note_unanswered(&r, f->has_deadline ? UNANSWERED_DEADLINE : UNANSWERED_LEFT);
+    r.result = is_over ? RESULT_OK : RESULT_DROPPED;
+    if (f->how != OUTCOME_OK && is_over)
         request_count_failure(&r, &f->failure);
     else
-        request_count_end(&r, (uint64_t)v->age * SITE_SECOND_US);
+        request_count_end(&r);
     return false;
 }
 
@@ -361,6 +371,7 @@ static inline void site_begin(void)
     site.config.applications_count = 1;
     site.guests.show = client_show;
     site.gateway.o.metrics = &s->metrics;
+    site.gateway.o.timers = &s->timers;
     site.edge.phoenix = (struct phoenix){.metrics = &s->metrics, .guests = &site.guests};
     site.edge.phoenix.processes = process_table_new(&site.self, NULL, &s->metrics, 1 << 20);
     site.health = health_new(&(struct health_options){&s->timers, &s->metrics, &site.findings, 1, 0, run_checks, s});

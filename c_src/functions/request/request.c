@@ -32,6 +32,7 @@
 #include "request_native.h"
 #include "request_nodes.h"
 #include "request_order.h"
+#include "request_pace.h"
 #include "request_report.h"
 #include "request_result.h"
 #include "request_share.h"
@@ -100,14 +101,14 @@ struct gateway *gateway_new(const struct gateway_options *o)
     slots_init(&gw->requests, GATEWAY_IN_FLIGHT_MAX);
     gw->in_flight = (struct common){COMMON_REQUESTS, o->set.max_in_flight, 0};
     gw->kept = (struct common){COMMON_REQUEST_BYTES, o->set.max_kept_bytes, 0};
-    gw->places = (struct common){COMMON_PLACES, o->set.async_limit, 0};
-    gw->queue = (struct common){COMMON_QUEUE, o->set.async_queue, 0};
+    share_init(gw);
     asker_init(&gw->others, 0, false);
-    list_init(&gw->turns);
     list_init(&gw->spare.in_channel);
-    list_init(&gw->spare.share.in_queue);
+    list_init(&gw->spare.in_queue);
     list_init(&gw->spare.waits);
     list_init(&gw->lines);
+    request_list_init(&gw->abandoned);
+    pace_init(gw);
     list_init(&gw->for_link);
     gw->link_timer.fn = on_link_late;
     backlogs_init(gw);
@@ -124,6 +125,7 @@ void gateway_free(struct gateway *gw)
     (void)gateway_lines_end(gw);
     requests_free(gw);
     large_fini(gw);
+    pace_fini(gw);
     after_hooks_forget(gw);
     lasting_fini(&gw->after_alone);
     timer_disarm(gw->o.timers, &gw->link_timer);
@@ -168,7 +170,7 @@ const struct function_times *gateway_times(const struct gateway *gw)
 
 uint32_t gateway_in_flight(const struct gateway *gw)
 {
-    return gw->requests.count;
+    return gw->requests.count - gw->abandoned.count;
 }
 
 /* -- stages ------------------------------------------------------------------------------------- */
@@ -209,6 +211,17 @@ static bool names_stream(const struct request *r)
            config_db_find(gw->o.db, raw_text(f.service, &gw->service), raw_text(f.request_type, &gw->type),
                           config_db_client_version(gw->o.db, raw_text(f.version, &gw->version)), &fc) == CONFIG_FOUND &&
            fc->response_type == RESPONSE_STREAM;
+}
+
+/* E-013: no call is begun whose result would only have to wait. */
+static enum step stage_client(struct request *r, struct asked *a, struct failure *f)
+{
+    (void)a;
+    (void)f;
+    if (!pace_wait(r, resume))
+        return STEP_NEXT;
+    request_enter(r, REQUEST_HELD_BACK);
+    return STEP_WAITS;
 }
 
 /* E-030..E-034. */
@@ -434,6 +447,7 @@ static enum step stage_call(struct request *r, struct asked *a, struct failure *
 }
 
 static enum step (*const stages[STAGES])(struct request *r, struct asked *a, struct failure *f) = {
+    [STAGE_CLIENT] = stage_client,
     [STAGE_CONFIG] = stage_config,
     [STAGE_NODES] = stage_nodes,
     [STAGE_BEFORE_HOOK] = stage_before_hook,
@@ -464,6 +478,11 @@ static void advance(struct request *r, struct asked *a, enum step step, struct f
 /* The client has left: nobody is there to be answered. */
 static void request_drop(struct request *r)
 {
+    static const struct failure lost = {.what = "an acknowledged call is given up", .words = "no memory"};
+    if (request_is_promised(r) && !r->tries.is_running && !r->gw->is_ending) {
+        metric_inc(r->gw->o.metrics, METRIC_REQUESTS_ACKNOWLEDGED_LOST);
+        request_log(r, &lost, NULL);
+    }
     r->result = RESULT_DROPPED;
     request_finish(r);
 }
@@ -497,6 +516,8 @@ static void resume(struct request *r, const struct failure *failed)
         finish_failure(r, &internal);
     } else {
         if (request_is(r, REQUEST_IN_LINE))
+            request_note_turn(r);
+        if (!request_is(r, REQUEST_CHECKING))
             request_enter(r, REQUEST_CHECKING);
         request_recall(r, who, &a);
         advance(r, &a, STEP_NEXT, &f);
@@ -591,10 +612,30 @@ void gateway_channel_closed(struct gateway *gw, struct request_list *waiting)
     share_queue_run(gw);
 }
 
+/* E-216: a function that runs goes on without the gateway, but one that waits for a place or a retry is lost. */
+static void report_acknowledged(struct gateway *gw)
+{
+    uint32_t lost = 0, running = 0;
+    const struct request *r;
+    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;) {
+        if (request_is_promised(r) && r->tries.is_running)
+            running++;
+        else if (request_is_promised(r))
+            lost++;
+    }
+    metric_add(gw->o.metrics, METRIC_REQUESTS_ACKNOWLEDGED_LOST, lost);
+    if (lost + running > 0)
+        log_warning("request", "the gateway stops before acknowledged calls have ended",
+                    "lost=%u still_running=%u hint=\"to give them more time, raise drain.timeout_ms\"", lost, running);
+}
+
 uint32_t gateway_lines_end(struct gateway *gw)
 {
     uint32_t dropped = 0;
-    gw->o.keep_lines = false;
+    if (!gw->is_ending)
+        report_acknowledged(gw);
+    gw->is_ending = true;
+    gateway_cancel_abandoned(gw);
     while (gateway_has_lines(gw)) {
         struct line *line = container_of(gw->lines.next, struct line, all);
         dropped += line->waiting.count;
@@ -613,7 +654,7 @@ bool gateway_stream_stop(struct request_list *waiting, struct slice request_id)
     list_each_safe(it, next, &waiting->head)
     {
         struct request *r = container_of(it, struct request, in_channel);
-        bool in_line = r->order != ORDER_NONE && !r->stream.was_stopped;
+        bool in_line = (r->order != ORDER_NONE || request_is(r, REQUEST_HELD_BACK)) && !r->stream.was_stopped;
         if ((!request_has_stream(r) && !in_line) || !slice_eq(request_text(r, r->request_id), request_id))
             continue;
         if (request_has_stream(r)) {

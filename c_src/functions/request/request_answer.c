@@ -4,7 +4,8 @@
  *
  * Before that the service may have a say, one question at a time: after_execute may return another Response (E-044),
  * and then structs are encoded (E-231). Meanwhile the answer is held in the request, and counts in the share of who
- * asks. So is a large one while another thread converts it. Any other goes straight into the client's output.
+ * asks. So is a large one while another thread converts it, and any result while its client has too much to read
+ * (E-013). Any other goes straight into the client's output.
  */
 #include "request_answer.h"
 
@@ -12,6 +13,7 @@
 #include "request_held.h"
 #include "request_large.h"
 #include "request_lifecycle.h"
+#include "request_pace.h"
 #include "request_report.h"
 #include "request_share.h"
 #include "request_state.h"
@@ -136,8 +138,12 @@ static void finish_unkept(struct request *r)
     static const struct failure unkept = {.kind = FAILURE_INTERNAL,
                                           .what = "result cannot be kept while the service is asked about it",
                                           .words = "no memory"};
+    static const struct failure unread = {.kind = FAILURE_INTERNAL,
+                                          .what = "result cannot wait for a client that reads slowly",
+                                          .words = "its client has its share of requests.max_kept_bytes"};
+    bool is_for_client = list_linked(&r->waits);
     request_cancel_call(r);
-    finish_failure(r, &unkept);
+    finish_failure(r, is_for_client ? &unread : &unkept);
 }
 
 void answer_hold(struct request *r, enum held_kind kind, struct slice bytes)
@@ -156,13 +162,24 @@ static void hold_response(struct request *r, const struct response *resp)
 
 static go_on_fn send_held;
 
-/* Ends the request and returns true, unless the result waits for its conversion or for the texts of its structs. */
+/* E-013. What has been converted is sent in any case. */
+static bool waits_for_client(struct request *r, const struct response *resp)
+{
+    if (resp->error.ptr || large_is_converting(r) || !pace_wait(r, send_held))
+        return false;
+    r->gw->structs.known = false;
+    return true;
+}
+
+/* Ends the request and returns true, unless the result waits for its client, its conversion or the texts of its structs. */
 static bool send_last(struct request *r, const struct response *resp)
 {
     struct response failed;
     struct err e;
     e.text[0] = '\0'; /* the rest need not be cleared for each request */
-    bool heard = answer_is_heard(r) || (resp->error.ptr && !r->tries.was_sent && r->waiting->hears_refusals);
+    bool heard = answer_is_heard(r) || (resp->error.ptr && !r->tries.was_sent && r->waiting->withholds_ack);
+    if (heard && waits_for_client(r, resp))
+        return false;
     int rc = heard ? request_push(r, resp, &e) : BG_OK;
     if (rc == PUSH_LATER) {
         r->go_on = send_held;

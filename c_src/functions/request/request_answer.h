@@ -27,10 +27,4 @@ void finish_detailed(struct request *r, const struct failure *f, struct slice re
 /* Answers a request that was not run at all: an error push, and a reply with status error (E-003, E-007, E-008). */
 void finish_not_run(struct request *r, struct failure f);
 
-/* After none has been dispatched nobody listens (E-137). */
-static inline bool answer_is_heard(const struct request *r)
-{
-    return !r->progress.is_acknowledged || r->fc->response_type != RESPONSE_NONE;
-}
-
 #endif

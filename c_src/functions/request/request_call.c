@@ -14,6 +14,7 @@
 #include "request_choice.h"
 #include "request_error.h"
 #include "request_held.h"
+#include "request_lifecycle.h"
 #include "request_link.h"
 #include "request_nodes.h"
 #include "request_report.h"
@@ -26,10 +27,12 @@
 enum {
     BACKOFF_FIRST_MS = 100, /* E-192 with its want: the pause grows from round to round */
     BACKOFF_MAX_MS = 5000,
+    CROWDED_PAUSE_US = 250 * 1000,
     STARTING_US = 60 * 1000 * 1000 /* what a node that comes up may take to have its functions */
 };
 
 static void call_next(struct request *r, const struct failure *last);
+static timer_fn on_pause_over;
 
 /* -- results ----------------------------------------------------------------------------------- */
 
@@ -67,6 +70,7 @@ static bool retry_later(struct request *r)
         tell_retry(r, pause_us / 1000);
     r->tries.round++;
     metric_inc(r->gw->o.metrics, METRIC_CALLS_RETRIED);
+    r->timer.fn = on_pause_over;
     return timer_arm_in(r->gw->o.timers, &r->timer, pause_us) == BG_OK;
 }
 
@@ -89,7 +93,7 @@ static void finish_exhausted(struct request *r, const struct failure *last, stru
 static bool is_nowhere(const struct request *r)
 {
     uint64_t now = r->gw->o.timers->now_us;
-    if (r->tries.lacking < r->candidate_count || r->candidate_count == 0)
+    if (r->tries.this_round.lacking < r->candidate_count || r->candidate_count == 0)
         return false;
     if (r->fc->lacked_since_us == 0)
         r->fc->lacked_since_us = now;
@@ -265,6 +269,16 @@ static void on_error_known(struct request *r, const struct failure *f)
     buf_fini(&value);
 }
 
+/* Notes what the end of a call says about its node and its function. */
+static void measure(const struct request *r, enum call_outcome outcome, struct slice value)
+{
+    report(r, outcome);
+    uint32_t took_us = (uint32_t)(r->gw->o.timers->now_us - r->tries.called_us); /* Calls take under an hour. */
+    function_times_call(r->gw->times, r->fc, call_node_now(r), took_us)->failures += outcome != CALL_RETURN;
+    struct term_reader result = term_reader(value);
+    node_selector_note_call(r->fc, outcome == CALL_RETURN && !term_read_tagged_of(&result, "error", 2), took_us);
+}
+
 /* The owner and tag of a call are the gateway and the request's handle. */
 static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
@@ -272,21 +286,26 @@ static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, s
     if (!r)
         return;
     r->call = HANDLE_NONE;
+    r->tries.is_running = false;
+    if (request_is(r, REQUEST_ABANDONED)) {
+        measure(r, outcome, value);
+        request_end_abandoned(r);
+        return;
+    }
     if (r->traced)
         trace_result(r, call_node_now(r), outcome, value);
     if (r->span)
         span_returned(r, outcome == CALL_RETURN ? NULL : failure_class(outcomes[outcome].kind));
-    report(r, outcome);
-    uint32_t took_us = (uint32_t)(r->gw->o.timers->now_us - r->tries.called_us); /* Calls take under an hour. */
-    function_times_call(r->gw->times, r->fc, call_node_now(r), took_us)->failures += outcome != CALL_RETURN;
-    struct term_reader result = term_reader(value);
-    node_selector_note_call(r->fc, outcome == CALL_RETURN && !term_read_tagged_of(&result, "error", 2), took_us);
+    measure(r, outcome, value);
     bool ran = may_have_run(r, outcome, value);
     r->tries.may_have_run = r->tries.may_have_run || ran;
+    r->tries.this_round.has_run = r->tries.this_round.has_run || ran;
+    if (outcome == CALL_BUSY)
+        r->tries.this_round.is_crowded = true;
     if (ran)
         r->fc->lacked_since_us = 0;
     else if (outcome == CALL_EXIT)
-        r->tries.lacking++;
+        r->tries.this_round.lacking++;
     if (is_on(r->gw->o.set.typed_errors) && (outcome == CALL_RETURN || outcome == CALL_EXIT))
         call_ended(r, outcome == CALL_RETURN ? ERROR_RETURNED : ERROR_RAISED, value);
     else if (outcome == CALL_RETURN)
@@ -302,6 +321,8 @@ static void forget_arguments(struct request *r)
 {
     if (r->args.cap <= REQUEST_KEEP_BYTES || r->candidate_next < r->candidate_count || round_left(r))
         return;
+    if (r->progress.is_acknowledged && !request_has_stream(r)) /* Its node may turn out to have no room for it. */
+        return;
     buf_shrink(&r->args, REQUEST_KEEP_BYTES);
     share_weigh(r);
 }
@@ -315,7 +336,11 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
     enum call_outcome why;
     if (call->node_closed && call->node_closed(call->ctx, node))
         return false;
-    if (!breaker_allows(r->gw->breakers, node) || (request_has_stream(r) && !stream_calling(r)))
+    if (!breaker_allows(r->gw->breakers, node)) {
+        r->tries.this_round.is_crowded = true;
+        return false;
+    }
+    if (request_has_stream(r) && !stream_calling(r))
         return false;
     struct buf *out = NULL;
     if (r->span)
@@ -326,7 +351,9 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
     if (!out) {
         *coming = *coming || why == CALL_CONNECTING;
         if (why == CALL_ABSENT)
-            r->tries.lacking++;
+            r->tries.this_round.lacking++;
+        else if (why == CALL_BUSY || (why == CALL_CONNECTING && call->node_up(call->ctx, node)))
+            r->tries.this_round.is_crowded = true;
         return false;
     }
     buf_add_slice(out, buf_slice(&r->args));
@@ -334,7 +361,7 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
     r->call = call->commit(call->ctx, (uint64_t)timeout_ms * 1000, on_call_done, r->gw, r->self);
     if (r->call == HANDLE_NONE)
         return false;
-    r->tries.was_sent = true;
+    r->tries.was_sent = r->tries.is_running = true;
     if (r->span)
         span_called(r);
     r->tries.called_us = r->gw->o.timers->now_us;
@@ -346,8 +373,27 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
 static void call_again(struct request *r, const struct failure *last)
 {
     r->candidate_next = 0;
-    r->tries.lacking = 0;
+    r->tries.this_round = (struct round_state){0};
     call_next(r, last);
+}
+
+static void on_crowded_pause_over(struct timer *t)
+{
+    struct request *r = container_of(t, struct request, timer);
+    nodes_prefer_ready(r);
+    call_again(r, NULL);
+}
+
+/* E-216: repeats the round after a pause, if only a lack of room has kept a call from running that must run. */
+static bool wait_for_room(struct request *r)
+{
+    static const struct failure waits = {.what = "an acknowledged call waits for its node",
+                                         .words = "the node is connected, but takes no call"};
+    if (!r->tries.this_round.is_crowded || r->tries.this_round.has_run || !request_must_run(r))
+        return false;
+    request_log(r, &waits, NULL);
+    r->timer.fn = on_crowded_pause_over;
+    return timer_arm_in(r->gw->o.timers, &r->timer, CROWDED_PAUSE_US) == BG_OK;
 }
 
 /* S-206: lets the request begin again if none of its nodes is left, and another offers the function. tried is the
@@ -356,7 +402,7 @@ static bool begin_again(struct request *r, uint32_t tried)
 {
     if (!choice_is_in_doubt(r) || !choice_is_outdated(r, tried) || !request_may_restart(r))
         return false;
-    r->tries.lacking = 0;
+    r->tries.this_round = (struct round_state){0};
     request_restart(r);
     r->go_on(r, NULL);
     return true;
@@ -423,8 +469,9 @@ static void call_next(struct request *r, const struct failure *last)
     }
     if (begin_again(r, 0))
         return;
-    if (!coming || r->tries.may_have_run || !link_wait(r))
-        round_failed(r, last ? last : r->tries.lacking ? &outcomes[CALL_ABSENT] : &nobody);
+    bool waits = (coming && !r->tries.may_have_run && link_wait(r)) || wait_for_room(r);
+    if (!waits)
+        round_failed(r, last ? last : r->tries.this_round.lacking ? &outcomes[CALL_ABSENT] : &nobody);
     else if (last)
         request_log(r, last, NULL);
 }
@@ -449,8 +496,6 @@ void call_begin(struct request *r)
     request_enter(r, REQUEST_CALLING);
     if (r->fc->response_type == RESPONSE_STREAM)
         stream_begin(r);
-    else
-        r->timer.fn = on_pause_over;
     if (r->since_us != r->gw->o.timers->now_us) /* Its node may have begun to stop while it waited. */
         nodes_prefer_ready(r);
     call_next(r, NULL);

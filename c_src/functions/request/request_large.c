@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #include "base/blob.h"
+#include "request_pace.h"
 #include "request_structs.h"
 
 struct large {
@@ -129,6 +130,21 @@ static void run_next(struct gateway *gw)
     gw->o.large.offload(gw->o.large.ctx, &gw->converting->offloaded);
 }
 
+static void leave_job(struct request *r);
+
+/* E-013: a result whose client has become full meanwhile is not converted now, but waits for the client. */
+static void put_off_for_full_clients(struct gateway *gw)
+{
+    while (!list_empty(&gw->conversions)) {
+        struct request *r = container_of(gw->conversions.next, struct conversion, queue)->request;
+        if (r->held.kind != HELD_RESULT || !pace_is_full(r))
+            return;
+        if (!pace_wait(r, r->go_on))
+            return;
+        leave_job(r);
+    }
+}
+
 static void on_converted(struct offloaded *offloaded)
 {
     struct conversion *c = container_of(offloaded, struct conversion, offloaded);
@@ -141,6 +157,7 @@ static void on_converted(struct offloaded *offloaded)
     if (!gw)
         return;
     gw->converting = NULL;
+    put_off_for_full_clients(gw);
     run_next(gw);
 }
 

@@ -35,7 +35,7 @@ static struct request *pool_take(struct gateway *gw)
     if (!r)
         return NULL;
     list_init(&r->in_channel);
-    list_init(&r->share.in_queue);
+    list_init(&r->in_queue);
     list_init(&r->waits);
     r->gw = gw;
     return r;
@@ -88,6 +88,7 @@ struct request *request_take(struct gateway *gw, handle_t channel, struct reques
     r->link_until_us = 0;
     r->result = RESULT_DROPPED;
     r->failed = false;
+    r->verdict = VERDICT_NONE;
     r->span = 0;
     r->traced = 0;
     r->error = (struct error_type){0};
@@ -115,7 +116,7 @@ static void count_end(const struct request *r)
         metric_inc(gw->o.metrics, METRIC_REQUESTS_ERROR);
     uint64_t took_us = gw->o.timers->now_us - r->since_us;
     function_times_request(gw->times, r->fc, r->result, took_us);
-    request_count_end(r, took_us);
+    request_count_end(r);
     if (took_us >= log_requests_from_us)
         request_log_ended(r);
 }
@@ -129,28 +130,33 @@ void request_cancel_call(struct request *r)
     r->call = HANDLE_NONE;
 }
 
-void request_finish(struct request *r)
+/* Ends all that is there for the client. */
+static void end_for_client(struct request *r)
 {
     struct gateway *gw = r->gw;
-    struct line *line = line_of(r);
     count_end(r);
     if (r->span)
         span_end(r);
     if (r->traced)
         trace_end(r);
     timer_disarm(gw->o.timers, &r->timer);
-    /* A stream may end, and a client leave, while a call is on its way. */
-    request_cancel_call(r);
     link_release(r);
     if (r->order != ORDER_NONE)
         order_leave(r);
-    share_leave(r);
     if (request_has_stream(r)) {
         gw->o.stream.close(gw->o.stream.ctx, r->stream.process);
+        r->stream = (struct request_stream){0};
         backlog_forget(r);
     }
     if (answer_is_held(r))
         held_forget(r);
+}
+
+/* Gives back its places and its record. */
+static void release(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    share_leave(r);
     if (r->share.place != PLACE_NONE || r->share.has_started)
         share_release(r); /* the last to tell of it: what it bears is needed until here */
     fun_config_unref(r->fc);
@@ -165,10 +171,50 @@ void request_finish(struct request *r)
     slots_remove(&gw->requests, r->self);
     r->self = HANDLE_NONE;
     pool_give(gw, r);
+}
+
+/* E-217: limits count what runs on the nodes, whether somebody waits for it or not. */
+static void abandon(struct request *r)
+{
+    request_enter(r, REQUEST_ABANDONED);
+    asker_hold(r->gw, r->asker);
+    buf_shrink(&r->args, REQUEST_KEEP_BYTES);
+    share_abandon(r);
+}
+
+void request_finish(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    struct line *line = line_of(r);
+    end_for_client(r);
+    if (r->tries.is_running && gw->o.calls_run_on && !gw->is_ending) {
+        abandon(r);
+    } else {
+        request_cancel_call(r);
+        release(r);
+    }
     if (line)
-        line_release(gw, line);
-    if (!list_empty(&gw->turns))
+        line_request_ended(gw, line);
+    if (share_has_queued(gw))
         share_queue_run(gw); /* may start other requests: the record is out of the way by now */
+}
+
+void request_end_abandoned(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    struct asker *asker = r->asker;
+    release(r);
+    asker_let_go(gw, asker);
+    share_queue_run(gw);
+}
+
+void gateway_cancel_abandoned(struct gateway *gw)
+{
+    while (!list_empty(&gw->abandoned.head)) {
+        struct request *r = container_of(gw->abandoned.head.next, struct request, in_channel);
+        request_cancel_call(r);
+        request_end_abandoned(r);
+    }
 }
 
 void requests_free(struct gateway *gw)

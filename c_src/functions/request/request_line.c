@@ -1,7 +1,8 @@
 /*
- * request_line.c: requests in order go on after their channel has ended, as they do in the library, where they are in
- * the mailbox of the channel's process by then (E-012). They move to a list that the gateway owns, and request_order.c
- * treats that list like any other. Their frames go to the channel's handle, which finds nobody.
+ * request_line.c: requests that go on after their channel has ended. Acknowledged calls do, since their client relies
+ * on them (E-216). So do requests in order, as in the library, where they are in the mailbox of the channel's process
+ * by then (E-012). They move to a list that the gateway owns, and request_order.c treats that list like any other.
+ * Their frames go to the channel's handle, which finds nobody.
  *
  * They keep their asker, so they count against the same limits as before. The line's own memory counts too.
  */
@@ -46,41 +47,71 @@ static struct line *line_new(const struct session *who)
     return line;
 }
 
-/* The last request of the list, if it has not had its reply. Such requests are the end of the list. */
-static struct request *last_in_order(const struct request_list *waiting)
+static bool outlives_channel(const struct request *r)
 {
-    if (list_empty(&waiting->head)) {
-        return NULL;
+    bool owes_reply_in_order = r->order != ORDER_NONE && r->gw->o.calls_run_on;
+    return owes_reply_in_order || request_is_promised(r);
+}
+
+static const struct request *first_to_outlive(const struct request_list *waiting)
+{
+    list_each (r, const struct request, in_channel, &waiting->head) {
+        if (outlives_channel(r)) {
+            return r;
+        }
     }
-    struct request *r = container_of(waiting->head.prev, struct request, in_channel);
-    return r->order == ORDER_NONE ? NULL : r;
+    return NULL;
+}
+
+/* Returns whether one of them is in order. */
+static bool take_over(struct line *line, struct request_list *waiting)
+{
+    struct list *it, *next;
+    bool has_order = false;
+    list_each_safe (it, next, &waiting->head) {
+        struct request *r = container_of(it, struct request, in_channel);
+        if (!outlives_channel(r)) {
+            continue;
+        }
+        list_remove(&r->in_channel);
+        list_append(&line->waiting.head, &r->in_channel);
+        r->waiting = &line->waiting;
+        line->waiting.count++;
+        waiting->count--;
+        has_order = has_order || r->order != ORDER_NONE;
+    }
+    return has_order;
 }
 
 uint32_t gateway_channel_left(struct gateway *gw, struct request_list *waiting, const struct line_owner *owner)
 {
-    struct request *r = gw->o.keep_lines ? last_in_order(waiting) : NULL;
+    gateway_note_unanswered(waiting, UNANSWERED_LEFT);
+    const struct request *r = gw->is_ending ? NULL : first_to_outlive(waiting);
     const struct session *who = r ? gw->o.client.session(gw->o.client.ctx, r->channel) : NULL;
     struct line *line = who ? line_new(who) : NULL;
     if (!line) {
         return 0;
     }
     line->owner = *owner;
-    line->owner.asker = waiting->asker;
-    line->waiting.asker = r->asker;
-    for (; r; r = last_in_order(waiting)) {
-        list_remove(&r->in_channel);
-        list_append(line->waiting.head.next, &r->in_channel); /* before the first */
-        r->waiting = &line->waiting;
-        line->waiting.count++;
-        waiting->count--;
-    }
-    line->owner.count = line->unfinished = line->waiting.count;
-    list_append(&gw->lines, &line->all);
-    order_line_begins(gw, line, owner->topic);
     line->owner.topic = SLICE_NONE;
+    line->waiting.asker = r->asker;
+    if (take_over(line, waiting)) {
+        order_line_begins(gw, line, owner->topic);
+    }
+    line->unfinished = line->waiting.count;
+    list_append(&gw->lines, &line->all);
+    asker_hold(gw, line->waiting.asker);
     asker_take(line->waiting.asker, &gw->kept, line->bytes);
     gw->o.metrics->value[METRIC_REQUESTS_KEPT_BYTES] = gw->kept.used;
     return line->unfinished;
+}
+
+void line_request_ended(struct gateway *gw, struct line *line)
+{
+    if (line->owner.ended) {
+        line->owner.ended(&line->owner);
+    }
+    line_release(gw, line);
 }
 
 void line_release(struct gateway *gw, struct line *line)
@@ -91,7 +122,7 @@ void line_release(struct gateway *gw, struct line *line)
     asker_give(line->waiting.asker, &gw->kept, line->bytes);
     gw->o.metrics->value[METRIC_REQUESTS_KEPT_BYTES] = gw->kept.used;
     list_remove(&line->all);
-    line->owner.ended(&line->owner);
+    asker_let_go(gw, line->waiting.asker);
     free(line);
 }
 

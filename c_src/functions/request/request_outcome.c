@@ -15,7 +15,8 @@ static void count(const struct request *r, uint64_t client, enum outcome how, co
     outcome_add(all, &a, fc ? OUTCOME_OK : how, reason);
     if (!fc)
         return;
-    const struct slice node = r->tries.was_sent ? call_node_now(r) : SLICE_NONE;
+    bool is_of_node = r->tries.was_sent && r->verdict != VERDICT_LINE;
+    const struct slice node = is_of_node ? call_node_now(r) : SLICE_NONE;
     a = (struct attempt){ATTEMPT_CALL, fc->request_type, fc->service, fc->attempt_key, a.client, node};
     if (!a.key)
         fc->attempt_key = attempt_key(&a);
@@ -25,6 +26,22 @@ static void count(const struct request *r, uint64_t client, enum outcome how, co
     a = (struct attempt){.kind = ATTEMPT_CALL_ON_NODE, .name = node, .client = a.client};
     a.key = attempt_key(&a);
     outcome_add(all, &a, how, reason);
+}
+
+/* Counts a request whose function has not failed by what its client has got. */
+static void count_by_verdict(const struct request *r)
+{
+    static const struct {
+        enum outcome how;
+        const char *reason;
+    } verdicts[] = {
+        [VERDICT_NONE] = {OUTCOME_OK, NULL},
+        [VERDICT_LEFT] = {OUTCOME_ABANDONED, "the function has not answered"},
+        [VERDICT_DEADLINE] = {OUTCOME_FAILED, "the function has not answered within the caller's Connect-Timeout-Ms"},
+        [VERDICT_LINE] = {OUTCOME_FAILED,
+                          "the call has waited 10 s or more for earlier calls of a channel with in_order"},
+    };
+    count(r, asker_client(r->asker), verdicts[r->verdict].how, verdicts[r->verdict].reason);
 }
 
 /* Whatever has a `what` needs an operator, so it is no refusal. */
@@ -51,8 +68,11 @@ void request_count_failure(const struct request *r, const struct failure *f)
     if (!r->gw->o.metrics->outcomes)
         return;
     enum outcome how = is_end_of_subscription(r, f) ? OUTCOME_OK : outcome_of(f);
-    if (how != OUTCOME_OK)
-        request_put_cause(f, true, &text);
+    if (how == OUTCOME_OK) {
+        count_by_verdict(r);
+        return;
+    }
+    request_put_cause(f, true, &text);
     if (!r->fc && f->service.len)
         buf_printf(&text, " of the service %.*s", (int)f->service.len, f->service.ptr);
     buf_putc(&text, '\0');
@@ -63,13 +83,44 @@ void request_count_failure(const struct request *r, const struct failure *f)
 }
 
 /* A client may leave a stream whenever it likes. */
-void request_count_end(const struct request *r, uint64_t took_us)
+void request_count_end(const struct request *r)
 {
-    const struct outcomes *all = r->gw->o.metrics->outcomes;
-    if (!all)
+    bool is_dropped = r->result == RESULT_DROPPED;
+    bool counts_though_dropped = r->verdict != VERDICT_NONE || request_is(r, REQUEST_STREAMING);
+    if (r->gw->o.metrics->outcomes && (r->result == RESULT_OK || (is_dropped && counts_though_dropped)))
+        count_by_verdict(r);
+}
+
+static uint64_t waited_us(const struct request *r)
+{
+    return r->gw->o.timers->now_us - r->since_us;
+}
+
+/* An HTTP caller waits for the result of an async function as for any other. */
+static bool is_awaited(const struct request *r)
+{
+    return !r->progress.is_acknowledged || (r->waiting->withholds_ack && r->fc->response_type == RESPONSE_ASYNC);
+}
+
+void request_note_unanswered(struct request *r, enum unanswered why)
+{
+    if (r->verdict != VERDICT_NONE)
         return;
-    if (r->result == RESULT_OK || (r->result == RESULT_DROPPED && request_is(r, REQUEST_STREAMING)))
-        count(r, asker_client(r->asker), OUTCOME_OK, NULL);
-    else if (r->result == RESULT_DROPPED && !r->progress.is_acknowledged && took_us >= outcome_patience_us(all))
-        count(r, asker_client(r->asker), OUTCOME_ABANDONED, "the function has not answered");
+    if (why == UNANSWERED_DEADLINE)
+        r->verdict = VERDICT_DEADLINE;
+    else if (is_awaited(r) && waited_us(r) >= outcome_patience_us(r->gw->o.metrics->outcomes))
+        r->verdict = VERDICT_LEFT;
+}
+
+void gateway_note_unanswered(struct request_list *waiting, enum unanswered why)
+{
+    list_each (r, struct request, in_channel, &waiting->head)
+        request_note_unanswered(r, why);
+}
+
+void request_note_turn(struct request *r)
+{
+    bool has_client = !line_of(r);
+    if (has_client && waited_us(r) >= outcome_push_timeout_us(r->gw->o.metrics->outcomes))
+        r->verdict = VERDICT_LINE;
 }

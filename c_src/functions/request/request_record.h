@@ -8,7 +8,8 @@
  *   answer                            the frames to the client
  *   lifecycle                         the one exit, which releases what the files below hold for a request
  *   state                             the transitions between a request's states, and its restart
- *   order, line, held, share, backlog   places, queues and what is kept
+ *   order, line, pace, backlog        what waits for earlier requests, or for the client
+ *   held, share, queue                what is kept, places, and the wait for one
  *   large                             results that are converted on another thread
  *   after, structs, hook, raised, limit, native, choice, nodes, spec, link    questions and checks
  * Any of them may report (request_report.h). What waited goes back up only through a callback, mostly request.go_on.
@@ -105,15 +106,18 @@ enum __attribute__((packed)) request_state {
     REQUEST_FREE,      /* in the pool of records */
     REQUEST_CHECKING,  /* in the stages before its call, which may ask nodes */
     REQUEST_IN_LINE,   /* behind earlier requests of its channel (E-012) */
+    REQUEST_HELD_BACK, /* not begun, since its client has too much to read (E-013) */
     REQUEST_QUEUED,    /* waiting for a place (E-210) */
     REQUEST_CALLING,   /* with its call under way, or waiting for a node or for a retry */
     REQUEST_STREAMING, /* passing on what its producer sends, after the first call has returned */
     REQUEST_ANSWERING, /* with its outcome known, and the last answer on its way */
+    REQUEST_ABANDONED, /* ended for its client, but keeping its place while its function runs (E-217) */
     REQUEST_STATES
 };
 
 /* The steps of REQUEST_CHECKING, in their order (E-037). */
 enum __attribute__((packed)) stage {
+    STAGE_CLIENT,
     STAGE_CONFIG,
     STAGE_NODES,
     STAGE_BEFORE_HOOK,
@@ -133,11 +137,27 @@ enum __attribute__((packed)) order { ORDER_NONE, ORDER_WAITS, ORDER_FIRST };
 /* Of a request that runs beside its channel. */
 enum __attribute__((packed)) place { PLACE_NONE, PLACE_AWAITED, PLACE_HELD };
 
-/* The requests of one asker that wait for a place. There while he holds any of gateway.queue. */
-struct waiting {
-    struct asker *asker;
-    struct list requests; /* the oldest first */
-    struct list turn;     /* in gateway.turns while there are requests */
+/* Requests that wait for a place, see request_queue.c. */
+struct queue {
+    struct list turns; /* of the askers that have requests in it, the next one first */
+};
+
+/* The places of one kind of requests that run beside their channel (E-210). */
+struct pool {
+    struct common places;
+    struct common room; /* for those that wait */
+    struct queue queue;
+    struct gateway_pool counts;
+};
+
+enum __attribute__((packed)) pool_kind { POOL_ASYNC, POOL_STREAM, POOL_KINDS };
+
+/* What a request's client has got, if that is worse than what its function gives (O-162). */
+enum __attribute__((packed)) verdict {
+    VERDICT_NONE,
+    VERDICT_LEFT,     /* nothing: it has waited long, and left */
+    VERDICT_DEADLINE, /* the gateway's error, at the deadline that it has set */
+    VERDICT_LINE      /* an answer after phoenix.js has given up, because of earlier requests of its channel */
 };
 
 /* The struct forms for which a node implements Nestru.Encoder. */
@@ -160,20 +180,27 @@ struct request_progress {
 
 /* request_share.c */
 struct request_share {
-    struct list in_queue; /* entry in its asker's list, while it waits for a place */
-    size_t weight;        /* bytes of gateway.kept */
+    size_t weight; /* bytes of gateway.kept */
     enum place place;
-    uint8_t pool;     /* index in gateway.pools, once it waits for a place */
-    bool has_started; /* whether it has had its place, and counts as running in its pool */
+    enum pool_kind pool; /* the pool of that place */
+    bool has_started;    /* whether it has had its place, and counts as running in its pool */
+};
+
+/* What the nodes have said in one round of tries. */
+struct round_state {
+    uint16_t lacking; /* nodes that do not have the function */
+    bool is_crowded;  /* whether a connected node had no room for the call */
+    bool has_run;     /* whether the function may have run */
 };
 
 /* request_call.c */
 struct request_tries {
     uint64_t called_us; /* time of the last call */
     uint32_t round;     /* round of retry, from 0 */
-    uint16_t lacking;   /* nodes of this round that do not have the function */
-    bool was_sent;      /* whether the function has been called on some node */
-    bool may_have_run;  /* whether it may have run there, even if the call failed */
+    struct round_state this_round;
+    bool is_running;   /* whether request.call is the call of the function, and no question */
+    bool was_sent;     /* whether the function has been called on some node */
+    bool may_have_run; /* whether it may have run there, even if the call failed */
 };
 
 /* request_stream.c */
@@ -279,17 +306,19 @@ struct request {
     go_on_fn *go_on;
     handle_t call;
     struct timer timer;      /* the timeout or pause of its state */
-    struct list waits;       /* entry in the list of those that wait for a connection, or for nodes */
+    struct list in_queue;    /* entry in a queue for places, see request_queue.c */
+    struct list waits;       /* entry in the list of those that wait for a connection, nodes or their client */
     uint64_t link_until_us;  /* end of its wait for a connection; 0: it has not waited */
     struct backlog *backlog; /* NULL: no message of its stream waits */
     struct large *large;     /* a large value that is held, see request_large.c; NULL: none */
     enum order order;
 
     /* How it ends, and who is told. */
-    uint8_t result;  /* enum request_result; while it runs, what it would be if it ended now */
-    bool failed;     /* whether it was answered with an error */
-    uint16_t span;   /* its place in gateway.spans; 0: it is not sampled */
-    uint32_t traced; /* a bit for each trace that wants to see it */
+    uint8_t result;       /* enum request_result; while it runs, what it would be if it ended now */
+    bool failed;          /* whether it was answered with an error */
+    uint16_t span;        /* its place in gateway.spans; 0: it is not sampled */
+    uint32_t traced;      /* a bit for each trace that wants to see it */
+    enum verdict verdict; /* written by request_outcome.c */
     struct error_type error;
 
     struct request_share share;
@@ -305,7 +334,7 @@ struct request {
 
 _Static_assert(sizeof(struct request) <= 640, "100,000 in flight take 64 MB, texts and terms not counted");
 
-/* The requests in order of a channel that has ended, with a copy of its session. */
+/* The requests that outlive their channel, with a copy of its session. */
 struct line {
     struct request_list waiting;
     struct list all; /* in gateway.lines */
@@ -331,10 +360,8 @@ struct gateway {
     uint32_t pooled;
     struct request spare; /* for the answer to a request that found no place */
     struct common in_flight;
-    struct common kept;          /* bytes of requests that wait for something */
-    struct common places;        /* for work beside the channels */
-    struct common queue;         /* for such a place */
-    struct list turns;           /* of askers whose requests are in the queue, the next one first */
+    struct common kept; /* bytes of requests that wait for something */
+    struct pool pools[POOL_KINDS];
     struct asker others;         /* those who are no clients, all together */
     struct telemetry *telemetry; /* never NULL */
     struct telemetry nobody;     /* when the options name none */
@@ -342,13 +369,17 @@ struct gateway {
     struct lasting after_alone;  /* and those of them that no request waits for */
     uint32_t traces_on;          /* a bit for each trace */
     struct trace_filter traces[TRACES_MAX];
-    struct gateway_pool pools[2]; /* the same by kind: async and none, stream */
-    go_on_fn *resume;             /* the way back into the state machine */
-    struct map node_lists;        /* answers of {M, F, A}, see request_nodes.c */
-    struct map node_questions;    /* the questions that are under way */
-    struct map specs;             /* by node and module, see request_spec.c */
+    go_on_fn *resume;          /* the way back into the state machine */
+    struct map node_lists;     /* answers of {M, F, A}, see request_nodes.c */
+    struct map node_questions; /* the questions that are under way */
+    struct map specs;          /* by node and module, see request_spec.c */
     size_t specs_bytes;
     struct list lines;
+    struct request_list abandoned; /* the requests in REQUEST_ABANDONED */
+    bool is_ending;                /* whether gateway_lines_end() has been called */
+    struct map slow_clients;       /* by channel, see request_pace.c */
+    struct list slow_turns;        /* the same, the next to look at first */
+    struct timer pace_timer;
     struct map newest_lines; /* by socket and topic, while they have requests that owe their reply */
     struct list for_link;    /* requests, see request_link.c */
     struct timer link_timer;
@@ -451,6 +482,39 @@ static inline bool answer_is_held(const struct request *r)
 static inline struct line *line_of(const struct request *r)
 {
     return r->waiting->left ? container_of(r->waiting, struct line, waiting) : NULL;
+}
+
+/* Keeps an asker alive beyond its channel, until asker_let_go(). */
+static inline void asker_hold(struct gateway *gw, struct asker *a)
+{
+    if (a != &gw->others && gw->o.client.hold)
+        gw->o.client.hold(gw->o.client.ctx, a);
+}
+
+static inline void asker_let_go(struct gateway *gw, struct asker *a)
+{
+    if (a != &gw->others && gw->o.client.release)
+        gw->o.client.release(gw->o.client.ctx, a);
+}
+
+/* E-216: returns whether the client knows that the call was accepted, and it has not ended. */
+static inline bool request_is_promised(const struct request *r)
+{
+    bool is_told = r->progress.is_acknowledged && !r->waiting->withholds_ack;
+    bool has_ended = request_is(r, REQUEST_ANSWERING) || request_is(r, REQUEST_ABANDONED);
+    return is_told && !has_ended && r->fc->response_type != RESPONSE_STREAM;
+}
+
+/* Returns whether a client gets the request's last answer. After the reply of none, nobody listens (E-137). */
+static inline bool answer_is_heard(const struct request *r)
+{
+    return !r->progress.is_acknowledged || (r->fc->response_type != RESPONSE_NONE && !line_of(r));
+}
+
+/* E-216: returns whether it must not be refused for lack of room, since nobody would learn of that. */
+static inline bool request_must_run(const struct request *r)
+{
+    return request_is_promised(r) && !answer_is_heard(r);
 }
 
 /* Returns the channel's session, with the roles of the before hook if it gave any (E-042), or NULL when the channel has

@@ -1,4 +1,4 @@
-/* request_report.h: the log, traces, spans and telemetry. Of a request they write only request.telemetry. */
+/* request_report.h: the log, traces, spans and telemetry. They write only request.telemetry and request.verdict. */
 #ifndef BEAMGATE_REQUEST_REPORT_H
 #define BEAMGATE_REQUEST_REPORT_H
 
@@ -23,9 +23,13 @@ void request_log_facts(struct log_line *line, const struct request *r, struct sl
 /* Logs a request that has ended and took log_requests_from_us or more. */
 void request_log_ended(const struct request *r);
 
-/* request_outcome.c counts a request that fails of f, and one that has ended in another way after took_us. */
+/* request_outcome.c counts a request that fails of f, and one that has ended in another way. */
 void request_count_failure(const struct request *r, const struct failure *f);
-void request_count_end(const struct request *r, uint64_t took_us);
+void request_count_end(const struct request *r);
+/* These set request.verdict, by which the request is counted if its function does not fail. The client has stopped
+ * waiting for it; or it has had its turn in an ordered line. */
+void request_note_unanswered(struct request *r, enum unanswered why);
+void request_note_turn(struct request *r);
 
 /* request_exception.c adds the name and the top frame of an exception to the line, if the reason holds one. */
 void exception_log(struct log_line *line, struct slice reason);

@@ -3,20 +3,18 @@
  * flight, the memory that it keeps, a place for its work when that runs beside the channel (E-210), and the wait for
  * one.
  *
- * Those who wait are served in turn, one request each. Nobody waits for ever: who has had no place for queue_timeout_ms
- * is told so. A stream needs its place for its first call only; then it waits for its producer, which costs nothing
- * here.
+ * Those who wait are served in turn, one request each. Who has had no place for queue_timeout_ms is told so, and a call
+ * whose client cannot be told goes on waiting (E-216). A stream needs its place for its first call only; then it waits
+ * for its producer, which costs nothing here.
  *
- * Invariants: an asker has his turn in gw->turns exactly while requests of his are queued. What a request has taken is
- * given back in share_release(), whatever ended it.
+ * Invariant: what a request has taken is given back in share_release(), whatever ended it.
  */
 #include "request_share.h"
-
-#include <stdlib.h>
 
 #include "base/shared_clients.h"
 #include "request_backlog.h"
 #include "request_large.h"
+#include "request_queue.h"
 #include "request_report.h"
 
 /* Askers who wait and may have nothing more are passed over, but not thousands of them for each place that gets free. */
@@ -85,11 +83,13 @@ bool share_has_room(const struct gateway *gw, const struct request_list *waiting
     return !refuse_at(gw, LIMIT_CLIENT_IN_FLIGHT, who);
 }
 
-static void count_in_flight(struct request *r, uint32_t by)
+static void count_in_flight(struct request *r, int by)
 {
     r->waiting->count += by;
     if (r->waiting->of_socket)
         *r->waiting->of_socket += by;
+    bool is_abandoned = r->waiting == &r->gw->abandoned;
+    r->gw->o.metrics->value[is_abandoned ? METRIC_REQUESTS_ABANDONED : METRIC_REQUESTS_IN_FLIGHT] += (uint64_t)by;
 }
 
 /* Less is more than SIZE_MAX: the sums come out right. */
@@ -116,7 +116,6 @@ void share_enter(struct request *r)
     count_in_flight(r, 1);
     asker_take(r->asker, &r->gw->in_flight, 1);
     publish_in_flight(r->gw->o.limits, r->asker, r->asker->held[COMMON_REQUESTS] - 1);
-    metric_inc(r->gw->o.metrics, METRIC_REQUESTS_IN_FLIGHT);
 }
 
 void share_leave(struct request *r)
@@ -124,41 +123,52 @@ void share_leave(struct request *r)
     if (!list_linked(&r->in_channel))
         return;
     list_remove(&r->in_channel);
-    count_in_flight(r, UINT32_MAX);
+    count_in_flight(r, -1);
     asker_give(r->asker, &r->gw->in_flight, 1);
     publish_in_flight(r->gw->o.limits, r->asker, r->asker->held[COMMON_REQUESTS] + 1);
     set_weight(r, 0);
-    metric_dec(r->gw->o.metrics, METRIC_REQUESTS_IN_FLIGHT);
+}
+
+void share_abandon(struct request *r)
+{
+    list_remove(&r->in_channel);
+    count_in_flight(r, -1);
+    r->waiting = &r->gw->abandoned;
+    list_append(&r->waiting->head, &r->in_channel);
+    count_in_flight(r, 1);
+    share_weigh(r);
 }
 
 /* -- places for work --------------------------------------------------------------------------- */
 
-/* Counts one more that waits. False: he has his share, or there is no memory. */
-static bool enter_queue(struct gateway *gw, struct asker *a)
+static void pool_init(struct pool *p, const struct requests_settings *set, enum common_kind places, enum common_kind room)
 {
-    if (!asker_fits(a, &gw->queue, 1))
-        return false;
-    if (!a->waiting) {
-        a->waiting = malloc(sizeof(*a->waiting));
-        if (!a->waiting)
-            return false;
-        a->waiting->asker = a;
-        list_init(&a->waiting->requests);
-        list_init(&a->waiting->turn);
-    }
-    asker_take(a, &gw->queue, 1);
-    return true;
+    p->places = (struct common){places, set->async_limit, 0};
+    p->room = (struct common){room, set->async_queue, 0};
+    queue_init(&p->queue);
+}
+
+void share_init(struct gateway *gw)
+{
+    pool_init(&gw->pools[POOL_ASYNC], &gw->o.set, COMMON_PLACES, COMMON_QUEUE);
+    pool_init(&gw->pools[POOL_STREAM], &gw->o.set, COMMON_STREAM_PLACES, COMMON_STREAM_QUEUE);
+}
+
+static struct pool *pool_of(const struct request *r)
+{
+    return &r->gw->pools[r->share.pool];
 }
 
 bool share_reserve(struct request *r)
 {
-    struct gateway *gw = r->gw;
     struct asker *a = r->asker;
-    bool others_wait = a->waiting && !list_empty(&a->waiting->requests);
-    if (!others_wait && asker_fits(a, &gw->places, 1)) {
-        asker_take(a, &gw->places, 1);
+    r->share.pool = r->fc->response_type == RESPONSE_STREAM ? POOL_STREAM : POOL_ASYNC;
+    struct pool *p = pool_of(r);
+    if (!queue_has_asker(&p->queue, a) && asker_fits(a, &p->places, 1)) {
+        asker_take(a, &p->places, 1);
         r->share.place = PLACE_HELD;
-    } else if (enter_queue(gw, a)) {
+    } else if (asker_fits(a, &p->room, 1) && queue_reserve(&p->queue, r)) {
+        asker_take(a, &p->room, 1);
         r->share.place = PLACE_AWAITED;
     }
     return r->share.place != PLACE_NONE;
@@ -167,7 +177,7 @@ bool share_reserve(struct request *r)
 static void start(struct request *r)
 {
     r->share.has_started = true;
-    r->gw->pools[r->share.pool].running++;
+    pool_of(r)->counts.running++;
     if (r->telemetry.is_on)
         tell_task_start(r);
     r->go_on(r, NULL);
@@ -175,41 +185,37 @@ static void start(struct request *r)
 
 static void leave_queue(struct request *r)
 {
-    struct asker *a = r->asker;
-    if (list_linked(&r->share.in_queue))
-        r->gw->pools[r->share.pool].queued--;
-    list_remove(&r->share.in_queue);
+    struct pool *p = pool_of(r);
+    if (list_linked(&r->in_queue))
+        p->counts.queued--;
+    queue_leave(&p->queue, r);
     timer_disarm(r->gw->o.timers, &r->timer);
-    if (list_empty(&a->waiting->requests))
-        list_remove(&a->waiting->turn);
-    asker_give(a, &r->gw->queue, 1);
-    if (a->held[COMMON_QUEUE] > 0)
-        return;
-    free(a->waiting);
-    a->waiting = NULL;
+    asker_give(r->asker, &p->room, 1);
+}
+
+static void run_pool(struct pool *p)
+{
+    for (unsigned passed = 0; passed < PASSED_OVER_MAX && common_free(&p->places) && !queue_is_empty(&p->queue); passed++) {
+        struct request *r = queue_next(&p->queue);
+        if (!asker_fits(r->asker, &p->places, 1))
+            continue;
+        leave_queue(r);
+        asker_take(r->asker, &p->places, 1);
+        r->share.place = PLACE_HELD;
+        start(r);
+        passed = 0;
+    }
 }
 
 /* Starts queued requests while there are places. One that ends at once gives its place back from within: the flag
  * keeps that from running the queue a second time, level by level. */
 void share_queue_run(struct gateway *gw)
 {
-    if (gw->queue_held)
+    if (gw->queue_held || gw->is_ending)
         return;
     gw->queue_held = true;
-    for (unsigned passed = 0; passed < PASSED_OVER_MAX && common_free(&gw->places) && !list_empty(&gw->turns); passed++) {
-        struct waiting *w = container_of(gw->turns.next, struct waiting, turn);
-        struct asker *a = w->asker;
-        list_remove(&w->turn);
-        list_append(&gw->turns, &w->turn);
-        if (!asker_fits(a, &gw->places, 1))
-            continue;
-        struct request *r = container_of(w->requests.next, struct request, share.in_queue);
-        leave_queue(r);
-        asker_take(a, &gw->places, 1);
-        r->share.place = PLACE_HELD;
-        start(r);
-        passed = 0;
-    }
+    for (int kind = 0; kind < POOL_KINDS; kind++)
+        run_pool(&gw->pools[kind]);
     gw->queue_held = false;
 }
 
@@ -217,7 +223,13 @@ static void on_waited_too_long(struct timer *t)
 {
     static const struct failure f = {
         .kind = FAILURE_UNAVAILABLE, .what = "no place was free in time", .words = "requests.queue_timeout_ms"};
+    static const struct failure waits = {.what = "an acknowledged call still waits for a place",
+                                         .words = "its service is slow, or requests.async_limit is too low"};
     struct request *r = container_of(t, struct request, timer);
+    if (request_must_run(r)) {
+        request_log(r, &waits, NULL);
+        return;
+    }
     metric_inc(r->gw->o.metrics, METRIC_REQUESTS_QUEUE_TIMEOUT);
     r->go_on(r, &f);
 }
@@ -226,16 +238,12 @@ void share_start(struct request *r, go_on_fn *go_on)
 {
     struct gateway *gw = r->gw;
     r->go_on = go_on;
-    r->share.pool = request_has_stream(r);
     if (r->share.place == PLACE_HELD) {
         start(r);
         return;
     }
-    gw->pools[r->share.pool].queued++;
-    struct waiting *w = r->asker->waiting;
-    list_append(&w->requests, &r->share.in_queue);
-    if (!list_linked(&w->turn))
-        list_append(&gw->turns, &w->turn);
+    pool_of(r)->counts.queued++;
+    queue_add(&pool_of(r)->queue, r);
     r->timer.fn = on_waited_too_long;
     (void)timer_arm_in(gw->o.timers, &r->timer, (uint64_t)gw->o.set.queue_timeout_ms * 1000);
 }
@@ -243,7 +251,7 @@ void share_start(struct request *r, go_on_fn *go_on)
 static void leave_place(struct request *r)
 {
     if (r->share.place == PLACE_HELD)
-        asker_give(r->asker, &r->gw->places, 1);
+        asker_give(r->asker, &pool_of(r)->places, 1);
     else if (r->share.place == PLACE_AWAITED)
         leave_queue(r);
     r->share.place = PLACE_NONE;
@@ -257,20 +265,21 @@ void share_place_free(struct request *r)
 
 void share_release(struct request *r)
 {
-    struct gateway_pool *pool = &r->gw->pools[r->share.pool];
+    struct gateway_pool *counts = &pool_of(r)->counts;
     leave_place(r);
     if (!r->share.has_started)
         return;
     r->share.has_started = false;
-    pool->running--;
-    pool->executed++;
-    pool->failed += r->failed;
+    counts->running--;
+    counts->executed++;
+    counts->failed += r->failed;
     if (r->telemetry.is_on)
         tell_task_end(r);
 }
 
 struct gateway_pool gateway_pool(const struct gateway *gw, bool stream, uint32_t *idle)
 {
-    *idle = (uint32_t)common_free(&gw->places);
-    return gw->pools[stream];
+    const struct pool *p = &gw->pools[stream ? POOL_STREAM : POOL_ASYNC];
+    *idle = (uint32_t)common_free(&p->places);
+    return p->counts;
 }

@@ -4,17 +4,22 @@
 
 #include "request_record.h"
 
+/* Makes the pools of places, by the options. */
+void share_init(struct gateway *gw);
 /* Whether the asker may have one more in flight, with a payload of so many bytes. */
 bool share_has_room(const struct gateway *gw, const struct request_list *waiting, const struct session *who,
                     size_t bytes);
 /* Count the request as in flight, in its channel's list, and take it out again. Each may be called twice. */
 void share_enter(struct request *r);
 void share_leave(struct request *r);
+/* Moves a request in flight to gateway.abandoned. It counts for its asker as before, but for no channel or socket. */
+void share_abandon(struct request *r);
 /* After what it keeps has changed, while it is in flight. */
 void share_weigh(struct request *r);
 /* E-210: sees to it that it will have a place beside the channel, now or later. False: there is no room for more. */
 bool share_reserve(struct request *r) MUST_CHECK;
-/* Calls go_on when it has its place, which may be at once, or with a failure when it has waited too long. */
+/* Calls go_on when it has its place, which may be at once, or with a failure when it has waited too long. One of
+ * which request_must_run() is true waits without an end. */
 void share_start(struct request *r, go_on_fn *go_on);
 /* Gives up the request's place while it goes on, which may start other requests. */
 void share_place_free(struct request *r);
@@ -22,5 +27,11 @@ void share_place_free(struct request *r);
 void share_release(struct request *r);
 /* Starts others in the places that are free, unless gateway.queue_held is set. */
 void share_queue_run(struct gateway *gw);
+
+/* Whether any request waits for a place. */
+static inline bool share_has_queued(const struct gateway *gw)
+{
+    return gw->pools[POOL_ASYNC].counts.queued + gw->pools[POOL_STREAM].counts.queued > 0;
+}
 
 #endif

@@ -115,7 +115,7 @@ uint16_t span_begin(const struct request *r, const struct asked *a)
     uint16_t place = take_place(s);
     struct open_span *o = &s->at[place];
     *o = (struct open_span){.has_parent = is_part, .start_us = wall_us(), .context.sampled = true};
-    o->by_http = r->waiting->hears_refusals;
+    o->by_http = r->waiting->withholds_ack;
     if (is_part) {
         memcpy(o->parent, parent.span_id, SPAN_ID_BYTES);
         memcpy(o->context.trace_id, parent.trace_id, TRACE_ID_BYTES);

@@ -2,12 +2,12 @@
  * request_state.c: the states of a request, and the ways between them.
  *
  *   FREE --> CHECKING --> QUEUED --> CALLING --> STREAMING --> ANSWERING --> FREE
- *             |  ^ ^                   |
- *             v  | +----- restart -----+
- *           IN_LINE
+ *             |  ^ ^                   | |                                    ^
+ *             v  | +----- restart -----+ +-----------> ABANDONED -------------+
+ *      IN_LINE, HELD_BACK
  *
  * A request passes over the states that it does not need. Any of them may fail, which leads to ANSWERING, or end at
- * once, as when the client leaves.
+ * once, as when the client leaves. One that ends while its function runs is ABANDONED until that has ended.
  */
 #include "request_state.h"
 
@@ -16,15 +16,19 @@
 
 enum { RESTARTS_MAX = 3 };
 
-#define ENDS [REQUEST_ANSWERING] = true, [REQUEST_FREE] = true
+#define TO(state) [REQUEST_##state] = true
+#define ENDS TO(ANSWERING), TO(FREE)
 
 const bool request_transitions[REQUEST_STATES][REQUEST_STATES] = {
-    [REQUEST_CHECKING] = {[REQUEST_IN_LINE] = true, [REQUEST_QUEUED] = true, [REQUEST_CALLING] = true, ENDS},
-    [REQUEST_IN_LINE] = {[REQUEST_CHECKING] = true, ENDS},
-    [REQUEST_QUEUED] = {[REQUEST_CALLING] = true, ENDS},
-    [REQUEST_CALLING] = {[REQUEST_CHECKING] = true, [REQUEST_STREAMING] = true, ENDS},
+    [REQUEST_CHECKING] = {TO(IN_LINE), TO(HELD_BACK), TO(QUEUED), TO(CALLING), ENDS},
+    [REQUEST_IN_LINE] = {TO(CHECKING), ENDS},
+    [REQUEST_HELD_BACK] = {TO(CHECKING), ENDS},
+    [REQUEST_QUEUED] = {TO(CALLING), ENDS},
+    [REQUEST_CALLING] = {TO(CHECKING), TO(STREAMING), TO(ABANDONED), ENDS},
     [REQUEST_STREAMING] = {ENDS},
-    [REQUEST_ANSWERING] = {ENDS}, /* An after hook or an encoder may replace the answer. */
+    /* An after hook or an encoder may replace the answer, and a stream may fail before its first call has returned. */
+    [REQUEST_ANSWERING] = {TO(ABANDONED), ENDS},
+    [REQUEST_ABANDONED] = {TO(FREE)},
 };
 
 void request_suspend(struct request *r, enum step step)

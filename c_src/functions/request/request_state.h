@@ -18,7 +18,7 @@ static inline void request_enter(struct request *r, enum request_state state)
 static inline void request_begin(struct request *r)
 {
     assert_always(request_is(r, REQUEST_FREE));
-    r->progress = (struct request_progress){.state = REQUEST_CHECKING, .stage = STAGE_CONFIG};
+    r->progress = (struct request_progress){.state = REQUEST_CHECKING, .stage = STAGE_CLIENT};
 }
 
 /* Returns the stage to run, and takes it for passed. */

@@ -57,9 +57,11 @@ static void run_free(struct run *r)
     free(r);
 }
 
-/* Whatever still works for it is given up; nobody hears of it. */
+/* Nobody hears of it any more. An acknowledged call goes on, and all else is given up. */
 static void run_drop(struct run *r)
 {
+    if (r->waiting.count > 0)
+        (void)gateway_channel_left(r->executor->gateway, &r->waiting, &(struct line_owner){0});
     gateway_channel_closed(r->executor->gateway, &r->waiting);
     run_free(r);
 }
@@ -168,6 +170,27 @@ static bool ops_is_behind(void *ctx, handle_t channel)
     return clients->is_behind && clients->is_behind(clients->ctx, channel);
 }
 
+/* A run has one answer, which always has room. Its handle is no channel of the edge. */
+static bool ops_is_full(void *ctx, handle_t channel)
+{
+    const struct client_ops *clients = &((const struct executor *)ctx)->clients;
+    return clients->is_full && clients->is_full(clients->ctx, channel);
+}
+
+static void ops_hold(void *ctx, struct asker *a)
+{
+    const struct client_ops *clients = &((const struct executor *)ctx)->clients;
+    if (clients->hold)
+        clients->hold(clients->ctx, a);
+}
+
+static void ops_release(void *ctx, struct asker *a)
+{
+    const struct client_ops *clients = &((const struct executor *)ctx)->clients;
+    if (clients->release)
+        clients->release(clients->ctx, a);
+}
+
 static bool ops_push_form(void *ctx, handle_t channel, struct push_form *form)
 {
     const struct client_ops *clients = &((const struct executor *)ctx)->clients;
@@ -193,6 +216,9 @@ struct client_ops executor_client_ops(struct executor *ex)
                                .push_packed = ops_push_packed,
                                .take = ops_take,
                                .is_behind = ops_is_behind,
+                               .is_full = ops_is_full,
+                               .hold = ops_hold,
+                               .release = ops_release,
                                .reply = ops_reply};
 }
 
@@ -247,7 +273,7 @@ handle_t executor_run_for(struct executor *ex, struct asker *asker, struct slice
     *r = (struct run){.ops = ops, .owner = owner, .who = who};
     request_list_init(&r->waiting);
     r->waiting.asker = asker;
-    r->waiting.hears_refusals = true;
+    r->waiting.withholds_ack = true;
     return run_start(ex, r, payload, rules);
 }
 
@@ -262,6 +288,22 @@ void executor_cancel(struct executor *ex, handle_t run)
     struct run *r = run_of(ex, run);
     if (r)
         run_drop(r);
+}
+
+void executor_detach(struct executor *ex, handle_t run)
+{
+    struct run *r = run_of(ex, run);
+    if (!r)
+        return;
+    r->waiting.withholds_ack = false;
+    run_drop(r);
+}
+
+void executor_note_unanswered(struct executor *ex, handle_t run, enum unanswered why)
+{
+    struct run *r = run_of(ex, run);
+    if (r)
+        gateway_note_unanswered(&r->waiting, why);
 }
 
 bool executor_awaits_link(const struct executor *ex, handle_t run)

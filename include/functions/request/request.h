@@ -92,6 +92,12 @@ struct client_ops {
                 struct term_structs *structs);
     /* Whether the client has so much to read that what can wait should wait. NULL: it never has. */
     bool (*is_behind)(void *ctx, handle_t channel);
+    /* Whether it has so much to read that more might get it closed. Results and new calls then wait (E-013). NULL: it
+     * never has. */
+    bool (*is_full)(void *ctx, handle_t channel);
+    /* Keep an asker alive while calls of it outlast their channel, and let it go again. NULL: askers last for ever. */
+    void (*hold)(void *ctx, struct asker *a);
+    void (*release)(void *ctx, struct asker *a);
     /* Fills a form that is all zero. Returns false if the channel has gone or wants the term itself. NULL: all do. */
     bool (*push_form)(void *ctx, handle_t channel, struct push_form *form);
     /* Sends what pack has made, and owns it from then on. */
@@ -182,7 +188,7 @@ struct gateway_options {
     struct json_limits json;
     struct client_limits *limits;              /* quotas and dry runs; NULL: none */
     unsigned request_info;              /* E-1321: request_info has these keys too, as bits of enum info_key */
-    bool keep_lines;                    /* E-012: requests in order outlive their channel, see gateway_channel_left() */
+    bool calls_run_on; /* whether a function goes on after its call is cancelled; false: it is killed */
 };
 
 /* Fills every number with its default; db, timers, metrics, call and client stay for the caller. */
@@ -199,8 +205,8 @@ struct request_list {
     uint32_t count;
     bool closing;        /* the client is about to be closed: more requests are refused, as if there were no room */
     bool left;           /* its channel has ended, and the gateway owns the list */
-    bool hears_refusals; /* it is told if a function of type none does not run, which a channel is not (E-137) */
     bool token_expired;  /* whether its streams end for that reason, and not at their timeout */
+    bool withholds_ack;  /* its client has not been told of an acknowledgement, and still hears of a refusal */
     struct asker *asker; /* who asks; NULL: no client. He outlives the list */
     uint32_t *of_socket; /* the same count for all channels of the socket, or NULL */
 };
@@ -218,30 +224,36 @@ static inline void request_list_init(struct request_list *l)
 void gateway_request(struct gateway *gw, handle_t channel, struct request_list *waiting, const struct session *who,
                      const struct channel_rules *rules, struct slice ref, struct slice payload,
                      const struct json_members *members);
-/* The channel ends: its waiting requests are dropped, their results ignored. Must be called before the
- * list's memory goes. */
+/* The channel ends: the requests in its list are dropped, and their results ignored. A function that runs keeps its
+ * place until it has ended (E-217). Must be called before the list's memory goes. */
 void gateway_channel_closed(struct gateway *gw, struct request_list *waiting);
 /* Whether the first request of the list waits for its nodes to be known or connected. */
 bool gateway_awaits_link(const struct request_list *waiting);
 
-/* Whom to tell when the requests that have outlived their channel are over. */
+/* Why a client goes without its answer. */
+enum unanswered { UNANSWERED_LEFT, UNANSWERED_DEADLINE };
+/* Tells health that the client of these requests has stopped waiting, however they end (O-162). They go on. */
+void gateway_note_unanswered(struct request_list *waiting, enum unanswered why);
+
+/* The socket for which requests count after their channel has ended. */
 struct line_owner {
-    void (*ended)(const struct line_owner *owner); /* It must not call the gateway. */
+    void (*ended)(const struct line_owner *owner); /* called for each that ends, and must not call the gateway; or NULL */
     void *ctx;
     handle_t socket;
-    struct slice topic;  /* of the channel, as in its session; only gateway_channel_left() reads it */
-    struct asker *asker; /* The gateway sets this, */
-    uint32_t count;      /* and how many requests it has kept. */
+    struct slice topic; /* of the channel, as in its session; only gateway_channel_left() reads it */
 };
 
-/* To be called right before gateway_channel_closed(), while the channel still has its session. With keep_lines, the
- * requests in order that have not had their reply leave the list and go on without a client (E-012). Returns how many
- * they are. Unless that is 0, the caller keeps the asker alive until owner->ended is called, which is never from within
- * this function, and that many stay in *of_socket for the caller to subtract. */
+/* To be called right before gateway_channel_closed(), while the channel still has its session. Acknowledged calls leave
+ * the list and go on without a client (E-216). With calls_run_on, so do the requests in order that have not had their
+ * reply (E-012). Returns how many they are. That many stay in *of_socket, for owner->ended to subtract, which is never
+ * called from within this function. */
 uint32_t gateway_channel_left(struct gateway *gw, struct request_list *waiting, const struct line_owner *owner);
-/* Drops the requests that have outlived their channel, and keeps none from here on. Returns how many they were. */
+/* The gateway ends: starts no further call, and keeps nothing for clients that have left. Logs and counts the acknowledged
+ * calls that this cuts off. Returns how many requests had outlived their channel. */
 uint32_t gateway_lines_end(struct gateway *gw);
-/* Whether there are such requests. */
+/* Cancels the calls for which nobody waits, and gives their places back. */
+void gateway_cancel_abandoned(struct gateway *gw);
+/* Whether any request has outlived its channel. */
 bool gateway_has_lines(const struct gateway *gw);
 /* A message to the stream's process; tag as given to stream_ops.open. Stale tags are fine. */
 void gateway_stream_message(struct gateway *gw, uint64_t tag, struct slice msg);
@@ -290,13 +302,14 @@ struct stream_view {
     bool started;            /* its initial call has returned */
 };
 bool gateway_stream_view(const struct gateway *gw, uint64_t tag, struct stream_view *v);
+/* Returns the requests that have not ended, without the calls for which nobody waits. */
 uint32_t gateway_in_flight(const struct gateway *gw);
 
 /* The nodes that requests of this config may go to now, for showing them: its list, or the last answer of its {M, F, A},
  * however old. NULL and 0 when they are not known. Valid until the loop turns. */
 const struct slice *gateway_known_nodes(struct gateway *gw, const struct fun_config *fc, uint32_t *count);
 
-/* The two kinds of requests that run beside their channel: async and none, or stream. They share their places (E-210).
+/* The two kinds of requests that run beside their channel: async and none, or stream. Each has its own places (E-210).
  * Streams keep theirs until their first call has returned. */
 struct gateway_pool {
     uint32_t running;  /* streams until they end */
@@ -304,7 +317,7 @@ struct gateway_pool {
     uint64_t executed; /* that have ended since the start */
     uint64_t failed;   /* of these */
 };
-/* idle: places that are free, for either kind. */
+/* idle: its places that are free. */
 struct gateway_pool gateway_pool(const struct gateway *gw, bool stream, uint32_t *idle);
 
 #endif

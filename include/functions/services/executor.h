@@ -41,8 +41,14 @@ handle_t executor_run_for(struct executor *ex, struct asker *asker, struct slice
 /* The run ends with the process pid of that link's node: it is dropped, and done is called. False: it cannot be
  * watched. */
 bool executor_watch(struct executor *ex, handle_t run, struct dist_link *l, struct slice pid) MUST_CHECK;
-/* Nobody wants it any more: its calls are cancelled, nothing is called from now on. Harmless on a stale handle. */
+/* Its asker has left, as a client leaves a channel: no operation is called from now on. Harmless on a stale handle, like
+ * the next two. */
 void executor_cancel(struct executor *ex, handle_t run);
+/* The same for a client that has been told that its call is accepted, which therefore runs (E-216). The acknowledgement
+ * of a run of executor_run_for() promises nothing before this. */
+void executor_detach(struct executor *ex, handle_t run);
+/* As gateway_note_unanswered(). */
+void executor_note_unanswered(struct executor *ex, handle_t run, enum unanswered why);
 /* Whether its request waits for a connection to a node, which takes two seconds at most. False on a stale handle. */
 bool executor_awaits_link(const struct executor *ex, handle_t run);
 /* Ends its stream (E-152): false when it has none. request_id: raw JSON. */

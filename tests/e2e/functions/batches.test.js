@@ -275,6 +275,19 @@ describe("both ways give the same (E-188)", () => {
       await compare(node, theirs, ours, ENDS.filter((how) => !["heap", "task"].includes(how)));
       assert.deepEqual(await roundsOfCalls(node, ours), times(30, 1));
     }));
+
+  it("on a node that becomes overloaded, where the runner never waits behind the whole run queue", () =>
+    onNode("overloaded", "+S 1", async (node, _theirs, ours) => {
+      const conn = await openBatched(ours);
+      await node.run(`[runner] = ${runnersOf(ours.name)}
+        Process.register(tracer = spawn(Process, :sleep, [:infinity]), :tracer)
+        :erlang.trace_pattern({:erlang, :process_flag, 2}, [{[:priority, :normal], [], []}], [])
+        Process.flag(:priority, :high)
+        for _ <- 1..400, do: spawn(Batches, :spin, [])
+        :erlang.trace(runner, true, [:call, tracer: tracer])`);
+      for (let i = 0; i < 6; i++) assert.equal((await conn.call("echo", { msg: "x" })).push.result, "x");
+      assert.equal(await node.run("Process.info(Process.whereis(:tracer), :messages)"), "{:messages, []}");
+    }));
 });
 
 describe("a function cannot tell", () => {

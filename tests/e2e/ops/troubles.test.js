@@ -82,6 +82,7 @@ const join = (topic) => [topic, "phx_join", {}];
 const call = (from, request_type, service = "shop") =>
   talk(from, "/socket", "", [join("api:lobby"), ["api:lobby", "api", { service, request_type, request_id: "1" }]]);
 const POST = { method: "POST", headers: { "content-type": "application/json" }, body: "{}" };
+const WITH_DEADLINE = { ...POST, headers: { ...POST.headers, "connect-timeout-ms": 400 } };
 const page = (from) => request(from, "/page");
 
 function jwt(secret, claims = {}) {
@@ -192,6 +193,8 @@ together("functions", [
   ofFunction("guarded", "callback", ":raise", "permission_callback failed"),
   ["a function hangs, and its clients leave", calls("hangs", "are abandoned by their clients", "has not answered"),
     (from) => request(from, "/api/shop/hangs?user=u", { ...POST, patience: 1000 }), broken("hangs", ":hang")],
+  ["a function misses its callers' deadline", calls("late", "fail", "Connect-Timeout-Ms"),
+    (from) => request(from, "/api/shop/late?user=u", WITH_DEADLINE), broken("late", ":hang")],
   ["35 % of the calls fail", calls("flaky", "fail", "RuntimeError"),
     (from) => call(from, "flaky"), broken("flaky", "{:raise, 35}")],
   ["everybody is rate-limited", calls("limited", "are refused", "Rate limit"),

@@ -17,7 +17,7 @@ static void tell_all(struct gateway_options *o)
     o->request_info = INFO_ROLES | INFO_ASSIGNS | INFO_IP_ADDRESS;
     o->set.claims = claims;
     o->set.claims_count = ARRAY_SIZE(claims);
-    o->keep_lines = true;
+    o->calls_run_on = true;
 }
 
 static void on_ended(const struct line_owner *owner)

@@ -112,15 +112,18 @@ static void a_stream_takes_a_place_until_its_call_has_returned(void **state)
     fake_function(w, "s", ", response_type: :stream");
     fake_function(w, "later", ", response_type: :async");
     fake_request(w, "1", ASK("s", "s", ""));
-    fake_request(w, "2", ASK("later", "queued", ""));
+    fake_request(w, "2", ASK("s", "queued", ""));
     assert_int_equal(w->calls, 1);
-    fake_request(w, "3", ASK("later", "refused", ""));
+    fake_request(w, "3", ASK("s", "refused", ""));
     answer_has(w, UNAVAILABLE);
     answer_has(w, "\"can_retry\":true");
     fake_answer(w, 0, CALL_RETURN, "1");
     assert_int_equal(w->calls, 2);
     fake_answer(w, 1, CALL_RETURN, "2");
     last_frame_has(w, "\"request_id\":\"queued\"");
+    fake_request(w, "4", ASK("s", "starts", ""));
+    fake_request(w, "5", ASK("later", "has a place of its own", ""));
+    assert_int_equal(w->calls, 4);
 }
 
 /* E-213, E-214: each request that ran counts once, and as failed when it ended with an error; E-212: no breaker stops a pool */

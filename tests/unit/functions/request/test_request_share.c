@@ -231,7 +231,7 @@ static void who_has_no_place_in_time_is_told(void **state)
     for (int i = 0; i < 5; i++)
         ask(f, 0, ASK("later", "r", ""));
     ask(f, 0, ASK("later", "late", ""));
-    ask(f, 0, ASK("stream", "late", ""));
+    ask(f, 0, ASK("later", "later still", ""));
     uint32_t frames = f->w.frames;
     pass_ms(f, 1900);
     assert_int_equal(f->w.frames, frames);
@@ -251,8 +251,9 @@ static void a_stream_has_its_whole_time_once_it_begins(void **state)
 {
     struct fixture *f = *state;
     begin(f, ten_of_each);
+    fake_function(&f->w, "endless", ", response_type: :stream, timeout: :infinity");
     for (int i = 0; i < 5; i++)
-        ask(f, 0, ASK("later", "r", ""));
+        ask(f, 0, ASK("endless", "r", ""));
     ask(f, 0, ASK("stream", "s", ""));
     pass_ms(f, 1900);
     fake_answer(&f->w, 0, CALL_RETURN, "1");
@@ -307,13 +308,13 @@ static void one_who_keeps_all_the_memory_he_may_leaves_some(void **state)
     }
 }
 
-/* Arguments are kept for another node or another round, and no longer. */
+/* Arguments are kept for another node or another round, which an acknowledged call may always need (E-216). */
 static void what_no_other_call_can_need_is_not_kept(void **state)
 {
     static const struct {
         const char *fields;
         bool kept;
-    } cases[] = {{"", false}, {", retry: 1", true}, {", response_type: :async", false}, {", nodes: [:svc@localhost]", false}};
+    } cases[] = {{"", false}, {", retry: 1", true}, {", response_type: :async", true}, {", nodes: [:svc@localhost]", false}};
     struct fixture *f = *state;
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
         char fields[200];

@@ -1,0 +1,185 @@
+// The life of a call whose client leaves: an acknowledged one runs (E-216), and limits count what runs (E-217).
+// With PHOENIX_GEN_API (`make phoenix`) the same clients also use the library's own gateway.
+// @sanitized
+"use strict";
+const assert = require("node:assert/strict");
+const { after, before, beforeEach, describe, it } = require("node:test");
+const { ROOT, Run, ctl, eventually, freePort } = require("../harness");
+const { realNode } = require("../../gen_api/service");
+const { open, post } = require("../support/http_client");
+const { acknowledged, byHttp, connect, counts, send, settings, times, waitFor } = require("../support/jobs");
+
+const REAL = Boolean(process.env.PHOENIX_GEN_API);
+const FEW_PLACES = "requests: {async_limit: 10, queue_timeout_ms: 100}";
+const ids = (prefix, count) => Array.from({ length: count }, (_, i) => `${prefix}-${i}`);
+let run, svc;
+let gateways = 0;
+
+before(async () => {
+  run = await Run.start();
+  svc = REAL ? await realNode(run, "svc") : await run.beam("svc");
+  if (REAL) await svc.run(`Code.require_file("${ROOT}/tests/support/elixir/jobs.ex"); :ok`);
+  await svc.run("{:ok, _} = Jobs.start()");
+});
+beforeEach(() => svc.run("Jobs.reset()"));
+after(() => run?.stop());
+
+const start = (text, options) => run.gateway(text, { name: `gateway${++gateways}`, ...options });
+const isIdle = (gateway) => eventually(async () => (await gateway.metric("requests_in_flight")) === 0, "idle");
+
+async function allRunOnce(count, runs = count) {
+  await svc.run("Jobs.open()");
+  await waitFor(svc, "runs", runs);
+  const counted = await counts(svc);
+  assert.deepEqual([counted.runs, counted.ids], [runs, count]);
+}
+
+// Each user's calls are acknowledged, and then the user leaves.
+const sendAndLeave = (gateway, users, type, each) =>
+  times(users, async (user) => {
+    const conn = await connect(gateway, `${type}${user}`, user % 2 ? "api:ordered" : "api:lobby");
+    await acknowledged(conn, type, ids(`${type}${user}`, each));
+    await conn.close();
+  });
+
+const byMcp = (gateway, name, id) => {
+  const call = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name, arguments: { id } } };
+  return post(gateway, "/mcp?user_id=agent", call, { authorization: null });
+};
+
+const VARIANTS = {
+  "with the newest defaults": { tool: "jobs_none" },
+  "without defaults": { tool: "jobs.none", options: { defaults: null } },
+  "with call_way: spawn": { tool: "jobs_none", node: ", call_way: spawn" },
+  "with workers": { tool: "jobs_none", more: "workers: 2" },
+};
+
+describe("acknowledged calls wait behind a stalled service, and all run (E-216)", () => {
+  for (const [name, { tool, options, node, more = "" }] of Object.entries(VARIANTS))
+    it(name, async () => {
+      const text = settings(`requests: {async_limit: 10, queue_timeout_ms: 1500}\n${more}`, node);
+      const gateway = await start(text, options);
+      const stays = await connect(gateway, "stays");
+      await acknowledged(stays, "none", ids("stays", 30));
+      await sendAndLeave(gateway, 4, "none", 20);
+      await sendAndLeave(gateway, 2, "async", 20);
+      await sendAndLeave(gateway, 1, "retried", 10);
+      const keyed = () => byHttp(gateway, "web", "none", "keyed", { "idempotency-key": "one" });
+      for (const id of ids("web", 40)) assert.equal((await byHttp(gateway, "web", "none", id)).status, 202);
+      assert.equal((await keyed()).status, 202);
+      assert.equal((await byHttp(gateway, "web", "async", "preferred", { prefer: "respond-async" })).status, 202);
+      await eventually(async () => (await byMcp(gateway, tool, "tool")).json.result, "the tool is called");
+      // A caller who waits is told. All others have been in the queue for longer than that.
+      const told = await byHttp(gateway, "web", "async", "told");
+      assert.deepEqual([told.status, told.json.can_retry], [503, true]);
+      assert.equal((await keyed()).headers["idempotent-replayed"], "true");
+      await allRunOnce(203, 213);
+      await isIdle(gateway);
+      assert.deepEqual(await stays.fence(), []);
+      await stays.close();
+      await gateway.stop();
+    });
+});
+
+describe("a gateway that stops", () => {
+  it("waits for acknowledged calls (E-216)", async () => {
+    const gateway = await start(settings(FEW_PLACES));
+    await sendAndLeave(gateway, 2, "none", 20);
+    assert.equal((await byHttp(gateway, "web", "none", "web")).status, 202);
+    const stopped = gateway.stop();
+    await gateway.waitLine(/closing clients/);
+    await allRunOnce(41);
+    await stopped;
+  });
+
+  it("logs those for which its drain was too short (E-216)", async () => {
+    const gateway = await start(settings(`${FEW_PLACES}\ndrain: {timeout_ms: 300}`));
+    await sendAndLeave(gateway, 1, "none", 20);
+    await waitFor(svc, "waiting", 5);
+    gateway.stopping = true;
+    assert.notEqual((await gateway.kill("SIGTERM")).code, 0);
+    assert.match(gateway.log(), /stops before acknowledged calls have ended.* lost=15 still_running=5 /);
+    await allRunOnce(5);
+  });
+
+  it("also runs them when its workers are upgraded (E-216)", async () => {
+    const gateway = await start(settings(`${FEW_PLACES}\nworkers: 2`));
+    await sendAndLeave(gateway, 8, "none", 20);
+    const upgraded = ctl(gateway, "upgrade");
+    await gateway.waitLine(/closing clients/);
+    await allRunOnce(160);
+    assert.equal((await upgraded).code, 0);
+    await gateway.stop();
+  });
+});
+
+describe("a call whose client has left keeps its place (E-217)", () => {
+  const startAndLeave = async (gateway, type, i, running) => {
+    const conn = await connect(gateway, `user${i}`);
+    send(conn, type, `${type}${i}`);
+    await conn.fence();
+    await waitFor(svc, "waiting", running);
+    await conn.close();
+  };
+
+  it("among the async calls and the streams, which have places of their own (E-210)", async () => {
+    const gateway = await start(settings("requests: {async_limit: 10}"));
+    for (let i = 0; i < 30; i++) await startAndLeave(gateway, "stream", i, Math.min(i + 1, 10));
+    for (let i = 0; i < 30; i++) await startAndLeave(gateway, "async", i, 10 + Math.min(i + 1, 10));
+    await allRunOnce(40);
+    assert.equal((await counts(svc)).most, 20);
+    await gateway.stop();
+  });
+
+  it("among the calls in flight, by channel and by HTTP", async () => {
+    const gateway = await start(settings("requests: {max_in_flight: 10}"));
+    for (let i = 0; i < 5; i++) await startAndLeave(gateway, "sync", i, i + 1);
+    for (let i = 0; i < 5; i++) {
+      const signal = new AbortController();
+      const asked = open(gateway, `/api/jobs/sync?user_id=web${i}`, { id: `web${i}` }, {}, { signal: signal.signal });
+      await waitFor(svc, "waiting", 6 + i);
+      signal.abort();
+      await assert.rejects(asked);
+    }
+    await eventually(async () => (await gateway.metric("requests_abandoned")) === 10, "all have left");
+    assert.equal((await byHttp(gateway, "next", "sync", "refused")).status, 503);
+    await allRunOnce(10);
+    await eventually(async () => (await gateway.metric("requests_abandoned")) === 0, "all have returned");
+    assert.equal((await byHttp(gateway, "next", "sync", "served")).json, "served");
+    await gateway.stop();
+  });
+});
+
+describe("as many calls run as behind the library's gateway", { skip: !REAL && "needs it: make phoenix" }, () => {
+  async function startLibrary(places) {
+    const node = Object.assign(await realNode(run, `library${++gateways}`), { port: await freePort() });
+    await node.run(`service = %{service: "jobs", nodes: [:"${svc.node}"], module: Jobs, function: :get_config, args: []}
+      Application.put_env(:phoenix_gen_api, :gen_api, service_configs: [service])
+      Application.put_env(:phoenix_gen_api, :worker_pool, async_pool_size: ${places})
+      Compatibility.Gateway.listen(${node.port})`);
+    const pulled = `match?({:ok, _}, PhoenixGenApi.ConfigDb.get_fast("jobs", "text"))`;
+    await eventually(async () => (await node.run(pulled)) === "true", "the library has pulled");
+    return node;
+  }
+
+  const INPUTS = {
+    "30 users send 50 calls each": { places: 1000, users: 30, type: "none", each: 50 },
+    "one user sends 80 calls": { places: 100, users: 1, type: "none", each: 80 },
+    "a call raises once": { places: 10, users: 1, type: "retried", each: 1, runs: 2 },
+    "60 users start a job each": { places: 10, users: 60, type: "async", each: 1, most: 10 },
+  };
+  for (const [name, { places, users, type, each, runs, most }] of Object.entries(INPUTS))
+    it(`${name}, and leave`, async () => {
+      const limits = "limits: {connects_per_s_per_address: 10000}";
+      const ours = await start(settings(`requests: {async_limit: ${places}, queue_timeout_ms: 5000}\n${limits}`));
+      for (const gateway of [await startLibrary(places), ours]) {
+        await svc.run("Jobs.reset()");
+        await sendAndLeave(gateway, users, type, each);
+        await waitFor(svc, "waiting", most ?? 1);
+        await allRunOnce(users * each, runs);
+        if (most) assert.equal((await counts(svc)).most, most);
+        gateway.stopping = true;
+        await gateway.kill("SIGKILL");
+      }
+    });
+});

@@ -1,0 +1,95 @@
+// A client that asks for more than it can read at once (E-013).
+// @sanitized
+"use strict";
+const assert = require("node:assert/strict");
+const { after, before, beforeEach, describe, it } = require("node:test");
+const { Run, eventually } = require("../harness");
+const { connect, counts, send, settings, times, waitFor } = require("../support/jobs");
+
+const MB = 1 << 20;
+let run, svc, gateway;
+
+before(async () => {
+  run = await Run.start();
+  svc = await run.beam("svc");
+  await svc.run("{:ok, _} = Jobs.start()");
+  gateway = await run.gateway(settings());
+});
+beforeEach(() => svc.run("Jobs.reset()"));
+after(() => run?.stop());
+
+// Asks for the results, and reads nothing until readAll().
+async function askWithoutReading(to, user, count, bytes, topic) {
+  const conn = await connect(to, user, topic);
+  conn.ws._socket.pause();
+  for (let i = 0; i < count; i++) send(conn, "text", `${user}${i}`, { bytes });
+  return conn;
+}
+
+// Returns the pushes of so many calls, each of which is either its own result or an error.
+async function readAll(conn, count, bytes) {
+  const pushes = [];
+  conn.ws._socket.resume();
+  for (let replies = 0; replies < count; ) {
+    const [, , , event, body] = await conn.recvJson();
+    if (event === "phx_reply") replies++;
+    else pushes.push(body);
+  }
+  for (const { success, result, request_id: id } of pushes)
+    assert.ok(!success || (result.length === 8 + bytes && result.slice(0, 8).trim() === id), `the result of ${id}`);
+  assert.equal(new Set(pushes.map((push) => push.request_id)).size, count);
+  return pushes;
+}
+
+const allHaveReturned = (to) => eventually(async () => (await to.metric("calls")) === 0, "no call is open");
+
+describe("strangers who keep reading get all their results", () => {
+  for (const [count, bytes] of [[12, 2 * MB], [120, 200000]])
+    it(`${count} of ${bytes} bytes each`, async () => {
+      const conns = await times(3, (i) => askWithoutReading(gateway, `u${i}-`, count, bytes));
+      await waitFor(svc, "waiting", 3 * count);
+      await svc.run("Jobs.open()");
+      await allHaveReturned(gateway);
+      for (const pushes of await Promise.all(conns.map((conn) => readAll(conn, count, bytes))))
+        assert.ok(pushes.every((push) => push.success));
+      await Promise.all(conns.map((conn) => conn.close()));
+    });
+
+  it("on a channel with in_order, where no call is started for a client that is behind", async () => {
+    await svc.run("Jobs.open()");
+    const conn = await askWithoutReading(gateway, "ordered", 9, 4 * MB, "api:ordered");
+    await waitFor(svc, "runs", 1);
+    const other = await connect(gateway, "other");
+    for (let i = 0; i < 20; i++) {
+      send(other, "text", "other", { bytes: MB });
+      await readAll(other, 1, MB);
+    }
+    assert.ok((await counts(svc)).ids < 1 + 9);
+    assert.ok((await readAll(conn, 9, 4 * MB)).every((push) => push.success));
+    await Promise.all([conn.close(), other.close()]);
+  });
+});
+
+it("beyond its share of memory, a result is a final error, and the socket stays", async () => {
+  const small = await run.gateway(settings(`requests: {max_kept_bytes: ${16 * MB}}\nworkers: 2`), { name: "small" });
+  const conn = await askWithoutReading(small, "u", 20, 2 * MB);
+  await waitFor(svc, "waiting", 20);
+  await svc.run("Jobs.open()");
+  await small.waitLine(/result cannot wait for a client that reads slowly/);
+  assert.ok((await small.metric("requests_kept_bytes")) < 16 * MB);
+  const failed = (await readAll(conn, 20, 2 * MB)).filter((push) => !push.success);
+  assert.ok(failed.length > 0 && failed.every((push) => !push.can_retry));
+  assert.deepEqual(await conn.fence(), []);
+  await conn.close();
+  await small.stop();
+});
+
+it("a client that does not read is closed, and its results are freed", async () => {
+  const strict = await run.gateway(settings("limits: {max_unread_ms: 1000}"), { name: "strict" });
+  await svc.run("Jobs.open()");
+  const conn = await askWithoutReading(strict, "u", 20, 2 * MB);
+  await strict.waitLine(/client reads too slowly, closing/);
+  conn.terminate();
+  await eventually(async () => (await strict.metric("requests_kept_bytes")) === 0, "nothing is kept");
+  await strict.stop();
+});

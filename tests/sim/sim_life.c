@@ -1,0 +1,106 @@
+/*
+ * sim_life.c: the life of a call, whatever its client does.
+ *
+ * An acknowledged call runs, with its retries (E-216). It may end before that only if its client is told, its arguments
+ * are wrong, it finds no node, or the gateway ends. Limits count what runs (E-217): each open call of a function holds
+ * what its asker and its pool are charged for.
+ */
+#include "c_src/functions/request/request_record.h"
+#include "sim.h"
+
+void life_acknowledged(struct sim *s, struct sim_request *q, const struct fun_config *fc, uint32_t nodes)
+{
+    q->life = (struct sim_life){.is_promised = true,
+                                .has_no_nodes = nodes == 0,
+                                .reply_step = s->step,
+                                .most_runs = 1 + (fc->retry_mode == RETRY_NONE ? 0 : fc->retry_count),
+                                .outages = s->outages};
+}
+
+void life_outage(struct sim *s)
+{
+    s->outages++;
+    s->outage_step = s->step;
+}
+
+void life_call_ended(struct sim *s, const struct sim_call *call, enum call_outcome outcome, struct slice value)
+{
+    if (call->asks == ASKS_MODULE && !(outcome == CALL_RETURN && call->ok))
+        s->lacks_module = true;
+    if (call->asks != ASKS_MAIN || outcome == CALL_BUSY)
+        return;
+    if (outcome == CALL_EXIT && call->unknown) {
+        life_outage(s);
+        return;
+    }
+    bool is_final = outcome == CALL_RETURN || outcome == CALL_UNREAD || term_is_atom(value, "call_runner_ended");
+    call->q->life.runs++;
+    call->q->life.wants_retry = !is_final;
+}
+
+static void check_promise(struct sim *s, const struct sim_request *q)
+{
+    const struct sim_client *c = &s->client[q->client];
+    const struct sim_life *life = &q->life;
+    bool had_channel = c->channel && c->handle == q->channel;
+    bool was_told = q->type == RESPONSE_ASYNC && had_channel;
+    bool had_wrong_arguments =
+        life->reply_step == s->step && s->metrics.value[METRIC_REQUESTS_INVALID] > s->invalid_before;
+    if (was_told || had_wrong_arguments || life->has_no_nodes || s->lacks_module || s->gw->is_ending)
+        return;
+    sim_rule(s, life->runs > 0 || s->outage_step == s->step, "request %u was acknowledged, and has not run (E-216)",
+             q->number);
+    sim_rule(s, !life->wants_retry || life->runs >= life->most_runs || s->outages > life->outages,
+             "request %u was acknowledged, and has had %u runs of %u (E-216)", q->number, life->runs, life->most_runs);
+}
+
+static void stamp_abandoned(struct sim *s)
+{
+    list_each (r, const struct request, in_channel, &s->gw->abandoned.head) {
+        struct sim_request *q = oracle_request_by_tag(s, r->self);
+        sim_rule(s, r->call != HANDLE_NONE, "request %u keeps its place, and nothing runs", q->number);
+        sim_rule(s, s->client[q->client].holds > 0, "request %u outlasts its asker", q->number);
+        q->life.abandoned = s->step;
+    }
+    sim_rule(s, s->metrics.value[METRIC_REQUESTS_ABANDONED] == s->gw->abandoned.count,
+             "abandoned calls are miscounted");
+}
+
+/* A call that is cancelled still runs, unless it was killed. */
+static void check_running(struct sim *s)
+{
+    uint32_t of_client[SIM_CLIENTS] = {0};
+    uint32_t of_type[RESPONSE_NONE + 1] = {0};
+    for (uint32_t i = s->calls > 400 ? s->calls - 400 : 0; i < s->calls; i++) {
+        const struct sim_call *call = s->call[i];
+        if (call->asks != ASKS_MAIN || !call->q)
+            continue;
+        sim_rule(s, call->state != CALL_CANCELLED || !s->o.calls_run_on || s->gw->is_ending,
+                 "the call of request %u runs on, and is not counted (E-217)", call->q->number);
+        if (call->state != CALL_OPEN)
+            continue;
+        of_client[call->q->client]++;
+        of_type[request_find(s->gw, call->tag)->fc->response_type]++;
+    }
+    for (uint32_t i = 0; i < SIM_CLIENTS; i++)
+        sim_rule(s, of_client[i] <= s->client[i].asker.held[COMMON_REQUESTS],
+                 "client %u has more calls running than it is charged for (E-217)", i);
+    const struct pool *pools = s->gw->pools;
+    sim_rule(s, of_type[RESPONSE_ASYNC] + of_type[RESPONSE_NONE] <= pools[POOL_ASYNC].places.used,
+             "more async calls run than have a place (E-217)");
+    sim_rule(s, of_type[RESPONSE_STREAM] <= pools[POOL_STREAM].places.used, "more streams start than have a place");
+}
+
+void life_step(struct sim *s)
+{
+    stamp_abandoned(s);
+    check_running(s);
+    for (uint32_t i = 0; i < s->requests; i++) {
+        struct sim_request *q = s->request[i];
+        if (!q->life.is_promised || q->stamp == s->step)
+            continue;
+        check_promise(s, q);
+        q->life.is_promised = false;
+    }
+    s->invalid_before = s->metrics.value[METRIC_REQUESTS_INVALID];
+}

@@ -1,0 +1,342 @@
+/* test_request_life.c: what becomes of a call whose client leaves, or reads slowly (E-013, E-216, E-217). */
+#include "unit.h"
+
+#include "fake_world.h"
+
+#define ASK(type, id) "{\"service\":\"svc\",\"request_type\":\"" type "\",\"request_id\":\"" id "\"}"
+
+enum { PLACES = 4 /* of which one asker gets two */ };
+
+static struct fake_world world;
+static struct asker asker;
+static int holds;
+static bool is_full;
+
+static bool client_is_full(void *ctx, handle_t channel)
+{
+    (void)ctx, (void)channel;
+    return is_full && !world.gone;
+}
+
+static void hold(void *ctx, struct asker *a)
+{
+    (void)ctx, (void)a;
+    holds++;
+}
+
+static void release(void *ctx, struct asker *a)
+{
+    (void)ctx, (void)a;
+    holds--;
+}
+
+static void adjust(struct gateway_options *o)
+{
+    o->calls_run_on = true;
+    o->set.async_limit = PLACES;
+    o->set.max_in_flight = 20;
+    o->set.max_kept_bytes = 20000;
+    o->client.is_full = client_is_full;
+    o->client.hold = hold;
+    o->client.release = release;
+}
+
+static void killing(struct gateway_options *o)
+{
+    adjust(o);
+    o->calls_run_on = false;
+}
+
+static void begin(void (*options)(struct gateway_options *o))
+{
+    fake_world_init(&world, options);
+    asker_init(&asker, 1, true);
+    world.waiting.asker = &asker;
+    is_full = false;
+    fake_function(&world, "sync", ", retry: 2");
+    fake_function(&world, "async", ", response_type: :async");
+    fake_function(&world, "none", ", response_type: :none");
+    fake_function(&world, "retried", ", response_type: :none, retry: 2");
+    fake_function(&world, "stream", ", response_type: :stream");
+}
+
+static int finish(void **state)
+{
+    (void)state;
+    gateway_channel_closed(world.gw, &world.waiting);
+    (void)gateway_lines_end(world.gw);
+    for (int kind = 0; kind < COMMON_KINDS; kind++)
+        assert_int_equal(asker.held[kind], 0);
+    assert_int_equal(holds, 0);
+    fake_world_fini(&world);
+    return 0;
+}
+
+static void ask(int times, const char *payload)
+{
+    for (int i = 0; i < times; i++)
+        fake_request(&world, "1", payload);
+}
+
+static void leave(void)
+{
+    (void)gateway_channel_left(world.gw, &world.waiting, &(struct line_owner){0});
+    gateway_channel_closed(world.gw, &world.waiting);
+    world.gone = true;
+}
+
+static void pass_ms(uint64_t ms)
+{
+    for (uint64_t i = 0; i < ms; i += 5)
+        timers_run(&world.timers, world.timers.now_us + 5000, 0);
+}
+
+static void answer_all(void)
+{
+    for (uint32_t i = 0; i < world.calls; i++)
+        if (world.call[i].open)
+            fake_answer(&world, i, CALL_RETURN, "1");
+}
+
+static uint64_t metric(enum metric which)
+{
+    return world.metrics.value[which];
+}
+
+static bool frame_has(uint32_t n, const char *text)
+{
+    return n < world.frames && strstr(world.frame[n], text);
+}
+
+/* ---- E-216 ---- */
+
+static void queued_calls_run_after_their_client_has_left(void)
+{
+    ask(3, ASK("none", "n"));
+    ask(3, ASK("async", "a"));
+    leave();
+    pass_ms(60000);
+    assert_int_equal(world.calls, 2);
+    answer_all();
+    assert_int_equal(world.calls, 6);
+    assert_int_equal(world.cancelled + metric(METRIC_REQUESTS_QUEUE_TIMEOUT), 0);
+    assert_false(gateway_has_lines(world.gw));
+}
+
+static void acknowledged_calls_outlast_their_channel(void **state)
+{
+    (void)state;
+    begin(adjust);
+    queued_calls_run_after_their_client_has_left();
+}
+
+static void also_where_calls_are_killed(void **state)
+{
+    (void)state;
+    begin(killing);
+    queued_calls_run_after_their_client_has_left();
+}
+
+static void only_a_call_whose_client_is_told_waits_too_long(void **state)
+{
+    (void)state;
+    begin(adjust);
+    ask(3, ASK("none", "n"));
+    ask(1, ASK("async", "a"));
+    pass_ms(10100);
+    assert_true(frame_has(world.frames - 1, "\"request_id\":\"a\",\"can_retry\":true"));
+    answer_all();
+    assert_int_equal(world.calls, 3);
+}
+
+static void an_acknowledged_call_has_its_retries(void **state)
+{
+    (void)state;
+    begin(adjust);
+    ask(1, ASK("retried", "r"));
+    leave();
+    for (uint32_t i = 0; i < 3; i++) {
+        fake_answer(&world, i, CALL_EXIT, ":boom");
+        pass_ms(1000);
+    }
+    assert_int_equal(world.calls, 3);
+    assert_int_equal(gateway_in_flight(world.gw), 0);
+}
+
+static void it_waits_for_a_node_without_room_but_not_for_a_lost_one(void **state)
+{
+    (void)state;
+    begin(adjust);
+    world.busy = world.up[0];
+    ask(1, ASK("none", "n"));
+    pass_ms(60000);
+    world.busy = NULL;
+    pass_ms(300);
+    fake_answer(&world, 0, CALL_BUSY, NULL);
+    pass_ms(300);
+    assert_int_equal(world.calls, 2);
+    world.up[0] = NULL;
+    fake_answer(&world, 1, CALL_BUSY, NULL);
+    pass_ms(300);
+    assert_int_equal(gateway_in_flight(world.gw), 0);
+    assert_int_equal(metric(METRIC_REQUESTS_UNAVAILABLE), 1);
+}
+
+static void a_withheld_acknowledgement_promises_nothing(void **state)
+{
+    (void)state;
+    begin(adjust);
+    world.waiting.withholds_ack = true;
+    ask(3, ASK("async", "a"));
+    leave();
+    answer_all();
+    assert_int_equal(world.calls, 2);
+    assert_int_equal(metric(METRIC_REQUESTS_ACKNOWLEDGED_LOST), 0);
+}
+
+static void the_end_counts_what_has_not_run_and_starts_nothing(void **state)
+{
+    (void)state;
+    begin(adjust);
+    ask(5, ASK("none", "n"));
+    leave();
+    world.gone = false;
+    ask(2, ASK("none", "n"));
+    assert_int_equal(gateway_lines_end(world.gw), 5);
+    leave();
+    assert_int_equal(world.calls, 2);
+    assert_int_equal(metric(METRIC_REQUESTS_ACKNOWLEDGED_LOST), 5);
+}
+
+/* ---- E-217 ---- */
+
+static void a_sync_call_counts_until_it_ends_and_is_not_retried(void **state)
+{
+    (void)state;
+    begin(adjust);
+    ask(10, ASK("sync", "s"));
+    leave();
+    assert_int_equal(metric(METRIC_REQUESTS_ABANDONED), 10);
+    assert_int_equal(metric(METRIC_REQUESTS_DROPPED), 10);
+    world.gone = false;
+    ask(1, ASK("sync", "one too many"));
+    assert_true(frame_has(0, "\"can_retry\":true"));
+    fake_answer(&world, 0, CALL_TIMEOUT, NULL);
+    pass_ms(1000);
+    assert_int_equal(world.calls, 10);
+    ask(1, ASK("sync", "s"));
+    assert_int_equal(world.calls, 11);
+}
+
+static void a_killed_call_counts_no_longer(void **state)
+{
+    (void)state;
+    begin(killing);
+    ask(10, ASK("sync", "s"));
+    leave();
+    assert_int_equal(world.cancelled, 10);
+    assert_int_equal(asker.held[COMMON_REQUESTS], 0);
+}
+
+static void a_stopped_stream_keeps_its_place_until_its_call_returns(void **state)
+{
+    (void)state;
+    begin(adjust);
+    for (int i = 0; i < 3; i++) {
+        ask(1, ASK("stream", "s"));
+        assert_true(gateway_stream_stop(&world.waiting, SLICE_LIT("\"s\"")));
+    }
+    ask(1, ASK("stream", "last"));
+    assert_int_equal(world.calls, 2);
+    uint32_t frames = world.frames;
+    fake_answer(&world, 0, CALL_RETURN, "1");
+    assert_int_equal(world.calls, 3);
+    assert_int_equal(world.frames, frames);
+}
+
+/* ---- E-013 ---- */
+
+static void results_and_new_calls_wait_for_a_full_client_in_order(void **state)
+{
+    (void)state;
+    begin(adjust);
+    ask(1, ASK("sync", "first"));
+    ask(1, ASK("sync", "second"));
+    is_full = true;
+    fake_answer(&world, 1, CALL_RETURN, "2");
+    fake_answer(&world, 0, CALL_RETURN, "1");
+    ask(1, ASK("sync", "third"));
+    pass_ms(1000);
+    assert_int_equal(world.frames, 0);
+    assert_int_equal(world.calls, 2);
+    is_full = false;
+    pass_ms(5);
+    assert_true(frame_has(0, "\"result\":2,\"request_id\":\"second\""));
+    assert_true(frame_has(2, "\"result\":1,\"request_id\":\"first\""));
+    assert_int_equal(world.calls, 3);
+}
+
+static void a_result_that_waits_gives_its_place_back(void **state)
+{
+    (void)state;
+    begin(adjust);
+    ask(3, ASK("async", "a"));
+    is_full = true;
+    fake_answer(&world, 0, CALL_RETURN, "1");
+    assert_int_equal(world.calls, 3);
+}
+
+static void beyond_the_share_a_result_is_a_final_error(void **state)
+{
+    char large[6003] = "\"";
+    (void)state;
+    memset(large + 1, 'x', sizeof(large) - 3);
+    large[sizeof(large) - 2] = '"';
+    begin(adjust);
+    ask(2, ASK("sync", "s"));
+    is_full = true;
+    fake_answer(&world, 0, CALL_RETURN, large);
+    fake_answer(&world, 1, CALL_RETURN, large);
+    assert_int_equal(world.frames, 2);
+    assert_true(frame_has(0, "Internal Server Error") && frame_has(0, "\"can_retry\":false"));
+    is_full = false;
+    pass_ms(5);
+    assert_true(frame_has(2, "\"result\":\"xxx"));
+}
+
+static void a_line_that_waits_for_its_client_goes_on_without_it(void **state)
+{
+    (void)state;
+    begin(adjust);
+    world.rules.in_order = true;
+    is_full = true;
+    ask(2, ASK("sync", "s"));
+    leave();
+    pass_ms(10);
+    answer_all();
+    pass_ms(10);
+    assert_int_equal(world.calls, 2);
+}
+
+#define TEST(fn) cmocka_unit_test_teardown(fn, finish)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(acknowledged_calls_outlast_their_channel),
+        TEST(also_where_calls_are_killed),
+        TEST(only_a_call_whose_client_is_told_waits_too_long),
+        TEST(an_acknowledged_call_has_its_retries),
+        TEST(it_waits_for_a_node_without_room_but_not_for_a_lost_one),
+        TEST(a_withheld_acknowledgement_promises_nothing),
+        TEST(the_end_counts_what_has_not_run_and_starts_nothing),
+        TEST(a_sync_call_counts_until_it_ends_and_is_not_retried),
+        TEST(a_killed_call_counts_no_longer),
+        TEST(a_stopped_stream_keeps_its_place_until_its_call_returns),
+        TEST(results_and_new_calls_wait_for_a_full_client_in_order),
+        TEST(a_result_that_waits_gives_its_place_back),
+        TEST(beyond_the_share_a_result_is_a_final_error),
+        TEST(a_line_that_waits_for_its_client_goes_on_without_it),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
