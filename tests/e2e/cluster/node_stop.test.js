@@ -420,7 +420,7 @@ for (const ends of ["left", "late"])
     assert.equal((await lastAnswer(await ask(gateway, "brief", "late"))).success, false);
     await waiting(old, 1);
     await old.run(":persistent_term.put(:late, :ets.first(:ledger_gates)); :ets.delete_all_objects(:ledger_gates)");
-    const conn = await ask(gateway, "async", "left");
+    const conn = await ask(gateway, "sync", "left");
     await waiting(old, 1);
     await enlisted(old, 1);
     await leave(gateway, conn);
