@@ -220,6 +220,7 @@ static void world_init(struct sim *s, uint64_t seed)
     s->o.set.max_in_flight = in_flight[sim_random(s, ARRAY_SIZE(in_flight))];
     s->o.set.async_limit = running_max[sim_random(s, ARRAY_SIZE(running_max))];
     s->o.set.async_queue = queued[sim_random(s, ARRAY_SIZE(queued))];
+    s->o.set.queue_timeout_ms = sim_chance(s, 50) ? 50 : 10000;
     s->o.set.max_payload_bytes = sim_chance(s, 25) ? 600 : 1000000;
     s->o.set.max_kept_bytes = kept[sim_random(s, ARRAY_SIZE(kept))];
     s->o.awaits = sim_chance(s, 20) ? awaits : NULL;
