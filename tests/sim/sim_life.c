@@ -93,6 +93,9 @@ static void check_running(struct sim *s)
 
 void life_step(struct sim *s)
 {
+    for (uint32_t i = 0; i < SIM_NODES; i++)
+        if (s->cluster.link[i].closed) /* The gateway sees that without trying a call. */
+            life_outage(s);
     stamp_abandoned(s);
     check_running(s);
     for (uint32_t i = 0; i < s->requests; i++) {

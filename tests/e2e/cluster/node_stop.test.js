@@ -537,7 +537,7 @@ it("a gateway that stops waits for a function whose client has left, but not to 
   const old = await startOld(t);
   const patient = await startGateway(t, "patient", LONG);
   const hasty = await startGateway(t, "hasty", "drain: {node_timeout_ms: 600000, timeout_ms: 3000}\n");
-  const conns = [await ask(patient, "async", "patient"), await ask(hasty, "async", "hasty")];
+  const conns = [await ask(patient, "sync", "patient"), await ask(hasty, "sync", "hasty")];
   await waiting(old, 2);
   await Promise.all([leave(patient, conns[0]), leave(hasty, conns[1])]);
   const stopped = patient.stop();
