@@ -5,6 +5,7 @@
  * What comes from the socket is a gateway's, but is read as if it were not: bounded, and checked by jansson.
  */
 #define _GNU_SOURCE /* getopt_long */
+#include "base/map.h"
 #include "base/text.h"
 #include "ctl_path.h"
 #include "ctl_print.h"
@@ -239,6 +240,7 @@ struct answer {
     json_t *rows; /* of a table, until the end */
     json_t *value;
     unsigned responses;
+    uint64_t told_error; /* hash of the last error that was printed */
     bool ended;
     int exit_code;
 };
@@ -283,6 +285,10 @@ static void put_json_lines(const json_t *v, struct buf *out)
 static void tell_error(struct answer *a, const char *error, const char *reason)
 {
     struct buf b;
+    uint64_t hash = hash_bytes(error, strlen(error));
+    if (hash == a->told_error) /* Wrong arguments are in a call's response, and again in its reply. */
+        return;
+    a->told_error = hash;
     buf_init(&b, 0);
     ctl_put_safe(slice_str(error), &b);
     if (reason) {

@@ -74,6 +74,7 @@ it("ctl call prints the cause of each failure", async () => {
     [["raising", "any"], /: the service cannot be pulled: .*the database is away/],
     [["users", "get_user"], /latest: no function has the service "users"; services with .*\buser\b/],
     [["shop", "three"], /latest: `beamgate ctl flows` shows the functions/],
+    [["shop", "one"], /^beamgate ctl: missing or nil argument "id" in "one"\n$/],
     [["shop", "find"], /^beamgate ctl: not_found\n$/],
   ]) {
     const { code, err } = await ctl(gateway, "call", ...call);

@@ -144,12 +144,12 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
   it("applies a stricter @spec after recompile", async () => {
     const line = command("beamgate ctl call users delete_user").replace('"1"', '""');
     await output(start(run, line));
-    edit({ "def delete": "@spec delete(:all | :none) :: {:ok, map()}\ndef delete" });
+    edit({ "def delete": "@spec delete(nonempty_binary()) :: {:ok, map()}\ndef delete" });
     await recompile();
     if (TIMED) await sleep(1900); // The very first call must get the new rule.
     if (TIMED) assert.equal((await start(run, line).exited).code, 1);
-    assert.match(await soon(line, 1), /argument "id"/);
-    edit({ "@spec delete(:all | :none) :: {:ok, map()}\n": "" });
+    assert.match(await soon(line, 1), /"id", expected non-empty string/);
+    edit({ "@spec delete(nonempty_binary()) :: {:ok, map()}\n": "" });
   });
 
   it("passes its ExUnit tests, which fail without the permission and with a slip in it", async () => {

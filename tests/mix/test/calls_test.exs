@@ -66,6 +66,7 @@ defmodule CallsTest do
     assert reason =~ "needs one of these roles"
     refute_received :told
     assert :ok = call("shop", "tell", %{name: "listener"}, user: "ada", roles: ["admin"])
+    assert_receive :told, 60_000
   end
 
   test "a stream gives its chunks, and its error last" do
