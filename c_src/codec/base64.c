@@ -4,6 +4,8 @@
  */
 #include "codec/base64.h"
 
+#include <openssl/evp.h>
+
 static int digit(char c)
 {
     if (c >= 'A' && c <= 'Z')
@@ -40,4 +42,11 @@ int base64_decode(struct slice text, struct buf *out)
     if (bits & ((1u << held) - 1))
         return BG_EINVAL;
     return buf_ok(out) ? BG_OK : BG_ENOMEM;
+}
+
+void base64_encode(struct slice bytes, struct buf *out)
+{
+    uint8_t *room = bytes.len ? buf_reserve(out, (bytes.len + 2) / 3 * 4 + 1) : NULL;
+    if (room)
+        out->len += (size_t)EVP_EncodeBlock(room, (const uint8_t *)bytes.ptr, (int)bytes.len);
 }

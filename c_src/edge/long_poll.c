@@ -16,6 +16,7 @@
  */
 #include "edge/long_poll.h"
 
+#include <openssl/evp.h>
 #include <stdlib.h>
 
 #include "base/outcomes.h"
@@ -209,9 +210,24 @@ static void put_escaped(struct buf *out, const uint8_t *p, size_t n)
     buf_add(out, p + from, n - from);
 }
 
-/* Appends whole frames of our own, as they would go over a WebSocket, as elements of a list. A message may be in
- * several fragments (RFC 6455 section 5.4): *open is the type of one that has begun, else 0. Binary ones are left out:
- * no client could read them (L-060). */
+/* Base64 of a message that comes in pieces. Padding shows that the last group has room, so that group is made anew. */
+static void put_base64(struct buf *out, const uint8_t *p, size_t n)
+{
+    if (out->len && out->data[out->len - 1] == '=') {
+        uint8_t group[3];
+        size_t have = out->data[out->len - 2] == '=' ? 1 : 2;
+        (void)EVP_DecodeBlock(group, out->data + out->len - 4, 4);
+        for (; have < sizeof(group) && n > 0; n--)
+            group[have++] = *p++;
+        buf_truncate(out, out->len - 4);
+        base64_encode(slice_make(group, have), out);
+    }
+    base64_encode(slice_make(p, n), out);
+}
+
+/* Appends whole frames of our own, as they would go over a WebSocket, as elements of a list (L-011, L-060). A message
+ * may be in several fragments (RFC 6455 section 5.4): *open is the type of one that has begun, else 0. Control frames
+ * are left out. */
 static void put_frames(struct buf *out, struct slice frames, int *open)
 {
     const uint8_t *p = (const uint8_t *)frames.ptr, *end = p + frames.len;
@@ -220,12 +236,15 @@ static void put_frames(struct buf *out, struct slice frames, int *open)
         const uint8_t *payload = p + (p[1] < 126 ? 2 : p[1] == 126 ? 4 : 10);
         bool first = !*open, last = p[0] & 0x80;
         int type = first ? p[0] & 0x0f : *open;
-        if (first && type == FRAME_TEXT)
-            buf_puts(out, out->data[out->len - 1] == '[' ? "\"" : ",\"");
-        if (type == FRAME_TEXT)
-            put_escaped(out, payload, len);
-        if (last && type == FRAME_TEXT)
-            buf_putc(out, '"');
+        if (buf_ok(out) && (type == FRAME_TEXT || type == FRAME_BINARY)) {
+            if (first && out->data[out->len - 1] != '[')
+                buf_putc(out, ',');
+            if (first)
+                buf_puts(out, type == FRAME_TEXT ? "\"" : "{\"binary\":\"");
+            (type == FRAME_TEXT ? put_escaped : put_base64)(out, payload, len);
+            if (last)
+                buf_puts(out, type == FRAME_TEXT ? "\"" : "\"}");
+        }
         *open = last ? 0 : type;
         p = payload + len;
     }

@@ -8,8 +8,10 @@
 #include "polling.h"
 #include "topics.h"
 
-#include <openssl/evp.h>
 #include <stdlib.h>
+
+#include "base/conditions.h"
+#include "codec/base64.h"
 
 enum {
     UNSENT_MAX = 1024 * 1024, /* unsent bytes for the client at which polling pauses */
@@ -26,6 +28,8 @@ struct poll_bridge {
     size_t sent; /* bytes of client->held that have been sent */
     bool ended;  /* whether the application has ended the session */
     uint64_t ended_us;
+    bool is_numbered; /* as in the answer that has opened the session */
+    bool has_polled;  /* whether the session's first poll has been answered */
 };
 
 static struct slice token_of(const struct hosted_client *c)
@@ -44,9 +48,7 @@ static void put_send(const struct exchange *x, struct buf *out)
     size_t at = b->sent;
     buf_init(&line, 0);
     if (flow_next_held(b->client->held, &at, &type, &extra.body) && type == FRAME_BINARY) { /* L-046 */
-        uint8_t *room = buf_reserve(&line, (extra.body.len + 2) / 3 * 4 + 1);
-        if (room)
-            line.len = (size_t)EVP_EncodeBlock(room, (const uint8_t *)extra.body.ptr, (int)extra.body.len);
+        base64_encode(extra.body, &line);
         extra.content_type = SLICE_LIT("application/x-ndjson");
         extra.body = buf_slice(&line);
     }
@@ -165,12 +167,27 @@ void bridge_poll_soon(struct hosted_client *c)
     timer_arm_in(client_part(c)->o.timers, &c->x.timer, 0);
 }
 
+/* Returns false unless the message is {"binary": Base64} (L-060). */
+static bool take_binary(struct hosted_client *c, struct slice message)
+{
+    struct slice text = json_kind(message) == JSON_OBJECT ? json_member(message, SLICE_LIT("binary")) : SLICE_NONE;
+    struct buf bytes = {0};
+    bool is_binary = text.len && json_kind(text) == JSON_STRING &&
+                     base64_decode(json_string_in(text, &client_part(c)->text), &bytes) == BG_OK;
+    if (is_binary)
+        frames_to_client(c, FRAME_BINARY, buf_slice(&bytes), NULL, false);
+    buf_fini(&bytes);
+    return is_binary;
+}
+
 static void take_messages(struct hosted_client *c, struct slice messages)
 {
     struct slice key, message;
     struct json_iter it;
     json_iter_init(&it, messages);
     while (json_iter_next(&it, &key, &message)) {
+        if (take_binary(c, message))
+            continue;
         struct slice text =
             json_kind(message) == JSON_STRING ? json_string_in(message, &client_part(c)->text) : message;
         frames_to_client(c, FRAME_TEXT, text, NULL, topics_may_end(text));
@@ -186,6 +203,8 @@ static void on_opened(struct hosted_client *c, struct app_node *n, const struct 
     } else if (it->number != 200 || !poll_reply_read(it->bytes, &reply) || reply.status != 410 || !reply.token.len) {
         admit_refused(c, n, it);
     } else {
+        b->is_numbered = reply.is_numbered;
+        b->has_polled = false;
         b->token = slice_dup(reply.token);
         if (!b->token) {
             admit_unanswered(c, n, 503);
@@ -196,6 +215,26 @@ static void on_opened(struct hosted_client *c, struct app_node *n, const struct 
         admit_accepted(c, n, &(struct app_admission){.id = buf_slice(&id)});
         buf_fini(&id);
     }
+}
+
+/* A session that has only just been opened is seldom gone. A Phoenix that numbers its messages may say so because the
+ * poll has no number (A-3000). */
+static void judge_first_poll(struct hosted_client *c, const struct item *it)
+{
+    const struct slice path = slice_str(c->x.host->path);
+    struct poll_reply reply;
+    c->bridge->has_polled = true;
+    if (it->kind != ITEM_RESPONSE || !poll_reply_read(it->bytes, &reply))
+        return;
+    if (reply.status == 200 || reply.status == 204) {
+        condition_clear(CONDITION_LONG_POLL, path);
+        return;
+    }
+    log_limited(LOG_WARNING, "hosted", "the application refuses the first poll of a session",
+                "path=%s status=%u hint=\"%s\"", c->x.host->path, reply.status,
+                c->bridge->is_numbered ? "its Phoenix has a newer long polling; upgrade beamgate" : NULL);
+    if (c->bridge->is_numbered)
+        condition_set(CONDITION_LONG_POLL, path, SLICE_NONE);
 }
 
 static void on_poll_item(struct exchange *x, struct app_node *n, const struct item *it)
@@ -211,7 +250,11 @@ static void on_poll_item(struct exchange *x, struct app_node *n, const struct it
         return;
     if (c->state != CLIENT_SETTLED) {
         on_opened(c, n, it);
-    } else if (is_answer(c, it, 204, &reply)) {
+        return;
+    }
+    if (!c->bridge->has_polled)
+        judge_first_poll(c, it);
+    if (is_answer(c, it, 204, &reply)) {
         take_messages(c, reply.messages);
         bridge_poll_soon(c);
     }

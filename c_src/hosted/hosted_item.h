@@ -49,6 +49,7 @@ struct poll_reply {
     unsigned status;
     struct slice token;    /* safe in a URL, or empty */
     struct slice messages; /* a checked JSON array, or empty */
+    bool is_numbered;      /* whether it names its last message, as no released Phoenix does */
 };
 
 /* Returns false if the body is no such answer. */

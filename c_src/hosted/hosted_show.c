@@ -61,8 +61,6 @@ bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to)
                                .has_wrong_endpoint = n->member && !n->stopping && n->offer.is_refused,
                                .phoenix = n->learnt && n->learnt->phoenix.len ? n->learnt->phoenix : SLICE_NONE,
                                .plug = n->learnt && n->learnt->plug.len ? n->learnt->plug : SLICE_NONE,
-                               .untested = n->learnt && n->state == NODE_READY ? item_text(n->learnt->term, "untested")
-                                                                               : SLICE_NONE,
                                .paths = buf_slice(&h->text),
                                .clients = n->clients_count,
                                .asked = n->busy};

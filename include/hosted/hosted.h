@@ -83,7 +83,6 @@ struct hosted_node {
     bool has_wrong_endpoint;      /* whether it is refused because another node has another endpoint */
     struct slice paths;    /* of its sockets, with blanks between them */
     struct slice phoenix, plug; /* their versions; empty: not known */
-    struct slice untested;      /* sentences on libraries that are newer than the tested ones, or empty */
     uint32_t clients;
     bool cordoned;
     bool is_out;              /* a connected member that should take clients, and does not */
@@ -118,5 +117,8 @@ struct hosted_topic {
 /* Walks them: start with *pos = 0; false at the end. */
 bool hosted_next_topic(struct hosted *h, uint32_t *pos, struct hosted_topic *to);
 uint32_t hosted_topics(const struct hosted *h);
+/* The applications stop after this gateway's drain, as under `beamgate run`. The channels of the clients that it closes
+ * from now on end as in Phoenix's own drain. h may be NULL. */
+void hosted_announce_stop(struct hosted *h);
 
 #endif

@@ -312,14 +312,16 @@ static void check_origins(const struct server *s, struct health *h)
                            SLICE_ARGS(n.name), n.refused->host, n.refused->allowed);
 }
 
-/* Nodes with the same versions share one finding. */
+/* A library that is merely newer than the tested ones is no finding. */
 static void check_versions(const struct server *s, struct health *h)
 {
-    struct hosted_node n;
-    for (size_t pos = 0; s->hosted && hosted_next_node(s->hosted, &pos, &n);)
-        if (n.untested.len)
-            health_warning(h, n.untested, "On %.*s, %.*s Upgrade beamgate.", SLICE_ARGS(n.name),
-                           SLICE_ARGS(n.untested));
+    const struct condition_state *c;
+    (void)s;
+    for (size_t pos = 0; (c = condition_next(CONDITION_LONG_POLL, &pos)) != NULL;)
+        health_warning(h, slice_str(c->subject),
+                       "Long polling fails on %s: the application's Phoenix numbers its messages, and refuses this "
+                       "gateway's polls. Upgrade beamgate, or give the socket in `sockets` a path of its own.",
+                       c->subject);
 }
 
 static void check_cordons(const struct server *s, struct health *h)

@@ -1,8 +1,11 @@
-// A client polls on a path that the gateway shares with an application, and the application ends its session (A-023).
+// A client polls on a path that the gateway shares with an application (A-023).
 "use strict";
 const assert = require("node:assert/strict");
-const { after, it } = require("node:test");
-const { ROOT, Run, sleep } = require("../harness");
+const { randomBytes } = require("node:crypto");
+const { after, before, it } = require("node:test");
+const { LongPoll, Socket } = require("phoenix");
+const { ROOT, Run, atLast, ctl, eventually, sleep, within } = require("../harness");
+const { settled } = require("../support/phoenix_client");
 const { PollConn } = require("../support/poller");
 
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
@@ -10,19 +13,63 @@ listen: {port: @PORT@}
 applications: [{nodes: [a@127.0.0.1, b@127.0.0.1], endpoint: App.Endpoint}]
 sockets: [{path: /socket, channels: [{topic: "api:*"}]}]
 `;
+const NO_REPLY_MS = 1;
 const STAND_IN = { main: `Code.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()` };
 
-let run, conn;
+let run, a, b, gateway, conn;
+before(async () => {
+  run = await Run.start();
+  [a, b] = await Promise.all([run.beam("a", STAND_IN), run.beam("b", STAND_IN)]);
+  await b.run("App.Endpoint.stop()");
+  gateway = await run.gateway(SETTINGS);
+});
 after(() => {
   conn?.terminate();
   return run?.stop();
 });
 
+it("phoenix.js gets binary replies, pushes and broadcasts, also in many pieces (L-060)", async (t) => {
+  const socket = new Socket(`http://127.0.0.1:${gateway.port}/socket`, { transport: LongPoll, timeout: 60000 });
+  t.after(() => socket.disconnect());
+  socket.connect();
+  const channel = socket.channel("room:bytes");
+  assert.equal((await settled(channel.join()))[0], "ok");
+  const heard = (event) => new Promise((resolve) => channel.on(event, resolve));
+  const ways = {
+    bin: async (payload) => (await settled(channel.push("bin", payload)))[1],
+    push: (payload) => channel.push("push", payload, NO_REPLY_MS) && heard("pushed"),
+    shout: (payload) => channel.push("shout", payload, NO_REPLY_MS) && heard("shout"),
+  };
+  for (const [way, echo] of Object.entries(ways))
+    for (const size of [0, 1, 2, 3, 700001]) {
+      const bytes = randomBytes(size);
+      const answer = await within(atLast(60000), echo(new Uint8Array(bytes).buffer), way);
+      assert.ok(bytes.equals(Buffer.from(answer)), `${way} of ${size} bytes`);
+    }
+});
+
+it("health names a Phoenix that refuses polls without a number, until a poll succeeds (A-3000)", async () => {
+  const compile = (change) =>
+    a.run(`Code.put_compiler_option(:ignore_module_conflict, true)
+      file = File.read!("${ROOT}/tests/hosted/standin/endpoint.exs")
+      [source] = Regex.run(~r/^defmodule StandIn.LongPoll do.*?^end/ms, file)
+      source ${change} |> Code.compile_string() |> length()`);
+  const isNamed = async () => /Long polling fails on \/socket/.test((await ctl(gateway, "health")).out);
+  await compile(`|> String.replace("messages: []}", "messages: [], last: 0}")
+    |> String.replace("case ask(token, :poll) do",
+      "case (if token, do: :refused, else: :gone) do\\n:refused -> json(conn, %{status: 410})")`);
+  const refused = await PollConn.open(gateway, "vsn=2.0.0");
+  assert.match(await refused.inbox.take(), /polls no more/);
+  await gateway.waitLine(/refuses the first poll.*status=410.*newer long polling/);
+  await eventually(isNamed, "health names it");
+  await compile("");
+  const served = await PollConn.open(gateway, "vsn=2.0.0");
+  served.send(["0", "0", "room:1", "phx_join", {}]);
+  await eventually(async () => !(await isNamed()), "the finding is over");
+  served.terminate();
+});
+
 it("the client moves even if its node is slow to say that it stops", async () => {
-  run = await Run.start();
-  const [a, b] = await Promise.all([run.beam("a", STAND_IN), run.beam("b", STAND_IN)]);
-  await b.run("App.Endpoint.stop()");
-  const gateway = await run.gateway(SETTINGS);
   conn = await PollConn.open(gateway, "vsn=2.0.0");
   conn.send(["0", "0", "room:1", "phx_join", {}]);
   assert.equal(JSON.parse(await conn.inbox.take())[4].status, "ok");

@@ -206,8 +206,11 @@ defmodule StandIn.LongPoll do
 
   defp continue({:reply, _, frame, state}, session), do: continue({:push, frame, state}, session)
 
-  defp continue({:push, {_, data}, state}, session),
-    do: continue({:ok, state}, flush(%{session | buffer: [IO.iodata_to_binary(data) | session.buffer]}))
+  defp continue({:push, {opcode, data}, state}, session) do
+    bytes = IO.iodata_to_binary(data)
+    message = if opcode == :binary, do: %{binary: Base.encode64(bytes)}, else: bytes
+    continue({:ok, state}, flush(%{session | buffer: [message | session.buffer]}))
+  end
 
   defp continue(stop, session), do: {:stop, elem(stop, 1), session}
 
@@ -228,7 +231,7 @@ defmodule StandIn.LongPoll do
 end
 
 # Tells the channels when the endpoint stops, and waits for them.
-defmodule StandIn.Drainer do
+defmodule Phoenix.Socket.PoolDrainer do
   use GenServer
 
   def start_link(_), do: GenServer.start_link(__MODULE__, nil)
@@ -313,7 +316,7 @@ defmodule Phoenix.Endpoint do
     :persistent_term.put(endpoint, options)
     start = {Supervisor, :start_link, [[], [strategy: :one_for_one]]}
     server = for true <- [endpoint.config(:server)], do: %{id: {endpoint, :http}, start: start, type: :supervisor}
-    Supervisor.start_link(server ++ [StandIn.Drainer], strategy: :one_for_one, name: endpoint)
+    Supervisor.start_link(server ++ [Phoenix.Socket.PoolDrainer], strategy: :one_for_one, name: endpoint)
   end
 
   def force_ssl(conn, nil), do: conn
