@@ -37,6 +37,9 @@ if pkg-config --exists 'libuv < 1.44.2' 2>/dev/null; then
     echo "This libuv is too old. Install 1.44.2 or later." >&2
     exit 1
 fi
+if pkg-config --exists 'libwebsockets >= 4.4' 2>/dev/null; then
+    echo "With libwebsockets 4.4 or later, WebSockets are not compressed. Versions 4.1 to 4.3 compress them." >&2
+fi
 # Distributions add the guards against floods of resets and of CONTINUATION frames to old versions, so look for them.
 if nghttp2=$(pkg-config --variable=includedir libnghttp2 2>/dev/null) && [ -e "$nghttp2/nghttp2/nghttp2.h" ]; then
     for guard in stream_reset_rate_limit max_continuations; do

@@ -339,7 +339,7 @@ static bool expect(SSL *ssl, const char *name)
         return true;
     }
     X509_VERIFY_PARAM_set_hostflags(param, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
-    return SSL_set_tlsext_host_name(ssl, name) == 1 && SSL_set1_host(ssl, name) == 1;
+    return SSL_set_tlsext_host_name(ssl, name) == 1 && X509_VERIFY_PARAM_set1_host(param, name, 0) == 1;
 }
 
 static bool session_start(struct tls_session *s, struct tls_context *t, enum tls_side side, const char *name)

@@ -58,7 +58,11 @@ document(Flags) ->
         {rate_limiter, {map, rate_limiter()}},
         {relay_groups, {map, relay_groups()}},
         {requests, {map, [{code_nodes, Old} | requests()]}}]
-    ++ port_notes(Endpoint) ++ [Note || {note, _} = Note <- Needs] ++ other_notes(Configs, Old).
+    ++ port_notes(Endpoint) ++ [Note || {note, _} = Note <- Needs] ++ other_notes(Configs, Old)
+    ++ [{note, ["Only the old gateway runs the PubSub ", quoted(name(Name)), ". Start it on a node that stays, or "
+                "remove `pubsub`."]} || Old =:= [], Name <- setting(Endpoint, pubsub_server), not runs_elsewhere(Name)].
+
+runs_elsewhere(Name) -> lists:any(fun(Node) -> is_pid(rpc:call(Node, erlang, whereis, [Name], 5000)) end, nodes()).
 
 %%% The application's environment
 

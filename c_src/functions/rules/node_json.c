@@ -82,6 +82,6 @@ int node_json_read(enum call_outcome outcome, struct slice value, enum node_json
     if (failed)
         return err_set(e, BG_EINVAL, 0, "the gateway's module has failed on the node");
     if (outcome != CALL_RETURN)
-        return err_set(e, BG_EINVAL, 0, "the node was asked to encode structs and has not answered");
+        return err_set(e, BG_EINVAL, 0, "the node has not answered");
     return read_answer(value, json, e);
 }

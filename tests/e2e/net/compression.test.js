@@ -3,6 +3,7 @@
 // @portable
 "use strict";
 const assert = require("node:assert/strict");
+const { spawnSync } = require("node:child_process");
 const crypto = require("node:crypto");
 const fs = require("node:fs");
 const http = require("node:http");
@@ -27,6 +28,8 @@ const CHANNELS = `    compress: true
 const MORE = `pubsub: {names: [MyApp.PubSub], nodes: [svc@127.0.0.1], max_broadcast_bytes: 4000000}
 security: {admin_actions: [relay]}\n`;
 const RSV1 = 4;
+const declines = spawnSync("pkg-config", ["--exists", "libwebsockets >= 4.4"]).status === 0;
+const COMPRESSES = { skip: declines && "needs a build with libwebsockets 4.1 to 4.3 (W-020)" };
 let run, svc, gateway, secure, target;
 
 before(async () => {
@@ -43,7 +46,7 @@ after(() => run?.stop());
 // Describes the cases twice, since libwebsockets reads only the frames of plain clients.
 function describeBoth(name, cases) {
   for (const hasTls of [false, true])
-    describe(hasTls ? `${name}, with TLS` : name, () => {
+    describe(hasTls ? `${name}, with TLS` : name, COMPRESSES, () => {
       before(() => (target = hasTls ? secure : gateway));
       cases(hasTls);
     });
@@ -280,7 +283,7 @@ async function inBrowser(program, args) {
   }
 }
 
-describe("a browser sends and receives compressed messages", () => {
+describe("a browser sends and receives compressed messages", COMPRESSES, () => {
   it("Chromium", needsBrowser, () => {
     const flags = "--headless --no-sandbox --disable-gpu --disable-background-networking --disable-component-update";
     const local = "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1";

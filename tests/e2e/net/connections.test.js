@@ -90,6 +90,17 @@ describe("HTTP", () => {
     assert.equal((await client.poll()).messages[0][4].status, "ok");
   });
 
+  it("has TCP keepalive, which finds a client that has vanished from a quiet stream", async (t) => {
+    const socket = net.connect(gateway.port, "127.0.0.1");
+    t.after(() => socket.destroy());
+    await once(socket, "connect");
+    const hex = (port) => `[0-9A-F]+:${port.toString(16).toUpperCase().padStart(4, "0")}`;
+    const withKeepaliveTimer = new RegExp(`${hex(gateway.port)} ${hex(socket.localPort)} 01 \\S+ 02:`);
+    const sockets = () => ["tcp", "tcp6"].map((table) => `/proc/net/${table}`).filter(fs.existsSync);
+    const hasTimer = (file) => withKeepaliveTimer.test(fs.readFileSync(file, "utf8"));
+    await eventually(() => sockets().some(hasTimer), "the timer");
+  });
+
   it("an idle connection ends after listen.keep_alive_ms", async () => {
     const socket = net.connect(gateway.port, "127.0.0.1");
     const began = Date.now();
