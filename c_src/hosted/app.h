@@ -19,6 +19,7 @@ struct hosted {
     struct buf joining;       /* handles of the channels whose join may have had no reply yet */
     struct outcome_walk walk; /* over the topics */
     struct buf text, names;   /* scratch space */
+    bool applications_stop;   /* see hosted_announce_stop() */
 };
 
 enum { TOPIC_PATTERNS_MAX = 16, TOPIC_PATTERN_BYTES = 40 };

@@ -29,7 +29,9 @@ static void tell_gone(const struct hosted_client *c)
     struct buf *out = node_begin_client(c->node, c->pid, "gone", LINK_PROTOCOL);
     if (!out)
         return;
-    if (end == TRANSPORT_TIMED_OUT || end == TRANSPORT_CLOSED_BY_US || end == TRANSPORT_CLOSED_BY_PEER) {
+    if (end == TRANSPORT_CLOSED_BY_US && client_part(c)->applications_stop) {
+        term_put_atom(out, "draining");
+    } else if (end == TRANSPORT_TIMED_OUT || end == TRANSPORT_CLOSED_BY_US || end == TRANSPORT_CLOSED_BY_PEER) {
         term_put_atom(out, end == TRANSPORT_TIMED_OUT ? "timeout" : "remote");
     } else {
         term_put_tagged(out, "error", 2);
@@ -39,6 +41,12 @@ static void tell_gone(const struct hosted_client *c)
             term_put_atom(out, end == TRANSPORT_FRAME_TOO_BIG ? "max_frame_size_exceeded" : "closed");
     }
     (void)node_commit(c->node); /* If that fails the link is closed, which ends the process too. */
+}
+
+void hosted_announce_stop(struct hosted *h)
+{
+    if (h)
+        h->applications_stop = true;
 }
 
 void client_leave_node(struct hosted_client *c)

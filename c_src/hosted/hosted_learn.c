@@ -71,6 +71,9 @@ static void warn(const struct app_node *n, const struct node_description *l)
     for (uint32_t count = open_list(l->term, "warnings", &r); count > 0 && term_read_binary(&r, &text) == BG_OK;
          count--)
         log_warning("hosted", "a node of an application warns", "node=%s warning=%s", n->at.name, log_long_text(text));
+    if (item_text(l->term, "untested").len)
+        log_info("hosted", "a node has libraries that are newer than the tested ones", "node=%s libraries=%s",
+                 n->at.name, log_text(item_text(l->term, "untested")));
     if (node_other_endpoints(n).len)
         log_warning("hosted", "a node has started a second endpoint", "node=%s served=%s others=%s hint=\"%s\"",
                     n->at.name, n->offer.endpoints, log_text(node_other_endpoints(n)),

@@ -82,6 +82,7 @@ void page_node_free(struct page_node *n)
 {
     stop_listener(n);
     timer_disarm(options_of(n)->timers, &n->retry);
+    buf_fini(&n->owner);
     list_remove(&n->of_app);
     free(n);
 }
@@ -102,6 +103,17 @@ static void leave(struct page_node *n)
     hosted_hasten(options_of(n)->hosted, n->app->index);
     if (n->busy_count == 0)
         stop_listener(n);
+}
+
+void page_node_announce_stop(struct page_node *n)
+{
+    struct dist_link *link = n->hosted && n->port ? app_node_info(n->hosted).link : NULL;
+    struct buf *message = &n->app->all->text;
+    buf_reset(message);
+    term_put_atom(message, "node_stops");
+    if (link && buf_ok(message) && buf_ok(&n->owner) &&
+        process_send_pid(options_of(n)->processes, n->pid, link, buf_slice(&n->owner), buf_slice(message)) != BG_OK)
+        log_info("pages", "cannot tell a node's pages of the stop", "node=%s", n->name);
 }
 
 /* ---- its port ---- */
@@ -152,12 +164,18 @@ static void fail_start(struct page_node *n, struct slice reason)
 
 static bool take_listener(struct page_node *n, struct dist_link *link, struct term_reader r)
 {
-    struct slice owner, secret, reloads;
+    struct slice owner, secret, reloads, reuses;
     int64_t port;
     if (term_skip(&r, &owner) != BG_OK || term_read_int(&r, &port) != BG_OK || port < 1 || port > UINT16_MAX ||
         term_read_binary(&r, &secret) != BG_OK || secret.len > PAGE_SECRET_MAX ||
-        term_read_int(&r, &n->started_ms) != BG_OK || term_skip(&r, &reloads) != BG_OK)
+        term_read_int(&r, &n->started_ms) != BG_OK || term_skip(&r, &reloads) != BG_OK ||
+        term_skip(&r, &reuses) != BG_OK)
         return false;
+    if (!term_is_atom(reuses, "true") && secret.len)
+        log_warning("pages", "a node's Bandit has failed the check for shared connections, so each page gets its own",
+                    "node=%s hint=\"that is safe, but costs CPU; a newer beamgate may know this Bandit\"", n->name);
+    buf_reset(&n->owner);
+    buf_add_slice(&n->owner, owner);
     n->identity = (hash_bytes(n->name, strlen(n->name)) + 2ULL * dist_link_creation(link)) | 1;
     n->reloads_code = term_is_atom(reloads, "true");
     slice_cstr(secret, n->secret, sizeof(n->secret));
@@ -175,7 +193,7 @@ static void on_message(void *owner, handle_t self, struct dist_link *from, struc
         return;
     if (term_is_atom(msg, "leaving")) {
         leave(n);
-    } else if (n->state == LISTENER_STARTING && term_read_tagged_of(&r, "listening", 6)) {
+    } else if (n->state == LISTENER_STARTING && term_read_tagged_of(&r, "listening", 7)) {
         n->state = LISTENER_UNCHECKED;
         if (take_listener(n, from, r))
             pool_check(n);

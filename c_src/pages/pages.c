@@ -133,6 +133,13 @@ void pages_drain(struct pages *all, uint32_t after_ms)
     timer_arm_in(all->o.timers, &all->drain, (uint64_t)after_ms * 1000);
 }
 
+void pages_announce_stop(struct pages *all)
+{
+    for (uint32_t i = 0; all && i < all->o.applications_count; i++)
+        list_each (n, struct page_node, of_app, &all->apps[i].nodes)
+            page_node_announce_stop(n);
+}
+
 void pages_free(struct pages *all)
 {
     if (!all)

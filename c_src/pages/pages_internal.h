@@ -95,6 +95,7 @@ struct page_node {
     enum listener_state state;
     handle_t pid; /* our process, to which the listener's owner sends and with which it ends */
     handle_t call;
+    struct buf owner; /* pid of the listener's owner, as a term */
     struct timer retry;
     char address[IP_TEXT_MAX];
     uint16_t port;
@@ -119,6 +120,8 @@ bool page_node_is_sound(const struct page_node *n);
 struct page_node *page_node_choose(struct page_app *app, const struct page_node *avoid);
 /* Takes the result of a check of its port, or of a connect that has failed. why is NULL for success. */
 void page_node_reached(struct page_node *n, const char *why);
+/* Has the listener, if there is one, give its requests the signal that their server stops (U-3000). */
+void page_node_announce_stop(struct page_node *n);
 /* Called when the node's last busy connection has been released. n may have been freed when this returns. */
 void page_node_drained(struct page_node *n);
 /* The node must have no request. */

@@ -9,6 +9,7 @@
 #include "net/listener.h"
 #include "ops/admin/otlp.h"
 #include "ops/facts/health.h"
+#include "ops/run/run.h"
 #include "workers/worker.h"
 
 static void on_left_cluster(void *ctx)
@@ -90,6 +91,25 @@ static bool others_go_on(const struct server *s)
     return s->worker && !s->worker->board->stopping;
 }
 
+/* A stream may have begun since the last look. */
+static void end_streams(struct timer *t)
+{
+    enum { LOOK_US = 100000 };
+    struct server *s = container_of(t, struct server, streams_timer);
+    gateway_streams_down(s->gateway, "the application stops");
+    (void)timer_arm_in(&s->timers, t, LOOK_US);
+}
+
+/* Under `beamgate run` this drain is the beginning of the application's stop, and takes of its time. So pages, channels
+ * and streams are treated as when a node stops behind a separate gateway (N-3000). */
+static void begin_application_stop(struct server *s)
+{
+    pages_announce_stop(s->pages);
+    hosted_announce_stop(s->hosted);
+    s->streams_timer.fn = end_streams;
+    (void)timer_arm_in(&s->timers, &s->streams_timer, (uint64_t)s->live->drain.node_stream_timeout_ms * 1000);
+}
+
 static void close_clients(struct timer *t)
 {
     struct server *s = container_of(t, struct server, drain_timer);
@@ -109,6 +129,8 @@ static void close_clients(struct timer *t)
         executor_close(s->executor);
         listener_stop_for_all();
     }
+    if (!s->retiring && run_is_gateway())
+        begin_application_stop(s);
     api_drain(s->api);
     pages_drain(s->pages, d->timeout_ms / 2);
     relay_groups_leave(s->relay_groups);

@@ -941,6 +941,7 @@ void server_free(struct server *s)
     if (s->worker)
         worker_end(s);
     timer_disarm(&s->timers, &s->drain_timer);
+    timer_disarm(&s->timers, &s->streams_timer);
     timer_disarm(&s->timers, &s->leave_timer);
     timer_disarm(&s->timers, &s->status_timer);
     server_stop_fleet(s);

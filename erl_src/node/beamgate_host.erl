@@ -28,7 +28,7 @@
                    | {beamgate, written, pos_integer()}         % Credit for frames to the client (A-083).
                    | {beamgate, idle, Ms :: pos_integer()}      % The client has sent nothing for so long (A-088).
                    | {beamgate, view, {Tag :: integer(), Session :: binary(), Url :: binary()}} % See O-2701.
-                   | {beamgate, gone, remote | timeout | {error, term()}}. % The connection has ended.
+                   | {beamgate, gone, remote | timeout | draining | {error, term()}}. % The connection has ended.
 
 -type to_gateway() :: {beamgate, Collector :: pid(), [item()]}. % Each client's items are in order.
 -type item() :: {id(), {upgraded, pid(), headers(), options()}}

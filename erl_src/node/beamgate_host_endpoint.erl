@@ -1,7 +1,7 @@
 %% Reads an endpoint's configuration, and describes it to the gateway.
 -module(beamgate_host_endpoint).
 
--export([describe/1, stopping/0, listeners/1, minor_version/1, option/3, is_on/1, segments/1]).
+-export([describe/1, await_reload/1, stopping/0, listeners/1, minor_version/1, option/3, is_on/1, segments/1]).
 
 -include("beamgate_endpoints.hrl").
 -include("beamgate_mix.hrl").
@@ -27,6 +27,22 @@ describe(undefined) ->
             end
     end;
 describe(Endpoint) ->
+    case describe_now(Endpoint) of
+        {error, _} = Error -> case await_reload(Endpoint) of true -> describe_now(Endpoint); false -> Error end;
+        Description -> Description
+    end.
+
+%% An endpoint runs on while the code reloader has removed its module (A-076). Returns false if there is no reloader.
+-spec await_reload(module()) -> boolean().
+await_reload(Endpoint) ->
+    try
+        [{code_reloader, true}] = ets:lookup(Endpoint, code_reloader),
+        _ = 'Elixir.Phoenix.CodeReloader':sync(),
+        true
+    catch _:_ -> false
+    end.
+
+describe_now(Endpoint) ->
     IsOther = code:ensure_loaded(Endpoint) =:= {module, Endpoint}
               andalso not erlang:function_exported(Endpoint, '__sockets__', 0),
     Runs = is_pid(whereis(Endpoint)) andalso running_option(Endpoint, otp_app) =/= nil,
@@ -40,7 +56,7 @@ describe(Endpoint) ->
 description(Endpoint) ->
     Listeners = listeners(Endpoint),
     Enabled = [option([websocket_options, enabled], Listener, true) || Listener <- Listeners],
-    Untested = [version_warning(Name, Tested) || {Name, Tested} <- ?NEWEST_TESTED, is_untested(Name)],
+    Untested = [[atom_to_binary(Name), $\s, version(Name)] || {Name, _} <- ?NEWEST_TESTED, is_untested(Name)],
     #{endpoint => Endpoint, phoenix => version(phoenix), plug => version(plug),
       server => has_server(Endpoint:config(server)),
       private => is_private(endpoint(Endpoint, Endpoint:config(otp_app), true, fun Endpoint:config/1)),
@@ -50,8 +66,9 @@ description(Endpoint) ->
       client_cert => lists:any(fun demands_certificate/1, Listeners),
       pubsub => Endpoint:config(pubsub_server), host => Endpoint:host(),
       url_path => url_path(option([path], Endpoint:config(url), nil)),
-      untested => words(Untested),
-      warnings => Untested ++ adapter_warning(beamgate_host_conn:adapter()) ++ dispatch_warning(Listeners),
+      untested => iolist_to_binary(lists:join(", ", Untested)),
+      warnings => adapter_warning(beamgate_host_conn:adapter()) ++ dispatch_warning(Listeners)
+                  ++ connections_warning(Listeners),
       sockets => [socket(Socket, Endpoint) || Socket <- lists:reverse(Endpoint:'__sockets__'())]}.
 
 url_path(Path) when is_binary(Path) -> iolist_to_binary([[$/, Segment] || Segment <- segments(Path)]);
@@ -92,10 +109,10 @@ version(Application) ->
         undefined -> <<>>
     end.
 
-version_warning(Application, [Major, Minor]) ->
-    Cost = [", so each page gets a connection of its own" || lists:member(Application, [bandit, thousand_island])],
-    text("~s ~s is newer than ~b.~b, the newest that beamgate was tested with~s.",
-         [Application, version(Application), Major, Minor, Cost]).
+connections_warning(Listeners) ->
+    Limits = [option([thousand_island_options, num_connections], Listener, infinity) || Listener <- Listeners],
+    [<<"its listener's num_connections does not apply to the gateway's clients: set limits.max_connections">>
+     || lists:any(fun is_integer/1, Limits)].
 
 dispatch_warning(Listeners) ->
     [<<"its listener has Cowboy's dispatch: WebSockets of the handlers there are not served, and get 404">>

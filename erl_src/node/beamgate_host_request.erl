@@ -36,8 +36,7 @@ answer(Endpoint, Conn, C) ->
 
 %% Phoenix 1.5 and 1.6 choose the socket before call/2, by two private functions that will not change again (A-006).
 call(Endpoint, Conn) ->
-    _ = not erlang:module_loaded(Endpoint) andalso ets:lookup(Endpoint, code_reloader) =:= [{code_reloader, true}]
-        andalso 'Elixir.Phoenix.CodeReloader':sync(),
+    _ = erlang:module_loaded(Endpoint) orelse beamgate_host_endpoint:await_reload(Endpoint),
     Init = Endpoint:init([]),
     case erlang:function_exported(Endpoint, '__handler__', 2) andalso Endpoint:'__handler__'(Conn, Init) of
         false -> Endpoint:call(Conn, Init);

@@ -14,6 +14,7 @@
 -define(IDLE_MS, 5000).
 -define(CLOSE_REASON_BYTES, 123).
 -define(EMPTY_PING, <<"beamgate:empty">>).
+-define(DRAINER, 'Elixir.Phoenix.Socket.PoolDrainer').
 
 -spec run(module(), beamgate_host:request(), beamgate_host:headers(), {module(), term(), list()}, #client{}) ->
           no_return().
@@ -57,7 +58,10 @@ options(Server, Options, Listener) ->
              end,
     Numbers = [{timeout, option([timeout], Options, 60000)},
                {max_frame_size, frame_size(Server, Options, Listener)} | Limits],
-    Validate = Get(case Server of bandit -> validate_text_frames; _ -> validate_utf8 end, true),
+    Validate = case Server of
+                   bandit -> Get(validate_text_frames, minor_version(bandit) < [1, 15] orelse Get(validate_utf8, true));
+                   _ -> Get(validate_utf8, true)
+               end,
     maps:from_list([{timeout_code, case Server of bandit -> 1002; _ -> 1000 end}, {validate_text, is_on(Validate)},
                     {compress, option([compress], Options, false) =:= true
                                andalso is_on(option([compress], Listener, true))}
@@ -90,6 +94,9 @@ handle_info({beamgate, written, _}, #client{unwritten = closed} = C) ->
     {noreply, C};
 handle_info({beamgate, written, Bytes}, #client{unwritten = Unwritten} = C) ->
     {noreply, C#client{unwritten = Unwritten - Bytes}};
+handle_info({beamgate, gone, draining}, C) ->
+    drain_channels(C#client.state),
+    finish(normal, nothing, C);
 handle_info({beamgate, gone, Why}, C) ->
     finish(Why, nothing, C);
 handle_info({beamgate, idle, Ms}, #client{handled_at = At} = C) ->
@@ -207,6 +214,14 @@ send_frames({Opcode, Data}, #client{collector = Collector, id = Id, max_bytes = 
             Collector ! {frame, Id, {Opcode, Parts}},
             C#client{unwritten = U + Size + ?OUT_FRAME_COST}
     end.
+
+%% Under `beamgate run` the clients have gone before Phoenix's drainer runs, so their channels get its message here.
+drain_channels({#{channels := Channels}, #{'__struct__' := 'Elixir.Phoenix.Socket'}}) when is_map(Channels) ->
+    HasDrainer = code:ensure_loaded(?DRAINER) =:= {module, ?DRAINER},
+    Drain = 'Elixir.Kernel':struct('Elixir.Phoenix.Socket.Broadcast', [{event, <<"phx_drain">>}]),
+    lists:foreach(fun(Pid) -> Pid ! Drain end, [Pid || HasDrainer, {Pid, _, _} <- maps:values(Channels)]);
+drain_channels(_) ->
+    ok.
 
 %% After live navigation the session is still that of the first page, and the URL names the LiveView.
 view({_, #{endpoint := Endpoint}}, Session, Url) ->

@@ -1,7 +1,8 @@
 %% A second Bandit listener for an endpoint, to which one gateway passes its clients' requests for pages (U-002).
 %%
 %% The listener belongs to an owner, a temporary child of the endpoint. It is younger than the endpoint's own children,
-%% so it is stopped before them, and it holds them up until the gateway has no request left here (U-009).
+%% so it is stopped before them, and it holds them up until the gateway has no request left here (U-009). The listener
+%% must stay open for requests that are on their way, so the owner itself tells the running ones of the stop (U-3000).
 -module(beamgate_pages).
 
 %% The gateway calls this.
@@ -12,29 +13,39 @@
 -export([init/1, call/2]).
 %% Phoenix's routers call this, by telemetry.
 -export([routed/4]).
--export_type([to_gateway/0]).
+-export_type([to_gateway/0, from_gateway/0]).
 
 %% The gateway's process ends when it has no request left, and the owner ends with it. An empty secret means that the
 %% port is the endpoint's own.
 -type to_gateway() :: {listening, Owner :: pid(), inet:port_number(), Secret :: binary(), StartedMs :: integer(),
-                       ReloadsCode :: boolean()} | leaving.
-%% `address` is the node's as the gateway sees it. The ports are {0, 0} for any.
--type options() :: #{address := binary(), ports := {inet:port_number(), inet:port_number()}}.
+                       ReloadsCode :: boolean(), ReusesSockets :: boolean()} | leaving.
+%% The gateway of `beamgate run` drains before its node is told to stop.
+-type from_gateway() :: node_stops.
+%% `address` is the node's as the gateway sees it. The ports are {0, 0} for any. start/3 adds `reuses_sockets`.
+-type options() :: #{address := binary(), ports := {inet:port_number(), inet:port_number()},
+                     reuses_sockets => boolean()}.
 %% The bytes of the request line and of one header, the number of headers, and the bytes of all.
 -type limits() :: {limit(), limit(), limit(), limit()}.
 -type limit() :: pos_integer() | infinity.
--type plug() :: {ReusesSockets :: boolean(), #{{Scheme :: binary(), Version :: binary()} => limits()}, module(),
-                 term()}.
+%% It is 1 once the node stops.
+-type stop_flag() :: atomics:atomics_ref().
+
+-record(plug, {reuses_sockets :: boolean(), stop :: stop_flag(), module :: module(), options :: term(),
+               limits :: #{{Scheme :: binary(), Version :: binary()} => limits()}}).
 %% The monitor is that of the gateway's process. The listener is `none` for the endpoint's own.
--type owner() :: {Gateway :: pid(), Monitor :: reference(), Listener :: pid() | none, ShutdownMs :: term()}.
+-record(owner, {gateway :: pid(), monitor :: reference(), listener :: pid() | none, stop :: stop_flag(),
+                shutdown_ms :: term()}).
 
 -define(SHUTDOWN_MS, 15000).
+%% The endpoint's own listener drains its requests itself, so the owner only gives those on their way time to arrive.
+-define(ARRIVAL_MS, 1000).
 %% A fresh process would collect garbage many times before its heap holds a page.
 -define(HEAP_WORDS, 6772).
 %% The first three lie above all that the gateway passes on. The plug applies the endpoint's limits.
 -define(LISTENER_LIMITS, [{max_request_line_length, 100000}, {max_header_length, 100000}, {max_header_count, 110},
                           {max_requests, 1}]).
 %% The key of the routes that a request has taken, as [{length of script_name, pattern}] with the innermost first.
+%% A process has it once it has called the plug.
 -define(ROUTES, beamgate_routes).
 -define(RELOAD_PLUG, 'Elixir.Phoenix.Endpoint.SyncCodeReloadPlug').
 
@@ -42,13 +53,24 @@
 
 -spec start(pid(), module(), options()) -> ok | stopping | {error, binary()}.
 start(Gateway, Endpoint, Options) ->
-    Child = #{id => {?MODULE, Gateway}, start => {?MODULE, start_link, [Gateway, Endpoint, Options]},
+    Judged = Options#{reuses_sockets => may_reuse_sockets(Endpoint)},
+    Child = #{id => {?MODULE, Gateway}, start => {?MODULE, start_link, [Gateway, Endpoint, Judged]},
               restart => temporary, shutdown => infinity},
     try supervisor:start_child(Endpoint, Child) of
         {ok, _} -> ok;
         {error, {Reason, _}} -> {error, explain(Reason)}
     catch exit:_ -> stopping
     end.
+
+%% To give a socket back, the transport must know how Bandit writes a response (U-2500).
+may_reuse_sockets(Endpoint) ->
+    Listen = fun(Tester) ->
+        Own = try own_options(Endpoint) catch _:_ -> [] end,
+        Plug = #plug{reuses_sockets = true, stop = atomics:new(1, []), limits = all_limits(fun(_) -> [] end),
+                     module = beamgate_pages_check, options = Tester},
+        start_bandit(Plug, Own, {127, 0, 0, 1}, {0, 0})
+    end,
+    not (is_untested(bandit) orelse is_untested(thousand_island)) orelse beamgate_pages_check:passes(Listen).
 
 explain({shutdown, {failed_to_start_child, listener, eaddrinuse}}) -> <<"every port of pages_ports is in use">>;
 explain(no_port) -> <<"it runs neither Bandit nor a listener for plain HTTP">>;
@@ -64,38 +86,46 @@ start_link(Gateway, Endpoint, Options) ->
 owner(Parent, Gateway, Endpoint, Options) ->
     process_flag(trap_exit, true),
     put('$process_label', {beamgate, page_owner, node(Gateway)}),
-    try listen(Endpoint, node(Gateway), Options) of
+    Stop = atomics:new(1, []),
+    try listen(Endpoint, node(Gateway), Stop, Options) of
         {Listener, Port, Secret} ->
             put(beamgate_pages_warden, true),
             proc_lib:init_ack({ok, self()}),
-            Monitor = monitor(process, Gateway),
-            tell(Gateway, {listening, self(), Port, Secret, started_ms(), reloads_code(Endpoint)}),
-            Ms = option(shutdown_timeout, option(thousand_island_options, own_options(Endpoint), []), ?SHUTDOWN_MS),
-            watch(Parent, {Gateway, Monitor, Listener, Ms})
+            Owner = #owner{gateway = Gateway, monitor = monitor(process, Gateway), listener = Listener, stop = Stop,
+                           shutdown_ms = shutdown_ms(Listener, Endpoint)},
+            Reuses = map_get(reuses_sockets, Options),
+            tell(Gateway, {listening, self(), Port, Secret, started_ms(), reloads_code(Endpoint), Reuses}),
+            watch(Parent, Owner)
     catch _:Reason -> proc_lib:init_ack({error, Reason})
     end.
 
--spec watch(pid(), owner()) -> no_return().
-watch(Parent, {Gateway, Monitor, Listener, Ms} = Owner) ->
+shutdown_ms(none, _) ->
+    ?ARRIVAL_MS;
+shutdown_ms(_, Endpoint) ->
+    option(shutdown_timeout, option(thousand_island_options, own_options(Endpoint), []), ?SHUTDOWN_MS).
+
+-spec watch(pid(), #owner{}) -> no_return().
+watch(Parent, #owner{monitor = Monitor, listener = Listener, shutdown_ms = Ms} = Owner) ->
     receive
         {'EXIT', Parent, Reason} -> system_terminate(Reason, Parent, [], Owner);
-        beamgate_pages_leave -> leave(Gateway, Monitor, Listener, deadline(Ms)), exit(shutdown);
+        beamgate_pages_leave -> leave(Owner), exit(shutdown);
+        node_stops -> announce_stop(Owner), watch(Parent, Owner);
         {'DOWN', Monitor, _, _, _} -> stop(Listener, deadline(Ms)), exit(shutdown);
         {'EXIT', Listener, _} -> exit(shutdown);
         {system, From, Request} -> sys:handle_system_msg(Request, From, Parent, ?MODULE, [], Owner);
         _ -> watch(Parent, Owner)
     end.
 
--spec system_continue(pid(), term(), owner()) -> no_return().
+-spec system_continue(pid(), term(), #owner{}) -> no_return().
 system_continue(Parent, _, Owner) -> watch(Parent, Owner).
 
--spec system_terminate(term(), pid(), term(), owner()) -> no_return().
-system_terminate(_, Parent, _, {Gateway, Monitor, Listener, Ms}) ->
-    _ = [Owner ! beamgate_pages_leave || Owner <- owners(Parent)],
-    leave(Gateway, Monitor, Listener, deadline(Ms)),
+-spec system_terminate(term(), pid(), term(), #owner{}) -> no_return().
+system_terminate(_, Parent, _, Owner) ->
+    _ = [Other ! beamgate_pages_leave || Other <- owners(Parent)],
+    leave(Owner),
     exit(shutdown).
 
--spec system_code_change(owner(), module(), term(), term()) -> {ok, owner()}.
+-spec system_code_change(#owner{}, module(), term(), term()) -> {ok, #owner{}}.
 system_code_change(Owner, _, _, _) -> {ok, Owner}.
 
 %% A supervisor stops one child after another, so the owners of all gateways are told at once, and share one wait.
@@ -107,11 +137,37 @@ deadline(infinity) -> make_ref();
 deadline(brutal_kill) -> deadline(0);
 deadline(Ms) -> erlang:start_timer(Ms, self(), []).
 
-leave(Gateway, Monitor, Listener, Deadline) ->
+leave(#owner{gateway = Gateway, monitor = Monitor, listener = Listener, shutdown_ms = Ms} = Owner) ->
+    Deadline = deadline(Ms),
     tell(Gateway, leaving),
+    announce_stop(Owner),
     receive
         {'DOWN', Monitor, _, _, _} -> stop(Listener, Deadline);
         {timeout, Deadline, _} -> ok
+    end.
+
+%% A request that begins later finds the flag.
+announce_stop(#owner{listener = Listener, stop = Stop}) ->
+    _ = atomics:exchange(Stop, 1, 1) =:= 0 andalso lists:foreach(fun signal_stop/1, connections(Listener)),
+    ok.
+
+connections(none) ->
+    [];
+connections(Listener) ->
+    try {ok, Pids} = 'Elixir.ThousandIsland':connection_pids(Listener), Pids catch _:_ -> [] end.
+
+%% Gives a request the exit signal of its supervisor. A process that has not called the plug yet would obey that signal,
+%% and its request would be lost.
+signal_stop(Pid) ->
+    case process_info(Pid, [dictionary, trap_exit]) of
+        [{dictionary, Keys}, {trap_exit, Traps}] ->
+            case {lists:keymember(?ROUTES, 1, Keys), Traps} of
+                {true, true} -> Pid ! {'EXIT', hd(option('$ancestors', Keys, [self()])), shutdown};
+                {true, false} -> exit(Pid, shutdown);
+                {false, _} -> too_early
+            end;
+        undefined ->
+            ended
     end.
 
 %% A request may go on after its response, or after its client has left.
@@ -132,20 +188,23 @@ tell(Gateway, Message) ->
 
 %%% The listener
 
-listen(Endpoint, Node, Options) ->
+listen(Endpoint, Node, Stop, #{address := Seen, ports := Ports, reuses_sockets := Reuses}) ->
     case Endpoint:config(adapter) of
         'Elixir.Bandit.PhoenixAdapter' ->
             watch_routers(),
-            Secret = binary:encode_hex(crypto:strong_rand_bytes(16)),
-            case 'Elixir.Bandit':start_link(bandit_options(Endpoint, Secret, Node, Options)) of
-                {ok, Listener} ->
-                    {ok, {_, Port}} = 'Elixir.ThousandIsland':listener_info(Listener),
-                    {Listener, Port, Secret};
-                {error, Reason} ->
-                    error(Reason)
-            end;
+            start_bandit(plug(Endpoint, Reuses, Stop), own_options(Endpoint), link_address(Node, Seen), Ports);
         _ ->
             {none, own_port(Endpoint), <<>>}
+    end.
+
+start_bandit(Plug, Own, Address, Ports) ->
+    Secret = binary:encode_hex(crypto:strong_rand_bytes(16)),
+    case 'Elixir.Bandit':start_link([{plug, {?MODULE, Plug}} | bandit_options(Own, Secret, Address, Ports)]) of
+        {ok, Listener} ->
+            {ok, {_, Port}} = 'Elixir.ThousandIsland':listener_info(Listener),
+            {Listener, Port, Secret};
+        {error, Reason} ->
+            error(Reason)
     end.
 
 %% Phoenix before 1.7.9 cannot be asked for the port.
@@ -174,13 +233,12 @@ own_options(Endpoint, Scheme) ->
 
 %% A process serves one request (U-031). The gateway drops clients that do not read, which send_timeout cannot tell from
 %% slow ones behind the large buffers of a fast network.
-bandit_options(Endpoint, Secret, Node, #{address := Seen, ports := {First, Last}}) ->
-    Own = own_options(Endpoint),
+bandit_options(Own, Secret, Address, {First, Last}) ->
     Http1 = option(http_1_options, Own, []),
     Island = option(thousand_island_options, Own, []),
-    Transport = [{ip, link_address(Node, Seen)}, {backlog, 4096}, {send_timeout, infinity}, {keepalive, true},
+    Transport = [{ip, Address}, {backlog, 4096}, {send_timeout, infinity}, {keepalive, true},
                  {exit_on_close, false}, {beamgate, #{last_port => Last, hash => crypto:hash(sha256, Secret)}}],
-    [{plug, {?MODULE, Endpoint}}, {port, First}, {startup_log, false},
+    [{port, First}, {startup_log, false},
      {http_1_options, ?LISTENER_LIMITS ++ without([enabled | proplists:get_keys(?LISTENER_LIMITS)], Http1)},
      {http_2_options, [{enabled, false}]}, {websocket_options, [{enabled, false}]},
      {thousand_island_options,
@@ -214,19 +272,25 @@ without(Keys, Options) -> Options -- only(Keys, Options).
 
 %%% The limits of a request's head (U-037)
 
-all_limits(Endpoint) ->
-    maps:from_list([{{atom_to_binary(Scheme), Version}, limits(Version, own_options(Endpoint, Scheme))}
+all_limits(OptionsOf) ->
+    maps:from_list([{{atom_to_binary(Scheme), Version}, limits(Version, OptionsOf(Scheme))}
                     || Scheme <- [http, https], Version <- [<<"1">>, <<"2">>]]).
 
 %% Bandit limits HTTP/2's packed block, in which a byte takes five bits or more. Only old versions have the rest.
+%% Where the endpoint has disabled HTTP/2, its own port would have made the client speak HTTP/1.
 limits(<<"1">>, Own) ->
     Set = option(http_1_options, Own, []),
     {option(max_request_line_length, Set, 10000), option(max_header_length, Set, 10000),
      option(max_header_count, Set, 50), infinity};
 limits(<<"2">>, Own) ->
     Set = option(http_2_options, Own, []),
-    {option(max_request_target_length, Set, infinity), option(max_header_value_length, Set, infinity),
-     option(max_header_count, Set, infinity), option(max_header_block_size, Set, 50000) * 8 div 5}.
+    case option(enabled, Set, true) of
+        Off when Off =:= false; Off =:= nil ->
+            limits(<<"1">>, Own);
+        _ ->
+            {option(max_request_target_length, Set, infinity), option(max_header_value_length, Set, infinity),
+             option(max_header_count, Set, infinity), option(max_header_block_size, Set, 50000) * 8 div 5}
+    end.
 
 %% Returns the status that refuses the request, or false.
 exceeds(#{method := Method, request_path := Path, query_string := Query, req_headers := Headers},
@@ -241,32 +305,35 @@ exceeds(#{method := Method, request_path := Path, query_string := Query, req_hea
 
 %%% The plug
 
-%% To give a socket back, the transport must know how Bandit writes a response (U-2500).
--spec init(module()) -> plug().
-init(Endpoint) ->
-    Reuses = not (is_untested(bandit) orelse is_untested(thousand_island)),
-    case reloads_code(Endpoint) andalso code:ensure_loaded(?RELOAD_PLUG) of
-        {module, _} -> {Reuses, all_limits(Endpoint), ?RELOAD_PLUG, ?RELOAD_PLUG:init({Endpoint, []})};
-        _ -> {Reuses, all_limits(Endpoint), Endpoint, Endpoint:init([])}
-    end.
+plug(Endpoint, Reuses, Stop) ->
+    {Module, Options} = case reloads_code(Endpoint) andalso code:ensure_loaded(?RELOAD_PLUG) of
+                            {module, _} -> {?RELOAD_PLUG, ?RELOAD_PLUG:init({Endpoint, []})};
+                            _ -> {Endpoint, Endpoint:init([])}
+                        end,
+    #plug{reuses_sockets = Reuses, stop = Stop, module = Module, options = Options,
+          limits = all_limits(fun(Scheme) -> own_options(Endpoint, Scheme) end)}.
 
--spec call(map(), plug()) -> map().
-call(#{req_headers := Headers} = Conn, {Reuses, Limits, Plug, Options}) ->
+-spec init(#plug{}) -> #plug{}.
+init(Plug) -> Plug.
+
+-spec call(map(), #plug{}) -> map().
+call(#{req_headers := Headers} = Conn, #plug{reuses_sockets = Reuses, limits = Limits} = Plug) ->
     #{scheme := Scheme, version := Version} = beamgate_pages_tcp:client(),
     beamgate_pages_tcp:expect_body(case Reuses of true -> body_length(Headers); false -> unknown end),
     case exceeds(Conn, maps:get({Scheme, Version}, Limits)) of
         false ->
-            serve(Conn, {Plug, Options});
+            serve(Conn, Plug);
         Status ->
             logger:error("beamgate: a request's head exceeds the endpoint's limits for HTTP/~s, refusing with ~b",
                          [Version, Status]),
             'Elixir.Plug.Conn':send_resp(Conn, Status, <<>>)
     end.
 
-serve(#{method := Method} = Conn, {Plug, Options}) ->
+serve(#{method := Method} = Conn, #plug{stop = Stop, module = Module, options = Options}) ->
     put(?ROUTES, []),
+    _ = atomics:get(Stop, 1) =:= 1 andalso signal_stop(self()),
     Expect = fun(Response) -> beamgate_pages_tcp:expect(form(Method, Response)), with_route(Response) end,
-    try Plug:call('Elixir.Plug.Conn':register_before_send(Conn, Expect), Options) of
+    try Module:call('Elixir.Plug.Conn':register_before_send(Conn, Expect), Options) of
         #{state := set} = Unsent -> 'Elixir.Plug.Conn':send_resp(Unsent);
         Done -> Done
     after beamgate_pages_tcp:expect(other)

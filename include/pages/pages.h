@@ -30,6 +30,8 @@ void pages_free(struct pages *all);
 /* The gateway stops. After so long, the responses to GET that are server-sent events break off: they may never end, and
  * their clients connect again by themselves. */
 void pages_drain(struct pages *all, uint32_t after_ms);
+/* The applications stop after this gateway's drain, as under `beamgate run`. Their pages hear of that now. */
+void pages_announce_stop(struct pages *all);
 /* Tells whether the application with this index has `pages`, and no node that takes them. */
 bool pages_are_lacking(const struct pages *all, uint32_t application);
 /* Tells whether that node takes the pages of the application with this index. all may be NULL. */

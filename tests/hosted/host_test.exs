@@ -250,10 +250,15 @@ defmodule HostTest do
       end
     end
 
-    test "warns above the newest tested versions" do
+    test "names what is above the newest tested versions, without a warning" do
       set_version(:phoenix, ~c"1.10.0-rc.1")
       set_version(:plug, ~c"1.19.99")
-      assert {:ok, %{warnings: ["phoenix 1.10.0-rc.1 is newer than 1.8" <> _]}} = :host_one.describe(:undefined)
+      assert {:ok, %{untested: "phoenix 1.10.0-rc.1", warnings: []}} = :host_one.describe(:undefined)
+    end
+
+    test "warns that a limit on the listener's connections does not apply" do
+      reconfigure(server: false, http: [thousand_island_options: [num_connections: 20]])
+      assert {:ok, %{warnings: ["its listener's num_connections" <> _]}} = :host_one.describe(Host.Endpoint)
     end
 
     test "warns of Cowboy's dispatch" do
@@ -417,6 +422,17 @@ defmodule HostTest do
       assert_receive {2, {:upgraded, _, _, %{max_frame_size: 99, compress: false}}}
     end
 
+    test "takes validate_utf8 for validate_text_frames from Bandit 1.15 on", %{collector: collector} do
+      upgrade = &Plug.Conn.upgrade_adapter(&1, :websocket, {Host.Raw, %{}, [validate_utf8: false]})
+      assert {:upgraded, _, _, %{validate_text: true}} = call_with(collector, 1, upgrade)
+
+      if :application.load({:application, :bandit, vsn: ~c"1.12.5"}) == :ok,
+        do: on_exit(fn -> :application.unload(:bandit) end)
+
+      set_version(:bandit, ~c"1.15.0")
+      assert {:upgraded, _, _, %{validate_text: false}} = call_with(collector, 2, upgrade)
+    end
+
     test "takes the options of the listener of its scheme (A-087)", %{collector: collector} do
       listener = &[websocket_options: [max_fragmented_message_size: &1]]
       reconfigure(server: false, http: listener.(1), https: listener.(2))
@@ -549,16 +565,21 @@ defmodule HostTest do
 
   # Phoenix's own code reloader needs a Mix project.
   unless real do
-    test "a request waits for a code reload that has unloaded the endpoint (A-076)", %{collector: collector} do
+    test "a request and a description wait for a code reload that has unloaded the endpoint (A-076)", %{
+      collector: collector
+    } do
       defmodule Elixir.Phoenix.CodeReloader do
         def sync, do: :code.load_binary(Host.Endpoint, ~c"reloaded", :persistent_term.get(:endpoint_code))
       end
 
       :ets.insert(:ets.new(Host.Endpoint, [:named_table]), {:code_reloader, true})
-      :code.purge(Host.Endpoint)
-      assert :code.delete(Host.Endpoint)
-      :code.purge(Host.Endpoint)
-      open(collector, 1)
+
+      for ask <- [fn -> open(collector, 1) end, fn -> assert {:ok, _} = :host_one.describe(Host.Endpoint) end] do
+        :code.purge(Host.Endpoint)
+        assert :code.delete(Host.Endpoint)
+        :code.purge(Host.Endpoint)
+        ask.()
+      end
     end
   end
 

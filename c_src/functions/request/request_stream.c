@@ -286,6 +286,14 @@ void gateway_node_down(struct gateway *gw, struct slice node)
             gateway_stream_down(gw, r->self, "the stream's node went down");
 }
 
+void gateway_streams_down(struct gateway *gw, const char *why)
+{
+    const struct request *r;
+    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
+        if (request_is(r, REQUEST_STREAMING) && !r->stream.is_producer_gone)
+            gateway_stream_down(gw, r->self, why);
+}
+
 bool gateway_has_streams_on(const struct gateway *gw, struct slice node)
 {
     const struct request *r;

@@ -44,6 +44,7 @@ struct supervisor {
     bool child_told;
     bool has_own_handler; /* whether the VM gets SIGTERM at once, and says when the drain begins */
     bool has_reported;
+    bool ignores_hangup; /* as under nohup */
     int child_code;
     int child_signal; /* that has killed it, or 0 */
     int failure_code; /* exit code in place of the child's, if not 0 */
@@ -74,6 +75,18 @@ static void fail(struct supervisor *s, int exit_code)
 
 /* ---- events -------------------------------------------------------------------------------------------- */
 
+/* The command gets the signal that it would have got as the terminal's own. A VM cannot stop in order without its
+ * terminal. */
+static void hang_up(struct supervisor *s)
+{
+    if (s->ignores_hangup)
+        return;
+    send_signal(s->vm, SIGHUP);
+    if (s->child.pid != s->vm)
+        send_signal(s->child.pid, SIGHUP);
+    stop(s);
+}
+
 /* The gateway decides whether a further SIGTERM is a repeat of the first. The VM gets a terminal's Ctrl-C itself, and
  * asks its user what to do. */
 static void take_signal(struct supervisor *s, const struct signalfd_siginfo *info)
@@ -81,6 +94,10 @@ static void take_signal(struct supervisor *s, const struct signalfd_siginfo *inf
     int signum = (int)info->ssi_signo;
     if (signum == SIGCHLD || (signum == SIGINT && info->ssi_code == SI_KERNEL && s->vm))
         return;
+    if (signum == SIGHUP && info->ssi_code == SI_KERNEL) { /* The terminal has gone; a reload comes from a process. */
+        hang_up(s);
+        return;
+    }
     if (signum == SIGTERM && s->has_own_handler && s->vm && s->gateway && !s->stopping) {
         send_signal(s->vm, SIGTERM);
         return;
@@ -306,6 +323,8 @@ static int open_signals(struct supervisor *s, struct err *e)
 {
     static const int signals[] = {SIGCHLD, SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2};
     sigset_t taken;
+    struct sigaction hangup;
+    s->ignores_hangup = sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler == SIG_IGN;
     sigemptyset(&taken);
     for (size_t i = 0; i < ARRAY_SIZE(signals); i++)
         sigaddset(&taken, signals[i]);

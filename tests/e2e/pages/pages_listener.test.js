@@ -3,14 +3,19 @@
 // @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
+const { once } = require("node:events");
+const http2 = require("node:http2");
 const { after, before, describe, it } = require("node:test");
 const { tlsListener } = require("../certs");
-const { ctl, eventually } = require("../harness");
+const { ROOT, ctl, eventually } = require("../harness");
 const { COWBOY, release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
 const { BALANCER, visitAsStrangers } = require("../support/strangers");
 const { ask } = require("../../hosted/table/page_rows");
 
 const BANDIT = { skip: COWBOY && "it needs Bandit" };
+const STAND_IN = { skip: Boolean(process.env.PHOENIX_APP) && "it changes the stand-in: make e2e T=pages_listener" };
+const IS_ACCEPTOR = `&match?({:dictionary, %{"$process_label": {:beamgate, :page_acceptor}}},
+  with({:dictionary, keys} <- Process.info(&1, :dictionary), do: {:dictionary, Map.new(keys)}))`;
 let run, node, tls;
 
 async function start(name, more = "") {
@@ -82,18 +87,73 @@ describe("with a tested Bandit", BANDIT, () => {
   });
 });
 
+// Returns how many connections ten pages have used, after strangers have each got their own answers.
+async function connectionsUsed(gateway) {
+  const seen = new Set();
+  for (let i = 0; i < 10; i++) seen.add((await ask(gateway.port, "/connection")).body);
+  const { wrong } = await visitAsStrangers(gateway.port, 1, 24, (answers) => answers >= 200);
+  assert.deepEqual(wrong.slice(0, 8), []);
+  return seen.size;
+}
+
+async function claim(t, library, tested) {
+  await node.run(`Logger.configure(level: :critical); Pages.claim(:${library}, "99.0.0")`);
+  t.after(() => node.run(`Pages.claim(:${library}, "${tested}")`));
+}
+
+const FAILED_CHECK = /has failed the check for shared connections/;
+
 for (const [library, tested] of [["bandit", "1.12.0"], ["thousand_island", "1.5.0"]])
-  it(`beside ${library} 99, no connection serves two requests, and health says so (U-2500)`, BANDIT, async (t) => {
-    await node.run(`Logger.configure(level: :critical); Pages.claim(:${library}, "99.0.0")`);
-    t.after(() => node.run(`Pages.claim(:${library}, "${tested}")`));
+  it(`beside ${library} 99, pages share connections after a check, without an alarm (U-2500)`, BANDIT, async (t) => {
+    await claim(t, library, tested);
     const gateway = await start(library);
-    const seen = new Set();
-    for (let i = 0; i < 10; i++) seen.add((await ask(gateway.port, "/connection")).body);
-    assert.equal(seen.size, 10);
-    const { wrong } = await visitAsStrangers(gateway.port, 1, 24, (answers) => answers >= 200);
-    assert.deepEqual(wrong.slice(0, 8), []);
-    const named = new RegExp(`${library} 99\\.0\\.0 is newer than 1\\.\\d+.* a connection of its own`);
-    assert.equal(gateway.count(named), 1);
-    assert.match((await ctl(gateway, "health")).out, named);
+    assert.equal(await connectionsUsed(gateway), 1);
+    assert.equal(gateway.count(new RegExp(`level=info.*newer than the tested.*${library} 99\\.0\\.0`)), 1);
+    assert.equal(gateway.count(/level=warning part=(pages|hosted)/), 0, gateway.log());
+    assert.doesNotMatch((await ctl(gateway, "health")).out, /version/);
+    await gateway.stop();
+    const acceptors = () => node.run(`Enum.count(Process.list(), ${IS_ACCEPTOR})`);
+    await eventually(async () => (await acceptors()) === "0", "the check has left no listener");
+  });
+
+// Each is the condition under which the changed Bandit writes a response in two parts.
+const SPLITS = { "every response": "true", "large responses": "byte_size(bytes) > 1_000_000" };
+
+for (const [what, condition] of Object.entries(SPLITS))
+  it(`beside a newer Bandit that splits ${what}, no connection serves two requests (U-2500)`, STAND_IN, async (t) => {
+    const write = "state.transport.send(state.socket, [\\\"HTTP/1.";
+    const compile = (replacement) =>
+      node.run(`file = File.read!("${ROOT}/tests/hosted/standin/bandit.exs")
+        [_, adapter] = String.split(file, "defmodule Bandit.Adapter")
+        Code.compile_string("defmodule Bandit.Adapter" <> String.replace(adapter, "${write}", "${replacement}"))`);
+    await node.run(`Code.put_compiler_option(:ignore_module_conflict, true)
+      defmodule Split do
+        def send(state, data) do
+          bytes = IO.iodata_to_binary(data)
+          parts = if ${condition}, do: Tuple.to_list(:erlang.split_binary(bytes, byte_size(bytes) - 1)), else: [bytes]
+          Enum.reduce(parts, :ok, fn part, _ -> state.transport.send(state.socket, part) end)
+        end
+      end`);
+    await compile(write.replace("state.transport.send(state.socket", "Split.send(state"));
+    t.after(() => compile(write));
+    await claim(t, "bandit", "1.12.0");
+    const gateway = await start(what.split(" ")[0]);
+    assert.equal(gateway.count(FAILED_CHECK), 1);
+    assert.equal(await connectionsUsed(gateway), 10);
     await gateway.stop();
   });
+
+it("where the endpoint has disabled HTTP/2, its limits for HTTP/1 hold for that too (U-037)", BANDIT, async () => {
+  await node.run(`config = Application.get_env(:table, Pages.Endpoint)
+    Application.put_env(:table, Pages.Endpoint, put_in(config[:http][:http_2_options], enabled: false))
+    {Application.stop(:table), Application.start(:table)}`);
+  const gateway = await start("without");
+  const session = http2.connect(`http://127.0.0.1:${gateway.port}`);
+  const status = async (count) => {
+    const headers = Object.fromEntries(Array.from({ length: count }, (_, i) => [`x-${i}`, "v"]));
+    return (await once(session.request({ ":path": "/status/200", ...headers }).resume(), "response"))[0][":status"];
+  };
+  assert.deepEqual([await status(40), await status(70)], [200, 431]);
+  session.close();
+  await gateway.stop();
+});

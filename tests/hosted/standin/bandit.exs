@@ -25,6 +25,7 @@ end
 
 defmodule ThousandIsland do
   def listener_info(server), do: GenServer.call(server, :info)
+  def connection_pids(server), do: {:ok, Task.Supervisor.children(GenServer.call(server, :connections))}
 end
 
 defmodule Bandit do
@@ -53,6 +54,7 @@ defmodule Bandit do
 
   @impl true
   def handle_call(:info, _, state), do: {:reply, state.server.transport.sockname(state.socket), state}
+  def handle_call(:connections, _, state), do: {:reply, state.connections, state}
 
   @impl true
   def terminate(_, state) do

@@ -74,17 +74,17 @@ defmodule Phoenix.Socket do
          {serializer, _} <- Enum.find(request.options[:serializer], :error, &Version.match?(version, elem(&1, 1))),
          fields = [handler: handler, endpoint: request.endpoint, serializer: serializer, transport: request.transport],
          {:ok, socket} <- handler.connect(params, struct(__MODULE__, fields), request.connect_info) do
-      {:ok, {%{}, %{socket | id: handler.id(socket)}}}
+      {:ok, {%{channels: %{}}, %{socket | id: handler.id(socket)}}}
     end
   end
 
-  # The first part of the state maps each joined topic to its channel's pid, monitor and join_ref.
-  def __init__({topics, socket}) do
+  # The state's `channels` map each joined topic to its channel's pid, monitor and join_ref.
+  def __init__({first, socket}) do
     if socket.id, do: socket.endpoint.subscribe(socket.id)
-    {:ok, {topics, %{socket | transport_pid: self()}}}
+    {:ok, {first, %{socket | transport_pid: self()}}}
   end
 
-  def __in__({data, options}, {topics, socket} = state) do
+  def __in__({data, options}, {%{channels: topics}, socket} = state) do
     message = socket.serializer.decode!(data, options)
     route(message, topics[message.topic], state)
   end
@@ -100,11 +100,11 @@ defmodule Phoenix.Socket do
 
   defp route(%{topic: "phoenix", event: "heartbeat"} = m, _, state), do: reply(%{m | join_ref: nil}, :ok, %{}, state)
 
-  defp route(%{event: "phx_join"} = m, nil, {topics, socket} = state) do
+  defp route(%{event: "phx_join"} = m, nil, {%{channels: topics}, socket} = state) do
     with {module, options} <- socket.handler.__channel__(m.topic),
          true <- map_size(topics) < 100,
          {:ok, response, pid, monitor} <- Phoenix.Channel.join(assign(socket, options[:assigns] || []), module, m) do
-      reply(m, :ok, response, {Map.put(topics, m.topic, {pid, monitor, m.join_ref}), socket})
+      reply(m, :ok, response, {%{channels: Map.put(topics, m.topic, {pid, monitor, m.join_ref})}, socket})
     else
       nil -> unmatched(m, state)
       false -> reply(m, :error, %{reason: "too many channels joined"}, state)
@@ -134,7 +134,7 @@ defmodule Phoenix.Socket do
     {:reply, status, Tuple.delete_at(socket.serializer.encode!(reply), 0), state}
   end
 
-  defp ended(pid, event, payload, {topics, socket} = state) do
+  defp ended(pid, event, payload, {%{channels: topics}, socket} = state) do
     case Enum.find(topics, &match?({_, {^pid, _, _}}, &1)) do
       nil ->
         {:ok, state}
@@ -142,7 +142,8 @@ defmodule Phoenix.Socket do
       {topic, {_, monitor, join_ref}} ->
         Process.demonitor(monitor, [:flush])
         message = %Message{join_ref: join_ref, ref: join_ref, topic: topic, event: event, payload: payload}
-        {:push, Tuple.delete_at(socket.serializer.encode!(message), 0), {Map.delete(topics, topic), socket}}
+        rest = %{channels: Map.delete(topics, topic)}
+        {:push, Tuple.delete_at(socket.serializer.encode!(message), 0), {rest, socket}}
     end
   end
 end

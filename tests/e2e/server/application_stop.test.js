@@ -1,0 +1,103 @@
+// What an application hears of its stop: behind a separate gateway (U-3000), and under `beamgate run` (N-3000).
+// @check
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const path = require("node:path");
+const { after, before, describe, it } = require("node:test");
+const { BINARY, Child, ROOT, Run, atLast, eventually, freePort, newestDefaults, within } = require("../harness");
+const { Conn } = require("../client");
+const { QUICK, connects, descendants, inTerminal } = require("../support/run_rig");
+const { begin } = require("../../hosted/table/page_rows");
+
+const NEVER_MS = "600000";
+const SEPARATE = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
+listen: {port: @PORT@}
+applications: [{nodes: [behind@127.0.0.1], endpoint: Stopping.Endpoint, pages: true}]
+`;
+const STREAMS = `sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
+services:
+  - {service: user_service, nodes: ["\${BEAMGATE_NODE}"], module: TestService.Supporter, function: get_config,
+     args: [user_service]}
+drain: {node_stream_timeout_ms: 300}
+`;
+const RUN = [BINARY, "run", "--defaults", newestDefaults(), "--drain-timeout-ms", NEVER_MS];
+let run;
+
+before(async () => (run = await Run.start()));
+after(() => run?.stop());
+
+// `wrap` makes the command of the application's words.
+async function start(name, wrap = (words) => words) {
+  const port = await freePort();
+  const node = ["--name", `${name}@127.0.0.1`, "--cookie", run.cookie, "-pz", `${ROOT}/build/erl`];
+  const [program, ...args] = wrap(["elixir", ...node, "--no-halt", `${ROOT}/tests/hosted/stopping_node.exs`]);
+  const libraries = process.env.PHOENIX_APP ? { ERL_LIBS: path.join(process.env.MIX_BUILD_PATH, "lib") } : {};
+  const env = { ...run.env, ...QUICK, ...libraries, PORT: `${port}`, SHELL: "/bin/sh" };
+  const app = run.add(new Child(name, program, args, { env, cwd: run.dir }));
+  await app.waitLine(program === "elixir" ? /has started/ : /the port is open/, 120000);
+  return Object.assign(app, { port });
+}
+
+// Stops the application while a page and a channel are open on that port, and returns what they have heard.
+async function stop(app, port) {
+  const conn = await (await Conn.open({ port }, "vsn=2.0.0", { path: "/live/websocket" })).join("room:1");
+  const response = await begin(port, "/events").end().answered;
+  app.process.kill("SIGTERM");
+  const pieces = await within(atLast(30000), response.toArray(), "the page's end");
+  await app.waitLine(/the application has stopped/);
+  assert.equal((await app.exited).code, 0, app.log());
+  const channel = /channel ends with (.*)/.exec(app.log(Infinity))?.[1];
+  return { page: pieces.join(""), channel, code: (await conn.closed).code };
+}
+
+const AS_ALONE = { page: "data: hello\n\ndata: goodbye\n\n", channel: "{:shutdown, :draining}", code: 1012 };
+
+describe("a page and a channel hear of the stop", { concurrency: 2 }, () => {
+  it("on the own port", { skip: !process.env.PHOENIX_APP && "needs the real Phoenix: make phoenix" }, async () => {
+    const app = await start("alone");
+    assert.deepEqual(await stop(app, app.port), AS_ALONE);
+  });
+
+  it("behind a separate gateway (U-3000)", async () => {
+    const app = await start("behind");
+    const gateway = await run.gateway(SEPARATE, { wait: false });
+    await gateway.waitLine(/ready for pages/);
+    assert.deepEqual(await stop(app, gateway.port), AS_ALONE);
+  });
+
+  it("under run with workers, where a function's stream has only its own time (N-3000)", async () => {
+    const file = path.join(run.dir, "streams.yml");
+    fs.writeFileSync(file, STREAMS);
+    const app = await start("under", (words) => [...RUN, "--workers", "2", "--config", file, "--", ...words]);
+    const conn = await (await Conn.open(app)).join();
+    await eventually(async () => (await conn.call("echo", { msg: "m" })).push.success, "the functions are there");
+    const stream = { service: "user_service", request_type: "stream_ticks", request_id: "s", args: { ms: 600000 } };
+    conn.send(["1", "2", "api:lobby", "api", stream]);
+    while (!/"tick":1/.test(await conn.recv()));
+    assert.deepEqual(await stop(app, app.port), AS_ALONE);
+    await conn.closed;
+    assert.match(conn.inbox.items.join(), /Stream producer is gone/);
+  });
+
+  it("and the application stops when the terminal of run is closed (N-3001)", async () => {
+    const terminal = await start("hung", (words) => inTerminal([...RUN, "--", ...words]));
+    const pids = descendants(terminal.process.pid).filter((pid) => !/epmd/.test(commandOf(pid)));
+    try {
+      await terminal.kill("SIGKILL");
+      await eventually(() => !pids.some(commandOf), "all processes have ended");
+      assert.equal(await connects(terminal.port), false);
+    } finally {
+      for (const pid of pids.filter(commandOf)) process.kill(pid, "SIGKILL");
+    }
+  });
+});
+
+// A process that has ended has none.
+function commandOf(pid) {
+  try {
+    return fs.readFileSync(`/proc/${pid}/cmdline`, "utf8");
+  } catch {
+    return "";
+  }
+}

@@ -1,0 +1,46 @@
+# An application that says how it hears of its stop. It runs on Phoenix if that is in the code path, and else on the
+# stand-in. stopping_node.exs starts it.
+
+defmodule Stopping.Channel do
+  use Phoenix.Channel
+
+  # Its supervisor would not wait for terminate/2 otherwise.
+  def join(_topic, _payload, socket) do
+    Process.flag(:trap_exit, true)
+    {:ok, socket}
+  end
+
+  def terminate(reason, _socket), do: IO.puts("the channel ends with #{inspect(reason)}")
+end
+
+defmodule Stopping.Socket do
+  use Phoenix.Socket
+
+  channel("room:*", Stopping.Channel)
+
+  def connect(_params, socket, _info), do: {:ok, socket}
+  def id(_socket), do: nil
+end
+
+defmodule Stopping.Endpoint do
+  use Phoenix.Endpoint, otp_app: :stopping
+
+  socket("/live", Stopping.Socket, websocket: true)
+
+  plug(:events)
+
+  defp events(conn, _) do
+    conn = conn |> Plug.Conn.put_resp_header("content-type", "text/event-stream") |> Plug.Conn.send_chunked(200)
+    {:ok, conn} = Plug.Conn.chunk(conn, "data: hello\n\n")
+    {:parent, parent} = Process.info(self(), :parent)
+
+    receive do
+      {:EXIT, ^parent, :shutdown} -> conn |> Plug.Conn.chunk("data: goodbye\n\n") |> elem(1)
+    end
+  end
+end
+
+defmodule Stopping do
+  def start(_, children), do: Supervisor.start_link(children ++ [Stopping.Endpoint], strategy: :one_for_one)
+  def stop(_), do: IO.puts("the application has stopped")
+end
