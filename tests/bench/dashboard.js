@@ -68,13 +68,14 @@ async function main() {
     const [, web] = await Promise.all([run.beam("svc"), run.beam("web")]);
     const gateway = await run.gateway(gatewayConfig(LIMITS));
     await web.run(`Code.require_file("${path.join(ROOT, "erl_src/mix/dashboard/tables.ex")}")`);
-    const load = `--port ${gateway.port} --mode idle --connections ${CLIENTS} --seconds 900 --warmup 0 --setup 120`;
-    idle = spawn(path.join(path.dirname(BINARY), "bench", "loadgen"), load.split(" "), { stdio: "ignore" });
-    await eventually(async () => (await gateway.metric("channel_joined")) >= CLIENTS, "the clients", 120000);
+    const load = `--port ${gateway.port} --mode idle --connections ${CLIENTS} --seconds 600 --warmup 0 --setup 120`;
+    idle = spawn(path.join(path.dirname(BINARY), "bench", "loadgen"), load.split(" "), { stdio: ["ignore", "ignore", "inherit"] });
+    const processCount = async () => Number(await web.run(`${ask("usage", "")}.processes`));
+    await eventually(async () => (await processCount()) > 2 * CLIENTS, "the clients", 120000);
     while (2 * CLIENTS + clients.length * (CHANNELS + 1) < PROCESSES)
       clients.push(await connectMany(gateway, `many${clients.length}`));
 
-    const count = await web.run(`${ask("usage", "")}.processes`);
+    const count = await processCount();
     console.log(`LiveDashboard on ${count} processes of ${CLIENTS + clients.length} clients, a refresh each second`);
     const titles = ["longest turn", "slowest answer", "CPU a refresh"].map((title) => title.padStart(16));
     console.log(`${"page".padEnd(32)}${titles.join("")}`);
