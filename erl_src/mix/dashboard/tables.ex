@@ -80,17 +80,18 @@ defmodule Beamgate.Dashboard.Tables do
   @spec read_table(node(), atom()) :: [tuple()]
   defp read_table(node, table) do
     case :rpc.call(node, :observer_backend, :get_table, [self(), table, :ets]) do
-      sender when is_pid(sender) -> receive_objects(sender)
+      sender when is_pid(sender) -> receive_objects(sender, Process.monitor(sender))
       {:badrpc, {:EXIT, {:badarg, _}}} -> []
       {:badrpc, reason} -> exit(reason)
     end
   end
 
-  @spec receive_objects(pid()) :: [tuple()]
-  defp receive_objects(sender) do
+  @spec receive_objects(pid(), reference()) :: [tuple()]
+  defp receive_objects(sender, monitor) do
     receive do
       {^sender, :"$end_of_table"} -> []
-      {^sender, matches} -> Enum.concat(matches) ++ receive_objects(sender)
+      {^sender, matches} -> Enum.concat(matches) ++ receive_objects(sender, monitor)
+      {:DOWN, ^monitor, _, _, reason} -> exit(reason)
     end
   end
 

@@ -6,7 +6,8 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { ROOT, Run, eventually } = require("../harness");
+const { ROOT, Run, ctl, eventually } = require("../harness");
+const { PollConn } = require("../support/poller");
 const { CALLS, MARKUP, RECORDED, SECRET, connect, gatewayConfig, startScene } = require("../../dashboard/scene");
 
 const GW = ':"beamgate@127.0.0.1"';
@@ -93,6 +94,13 @@ describe("search (O-2803)", () => {
     await is(`elem(${ask("sockets", '"alice", :module, :asc, 50')}, 1)`, "1");
   });
 
+  it("finds a client that polls, which has no TCP socket", async () => {
+    const poller = await PollConn.open(gateway, "user_id=polly&vsn=2.0.0");
+    await is(`{[row], 1} = ${ask("sockets", '"polly", :foreign_address, :asc, 50')}
+      {:ok, window} = ${ask("socket_info", "row[:port]")}
+      {window[:module], window[:foreign_address]}`, '{"longpoll", "*:*"}').finally(() => poller.terminate());
+  });
+
   it("finds a user whose name has capitals beyond ASCII", () => is(kindsOf("émile"), '["channel", "socket"]'));
 
   it("finds a pid as the dashboard prints it", () =>
@@ -166,6 +174,12 @@ describe("the gateway's own page (O-2807)", () => {
       {for(s <- t.services, do: {s.service, s.gateways}), for(%{node: "svc@127.0.0.1"} = n <- t.nodes, do: n.state),
        Enum.any?(t.findings, &match?(%{severity: "error", check: "refused_config"}, &1))}`,
     '{[{"user_service", "all"}], ["up"], true}');
+
+    // The page is read all through an upgrade, in which each worker is replaced.
+    let upgraded;
+    const upgrade = ctl(second, "upgrade").then((result) => (upgraded = result));
+    while (!upgraded) await is(`${GW} in ${READ}.gateways`);
+    assert.equal((await upgrade).code, 0, upgraded.err);
 
     await second.stop();
     await eventually(async () => (await web.run("length(Node.list(:hidden))")) === "1", "the workers have left");

@@ -32,8 +32,8 @@ const textOf = (selector) => page.locator(selector).innerText();
 const cellsOf = (trs) => trs.map((tr) => [...tr.cells].map((cell) => cell.innerText.trim()));
 const rows = () => page.locator("#main tbody tr").evaluateAll(cellsOf);
 
-async function open(name, { node = gateway.node, mount = "dashboard" } = {}) {
-  const response = await page.goto(`http://127.0.0.1:${app.port}/${mount}/${encodeURIComponent(node)}/${name}`);
+async function open(name, { node = gateway.node, mount = "dashboard", port = app.port } = {}) {
+  const response = await page.goto(`http://127.0.0.1:${port}/${mount}/${encodeURIComponent(node)}/${name}`);
   assert.equal(response.status(), 200);
   await isLive();
 }
@@ -257,6 +257,22 @@ describe(`LiveDashboard (${VERSION})`, { skip }, () => {
     // The arguments of a page's first call depend on how fast the test types.
     const functions = (all) => new Set(Object.keys(all).map((call) => call.split(", [")[0]));
     assert.deepEqual(functions(calls), functions(recorded[VERSION]));
+  });
+
+  it("shows the gateway through which it is served, with its own LiveView", async () => {
+    const front = await run.gateway(`node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
+listen: {address: 127.0.0.1, port: @PORT@}
+applications: [{nodes: [web@127.0.0.1], endpoint: Watch.Endpoint, pages: true}]\n`, { name: "front", wait: false });
+    await front.waitLine(/ready for pages/);
+    app.lines.length = 0; // It has said that it serves the gateway.
+    const through = { node: front.node, port: front.port };
+    await open("processes?search=PageLive", through);
+    await refreshEachSecond();
+    assert.match((await details("app_channel")).Ancestors, /socket 127\.0\.0\.1/);
+    await open("sockets?search=websocket", through);
+    assert.equal((await details("websocket"))["Local Address"], `127.0.0.1:${front.port}`);
+    await page.goto("about:blank");
+    await front.stop();
   });
 
   it("shows the gateway's own page, for a gateway and two workers", async () => {
