@@ -105,6 +105,7 @@ struct edge_client {
     size_t unsent_bytes;
     const char *transport; /* websocket or longpoll */
     struct slice user_id;  /* empty: none */
+    struct slice socket_id; /* empty: none. An application may have put a secret into it, so it is never shown */
     struct slice ip_address;
     const char *path; /* of its socket in the configuration */
     struct slice node; /* where its channels are, if an application has them; else empty */

@@ -69,7 +69,8 @@ async function main() {
     const gateway = await run.gateway(gatewayConfig(LIMITS));
     await web.run(`Code.require_file("${path.join(ROOT, "erl_src/mix/dashboard/tables.ex")}")`);
     const load = `--port ${gateway.port} --mode idle --connections ${CLIENTS} --seconds 600 --warmup 0 --setup 120`;
-    idle = spawn(path.join(path.dirname(BINARY), "bench", "loadgen"), load.split(" "), { stdio: ["ignore", "ignore", "inherit"] });
+    const loadgen = path.join(path.dirname(BINARY), "bench", "loadgen");
+    idle = spawn(loadgen, load.split(" "), { stdio: ["ignore", "ignore", "inherit"] });
     const processCount = async () => Number(await web.run(`${ask("usage", "")}.processes`));
     await eventually(async () => (await processCount()) > 2 * CLIENTS, "the clients", 120000);
     while (2 * CLIENTS + clients.length * (CHANNELS + 1) < PROCESSES)

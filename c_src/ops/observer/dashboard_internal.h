@@ -18,7 +18,7 @@ enum {
     DASHBOARD_STEP = 100,        /* processes that a list looks at between two readings of the clock */
     DASHBOARD_VIEWERS_MAX = 16,  /* Processes pages whose last refresh is remembered */
     DASHBOARD_UNKNOWN_KEPT = 32, /* unknown calls that are not logged again */
-    DASHBOARD_SEARCH_MAX = 1024  /* bytes of a search, and of a user's name, that are compared */
+    DASHBOARD_SEARCH_MAX = 1024  /* bytes of a search, and of a text, that are compared */
 };
 
 /* An open Processes page. Its column Reductions has the work since its last refresh. */
@@ -122,8 +122,11 @@ void dashboard_lists_end(struct dashboard *d);
 void dashboard_add_lower(const struct dashboard *d, struct buf *out, struct slice text);
 /* Whether the list's search is a part of the text, in either case. True without a search. */
 bool dashboard_finds(struct dashboard_list *l, struct slice text);
-/* Whether it is a part of the process's pid, or of `user NAME` of the client to which the process belongs. */
+/* Whether it is a part of the process's pid. */
 bool dashboard_finds_pid(struct dashboard_list *l, handle_t p);
+/* Whether it has the form `user ID`, which means that user's rows and no others. */
+bool dashboard_names_user(const struct dashboard_list *l);
+/* Whether it finds the user of the client to which the process belongs (O-2803). */
 bool dashboard_finds_user(struct dashboard_list *l, handle_t p);
 
 /* ---- dashboard_viewers.c ---- */

@@ -4,6 +4,10 @@
  */
 #include "dashboard_internal.h"
 
+#include <stdio.h>
+
+#include "codec/json.h"
+
 enum { BY_MEMORY, BY_REDUCTIONS, BY_QUEUE };
 static const char *const columns[] = {
     [BY_MEMORY] = "memory", [BY_REDUCTIONS] = "reductions_diff", [BY_QUEUE] = "message_queue_len", NULL};
@@ -47,6 +51,8 @@ static bool is_found(struct dashboard_list *l, handle_t p, const struct process_
 {
     if (l->query.search.len == 0)
         return true;
+    if (dashboard_names_user(l))
+        return dashboard_finds_user(l, p);
     l->text.len = 0;
     dashboard_add_process_name(&l->text, u);
     if (u->row.group.len) {
@@ -132,18 +138,35 @@ static void put_ancestors(const struct observer *o, handle_t p, struct buf *out)
     term_list_close(out, &m);
 }
 
-/* The targets of [{process, Target}]. */
-static void put_monitors(struct slice items, struct buf *out)
+/* The dashboard makes a link of a pid, which crashes the page if that pid's node has never been shown. */
+static void put_remote(struct slice remote, struct buf *out)
 {
-    struct slice monitors, monitor, target;
+    struct term_reader r = term_reader(remote);
+    struct term_pid pid;
+    char text[NODE_NAME_MAX + 48];
+    if (term_read_pid(&r, &pid) != BG_OK) {
+        term_put_raw(out, remote);
+        return;
+    }
+    const size_t node_len =
+        utf8_valid_prefix(pid.node.ptr, pid.node.len < NODE_NAME_MAX ? pid.node.len : NODE_NAME_MAX);
+    (void)snprintf(text, sizeof(text), "#PID<0.%u.%u> on %.*s", pid.id, pid.serial, (int)node_len, pid.node.ptr);
+    term_put_text(out, text);
+}
+
+/* Links and monitors, whose other ends are all on other nodes. Those of `monitors` come as {process, Target}. */
+static void put_relations(struct slice items, const char *key, struct buf *out)
+{
+    struct slice relations, relation, target;
     uint32_t count = 0;
-    (void)rpc_option(items, "monitors", &monitors);
-    struct term_reader r = term_reader(monitors.ptr ? monitors : SLICE_LIT(""));
-    struct term_list_mark m = term_list_open(out);
+    (void)rpc_option(items, key, &relations);
+    struct term_reader r = term_reader(relations.ptr ? relations : SLICE_LIT(""));
     if (term_read_list(&r, &count) != BG_OK)
         count = 0;
-    while (m.count < count && term_skip(&r, &monitor) == BG_OK && term_as_pair(monitor, "process", &target)) {
-        term_put_raw(out, target);
+    prop_key(out, key);
+    struct term_list_mark m = term_list_open(out);
+    while (m.count < count && term_skip(&r, &relation) == BG_OK) {
+        put_remote(term_as_pair(relation, "process", &target) ? target : relation, out);
         m.count++;
     }
     term_list_close(out, &m);
@@ -153,9 +176,8 @@ static void put_monitors(struct slice items, struct buf *out)
 static void put_info(const struct observer *o, handle_t p, struct slice items, struct buf *out)
 {
     static const char *const as_in_observer[] = {
-        "registered_name", "initial_call",       "message_queue_len", "links",
-        "monitored_by",    "trap_exit",          "error_handler",     "priority",
-        "group_leader",    "total_heap_size",    "heap_size",         "stack_size",
+        "registered_name", "initial_call",       "message_queue_len", "trap_exit",         "error_handler",
+        "priority",        "group_leader",       "total_heap_size",   "heap_size",         "stack_size",
         "reductions",      "garbage_collection", "suspending",        "current_stacktrace"};
     const struct process_usage u = usage_process(o->facts, p);
     struct term_list_mark m = term_list_open(out);
@@ -169,8 +191,9 @@ static void put_info(const struct observer *o, handle_t p, struct slice items, s
     process_put_state(o->processes, p, out);
     prop_key(out, "ancestors");
     put_ancestors(o, p, out);
-    prop_key(out, "monitors");
-    put_monitors(items, out);
+    put_relations(items, "links", out);
+    put_relations(items, "monitors", out);
+    put_relations(items, "monitored_by", out);
     term_list_end(out, m);
 }
 

@@ -23,14 +23,23 @@ static size_t read_wide_character(struct slice text, wint_t *character)
     return size;
 }
 
+/* In Elixir, as in Unicode, one capital becomes two characters. The C library drops the second. */
+static void add_lower_character(const struct dashboard *d, struct buf *out, wint_t character)
+{
+    enum { CAPITAL_I_WITH_DOT = 0x130, COMBINING_DOT = 0x307 };
+    (void)utf8_put(out, towlower_l(character, d->unicode));
+    if (character == CAPITAL_I_WITH_DOT)
+        (void)utf8_put(out, COMBINING_DOT);
+}
+
 void dashboard_add_lower(const struct dashboard *d, struct buf *out, struct slice text)
 {
     while (text.len > 0) {
         const char byte = text.ptr[0];
-        wint_t character;
+        wint_t character = 0;
         const size_t size = d->unicode ? read_wide_character(text, &character) : 0;
         if (size > 0)
-            (void)utf8_put(out, towlower_l(character, d->unicode));
+            add_lower_character(d, out, character);
         else
             buf_putc(out, byte >= 'A' && byte <= 'Z' ? byte - 'A' + 'a' : byte);
         text = slice_drop(text, size > 0 ? size : 1);
@@ -42,19 +51,19 @@ static bool contains(struct slice text, struct slice part)
     return part.len == 0 || (text.len >= part.len && memmem(text.ptr, text.len, part.ptr, part.len));
 }
 
-static bool finds_with_prefix(struct dashboard_list *l, const char *prefix, struct slice text)
+/* Valid until the next call. */
+static struct slice lower(struct dashboard_list *l, struct slice text)
 {
-    if (l->query.search.len == 0)
-        return true;
+    if (text.len > DASHBOARD_SEARCH_MAX)
+        text.len = DASHBOARD_SEARCH_MAX;
     l->lower.len = 0; /* A failure stays, for the list's end. */
-    buf_puts(&l->lower, prefix);
     dashboard_add_lower(l->dashboard, &l->lower, text);
-    return contains(buf_slice(&l->lower), l->query.search);
+    return buf_slice(&l->lower);
 }
 
 bool dashboard_finds(struct dashboard_list *l, struct slice text)
 {
-    return finds_with_prefix(l, "", text);
+    return l->query.search.len == 0 || contains(lower(l, text), l->query.search);
 }
 
 /* A pid's first number is the one that the dashboard's node has given to ours, so only the other two are compared. A
@@ -74,16 +83,47 @@ bool dashboard_finds_pid(struct dashboard_list *l, handle_t p)
     return contains(slice_str(pid), search);
 }
 
+/* The id of a search `user ID`; empty for any other. */
+static struct slice named_user(const struct dashboard_list *l)
+{
+    struct slice search = l->query.search;
+    return slice_take(&search, SLICE_LIT("user ")) ? slice_trim(search) : SLICE_NONE;
+}
+
+bool dashboard_names_user(const struct dashboard_list *l)
+{
+    return named_user(l).len > 0;
+}
+
+/* An application names its user only by the socket's id, such as user_socket:42. phx.gen.auth puts the session's token
+ * there, so a part of it is not found: it could then be guessed letter by letter. */
+static bool is_socket_id(struct dashboard_list *l, struct slice socket_id, struct slice wanted)
+{
+    if (socket_id.len == 0)
+        return false;
+    struct slice id = lower(l, socket_id);
+    if (slice_eq(id, wanted))
+        return true;
+    (void)slice_split(&id, ':');
+    return id.len > 0 && slice_eq(id, wanted);
+}
+
+static bool finds_client(struct dashboard_list *l, const struct edge_client *c)
+{
+    const struct slice named = named_user(l);
+    if (named.len > 0)
+        return slice_eq(slice_trim(lower(l, c->user_id)), named) || is_socket_id(l, c->socket_id, named);
+    return dashboard_finds(l, c->user_id) || is_socket_id(l, c->socket_id, l->query.search);
+}
+
 /* The text of a row names the user only as far as there is room, and that of a stream or a LiveView not at all. */
 bool dashboard_finds_user(struct dashboard_list *l, handle_t p)
 {
     const struct facts *f = l->dashboard->observer->facts;
     struct edge_client client;
     for (unsigned depth = 0; f->edge && p != HANDLE_NONE && depth < TREE_DEPTH; depth++) {
-        if (edge_client_of(f->edge, p, &client)) {
-            const size_t len = client.user_id.len < DASHBOARD_SEARCH_MAX ? client.user_id.len : DASHBOARD_SEARCH_MAX;
-            return len > 0 && finds_with_prefix(l, "user ", slice_make(client.user_id.ptr, len));
-        }
+        if (edge_client_of(f->edge, p, &client))
+            return finds_client(l, &client);
         p = process_row(f->processes, p).parent;
     }
     return false;

@@ -97,6 +97,8 @@ static bool is_found(struct dashboard_list *l, const struct port *p)
     char local[END_TEXT_MAX], foreign[END_TEXT_MAX];
     if (l->query.search.len == 0)
         return true;
+    if (dashboard_names_user(l))
+        return dashboard_finds_user(l, p->owner);
     const struct process_row owner = process_row(l->dashboard->observer->processes, p->owner);
     address_text(&p->local, local);
     address_text(&p->remote, foreign);

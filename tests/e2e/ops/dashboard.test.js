@@ -7,6 +7,7 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { ROOT, Run, ctl, eventually } = require("../harness");
+const { Conn } = require("../client");
 const { PollConn } = require("../support/poller");
 const { CALLS, MARKUP, RECORDED, SECRET, connect, gatewayConfig, startScene } = require("../../dashboard/scene");
 
@@ -79,11 +80,11 @@ describe("the facts are Observer's (O-2802)", () => {
       ${ask("socket_info", "hd(Port.list())")}}`, "{:error, :error, :error}");
   });
 
-  it("shows who monitors a process", async () => {
+  it("names who monitors a process as text, since a link to a node without the dashboard crashes it", async () => {
     await is(`[row | _] = ${found("émile")}
       Process.monitor(row[:pid])
       {:ok, info} = ${ask("process_info", "row[:pid]")}
-      {info[:monitored_by] == [self()], info[:status].user_id}`, '{true, "Émile"}');
+      {info[:monitored_by] == ["#{inspect(self())} on #{node()}"], info[:status].user_id}`, '{true, "Émile"}');
   });
 });
 
@@ -92,6 +93,35 @@ describe("search (O-2803)", () => {
     await is(kindsOf("alice"), '["channel", "channel", "socket"]');
     await is(kindsOf("user alice"), '["channel", "channel", "socket"]');
     await is(`elem(${ask("sockets", '"alice", :module, :asc, 50')}, 1)`, "1");
+  });
+
+  it("takes the id after `user` as a whole", async (t) => {
+    const others = await Promise.all(["1", "12", "21"].map((user) => connect(gateway, user, "api:lobby")));
+    t.after(() => Promise.all(others.map((client) => client.close())));
+    await is(kindsOf("user 1"), '["channel", "socket"]');
+    await is(kindsOf("user 1 "), '["channel", "socket"]');
+    await is(`elem(${ask("sockets", '"user 1", :module, :asc, 50')}, 1)`, "1");
+  });
+
+  it("finds an application's client by the whole id of its socket, which may be a secret", async (t) => {
+    const file = JSON.stringify(path.join(ROOT, "tests/hosted/standin_sockets.exs"));
+    await run.beam("app", { main: `Code.require_file(${file}); TestNode.main()` });
+    const front = await run.gateway(`node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
+listen: {address: 127.0.0.1, port: @PORT@}
+applications: [{nodes: [app@127.0.0.1], endpoint: App.Endpoint}]\n`, { name: "front" });
+    const client = await Conn.open(front, "user=Token123&vsn=2.0.0");
+    t.after(() => client.close().then(() => front.stop()));
+    client.send(["1", "1", "room:1", "phx_join", {}]);
+    await client.fence();
+    const onFront = (code) => code.replaceAll(GW, `:"${front.node}"`);
+    await eventually(() => web.run(onFront(kindsOf("room:1"))).then((kinds) => kinds !== "[]"), "the join");
+    for (const search of ["token123", "user token123", "user:token123", "user user:token123"]) {
+      await is(onFront(kindsOf(search)), '["app_channel", "socket"]');
+      await is(onFront(`elem(${ask("sockets", `"${search}", :module, :asc, 50`)}, 1)`), "1");
+    }
+    for (const part of ["token12", "oken123", "user:t"]) await is(onFront(kindsOf(part)), "[]");
+    const windows = `for p <- ${found("")}, do: {p, ${ask("process_info", "p[:pid]")}}`;
+    assert.doesNotMatch(await web.run(onFront(windows)), /Token123/);
   });
 
   it("finds a client that polls, which has no TCP socket", async () => {

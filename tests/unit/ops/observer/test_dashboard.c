@@ -187,6 +187,8 @@ static void search_ignores_case_and_takes_any_bytes(void **unused)
     start(0, "ÉMILE Ωmega Дима \xf0\x90\x90\x80");
     assert_int_equal(refresh("émile ωmega дима \xf0\x90\x90\xa8", "memory", "desc", 50)->count, 1);
     assert_int_equal(refresh("Channel émile", "memory", "desc", 50)->count, 1);
+    start(1, "İsmail");
+    assert_int_equal(refresh("i\xcc\x87smail", "memory", "desc", 50)->count, 1);
     assert_int_equal(refresh("emile", "memory", "desc", 50)->count, 0);
     assert_int_equal(refresh("\xf0\x90\xff", "memory", "desc", 50)->count, 0);
     assert_int_equal(refresh("phoenixgenapi", "memory", "desc", 50)->count, 0);
