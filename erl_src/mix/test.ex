@@ -104,7 +104,8 @@ defmodule Beamgate.Test do
     * `:user` - the caller's id. Without it, the caller is nobody.
     * `:roles` - the user's roles.
     * `:claims` - further claims of the user's token, for `requests.claims`.
-    * `:assigns` - what a connect or join function has assigned, for `requests.request_info`.
+    * `:assigns` - what a connect or join function has assigned, for `requests.request_info`. As there, `user_id` and
+      `roles` in them replace the caller's.
     * `:device_id`, `:version` - these fields of the request.
   """
   @spec call(String.t() | atom(), String.t() | atom(), map(), [call_option()]) ::

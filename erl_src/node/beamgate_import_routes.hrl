@@ -3,22 +3,27 @@
 
 -define(ROUTES_SHOWN, 40).
 
+%% Code can answer in ways that no list shows, such as in an endpoint's own call/2. So the note is always there.
 -spec port_notes(Endpoint :: [module()]) -> [entry()].
 port_notes(Endpoint) ->
-    [Entry || Module <- Endpoint, erlang:function_exported(Module, call, 2),
-              [_ | _] = Served <- [served_by(Module)],
+    {Own, Others} = lists:partition(fun(E) -> [E] =:= Endpoint end,
+                                    [E || E <- endpoints(), erlang:function_exported(E, call, 2)]),
+    [Entry || Module <- Own,
               Line <- [["applications: [{nodes: [", value(old), "], endpoint: ", value(name(Module)), ", pages: true}]"]],
-              Entry <- [{comment, "The old port also serves HTTP. This line passes that on to the old application:"},
+              Entry <- [{comment, "If the old port serves more than sockets, this passes that on to the old application:"},
                         {comment, Line},
-                        {note, ["beamgate answers 404 to what the old port serves besides sockets: ",
-                                lists:join("; ", Served), ". Send those requests elsewhere, or keep the old application "
-                                "running and add this line to the file: ", Line]}]].
+                        {note, ["beamgate answers 404 to whatever the old port serves besides sockets",
+                                [[", such as: ", lists:join("; ", Served)] || [_ | _] = Served <- [served_by(Module)]],
+                                ". If clients need any of it, send it elsewhere, or keep the old application running "
+                                "and add this line to the file: ", Line]}]]
+    ++ [{note, ["The endpoint ", quoted(name(Module)), " has a port of its own, which ends with the old application."]}
+        || Module <- Others].
 
 -spec served_by(module()) -> [iodata()].
 served_by(Endpoint) ->
     case maps:find({plug_builder_call, 2}, bytecode(Endpoint)) of
         {ok, Code} -> [Text || Plug <- lists:usort(lists:flatmap(fun plugs/1, Code)), Text <- describe_plug(Plug)];
-        error -> [["whatever ", quoted(name(Endpoint)), " serves, whose code cannot be read"]]
+        error -> []
     end.
 
 %% Plug.Builder compiles a pipeline into one function, which calls each plug with two arguments.

@@ -19,7 +19,7 @@ static void report_replaced(const struct offer_reader *o, const struct fun_confi
     function_name_put(&dropped, earlier->mfa.module, earlier->mfa.function);
     function_name_put(&serving, later->mfa.module, later->mfa.function);
     fun_config_reason(&why, "a later FunConfig has the same request_type and version, and replaces this one");
-    if (buf_ok(&dropped) && buf_ok(&serving))
+    if (!slice_eq(buf_slice(&dropped), buf_slice(&serving)))
         fun_config_reason(&why, "%.*s serves in place of %.*s", (int)serving.len, (const char *)serving.data,
                           (int)dropped.len, (const char *)dropped.data);
     config_failed_record(o->service->store->failed, earlier->term, o->service->name, &why, o->source,
@@ -34,19 +34,24 @@ static void report_replaced(const struct offer_reader *o, const struct fun_confi
     buf_fini(&serving);
 }
 
+static bool are_equal(const struct offer_list *list, const struct offer_item *a, const struct offer_item *b)
+{
+    return a->definition == b->definition && slice_eq(offer_item_nodes(list, a), offer_item_nodes(list, b));
+}
+
 /* The items have one request type. One that is listed twice with the same content is no conflict. */
-static void report_versions(const struct offer_reader *o, const struct offer_item *items, uint32_t count, bool is_new)
+static void report_versions(const struct offer_reader *o, struct offer_item *items, uint32_t count, bool is_new)
 {
     struct map last_by_version = {0};
     for (uint32_t i = count; i-- > 0;) {
-        struct definition *d = items[i].definition;
+        const struct definition *d = items[i].definition;
         struct slice version = d->version.ptr ? d->version : SLICE_LIT("");
-        const struct definition *last = map_get(&last_by_version, version);
-        if (items[i].is_refused || last == d)
+        const struct offer_item *last = map_get(&last_by_version, version);
+        if (items[i].is_refused || (last && are_equal(o->list, last, &items[i])))
             continue;
         if (last)
-            report_replaced(o, d->fc, last->fc, is_new);
-        else if (map_put(&last_by_version, version, d) != BG_OK)
+            report_replaced(o, d->fc, last->definition->fc, is_new);
+        else if (map_put(&last_by_version, version, &items[i]) != BG_OK)
             break;
     }
     map_fini(&last_by_version);
@@ -54,7 +59,7 @@ static void report_versions(const struct offer_reader *o, const struct offer_ite
 
 void offer_conflicts_report(const struct offer_reader *o, bool is_new)
 {
-    const struct offer_item *items = o->list->items;
+    struct offer_item *items = o->list->items;
     uint32_t first = 0;
     for (uint32_t end = 1; end <= o->list->count; end++) {
         if (end < o->list->count && slice_eq(items[end].definition->type, items[first].definition->type))

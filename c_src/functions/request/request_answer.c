@@ -171,13 +171,20 @@ static bool waits_for_client(struct request *r, const struct response *resp)
     return true;
 }
 
+/* Whether the error of a none request that was acknowledged is told all the same. */
+static bool hears_error(const struct request *r)
+{
+    const struct session *who = request_session(r);
+    return (!r->tries.was_sent && r->waiting->withholds_ack) || (who && who->is_operator);
+}
+
 /* Ends the request and returns true, unless the result waits for its client, its conversion or the texts of its structs. */
 static bool send_last(struct request *r, const struct response *resp)
 {
     struct response failed;
     struct err e;
     e.text[0] = '\0'; /* the rest need not be cleared for each request */
-    bool heard = answer_is_heard(r) || (resp->error.ptr && !r->tries.was_sent && r->waiting->withholds_ack);
+    bool heard = answer_is_heard(r) || (resp->error.ptr && hears_error(r));
     if (heard && waits_for_client(r, resp))
         return false;
     int rc = heard ? request_push(r, resp, &e) : BG_OK;
@@ -332,7 +339,8 @@ static void finish_with_text(struct request *r, const struct failure *f, struct 
 static void finish_denied(struct request *r, const struct failure *f)
 {
     struct response resp = response_of(f, SLICE_NONE);
-    resp.reason = f->words ? f->words : f->what;
+    if (!f->reason.len) /* Otherwise push() adds the cause, with that term. */
+        resp.reason = f->words ? f->words : f->what;
     request_enter(r, REQUEST_ANSWERING);
     log_failed(r, f);
     if (r->telemetry.is_on)
@@ -381,7 +389,7 @@ void finish_detailed(struct request *r, const struct failure *f, struct slice re
     buf_init(&text, 0);
     bool typed = is_on(r->gw->o.set.typed_errors);
     buf_puts(&text, said == FAILURE_TIMEOUT && typed ? "Call timed out" : failure_rows[said].text);
-    if (is_on(r->gw->o.set.detail_error) || is_operator) {
+    if (is_on(r->gw->o.set.detail_error) || (is_operator && reason.len)) {
         buf_puts(&text, as_tuple ? ": {:error, " : ": ");
         if (reason.len)
             term_inspect_as(is_operator ? TERM_SHOWN : TERM_SHOWN_CLOSED, reason, &text, INSPECT_MAX);

@@ -160,7 +160,7 @@ static const struct failure outcomes[] = {
     [CALL_NODEDOWN] = {.kind = FAILURE_NODE_LOST, .what = "connection to the service node was lost"},
     [CALL_BUSY] = {.kind = FAILURE_NODE_LOST, .what = "the call did not reach the service node"},
     [CALL_ABSENT] = {.kind = FAILURE_NODE_LOST,
-                     .what = "the service node has just come up and does not have the function yet"},
+                     .what = "the service node does not have the function; it may still be starting"},
     [CALL_UNREAD] = {.kind = FAILURE_INTERNAL, .what = "the service node's answer is too large or of a kind that is not read"},
 };
 

@@ -155,6 +155,8 @@ void request_keep_cause(const struct request *r, const struct failure *f)
         term_inspect(f->reason, text, INSPECT_MAX);
     else if (f->words)
         buf_puts(text, f->words);
+    else if (f->kind == FAILURE_TIMEOUT && r->fc)
+        buf_printf(text, "; its FunConfig allows %u ms", r->fc->timeout_ms ? r->fc->timeout_ms : TIMEOUT_INFINITY_MS);
     buf_putc(text, '\0');
     r->gw->cause_channel = buf_ok(text) && text->len > 1 ? r->channel : HANDLE_NONE;
 }
@@ -173,6 +175,10 @@ void request_log(const struct request *r, const struct failure *f, const char *c
     buf_init(&text, 0);
     put_shown_reason(f, &text);
     buf_add_slice(&text, complaint_of(f));
+    if (text.len == 0 && f->kind == FAILURE_ARGUMENTS)
+        buf_puts(&text, "the arguments do not fit the FunConfig");
+    else if (text.len == 0 && f->kind == FAILURE_UNSUPPORTED)
+        buf_puts(&text, "no FunConfig has this service, request_type and version");
     write_line(r, f, f->what ? LOG_WARNING : LOG_INFO, class, buf_slice(&text), suppressed);
     buf_reset(&text);
     if (f->reason.len && log_enabled(LOG_DEBUG)) {

@@ -118,6 +118,6 @@ void permission_describe(const struct fun_config *fc, struct buf *out)
         buf_puts(out, "user in argument ");
         buf_add_slice(out, fc->permission_arg);
     } else {
-        buf_puts(out, fc->permission == PERMIT_AUTHENTICATED ? "any user" : "everybody on the channel");
+        buf_puts(out, fc->permission == PERMIT_AUTHENTICATED ? "any user" : "not checked");
     }
 }

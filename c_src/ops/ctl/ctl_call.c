@@ -41,7 +41,8 @@ static bool put_pull_error(const struct facts *f, struct slice service, struct b
     struct config_puller_status s;
     for (size_t pos = 0; config_puller_next(f->puller, &pos, &s);) {
         if (slice_eq(s.config->service, service) && s.last_error[0]) {
-            buf_printf(out, "the service cannot be pulled: %s", s.last_error_in_full);
+            buf_puts(out, "the service cannot be pulled: ");
+            ctl_put_pull_error(f, &s, out);
             return true;
         }
     }
@@ -80,7 +81,7 @@ static void put_reason(const struct ctl_job *job, const struct response *resp, s
     const struct facts *f = job->o->facts;
     struct slice service = job->request.args[0], type = job->request.args[1];
     const struct failure_row *row = &failure_rows[resp->failure];
-    bool is_bare = slice_is(resp->error, row->text);
+    bool is_bare = slice_is(resp->error, row->text) || slice_is(resp->error, "Call timed out");
     bool is_of_hook = resp->failure == FAILURE_HOOK_CRASHED || resp->failure == FAILURE_HOOK_LOST;
     bool is_unknown = resp->failure == FAILURE_UNSUPPORTED;
     if (resp->reason && (is_bare || is_of_hook)) {

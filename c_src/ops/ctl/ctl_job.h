@@ -84,6 +84,9 @@ ctl_step_fn ctl_step_workers; /* ctl_workers.c; in the parent of workers it answ
 ctl_step_fn ctl_parent_workers, ctl_parent_upgrade, ctl_parent_drain, ctl_parent_undrain;
 
 struct config_failed_entry;
+struct config_puller_status;
+/* Appends why a service's last pull has failed, with its values (ctl_pull.c). */
+void ctl_put_pull_error(const struct facts *f, const struct config_puller_status *s, struct buf *out);
 /* Appends the reasons for which a FunConfig was refused, as one line of text (ctl_pull.c). */
 void ctl_put_reasons(const struct config_failed_entry *e, struct buf *out);
 

@@ -35,7 +35,7 @@ static void put_service(struct ctl_job *job, const struct config_puller_status *
 {
     struct buf text = {0};
     if (s->last_error[0]) {
-        buf_puts(&text, s->last_error_in_full);
+        ctl_put_pull_error(job->o->facts, s, &text);
         err_set(&job->error, BG_EINVAL, 0, "not all could be pulled");
     } else {
         buf_printf(&text, "%zu functions", config_db_source_count(job->o->facts->db, s->config->service));
@@ -103,4 +103,11 @@ void ctl_put_reasons(const struct config_failed_entry *e, struct buf *out)
 {
     for (uint32_t i = 0; i < e->reasons_count; i++)
         buf_printf(out, "%s%s", i ? "; " : "", e->reasons[i]);
+}
+
+void ctl_put_pull_error(const struct facts *f, const struct config_puller_status *s, struct buf *out)
+{
+    buf_puts(out, s->last_error_in_full);
+    if (facts_doubts_cookie(f, s->nodes))
+        buf_puts(out, "; its node likely has another cookie");
 }

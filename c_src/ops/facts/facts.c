@@ -191,3 +191,12 @@ bool facts_ready(const struct facts *f, char *reason, size_t size)
         put_reason(f, reason, size);
     return is_ready(f);
 }
+
+bool facts_doubts_cookie(const struct facts *f, const struct node_set *nodes)
+{
+    struct missing_node m;
+    for (size_t pos = 0; f->cluster && cluster_next_missing(f->cluster, &pos, &m);)
+        if (m.doubts_cookie && node_set_find(nodes, m.node) < nodes->count)
+            return true;
+    return false;
+}

@@ -129,11 +129,8 @@ static void check_collector(const struct server *s, struct health *h)
 
 static const char *pull_remedy(const struct server *s, const struct config_puller_status *p)
 {
-    struct missing_node m;
-    for (size_t pos = 0; cluster_next_missing(s->cluster, &pos, &m);)
-        if (m.doubts_cookie && node_set_find(p->nodes, m.node) < p->nodes->count)
-            return "Its node likely has another cookie: give both the same one";
-    return "Check its nodes and its supporter";
+    return facts_doubts_cookie(&s->facts, p->nodes) ? "Its node likely has another cookie: give both the same one"
+                                                    : "Check its nodes and its supporter";
 }
 
 static void check_pulls(const struct server *s, struct health *h)

@@ -17,7 +17,6 @@ defmodule Beamgate.Test.Channel do
         }
   @typep answer :: {:ok, term()} | {:error, Beamgate.Test.error()}
 
-  @topic "api:test"
   @token_lifetime_s 3600
 
   @doc "The claim with the user's roles. Its name leaves the usual ones to the test."
@@ -26,18 +25,24 @@ defmodule Beamgate.Test.Channel do
 
   @doc "Connects, and begins to join. The request is sent when the join has succeeded. `options` are those of `Beamgate.Test.call/4`."
   @spec request!(String.t() | atom(), String.t() | atom(), map(), keyword()) :: t()
+  def request!(_, _, args, _) when not is_map(args) do
+    raise ArgumentError, "the arguments must be a map, and the options follow them, as in %{}, user: \"ada\""
+  end
+
   def request!(service, request_type, args, options) do
     gateway = Gateway.info!()
-    id = "test-#{System.unique_integer([:positive])}"
+    id = "test-#{System.unique_integer([:positive])}-call"
+    # The log names a refused join by its topic.
+    topic = "api:#{id}"
     named = [service: service, request_type: request_type, request_id: id, args: args]
     payload = Map.new(named ++ Keyword.take(options, [:version, :device_id]))
-    request = Json.encode!(["1", "call", @topic, "api", payload])
+    request = Json.encode!(["1", "call", topic, "api", payload])
     assigns = sign(:erlang.term_to_binary(Map.new(options[:assigns] || %{})), gateway.secret)
     position = Log.position(gateway.log)
 
     case WebSocket.connect(gateway.port, "/socket/websocket?vsn=2.0.0", credentials(options, gateway.secret)) do
       {:ok, socket} ->
-        WebSocket.send_text(socket, Json.encode!(["1", "join", @topic, "phx_join", %{assigns: assigns}]))
+        WebSocket.send_text(socket, Json.encode!(["1", "join", topic, "phx_join", %{assigns: assigns}]))
         %__MODULE__{socket: socket, request: request, request_id: id, log: gateway.log, log_position: position}
 
       {:error, reason} ->

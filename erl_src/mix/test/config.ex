@@ -7,7 +7,8 @@ defmodule Beamgate.Test.Config do
   @day_ms 86_400_000
 
   # They would lead the gateway to other nodes and ports, or take from this module what it relies on.
-  @fixed ~w(admin applications control discovery fleet listen listeners log node services sockets workers)
+  @fixed ~w(admin applications control discovery fleet http_api listen listeners log mcp node services sockets workers)
+  @fixed_of_channel ~w(event join_function join_module join_nodes topic)
 
   @type facts :: %{
           release: String.t(),
@@ -22,17 +23,22 @@ defmodule Beamgate.Test.Config do
   @doc "Returns the text of the file. `options` are those of `Beamgate.Test.start!/1`."
   @spec text(facts(), keyword()) :: binary()
   def text(facts, options) do
-    given = plain(options[:config], %{})
-
-    for key <- Map.keys(given), key in @fixed do
-      raise ArgumentError, "Beamgate.Test sets #{key} itself, so leave it out of :config"
-    end
-
     usual(facts)
-    |> merge(given)
-    |> merge(fixed(facts, plain(options[:channel], %{})))
+    |> merge(given!(options, :config, @fixed))
+    |> merge(fixed(facts, given!(options, :channel, @fixed_of_channel)))
     |> allow_join_function()
     |> Json.encode!()
+  end
+
+  @spec given!(keyword(), :config | :channel, [String.t()]) :: map()
+  defp given!(options, name, fixed) do
+    given = plain(options[name], %{})
+
+    for key <- Map.keys(given), key in fixed do
+      raise ArgumentError, "Beamgate.Test decides about #{key} itself, so leave it out of #{inspect(name)}"
+    end
+
+    given
   end
 
   # All tests come from one address, and often as one user, faster than any client.

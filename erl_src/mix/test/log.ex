@@ -17,10 +17,11 @@ defmodule Beamgate.Test.Log do
     for "{" <> _ = line <- whole, String.contains?(line, texts), do: Json.decode!(line)
   end
 
-  @doc "Returns the line that says why a request has failed. Of two, the later one has the values that the first hides."
+  @doc "Returns the line that says why a request or its join has failed. Of two, the later one has the values that the first hides."
   @spec failure(Path.t(), non_neg_integer(), String.t()) :: map() | nil
   def failure(file, from, request_id) do
-    file |> lines(from, [~s("#{request_id}")]) |> Enum.filter(& &1["class"]) |> List.last()
+    {of_request, others} = file |> lines(from, [request_id]) |> Enum.split_with(& &1["class"])
+    List.last(of_request) || Enum.find(others, & &1["reason"])
   end
 
   @doc "Writes such a line as a sentence."

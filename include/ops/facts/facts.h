@@ -74,6 +74,8 @@ uint32_t facts_missing_services(const struct facts *f, char *text, size_t size);
 /* Whether clients are refused for want of nodes: an application has none that is ready, or a list of nodes has nothing but
  * patterns that no node matches. The reason of facts_ready() says which. */
 bool facts_lacks_nodes(const struct facts *f);
+/* Whether a node of the set is not connected, and likely has another cookie. */
+bool facts_doubts_cookie(const struct facts *f, const struct node_set *nodes);
 /* After a start some patience is due, for epmd and for services that are slow to answer. */
 bool facts_patient(const struct facts *f);
 

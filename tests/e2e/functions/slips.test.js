@@ -16,6 +16,8 @@ const SERVICE = `defmodule Shop do
   def item, do: %Shop{name: "pen"}
   def triple, do: {:ok, 1, 2}
   def find, do: {:error, :not_found}
+  def slow, do: Process.sleep(:infinity)
+  def allow(_request), do: raise("no such tenant")
   def audit(_request, _config, response), do: response
 
   def fun(service, type, function, args \\\\ [], more \\\\ []),
@@ -30,6 +32,9 @@ const SERVICE = `defmodule Shop do
       fun("shop", "item", :item),
       fun("shop", "triple", :triple),
       fun("shop", "audited", :triple, [], after_execute: {Shop, :audit}),
+      fun("shop", "slow", :slow, [], timeout: 100),
+      fun("shop", "asked", :first, [], permission_callback: {Shop, :allow, []}),
+      fun("shop", "unheard", :triple, [], response_type: :none),
       fun("shop", "find", :find)
     ]}
   end
@@ -37,13 +42,14 @@ const SERVICE = `defmodule Shop do
   def configs("user"), do: {:ok, [fun("users", "get_user", :first)]}
   def configs("copied"), do: {:ok, copied("copied")}
   def configs("refused"), do: {:ok, [fun("refused", "pay", :one, [{"amount", :integer}])]}
+  def configs("moved"), do: {:ok, for(n <- [node(), :gone@localhost], do: fun("moved", "get", :first, [], nodes: [n]))}
   def configs("raising"), do: raise("the database is away")
 
   def copied(service),
     do: [fun(service, "list", :first, [], check_permission: {:role, ["admin"]}), fun(service, "list", :second)]
 end
 :ok`;
-const SERVICES = ["shop", "user", "copied", "refused", "raising"];
+const SERVICES = ["shop", "user", "copied", "moved", "refused", "raising"];
 const BASE = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {port: @PORT@}
 sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
@@ -73,6 +79,9 @@ it("ctl call prints the cause of each failure", async () => {
     [["refused", "pay"], /: its FunConfig was refused: .*unknown type :integer/],
     [["raising", "any"], /: the service cannot be pulled: .*the database is away/],
     [["users", "get_user"], /latest: no function has the service "users"; services with .*\buser\b/],
+    [["shop", "asked"], /Permission denied: permission_callback failed.*no such tenant/],
+    [["shop", "slow"], /^beamgate ctl: Call timed out: .* allows 100 ms\n$/],
+    [["shop", "unheard"], /Unexpected execution result: .*\{:ok, 1, 2\}/],
     [["shop", "three"], /latest: `beamgate ctl flows` shows the functions/],
     [["shop", "one"], /^beamgate ctl: missing or nil argument "id" in "one"\n$/],
     [["shop", "find"], /^beamgate ctl: not_found\n$/],
@@ -100,7 +109,7 @@ it("the log names a service that a client has misspelt, and an argument that is 
   await conn.call("one", {}, { service: "shpo", request_id: "typo" });
   await conn.call("one", { id: "1", full: "a secret" }, { service: "shop", request_id: "extra" });
   await conn.close();
-  assert.match(await quiet.waitLine(/request_id="typo"/), / service="shpo" request_type="one"/);
+  assert.match(await quiet.waitLine(/request_id="typo"/), / service="shpo" request_type="one".* reason="no FunConfig/);
   assert.match(await quiet.waitLine(/request_id="extra"/), / reason="extra arguments for \\"one\\""/);
   await quiet.stop();
 });
@@ -119,7 +128,7 @@ it("ctl pull names the FunConfigs that it refuses, and fails", async () => {
   assert.match(out, /^refused: 0 functions; refused pay \(.*"amount": unknown type :integer; use one of .*:num /);
   assert.equal(code, 1);
   const sound = await ctl(gateway, "--json", "pull", "shop");
-  assert.deepEqual([sound.code, sound.json], [0, { shop: "7 functions" }]);
+  assert.deepEqual([sound.code, sound.json], [0, { shop: "10 functions" }]);
 });
 
 it("with older defaults, ctl pull answers as it did", async () => {
@@ -146,6 +155,7 @@ it("a FunConfig that a later one replaces is in the log, in ctl failed and in ct
   assert.match((await ctl(gateway, "--json", "failed", "copied")).out, replaced);
   await gateway.waitLine(/same request_type.*"copied".* request_type="list" serves="Shop.second" dropped="Shop.first"/);
   assert.deepEqual(lines(/same request_type.*"shop"/), [], "neither an equal copy nor another version conflicts");
+  assert.match((await ctl(gateway, "pull", "moved")).out, /refused get \(a later FunConfig has the same/);
   assert.equal((await ctl(gateway, "call", "copied", "list")).out, '"second"\n');
 });
 
@@ -195,6 +205,8 @@ it("health names a wrong cookie at once", async () => {
   await stranger.waitLine(/cannot connect.*cookie/);
   const health = await eventually(async () => (await ctl(stranger, "health")).out, "an answer");
   assert.match(health, /app@127.0.0.1 is not connected \(it likely has another cookie\)\. Give both the same cookie/);
+  assert.match((await ctl(stranger, "pull")).out, /likely has another cookie/);
+  assert.match((await ctl(stranger, "call", "shop", "one")).err, /likely has another cookie/);
   await stranger.stop();
 });
 

@@ -80,7 +80,6 @@ before(async () => {
     await compileOld(run, compiler);
     await compileStripped(run, compiler, STAND_IN, "web.ex");
     old = await startOld(run, "old", "[gen_api: [service_configs: []]]");
-    assert.doesNotMatch((await importOld()).stderr, /answers 404/, "an endpoint with only sockets has no such note");
     await old.run("Agent.stop(Old.Endpoint); Agent.start(fn -> nil end, name: Code.ensure_loaded!(Web.Endpoint))");
   }
   ({ stdout: file, stderr: notes } = await importOld());
@@ -90,7 +89,7 @@ after(() => run?.stop());
 const line = () => /add this line to the file: (.*)/.exec(notes)[1];
 
 it("lists the routes and the plugs that may answer, without a secret", () => {
-  const [, served] = /^- beamgate answers 404 .* besides sockets: (.*)\. Send those/m.exec(notes) ?? assert.fail(notes);
+  const [, served] = /^- beamgate answers 404 .* such as: (.*)\. If clients/m.exec(notes) ?? assert.fail(notes);
   assert.deepEqual(served.split("; "), [
     'what its plug "robots" answers',
     "the files of Plug.Static",
@@ -105,6 +104,22 @@ it("gives the line that keeps them, which the file has only as a comment", () =>
   assert.equal(line(), `applications: [{nodes: ${nodes}, endpoint: Web.Endpoint, pages: true}]`);
   assert.ok(file.includes(`\n# ${line()}\n`));
   assert.doesNotMatch(file, /^applications/m);
+});
+
+it("prints the line also if it finds no route, and names a further endpoint", async () => {
+  const sockets = REAL ? "Web.Endpoint" : "Old.Endpoint";
+  await old.run(`for name <- [A.Endpoint, Z.Endpoint] do
+    defmodule name do
+      defdelegate __sockets__, to: ${sockets}
+      defdelegate config(key), to: ${sockets}
+      def call(conn, _), do: conn
+    end
+    Agent.start(fn -> nil end, name: name)
+  end`);
+  const { stderr } = await importOld();
+  assert.match(stderr, /^- beamgate answers 404 .* besides sockets\. If .* endpoint: A\.Endpoint, pages: true/m);
+  assert.match(stderr, /^- The endpoint "Z.Endpoint" has a port of its own/m);
+  await old.run("Enum.each([A.Endpoint, Z.Endpoint], &Agent.stop/1)");
 });
 
 const needsReal = { skip: !REAL && "needs the real Phoenix: make phoenix" };

@@ -88,6 +88,7 @@ defmodule CallsTest do
   test "a slip in the test itself raises" do
     assert_raise ArgumentError, ~r/stream\/4/, fn -> call("shop", "count", %{ending: "last"}, user: "ada") end
     assert_raise ArgumentError, ~r/call\/4/, fn -> Enum.to_list(stream("shop", "echo", %{value: 1}, user: "ada")) end
+    assert_raise ArgumentError, ~r/must be a map/, fn -> call("shop", "echo", user: "ada") end
     assert_raise ArgumentError, ~r/:roles needs a :user/, fn -> call("shop", "echo", %{}, roles: ["admin"]) end
     assert_raise ArgumentError, ~r/\[:role\]/, fn -> call("shop", "echo", %{}, user: "ada", role: "admin") end
   end

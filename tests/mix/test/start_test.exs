@@ -53,7 +53,8 @@ defmodule StartTest do
 
   test "wrong options fail the start" do
     assert refusal([], config: [requests: [typed_erors: true]]) =~ "typed_errors"
-    assert_raise ArgumentError, ~r/sets discovery itself/, fn -> start([], config: [discovery: [dns: ["x"]]]) end
+    assert_raise ArgumentError, ~r/about discovery itself/, fn -> start([], config: [discovery: [dns: ["x"]]]) end
+    assert_raise ArgumentError, ~r/about join_module/, fn -> start([], channel: [join_module: Shop]) end
     assert_raise ArgumentError, ~r/name the services/, fn -> start!([]) end
     assert_raise ArgumentError, ~r/no program/, fn -> start([], program: "no-such-beamgate") end
   end
@@ -67,7 +68,11 @@ defmodule StartTest do
     assert {:error, %{code: nil, can_retry: true}} = call("shop", "echo", %{value: 1}, user: "ada")
 
     start([fun("echo", :echo, @value)], channel: [roles: [:staff]])
-    assert {:error, %{message: "unauthorized"}} = call("shop", "echo", %{value: 1}, user: "ada")
+    assert {:error, %{message: "unauthorized", reason: reason}} = call("shop", "echo", %{value: 1}, user: "ada")
+    assert reason =~ "role"
+
+    start([fun("echo", :echo, @value, nodes: :local)], config: [requests: [code_nodes: ["*@*"]]])
+    assert {:ok, 1} = call("shop", "echo", %{value: 1}, user: "ada")
   end
 
   test "a request that closes its socket raises" do
