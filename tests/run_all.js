@@ -9,7 +9,7 @@ const path = require("node:path");
 const { demoEnv } = require("./e2e/support/demo");
 const { realPeers } = require("./hosted/real_peers");
 const { cpuSinceLastCall, killTree } = require("./process_tree");
-const { checks, cmocka, fuzzers, linters, one, simulator } = require("./step_results");
+const { checks, cmocka, fuzzers, linters, one, plays, simulator } = require("./step_results");
 const { addResult, counts, emptyResult, printSummary } = require("./summary");
 
 const ROOT = path.resolve(__dirname, "..");
@@ -63,6 +63,7 @@ const CHECK = [
     { name: "e2e-check", what: "recorded releases, and the longer end-to-end tests", ...e2e("@check", E2E_JOBS) },
     { name: "unit-san", what: "unit tests under ASan and UBSan", ...unit(`make unit ${SAN}`) },
     { name: "sim", what: "the simulator", run: "make sim", read: simulator },
+    { name: "plays", what: "a sample of all short deploys", run: "make plays", read: plays },
     { name: "torture", what: "each allocation of the lower layers fails once", ...unit("make torture") },
     { name: "fuzz-seeds", what: "the fuzzers' seeds", run: "make fuzz-seeds", read: fuzzers("make fuzz-seeds") },
   ],
@@ -83,6 +84,10 @@ const MORE = [
     {
       name: "sim-fresh", what: `the simulator, from seed ${FRESH_SEED} on`,
       run: `make sim ALL_OFFERS=1 SEED= FIRST_SEED=${FRESH_SEED}`, read: simulator,
+    },
+    {
+      name: "plays-more", what: `deploys of up to four events, and long ones from seed ${FRESH_SEED}`,
+      run: `make plays-run EVENTS=4 SAMPLE=625 LONG=20000 FIRST_SEED=${FRESH_SEED}`, read: plays,
     },
     {
       name: "fuzz", what: "fuzzers, briefly",

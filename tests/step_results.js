@@ -57,4 +57,6 @@ const linters = (text, ok) => ({ ...one(text, ok), skipped: checks(text).skipped
 // The simulator is one test, whatever the number of seeds. It must say how many it has run.
 const simulator = (text, ok) => one(text, ok && /^sim: \d+ seeds, \d+ requests, 0 violations$/m.test(text));
 
-module.exports = { checks, cmocka, fuzzers, linters, one, simulator };
+const plays = (text, ok) => one(text, ok && /^plays: [1-9]\d* plays, 0 violations$/m.test(text));
+
+module.exports = { checks, cmocka, fuzzers, linters, one, plays, simulator };

@@ -37,7 +37,7 @@ cli: $(BUILD)/beamgate ## the command line, exit codes, start and stop
 
 # ---- Tests in C
 
-.PHONY: unit-build unit valgrind fuzz fuzz-build fuzz-run fuzz-seeds seeds-build seeds-run sim sim-run torture \
+.PHONY: unit-build unit valgrind fuzz fuzz-build fuzz-run fuzz-seeds seeds-build seeds-run sim sim-run plays plays-run torture \
         torture-run
 
 # Kept, so that a change of the program only links the tests anew.
@@ -128,6 +128,12 @@ $(BUILD)/sim/sim: $(SIM_OBJ) $(BUILD)/libbeamgate.a
 
 sim: ## simulate requests, groups and hosted applications, SEEDS=5000 runs under ASan and UBSan (SEED=7: one, with its events)
 	$(Q)$(MAKE) --no-print-directory SANITIZE=address,undefined sim-run
+
+plays: ## check the rules of offers over short sequences of deploy events, under ASan and UBSan (see tests/sim/sim_plays.c)
+	$(Q)$(MAKE) --no-print-directory SANITIZE=address,undefined plays-run
+
+plays-run: $(BUILD)/sim/sim
+	$(Q)EVENTS=$(or $(EVENTS),3) SAMPLE=$(or $(SAMPLE),4000) $< plays
 
 sim-run: $(BUILD)/sim/sim
 	$(Q)$< $(if $(SEED),-s $(SEED),$(SEEDS) $(FIRST_SEED))

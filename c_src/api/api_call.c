@@ -10,12 +10,12 @@
 
 #include <stdlib.h>
 
+#include "api_payload.h"
 #include "base/blob.h"
 #include "base/gather.h"
 #include "base/text.h"
 #include "codec/topic.h"
 #include "codec/transcode.h"
-#include "functions/rules/json_schema.h"
 #include "functions/services/executor.h"
 
 enum { BEHIND_BYTES = 256 * 1024, KEEP_BYTES = 16 * 1024, SIGN_OF_LIFE_US = 15000000 };
@@ -609,76 +609,22 @@ void api_call_replay(const struct api_visit *v, const struct api_order *order, u
     api_call_send(c);
 }
 
-/* E-2302: returns the arguments, in room, without each null that only a default can make sense of. */
-static struct slice without_nulls(const struct fun_config *fc, struct slice args, struct buf *room)
-{
-    struct json_iter it;
-    struct slice key, value;
-    json_iter_init(&it, args);
-    buf_putc(room, '{');
-    while (json_iter_next(&it, &key, &value)) {
-        const struct arg_spec *arg = json_kind(value) == JSON_NULL ? fun_config_arg_of_key(fc, key, NULL) : NULL;
-        if (arg && arg->default_term.ptr && !arg->allow_nil)
-            continue;
-        buf_puts(room, room->len > 1 ? "," : "");
-        buf_add_slice(room, key);
-        buf_putc(room, ':');
-        buf_add_slice(room, value);
-    }
-    buf_putc(room, '}');
-    return buf_ok(room) ? buf_slice(room) : args;
-}
-
-/* An argument that must equal the user (E-052) is filled in when the caller leaves it out. */
-static void put_args(struct buf *out, const struct api_order *order, struct slice user, bool null_is_absent)
-{
-    const struct arg_spec *own = order->fc && user.len ? json_schema_user_arg(order->fc) : NULL;
-    struct slice args = order->args.len ? order->args : SLICE_LIT("{}");
-    struct buf room = {0};
-    if (null_is_absent && order->fc)
-        args = without_nulls(order->fc, args, &room);
-    if (own && !json_member(args, own->name).ptr) {
-        buf_putc(out, '{');
-        json_put_text(out, own->name);
-        buf_putc(out, ':');
-        json_put_text(out, user);
-        args = slice_drop(args, 1);
-        if (*json_skip_space(args.ptr, slice_end(args)) != '}')
-            buf_putc(out, ',');
-    }
-    buf_add_slice(out, args);
-    buf_fini(&room);
-}
-
-static void put_payload(struct buf *out, const struct api_visit *v, const struct api_order *order)
-{
-    buf_puts(out, "{\"service\":");
-    json_put_text(out, order->service);
-    buf_puts(out, ",\"request_type\":");
-    json_put_text(out, order->function);
-    if (order->version.ptr) {
-        buf_puts(out, ",\"version\":");
-        json_put_text(out, order->version);
-    }
-    buf_puts(out, ",\"request_id\":\"");
-    buf_add_slice(out, v->id);
-    buf_puts(out, "\",\"args\":");
-    put_args(out, order, v->who.user_id, v->endpoint->rules.null_is_absent);
-    buf_putc(out, '}');
-}
-
 void api_call_start(const struct api_visit *v, const struct api_order *order)
 {
     static const struct executor_ops ops = {on_response, on_reply, on_done, is_behind, true};
     struct api *api = v->endpoint->api;
-    put_payload(&api->payload, v, order);
+    struct channel_rules rules = v->endpoint->rules;
+    struct buf readings = {0};
+    api_payload_put(&api->payload, v, order);
+    api_payload_put_readings(&readings, v, order, buf_slice(&api->payload));
+    rules.readings = buf_slice(&readings);
     struct api_call *c = api_call_open(v, order);
-    if (c && buf_ok(&api->payload)) {
+    if (c && buf_ok(&api->payload) && buf_ok(&readings)) {
         metric_inc(api->o.metrics, v->endpoint->calls);
-        c->run = executor_run_for(api->o.executor, c->asker, buf_slice(&api->payload), &c->who, &v->endpoint->rules,
-                                  &ops, c);
+        c->run = executor_run_for(api->o.executor, c->asker, buf_slice(&api->payload), &c->who, &rules, &ops, c);
     }
     buf_shrink(&api->payload, KEEP_BYTES);
+    buf_fini(&readings);
     if (c && c->run == HANDLE_NONE) {
         api_call_end(c, API_UNAVAILABLE, unavailable);
         c->outcome.can_retry = true;

@@ -141,6 +141,7 @@ struct api_order {
     struct slice version;              /* ptr NULL: the latest */
     const struct fun_config *fc;       /* NULL if the store has no such function */
     struct slice args;                 /* a checked object, or empty */
+    struct slice query;                /* what the arguments of a GET were read from; ptr NULL: no GET */
     void *context;                     /* NULL or from malloc(); passes to the call */
     uint32_t timeout_ms;               /* 0: only the function's own timeout */
     bool may_detach;                   /* whether an async function is answered with 202 */

@@ -1,6 +1,7 @@
 /* http_api.c: the route PATH/SERVICE/FUNCTION, and its formats: JSON, server-sent events and NDJSON. */
 #include "api_internal.h"
 
+#include "api_payload.h"
 #include "api_query.h"
 #include "api_request.h"
 #include "base/text.h"
@@ -214,6 +215,22 @@ static const struct fun_config *latest_version(const struct api *api, const stru
     return config_db_find(api->o.db, order->service, order->function, SLICE_NONE, &fc) == CONFIG_FOUND ? fc : NULL;
 }
 
+/* Returns whether another node's FunConfig can read the query, which is then in api->body. */
+static bool read_by_other_release(const struct api_visit *v, struct api_order *order)
+{
+    struct api *api = v->endpoint->api;
+    const struct fun_config *configs[API_CONFIGS_MAX];
+    struct err e;
+    for (uint32_t i = api_payload_configs(api, order, configs); i-- > 0;) {
+        buf_reset(&api->body);
+        if (api_query_read(order->query, configs[i], v->endpoint->socket, &api->body, &e) == BG_OK) {
+            order->fc = configs[i];
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool read_query(const struct api_visit *v, struct api_order *order)
 {
     static const struct fun_config without_arguments = {0};
@@ -224,6 +241,9 @@ static bool read_query(const struct api_visit *v, struct api_order *order)
     if (v->body.len)
         return api_refuse(v, API_INVALID, "a GET has its arguments in the query, and no body");
     int rc = api_query_read(h->query, fc ? fc : &without_arguments, v->endpoint->socket, &api->body, &e);
+    order->query = h->query.ptr ? h->query : SLICE_LIT("");
+    if (rc == BG_EINVAL && read_by_other_release(v, order))
+        rc = BG_OK;
     if (rc != BG_OK)
         return api_refuse(v, rc == BG_ENOMEM ? API_UNAVAILABLE : API_INVALID, e.text);
     if (api_read_json(v, buf_slice(&api->body), &order->args, &e) != API_OK)

@@ -3,6 +3,7 @@
 
 #include "base/text.h"
 #include "cluster/discovery/node_pattern.h"
+#include "functions/offers/offer_query.h"
 #include "functions/rules/json_schema.h"
 #include "functions/rules/permission.h"
 #include "functions/services/config_puller.h"
@@ -86,9 +87,28 @@ static bool next_awaited(const struct api *api, size_t *pos, struct config_pulle
     return false;
 }
 
+struct wanted_tool {
+    const struct api *api;
+    struct slice name;
+};
+
+static bool is_wanted_tool(const void *ctx, struct slice service, struct slice function)
+{
+    const struct wanted_tool *wanted = ctx;
+    struct mcp_name name;
+    if (!mcp_name_of_service(wanted->name, service) || !is_listed(wanted->api, service, function))
+        return false;
+    if (mcp_name_dotted(service, function, &name) && slice_eq(mcp_name_text(&name), wanted->name))
+        return true;
+    mcp_name_portable(service, function, &name);
+    return is_portable(wanted->api) && slice_eq(mcp_name_text(&name), wanted->name);
+}
+
 bool mcp_tool_awaited(const struct api *api, struct slice name)
 {
     struct config_puller_status s;
+    if (api->o.offers && offer_store_misses_any(api->o.offers, is_wanted_tool, &(struct wanted_tool){api, name}))
+        return true;
     for (size_t pos = 0; next_awaited(api, &pos, &s);)
         if (mcp_name_of_service(name, s.config->service))
             return true;

@@ -258,6 +258,13 @@ static int start_receiver(struct server *s, struct err *e)
     return s->receiver ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory for the pushed services");
 }
 
+static enum offer_mode offer_mode_of(const struct requests_settings *requests)
+{
+    if (!is_on(requests->per_node_configs))
+        return OFFERS_NEWEST;
+    return is_on(requests->borrow_configs) ? OFFERS_BORROWED : OFFERS_OWN;
+}
+
 static int start_configs(struct server *s, struct err *e)
 {
     const struct server_config *c = s->config;
@@ -280,7 +287,7 @@ static int start_configs(struct server *s, struct err *e)
                                            .ahead = c->http_api.path || c->mcp.path};
     s->docs = s->db ? function_docs_new(&call, s->db, &s->timers, described) : NULL;
     s->offers = (struct offer_store){call, s->db, s->failed, &s->metrics, &s->access.rules, &s->telemetry,
-                                     &s->timers, is_on(c->requests.per_node_configs), server_offers_changed, .ctx = s};
+                                     &s->timers, offer_mode_of(&c->requests), server_offers_changed, .ctx = s};
     struct config_puller_options o = {
         .self = slice_str(s->self.name),
         .store = &s->offers,
@@ -561,6 +568,7 @@ static int start_api(struct server *s, struct err *e)
         .loop = &s->loop,
         .timers = &s->timers,
         .metrics = &s->metrics,
+        .offers = &s->offers,
         .puller = s->puller,
         .limits = &s->limits,
         .gather = &s->gather,

@@ -569,7 +569,7 @@ relay_groups() ->
 requests() ->
     [{comment, "These make beamgate behave as the library does."},
      {fallback_on_exit, true}, {retry_on_error, true}, {before_hook_ok, true}, {report_exceptions, true},
-     {typed_errors, false}, {spec_arguments, false}]
+     {typed_errors, false}, {spec_arguments, false}, {borrow_configs, true}]
     ++ [{max_function_versions, min(Most, 127)} || Most <- env([max_configs_per_service]), is_integer(Most)]
     ++ lists:append([option(Key, Path) || {Key, Path} <- request_options()]).
 

@@ -12,6 +12,7 @@ struct fun_config;
 struct function_docs;
 struct key_sharing;
 struct shared_memory;
+struct offer_store;
 struct uv_loop_s;
 
 /* Everything is borrowed until api_free(). */
@@ -23,6 +24,7 @@ struct api_options {
     struct executor *executor;
     const struct config_db *db;
     const struct config_puller *puller;
+    const struct offer_store *offers; /* NULL: the FunConfigs of the db hold for all nodes */
     struct function_docs *docs;
     const struct shared_memory *memory; /* for the idempotency keys of the HTTP API */
     const struct key_sharing *sharing;  /* for these keys; NULL without a fleet */

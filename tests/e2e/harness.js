@@ -358,9 +358,10 @@ class Run {
   }
 
   // defaults: what gateway() takes for each gateway of this run.
-  static async start({ defaults = "newest" } = {}) {
+  // borrows: whether its FunConfigs name nodes that offer nothing themselves, which the newest defaults do not call.
+  static async start({ defaults = "newest", borrows = false } = {}) {
     const run = new Run(fs.mkdtempSync(path.join(os.tmpdir(), "beamgate-e2e-")));
-    run.defaults = defaults;
+    Object.assign(run, { defaults, borrows });
     run.epmdPort = await freePort();
     run.env = { ...process.env, ERL_EPMD_PORT: String(run.epmdPort), ERL_EPMD_ADDRESS: "", HOME: run.dir };
     run.env.XDG_RUNTIME_DIR = run.dir; // for the default control socket
@@ -417,6 +418,7 @@ class Run {
       .replaceAll("@ROOT@", ROOT);
     const release = defaults === "newest" ? newestDefaults(binary) : defaults;
     if (release && !/^defaults:/m.test(text)) text += `\ndefaults: ${release}\n`;
+    if (this.borrows && /^defaults: (?!0\.[1-6]$)/m.test(text)) text = withRequests(text, "borrow_configs: true");
     fs.writeFileSync(file, WORKERS && !/^workers:/m.test(text) ? `${text}\nworkers: ${WORKERS}\n` : text);
     const sanitizerLog = path.join(this.dir, `sanitizer-${name}-${port}`);
     const options = {
@@ -453,10 +455,13 @@ class Run {
 
 const config = (name = "beamgate-test.yml") => fs.readFileSync(path.join(__dirname, "support", name), "utf8");
 
-// Returns the configuration with the errors of PhoenixGenApi, for tests that compare with that library's frames.
-function untypedErrors(text) {
-  if (!/^requests:/m.test(text)) return `${text}\nrequests: {typed_errors: false}\n`;
-  return text.replace(/^requests: \{/m, "$&typed_errors: false, ").replace(/^requests:$/m, "$&\n  typed_errors: false");
+// Returns the configuration with one more setting under `requests`.
+function withRequests(text, setting) {
+  if (!/^requests:/m.test(text)) return `${text}\nrequests: {${setting}}\n`;
+  return text.replace(/^requests: \{/m, `$&${setting}, `).replace(/^requests:$/m, `$&\n  ${setting}`);
 }
+
+// Returns the configuration with the errors of PhoenixGenApi, for tests that compare with that library's frames.
+const untypedErrors = (text) => withRequests(text, "typed_errors: false");
 
 module.exports = { BINARY, BeamNode, Child, ROOT, Run, TIMED, WORKERS, atLast, config, ctl, eventually, freePort, httpGet, linesOf, newestDefaults, patience, promptly, sleep, untypedErrors, within };

@@ -146,7 +146,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct config_failed *failed = config_failed_new(10);
     struct node_registry nodes;
     node_registry_init(&nodes, NULL, NULL, NULL);
-    struct offer_store store = {{.node_up = no_node_up}, db, failed, &metrics, .timers = &timers, .per_node = size % 2};
+    struct offer_store store = {{.node_up = no_node_up}, db, failed, &metrics, .timers = &timers, .mode = size % OFFER_MODES};
     struct config_puller_options po = {.store = &store, .nodes = &nodes, .timers = &timers};
     struct config_puller *puller = config_puller_new(&po);
     struct config_receiver_options ro = {.store = &store, .nodes = &nodes, .puller = puller, .timers = &timers};

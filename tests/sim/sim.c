@@ -5,6 +5,7 @@
  * the gateway is freed as it stands.
  *
  * Usage: sim [SEEDS [FIRST]] | sim -s SEED, which runs one seed and prints its events. The same seed is the same run.
+ * `sim plays` runs the enumeration of sim_plays.h instead.
  * With ALL_OFFERS in the environment, every seed has the world of sim_offers.h, which takes the longest.
  */
 #include "sim.h"
@@ -501,6 +502,10 @@ int main(int argc, char **argv)
     __asan_set_death_callback(on_crash);
 #endif
     signal(SIGABRT, on_abort);
+    if (argc == 2 && strcmp(argv[1], "plays") == 0) {
+        run_other(1, false, "plays", sim_plays_run);
+        return 0;
+    }
     for (uint64_t i = 0; i < seeds; i++) {
         requests += run(first + i, one);
         if (one || (first + i) % 4 == 0)

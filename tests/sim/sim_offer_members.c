@@ -30,6 +30,8 @@ static int take_response(void *member, handle_t channel, struct slice id, const 
     m->answer_release = (uint32_t)result / 10;
     m->answer_shop = (uint32_t)result % 10;
     slice_cstr(response->error, m->error, sizeof(m->error));
+    if (!result && m->w->script)
+        m->w->script->on_failure(m, (uint32_t)(id.ptr[2] - '0'));
     if (!result)
         sim_trace(m->w->s, "%s answers %.*s: %s", m->name, (int)id.len, id.ptr, m->error);
     sim_rule(m->w->s, result || !m->w->must_answer || !slice_is(id, "\"f0\""), "a deploy loses a call");
@@ -81,7 +83,7 @@ static void start_requests(struct shop_member *m)
 {
     struct gateway_options o;
     gateway_options_default(&o);
-    o.set.per_node_configs = m->w->per_node ? TOGGLE_ON : TOGGLE_OFF;
+    o.set.per_node_configs = m->mode != OFFERS_NEWEST ? TOGGLE_ON : TOGGLE_OFF;
     o.db = m->store.db;
     o.offers = &m->store;
     o.timers = m->store.timers;
@@ -98,16 +100,16 @@ static void start_requests(struct shop_member *m)
 }
 
 /* The list goes against the order of the names. */
-static void start_pulls(const struct shop_member *m)
+void member_pull_from(const struct shop_member *m, uint32_t count)
 {
     struct slice pattern = SLICE_LIT("s*@h");
     struct slice names[SHOPS];
     struct err e;
-    for (uint32_t i = 0; i < SHOPS; i++)
-        names[i] = slice_str(m->w->shops[SHOPS - 1 - i].name);
+    for (uint32_t i = 0; i < count; i++)
+        names[i] = slice_str(m->w->shops[count - 1 - i].name);
     const struct service_config service = {.service = SERVICE,
                                            .nodes = m->w->by_pattern ? &pattern : names,
-                                           .nodes_count = m->w->by_pattern ? 1 : SHOPS,
+                                           .nodes_count = m->w->by_pattern ? 1 : count,
                                            .module = SLICE_LIT("Elixir.Shop"),
                                            .function = SLICE_LIT("configs"),
                                            .version_module = SLICE_LIT("Elixir.Shop"),
@@ -120,13 +122,13 @@ void member_start(struct shop_member *m)
     struct sim *s = m->w->s;
     node_registry_init(&m->registry, NULL, NULL, m);
     m->registry.is_uninvited = is_uninvited;
-    m->registry.visitors_stand_in = !m->w->per_node;
+    m->registry.visitors_stand_in = m->mode == OFFERS_NEWEST;
     m->store = (struct offer_store){.call = shops_attach(m),
                                     .db = config_db_new(&s->metrics, 100),
                                     .failed = config_failed_new(10),
                                     .metrics = &s->metrics,
                                     .timers = &s->timers,
-                                    .per_node = m->w->per_node,
+                                    .mode = m->mode,
                                     .changed = on_offers,
                                     .ctx = m};
     m->exports = node_exports_new(&m->store.call, &s->timers);
@@ -142,7 +144,7 @@ void member_start(struct shop_member *m)
                                                                         .timers = &s->timers});
     start_requests(m);
     if (m->w->delivery == PULLED)
-        start_pulls(m);
+        member_pull_from(m, SHOPS);
 }
 
 void member_stop(struct shop_member *m)
@@ -188,6 +190,45 @@ void member_take_push(struct shop_member *m, struct shop *shop)
     buf_fini(&config);
     buf_fini(&stamped);
     buf_fini(&answer);
+}
+
+void member_share_push(struct shop_member *m, struct shop_member *peer, const struct shop *shop, struct slice config)
+{
+    struct slice node = slice_str(shop->name);
+    struct buf stamped = {0};
+    struct buf shared = {0};
+    struct buf answer = {0};
+    uint32_t arity = 0;
+    config_receiver_put_stamped(m->receiver, config, node, &stamped);
+    config_receiver_push(m->receiver, buf_slice(&stamped), SLICE_NONE, node, &answer);
+    struct term_reader r = term_reader(buf_slice(&answer));
+    if (term_read_tagged(&r, "ok", &arity) == BG_OK) {
+        config_receiver_put_shared(m->receiver, buf_slice(&stamped), node, &shared);
+        const struct push_copy copy = {buf_slice(&shared), node, m->w->s->timers.now_us, .was_skipped = arity == 3};
+        assert_always(!config_receiver_take_copy(peer->receiver, &copy, NULL, NULL));
+    } else {
+        config_receiver_put_refusal(m->receiver, SERVICE, node, &shared);
+        config_receiver_take_refusal(peer->receiver, SERVICE, node, shop->creation, buf_slice(&shared));
+    }
+    buf_fini(&stamped);
+    buf_fini(&shared);
+    buf_fini(&answer);
+}
+
+bool member_verify(struct shop_member *m, const struct shop *shop, const char *version)
+{
+    struct buf service = {0};
+    struct buf term = {0};
+    struct buf answer = {0};
+    struct slice second;
+    term_put_binary(&service, SERVICE);
+    term_put_text(&term, version);
+    config_receiver_verify(m->receiver, buf_slice(&service), buf_slice(&term), slice_str(shop->name), &answer);
+    bool is_matched = term_as_pair(buf_slice(&answer), "ok", &second);
+    buf_fini(&service);
+    buf_fini(&term);
+    buf_fini(&answer);
+    return is_matched;
 }
 
 static void take_copy(struct shop_member *m, uint32_t number, bool is_starting)

@@ -13,6 +13,7 @@ struct shop_call {
     call_done_fn *done;
     void *owner;
     uint64_t tag;
+    uint64_t due_us; /* the earliest time of its answer */
     char function[32];
     struct buf args;
 };
@@ -77,6 +78,18 @@ static uint32_t release_in(const struct shop_call *c)
     return c->args.data[c->args.len - 1];
 }
 
+bool shop_has_joined(const struct shop_world *w, const struct shop *shop)
+{
+    bool is_new = shop->phase == BOOTING ||
+                  (shop->phase == RUNNING && w->s->timers.now_us < shop->phase_ends_us + w->nodes_lag_us);
+    return shop->phase != DOWN && !(is_new && w->nodes_lag_us);
+}
+
+static bool sees(const struct shop_world *w, const struct shop *shop, const struct shop *other)
+{
+    return shop == other || (shop_has_joined(w, shop) && shop_has_joined(w, other));
+}
+
 static struct slice answer_of(const struct shop_world *w, const struct shop_call *c, struct buf *out)
 {
     const struct shop *shop = c->link->shop;
@@ -87,7 +100,7 @@ static struct slice answer_of(const struct shop_world *w, const struct shop_call
     } else if (calls(c, "nodes")) {
         buf_putc(&text, '[');
         for (const struct shop *each = w->shops; each < w->shops + SHOPS; each++)
-            if (each->phase != DOWN)
+            if (sees(w, shop, each))
                 buf_printf(&text, ":\"%s\", ", each->name);
         buf_putc(&text, ']');
     } else if (calls(c, "work")) {
@@ -109,11 +122,11 @@ static void check_call(const struct shop_world *w, const struct shop_call *c)
     bool is_work = calls(c, "work") || calls(c, "permit");
     if (is_work)
         sim_trace(w->s, "%s calls %s on %s by release %u", l->member->name, c->function, l->shop->name, release_in(c));
-    if (!w->per_node)
+    if (w->mode == OFFERS_NEWEST)
         return;
     sim_rule(w->s, l->shop != &w->shops[VISITOR], "%s calls %s on the visitor", l->member->name, c->function);
     bool has_offer = l->is_pulled || (l->member->pushes & l->shop->push);
-    sim_rule(w->s, !is_work || !(has_offer || w->is_calm) || release_in(c) == l->shop->release,
+    sim_rule(w->s, !is_work || !(has_offer || w->is_calm || w->mode == OFFERS_OWN) || release_in(c) == l->shop->release,
              "%s runs release %u, and is called by another's FunConfig", l->shop->name, l->shop->release);
 }
 
@@ -235,7 +248,12 @@ static handle_t op_commit(void *member, uint64_t timeout_us, call_done_fn *done,
     c->done = done;
     c->owner = owner;
     c->tag = tag;
-    check_call(w, c);
+    if (calls(c, "nodes") && w->nodes_delay_us)
+        c->due_us = w->s->timers.now_us + sim_random(w->s, (uint32_t)w->nodes_delay_us);
+    if (w->script)
+        w->script->on_call(c->link, c->function, buf_slice(&c->args));
+    else
+        check_call(w, c);
     assert_always(timer_arm_in(&w->s->timers, &c->timeout, timeout_us) == BG_OK);
     answer_soon(c->link);
     return c->handle;
@@ -295,6 +313,15 @@ static void tell_status(struct shop_link *l)
     gateway_links_changed(l->member->gw);
 }
 
+/* A slow function holds up no other call. */
+static struct shop_call *next_due(const struct shop_link *l)
+{
+    list_each (c, struct shop_call, item, &l->calls)
+        if (c->due_us <= l->member->w->s->timers.now_us)
+            return c;
+    return NULL;
+}
+
 static void on_answers(struct timer *t)
 {
     struct shop_link *l = container_of(t, struct shop_link, answers);
@@ -307,12 +334,18 @@ static void on_answers(struct timer *t)
         l->is_pulled = l->is_pulled || l->has_sent_list;
         return;
     }
-    struct shop_call *c = container_of(l->calls.next, struct shop_call, item);
+    struct shop_call *c = next_due(l);
+    if (!c) {
+        answer_soon(l);
+        return;
+    }
     if (calls(c, "configs")) {
         sim_trace(l->member->w->s, "%s pulls from %s", l->member->name, l->shop->name);
         l->has_sent_list = true;
     }
-    call_end(c, CALL_RETURN, answer_of(l->member->w, c, &answer));
+    const struct shop_script *script = l->member->w->script;
+    enum call_outcome outcome = script ? script->answer(l, c->function, buf_slice(&c->args), &answer) : CALL_RETURN;
+    call_end(c, outcome, script ? buf_slice(&answer) : answer_of(l->member->w, c, &answer));
     buf_fini(&answer);
     answer_soon(l);
 }
@@ -346,7 +379,8 @@ void shop_link_set(struct shop_link *l, bool up)
 
 void shop_link_tick(struct shop_link *l)
 {
-    if (l->shop->hangs || (l->shop->phase != STOPPING && sim_chance(l->member->w->s, 30)))
+    bool may_be_slow = l->shop->phase != STOPPING && !l->member->w->script;
+    if (l->shop->hangs || (may_be_slow && sim_chance(l->member->w->s, 30)))
         return;
     if (l->state.is_connected) {
         tell_status(l);

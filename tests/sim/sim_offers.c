@@ -26,7 +26,7 @@ static void start_shop(struct shop_world *w, struct shop *shop, uint32_t release
 {
     sim_trace(w->s, "%s starts with release %u", shop->name, release);
     shop->phase = BOOTING;
-    shop->release = release;
+    shop->release = shop->own_release = release;
     shop->creation++;
     shop->push = 0;
     shop->started_us = ++w->s->timers.now_us;
@@ -68,8 +68,9 @@ static void tick_shop(struct shop_world *w, struct shop *shop)
 
 /* ---- time ---- */
 
-static void run_timers(struct timers *timers, uint64_t us)
+void shops_run_timers(struct shop_world *w, uint64_t us)
 {
+    struct timers *timers = &w->s->timers;
     uint64_t until_us = timers->now_us + us;
     for (uint64_t next = timers_next(timers); next < until_us && timers->now_us < until_us; next = timers_next(timers))
         timers_run(timers, next > timers->now_us ? next : timers->now_us + 1, 0);
@@ -97,10 +98,10 @@ static void pass_time(struct shop_world *w, uint64_t us, uint32_t request_percen
     sim_trace(w->s, "%u ms pass", (unsigned)(us / 1000));
     for (; us > TICK_US; us -= TICK_US) {
         tick(w, request_percent);
-        run_timers(&w->s->timers, TICK_US);
+        shops_run_timers(w, TICK_US);
     }
     tick(w, request_percent);
-    run_timers(&w->s->timers, us / 10);
+    shops_run_timers(w, us / 10);
 }
 
 /* ---- events ---- */
@@ -145,10 +146,27 @@ static void fault(struct shop_world *w, struct shop *shop)
     }
 }
 
+/* E-160: where nothing fails, a release's own function is served as soon as the nodes function can name its node,
+ * whatever that has said a moment ago. */
+static void ask_for_own_function(struct shop_world *w, const struct shop *shop)
+{
+    struct shop_member *m = any_member(w);
+    bool has_offered = w->delivery == PULLED ? link_to(m, shop)->is_pulled : (m->pushes & shop->push) != 0;
+    if (!w->is_calm || w->mode == OFFERS_NEWEST || shop->phase != RUNNING || !shop_has_joined(w, shop) ||
+        !has_offered || !link_to(m, shop)->state.has_started)
+        return;
+    pass_time(w, SECOND_US, 0);
+    member_request(m, shop->release);
+    pass_time(w, SECOND_US, 0);
+    sim_rule(w->s, m->answer_release == shop->release, "%s misses the function of %s", m->name, shop->name);
+}
+
 static void event(struct shop_world *w)
 {
     struct shop *shop = &w->shops[sim_random(w->s, SHOPS)];
     w->s->step++;
+    if (sim_chance(w->s, 30))
+        ask_for_own_function(w, shop);
     if (sim_chance(w->s, 10))
         visit(w);
     else if (!w->is_calm && sim_chance(w->s, 55))
@@ -165,12 +183,26 @@ static void event(struct shop_world *w)
 
 /* ---- what must hold after the events ---- */
 
+static bool is_per_node(const struct shop_world *w)
+{
+    return w->mode != OFFERS_NEWEST;
+}
+
 static bool runs(const struct shop_world *w, uint32_t release)
 {
     for (const struct shop *shop = w->shops; shop < w->shops + SHOPS; shop++)
         if (shop->phase == RUNNING && shop->release == release)
             return true;
     return false;
+}
+
+/* S-202: a lent function with [node()] stays with its lender, unless the borrower has offered it too. */
+static bool may_have_lost_its_node(const struct shop_world *w, uint32_t release)
+{
+    for (const struct shop *shop = w->shops; shop < w->shops + SHOPS; shop++)
+        if (shop->phase == RUNNING && shop->release == release && shop->own_release == release)
+            return false;
+    return w->naming == NAMES_ITSELF && runs(w, release);
 }
 
 static const struct shop *newest_shop(const struct shop_world *w)
@@ -197,7 +229,7 @@ static const struct shop *single_shop(const struct shop_world *w, uint32_t relea
 static void ask(struct shop_member *m, uint32_t only_in)
 {
     member_request(m, only_in);
-    run_timers(&m->w->s->timers, TICK_US);
+    shops_run_timers(m->w, TICK_US);
     tick(m->w, 0);
     sim_rule(m->w->s, m->waiting.count == 0, "a request to %s waits although all nodes answer", m->name);
     sim_rule(m->w->s, m->answer_shop != VISITOR, "%s calls the visitor", m->name);
@@ -211,25 +243,40 @@ static uint32_t stored_release(const struct shop_member *m)
 
 static void check_member(const struct shop_world *w, struct shop_member *m, uint32_t serving)
 {
-    const struct shop *single = single_shop(w, w->per_node && w->delivery != PUSHED ? 0 : serving);
+    const struct shop *single = single_shop(w, is_per_node(w) && w->delivery != PUSHED ? 0 : serving);
     sim_rule(w->s, stored_release(m) == serving, "%s has release %u, not %u", m->name, stored_release(m), serving);
     for (uint32_t i = 0; i < PROBES; i++) {
         ask(m, 0);
         const struct shop *shop = &w->shops[m->answer_shop];
-        sim_rule(w->s, m->answer_release == (w->per_node ? shop->release : serving), "%s answers wrongly", m->name);
+        sim_rule(w->s, m->answer_release == (is_per_node(w) ? shop->release : serving), "%s answers wrongly", m->name);
         sim_rule(w->s, w->naming != NAMES_ITSELF || shop == single, "%s does not call %s", m->name, single->name);
     }
     for (uint32_t release = 1; release <= VISITOR_RELEASE; release++) {
-        bool exists = w->per_node || w->delivery != PUSHED ? runs(w, release) : release == serving;
+        bool exists = is_per_node(w) || w->delivery != PUSHED ? runs(w, release) : release == serving;
+        if (may_have_lost_its_node(w, release))
+            continue;
         ask(m, release);
-        sim_rule(w->s, exists ? m->answer_release == release : strstr(m->error, "unsupported") != NULL,
-                 "%s %s the function of release %u", m->name, exists ? "lacks" : "keeps", release);
+        bool is_refused =
+            strstr(m->error, "unsupported") || (release < VISITOR_RELEASE && strstr(m->error, "unavailable"));
+        sim_rule(w->s, exists ? m->answer_release == release : is_refused, "%s %s the function of release %u", m->name,
+                 exists ? "lacks" : "keeps", release);
     }
+}
+
+static void check_members(struct shop_world *w, const struct shop *newest)
+{
+    bool is_by_start = w->delivery == PULLED && !(is_per_node(w) && w->naming == NAMES_ITSELF);
+    uint32_t serving = is_by_start ? newest->release : stored_release(&w->members[0]);
+    sim_rule(w->s, runs(w, serving), "release %u serves, but does not run", serving);
+    for (struct shop_member *m = w->members; m < w->members + GATEWAYS; m++)
+        check_member(w, m, serving);
 }
 
 static void settle(struct shop_world *w)
 {
+    uint64_t nodes_delay_us = w->nodes_delay_us;
     sim_trace(w->s, "all heals");
+    w->nodes_delay_us = 0;
     for (struct shop *shop = w->shops; shop < w->shops + SHOPS; shop++) {
         shop->hangs = shop->is_cordoned = false;
         for (struct shop_member *m = w->members; m < w->members + GATEWAYS; m++)
@@ -238,16 +285,36 @@ static void settle(struct shop_world *w)
     pass_time(w, SECOND_US, 20);
     pass_time(w, SETTLE_US, 0);
     const struct shop *newest = newest_shop(w);
-    if (!newest)
-        return;
-    bool is_by_start = w->delivery == PULLED && !(w->per_node && w->naming == NAMES_ITSELF);
-    uint32_t serving = is_by_start ? newest->release : stored_release(&w->members[0]);
-    sim_rule(w->s, runs(w, serving), "release %u serves, but does not run", serving);
-    for (struct shop_member *m = w->members; m < w->members + GATEWAYS; m++)
-        check_member(w, m, serving);
+    if (newest)
+        check_members(w, newest);
+    w->nodes_delay_us = nodes_delay_us;
 }
 
 /* ---- a run ---- */
+
+void shops_begin(struct shop_world *w, uint32_t gateways, enum offer_mode mode)
+{
+    w->mode = mode;
+    slots_init(&w->calls, UINT16_MAX);
+    for (uint32_t i = 0; i <= VISITOR; i++)
+        (void)snprintf(w->shops[i].name, sizeof(w->shops[i].name), "s%u@h", i);
+    for (uint32_t i = 0; i < gateways; i++) {
+        w->members[i].w = w;
+        w->members[i].mode = mode;
+        (void)snprintf(w->members[i].name, sizeof(w->members[i].name), "g%u@h", i);
+        member_start(&w->members[i]);
+    }
+}
+
+void shops_end(struct shop_world *w, uint32_t gateways)
+{
+    for (uint32_t i = 0; i < gateways; i++)
+        member_stop(&w->members[i]);
+    sim_rule(w->s, timers_next(&w->s->timers) == UINT64_MAX, "a timer is armed after the end");
+    for (uint32_t i = 0; i < w->pushes_count; i++)
+        buf_fini(&w->pushes[i].config);
+    slots_fini(&w->calls);
+}
 
 static void begin(struct shop_world *w)
 {
@@ -257,16 +324,13 @@ static void begin(struct shop_world *w)
     w->has_version = sim_chance(w->s, 50);
     w->retries = sim_chance(w->s, 50);
     w->is_calm = sim_chance(w->s, 25);
-    sim_trace(w->s, "offers: per_node=%d delivery=%d naming=%d by_pattern=%d retries=%d calm=%d", w->per_node,
-              w->delivery, w->naming, w->by_pattern, w->retries, w->is_calm);
-    slots_init(&w->calls, UINT16_MAX);
-    for (uint32_t i = 0; i <= VISITOR; i++)
-        (void)snprintf(w->shops[i].name, sizeof(w->shops[i].name), "s%u@h", i);
-    for (uint32_t i = 0; i < GATEWAYS; i++) {
-        w->members[i].w = w;
-        (void)snprintf(w->members[i].name, sizeof(w->members[i].name), "g%u@h", i);
-        member_start(&w->members[i]);
+    if (w->naming == NAMES_BY_FUNCTION && sim_chance(w->s, 70)) {
+        w->nodes_delay_us = w->is_calm ? TICK_US : 2 * SECOND_US; /* The FunConfigs' timeout is a second. */
+        w->nodes_lag_us = w->mode == OFFERS_NEWEST ? 0 : SECOND_US;
     }
+    sim_trace(w->s, "offers: mode=%d delivery=%d naming=%d by_pattern=%d retries=%d calm=%d", w->mode, w->delivery,
+              w->naming, w->by_pattern, w->retries, w->is_calm);
+    shops_begin(w, GATEWAYS, w->mode);
     start_shop(w, &w->shops[1], 1);
     start_shop(w, &w->shops[2], 1);
     pass_time(w, 4ULL * SECOND_US, 0);
@@ -286,7 +350,7 @@ static void keep_one_release(struct shop_world *w)
  * outlasts the pusher and the gateways, and no node's first push undoes it for the others. */
 static void change_at_run_time(struct shop_world *w)
 {
-    if (w->delivery != PUSHED || !newest_shop(w))
+    if (w->delivery != PUSHED || w->mode == OFFERS_OWN || !newest_shop(w))
         return;
     keep_one_release(w);
     settle(w);
@@ -295,6 +359,8 @@ static void change_at_run_time(struct shop_world *w)
     struct shop pusher = by_script ? w->shops[VISITOR] : *oldest;
     pusher.release = oldest->release % RELEASES + 1;
     w->is_changing = true;
+    if (!by_script)
+        w->shops[oldest - w->shops].own_release = pusher.release;
     member_take_push(any_member(w), &pusher);
     w->pushes[w->pushes_count - 1].shop = by_script ? &w->shops[VISITOR] : oldest;
     w->is_changing = w->is_calm = w->must_answer = false;
@@ -308,9 +374,9 @@ static void change_at_run_time(struct shop_world *w)
     settle(w);
 }
 
-static void run(struct sim *s, bool per_node)
+static void run(struct sim *s, enum offer_mode mode)
 {
-    struct shop_world w = {.s = s, .per_node = per_node};
+    struct shop_world w = {.s = s, .mode = mode};
     begin(&w);
     for (uint32_t round = 0; round < ROUNDS; round++) {
         for (uint32_t n = sim_random(s, EVENTS_MAX); n > 0; n--)
@@ -321,17 +387,12 @@ static void run(struct sim *s, bool per_node)
     settle(&w);
     change_at_run_time(&w);
     change_at_run_time(&w);
-    for (struct shop_member *m = w.members; m < w.members + GATEWAYS; m++)
-        member_stop(m);
-    sim_rule(s, timers_next(&s->timers) == UINT64_MAX, "a timer is armed after the end");
-    for (uint32_t i = 0; i < w.pushes_count; i++)
-        buf_fini(&w.pushes[i].config);
-    slots_fini(&w.calls);
+    shops_end(&w, GATEWAYS);
 }
 
 void sim_offers_run(struct sim *s)
 {
-    run(s, true);
+    run(s, sim_chance(s, 50) ? OFFERS_OWN : OFFERS_BORROWED);
     buf_reset(&s->trace);
-    run(s, false);
+    run(s, OFFERS_NEWEST);
 }

@@ -24,6 +24,7 @@ struct shop {
     char name[8];
     enum phase phase;
     uint32_t release;
+    uint32_t own_release; /* of its own offer, which a loan does not change */
     uint32_t creation;
     uint64_t started_us;
     uint64_t phase_ends_us;
@@ -49,6 +50,7 @@ struct shop_link {
 struct shop_member {
     struct shop_world *w;
     char name[8];
+    enum offer_mode mode;
     struct shop_link links[SHOPS + 1];
     struct node_registry registry;
     struct offer_store store;
@@ -74,15 +76,25 @@ struct shared_push {
     bool was_skipped;
 };
 
+/* Takes the place of what the nodes answer and of what is checked. With it, no link is slow by chance. */
+struct shop_script {
+    enum call_outcome (*answer)(struct shop_link *l, const char *function, struct slice args, struct buf *out);
+    void (*on_call)(struct shop_link *l, const char *function, struct slice args);
+    void (*on_failure)(struct shop_member *m, uint32_t function);
+};
+
 struct shop_world {
     struct sim *s;
     enum delivery delivery;
     enum naming naming;
-    bool per_node;
+    enum offer_mode mode;
+    const struct shop_script *script; /* NULL: the nodes of sim_offer_nodes.c */
     bool by_pattern;
     bool has_version;
     bool retries;
-    bool is_calm; /* whether no link, node or gateway fails, so that no call may */
+    uint64_t nodes_delay_us; /* the longest that the nodes function takes */
+    uint64_t nodes_lag_us;   /* the time after its boot in which only a node itself knows that it is there */
+    bool is_calm;            /* whether no link, node or gateway fails, so that no call may */
     bool must_answer;
     bool is_changing; /* whether a push lists all nodes that run */
     struct shop shops[SHOPS + 1];
@@ -93,10 +105,21 @@ struct shop_world {
     struct shop_call *open;
 };
 
+/* sim_offers.c */
+
+/* Names the nodes, and starts so many gateways. */
+void shops_begin(struct shop_world *w, uint32_t gateways, enum offer_mode mode);
+/* Stops those, and frees the world. */
+void shops_end(struct shop_world *w, uint32_t gateways);
+/* Runs each timer of the next microseconds at its time. */
+void shops_run_timers(struct shop_world *w, uint64_t us);
+
 /* sim_offer_nodes.c */
 
 /* Returns the ops by which the member calls the nodes, and gives it links that are down. */
 struct call_ops shops_attach(struct shop_member *m);
+/* Returns whether the nodes function of the other nodes names this one. */
+bool shop_has_joined(const struct shop_world *w, const struct shop *shop);
 /* Brings a link up or down, and tells the member's parts as a server does. */
 void shop_link_set(struct shop_link *l, bool up);
 /* Dials the node if the member wants it, or else lets the node tell its status. */
@@ -112,6 +135,12 @@ void member_start(struct shop_member *m);
 void member_stop(struct shop_member *m);
 /* Starts it anew: as a copy of the peer if that has all its pushes, or else from its snapshot. */
 void member_restart(struct shop_member *m, const struct shop_member *peer);
+/* Lets it pull from the first nodes. */
+void member_pull_from(const struct shop_member *m, uint32_t count);
+/* Tells the member a push of the node, and passes that or its refusal on to the peer at once. */
+void member_share_push(struct shop_member *m, struct shop_member *peer, const struct shop *shop, struct slice config);
+/* Returns whether the node's verify gets :matched. */
+bool member_verify(struct shop_member *m, const struct shop *shop, const char *version);
 /* Tells the member the node's push. */
 void member_take_push(struct shop_member *m, struct shop *shop);
 /* Gives it some of the pushes that the peer has, unless a split parts them. */

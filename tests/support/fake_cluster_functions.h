@@ -29,6 +29,12 @@ handle_t dist_link_handle(const struct dist_link *l)
     return l->handle;
 }
 
+uint64_t dist_link_packets_in(const struct dist_link *l)
+{
+    (void)l;
+    return 0;
+}
+
 uint32_t dist_link_creation(const struct dist_link *l)
 {
     (void)l;

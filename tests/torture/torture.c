@@ -15,7 +15,7 @@
 #include "functions/rules/breaker.h"
 #include "codec/channel_frame.h"
 #include "functions/rules/config_failed.h"
-#include "functions/offers/offer_store.h"
+#include "functions/offers/offer_events.h"
 #include "base/log.h"
 #include "messaging/presence/presence_replica.h"
 #include "functions/rules/rate_limiter.h"
@@ -341,17 +341,14 @@ static void run_offer(void)
     assert_true(db && failed);
     struct timers timers;
     timers_init(&timers, 1);
-    struct offer_store store = {.db = db, .failed = failed, .metrics = &metrics, .timers = &timers, .per_node = true};
+    struct offer_store store = {.db = db, .failed = failed, .metrics = &metrics, .timers = &timers, .mode = OFFERS_BORROWED};
     heap_on();
     struct offer_service *s = offer_service_open(&store, SLICE_LIT("svc"));
     for (unsigned i = 0; s && i < 2; i++) {
         struct offer_reader o = {s, CONFIG_PULL, slice_str(i ? "other@localhost" : "svc@localhost"), .salt = 0};
         bool is_read = offer_reader_begin(&o, list) == BG_OK && offer_reader_step(&o, true) && o.list;
-        struct offer_node *n = is_read ? offer_service_node(s, o.sender) : NULL;
-        if (n) {
-            offer_set(&n->offers[CONFIG_PULL], o.list, 0);
-            n->offers[CONFIG_PULL].until_us = OFFER_GRACE_US;
-        }
+        if (is_read)
+            offer_restored_answer(s, o.sender, o.list, 0);
         offer_list_unref(o.list);
         offer_service_review(s);
         assert_true(heap.failed || (o.stored == 1 && o.refused == 3 && config_db_count(db) == 1));

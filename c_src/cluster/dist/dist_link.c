@@ -98,6 +98,11 @@ bool dist_link_has_checked(const struct dist_link *l)
     return l->checked;
 }
 
+uint64_t dist_link_packets_in(const struct dist_link *l)
+{
+    return l->stats.packets_in;
+}
+
 void dist_link_stats(const struct dist_link *l, struct dist_link_stats *s)
 {
     *s = l->stats;

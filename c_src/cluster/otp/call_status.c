@@ -170,6 +170,18 @@ static void ask_start_part(struct callee *callee, struct slice node, const char 
     callee->lacks_start = callee->lacks_start || !is_sent;
 }
 
+/* The question for the status queues several times on a busy node, so any packet shows that the node is there. A packet
+ * is noticed when this is next asked, which the store of offers does ten times a second. */
+static bool is_silent(struct callee *callee, const struct dist_link *l)
+{
+    uint64_t now_us = callee->calls_of->timers->now_us;
+    if (callee->heard_packets != dist_link_packets_in(l)) {
+        callee->heard_packets = dist_link_packets_in(l);
+        callee->heard_us = now_us;
+    }
+    return callee->asked_us && now_us > callee->asked_us + SILENT_US && now_us > callee->heard_us + SILENT_US;
+}
+
 struct node_state call_status_state(struct remote_calls *rc, struct slice node)
 {
     const struct dist_link *l = rc->watcher.stops ? cluster_link(rc->cluster, node) : NULL;
@@ -182,8 +194,7 @@ struct node_state call_status_state(struct remote_calls *rc, struct slice node)
         ask_start_part(callee, node, "system_info", "start_time");
         ask_start_part(callee, node, "time_offset", "native");
     }
-    bool is_silent = callee->asked_us && rc->timers->now_us > callee->asked_us + SILENT_US;
-    return (struct node_state){.rank = is_silent && rank != NODE_RANK_AWAY ? NODE_RANK_AVOIDED : rank,
+    return (struct node_state){.rank = is_silent(callee, l) && rank != NODE_RANK_AWAY ? NODE_RANK_AVOIDED : rank,
                                .creation = dist_link_creation(l),
                                .started_us = started_us(callee),
                                .since_us = callee->starting_us ? callee->starting_us : callee->since_us,

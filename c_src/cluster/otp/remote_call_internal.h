@@ -129,6 +129,8 @@ struct callee {
     struct remote_calls *calls_of; /* NULL: nobody watches its status */
     struct timer status_timer;
     uint64_t asked_us;    /* when the open question for its status was sent, or 0 */
+    uint64_t heard_us;    /* when its link was last found to have got a packet */
+    uint64_t heard_packets;
     uint64_t starting_us; /* when it last said that it starts, or 0 */
     uint64_t start_ns;    /* sum of the parts of its start time that have come */
     uint8_t start_parts;  /* number of those that are still to come */

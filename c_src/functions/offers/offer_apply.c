@@ -2,7 +2,7 @@
  * offer_apply.c: brings the config_db in line with a service's offers. A pass stores the FunConfig that serves for each
  * function, and then removes what it has not met. Requests go on meanwhile.
  */
-#include "functions/offers/offer_store.h"
+#include "offer_internal.h"
 
 #include "codec/term_pairs.h"
 
@@ -28,8 +28,8 @@ static void add_nodes(struct node_union *u, const struct offer_candidate *c)
     struct slice item;
     struct slice node;
     uint32_t n = 0;
-    if (c->nodes.len == 0) { /* Of the nodes that a function names, only the one that offers it is known here. */
-        add_node(u, c->nodes.ptr ? c->node : c->sender);
+    if (!c->nodes.ptr) {
+        add_node(u, c->sender);
         return;
     }
     struct term_reader r = term_reader(c->nodes);
@@ -40,7 +40,10 @@ static void add_nodes(struct node_union *u, const struct offer_candidate *c)
 
 static bool names_others(const struct offer_candidate *c, const struct offer_candidate *serving)
 {
-    return c != serving && c->counts && (c->nodes.len == 0 || !slice_eq(c->nodes, serving->nodes));
+    if (c == serving || !c->counts || c->is_disabled)
+        return false;
+    bool has_function = c->nodes.ptr && c->nodes.len == 0; /* A request asks it. */
+    return !c->nodes.ptr || (!has_function && !slice_eq(c->nodes, serving->nodes));
 }
 
 /* With per-node configs, the list grows by the nodes that the other offers name. */
@@ -48,7 +51,7 @@ static void put_nodes(struct offer_service *s, uint32_t count, struct offer_choi
 {
     struct node_union u = {.out = out};
     bool grows = false;
-    for (uint32_t i = 0; s->store->per_node && !choice.is_single && !grows && i < count; i++)
+    for (uint32_t i = 0; offers_are_per_node(s->store) && !choice.is_single && !grows && i < count; i++)
         grows = names_others(&s->candidates[i], choice.serving);
     if (!grows && choice.serving->nodes.ptr) {
         buf_add_slice(out, choice.serving->nodes);
@@ -105,7 +108,7 @@ static void store(struct offer_service *s, struct definition *d, enum config_sou
     const struct offer_store *store = s->store;
     if (d->fc != config_db_get(store->db, s->name, d->type, d->version))
         d->fc->disabled = d->is_disabled;
-    int rc = config_db_put(store->db, d->fc, s->sources[s->pull_follows_push ? CONFIG_PULL : source]);
+    int rc = config_db_put(store->db, d->fc, s->sources[offer_pull_follows_push(s) ? CONFIG_PULL : source]);
     if (rc == BG_OK)
         return;
     struct fun_config_reasons why = {.count = 0};
@@ -116,21 +119,39 @@ static void store(struct offer_service *s, struct definition *d, enum config_sou
     metric_inc(store->metrics, METRIC_CONFIGS_FAILED);
 }
 
+/* Without per-node configs, the last good FunConfig stands in for one that was refused. */
+static void keep_if_refused(struct offer_service *s, const struct offer_query *q)
+{
+    struct offer_candidate unused;
+    list_each (n, struct offer_node, link, &s->nodes) {
+        if (offer_find(s, n, q, &unused) != OFFER_REFUSES_IT)
+            continue;
+        for (unsigned source = 0; source < OFFER_SOURCES; source++)
+            config_db_keep(s->store->db, s->sources[source], s->name, q->type, q->version);
+        return;
+    }
+}
+
+static bool is_overruled(const struct offer_service *s, enum config_source source)
+{
+    if (offer_pull_follows_push(s))
+        return s->overrules[CONFIG_PULL] || s->overrules[CONFIG_PUSH];
+    return s->overrules[source];
+}
+
 static void apply(struct offer_service *s, const struct definition *key)
 {
     struct config_db *db = s->store->db;
-    struct offer_query q = {.type = key->type, .version = key->version};
-    struct offer_candidate unused;
+    const struct offer_query q = {.type = key->type, .version = key->version};
     struct buf nodes = {0};
     uint32_t count = offer_find_all(s, &q);
-    struct offer_choice choice = offer_choose(s->candidates, count, s->store->per_node);
-    for (size_t i = 0; count == 0 && q.is_refused && i < ARRAY_SIZE(s->sources); i++)
-        config_db_keep(db, s->sources[i], s->name, key->type, key->version); /* the last good FunConfig */
+    struct offer_choice choice = offer_choose(s->candidates, count, offers_are_per_node(s->store));
+    if (count == 0 && !offers_are_per_node(s->store))
+        keep_if_refused(s, &q);
     if (count == 0 || choice.serving->definition != key)
         return;
     struct definition *d = choice.serving->definition;
-    (void)offer_find(s, map_get(&s->node_by_name, choice.serving->node), &q, &unused);
-    bool overrules = s->overrules[q.source] || (s->pull_follows_push && s->overrules[!q.source]);
+    bool overrules = is_overruled(s, choice.serving->source);
     if (is_operators(s, count, config_db_get(db, s->name, d->type, d->version), overrules) ||
         mfa_rules_refused(s->store->rules, d->fc))
         return;
@@ -139,7 +160,7 @@ static void apply(struct offer_service *s, const struct definition *key)
     if (buf_ok(&nodes))
         set_nodes(d, buf_slice(&nodes), choice.origin->node);
     buf_fini(&nodes);
-    store(s, d, q.source);
+    store(s, d, choice.serving->source);
 }
 
 static bool sweep(struct offer_service *s, enum config_source source, bool at_once)
@@ -165,10 +186,11 @@ bool offer_apply_step(struct offer_service *s, bool at_once)
 
 void offer_store_delete(struct offer_store *store, struct slice service, struct slice type, struct slice version)
 {
-    const struct offer_service *s;
+    struct offer_service *s;
     for (size_t pos = 0; store && (s = map_next(&store->services, &pos, NULL)) != NULL;) {
         if (service.ptr && !slice_eq(service, s->name))
             continue;
+        s->was_cleared = s->was_cleared || !service.ptr;
         list_each (d, struct definition, link, &s->definitions)
             if ((!type.ptr || slice_eq(type, d->type)) && (!version.ptr || slice_eq(version, d->version)))
                 d->is_deleted = true;

@@ -1,68 +1,138 @@
 /*
- * offer_choice.c: the rule for which offer of a function serves (S-204, S-205).
- *
- * The newest offer serves. Among pushed offers, that is the one whose version was pushed last; within a version, the
- * accepted content, and then the oldest node's. Among pulled offers, it is that of the node that started last, once it
- * has started. An offer that counts beats one that does not.
- *
- * Where every offer names only its own node, one node takes all calls, by its own FunConfig. That is the soundest node
- * of the newest release: the last that has pushed at run time, the first that the service lists, or else the one that
- * has run longest. With per-node configs, a pulled service chooses so among all releases.
- *
- * Nothing else is looked at, so gateways that see the same offers and states choose alike.
+ * offer_choice.c: the rankings of offers (S-204, S-205). Each is a list of reasons, of which the first that sees a
+ * difference decides. Nothing else is looked at, so gateways that see the same offers and states choose alike.
  */
 #include "functions/offers/offer_choice.h"
 
-enum { KEYS = 8 };
+/* The result of one reason. */
+enum { FIRST = -1, EQUAL = 0, SECOND = 1 };
 
-/* The lower keys win, and the lower name decides a tie. */
-struct order {
-    uint64_t keys[KEYS];
-    const struct offer_candidate *of;
-};
-
-static void keep_better(struct order *best, struct order other)
+static int lower(uint64_t a, uint64_t b)
 {
-    unsigned i = 0;
-    while (best->of && i < KEYS && best->keys[i] == other.keys[i])
-        i++;
-    if (!best->of || (i < KEYS ? other.keys[i] < best->keys[i] : slice_compare(other.of->node, best->of->node) < 0))
-        *best = other;
+    if (a == b)
+        return EQUAL;
+    return a < b ? FIRST : SECOND;
 }
 
-static uint64_t oldest_first(const struct offer_candidate *c)
+static int higher(uint64_t a, uint64_t b)
 {
-    return c->started_us ? c->started_us : UINT64_MAX;
+    return lower(b, a);
 }
 
-static struct order by_newness(const struct offer_candidate *c)
+static int prefer(bool a, bool b)
 {
-    uint64_t since_us = c->is_pulled && c->started_us > c->pushed_us ? c->started_us : c->pushed_us;
+    return higher(a, b);
+}
+
+static int avoid(bool a, bool b)
+{
+    return lower(a, b);
+}
+
+/* A node that has not told its start is taken for the youngest. */
+static int longer_running(const struct offer_candidate *a, const struct offer_candidate *b)
+{
+    return lower(a->started_us ? a->started_us : UINT64_MAX, b->started_us ? b->started_us : UINT64_MAX);
+}
+
+static bool first_wins(const int *reasons, size_t count, const struct offer_candidate *a,
+                       const struct offer_candidate *b)
+{
+    for (size_t i = 0; i < count; i++)
+        if (reasons[i] != EQUAL)
+            return reasons[i] == FIRST;
+    return slice_compare(a->node, b->node) < 0;
+}
+
+/* ---- the newest ---- */
+
+/* An answer of a node that still starts may be incomplete. */
+static bool is_premature(const struct offer_candidate *c)
+{
+    return c->is_pulled && c->is_starting && !c->pushed_us;
+}
+
+/* An answer is as new as its node's start, or as a later push. */
+static uint64_t new_since_us(const struct offer_candidate *c)
+{
+    return c->is_pulled && c->started_us > c->pushed_us ? c->started_us : c->pushed_us;
+}
+
+static uint64_t content_since_us(const struct offer_candidate *c)
+{
+    return c->is_pulled ? c->started_us : c->accepted;
+}
+
+static bool is_newer(const struct offer_candidate *a, const struct offer_candidate *b)
+{
+    const int reasons[] = {
+        prefer(a->counts, b->counts),
+        avoid(a->is_disabled, b->is_disabled),
+        avoid(is_premature(a), is_premature(b)),
+        higher(new_since_us(a), new_since_us(b)),
+        higher(content_since_us(a), content_since_us(b)),
+        prefer(a->is_pulled, b->is_pulled),
+        longer_running(a, b),
+    };
+    return first_wins(reasons, ARRAY_SIZE(reasons), a, b);
+}
+
+/* ---- the one node of [node()] ---- */
+
+/* With per-node configs, a pulled service's state stays where it is when a canary starts. */
+static bool is_superseded(const struct offer_candidate *c, const struct offer_candidate *newest, bool per_node)
+{
     if (c->is_pulled)
-        return (struct order){{!c->counts, c->is_starting && !c->pushed_us, ~since_us, ~c->started_us}, c};
-    return (struct order){{!c->counts, false, ~since_us, ~c->accepted, oldest_first(c)}, c};
+        return !per_node && c->release != newest->release;
+    return c->release != newest->release || c->pushed_us != newest->pushed_us;
 }
 
-static struct order by_soundness(const struct offer_candidate *c, bool is_older)
+/* No reason looks at a function's version, so the functions of a service find the same node. */
+static bool is_sounder(const struct offer_candidate *a, const struct offer_candidate *b,
+                       const struct offer_candidate *newest, bool per_node)
 {
-    bool is_away = c->rank == NODE_RANK_AWAY;
-    return (struct order){
-        {is_away, !c->counts, c->mismatch, c->rank, is_older, ~c->changed_us, c->position, oldest_first(c)}, c};
+    const int reasons[] = {
+        avoid(a->is_disabled, b->is_disabled),
+        avoid(a->rank == NODE_RANK_AWAY, b->rank == NODE_RANK_AWAY),
+        prefer(a->counts, b->counts),
+        avoid(a->is_misfit, b->is_misfit),
+        lower(a->rank, b->rank),
+        avoid(is_superseded(a, newest, per_node), is_superseded(b, newest, per_node)),
+        higher(a->changed_us, b->changed_us),
+        lower(a->position, b->position),
+        longer_running(a, b),
+    };
+    return first_wins(reasons, ARRAY_SIZE(reasons), a, b);
 }
 
 struct offer_choice offer_choose(const struct offer_candidate *all, uint32_t count, bool per_node)
 {
-    struct order newest = {.of = NULL};
-    struct order soundest = {.of = NULL};
+    const struct offer_candidate *newest = NULL;
+    const struct offer_candidate *soundest = NULL;
     bool is_single = count > 0;
-    for (const struct offer_candidate *c = all; count > 0 && c < all + count; c++) {
-        keep_better(&newest, by_newness(c));
-        is_single = is_single && c->names_itself;
+    for (uint32_t i = 0; i < count; i++) {
+        if (!newest || is_newer(&all[i], newest))
+            newest = &all[i];
+        is_single = is_single && all[i].names_itself;
     }
-    for (const struct offer_candidate *c = all; newest.of && c < all + count; c++) {
-        bool is_older = c->release != newest.of->release || (!c->is_pulled && c->pushed_us != newest.of->pushed_us);
-        if (is_single || c->definition == newest.of->definition)
-            keep_better(&soundest, by_soundness(c, is_older && !(is_single && per_node && c->is_pulled)));
+    for (uint32_t i = 0; i < count; i++) {
+        bool competes = is_single || all[i].definition == newest->definition;
+        if (competes && (!soundest || is_sounder(&all[i], soundest, newest, is_single && per_node)))
+            soundest = &all[i];
     }
-    return (struct offer_choice){is_single ? soundest.of : newest.of, soundest.of, is_single};
+    return (struct offer_choice){is_single ? soundest : newest, soundest, is_single};
+}
+
+/* ---- the longest running ---- */
+
+bool offer_is_senior(const struct offer_candidate *a, const struct offer_candidate *b)
+{
+    const int reasons[] = {
+        avoid(a->rank == NODE_RANK_AWAY, b->rank == NODE_RANK_AWAY),
+        prefer(a->counts, b->counts),
+        avoid(a->is_misfit, b->is_misfit),
+        lower(a->rank, b->rank),
+        longer_running(a, b),
+    };
+    return first_wins(reasons, ARRAY_SIZE(reasons), a, b);
 }

@@ -88,9 +88,14 @@ static struct slice key_of(const uint64_t *digest)
     return slice_make(digest, sizeof(*digest));
 }
 
+struct definition *offer_definition_find(const struct offer_service *s, uint64_t digest)
+{
+    return map_get(&s->definition_by_digest, key_of(&digest));
+}
+
 static struct definition *definition_get(struct offer_service *s, struct slice config, uint64_t digest)
 {
-    struct definition *d = map_get(&s->definition_by_digest, key_of(&digest));
+    struct definition *d = offer_definition_find(s, digest);
     if (d)
         return d;
     struct slice type = fun_config_field_text(config, "request_type");
@@ -148,22 +153,57 @@ void offer_list_unref(struct offer_list *list)
     free(list);
 }
 
-const struct offer_item *offer_list_find(const struct offer_list *list, struct slice type, uint32_t *count)
+void offer_list_keep_push(struct offer_list *list, struct kept_push *push, size_t bytes, struct slice version,
+                          struct slice nodes)
+{
+    list->push = push;
+    list->push_bytes = bytes;
+    list->version = version;
+    list->push_nodes = nodes;
+    list->service->store->push_bytes += bytes;
+}
+
+/* A version of NULL equals any. */
+static int compare_key(const struct definition *d, struct slice type, const struct slice *version)
+{
+    int order = slice_compare(d->type, type);
+    return order || !version ? order : slice_compare(d->version, *version);
+}
+
+/* Returns the index of the first item that compares as at least `least` with the key. */
+static uint32_t search(const struct offer_list *list, struct slice type, const struct slice *version, int least)
 {
     uint32_t low = 0;
-    *count = 0;
-    if (!list)
-        return NULL;
     for (uint32_t high = list->count; low < high;) {
         uint32_t middle = low + (high - low) / 2;
-        if (slice_compare(list->items[middle].definition->type, type) < 0)
+        if (compare_key(list->items[middle].definition, type, version) < least)
             low = middle + 1;
         else
             high = middle;
     }
-    while (low + *count < list->count && slice_eq(list->items[low + *count].definition->type, type))
-        ++*count;
-    return list->items + low;
+    return low;
+}
+
+static const struct offer_item *find(const struct offer_list *list, struct slice type, const struct slice *version,
+                                     uint32_t *count)
+{
+    *count = 0;
+    if (!list)
+        return NULL;
+    uint32_t first = search(list, type, version, 0);
+    *count = search(list, type, version, 1) - first;
+    return list->items + first;
+}
+
+const struct offer_item *offer_list_find(const struct offer_list *list, struct slice type, uint32_t *count)
+{
+    return find(list, type, NULL, count);
+}
+
+const struct offer_item *offer_list_find_version(const struct offer_list *list, struct slice type, struct slice version,
+                                                 uint32_t *count)
+{
+    return find(list, type, &version, count);
 }
 
 static struct slice nodes_at(const struct offer_list *list, uint32_t at)
@@ -174,6 +214,33 @@ static struct slice nodes_at(const struct offer_list *list, uint32_t at)
 struct slice offer_item_nodes(const struct offer_list *list, const struct offer_item *item)
 {
     return item->nodes_at == OFFER_NAMES_SENDER ? SLICE_NONE : nodes_at(list, item->nodes_at);
+}
+
+bool offer_list_names(const struct offer_list *list, struct slice node)
+{
+    for (uint32_t at = 0; at < list->nodes.len; at += 4 + (uint32_t)nodes_at(list, at).len)
+        if (nodes_term_has(nodes_at(list, at), node))
+            return true;
+    return false;
+}
+
+static void each_node(struct slice nodes, void (*fn)(void *ctx, struct slice node), void *ctx)
+{
+    struct term_reader r = term_reader(nodes);
+    struct slice item;
+    uint32_t n = 0;
+    for (n = term_read_list(&r, &n) == BG_OK ? n : 0; n > 0 && term_skip(&r, &item) == BG_OK; n--)
+        if (term_text(item, &item))
+            fn(ctx, item);
+}
+
+void offer_list_each_node(const struct offer_list *list, void (*fn)(void *ctx, struct slice node), void *ctx)
+{
+    if (!list)
+        return;
+    for (uint32_t at = 0; at < list->nodes.len; at += 4 + (uint32_t)nodes_at(list, at).len)
+        each_node(nodes_at(list, at), fn, ctx);
+    each_node(list->push_nodes, fn, ctx);
 }
 
 static uint32_t keep_nodes(struct offer_list *list, struct slice nodes)
@@ -205,6 +272,7 @@ int offer_reader_begin(struct offer_reader *o, struct slice list)
     if (!o->list)
         return BG_ENOMEM;
     *o->list = (struct offer_list){.service = o->service, .refs = 1, .release = 1, .digest = o->salt};
+    o->list->push_nodes = SLICE_LIT("");
     list_init(&o->list->link);
     return BG_OK;
 }
@@ -262,6 +330,24 @@ static void judge(struct offer_reader *o, struct slice config, struct definition
     o->denied += why->count > 0;
 }
 
+/* A function of the gateway's own runs on no node, whatever it names. */
+static void note_naming(struct offer_list *list, const struct offer_item *item)
+{
+    const struct fun_config *fc = item->definition->fc;
+    if (item->is_refused)
+        list->has_refused = true;
+    else if (item->nodes_at == OFFER_NAMES_SENDER)
+        list->names_sender = true;
+    else if (fc->is_native)
+        return;
+    else if (fc->nodes_kind == NODES_LIST)
+        list->names_nodes = true;
+    else
+        list->asks_for_nodes = true;
+    if (!item->is_refused && fc->nodes_kind == NODES_MFA && !fun_config_names_connected(fc))
+        list->calls_nodes_function = true;
+}
+
 static bool read_item(struct offer_reader *o, struct slice config)
 {
     struct offer_list *list = o->list;
@@ -283,7 +369,7 @@ static bool read_item(struct offer_reader *o, struct slice config)
     bool names_sender = named == 1 && slice_eq(last, o->sender);
     list->items[list->count] = (struct offer_item){d, names_sender ? OFFER_NAMES_SENDER : keep_nodes(list, nodes),
                                                    (uint16_t)list->count, why.count > 0};
-    list->count++;
+    note_naming(list, &list->items[list->count++]);
     const uint64_t parts[] = {d->digest, why.count > 0, names_sender ? 0 : hash_bytes(nodes.ptr, nodes.len)};
     list->release += hash_bytes(parts, 2 * sizeof(parts[0]));
     list->digest += hash_bytes(parts, sizeof(parts));
@@ -294,7 +380,7 @@ static int compare_items(const void *a, const void *b)
 {
     const struct offer_item *x = a;
     const struct offer_item *y = b;
-    int order = slice_compare(x->definition->type, y->definition->type);
+    int order = compare_key(x->definition, y->definition->type, &y->definition->version);
     return order ? order : x->position - y->position;
 }
 

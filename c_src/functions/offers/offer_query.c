@@ -1,106 +1,276 @@
-/* offer_query.c: what a node offers of one function. */
-#include "functions/offers/offer_store.h"
+/* offer_query.c: see offer_query.h. */
+#include "offer_internal.h"
 
-static bool is_in_force(const struct offer_service *s, const struct offer *offer)
+/* ---- a node's lists ---- */
+
+static bool is_in_force(const struct offer_service *s, const struct offer *o)
 {
-    return offer->counts || (offer->serves && !(s->pull_follows_push && s->has_counting));
+    bool is_replaced_by_answers = offer_pull_follows_push(s) && s->has_counting;
+    return offer_counts(o) || (offer_serves(o) && !is_replaced_by_answers);
+}
+
+static enum config_source other_source(enum config_source source)
+{
+    return source == CONFIG_PULL ? CONFIG_PUSH : CONFIG_PULL;
+}
+
+/* The later list goes first, unless only the other one counts. */
+static enum config_source first_source(const struct offer_service *s, const struct offer_node *n)
+{
+    const struct offer *later = offer_current(n, n->latest);
+    const struct offer *earlier = offer_current(n, other_source(n->latest));
+    bool later_goes_first = offer_counts(later) || (is_in_force(s, later) && !offer_counts(earlier));
+    return later_goes_first ? n->latest : other_source(n->latest);
 }
 
 const struct offer *offer_of(const struct offer_service *s, const struct offer_node *n)
 {
-    const struct offer *first = &n->offers[n->push_is_later ? CONFIG_PUSH : CONFIG_PULL];
-    const struct offer *second = &n->offers[n->push_is_later ? CONFIG_PULL : CONFIG_PUSH];
-    if (first->counts || (is_in_force(s, first) && !second->counts))
-        return first;
-    return is_in_force(s, second) ? second : NULL;
+    const struct offer *o = offer_current(n, first_source(s, n));
+    return is_in_force(s, o) ? o : NULL;
+}
+
+bool offer_node_is_barred(const struct offer_node *n)
+{
+    return n->refusal.kind != REFUSAL_NONE && n->state.is_connected && !offer_node_counts(n);
 }
 
 struct offer_candidate offer_candidate_of(const struct offer_service *s, const struct offer_node *n,
-                                          const struct offer *offer)
+                                          enum config_source source)
 {
-    const struct offer *pushed = &n->offers[CONFIG_PUSH];
+    const struct offer *o = offer_current(n, source);
+    const struct offer *pushed = offer_current(n, CONFIG_PUSH);
+    bool has_made_change = pushed->is_change && !pushed->lender && offer_counts(pushed);
     return (struct offer_candidate){.node = n->name,
                                     .rank = n->state.rank,
+                                    .source = source,
                                     .started_us = n->state.started_us,
-                                    .pushed_us = offer == pushed || pushed->counts ? n->pushed_us : 0,
-                                    .accepted = offer->list->accepted,
-                                    .changed_us = n->has_changed && pushed->counts ? n->stamp : 0,
-                                    .release = offer->list->release,
+                                    .pushed_us = o == pushed || offer_counts(pushed) ? pushed->pushed_us : 0,
+                                    .accepted = o->list->accepted,
+                                    .changed_us = has_made_change ? pushed->stamp : 0,
+                                    .release = o->list->release,
                                     .position = n->position,
-                                    .counts = offer->counts,
-                                    .is_pulled = offer != pushed || s->pull_follows_push,
-                                    .is_starting = !n->state.has_started,
-                                    .sender = offer->sender ? slice_str(offer->sender) : n->name};
+                                    .counts = offer_counts(o),
+                                    .is_pulled = source == CONFIG_PULL || offer_pull_follows_push(s),
+                                    .is_starting = !n->state.has_started};
 }
 
-/* An operator's word is in the config_db, and holds for all releases. */
-static bool is_enabled(const struct offer_service *s, const struct definition *d)
+struct slice offer_item_sender(const struct offer_node *n, enum config_source source, const struct offer_item *item)
+{
+    return n->sources[source].loan.lender ? offer_loan_meaning(n, source, item) : n->name;
+}
+
+/* ---- one function in one list ---- */
+
+/* An enabled FunConfig goes first in the config_db. So if a disabled one is stored and enabled, an operator has said
+ * so, which holds for all releases. */
+static bool is_disabled_by_its_node(const struct offer_service *s, const struct definition *d)
+{
+    if (!d->is_disabled || !offers_are_per_node(s->store))
+        return false;
+    const struct fun_config *stored = config_db_get(s->store->db, s->name, d->type, d->version);
+    const struct definition *its = stored && !stored->disabled ? offer_definition_find(s, stored->digest) : NULL;
+    return !its || !its->is_disabled;
+}
+
+/* Returns whether a request without a version may get this one. */
+static bool is_eligible(const struct offer_service *s, const struct definition *d)
 {
     const struct fun_config *stored = config_db_get(s->store->db, s->name, d->type, d->version);
-    return stored ? !stored->disabled && stored->digest : s->is_storing && !d->is_deleted && !d->is_disabled;
+    if (!stored)
+        return s->is_storing && !d->is_deleted && !d->is_disabled;
+    bool is_operators = !stored->digest;
+    return !stored->disabled && !is_operators && !is_disabled_by_its_node(s, d);
+}
+
+/* A reload may have forbidden what was allowed when the list came. */
+static bool is_refused(const struct offer_service *s, const struct offer_item *item)
+{
+    const struct mfa_rules *rules = s->store->rules;
+    return item->is_refused || (rules && rules->restricted && mfa_rules_refused(rules, item->definition->fc));
 }
 
 /* Of two FunConfigs with one key, the later holds. */
-static const struct offer_item *find_item(const struct offer_service *s, const struct offer_list *list,
-                                          struct offer_query *q)
+static enum offer_verdict find_item(const struct offer_service *s, const struct offer_list *list,
+                                    const struct offer_query *q, const struct offer_item **found)
 {
-    const struct offer_item *found = NULL;
+    enum offer_verdict otherwise = OFFER_LACKS_IT;
     uint32_t count = 0;
-    for (const struct offer_item *item = offer_list_find(list, q->type, &count); count > 0; count--, item++) {
-        const struct definition *d = item->definition;
-        if (q->is_latest ? !is_enabled(s, d) : !slice_eq(d->version, q->version))
+    const struct offer_item *items = q->is_latest ? offer_list_find(list, q->type, &count)
+                                                  : offer_list_find_version(list, q->type, q->version, &count);
+    *found = NULL;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct definition *d = items[i].definition;
+        if (is_refused(s, &items[i]))
+            otherwise = OFFER_REFUSES_IT;
+        else if (q->is_latest && !is_eligible(s, d))
             continue;
-        if (item->is_refused ||
-            (s->store->rules && s->store->rules->restricted && mfa_rules_refused(s->store->rules, d->fc)))
-            q->is_refused = true;
-        else if (!found || !config_db_is_later(found->definition->fc, d->fc))
-            found = item;
+        else if (!*found || !config_db_is_later((*found)->definition->fc, d->fc))
+            *found = &items[i];
     }
-    return found;
+    return *found ? OFFER_HAS_IT : otherwise;
 }
 
-static bool find_in(const struct offer_service *s, const struct offer_node *n, const struct offer *offer,
-                    struct offer_query *q, struct offer_candidate *out)
+static bool has_item(const struct offer_service *s, const struct offer_list *list, const struct offer_query *q)
 {
-    const struct offer_list *list = offer->list;
-    const struct offer_item *item = find_item(s, list, q);
-    if (!item) {
-        list = offer->former;
-        item = find_item(s, list, q);
-    }
-    enum config_source source = (enum config_source)(offer - n->offers);
-    /* S-029: where one release serves, a push replaces the whole set of functions. */
-    bool follows_lead = source == CONFIG_PUSH && !s->store->per_node && !s->pull_follows_push && s->lead[source];
-    if (!item || (follows_lead && !find_item(s, s->lead[source]->offers[source].list, q)))
-        return false;
-    /* What a node has both pushed and answered belongs to its release, and ends with the node. */
-    if (source == CONFIG_PUSH && !offer->counts && s->has_counting && find_item(s, n->offers[CONFIG_PULL].list, q))
-        return false;
-    *out = offer_candidate_of(s, n, offer);
-    out->definition = item->definition;
-    out->nodes = offer_item_nodes(list, item);
-    out->names_itself = !out->nodes.ptr && !offer->sender;
-    q->source = source;
-    return true;
+    const struct offer_item *item = NULL;
+    return find_item(s, list, q, &item) == OFFER_HAS_IT;
 }
+
+/* What has named only another node does not come to name this one. */
+static bool find_former_item(const struct offer_service *s, const struct offer *o, const struct offer_query *q,
+                             const struct offer_item **item)
+{
+    if (find_item(s, o->former, q, item) != OFFER_HAS_IT)
+        return false;
+    return o->former_origin != FORMER_OF_OTHER_NODE || (*item)->nodes_at != OFFER_NAMES_SENDER;
+}
+
+/* With per-node configs, no earlier FunConfig stands in for one that was refused. */
+static bool is_final(const struct offer_service *s, enum offer_verdict verdict)
+{
+    return verdict == OFFER_HAS_IT || (verdict == OFFER_REFUSES_IT && offers_are_per_node(s->store));
+}
+
+/* S-029: where one release serves, a push replaces the whole set of functions. */
+static enum offer_verdict verdict_of_newest_push(const struct offer_service *s, const struct offer_query *q)
+{
+    const struct offer_list *lead = offer_lead_list(s, CONFIG_PUSH);
+    const struct offer_item *item = NULL;
+    if (offers_are_per_node(s->store) || offer_pull_follows_push(s) || !lead)
+        return OFFER_HAS_IT;
+    return find_item(s, lead, q, &item);
+}
+
+/* What a node has both pushed and answered belongs to its release, and ends with the node. */
+static bool has_ended_with_node(const struct offer_service *s, const struct offer_node *n, const struct offer_query *q)
+{
+    return !offer_counts(offer_current(n, CONFIG_PUSH)) && s->has_counting &&
+           has_item(s, offer_current(n, CONFIG_PULL)->list, q);
+}
+
+static enum offer_verdict find_in(const struct offer_service *s, const struct offer_node *n, enum config_source source,
+                                  const struct offer_query *q, struct offer_candidate *out)
+{
+    const struct offer *o = offer_current(n, source);
+    const struct offer_list *list = o->list;
+    const struct offer_item *item = NULL;
+    enum offer_verdict verdict = find_item(s, list, q, &item);
+    if (!is_final(s, verdict) && find_former_item(s, o, q, &item)) {
+        list = o->former;
+        verdict = OFFER_HAS_IT;
+    }
+    if (verdict == OFFER_HAS_IT && source == CONFIG_PUSH)
+        verdict = has_ended_with_node(s, n, q) ? OFFER_LACKS_IT : verdict_of_newest_push(s, q);
+    if (verdict != OFFER_HAS_IT)
+        return verdict;
+    *out = offer_candidate_of(s, n, source);
+    out->definition = item->definition;
+    out->is_disabled = is_disabled_by_its_node(s, item->definition);
+    out->nodes = offer_item_nodes(list, item);
+    out->sender = out->nodes.ptr ? SLICE_NONE : offer_item_sender(n, source, item);
+    out->names_itself = out->sender.ptr == n->name.ptr;
+    /* Such a list keeps a function known while its node starts, but it is not that start's offer. */
+    if (list == o->former && o->former_origin != FORMER_OF_THIS_START && !offers_may_be_lent(s->store))
+        out->counts = false;
+    return OFFER_HAS_IT;
+}
+
+/* ---- one function on one node ---- */
 
 /* A push beside an operator's pull is a set of its own. A pull that follows a push replaces it (S-026). */
-bool offer_find(const struct offer_service *s, const struct offer_node *n, struct offer_query *q,
-                struct offer_candidate *out)
+enum offer_verdict offer_find(const struct offer_service *s, const struct offer_node *n, const struct offer_query *q,
+                              struct offer_candidate *out)
 {
-    const struct offer *first = offer_of(s, n);
-    if (!first)
-        return false;
-    bool is_pull = first == &n->offers[CONFIG_PULL];
-    const struct offer *second = &n->offers[is_pull ? CONFIG_PUSH : CONFIG_PULL];
-    return find_in(s, n, first, q, out) ||
-           (!(is_pull && s->pull_follows_push) && is_in_force(s, second) && find_in(s, n, second, q, out));
+    enum config_source first = first_source(s, n);
+    if (!is_in_force(s, offer_current(n, first)))
+        return OFFER_NO_LIST;
+    enum offer_verdict verdict = find_in(s, n, first, q, out);
+    bool replaces_push = first == CONFIG_PULL && offer_pull_follows_push(s);
+    if (is_final(s, verdict) || replaces_push || !is_in_force(s, offer_current(n, other_source(first))))
+        return verdict;
+    enum offer_verdict second = find_in(s, n, other_source(first), q, out);
+    return second == OFFER_LACKS_IT ? verdict : second;
 }
 
-uint32_t offer_find_all(const struct offer_service *s, struct offer_query *q)
+enum offer_verdict offer_find_counting(const struct offer_service *s, const struct offer_node *n,
+                                       const struct offer_query *q, struct offer_candidate *out)
+{
+    if (!n || !offer_node_counts(n))
+        return n && offers_are_per_node(s->store) && offer_node_is_barred(n) ? OFFER_REFUSES_IT : OFFER_NO_LIST;
+    enum offer_verdict verdict = offer_find(s, n, q, out);
+    return verdict == OFFER_HAS_IT && !out->counts ? OFFER_LACKS_IT : verdict;
+}
+
+uint32_t offer_find_all(const struct offer_service *s, const struct offer_query *q)
 {
     uint32_t count = 0;
     list_each (n, struct offer_node, link, &s->nodes)
-        count += offer_find(s, n, q, &s->candidates[count]);
+        count += offer_find(s, n, q, &s->candidates[count]) == OFFER_HAS_IT;
     return count;
+}
+
+/* The table of S-206. What an operator has added has no digest, and never comes here. */
+struct fun_config *offer_config_for(struct offer_lookup *l, struct slice node)
+{
+    struct offer_candidate c;
+    enum offer_verdict verdict = offer_find_counting(l->service, offer_node_find(l->service, node), &l->query, &c);
+    if (verdict == OFFER_REFUSES_IT)
+        return NULL;
+    if (verdict == OFFER_HAS_IT && c.definition->digest == l->fc->digest)
+        return l->fc;
+    if (verdict == OFFER_HAS_IT)
+        return c.is_disabled ? NULL : c.definition->fc;
+    if (l->fc->nodes_kind == NODES_LOCAL)
+        return l->fc; /* The operator has named the code nodes. */
+    return offers_may_be_lent(l->service->store) ? offer_borrow_config(l, node, verdict) : NULL;
+}
+
+bool offer_is_among_nodes(const struct offer_lookup *l, enum node_rank below)
+{
+    struct offer_candidate c;
+    for (uint32_t i = 0; i < l->nodes_count; i++) {
+        const struct offer_node *n = offer_node_find(l->service, l->nodes[i]);
+        if (offer_find_counting(l->service, n, &l->query, &c) == OFFER_HAS_IT && c.rank < below)
+            return true;
+    }
+    return false;
+}
+
+uint32_t offer_distinct_configs(const struct offer_store *store, const struct fun_config *fc, bool is_latest,
+                                const struct fun_config **out, uint32_t max)
+{
+    const struct offer_service *s =
+        fc->digest && offers_are_per_node(store) ? map_get(&store->services, fc->service) : NULL;
+    if (!s || !s->is_mixed)
+        return 0;
+    uint32_t offers = offer_find_all(s, &(struct offer_query){fc->request_type, fc->version, is_latest});
+    uint32_t count = 0;
+    for (const struct offer_candidate *c = s->candidates; c < s->candidates + offers && count < max; c++) {
+        uint32_t i = 0;
+        while (i < count && out[i] != c->definition->fc)
+            i++;
+        if (i == count && !c->is_disabled)
+            out[count++] = c->definition->fc;
+    }
+    return count;
+}
+
+/* ---- {Node, :list, []} ---- */
+
+/* With borrowing, a service that only a script or an Elixir gateway has described may run on any node. */
+bool offer_has_own_nodes(const struct offer_service *s, bool (*is_code_node)(const void *ctx, struct slice node),
+                         const void *ctx)
+{
+    if (s->store->mode != OFFERS_BORROWED)
+        return s->store->mode == OFFERS_OWN;
+    if (s->pull_kind == PULL_KIND_OLD_GATEWAY)
+        return false;
+    list_each (n, struct offer_node, link, &s->nodes) {
+        const struct offer *loan = &n->sources[CONFIG_PUSH].loan;
+        bool has_offered = n->sources[CONFIG_PULL].own.list || n->sources[CONFIG_PUSH].own.list ||
+                           (loan->list && loan->start != START_ANY);
+        if (has_offered && !is_code_node(ctx, n->name))
+            return true;
+    }
+    return false;
 }

@@ -1,18 +1,23 @@
 /* offer_report.c: tells an operator how the releases of a service differ (S-208). */
-#include "functions/offers/offer_store.h"
+#include "functions/offers/offer_report.h"
+
+#include <stdlib.h>
+
+#include "base/log.h"
+#include "offer_internal.h"
 
 enum { NAMES_SHOWN = 8 };
 
 static const struct offer_list *list_of(const struct offer_service *s, const struct offer_node *n)
 {
     const struct offer *offer = offer_of(s, n);
-    return offer && offer->counts ? offer->list : NULL;
+    return offer && offer_counts(offer) ? offer->list : NULL;
 }
 
 static bool has_definition(const struct offer_list *list, const struct definition *d)
 {
     uint32_t count = 0;
-    const struct offer_item *items = offer_list_find(list, d->type, &count);
+    const struct offer_item *items = offer_list_find_version(list, d->type, d->version, &count);
     while (count > 0 && items[count - 1].definition != d)
         count--;
     return count > 0;
@@ -59,12 +64,16 @@ uint32_t offer_put_releases(const struct offer_service *s, struct buf *text, str
         while (list && i < count && all[i]->release != list->release)
             i++;
         if (list && i == count && count < OFFER_RELEASES_SHOWN) {
-            versions[count] = n->offers[CONFIG_PUSH].counts ? n->offers[CONFIG_PUSH].list->version : SLICE_NONE;
+            const struct offer *pushed = offer_current(n, CONFIG_PUSH);
+            versions[count] = offer_counts(pushed) ? pushed->list->version : SLICE_NONE;
             all[count++] = list;
         }
     }
     for (uint32_t i = 0; i < count; i++) {
-        buf_add_slice(text, versions[i].len ? versions[i] : SLICE_LIT("one"));
+        if (versions[i].len)
+            buf_add_slice(text, versions[i]);
+        else
+            buf_printf(text, "release %c", 'A' + i);
         buf_putc(text, ' ');
         put_release(s, all, count, all[i], text);
         ends[i + 1] = text->len;
@@ -99,7 +108,7 @@ const struct fun_config *offer_find_foreign(const struct offer_service *s, struc
         if (!d->fc || config_db_find(s->store->db, s->name, d->type, SLICE_NONE, &fc) != CONFIG_FOUND || !fc->digest ||
             fc->digest == d->digest)
             continue;
-        struct offer_query q = {d->type, .is_latest = true};
+        const struct offer_query q = {d->type, .is_latest = true};
         for (uint32_t i = calls_alike(fc, d->fc) ? 0 : offer_find_all(s, &q); i-- > 0;) {
             *node = s->candidates[i].node;
             if (s->candidates[i].counts && s->candidates[i].definition == d && may_name(fc, *node))
@@ -107,4 +116,54 @@ const struct fun_config *offer_find_foreign(const struct offer_service *s, struc
         }
     }
     return NULL;
+}
+
+/* ---- [node()] ---- */
+
+/* All functions find the same node, so the first that has `nodes: [node()]` everywhere stands for them. */
+static const struct offer_candidate *find_single_node(const struct offer_service *s)
+{
+    enum { FUNCTIONS_TRIED = 8 };
+    uint32_t tried = 0;
+    list_each (d, struct definition, link, &s->definitions) {
+        if (!d->fc || d->fc->nodes_kind != NODES_LIST || d->fc->nodes_count != 1)
+            continue;
+        uint32_t count = offer_find_all(s, &(struct offer_query){d->type, .is_latest = true});
+        const struct offer_choice choice = offer_choose(s->candidates, count, offers_are_per_node(s->store));
+        if (choice.is_single && choice.serving->counts)
+            return choice.serving;
+        if (count > 0 && ++tried == FUNCTIONS_TRIED)
+            break;
+    }
+    return NULL;
+}
+
+/* Returns NULL if nothing is wrong with the node. */
+static const char *why_it_has_yielded(const struct offer_node *n)
+{
+    if (!n || !n->state.is_connected)
+        return "it has gone";
+    if (!offer_node_counts(n))
+        return "it has no offer";
+    if (n->state.is_stopping)
+        return "it is stopping";
+    return n->state.rank == NODE_RANK_AVOIDED ? "it is cordoned, or has sent nothing for 5 s" : NULL;
+}
+
+void offer_log_takeover(struct offer_service *s)
+{
+    const struct offer_candidate *now = find_single_node(s);
+    if (!now || (s->single_node && slice_is(now->node, s->single_node)))
+        return;
+    if (s->single_node) {
+        struct slice before = slice_str(s->single_node);
+        const struct offer_node *n = offer_node_find(s, before);
+        const char *reason = why_it_has_yielded(n);
+        bool may_split_state = n && n->state.rank == NODE_RANK_AVOIDED;
+        log_write(may_split_state ? LOG_WARNING : LOG_INFO, "config", "another node takes the calls of [node()]",
+                  "service=%s node=%s from=%s reason=\"%s\"", log_text(s->name), log_text(now->node), log_text(before),
+                  reason ? reason : "the new one goes first in the order");
+    }
+    free(s->single_node);
+    s->single_node = slice_dup(now->node);
 }

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "functions/offers/offer_query.h"
 #include "functions/rules/args.h"
 #include "functions/rules/breaker.h"
 #include "cluster/discovery/node_exports.h"
@@ -224,6 +225,14 @@ static enum step stage_client(struct request *r, struct asked *a, struct failure
     return STEP_WAITS;
 }
 
+/* Returns whether the service has not been loaded yet, or the function's last node has just gone (S-201). */
+static bool is_to_come(const struct gateway *gw, struct slice service, struct slice type, struct slice version)
+{
+    if (gw->o.awaits && gw->o.awaits(gw->o.awaits_ctx, service))
+        return true;
+    return gw->o.offers && offer_store_misses(gw->o.offers, service, type, slice_is(version, "0.0.0") ? SLICE_NONE : version);
+}
+
 /* E-030..E-034. */
 static enum step stage_config(struct request *r, struct asked *a, struct failure *f)
 {
@@ -246,7 +255,7 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
         r->fc = fun_config_ref(fc);
     if (gw->traces_on && r->fc)
         r->traced |= trace_match(r, a);
-    if (found == CONFIG_NOT_FOUND && gw->o.awaits && gw->o.awaits(gw->o.awaits_ctx, service))
+    if (found == CONFIG_NOT_FOUND && is_to_come(gw, service, type, version))
         return step_failed(f, refused);
     if (found != CONFIG_FOUND) {
         *f = no_function(found, type, version, &gw->message);
@@ -580,6 +589,8 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
     struct slice no_id = rules->decoded ? SLICE_LIT("null") : SLICE_LIT("\"unknown\"");
     r->request_id = request_keep(r, a.f.request_id.ptr ? a.f.request_id : no_id);
     r->request_type = request_keep(r, a.f.request_type.ptr ? a.f.request_type : SLICE_LIT("null"));
+    if (rules->readings.len > 0)
+        r->readings = request_keep(r, rules->readings);
     if (!buf_ok(&r->text)) {
         finish_unnamed(r);
         return;

@@ -329,7 +329,9 @@ void finish_not_run(struct request *r, struct failure f)
 
 static void finish_with_text(struct request *r, const struct failure *f, struct slice text)
 {
-    const struct response resp = response_of(f, text);
+    struct response resp = response_of(f, text);
+    if (f->ending == ENDING_REFUSED)
+        resp.reason = f->words;
     log_failed(r, f);
     if (r->telemetry.is_on && request_has_stream(r))
         tell_stream_end(r, resp.error, f->kind);

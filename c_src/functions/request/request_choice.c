@@ -1,196 +1,31 @@
 /*
- * request_choice.c: chooses a request's nodes. While all nodes of a service offer the same, the FunConfig of the
- * config_db holds for each. Otherwise the request takes the FunConfig of its first node, and keeps only the nodes that
- * have the same (S-206). Offers change while requests wait, so each node is looked at again before it is called.
+ * request_choice.c: chooses a request's nodes. While all of them offer the same, the FunConfig of the config_db holds
+ * for each. Otherwise the request takes the FunConfig of its first node whole, and keeps only the nodes that have the
+ * same (S-206). Offers change while requests wait, so each node is looked at again before it is called.
  */
 #include "request_choice.h"
 
-#include "codec/json.h"
+#include "functions/offers/offer_events.h"
 #include "functions/rules/breaker.h"
+#include "request_hook.h"
 #include "request_link.h"
 #include "request_native.h"
-#include "request_nodes.h"
+#include "request_readings.h"
+#include "request_releases.h"
+#include "request_state.h"
 
-/* What is added to a node's rank. The lowest sum is the first choice. */
-enum { COST_AWAITED = 8, COST_AWAY = 16, COST_MISFIT = 32, COST_BARRED = 64 };
+static const struct failure no_memory = {.ending = ENDING_REFUSED, .what = "no memory for the nodes of a request"};
 
-struct chooser {
-    const struct request *r;
-    const struct offer_service *offers; /* NULL: the nodes' ranks decide alone */
-    struct slice args;
-    bool is_latest;
-    unsigned best; /* the lowest cost among the request's nodes */
-    enum { LACK_UNKNOWN, LACK_BARS, LACK_ALLOWS } lack;
-    const struct fun_config *checked[2]; /* the last FunConfig that the arguments did not fit, and that they did */
-};
-
-/* ---- one node ---- */
-
-static struct offer_query query_of(const struct chooser *ch)
+static struct offer_service *service_of(const struct request *r)
 {
-    return (struct offer_query){ch->r->fc->request_type, ch->r->fc->version, .is_latest = ch->is_latest};
+    return map_get(&r->gw->o.offers->services, r->fc->service);
 }
 
-/* A client that has had its acknowledgement expects answers of that kind. */
-static bool is_usable(const struct chooser *ch, const struct definition *d)
+static struct offer_lookup lookup_of(const struct request *r, const struct offer_service *s, bool is_latest)
 {
-    const struct fun_config *fc = ch->r->fc;
-    return d->digest == fc->digest ||
-           (!d->is_disabled && (!ch->r->progress.is_acknowledged || d->fc->response_type == fc->response_type));
-}
-
-/* Only the names count, so that a wrong value gets its error from any release. */
-static bool fits_arguments(struct chooser *ch, const struct fun_config *fc)
-{
-    struct json_iter it;
-    struct slice key;
-    struct slice value;
-    int missing = 0;
-    bool fits = true;
-    if (fc == ch->checked[0] || fc == ch->checked[1])
-        return fc == ch->checked[1];
-    for (uint32_t i = 0; i < fc->args_count; i++)
-        missing += !fc->args[i].default_term.ptr && !fc->args[i].allow_nil;
-    json_iter_init(&it, ch->args.len && json_kind(ch->args) == JSON_OBJECT ? ch->args : SLICE_LIT("{}"));
-    while (fits && json_iter_next(&it, &key, &value)) {
-        const struct arg_spec *arg = fun_config_arg_of_key(fc, key, NULL);
-        fits = arg != NULL;
-        missing -= arg && !arg->default_term.ptr && !arg->allow_nil;
-    }
-    fits = fits && missing <= 0;
-    ch->checked[fits] = fc;
-    return fits;
-}
-
-/* Returns whether one of the request's nodes offers the function, and with is_up whether that one takes calls. */
-static bool is_offered(const struct chooser *ch, bool is_up)
-{
-    struct offer_query q = query_of(ch);
-    struct offer_candidate c;
-    uint32_t count = 0;
-    const struct slice *nodes = request_nodes(ch->r, &count);
-    for (uint32_t i = 0; i < count; i++) {
-        const struct offer_node *n = map_get(&ch->offers->node_by_name, nodes[i]);
-        if (n && offer_find(ch->offers, n, &q, &c) && c.counts && (!is_up || c.rank < NODE_RANK_AVOIDED))
-            return true;
-    }
-    return false;
-}
-
-/* A node whose offer lacks the function is called only by a FunConfig that was meant for it: one whose list leaves out
- * those who offer it, or that of a script which has ended. */
-static bool lack_allows(struct chooser *ch)
-{
-    if (ch->lack == LACK_UNKNOWN) {
-        struct offer_query q = query_of(ch);
-        uint32_t count = offer_find_all(ch->offers, &q);
-        bool allows = false;
-        for (uint32_t i = 0; i < count; i++) {
-            const struct offer_candidate *c = &ch->offers->candidates[i];
-            allows = allows || (c->definition->digest == ch->r->fc->digest && (!c->counts || c->nodes.len > 0));
-        }
-        ch->lack = allows && !is_offered(ch, false) ? LACK_ALLOWS : LACK_BARS;
-    }
-    return ch->lack == LACK_ALLOWS;
-}
-
-/* A node without an offer is called by a FunConfig that names it. */
-static struct fun_config *config_naming(const struct chooser *ch, struct slice node)
-{
-    struct offer_query q = query_of(ch);
-    struct fun_config *fc = ch->r->fc;
-    for (uint32_t i = ch->offers ? offer_find_all(ch->offers, &q) : 0; i-- > 0;) {
-        const struct offer_candidate *c = &ch->offers->candidates[i];
-        if (!c->counts || !c->nodes.ptr || (c->nodes.len > 0 && !nodes_term_has(c->nodes, node)))
-            continue;
-        if (c->definition->digest == ch->r->fc->digest)
-            return ch->r->fc;
-        fc = is_usable(ch, c->definition) ? c->definition->fc : NULL;
-    }
-    return fc;
-}
-
-/* Returns the FunConfig by which the node is called, or NULL if it is not.
- * The last good FunConfig serves only on the nodes whose own was refused. */
-static struct fun_config *config_of(struct chooser *ch, struct slice node)
-{
-    const struct offer_node *n = ch->offers ? map_get(&ch->offers->node_by_name, node) : NULL;
-    const struct offer *offer = n ? offer_of(ch->offers, n) : NULL;
-    struct offer_query q = query_of(ch);
-    struct offer_candidate c;
-    if (!offer || !offer->counts)
-        return n && n->is_refused && n->state.is_connected ? NULL : config_naming(ch, node);
-    if (!offer_find(ch->offers, n, &q, &c) || !c.counts)
-        return (q.is_refused && offer_find_all(ch->offers, &q) == 0) || lack_allows(ch) ? ch->r->fc : NULL;
-    if (c.definition->digest == ch->r->fc->digest)
-        return ch->r->fc;
-    return is_usable(ch, c.definition) ? c.definition->fc : NULL;
-}
-
-static unsigned cost_among_offers(struct chooser *ch, struct slice node, enum node_rank rank)
-{
-    const struct offer_node *n = map_get(&ch->offers->node_by_name, node);
-    const struct fun_config *fc = config_of(ch, node);
-    if (!fc)
-        return COST_BARRED;
-    bool is_away = rank == NODE_RANK_AWAY || !breaker_allows(ch->r->gw->breakers, node);
-    const struct request_progress *progress = &ch->r->progress;
-    bool has_failed_it = progress->restarts > 0 && ch->r->tries.round > 0 && fc->digest == progress->left_digest;
-    bool comes_last = (n && n->is_awaited) || has_failed_it;
-    unsigned cost =
-        is_away ? COST_AWAY + (unsigned)!(n && n->state.is_connected) : rank + (comes_last ? COST_AWAITED : 0);
-    /* A FunConfig without arguments ignores the client's, so it is better than a node that is away. */
-    if (fits_arguments(ch, fc))
-        return cost;
-    return cost + (fc->args_count == 0 && cost < COST_AWAITED ? COST_AWAITED : COST_MISFIT);
-}
-
-static inline unsigned cost_of(struct chooser *ch, struct slice node)
-{
-    enum node_rank rank = call_node_rank(&ch->r->gw->o.call, node);
-    return ch->offers ? cost_among_offers(ch, node, rank) : rank;
-}
-
-static bool is_first_choice(void *ctx, struct slice node)
-{
-    struct chooser *ch = ctx;
-    return cost_of(ch, node) <= ch->best;
-}
-
-/* ---- the order ---- */
-
-static uint8_t order_nodes(struct request *r, const struct asked *a, struct chooser *ch)
-{
-    struct gateway *gw = r->gw;
-    uint32_t count = 0;
-    const struct slice *nodes = request_nodes(r, &count);
-    if (count == 1) { /* nothing to choose, and no turn of anybody's (E-166) */
-        r->candidate[0] = 0;
-        return 1;
-    }
-    ch->best = ch->offers ? COST_BARRED : NODE_RANK_AVOIDED;
-    for (uint32_t i = 0; i < count && ch->best > 0; i++) {
-        unsigned cost = cost_of(ch, nodes[i]);
-        ch->best = cost < ch->best ? cost : ch->best;
-    }
-    const struct node_choice choice = {
-        .request_id = a->f.request_id,
-        .user_id = a->f.user_id,
-        .device_id = a->f.device_id,
-        .service = a->f.service,
-        .request_type = a->f.request_type,
-        .version = a->f.version,
-        .args = a->f.args,
-        .session_user = a->overridden ? a->who->user_id : SLICE_NONE,
-        .nodes = r->nodes ? nodes : NULL,
-        .nodes_count = r->nodes ? count : 0,
-        .now_us = gw->o.timers->now_us,
-        .loop_turn = gw->o.timers->runs,
-        .asker = r->asker->id,
-        .node_up = is_first_choice,
-        .ctx = ch,
-    };
-    return (uint8_t)node_selector_choose(gw->selector, r->fc, &choice, r->candidate, CANDIDATES_MAX);
+    struct offer_lookup l = {s, {r->fc->request_type, r->fc->version, is_latest}, .fc = r->fc};
+    l.nodes = request_nodes(r, &l.nodes_count);
+    return l;
 }
 
 static void take_config(struct request *r, struct fun_config *fc)
@@ -198,47 +33,6 @@ static void take_config(struct request *r, struct fun_config *fc)
     fun_config_ref(fc);
     fun_config_unref(r->fc);
     r->fc = fc;
-}
-
-/* Returns false unless each offer names only its own node. The highest version goes before the order of the nodes. */
-static bool choose_single(struct request *r, struct chooser *ch)
-{
-    const struct offer_service *s = ch->offers;
-    struct offer_query q = query_of(ch);
-    uint32_t count = r->fc->nodes_kind == NODES_LIST && r->fc->nodes_count == 1 ? offer_find_all(s, &q) : 0;
-    uint32_t usable = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        struct offer_candidate c = s->candidates[i];
-        bool is_misfit = s->store->per_node && !fits_arguments(ch, c.definition->fc);
-        c.mismatch = 2 * is_misfit + (c.rank != NODE_RANK_READY || !slice_eq(c.definition->version, r->fc->version));
-        if (is_usable(ch, c.definition))
-            s->candidates[usable++] = c;
-    }
-    const struct offer_choice choice = offer_choose(s->candidates, usable, s->store->per_node);
-    if (!choice.is_single)
-        return false;
-    r->candidate[0] = 0;
-    r->candidate_count = nodes_set_one(r, choice.serving->node);
-    take_config(r, choice.serving->definition->fc);
-    return true;
-}
-
-static void choose_spread(struct request *r, const struct asked *a, struct chooser *ch)
-{
-    struct fun_config *first = NULL;
-    uint8_t count = order_nodes(r, a, ch);
-    for (uint8_t i = 0; i < count; i++) {
-        struct fun_config *fc = config_of(ch, call_node_name(r, i));
-        first = first ? first : fc;
-        if (fc && fc != r->fc && r->fc->credit_us > 0)
-            r->fc->credit_us = 0; /* One release's times say nothing of the other's (E-1631). */
-        if (fc && fc == first)
-            r->candidate[r->candidate_count++] = r->candidate[i];
-    }
-    if (first && first != r->fc && nodes_keep(r))
-        take_config(r, first);
-    else if (first != r->fc)
-        r->candidate_count = 0;
 }
 
 void choice_forget(struct request *r)
@@ -249,115 +43,443 @@ void choice_forget(struct request *r)
     r->is_mixed = false;
 }
 
+/* ---- the order of the nodes ---- */
+
+/* Returns a number that is lower for a better node. Of the nodes with the lowest, the function's mode chooses. */
+typedef unsigned node_cost_fn(void *ctx, struct slice node);
+
+struct ordering {
+    node_cost_fn *cost;
+    void *ctx;
+    unsigned lowest;
+};
+
+static bool is_first_choice(void *ctx, struct slice node)
+{
+    const struct ordering *o = ctx;
+    return o->cost(o->ctx, node) <= o->lowest;
+}
+
+/* Fills the request's candidates by the FunConfig's mode and these arguments. o.lowest is the highest cost that a first
+ * choice may have. Returns how many. */
+static inline uint8_t order_nodes(struct request *r, const struct asked *a, const struct fun_config *fc,
+                                  struct slice args, struct ordering o)
+{
+    struct gateway *gw = r->gw;
+    uint32_t count = 0;
+    const struct slice *nodes = request_nodes(r, &count);
+    if (count <= 1) { /* nothing to choose, and no turn of anybody's (E-166) */
+        r->candidate[0] = 0;
+        return (uint8_t)count;
+    }
+    for (uint32_t i = 0; i < count && o.lowest > 0; i++) {
+        unsigned cost = o.cost(o.ctx, nodes[i]);
+        o.lowest = cost < o.lowest ? cost : o.lowest;
+    }
+    const struct node_choice choice = {
+        .request_id = a->f.request_id,
+        .user_id = a->f.user_id,
+        .device_id = a->f.device_id,
+        .service = a->f.service,
+        .request_type = a->f.request_type,
+        .version = a->f.version,
+        .args = args,
+        .session_user = a->overridden ? a->who->user_id : SLICE_NONE,
+        .nodes = nodes,
+        .nodes_count = count,
+        .now_us = gw->o.timers->now_us,
+        .loop_turn = gw->o.timers->runs,
+        .asker = r->asker->id,
+        .node_up = is_first_choice,
+        .ctx = &o,
+    };
+    return (uint8_t)node_selector_choose(gw->selector, fc, &choice, r->candidate, CANDIDATES_MAX);
+}
+
+/* ---- while all nodes offer the same ---- */
+
+static unsigned rank_of(void *gateway, struct slice node)
+{
+    return call_node_rank(&((struct gateway *)gateway)->o.call, node);
+}
+
+static void order_by_rank(struct request *r, const struct asked *a)
+{
+    r->candidate_count = order_nodes(r, a, r->fc, a->f.args, (struct ordering){rank_of, r->gw, NODE_RANK_AVOIDED});
+}
+
+static bool is_connected(const struct request *r, struct slice node)
+{
+    return call_node_state(&r->gw->o.call, node).is_connected;
+}
+
+/* Without borrowing, a list may name a node that has offered nothing. One that is not connected does no harm, since
+ * its link will begin a new epoch. */
+static bool all_nodes_offer(const struct request *r)
+{
+    uint32_t epoch = r->gw->o.offers->epoch;
+    uint32_t *checked_in = nodes_checked_epoch(r);
+    if (*checked_in == epoch)
+        return true;
+    const struct offer_service *s = service_of(r);
+    struct offer_lookup l = lookup_of(r, s, false);
+    for (uint32_t i = 0; s && i < l.nodes_count; i++)
+        if (offer_config_for(&l, l.nodes[i]) != r->fc && is_connected(r, l.nodes[i]))
+            return false;
+    *checked_in = epoch;
+    return true;
+}
+
+/* ---- while they differ ---- */
+
+/* What is added to a node's rank. The lowest sum is the first choice. */
+enum {
+    COST_LAST_CHOICE = 8,
+    COST_AWAY = 16, /* in place of the rank */
+    COST_UNLINKED = 17,
+    COST_MISFIT = 32,
+    COST_BARRED = 64
+};
+
+struct chooser {
+    struct request *r;
+    struct offer_service *service;
+    const struct releases *releases;
+    struct fitting *fitting;
+    struct offer_lookup lookup;
+    bool has_missed_offer; /* whether a connected node gets no call because it has offered nothing */
+};
+
+/* Without borrowing, a node that is not connected stays a candidate, since it may come with an offer of its own. */
+static struct fun_config *config_without_offer(struct chooser *ch, struct slice node)
+{
+    const struct offer_node *n = offer_node_find(ch->service, node);
+    if (offers_may_be_lent(ch->service->store) || (n && offer_node_counts(n)))
+        return NULL;
+    if (!is_connected(ch->r, node))
+        return ch->r->fc;
+    ch->has_missed_offer = true;
+    return NULL;
+}
+
+/* Returns the FunConfig by which the node would be called, or NULL if it is not. */
+static struct fun_config *config_of(struct chooser *ch, struct slice node)
+{
+    struct fun_config *fc = offer_config_for(&ch->lookup, node);
+    if (!fc)
+        return config_without_offer(ch, node);
+    return request_may_take(ch->r, fc) && releases_include(ch->releases, ch->service, ch->r, node) ? fc : NULL;
+}
+
+static unsigned cost_among_offers(void *chooser, struct slice node)
+{
+    struct chooser *ch = chooser;
+    const struct request *r = ch->r;
+    enum node_rank rank = call_node_rank(&r->gw->o.call, node); /* This also dials it. */
+    const struct fun_config *fc = config_of(ch, node);
+    if (!fc)
+        return COST_BARRED;
+    const struct offer_node *n = offer_node_find(ch->service, node);
+    bool is_away = rank == NODE_RANK_AWAY || !breaker_allows(r->gw->breakers, node);
+    bool is_awaited = n && n->wait != WAIT_NONE;
+    bool has_failed_it = r->progress.restarts > 0 && r->tries.round > 0 && fc->digest == r->progress.left_digest;
+    unsigned cost = rank;
+    if (is_away)
+        cost = n && n->state.is_connected ? COST_AWAY : COST_UNLINKED;
+    else if (is_awaited || has_failed_it)
+        cost += COST_LAST_CHOICE;
+    if (fitting_takes_arguments(ch->fitting, fc))
+        return cost;
+    /* A FunConfig without arguments ignores the client's, so it is better than a node that is away. */
+    return cost + (fc->args_count == 0 && cost < COST_LAST_CHOICE ? COST_LAST_CHOICE : COST_MISFIT);
+}
+
+/* E-160: returns whether none of the request's nodes suits it, and another node with an offer would do better. */
+static bool lacks_better_node(struct chooser *ch)
+{
+    unsigned lowest = COST_BARRED;
+    for (uint32_t i = 0; i < ch->lookup.nodes_count; i++) {
+        unsigned cost = cost_among_offers(ch, ch->lookup.nodes[i]);
+        if (cost < COST_LAST_CHOICE)
+            return false;
+        lowest = cost < lowest ? cost : lowest;
+    }
+    list_each (n, struct offer_node, link, &ch->service->nodes)
+        if (offer_node_counts(n) && cost_among_offers(ch, n->name) < lowest)
+            return true;
+    return false;
+}
+
+/* Only a request learns what a nodes function names, so it tells the store of those without an offer. */
+static void tell_of_missed_offers(const struct chooser *ch)
+{
+    for (uint32_t i = 0; i < ch->lookup.nodes_count; i++) {
+        const struct offer_node *n = offer_node_find(ch->service, ch->lookup.nodes[i]);
+        if (!(n && offer_node_counts(n)) && is_connected(ch->r, ch->lookup.nodes[i]))
+            offer_missed(ch->service, ch->lookup.nodes[i]);
+    }
+}
+
+/* Returns the FunConfig of the first node, or NULL, and keeps as candidates the nodes that have the same. */
+static struct fun_config *draw_nodes(struct chooser *ch, const struct asked *a)
+{
+    struct request *r = ch->r;
+    struct fun_config *senior = ch->releases->senior;
+    struct fun_config *first = NULL;
+    struct slice args;
+    (void)reading_args(r, a, senior, &args);
+    uint8_t count = order_nodes(r, a, senior, args, (struct ordering){cost_among_offers, ch, COST_BARRED});
+    for (uint8_t i = 0; i < count; i++) {
+        struct fun_config *fc = config_of(ch, call_node_name(r, i));
+        first = first ? first : fc;
+        if (fc && fc != senior && senior->credit_us > 0)
+            senior->credit_us = 0; /* One release's times say nothing of the other's (E-1631). */
+        if (fc && fc == first)
+            r->candidate[r->candidate_count++] = r->candidate[i];
+    }
+    return first;
+}
+
+static enum step choose_spread(struct chooser *ch, const struct asked *a, struct failure *f)
+{
+    struct request *r = ch->r;
+    const struct releases *releases = ch->releases;
+    enum step step = releases_join_nodes(releases, ch->service, r, f);
+    if (step != STEP_NEXT)
+        return step;
+    if (!nodes_keep(r))
+        return step_failed(f, no_memory);
+    if (releases->keeps_requests)
+        take_config(r, releases->senior);
+    ch->lookup = lookup_of(r, ch->service, r->is_latest);
+    bool calls_function = nodes_call_function(releases->sources, releases->sources_count);
+    if (calls_function && nodes_may_be_outdated(r) && lacks_better_node(ch) &&
+        nodes_ask_anew(r, releases->sources, releases->sources_count, releases->has_lists))
+        return STEP_AGAIN;
+    struct fun_config *first = draw_nodes(ch, a);
+    if (calls_function)
+        tell_of_missed_offers(ch);
+    if (first)
+        take_config(r, first);
+    return STEP_NEXT;
+}
+
+/* The last release serves also while no offer counts, but without borrowing only so that its functions stay known. */
+static enum step choose_single(struct chooser *ch, struct failure *f)
+{
+    struct request *r = ch->r;
+    struct slice node = ch->releases->single_node;
+    struct nodes_join join = {0};
+    nodes_join_add(&join, node);
+    enum step step = nodes_join_end(&join, r, f);
+    if (step != STEP_NEXT)
+        return step;
+    take_config(r, ch->releases->senior);
+    ch->lookup = lookup_of(r, ch->service, r->is_latest);
+    r->candidate[0] = 0;
+    r->candidate_count = offers_may_be_lent(ch->service->store) || config_of(ch, node);
+    return STEP_NEXT;
+}
+
 /* Returns whether the first choice cannot take the call yet, and an offer is about to come. */
 static bool awaits_offer(const struct request *r, const struct offer_service *s)
 {
     struct slice first = call_node_now(r);
     bool is_away = !first.len || call_node_rank(&r->gw->o.call, first) == NODE_RANK_AWAY;
-    list_each (n, struct offer_node, link, &s->nodes)
-        if (n->is_due && (is_away || (s->store->per_node && slice_eq(n->name, first))))
+    list_each (n, struct offer_node, link, &s->nodes) {
+        bool is_first = offers_are_per_node(s->store) && slice_eq(n->name, first);
+        if (n->wait == WAIT_DUE && (is_away || is_first))
             return true;
+    }
     return is_away && s->is_storing;
 }
 
-/* E-160: returns whether none of the request's nodes suits it, and another node with an offer would do better. */
-static bool lacks_better_node(const struct request *r, const struct asked *a, const struct offer_service *s)
+static enum step choose_among_offers(struct request *r, struct asked *a, struct offer_service *s, struct failure *f)
 {
-    struct chooser ch = {r, s, a->f.args, .is_latest = r->is_latest, .best = COST_BARRED};
-    uint32_t count = 0;
-    const struct slice *nodes = request_nodes(r, &count);
-    for (uint32_t i = 0; i < count; i++) {
-        unsigned cost = cost_of(&ch, nodes[i]);
-        if (cost < COST_AWAITED)
-            return false;
-        ch.best = cost < ch.best ? cost : ch.best;
+    static const struct failure nobody_offers = {
+        .ending = ENDING_REFUSED,
+        .what = "no node that the function names has offered it",
+        .words = "its nodes have offered no FunConfigs since they started: let each push or be pulled, or set "
+                 "requests.borrow_configs; `beamgate ctl services` names them"};
+    struct fitting fitting = {.r = r, .a = a};
+    struct releases releases;
+    struct chooser ch = {.r = r, .service = s, .releases = &releases, .fitting = &fitting};
+    enum step step = STEP_NEXT;
+    releases_find(&releases, s, &fitting);
+    if (releases.single_node.ptr || offers_are_per_node(s->store)) {
+        choice_forget(r);
+        step = releases.single_node.ptr ? choose_single(&ch, f) : choose_spread(&ch, a, f);
+    } else if (r->fc->nodes_kind == NODES_LIST || (step = nodes_resolve(r, f)) == STEP_NEXT) {
+        order_by_rank(r, a);
     }
-    list_each (n, struct offer_node, link, &s->nodes) {
-        const struct offer *offer = offer_of(s, n);
-        if (offer && offer->counts && cost_of(&ch, n->name) < ch.best)
-            return true;
-    }
-    return false;
-}
-
-static enum step choose_among_offers(struct request *r, const struct asked *a, const struct offer_service *s)
-{
-    struct chooser ch = {r, s, a->f.args, .is_latest = r->is_latest};
-    if (!choose_single(r, &ch)) {
-        if (s->store->per_node)
-            choose_spread(r, a, &ch);
-        else
-            r->candidate_count = order_nodes(r, a, &(struct chooser){.r = r});
-    }
+    if (step != STEP_NEXT)
+        return step;
     request_keep_payload(r, a->payload);
     r->is_mixed = true;
-    if (!awaits_offer(r, s) || !link_wait(r))
-        return STEP_NEXT;
-    choice_forget(r);
-    return STEP_ANEW;
-}
-
-static enum step choose(struct request *r, const struct asked *a, struct failure *f, bool may_be_mixed)
-{
-    if (r->fc->is_native && !native_asks(r->fc))
-        return STEP_NEXT;
-    enum step step = r->fc->nodes_kind != NODES_LIST ? nodes_resolve(r, f) : STEP_NEXT;
-    const struct offer_service *s = may_be_mixed ? map_get(&r->gw->o.offers->services, r->fc->service) : NULL;
-    bool is_mixed = s && s->is_mixed;
-    if (step == STEP_NEXT && is_mixed && s->store->per_node && r->fc->nodes_kind == NODES_MFA &&
-        lacks_better_node(r, a, s))
-        step = nodes_refresh(r, f);
-    if (step == STEP_NEXT && is_mixed)
-        return choose_among_offers(r, a, s);
-    if (step == STEP_NEXT)
-        r->candidate_count = order_nodes(r, a, &(struct chooser){.r = r});
-    return step;
+    if (awaits_offer(r, s) && link_wait(r)) {
+        choice_forget(r);
+        return STEP_ANEW;
+    }
+    bool is_first_try = r->progress.restarts == 0;
+    bool has_no_node = r->candidate_count == 0 || !is_connected(r, call_node_now(r));
+    if (ch.has_missed_offer && has_no_node && is_first_try && r->fc->retry_mode == RETRY_NONE)
+        return step_failed(f, nobody_offers);
+    return reading_take(r, a) ? STEP_NEXT : step_failed(f, no_memory);
 }
 
 /* The nodes come before the hooks, which run on the node of the call (E-057 want). */
 enum step stage_nodes(struct request *r, struct asked *a, struct failure *f)
 {
-    return choose(r, a, f, r->gw->o.offers && r->gw->o.offers->mixed && r->fc->digest);
+    const struct offer_store *offers = r->fc->digest ? r->gw->o.offers : NULL;
+    if (r->fc->is_native && !native_asks(r->fc))
+        return STEP_NEXT;
+    struct offer_service *s = offers && offers->mixed ? service_of(r) : NULL;
+    if (s && s->is_mixed)
+        return choose_among_offers(r, a, s, f);
+    enum step step = r->fc->nodes_kind != NODES_LIST ? nodes_resolve(r, f) : STEP_NEXT;
+    if (step != STEP_NEXT)
+        return step;
+    if (offers && !offers_may_be_lent(offers) && !all_nodes_offer(r))
+        return choose_among_offers(r, a, service_of(r), f);
+    order_by_rank(r, a);
+    return r->readings.len == 0 || reading_take(r, a) ? STEP_NEXT : step_failed(f, no_memory);
+}
+
+/* ---- after a before hook ---- */
+
+/* Returns the node's own FunConfig if that is not the one which the hook was given. Sets *is_barred otherwise. */
+static struct fun_config *other_config(const struct request *r, struct slice node, bool *is_barred)
+{
+    const struct offer_service *s = service_of(r);
+    const struct offer_query q = request_query(r);
+    struct offer_candidate c;
+    enum offer_verdict verdict = s ? offer_find_counting(s, offer_node_find(s, node), &q, &c) : OFFER_NO_LIST;
+    bool is_other = verdict == OFFER_HAS_IT && c.definition->digest != r->fc->hooked_digest;
+    *is_barred = verdict == OFFER_REFUSES_IT || (is_other && (c.is_disabled || !request_may_take(r, c.definition->fc)));
+    return is_other && !*is_barred ? c.definition->fc : NULL;
+}
+
+static unsigned cost_after_hook(void *request, struct slice node)
+{
+    const struct request *r = request;
+    enum node_rank rank = call_node_rank(&r->gw->o.call, node);
+    bool is_barred = false;
+    bool coming = false;
+    if (r->fc->hooked_digest)
+        (void)other_config(r, node, &is_barred);
+    else
+        is_barred = !choice_allows(r, node, &coming);
+    return is_barred ? COST_BARRED : rank;
+}
+
+/* The hook was given another release's FunConfig, so that of the node which it has named runs its own. */
+static enum step repeat_hook(struct request *r, struct asked *a, struct fun_config *fc, struct failure *f)
+{
+    static const struct failure undecided = {.ending = ENDING_REFUSED,
+                                             .what = "the before hooks of several releases name each other's nodes"};
+    struct nodes_join join = {0};
+    if (!request_repeat_hook(r))
+        return step_failed(f, undecided);
+    nodes_join_add(&join, call_node_now(r));
+    enum step step = nodes_join_end(&join, r, f);
+    if (step != STEP_NEXT)
+        return step;
+    take_config(r, fc);
+    r->candidate[0] = 0;
+    r->candidate_count = 1;
+    hook_forget(r);
+    const struct session *who = request_session(r);
+    if (!who)
+        return step_failed(f, no_memory);
+    request_recall(r, who, a);
+    return reading_take(r, a) ? STEP_NEXT : step_failed(f, no_memory);
 }
 
 enum step stage_hooks_nodes(struct request *r, struct asked *a, struct failure *f)
 {
-    return r->candidate_count > 0 || !r->hook.request.len ? STEP_NEXT : choose(r, a, f, false);
+    if (r->candidate_count > 0 || !r->hook.request.len || (r->fc->is_native && !native_asks(r->fc)))
+        return STEP_NEXT;
+    enum step step = r->fc->nodes_kind != NODES_LIST ? nodes_resolve(r, f) : STEP_NEXT;
+    if (step != STEP_NEXT)
+        return step;
+    const struct offer_store *offers = r->gw->o.offers;
+    if (!offers || !offers_are_per_node(offers) || !(r->fc->digest || r->fc->hooked_digest)) {
+        order_by_rank(r, a);
+        return STEP_NEXT;
+    }
+    r->is_mixed = true;
+    r->candidate_count = order_nodes(r, a, r->fc, a->f.args, (struct ordering){cost_after_hook, r, NODE_RANK_AVOIDED});
+    bool is_barred = false;
+    struct fun_config *own = r->fc->hooked_digest ? other_config(r, call_node_now(r), &is_barred) : NULL;
+    return own ? repeat_hook(r, a, own, f) : STEP_NEXT;
 }
 
 /* ---- after the choice ---- */
 
 /* A node that has restarted may run any release, so it is not called while it starts without an offer. */
+static bool is_worth_waiting_for(const struct request *r, const struct offer_node *n)
+{
+    bool may_wait = r->link_until_us == 0 || r->gw->o.timers->now_us < r->link_until_us;
+    return n && n->wait == WAIT_DUE && (may_wait || !n->state.has_started);
+}
+
 bool choice_allows(const struct request *r, struct slice node, bool *coming)
 {
-    struct chooser ch = {r, .offers = map_get(&r->gw->o.offers->services, r->fc->service)};
-    const struct offer_node *n = ch.offers ? map_get(&ch.offers->node_by_name, node) : NULL;
-    bool may_wait = r->link_until_us == 0 || r->gw->o.timers->now_us < r->link_until_us;
-    if (n && n->is_due && (may_wait || !n->state.has_started)) {
+    const struct offer_service *s = service_of(r);
+    const struct offer_node *n = s ? offer_node_find(s, node) : NULL;
+    bool is_barred = false;
+    if (!s)
+        return offers_may_be_lent(r->gw->o.offers);
+    if (is_worth_waiting_for(r, n)) {
         *coming = true;
         return false;
     }
-    return config_of(&ch, node) == r->fc &&
-           !(n && n->is_awaited && is_offered(&(struct chooser){r, ch.offers, .is_latest = r->is_latest}, true));
+    if (r->fc->hooked_digest)
+        return !other_config(r, node, &is_barred) && !is_barred;
+    struct offer_lookup l = lookup_of(r, s, false);
+    if (offer_config_for(&l, node) != r->fc) {
+        *coming = *coming || (!offers_may_be_lent(s->store) && call_node_state(&r->gw->o.call, node).is_dialled);
+        return false;
+    }
+    l.query.is_latest = r->is_latest;
+    bool is_awaited = n && n->wait != WAIT_NONE;
+    return !is_awaited || !offer_is_among_nodes(&l, NODE_RANK_AVOIDED);
+}
+
+static bool is_offered_elsewhere(const struct request *r, uint32_t tried)
+{
+    const struct offer_service *s = service_of(r);
+    const struct offer_query q = request_query(r);
+    for (uint32_t i = s ? offer_find_all(s, &q) : 0; i-- > 0;) {
+        const struct offer_candidate *c = &s->candidates[i];
+        bool is_untried = tried == 0 || (!c->names_itself && c->definition->digest != r->fc->digest);
+        if (c->counts && !c->is_disabled && c->rank != NODE_RANK_AWAY && is_untried)
+            return true;
+    }
+    return false;
+}
+
+/* A hook would name the same nodes again, so that helps only if one of them has got another FunConfig. */
+static bool hooks_node_has_changed(const struct request *r)
+{
+    bool is_barred = false;
+    for (uint8_t i = 0; i < r->candidate_count; i++)
+        if (other_config(r, call_node_name(r, i), &is_barred))
+            return true;
+    return false;
 }
 
 bool choice_is_outdated(const struct request *r, uint32_t tried)
 {
     struct gateway *gw = r->gw;
-    struct chooser ch = {r, map_get(&gw->o.offers->services, r->fc->service), .is_latest = r->is_latest};
-    struct offer_query q = query_of(&ch);
-    bool has_other = false;
-    bool coming = false;
-    for (uint32_t i = ch.offers ? offer_find_all(ch.offers, &q) : 0; !has_other && i-- > 0;) {
-        const struct offer_candidate *c = &ch.offers->candidates[i];
-        bool is_untried = tried == 0 || (!c->names_itself && c->definition->digest != r->fc->digest);
-        has_other = c->counts && c->rank != NODE_RANK_AWAY && is_untried;
-    }
     uint32_t usable = 0;
-    for (uint8_t i = 0; has_other && i < r->candidate_count; i++) {
+    bool coming = false;
+    if (r->fc->hooked_digest ? !hooks_node_has_changed(r) : !is_offered_elsewhere(r, tried))
+        return false;
+    for (uint8_t i = 0; i < r->candidate_count; i++) {
         struct slice node = call_node_name(r, i);
-        usable += call_node_rank(&gw->o.call, node) != NODE_RANK_AWAY && breaker_allows(gw->breakers, node) &&
-                  choice_allows(r, node, &coming);
+        bool is_up = call_node_rank(&gw->o.call, node) != NODE_RANK_AWAY && breaker_allows(gw->breakers, node);
+        usable += is_up && choice_allows(r, node, &coming);
     }
-    return has_other && usable <= tried;
+    return usable <= tried;
 }

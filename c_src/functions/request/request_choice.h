@@ -7,14 +7,15 @@
 
 /* E-160..E-169, S-206: the stage that chooses the nodes. It may put the FunConfig of the first in place of r->fc. */
 enum step stage_nodes(struct request *r, struct asked *a, struct failure *f);
-/* The same if the before hook has named other nodes. */
+/* The same if the before hook has named other nodes. If the first has another FunConfig, the hook of that runs next. */
 enum step stage_hooks_nodes(struct request *r, struct asked *a, struct failure *f);
 
 /* Returns whether some candidate may have another FunConfig than the request by now. */
 static inline bool choice_is_in_doubt(const struct request *r)
 {
     const struct offer_store *offers = r->gw->o.offers;
-    return offers && (r->is_mixed || r->epoch != offers->epoch) && offers->per_node && r->fc->digest;
+    bool may_differ = offers && (r->is_mixed || r->epoch != offers->epoch) && offers_are_per_node(offers);
+    return may_differ && (r->fc->digest || r->fc->hooked_digest);
 }
 
 /* In such a doubt, returns whether the node may be called. Sets *coming if its offer is worth waiting for. */

@@ -283,9 +283,11 @@ static const char *take_fun_config(struct request *r, struct slice term)
         fun_config_unref(fc);
         return refused;
     }
-    /* The candidates hold while the nodes are the same. A hook that names others, or another function, decides alone. */
+    /* The candidates hold while the nodes are the same. A hook that names another function decides alone. */
     bool same_nodes = fun_config_same_field(fc, r->fc, "nodes");
-    fc->digest = same_nodes && config_db_compare(fc, r->fc) == 0 ? r->fc->digest : 0;
+    uint64_t digest = config_db_compare(fc, r->fc) == 0 ? r->fc->digest : 0;
+    fc->digest = same_nodes ? digest : 0;
+    fc->hooked_digest = same_nodes ? 0 : digest;
     if (!same_nodes || (r->nodes && !r->is_mixed)) {
         r->candidate_count = 0;
         node_list_unref(r->nodes);

@@ -82,7 +82,8 @@ struct request *request_take(struct gateway *gw, handle_t channel, struct reques
     r->payload = (struct span){0, 0};
     r->args_count = 0;
     r->is_mixed = false;
-    r->nodes_waits = 0;
+    r->asking = (struct request_asking){0};
+    r->readings = (struct span){0, 0};
     r->candidate_count = r->candidate_next = 0;
     r->call = HANDLE_NONE;
     r->link_until_us = 0;

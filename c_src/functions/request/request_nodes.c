@@ -1,7 +1,8 @@
 /*
  * request_nodes.c: functions whose nodes are not a list but a question, {M, F, A} (E-160). The library evaluates it on
- * the gateway for each request; here it is asked by rpc, on a code node that has it, then on the node that delivered the
- * config, then on the others of its service. The answer holds for nodes_cache_ms, or until none of its nodes is usable.
+ * the gateway for each request; here it is asked by rpc, on a code node that has it, then on the nodes that offer it, then
+ * on the others of its service. While releases differ, each is asked. The answer holds for nodes_cache_ms, or until none
+ * of its nodes is usable.
  * When nobody answers, the last answer goes on holding.
  * Requests that need the same answer at the same time ask once.
  * {erlang, nodes, []} and {'Elixir.Node', list, []} are what we are connected to, and `local` stands for the code nodes.
@@ -12,12 +13,13 @@
 
 #include <stdlib.h>
 
-#include "functions/offers/offer_store.h"
+#include "functions/offers/offer_query.h"
 #include "request_code.h"
 #include "request_link.h"
 
 enum { LISTS_MAX = 1024, LIST_NODES_MAX = 1024, ASK_AGAIN_US = 1000000, UNUSABLE_US = 100000 };
-enum { WAITS_MAX = 2 }; /* one for a question that is older than the request, and one for the next */
+enum { WAITS_MAX = 2 * NODES_SOURCES_MAX }; /* one for a question that is older than the request, and one for the next */
+#define ANY_RELEASE 0
 
 /* The answer to one question. Counted: requests that chose from it hold it. */
 struct node_list {
@@ -29,6 +31,7 @@ struct node_list {
     struct buf text;    /* key and names */
     struct slice *name; /* point into text */
     struct fun_config *fc; /* the owner of name, if the list is that FunConfig's own */
+    uint32_t checked_epoch;
     uint64_t service;      /* hash of the service's name */
 };
 
@@ -50,8 +53,9 @@ void node_lists_forget(struct gateway *gw)
     map_fini(&gw->node_lists);
 }
 
-/* What tells one question from another: the service that answers, the whole MFA, and whether a node offers it. */
-static void put_key(const struct fun_config *fc, struct buf *out)
+/* What tells one question from another: the service that answers, the whole MFA, whether a node offers it, and which
+ * release is asked. */
+static void put_key(const struct fun_config *fc, uint64_t release, struct buf *out)
 {
     const struct slice parts[] = {fc->service, fc->nodes_mfa.module, fc->nodes_mfa.function, fc->nodes_mfa.args};
     for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
@@ -59,13 +63,15 @@ static void put_key(const struct fun_config *fc, struct buf *out)
         buf_add_slice(out, parts[i]);
     }
     buf_putc(out, fc->digest != 0);
+    if (release != ANY_RELEASE)
+        buf_add(out, &release, sizeof(release));
 }
 
 /* The last answer, however old. */
-static struct node_list *last_list(struct gateway *gw, const struct fun_config *fc)
+static struct node_list *last_list(struct gateway *gw, const struct fun_config *fc, uint64_t release)
 {
     buf_reset(&gw->message);
-    put_key(fc, &gw->message);
+    put_key(fc, release, &gw->message);
     return map_get(&gw->node_lists, buf_slice(&gw->message));
 }
 
@@ -78,9 +84,9 @@ static bool any_usable(const struct gateway *gw, const struct slice *nodes, uint
     return false;
 }
 
-static struct node_list *find_list(struct gateway *gw, const struct fun_config *fc)
+static struct node_list *find_list(struct gateway *gw, const struct fun_config *fc, uint64_t release)
 {
-    struct node_list *l = last_list(gw, fc);
+    struct node_list *l = last_list(gw, fc, release);
     uint64_t now = gw->o.timers->now_us;
     if (!l || l->expires_us <= now)
         return NULL;
@@ -101,18 +107,9 @@ bool nodes_keep(struct request *r)
     return r->nodes != NULL;
 }
 
-bool nodes_set_one(struct request *r, struct slice node)
+uint32_t *nodes_checked_epoch(const struct request *r)
 {
-    struct slice *name = malloc(sizeof(*name) + node.len);
-    r->nodes = name ? malloc(sizeof(*r->nodes)) : NULL;
-    if (!r->nodes) {
-        free(name);
-        return false;
-    }
-    char *text = (char *)(name + 1);
-    *name = slice_keep(&text, node);
-    *r->nodes = (struct node_list){1, 1, .name = name};
-    return true;
+    return r->nodes ? &r->nodes->checked_epoch : &r->fc->checked_epoch;
 }
 
 /* -- reading an answer --------------------------------------------------------------------------- */
@@ -124,14 +121,14 @@ static bool read_name(struct term_reader *t, struct slice *name)
     return term_skip(t, &item) == BG_OK && !term_is_nil(item) && term_text(item, name);
 }
 
-static bool fill_list(struct node_list *l, struct slice value, const struct fun_config *fc)
+static bool fill_list(struct node_list *l, struct slice value, const struct fun_config *fc, uint64_t release)
 {
     struct term_reader t = term_reader(value);
     uint32_t n;
     if (term_read_list(&t, &n) != BG_OK || n > LIST_NODES_MAX)
         return false;
     l->name = calloc(n ? n : 1, sizeof(*l->name));
-    put_key(fc, &l->text);
+    put_key(fc, release, &l->text);
     size_t key_len = l->text.len;
     /* No name may move once it is pointed to. */
     if (!l->name || !buf_reserve(&l->text, value.len))
@@ -147,7 +144,7 @@ static bool fill_list(struct node_list *l, struct slice value, const struct fun_
 }
 
 /* Puts the answer into the cache. NULL when it is no list of nodes. */
-static struct node_list *keep_list(struct gateway *gw, const struct fun_config *fc, struct slice value)
+static struct node_list *keep_list(struct gateway *gw, const struct fun_config *fc, uint64_t release, struct slice value)
 {
     struct node_list *l = calloc(1, sizeof(*l));
     if (!l)
@@ -155,7 +152,7 @@ static struct node_list *keep_list(struct gateway *gw, const struct fun_config *
     l->refs = 1;
     l->service = hash_bytes(fc->service.ptr, fc->service.len);
     buf_init(&l->text, 0);
-    if (!fill_list(l, value, fc)) {
+    if (!fill_list(l, value, fc, release)) {
         node_list_unref(l);
         return NULL;
     }
@@ -180,17 +177,19 @@ struct nodes_question {
     struct fun_config *fc; /* of the request that was the first */
     struct buf key;
     handle_t call;
-    uint32_t asked;      /* nodes that have been asked */
+    uint64_t release;
+    struct buf asked;    /* hashes of the nodes that have been asked */
+    bool has_timed_out;  /* on one node */
     bool is_outdated;    /* a change of the service's offers since the question began */
     struct list waiting; /* requests, by waits */
 };
 
 static call_done_fn on_nodes_done;
 
-static struct nodes_question *find_question(struct gateway *gw, const struct fun_config *fc)
+static struct nodes_question *find_question(struct gateway *gw, const struct fun_config *fc, uint64_t release)
 {
     buf_reset(&gw->message);
-    put_key(fc, &gw->message);
+    put_key(fc, release, &gw->message);
     return map_get(&gw->node_questions, buf_slice(&gw->message));
 }
 
@@ -200,6 +199,7 @@ static void question_free(struct nodes_question *q)
         map_del(&q->gw->node_questions, buf_slice(&q->key));
     fun_config_unref(q->fc);
     buf_fini(&q->key);
+    buf_fini(&q->asked);
     free(q);
 }
 
@@ -226,18 +226,62 @@ void gateway_offers_changed(struct gateway *gw, struct slice service)
         timer_arm_in(gw->o.timers, &gw->link_timer, 0);
 }
 
-/* Node i of those that can answer for the function; empty: one that has been asked before. False: there are no more. */
-static bool node_to_ask(const struct nodes_question *q, uint32_t i, struct slice *node)
+static bool was_asked(const struct nodes_question *q, struct slice node)
+{
+    uint64_t hash = hash_bytes(node.ptr, node.len);
+    for (size_t at = 0; at + sizeof(hash) <= q->asked.len; at += sizeof(hash))
+        if (memcmp(q->asked.data + at, &hash, sizeof(hash)) == 0)
+            return true;
+    return false;
+}
+
+static bool has_same_function(const struct fun_config *a, const struct fun_config *b)
+{
+    return a->nodes_kind == b->nodes_kind && slice_eq(a->nodes_mfa.module, b->nodes_mfa.module) &&
+           slice_eq(a->nodes_mfa.function, b->nodes_mfa.function);
+}
+
+/* A node that has just started may not have joined the others yet, so the oldest is asked first. */
+static struct slice next_offering(const struct nodes_question *q)
+{
+    const struct offer_store *offers = q->gw->o.offers;
+    const struct offer_service *s = offers && q->fc->digest ? map_get(&offers->services, q->fc->service) : NULL;
+    const struct offer_query query = {q->fc->request_type, q->fc->version, false};
+    struct offer_candidate best = {.node = SLICE_NONE};
+    struct offer_candidate c;
+    if (!s || !offers_are_per_node(offers))
+        return SLICE_NONE;
+    list_each (n, struct offer_node, link, &s->nodes) {
+        if (offer_find_counting(s, n, &query, &c) != OFFER_HAS_IT || was_asked(q, n->name))
+            continue;
+        bool is_of_release = q->release != ANY_RELEASE ? c.release == q->release : c.definition->digest == q->fc->digest;
+        if (is_of_release && has_same_function(c.definition->fc, q->fc) && (!best.node.ptr || offer_is_senior(&c, &best)))
+            best = c;
+    }
+    return best.node;
+}
+
+static bool is_next(const struct nodes_question *q, struct slice node)
+{
+    return node.len > 0 && !was_asked(q, node);
+}
+
+/* Returns the next of those that can answer for the function, or an empty slice. */
+static struct slice node_to_ask(const struct nodes_question *q)
 {
     const struct gateway_options *o = &q->gw->o;
-    *node = i == 0 ? code_node_for(q->gw, &q->fc->nodes_mfa, 0) : q->fc->origin;
-    if (i < 2)
-        return true;
-    if (!o->service_node || !o->service_node(o->service_ctx, q->fc->service, i - 2, node))
-        return false;
-    if (slice_eq(*node, q->fc->origin))
-        *node = SLICE_NONE;
-    return true;
+    struct slice node = code_node_for(q->gw, &q->fc->nodes_mfa, 0);
+    if (is_next(q, node))
+        return node;
+    node = next_offering(q);
+    if (node.len > 0 || q->release != ANY_RELEASE)
+        return node;
+    if (is_next(q, q->fc->origin))
+        return q->fc->origin;
+    for (uint32_t i = 0; o->service_node && o->service_node(o->service_ctx, q->fc->service, i, &node); i++)
+        if (is_next(q, node))
+            return node;
+    return SLICE_NONE;
 }
 
 static handle_t ask_node(struct nodes_question *q, struct slice node, bool *coming)
@@ -258,27 +302,27 @@ static handle_t ask_node(struct nodes_question *q, struct slice node, bool *comi
 /* The next that takes the question. False when there is none left; *coming: one is being connected. */
 static bool ask_next(struct nodes_question *q, bool *coming)
 {
-    struct slice node;
     q->call = HANDLE_NONE;
-    while (q->call == HANDLE_NONE && node_to_ask(q, q->asked, &node)) {
-        q->asked++;
-        if (node.len > 0)
-            q->call = ask_node(q, node, coming);
+    for (struct slice node; q->call == HANDLE_NONE && buf_ok(&q->asked) && (node = node_to_ask(q)).len > 0;) {
+        uint64_t hash = hash_bytes(node.ptr, node.len);
+        buf_add(&q->asked, &hash, sizeof(hash));
+        q->call = ask_node(q, node, coming);
     }
     return q->call != HANDLE_NONE;
 }
 
 /* NULL when it cannot be asked now. */
-static struct nodes_question *question_new(struct gateway *gw, struct fun_config *fc, bool *coming)
+static struct nodes_question *question_new(struct gateway *gw, struct fun_config *fc, uint64_t release, bool *coming)
 {
     struct nodes_question *q = calloc(1, sizeof(*q));
     if (!q)
         return NULL;
     q->gw = gw;
     q->fc = fun_config_ref(fc);
+    q->release = release;
     list_init(&q->waiting);
     buf_init(&q->key, 0);
-    put_key(fc, &q->key);
+    put_key(fc, release, &q->key);
     if (buf_ok(&q->key) && map_put(&gw->node_questions, buf_slice(&q->key), q) == BG_OK && ask_next(q, coming))
         return q;
     question_free(q);
@@ -292,73 +336,104 @@ static void use_list(struct request *r, struct node_list *l)
 }
 
 /* Better an old answer than none. It holds for a moment, so that not every request asks in vain. */
-static bool use_last_list(struct request *r)
+static struct node_list *renew_last_list(struct gateway *gw, const struct fun_config *fc, uint64_t release)
 {
-    struct node_list *l = last_list(r->gw, r->fc);
+    struct node_list *l = last_list(gw, fc, release);
     if (!l)
-        return false;
-    if (l->expires_us <= r->gw->o.timers->now_us)
-        l->expires_us = r->gw->o.timers->now_us + ASK_AGAIN_US;
-    l->unusable_until_us = r->gw->o.timers->now_us + UNUSABLE_US;
-    use_list(r, l);
-    return true;
+        return NULL;
+    if (l->expires_us <= gw->o.timers->now_us)
+        l->expires_us = gw->o.timers->now_us + ASK_AGAIN_US;
+    l->unusable_until_us = gw->o.timers->now_us + UNUSABLE_US;
+    return l;
 }
 
-static void go_on(struct request *r, struct node_list *l, enum call_outcome outcome, struct slice value)
+/* A request with several releases looks at all their answers again. */
+static void go_on(struct request *r, struct node_list *l, const struct failure *f)
 {
-    if (l)
+    if (l && !r->asking.is_joined)
         use_list(r, l);
-    else
-        r->nodes_waits = WAITS_MAX;
-    const struct failure f = {.ending = outcome == CALL_RETURN ? ENDING_OPAQUE : ENDING_REFUSED,
-                              .what = "the function that names the nodes gave no list of nodes",
-                              .reason = value};
-    r->go_on(r, l || use_last_list(r) ? NULL : &f);
+    r->go_on(r, l || r->asking.is_joined ? NULL : f);
 }
 
-/* A node that is slow is not made up for by another one: the clients have waited long enough. */
+/* Those who have waited for a timeout do not wait for another node, but that is asked for those who come next. */
 static void on_nodes_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct nodes_question *q = owner;
     struct list *it, all;
     bool coming = false;
     (void)tag;
-    struct node_list *l = outcome == CALL_RETURN ? keep_list(q->gw, q->fc, value) : NULL;
-    if (!l && outcome != CALL_TIMEOUT && ask_next(q, &coming))
+    struct node_list *l = outcome == CALL_RETURN ? keep_list(q->gw, q->fc, q->release, value) : NULL;
+    bool goes_on = !l && ask_next(q, &coming);
+    if (goes_on && outcome != CALL_TIMEOUT)
         return;
+    const struct failure f = {.ending = outcome == CALL_RETURN ? ENDING_OPAQUE : ENDING_REFUSED,
+                              .what = "the function that names the nodes gave no list of nodes",
+                              .reason = value};
+    bool has_failed = !l;
     if (l && q->is_outdated)
         l->expires_us = 0;
+    if (has_failed)
+        l = renew_last_list(q->gw, q->fc, q->release);
     if (l)
         l->refs++; /* those who go on may make the cache forget it */
     list_init(&all);
     list_append_all(&all, &q->waiting);
-    question_free(q);
-    while ((it = list_pop(&all)))
-        go_on(container_of(it, struct request, waits), l, outcome, value);
+    q->has_timed_out = q->has_timed_out || goes_on;
+    if (!goes_on)
+        question_free(q);
+    while ((it = list_pop(&all))) {
+        struct request *r = container_of(it, struct request, waits);
+        if (has_failed)
+            r->asking.age = NODES_ASKED_SINCE;
+        go_on(r, l, &f);
+    }
     node_list_unref(l);
+}
+
+/* Returns the question for the request to wait for, which is asked if none is under way, or NULL. Others use the old
+ * answer meanwhile. */
+static struct nodes_question *ask(struct gateway *gw, struct fun_config *fc, uint64_t release, bool *is_earlier, bool *coming)
+{
+    struct nodes_question *q = find_question(gw, fc, release);
+    *is_earlier = *is_earlier || q;
+    if (!q)
+        q = question_new(gw, fc, release, coming);
+    struct node_list *old = q ? last_list(gw, fc, release) : renew_last_list(gw, fc, release);
+    if (old && old->expires_us <= gw->o.timers->now_us)
+        old->expires_us = gw->o.timers->now_us + ASK_AGAIN_US;
+    return q;
+}
+
+/* A question that is under way at the request's second try was asked after its first. */
+static void note_asked(struct request *r, bool is_earlier)
+{
+    r->asking.age = is_earlier && r->asking.age == NODES_CACHED ? NODES_ASKED_EARLIER : NODES_ASKED_SINCE;
+}
+
+static enum step wait_for_link(struct request *r, bool coming, struct failure *f)
+{
+    static const struct failure nobody = {.ending = ENDING_REFUSED,
+                                          .what = "no node of the service can be asked for the nodes"};
+    return coming && link_wait(r) ? STEP_AGAIN : step_failed(f, nobody);
 }
 
 /* STEP_NEXT: an old answer has to do. */
 static enum step ask_nodes(struct request *r, struct failure *f)
 {
-    static const struct failure nobody = {.ending = ENDING_REFUSED,
-                                          .what = "no node of the service can be asked for the nodes"};
-    struct gateway *gw = r->gw;
     bool coming = false;
-    struct nodes_question *q = find_question(gw, r->fc);
-    r->nodes_waits = q && r->nodes_waits == 0 ? 1 : WAITS_MAX;
-    if (!q)
-        q = question_new(gw, r->fc, &coming);
+    bool is_earlier = false;
+    struct nodes_question *q = ask(r->gw, r->fc, ANY_RELEASE, &is_earlier, &coming);
+    note_asked(r, is_earlier);
+    r->asking.is_joined = false;
     if (q) {
-        struct node_list *old = last_list(gw, r->fc);
-        if (old && old->expires_us <= gw->o.timers->now_us) /* One request waits, and the others use the old answer. */
-            old->expires_us = gw->o.timers->now_us + ASK_AGAIN_US;
         list_append(&q->waiting, &r->waits);
         return STEP_AGAIN;
     }
-    if (use_last_list(r))
-        return STEP_NEXT;
-    return coming && link_wait(r) ? STEP_AGAIN : step_failed(f, nobody);
+    struct node_list *old = last_list(r->gw, r->fc, ANY_RELEASE);
+    if (!old)
+        return wait_for_link(r, coming, f);
+    use_list(r, old);
+    return STEP_NEXT;
 }
 
 static bool is_own_list(const struct fun_config *fc)
@@ -366,20 +441,30 @@ static bool is_own_list(const struct fun_config *fc)
     return fc->nodes_kind == NODES_LOCAL || fun_config_names_connected(fc);
 }
 
+static bool is_one_of_code_nodes(const void *gateway, struct slice node)
+{
+    return is_code_node(gateway, node);
+}
+
+bool nodes_are_own(const struct gateway *gw, const struct offer_service *s)
+{
+    return offer_has_own_nodes(s, is_one_of_code_nodes, gw);
+}
+
 /* S-206: returns the service if {Node, :list, []} means only its own nodes, or NULL. */
 static const struct offer_service *service_of_list(const struct gateway *gw, const struct fun_config *fc)
 {
-    const struct offer_store *offers = gw->o.offers;
-    const struct offer_service *s = offers && offers->per_node && fc->digest ? map_get(&offers->services, fc->service) : NULL;
-    if (!s || s->is_imported)
-        return NULL;
-    list_each (n, struct offer_node, link, &s->nodes) {
-        const struct offer *pushed = &n->offers[CONFIG_PUSH];
-        bool has_pushed = pushed->counts && !pushed->is_for_any_start && n->state.is_connected;
-        if ((n->offers[CONFIG_PULL].counts || has_pushed) && !is_code_node(gw, n->name))
-            return s;
-    }
-    return NULL;
+    const struct offer_service *s = gw->o.offers && fc->digest ? map_get(&gw->o.offers->services, fc->service) : NULL;
+    return s && nodes_are_own(gw, s) ? s : NULL;
+}
+
+/* An Elixir gateway that is pulled is no node of the service. */
+static bool offers_service(const struct offer_service *s, struct slice node)
+{
+    const struct offer_node *n = offer_node_find(s, node);
+    if (n && s->pull_kind == PULL_KIND_OLD_GATEWAY)
+        return offer_counts(offer_current(n, CONFIG_PUSH));
+    return n && offer_node_counts(n);
 }
 
 static int compare_names(const void *a, const void *b)
@@ -398,9 +483,7 @@ static struct node_list *own_list(struct gateway *gw, const struct fun_config *f
     uint32_t n = fc->nodes_kind == NODES_LOCAL ? 0 : gw->o.call.nodes(gw->o.call.ctx, &names);
     struct term_list_mark mark = term_list_open(&list);
     for (struct term_reader t = term_reader(buf_slice(&names)); n > 0 && buf_ok(&names) && read_name(&t, &name); n--) {
-        const struct offer_node *own = service ? map_get(&service->node_by_name, name) : NULL;
-        if (is_code_node(gw, name) ||
-            (service && !(own && (own->offers[CONFIG_PULL].counts || own->offers[CONFIG_PUSH].counts))))
+        if (is_code_node(gw, name) || (service && !offers_service(service, name)))
             continue;
         term_put_binary(&list, name);
         mark.count++;
@@ -408,7 +491,7 @@ static struct node_list *own_list(struct gateway *gw, const struct fun_config *f
     for (; code && fc->nodes_kind == NODES_LOCAL && mark.count < code->count; mark.count++)
         term_put_binary(&list, code->nodes[mark.count]);
     term_list_close(&list, &mark);
-    struct node_list *l = buf_ok(&names) && buf_ok(&list) ? keep_list(gw, fc, buf_slice(&list)) : NULL;
+    struct node_list *l = buf_ok(&names) && buf_ok(&list) ? keep_list(gw, fc, ANY_RELEASE, buf_slice(&list)) : NULL;
     /* Each process has its own order of links, but a hash must find the same node in all. */
     if (l && l->count > 1 && fc->nodes_kind != NODES_LOCAL)
         qsort(l->name, l->count, sizeof(l->name[0]), compare_names);
@@ -424,7 +507,7 @@ enum step nodes_resolve(struct request *r, struct failure *f)
     struct gateway *gw = r->gw;
     if (r->nodes)
         return STEP_NEXT;
-    struct node_list *l = find_list(gw, r->fc);
+    struct node_list *l = find_list(gw, r->fc, ANY_RELEASE);
     bool is_local = r->fc->nodes_kind == NODES_LOCAL;
     if ((!l || l->count == 0) && is_own_list(r->fc))
         l = own_list(gw, r->fc);
@@ -434,14 +517,190 @@ enum step nodes_resolve(struct request *r, struct failure *f)
     return STEP_NEXT;
 }
 
-enum step nodes_refresh(struct request *r, struct failure *f)
+/* -- several releases -------------------------------------------------------------------------------- */
+
+/* With one release, the answer is the same as while all nodes agree. */
+static uint64_t release_to_ask(const struct nodes_source *source, uint32_t count)
 {
-    if (r->nodes_waits == WAITS_MAX || is_own_list(r->fc))
-        return STEP_NEXT;
+    return count > 1 && !is_own_list(source->fc) ? source->release : ANY_RELEASE;
+}
+
+/* A release whose nodes are all silent or away is asked only for want of another. */
+static bool is_to_ask(const struct nodes_source *sources, uint32_t count, uint32_t i, bool has_lists)
+{
+    bool has_sound_release = has_lists;
+    for (uint32_t k = 0; k < count; k++)
+        has_sound_release = has_sound_release || sources[k].has_sound_node;
+    return !is_own_list(sources[i].fc) && (sources[i].has_sound_node || !has_sound_release);
+}
+
+bool nodes_call_function(const struct nodes_source *sources, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (!is_own_list(sources[i].fc))
+            return true;
+    return false;
+}
+
+bool nodes_may_be_outdated(const struct request *r)
+{
+    return r->asking.age != NODES_ASKED_SINCE;
+}
+
+static void wait_for(struct request *r, struct nodes_question *q, bool is_joined)
+{
     node_list_unref(r->nodes);
     r->nodes = NULL;
-    return ask_nodes(r, f);
+    r->asking.is_joined = is_joined;
+    r->asking.waits++;
+    list_append(&q->waiting, &r->waits);
 }
+
+/* Asks all releases at once, or those whose answer has expired. Returns whether the request waits for one. */
+static bool ask_releases(struct request *r, const struct nodes_source *sources, uint32_t count, bool has_lists, bool asks_all,
+                         bool *coming)
+{
+    struct nodes_question *first = NULL;
+    bool is_earlier = false;
+    for (uint32_t i = 0; i < count; i++) {
+        uint64_t release = release_to_ask(&sources[i], count);
+        if (!is_to_ask(sources, count, i, has_lists))
+            continue;
+        bool is_cached = !asks_all && find_list(r->gw, sources[i].fc, release);
+        struct nodes_question *q = is_cached ? NULL : ask(r->gw, sources[i].fc, release, &is_earlier, coming);
+        is_earlier = is_earlier || is_cached;
+        first = first ? first : q;
+    }
+    if (first || asks_all)
+        note_asked(r, is_earlier);
+    if (first)
+        wait_for(r, first, count > 1 || has_lists);
+    return first != NULL;
+}
+
+/* After one answer, the request waits for the others that are under way. */
+static bool awaits_release(struct request *r, const struct nodes_source *sources, uint32_t count, bool has_lists)
+{
+    for (uint32_t i = 0; count > 1 && i < count && r->asking.waits < WAITS_MAX; i++) {
+        struct nodes_question *q = find_question(r->gw, sources[i].fc, release_to_ask(&sources[i], count));
+        if (q && !q->has_timed_out && is_to_ask(sources, count, i, has_lists)) {
+            wait_for(r, q, true);
+            return true;
+        }
+    }
+    return false;
+}
+
+static struct node_list *answer_of(struct gateway *gw, const struct nodes_source *source, uint32_t count)
+{
+    if (!is_own_list(source->fc))
+        return last_list(gw, source->fc, release_to_ask(source, count));
+    struct node_list *l = find_list(gw, source->fc, ANY_RELEASE);
+    return l && l->count > 0 ? l : own_list(gw, source->fc);
+}
+
+static bool has_answer(struct gateway *gw, const struct nodes_source *sources, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (answer_of(gw, &sources[i], count) || last_list(gw, sources[i].fc, ANY_RELEASE))
+            return true;
+    return false;
+}
+
+enum step nodes_ask(struct request *r, const struct nodes_source *sources, uint32_t count, bool has_lists,
+                    struct failure *f)
+{
+    bool coming = false;
+    bool has_waited = r->asking.waits > 0 || r->asking.age != NODES_CACHED;
+    if (has_waited && awaits_release(r, sources, count, has_lists))
+        return STEP_AGAIN;
+    if (has_waited && (has_lists || has_answer(r->gw, sources, count)))
+        return STEP_NEXT;
+    if (r->asking.waits == 0 && ask_releases(r, sources, count, has_lists, false, &coming))
+        return STEP_AGAIN;
+    return has_lists || has_answer(r->gw, sources, count) ? STEP_NEXT : wait_for_link(r, coming, f);
+}
+
+bool nodes_ask_anew(struct request *r, const struct nodes_source *sources, uint32_t count, bool has_lists)
+{
+    bool coming = false;
+    return ask_releases(r, sources, count, has_lists, true, &coming);
+}
+
+void nodes_join_add(struct nodes_join *join, struct slice node)
+{
+    if (map_get(&join->seen, node) || join->seen.count == LIST_NODES_MAX)
+        return;
+    buf_add(&join->names, &node, sizeof(node));
+    if (map_put(&join->seen, node, join) != BG_OK)
+        join->names.failed = true;
+}
+
+void nodes_join_term(struct nodes_join *join, struct slice list)
+{
+    struct term_reader t = term_reader(list);
+    struct slice name;
+    uint32_t n = 0;
+    for (n = term_read_list(&t, &n) == BG_OK ? n : 0; n > 0; n--)
+        if (read_name(&t, &name))
+            nodes_join_add(join, name);
+}
+
+/* The answer is held, since making a list of our own may make the cache forget it. */
+static void join_answer(struct nodes_join *join, struct node_list *l)
+{
+    if (!l)
+        return;
+    l->refs++;
+    join->answers[join->answers_count++] = l;
+    for (uint32_t i = 0; i < l->count; i++)
+        nodes_join_add(join, l->name[i]);
+}
+
+/* What was asked while the nodes agreed stands in if no release has answered. */
+void nodes_join_answers(struct nodes_join *join, const struct request *r, const struct nodes_source *sources, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        join_answer(join, answer_of(r->gw, &sources[i], count));
+    for (uint32_t i = 0; i < count && join->answers_count == 0; i++)
+        join_answer(join, last_list(r->gw, sources[i].fc, ANY_RELEASE));
+}
+
+static struct node_list *copy_names(const struct slice *names, uint32_t count)
+{
+    size_t bytes = count * sizeof(*names);
+    for (uint32_t i = 0; i < count; i++)
+        bytes += names[i].len;
+    struct node_list *l = malloc(sizeof(*l));
+    struct slice *copy = l ? malloc(bytes + 1) : NULL;
+    if (!copy) {
+        free(l);
+        return NULL;
+    }
+    char *text = (char *)(copy + count);
+    for (uint32_t i = 0; i < count; i++)
+        copy[i] = slice_keep(&text, names[i]);
+    *l = (struct node_list){1, count, .name = copy};
+    return l;
+}
+
+enum step nodes_join_end(struct nodes_join *join, struct request *r, struct failure *f)
+{
+    static const struct failure no_memory = {.ending = ENDING_REFUSED, .what = "no memory for the nodes of a request"};
+    uint32_t count = (uint32_t)(join->names.len / sizeof(struct slice));
+    struct node_list *l = buf_ok(&join->names) ? copy_names((const void *)join->names.data, count) : NULL;
+    map_fini(&join->seen);
+    buf_fini(&join->names);
+    while (join->answers_count > 0)
+        node_list_unref(join->answers[--join->answers_count]);
+    if (!l)
+        return step_failed(f, no_memory);
+    node_list_unref(r->nodes);
+    r->nodes = l;
+    return STEP_NEXT;
+}
+
+/* -- a request's nodes ------------------------------------------------------------------------------- */
 
 const struct slice *request_nodes(const struct request *r, uint32_t *count)
 {
@@ -455,11 +714,11 @@ const struct slice *gateway_known_nodes(struct gateway *gw, const struct fun_con
     *count = fc->nodes_count;
     if (fc->nodes_kind == NODES_LIST || (fc->is_native && fc->nodes_kind == NODES_LOCAL))
         return fc->nodes;
-    l = find_list(gw, fc);
+    l = find_list(gw, fc, ANY_RELEASE);
     if (!l && is_own_list(fc))
         l = own_list(gw, fc);
     if (!l)
-        l = last_list(gw, fc);
+        l = last_list(gw, fc, ANY_RELEASE);
     *count = l ? l->count : 0;
     return l ? l->name : NULL;
 }

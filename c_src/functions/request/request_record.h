@@ -175,7 +175,18 @@ struct request_progress {
     enum request_state state;
     enum stage stage;     /* the next to run */
     uint8_t restarts;     /* times that it has begun again with another FunConfig */
+    uint8_t hook_repeats; /* times that its before hook has run again for that reason */
     bool is_acknowledged; /* whether an async, stream or none request has had its reply */
+};
+
+/* How new the answers of nodes functions are that a request has, or waits for (E-160). */
+enum __attribute__((packed)) nodes_age { NODES_CACHED, NODES_ASKED_EARLIER, NODES_ASKED_SINCE };
+
+/* request_nodes.c */
+struct request_asking {
+    enum nodes_age age;
+    uint8_t waits;  /* times that it has waited for the answer of one of several releases */
+    bool is_joined; /* whether its nodes come from several lists or answers */
 };
 
 /* request_share.c */
@@ -285,7 +296,8 @@ struct request {
     struct span ref;
     struct span request_id;
     struct span request_type;
-    struct span payload; /* the client's, behind all other texts of its arrival; len 0: not kept */
+    struct span readings; /* see channel_rules */
+    struct span payload;  /* the client's, behind all other texts of its arrival; len 0: not kept */
     struct fun_config *fc;
     struct buf args; /* the call's argument terms, kept for the next node */
     uint16_t args_count;
@@ -294,8 +306,8 @@ struct request {
     bool is_latest;      /* whether the client has named no version */
 
     /* Where it goes. */
-    bool is_mixed;       /* whether its nodes were chosen among different offers */
-    uint8_t nodes_waits; /* waits for a nodes function (E-160) */
+    bool is_mixed; /* whether its nodes were chosen among different offers */
+    struct request_asking asking;
     uint8_t candidate_count;
     uint8_t candidate_next;
     uint16_t candidate[CANDIDATES_MAX]; /* indices into request_nodes(), in the order to try */

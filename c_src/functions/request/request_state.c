@@ -45,6 +45,15 @@ bool request_may_restart(const struct request *r)
     return has_payload && r->progress.restarts < RESTARTS_MAX;
 }
 
+bool request_repeat_hook(struct request *r)
+{
+    if (r->progress.hook_repeats == RESTARTS_MAX)
+        return false;
+    r->progress.hook_repeats++;
+    r->progress.stage = STAGE_BEFORE_HOOK;
+    return true;
+}
+
 void request_restart(struct request *r)
 {
     request_enter(r, REQUEST_CHECKING);

@@ -37,6 +37,9 @@ static inline void request_acknowledge(struct request *r)
 void request_suspend(struct request *r, enum step step);
 /* Returns whether request_restart() is possible: the payload is kept, and it has not begun again too often. */
 bool request_may_restart(const struct request *r);
+/* Makes the before hook the next stage again, since it has named a node of another release (S-206). Returns false if
+ * that has happened too often. */
+bool request_repeat_hook(struct request *r) MUST_CHECK;
 /* Takes a request that is being called back to its first stage, since its nodes have another FunConfig now (S-206).
  * It keeps its acknowledgement, its place and its retries. The caller then calls request.go_on. */
 void request_restart(struct request *r);

@@ -19,11 +19,12 @@
 #include "codec/phash2.h"
 #include "codec/transcode.h"
 
-/* Who sticks: hashes of the service, the function and the value (want of E-167: not the value alone). 64 keyed bits
- * each: if two ever met, two clients would share a node. So an entry's size does not depend on what clients send. */
+/* Who sticks: hashes of the service, of the key's name with the nodes, and of the value (want of E-167: not the value
+ * alone). 64 keyed bits each: if two ever met, two clients would share a node. So an entry's size does not depend on what
+ * clients send. */
 struct sticky_key {
     uint64_t service;
-    uint64_t request_type;
+    uint64_t scope;
     uint64_t value;
     uint64_t kind; /* enum json_kind: 5 and "5" are two */
 };
@@ -31,7 +32,8 @@ struct sticky_key {
 struct sticky {
     struct list by_use;
     struct sticky_key key;
-    uint64_t node; /* hash of its name */
+    uint64_t request_type; /* hash of the function that has made it */
+    uint64_t node;         /* hash of its name */
     uint32_t at;   /* where it stood in the list last */
     uint64_t used_us;
     uint64_t asker;
@@ -136,7 +138,7 @@ bool node_selector_next_sticky(const struct node_selector *s, size_t *pos, struc
     const struct sticky *e = map_next(&s->sticky, pos, NULL);
     if (!e)
         return false;
-    *v = (struct node_sticky_view){e->key.service, e->key.request_type, e->key.value, e->node, e->used_us};
+    *v = (struct node_sticky_view){e->key.service, e->request_type, e->key.value, e->node, e->used_us};
     return true;
 }
 
@@ -244,6 +246,21 @@ static struct slice request_field(const struct node_choice *c, struct slice name
     return SLICE_NONE;
 }
 
+static uint64_t hash_of(struct slice text)
+{
+    return hash_bytes(text.ptr, text.len);
+}
+
+/* Functions with the same key and nodes function share their choices. Lists are left out, since they grow with their
+ * service. */
+static uint64_t scope_of(const struct fun_config *fc)
+{
+    const struct mfa *nodes = &fc->nodes_mfa;
+    if (fc->nodes_kind != NODES_MFA)
+        return hash_of(fc->choose_key) + fc->nodes_kind;
+    return hash_of(fc->choose_key) + 3 * hash_of(nodes->module) + 5 * hash_of(nodes->function) + 7 * hash_of(nodes->args);
+}
+
 /* False when the request has no value to stick to. *value: its hash for pick_for(). */
 static bool sticky_key(struct chooser *ch, struct sticky_key *key, uint32_t *value)
 {
@@ -260,7 +277,7 @@ static bool sticky_key(struct chooser *ch, struct sticky_key *key, uint32_t *val
         text = key->kind == JSON_STRING ? json_string_in(raw, &ch->s->scratch) : raw;
     }
     key->service = hash_bytes(ch->fc->service.ptr, ch->fc->service.len);
-    key->request_type = hash_bytes(ch->fc->request_type.ptr, ch->fc->request_type.len);
+    key->scope = scope_of(ch->fc);
     key->value = hash_bytes(text.ptr, text.len);
     *value = phash2_binary(text);
     return true;
@@ -360,6 +377,7 @@ static void sticky_store(struct chooser *ch, const struct sticky_key *key, uint3
         return;
     }
     e->key = *key;
+    e->request_type = hash_of(ch->fc->request_type);
     e->asker = ch->c->asker;
     e->node = hash_bytes(ch->nodes[node].ptr, ch->nodes[node].len);
     list_init(&e->by_use);
@@ -371,6 +389,22 @@ static void sticky_store(struct chooser *ch, const struct sticky_key *key, uint3
     free(e);
 }
 
+/* *at: the listed node that the entry names, or n. */
+static struct sticky *sticky_find(const struct chooser *ch, const struct sticky_key *key, uint32_t *at)
+{
+    struct sticky *e = map_get(&ch->s->sticky, slice_make(key, sizeof(*key)));
+    *at = e && !too_old(e, ch->c->now_us) ? sticky_index(ch, e) : ch->n;
+    return e;
+}
+
+/* An entry whose node is not in this list may still be right for the function that has made it. Then the functions with
+ * this very list share another. */
+static bool is_of_other_list(const struct chooser *ch, const struct sticky *e)
+{
+    return e && !too_old(e, ch->c->now_us) && ch->fc->nodes_kind == NODES_LIST &&
+           e->request_type != hash_of(ch->fc->request_type);
+}
+
 static void order_sticky(struct chooser *ch)
 {
     struct sticky_key key;
@@ -379,8 +413,13 @@ static void order_sticky(struct chooser *ch)
         order_random(ch);
         return;
     }
-    struct sticky *e = map_get(&ch->s->sticky, slice_make(&key, sizeof(key)));
-    uint32_t at = e && !too_old(e, ch->c->now_us) ? sticky_index(ch, e) : ch->n;
+    uint32_t at;
+    struct sticky *e = sticky_find(ch, &key, &at);
+    if (at == ch->n && is_of_other_list(ch, e)) {
+        for (uint32_t i = 0; i < ch->n; i++)
+            key.scope += hash_of(ch->nodes[i]);
+        e = sticky_find(ch, &key, &at);
+    }
     if (at < ch->n) {
         sticky_use(ch, e, at);
     } else {

@@ -50,10 +50,10 @@ static struct node_pull *find_pull(const struct pulled_service *s, struct slice 
     return NULL;
 }
 
-struct offer *pull_offer(const struct node_pull *p)
+const struct offer *pull_offer(const struct node_pull *p)
 {
-    struct offer_node *n = map_get(&p->s->offers->node_by_name, p->node);
-    return n && n->offers[CONFIG_PULL].counts ? &n->offers[CONFIG_PULL] : NULL;
+    const struct offer_node *n = offer_node_find(p->s->offers, p->node);
+    return n && offer_counts(offer_current(n, CONFIG_PULL)) ? offer_current(n, CONFIG_PULL) : NULL;
 }
 
 static enum pull_listing listing(void *service, struct slice node, uint32_t *position)
@@ -63,10 +63,13 @@ static enum pull_listing listing(void *service, struct slice node, uint32_t *pos
         return PULL_UNLISTED;
     if (s->config.start != PULL_PUSHED)
         *position = node_set_find(s->order, node);
-    const struct offer_node *n = map_get(&s->offers->node_by_name, node);
-    const struct node_pull *p = n && n->offers[CONFIG_PULL].until_us == UINT64_MAX ? NULL : find_pull(s, node);
-    bool is_pending = p ? p->retries < YOUNG_TRIES : function_nodes_is_asking(&s->supporters, node);
-    return is_pending ? PULL_PENDING : PULL_LISTED;
+    const struct offer_node *n = offer_node_find(s->offers, node);
+    const struct node_pull *p = n && offer_current(n, CONFIG_PULL)->until_us == UINT64_MAX ? NULL : find_pull(s, node);
+    if (!p)
+        return function_nodes_is_asking(&s->supporters, node) ? PULL_PENDING : PULL_LISTED;
+    if (p->retries >= YOUNG_TRIES)
+        return PULL_FAILING;
+    return p->retries > 0 ? PULL_RETRYING : PULL_PENDING;
 }
 
 /* Lists can be large and pulls are rare, so nothing is kept between them. After this no callback comes. */
@@ -336,8 +339,8 @@ void pull_end(struct node_pull *p, enum pull_result result)
     list_each (other, struct node_pull, link, &s->pulls)
         other->is_wanted |= p->is_sample && (p->has_changed || !p->has_answered) && other->asked_us < p->asked_us &&
                             state_of(other).is_connected;
-    list_each (other, struct node_pull, link, &s->pulls)
-        pull_store_follow(other);
+    if (offers_may_be_lent(s->o->store))
+        pull_lend_answers(s);
     p->is_sample = false;
     run(s);
 }
@@ -346,8 +349,8 @@ void pull_end(struct node_pull *p, enum pull_result result)
 static bool is_due(const struct node_pull *p)
 {
     const struct offer *offer = pull_offer(p);
-    const struct offer_node *n = map_get(&p->s->offers->node_by_name, p->node);
-    if (!offer || !p->has_answered || n->push_is_later)
+    const struct offer_node *n = offer_node_find(p->s->offers, p->node);
+    if (!offer || !p->has_answered || n->latest == CONFIG_PUSH)
         return true;
     list_each (other, struct node_pull, link, &p->s->pulls) {
         const struct offer *its = other->is_sample ? pull_offer(other) : NULL;
@@ -399,7 +402,7 @@ void pulled_service_pull(struct pulled_service *s, bool force)
 static void on_node(void *owner, struct slice node)
 {
     struct pulled_service *s = owner;
-    if (s->offers->puller != s)
+    if (s->offers->puller != s || s->is_changing_nodes)
         return; /* The service is being added, and has nodes that are up already. */
     match_pulls(s);
     struct node_pull *p = find_pull(s, node);
@@ -415,16 +418,21 @@ static void on_node(void *owner, struct slice node)
 
 void pulled_service_start(struct pulled_service *s, uint64_t ms)
 {
-    s->offers->listing = listing;
-    s->offers->puller = s;
-    s->offers->is_imported = pull_reads_config_db(&s->config);
+    s->is_changing_nodes = false;
+    offer_service_set_puller(s->offers, listing, s);
+    if (s->config.start == PULL_PUSHED)
+        offer_service_set_pull_kind(s->offers, PULL_KIND_AFTER_PUSH);
+    else
+        offer_service_set_pull_kind(s->offers, pull_reads_config_db(&s->config) ? PULL_KIND_OLD_GATEWAY : PULL_KIND_SEPARATE);
     if (!timer_armed(&s->timer))
         arm(s, &s->timer, ms);
     match_pulls(s);
     list_each (p, struct node_pull, link, &s->pulls) {
-        const struct offer_node *n =
-            s->config.start == PULL_PUSHED && state_of(p).is_connected ? offer_service_node(s->offers, p->node) : NULL;
-        p->is_wanted |= n && !p->asked_us && !(n->push_is_later && n->offers[CONFIG_PUSH].counts);
+        if (s->config.start != PULL_PUSHED || !state_of(p).is_connected)
+            continue;
+        offer_expected(s->offers, p->node);
+        const struct offer_node *n = offer_node_find(s->offers, p->node);
+        p->is_wanted |= n && !p->asked_us && !(n->latest == CONFIG_PUSH && offer_counts(offer_current(n, CONFIG_PUSH)));
     }
     offer_service_review(s->offers);
     if (s->in_round || next_wanted(s))
@@ -467,7 +475,7 @@ bool pulled_service_set_nodes(struct pulled_service *s, const struct service_con
         if (from->start != PULL_PUSHED || !node_is_pattern(from->nodes[i]))
             good = (entries[count++] = slice_dup(from->nodes[i])) != NULL;
     if (s->offers->puller == s) /* A node that has just pushed is not asked at once. */
-        s->offers->puller = NULL;
+        s->is_changing_nodes = true;
     if (good && from->nodes_function.len > 0)
         good = (s->nodes_function = pull_nodes_new(s->o, from, entries, count, &s->supporters)) != NULL;
     else
@@ -510,10 +518,8 @@ void pulled_service_free(struct pulled_service *s)
     timer_disarm(s->o->timers, &s->timer);
     for (struct list *it; (it = list_pop(&s->pulls)) != NULL;)
         pull_free(container_of(it, struct node_pull, link));
-    if (s->offers && s->offers->puller == s) {
-        s->offers->listing = NULL;
-        s->offers->puller = NULL;
-    }
+    if (s->offers && s->offers->puller == s)
+        offer_service_set_puller(s->offers, NULL, NULL);
     offer_service_close(s->offers);
     node_set_free(s->order);
     pull_nodes_free(s->nodes_function);

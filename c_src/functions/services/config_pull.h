@@ -5,6 +5,7 @@
 #define BEAMGATE_CONFIG_PULL_H
 
 #include "cluster/discovery/function_nodes.h"
+#include "functions/offers/offer_events.h"
 #include "functions/services/config_puller.h"
 
 enum {
@@ -70,7 +71,6 @@ struct node_pull {
     uint64_t asked_us;
     uint64_t retry_us;   /* when its timer asks it again, at the latest */
     uint64_t missed_us;  /* when its list lost a function */
-    bool has_inherited;  /* whether its former list is of another start */
     uint64_t forces;     /* the service's number when the last list was asked for */
     uint32_t retries;    /* pulls in a row that have to be repeated soon */
     uint32_t refused;
@@ -93,6 +93,7 @@ struct pulled_service {
     struct timer timer; /* the next regular round */
     struct list pulls;
     uint64_t added_us;
+    bool is_changing_nodes; /* set from pulled_service_set_nodes() until pulled_service_start() */
 
     /* this round, which lasts while any node is being asked */
     uint32_t active;
@@ -145,7 +146,7 @@ uint64_t pulled_service_next_us(const struct pulled_service *s);
 /* Returns the version of the release that serves, as a term, or an empty slice. */
 struct slice pulled_service_version(const struct pulled_service *s);
 /* Returns the node's pulled offer if that counts, or NULL. */
-struct offer *pull_offer(const struct node_pull *p);
+const struct offer *pull_offer(const struct node_pull *p);
 /* Arms the node's timer. */
 void pull_step_in(struct node_pull *p, uint64_t ms);
 /* Returns how long a function must have been missing before it is removed (S-058). */
@@ -184,8 +185,11 @@ void pull_modules_check(struct export_waiter *waiter);
 void pull_store_begin(struct node_pull *p);
 /* Takes the next slice, when the timer says so. */
 void pull_store_go_on(struct node_pull *p);
-/* If the node's last pull has failed, gives it the list to which another node of its release has changed (S-201). */
-void pull_store_follow(struct node_pull *p);
+
+/* ---- pull_loans.c ---- */
+
+/* Lends each node whose last pull has failed the list to which another node of its release has changed (S-202). */
+void pull_lend_answers(struct pulled_service *s);
 
 /* ---- pull_copy.c ---- */
 

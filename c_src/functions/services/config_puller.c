@@ -183,7 +183,6 @@ int config_puller_add(struct config_puller *p, const struct service_config *conf
     else
         p->count++;
     p->services[at] = s;
-    s->offers->pull_follows_push = config->start == PULL_PUSHED;
     pulled_service_start(s, first_pull_ms(p, s));
     return BG_OK;
 }

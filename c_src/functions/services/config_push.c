@@ -96,7 +96,9 @@ struct push {
     struct push_config config; /* the fields, which point into kept */
     struct push_event event;
     struct push_copy copy; /* how it came; its config and node do not last */
-    struct slice holders;  /* of a record, which is taken at once */
+    struct slice record;   /* the config of a record, which is taken at once; ptr NULL: a push */
+    struct buf loans;      /* see struct taken_push */
+    bool refuses_configs;  /* whether it is refused for its FunConfigs */
     bool force;
     bool token_good;
     struct pushed *service; /* NULL until it is let in, and after a refusal */
@@ -130,8 +132,7 @@ static void log_accepted(const struct push *p)
     const struct offer_reader *o = &p->offer;
     log_info("config", "functions pushed", "service=%s node=%s version=%s count=%u refused=%u removed=%u",
              log_text(p->config.service), log_text(p->event.node), log_text(p->config.version), o->stored, o->refused,
-             o->service->removed);
-    o->service->removed = 0;
+             offer_service_take_removed(o->service));
     if (o->refused > 0)
         log_limited(LOG_WARNING, "config", "functions refused",
                     "service=%s node=%s refused=%u first=%s reason=%s hint=\"all of them and their reasons: "
@@ -158,10 +159,12 @@ static void refuse(struct push *p, const char *reason, bool answered)
 {
     offer_list_unref(p->offer.list);
     p->offer.list = NULL;
-    if (p->service && !pushed_serving(p->service))
+    if (p->service && !pushed_serving(p->service) && !pushed_has_refusals(p->service))
         pushed_free(p->service);
     p->service = NULL;
-    config_receiver_note_refusal(p->r, p->config.service, p->event.node, p->event.creation);
+    pushed_note_refusal(p->r, p->config.service, p->event.node,
+                        p->refuses_configs ? (struct offer_refusal){REFUSAL_OF_CONFIGS, p->event.creation, p->event.stamp}
+                                           : (struct offer_refusal){REFUSAL_OF_PUSH, p->event.creation, 0});
     if (!answered)
         push_put_pair(&p->answer, "error", reason);
     metric_inc(p->r->o.store->metrics, METRIC_PUSHES_REFUSED);
@@ -207,13 +210,14 @@ static const char *list_refusal(struct push *p)
     if (!p->offer.list)
         return "out_of_memory";
     if (p->offer.stored == 0 && (p->event.is_accepted || !pushed_serving(p->service))) {
+        p->refuses_configs = true;
         if (p->offer.denied == 0)
             put_all_invalid(&p->answer, p->config.field[PUSH_FUN_CONFIGS]);
         return p->offer.denied ? "batch_add_failed" : "all_invalid";
     }
     struct pushed *other;
     for (size_t pos = 0; !has_room(p) && (other = map_next(&p->r->services, &pos, NULL));)
-        pushed_drop_idle(other);
+        offer_service_make_room(other->offers);
     return has_room(p) ? NULL : "too_many_pushed_bytes";
 }
 
@@ -227,20 +231,20 @@ static void take_list(struct push *p)
         return;
     }
     if (!list->push) {
-        list->push = p->kept;
-        list->version = p->config.version;
-        list->push_bytes = p->kept->term.len;
-        offers->store->push_bytes += list->push_bytes;
+        struct slice nodes = p->config.field[PUSH_NODES];
+        bool means_sender = nodes_term_is(nodes, p->event.node) || pushed_names_gateway(p->r, &p->config);
+        offer_list_keep_push(list, p->kept, p->kept->term.len, p->config.version, means_sender ? SLICE_LIT("") : nodes);
         p->kept = NULL;
     }
-    if (!pushed_serving(p->service))
-        offers->pull_follows_push = pushed_may_pull(p->r, list->push);
-    if (p->holders.ptr)
-        pushed_take_holders(p->service, list, p->holders);
+    if (!pushed_serving(p->service) && pushed_may_pull(p->r, list->push))
+        offer_service_set_pull_kind(offers, PULL_KIND_AFTER_PUSH);
+    if (p->record.ptr)
+        pushed_take_record(p->service, list, p->record);
     else
-        pushed_take(p->service, list, &p->config, &p->event);
+        pushed_take(p->service, &(struct taken_push){list, &p->config, &p->event, buf_slice(&p->loans)});
     p->state = PUSH_STORING;
-    offers->has_other_functions |= p->event.is_accepted;
+    if (p->event.is_accepted)
+        offer_service_recheck(offers);
     if (p->event.is_accepted && !p->copy.is_replaced)
         offer_service_overrule(offers, CONFIG_PUSH);
     else
@@ -288,8 +292,12 @@ static void judge_adopted(struct push *p, const struct pushed *service)
     struct slice serving = pushed_serving(service)->config.version;
     bool is_upgrade =
         !may_be_hash(serving) && !may_be_hash(p->config.version) && version_is_upgrade(serving, p->config.version);
-    p->event.is_accepted = is_upgrade && !p->copy.is_replaced;
-    p->event.stamp = p->event.is_accepted ? service->offers->lead[CONFIG_PUSH]->pushed_us + 1 : 0;
+    const struct offer_node *n = offer_node_find(service->offers, p->event.node);
+    /* Without borrowing, the node would get no calls by the push of another start. */
+    bool is_of_other_start = !offers_may_be_lent(p->r->o.store) && n && offer_current(n, CONFIG_PUSH)->list &&
+                             !pushed_start_has_offered(n, &p->event);
+    p->event.is_accepted = is_upgrade && !p->copy.is_replaced && !is_of_other_start;
+    p->event.stamp = p->event.is_accepted ? offer_current(service->offers->lead[CONFIG_PUSH], CONFIG_PUSH)->pushed_us + 1 : 0;
 }
 
 /* Digests all of a PushConfig but its FunConfigs and its sender's name. */
@@ -334,6 +342,9 @@ static void check_done(struct push *p)
         judge(p);
         return;
     }
+    /* One invalid FunConfig without a version is enough for that, so its node is not called by an earlier one. */
+    p->refuses_configs = (p->check.bad_version || p->check.other_service) && p->config.service.len > 0 &&
+                         p->config.service.len <= FUN_CONFIG_NAME_MAX && !sender_refusal(p);
     put_problems(&p->answer, p->check.problems, p->check.count);
     slice_cstr(slice_str(p->check.problems[0]), p->offer.first_reason, sizeof(p->offer.first_reason));
     refuse(p, "validation_failed", true);
@@ -365,6 +376,7 @@ static void push_free(struct push *p)
 {
     offer_list_unref(p->offer.list);
     buf_fini(&p->answer);
+    buf_fini(&p->loans);
     free(p->kept);
     free(p);
 }
@@ -407,7 +419,10 @@ static struct push *begin(struct config_receiver *r, const struct push_copy *cop
     if (!pushed_read_stamp(copy->config, &p->event)) {
         p->event.stamp = copy->stamp ? copy->stamp : config_push_stamp(r);
         p->event.creation = copy->stamp ? 0 : call_node_state(&r->o.store->call, copy->node).creation;
+        if (copy->stamp && !offers_may_be_lent(r->o.store))
+            p->event.creation = pushed_read_start(copy->config);
     }
+    buf_add_slice(&p->loans, pushed_read_loans(copy->config));
     p->token_good = copy->stamp || token_is_good(r, from.field[PUSH_PUSH_TOKEN]);
     list_init(&p->all);
     push_check_begin(&p->check, &kept->config);
@@ -503,7 +518,7 @@ bool config_receiver_restore(struct config_receiver *r, struct slice config, str
     if (!p)
         return false;
     r->replay_clock = p->event.stamp;
-    p->holders = pushed_holders(config);
+    p->record = pushed_is_record(config) ? config : SLICE_NONE;
     step(p, true);
     struct pushed *service = p->service;
     push_free(p);

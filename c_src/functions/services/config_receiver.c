@@ -36,6 +36,9 @@ int config_receiver_set_rules(struct config_receiver *r, struct slice token, con
     r->o.allow = allow;
     r->o.allow_count = allow_count;
     r->o.max_services = max_services ? max_services : SERVICES_DEFAULT;
+    struct pushed *p;
+    for (size_t pos = 0; (p = map_next(&r->services, &pos, NULL)) != NULL;)
+        pushed_apply_rules(p);
     return BG_OK;
 }
 
@@ -105,56 +108,112 @@ static uint32_t count(const struct config_receiver *r)
     return n;
 }
 
-/* S-207: a node that asks before it pushes must push, or it would be called by another node's FunConfigs. */
-static bool has_to_push(const struct pushed *p, struct slice node)
-{
-    if (!p->offers->store->per_node || !node_registry_link(p->r->o.nodes, node) ||
-        node_registry_is_visitor(p->r->o.nodes, node))
-        return false;
-    list_each (n, struct offer_node, link, &p->offers->nodes) {
-        const struct offer *offer = &n->offers[CONFIG_PUSH];
-        if ((offer->counts && slice_eq(node, n->name)) ||
-            (offer->is_for_any_start && offer->sender && slice_is(node, offer->sender)))
-            return false;
-    }
-    return true;
-}
+/* ---- refusals ---- */
 
-void config_receiver_note_refusal(struct config_receiver *r, struct slice service, struct slice node, uint32_t creation)
+/* A service whose first push is refused gets a record too, so that the node is not called by the next one's push. Only
+ * a node that may push gets that far, and such records get at most half of the room. */
+void pushed_note_refusal(struct config_receiver *r, struct slice service, struct slice node, struct offer_refusal refusal)
 {
-    struct pushed *p = r->o.store->per_node && creation ? map_get(&r->services, service) : NULL;
-    bool has_room = p && (p->offers->node_by_name.count < OFFER_NODES_MAX / 2 || map_get(&p->offers->node_by_name, node));
-    struct offer_node *n = has_room ? offer_service_node(p->offers, node) : NULL;
-    if (!n || (n->offers[CONFIG_PUSH].list && n->offers[CONFIG_PUSH].creation == creation) ||
-        (n->state.is_connected && n->is_refused))
+    bool per_node = offers_are_per_node(r->o.store);
+    bool may_add = per_node && refusal.kind == REFUSAL_OF_CONFIGS && r->services.count < r->o.max_services / 2;
+    if (!refusal.creation || (!per_node && refusal.kind == REFUSAL_OF_PUSH))
         return;
-    n->is_refused = true;
-    n->taken_us = r->o.store->timers->now_us;
-    n->refused_creation = creation;
+    struct pushed *p = may_add ? pushed_get(r, service) : map_get(&r->services, service);
+    if (!p)
+        return;
+    offer_refused(p->offers, node, refusal);
+    offer_service_review(p->offers);
     timer_arm_in(r->o.store->timers, &p->watcher, 0);
 }
 
-/* S-014: a mismatch tells the version that is here. */
-void config_receiver_verify(const struct config_receiver *r, struct slice service, struct slice version,
-                            struct slice node, struct buf *out)
+void config_receiver_put_refusal(const struct config_receiver *r, struct slice service, struct slice node, struct buf *out)
 {
-    const struct pushed *p = find(r, service);
-    if (!p || has_to_push(p, node)) {
+    const struct pushed *p = map_get(&r->services, service);
+    const struct offer_node *n = p ? offer_node_find(p->offers, node) : NULL;
+    term_put_uint(out, n && n->refusal.kind == REFUSAL_OF_CONFIGS ? n->refusal.stamp : 0);
+}
+
+void config_receiver_take_refusal(struct config_receiver *r, struct slice service, struct slice node, uint32_t creation,
+                                  struct slice refusal)
+{
+    int64_t stamp = 0;
+    if (refusal.len > 0 && term_as_int(refusal, &stamp) && stamp > 0)
+        pushed_note_refusal(r, service, node, (struct offer_refusal){REFUSAL_OF_CONFIGS, creation, (uint64_t)stamp});
+    else
+        pushed_note_refusal(r, service, node, (struct offer_refusal){REFUSAL_OF_PUSH, creation, 0});
+}
+
+/* ---- verify ---- */
+
+static bool is_script(const struct pushed *p, struct slice node)
+{
+    list_each (n, struct offer_node, link, &p->offers->nodes) {
+        const struct offer *loan = &n->sources[CONFIG_PUSH].loan;
+        if (loan->start == START_ANY && slice_is(node, loan->lender))
+            return true;
+    }
+    return false;
+}
+
+/* S-207: returns the push that the node's version is compared with, or NULL if it has to push. With per-node configs, a
+ * node that asks before it pushes must push, or it would get no calls, or be called by another node's FunConfigs. */
+static const struct kept_push *push_to_verify(const struct pushed *p, struct slice node, struct slice version)
+{
+    const struct node_registry *nodes = p->r->o.nodes;
+    const struct kept_push *serving = pushed_serving(p);
+    if (!offers_are_per_node(p->offers->store) || !node_registry_link(nodes, node) || node_registry_is_visitor(nodes, node))
+        return serving;
+    const struct offer_node *n = offer_node_find(p->offers, node);
+    const struct offer *its = n ? offer_current(n, CONFIG_PUSH) : NULL;
+    if (!its || !offer_counts(its))
+        return is_script(p, node) ? serving : NULL;
+    bool would_match = term_equal(serving->config.field[PUSH_CONFIG_VERSION], version);
+    return would_match && !offers_may_be_lent(p->offers->store) ? its->list->push : serving;
+}
+
+/* S-202: a later push of this start is a change at run time. */
+static void note_match(struct pushed *p, struct slice node)
+{
+    const struct offer_store *store = p->offers->store;
+    const struct offer_node *n = offer_node_find(p->offers, node);
+    const struct offer *own = n ? &n->sources[CONFIG_PUSH].own : NULL;
+    if (!offers_may_be_lent(store) || (own && offer_counts(own)))
+        return;
+    offer_verified(p->offers, node, call_node_state(&store->call, node).creation);
+    timer_arm_in(store->timers, &p->watcher, 0);
+}
+
+/* S-014: a mismatch tells the version that is here. */
+void config_receiver_verify(struct config_receiver *r, struct slice service, struct slice version, struct slice node,
+                            struct buf *out)
+{
+    struct pushed *p = find(r, service);
+    const struct kept_push *push = p ? push_to_verify(p, node, version) : NULL;
+    if (!push) {
         push_put_pair(out, "error", "not_found");
-    } else if (term_equal(pushed_serving(p)->config.field[PUSH_CONFIG_VERSION], version)) {
+    } else if (term_equal(push->config.field[PUSH_CONFIG_VERSION], version)) {
         push_put_pair(out, "ok", "matched");
+        note_match(p, node);
     } else {
         term_put_tagged(out, "ok", 3);
         term_put_atom(out, "mismatch");
-        term_put_raw(out, pushed_serving(p)->config.field[PUSH_CONFIG_VERSION]);
+        term_put_raw(out, push->config.field[PUSH_CONFIG_VERSION]);
     }
+}
+
+/* ---- what is shown ---- */
+
+static void put_serving(const struct pushed *p, struct buf *out)
+{
+    const struct offer_node *lead = p->offers->lead[CONFIG_PUSH];
+    pushed_put_config(p->r, lead, offer_current(lead, CONFIG_PUSH), false, out);
 }
 
 void config_receiver_put_config(const struct config_receiver *r, struct slice service, struct buf *out)
 {
     const struct pushed *p = find(r, service);
     if (p)
-        pushed_put_config(r, p->offers->lead[CONFIG_PUSH], false, out);
+        put_serving(p, out);
     else
         term_put_atom(out, "nil");
 }
@@ -190,7 +249,7 @@ void config_receiver_put_status(const struct config_receiver *r, struct buf *out
     term_put_map(out, count(r));
     for (size_t pos = 0; (p = next(r, &pos));) {
         term_put_raw(out, pushed_serving(p)->config.field[PUSH_SERVICE]);
-        pushed_put_config(r, p->offers->lead[CONFIG_PUSH], false, out);
+        put_serving(p, out);
     }
 }
 
@@ -199,7 +258,7 @@ bool config_receiver_next(const struct config_receiver *r, size_t *pos, struct c
     const struct pushed *p = next(r, pos);
     if (!p)
         return false;
-    bool pulled = p->offers->pull_follows_push;
+    bool pulled = offer_pull_follows_push(p->offers);
     *status = (struct config_receiver_status){
         .service = p->offers->name, .version = pushed_serving(p)->config.version, .pulled = pulled,
         .offers = p->offers, .changed_us = p->changed_us};

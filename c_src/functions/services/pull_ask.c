@@ -80,9 +80,9 @@ static bool other_arity(const struct pulled_service *s, struct call_args *args, 
 /* What the node's last full pull stored is all there still. */
 static bool is_intact(const struct node_pull *p)
 {
-    const struct offer_node *n = map_get(&p->s->offers->node_by_name, p->node);
+    const struct offer_node *n = offer_node_find(p->s->offers, p->node);
     const struct offer *offer = pull_offer(p);
-    return offer && !offer->former && !n->push_is_later && config_db_losses(p->s->o->store->db) == p->s->losses;
+    return offer && !offer->former && n->latest == CONFIG_PULL && config_db_losses(p->s->o->store->db) == p->s->losses;
 }
 
 static void end_unchanged(struct node_pull *p, const char *by)

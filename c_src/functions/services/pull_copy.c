@@ -2,13 +2,15 @@
  * pull_copy.c: the pulled offers of a service, as a worker leaves them for its successor (W-056).
  *
  * The term is {Supporter, DeliveredBy, Origin1, Config1, Origin2, ..., Offers}. Releases before 0.6.0 read and write
- * only the FunConfigs that serve. Offers is a list of {Configs, Node1, Creation1, Node2, ...}, one for each release.
+ * only the FunConfigs that serve. Offers is a list of {Configs, Node1, Creation1, Node2, ...}, one for each distinct
+ * list.
  */
 #include "config_pull.h"
 
 #include "base/log.h"
 #include "codec/phash2.h"
 #include "codec/term_pairs.h"
+#include "functions/offers/offer_query.h"
 
 static uint32_t supporter_hash(const struct service_config *c)
 {
@@ -21,49 +23,59 @@ static void save_function(void *out, const struct fun_config *fc)
     term_put_raw(out, fc->term);
 }
 
-/* What an operator has deleted or replaced is left out. What is refused is saved as its last good FunConfig. */
-static void save_list(const struct offer_list *list, struct slice node, struct buf *out)
+/* What an operator has deleted or replaced is left out. So is what was refused, unless its last good FunConfig serves.
+ */
+static void save_list(const struct offer_node *n, struct buf *out)
 {
-    struct buf self = {0};
+    const struct offer_list *list = offer_current(n, CONFIG_PULL)->list;
+    const struct offer_store *store = list->service->store;
+    struct buf sender = {0};
     struct term_list_mark configs = term_list_open(out);
-    nodes_term_put(node, &self);
     for (const struct offer_item *item = list->items; item < list->items + list->count; item++) {
         const struct definition *d = item->definition;
-        const struct fun_config *fc = config_db_get(list->service->store->db, list->service->name, d->type, d->version);
+        const struct fun_config *fc = config_db_get(store->db, list->service->name, d->type, d->version);
         struct slice nodes = offer_item_nodes(list, item);
-        if (!fc || !fc->digest)
+        if (!fc || !fc->digest || (item->is_refused && offers_are_per_node(store)))
             continue;
+        if (!nodes.ptr) {
+            buf_reset(&sender);
+            nodes_term_put(offer_item_sender(n, CONFIG_PULL, item), &sender);
+            nodes = buf_slice(&sender);
+            out->failed = out->failed || !buf_ok(&sender);
+        }
         if (item->is_refused || d->fc->nodes_kind != NODES_LIST)
             term_put_raw(out, item->is_refused ? fc->term : d->fc->term);
         else
-            config_term_put_with_nodes(d->fc->term, nodes.ptr ? nodes : buf_slice(&self), out);
+            config_term_put_with_nodes(d->fc->term, nodes, out);
         configs.count++;
     }
     term_list_close(out, &configs);
-    out->failed = out->failed || !buf_ok(&self);
-    buf_fini(&self);
+    buf_fini(&sender);
 }
 
-static bool has_release(const struct offer_node *n, const struct offer_list *list)
+/* Only equal answers mean the same for each of their nodes. What `[node()]` means in a loan depends on the node. */
+static bool is_saved_with(const struct offer_node *n, const struct offer_node *first)
 {
-    return n->offers[CONFIG_PULL].serves && n->offers[CONFIG_PULL].list->release == list->release;
+    const struct offer *o = offer_current(n, CONFIG_PULL);
+    const struct offer *its = offer_current(first, CONFIG_PULL);
+    return offer_serves(o) && offer_serves(its) && (n == first || (o->list == its->list && !o->lender && !its->lender));
 }
 
-/* A release is saved with the list of its first node. */
-static bool save_release(const struct offer_service *offers, const struct offer_list *list, struct buf *out)
+/* Saves the node's list with all nodes that have it, if it is the first of them. */
+static bool save_nodes(const struct offer_service *offers, const struct offer_node *first, struct buf *out)
 {
-    const struct offer_node *first = NULL;
     uint32_t count = 0;
     list_each (n, struct offer_node, link, &offers->nodes)
-        first = has_release(n, list) && count++ == 0 ? n : first;
-    if (!first || first->offers[CONFIG_PULL].list != list)
+        if (is_saved_with(n, first) && count++ == 0 && n != first)
+            return false;
+    if (count == 0)
         return false;
     term_put_tuple(out, 1 + 2 * count);
-    save_list(list, first->name, out);
+    save_list(first, out);
     list_each (n, struct offer_node, link, &offers->nodes) {
-        if (has_release(n, list)) {
+        if (is_saved_with(n, first)) {
             term_put_binary(out, n->name);
-            term_put_uint(out, n->offers[CONFIG_PULL].creation);
+            term_put_uint(out, offer_current(n, CONFIG_PULL)->creation);
         }
     }
     return true;
@@ -76,8 +88,8 @@ void pull_copy_save(const struct pulled_service *s, struct buf *out)
     term_put_text(out, s->delivered_by);
     config_db_each_of(s->o->store->db, s->config.service, save_function, out);
     struct term_list_mark releases = term_list_open(out);
-    list_each (list, struct offer_list, link, &s->offers->lists)
-        releases.count += save_release(s->offers, list, out);
+    list_each (n, struct offer_node, link, &s->offers->nodes)
+        releases.count += save_nodes(s->offers, n, out);
     term_list_close(out, &releases);
 }
 
@@ -93,14 +105,11 @@ static uint32_t restore_release(const struct pulled_service *s, struct slice ter
     if (term_read_tuple(&r, &arity) != BG_OK || term_skip(&r, &configs) != BG_OK)
         return 0;
     while (term_read_binary(&r, &node) == BG_OK && term_read_int(&r, &creation) == BG_OK) {
-        struct offer_node *n = offer_service_node(s->offers, node);
         reader.sender = node;
         if (!reader.list && offer_reader_begin(&reader, configs) == BG_OK)
             (void)offer_reader_step(&reader, true);
-        if (n && reader.list && !n->offers[CONFIG_PULL].list) {
-            offer_set(&n->offers[CONFIG_PULL], reader.list, (uint32_t)creation);
-            n->offers[CONFIG_PULL].until_us = s->o->timers->now_us + OFFER_GRACE_US;
-        }
+        if (reader.list)
+            offer_restored_answer(s->offers, node, reader.list, (uint32_t)creation);
     }
     offer_list_unref(reader.list);
     return reader.refused;

@@ -88,7 +88,7 @@ void pull_modules_check(struct export_waiter *waiter)
             return;
         }
         /* After a refusal, a node that has only stalled would be called by another release's FunConfig. */
-        m->loaded = state == EXPORT_PRESENT || (state == EXPORT_UNKNOWN && p->s->o->store->per_node);
+        m->loaded = state == EXPORT_PRESENT || (state == EXPORT_UNKNOWN && offers_are_per_node(p->s->o->store));
         if (!m->loaded && state == EXPORT_UNKNOWN)
             cannot_verify(p, m, q.outcome, q.reason);
         else if (!m->loaded)

@@ -18,91 +18,86 @@ static bool misses_any(const struct offer_list *list, const struct offer_list *o
 {
     for (uint32_t i = 0; old && old->release != list->release && i < old->count; i++) {
         const struct definition *d = old->items[i].definition;
-        uint32_t count = 0;
-        const struct offer_item *items = offer_list_find(list, d->type, &count);
-        while (count > 0 && !slice_eq(items[count - 1].definition->version, d->version))
-            count--;
         const struct offer_service *s = old->service;
+        uint32_t count = 0;
+        (void)offer_list_find_version(list, d->type, d->version, &count);
         if (count == 0 && (!old->items[i].is_refused || config_db_get(s->store->db, s->name, d->type, d->version)))
             return true;
     }
     return false;
 }
 
-/* S-058: returns the list whose functions stay until a second look has missed them too, or NULL. A list of an earlier
- * start must not call a node that has per-node configs. */
-static struct offer_list *former_list(struct node_pull *p, const struct offer_node *n)
+/* S-058: sets the list whose functions stay until a second look has missed them too. With per-node configs, a list of
+ * an earlier start stays only while the node has nothing to offer. */
+static void find_former(struct node_pull *p, struct offer_answer *answer)
 {
     const struct offer_service *offers = p->s->offers;
-    const struct offer *own = &n->offers[CONFIG_PULL];
-    const struct offer *pushed = &n->offers[CONFIG_PUSH];
+    const struct offer_node *n = offer_node_find(offers, p->node);
+    const struct offer *last = p->missed_us ? pull_offer(p) : NULL;
     const struct offer_node *lead = offers->lead[CONFIG_PULL];
     uint64_t now_us = p->s->o->timers->now_us;
-    struct offer_list *old = own->counts && p->missed_us ? own->list : NULL;
-    bool may_inherit = !offers->store->per_node || !p->reader.stored;
-    if (old && own->former && (may_inherit || !p->has_inherited) &&
-        now_us - p->missed_us < pull_second_look_ms(p->s) * 1000)
-        return misses_any(p->reader.list, own->former) ? own->former : NULL;
-    if (offers->pull_follows_push && pushed->counts && n->push_is_later)
-        old = pushed->list;
-    p->has_inherited = !old && lead && (lead == n || !offers->has_counting) && may_inherit;
-    if (p->has_inherited)
-        old = lead->offers[CONFIG_PULL].list;
+    bool may_inherit = !offers_are_per_node(offers->store) || !p->reader.stored;
+    bool awaits_second_look = last && last->former && now_us - p->missed_us < pull_second_look_ms(p->s) * 1000;
+    if (awaits_second_look && (may_inherit || last->former_origin == FORMER_OF_THIS_START)) {
+        answer->former = last->former;
+        answer->former_origin = last->former_origin;
+        return;
+    }
     p->missed_us = now_us;
-    return misses_any(p->reader.list, old) ? old : NULL;
+    const struct offer *pushed = n && n->latest == CONFIG_PUSH ? offer_current(n, CONFIG_PUSH) : NULL;
+    const struct offer *before = pushed && offer_counts(pushed) && offer_pull_follows_push(offers) ? pushed : last;
+    if (before) {
+        answer->former = before->list;
+        answer->former_origin = before->lender ? FORMER_OF_OTHER_NODE : FORMER_OF_THIS_START;
+    } else if (lead && (lead == n || !offers->has_counting) && may_inherit) {
+        before = offer_current(lead, CONFIG_PULL);
+        answer->former = before->list;
+        answer->former_origin = lead == n && !before->lender ? FORMER_OF_EARLIER_START : FORMER_OF_OTHER_NODE;
+    }
 }
 
-static void put_offer(struct node_pull *p, struct offer_node *n)
+/* Returns false without room for the node. */
+static bool put_offer(struct node_pull *p)
 {
-    struct offer *offer = &n->offers[CONFIG_PULL];
-    struct offer_list *former = offer_list_ref(former_list(p, n));
-    p->has_changed = !offer->counts || offer->list != p->reader.list || !p->s->stored_at_us;
-    if (!offer->counts || offer->list->release != p->reader.list->release)
-        p->left_release = offer->counts ? offer->list->release : 0;
+    const struct offer *last = pull_offer(p);
+    struct offer_answer answer = {p->reader.list, .creation = p->creation, .asked_us = p->asked_us};
+    find_former(p, &answer);
+    if (!misses_any(answer.list, answer.former))
+        answer.former = NULL;
+    p->has_changed = !last || last->list != answer.list || !p->s->stored_at_us;
+    if (!last || last->list->release != answer.list->release)
+        p->left_release = last ? last->list->release : 0;
     /* A node's first list may be one that it is still filling. */
-    p->is_settled = offer->counts || p->is_sample;
-    offer_set(offer, p->reader.list, p->creation);
-    offer->former = former;
-    n->push_is_later = n->push_is_later && n->taken_us > p->asked_us;
+    p->is_settled = last || p->is_sample;
+    if (!offer_answered(p->s->offers, p->node, &answer))
+        return false;
     p->s->losses = config_db_losses(p->s->o->store->db);
     p->state = PULL_STORING;
-    p->s->offers->has_other_functions |= p->is_forced;
+    if (p->is_forced)
+        offer_service_recheck(p->s->offers);
     offer_service_overrule(p->s->offers, CONFIG_PULL);
-}
-
-void pull_store_follow(struct node_pull *p)
-{
-    struct offer *offer = p->has_answered || p->state != PULL_IDLE ? NULL : pull_offer(p);
-    if (!offer)
-        return;
-    list_each (other, struct node_pull, link, &p->s->pulls) {
-        const struct offer *its = other->has_answered ? pull_offer(other) : NULL;
-        if (its && its->list->count > 0 && other->left_release == offer->list->release) {
-            offer_set(offer, its->list, offer->creation);
-            p->list_hash = p->left_release = 0;
-            p->is_settled = false;
-            offer_service_review(p->s->offers);
-            return;
-        }
-    }
+    return true;
 }
 
 static void log_pulled(const struct node_pull *p)
 {
     const struct offer_reader *o = &p->reader;
     struct slice service = p->s->config.service;
-    enum log_level level = p->has_changed || o->service->removed > 0 ? LOG_INFO : LOG_DEBUG;
+    uint32_t removed = offer_service_take_removed(o->service);
+    enum log_level level = p->has_changed || removed > 0 ? LOG_INFO : LOG_DEBUG;
     log_write(level, "config", "functions pulled", "service=%s node=%s count=%u refused=%u removed=%u",
-              log_text(service), log_text(p->node), o->stored, o->refused, o->service->removed);
-    o->service->removed = 0;
+              log_text(service), log_text(p->node), o->stored, o->refused, removed);
     if (o->refused == 0 || (o->refused_hash == p->s->refused_hash && (p->refused > 0 || !p->has_answered)))
         return;
     /* Once per change: a service offers the same again at every pull. */
     p->s->refused_hash = o->refused_hash;
-    log_warning("config", "functions refused", "service=%s node=%s refused=%u first=%s reason=%s hint=\"%s\"",
-                log_text(service), log_text(p->node), o->refused, log_text(slice_str(o->first_type)),
-                log_text(slice_str(o->first_reason)),
-                "all of them and their reasons: beamgate ctl failed; the last good config of each goes on working");
+    log_warning(
+        "config", "functions refused", "service=%s node=%s refused=%u first=%s reason=%s hint=\"%s\"",
+        log_text(service), log_text(p->node), o->refused, log_text(slice_str(o->first_type)),
+        log_text(slice_str(o->first_reason)),
+        offers_are_per_node(o->service->store)
+            ? "all of them and their reasons: beamgate ctl failed; this node gets no calls of them"
+            : "all of them and their reasons: beamgate ctl failed; the last good config of each goes on working");
 }
 
 /* What is refused for its module alone may be good next time, whatever the version. */
@@ -125,13 +120,10 @@ static void stored(struct node_pull *p)
 
 void pull_store_go_on(struct node_pull *p)
 {
-    if (p->state == PULL_READING && offer_reader_step(&p->reader, false)) {
-        struct offer_node *n = p->reader.list ? offer_service_node(p->s->offers, p->node) : NULL;
-        if (!n) {
-            pull_fail(p, "out of memory", CALL_RETURN, SLICE_NONE);
-            return;
-        }
-        put_offer(p, n);
+    bool is_read = p->state == PULL_READING && offer_reader_step(&p->reader, false);
+    if (is_read && !(p->reader.list && put_offer(p))) {
+        pull_fail(p, "out of memory", CALL_RETURN, SLICE_NONE);
+        return;
     }
     if (p->state == PULL_STORING && !p->s->offers->is_storing)
         stored(p);

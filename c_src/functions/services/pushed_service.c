@@ -15,8 +15,8 @@ enum { NODES_TIMEOUT_US = 5000000, NODE_ATOM_MAX = 256 };
 
 const struct kept_push *pushed_serving(const struct pushed *p)
 {
-    const struct offer_node *lead = p ? p->offers->lead[CONFIG_PUSH] : NULL;
-    return lead ? lead->offers[CONFIG_PUSH].list->push : NULL;
+    const struct offer_list *list = p ? offer_lead_list(p->offers, CONFIG_PUSH) : NULL;
+    return list ? list->push : NULL;
 }
 
 /* ---- who serves it ---- */
@@ -99,9 +99,9 @@ static void follow_nodes(struct pushed *p, const struct kept_push *serving)
     struct node_walk w = {.left = 0};
     bool good = wanted != NULL;
     list_each (n, struct offer_node, link, &p->offers->nodes) {
-        const struct offer *offer = &n->offers[CONFIG_PUSH];
-        bool is_pulled = p->offers->pull_follows_push && n->offers[CONFIG_PULL].counts;
-        if (is_pulled || offer->counts || (offer->list && (n->state.is_connected || n->missed_versions == 0)))
+        const struct offer *offer = offer_current(n, CONFIG_PUSH);
+        bool is_pulled = offer_pull_follows_push(p->offers) && offer_counts(offer_current(n, CONFIG_PULL));
+        if (is_pulled || offer_counts(offer) || (offer->list && (n->state.is_connected || !n->is_outlived)))
             good = good && node_set_add(wanted, n->name) == BG_OK;
     }
     bool names_others = !nodes_term_is(serving->config.field[PUSH_NODES], serving->sender);
@@ -148,10 +148,10 @@ bool pushed_may_pull(const struct config_receiver *r, const struct kept_push *pu
 static void stop_pull(struct pushed *p)
 {
     p->supporter = 0;
-    if (!p->offers->pull_follows_push)
+    if (!offer_pull_follows_push(p->offers))
         return;
     config_puller_delete(p->r->o.puller, p->offers->name);
-    p->offers->pull_follows_push = false;
+    offer_service_set_pull_kind(p->offers, PULL_KIND_SEPARATE);
     offer_service_drop(p->offers, CONFIG_PULL);
 }
 
@@ -245,6 +245,18 @@ static void ask_nodes(struct pushed *p, const struct push_config *pc)
 
 /* ---- life ---- */
 
+/* Returns a digest of what a snapshot holds of the node. */
+static uint64_t sign_node(const struct offer_node *n)
+{
+    const struct offer *current = offer_current(n, CONFIG_PUSH);
+    if (!current->list && !current->lender && n->refusal.kind == REFUSAL_NONE && !n->verified_creation)
+        return 0;
+    const uint64_t parts[] = {hash_bytes(n->name.ptr, n->name.len), n->sources[CONFIG_PUSH].own.stamp, current->stamp,
+                              current->pushed_us, offer_serves(current), n->refusal.kind, n->refusal.stamp,
+                              n->verified_creation};
+    return hash_bytes(parts, sizeof(parts));
+}
+
 void pushed_follow(struct pushed *p, bool is_accepted)
 {
     const struct kept_push *serving = pushed_serving(p);
@@ -254,16 +266,16 @@ void pushed_follow(struct pushed *p, bool is_accepted)
     if (is_accepted && term_kind(serving->config.field[PUSH_NODES]) != TERM_TUPLE)
         forget_named(p);
     const struct offer_node *lead = p->offers->lead[CONFIG_PUSH];
-    if (lead->pushed_us < p->pushed_us)
+    uint64_t pushed_us = offer_current(lead, CONFIG_PUSH)->pushed_us;
+    if (pushed_us < p->pushed_us)
         log_warning("config", "an older push serves, since the last one has no node", "service=%s version=%s node=%s",
                     log_text(p->offers->name), log_text(serving->config.version), log_text(lead->name));
-    p->pushed_us = lead->pushed_us;
+    p->pushed_us = pushed_us;
     follow_nodes(p, serving);
     ask_nodes(p, &serving->config);
     follow_pull(p, serving, is_accepted);
     list_each (n, struct offer_node, link, &p->offers->nodes)
-        signature += n->is_refused + n->pushed_us +
-                     (n->offers[CONFIG_PUSH].serves ? hash_bytes(n->name.ptr, n->name.len) * (n->stamp | 1) : 0);
+        signature += sign_node(n);
     if (signature == p->signature)
         return;
     p->signature = signature;
@@ -277,6 +289,21 @@ static void on_change(struct timer *t)
     struct pushed *p = container_of(t, struct pushed, watcher);
     offer_service_review(p->offers);
     pushed_follow(p, false);
+    if (!pushed_serving(p) && !pushed_has_refusals(p) && p->r->jobs_count == 0)
+        pushed_free(p);
+}
+
+void pushed_apply_rules(struct pushed *p)
+{
+    bool has_changed = false;
+    list_each (n, struct offer_node, link, &p->offers->nodes) {
+        if (n != p->offers->lead[CONFIG_PUSH] && !pushed_allows(p->r, p->offers->name, n->name, NULL)) {
+            offer_withdrawn(p->offers, n->name);
+            has_changed = true;
+        }
+    }
+    if (has_changed)
+        offer_service_review(p->offers);
 }
 
 struct pushed *pushed_get(struct config_receiver *r, struct slice service)
@@ -290,7 +317,7 @@ struct pushed *pushed_get(struct config_receiver *r, struct slice service)
         pushed_free(p);
         return NULL;
     }
-    p->offers->watcher = &p->watcher;
+    offer_service_set_watcher(p->offers, &p->watcher);
     p->nodes->is_pushed = true;
     node_set_start(p->nodes, r->o.nodes, NULL);
     return p;
@@ -304,12 +331,20 @@ void pushed_free(struct pushed *p)
     timer_disarm(store->timers, &p->watcher);
     if (p->offers) {
         map_del(&p->r->services, p->offers->name);
-        p->offers->watcher = NULL;
+        offer_service_set_watcher(p->offers, NULL);
     }
     offer_service_close(p->offers);
     node_set_free(p->nodes);
     node_set_free(p->named);
     free(p);
+}
+
+bool pushed_has_refusals(const struct pushed *p)
+{
+    list_each (n, struct offer_node, link, &p->offers->nodes)
+        if (n->refusal.kind != REFUSAL_NONE && !n->lost_us)
+            return true;
+    return false;
 }
 
 uint32_t pushed_remove(struct pushed *p)

@@ -86,8 +86,10 @@ static void write_snapshot(struct snapshot *n)
     char temporary[1100];
     n->error.text[0] = '\0';
     snprintf(temporary, sizeof(temporary), "%s.tmp%.0u", n->o.path, n->o.slot);
-    if (!write_file(temporary, n->o.path, buf_slice(&n->body)))
-        err_set(&n->error, BG_ESYS, 0, "%s", strerror(errno));
+    if (write_file(temporary, n->o.path, buf_slice(&n->body)))
+        return;
+    err_set(&n->error, BG_ESYS, 0, "%s", strerror(errno));
+    (void)unlink(temporary); /* On a full disk it would hold all free space. */
 }
 
 static void on_work(uv_work_t *w)

@@ -11,6 +11,7 @@
 #include <strings.h>
 
 #include "base/log.h"
+#include "functions/offers/offer_report.h"
 #include "base/text.h"
 #include "codec/base64.h"
 #include "codec/json.h"

@@ -10,6 +10,7 @@
 #include "cluster/discovery/seen_nodes.h"
 #include "cluster/otp/node_loader.h"
 #include "fleet/fleet.h"
+#include "functions/offers/offer_report.h"
 #include "functions/rules/breaker.h"
 #include "functions/rules/function_times.h"
 #include "functions/rules/permission.h"
@@ -148,21 +149,25 @@ static const struct fact_column service_columns[] = {
     {"failures", FACT_NUMBER, "FAILURES"},   {"pulled_ms_ago", FACT_DURATION_MS, "PULLED"},
     {"node", FACT_ATOM, "NODE"},             {"last_error", FACT_TEXT, "LAST ERROR"},
     {"nodes", FACT_TEXTS, NULL},             {"version", FACT_TEXT, NULL},
-    {"releases", FACT_TEXTS, "RELEASES"},
+    {"releases", FACT_TEXTS, "RELEASES"},    {"troubles", FACT_TEXTS, ""},
 };
 
 static bool step_pushed(struct fact_walk *w)
 {
     struct slice releases[OFFER_RELEASES_SHOWN];
+    struct slice troubles[OFFER_TROUBLES_SHOWN];
     struct buf text = {0};
+    struct buf words = {0};
     struct config_receiver_status p;
     if (!w->f->receiver || !config_receiver_next(w->f->receiver, &w->pos.then, &p))
         return false;
     if (!p.pulled)
         GIVE(w, service_columns, TEXT(p.service), WORD("pushed"), NUMBER(p.functions), NUMBER(FACT_UNKNOWN),
              NUMBER(FACT_UNKNOWN), NUMBER(FACT_UNKNOWN), TEXT(SLICE_NONE), TEXT(SLICE_NONE), TEXTS(NULL, 0),
-             TEXT(p.version), TEXTS(releases, offer_put_releases(p.offers, &text, releases)));
+             TEXT(p.version), TEXTS(releases, offer_put_releases(p.offers, &text, releases)),
+             TEXTS(troubles, offer_put_troubles(p.offers, &words, troubles)));
     buf_fini(&text);
+    buf_fini(&words);
     return true;
 }
 
@@ -171,7 +176,9 @@ static bool step_services(struct fact_walk *w)
     static const char *const from[] = {
         [PULL_CONFIGURED] = "configured", [PULL_ADDED] = "added", [PULL_PUSHED] = "pushed, pulled"};
     struct slice releases[OFFER_RELEASES_SHOWN];
+    struct slice troubles[OFFER_TROUBLES_SHOWN];
     struct buf text = {0};
+    struct buf words = {0};
     struct config_puller_status p;
     if (!config_puller_next(w->f->puller, &w->pos.at, &p))
         return step_pushed(w);
@@ -179,8 +186,10 @@ static bool step_services(struct fact_walk *w)
          NUMBER(config_db_source_count(w->f->db, p.config->service)), NUMBER(p.refused), NUMBER(p.failures),
          NUMBER(p.pulled_at_us ? age_ms(w->f, p.pulled_at_us) : FACT_UNKNOWN), TEXT(p.node.len ? p.node : SLICE_NONE),
          WORD(p.last_error_in_full), TEXTS(p.nodes->nodes, p.nodes->count), TEXT(SLICE_NONE),
-         TEXTS(releases, offer_put_releases(p.offers, &text, releases)));
+         TEXTS(releases, offer_put_releases(p.offers, &text, releases)),
+         TEXTS(troubles, offer_put_troubles(p.offers, &words, troubles)));
     buf_fini(&text);
+    buf_fini(&words);
     return true;
 }
 

@@ -135,20 +135,25 @@ static bool copy_push(const struct server *s, struct entry *e, struct buf *terms
 /* S-207: no member may call a node whose push one has refused. */
 static void make_refusal(struct worker_changes *c, const struct rpc_call *push)
 {
-    struct slice argv[2];
+    struct slice argv[3];
+    struct slice service;
     struct buf creation = {0};
-    if (!c->s->offers.per_node || !fun_config_field(push->argv[0], "service", &argv[0]) ||
-        argv[0].len > 2 * FUN_CONFIG_NAME_MAX)
+    struct buf refusal = {0};
+    if (!offers_are_per_node(&c->s->offers) || !fun_config_field(push->argv[0], "service", &argv[0]) ||
+        argv[0].len > 2 * FUN_CONFIG_NAME_MAX || !term_text(argv[0], &service))
         return;
     term_put_uint(&creation, call_node_state(&c->s->offers.call, push->caller_node).creation);
+    config_receiver_put_refusal(c->s->receiver, service, push->caller_node, &refusal);
     argv[1] = buf_slice(&creation);
+    argv[2] = buf_slice(&refusal);
     uint64_t subject = change_hash(change_hash(0, argv[0]), push->caller_node) % REFUSALS_KEPT;
     c->ran_as = 0;
-    if (buf_ok(&creation))
+    if (buf_ok(&creation) && buf_ok(&refusal))
         (void)make(
             c, &(struct change_topic){ROLE_SET, subject, .path = {subject}, .depth = 1},
-            &(struct rpc_call){SLICE_LIT(MODULE), SLICE_LIT(REFUSAL), argv, 2, .caller_node = push->caller_node});
+            &(struct rpc_call){SLICE_LIT(MODULE), SLICE_LIT(REFUSAL), argv, 3, .caller_node = push->caller_node});
     buf_fini(&creation);
+    buf_fini(&refusal);
 }
 
 uint64_t fleet_changes_make(struct worker_changes *c, uint64_t number, struct slice text, struct slice answer)
@@ -329,7 +334,8 @@ static bool run(struct worker_changes *c, struct change *change, bool is_replace
     int64_t creation = 0;
     if (slice_is(e.call.function, REFUSAL) && e.call.argc >= 2 && term_as_int(e.argv[1], &creation)) {
         if (term_text(e.argv[0], &service))
-            config_receiver_note_refusal(c->s->receiver, service, e.call.caller_node, (uint32_t)creation);
+            config_receiver_take_refusal(c->s->receiver, service, e.call.caller_node, (uint32_t)creation,
+                                         e.call.argc > 2 ? e.argv[2] : SLICE_NONE);
         return false;
     }
     bool resets = slice_is(e.call.module, MODULE) && slice_is(e.call.function, RESET_LIMITS);

@@ -8,6 +8,7 @@
 #include "api/api.h"
 #include "api/openapi.h"
 #include "base/map.h"
+#include "functions/offers/offer_report.h"
 #include "health_checks.h"
 
 #define MINUTE_US UINT64_C(60000000)
@@ -94,23 +95,24 @@ void check_function_nodes(const struct server *s, struct health *h)
 void check_releases(const struct server *s, struct health *h)
 {
     const struct offer_service *service;
+    struct buf text = {0};
     for (size_t pos = 0; (service = map_next(&s->offers.services, &pos, NULL)) != NULL;) {
         struct slice node;
         bool lasts = service->differs_since_us && s->timers.now_us >= service->differs_since_us + MINUTE_US;
-        const struct fun_config *fc = lasts && !s->offers.per_node ? offer_find_foreign(service, &node) : NULL;
+        const struct fun_config *fc =
+            lasts && !offers_are_per_node(&s->offers) ? offer_find_foreign(service, &node) : NULL;
         if (fc)
             health_warning(h, service->name,
                            "Several releases of %.*s run, and %.*s is called by another one's FunConfig of %.*s. "
                            "Finish the deploy, or set requests.per_node_configs.",
                            SLICE_ARGS(service->name), SLICE_ARGS(node), SLICE_ARGS(fc->request_type));
-        list_each (n, struct offer_node, link, &service->nodes)
-            if (n->is_refused && n->state.is_connected && !n->offers[CONFIG_PUSH].counts &&
-                !n->offers[CONFIG_PULL].counts)
-                health_warning(h, n->name,
-                               "The node %.*s gets no calls of %.*s, because its push was refused. Its answer and the "
-                               "log have the reason; let it push again, or stop it.",
-                               SLICE_ARGS(n->name), SLICE_ARGS(service->name));
+        list_each (n, struct offer_node, link, &service->nodes) {
+            buf_reset(&text);
+            if (offer_put_trouble(service, n, &text) && buf_ok(&text))
+                health_warning(h, buf_slice(&text), "%.*s", SLICE_ARGS(buf_slice(&text)));
+        }
     }
+    buf_fini(&text);
 }
 
 /* ---- what nodes have not told about their functions ---------------------------------------------------- */

@@ -36,6 +36,8 @@ uint64_t dist_link_flags(const struct dist_link *l);
 handle_t dist_link_handle(const struct dist_link *l);
 /* What the peer's pids and references bear as creation; differs after it restarted. */
 uint32_t dist_link_creation(const struct dist_link *l);
+/* The packets that have come so far, without ticks. */
+uint64_t dist_link_packets_in(const struct dist_link *l);
 /* The node is a hidden one: another gateway, a remote shell, a C-node. */
 bool dist_link_is_hidden(const struct dist_link *l);
 /* The node is a gateway, as the flags of its handshake show: no BEAM offers that set. */

@@ -43,9 +43,15 @@ struct offer_list {
     struct buf nodes;       /* the distinct terms, each behind its length */
     struct kept_push *push; /* the receiver's block of memory, freed with the list; NULL if pulled */
     size_t push_bytes;
-    struct slice version;      /* the config_version, in that block */
+    struct slice version;    /* the config_version, in that block */
+    struct slice push_nodes; /* the PushConfig's nodes, likewise; empty if they are just the sender */
+    bool has_refused;
+    bool names_sender;         /* whether some FunConfig has `nodes: [node()]` */
+    bool names_nodes;          /* another list */
+    bool asks_for_nodes;       /* no list */
+    bool calls_nodes_function; /* a function that runs on a node, which is a kind of that */
     uint64_t accepted;         /* stamp of its last accepted push, or 0 */
-    struct offer_item items[]; /* sorted by request type */
+    struct offer_item items[]; /* sorted by request type, then by version */
 };
 
 /* Turns a term into a list, and records the FunConfigs that are refused. */
@@ -81,6 +87,18 @@ struct offer_list *offer_list_ref(struct offer_list *list);
 void offer_list_unref(struct offer_list *list);
 /* Returns the items of a request type, and sets *count. The list may be NULL. */
 const struct offer_item *offer_list_find(const struct offer_list *list, struct slice type, uint32_t *count);
+/* Returns those of them that have this version, in their order in the list. */
+const struct offer_item *offer_list_find_version(const struct offer_list *list, struct slice type, struct slice version,
+                                                 uint32_t *count);
+/* Gives a pushed list the receiver's block of memory, which has the other slices. */
+void offer_list_keep_push(struct offer_list *list, struct kept_push *push, size_t bytes, struct slice version,
+                          struct slice nodes);
+/* Returns whether a FunConfig has the node in a list that is not just the sender. */
+bool offer_list_names(const struct offer_list *list, struct slice node);
+/* Calls fn for the nodes of such lists and of the PushConfig, for some more than once. The list may be NULL. */
+void offer_list_each_node(const struct offer_list *list, void (*fn)(void *ctx, struct slice node), void *ctx);
+/* Returns the service's definition with this digest, or NULL. */
+struct definition *offer_definition_find(const struct offer_service *s, uint64_t digest);
 /* Returns the item's term for nodes, or SLICE_NONE if that names only the sender. */
 struct slice offer_item_nodes(const struct offer_list *list, const struct offer_item *item);
 

@@ -1,7 +1,9 @@
 /*
- * offer_store.h: what each node has last pushed or answered for each service (S-200..S-208). The puller and the
- * receiver put offers in. The store follows the nodes' states, and keeps the FunConfigs that serve in the config_db.
- * While a service's nodes differ, requests ask the store about each node.
+ * offer_store.h: what each node has last pushed or answered for each service (S-200..S-208). The store follows the
+ * nodes' states, and keeps the FunConfigs that serve in the config_db.
+ *
+ * Only functions/offers writes the structs of this header. The puller and the receiver tell it what has happened
+ * (offer_events.h, offer_loans.h), and requests and operators ask (offer_query.h, offer_report.h).
  */
 #ifndef BEAMGATE_OFFER_STORE_H
 #define BEAMGATE_OFFER_STORE_H
@@ -15,7 +17,17 @@
 enum {
     OFFER_GRACE_US = 5000000, /* time for which an offer outlasts its node's link, and a first offer is awaited */
     OFFER_NODES_MAX = 2048,   /* of one service */
-    OFFER_SLICE = 200         /* FunConfigs that one turn of the loop reads or stores */
+    OFFER_SLICE = 200,        /* FunConfigs that one turn of the loop reads or stores */
+    OFFER_SOURCES = 2,        /* the values of enum config_source */
+    OFFER_DEPARTED_MAX = 8    /* releases of one service whose functions are missed */
+};
+
+/* By whose FunConfigs a node is called. */
+enum offer_mode {
+    OFFERS_NEWEST,   /* the newest offer or loan serves all nodes: without requests.per_node_configs */
+    OFFERS_BORROWED, /* its own or a loan, or else one that names it: with requests.borrow_configs */
+    OFFERS_OWN,      /* its own alone */
+    OFFER_MODES
 };
 
 /* The owner fills the first part, and leaves the rest zero. */
@@ -27,7 +39,7 @@ struct offer_store {
     const struct mfa_rules *rules; /* NULL: the deny list alone */
     struct telemetry *telemetry;   /* NULL: no events */
     struct timers *timers;
-    bool per_node; /* requests.per_node_configs */
+    enum offer_mode mode;
     /* optional: hears that the config_db has caught up with a change of the service's offers or nodes */
     void (*changed)(void *ctx, struct slice service, bool has_other_functions);
     void *ctx;
@@ -41,61 +53,154 @@ struct offer_store {
     uint32_t turn_work;
 };
 
+static inline bool offers_are_per_node(const struct offer_store *store)
+{
+    return store->mode != OFFERS_NEWEST;
+}
+
+static inline bool offers_may_be_lent(const struct offer_store *store)
+{
+    return store->mode != OFFERS_OWN;
+}
+
+/* The start of its node to which an offer or loan belongs. */
+enum offer_start {
+    START_UNKNOWN, /* a release before 0.6.0 has kept none */
+    START_ASSUMED, /* the first that was seen since */
+    START_TOLD,
+    START_ANY /* each: the loan of a push for others */
+};
+
+enum offer_standing {
+    OFFER_DORMANT,
+    OFFER_LAST_RESORT, /* of the release that counted last, while no offer counts */
+    OFFER_COUNTS
+};
+
+enum former_origin { FORMER_OF_THIS_START, FORMER_OF_EARLIER_START, FORMER_OF_OTHER_NODE };
+
+/* An offer or a loan. */
 struct offer {
-    struct offer_list *list;   /* NULL: no offer */
+    struct offer_list *list;   /* NULL: none, or a loan that has ended */
     struct offer_list *former; /* the list before, until a second look has missed its functions too (S-058) */
-    char *sender;              /* the node that `[node()]` means in the list; NULL: the offer's own */
-    uint64_t until_us;         /* end of the time in which it counts without a link */
-    uint32_t creation;         /* of the node's start; 0: whichever is seen first */
-    bool is_for_any_start;     /* a push for others */
-    bool counts;
-    bool serves; /* whether it counts, or belongs to the release that counted last */
+    char *lender;              /* the sender of a loan; NULL for an offer */
+    uint64_t stamp;            /* time of day of its push; for an answer, when it was asked for, by the timers */
+    uint64_t pushed_us;        /* time of day of the last push of that version, by any node */
+    uint64_t until_us;         /* end of the time in which it counts without a link; 0: its start has ended */
+    uint32_t creation;         /* number of the node's start */
+    uint32_t position;         /* the node's place in the PushConfig */
+    enum offer_start start;
+    enum offer_standing standing;
+    enum former_origin former_origin;
+    bool is_change;   /* whether it comes from a change at run time */
+    bool is_repeated; /* whether this process has only found it in a journal, a snapshot or a copy */
+};
+
+/* What a node has from one source. A loan is always the later of the two. */
+struct offer_pair {
+    struct offer own;
+    struct offer loan;
+};
+
+enum refusal_kind {
+    REFUSAL_NONE,
+    REFUSAL_OF_PUSH,   /* for its token or version: it bars a start that has no offer */
+    REFUSAL_OF_CONFIGS /* for all its FunConfigs: it also ends the earlier offer or loan */
+};
+
+struct offer_refusal {
+    enum refusal_kind kind;
+    uint32_t creation;
+    uint64_t stamp;
+};
+
+/* Whether the first offer of a node's start is to come. */
+enum offer_wait {
+    WAIT_NONE,
+    WAIT_POSSIBLE,
+    WAIT_DUE /* sure enough for a request to wait */
+};
+
+enum pull_listing {
+    PULL_UNLISTED,
+    PULL_LISTED,
+    PULL_PENDING,  /* about to be asked for the first time */
+    PULL_RETRYING, /* its first pulls have failed */
+    PULL_FAILING   /* so have the further ones */
+};
+
+/* What an operator has to know about a node of a service (S-208). */
+enum offer_trouble {
+    TROUBLE_NONE,
+    TROUBLE_PUSH_REFUSED,
+    TROUBLE_CONFIG_REFUSED,
+    TROUBLE_EARLIER_SERVES,
+    TROUBLE_NO_OFFER,
+    TROUBLE_NO_ANSWER,
+    TROUBLE_DESCRIBES_OTHERS,
+    TROUBLE_LOAN_DIFFERS,
+    TROUBLE_BORROWS
 };
 
 struct offer_node {
     struct list link;
-    struct slice name;       /* with a zero byte behind it */
-    struct offer offers[2];  /* by enum config_source */
+    struct slice name; /* with a zero byte behind it */
+    struct offer_pair sources[OFFER_SOURCES];
+    enum config_source latest; /* the source that has spoken last */
+    uint64_t push_taken_us;    /* when its last push came, by the timers */
+    struct offer_refusal refusal;
+    uint64_t refusal_taken_us;  /* when that came, by the timers */
+    uint32_t verified_creation; /* the start that has got :matched from verify, or 0 */
+    uint64_t named_until_us;    /* end of the time for which a nodes function is known to name it */
+    /* what the last review has found */
     struct node_state state; /* with what an earlier link of the same start has told */
+    uint64_t lost_us;        /* since when it has had neither a link nor a list that counts; 0: it has one */
     uint32_t position;       /* its place in the service's list of nodes */
-    bool is_awaited;         /* whether its first offer is to be expected */
-    bool is_due;             /* whether that is sure enough for a request to wait */
-    /* the receiver's part */
-    uint64_t stamp;     /* time of day of its push */
-    uint64_t pushed_us; /* time of day of the last push of that version, by any node */
-    uint64_t taken_us;  /* when that push came, by the timers */
-    uint32_t pushed_position;
-    uint32_t refused_creation;
-    uint8_t missed_versions; /* number of versions accepted since it went */
-    bool has_own_creation;   /* whether its push has told the creation */
-    bool has_changed;        /* whether that push is a change at run time */
-    bool is_refused;
-    bool push_is_later; /* than its last pull */
+    enum pull_listing listing;
+    enum offer_wait wait;
+    enum offer_trouble logged;
+    bool may_push;    /* whether its link is new, and it is no visitor */
+    bool is_named;    /* by a list of some FunConfig or PushConfig */
+    bool is_outlived; /* whether another version was accepted after it had gone, so that it is not dialled */
 };
 
-enum pull_listing { PULL_UNLISTED, PULL_LISTED, PULL_PENDING /* listed, and about to be asked for the first time */ };
+/* A list whose node has gone a short while ago. */
+struct departed_list {
+    struct offer_list *list; /* NULL: a free entry */
+    enum config_source source;
+    uint64_t until_us;
+};
+
+/* Returns how the puller stands to a node, and may set its place in the service's list. */
+typedef enum pull_listing offer_listing_fn(void *puller, struct slice node, uint32_t *position);
+
+/* What the puller asks. */
+enum pull_kind {
+    PULL_KIND_SEPARATE,    /* the nodes that an operator has named, whose pushes are a set of their own */
+    PULL_KIND_AFTER_PUSH,  /* the nodes of a push, whose answers replace it (S-026) */
+    PULL_KIND_OLD_GATEWAY, /* an Elixir gateway, which describes other nodes (E-049) */
+};
 
 struct offer_service {
     struct offer_store *store;
     struct slice name;
+    struct slice sources[OFFER_SOURCES]; /* its names in the config_db */
     struct list nodes;
     struct map node_by_name;
-    struct offer_node *lead[2]; /* by enum config_source: a node of the release that serves, or NULL */
-    uint64_t last_release[2];
+    struct offer_node *lead[OFFER_SOURCES]; /* a node of the release that serves, or NULL */
+    uint64_t last_release[OFFER_SOURCES];
+    struct departed_list departed[OFFER_DEPARTED_MAX];
     uint64_t changed_us;
     uint64_t differs_since_us; /* start of the time in which several releases count, or 0 */
     uint32_t removed;          /* functions removed since the log was last told */
+    uint32_t most_running;     /* the most nodes that have run at a time, less those that have stopped */
     bool has_counting;
     bool is_mixed; /* whether a request has to ask about each node */
     bool is_storing;
-    bool has_other_functions; /* the argument of the next offer_store.changed(); may be set beforehand */
-    /* the puller's part */
-    enum pull_listing (*listing)(void *puller, struct slice node, uint32_t *position); /* NULL: not pulled now */
+    enum pull_kind pull_kind;
+    offer_listing_fn *listing; /* NULL: not pulled now */
     void *puller;
-    bool is_imported; /* pulled from an Elixir gateway, which offers other nodes' functions (E-049) */
-    /* the receiver's part */
-    struct timer *watcher; /* armed after each change; may be NULL */
-    bool pull_follows_push;
+    struct timer *watcher; /* the receiver's, armed after each change; may be NULL */
     /* private */
     uint32_t users;
     uint64_t signature;
@@ -104,12 +209,55 @@ struct offer_service {
     struct list definitions;
     struct list lists;
     struct list *cursor; /* the next definition to store */
-    uint64_t marks[2];
-    struct slice sources[2];
-    bool overrules[2];                  /* whether this pass undoes what an operator has added or deleted */
+    uint64_t marks[OFFER_SOURCES];
+    bool overrules[OFFER_SOURCES];      /* whether this pass undoes what an operator has added or deleted */
+    bool has_other_functions;           /* the argument of the next offer_store.changed() */
     bool is_filling;                    /* whether a node's list may still grow */
+    bool was_cleared;                   /* by ConfigDb.clear, since its last push */
+    uint64_t logged_us;                 /* when the log was last told of troubles */
+    char *single_node;                  /* the node that takes the calls of [node()], or NULL */
     struct offer_candidate *candidates; /* room for one of each node */
 };
+
+/* Returns the later of the node's offer and loan. Its list may be NULL. */
+static inline const struct offer *offer_current(const struct offer_node *n, enum config_source source)
+{
+    const struct offer_pair *pair = &n->sources[source];
+    return pair->loan.lender ? &pair->loan : &pair->own;
+}
+
+static inline bool offer_counts(const struct offer *o)
+{
+    return o->standing == OFFER_COUNTS;
+}
+
+static inline bool offer_serves(const struct offer *o)
+{
+    return o->standing != OFFER_DORMANT;
+}
+
+/* Returns whether the node has a list that counts, from any source. */
+static inline bool offer_node_counts(const struct offer_node *n)
+{
+    return offer_counts(offer_current(n, CONFIG_PULL)) || offer_counts(offer_current(n, CONFIG_PUSH));
+}
+
+/* Returns the node's record, or NULL. It lasts until the next review. */
+static inline const struct offer_node *offer_node_find(const struct offer_service *s, struct slice name)
+{
+    return map_get(&s->node_by_name, name);
+}
+
+/* Returns the list of the release that serves, or NULL. */
+static inline const struct offer_list *offer_lead_list(const struct offer_service *s, enum config_source source)
+{
+    return s->lead[source] ? offer_current(s->lead[source], source)->list : NULL;
+}
+
+static inline bool offer_pull_follows_push(const struct offer_service *s)
+{
+    return s->pull_kind == PULL_KIND_AFTER_PUSH;
+}
 
 /* ---- offer_store.c ---- */
 
@@ -117,61 +265,35 @@ struct offer_service {
 void offer_store_fini(struct offer_store *store);
 /* Takes one FunConfig's part of this turn's work. Returns false if the turn has done enough. */
 bool offer_store_may_work(struct offer_store *store);
-/* The node's link or status has changed. With may_push, services that are pushed expect its push. */
-void offer_store_note(struct offer_store *store, struct slice node, bool may_push);
 /* Returns the service, which stays until it is closed and has no offers, or NULL without memory. */
 struct offer_service *offer_service_open(struct offer_store *store, struct slice name) MUST_CHECK;
 void offer_service_close(struct offer_service *s);
-/* Returns the node's record, which lasts at least until the next review, or NULL without room. */
-struct offer_node *offer_service_node(struct offer_service *s, struct slice name);
-/* Gives the offer a reference to the list in place of all that it had. A list of NULL ends it. */
-void offer_set(struct offer *offer, struct offer_list *list, uint32_t creation);
-/* Looks at the offers and the nodes' states, and begins to store what has changed. Due after each change of an offer.
- */
+/* Sets who answers for the pulls. Both NULL: nobody does. */
+void offer_service_set_puller(struct offer_service *s, offer_listing_fn *listing, void *puller);
+void offer_service_set_pull_kind(struct offer_service *s, enum pull_kind kind);
+/* Sets the timer to arm after each change, or NULL. */
+void offer_service_set_watcher(struct offer_service *s, struct timer *watcher);
+/* Returns how many functions were removed since the last call. */
+uint32_t offer_service_take_removed(struct offer_service *s);
+
+/* ---- offer_review.c ---- */
+
+/* The node's link or status has changed. With may_push, services that are pushed expect its push. */
+void offer_store_note(struct offer_store *store, struct slice node, bool may_push);
+/* Looks at the offers and the nodes' states, and begins to store what has changed. Due after each event. */
 void offer_service_review(struct offer_service *s);
 /* The same, and what the source offers takes the place of an operator's additions and deletions. */
 void offer_service_overrule(struct offer_service *s, enum config_source source);
+/* Makes the next offer_store.changed() say that the service has other functions. */
+void offer_service_recheck(struct offer_service *s);
 /* Stores at once what is left to store. */
 void offer_service_finish(struct offer_service *s);
 /* Ends all offers of a source, and removes their functions at once. Returns how many. */
 uint32_t offer_service_drop(struct offer_service *s, enum config_source source);
 
-/* ---- offer_query.c ---- */
-
-/* Returns the node's offer that goes first, or NULL if none serves. */
-const struct offer *offer_of(const struct offer_service *s, const struct offer_node *n);
-/* Returns what the choice needs of an offer, without any function. */
-struct offer_candidate offer_candidate_of(const struct offer_service *s, const struct offer_node *n,
-                                          const struct offer *offer);
-
-struct offer_query {
-    struct slice type;
-    struct slice version;
-    bool is_latest;            /* each node's highest enabled version, in place of that one */
-    bool is_refused;           /* result: whether a node has sent it, and the gateway has refused that */
-    enum config_source source; /* result: of the last candidate */
-};
-
-/* Fills *out with the node's offer of a function. Returns false if it has none. */
-bool offer_find(const struct offer_service *s, const struct offer_node *n, struct offer_query *q,
-                struct offer_candidate *out);
-/* Puts all nodes' offers of a function into s->candidates, and returns how many. */
-uint32_t offer_find_all(const struct offer_service *s, struct offer_query *q);
-
 /* ---- offer_apply.c ---- */
 
-/* Stores the next functions that serve, or with at_once all. Returns whether the config_db has caught up. */
-bool offer_apply_step(struct offer_service *s, bool at_once);
 /* Keeps what an operator has deleted from the config_db from being stored again. A ptr of NULL stands for any. */
 void offer_store_delete(struct offer_store *store, struct slice service, struct slice type, struct slice version);
-
-/* ---- offer_report.c ---- */
-
-enum { OFFER_RELEASES_SHOWN = 8 };
-/* Describes each release with its nodes and the functions that differ, in slices of text. Returns how many, which is 0
- * unless several run. s may be NULL. */
-uint32_t offer_put_releases(const struct offer_service *s, struct buf *text, struct slice out[OFFER_RELEASES_SHOWN]);
-/* Returns a FunConfig that serves and may call *node by another MFA, arguments or permission than its own, or NULL. */
-const struct fun_config *offer_find_foreign(const struct offer_service *s, struct slice *node);
 
 #endif

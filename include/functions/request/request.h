@@ -61,7 +61,11 @@ struct channel_rules {
     bool in_order;                 /* E-012: a request waits until those before it have had their reply */
     bool decoded;                  /* it comes as a Request struct: no field need be there */
     bool null_is_absent;           /* E-2302: for an optional field of a @spec that may not be nil */
+    struct slice readings;         /* S-206: the payload as each of several FunConfigs reads it; empty: all alike */
 };
+
+/* Appends to such readings the payload for this FunConfig, which is empty if that cannot read the request. */
+void gateway_put_reading(struct buf *readings, const struct fun_config *fc, struct slice payload);
 
 /* How a large push is built on another thread. It refers to nothing that the loop may change. */
 struct push_form {
@@ -184,7 +188,7 @@ struct gateway_options {
     /* Whether this service's functions have yet to come: until then nobody is told that one does not exist. May be NULL. */
     bool (*awaits)(void *ctx, struct slice service);
     void *awaits_ctx;
-    const struct offer_store *offers; /* NULL: the FunConfigs of the db hold for all nodes */
+    struct offer_store *offers;       /* NULL: the FunConfigs of the db hold for all nodes */
     struct json_limits json;
     struct client_limits *limits;              /* quotas and dry runs; NULL: none */
     unsigned request_info;              /* E-1321: request_info has these keys too, as bits of enum info_key */

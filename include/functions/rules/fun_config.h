@@ -86,6 +86,7 @@ struct fun_config {
     struct slice term;      /* the struct as received, with all 18 keys, service enforced and version normalised */
     struct slice origin;   /* the node that delivered it; empty: not known */
     uint64_t digest;       /* of its definition among the offers; 0: not from an offer */
+    uint64_t hooked_digest; /* that of the FunConfig in which a hook has named other nodes, to make this one; or 0 */
     struct slice term_head; /* private: term without its last value, which is that of `disabled` */
     struct arena memory;    /* private: owns every slice above */
 
@@ -94,6 +95,7 @@ struct fun_config {
     struct log_limit report_limit; /* of reports of its exceptions */
     struct log_limit dry_run_log_limit; /* of lines about calls that its @spec would refuse */
     uint16_t timed_at;          /* its place in function_times.c; 0: none yet */
+    uint32_t checked_epoch;     /* the epoch of the offers in which its nodes were found to offer it */
     int32_t credit_us;          /* the time by which its recent calls were quick (E-1631); negative: slow */
     uint64_t attempt_key;     /* its key in outcomes.h; 0: none yet */
     struct arg_shapes *shapes;  /* its arguments as a @spec narrows them; NULL: none yet */

@@ -79,8 +79,11 @@ struct push_copy {
 };
 /* Appends the config of a push that this process was told, with what makes all workers and members take it alike. */
 void config_receiver_put_stamped(struct config_receiver *r, struct slice config, struct slice node, struct buf *out);
-/* S-207: notes that a push by this start of the node was refused, here or by another member. */
-void config_receiver_note_refusal(struct config_receiver *r, struct slice service, struct slice node, uint32_t creation);
+/* S-207: appends a term that tells other members what the node's push, which was just refused, has ended. */
+void config_receiver_put_refusal(const struct config_receiver *r, struct slice service, struct slice node, struct buf *out);
+/* Notes that another member has refused a push by this start of the node. refusal is that term, or empty. */
+void config_receiver_take_refusal(struct config_receiver *r, struct slice service, struct slice node, uint32_t creation,
+                                  struct slice refusal);
 /* Appends the config of a push of this node for other gateways. It has no token, and if it names this gateway (K-033), it
  * names the node instead. */
 void config_receiver_put_shared(const struct config_receiver *r, struct slice config, struct slice node, struct buf *out);
@@ -97,8 +100,8 @@ void config_receiver_take_records(struct config_receiver *r, struct slice record
 /* Takes a copy. True: that needs several turns, after which done is called. A refusal is logged like any other. */
 bool config_receiver_take_copy(struct config_receiver *r, const struct push_copy *copy, config_push_done_fn *done, void *ctx);
 /* S-014: appends {ok, matched}, {ok, mismatch, Stored} or {error, not_found}. Any terms. node: who asks. */
-void config_receiver_verify(const struct config_receiver *r, struct slice service, struct slice version,
-                            struct slice node, struct buf *out);
+void config_receiver_verify(struct config_receiver *r, struct slice service, struct slice version, struct slice node,
+                            struct buf *out);
 /* S-041: appends the PushConfig struct that serves, its token unreadable (want), or nil. Any term. */
 void config_receiver_put_config(const struct config_receiver *r, struct slice service, struct buf *out);
 /* S-042: appends #{Service => Version}. */

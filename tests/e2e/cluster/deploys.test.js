@@ -85,7 +85,9 @@ const NO_WAIT = "drain: {node_timeout_ms: 0}";
 
 describe("pulled functions", () => {
   it("come from another node of the same version when theirs stops or dies (N-048, N-049)", async () => {
-    const [a, b, c] = await beams("a", "b", "c");
+    // The oldest node is asked for the nodes. One whose command line still runs would count as starting for a minute.
+    const started = (name) => run.beam(name, { main: "System.no_halt(true); spawn(&TestNode.main/0)" });
+    const [a, b, c] = [await started("a"), await started("b"), await started("c")];
     const names = [a, b, c].map((n) => n.node);
     const setNodes = `Application.put_env(:deploy_service, :nodes, [${names.map((n) => `:"${n}"`)}])`;
     await Promise.all([a, b, c].map((n) => n.run(setNodes)));

@@ -153,7 +153,7 @@ async function whereCallsGo(gateway, type = "anywhere") {
 }
 
 before(async () => {
-  run = await pagesRig.startRun();
+  run = await pagesRig.startRun({ borrows: true });
   svc = await startNode("svc");
 });
 after(() => run?.stop());

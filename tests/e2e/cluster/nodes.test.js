@@ -25,7 +25,7 @@ const FORMS = {
 };
 
 before(async () => {
-  run = await Run.start();
+  run = await Run.start({ borrows: true });
   svc = await run.beam("svc");
   // The shared client sends no heartbeats, and a node's start can take minutes.
   gateway = await run.gateway(config().replace("user_id_param: user_id", "$&\n    timeout_ms: 3600000"));

@@ -12,7 +12,7 @@ const nodes = {};
 let run, gateway, service = 0;
 
 before(async () => {
-  run = await Run.start();
+  run = await Run.start({ borrows: true });
   gateway = await run.gateway(config(), { wait: false });
   await eventually(async () => (await gateway.get("/health")).status === 200, "it listens");
 });

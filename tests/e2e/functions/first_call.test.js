@@ -46,7 +46,7 @@ async function beam(name) {
 }
 
 before(async () => {
-  run = await Run.start();
+  run = await Run.start({ borrows: true });
   [, b] = await Promise.all(["a", "b"].map(beam));
   gateway = await run.gateway(SETTINGS);
 });

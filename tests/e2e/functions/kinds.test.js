@@ -45,7 +45,7 @@ const clients = new Map();
 let count = 0;
 
 before(async () => {
-  run = await Run.start();
+  run = await Run.start({ borrows: true });
   await Promise.all(NODES.map(async (name) => (nodes[name] = await run.beam(name))));
   for (const [who, data] of Object.entries(PEOPLE)) {
     tokens[who] = JSON.parse(await nodes.k1.run(`KindsService.token(${data}, ${JSON.stringify(SECRET)}, "kinds")`));

@@ -1,6 +1,6 @@
 // FunConfigs that do not come from a visible node at its start: changes at run time, pushes for other nodes, an
 // imported gateway, and hidden nodes. Each case asks a lone gateway with the defaults of 0.5, and a fleet with the
-// newest.
+// newest and requests.borrow_configs.
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
@@ -20,7 +20,8 @@ const ROWS = [
   rig.serviceRow("dialling_own", ["dialling*@*"]),
   rig.serviceRow("dialling_connected", ["dialling*@*"]),
 ];
-const MORE = { older: "defaults: 0.5", told: "fleet: shop", member: "fleet: shop\nworkers: 2" };
+const FLEET = "fleet: shop\nrequests: {borrow_configs: true}";
+const MORE = { older: "defaults: 0.5", told: FLEET, member: `${FLEET}\nworkers: 2` };
 const gateways = {};
 let run, shops;
 
@@ -97,10 +98,10 @@ it("applies a push at run time whatever versions the nodes have had (S-202)", as
   await answers("stamped_list", "denied");
 });
 
-it("calls a node without an offer by the FunConfig that names it (S-207)", async () => {
+it("calls a node without an offer by the FunConfig that names it (S-209)", async () => {
   const green = await rig.startShop(run, "green", 2, "-hidden");
   await push(shops[0], "green_list", "1", on(SHOPS));
-  await push(green, "green_list", "2", on("[node()]"), "[node()]");
+  await push(green, "green_list", "2", on('[node(), :"blue@127.0.0.1"]'), "[node()]");
   const seen = new Set();
   for (let i = 0; seen.size < 3; i++) {
     const answer = await gateways.told.callers[0]("green_list", "transfer");
@@ -221,7 +222,7 @@ it("follows a supporter whose answer comes from a database", async () => {
   await answers("stored_own", "shop1 shop2");
 });
 
-it("lets a node whose supporter fails follow the others of its release (S-201)", async () => {
+it("lets a node whose supporter fails follow the others of its release (S-202)", async () => {
   await shops[1].run('File.touch!("fails_#{node()}"); File.touch!("closed")');
   await answers("stored_own", "denied");
   await shops[1].run('File.rm!("closed"); File.rm!("fails_#{node()}")');

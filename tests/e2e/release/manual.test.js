@@ -172,15 +172,21 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
     edit({ '{:role, "admin"}': '{:role, ["admin"]}' });
   });
 
-  it("pushes its functions with ConfigPusher", async () => {
+  it("pushes its functions with ConfigPusher, and again after the gateway's restart", async () => {
     await gateway.kill("SIGTERM");
     write(dir, "beamgate.yml", fill(block(page, "yaml"), ports).replace(/^services:\n.*/m, ""));
     gateway = start(run, command("beamgate --cookie-file"), { cwd: dir });
     await gateway.waitLine(/msg="ready"/);
     const code = JSON.stringify(block("services.md", "elixir", "ConfigPusher"));
-    const push = `{answer, _} = :rpc.call(:"app@127.0.0.1", Code, :eval_string, [${code}])\nIO.inspect(answer)`;
+    const push = `:rpc.call(:"app@127.0.0.1", Code, :eval_string, [${code}])
+      IO.inspect(:rpc.call(:"app@127.0.0.1", MyApp.Pusher, :push, [:"beamgate@127.0.0.1"]))
+      watch = "spawn(fn -> MyApp.Pusher.start_link(:\\"beamgate@127.0.0.1\\"); Process.sleep(:infinity) end)"
+      :rpc.call(:"app@127.0.0.1", Code, :eval_string, [watch])`;
     const script = write(run.dir, "push.exs", push);
     assert.match(await output(start(run, `elixir --name shell@127.0.0.1 ${script}`)), /^\{:ok, :accepted\}$/m);
+    await gateway.kill("SIGTERM");
+    gateway = start(run, command("beamgate --cookie-file"), { cwd: dir });
+    await gateway.waitLine(/msg="functions pushed"/);
     assert.deepEqual(JSON.parse(await output(start(run, command("beamgate ctl")))), { id: "1", name: "Ada" });
   });
 

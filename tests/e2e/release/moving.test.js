@@ -167,7 +167,7 @@ it("it carries the settings over, and lists what it cannot", () => {
     "version_function: version", "admin_actions: [push_config, enable_tracing]", "max_payload_bytes: 500000",
       "connect_services: true",
     "fallback_on_exit: true", "retry_on_error: true", "report_exceptions: true", "typed_errors: false",
-    "spec_arguments: false"])
+    "spec_arguments: false", "borrow_configs: true"])
     assert.ok(file.includes(` ${line}\n`), line);
   assert.match(file, /^defaults: 0.7$/m);
   for (const note of [/socket "\/live"/, /"Old.RoomChannel" does not call/, /event "message:new"/,

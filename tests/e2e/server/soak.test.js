@@ -89,7 +89,7 @@ async function startApp(name) {
 }
 
 before(async () => {
-  run = await pages.startRun();
+  run = await pages.startRun({ borrows: true });
   await Promise.all([...[...NODES, "d1", "d2"].map(startNode), ...["app1", "app2"].map(startApp)]);
   nodes.pages = await pages.startNode(run, "pages");
   await nodes.pages.run("Logger.configure(level: :critical)");

@@ -25,8 +25,12 @@ const TYPES = Object.keys(ANSWERS);
 const argsOf = (type) => (type === "transfer" ? { from: "ann", to: "bob" } : { id: "bob" });
 
 // An answer is {node, release, value}. One that the gateway makes has only the value.
-const isOfRelease = (release, type, answer) =>
-  answer.value === ANSWERS[type][release - 1] && (answer.release ?? release) === release;
+// For half a minute after a function's last node has gone, its callers are told to try again.
+function isOfRelease(release, type, answer) {
+  const expected = ANSWERS[type][release - 1];
+  if (expected === "unknown" && /temporarily unavailable|not been loaded yet/.test(answer.value)) return true;
+  return answer.value === expected && (answer.release ?? release) === release;
+}
 const isRight = (type, answer) => [1, 2].some((release) => isOfRelease(release, type, answer));
 
 function refusal(error) {

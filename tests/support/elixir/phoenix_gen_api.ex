@@ -101,4 +101,8 @@ defmodule PhoenixGenApi.ConfigPusher do
     config = %{config | push_token: Application.get_env(:phoenix_gen_api, :push_token)}
     :rpc.call(gateway, PhoenixGenApi.ConfigReceiver, :push, [config, [force: false]], 5_000)
   end
+
+  def verify(gateway, service, version) do
+    :rpc.call(gateway, PhoenixGenApi.ConfigReceiver, :verify, [service, version], 5_000)
+  end
 end

@@ -129,6 +129,7 @@ requests:
   request_info: [roles, assigns, ip_address]
   claims: [tenant, org.id]
   fallback_on_exit: true
+  borrow_configs: false
   string_max_bytes: 100
   list_max_items: 10
   map_max_items: 20

@@ -272,15 +272,20 @@ static void sticky_choices_can_be_walked(void **state)
     assert_int_equal(n, 2);
 }
 
-/* E-167 want: one function's choice says nothing about another's. */
-static void sticky_is_per_function(void **state)
+/* E-167 want: a choice holds for the functions with the same key and nodes, and says nothing about others. */
+static void sticky_is_shared_by_functions_with_the_same_key_and_nodes(void **state)
 {
+    enum { USERS = 60 };
     struct fixture *f = *state;
-    use(f, "{:sticky, \"user\"}", three, "t");
-    choose_user(f, "\"u1\"");
-    use(f, "{:sticky, \"user\"}", three, "other");
-    choose_user(f, "\"u1\"");
-    assert_int_equal(node_selector_sticky_count(f->s), 2);
+    char put[USERS + 1], got[USERS + 1], apart[USERS + 1];
+    use(f, "{:sticky, \"user\"}", three, "put");
+    see_users(f, put, USERS);
+    use(f, "{:sticky, \"user\"}", "[:x@h, :y@h]", "other");
+    see_users(f, apart, USERS);
+    use(f, "{:sticky, \"user\"}", "[:a@h, :b@h, :c@h, :d@h]", "get");
+    see_users(f, got, USERS);
+    assert_string_equal(got, put);
+    assert_int_equal(node_selector_sticky_count(f->s), 2 * USERS);
 }
 
 /* E-167: a node is known by its name; one that has left the list is chosen anew. */
@@ -578,7 +583,7 @@ int main(void)
         TEST(strangers_move_nobody_to_another_node),
         TEST(a_new_node_moves_no_value_that_is_remembered),
         TEST(sticky_choices_can_be_walked),
-        TEST(sticky_is_per_function),
+        TEST(sticky_is_shared_by_functions_with_the_same_key_and_nodes),
         TEST(sticky_follows_the_list_of_nodes),
         TEST(sticky_by_a_field_of_the_request),
         TEST(the_sticky_choice_used_longest_ago_makes_room),

@@ -549,7 +549,7 @@ static void another_node_stands_in_for_the_one_that_delivered(void **state)
 static void a_node_that_stalls_keeps_its_own_configs(void **state)
 {
     struct fixture *f = *state;
-    f->store.per_node = true;
+    f->store.mode = OFFERS_BORROWED;
     f->up = "svc@127.0.0.1";
     add_service(f, "user", true, "svc@127.0.0.1", NULL);
     run_ms(f, 0);

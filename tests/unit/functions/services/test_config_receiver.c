@@ -3,6 +3,8 @@
 #include "unit.h"
 
 #include "caught_log.h"
+#include "functions/offers/offer_query.h"
+#include "functions/offers/offer_report.h"
 #include "functions/services/config_receiver.h"
 #include "term_text.h"
 #include "vectors.h"
@@ -1138,7 +1140,7 @@ static void releases_are_shown_with_what_differs(void **state)
     for (size_t i = 0; i < ARRAY_SIZE(pushes); i++) {
         no_configs(f);
         one(f, "same");
-        config(f, "nodes", "[:a@h, :b@h]", pushes[i][2], pushes[i][3], NULL);
+        config(f, "nodes", i == 0 ? "[:a@h]" : "[:a@h, :b@h]", pushes[i][2], pushes[i][3], NULL);
         push_term_from(f, push_term(f, 2, pushes[i][1]), NULL, pushes[i][0], ACCEPTED);
         const struct offer_service *s = map_get(&f->store.services, SLICE_LIT("user"));
         assert_int_equal(offer_put_releases(s, &f->out, texts), i == 0 ? 0 : 2);
@@ -1147,6 +1149,87 @@ static void releases_are_shown_with_what_differs(void **state)
     assert_slice_is(texts[0], "1 on a@h with its own get_user");
     assert_slice_is(texts[1], "3 on b@h with its own get_user");
     assert_slice_is(node, "a@h");
+}
+
+static const struct offer_service *offers_of_user(const struct fixture *f)
+{
+    return map_get(&f->store.services, SLICE_LIT("user"));
+}
+
+/* S-201. */
+static void lost_nodes_are_kept_by_number_and_cost_no_work(void **state)
+{
+    struct fixture *f = *state;
+    char node[16], up[32];
+    in_pieces(f);
+    f->up = "a@h";
+    push_version(f, "a@h", "1.0.0", NULL, ACCEPTED);
+    for (int i = 0; i < 100; i++) {
+        snprintf(node, sizeof(node), "p%d@h", i);
+        snprintf(up, sizeof(up), "a@h %s", node);
+        connect_node(f, node, up);
+        push_version(f, node, "1.0.0", NULL, SKIPPED);
+        lose(f, node, "a@h");
+    }
+    wait_s(f, 31);
+    assert_int_equal(offers_of_user(f)->node_by_name.count, 1 + 16);
+    assert_non_null(offer_node_find(offers_of_user(f), SLICE_LIT("p99@h")));
+    assert_int_equal(timers_next(&f->timers), UINT64_MAX);
+}
+
+/* Without borrowing, a node whose offer was dropped would get no calls after the split. */
+static void a_split_takes_no_offer_of_a_large_service(void **state)
+{
+    enum { NODES = 40 };
+    struct fixture *f = *state;
+    char nodes[NODES][8], all[NODES * 8] = "";
+    in_pieces(f);
+    f->store.mode = OFFERS_OWN;
+    f->up = all;
+    for (int i = 0; i < NODES; i++) {
+        snprintf(nodes[i], sizeof(nodes[i]), "p%d@h", i);
+        strcat(all, nodes[i]);
+        push_version(f, nodes[i], "1.0.0", NULL, i == 0 ? ACCEPTED : SKIPPED);
+    }
+    lose(f, nodes[0], "");
+    wait_s(f, 700);
+    connect_node(f, nodes[0], all);
+    for (int i = 0; i < NODES; i++)
+        assert_true(offer_node_counts(offer_node_find(offers_of_user(f), slice_str(nodes[i]))));
+}
+
+static void a_function_is_missed_for_half_a_minute_after_its_last_node(void **state)
+{
+    struct fixture *f = *state;
+    in_pieces(f);
+    f->store.mode = OFFERS_OWN;
+    f->up = "a@h b@h";
+    push_version(f, "a@h", "1.0.0", NULL, ACCEPTED);
+    no_configs(f);
+    config(f, "request_type", "\"export\"", "nodes", "[:b@h]", NULL);
+    push_term_from(f, push_term(f, 1, OWN "\"2\""), NULL, "b@h", ACCEPTED);
+    lose(f, "b@h", "a@h");
+    wait_s(f, 28);
+    assert_false(known(f, "export"));
+    assert_true(offer_store_misses(&f->store, SLICE_LIT("user"), SLICE_LIT("export"), SLICE_NONE));
+    assert_false(offer_store_misses(&f->store, SLICE_LIT("user"), SLICE_LIT("export"), SLICE_LIT("9")));
+    wait_s(f, 2);
+    assert_false(offer_store_misses(&f->store, SLICE_LIT("user"), SLICE_LIT("export"), SLICE_NONE));
+}
+
+static void thousands_of_versions_of_one_function_are_refused_quickly(void **state)
+{
+    enum { VERSIONS = 5000 };
+    struct fixture *f = *state;
+    char version[16];
+    for (int i = 0; i < VERSIONS; i++) {
+        snprintf(version, sizeof(version), "\"1.0.%d\"", i);
+        config(f, "version", version, NULL);
+    }
+    uint64_t began_us = clock_now_us();
+    push(f, VERSIONS, USER "\"1\"", NULL, ACCEPTED);
+    assert_int_equal(config_db_count(f->db), CONFIG_DB_VERSIONS);
+    assert_true(!unit_is_timed() || clock_now_us() - began_us < 500000);
 }
 
 /* S-034. */
@@ -1231,6 +1314,10 @@ int main(void)
         TEST(a_full_store_is_told),
         TEST(what_is_no_list_or_too_long_is_not_read),
         TEST(releases_are_shown_with_what_differs),
+        TEST(lost_nodes_are_kept_by_number_and_cost_no_work),
+        TEST(a_split_takes_no_offer_of_a_large_service),
+        TEST(a_function_is_missed_for_half_a_minute_after_its_last_node),
+        TEST(thousands_of_versions_of_one_function_are_refused_quickly),
         TEST(only_an_older_semantic_version_is_a_downgrade),
         TEST(a_push_from_outside_the_allowlist_is_taken_but_not_pulled),
     };

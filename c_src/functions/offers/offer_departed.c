@@ -1,0 +1,154 @@
+/*
+ * offer_departed.c: what is kept of nodes that have gone (S-201).
+ *
+ * Their functions are missed for half a minute, which covers a restart. Their offers are kept by number, since a node
+ * that was only out of reach returns with the same start, and does not push again.
+ */
+#include "offer_internal.h"
+
+enum {
+    MISSED_US = 30 * 1000 * 1000,
+    GONE_US = 600 * 1000 * 1000, /* time after which a lost node is not dialled beyond the next version */
+    LOST_KEPT = 16               /* or as many as have run at a time, which one split can take away */
+};
+
+/* ---- functions that are missed ---- */
+
+static void forget_departed(struct departed_list *d)
+{
+    offer_list_unref(d->list);
+    *d = (struct departed_list){NULL};
+}
+
+void offer_departed(struct offer_service *s, enum config_source source, struct offer_list *list)
+{
+    bool only_newest_serves = source == CONFIG_PUSH && !offers_are_per_node(s->store) && !offer_pull_follows_push(s);
+    if (only_newest_serves && list->release != s->last_release[source])
+        return;
+    struct departed_list *entry = s->departed;
+    for (struct departed_list *d = s->departed; d < s->departed + OFFER_DEPARTED_MAX; d++) {
+        if (d->list && d->source == source && d->list->release == list->release) {
+            entry = d;
+            break;
+        }
+        if (d->until_us < entry->until_us)
+            entry = d;
+    }
+    offer_list_ref(list);
+    forget_departed(entry);
+    *entry = (struct departed_list){list, source, s->store->timers->now_us + MISSED_US};
+}
+
+void offer_departed_clear(struct offer_service *s, enum config_source source)
+{
+    for (struct departed_list *d = s->departed; d < s->departed + OFFER_DEPARTED_MAX; d++)
+        if (d->source == source)
+            forget_departed(d);
+}
+
+static bool was_callable(const struct offer_item *item)
+{
+    return !item->is_refused && !item->definition->is_deleted && !item->definition->is_disabled;
+}
+
+bool offer_store_misses(const struct offer_store *store, struct slice service, struct slice type, struct slice version)
+{
+    const struct offer_service *s = map_get(&store->services, service);
+    for (unsigned i = 0; s && i < OFFER_DEPARTED_MAX; i++) {
+        const struct offer_list *list = s->departed[i].list;
+        uint32_t count = 0;
+        const struct offer_item *items =
+            version.ptr ? offer_list_find_version(list, type, version, &count) : offer_list_find(list, type, &count);
+        for (uint32_t k = 0; k < count; k++)
+            if (was_callable(&items[k]))
+                return true;
+    }
+    return false;
+}
+
+bool offer_store_misses_any(const struct offer_store *store,
+                            bool (*fits)(const void *ctx, struct slice service, struct slice type), const void *ctx)
+{
+    const struct offer_service *s;
+    for (size_t pos = 0; (s = map_next(&store->services, &pos, NULL)) != NULL;) {
+        for (const struct departed_list *d = s->departed; d < s->departed + OFFER_DEPARTED_MAX; d++)
+            for (uint32_t i = 0; d->list && i < d->list->count; i++)
+                if (was_callable(&d->list->items[i]) && fits(ctx, s->name, d->list->items[i].definition->type))
+                    return true;
+    }
+    return false;
+}
+
+/* ---- offers of lost nodes ---- */
+
+/* The loan of a script waits for any start, and the next script ends it. */
+static bool awaits_any_start(const struct offer_node *n)
+{
+    return offer_current(n, CONFIG_PUSH)->start == START_ANY;
+}
+
+static bool may_return(const struct offer_node *n)
+{
+    const struct offer *pushed = offer_current(n, CONFIG_PUSH);
+    return (pushed->list ? pushed : &n->sources[CONFIG_PUSH].own)->until_us > 0 ||
+           offer_current(n, CONFIG_PULL)->until_us > 0;
+}
+
+void offer_outlive_gone(struct offer_service *s)
+{
+    list_each (n, struct offer_node, link, &s->nodes) {
+        if (!n->lost_us)
+            continue;
+        bool has_stopped = !may_return(n);
+        if (has_stopped || s->store->timers->now_us > n->lost_us + GONE_US)
+            n->is_outlived = true;
+        if (has_stopped && !awaits_any_start(n) && n != s->lead[CONFIG_PUSH])
+            offer_pair_clear(&n->sources[CONFIG_PUSH]);
+    }
+}
+
+static bool is_droppable(const struct offer_service *s, const struct offer_node *n)
+{
+    return n->lost_us && !awaits_any_start(n) && n != s->lead[CONFIG_PULL] && n != s->lead[CONFIG_PUSH];
+}
+
+static uint32_t count_surplus(const struct offer_service *s)
+{
+    uint32_t kept = s->most_running > LOST_KEPT ? s->most_running : LOST_KEPT;
+    uint32_t lost = 0;
+    list_each (n, struct offer_node, link, &s->nodes)
+        lost += is_droppable(s, n);
+    return lost > kept ? lost - kept : 0;
+}
+
+static bool is_dropped_before(const struct offer_node *a, const struct offer_node *b)
+{
+    if (may_return(a) != may_return(b))
+        return !may_return(a);
+    if (a->lost_us != b->lost_us)
+        return a->lost_us < b->lost_us;
+    return offer_current(a, CONFIG_PUSH)->stamp < offer_current(b, CONFIG_PUSH)->stamp;
+}
+
+void offer_drop_surplus(struct offer_service *s)
+{
+    for (struct departed_list *d = s->departed; d < s->departed + OFFER_DEPARTED_MAX; d++)
+        if (d->until_us <= s->store->timers->now_us)
+            forget_departed(d);
+    for (uint32_t surplus = count_surplus(s); surplus > 0; surplus--) {
+        struct offer_node *first = NULL;
+        list_each (n, struct offer_node, link, &s->nodes)
+            if (is_droppable(s, n) && (!first || is_dropped_before(n, first)))
+                first = n;
+        offer_node_free(s, first);
+    }
+}
+
+uint64_t offer_surplus_due_us(const struct offer_service *s)
+{
+    uint64_t due_us = count_surplus(s) > 0 ? s->store->timers->now_us : UINT64_MAX;
+    for (const struct departed_list *d = s->departed; d < s->departed + OFFER_DEPARTED_MAX; d++)
+        if (d->list && d->until_us < due_us)
+            due_us = d->until_us;
+    return due_us;
+}

@@ -1,0 +1,265 @@
+/* offer_troubles.c: says why a node gets no calls, or is called by what it has not offered, and what helps (S-208). */
+#include "offer_internal.h"
+
+#include "base/log.h"
+#include "functions/offers/offer_report.h"
+
+/* The time for which a script that has ended is remembered, unless another push comes. */
+enum { DESCRIBED_US = 600 * 1000 * 1000 };
+
+#define ARGS(slice) (int)(slice).len, (slice).ptr
+
+/* ---- refused FunConfigs ---- */
+
+/* Without per-node configs, only a refusal that another FunConfig hides is a trouble. */
+static const struct definition *find_refused(const struct offer_service *s, const struct offer_node *n)
+{
+    const struct offer *o = offer_of(s, n);
+    if (!o || !offer_counts(o) || o->lender || !o->list->has_refused)
+        return NULL;
+    for (const struct offer_item *item = o->list->items; item < o->list->items + o->list->count; item++) {
+        const struct definition *d = item->definition;
+        if (item->is_refused &&
+            (offers_are_per_node(s->store) || config_db_get(s->store->db, s->name, d->type, d->version)))
+            return d;
+    }
+    return NULL;
+}
+
+/* ---- nodes without a list ---- */
+
+static bool has_offered(const struct offer_node *n)
+{
+    return n->sources[CONFIG_PULL].own.list || n->sources[CONFIG_PUSH].own.list;
+}
+
+static bool lacks_list(const struct offer_service *s, const struct offer_node *n)
+{
+    bool has_had_time = s->store->timers->now_us >= n->state.since_us + OFFER_GRACE_US;
+    return n->state.is_connected && !n->state.is_stopping && !offer_node_counts(n) && has_had_time &&
+           n->listing != PULL_PENDING;
+}
+
+static bool pulls_fail(const struct offer_node *n)
+{
+    return n->listing == PULL_RETRYING || n->listing == PULL_FAILING;
+}
+
+/* A PushConfig's list matters only where the FunConfigs have none. */
+static bool would_be_called(const struct offer_service *s, const struct offer_node *n)
+{
+    if (n->named_until_us > s->store->timers->now_us)
+        return true;
+    list_each (other, struct offer_node, link, &s->nodes) {
+        const struct offer *o = n->is_named ? offer_of(s, other) : NULL;
+        if (o && (offer_list_names(o->list, n->name) ||
+                  (o->list->asks_for_nodes && nodes_term_has(o->list->push_nodes, n->name))))
+            return true;
+    }
+    return false;
+}
+
+static bool may_be_named_by_function(const struct offer_service *s)
+{
+    for (unsigned source = 0; source < OFFER_SOURCES; source++)
+        if (offer_lead_list(s, source) && offer_lead_list(s, source)->calls_nodes_function)
+            return true;
+    return false;
+}
+
+/* One neighbour that offers may do so for all. */
+static bool should_have_offered(const struct offer_service *s, const struct offer_node *n)
+{
+    uint32_t neighbours = 0;
+    list_each (other, struct offer_node, link, &s->nodes)
+        neighbours += has_offered(other);
+    return has_offered(n) || pulls_fail(n) || (neighbours > 1 && !n->verified_creation);
+}
+
+static enum offer_trouble trouble_without_list(const struct offer_service *s, const struct offer_node *n)
+{
+    if (s->store->mode == OFFERS_OWN) {
+        if (pulls_fail(n))
+            return TROUBLE_NO_ANSWER;
+        bool has_pushed_before = n->sources[CONFIG_PUSH].own.list && !n->is_outlived;
+        return has_pushed_before || would_be_called(s, n) ? TROUBLE_NO_OFFER : TROUBLE_NONE;
+    }
+    bool is_called = would_be_called(s, n) || ((has_offered(n) || pulls_fail(n)) && may_be_named_by_function(s));
+    bool is_awaited = n->wait != WAIT_NONE;
+    return is_called && !is_awaited && should_have_offered(s, n) ? TROUBLE_BORROWS : TROUBLE_NONE;
+}
+
+/* ---- lists for other nodes ---- */
+
+static bool may_run_on(const struct offer_list *list, struct slice node)
+{
+    return list->names_sender || list->asks_for_nodes || offer_list_names(list, node);
+}
+
+/* Nothing is lost if a node that runs the functions has offered the same. */
+static bool describes_only_others(const struct offer_service *s, const struct offer_node *n)
+{
+    const struct offer *pushed = offer_current(n, CONFIG_PUSH);
+    const struct offer *o = offer_of(s, n);
+    bool is_recent = !o && pushed->list && (uint64_t)clock_wall_us() < pushed->stamp + DESCRIBED_US;
+    o = is_recent ? pushed : o;
+    if (!o || !o->list->names_nodes || may_run_on(o->list, n->name))
+        return false;
+    list_each (other, struct offer_node, link, &s->nodes) {
+        const struct offer *its = offer_of(s, other);
+        if (its && its->list->release == o->list->release && may_run_on(its->list, other->name))
+            return false;
+        if (is_recent && offer_has_push_since(other, pushed->stamp + 1))
+            return false;
+    }
+    return true;
+}
+
+static bool has_foreign_loan(const struct offer_node *n)
+{
+    const struct offer *own = &n->sources[CONFIG_PUSH].own;
+    const struct offer *loan = &n->sources[CONFIG_PUSH].loan;
+    bool has_both = offer_counts(loan) && own->list && own->creation == n->state.creation && n->state.is_connected;
+    if (!has_both || loan->is_change || loan->list->release == own->list->release)
+        return false;
+    struct slice lender = slice_str(loan->lender);
+    return !offer_list_names(own->list, lender) && !nodes_term_has(own->list->push_nodes, lender);
+}
+
+static enum offer_trouble trouble_of(const struct offer_service *s, const struct offer_node *n)
+{
+    if (find_refused(s, n))
+        return offers_are_per_node(s->store) ? TROUBLE_CONFIG_REFUSED : TROUBLE_EARLIER_SERVES;
+    bool has_refused_configs = n->refusal.kind == REFUSAL_OF_CONFIGS && n->state.is_connected;
+    if (!offers_are_per_node(s->store))
+        return has_refused_configs && !offer_has_push_since(n, n->refusal.stamp) ? TROUBLE_EARLIER_SERVES
+                                                                                 : TROUBLE_NONE;
+    if (offer_node_is_barred(n))
+        return TROUBLE_PUSH_REFUSED;
+    if (lacks_list(s, n))
+        return trouble_without_list(s, n);
+    if (s->store->mode == OFFERS_OWN)
+        return describes_only_others(s, n) ? TROUBLE_DESCRIBES_OTHERS : TROUBLE_NONE;
+    return has_foreign_loan(n) ? TROUBLE_LOAN_DIFFERS : TROUBLE_NONE;
+}
+
+/* ---- the words ---- */
+
+static const char *remedy_of_no_offer(const struct offer_service *s)
+{
+    if (s->pull_kind == PULL_KIND_OLD_GATEWAY)
+        return "The functions come from an Elixir gateway, so set requests.borrow_configs.";
+    if (s->listing && !offer_pull_follows_push(s))
+        return "Add it to the service's nodes in this gateway's configuration, or set requests.borrow_configs to let "
+               "one node describe the others.";
+    return "Let it push after each of its starts and each of the gateway's, or set requests.borrow_configs to let one "
+           "node describe the others.";
+}
+
+static void put_words(const struct offer_service *s, const struct offer_node *n, enum offer_trouble trouble,
+                      struct buf *text)
+{
+    buf_printf(text, "The node %.*s ", ARGS(n->name));
+    switch (trouble) {
+    case TROUBLE_PUSH_REFUSED:
+        buf_printf(text,
+                   "gets no calls of %.*s, because its push was refused. Its answer and the log have the reason; let "
+                   "it push again, or stop it.",
+                   ARGS(s->name));
+        break;
+    case TROUBLE_CONFIG_REFUSED:
+        buf_printf(text,
+                   "gets no calls of %.*s/%.*s, because that FunConfig was refused. `beamgate ctl failed` says what to "
+                   "correct.",
+                   ARGS(s->name), ARGS(find_refused(s, n)->type));
+        break;
+    case TROUBLE_EARLIER_SERVES:
+        buf_printf(text,
+                   "has FunConfigs of %.*s that were refused, and earlier ones still serve, with their arguments and "
+                   "permissions. The log and `beamgate ctl failed` say what to correct.",
+                   ARGS(s->name));
+        break;
+    case TROUBLE_NO_OFFER:
+        buf_printf(text, "gets no calls of %.*s, because it has offered no FunConfigs since it started. %s",
+                   ARGS(s->name), remedy_of_no_offer(s));
+        break;
+    case TROUBLE_NO_ANSWER:
+        buf_printf(text,
+                   "gets no calls of %.*s, because its supporter has failed since it started. The log has the error; "
+                   "correct the supporter, or stop the node.",
+                   ARGS(s->name));
+        break;
+    case TROUBLE_DESCRIBES_OTHERS:
+        buf_printf(text,
+                   "has offered FunConfigs of %.*s that name only other nodes, which are not called by them. Add it to "
+                   "their nodes or let those offer them; for a deploy script, set requests.borrow_configs.",
+                   ARGS(s->name));
+        break;
+    case TROUBLE_LOAN_DIFFERS:
+        buf_printf(text,
+                   "is called by the FunConfigs of %.*s that %s has pushed, which differ from its own. Unless that was "
+                   "a deploy script, let the node push again, and turn off requests.borrow_configs.",
+                   ARGS(s->name), n->sources[CONFIG_PUSH].loan.lender);
+        break;
+    default:
+        buf_printf(text,
+                   "has offered no FunConfigs of %.*s since it started, and is called by another node's. If it may run "
+                   "another release, let it offer its own, and turn off requests.borrow_configs.",
+                   ARGS(s->name));
+    }
+}
+
+bool offer_put_trouble(const struct offer_service *s, const struct offer_node *n, struct buf *text)
+{
+    enum offer_trouble trouble = trouble_of(s, n);
+    if (trouble != TROUBLE_NONE)
+        put_words(s, n, trouble, text);
+    return trouble != TROUBLE_NONE;
+}
+
+uint32_t offer_put_troubles(const struct offer_service *s, struct buf *text, struct slice out[OFFER_TROUBLES_SHOWN])
+{
+    size_t ends[OFFER_TROUBLES_SHOWN + 1] = {text->len};
+    uint32_t count = 0;
+    if (!s)
+        return 0;
+    list_each (n, struct offer_node, link, &s->nodes)
+        if (count < OFFER_TROUBLES_SHOWN && offer_put_trouble(s, n, text))
+            ends[++count] = text->len;
+    for (uint32_t i = 0; buf_ok(text) && i < count; i++)
+        out[i] = slice_make(text->data + ends[i], ends[i + 1] - ends[i]);
+    return buf_ok(text) ? count : 0;
+}
+
+/* The puller and the receiver log refusals themselves, with their reasons. */
+static const char *log_message_of(enum offer_trouble trouble)
+{
+    switch (trouble) {
+    case TROUBLE_NO_OFFER:
+    case TROUBLE_NO_ANSWER:
+        return "a node gets no calls for lack of its own FunConfigs";
+    case TROUBLE_DESCRIBES_OTHERS:
+        return "FunConfigs that describe only other nodes are not used";
+    case TROUBLE_BORROWS:
+        return "a node is called by another node's FunConfigs";
+    default:
+        return NULL;
+    }
+}
+
+void offer_log_troubles(struct offer_service *s)
+{
+    s->logged_us = s->store->timers->now_us;
+    list_each (n, struct offer_node, link, &s->nodes) {
+        enum offer_trouble trouble = trouble_of(s, n);
+        const char *message = trouble != n->logged ? log_message_of(trouble) : NULL;
+        n->logged = trouble;
+        if (!message)
+            continue;
+        struct buf text = {0};
+        put_words(s, n, trouble, &text);
+        log_warning("config", message, "service=%s node=%s hint=%s", log_text(s->name), log_text(n->name),
+                    log_long_text(buf_slice(&text)));
+        buf_fini(&text);
+    }
+}

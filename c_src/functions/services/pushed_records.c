@@ -1,0 +1,393 @@
+/*
+ * pushed_records.c: the pushed offers and loans of a service, as snapshots, workers and members get them (W-2653).
+ *
+ * They are a list of records {Node, 0, PushConfig, false}, with the one that serves last. What earlier releases do not
+ * know stands in further keys of a PushConfig, which they ignore. Each has a list of holders:
+ *
+ *   beamgate_offers  the nodes whose offer or loan the PushConfig is, and those whose push was refused
+ *   beamgate_more    what 0.6.0 must not see: offers that have been ended, ended loans, and starts that have verified
+ *
+ * A holder is {Node, Sender, Number, ...}, and enum holder_field names the numbers. That of a loan ends with its
+ * lender. Release 0.6.0 takes a loan for its node's offer in which Sender is `[node()]`, and of two the later.
+ */
+#include "config_receiver_internal.h"
+
+#include "codec/term_pairs.h"
+#include "functions/offers/offer_loans.h"
+
+#define HOLDERS_KEY "beamgate_offers"
+#define MORE_KEY "beamgate_more"
+
+enum holder_field { CREATION, STAMP, PUSHED, ACCEPTED, STARTED, POSITION, OUTLIVED, FLAGS, HOLDER_FIELDS };
+enum holder_flag {
+    SERVES = 1,
+    FOR_ANY_START = 2,
+    OWN_CREATION = 4,
+    REFUSED = 8,
+    ENDED = 16,
+    CHANGED = 32,
+    CONFIGS_REFUSED = 64,
+    LOAN_ENDED = 128,
+    VERIFIED = 256
+};
+/* Releases before 0.6.0 know only the nodes that have a record of their own. */
+enum { OWN_RECORDS_MAX = 17, OWN_RECORDS_BYTES = 512 * 1024 };
+
+struct holder {
+    struct slice node;
+    struct slice sender;
+    uint64_t numbers[HOLDER_FIELDS];
+    struct slice lender; /* ptr NULL: none */
+};
+
+/* ---- giving records ---- */
+
+struct holder_list {
+    struct buf *out;
+    struct term_list_mark mark;
+};
+
+static void put_holder(struct holder_list *list, const struct holder *h)
+{
+    term_put_tuple(list->out, 2 + HOLDER_FIELDS + (h->lender.ptr != NULL));
+    term_put_binary(list->out, h->node);
+    term_put_binary(list->out, h->sender);
+    for (size_t i = 0; i < HOLDER_FIELDS; i++)
+        term_put_uint(list->out, h->numbers[i]);
+    if (h->lender.ptr)
+        term_put_binary(list->out, h->lender);
+    list->mark.count++;
+}
+
+static uint64_t flags_of(const struct offer_record *r)
+{
+    const struct {
+        bool is_set;
+        enum holder_flag flag;
+    } all[] = {{r->serves, SERVES},
+               {r->start == START_ANY, FOR_ANY_START},
+               {r->start == START_TOLD, OWN_CREATION},
+               {r->has_ended, ENDED},
+               {r->is_change, CHANGED}};
+    uint64_t flags = 0;
+    for (size_t i = 0; i < ARRAY_SIZE(all); i++)
+        flags |= all[i].is_set ? all[i].flag : 0;
+    return flags;
+}
+
+static void put_offer(struct holder_list *list, const struct offer_node *n, const struct offer *o)
+{
+    const struct offer_record r = offer_record_of(n, o);
+    put_holder(list, &(struct holder){.node = n->name,
+                                      .sender = o->list ? pushed_sender(n, o) : r.lender,
+                                      .numbers = {[CREATION] = r.start == START_UNKNOWN ? 0 : r.creation,
+                                                  [STAMP] = r.stamp,
+                                                  [PUSHED] = r.pushed_us,
+                                                  [ACCEPTED] = r.accepted,
+                                                  [STARTED] = r.started_us,
+                                                  [POSITION] = r.position,
+                                                  [OUTLIVED] = r.is_outlived,
+                                                  [FLAGS] = flags_of(&r) | (o->list ? 0 : LOAN_ENDED)},
+                                      .lender = r.lender});
+}
+
+static void put_fact(struct holder_list *list, const struct offer_node *n, uint32_t creation, uint64_t stamp,
+                     uint64_t flags)
+{
+    put_holder(
+        list, &(struct holder){n->name, n->name, .numbers = {[CREATION] = creation, [STAMP] = stamp, [FLAGS] = flags}});
+}
+
+/* One record that is being written. */
+struct record {
+    const struct pushed *service;
+    const struct offer_node *node;
+    const struct offer *offer;
+    bool is_first; /* of its list, so that it stands for all nodes of that */
+    bool is_lead;  /* of the list that serves, so that it has what belongs to no list */
+};
+
+static bool has_ended_loan(const struct offer_node *n)
+{
+    return n->sources[CONFIG_PUSH].loan.lender && !n->sources[CONFIG_PUSH].loan.list;
+}
+
+static bool stands_for(const struct record *r, const struct offer *o)
+{
+    return o == r->offer || (r->is_first && o->list == r->offer->list);
+}
+
+static void put_holders(const struct record *r, struct holder_list *list)
+{
+    list_each (n, struct offer_node, link, &r->service->offers->nodes) {
+        const struct offer_pair *pair = &n->sources[CONFIG_PUSH];
+        if (stands_for(r, &pair->own) && !has_ended_loan(n))
+            put_offer(list, n, &pair->own);
+        if (stands_for(r, &pair->loan))
+            put_offer(list, n, &pair->loan);
+        if (r->is_lead && n->refusal.kind != REFUSAL_NONE)
+            put_fact(list, n, n->refusal.creation, n->refusal.stamp,
+                     REFUSED | (n->refusal.kind == REFUSAL_OF_CONFIGS ? CONFIGS_REFUSED : 0));
+    }
+}
+
+static void put_more(const struct record *r, struct holder_list *list)
+{
+    list_each (n, struct offer_node, link, &r->service->offers->nodes) {
+        const struct offer_pair *pair = &n->sources[CONFIG_PUSH];
+        if (stands_for(r, &pair->own) && has_ended_loan(n)) {
+            put_offer(list, n, &pair->own);
+            put_offer(list, n, &pair->loan);
+        }
+        if (r->is_lead && n->verified_creation)
+            put_fact(list, n, n->verified_creation, 0, VERIFIED);
+    }
+}
+
+static void put_record(const struct record *r, struct buf *out)
+{
+    static const struct {
+        const char *key;
+        void (*put)(const struct record *r, struct holder_list *list);
+    } keys[] = {{HOLDERS_KEY, put_holders}, {MORE_KEY, put_more}};
+    term_put_tuple(out, 4);
+    term_put_binary(out, pushed_sender(r->node, r->offer));
+    term_put_uint(out, 0);
+    size_t at = out->len;
+    pushed_put_config(r->service->r, r->node, r->offer, true, out);
+    for (size_t i = 0; i < ARRAY_SIZE(keys); i++) {
+        pushed_put_key(out, at, keys[i].key);
+        struct holder_list list = {out, term_list_open(out)};
+        keys[i].put(r, &list);
+        term_list_close(out, &list.mark);
+    }
+    term_put_atom(out, "false");
+}
+
+/* Finds the first node that has the list, and one for which it serves if there is any. */
+static struct record first_record(const struct pushed *p, const struct offer_list *list)
+{
+    struct record first = {p, .is_first = true};
+    list_each (n, struct offer_node, link, &p->offers->nodes) {
+        const struct offer *both[] = {&n->sources[CONFIG_PUSH].own, &n->sources[CONFIG_PUSH].loan};
+        for (size_t i = 0; i < ARRAY_SIZE(both); i++) {
+            if (both[i]->list == list && (!first.offer || offer_serves(both[i]) > offer_serves(first.offer))) {
+                first.node = n;
+                first.offer = both[i];
+            }
+        }
+    }
+    return first;
+}
+
+/* Returns the number of records. */
+static uint32_t put_list(const struct record *first, struct buf *out)
+{
+    uint32_t count = 1;
+    if (!first->offer)
+        return 0;
+    put_record(first, out);
+    list_each (n, struct offer_node, link, &first->service->offers->nodes) {
+        const struct offer *o = offer_current(n, CONFIG_PUSH);
+        bool can_take_over = o->list == first->offer->list && offer_serves(o) && slice_eq(pushed_sender(n, o), n->name);
+        bool has_room = count < OWN_RECORDS_MAX && (count - 1) * first->offer->list->push_bytes < OWN_RECORDS_BYTES;
+        if (n != first->node && can_take_over && has_room) {
+            put_record(&(struct record){first->service, n, o, .is_first = false}, out);
+            count++;
+        }
+    }
+    return count;
+}
+
+static uint32_t put_other_lists(const struct pushed *p, bool of_serving_version, struct buf *out)
+{
+    const struct offer_list *serving = offer_lead_list(p->offers, CONFIG_PUSH);
+    uint32_t count = 0;
+    list_each (list, struct offer_list, link, &p->offers->lists) {
+        if (list->push && list != serving && slice_eq(list->version, serving->version) == of_serving_version) {
+            const struct record first = first_record(p, list);
+            count += put_list(&first, out);
+        }
+    }
+    return count;
+}
+
+/* A release before 0.6.0 accepts the first record of a version, and serves the last version. */
+void config_receiver_put_records(const struct config_receiver *r, struct slice service, struct buf *out)
+{
+    const struct pushed *p = map_get(&r->services, service);
+    struct term_list_mark records = term_list_open(out);
+    if (pushed_serving(p)) {
+        const struct offer_node *lead = p->offers->lead[CONFIG_PUSH];
+        records.count += put_other_lists(p, false, out);
+        records.count += put_list(&(struct record){p, lead, offer_current(lead, CONFIG_PUSH), true, true}, out);
+        records.count += put_other_lists(p, true, out);
+    }
+    term_list_close(out, &records);
+}
+
+/* ---- taking records ---- */
+
+bool pushed_is_record(struct slice config)
+{
+    struct slice holders;
+    return term_map_get(config, HOLDERS_KEY, &holders);
+}
+
+/* Release 0.6.0 has named no lender, but a copy with another sender, or for any start, was a loan. */
+static bool read_holder(struct slice term, struct holder *h)
+{
+    struct term_reader r = term_reader(term);
+    uint32_t arity = 0;
+    h->lender = SLICE_NONE;
+    if (term_read_tuple(&r, &arity) != BG_OK || arity < 2 + HOLDER_FIELDS || term_read_binary(&r, &h->node) != BG_OK ||
+        term_read_binary(&r, &h->sender) != BG_OK || !pushed_read_numbers(&r, h->numbers, HOLDER_FIELDS))
+        return false;
+    if (arity > 2 + HOLDER_FIELDS)
+        return term_read_binary(&r, &h->lender) == BG_OK;
+    if (!slice_eq(h->node, h->sender) || (h->numbers[FLAGS] & FOR_ANY_START))
+        h->lender = h->sender;
+    return true;
+}
+
+static enum offer_start start_of(const struct holder *h)
+{
+    if (h->numbers[FLAGS] & FOR_ANY_START)
+        return START_ANY;
+    if (!h->numbers[CREATION])
+        return START_UNKNOWN;
+    return h->numbers[FLAGS] & OWN_CREATION ? START_TOLD : START_ASSUMED;
+}
+
+uint32_t pushed_record_creation(struct slice config, struct slice node)
+{
+    struct slice term;
+    struct holder h;
+    uint32_t n = 0;
+    if (!term_map_get(config, HOLDERS_KEY, &term))
+        return 0;
+    struct term_reader all = term_reader(term);
+    for (n = term_read_list(&all, &n) == BG_OK ? n : 0; n > 0 && term_skip(&all, &term) == BG_OK; n--)
+        if (read_holder(term, &h) && slice_eq(h.node, node) && !h.lender.ptr && start_of(&h) == START_TOLD)
+            return (uint32_t)h.numbers[CREATION];
+    return 0;
+}
+
+static struct offer_record record_of(const struct holder *h)
+{
+    const uint64_t *f = h->numbers;
+    return (struct offer_record){.node = h->node,
+                                 .lender = h->lender,
+                                 .stamp = f[STAMP],
+                                 .pushed_us = f[PUSHED],
+                                 .accepted = f[ACCEPTED],
+                                 .started_us = f[STARTED],
+                                 .creation = (uint32_t)f[CREATION],
+                                 .position = (uint32_t)f[POSITION],
+                                 .start = start_of(h),
+                                 .serves = f[FLAGS] & SERVES,
+                                 .has_ended = f[FLAGS] & ENDED,
+                                 .is_change = f[FLAGS] & CHANGED,
+                                 .is_outlived = f[OUTLIVED] > 0};
+}
+
+/* Without borrowing there are no loans, and a start that was only assumed is none. A script's push stays as its own,
+ * so that the service is still known, and the operator is told what it lacks. */
+static bool take_without_borrowing(struct pushed *p, struct offer_list *list, struct offer_record *record)
+{
+    if (record->start == START_ASSUMED)
+        record->start = START_UNKNOWN;
+    if (!record->lender.ptr)
+        return offer_restored(p->offers, list, record);
+    const struct offer_node *lender = offer_node_find(p->offers, record->lender);
+    if (record->start == START_ANY && !(lender && offer_current(lender, CONFIG_PUSH)->list)) {
+        const struct offer_record of_script = {.node = record->lender,
+                                               .stamp = record->stamp,
+                                               .pushed_us = record->pushed_us,
+                                               .accepted = record->accepted,
+                                               .start = START_UNKNOWN,
+                                               .has_ended = true,
+                                               .is_outlived = true};
+        (void)offer_restored(p->offers, list, &of_script);
+    }
+    return false;
+}
+
+static void take_offer(struct pushed *p, struct offer_list *list, const struct holder *h)
+{
+    struct offer_record record = record_of(h);
+    bool was_taken = false;
+    if (!offers_may_be_lent(p->offers->store))
+        was_taken = take_without_borrowing(p, list, &record);
+    else if (record.lender.ptr)
+        was_taken = offer_restored_loan(p->offers, h->numbers[FLAGS] & LOAN_ENDED ? NULL : list, &record);
+    else
+        was_taken = offer_restored(p->offers, list, &record);
+    if (was_taken && record.serves)
+        pushed_dial(p, record.node);
+    if (record.pushed_us > p->r->clock)
+        p->r->clock = record.pushed_us;
+}
+
+static void take_holder(struct pushed *p, struct offer_list *list, const struct holder *h)
+{
+    uint64_t flags = h->numbers[FLAGS];
+    uint32_t creation = (uint32_t)h->numbers[CREATION];
+    if (flags & CONFIGS_REFUSED)
+        offer_refused(p->offers, h->node, (struct offer_refusal){REFUSAL_OF_CONFIGS, creation, h->numbers[STAMP]});
+    else if (flags & REFUSED)
+        offer_refused(p->offers, h->node, (struct offer_refusal){REFUSAL_OF_PUSH, creation, 0});
+    else if (flags & VERIFIED)
+        offer_verified(p->offers, h->node, creation);
+    else if (pushed_allows(p->r, p->offers->name, h->node, NULL))
+        take_offer(p, list, h);
+}
+
+void pushed_take_record(struct pushed *p, struct offer_list *list, struct slice config)
+{
+    static const char *const keys[] = {HOLDERS_KEY, MORE_KEY};
+    for (size_t i = 0; i < ARRAY_SIZE(keys); i++) {
+        struct slice term;
+        struct holder h;
+        uint32_t n = 0;
+        if (!term_map_get(config, keys[i], &term))
+            continue;
+        struct term_reader all = term_reader(term);
+        for (n = term_read_list(&all, &n) == BG_OK ? n : 0; n > 0 && term_skip(&all, &term) == BG_OK; n--)
+            if (read_holder(term, &h))
+                take_holder(p, list, &h);
+    }
+}
+
+void push_records_each(struct slice records, push_record_fn *fn, void *ctx)
+{
+    struct term_reader all = term_reader(records);
+    struct slice record;
+    uint32_t n = 0;
+    for (n = term_read_list(&all, &n) == BG_OK ? n : 0; n > 0 && term_skip(&all, &record) == BG_OK; n--) {
+        struct term_reader r = term_reader(record);
+        struct slice nodes;
+        struct slice config;
+        uint32_t arity = 0;
+        if (term_read_tuple(&r, &arity) == BG_OK && arity >= 4 && term_read_binary(&r, &nodes) == BG_OK &&
+            term_skip(&r, &config) == BG_OK && term_skip(&r, &config) == BG_OK)
+            fn(ctx, nodes, config);
+    }
+}
+
+/* A deletion leaves no trace, so records must not bring back a service that is not here. */
+static void take_record(void *receiver, struct slice nodes, struct slice config)
+{
+    struct config_receiver *r = receiver;
+    uint64_t replay_clock = r->replay_clock;
+    r->replay_clock = 0; /* A record without stamps only fills a gap. */
+    if (map_get(&r->services, fun_config_field_text(config, "service")))
+        (void)config_receiver_restore(r, config, nodes, false);
+    r->replay_clock = replay_clock;
+}
+
+void config_receiver_take_records(struct config_receiver *r, struct slice records)
+{
+    config_push_finish(r);
+    push_records_each(records, take_record, r);
+}

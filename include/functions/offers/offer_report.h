@@ -1,0 +1,20 @@
+/* offer_report.h: what an operator is told about a service's releases and nodes (S-208). */
+#ifndef BEAMGATE_OFFER_REPORT_H
+#define BEAMGATE_OFFER_REPORT_H
+
+#include "functions/offers/offer_store.h"
+
+enum { OFFER_RELEASES_SHOWN = 8, OFFER_TROUBLES_SHOWN = 8 };
+
+/* Describes each release with its nodes and the functions that differ, in slices of text. Returns how many, which is 0
+ * unless several run. s may be NULL. */
+uint32_t offer_put_releases(const struct offer_service *s, struct buf *text, struct slice out[OFFER_RELEASES_SHOWN]);
+/* Returns a FunConfig that serves and may call *node by another MFA, arguments or permission than its own, or NULL. */
+const struct fun_config *offer_find_foreign(const struct offer_service *s, struct slice *node);
+
+/* Appends sentences that say what is wrong with the node, and the remedy. Returns false if nothing is. */
+bool offer_put_trouble(const struct offer_service *s, const struct offer_node *n, struct buf *text);
+/* Does so for the service's first nodes with a trouble, in slices of text. Returns how many. s may be NULL. */
+uint32_t offer_put_troubles(const struct offer_service *s, struct buf *text, struct slice out[OFFER_TROUBLES_SHOWN]);
+
+#endif

@@ -1,0 +1,164 @@
+// Two old nodes and a canary whose FunConfigs differ in what decides before a node is chosen (S-205, S-206). No node
+// stops here: each case has a service of its own.
+"use strict";
+const assert = require("node:assert/strict");
+const { after, before, it } = require("node:test");
+const { Run, ctl, eventually } = require("../harness");
+const { byMcp } = require("../support/two_releases");
+const rig = require("../support/offering");
+
+const { answers, call, nodes, settles } = rig;
+const ALL = `nodes: ${nodes("a b c")}`;
+const KEYS = [..."abcdefghijklmnopqrstuvwx"];
+let run, gateway, a, b, c;
+
+before(async () => {
+  run = await Run.start();
+  a = await rig.startNode(run, "a");
+  b = await rig.startNode(run, "b");
+  for (const node of [a, b]) await rig.set(node, "versions", "1", "[put: [], get: []]");
+  const rows = [rig.pulled("versions", "a b c")];
+  [c, gateway] = await Promise.all([rig.startNode(run, "c"), rig.startGateway(run, "gw", { rows })]);
+});
+after(() => run?.stop());
+
+async function pushOld(service, functions) {
+  for (const node of [a, b]) await rig.push(node, [gateway], service, "1", functions);
+}
+const pushCanary = (service, functions) => rig.push(c, [gateway], service, "2", functions);
+
+async function deploy(service, old, canary) {
+  await pushOld(service, old);
+  await pushCanary(service, canary);
+}
+
+async function homes(service, type, key = "k") {
+  const found = [];
+  for (const value of KEYS) found.push(await call(gateway, service, type, { [key]: value }));
+  return found;
+}
+
+it("reads a query by the FunConfig of the node that gets the call", async () => {
+  const read = (types) => `[read: [${ALL}, arg_types: ${types}]]`;
+  await deploy("renamed", read('%{"limit" => :num}'), read('%{"per_page" => :num}'));
+  await settles(gateway, "renamed", "read", "a/1 b/1", "limit=5");
+  await settles(gateway, "renamed", "read", "c/2", "per_page=5");
+  await deploy("retyped", read('%{"id" => :string}'), read('%{"id" => :num}'));
+  await settles(gateway, "retyped", "read", "a/1 b/1 c/2", "id=7");
+  await deploy("listed", read('%{"id" => :list_string}'), read('%{"id" => :string}'));
+  await settles(gateway, "listed", "read", "a/1 b/1", "id=7&id=8");
+});
+
+it("reads MCP's nulls and the user's own argument likewise", async () => {
+  const limited = `[f: [${ALL}, arg_types: %{"limit" => [type: :num, default_value: 3]}]]`;
+  await deploy("nulls", limited, `[f: [${ALL}, arg_types: %{"page" => [type: :num, default_value: 1]}]]`);
+  for (let i = 0; i < 6; i++)
+    assert.deepEqual((await byMcp(gateway)("nulls", "f", { limit: null })).args, { limit: 3 });
+  const own = `[f: [${ALL}, arg_types: %{"k" => :string, "user_id" => :string}, check_permission: {:arg, "user_id"}]]`;
+  await deploy("filled", own, `[f: [${ALL}]]`);
+  await settles(gateway, "filled", "f", "a/1 b/1 c/2");
+});
+
+it("leaves the keys with the release that has run longest if the canary chooses otherwise", async () => {
+  const byKey = (key, where) =>
+    `[f: [${where}, choose_node_mode: {:hash, "${key}"}, arg_types: %{"${key}" => :string}]]`;
+  for (const [name, where] of Object.entries({ list: ALL, connected: "nodes: {Node, :list, []}" })) {
+    for (const [change, canary] of Object.entries({ key: byKey("id", where), mode: `[f: [${where}]]` })) {
+      const service = `${name}_${change}`;
+      await pushOld(service, byKey("k", where));
+      await eventually(async () => new Set(await homes(service, "f")).size === 2, "both nodes have keys");
+      const before = await homes(service, "f");
+      await pushCanary(service, canary);
+      assert.deepEqual(await homes(service, "f"), before, service);
+    }
+    assert.deepEqual([...new Set(await homes(`${name}_key`, "f", "id"))], ["c/2"]);
+  }
+});
+
+it("leaves [node()] with its node beside a canary that spreads its calls", async () => {
+  await deploy("spread", "[f: []]", "[f: [nodes: {Node, :list, []}]]");
+  assert.equal(await answers(gateway, "spread", "f"), "a/1");
+});
+
+it("disables a function only on the nodes that say so, and on all if the operator does", async () => {
+  await deploy("closed", `[f: [${ALL}]]`, `[f: [${ALL}, disabled: true]]`);
+  await settles(gateway, "closed", "f", "a/1 b/1");
+  await a.run(`:rpc.call(:"${gateway.node}", PhoenixGenApi.ConfigDb, :disable, ["closed", "f"])`);
+  assert.doesNotMatch(await answers(gateway, "closed", "f"), /\/[12]/);
+});
+
+it("joins the lists of two versions", async () => {
+  await deploy("joined", `[f: [nodes: ${nodes("a b")}]]`, `[f: [nodes: ${nodes("b c")}, version: "1.1.0"]]`);
+  await settles(gateway, "joined", "f", "a/1 b/1 c/2");
+});
+
+it("asks each release for its nodes, and joins the answers", async () => {
+  for (const node of [a, b]) await node.run(`Offering.set_nodes("lonely", ${nodes("a b")})`);
+  await c.run('Offering.set_nodes("lonely", [node()])');
+  const asked = '[f: [nodes: {Offering, :nodes, ["lonely"]}]]';
+  await deploy("lonely", asked, asked);
+  await settles(gateway, "lonely", "f", "a/1 b/1 c/2");
+});
+
+it("calls the node that a hook names by that node's FunConfig", async () => {
+  const routed = `[f: [${ALL}, before_execute: {Offering, :route}]]`;
+  await deploy("routed", routed, routed);
+  for (const [k, expected] of Object.entries({ a: "a/1", b: "b/1", c: "c/2" }))
+    assert.equal(await answers(gateway, "routed", "f", { k }), expected);
+});
+
+it("keeps all functions of [node()] on one node when a canary raises the version of one", async () => {
+  await rig.set(c, "versions", "2", '[put: [version: "1.1.0"], get: []]');
+  await ctl(gateway, "pull");
+  await rig.shows(gateway, "services", /release A on a@\S+ b@\S+ with its own get put, ?release B on c@/);
+  for (const type of ["put", "get"]) assert.equal(await answers(gateway, "versions", type), "a/1");
+});
+
+it("gives a sticky value one node in all functions, also after a node is added", async () => {
+  for (const [service, where] of Object.entries({ sticky_list: ALL, sticky_all: "nodes: {Node, :list, []}" })) {
+    const sticky = `[${where}, choose_node_mode: {:sticky, "k"}]`;
+    const functions = `[put: ${sticky}, get: ${sticky}, probe: [${where}]]`;
+    await pushOld(service, functions);
+    await settles(gateway, service, "probe", "a/1 b/1");
+    const put = await homes(service, "put");
+    await rig.push(c, [gateway], service, "1", functions);
+    await settles(gateway, service, "probe", "a/1 b/1 c/1");
+    assert.deepEqual(await homes(service, "get"), put);
+  }
+});
+
+it("gives the old nodes nothing of a canary that its own lists leave out, and says so", async () => {
+  const where = `nodes: ${nodes("a b")}`;
+  await deploy("outside", `[f: [${where}, ${rig.CLOSED}], g: [${where}]]`, `[f: [${where}], g: [${where}]]`);
+  assert.equal(await answers(gateway, "outside", "f"), "denied");
+  await settles(gateway, "outside", "g", "a/1 b/1");
+  await gateway.waitLine(/describe only other nodes.*service="outside" node="c@.*requests.borrow_configs/);
+  await rig.shows(gateway, "services", /c@\S+ has offered FunConfigs of outside that name only other nodes/);
+});
+
+it("never calls a node by an earlier FunConfig than its refused one", async () => {
+  await pushOld("refused", `[f: [${ALL}], g: [${ALL}]]`);
+  await rig.push(a, [gateway], "refused", "2", `[f: [${ALL}, ${rig.INVALID}], g: [${ALL}]]`);
+  await settles(gateway, "refused", "f", "b/1");
+  assert.match(await rig.push(b, [gateway], "refused", "3", `[f: [${ALL}, ${rig.INVALID}]]`), /all_invalid/);
+  assert.match(await answers(gateway, "refused", "f"), /^(unknown|unavailable)$/);
+  assert.equal(await answers(gateway, "refused", "g"), "a/2");
+  await rig.shows(gateway, "services", /a@\S+ gets no calls of refused\/f.* b@\S+ gets no calls of refused, because/);
+  await rig.push(b, [gateway], "refused", "2", `[f: [${ALL}], g: [${ALL}]]`);
+  await settles(gateway, "refused", "f", "b/2");
+});
+
+it("tells the operator's own call why a named node gets none", async () => {
+  await rig.push(a, [gateway], "described", "1", `[f: [nodes: ${nodes("b")}]]`);
+  assert.equal(await answers(gateway, "described", "f"), rig.UNAVAILABLE);
+  const { out, err } = await ctl(gateway, "call", "described", "f", '{"k":"x"}');
+  assert.match(out + err, /have offered no FunConfigs since they started.*requests.borrow_configs/);
+});
+
+it("brings pushed functions back after ConfigDb.clear, also by a push of the same version", async () => {
+  await rig.push(a, [gateway], "cleared", "1", "[f: []]");
+  await a.run(`:rpc.call(:"${gateway.node}", PhoenixGenApi.ConfigDb, :clear, [])`);
+  assert.equal(await call(gateway, "cleared", "f"), "unknown");
+  assert.match(await rig.push(a, [gateway], "cleared", "1", "[f: []]"), /skipped/);
+  assert.equal(await call(gateway, "cleared", "f"), "a/1");
+});

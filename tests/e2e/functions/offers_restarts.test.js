@@ -1,0 +1,254 @@
+// What a node is called by after nodes and gateways have stopped, restarted or hung (S-200..S-208). Each case asks the
+// defaults that it concerns, alone and as a member with workers that only hears of pushes from its fleet.
+// @slow nodes restart, and grace periods pass
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const { after, afterEach, before, it } = require("node:test");
+const { Run, ctl, eventually, sleep } = require("../harness");
+const { byMcp } = require("../support/two_releases");
+const rig = require("../support/offering");
+
+const { CLOSED, UNAVAILABLE, answers, call, nodes, settles } = rig;
+const BOTH = `nodes: ${nodes("a b")}`;
+const GRACE_MS = 6000;
+const running = {};
+let run, started = [], names = 0;
+
+before(async () => {
+  run = await Run.start();
+});
+after(() => run?.stop());
+afterEach(async () => {
+  await Promise.all(started.map((gateway) => gateway.stop()));
+  started = [];
+});
+
+async function start(name, flags) {
+  await stop(name, "SIGKILL");
+  return (running[name] = await rig.startNode(run, name, flags));
+}
+
+async function stop(name, signal = "SIGTERM") {
+  await running[name]?.kill(signal);
+  delete running[name];
+}
+
+const up = async (name) => running[name] ?? start(name);
+
+async function gateway(defaults, options = {}, name = `gw${++names}`) {
+  const one = await rig.startGateway(run, name, { defaults, ...options });
+  started.push(one);
+  return one;
+}
+
+// Resolves with the gateways to push to, and all to ask.
+async function fleets(...ages) {
+  const [told, all] = [[], []];
+  for (const age of ages) {
+    const fleet = `fleet: f${++names}`;
+    told.push(await gateway(age, { more: fleet }));
+    all.push(told.at(-1), await gateway(age, { more: `${fleet}\nworkers: 2`, peer: told.at(-1) }));
+  }
+  return [told, all];
+}
+
+async function allSettle(gateways, ...what) {
+  for (const one of gateways) await settles(one, ...what);
+}
+
+it("keeps a function that names one node on that node, through a change at run time", async () => {
+  const [a, b] = [await up("a"), await up("b")];
+  const rows = [rig.pulled("pulled", "a b")];
+  const shards = `[eu: [nodes: ${nodes("a")}], us: [nodes: ${nodes("b")}], own: []]`;
+  for (const node of [a, b]) await rig.set(node, "pulled", "1", shards);
+  const [told, all] = await fleets("0.5", "0.6");
+  const puller = await gateway("0.6", { rows, more: "workers: 2" });
+  for (const node of [a, b]) await rig.push(node, told, "shards", "1", shards);
+  await rig.push(a, told, "shards", "2", shards, { listed: nodes("a b") });
+  await allSettle(all, "shards", "us", "b/2");
+  await rig.set(b, "pulled", "1", ":fails");
+  await rig.set(a, "pulled", "2", shards);
+  const isLent = async () => (await ctl(puller, "pull")) && (await answers(puller, "pulled", "us")) === "b/2";
+  await eventually(isLent, "b follows a");
+  assert.equal((await ctl(puller, "upgrade")).code, 0);
+  await stop("a");
+  await allSettle(all, "shards", "own", "b/2");
+  await settles(puller, "pulled", "own", "b/2");
+  for (const one of all) assert.equal(await answers(one, "shards", "eu", undefined, 2), UNAVAILABLE);
+  assert.equal(await answers(puller, "pulled", "eu", undefined, 2), UNAVAILABLE);
+});
+
+it("keeps a permission closed when the node that has verified, and then closed it, stops", async () => {
+  const [a, b] = [await up("a"), await up("b")];
+  const [told, all] = await fleets("0.5");
+  const listed = nodes("a b");
+  for (const service of ["verified", "for_all"]) await rig.push(a, told, service, "1", `[f: [${BOTH}]]`, { listed });
+  assert.match(await rig.push(b, told, "verified", "1", `[f: [${BOTH}]]`, { how: "verify_then_push" }), /matched/);
+  await allSettle(all, "for_all", "f", "a/1 b/1");
+  for (const service of ["verified", "for_all"])
+    await rig.push(b, told, service, "2", `[f: [${BOTH}, ${CLOSED}]]`, { listed });
+  await allSettle(all, "for_all", "f", "denied");
+  await stop("b");
+  await sleep(GRACE_MS);
+  for (const one of all)
+    for (const service of ["verified", "for_all"]) assert.equal(await answers(one, service, "f"), "denied", service);
+});
+
+it("lets a standby take over although its PushConfig lists only the primary", async () => {
+  const [a, b] = [await up("a"), await up("b")];
+  const [told, all] = await fleets("0.5", "newest");
+  for (const node of [a, b]) await rig.push(node, told, "standby", "1", "[f: []]", { listed: nodes("a") });
+  await allSettle(all, "standby", "f", "a/1");
+  await stop("a");
+  await allSettle(all, "standby", "f", "b/1");
+});
+
+it("gives a node no calls before it has pushed in this start, and names it", async () => {
+  const [a, b] = [await up("a"), await up("b")];
+  const first = await gateway("newest", {}, "late");
+  for (const node of [a, b]) await rig.push(node, [first], "late", "1", `[f: [${BOTH}]]`);
+  await started.pop().stop();
+  await start("b");
+  const second = await gateway("newest", {}, "late");
+  await sleep(GRACE_MS);
+  assert.equal(await answers(second, "late", "f"), "a/1");
+  await second.waitLine(/gets no calls for lack of its own FunConfigs.*node="b@.*Let it push/);
+  for (const command of ["services", "health"])
+    await rig.shows(second, command, /b@\S+ gets no calls of late, because it has offered no .*borrow_configs/);
+  await rig.push(running.b, [second], "late", "2", `[f: [${BOTH}]]`);
+  await settles(second, "late", "f", "a/1 b/2");
+  await rig.shows(second, "health", /^(?!.*gets no calls)/);
+});
+
+it("gives a node whose supporter fails no calls, however long that takes, and names it", async () => {
+  await rig.set(await up("a"), "broken", "1", `[f: [${BOTH}]]`);
+  await up("b");
+  const options = { rows: [rig.pulled("broken", "a b")], more: "pull: {interval_ms: 1000}" };
+  const [own, borrowing] = [await gateway("newest", options), await gateway("0.6", options)];
+  await settles(borrowing, "broken", "f", "a/1 b/1");
+  assert.equal(await answers(own, "broken", "f"), "a/1");
+  await rig.shows(own, "health", /b@\S+ gets no calls of broken, because its supporter has failed/);
+  await rig.shows(borrowing, "health", /b@\S+ has offered no FunConfigs of broken.*requests.borrow_configs/);
+});
+
+it("names a node that a canary's push has reached, with borrowing", async () => {
+  const [a, b, c] = [await up("a"), await up("b"), await up("c")];
+  const borrowing = await gateway("0.6");
+  for (const node of [a, b]) await rig.push(node, [borrowing], "reached", "1", `[f: [${BOTH}]]`);
+  await rig.push(c, [borrowing], "reached", "2", `[f: [${BOTH}]]`);
+  await settles(borrowing, "reached", "f", "a/2 b/2");
+  await rig.shows(borrowing, "health", /a@\S+ is called by the FunConfigs of reached that c@.*borrow_configs/);
+  await started.pop().stop();
+  await settles(await gateway("newest", {}, borrowing.name), "reached", "f", "a/1 b/1");
+});
+
+it("ends a node's offer on all members when all its FunConfigs are refused", async () => {
+  const [a, b] = [await up("a"), await up("b")];
+  const [told, all] = await fleets("0.6", "0.5");
+  for (const node of [a, b]) await rig.push(node, told, "slip", "1", `[f: [${BOTH}]]`);
+  await allSettle(all, "slip", "f", "a/1 b/1");
+  const slip = `[f: [${BOTH}, version: nil, ${rig.INVALID}]]`;
+  assert.match(await rig.push(b, told, "slip", "2", slip), /validation_failed/);
+  await allSettle(all.slice(0, 2), "slip", "f", "a/1");
+  assert.equal((await ctl(all[1], "upgrade")).code, 0);
+  assert.equal(await answers(all[1], "slip", "f"), "a/1");
+  await rig.shows(told[1], "health", /b@\S+ has FunConfigs of slip that were refused, and earlier ones still serve/);
+});
+
+it("sends {Node, :list, []} to no other node while the service has none", async () => {
+  const [a, c] = [await up("a"), await up("c")];
+  const functions = "[f: [nodes: {Node, :list, []}]]";
+  await rig.set(a, "pulled_all", "1", functions);
+  const borrowing = await gateway("0.6", { rows: [rig.pulled("pulled_all", "a")] });
+  await rig.push(a, [borrowing], "pushed_all", "1", functions);
+  await c.run(`Node.connect(:"${borrowing.node}")`);
+  await settles(borrowing, "pulled_all", "f", "a/1");
+  await stop("a");
+  await sleep(GRACE_MS);
+  for (const service of ["pulled_all", "pushed_all"]) assert.equal(await answers(borrowing, service, "f"), UNAVAILABLE);
+});
+
+it("tells the callers of a function whose only node has stopped to try again", async () => {
+  await rig.set(await up("a"), "parts", "1", "[browse: []]");
+  await rig.set(await up("b"), "parts", "1", "[export: []]");
+  const rows = [rig.pulled("parts", "a b")];
+  const both = [await gateway("0.5", { rows }), await gateway("newest", { rows })];
+  await allSettle(both, "parts", "export", "b/1");
+  await stop("b");
+  await sleep(1000);
+  for (const one of both) {
+    assert.equal(await call(one, "parts", "export"), UNAVAILABLE);
+    assert.match((await byMcp(one)("parts", "export", { k: "x" })).value, /not been loaded yet/);
+  }
+  await allSettle(both, "parts", "export", "unknown");
+});
+
+it("does not ask a hung canary for the nodes", async () => {
+  const all = [await up("a"), await up("b"), await start("c")];
+  const one = await gateway("newest");
+  for (const [i, node] of all.entries()) {
+    await node.run(`Offering.set_nodes("hung", ${nodes("a b c")})`);
+    await rig.push(node, [one], "hung", i < 2 ? "1" : "2", '[f: [nodes: {Offering, :nodes, ["hung"]}, timeout: 1000]]');
+  }
+  await running.c.freeze();
+  try {
+    assert.match(await call(one, "hung", "f", { k: "x" }), /^[ab]\/1$|timed out/i);
+    await settles(one, "hung", "f", "a/1 b/1");
+  } finally {
+    await stop("c", "SIGKILL");
+  }
+});
+
+it("leaves [node()] with a node that answers calls but not the question for its status", async () => {
+  const [a, b] = [await start("a"), await start("b")];
+  const one = await gateway("newest");
+  for (const node of [a, b]) await rig.push(node, [one], "busy", "1", "[f: []]");
+  await settles(one, "busy", "f", "a/1");
+  await a.run(":sys.suspend(:rex)");
+  for (const end = Date.now() + 8000; Date.now() < end; await sleep(200))
+    assert.equal(await call(one, "busy", "f"), "a/1");
+  await one.waitLine(/another node takes the calls of \[node\(\)\].*node="b@.*from="a@.*sent nothing for 5 s/);
+  assert.equal(await call(one, "busy", "f"), "b/1");
+  const from = one.lines.length;
+  await a.run(":sys.resume(:rex)");
+  await one.waitLine(/another node takes the calls of \[node\(\)\].*node="a@.*from="b@/, undefined, from);
+});
+
+it("lets no earlier permission return after a second script", async () => {
+  const [a, b] = [await up("a"), await up("b")];
+  const [told, all] = await fleets("0.6");
+  const script = await start("script", "-hidden");
+  const asked = '{Offering, :nodes, ["scripts"]}';
+  for (const node of [a, b, script]) await node.run(`Offering.set_nodes("scripts", ${nodes("a b")})`);
+  await rig.push(script, told, "asked", "1", `[f: [nodes: ${asked}]]`, { listed: nodes("a b") });
+  await rig.push(script, told, "asked", "2", `[f: [nodes: ${asked}, ${CLOSED}]]`, { listed: asked });
+  await rig.push(a, told, "moved", "1", "[f: []]");
+  await rig.push(script, told, "moved", "2", `[f: [${BOTH}, ${CLOSED}]]`, { listed: nodes("a b") });
+  await rig.push(script, told, "moved", "3", `[f: [nodes: ${nodes("b")}, ${CLOSED}]]`, { listed: nodes("b") });
+  await stop("script");
+  await sleep(GRACE_MS);
+  await started.shift().stop();
+  for (const one of [all[1], await gateway("0.6", {}, told[0].name)])
+    for (const service of ["asked", "moved"]) assert.equal(await answers(one, service, "f"), "denied", service);
+});
+
+it("lets no node take over that a reload has taken out of push.allow", async () => {
+  const [a, b] = [await start("a"), await start("b")];
+  const one = await gateway("0.5");
+  for (const node of [a, b]) await rig.push(node, [one], "allowed", "1", "[f: []]");
+  await settles(one, "allowed", "f", "a/1");
+  const text = fs.readFileSync(one.file, "utf8");
+  fs.writeFileSync(one.file, text.replace("push: {", 'push: {allow: [{service: "*", nodes: ["a@*"]}], '));
+  assert.equal((await ctl(one, "reload")).code, 0);
+  await stop("a");
+  assert.equal(await answers(one, "allowed", "f", undefined, 2), UNAVAILABLE);
+});
+
+it("leaves no unfinished snapshot behind when it cannot be written", async () => {
+  fs.mkdirSync(`${run.dir}/blocked.pushed/in_the_way`, { recursive: true });
+  const one = await gateway("newest", {}, "blocked");
+  await rig.push(await up("b"), [one], "saved", "1", "[f: []]");
+  await one.waitLine(/pushed functions not written/);
+  assert.deepEqual(fs.readdirSync(run.dir).filter((name) => /pushed\.tmp/.test(name)), []);
+});

@@ -1,0 +1,285 @@
+/* sim_play_rules.c: the invariants of S-200, judged from outside by what each gateway was told. See sim_plays.h. */
+#include "sim_plays.h"
+
+#include <stdio.h>
+
+/* A turn of round robin over the longest list. */
+enum { PROBES = 4, TOLD_TO_RETRY_US = 30 * SECOND_US };
+
+PRINTF_LIKE(3, 4) static void require(struct play *p, bool holds, const char *fmt, ...)
+{
+    va_list ap;
+    if (holds || p->violation[0])
+        return;
+    va_start(ap, fmt);
+    (void)vsnprintf(p->violation, sizeof(p->violation), fmt, ap);
+    va_end(ap);
+}
+
+static enum offer_mode mode_of(const struct play *p, uint32_t gateway)
+{
+    return p->w.members[gateway].mode;
+}
+
+static bool is_valid(const struct content *c, uint32_t function)
+{
+    return c->has[function] && !c->is_invalid[function];
+}
+
+static bool is_refused_whole(const struct content *c)
+{
+    return !is_valid(c, 0) && !is_valid(c, 1);
+}
+
+/* ---- what a gateway was told ---- */
+
+/* Returns the last offer of the node's present start, or NULL. */
+static const struct delivery_note *offer_of_start(const struct play *p, uint32_t gateway, uint32_t node)
+{
+    const struct gateway_notes *notes = &p->notes[gateway];
+    for (uint32_t i = notes->count; i-- > 0;) {
+        const struct delivery_note *d = &notes->deliveries[i];
+        if (d->sender == node && d->creation == p->w.shops[node].creation && !d->is_for_others)
+            return d;
+    }
+    return NULL;
+}
+
+/* Returns whether something came after the offer that may be a loan for its node. A number of 0 stands for any. */
+static bool may_be_lent(const struct play *p, uint32_t gateway, const struct delivery_note *offer, uint32_t number)
+{
+    const struct gateway_notes *notes = &p->notes[gateway];
+    if (mode_of(p, gateway) == OFFERS_OWN)
+        return false;
+    for (const struct delivery_note *d = notes->deliveries; d < notes->deliveries + notes->count; d++) {
+        /* A node whose pulls fail may follow an answer that another had given before. */
+        bool is_later = d > offer || (d->is_pulled && p->supporter_fails[offer->sender]);
+        bool is_foreign = d->sender != offer->sender || d->is_for_others;
+        bool fits =
+            number ? d->content.number == number : d->is_for_others || d->content.number != offer->content.number;
+        if (is_later && is_foreign && fits)
+            return true;
+    }
+    return false;
+}
+
+/* S-203: of two pushes for others, the second may leave the node without a list. */
+static bool may_be_ended_loan(const struct play *p, uint32_t gateway, const struct delivery_note *offer)
+{
+    const struct gateway_notes *notes = &p->notes[gateway];
+    uint32_t scripts = 0;
+    for (const struct delivery_note *d = offer + 1; d < notes->deliveries + notes->count; d++)
+        scripts += d->is_for_others;
+    return scripts > 1;
+}
+
+static bool has_one_content(const struct gateway_notes *notes)
+{
+    for (uint32_t i = 1; i < notes->count; i++)
+        if (notes->deliveries[i].content.number != notes->deliveries[0].content.number)
+            return false;
+    return true;
+}
+
+void rules_note_delivery(struct play *p, uint32_t gateway, struct delivery_note note)
+{
+    struct gateway_notes *notes = &p->notes[gateway];
+    const struct delivery_note *last = offer_of_start(p, gateway, note.sender);
+    if (mode_of(p, gateway) == OFFERS_OWN || is_refused_whole(&note.content))
+        note.is_for_others = false;
+    if (note.content.number != notes->binding_change)
+        notes->binding_change = 0;
+    if (note.is_pulled && last && last->is_pulled && last->content.number == note.content.number)
+        return;
+    assert_always(notes->count < DELIVERIES_MAX);
+    notes->deliveries[notes->count++] = note;
+}
+
+void rules_note_link(struct play *p, uint32_t node, bool up)
+{
+    for (struct gateway_notes *notes = p->notes; notes < p->notes + PLAY_GATEWAYS; notes++)
+        for (struct delivery_note *d = notes->deliveries; d < notes->deliveries + notes->count; d++)
+            if (d->sender == node && d->creation == p->w.shops[node].creation && (up || !d->gone_us))
+                d->gone_us = up ? 0 : p->w.s->timers.now_us;
+}
+
+/* S-202: returns whether the first gateway can know that the sender runs the release that all have. */
+static bool is_known_sender(const struct play *p, uint32_t sender)
+{
+    if (sender == SCRIPT)
+        return p->setup.naming != SENDER;
+    if (offer_of_start(p, 0, sender) || (p->has_matched[sender] && !p->notes[0].has_forgotten))
+        return true;
+    bool has_run_from_the_start = sender < 2 && p->w.shops[sender].creation == 1;
+    return mode_of(p, 0) == OFFERS_NEWEST && has_run_from_the_start;
+}
+
+void rules_note_change(struct play *p, uint32_t sender, uint32_t number)
+{
+    bool is_only_pushed =
+        p->setup.source != PULL_ALL && p->setup.source != PULL_ONE && p->setup.source != PUSH_AND_PULL;
+    bool binds = is_only_pushed && p->setup.listing == LISTS_ALL && mode_of(p, 0) != OFFERS_OWN &&
+                 !p->notes[0].has_forgotten && has_one_content(&p->notes[0]) && is_known_sender(p, sender);
+    for (uint32_t g = 0; g < PLAY_GATEWAYS; g++)
+        p->notes[g].binding_change = binds ? number : 0;
+}
+
+/* A snapshot has only pushes. */
+void rules_note_restart(struct play *p, bool has_snapshot)
+{
+    struct gateway_notes *notes = &p->notes[0];
+    uint32_t kept = 0;
+    for (uint32_t i = 0; has_snapshot && i < notes->count; i++)
+        if (!notes->deliveries[i].is_pulled)
+            notes->deliveries[kept++] = notes->deliveries[i];
+    notes->count = kept;
+    notes->has_restarted = true;
+    notes->has_forgotten = notes->has_forgotten || !has_snapshot;
+    if (!has_snapshot || mode_of(p, 0) == OFFERS_OWN)
+        notes->binding_change = 0;
+}
+
+void rules_note_match(struct play *p, uint32_t node)
+{
+    const struct delivery_note *offer = offer_of_start(p, 0, node);
+    if (mode_of(p, 0) == OFFERS_OWN)
+        require(p, offer && offer->content.number == p->contents[node].number,
+                "invariant 4: verify keeps s%u from pushing", node);
+}
+
+/* ---- calls ---- */
+
+static bool names(const struct play *p, uint32_t gateway, const struct delivery_note *d, uint32_t node, uint32_t f)
+{
+    if (p->setup.naming == A_FUNCTION)
+        return node < PLAY_NODES;
+    if (p->setup.naming != NODE_LIST)
+        return d->content.has[f] && (play_listed_by(&p->setup, d->sender, f) & (1U << node));
+    return d->sender == node || mode_of(p, gateway) == OFFERS_NEWEST ||
+           (d->is_for_others && mode_of(p, gateway) != OFFERS_OWN);
+}
+
+static bool is_named(const struct play *p, uint32_t gateway, uint32_t node, uint32_t function)
+{
+    const struct gateway_notes *notes = &p->notes[gateway];
+    for (const struct delivery_note *d = notes->deliveries; d < notes->deliveries + notes->count; d++)
+        if (names(p, gateway, d, node, function))
+            return true;
+    return false;
+}
+
+/* A push that is refused whole says that nothing earlier holds. */
+static bool speaks_of(const struct delivery_note *d, uint32_t function)
+{
+    return d->content.has[function] || (!d->is_pulled && is_refused_whole(&d->content));
+}
+
+void rules_check_call(struct play *p, uint32_t gateway, uint32_t node, uint32_t function, uint32_t number)
+{
+    struct gateway_notes *notes = &p->notes[gateway];
+    enum offer_mode mode = mode_of(p, gateway);
+    const struct delivery_note *offer = offer_of_start(p, gateway, node);
+    bool is_its_own = offer && offer->content.number == number && is_valid(&offer->content, function);
+    notes->calls[function][node] = number;
+    sim_trace(p->w.s, "g%u calls f%u on s%u by list %u", gateway, function, node, number);
+    require(p, node != VISITOR || mode == OFFERS_NEWEST, "invariant 7: the visitor is called");
+    require(p, is_named(p, gateway, node, function), "invariant 1: f%u runs on s%u, which nothing has named", function,
+            node);
+    if (mode == OFFERS_OWN)
+        require(p, is_its_own, "invariant 3: f%u of s%u is called by list %u", function, node, number);
+    if (mode == OFFERS_BORROWED && offer && !is_its_own && speaks_of(offer, function))
+        require(p, may_be_lent(p, gateway, offer, number) || may_be_ended_loan(p, gateway, offer),
+                "invariant 5: f%u of s%u is called by list %u, not by %u", function, node, number,
+                offer->content.number);
+    if (notes->binding_change)
+        require(p, number == notes->binding_change, "invariant 5: f%u of s%u is called by list %u after a change",
+                function, node, number);
+}
+
+/* ---- answers ---- */
+
+static bool is_linked(const struct play *p, uint32_t gateway, uint32_t node)
+{
+    return p->w.members[gateway].links[node].state.is_connected;
+}
+
+static bool must_be_served(const struct play *p, uint32_t gateway, uint32_t function)
+{
+    /* Where the newest list serves all nodes, only equal lists have a sure answer. */
+    if (mode_of(p, gateway) == OFFERS_NEWEST && (!has_one_content(&p->notes[gateway]) || p->setup.naming == ALL_OTHERS))
+        return false;
+    for (uint32_t node = 0; node < PLAY_NODES; node++) {
+        const struct delivery_note *offer = is_linked(p, gateway, node) ? offer_of_start(p, gateway, node) : NULL;
+        if (offer && is_valid(&offer->content, function) && names(p, gateway, offer, node, function) &&
+            !may_be_lent(p, gateway, offer, 0))
+            return true;
+    }
+    return false;
+}
+
+static bool has_just_lost(const struct play *p, uint32_t gateway, uint32_t function)
+{
+    const struct gateway_notes *notes = &p->notes[gateway];
+    if (notes->has_restarted || mode_of(p, gateway) == OFFERS_NEWEST)
+        return false;
+    for (const struct delivery_note *d = notes->deliveries; d < notes->deliveries + notes->count; d++) {
+        bool is_last_of_start = true;
+        for (const struct delivery_note *later = d + 1; later < notes->deliveries + notes->count; later++)
+            is_last_of_start = is_last_of_start && (later->sender != d->sender || later->creation != d->creation);
+        bool is_recent = d->gone_us && p->w.s->timers.now_us < d->gone_us + TOLD_TO_RETRY_US;
+        if (is_recent && is_last_of_start && !d->is_for_others && is_valid(&d->content, function) &&
+            !may_be_lent(p, gateway, d, 0))
+            return true;
+    }
+    return false;
+}
+
+static void ask(struct play *p, uint32_t times)
+{
+    for (uint32_t g = 0; g < PLAY_GATEWAYS; g++) {
+        memset(p->notes[g].calls, 0, sizeof(p->notes[g].calls));
+        for (uint32_t i = 0; i < PLAY_FUNCTIONS * times; i++)
+            member_request(&p->w.members[g], i / times);
+    }
+    play_wait(p, 0);
+    if (p->w.members[0].waiting.count + p->w.members[1].waiting.count > 0)
+        play_wait(p, 3ULL * SECOND_US);
+}
+
+static bool has_refusal(const struct gateway_notes *notes)
+{
+    for (uint32_t i = 0; i < notes->count; i++)
+        if (notes->deliveries[i].content.is_invalid[0])
+            return true;
+    return false;
+}
+
+/* A snapshot has neither the answers of nodes, nor the last good FunConfig of older defaults. */
+static bool hold_the_same(const struct play *p)
+{
+    bool is_pulled = p->setup.source == PULL_ALL || p->setup.source == PULL_ONE || p->setup.source == PUSH_AND_PULL;
+    bool keeps_last_good = mode_of(p, 1) == OFFERS_NEWEST && has_refusal(&p->notes[1]);
+    bool has_lost_some = p->notes[0].has_forgotten || (p->notes[0].has_restarted && (is_pulled || keeps_last_good));
+    return mode_of(p, 0) == mode_of(p, 1) && !has_lost_some;
+}
+
+void rules_check_end(struct play *p)
+{
+    ask(p, 1); /* The first request goes to whichever node first says that it has the module. */
+    ask(p, PROBES);
+    for (uint32_t g = 0; g < PLAY_GATEWAYS; g++) {
+        require(p, p->w.members[g].waiting.count == 0, "a request has no answer");
+        for (uint32_t f = 0; f < PLAY_FUNCTIONS; f++) {
+            require(p, !p->notes[g].failures[f] || !must_be_served(p, g, f), "invariant 4: f%u is not served", f);
+            require(p, !p->notes[g].unknowns[f] || !has_just_lost(p, g, f), "invariant 4: f%u is unknown at once", f);
+        }
+    }
+    if (hold_the_same(p) && p->notes[0].has_restarted) {
+        play_wait(p, 6ULL * SECOND_US); /* Its links are new, so it may still wait for first offers. */
+        ask(p, PROBES);
+        ask(p, PROBES);
+    }
+    if (hold_the_same(p))
+        require(p, memcmp(p->notes[0].calls, p->notes[1].calls, sizeof(p->notes[0].calls)) == 0,
+                "invariant 6: the gateways choose differently");
+}
