@@ -8,6 +8,7 @@
 
 #include "base/text.h"
 #include "codec/json.h"
+#include "functions/offers/offer_query.h"
 #include "functions/request/response.h"
 #include "functions/rules/failure.h"
 #include "functions/services/executor.h"
@@ -23,11 +24,29 @@ static void put_member(struct buf *b, const char *key, struct slice text)
 
 /* ---- why a function is not there ----------------------------------------------------------------------- */
 
-static bool put_refusal(const struct facts *f, struct slice service, struct slice type, struct buf *out)
+/* The list of refusals is a history of 24 hours, so the nodes' present offers decide whether one still holds. */
+static bool is_refused_now(const struct facts *f, struct slice service, const struct offer_query *q)
 {
+    const struct offer_service *s = f->offers ? map_get(&f->offers->services, service) : NULL;
+    struct offer_candidate unused;
+    if (!s)
+        return false;
+    list_each (n, struct offer_node, link, &s->nodes)
+        if (offer_find_counting(s, n, q, &unused) == OFFER_REFUSES_IT)
+            return true;
+    return false;
+}
+
+static bool put_refusal(const struct ctl_job *job, struct buf *out)
+{
+    const struct facts *f = job->o->facts;
+    struct slice service = job->request.args[0], type = job->request.args[1];
+    struct slice version = config_db_client_version(f->db, ctl_request_option(&job->request, "version"));
     struct config_failed_entry e;
     for (size_t pos = 0; config_failed_next(f->failed, &pos, &e);) {
-        if (slice_eq(e.service, service) && slice_eq(e.request_type, type)) {
+        bool is_asked_for =
+            slice_eq(e.service, service) && slice_eq(e.request_type, type) && (!version.ptr || slice_eq(e.version, version));
+        if (is_asked_for && is_refused_now(f, service, &(struct offer_query){.type = type, .version = e.version})) {
             buf_puts(out, "its FunConfig was refused: ");
             ctl_put_reasons(&e, out);
             return true;
@@ -79,7 +98,7 @@ static void put_known_names(const struct facts *f, struct slice service, struct 
 static void put_reason(const struct ctl_job *job, const struct response *resp, struct buf *out)
 {
     const struct facts *f = job->o->facts;
-    struct slice service = job->request.args[0], type = job->request.args[1];
+    struct slice service = job->request.args[0];
     const struct failure_row *row = &failure_rows[resp->failure];
     bool is_bare = slice_is(resp->error, row->text) || slice_is(resp->error, "Call timed out");
     bool is_of_hook = resp->failure == FAILURE_HOOK_CRASHED || resp->failure == FAILURE_HOOK_LOST;
@@ -87,7 +106,7 @@ static void put_reason(const struct ctl_job *job, const struct response *resp, s
     if (resp->reason && (is_bare || is_of_hook)) {
         buf_puts(out, resp->reason);
     } else if (is_unknown || (is_bare && resp->failure == FAILURE_UNAVAILABLE)) {
-        bool is_told = put_refusal(f, service, type, out) || put_pull_error(f, service, out);
+        bool is_told = put_refusal(job, out) || put_pull_error(f, service, out);
         if (!is_told && is_unknown)
             put_known_names(f, service, out);
     }

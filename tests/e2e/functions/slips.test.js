@@ -43,13 +43,18 @@ const SERVICE = `defmodule Shop do
   def configs("copied"), do: {:ok, copied("copied")}
   def configs("refused"), do: {:ok, [fun("refused", "pay", :one, [{"amount", :integer}])]}
   def configs("moved"), do: {:ok, for(n <- [node(), :gone@localhost], do: fun("moved", "get", :first, [], nodes: [n]))}
+  def configs("mended") do
+    more = :persistent_term.get(:mended, check_permission: {:role, "admin"})
+    {:ok, [fun("mended", "sound", :first), fun("mended", "delete", :first, [], more)]}
+  end
+
   def configs("raising"), do: raise("the database is away")
 
   def copied(service),
     do: [fun(service, "list", :first, [], check_permission: {:role, ["admin"]}), fun(service, "list", :second)]
 end
 :ok`;
-const SERVICES = ["shop", "user", "copied", "moved", "refused", "raising"];
+const SERVICES = ["shop", "user", "copied", "mended", "moved", "refused", "raising"];
 const BASE = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {port: @PORT@}
 sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
@@ -90,6 +95,20 @@ it("ctl call prints the cause of each failure", async () => {
     assert.match(err, cause);
     assert.equal(code, 1);
   }
+});
+
+it("ctl call blames a refusal only while the service offers that FunConfig", async () => {
+  const said = async (...more) => (await ctl(gateway, "call", "mended", "delete", ...more)).err;
+  assert.match(await said(), /its FunConfig was refused: check_permission/);
+  assert.doesNotMatch(await said("--version", "9.9.9"), /refused/);
+  await app.run(':persistent_term.put(:mended, request_type: "renamed")');
+  assert.equal((await ctl(gateway, "pull", "mended")).code, 0);
+  assert.match(await said(), /unsupported function: .*`beamgate ctl flows` shows/);
+  for (const fields of ["[]", 'check_permission: {:role, "admin"}']) {
+    await app.run(`:persistent_term.put(:mended, ${fields})`);
+    await ctl(gateway, "pull", "mended");
+  }
+  assert.match(await said(), /its FunConfig was refused: check_permission/, "also of a function that has served");
 });
 
 it("a client is told none of that", async () => {
