@@ -22,6 +22,7 @@
 #define SERVICE \
     "%{__struct__: PhoenixGenApi.Structs.ServiceConfig, service: \"user\", nodes: [:svc@localhost], " \
     "module: MyApp.Supporter, function: :get_config, args: []}"
+#define DASHBOARD "Elixir.Phoenix.LiveDashboard.SystemInfo"
 #define LIMIT "%{key: :user_id, max_requests: 2, window_ms: 1000}"
 
 /* What a row's call must come to. ANY: what it needs (a process of another node) is not in this test. */
@@ -241,6 +242,20 @@ static const struct valid {
     {"observer_backend", "get_table", "[:PID, PhoenixGenApi.ConfigDb, :ets]", ANY, NULL},
     {"observer_backend", "get_table_list", "[:ets, []]", RETURNS, NULL},
     {"observer_backend", "procs_info", "[:PID]", ANY, NULL},
+    {"code", "load_binary", "[Phoenix.LiveDashboard.SystemInfo, [], \"\"]", RETURNS, "{:error, :notsup}"},
+    {DASHBOARD, "app_tree_callback", "[:beamgate]", RETURNS, NULL},
+    {DASHBOARD, "applications_info_callback", "[nil, :name, :asc, 50]", LATER, NULL},
+    {DASHBOARD, "capabilities_callback", "[[application: :os_mon]]", RETURNS, NULL},
+    {DASHBOARD, "ets_callback", "[nil, :size, :desc, 50]", LATER, NULL},
+    {DASHBOARD, "ets_info_callback", "[:no_table]", RETURNS, ":error"},
+    {DASHBOARD, "info_callback", "[nil, :beamgate]", RETURNS, NULL},
+    {DASHBOARD, "memory_allocators_callback", "[nil]", RETURNS, NULL},
+    {DASHBOARD, "port_info_callback", "[:no_port]", RETURNS, ":error"},
+    {DASHBOARD, "ports_callback", "[nil, :input, :desc, 50]", RETURNS, "{[], 0}"},
+    {DASHBOARD, "process_info_callback", "[:PID]", RETURNS, NULL},
+    {DASHBOARD, "processes_callback", "[\"user\", :memory, :desc, 50, nil]", LATER, NULL},
+    {DASHBOARD, "socket_info_callback", "[:no_port]", RETURNS, ":error"},
+    {DASHBOARD, "sockets_callback", "[nil, :module, :asc, 50]", LATER, NULL},
     {"os", "system_time", "[:second]", RETURNS, NULL},
     {"proc_lib", "get_label", "[:PID]", RETURNS, NULL},
     {"proc_lib", "translate_initial_call", "[:PID]", RETURNS, NULL},
