@@ -11,7 +11,7 @@
 #include "fuzz.h"
 #include "base/log.h"
 
-enum { ARGS_MAX = 4 };
+enum { ARGS_MAX = 5 };
 
 static struct server_config *config;
 static struct server *server;
