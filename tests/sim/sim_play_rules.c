@@ -155,8 +155,9 @@ static bool names(const struct play *p, uint32_t gateway, const struct delivery_
         return node < PLAY_NODES;
     if (p->setup.naming != NODE_LIST)
         return d->content.has[f] && (play_listed_by(&p->setup, d->sender, f) & (1U << node));
-    return d->sender == node || mode_of(p, gateway) == OFFERS_NEWEST ||
-           (d->is_for_others && mode_of(p, gateway) != OFFERS_OWN);
+    /* S-209: with borrowing, a pusher may have been a script. */
+    bool may_be_of_script = mode_of(p, gateway) == OFFERS_BORROWED && !d->is_pulled;
+    return d->sender == node || mode_of(p, gateway) == OFFERS_NEWEST || may_be_of_script;
 }
 
 static bool is_named(const struct play *p, uint32_t gateway, uint32_t node, uint32_t function)

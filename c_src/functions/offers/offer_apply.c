@@ -132,6 +132,26 @@ static void keep_if_refused(struct offer_service *s, const struct offer_query *q
     }
 }
 
+/* Without borrowing, a function cannot run if its list has none of the nodes that offer it. The operator is told. */
+static void note_lacking_nodes(struct offer_service *s, const struct definition *d, uint32_t count)
+{
+    if (offers_may_be_lent(s->store) || d->fc->is_native || d->fc->nodes_kind != NODES_LIST)
+        return;
+    for (const struct offer_candidate *c = s->candidates; c < s->candidates + count; c++)
+        for (uint32_t i = 0; i < d->fc->nodes_count; i++)
+            if (slice_eq(c->node, d->fc->nodes[i]))
+                return;
+    for (uint32_t i = 0; i < d->fc->nodes_count; i++) {
+        struct offer_node *n = map_get(&s->node_by_name, d->fc->nodes[i]);
+        uint32_t versions = 0;
+        if (!n || !offer_node_counts(n))
+            continue;
+        (void)offer_list_find(offer_of(s, n)->list, d->type, &versions);
+        if (versions == 0)
+            n->lacked = d->digest;
+    }
+}
+
 static bool is_overruled(const struct offer_service *s, enum config_source source)
 {
     if (offer_pull_follows_push(s))
@@ -160,6 +180,7 @@ static void apply(struct offer_service *s, const struct definition *key)
     if (buf_ok(&nodes))
         set_nodes(d, buf_slice(&nodes), choice.origin->node);
     buf_fini(&nodes);
+    note_lacking_nodes(s, d, count);
     store(s, d, choice.serving->source);
 }
 

@@ -1,4 +1,4 @@
-/* offer_borrowing.c: the FunConfig of a node that has none for the function, with requests.borrow_configs (S-207). */
+/* offer_borrowing.c: the FunConfig of a node that has none for the function, with requests.borrow_configs (S-209). */
 #include "offer_internal.h"
 
 static bool is_the_requests(const struct offer_lookup *l, const struct offer_candidate *c)

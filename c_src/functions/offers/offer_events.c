@@ -23,7 +23,7 @@ static void lift_refusal(struct offer_node *n, const struct push_event *e)
 {
     bool is_later = n->refusal.kind == REFUSAL_OF_PUSH || e->stamp > n->refusal.stamp;
     if (is_later && n->refusal.creation == e->creation)
-        n->refusal = (struct offer_refusal){REFUSAL_NONE};
+        offer_refusal_clear(n);
 }
 
 void offer_put_push(struct offer_service *s, struct offer_node *n, struct offer with, const struct push_event *e)
@@ -137,7 +137,10 @@ void offer_refused(struct offer_service *s, struct slice node, struct offer_refu
     bool is_of_other_start = n->state.is_connected && n->state.creation != refusal.creation;
     if ((start_has_offer && !ends_offer) || (n->refusal.kind != REFUSAL_NONE && (has_later || is_of_other_start)))
         return;
+    offer_refusal_clear(n);
     n->refusal = refusal;
+    n->refused_types = refusal.types.len ? slice_dup(refusal.types) : NULL; /* Without memory, it ends all. */
+    n->refusal.types = slice_make(n->refused_types, n->refused_types ? refusal.types.len : 0);
     n->refusal_taken_us = s->store->timers->now_us;
 }
 

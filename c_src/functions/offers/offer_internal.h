@@ -26,6 +26,7 @@ struct offer_node *offer_node_get(struct offer_service *s, struct slice name);
 void offer_node_free(struct offer_service *s, struct offer_node *n);
 /* Puts the new offer, with references of its own to its lists, in place of all that *o had. It takes the lender. */
 void offer_replace(struct offer *o, struct offer with);
+void offer_refusal_clear(struct offer_node *n);
 /* Ends the offer and the loan. */
 void offer_pair_clear(struct offer_pair *pair);
 
@@ -46,6 +47,8 @@ bool offer_put_record(struct offer_service *s, struct offer_list *list, const st
 
 /* ---- offer_review.c ---- */
 
+/* Returns whether the node's last push was refused for its FunConfigs after its list from that source had come. */
+bool offer_precedes_refusal(const struct offer_service *s, const struct offer_node *n, enum config_source source);
 /* Is the function of offer_service.timer. */
 void offer_on_timer(struct timer *t);
 

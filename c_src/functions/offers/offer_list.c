@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "codec/term_pairs.h"
+
 #include "offer_conflicts.h"
 
 enum { DEFINITION_BYTES_MAX = 256 * 1024 * 1024, NODES_COMPARED = 16 };
@@ -259,6 +261,46 @@ static uint32_t keep_nodes(struct offer_list *list, struct slice nodes)
     return at;
 }
 
+/* ---- comparing ---- */
+
+static uint64_t digest_of(struct slice config)
+{
+    struct slice nodes;
+    struct slice last;
+    bool has_list = fun_config_field(config, "nodes", &nodes) && count_nodes(nodes, &last) > 0;
+    return digest_without(config, has_list ? nodes : SLICE_LIT(""));
+}
+
+/* The digests of a function's FunConfigs are summed at its first item, and those of the others are taken off. */
+void offer_list_put_changed(const struct offer_list *list, struct slice configs, struct buf *out)
+{
+    uint64_t *differences = calloc(list->count + 1, sizeof(*differences));
+    struct term_reader r = term_reader(configs);
+    struct slice config;
+    uint32_t left = 0;
+    uint32_t count = 0;
+    if (!differences) {
+        out->failed = true;
+        return;
+    }
+    for (const struct offer_item *item = list->items; item < list->items + list->count; item++)
+        differences[offer_list_find(list, item->definition->type, &count) - list->items] += item->definition->digest;
+    for (left = term_read_list(&r, &left) == BG_OK ? left : 0; left > 0 && term_skip(&r, &config) == BG_OK; left--) {
+        const struct offer_item *first = offer_list_find(list, fun_config_field_text(config, "request_type"), &count);
+        if (count > 0)
+            differences[first - list->items] -= digest_of(config);
+    }
+    struct term_list_mark types = term_list_open(out);
+    for (uint32_t i = 0; i < list->count; i++) {
+        if (differences[i] != 0) {
+            term_put_binary(out, list->items[i].definition->type);
+            types.count++;
+        }
+    }
+    term_list_close(out, &types);
+    free(differences);
+}
+
 /* ---- reading ---- */
 
 int offer_reader_begin(struct offer_reader *o, struct slice list)
@@ -384,6 +426,14 @@ static int compare_items(const void *a, const void *b)
     return order ? order : x->position - y->position;
 }
 
+static bool is_partly_refused(const struct offer_list *list)
+{
+    for (const struct offer_item *item = list->items + 1; item < list->items + list->count; item++)
+        if (item->is_refused != item[-1].is_refused && slice_eq(item->definition->type, item[-1].definition->type))
+            return true;
+    return false;
+}
+
 static bool end_with(struct offer_reader *o, struct offer_list *list)
 {
     offer_list_unref(o->list);
@@ -407,6 +457,7 @@ bool offer_reader_step(struct offer_reader *o, bool at_once)
         }
     }
     qsort(o->list->items, o->list->count, sizeof(o->list->items[0]), compare_items);
+    o->list->is_partly_refused = is_partly_refused(o->list);
     list_append(&o->service->lists, &o->list->link);
     offer_conflicts_report(o, true);
     return true;

@@ -40,13 +40,15 @@ struct offer_candidate offer_candidate_of(const struct offer_service *s, const s
     const struct offer *o = offer_current(n, source);
     const struct offer *pushed = offer_current(n, CONFIG_PUSH);
     bool has_made_change = pushed->is_change && !pushed->lender && offer_counts(pushed);
+    /* All that push one change have made it at the same time. */
+    uint64_t changed_us = has_made_change ? pushed->list->accepted : 0;
     return (struct offer_candidate){.node = n->name,
                                     .rank = n->state.rank,
                                     .source = source,
                                     .started_us = n->state.started_us,
                                     .pushed_us = o == pushed || offer_counts(pushed) ? pushed->pushed_us : 0,
                                     .accepted = o->list->accepted,
-                                    .changed_us = has_made_change ? pushed->stamp : 0,
+                                    .changed_us = changed_us < pushed->stamp ? changed_us : pushed->stamp,
                                     .release = o->list->release,
                                     .position = n->position,
                                     .counts = offer_counts(o),
@@ -89,25 +91,35 @@ static bool is_refused(const struct offer_service *s, const struct offer_item *i
     return item->is_refused || (rules && rules->restricted && mfa_rules_refused(rules, item->definition->fc));
 }
 
-/* Of two FunConfigs with one key, the later holds. */
+/* Of two FunConfigs with one version, the later in the list holds. A refused one need not be valid. */
+static bool replaces(const struct offer_item *later, const struct offer_item *earlier)
+{
+    return !earlier || !config_db_is_later_version(earlier->definition->version, later->definition->version);
+}
+
 static enum offer_verdict find_item(const struct offer_service *s, const struct offer_list *list,
                                     const struct offer_query *q, const struct offer_item **found)
 {
-    enum offer_verdict otherwise = OFFER_LACKS_IT;
+    const struct offer_item *refused = NULL;
     uint32_t count = 0;
     const struct offer_item *items = q->is_latest ? offer_list_find(list, q->type, &count)
                                                   : offer_list_find_version(list, q->type, q->version, &count);
+    const struct offer_item *winner = NULL;
     *found = NULL;
     for (uint32_t i = 0; i < count; i++) {
-        const struct definition *d = items[i].definition;
-        if (is_refused(s, &items[i]))
-            otherwise = OFFER_REFUSES_IT;
-        else if (q->is_latest && !is_eligible(s, d))
+        const struct offer_item *item = &items[i];
+        if (is_refused(s, item))
+            refused = replaces(item, refused) ? item : refused;
+        else if (q->is_latest && !is_eligible(s, item->definition))
             continue;
-        else if (!*found || !config_db_is_later((*found)->definition->fc, d->fc))
-            *found = &items[i];
+        else if (replaces(item, *found))
+            *found = item;
+        winner = replaces(item, winner) ? item : winner;
     }
-    return *found ? OFFER_HAS_IT : otherwise;
+    if (!winner)
+        return OFFER_LACKS_IT;
+    bool may_stand_in = *found && !offers_are_per_node(s->store);
+    return winner != refused || may_stand_in ? OFFER_HAS_IT : OFFER_REFUSES_IT;
 }
 
 static bool has_item(const struct offer_service *s, const struct offer_list *list, const struct offer_query *q)
@@ -154,6 +166,8 @@ static enum offer_verdict find_in(const struct offer_service *s, const struct of
     const struct offer *o = offer_current(n, source);
     const struct offer_list *list = o->list;
     const struct offer_item *item = NULL;
+    if (n->refusal.types.len > 0 && offer_precedes_refusal(s, n, source) && nodes_term_has(n->refusal.types, q->type))
+        return OFFER_REFUSES_IT;
     enum offer_verdict verdict = find_item(s, list, q, &item);
     if (!is_final(s, verdict) && find_former_item(s, o, q, &item)) {
         list = o->former;
@@ -209,7 +223,7 @@ uint32_t offer_find_all(const struct offer_service *s, const struct offer_query 
     return count;
 }
 
-/* The table of S-206. What an operator has added has no digest, and never comes here. */
+/* S-206. What an operator has added has no digest, and never comes here. */
 struct fun_config *offer_config_for(struct offer_lookup *l, struct slice node)
 {
     struct offer_candidate c;
@@ -257,6 +271,16 @@ uint32_t offer_distinct_configs(const struct offer_store *store, const struct fu
 
 /* ---- {Node, :list, []} ---- */
 
+/* A pusher that has gone may have been a script whose PushConfig listed only itself. */
+static bool shows_own_nodes(const struct offer_service *s, const struct offer_node *n)
+{
+    const struct offer *pulled = offer_current(n, CONFIG_PULL);
+    const struct offer *pushed = offer_current(n, CONFIG_PUSH);
+    bool is_operators_choice = pulled->list && s->pull_kind == PULL_KIND_SEPARATE;
+    bool has_pushed = offer_counts(pushed) && pushed->start != START_ANY && n->state.is_connected;
+    return is_operators_choice || offer_counts(pulled) || has_pushed;
+}
+
 /* With borrowing, a service that only a script or an Elixir gateway has described may run on any node. */
 bool offer_has_own_nodes(const struct offer_service *s, bool (*is_code_node)(const void *ctx, struct slice node),
                          const void *ctx)
@@ -265,12 +289,8 @@ bool offer_has_own_nodes(const struct offer_service *s, bool (*is_code_node)(con
         return s->store->mode == OFFERS_OWN;
     if (s->pull_kind == PULL_KIND_OLD_GATEWAY)
         return false;
-    list_each (n, struct offer_node, link, &s->nodes) {
-        const struct offer *loan = &n->sources[CONFIG_PUSH].loan;
-        bool has_offered = n->sources[CONFIG_PULL].own.list || n->sources[CONFIG_PUSH].own.list ||
-                           (loan->list && loan->start != START_ANY);
-        if (has_offered && !is_code_node(ctx, n->name))
+    list_each (n, struct offer_node, link, &s->nodes)
+        if (shows_own_nodes(s, n) && !is_code_node(ctx, n->name))
             return true;
-    }
     return false;
 }

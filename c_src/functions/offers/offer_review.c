@@ -82,7 +82,7 @@ static bool is_present(const struct offer_service *s, const struct offer *o, con
 }
 
 /* Where answers replace pushes, the refused push has replaced the last answer too. */
-static bool is_ended_by_refusal(const struct offer_service *s, const struct offer_node *n, enum config_source source)
+bool offer_precedes_refusal(const struct offer_service *s, const struct offer_node *n, enum config_source source)
 {
     uint64_t stamp = offer_current(n, source)->stamp;
     if (n->refusal.kind != REFUSAL_OF_CONFIGS || !offers_are_per_node(s->store))
@@ -90,6 +90,11 @@ static bool is_ended_by_refusal(const struct offer_service *s, const struct offe
     if (source == CONFIG_PUSH)
         return stamp < n->refusal.stamp;
     return offer_pull_follows_push(s) && stamp < n->refusal_taken_us;
+}
+
+static bool is_ended_by_refusal(const struct offer_service *s, const struct offer_node *n, enum config_source source)
+{
+    return n->refusal.types.len == 0 && offer_precedes_refusal(s, n, source);
 }
 
 static void review_pair(struct offer_service *s, struct offer_node *n, enum config_source source)
@@ -120,7 +125,7 @@ static void review_pair(struct offer_service *s, struct offer_node *n, enum conf
 static void forget_other_starts(struct offer_node *n)
 {
     if (n->refusal.creation != n->state.creation)
-        n->refusal = (struct offer_refusal){REFUSAL_NONE};
+        offer_refusal_clear(n);
     if (n->verified_creation != n->state.creation)
         n->verified_creation = 0;
 }
@@ -288,6 +293,7 @@ static uint64_t sign_node(const struct offer_node *n)
                               sign_offer(offer_current(n, CONFIG_PULL)),
                               sign_offer(offer_current(n, CONFIG_PUSH)),
                               n->sources[CONFIG_PUSH].own.stamp,
+                              n->refusal.stamp,
                               n->state.started_us,
                               n->state.rank,
                               n->state.has_started,
@@ -306,9 +312,17 @@ static uint64_t release_of(const struct offer_service *s, const struct offer_nod
         return 0;
     bool is_replaced = first == pulled && offer_pull_follows_push(s);
     bool adds = offer_counts(second) && second->list->release != first->list->release && !is_replaced;
-    const uint64_t parts[] = {first->list->release, adds ? second->list->release : 0,
-                              pulled->former ? pulled->former->release : 0};
+    const uint64_t parts[] = {
+        first->list->release, adds ? second->list->release : 0, pulled->former ? pulled->former->release : 0,
+        offer_precedes_refusal(s, n, first == pulled ? CONFIG_PULL : CONFIG_PUSH) ? n->refusal.stamp : 0};
     return hash_bytes(parts, sizeof(parts)) | 1;
+}
+
+/* The config_db may have another version of a function whose highest the node has had refused. */
+static bool may_hide_refusal(const struct offer_service *s, const struct offer_node *n)
+{
+    const struct offer *o = offers_are_per_node(s->store) ? offer_of(s, n) : NULL;
+    return o && (o->list->is_partly_refused || (o->former && o->list->has_refused));
 }
 
 /* Without borrowing, a node that has no offer gets no call anyway, so only one that is worth waiting for matters. */
@@ -331,7 +345,7 @@ static void note_mixture(struct offer_service *s)
             differs = true;
         if (own)
             release = own;
-        if (needs_a_look(s, n))
+        if (needs_a_look(s, n) || may_hide_refusal(s, n))
             is_mixed = true;
     }
     if (!differs)
@@ -394,6 +408,8 @@ static void begin_storing(struct offer_service *s)
 {
     s->is_storing = true;
     s->cursor = s->definitions.next;
+    list_each (n, struct offer_node, link, &s->nodes)
+        n->lacked = 0;
     s->changed_us = s->store->timers->now_us;
     s->store->epoch++;
     for (unsigned source = 0; source < OFFER_SOURCES; source++)
@@ -482,7 +498,7 @@ uint32_t offer_service_drop(struct offer_service *s, enum config_source source)
     list_each (n, struct offer_node, link, &s->nodes) {
         offer_pair_clear(&n->sources[source]);
         if (source == CONFIG_PUSH) {
-            n->refusal = (struct offer_refusal){REFUSAL_NONE};
+            offer_refusal_clear(n);
             n->verified_creation = 0;
         }
     }

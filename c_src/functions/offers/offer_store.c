@@ -24,6 +24,13 @@ void offer_replace(struct offer *o, struct offer with)
     free(old.lender);
 }
 
+void offer_refusal_clear(struct offer_node *n)
+{
+    free(n->refused_types);
+    n->refused_types = NULL;
+    n->refusal = (struct offer_refusal){REFUSAL_NONE};
+}
+
 void offer_pair_clear(struct offer_pair *pair)
 {
     offer_replace(&pair->own, (struct offer){0});
@@ -62,6 +69,7 @@ void offer_node_free(struct offer_service *s, struct offer_node *n)
 {
     for (unsigned source = 0; source < OFFER_SOURCES; source++)
         offer_pair_clear(&n->sources[source]);
+    offer_refusal_clear(n);
     map_del(&s->node_by_name, n->name);
     list_remove(&n->link);
     free(n);

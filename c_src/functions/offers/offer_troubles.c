@@ -26,6 +26,13 @@ static const struct definition *find_refused(const struct offer_service *s, cons
     return NULL;
 }
 
+static bool is_empty_list(struct slice term)
+{
+    struct term_reader r = term_reader(term);
+    uint32_t count = 0;
+    return term_read_list(&r, &count) != BG_OK || count == 0;
+}
+
 /* ---- nodes without a list ---- */
 
 static bool has_offered(const struct offer_node *n)
@@ -136,8 +143,14 @@ static enum offer_trouble trouble_of(const struct offer_service *s, const struct
                                                                                  : TROUBLE_NONE;
     if (offer_node_is_barred(n))
         return TROUBLE_PUSH_REFUSED;
+    bool has_ended_some =
+        n->refusal.types.len > 0 && !is_empty_list(n->refusal.types) && offer_precedes_refusal(s, n, n->latest);
+    if (has_ended_some && n->state.is_connected)
+        return TROUBLE_CHANGE_REFUSED;
     if (lacks_list(s, n))
         return trouble_without_list(s, n);
+    if (n->lacked && offer_definition_find(s, n->lacked))
+        return TROUBLE_LACKS_FUNCTION;
     if (s->store->mode == OFFERS_OWN)
         return describes_only_others(s, n) ? TROUBLE_DESCRIBES_OTHERS : TROUBLE_NONE;
     return has_foreign_loan(n) ? TROUBLE_LOAN_DIFFERS : TROUBLE_NONE;
@@ -166,6 +179,18 @@ static void put_words(const struct offer_service *s, const struct offer_node *n,
                    "gets no calls of %.*s, because its push was refused. Its answer and the log have the reason; let "
                    "it push again, or stop it.",
                    ARGS(s->name));
+        break;
+    case TROUBLE_CHANGE_REFUSED:
+        buf_printf(text,
+                   "gets no calls of the functions of %.*s that its refused push would have changed. Its answer and "
+                   "the log have the reason; let it push again.",
+                   ARGS(s->name));
+        break;
+    case TROUBLE_LACKS_FUNCTION:
+        buf_printf(text,
+                   "gets no calls of %.*s/%.*s, because only other nodes offer that function. Let it offer the "
+                   "function too, or set requests.borrow_configs to let one node describe the others.",
+                   ARGS(s->name), ARGS(offer_definition_find(s, n->lacked)->type));
         break;
     case TROUBLE_CONFIG_REFUSED:
         buf_printf(text,
@@ -237,6 +262,7 @@ static const char *log_message_of(enum offer_trouble trouble)
     switch (trouble) {
     case TROUBLE_NO_OFFER:
     case TROUBLE_NO_ANSWER:
+    case TROUBLE_LACKS_FUNCTION:
         return "a node gets no calls for lack of its own FunConfigs";
     case TROUBLE_DESCRIBES_OTHERS:
         return "FunConfigs that describe only other nodes are not used";

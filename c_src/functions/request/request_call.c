@@ -437,13 +437,21 @@ static enum spec_verdict check_arguments(struct request *r, struct slice node)
     return verdict;
 }
 
-/* Tries the candidates that are left, in order; with none left the round has failed. last: the try before this; NULL:
- * none in this round. */
-static void call_next(struct request *r, const struct failure *last)
+static const struct failure *why_nobody_took_it(const struct request *r)
 {
     static const struct failure nobody = {.kind = FAILURE_NODE_LOST,
                                           .what = "no service node took the call",
                                           .words = "is the service node up, and its name in the FunConfig right?"};
+    if (r->tries.this_round.lacking)
+        return &outcomes[CALL_ABSENT];
+    const struct failure *why = r->tries.may_have_run ? NULL : choice_why_no_node(r);
+    return why ? why : &nobody;
+}
+
+/* Tries the candidates that are left, in order; with none left the round has failed. last: the try before this; NULL:
+ * none in this round. */
+static void call_next(struct request *r, const struct failure *last)
+{
     bool coming = false;
     r->go_on = call_again;
     while (r->candidate_next < r->candidate_count) {
@@ -471,7 +479,7 @@ static void call_next(struct request *r, const struct failure *last)
         return;
     bool waits = (coming && !r->tries.may_have_run && link_wait(r)) || wait_for_room(r);
     if (!waits)
-        round_failed(r, last ? last : r->tries.this_round.lacking ? &outcomes[CALL_ABSENT] : &nobody);
+        round_failed(r, last ? last : why_nobody_took_it(r));
     else if (last)
         request_log(r, last, NULL);
 }

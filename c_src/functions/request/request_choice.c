@@ -62,8 +62,8 @@ static bool is_first_choice(void *ctx, struct slice node)
 
 /* Fills the request's candidates by the FunConfig's mode and these arguments. o.lowest is the highest cost that a first
  * choice may have. Returns how many. */
-static inline uint8_t order_nodes(struct request *r, const struct asked *a, const struct fun_config *fc,
-                                  struct slice args, struct ordering o)
+static inline uint8_t order_nodes(struct request *r, const struct asked *a, struct fun_config *fc, struct slice args,
+                                  struct ordering o)
 {
     struct gateway *gw = r->gw;
     uint32_t count = 0;
@@ -77,6 +77,7 @@ static inline uint8_t order_nodes(struct request *r, const struct asked *a, cons
         o.lowest = cost < o.lowest ? cost : o.lowest;
     }
     const struct node_choice choice = {
+        .db = gw->o.db,
         .request_id = a->f.request_id,
         .user_id = a->f.user_id,
         .device_id = a->f.device_id,
@@ -147,7 +148,6 @@ struct chooser {
     const struct releases *releases;
     struct fitting *fitting;
     struct offer_lookup lookup;
-    bool has_missed_offer; /* whether a connected node gets no call because it has offered nothing */
 };
 
 /* Without borrowing, a node that is not connected stays a candidate, since it may come with an offer of its own. */
@@ -156,10 +156,7 @@ static struct fun_config *config_without_offer(struct chooser *ch, struct slice 
     const struct offer_node *n = offer_node_find(ch->service, node);
     if (offers_may_be_lent(ch->service->store) || (n && offer_node_counts(n)))
         return NULL;
-    if (!is_connected(ch->r, node))
-        return ch->r->fc;
-    ch->has_missed_offer = true;
-    return NULL;
+    return is_connected(ch->r, node) ? NULL : ch->r->fc;
 }
 
 /* Returns the FunConfig by which the node would be called, or NULL if it is not. */
@@ -296,11 +293,6 @@ static bool awaits_offer(const struct request *r, const struct offer_service *s)
 
 static enum step choose_among_offers(struct request *r, struct asked *a, struct offer_service *s, struct failure *f)
 {
-    static const struct failure nobody_offers = {
-        .ending = ENDING_REFUSED,
-        .what = "no node that the function names has offered it",
-        .words = "its nodes have offered no FunConfigs since they started: let each push or be pulled, or set "
-                 "requests.borrow_configs; `beamgate ctl services` names them"};
     struct fitting fitting = {.r = r, .a = a};
     struct releases releases;
     struct chooser ch = {.r = r, .service = s, .releases = &releases, .fitting = &fitting};
@@ -320,10 +312,13 @@ static enum step choose_among_offers(struct request *r, struct asked *a, struct 
         choice_forget(r);
         return STEP_ANEW;
     }
-    bool is_first_try = r->progress.restarts == 0;
+    /* A hook would only find that it has no node to run on. */
     bool has_no_node = r->candidate_count == 0 || !is_connected(r, call_node_now(r));
-    if (ch.has_missed_offer && has_no_node && is_first_try && r->fc->retry_mode == RETRY_NONE)
-        return step_failed(f, nobody_offers);
+    bool asks_node_first = r->fc->before_execute.present || r->fc->permission_callback.present;
+    const struct failure *why =
+        has_no_node && asks_node_first && r->progress.restarts == 0 ? choice_why_no_node(r) : NULL;
+    if (why)
+        return step_failed(f, *why);
     return reading_take(r, a) ? STEP_NEXT : step_failed(f, no_memory);
 }
 
@@ -444,6 +439,49 @@ bool choice_allows(const struct request *r, struct slice node, bool *coming)
     l.query.is_latest = r->is_latest;
     bool is_awaited = n && n->wait != WAIT_NONE;
     return !is_awaited || !offer_is_among_nodes(&l, NODE_RANK_AVOIDED);
+}
+
+/* {Node, :list, []} is empty while no node of the service has an offer. */
+static enum offer_verdict verdict_of_connected(const struct request *r, const struct offer_service *s)
+{
+    const struct offer_query q = request_query(r);
+    struct offer_candidate c;
+    uint32_t count = 0;
+    const struct slice *nodes = request_nodes(r, &count);
+    for (uint32_t i = 0; i < count; i++) {
+        enum offer_verdict verdict = offer_find_counting(s, offer_node_find(s, nodes[i]), &q, &c);
+        if (verdict != OFFER_HAS_IT && is_connected(r, nodes[i]))
+            return verdict;
+    }
+    list_each (n, struct offer_node, link, &s->nodes) {
+        enum offer_verdict verdict = offer_find_counting(s, n, &q, &c);
+        if (count == 0 && verdict != OFFER_HAS_IT && n->state.is_connected && fun_config_names_connected(r->fc))
+            return verdict;
+    }
+    return OFFER_HAS_IT;
+}
+
+const struct failure *choice_why_no_node(const struct request *r)
+{
+    static const struct failure refused = {
+        .kind = FAILURE_NODE_LOST,
+        .ending = ENDING_REFUSED,
+        .what = "the FunConfig of the function's node was refused",
+        .words =
+            "its node's push or FunConfig was refused: `beamgate ctl services` and `ctl failed` say what to correct"};
+    static const struct failure not_offered = {
+        .kind = FAILURE_NODE_LOST,
+        .ending = ENDING_REFUSED,
+        .what = "no node that the function names has offered it",
+        .words = "its nodes have not offered it since they started: let each push or be pulled, or set "
+                 "requests.borrow_configs"};
+    const struct offer_store *offers = r->gw->o.offers;
+    bool is_of_offer = offers && offers_are_per_node(offers) && (r->fc->digest || r->fc->hooked_digest);
+    const struct offer_service *s = is_of_offer ? service_of(r) : NULL;
+    enum offer_verdict verdict = s ? verdict_of_connected(r, s) : OFFER_HAS_IT;
+    if (verdict == OFFER_REFUSES_IT)
+        return &refused;
+    return verdict != OFFER_HAS_IT && r->fc->digest && !offers_may_be_lent(offers) ? &not_offered : NULL;
 }
 
 static bool is_offered_elsewhere(const struct request *r, uint32_t tried)

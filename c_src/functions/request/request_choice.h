@@ -23,6 +23,8 @@ bool choice_allows(const struct request *r, struct slice node, bool *coming);
 /* In such a doubt, returns whether none of the request's nodes is left and another offers the function. tried is the
  * number of its nodes that have failed it. */
 bool choice_is_outdated(const struct request *r, uint32_t tried);
+/* Returns why no node has taken the request, if one that is connected has no FunConfig for it, or else NULL. */
+const struct failure *choice_why_no_node(const struct request *r);
 /* Takes the request's nodes from it, so that stage_nodes() chooses anew. */
 void choice_forget(struct request *r);
 

@@ -19,6 +19,7 @@
 
 enum { LISTS_MAX = 1024, LIST_NODES_MAX = 1024, ASK_AGAIN_US = 1000000, UNUSABLE_US = 100000 };
 enum { WAITS_MAX = 2 * NODES_SOURCES_MAX }; /* one for a question that is older than the request, and one for the next */
+enum { PATIENCE_US = 500000 };              /* with one release, if another has answered */
 #define ANY_RELEASE 0
 
 /* The answer to one question. Counted: requests that chose from it hold it. */
@@ -181,10 +182,13 @@ struct nodes_question {
     struct buf asked;    /* hashes of the nodes that have been asked */
     bool has_timed_out;  /* on one node */
     bool is_outdated;    /* a change of the service's offers since the question began */
+    bool is_slow;        /* a request has waited for PATIENCE_US */
     struct list waiting; /* requests, by waits */
+    struct timer patience;
 };
 
 static call_done_fn on_nodes_done;
+static void on_patience_over(struct timer *t);
 
 static struct nodes_question *find_question(struct gateway *gw, const struct fun_config *fc, uint64_t release)
 {
@@ -197,6 +201,7 @@ static void question_free(struct nodes_question *q)
 {
     if (map_get(&q->gw->node_questions, buf_slice(&q->key)) == q)
         map_del(&q->gw->node_questions, buf_slice(&q->key));
+    timer_disarm(q->gw->o.timers, &q->patience);
     fun_config_unref(q->fc);
     buf_fini(&q->key);
     buf_fini(&q->asked);
@@ -321,6 +326,7 @@ static struct nodes_question *question_new(struct gateway *gw, struct fun_config
     q->fc = fun_config_ref(fc);
     q->release = release;
     list_init(&q->waiting);
+    q->patience.fn = on_patience_over;
     buf_init(&q->key, 0);
     put_key(fc, release, &q->key);
     if (buf_ok(&q->key) && map_put(&gw->node_questions, buf_slice(&q->key), q) == BG_OK && ask_next(q, coming))
@@ -353,6 +359,21 @@ static void go_on(struct request *r, struct node_list *l, const struct failure *
     if (l && !r->asking.is_joined)
         use_list(r, l);
     r->go_on(r, l || r->asking.is_joined ? NULL : f);
+}
+
+/* Those who still have no other answer come back, and arm the timer again. */
+static void on_patience_over(struct timer *t)
+{
+    struct nodes_question *q = container_of(t, struct nodes_question, patience);
+    struct list *it, all, joined;
+    q->is_slow = true;
+    list_init(&all);
+    list_init(&joined);
+    list_append_all(&all, &q->waiting);
+    while ((it = list_pop(&all)))
+        list_append(container_of(it, struct request, waits)->asking.is_joined ? &joined : &q->waiting, it);
+    while ((it = list_pop(&joined)))
+        go_on(container_of(it, struct request, waits), NULL, NULL);
 }
 
 /* Those who have waited for a timeout do not wait for another node, but that is asked for those who come next. */
@@ -552,8 +573,23 @@ static void wait_for(struct request *r, struct nodes_question *q, bool is_joined
     node_list_unref(r->nodes);
     r->nodes = NULL;
     r->asking.is_joined = is_joined;
-    r->asking.waits++;
+    if (!q->is_slow || r->asking.waits == 0)
+        r->asking.waits++;
     list_append(&q->waiting, &r->waits);
+    if (is_joined && !timer_armed(&q->patience))
+        timer_arm_in(r->gw->o.timers, &q->patience, PATIENCE_US);
+}
+
+/* Returns whether the nodes of some sound release are known, and nobody is asking for them. */
+static bool has_settled_release(struct gateway *gw, const struct nodes_source *sources, uint32_t count, bool has_lists)
+{
+    for (const struct nodes_source *source = sources; source < sources + count; source++) {
+        uint64_t release = release_to_ask(source, count);
+        bool has_answered = last_list(gw, source->fc, release) && !find_question(gw, source->fc, release);
+        if (source->has_sound_node && (has_answered || is_own_list(source->fc)))
+            return true;
+    }
+    return has_lists;
 }
 
 /* Asks all releases at once, or those whose answer has expired. Returns whether the request waits for one. */
@@ -569,10 +605,12 @@ static bool ask_releases(struct request *r, const struct nodes_source *sources, 
         bool is_cached = !asks_all && find_list(r->gw, sources[i].fc, release);
         struct nodes_question *q = is_cached ? NULL : ask(r->gw, sources[i].fc, release, &is_earlier, coming);
         is_earlier = is_earlier || is_cached;
-        first = first ? first : q;
+        first = q && (!first || first->is_slow) ? q : first;
     }
     if (first || asks_all)
         note_asked(r, is_earlier);
+    if (first && first->is_slow && has_settled_release(r->gw, sources, count, has_lists))
+        return false;
     if (first)
         wait_for(r, first, count > 1 || has_lists);
     return first != NULL;
@@ -583,7 +621,8 @@ static bool awaits_release(struct request *r, const struct nodes_source *sources
 {
     for (uint32_t i = 0; count > 1 && i < count && r->asking.waits < WAITS_MAX; i++) {
         struct nodes_question *q = find_question(r->gw, sources[i].fc, release_to_ask(&sources[i], count));
-        if (q && !q->has_timed_out && is_to_ask(sources, count, i, has_lists)) {
+        bool is_given_up = q && (q->has_timed_out || (q->is_slow && has_settled_release(r->gw, sources, count, has_lists)));
+        if (q && !is_given_up && is_to_ask(sources, count, i, has_lists)) {
             wait_for(r, q, true);
             return true;
         }

@@ -215,25 +215,28 @@ static void join_list(struct nodes_join *join, const struct offer_candidate *c)
         nodes_join_term(join, c->nodes);
 }
 
-/* The order is that of the config_db, whose FunConfig has the joined lists of its own version already. */
-static void join_lists(const struct releases *all, const struct offer_service *s, const struct request *r,
-                       struct nodes_join *join)
+/* The order is that of the config_db, and does not depend on the function's version. */
+static void join_lists(const struct releases *all, const struct offer_service *s, struct nodes_join *join)
 {
-    const struct fun_config *stored = config_db_get(s->store->db, s->name, r->fc->request_type, r->fc->version);
-    bool is_joined = !all->keeps_requests && stored == r->fc && stored->nodes_kind == NODES_LIST && !s->is_storing &&
-                     all->sources_count == 0;
     struct slice last = SLICE_NONE;
-    for (uint32_t i = 0; is_joined && i < stored->nodes_count; i++)
-        nodes_join_add(join, stored->nodes[i]);
-    if (!is_joined)
-        join_list(join, offer_choose(s->candidates, all->count, true).serving);
+    join_list(join, offer_choose(s->candidates, all->count, true).serving);
     for (const struct offer_candidate *c = s->candidates; c < s->candidates + all->count; c++) {
-        bool is_in_stored = is_joined && !c->names_itself && slice_eq(c->definition->version, stored->version);
-        if (c->counts && !is_in_stored && !(c->nodes.ptr && slice_eq(c->nodes, last)))
+        if (c->counts && !(c->nodes.ptr && slice_eq(c->nodes, last)))
             join_list(join, c);
-        if (c->counts && !is_in_stored && c->nodes.ptr)
+        if (c->counts && c->nodes.ptr)
             last = c->nodes;
     }
+}
+
+/* The FunConfig of the config_db has the joined lists of its own version already. */
+static bool has_joined_lists(const struct releases *all, const struct offer_service *s, const struct fun_config *fc)
+{
+    if (all->keeps_requests || all->sources_count > 0 || s->is_storing || fc->nodes_kind != NODES_LIST)
+        return false;
+    for (const struct offer_candidate *c = s->candidates; c < s->candidates + all->count; c++)
+        if (c->names_itself || !slice_eq(c->definition->version, fc->version))
+            return false;
+    return fc == config_db_get(s->store->db, s->name, fc->request_type, fc->version);
 }
 
 /* The keys of a release that keeps its requests stay where they were before the other one came. */
@@ -249,7 +252,7 @@ enum step releases_join_nodes(const struct releases *all, const struct offer_ser
 {
     struct nodes_join join = {0};
     bool only_own_nodes = all->keeps_requests && fun_config_names_connected(all->senior) && nodes_are_own(r->gw, s);
-    if (all->count == 0)
+    if (all->count == 0 || has_joined_lists(all, s, r->fc))
         return r->fc->nodes_kind == NODES_LIST ? STEP_NEXT : nodes_resolve(r, f);
     if (only_own_nodes) {
         join_own_nodes(all, s, &join);
@@ -259,7 +262,7 @@ enum step releases_join_nodes(const struct releases *all, const struct offer_ser
     if (step != STEP_NEXT)
         return step;
     if (all->has_lists)
-        join_lists(all, s, r, &join);
+        join_lists(all, s, &join);
     nodes_join_answers(&join, r, all->sources, all->sources_count);
     return nodes_join_end(&join, r, f);
 }

@@ -188,12 +188,17 @@ static struct group *group_new(struct config_db *db, struct slice service, struc
 
 /* E-031, E-032 want: whatever has a version goes before what has none; equal precedence (they differ in build
  * metadata, or in leading zeros) is decided by the text, so that the choice is stable. */
-bool config_db_is_later(const struct fun_config *a, const struct fun_config *b)
+bool config_db_is_later_version(struct slice a, struct slice b)
 {
-    if (!a->version.ptr || !b->version.ptr)
-        return a->version.ptr != NULL;
-    int c = version_compare(a->version, b->version);
-    return (c ? c : slice_compare(a->version, b->version)) > 0;
+    if (!a.ptr || !b.ptr)
+        return a.ptr != NULL;
+    int c = version_compare(a, b);
+    return (c ? c : slice_compare(a, b)) > 0;
+}
+
+static bool is_later(const struct fun_config *a, const struct fun_config *b)
+{
+    return config_db_is_later_version(a->version, b->version);
 }
 
 static struct entry *in_group(struct list *node)
@@ -206,7 +211,7 @@ static void group_choose(struct group *g)
     g->latest = NULL;
     for (struct list *it = g->entries.next; it != &g->entries; it = it->next) {
         struct fun_config *fc = in_group(it)->fc;
-        if (!fc->disabled && (!g->latest || config_db_is_later(fc, g->latest)))
+        if (!fc->disabled && (!g->latest || is_later(fc, g->latest)))
             g->latest = fc;
     }
 }
@@ -690,7 +695,7 @@ static void group_evict(struct config_db *db, struct group *g)
         struct entry *e = in_group(it);
         uint32_t later = 0;
         list_each (other, struct entry, in_group, &g->entries)
-            later += config_db_is_later(other->fc, e->fc);
+            later += is_later(other->fc, e->fc);
         if (e->fc->version.ptr && later >= db->max_versions)
             entry_remove(db, e);
     }

@@ -39,7 +39,7 @@ static void visit_versions(struct config_walk *w, config_visit_fn *visit, void *
     size_t count = 0;
     do {
         versions[count] = w->heap[0];
-        latest = config_db_is_later(versions[count], latest) ? versions[count] : latest;
+        latest = config_db_is_later_version(versions[count]->version, latest->version) ? versions[count] : latest;
         count++;
         w->heap[0] = w->heap[--w->count];
         sift_down(w, 0);

@@ -18,6 +18,7 @@
 #include "codec/json.h"
 #include "codec/phash2.h"
 #include "codec/transcode.h"
+#include "functions/rules/config_db.h"
 
 /* Who sticks: hashes of the service, of the key's name with the nodes, and of the value (want of E-167: not the value
  * alone). 64 keyed bits each: if two ever met, two clients would share a node. So an entry's size does not depend on what
@@ -32,8 +33,8 @@ struct sticky_key {
 struct sticky {
     struct list by_use;
     struct sticky_key key;
-    uint64_t request_type; /* hash of the function that has made it */
-    uint64_t node;         /* hash of its name */
+    struct fun_config *user; /* a reference to the function that has used it last */
+    uint64_t node;           /* hash of its name */
     uint32_t at;   /* where it stood in the list last */
     uint64_t used_us;
     uint64_t asker;
@@ -64,7 +65,7 @@ struct node_selector {
 /* One choice under way. */
 struct chooser {
     struct node_selector *s;
-    const struct fun_config *fc;
+    struct fun_config *fc;
     const struct node_choice *c;
     const struct slice *nodes;
     uint32_t n;
@@ -96,6 +97,7 @@ static void sticky_drop(struct node_selector *s, struct sticky *e)
     map_del(&s->sticky, slice_make(&e->key, sizeof(e->key)));
     list_remove(&e->by_use);
     lasting_give(&s->shares, e->asker, 1);
+    fun_config_unref(e->user);
     free(e);
 }
 
@@ -138,7 +140,8 @@ bool node_selector_next_sticky(const struct node_selector *s, size_t *pos, struc
     const struct sticky *e = map_next(&s->sticky, pos, NULL);
     if (!e)
         return false;
-    *v = (struct node_sticky_view){e->key.service, e->request_type, e->key.value, e->node, e->used_us};
+    *v = (struct node_sticky_view){e->key.service, hash_bytes(e->user->request_type.ptr, e->user->request_type.len),
+                                   e->key.value, e->node, e->used_us};
     return true;
 }
 
@@ -251,13 +254,13 @@ static uint64_t hash_of(struct slice text)
     return hash_bytes(text.ptr, text.len);
 }
 
-/* Functions with the same key and nodes function share their choices. Lists are left out, since they grow with their
- * service. */
+/* Functions with the same key and nodes function share their choices. A list grows with its service, so it is no part of
+ * the key: see sticky_find(). */
 static uint64_t scope_of(const struct fun_config *fc)
 {
     const struct mfa *nodes = &fc->nodes_mfa;
     if (fc->nodes_kind != NODES_MFA)
-        return hash_of(fc->choose_key) + fc->nodes_kind;
+        return hash_of(fc->choose_key) * (1 + fc->nodes_kind);
     return hash_of(fc->choose_key) + 3 * hash_of(nodes->module) + 5 * hash_of(nodes->function) + 7 * hash_of(nodes->args);
 }
 
@@ -342,6 +345,9 @@ static uint32_t pick_for(const struct chooser *ch, uint32_t value)
 
 static void sticky_use(struct chooser *ch, struct sticky *e, uint32_t at)
 {
+    struct fun_config *last = e->user;
+    e->user = fun_config_ref(ch->fc);
+    fun_config_unref(last);
     e->at = at;
     e->used_us = ch->c->now_us;
     list_remove(&e->by_use);
@@ -377,7 +383,6 @@ static void sticky_store(struct chooser *ch, const struct sticky_key *key, uint3
         return;
     }
     e->key = *key;
-    e->request_type = hash_of(ch->fc->request_type);
     e->asker = ch->c->asker;
     e->node = hash_bytes(ch->nodes[node].ptr, ch->nodes[node].len);
     list_init(&e->by_use);
@@ -389,20 +394,43 @@ static void sticky_store(struct chooser *ch, const struct sticky_key *key, uint3
     free(e);
 }
 
-/* *at: the listed node that the entry names, or n. */
-static struct sticky *sticky_find(const struct chooser *ch, const struct sticky_key *key, uint32_t *at)
+/* Returns a digest of the nodes that the function lists now, in any order. */
+static uint64_t present_nodes(const struct chooser *ch, const struct fun_config *fc)
 {
-    struct sticky *e = map_get(&ch->s->sticky, slice_make(key, sizeof(*key)));
-    *at = e && !too_old(e, ch->c->now_us) ? sticky_index(ch, e) : ch->n;
-    return e;
+    struct fun_config *latest = NULL;
+    uint64_t sum = 0;
+    if (ch->c->db && config_db_find(ch->c->db, fc->service, fc->request_type, SLICE_NONE, &latest) == CONFIG_FOUND)
+        fc = latest;
+    for (uint32_t i = 0; i < fc->nodes_count; i++)
+        sum += hash_of(fc->nodes[i]);
+    return sum;
 }
 
-/* An entry whose node is not in this list may still be right for the function that has made it. Then the functions with
- * this very list share another. */
-static bool is_of_other_list(const struct chooser *ch, const struct sticky *e)
+static bool is_shared(const struct chooser *ch, const struct sticky *e)
 {
-    return e && !too_old(e, ch->c->now_us) && ch->fc->nodes_kind == NODES_LIST &&
-           e->request_type != hash_of(ch->fc->request_type);
+    return ch->fc->nodes_kind != NODES_LIST || slice_eq(e->user->request_type, ch->fc->request_type) ||
+           present_nodes(ch, e->user) == present_nodes(ch, ch->fc);
+}
+
+/* A value has an entry for each list of nodes among its functions. Returns that of this function's list, or else NULL with
+ * the key for a new one. Beyond a few lists, a function has an entry to itself. */
+static struct sticky *sticky_find(const struct chooser *ch, struct sticky_key *key)
+{
+    enum { LISTS_MAX = 4 };
+    uint64_t scope = key->scope;
+    uint64_t vacant = scope + hash_of(ch->fc->request_type);
+    bool has_vacancy = false;
+    for (unsigned i = 0; i <= LISTS_MAX; i++) {
+        key->scope = scope + (i < LISTS_MAX ? i : hash_of(ch->fc->request_type));
+        struct sticky *e = map_get(&ch->s->sticky, slice_make(key, sizeof(*key)));
+        if (e && is_shared(ch, e))
+            return e;
+        if (!e && !has_vacancy)
+            vacant = key->scope;
+        has_vacancy = has_vacancy || !e;
+    }
+    key->scope = vacant;
+    return NULL;
 }
 
 static void order_sticky(struct chooser *ch)
@@ -413,13 +441,8 @@ static void order_sticky(struct chooser *ch)
         order_random(ch);
         return;
     }
-    uint32_t at;
-    struct sticky *e = sticky_find(ch, &key, &at);
-    if (at == ch->n && is_of_other_list(ch, e)) {
-        for (uint32_t i = 0; i < ch->n; i++)
-            key.scope += hash_of(ch->nodes[i]);
-        e = sticky_find(ch, &key, &at);
-    }
+    struct sticky *e = sticky_find(ch, &key);
+    uint32_t at = e && !too_old(e, ch->c->now_us) ? sticky_index(ch, e) : ch->n;
     if (at < ch->n) {
         sticky_use(ch, e, at);
     } else {
@@ -497,7 +520,7 @@ static uint32_t write_up_first(const struct chooser *ch, uint16_t *order, uint32
     return written;
 }
 
-uint32_t node_selector_choose(struct node_selector *s, const struct fun_config *fc, const struct node_choice *choice,
+uint32_t node_selector_choose(struct node_selector *s, struct fun_config *fc, const struct node_choice *choice,
                               uint16_t *order, uint32_t max)
 {
     struct chooser ch = {

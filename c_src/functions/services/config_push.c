@@ -155,6 +155,26 @@ static void tell_accepted(const struct push *p)
     telemetry_end(t);
 }
 
+/* S-201: a node that runs keeps the functions which its refused push repeats as they were. */
+static void note_refusal(const struct push *p)
+{
+    enum { TYPES_BYTES_MAX = 16 * 1024 };
+    struct offer_refusal refusal = {REFUSAL_OF_PUSH, .creation = p->event.creation};
+    struct buf types = {.limit = TYPES_BYTES_MAX};
+    const struct pushed *service = p->refuses_configs ? map_get(&p->r->services, p->config.service) : NULL;
+    const struct offer_node *n = service ? offer_node_find(service->offers, p->event.node) : NULL;
+    if (p->refuses_configs) {
+        refusal.kind = REFUSAL_OF_CONFIGS;
+        refusal.stamp = p->event.stamp;
+    }
+    if (p->check.count > 0 && pushed_start_has_offered(n, &p->event) && offer_current(n, CONFIG_PUSH)->list)
+        offer_list_put_changed(offer_current(n, CONFIG_PUSH)->list, p->config.field[PUSH_FUN_CONFIGS], &types);
+    if (buf_ok(&types))
+        refusal.types = buf_slice(&types);
+    pushed_note_refusal(p->r, p->config.service, p->event.node, refusal);
+    buf_fini(&types);
+}
+
 static void refuse(struct push *p, const char *reason, bool answered)
 {
     offer_list_unref(p->offer.list);
@@ -162,9 +182,7 @@ static void refuse(struct push *p, const char *reason, bool answered)
     if (p->service && !pushed_serving(p->service) && !pushed_has_refusals(p->service))
         pushed_free(p->service);
     p->service = NULL;
-    pushed_note_refusal(p->r, p->config.service, p->event.node,
-                        p->refuses_configs ? (struct offer_refusal){REFUSAL_OF_CONFIGS, p->event.creation, p->event.stamp}
-                                           : (struct offer_refusal){REFUSAL_OF_PUSH, p->event.creation, 0});
+    note_refusal(p);
     if (!answered)
         push_put_pair(&p->answer, "error", reason);
     metric_inc(p->r->o.store->metrics, METRIC_PUSHES_REFUSED);

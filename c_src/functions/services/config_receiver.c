@@ -130,17 +130,30 @@ void config_receiver_put_refusal(const struct config_receiver *r, struct slice s
 {
     const struct pushed *p = map_get(&r->services, service);
     const struct offer_node *n = p ? offer_node_find(p->offers, node) : NULL;
-    term_put_uint(out, n && n->refusal.kind == REFUSAL_OF_CONFIGS ? n->refusal.stamp : 0);
+    bool is_of_configs = n && n->refusal.kind == REFUSAL_OF_CONFIGS;
+    term_put_tuple(out, 2);
+    term_put_uint(out, is_of_configs ? n->refusal.stamp : 0);
+    term_put_binary(out, is_of_configs && n->refusal.types.len ? n->refusal.types : SLICE_LIT(""));
+}
+
+struct offer_refusal pushed_refusal_of_configs(uint32_t creation, uint64_t stamp, struct slice types)
+{
+    size_t used = 0;
+    bool is_term = types.len > 0 && term_check(types.ptr, types.len, TERM_DEPTH_DEFAULT, &used, NULL) == BG_OK;
+    return (struct offer_refusal){REFUSAL_OF_CONFIGS, creation, stamp, is_term ? types : SLICE_NONE};
 }
 
 void config_receiver_take_refusal(struct config_receiver *r, struct slice service, struct slice node, uint32_t creation,
                                   struct slice refusal)
 {
-    int64_t stamp = 0;
-    if (refusal.len > 0 && term_as_int(refusal, &stamp) && stamp > 0)
-        pushed_note_refusal(r, service, node, (struct offer_refusal){REFUSAL_OF_CONFIGS, creation, (uint64_t)stamp});
-    else
-        pushed_note_refusal(r, service, node, (struct offer_refusal){REFUSAL_OF_PUSH, creation, 0});
+    struct term_reader t = term_reader(refusal);
+    struct slice types;
+    uint64_t stamp = 0;
+    bool is_of_configs = refusal.len > 0 && term_read_tuple_of(&t, 2) && pushed_read_numbers(&t, &stamp, 1) && stamp > 0 &&
+                         term_read_binary(&t, &types) == BG_OK;
+    pushed_note_refusal(r, service, node,
+                        is_of_configs ? pushed_refusal_of_configs(creation, stamp, types)
+                                      : (struct offer_refusal){REFUSAL_OF_PUSH, .creation = creation});
 }
 
 /* ---- verify ---- */
@@ -161,7 +174,8 @@ static const struct kept_push *push_to_verify(const struct pushed *p, struct sli
 {
     const struct node_registry *nodes = p->r->o.nodes;
     const struct kept_push *serving = pushed_serving(p);
-    if (!offers_are_per_node(p->offers->store) || !node_registry_link(nodes, node) || node_registry_is_visitor(nodes, node))
+    bool may_be_script = offers_may_be_lent(p->offers->store) && node_registry_is_visitor(nodes, node);
+    if (!offers_are_per_node(p->offers->store) || !node_registry_link(nodes, node) || may_be_script)
         return serving;
     const struct offer_node *n = offer_node_find(p->offers, node);
     const struct offer *its = n ? offer_current(n, CONFIG_PUSH) : NULL;

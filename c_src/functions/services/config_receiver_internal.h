@@ -61,6 +61,8 @@ struct config_receiver {
 
 /* ---- config_receiver.c ---- */
 
+/* Returns such a refusal as another process has told it. Its types may be any bytes. */
+struct offer_refusal pushed_refusal_of_configs(uint32_t creation, uint64_t stamp, struct slice types);
 /* Notes that a push of the node was refused, here or by another member (S-207). */
 void pushed_note_refusal(struct config_receiver *r, struct slice service, struct slice node, struct offer_refusal refusal);
 

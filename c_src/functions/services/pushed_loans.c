@@ -286,7 +286,8 @@ static bool take_of_script(struct pushed *p, const struct taken_push *push, stru
 static bool take_of_node(struct pushed *p, const struct taken_push *push, struct decision_reader *d)
 {
     const struct push_event *e = push->event;
-    bool is_change = e->is_accepted && d->role == ROLE_CHANGER;
+    bool has_offered = pushed_start_has_offered(offer_node_find(p->offers, e->node), e);
+    bool is_change = d->role == ROLE_CHANGER && (e->is_accepted || has_offered);
     struct borrower to;
     bool lacks_list = false;
     bool was_taken = pushed_take_own(p, push, is_change);

@@ -44,7 +44,7 @@ void pushed_take(struct pushed *p, const struct taken_push *push)
     if (offers_may_be_lent(p->offers->store)) {
         was_taken = pushed_take_with_loans(p, push);
     } else {
-        bool is_change = e->is_accepted && pushed_start_has_offered(offer_node_find(p->offers, e->node), e);
+        bool is_change = pushed_start_has_offered(offer_node_find(p->offers, e->node), e);
         was_taken = pushed_take_own(p, push, is_change);
     }
     offer_push_ends(p->offers, push->list, e, was_taken);

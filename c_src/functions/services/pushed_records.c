@@ -28,7 +28,8 @@ enum holder_flag {
     CHANGED = 32,
     CONFIGS_REFUSED = 64,
     LOAN_ENDED = 128,
-    VERIFIED = 256
+    VERIFIED = 256,
+    SOME_REFUSED = 512 /* with the request types in place of the sender */
 };
 /* Releases before 0.6.0 know only the nodes that have a record of their own. */
 enum { OWN_RECORDS_MAX = 17, OWN_RECORDS_BYTES = 512 * 1024 };
@@ -91,11 +92,22 @@ static void put_offer(struct holder_list *list, const struct offer_node *n, cons
                                       .lender = r.lender});
 }
 
-static void put_fact(struct holder_list *list, const struct offer_node *n, uint32_t creation, uint64_t stamp,
-                     uint64_t flags)
+static void put_refusal(struct holder_list *list, const struct offer_node *n)
 {
+    const struct offer_refusal *r = &n->refusal;
+    uint64_t flags = REFUSED | (r->kind == REFUSAL_OF_CONFIGS ? CONFIGS_REFUSED : 0);
     put_holder(
-        list, &(struct holder){n->name, n->name, .numbers = {[CREATION] = creation, [STAMP] = stamp, [FLAGS] = flags}});
+        list,
+        &(struct holder){
+            n->name, r->types.len ? r->types : n->name,
+            .numbers = {
+                [CREATION] = r->creation, [STAMP] = r->stamp, [FLAGS] = flags | (r->types.len ? SOME_REFUSED : 0)}});
+}
+
+static void put_verified(struct holder_list *list, const struct offer_node *n)
+{
+    put_holder(list,
+               &(struct holder){n->name, n->name, .numbers = {[CREATION] = n->verified_creation, [FLAGS] = VERIFIED}});
 }
 
 /* One record that is being written. */
@@ -126,8 +138,7 @@ static void put_holders(const struct record *r, struct holder_list *list)
         if (stands_for(r, &pair->loan))
             put_offer(list, n, &pair->loan);
         if (r->is_lead && n->refusal.kind != REFUSAL_NONE)
-            put_fact(list, n, n->refusal.creation, n->refusal.stamp,
-                     REFUSED | (n->refusal.kind == REFUSAL_OF_CONFIGS ? CONFIGS_REFUSED : 0));
+            put_refusal(list, n);
     }
 }
 
@@ -140,7 +151,7 @@ static void put_more(const struct record *r, struct holder_list *list)
             put_offer(list, n, &pair->loan);
         }
         if (r->is_lead && n->verified_creation)
-            put_fact(list, n, n->verified_creation, 0, VERIFIED);
+            put_verified(list, n);
     }
 }
 
@@ -334,9 +345,11 @@ static void take_holder(struct pushed *p, struct offer_list *list, const struct 
     uint64_t flags = h->numbers[FLAGS];
     uint32_t creation = (uint32_t)h->numbers[CREATION];
     if (flags & CONFIGS_REFUSED)
-        offer_refused(p->offers, h->node, (struct offer_refusal){REFUSAL_OF_CONFIGS, creation, h->numbers[STAMP]});
+        offer_refused(
+            p->offers, h->node,
+            pushed_refusal_of_configs(creation, h->numbers[STAMP], flags & SOME_REFUSED ? h->sender : SLICE_NONE));
     else if (flags & REFUSED)
-        offer_refused(p->offers, h->node, (struct offer_refusal){REFUSAL_OF_PUSH, creation, 0});
+        offer_refused(p->offers, h->node, (struct offer_refusal){REFUSAL_OF_PUSH, .creation = creation});
     else if (flags & VERIFIED)
         offer_verified(p->offers, h->node, creation);
     else if (pushed_allows(p->r, p->offers->name, h->node, NULL))

@@ -46,6 +46,7 @@ struct offer_list {
     struct slice version;    /* the config_version, in that block */
     struct slice push_nodes; /* the PushConfig's nodes, likewise; empty if they are just the sender */
     bool has_refused;
+    bool is_partly_refused;    /* whether some function has both a refused and a sound FunConfig */
     bool names_sender;         /* whether some FunConfig has `nodes: [node()]` */
     bool names_nodes;          /* another list */
     bool asks_for_nodes;       /* no list */
@@ -97,6 +98,8 @@ void offer_list_keep_push(struct offer_list *list, struct kept_push *push, size_
 bool offer_list_names(const struct offer_list *list, struct slice node);
 /* Calls fn for the nodes of such lists and of the PushConfig, for some more than once. The list may be NULL. */
 void offer_list_each_node(const struct offer_list *list, void (*fn)(void *ctx, struct slice node), void *ctx);
+/* Appends a list of the request types whose FunConfigs are not the same in a checked list of other FunConfigs. */
+void offer_list_put_changed(const struct offer_list *list, struct slice configs, struct buf *out);
 /* Returns the service's definition with this digest, or NULL. */
 struct definition *offer_definition_find(const struct offer_service *s, uint64_t digest);
 /* Returns the item's term for nodes, or SLICE_NONE if that names only the sender. */

@@ -105,13 +105,14 @@ struct offer_pair {
 enum refusal_kind {
     REFUSAL_NONE,
     REFUSAL_OF_PUSH,   /* for its token or version: it bars a start that has no offer */
-    REFUSAL_OF_CONFIGS /* for all its FunConfigs: it also ends the earlier offer or loan */
+    REFUSAL_OF_CONFIGS /* for its FunConfigs: it also ends those of the earlier offer or loan */
 };
 
 struct offer_refusal {
     enum refusal_kind kind;
     uint32_t creation;
     uint64_t stamp;
+    struct slice types; /* a list of the request types that it ends, as a term; empty: all */
 };
 
 /* Whether the first offer of a node's start is to come. */
@@ -133,7 +134,9 @@ enum pull_listing {
 enum offer_trouble {
     TROUBLE_NONE,
     TROUBLE_PUSH_REFUSED,
+    TROUBLE_CHANGE_REFUSED,
     TROUBLE_CONFIG_REFUSED,
+    TROUBLE_LACKS_FUNCTION,
     TROUBLE_EARLIER_SERVES,
     TROUBLE_NO_OFFER,
     TROUBLE_NO_ANSWER,
@@ -149,6 +152,7 @@ struct offer_node {
     enum config_source latest; /* the source that has spoken last */
     uint64_t push_taken_us;    /* when its last push came, by the timers */
     struct offer_refusal refusal;
+    char *refused_types;        /* the memory of refusal.types */
     uint64_t refusal_taken_us;  /* when that came, by the timers */
     uint32_t verified_creation; /* the start that has got :matched from verify, or 0 */
     uint64_t named_until_us;    /* end of the time for which a nodes function is known to name it */
@@ -159,6 +163,7 @@ struct offer_node {
     enum pull_listing listing;
     enum offer_wait wait;
     enum offer_trouble logged;
+    uint64_t lacked;  /* digest of a function that it lacks, and that names no node which has it; or 0 */
     bool may_push;    /* whether its link is new, and it is no visitor */
     bool is_named;    /* by a list of some FunConfig or PushConfig */
     bool is_outlived; /* whether another version was accepted after it had gone, so that it is not dialled */

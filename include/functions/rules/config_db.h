@@ -82,5 +82,5 @@ struct fun_config **config_db_sorted(const struct config_db *db, struct slice se
 /* That order: below, at or above 0 as x stands before, with or behind y. */
 int config_db_compare(const struct fun_config *x, const struct fun_config *y);
 /* Whether a request without a version gets a rather than b, of two enabled versions of one function. */
-bool config_db_is_later(const struct fun_config *a, const struct fun_config *b);
+bool config_db_is_later_version(struct slice a, struct slice b);
 #endif

@@ -16,7 +16,10 @@ enum {
 };
 
 /* What a choice may depend on. The request's fields are raw, checked JSON; ptr NULL where they are missing. */
+struct config_db;
+
 struct node_choice {
+    const struct config_db *db; /* tells which functions list the same nodes now; NULL: their own FunConfigs do */
     struct slice request_id;
     struct slice user_id;
     struct slice device_id;
@@ -41,7 +44,7 @@ void node_selector_free(struct node_selector *s);
 
 /* Writes up to max indices into the list of nodes to order, the first to try first, each once. Returns how many; 0 when
  * there is no node (E-161). Of nodes that are down no more than 32 are among them. */
-uint32_t node_selector_choose(struct node_selector *s, const struct fun_config *fc, const struct node_choice *choice,
+uint32_t node_selector_choose(struct node_selector *s, struct fun_config *fc, const struct node_choice *choice,
                               uint16_t *order, uint32_t max);
 
 /* Learns from a call that has ended whether its function is quick (E-1631). */

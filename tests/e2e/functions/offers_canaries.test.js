@@ -3,7 +3,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
-const { Run, ctl, eventually } = require("../harness");
+const { Run, atLast, ctl, eventually, within } = require("../harness");
 const { byMcp } = require("../support/two_releases");
 const rig = require("../support/offering");
 
@@ -127,6 +127,66 @@ it("gives a sticky value one node in all functions, also after a node is added",
   }
 });
 
+it("gives a sticky value the same node whichever function with another list has had it first", async () => {
+  const sticky = (where) => `[${where}, choose_node_mode: {:sticky, "k"}]`;
+  const functions = `[put: ${sticky(ALL)}, search: ${sticky(`nodes: ${nodes("a b")}`)}, probe: [${ALL}]]`;
+  for (const service of ["searched", "fresh"]) {
+    for (const node of [a, b, c]) await rig.push(node, [gateway], service, "1", functions);
+    await settles(gateway, service, "probe", "a/1 b/1 c/1");
+  }
+  await homes("searched", "search");
+  assert.deepEqual(await homes("searched", "put"), await homes("fresh", "put"));
+});
+
+it("gives a key one node in all functions when a canary raises the version of one", async () => {
+  const hashed = (where, more = "") => `[nodes: ${nodes(where)}, choose_node_mode: {:hash, "k"}${more}]`;
+  const old = `[put: ${hashed("a b")}, get: ${hashed("a b")}]`;
+  await deploy("raised", old, `[put: ${hashed("c a b", ', version: "1.1.0"')}, get: ${hashed("c a b")}]`);
+  await rig.push(a, [gateway], "raised", "1", old);
+  assert.deepEqual(await homes("raised", "put"), await homes("raised", "get"));
+});
+
+it("does not wait for a canary whose nodes function hangs", async () => {
+  const asked = (mfa) => `[f: [nodes: ${mfa}, timeout: 300_000]]`;
+  for (const node of [a, b]) await node.run(`Offering.set_nodes("stuck", ${nodes("a b")})`);
+  await deploy("stuck", asked('{Offering, :nodes, ["stuck"]}'), asked("{Offering, :hang, []}"));
+  await within(atLast(0), settles(gateway, "stuck", "f", "a/1 b/1"), "the old nodes answer");
+});
+
+it("gives [node()] back to its node once all have pushed a change", async () => {
+  for (const node of [a, b, c]) await rig.push(node, [gateway], "changed", "1", "[f: []]");
+  for (const node of [b, c, a]) await rig.push(node, [gateway], "changed", "2", "[f: []]");
+  assert.equal(await answers(gateway, "changed", "f"), "a/2");
+  for (const node of [c, a, b]) await rig.push(node, [gateway], "changed", "3", "[f: []]");
+  assert.equal(await answers(gateway, "changed", "f"), "a/3");
+});
+
+it("lets no other FunConfig of the same list stand in for a refused one", async () => {
+  for (const [service, version] of Object.entries({ twice: "1.0.0", higher: "2.0.0" })) {
+    await pushOld(service, `[f: [${ALL}], f: [${ALL}, version: "${version}", ${rig.INVALID}], g: [${ALL}]]`);
+    assert.match(await answers(gateway, service, "f", undefined, 2), /^(unknown|unavailable)$/, service);
+  }
+});
+
+it("closes only the functions that a refused push would have changed", async () => {
+  await rig.push(a, [gateway], "slip", "1", "[f: [], g: []]");
+  const slips = `[f: [], g: [${rig.CLOSED}], h: [version: nil, timeout: -1]]`;
+  assert.match(await rig.push(a, [gateway], "slip", "1", slips, { version: "2" }), /validation_failed/);
+  assert.equal(await answers(gateway, "slip", "f"), "a/1");
+  assert.match(await answers(gateway, "slip", "g"), /^(unknown|unavailable)$/);
+  await rig.shows(gateway, "services", /a@\S+ gets no calls of the functions of slip that its refused push/);
+  await rig.push(a, [gateway], "slip", "1", "[f: [], g: []]");
+  assert.equal(await answers(gateway, "slip", "g"), "a/1");
+});
+
+it("names a node that lacks a function for which only it is named", async () => {
+  await rig.push(b, [gateway], "lacking", "1", "[g: []]");
+  await rig.push(a, [gateway], "lacking", "2", `[f: [nodes: ${nodes("b")}, retry: 1], g: []]`);
+  await rig.shows(gateway, "services", /b@\S+ gets no calls of lacking\/f, .*requests.borrow_configs/);
+  const { out, err } = await ctl(gateway, "call", "lacking", "f", '{"k":"x"}');
+  assert.match(out + err, /have not offered it since they started.*requests.borrow_configs/);
+});
+
 it("gives the old nodes nothing of a canary that its own lists leave out, and says so", async () => {
   const where = `nodes: ${nodes("a b")}`;
   await deploy("outside", `[f: [${where}, ${rig.CLOSED}], g: [${where}]]`, `[f: [${where}], g: [${where}]]`);
@@ -152,7 +212,7 @@ it("tells the operator's own call why a named node gets none", async () => {
   await rig.push(a, [gateway], "described", "1", `[f: [nodes: ${nodes("b")}]]`);
   assert.equal(await answers(gateway, "described", "f"), rig.UNAVAILABLE);
   const { out, err } = await ctl(gateway, "call", "described", "f", '{"k":"x"}');
-  assert.match(out + err, /have offered no FunConfigs since they started.*requests.borrow_configs/);
+  assert.match(out + err, /have not offered it since they started.*requests.borrow_configs/);
 });
 
 it("brings pushed functions back after ConfigDb.clear, also by a push of the same version", async () => {

@@ -153,20 +153,28 @@ it("ends a node's offer on all members when all its FunConfigs are refused", asy
   await allSettle(all.slice(0, 2), "slip", "f", "a/1");
   assert.equal((await ctl(all[1], "upgrade")).code, 0);
   assert.equal(await answers(all[1], "slip", "f"), "a/1");
+  await rig.push(a, told, "part", "1", "[f: [], g: []]");
+  await rig.push(a, told, "part", "1", `[f: [], g: [version: nil, ${rig.INVALID}]]`, { version: "2" });
+  await settles(all[1], "part", "g", "unknown");
+  assert.equal((await ctl(all[1], "upgrade")).code, 0);
+  assert.deepEqual([await answers(all[1], "part", "f"), await answers(all[1], "part", "g")], ["a/1", "unknown"]);
   await rig.shows(told[1], "health", /b@\S+ has FunConfigs of slip that were refused, and earlier ones still serve/);
 });
 
-it("sends {Node, :list, []} to no other node while the service has none", async () => {
+it("sends {Node, :list, []} to no other node while the service has none, unless a script may have pushed", async () => {
   const [a, c] = [await up("a"), await up("c")];
   const functions = "[f: [nodes: {Node, :list, []}]]";
   await rig.set(a, "pulled_all", "1", functions);
-  const borrowing = await gateway("0.6", { rows: [rig.pulled("pulled_all", "a")] });
-  await rig.push(a, [borrowing], "pushed_all", "1", functions);
-  await c.run(`Node.connect(:"${borrowing.node}")`);
-  await settles(borrowing, "pulled_all", "f", "a/1");
+  const rows = [rig.pulled("pulled_all", "a")];
+  const [own, borrowing] = [await gateway("newest", { rows }), await gateway("0.6", { rows })];
+  await rig.push(a, [own, borrowing], "pushed_all", "1", functions);
+  for (const { node } of [own, borrowing]) await c.run(`Node.connect(:"${node}")`);
+  await allSettle([own, borrowing], "pulled_all", "f", "a/1");
   await stop("a");
   await sleep(GRACE_MS);
-  for (const service of ["pulled_all", "pushed_all"]) assert.equal(await answers(borrowing, service, "f"), UNAVAILABLE);
+  for (const one of [own, borrowing]) assert.equal(await answers(one, "pulled_all", "f"), UNAVAILABLE);
+  assert.equal(await answers(own, "pushed_all", "f"), UNAVAILABLE);
+  assert.equal(await answers(borrowing, "pushed_all", "f"), "c/1");
 });
 
 it("tells the callers of a function whose only node has stopped to try again", async () => {

@@ -35,6 +35,7 @@ defmodule Offering do
   def run(label, args), do: {:ok, %{node: hd(String.split("#{node()}", "@")), label: label, args: args}}
 
   def nodes(service), do: :persistent_term.get({__MODULE__, :nodes, service})
+  def hang, do: Process.sleep(:infinity)
   def set_nodes(service, nodes), do: :persistent_term.put({__MODULE__, :nodes, service}, nodes)
 
   # A before hook that sends the request to the node which its argument names.

@@ -277,12 +277,13 @@ static void sticky_is_shared_by_functions_with_the_same_key_and_nodes(void **sta
 {
     enum { USERS = 60 };
     struct fixture *f = *state;
-    char put[USERS + 1], got[USERS + 1], apart[USERS + 1];
+    char put[USERS + 1], got[USERS + 1], searched[USERS + 1];
+    use(f, "{:sticky, \"user\"}", "[:a@h, :b@h]", "search");
+    see_users(f, searched, USERS);
     use(f, "{:sticky, \"user\"}", three, "put");
     see_users(f, put, USERS);
-    use(f, "{:sticky, \"user\"}", "[:x@h, :y@h]", "other");
-    see_users(f, apart, USERS);
-    use(f, "{:sticky, \"user\"}", "[:a@h, :b@h, :c@h, :d@h]", "get");
+    assert_non_null(strchr(put, 'c'));
+    use(f, "{:sticky, \"user\"}", three, "get");
     see_users(f, got, USERS);
     assert_string_equal(got, put);
     assert_int_equal(node_selector_sticky_count(f->s), 2 * USERS);
