@@ -2,7 +2,7 @@
 
 # Sources that need no event loop. `make layers` checks that, and `make torture` fails each of their allocations.
 PURE := $(wildcard $(foreach l,base codec auth functions/rules functions/offers functions/request fleet,c_src/$(l)/*.c)) \
-        c_src/cluster/discovery/node_exports.c \
+        c_src/cluster/discovery/node_exports.c c_src/cluster/discovery/node_pattern.c \
         $(addprefix c_src/messaging/presence/presence_,hear.c replica.c store.c tell.c text.c) \
         $(addprefix c_src/messaging/relay/relay,.c _records.c _store.c)
 LIB_OBJ := $(patsubst c_src/%.c,$(BUILD)/%.o,$(filter-out c_src/server/main.c,$(SRC))) $(BUILD)/node_code.o
@@ -63,6 +63,8 @@ $(BUILD)/unit/edge/test_edge_http: LDFLAGS_ALL += -Wl,--wrap=http_head_parse
 $(BUILD)/unit/net/test_http_server: LDFLAGS_ALL += -Wl,--wrap=recv,--wrap=send,--wrap=epoll_ctl
 $(BUILD)/unit/cluster/dist/test_cluster $(BUILD)/unit/cluster/dist/test_dist_link: LDFLAGS_ALL += -Wl,--wrap=clock_now_us
 $(BUILD)/unit/server/test_worker_shares: LDFLAGS_ALL += -Wl,--wrap=edge_connections
+# These have their random numbers from SEED.
+$(addprefix $(BUILD)/unit/functions/request/test_request_,overload balance bounds): LDFLAGS_ALL += -Wl,--wrap=random_u64
 
 unit-build: $(addprefix $(BUILD)/unit/,$(UNIT))
 

@@ -303,12 +303,9 @@ size_t api_max_body(const struct api_endpoint *endpoint)
 /* The two halves are matched apart, so a star never stands for the slash between them. */
 bool api_is_listed(char *const *patterns, uint32_t count, struct slice service, struct slice function)
 {
-    for (uint32_t i = 0; i < count; i++) {
-        struct slice rest = slice_str(patterns[i]);
-        struct slice first = slice_split(&rest, '/');
-        if (node_glob(first, service) && node_glob(rest, function))
+    for (uint32_t i = 0; i < count; i++)
+        if (function_glob(patterns[i], service, function))
             return true;
-    }
     return false;
 }
 

@@ -149,6 +149,20 @@ bool shared_count_raise(struct shared_clients *c, enum shared_subject what, uint
     return fits;
 }
 
+uint64_t shared_count_others(struct shared_clients *c, enum shared_subject what, uint64_t who)
+{
+    if (!c || !lock_in_order(c))
+        return 0;
+    const struct shared_record *r = shared_table_find(c->table, key_of(what, who));
+    uint64_t sum = sum_others(c, r, NULL);
+    if (sum > 0) {
+        uint32_t alive[ALIVE_CACHE] = {0};
+        sum = sum_others(c, r, alive);
+    }
+    shared_table_unlock(c->table);
+    return sum;
+}
+
 void shared_count_set(struct shared_clients *c, enum shared_subject what, uint64_t who, uint32_t own)
 {
     assert_always(shared_count_raise(c, what, who, own, UINT32_MAX));

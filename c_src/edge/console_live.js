@@ -99,6 +99,9 @@ const tables = {
     "#crashes"], orders.views),
   functions: table("functions", "Functions", ["by time spent", "#calls/s", "#refused", "#failed", "#mean", "#all calls",
     "#all refused", "#all failed", "permission"]),
+  load: table("load", "Limits on running calls", ["name", "set by", "#running", "#limit", "#waiting", "#refused/s",
+    "#all refused"]),
+  avoided: table("avoided", "Avoided nodes", ["node", "function"]),
   releases: table("releases", "Releases that differ", ["service", "release"]),
   fleet: table("fleet", "Fleet", ["member", "state", "version", "#clients", "#requests/s", "findings"]),
   nodes: table("nodes", "Nodes", ["name", "state", "#calls/s", "#failed", "#in flight", "#p99", "#KiB/s in", "#out"]),
@@ -168,6 +171,19 @@ function showFunctions() {
   tables.functions.fill(rows, rows.length
     ? `Rates are of the last 30 s, and "all" counts since the start.${rest ? ` ${rest} more were called.` : ""}`
     : `${page.functionCount()} loaded, none called yet`);
+}
+
+function showLoad(now) {
+  const limits = [...now.load_max_running ?? [], ...now.load_auto_limit ?? []];
+  tables.load.hidden = limits.length === 0;
+  tables.load.fill(limits.map(({ labels: { kind, name }, value }) => {
+    const of = (samples) => sum(samples, (labels) => labels.kind === kind && labels.name === name);
+    return [code(name), kind === "bound" ? "max_running" : pill("overload", "bad"), of(now.load_running), value,
+      of(now.load_waiting), round(of(rates("load_refused_total"))), of(now.load_refused_total).toLocaleString()];
+  }));
+  const avoided = (now.load_node_avoided ?? []).filter((sample) => sample.value > 0);
+  tables.avoided.hidden = avoided.length === 0;
+  tables.avoided.fill(avoided.map(({ labels }) => [labels.node, code(labels.function)]));
 }
 
 const attempts = (row) => (row ? row.ok + row.refused + row.failed : 0);
@@ -317,6 +333,7 @@ async function show() {
   showVitals(looks.at(-1));
   showRoutes(routes);
   showFunctions();
+  showLoad(looks.at(-1));
   showNodes(nodes);
   showFleet(fleet);
   showApplications(hosted[0]);
@@ -339,7 +356,8 @@ export async function look() {
 export function start({ element, formOf, permissionOf, functionCount }) {
   page = { element, formOf, permissionOf, functionCount };
   document.head.append(make("link", { rel: "stylesheet", href: "/live.css" }));
-  for (const name of ["applications", "routes", "views", "sockets", "channels", "limits", "fleet", "releases"])
+  for (const name of ["applications", "routes", "views", "sockets", "channels", "limits", "fleet", "releases", "load",
+    "avoided"])
     tables[name].hidden = true;
   const gateway = make("section", null, gatewayName, vitals);
   element.append(findings, make("div", { className: "charts" }, ...charts.map((each) => each.element), gateway),

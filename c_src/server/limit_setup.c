@@ -2,6 +2,9 @@
  * limit_setup.c: the limits as the configuration wants them, put in place at the start and again whenever it has
  * changed: whoever enforces one reads it from there. What a limit means is in limit.h.
  */
+#include <stdlib.h>
+
+#include "functions/request/request_load.h"
 #include "reload.h"
 
 static const struct {
@@ -43,8 +46,22 @@ void server_apply_limits(struct server *s, const struct server_config *c)
     limit_ready(l);
 }
 
+bool server_apply_bounds(struct server *s, const struct server_config *c)
+{
+    struct bound_settings *bounds = calloc(c->functions_count + 1, sizeof(*bounds));
+    uint32_t count = 0;
+    for (uint32_t i = 0; bounds && i < c->functions_count; i++)
+        if (c->functions[i].max_running > 0)
+            bounds[count++] = (struct bound_settings){c->functions[i].match, c->functions[i].max_running};
+    bool is_applied = bounds && gateway_set_bounds(s->gateway, bounds, count);
+    free(bounds);
+    return is_applied;
+}
+
 void limits_reload(struct server *s, const struct server_config *before, const struct server_config *now)
 {
     (void)before;
     server_apply_limits(s, now);
+    if (!server_apply_bounds(s, now))
+        log_error("server", "no memory for functions[].max_running", "");
 }

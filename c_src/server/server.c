@@ -540,7 +540,7 @@ static int start_gateway(struct server *s, struct err *e)
         o.trace = tracer_ops(s->tracer);
     o.exports = s->exports;
     s->gateway = s->tracer && s->executor ? gateway_new(&o) : NULL;
-    if (!s->gateway)
+    if (!s->gateway || !server_apply_bounds(s, s->config))
         return err_set(e, BG_ENOMEM, 0, "no memory for the gateway");
     edge_set_gateway(s->edge, s->gateway);
     executor_set_gateway(s->executor, s->gateway);

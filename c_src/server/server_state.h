@@ -292,6 +292,8 @@ void server_free_fleet(struct server *s);
 /* limit_setup.c: at the start, and whenever the configuration has changed. max_connections stays what the limit of open
  * files allows. */
 void server_apply_limits(struct server *s, const struct server_config *c);
+/* Gives s->gateway the bounds of functions[].max_running. Returns false without memory. */
+bool server_apply_bounds(struct server *s, const struct server_config *c) MUST_CHECK;
 
 /* monitoring.c: makes s->facts.health and s->facts.activity. The stop is harmless without a start. */
 int server_start_monitoring(struct server *s, struct err *e) MUST_CHECK;

@@ -210,7 +210,7 @@ enum metric_merge { MERGE_SUM, MERGE_LARGEST, MERGE_SMALLEST };
 #define METRIC_PAGE_GAUGES(X) \
     X("build_info", MERGE_LARGEST) X("ready", MERGE_LARGEST) X("service_functions", MERGE_LARGEST) \
     X("service_functions_refused", MERGE_LARGEST) X("service_pull_age_seconds", MERGE_LARGEST) \
-    X("link_up", MERGE_SMALLEST) X("process_start_time_seconds", MERGE_SMALLEST)
+    X("link_up", MERGE_SMALLEST) X("process_start_time_seconds", MERGE_SMALLEST) X("load_max_running", MERGE_LARGEST)
 
 enum metric {
 #define X(id, ...) METRIC_##id,

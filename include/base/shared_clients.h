@@ -21,6 +21,8 @@ enum shared_subject {
     SHARED_USER_REQUESTS,
     SHARED_ADDRESS_CONNECTS,
     SHARED_ADDRESS_BYTES,
+    SHARED_BOUND_CALLS,  /* the calls that run under a bound of functions[].max_running */
+    SHARED_BOUND_QUEUES, /* 1 for each worker in which calls wait for that bound */
 };
 
 /* m is borrowed. Returns NULL and sets e on failure. */
@@ -37,6 +39,8 @@ bool shared_count_fits(struct shared_clients *c, enum shared_subject what, uint6
 /* The same, and if so it publishes own in the same step, so that two workers never both take the last place. */
 bool shared_count_raise(struct shared_clients *c, enum shared_subject what, uint64_t who, uint32_t own,
                         uint32_t max) MUST_CHECK;
+/* Returns the sum of the other workers' counts. */
+uint64_t shared_count_others(struct shared_clients *c, enum shared_subject what, uint64_t who);
 /* Publishes the counts that had to wait for the lock. Call it about once a second. */
 void shared_clients_retry(struct shared_clients *c);
 

@@ -3,6 +3,7 @@
 
 #include <ctype.h>
 
+#include "base/text.h"
 #include "cluster/dist/node_identity.h"
 
 static const char *find(struct slice text, char c)
@@ -87,4 +88,11 @@ bool node_pattern_fits_alive(struct slice pattern, struct slice alive)
     else if (star)
         pattern.len = (size_t)(star - pattern.ptr) + 1;
     return node_pattern_fits(pattern, alive);
+}
+
+bool function_glob(const char *pattern, struct slice service, struct slice function)
+{
+    struct slice rest = slice_str(pattern);
+    struct slice first = slice_split(&rest, '/');
+    return node_glob(first, service) && node_glob(rest, function);
 }

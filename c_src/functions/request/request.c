@@ -18,6 +18,7 @@
 #include "functions/rules/args.h"
 #include "functions/rules/breaker.h"
 #include "cluster/discovery/node_exports.h"
+#include "request_admit.h"
 #include "request_after.h"
 #include "request_answer.h"
 #include "request_backlog.h"
@@ -25,6 +26,7 @@
 #include "request_caller.h"
 #include "request_choice.h"
 #include "request_code.h"
+#include "request_function.h"
 #include "request_hook.h"
 #include "request_large.h"
 #include "request_lifecycle.h"
@@ -110,6 +112,8 @@ struct gateway *gateway_new(const struct gateway_options *o)
     list_init(&gw->lines);
     request_list_init(&gw->abandoned);
     pace_init(gw);
+    functions_init(gw);
+    admit_init(gw);
     list_init(&gw->for_link);
     gw->link_timer.fn = on_link_late;
     backlogs_init(gw);
@@ -127,6 +131,7 @@ void gateway_free(struct gateway *gw)
     requests_free(gw);
     large_fini(gw);
     pace_fini(gw);
+    functions_fini(gw);
     after_hooks_forget(gw);
     lasting_fini(&gw->after_alone);
     timer_disarm(gw->o.timers, &gw->link_timer);
@@ -275,7 +280,7 @@ static enum step stage_room(struct request *r, struct asked *a, struct failure *
 {
     (void)a;
     bool needs_place = r->fc->response_type != RESPONSE_SYNC && !r->progress.is_acknowledged;
-    return !needs_place || share_reserve(r) ? STEP_NEXT : step_failed(f, refused);
+    return !needs_place || share_reserve(r, admit_is_bounded(r)) ? STEP_NEXT : step_failed(f, refused);
 }
 
 /* The request is accepted and waits from now on. async, stream and none are answered before the work is done
@@ -429,6 +434,15 @@ static void on_place(struct request *r, const struct failure *f)
         call_begin(r);
 }
 
+/* The limits of its function come first, so that it holds no place of other functions while it waits for them. */
+static void on_admitted(struct request *r, const struct failure *f)
+{
+    if (f || r->fc->response_type == RESPONSE_SYNC || r->share.has_started)
+        on_place(r, f);
+    else
+        share_start(r, on_place);
+}
+
 static enum step stage_call(struct request *r, struct asked *a, struct failure *f)
 {
     if (r->fc->is_native) {
@@ -444,12 +458,8 @@ static enum step stage_call(struct request *r, struct asked *a, struct failure *
     struct gateway *gw = r->gw;
     handle_t large = a->payload.len + r->hook.request.len > REQUEST_KEEP_BYTES / 2 ? r->self : HANDLE_NONE;
     share_weigh(r);
-    if (r->fc->response_type == RESPONSE_SYNC || r->share.has_started) {
-        call_begin(r);
-    } else {
-        request_enter(r, REQUEST_QUEUED);
-        share_start(r, on_place);
-    }
+    request_enter(r, REQUEST_QUEUED);
+    admit_start(r, on_admitted);
     if (large != HANDLE_NONE && (r = request_find(gw, large)) != NULL && r->progress.restarts == 0)
         settle_payload(r, a->payload);
     return STEP_LEFT;

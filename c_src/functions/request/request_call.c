@@ -10,7 +10,9 @@
 #include "base/backoff.h"
 #include "functions/rules/breaker.h"
 #include "cluster/discovery/node_exports.h"
+#include "request_admit.h"
 #include "request_answer.h"
+#include "request_balance.h"
 #include "request_choice.h"
 #include "request_error.h"
 #include "request_held.h"
@@ -47,6 +49,9 @@ static bool tuple_element(struct slice value, struct slice tag, uint32_t *arity,
 
 static void finish_result(struct request *r, struct slice value)
 {
+    if (r->balancing.applies)
+        balance_judge(r, NODE_SUCCEEDED);
+    admit_release(r);
     if (r->fc->response_type == RESPONSE_STREAM)
         stream_called(r, value);
     else
@@ -59,11 +64,12 @@ static bool round_left(const struct request *r)
     return r->fc->retry_mode != RETRY_NONE && r->tries.round < r->fc->retry_count && !request_has_stream(r);
 }
 
-/* Pauses before the next round. False when no round is left. */
+/* Pauses before the next round. False when no round is left, or the retry would compete with first tries (E-241). */
 static bool retry_later(struct request *r)
 {
-    if (!round_left(r))
+    if (!round_left(r) || (admit_is_crowded(r) && !request_is_promised(r)))
         return false;
+    admit_release(r);
     uint64_t ms = backoff_pause(BACKOFF_FIRST_MS, r->tries.round, BACKOFF_MAX_MS);
     uint64_t pause_us = ms * 500 + random_u64() % (ms * 1000);
     if (r->telemetry.is_on)
@@ -100,13 +106,9 @@ static bool is_nowhere(const struct request *r)
     return now - r->fc->lacked_since_us >= STARTING_US;
 }
 
-/* The round's nodes have failed: another round, or the end. Where nothing has run the client may try again. */
-static void round_failed(struct request *r, const struct failure *last)
+/* Where nothing has run the client may try again. */
+static void finish_last_round(struct request *r, const struct failure *last)
 {
-    if (retry_later(r)) {
-        request_log(r, last, NULL);
-        return;
-    }
     if (r->tries.may_have_run || is_nowhere(r)) {
         finish_exhausted(r, last, last->reason, false);
         return;
@@ -118,11 +120,21 @@ static void round_failed(struct request *r, const struct failure *last)
     finish_failure(r, &f);
 }
 
+/* The round's nodes have failed: another round, or the end. */
+static void round_failed(struct request *r, const struct failure *last)
+{
+    if (retry_later(r))
+        request_log(r, last, NULL);
+    else
+        finish_last_round(r, last);
+}
+
 /* E-190 want: an error that the function itself returned is retried only where the operator opted in. */
 static void returned_error(struct request *r, struct slice value, struct slice reason)
 {
     const struct failure f = {
         .kind = FAILURE_INTERNAL, .answer = error_answer(value), .what = "function returned an error", .reason = value};
+    balance_judge(r, f.answer == ANSWER_NONE ? NODE_FAILED : NODE_REFUSED);
     if (!is_on(r->gw->o.set.retry_on_error))
         finish_detailed(r, &f, reason, DETAIL_RETURNED);
     else if (retry_later(r))
@@ -145,8 +157,10 @@ static void returned(struct request *r, struct slice value)
     } else if (tuple_element(value, SLICE_LIT("error"), &arity, &second) && arity <= 3) {
         returned_error(r, value, second);
     } else if (tuple_element(value, SLICE_LIT("EXIT"), &arity, &second) && arity == 2) { /* what `catch` gives for a crash */
+        balance_judge(r, NODE_FAILED);
         finish_detailed(r, &f, second, DETAIL_CALL);
     } else {
+        balance_judge(r, NODE_FAILED);
         f.kind = FAILURE_RESULT;
         f.what = "function returned a tuple that is neither ok nor error";
         finish_failure(r, &f);
@@ -214,11 +228,20 @@ bool call_lost_runner(enum call_outcome outcome, struct slice reason)
     return outcome == CALL_BADRPC && term_is_atom(reason, "call_runner_ended");
 }
 
+/* A node that is lost, or lacks the function, is passed over anyway. */
+static enum node_verdict verdict_of(const struct request *r, enum call_outcome outcome, struct slice reason)
+{
+    if (outcome == CALL_TIMEOUT)
+        return NODE_TIMED_OUT;
+    return outcome == CALL_EXIT && may_have_run(r, outcome, reason) ? NODE_FAILED : NODE_UNJUDGED;
+}
+
 static void call_failed(struct request *r, enum call_outcome outcome, struct slice value)
 {
     struct failure f = outcomes[outcome];
     f.reason = value;
     f.node = call_node_now(r);
+    balance_judge(r, verdict_of(r, outcome, value));
     if (outcome == CALL_EXIT && may_have_run(r, outcome, value))
         exception_report(r, value);
     if (outcome == CALL_UNREAD || call_lost_runner(outcome, value)) /* For the former, another node would answer the same. */
@@ -239,6 +262,8 @@ static void call_ended(struct request *r, enum error_origin origin, struct slice
     enum error_form form = error_read(r, origin, value, on_error_known, &error);
     if (origin == ERROR_RAISED && form != ERROR_WAITS && form != ERROR_UNTYPED && !error_is_refusal(&error.type))
         exception_report(r, value);
+    if (form == ERROR_TYPED)
+        balance_judge(r, error_is_refusal(&error.type) ? NODE_REFUSED : NODE_FAILED);
     if (form == ERROR_WAITS)
         answer_hold(r, origin == ERROR_RETURNED ? HELD_RETURNED : HELD_RAISED, value);
     else if (form == ERROR_UNTYPED && origin == ERROR_RETURNED)
@@ -270,8 +295,14 @@ static void on_error_known(struct request *r, const struct failure *f)
 }
 
 /* Notes what the end of a call says about its node and its function. */
-static void measure(const struct request *r, enum call_outcome outcome, struct slice value)
+static void measure(struct request *r, enum call_outcome outcome, struct slice value)
 {
+    if (r->balancing.is_counted)
+        balance_note_stopped(r);
+    if (outcome == CALL_RETURN)
+        admit_note_end(r, OVERLOAD_RETURNED);
+    else if (outcome == CALL_TIMEOUT || outcome == CALL_EXIT)
+        admit_note_end(r, outcome == CALL_TIMEOUT ? OVERLOAD_TIMED_OUT : OVERLOAD_RAISED);
     report(r, outcome);
     uint32_t took_us = (uint32_t)(r->gw->o.timers->now_us - r->tries.called_us); /* Calls take under an hour. */
     function_times_call(r->gw->times, r->fc, call_node_now(r), took_us)->failures += outcome != CALL_RETURN;
@@ -289,6 +320,7 @@ static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, s
     r->tries.is_running = false;
     if (request_is(r, REQUEST_ABANDONED)) {
         measure(r, outcome, value);
+        balance_judge(r, outcome == CALL_TIMEOUT ? NODE_TIMED_OUT : NODE_UNJUDGED);
         request_end_abandoned(r);
         return;
     }
@@ -365,6 +397,9 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
     if (r->span)
         span_called(r);
     r->tries.called_us = r->gw->o.timers->now_us;
+    admit_note_sent(r);
+    if (r->balancing.applies)
+        balance_note_sent(r);
     if (r->traced)
         trace_call(r, node);
     return true;
@@ -484,10 +519,24 @@ static void call_next(struct request *r, const struct failure *last)
         request_log(r, last, NULL);
 }
 
+/* E-241: a retry gets no place before a first try. Only an acknowledged call waits for one. */
+static void retry_without_room(struct request *r)
+{
+    static const struct failure crowded = {.kind = FAILURE_INTERNAL,
+                                           .what = "the call has failed, and there is no room for its retry"};
+    if (request_is_promised(r) && timer_arm_in(r->gw->o.timers, &r->timer, CROWDED_PAUSE_US) == BG_OK)
+        return;
+    finish_last_round(r, &crowded);
+}
+
 /* E-191: same_node begins with the same node again, all_nodes with the one after it. */
 static void on_pause_over(struct timer *t)
 {
     struct request *r = container_of(t, struct request, timer);
+    if (!admit_retry(r)) {
+        retry_without_room(r);
+        return;
+    }
     if (r->fc->retry_mode == RETRY_ALL_NODES && begin_again(r, r->tries.round))
         return;
     if (r->fc->retry_mode == RETRY_ALL_NODES && r->candidate_count > 1) {

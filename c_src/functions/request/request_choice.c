@@ -7,6 +7,7 @@
 
 #include "functions/offers/offer_events.h"
 #include "functions/rules/breaker.h"
+#include "request_balance.h"
 #include "request_hook.h"
 #include "request_link.h"
 #include "request_native.h"
@@ -94,7 +95,10 @@ static inline uint8_t order_nodes(struct request *r, const struct asked *a, stru
         .node_up = is_first_choice,
         .ctx = &o,
     };
-    return (uint8_t)node_selector_choose(gw->selector, fc, &choice, r->candidate, CANDIDATES_MAX);
+    uint32_t candidates = node_selector_choose(gw->selector, fc, &choice, r->candidate, CANDIDATES_MAX);
+    if (balance_applies(gw, fc))
+        balance_order(r, &(const struct balance_choice){fc, nodes, count, candidates, is_first_choice, &o});
+    return (uint8_t)candidates;
 }
 
 /* ---- while all nodes offer the same ---- */

@@ -3,8 +3,10 @@
 
 #include <stdlib.h>
 
+#include "request_admit.h"
 #include "request_after.h"
 #include "request_backlog.h"
+#include "request_balance.h"
 #include "request_held.h"
 #include "request_large.h"
 #include "request_link.h"
@@ -55,6 +57,7 @@ static void pool_give(struct gateway *gw, struct request *r)
 static void clear_parts(struct request *r)
 {
     r->tries = (struct request_tries){0};
+    r->balancing = (struct request_balancing){0};
     r->stream = (struct request_stream){0};
     r->hook = (struct request_hook){0};
     r->raised = (struct request_raised){0};
@@ -157,6 +160,9 @@ static void end_for_client(struct request *r)
 static void release(struct request *r)
 {
     struct gateway *gw = r->gw;
+    if (r->balancing.is_counted)
+        balance_note_stopped(r);
+    admit_forget(r);
     share_leave(r);
     if (r->share.place != PLACE_NONE || r->share.has_started)
         share_release(r); /* the last to tell of it: what it bears is needed until here */
@@ -188,6 +194,8 @@ void request_finish(struct request *r)
     struct gateway *gw = r->gw;
     struct line *line = line_of(r);
     end_for_client(r);
+    if (r->tries.is_running)
+        admit_note_end(r, OVERLOAD_GIVEN_UP);
     if (r->tries.is_running && gw->o.calls_run_on && !gw->is_ending) {
         abandon(r);
     } else {
@@ -223,6 +231,7 @@ void requests_free(struct gateway *gw)
     struct request *r;
     gw->queue_held = true;
     for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL; free(r)) {
+        admit_forget(r);
         share_place_free(r);
         list_remove(&r->in_channel);
         request_fini(r);

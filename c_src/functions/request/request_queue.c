@@ -80,9 +80,14 @@ void queue_leave(struct queue *q, struct request *r)
         waiting_free(r->asker, w);
 }
 
+struct request *queue_first(const struct queue *q)
+{
+    return container_of(container_of(q->turns.next, struct waiting, turn)->requests.next, struct request, in_queue);
+}
+
 struct request *queue_next(struct queue *q)
 {
-    struct waiting *w = container_of(list_pop(&q->turns), struct waiting, turn);
-    list_append(&q->turns, &w->turn);
-    return container_of(w->requests.next, struct request, in_queue);
+    struct request *r = queue_first(q);
+    list_append(&q->turns, list_pop(&q->turns));
+    return r;
 }

@@ -20,7 +20,9 @@ bool queue_reserve(struct queue *q, const struct request *r) MUST_CHECK;
 void queue_add(struct queue *q, struct request *r);
 /* Takes the request out if it was added, and ends its reservation. */
 void queue_leave(struct queue *q, struct request *r);
-/* Returns the oldest request of the asker whose turn it is, and moves that asker to the end. The request stays in the
+/* Returns the oldest request of the asker whose turn it is. The queue must not be empty. */
+struct request *queue_first(const struct queue *q);
+/* The same, and it moves that asker to the end. The request stays in the
  * queue, which must not be empty. */
 struct request *queue_next(struct queue *q);
 

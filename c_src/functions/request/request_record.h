@@ -9,6 +9,7 @@
  *   lifecycle                         the one exit, which releases what the files below hold for a request
  *   state                             the transitions between a request's states, and its restart
  *   order, line, pace, backlog        what waits for earlier requests, or for the client
+ *   admit, balance, function, places  the calls that run on the nodes, and their limits
  *   held, share, queue                what is kept, places, and the wait for one
  *   large                             results that are converted on another thread
  *   after, structs, hook, raised, limit, native, choice, nodes, spec, link    questions and checks
@@ -107,7 +108,7 @@ enum __attribute__((packed)) request_state {
     REQUEST_CHECKING,  /* in the stages before its call, which may ask nodes */
     REQUEST_IN_LINE,   /* behind earlier requests of its channel (E-012) */
     REQUEST_HELD_BACK, /* not begun, since its client has too much to read (E-013) */
-    REQUEST_QUEUED,    /* waiting for a place (E-210) */
+    REQUEST_QUEUED,    /* waiting for a place (E-210, E-240) */
     REQUEST_CALLING,   /* with its call under way, or waiting for a node or for a retry */
     REQUEST_STREAMING, /* passing on what its producer sends, after the first call has returned */
     REQUEST_ANSWERING, /* with its outcome known, and the last answer on its way */
@@ -195,6 +196,23 @@ struct request_share {
     enum place place;
     enum pool_kind pool; /* the pool of that place */
     bool has_started;    /* whether it has had its place, and counts as running in its pool */
+};
+
+enum __attribute__((packed)) admission_state { ADMISSION_NONE, ADMISSION_WAITS, ADMISSION_HOLDS };
+
+/* request_admit.c */
+struct request_admission {
+    struct function_load *function; /* NULL before its call */
+    uint16_t held;                  /* how many of function.places it has, from the first */
+    uint16_t awaited;               /* index of those that it waits for */
+    enum admission_state state;
+    bool is_watched; /* whether the automatic limit is to hear how its call ends */
+};
+
+/* request_balance.c */
+struct request_balancing {
+    bool applies;    /* whether its node was chosen by load */
+    bool is_counted; /* whether its call counts as running on its node */
 };
 
 /* What the nodes have said in one round of tries. */
@@ -324,6 +342,7 @@ struct request {
     struct backlog *backlog; /* NULL: no message of its stream waits */
     struct large *large;     /* a large value that is held, see request_large.c; NULL: none */
     enum order order;
+    struct request_balancing balancing;
 
     /* How it ends, and who is told. */
     uint8_t result;       /* enum request_result; while it runs, what it would be if it ended now */
@@ -334,6 +353,7 @@ struct request {
     struct error_type error;
 
     struct request_share share;
+    struct request_admission admission;
     struct request_tries tries;
     struct request_stream stream;
     struct request_hook hook;
@@ -389,6 +409,12 @@ struct gateway {
     struct list lines;
     struct request_list abandoned; /* the requests in REQUEST_ABANDONED */
     bool is_ending;                /* whether gateway_lines_end() has been called */
+    struct map functions;          /* struct function_load, by name; see request_function.c */
+    struct slots function_slots;   /* the same, by handle */
+    uint32_t functions_kept;       /* their number at which idle ones are dropped */
+    struct bound **bounds;         /* of the operator's, in the order in which they first came */
+    uint32_t bounds_count;
+    bool (*on_turn)(struct request *r); /* the way from request_places.c back to request_admit.c */
     struct map slow_clients;       /* by channel, see request_pace.c */
     struct list slow_turns;        /* the same, the next to look at first */
     struct timer pace_timer;

@@ -159,12 +159,17 @@ static struct pool *pool_of(const struct request *r)
     return &r->gw->pools[r->share.pool];
 }
 
-bool share_reserve(struct request *r)
+static bool has_free_place(const struct request *r)
+{
+    return !queue_has_asker(&pool_of(r)->queue, r->asker) && asker_fits(r->asker, &pool_of(r)->places, 1);
+}
+
+bool share_reserve(struct request *r, bool may_wait_first)
 {
     struct asker *a = r->asker;
     r->share.pool = r->fc->response_type == RESPONSE_STREAM ? POOL_STREAM : POOL_ASYNC;
     struct pool *p = pool_of(r);
-    if (!queue_has_asker(&p->queue, a) && asker_fits(a, &p->places, 1)) {
+    if (!may_wait_first && has_free_place(r)) {
         asker_take(a, &p->places, 1);
         r->share.place = PLACE_HELD;
     } else if (asker_fits(a, &p->room, 1) && queue_reserve(&p->queue, r)) {
@@ -193,15 +198,20 @@ static void leave_queue(struct request *r)
     asker_give(r->asker, &p->room, 1);
 }
 
+static void take_awaited_place(struct request *r)
+{
+    leave_queue(r);
+    asker_take(r->asker, &pool_of(r)->places, 1);
+    r->share.place = PLACE_HELD;
+}
+
 static void run_pool(struct pool *p)
 {
     for (unsigned passed = 0; passed < PASSED_OVER_MAX && common_free(&p->places) && !queue_is_empty(&p->queue); passed++) {
         struct request *r = queue_next(&p->queue);
         if (!asker_fits(r->asker, &p->places, 1))
             continue;
-        leave_queue(r);
-        asker_take(r->asker, &p->places, 1);
-        r->share.place = PLACE_HELD;
+        take_awaited_place(r);
         start(r);
         passed = 0;
     }
@@ -238,6 +248,8 @@ void share_start(struct request *r, go_on_fn *go_on)
 {
     struct gateway *gw = r->gw;
     r->go_on = go_on;
+    if (r->share.place == PLACE_AWAITED && has_free_place(r))
+        take_awaited_place(r);
     if (r->share.place == PLACE_HELD) {
         start(r);
         return;

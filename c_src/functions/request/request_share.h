@@ -16,8 +16,9 @@ void share_leave(struct request *r);
 void share_abandon(struct request *r);
 /* After what it keeps has changed, while it is in flight. */
 void share_weigh(struct request *r);
-/* E-210: sees to it that it will have a place beside the channel, now or later. False: there is no room for more. */
-bool share_reserve(struct request *r) MUST_CHECK;
+/* E-210: sees to it that it will have a place beside the channel, now or later. False: there is no room for more. One
+ * that may have to wait for something else first gets no place now. */
+bool share_reserve(struct request *r, bool may_wait_first) MUST_CHECK;
 /* Calls go_on when it has its place, which may be at once, or with a failure when it has waited too long. One of
  * which request_must_run() is true waits without an end. */
 void share_start(struct request *r, go_on_fn *go_on);

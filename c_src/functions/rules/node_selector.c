@@ -163,10 +163,15 @@ void node_selector_note_call(struct fun_config *fc, bool has_succeeded, uint32_t
     fc->credit_us = (int32_t)(us > CREDIT_MAX_US ? CREDIT_MAX_US : us < CREDIT_MIN_US ? CREDIT_MIN_US : us);
 }
 
+bool node_selector_is_quick(const struct fun_config *fc)
+{
+    return fc->credit_us >= CREDIT_NEEDED_US;
+}
+
 /* Calls share a number, not a node: each still checks the node's state, and lists that meet in a slot stay uniform. */
 static uint32_t pick_first(const struct chooser *ch)
 {
-    if (ch->fc->choose_node_mode != CHOOSE_RANDOM || ch->fc->credit_us < CREDIT_NEEDED_US || !ch->c->loop_turn)
+    if (ch->fc->choose_node_mode != CHOOSE_RANDOM || !node_selector_is_quick(ch->fc) || !ch->c->loop_turn)
         return pick(ch->s, ch->n);
     struct draw *d = &ch->s->draws[(phash2_binary(ch->nodes[0]) ^ ch->n) % DRAWS];
     if (d->loop_turn != ch->c->loop_turn || d->calls == DRAW_CALLS)

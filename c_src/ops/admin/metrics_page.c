@@ -200,6 +200,12 @@ static const struct table_family {
     {"services", "pulled_ms_ago", "service_pull_age_seconds", "time since a service was last pulled", {"service"}},
     {"pools", "running", "pool_running", "requests that run beside their channel", {"pool"}},
     {"pools", "waiting", "pool_waiting", "requests that wait for a place beside their channel", {"pool"}},
+    {"running", "running", "load_running", "calls that run on the nodes, of a function or under a bound", {"kind", "name"}},
+    {"running", "max_running", "load_max_running", "functions[].max_running of a bound", {"kind", "name"}},
+    {"running", "auto_limit", "load_auto_limit", "calls that may run of a function that has collapsed", {"kind", "name"}},
+    {"running", "waiting", "load_waiting", "calls that wait for a place under such a limit", {"kind", "name"}},
+    {"running", "refused", "load_refused_total", "calls that such a limit has refused", {"kind", "name"}},
+    {"avoided", "workers", "load_node_avoided", "workers in which a function's calls avoid a node", {"function", "node"}},
     {"limits", "refused", "rate_limit_refused_total", "requests that a rate limit has refused, or would have in a dry run",
      {"service", "request_type", "key", "window_ms"}},
 };

@@ -441,6 +441,12 @@ const struct ctl_command ctl_commands[] = {
             .help = "TYPE is one of the CONFIGS that name it. What is missing is looked for again each minute."),
     COMMAND("pools", "", FUNCTIONS, ROWS_BY_KEY(RUNNING, "running waiting free executed failed"),
             "async requests and streams: running, waiting, ended", TABLE),
+    COMMAND("running", "", FUNCTIONS, ROWS_BY_KEY(RUNNING, "running auto_limit waiting refused"),
+            "calls that run on the nodes, their limits and refusals", TABLE,
+            .help = "A bound is an entry of `functions` with max_running. A function has an AUTO LIMIT after it has "
+                    "collapsed."),
+    COMMAND("avoided", "", FUNCTIONS, ROWS_BY_KEY(RUNNING, "workers"),
+            "nodes on which a function fails, and which its calls avoid", TABLE),
     COMMAND("types", "[SERVICE]", FUNCTIONS, ANY_WORKER,
             "the functions as TypeScript types", .view = VIEW_TEXT, .step = ctl_step_types, .max_args = 1,
             .options = client_option,

@@ -11,6 +11,7 @@
 #include "cluster/otp/node_loader.h"
 #include "fleet/fleet.h"
 #include "functions/offers/offer_report.h"
+#include "functions/request/request_load.h"
 #include "functions/rules/breaker.h"
 #include "functions/rules/function_times.h"
 #include "functions/rules/permission.h"
@@ -462,6 +463,56 @@ static bool step_pools(struct fact_walk *w)
     return true;
 }
 
+/* ---- running calls, and the nodes that they avoid -------------------------------------------------------- */
+
+static const struct fact_column running_columns[] = {
+    {"name", FACT_TEXT, "NAME"},
+    {"kind", FACT_ATOM, "KIND"},
+    {"running", FACT_NUMBER, "RUNNING"},
+    {"max_running", FACT_NUMBER, "MAX"},
+    {"auto_limit", FACT_NUMBER, "AUTO LIMIT"},
+    {"waiting", FACT_NUMBER, "WAITING"},
+    {"refused", FACT_NUMBER, "REFUSED"},
+};
+
+static uint64_t known_if(bool is_known, uint64_t number)
+{
+    return is_known ? number : FACT_UNKNOWN;
+}
+
+static bool step_running(struct fact_walk *w)
+{
+    struct running_view v;
+    struct load_walk walk = {w->pos.at, w->pos.then};
+    if (!gateway_next_running(w->f->gateway, &walk, &v))
+        return false;
+    w->pos.at = walk.part;
+    w->pos.then = walk.at;
+    GIVE(w, running_columns, TEXT(v.name), WORD(v.is_bound ? "bound" : "function"), NUMBER(v.running),
+         NUMBER(known_if(v.is_bound, v.limit)), NUMBER(known_if(!v.is_bound && v.limit > 0, v.limit)),
+         NUMBER(known_if(v.limit > 0, v.waiting)), NUMBER(known_if(v.limit > 0 || v.refused > 0, v.refused)));
+    return true;
+}
+
+static const struct fact_column avoided_columns[] = {
+    {"function", FACT_TEXT, "FUNCTION"},
+    {"node", FACT_ATOM, "NODE"},
+    {"failed_percent", FACT_NUMBER, "FAILED %"},
+    {"workers", FACT_NUMBER, "WORKERS"},
+};
+
+static bool step_avoided(struct fact_walk *w)
+{
+    struct avoided_view v;
+    struct load_walk walk = {w->pos.at, w->pos.then};
+    if (!gateway_next_avoided(w->f->gateway, &walk, &v))
+        return false;
+    w->pos.at = walk.part;
+    w->pos.then = walk.at;
+    GIVE(w, avoided_columns, TEXT(v.function), TEXT(v.node), NUMBER(v.percent), NUMBER(1));
+    return true;
+}
+
 /* ---- sticky nodes: who sticks is kept as hashes ---------------------------------------------------------- */
 
 static const struct fact_column sticky_columns[] = {
@@ -696,6 +747,8 @@ const struct fact_table fact_tables[] = {
     {"breakers", "beamgate_breakers", COLUMNS(breaker_columns), 1, 3, PART(gateway), step_breakers, NULL, NULL},
     {"groups", "phoenix_gen_api_relay_groups", COLUMNS(group_columns), 1, 5, PART(relay), step_groups, groups_size, NULL},
     {"pools", "beamgate_pools", COLUMNS(pool_columns), 1, 6, PART(gateway), step_pools, NULL, NULL},
+    {"running", "beamgate_running", COLUMNS(running_columns), 2, 7, PART(gateway), step_running, NULL, NULL},
+    {"avoided", "beamgate_avoided", COLUMNS(avoided_columns), 2, 4, PART(gateway), step_avoided, NULL, NULL},
     {"nodes", "beamgate_nodes", COLUMNS(node_columns), 1, 8, PART(cluster), step_nodes, NULL, NULL},
     {"top", "beamgate_functions", COLUMNS(top_columns), 2, 7, PART(gateway), step_top, NULL, NULL},
     {"fleet", "beamgate_fleet", COLUMNS(member_columns), 1, 7, PART(fleet), step_members, NULL, NULL},

@@ -18,6 +18,7 @@
 #include "config/key_watch.h"
 #include "functions/rules/breaker.h"
 #include "health_checks.h"
+#include "load_health.h"
 #include "name_health.h"
 #include "ops/facts/health.h"
 #include "outcome_health.h"
@@ -567,6 +568,8 @@ static const struct {
     {"application_node", SETTLED, check_application_nodes},
     {"endpoint", SETTLED, check_endpoints},
     {"avoided", AT_ONCE, check_avoided},
+    {"avoided", AT_ONCE, check_avoided_by_functions},
+    {"overload", AT_ONCE, check_overload},
     {"origin", AT_ONCE, check_origins},
     {"version", AT_ONCE, check_versions},
     {"cordon", AT_ONCE, check_cordons},

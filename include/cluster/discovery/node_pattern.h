@@ -12,6 +12,8 @@ bool node_is_pattern(struct slice entry);
 bool node_pattern_is_valid(struct slice pattern);
 /* Returns whether the whole text fits the pattern. */
 bool node_glob(struct slice pattern, struct slice text);
+/* Returns whether the function fits a pattern of the form SERVICE/FUNCTION. */
+bool function_glob(const char *pattern, struct slice service, struct slice function);
 /* Does the same for a node name, except that the remote shells of releases fit nothing (N-045). */
 bool node_pattern_fits(struct slice pattern, struct slice node);
 /* Returns whether a node could fit whose name has this part before the @, which is all that epmd knows (N-041). */

@@ -97,6 +97,7 @@ struct fun_config {
     uint16_t timed_at;          /* its place in function_times.c; 0: none yet */
     uint32_t checked_epoch;     /* the epoch of the offers in which its nodes were found to offer it */
     int32_t credit_us;          /* the time by which its recent calls were quick (E-1631); negative: slow */
+    handle_t load;              /* its function's record in request_function.c; HANDLE_NONE: none yet */
     uint64_t attempt_key;     /* its key in outcomes.h; 0: none yet */
     struct arg_shapes *shapes;  /* its arguments as a @spec narrows them; NULL: none yet */
     uint64_t shapes_digest;     /* the hash of the node's answer from which they were made */

@@ -50,6 +50,9 @@ uint32_t node_selector_choose(struct node_selector *s, struct fun_config *fc, co
 /* Learns from a call that has ended whether its function is quick (E-1631). */
 void node_selector_note_call(struct fun_config *fc, bool has_succeeded, uint32_t took_us);
 
+/* Returns whether the function's calls are quick enough to share a draw. */
+bool node_selector_is_quick(const struct fun_config *fc);
+
 /* Round robin begins with the first node again. */
 void node_selector_reset_turn(struct node_selector *s);
 

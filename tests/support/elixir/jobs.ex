@@ -14,6 +14,11 @@ defmodule Jobs do
   @doc "Returns as text: the runs, their different ids, how many wait at the gate, and the most that have."
   def counts, do: GenServer.call(__MODULE__, :counts)
 
+  @doc "Sets `:nodes`, which the FunConfigs name, or `:raises`, which breaks the function `brief` on this node."
+  def set(key, value), do: :persistent_term.put({__MODULE__, key}, value)
+  defp get(key, default), do: :persistent_term.get({__MODULE__, key}, default)
+
+  def brief(id), do: if(get(:raises, false), do: raise("this node is broken"), else: job(id))
   def job(id), do: GenServer.call(__MODULE__, {:run, id}, :infinity) && {:ok, id}
   def raises_once(id), do: GenServer.call(__MODULE__, {:run, id}, :infinity) > 1 or raise("the first run fails")
   def text(id, bytes), do: job(id) && {:ok, String.pad_trailing(id, 8) <> String.duplicate("x", bytes)}
@@ -24,6 +29,7 @@ defmodule Jobs do
     {:ok,
      [
        config("sync", :job, id, []),
+       config("brief", :brief, id, timeout: 500),
        config("async", :job, id, response_type: :async),
        config("none", :job, id, response_type: :none),
        config("stream", :job, id, response_type: :stream),
@@ -33,7 +39,8 @@ defmodule Jobs do
   end
 
   defp config(name, function, types, more) do
-    usual = [service: "jobs", request_type: name, nodes: [node()], choose_node_mode: :random, timeout: 120_000]
+    nodes = get(:nodes, [node()])
+    usual = [service: "jobs", request_type: name, nodes: nodes, choose_node_mode: :random, timeout: 120_000]
     call = [response_type: :sync, mfa: {__MODULE__, function, []}, arg_types: types, arg_orders: ["id"]]
     struct!(PhoenixGenApi.Structs.FunConfig, usual ++ call ++ more)
   end

@@ -1,0 +1,251 @@
+/*
+ * request_function.c: see request_function.h and request_load.h. A FunConfig remembers the handle of its function's
+ * record. A bound that a reload has removed stays, without a limit, since running calls still refer to it.
+ */
+#include "request_function.h"
+
+#include <stdlib.h>
+
+#include "base/text.h"
+#include "cluster/discovery/node_pattern.h"
+#include "functions/request/request_load.h"
+
+/* Hooks may make up any number of names, so idle records are dropped when there are this many. */
+enum { FUNCTIONS_KEPT = 16384, FUNCTIONS_MAX = 1 << 24 };
+
+struct bound {
+    struct places places;
+    bool is_configured;
+    char match[];
+};
+
+void functions_init(struct gateway *gw)
+{
+    slots_init(&gw->function_slots, FUNCTIONS_MAX);
+    gw->functions_kept = FUNCTIONS_KEPT;
+}
+
+static void function_free(struct gateway *gw, struct function_load *f)
+{
+    map_del(&gw->functions, f->key);
+    slots_remove(&gw->function_slots, f->self);
+    places_fini(&f->own);
+    balance_fini(&f->balance);
+    free((void *)f->places);
+    free(f);
+}
+
+void functions_fini(struct gateway *gw)
+{
+    struct function_load *f;
+    for (uint32_t pos = 0; (f = slots_next(&gw->function_slots, &pos, NULL)) != NULL;)
+        function_free(gw, f);
+    map_fini(&gw->functions);
+    slots_fini(&gw->function_slots);
+    for (uint32_t i = 0; i < gw->bounds_count; i++) {
+        places_fini(&gw->bounds[i]->places);
+        free(gw->bounds[i]);
+    }
+    free((void *)gw->bounds);
+}
+
+/* ---- functions ---- */
+
+static void drop_idle_functions(struct gateway *gw)
+{
+    struct function_load *f;
+    for (uint32_t pos = 0; (f = slots_next(&gw->function_slots, &pos, NULL)) != NULL;)
+        if (f->requests == 0 && f->overload.phase == OVERLOAD_SOUND)
+            function_free(gw, f);
+    gw->functions_kept = gw->function_slots.count + FUNCTIONS_KEPT;
+}
+
+static bool add_places(struct function_load *f, struct places *p)
+{
+    size_t size = (f->places_count + 1U) * sizeof(struct places *);
+    struct places **all = f->places_count < UINT16_MAX ? (struct places **)realloc((void *)f->places, size) : NULL;
+    if (!all)
+        return false;
+    f->places = all;
+    f->places[f->places_count++] = p;
+    return true;
+}
+
+/* A name may have a slash of its own, so the key begins with the length of the service's. */
+static void put_key(const struct fun_config *fc, struct buf *out)
+{
+    buf_add(out, &fc->service.len, sizeof(fc->service.len));
+    buf_add_slice(out, fc->service);
+    buf_putc(out, '/');
+    buf_add_slice(out, fc->request_type);
+}
+
+static struct function_load *function_new(struct gateway *gw, struct slice key)
+{
+    if (gw->function_slots.count >= gw->functions_kept)
+        drop_idle_functions(gw);
+    struct function_load *f = calloc(1, sizeof(*f) + key.len);
+    if (!f)
+        return NULL;
+    char *text = (char *)(f + 1);
+    f->key = slice_keep(&text, key);
+    f->name = slice_drop(f->key, sizeof(size_t));
+    places_init(&f->own, gw);
+    overload_init(&f->overload, gw->o.timers->now_us);
+    balance_init(&f->balance);
+    f->self = slots_add(&gw->function_slots, f);
+    if (f->self != HANDLE_NONE && add_places(f, &f->own) && map_put(&gw->functions, f->key, f) == BG_OK)
+        return f;
+    if (f->self != HANDLE_NONE)
+        slots_remove(&gw->function_slots, f->self);
+    free((void *)f->places);
+    free(f);
+    return NULL;
+}
+
+static bool add_new_bounds(const struct gateway *gw, struct function_load *f, const struct fun_config *fc)
+{
+    for (; f->bounds_seen < gw->bounds_count; f->bounds_seen++) {
+        struct bound *b = gw->bounds[f->bounds_seen];
+        if (function_glob(b->match, fc->service, fc->request_type) && !add_places(f, &b->places))
+            return false;
+    }
+    return true;
+}
+
+struct function_load *function_find_slowly(struct gateway *gw, struct fun_config *fc)
+{
+    struct buf key = {0};
+    put_key(fc, &key);
+    struct function_load *f = buf_ok(&key) ? map_get(&gw->functions, buf_slice(&key)) : NULL;
+    if (!f && buf_ok(&key))
+        f = function_new(gw, buf_slice(&key));
+    buf_fini(&key);
+    if (!f || !add_new_bounds(gw, f, fc))
+        return NULL;
+    fc->load = f->self;
+    return f;
+}
+
+void function_change_limit(struct function_load *f)
+{
+    if (f->own.max == PLACES_UNLIMITED)
+        log_warning("request", "a function has collapsed under its load, and gets a limit",
+                    "function=%s hint=\"functions[].max_running protects it from the start\"", log_text(f->name));
+    else if (f->overload.limit == OVERLOAD_NO_LIMIT)
+        log_info("request", "a function needs its limit no longer", "function=%s", log_text(f->name));
+    places_set_max(&f->own, f->overload.limit);
+}
+
+/* ---- bounds ---- */
+
+static struct bound *bound_for(struct gateway *gw, const char *match)
+{
+    for (uint32_t i = 0; i < gw->bounds_count; i++)
+        if (strcmp(gw->bounds[i]->match, match) == 0)
+            return gw->bounds[i];
+    size_t size = strlen(match) + 1;
+    struct bound **all = (struct bound **)realloc((void *)gw->bounds, (gw->bounds_count + 1U) * sizeof(struct bound *));
+    if (!all)
+        return NULL;
+    gw->bounds = all;
+    struct bound *b = calloc(1, sizeof(*b) + size);
+    if (!b)
+        return NULL;
+    memcpy(b->match, match, size);
+    places_init(&b->places, gw);
+    places_share(&b->places, slice_str(b->match));
+    gw->bounds[gw->bounds_count++] = b;
+    return b;
+}
+
+bool gateway_set_bounds(struct gateway *gw, const struct bound_settings *bounds, uint32_t count)
+{
+    bool has_all = true;
+    for (uint32_t i = 0; i < gw->bounds_count; i++) {
+        gw->bounds[i]->is_configured = false;
+        places_set_max(&gw->bounds[i]->places, PLACES_UNLIMITED);
+    }
+    for (const struct bound_settings *set = bounds; set < bounds + count; set++) {
+        struct bound *b = bound_for(gw, set->match);
+        has_all = has_all && b;
+        if (b && set->max < b->places.max) {
+            b->is_configured = true;
+            places_set_max(&b->places, set->max);
+        }
+    }
+    return has_all;
+}
+
+/* ---- for people ---- */
+
+static struct running_view view_of(const struct places *p, struct slice name)
+{
+    return (struct running_view){.name = name,
+                                 .running = p->taken,
+                                 .waiting = p->waiting,
+                                 .limit = p->max == PLACES_UNLIMITED ? 0 : p->max,
+                                 .refused = p->refused,
+                                 .refused_us = p->refused_us};
+}
+
+static bool next_bound(const struct gateway *gw, struct load_walk *walk, struct running_view *v)
+{
+    while (walk->at < gw->bounds_count) {
+        const struct bound *b = gw->bounds[walk->at++];
+        if (b->is_configured) {
+            *v = view_of(&b->places, slice_str(b->match));
+            v->is_bound = true;
+            return true;
+        }
+    }
+    return false;
+}
+
+static struct function_load *next_function(const struct gateway *gw, size_t *at)
+{
+    uint32_t pos = (uint32_t)*at;
+    struct function_load *f = slots_next(&gw->function_slots, &pos, NULL);
+    *at = pos;
+    return f;
+}
+
+/* Nothing else ends the limit of a function that is not called any more. */
+static bool next_function_view(struct gateway *gw, struct load_walk *walk, bool wants_limited, struct running_view *v)
+{
+    for (struct function_load *f; (f = next_function(gw, &walk->at)) != NULL;) {
+        if (f->overload.phase != OVERLOAD_SOUND) {
+            overload_look(&f->overload, gw->o.timers->now_us);
+            function_follow_limit(f);
+        }
+        bool is_limited = f->own.max != PLACES_UNLIMITED;
+        if ((is_limited || f->own.refused > 0) == wants_limited) {
+            *v = view_of(&f->own, f->name);
+            v->proposal = is_limited ? overload_proposal(&f->overload) : 0;
+            return true;
+        }
+    }
+    return false;
+}
+
+bool gateway_next_running(struct gateway *gw, struct load_walk *walk, struct running_view *v)
+{
+    enum { BOUNDS, LIMITED, OTHERS, END };
+    for (; walk->part < END; walk->part++, walk->at = 0) {
+        if (walk->part == BOUNDS ? next_bound(gw, walk, v) : next_function_view(gw, walk, walk->part == LIMITED, v))
+            return true;
+    }
+    return false;
+}
+
+/* walk.part is the position before the function, and walk.at that among its nodes. */
+bool gateway_next_avoided(struct gateway *gw, struct load_walk *walk, struct avoided_view *v)
+{
+    size_t behind = walk->part;
+    for (struct function_load *f; (f = next_function(gw, &behind)) != NULL; walk->part = behind, walk->at = 0) {
+        v->function = f->name;
+        if (balance_next_avoided(&f->balance, gw->o.timers->now_us, &walk->at, v))
+            return true;
+    }
+    return false;
+}

@@ -1,0 +1,13 @@
+/* load_health.h: the health checks for functions under load. They are rows of health_checks.c. */
+#ifndef BEAMGATE_LOAD_HEALTH_H
+#define BEAMGATE_LOAD_HEALTH_H
+
+#include "../server_state.h"
+#include "ops/facts/health.h"
+
+/* Reports each function that has an automatic limit, and each bound that has just refused a call. */
+void check_overload(const struct server *s, struct health *h);
+/* Reports each node that a function's calls avoid. */
+void check_avoided_by_functions(const struct server *s, struct health *h);
+
+#endif

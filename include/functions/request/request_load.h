@@ -1,0 +1,53 @@
+/*
+ * request_load.h: the calls that run on the nodes, for each function: the operator's bounds on them (E-240), and what
+ * `ctl`, metrics and health show of limits and of avoided nodes.
+ */
+#ifndef BEAMGATE_REQUEST_LOAD_H
+#define BEAMGATE_REQUEST_LOAD_H
+
+#include "base/base.h"
+
+struct gateway;
+
+/* An entry of `functions` with max_running. */
+struct bound_settings {
+    const char *match; /* pattern of the form SERVICE/FUNCTION */
+    uint32_t max;
+};
+
+/* Puts these bounds in place of the earlier ones, and copies them. Calls that run go on counting for a bound whose
+ * pattern stays. Of two with the same pattern the lower holds. Returns false if one has found no memory. */
+bool gateway_set_bounds(struct gateway *gw, const struct bound_settings *bounds, uint32_t count) MUST_CHECK;
+
+/* A bound, or a function that has been called. The slice is borrowed until the loop turns. */
+struct running_view {
+    struct slice name; /* the pattern, or SERVICE/FUNCTION */
+    bool is_bound;
+    uint32_t running;
+    uint32_t waiting;
+    uint32_t limit;    /* the bound, or the function's automatic limit; 0: none */
+    uint32_t proposal; /* a bound for the operator to set, beside an automatic limit; 0: none */
+    uint64_t refused;
+    uint64_t refused_us; /* time of the last refusal; 0: none */
+};
+
+/* Where a walk stands. All zero is the beginning. */
+struct load_walk {
+    size_t part;
+    size_t at;
+};
+
+/* Walks the bounds, then the functions that have or had a limit, then the others. Returns false at the end. */
+bool gateway_next_running(struct gateway *gw, struct load_walk *walk, struct running_view *v);
+
+/* A node that a function's calls avoid (E-248). The slices are borrowed until the loop turns. */
+struct avoided_view {
+    struct slice function; /* SERVICE/FUNCTION */
+    struct slice node;
+    unsigned percent; /* share of its calls that had failed */
+};
+
+/* Walks them. Returns false at the end. */
+bool gateway_next_avoided(struct gateway *gw, struct load_walk *walk, struct avoided_view *v);
+
+#endif

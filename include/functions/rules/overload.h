@@ -1,0 +1,93 @@
+/*
+ * overload.h: the limit on running calls that a function gets by itself when it has collapsed (E-242 to E-246). The
+ * rule reads no clock and does no I/O. Its owner tells it what happens, and keeps the limit that it says.
+ */
+#ifndef BEAMGATE_OVERLOAD_H
+#define BEAMGATE_OVERLOAD_H
+
+#include "base/base.h"
+
+enum { OVERLOAD_HISTORY_MINUTES = 10 };
+
+#define OVERLOAD_NO_LIMIT UINT32_MAX
+
+enum overload_phase {
+    OVERLOAD_SOUND,     /* no limit */
+    OVERLOAD_COLLAPSED, /* one call at a time, until the node has worked off what it has */
+    OVERLOAD_CONTROLLED /* as many calls as succeed within the target time */
+};
+
+/* At least a second and 16 sent calls, or half of that. */
+struct overload_period {
+    uint64_t start_us;
+    uint64_t success_us;  /* sum of the successes' times */
+    uint64_t lost_client; /* client of the first lost call */
+    uint32_t sent;
+    uint32_t successes;
+    uint32_t lost;
+    bool is_lost_by_many; /* whether another client has lost a call too */
+    bool had_limit;
+};
+
+/* The best that the periods of one minute have shown. */
+struct overload_minute {
+    uint64_t number; /* minutes of the clock, from 1; 0: unused */
+    uint64_t usual_us;
+    double peak; /* successes a second */
+};
+
+/* A stretch of time under a limit. */
+struct overload_window {
+    uint64_t start_us;
+    uint32_t successes;
+    uint32_t refusals; /* refused calls; in overload.review, seconds with any */
+};
+
+struct overload {
+    enum overload_phase phase;
+    uint32_t limit;
+    struct overload_period half;         /* the half period that runs */
+    struct overload_period earlier_half; /* the one before it; start_us 0: none */
+    struct overload_minute history[OVERLOAD_HISTORY_MINUTES];
+
+    /* Only under a limit. */
+    uint64_t collapsed_us; /* time of the last collapse */
+    uint64_t refused_us;   /* time of the last refusal */
+    uint64_t usual_us;     /* usual time when the limit began; 0: not known */
+    uint64_t quickest_us;  /* the same, or less if a call since has been quicker */
+    double peak;           /* peak when the limit began */
+    uint64_t target_us;
+    uint32_t probes;               /* successes of calls that were sent after the collapse */
+    struct overload_window step;   /* the target's time, after which the limit is set anew */
+    struct overload_window review; /* the minute after which the limit may end */
+};
+
+/* How a call has ended, or has stopped being of use. */
+enum overload_end {
+    OVERLOAD_RETURNED,
+    OVERLOAD_TIMED_OUT,
+    OVERLOAD_RAISED,
+    OVERLOAD_GIVEN_UP /* its caller has left, and it may still run */
+};
+
+struct overload_call {
+    enum overload_end end;
+    uint64_t sent_us;
+    uint64_t client;
+};
+
+/* Makes the state of a function that has not been called. */
+void overload_init(struct overload *o, uint64_t now_us);
+/* Lets time pass, which may change o->limit. All other functions do so too. */
+void overload_look(struct overload *o, uint64_t now_us);
+/* Counts a call that was sent to a node. */
+void overload_sent(struct overload *o, uint64_t now_us);
+/* Counts the end of such a call. Returns whether it is lost; then nothing more must be told of it. */
+bool overload_ended(struct overload *o, const struct overload_call *call, uint64_t now_us);
+/* Counts a call that was refused for the limit. */
+void overload_refused(struct overload *o, uint64_t now_us);
+/* Returns a bound for the operator to set, under a limit: twice the calls that ran at a time when the function did
+ * best. 0: it has not been seen to work. */
+uint32_t overload_proposal(const struct overload *o);
+
+#endif

@@ -1,0 +1,169 @@
+/* test_request_bounds.c: the operator's bound on running calls (E-240, E-241). */
+#include "unit.h"
+
+#include "load_model.h"
+
+enum { POOL = 10, CAPACITY = 500, BOUND = 20 };
+
+static struct work pooled(const struct model_call *c)
+{
+    return (struct work){.us = 20 * MS, .needs_pool = c->function < 2};
+}
+
+static struct work takes_a_second(const struct model_call *c)
+{
+    (void)c;
+    return (struct work){.us = SECOND};
+}
+
+static struct work always_raises(const struct model_call *c)
+{
+    (void)c;
+    return (struct work){.us = 20 * MS, .raises = true};
+}
+
+static void bound(const char *match, uint32_t max)
+{
+    assert_true(gateway_set_bounds(model.world.gw, &(struct bound_settings){match, max}, 1));
+}
+
+static void begin(const char *fields, struct work (*work)(const struct model_call *c))
+{
+    model_init(1, fields, model_adjust);
+    model.pool = POOL;
+    model.work = work;
+}
+
+static int finish(void **state)
+{
+    (void)state;
+    model_fini();
+    return 0;
+}
+
+static void ask(unsigned times, uint32_t function, uint32_t user)
+{
+    for (unsigned i = 0; i < times; i++)
+        model_ask(function, user);
+}
+
+static void a_rush_is_answered_from_its_first_second(void **state)
+{
+    (void)state;
+    begin(", timeout: 5000, retry: {:all_nodes, 2}", pooled);
+    bound("svc/*", BOUND);
+    model_offer(5 * CAPACITY, 10, 2);
+    const struct tally t = model_tally(2, 0, 10);
+    assert_true(t.useful >= 10 * CAPACITY * 99 / 100);
+    assert_int_equal(t.failed + t.slow, 0);
+    assert_int_equal(model.nodes[0].most_running, BOUND);
+}
+
+static void other_functions_are_not_bound(void **state)
+{
+    (void)state;
+    begin(", timeout: 5000", takes_a_second);
+    bound("svc/f0", 2);
+    ask(5, 0, 1);
+    ask(5, 1, 1);
+    model_pass(499 * MS);
+    assert_int_equal(model_tally(1, 0, 1).refused, 0);
+    model_pass(2 * SECOND);
+    assert_int_equal(model.seconds[0][0].refused, 3);
+    assert_int_equal(model.seconds[0][1].useful, 2);
+    assert_int_equal(model.seconds[1][1].useful, 5);
+}
+
+static void those_who_wait_take_turns(void **state)
+{
+    (void)state;
+    begin(", timeout: 5000", pooled);
+    bound("svc/*", 2);
+    ask(400, 0, 1);
+    assert_int_equal(model.nodes[0].running, 2);
+    ask(3, 1, 2);
+    model_pass(100 * MS);
+    assert_int_equal(model.seconds[1][0].useful, 3);
+}
+
+static void a_call_under_two_bounds_holds_neither_while_it_waits(void **state)
+{
+    (void)state;
+    begin(", timeout: 60000", takes_a_second);
+    const struct bound_settings both[] = {{"svc/*", 3}, {"svc/f0", 1}};
+    assert_true(gateway_set_bounds(model.world.gw, both, 2));
+    ask(4, 0, 1);
+    ask(2, 1, 2);
+    assert_int_equal(model.nodes[0].running, 3);
+    model_pass(5 * SECOND);
+    assert_int_equal(model_tally(2, 0, 5).useful, 6);
+    assert_int_equal(model.nodes[0].most_running, 3);
+}
+
+static void acknowledged_calls_wait_until_they_can_run(void **state)
+{
+    (void)state;
+    begin(", timeout: 5000, response_type: :none", takes_a_second);
+    bound("svc/*", 2);
+    ask(60, 0, 1);
+    model_pass(31 * SECOND);
+    assert_int_equal(model.nodes[0].calls, 60);
+    assert_int_equal(model.nodes[0].most_running, 2);
+}
+
+static void a_retry_gets_no_place_before_a_first_try(void **state)
+{
+    (void)state;
+    begin(", timeout: 5000, retry: {:same_node, 2}", always_raises);
+    bound("svc/*", 2);
+    ask(1, 0, 1);
+    model_pass(5 * SECOND);
+    assert_int_equal(model.nodes[0].calls, 3);
+    model_offer(500, 5, 1);
+    assert_in_range(model.nodes[0].calls - 3, 400, model_tally(1, 5, 10).failed + 5);
+}
+
+static uint64_t a_moment(void)
+{
+    return 10 * MS;
+}
+
+static void calls_of_those_who_have_left_keep_their_places(void **state)
+{
+    (void)state;
+    begin(", timeout: 5000", takes_a_second);
+    bound("svc/*", 5);
+    model.patience_us = a_moment;
+    model_offer(200, 5, 1);
+    assert_int_equal(model.nodes[0].most_running, 5);
+}
+
+static void a_reload_changes_the_bound_of_calls_that_wait(void **state)
+{
+    (void)state;
+    begin(", timeout: 60000", takes_a_second);
+    bound("svc/*", 2);
+    ask(10, 0, 1);
+    bound("svc/*", 4);
+    model_pass(MS);
+    assert_int_equal(model.nodes[0].running, 4);
+    assert_true(gateway_set_bounds(model.world.gw, NULL, 0));
+    model_pass(MS);
+    assert_int_equal(model.nodes[0].running, 10);
+}
+
+int main(void)
+{
+#define TEST(fn) cmocka_unit_test_teardown(fn, finish)
+    const struct CMUnitTest tests[] = {
+        TEST(a_rush_is_answered_from_its_first_second),
+        TEST(other_functions_are_not_bound),
+        TEST(those_who_wait_take_turns),
+        TEST(a_call_under_two_bounds_holds_neither_while_it_waits),
+        TEST(acknowledged_calls_wait_until_they_can_run),
+        TEST(a_retry_gets_no_place_before_a_first_try),
+        TEST(calls_of_those_who_have_left_keep_their_places),
+        TEST(a_reload_changes_the_bound_of_calls_that_wait),
+    };
+    return cmocka_run_group_tests_name("request_bounds", tests, NULL, NULL);
+}

@@ -1,0 +1,323 @@
+/*
+ * test_request_overload.c: the automatic limit (E-242 to E-246), in one table of troubles and of healthy uses. Each row
+ * runs at a small service's size and at a hundred times that. With VERBOSE=1 the figures are printed.
+ */
+#include "unit.h"
+
+#include "load_model.h"
+
+/* The small service has a pool of one for calls of 200 ms. */
+enum { CAPACITY = 5, LARGE = 100, CALM_S = 20, RUSH_S = 60, JUDGED_S = 20, QUICK_AFTER_S = 5 };
+#define WORK_US (200 * MS)
+
+static unsigned size;
+
+static bool is_between(unsigned from_s, unsigned until_s)
+{
+    return model_now() >= from_s * SECOND && model_now() < until_s * SECOND;
+}
+
+/* ---- what calls do ---- */
+
+static struct work pooled(const struct model_call *c)
+{
+    bool is_sound = c->function == MODEL_FUNCTIONS - 1;
+    return is_sound ? (struct work){.us = 10 * MS} : (struct work){.us = WORK_US, .needs_pool = true};
+}
+
+static struct work exits_early(const struct model_call *c)
+{
+    struct work w = pooled(c);
+    w.exits_us = 3 * SECOND;
+    return w;
+}
+
+static struct work seldom_cached(const struct model_call *c)
+{
+    return model_uniform() < 0.01 ? (struct work){.us = MS} : pooled(c);
+}
+
+static struct work becomes_slower(const struct model_call *c)
+{
+    struct work w = pooled(c);
+    w.us *= is_between(CALM_S, MODEL_SECONDS) ? 4 : 1;
+    return w;
+}
+
+static struct work third_hangs(const struct model_call *c)
+{
+    (void)c;
+    return (struct work){.us = unit_random() % 3 == 0 ? 60 * SECOND : 20 * MS};
+}
+
+static struct work widely_spread(const struct model_call *c)
+{
+    (void)c;
+    return (struct work){.us = (uint64_t)(6e6 * model_uniform())};
+}
+
+static struct work takes_20_s(const struct model_call *c)
+{
+    (void)c;
+    return (struct work){.us = 20 * SECOND};
+}
+
+static struct work takes_15_s(const struct model_call *c)
+{
+    (void)c;
+    return (struct work){.us = 15 * SECOND};
+}
+
+static struct work long_poll(const struct model_call *c)
+{
+    (void)c;
+    return (struct work){.us = model_uniform() < 0.3 ? (uint64_t)(25e6 * model_uniform()) : 25 * SECOND};
+}
+
+static struct work sheds(const struct model_call *c)
+{
+    struct work w = pooled(c);
+    return model.nodes[c->node].running > 3 * model.pool ? (struct work){.us = 100 * MS, .raises = true} : w;
+}
+
+static struct work hangs_for_one_user(const struct model_call *c)
+{
+    return (struct work){.us = c->user == 0 ? 60 * SECOND : 20 * MS};
+}
+
+static struct work search(const struct model_call *c)
+{
+    (void)c;
+    return (struct work){.us = 300 * MS + (uint64_t)(1.2e6 * model_uniform())};
+}
+
+/* ---- what callers do ---- */
+
+static uint64_t one_to_four_seconds(void)
+{
+    return SECOND + (uint64_t)(3e6 * model_uniform());
+}
+
+static uint64_t some_leave(void)
+{
+    return model_uniform() < 0.4 ? 1 + (uint64_t)(25e6 * model_uniform()) : 0;
+}
+
+static uint64_t until_the_proxy_restarts(void)
+{
+    return model_now() < 50 * SECOND ? 50 * SECOND - model_now() : 0;
+}
+
+static uint64_t until_the_next_key(void)
+{
+    return model_uniform() < 0.9 ? 100 * MS + (uint64_t)(1.1e6 * model_uniform()) : 0;
+}
+
+static void burst(unsigned second)
+{
+    for (unsigned i = 0; second == 0 && i < 20 * size; i++)
+        model_ask(0, i % MODEL_USERS);
+}
+
+static void one_user_insists(unsigned second)
+{
+    (void)second;
+    for (unsigned i = 0; i < 10 + size; i++)
+        model_ask(0, 0);
+}
+
+/* Each of two nodes is away for five seconds, and for a moment both are. */
+static void deploy(unsigned second)
+{
+    if (second == 10 || second == 15)
+        model_set_down(0, second == 10);
+    if (second == 15 || second == 20)
+        model_set_down(1, second == 15);
+}
+
+/* ---- the table ---- */
+
+struct use {
+    const char *name;
+    double load; /* calls in the rush, as a multiple of the capacity */
+    struct work (*work)(const struct model_call *c);
+    bool is_trouble;
+    const char *fields;
+    uint32_t functions; /* that share the load; 0: one */
+    uint64_t (*patience_us)(void);
+    bool asks_again;
+    void (*each_second)(unsigned second);
+    bool is_cold;  /* whether the rush is the first that the gateway sees */
+    bool is_even;  /* whether the load is the same before the rush */
+    double slower; /* factor by which the capacity has shrunk; 0: it has not */
+    uint32_t nodes; /* 0: one */
+};
+
+#define RETRY ", timeout: 5000, retry: {:all_nodes, 2}"
+#define LONG ", timeout: 30000"
+
+static const struct use uses[] = {
+    {"twice the capacity", 2, .work = pooled, .is_trouble = true},
+    {"five times", 5, .work = pooled, .is_trouble = true},
+    {"twice, with retries", 2, .work = pooled, .is_trouble = true, .fields = RETRY},
+    {"five times, with retries", 5, .work = pooled, .is_trouble = true, .fields = RETRY},
+    {"twice, in three functions", 2, .work = pooled, .is_trouble = true, .functions = 3},
+    {"twice, and callers give up and ask again", 2, .work = pooled, .is_trouble = true, .patience_us = one_to_four_seconds, .asks_again = true},
+    {"twice, and GenServer.call exits first", 2, .work = exits_early, .is_trouble = true},
+    {"twice, and one in a hundred is cached", 2, .work = seldom_cached, .is_trouble = true},
+    {"a little more than twice, for a new gateway", 2.2, .work = pooled, .is_trouble = true, .is_cold = true},
+    {"the service becomes slower", 0.5, .work = becomes_slower, .is_trouble = true, .slower = 4},
+
+    {"a burst", 0.1, .work = pooled, .each_second = burst},
+    {"a third of the calls hang", 2, .work = third_hangs},
+    {"times spread widely around 3 s", 0.4, .work = widely_spread, .is_even = true},
+    {"a rare slow function", 0.01, .work = takes_20_s, .fields = LONG, .is_even = true},
+    {"long polls that some leave", 1, .work = long_poll, .fields = LONG, .patience_us = some_leave, .is_even = true},
+    {"a proxy restarts during calls of 15 s", 1, .work = takes_15_s, .fields = LONG, .patience_us = until_the_proxy_restarts,
+     .is_even = true},
+    {"a pool that sheds load by itself", 3, .work = sheds},
+    {"slow for one user", 0.2, .work = hangs_for_one_user, .each_second = one_user_insists},
+    {"type-ahead that cancels", 2, .work = search, .patience_us = until_the_next_key},
+    {"a deploy", 0.8, .work = pooled, .each_second = deploy, .nodes = 2},
+};
+
+static uint32_t functions_of(const struct use *u)
+{
+    return u->functions ? u->functions : 1;
+}
+
+static void play(const struct use *u)
+{
+    double capacity = CAPACITY * size;
+    model_init(u->nodes ? u->nodes : 1, u->fields ? u->fields : ", timeout: 5000", model_adjust);
+    model.pool = size;
+    model.work = u->work;
+    model.patience_us = u->patience_us;
+    model.asks_again = u->asks_again;
+    if (u->is_cold)
+        model_pass(CALM_S * SECOND);
+    else
+        model_offer((u->is_even || u->load < 0.5 ? u->load : 0.5) * capacity, CALM_S, functions_of(u));
+    for (unsigned second = 0; second < RUSH_S; second++) {
+        if (u->each_second)
+            u->each_second(second);
+        model_ask(MODEL_FUNCTIONS - 1, second + 1);
+        model_offer(u->load * capacity, 1, functions_of(u));
+    }
+    model_offer(0.1 * capacity, 15, functions_of(u));
+}
+
+static uint64_t refused_by_limits(void)
+{
+    uint64_t sum = 0;
+    struct running_view v;
+    for (struct load_walk walk = {0}; gateway_next_running(model.world.gw, &walk, &v);)
+        sum += v.refused;
+    return sum;
+}
+
+/* Returns what is wrong, or NULL. */
+static const char *judge(const struct use *u)
+{
+    enum { END_S = CALM_S + RUSH_S };
+    const struct tally last = model_tally(functions_of(u), END_S - JUDGED_S, END_S);
+    const struct tally after = model_tally(functions_of(u), END_S + QUICK_AFTER_S, END_S + 15);
+    double ratio = (double)last.useful / JUDGED_S / (CAPACITY * size) * (u->slower > 0 ? u->slower : 1);
+    uint64_t sound_errors = 0;
+    for (const struct tally *t = model.seconds[MODEL_FUNCTIONS - 1]; t < model.seconds[MODEL_FUNCTIONS]; t++)
+        sound_errors += t->refused;
+    if (getenv("VERBOSE"))
+        print_message("%-45s x%-3u useful %.2f, slow %llu of %llu; refused %llu; afterwards %llu slow, %llu lost\n", u->name,
+                      size, ratio, (unsigned long long)last.slow, (unsigned long long)last.useful,
+                      (unsigned long long)refused_by_limits(), (unsigned long long)after.slow,
+                      (unsigned long long)(after.failed + after.refused));
+    if (!u->is_trouble)
+        return refused_by_limits() > 0 ? "calls were refused" : NULL;
+    if (sound_errors > 0)
+        return "a sound function was refused";
+    if (ratio < 0.9)
+        return "too few answers were useful";
+    if (u->slower == 0 && 2 * last.slow > last.useful)
+        return "most answers were slow";
+    return u->slower == 0 && after.slow + after.failed + after.refused > 0 ? "calls were not quick after the rush" : NULL;
+}
+
+static void play_all(unsigned at_size)
+{
+    unsigned wrong = 0;
+    size = at_size;
+    for (const struct use *u = uses; u < uses + ARRAY_SIZE(uses); u++) {
+        play(u);
+        const char *what = judge(u);
+        if (what)
+            print_error("%s: %s\n", u->name, what);
+        wrong += what != NULL;
+        model_fini();
+    }
+    assert_int_equal(wrong, 0);
+}
+
+static void a_small_service(void **state)
+{
+    (void)state;
+    play_all(1);
+}
+
+static void a_large_service(void **state)
+{
+    (void)state;
+    play_all(LARGE);
+}
+
+static void without_the_limit(struct gateway_options *o)
+{
+    model_adjust(o);
+    o->set.auto_limit = TOGGLE_OFF;
+}
+
+static void begin_rush(void (*adjust)(struct gateway_options *o))
+{
+    model_init(1, ", timeout: 5000", adjust);
+    model.pool = 10;
+    model.work = pooled;
+    model_offer(25, CALM_S, 1);
+    model_offer(100, RUSH_S, 1);
+}
+
+static void without_its_switch_the_service_collapses(void **state)
+{
+    (void)state;
+    begin_rush(without_the_limit);
+    assert_int_equal(model_tally(1, 60, 80).useful, 0);
+    assert_int_equal(refused_by_limits(), 0);
+    model_fini();
+}
+
+static struct running_view first_view(void)
+{
+    struct running_view v;
+    assert_true(gateway_next_running(model.world.gw, &(struct load_walk){0}, &v));
+    return v;
+}
+
+static void the_limit_proposes_a_bound_and_ends_by_itself(void **state)
+{
+    (void)state;
+    begin_rush(model_adjust);
+    assert_in_range(first_view().limit, 20, 30);
+    assert_in_range(first_view().proposal, 10, 25);
+    model_offer(25, 125, 1);
+    assert_int_equal(first_view().limit, 0);
+    model_fini();
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_small_service),
+        cmocka_unit_test(a_large_service),
+        cmocka_unit_test(without_its_switch_the_service_collapses),
+        cmocka_unit_test(the_limit_proposes_a_bound_and_ends_by_itself),
+    };
+    return cmocka_run_group_tests_name("request_overload", tests, NULL, NULL);
+}
