@@ -45,6 +45,7 @@ const struct session *client_session(const struct phoenix_socket *s, const struc
         .conn = s->transport->id,
         .device_id = slice_make(end, p.device_len),
         .traceparent = client_traceparent(s),
+        .is_polling = s->transport->ops->unread == NULL,
     };
     if (s->person.assigns_len)
         identity_tell(s->config, client_assigns(s), s->has_claims, &s->px->session);

@@ -549,15 +549,17 @@ static inline bool answer_is_heard(const struct request *r)
     return !r->progress.is_acknowledged || (r->fc->response_type != RESPONSE_NONE && !line_of(r));
 }
 
-/* E-216: returns whether it must not be refused for lack of room, since nobody would learn of that. */
-static inline bool request_must_run(const struct request *r)
-{
-    return request_is_promised(r) && !answer_is_heard(r);
-}
-
 /* Returns the channel's session, with the roles of the before hook if it gave any (E-042), or NULL when the channel has
  * gone. It is valid until the next call. */
 const struct session *request_session(const struct request *r);
+
+/* E-216: returns whether it must not be refused for lack of room, since perhaps nobody would learn of that. */
+static inline bool request_must_run(const struct request *r)
+{
+    const struct session *who = answer_is_heard(r) ? request_session(r) : NULL;
+    return request_is_promised(r) && (!who || who->is_polling);
+}
+
 /* Lets the session stand in for the payload: its user, also when it has none (E-002), and its device if it has one. */
 void request_take_session(const struct request *r, struct asked *a);
 /* Fills *a as it was when the request came in, from the payload that is kept or from what a hook put in its place. */

@@ -7,6 +7,7 @@ const { after, before, beforeEach, describe, it } = require("node:test");
 const { ROOT, Run, ctl, eventually, freePort } = require("../harness");
 const { realNode } = require("../../gen_api/service");
 const { open, post } = require("../support/http_client");
+const { Poller } = require("../support/poller");
 const { acknowledged, byHttp, connect, counts, send, settings, times, waitFor } = require("../support/jobs");
 
 const REAL = Boolean(process.env.PHOENIX_GEN_API);
@@ -79,6 +80,17 @@ describe("acknowledged calls wait behind a stalled service, and all run (E-216)"
       await stays.close();
       await gateway.stop();
     });
+});
+
+it("async calls of a long-polling client run, although its tab has closed without a sign (E-216)", async () => {
+  const gateway = await start(settings(FEW_PLACES));
+  const tab = await (await new Poller(gateway).open()).join();
+  const call = (id) => ["1", id, "api:lobby", "api", { service: "jobs", request_type: "async", request_id: id, args: { id } }];
+  assert.equal(await tab.send(ids("tab", 20).map(call)), 200);
+  tab.close();
+  assert.equal((await byHttp(gateway, "u1", "async", "told")).status, 503);
+  await allRunOnce(20);
+  await gateway.stop();
 });
 
 describe("a gateway that stops", () => {
