@@ -68,11 +68,31 @@ static void on_drain_over(struct timer *t)
     server_finish(s, EXIT_FORCED);
 }
 
+static bool others_go_on(const struct server *s)
+{
+    return s->worker && !s->worker->board->stopping;
+}
+
+/* E-216: no platform sets a deadline for an upgrade, so a worker that is replaced goes on starting acknowledged calls. */
+static bool stays_for_acknowledged(struct server *s)
+{
+    enum { STAY_MAX_S = 600 };
+    uint32_t waiting = s->retiring && others_go_on(s) ? gateway_acknowledged_waiting(s->gateway) : 0;
+    if (waiting > 0 && s->stayed_s == 0)
+        log_warning("server", "staying beyond drain.timeout_ms, since acknowledged calls have not begun",
+                    "calls=%u at_most_s=%d", waiting, STAY_MAX_S);
+    return waiting > 0 && s->stayed_s++ < STAY_MAX_S;
+}
+
 /* Clients whose requests still run are closed like the others, and get a moment to receive the close frame. */
 static void on_drain_timeout(struct timer *t)
 {
     enum { LAST_WORD_MS = 1000 };
     struct server *s = container_of(t, struct server, drain_timer);
+    if (stays_for_acknowledged(s)) {
+        wait_in_drain(s, 1000, on_drain_timeout);
+        return;
+    }
     uint32_t busy = edge_drain_rest(s->edge), handed_over = executor_count(s->executor);
     uint32_t left = gateway_lines_end(s->gateway);
     if (busy + handed_over + left == 0) {
@@ -84,11 +104,6 @@ static void on_drain_timeout(struct timer *t)
     log_warning("server", "giving up requests that still run: drain.timeout_ms is over",
                 "clients=%u handed_over=%u without_channel=%u", busy, handed_over, left);
     wait_in_drain(s, LAST_WORD_MS, on_drain_over);
-}
-
-static bool others_go_on(const struct server *s)
-{
-    return s->worker && !s->worker->board->stopping;
 }
 
 /* A stream may have begun since the last look. */

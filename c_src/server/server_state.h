@@ -175,6 +175,7 @@ struct server {
     struct timer leave_timer; /* looks whether the cluster can be left */
     bool closing;             /* the drain cannot be taken back any more */
     bool retiring;            /* Other workers go on, and take over the clients. */
+    uint32_t stayed_s; /* seconds that a retiring worker has stayed beyond its drain */
     bool cut_short;           /* drain.timeout_ms ended requests */
     struct timer status_timer;
     struct monitoring monitoring;

@@ -121,7 +121,7 @@ enum metric_merge { MERGE_SUM, MERGE_LARGEST, MERGE_SMALLEST };
     X(REQUESTS_IN_FLIGHT, "requests_in_flight", "requests waiting for their answer now")                \
     X(REQUESTS_KEPT_BYTES, "requests_kept_bytes", "memory of requests that wait for something now") \
     X(REQUESTS_ABANDONED, "requests_abandoned", "calls that still run although nobody waits for them") \
-    X(REQUESTS_ACKNOWLEDGED_LOST, "requests_acknowledged_lost_total", "acknowledged calls that a stop has given up") \
+    X(REQUESTS_ACKNOWLEDGED_LOST, "requests_acknowledged_lost_total", "acknowledged calls that were given up") \
     X(REQUESTS_QUEUE_TIMEOUT, "requests_queue_timeout_total", "async requests that had no place in time") \
     X(AFTER_HOOKS_DROPPED, "after_hooks_dropped_total", "answers whose after hook was skipped, is missing or failed") \
     X(REQUESTS_OK, "requests_ok_total", "requests answered with success true", "requests_total{result=\"ok\"}") \

@@ -206,25 +206,31 @@ static bool names_function(const struct request_fields *f)
     return json_kind(f->service) == JSON_STRING && (!f->version.ptr || json_kind(f->version) == JSON_STRING);
 }
 
-/* Whether a request that has not begun names a function that answers in pieces. */
+/* Returns whether a request that has not begun names a function of that type. */
+static bool names_type(struct gateway *gw, const struct request_fields *f, enum response_type type)
+{
+    struct fun_config *fc = NULL;
+    return names_function(f) &&
+           config_db_find(gw->o.db, raw_text(f->service, &gw->service), raw_text(f->request_type, &gw->type),
+                          config_db_client_version(gw->o.db, raw_text(f->version, &gw->version)), &fc) == CONFIG_FOUND &&
+           fc->response_type == type;
+}
+
 static bool names_stream(const struct request *r)
 {
-    struct gateway *gw = r->gw;
     struct request_fields f;
-    struct fun_config *fc = NULL;
     request_fields_read(request_text(r, r->payload), &f);
-    return names_function(&f) &&
-           config_db_find(gw->o.db, raw_text(f.service, &gw->service), raw_text(f.request_type, &gw->type),
-                          config_db_client_version(gw->o.db, raw_text(f.version, &gw->version)), &fc) == CONFIG_FOUND &&
-           fc->response_type == RESPONSE_STREAM;
+    return names_type(r->gw, &f, RESPONSE_STREAM);
 }
 
 /* E-013: no call is begun whose result would only have to wait. */
 static enum step stage_client(struct request *r, struct asked *a, struct failure *f)
 {
-    (void)a;
     (void)f;
-    if (!pace_wait(r, resume))
+    bool is_full = pace_is_full(r);
+    if (!pace_may_wait(r, is_full) || names_type(r->gw, &a->f, RESPONSE_NONE))
+        return STEP_NEXT;
+    if (!pace_wait_slowly(r, is_full, resume))
         return STEP_NEXT;
     request_enter(r, REQUEST_HELD_BACK);
     return STEP_WAITS;
@@ -236,6 +242,13 @@ static bool is_to_come(const struct gateway *gw, struct slice service, struct sl
     if (gw->o.awaits && gw->o.awaits(gw->o.awaits_ctx, service))
         return true;
     return gw->o.offers && offer_store_misses(gw->o.offers, service, type, slice_is(version, "0.0.0") ? SLICE_NONE : version);
+}
+
+/* Its FunConfig or its nodes may change while it waits (S-206, E-216). */
+static bool may_begin_again(const struct request *r)
+{
+    bool is_to_be_promised = r->fc->response_type == RESPONSE_ASYNC || r->fc->response_type == RESPONSE_NONE;
+    return (r->fc->digest && is_on(r->gw->o.set.per_node_configs)) || is_to_be_promised;
 }
 
 /* E-030..E-034. */
@@ -269,8 +282,7 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
     }
     r->epoch = gw->o.offers ? gw->o.offers->epoch : 0;
     r->is_latest = !version.ptr || slice_is(version, "0.0.0");
-    bool may_begin_again = fc->digest && is_on(gw->o.set.per_node_configs) && a->payload.len <= REQUEST_KEEP_BYTES / 2;
-    if (fc->after_execute.present || may_begin_again)
+    if (fc->after_execute.present || (may_begin_again(r) && a->payload.len <= REQUEST_KEEP_BYTES / 2))
         request_keep_payload(r, a->payload);
     return STEP_NEXT;
 }
@@ -418,29 +430,12 @@ static void forget_payload(struct request *r)
 /* S-206: a request that has not been sent yet has to begin again if its FunConfig changes meanwhile. */
 static void settle_payload(struct request *r, struct slice payload)
 {
-    bool is_needed = !r->tries.was_sent && is_on(r->gw->o.set.per_node_configs) && r->gw->kept.used < common_free(&r->gw->kept);
+    bool is_needed = !r->tries.was_sent && may_begin_again(r) && r->gw->kept.used < common_free(&r->gw->kept);
     if (is_needed)
         request_keep_payload(r, payload);
     else if (r->payload.len + r->hook.payload.len + r->hook.request.len > REQUEST_KEEP_BYTES)
         forget_payload(r);
     share_weigh(r);
-}
-
-static void on_place(struct request *r, const struct failure *f)
-{
-    if (f)
-        finish_failure(r, f);
-    else
-        call_begin(r);
-}
-
-/* The limits of its function come first, so that it holds no place of other functions while it waits for them. */
-static void on_admitted(struct request *r, const struct failure *f)
-{
-    if (f || r->fc->response_type == RESPONSE_SYNC || r->share.has_started)
-        on_place(r, f);
-    else
-        share_start(r, on_place);
 }
 
 static enum step stage_call(struct request *r, struct asked *a, struct failure *f)
@@ -458,8 +453,7 @@ static enum step stage_call(struct request *r, struct asked *a, struct failure *
     struct gateway *gw = r->gw;
     handle_t large = a->payload.len + r->hook.request.len > REQUEST_KEEP_BYTES / 2 ? r->self : HANDLE_NONE;
     share_weigh(r);
-    request_enter(r, REQUEST_QUEUED);
-    admit_start(r, on_admitted);
+    call_begin(r);
     if (large != HANDLE_NONE && (r = request_find(gw, large)) != NULL && r->progress.restarts == 0)
         settle_payload(r, a->payload);
     return STEP_LEFT;
@@ -633,17 +627,24 @@ void gateway_channel_closed(struct gateway *gw, struct request_list *waiting)
     share_queue_run(gw);
 }
 
+static uint32_t count_promised(const struct gateway *gw, bool is_running)
+{
+    uint32_t count = 0;
+    const struct request *r;
+    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
+        count += request_is_promised(r) && r->tries.is_running == is_running;
+    return count;
+}
+
+uint32_t gateway_acknowledged_waiting(const struct gateway *gw)
+{
+    return count_promised(gw, false);
+}
+
 /* E-216: a function that runs goes on without the gateway, but one that waits for a place or a retry is lost. */
 static void report_acknowledged(struct gateway *gw)
 {
-    uint32_t lost = 0, running = 0;
-    const struct request *r;
-    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;) {
-        if (request_is_promised(r) && r->tries.is_running)
-            running++;
-        else if (request_is_promised(r))
-            lost++;
-    }
+    uint32_t lost = count_promised(gw, false), running = count_promised(gw, true);
     metric_add(gw->o.metrics, METRIC_REQUESTS_ACKNOWLEDGED_LOST, lost);
     if (lost + running > 0)
         log_warning("request", "the gateway stops before acknowledged calls have ended",

@@ -109,6 +109,8 @@ static bool is_nowhere(const struct request *r)
 /* Where nothing has run the client may try again. */
 static void finish_last_round(struct request *r, const struct failure *last)
 {
+    if (request_is_promised(r) && !r->tries.may_have_run)
+        metric_inc(r->gw->o.metrics, METRIC_REQUESTS_ACKNOWLEDGED_LOST);
     if (r->tries.may_have_run || is_nowhere(r)) {
         finish_exhausted(r, last, last->reason, false);
         return;
@@ -414,12 +416,11 @@ static void call_again(struct request *r, const struct failure *last)
 
 static void on_crowded_pause_over(struct timer *t)
 {
-    struct request *r = container_of(t, struct request, timer);
-    nodes_prefer_ready(r);
-    call_again(r, NULL);
+    call_begin(container_of(t, struct request, timer));
 }
 
-/* E-216: repeats the round after a pause, if only a lack of room has kept a call from running that must run. */
+/* E-216: repeats the round after a pause, if only a lack of room has kept a call from running that must run. Calls to
+ * other nodes get its places meanwhile. */
 static bool wait_for_room(struct request *r)
 {
     static const struct failure waits = {.what = "an acknowledged call waits for its node",
@@ -428,7 +429,20 @@ static bool wait_for_room(struct request *r)
         return false;
     request_log(r, &waits, NULL);
     r->timer.fn = on_crowded_pause_over;
-    return timer_arm_in(r->gw->o.timers, &r->timer, CROWDED_PAUSE_US) == BG_OK;
+    if (timer_arm_in(r->gw->o.timers, &r->timer, CROWDED_PAUSE_US) != BG_OK)
+        return false;
+    r->tries.has_waited = true;
+    admit_release(r);
+    share_step_back(r);
+    return true;
+}
+
+static void restart(struct request *r)
+{
+    r->tries.this_round = (struct round_state){0};
+    r->tries.has_waited = false;
+    request_restart(r);
+    r->go_on(r, NULL);
 }
 
 /* S-206: lets the request begin again if none of its nodes is left, and another offers the function. tried is the
@@ -437,10 +451,20 @@ static bool begin_again(struct request *r, uint32_t tried)
 {
     if (!choice_is_in_doubt(r) || !choice_is_outdated(r, tried) || !request_may_restart(r))
         return false;
-    r->tries.this_round = (struct round_state){0};
-    request_restart(r);
-    r->go_on(r, NULL);
+    restart(r);
     return true;
+}
+
+/* E-216: an acknowledged call may wait for so long that a deploy replaces all nodes that were chosen for it. */
+static void call_after_wait(struct request *r)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    nodes_prefer_ready(r);
+    if (r->tries.has_waited && request_may_restart(r) &&
+        (r->candidate_count == 0 || !call->node_up(call->ctx, call_node_name(r, 0))))
+        restart(r);
+    else
+        call_again(r, NULL);
 }
 
 /* E-181: a key's own node may hold state for it, so it is not passed over merely because it is being asked for the module. */
@@ -544,16 +568,40 @@ static void on_pause_over(struct timer *t)
         memmove(r->candidate, r->candidate + 1, (r->candidate_count - 1) * sizeof(r->candidate[0]));
         r->candidate[r->candidate_count - 1] = first;
     }
-    nodes_prefer_ready(r);
-    call_again(r, NULL);
+    r->tries.has_waited = request_is_promised(r);
+    call_after_wait(r);
 }
 
-void call_begin(struct request *r)
+static void on_place(struct request *r, const struct failure *f)
 {
+    if (f) {
+        finish_failure(r, f);
+        return;
+    }
     request_enter(r, REQUEST_CALLING);
     if (r->fc->response_type == RESPONSE_STREAM)
         stream_begin(r);
     if (r->since_us != r->gw->o.timers->now_us) /* Its node may have begun to stop while it waited. */
-        nodes_prefer_ready(r);
-    call_next(r, NULL);
+        call_after_wait(r);
+    else
+        call_next(r, NULL);
+}
+
+/* The limits of its function come first, so that it holds no place of other functions while it waits for them. */
+static void on_admitted(struct request *r, const struct failure *f)
+{
+    if (f || r->fc->response_type == RESPONSE_SYNC)
+        on_place(r, f);
+    else
+        share_start(r, on_place);
+}
+
+void call_begin(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    handle_t promised = request_is_promised(r) ? r->self : HANDLE_NONE;
+    request_enter(r, REQUEST_QUEUED);
+    admit_start(r, on_admitted);
+    if (promised != HANDLE_NONE && (r = request_find(gw, promised)) != NULL && request_is(r, REQUEST_QUEUED))
+        r->tries.has_waited = true;
 }

@@ -15,7 +15,12 @@ static inline bool pace_is_full(const struct request *r)
     return client->is_full && client->is_full(client->ctx, r->channel);
 }
 
-/* The rest of pace_wait(). */
+/* The two halves of pace_wait(). The second is needed only if the first returns true. */
+static inline bool pace_may_wait(const struct request *r, bool is_full)
+{
+    return is_full || r->gw->slow_clients.count > 0;
+}
+
 bool pace_wait_slowly(struct request *r, bool is_full, go_on_fn *go_on) MUST_CHECK;
 
 /* Returns false if the request may go on now. Otherwise go_on is called in a later turn, when the client has read
@@ -23,7 +28,7 @@ bool pace_wait_slowly(struct request *r, bool is_full, go_on_fn *go_on) MUST_CHE
 static inline bool pace_wait(struct request *r, go_on_fn *go_on)
 {
     bool is_full = pace_is_full(r);
-    return (is_full || r->gw->slow_clients.count > 0) && pace_wait_slowly(r, is_full, go_on);
+    return pace_may_wait(r, is_full) && pace_wait_slowly(r, is_full, go_on);
 }
 
 #endif

@@ -230,6 +230,7 @@ struct request_tries {
     bool is_running;   /* whether request.call is the call of the function, and no question */
     bool was_sent;     /* whether the function has been called on some node */
     bool may_have_run; /* whether it may have run there, even if the call failed */
+    bool has_waited;   /* whether it is acknowledged, and has waited for a place since its nodes were chosen */
 };
 
 /* request_stream.c */

@@ -181,9 +181,10 @@ bool share_reserve(struct request *r, bool may_wait_first)
 
 static void start(struct request *r)
 {
+    bool is_first = !r->share.has_started;
     r->share.has_started = true;
-    pool_of(r)->counts.running++;
-    if (r->telemetry.is_on)
+    pool_of(r)->counts.running += is_first;
+    if (is_first && r->telemetry.is_on)
         tell_task_start(r);
     r->go_on(r, NULL);
 }
@@ -258,6 +259,17 @@ void share_start(struct request *r, go_on_fn *go_on)
     queue_add(&pool_of(r)->queue, r);
     r->timer.fn = on_waited_too_long;
     (void)timer_arm_in(gw->o.timers, &r->timer, (uint64_t)gw->o.set.queue_timeout_ms * 1000);
+}
+
+void share_step_back(struct request *r)
+{
+    struct pool *p = pool_of(r);
+    if (r->share.place != PLACE_HELD || !asker_fits(r->asker, &p->room, 1) || !queue_reserve(&p->queue, r))
+        return;
+    asker_take(r->asker, &p->room, 1);
+    asker_give(r->asker, &p->places, 1);
+    r->share.place = PLACE_AWAITED;
+    share_queue_run(r->gw);
 }
 
 static void leave_place(struct request *r)

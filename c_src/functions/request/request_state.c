@@ -24,7 +24,7 @@ const bool request_transitions[REQUEST_STATES][REQUEST_STATES] = {
     [REQUEST_IN_LINE] = {TO(CHECKING), ENDS},
     [REQUEST_HELD_BACK] = {TO(CHECKING), ENDS},
     [REQUEST_QUEUED] = {TO(CALLING), ENDS},
-    [REQUEST_CALLING] = {TO(CHECKING), TO(STREAMING), TO(ABANDONED), ENDS},
+    [REQUEST_CALLING] = {TO(CHECKING), TO(QUEUED), TO(STREAMING), TO(ABANDONED), ENDS},
     [REQUEST_STREAMING] = {ENDS},
     /* An after hook or an encoder may replace the answer, and a stream may fail before its first call has returned. */
     [REQUEST_ANSWERING] = {TO(ABANDONED), ENDS},

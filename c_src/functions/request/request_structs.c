@@ -347,8 +347,17 @@ bool structs_have_failed(const struct request *r)
     return r->self != HANDLE_NONE && r->gw->structs_failed == r->self;
 }
 
+/* A result may have waited for its client until its node has gone. The request's other nodes can encode it too. */
+static void pass_lost_nodes(struct request *r)
+{
+    while (r->candidate_next < r->candidate_count && !call_node_state(&r->gw->o.call, call_node_now(r)).is_connected)
+        r->candidate_next++;
+}
+
 bool structs_ask(struct request *r, go_on_fn *go_on, struct err *e)
 {
+    if (request_is(r, REQUEST_ANSWERING) && !r->tries.is_running)
+        pass_lost_nodes(r);
     bool failed = structs_have_failed(r);
     bool can_ask = !failed && call_node_now(r).len && buf_ok(&r->gw->structs.found);
     bool wants_overrides = r->structs.overrides_wanted;

@@ -115,11 +115,11 @@ describe("a gateway that stops", () => {
   });
 
   it("also runs them when its workers are upgraded (E-216)", async () => {
-    const gateway = await start(settings(`${FEW_PLACES}\nworkers: 2`));
-    await sendAndLeave(gateway, 8, "none", 20);
+    const gateway = await start(settings(`${FEW_PLACES}\nworkers: 2\ndrain: {timeout_ms: 500}`));
+    await sendAndLeave(gateway, 24, "none", 10);
     const upgraded = ctl(gateway, "upgrade");
-    await gateway.waitLine(/closing clients/);
-    await allRunOnce(160);
+    await gateway.waitLine(/staying beyond drain.timeout_ms/);
+    await allRunOnce(240);
     assert.equal((await upgraded).code, 0);
     await gateway.stop();
   });

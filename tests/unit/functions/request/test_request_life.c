@@ -208,6 +208,62 @@ static void the_end_counts_what_has_not_run_and_starts_nothing(void **state)
     assert_int_equal(metric(METRIC_REQUESTS_ACKNOWLEDGED_LOST), 5);
 }
 
+static void a_call_that_has_waited_goes_to_the_nodes_of_its_start(void **state)
+{
+    (void)state;
+    begin(adjust);
+    ask(4, ASK("retried", "r"));
+    leave();
+    fake_function(&world, "retried", ", response_type: :none, retry: 2, nodes: [:new@localhost]");
+    world.up[0] = "new@localhost";
+    fake_answer(&world, 0, CALL_RETURN, "1");
+    fake_answer(&world, 1, CALL_NODEDOWN, NULL);
+    pass_ms(1000);
+    answer_all();
+    assert_int_equal(world.calls, 5);
+    for (uint32_t i = 2; i < world.calls; i++)
+        assert_string_equal(world.call[i].node, "new@localhost");
+}
+
+static void a_call_that_finds_no_node_is_counted_as_lost(void **state)
+{
+    (void)state;
+    begin(adjust);
+    ask(3, ASK("none", "n"));
+    world.up[0] = NULL;
+    answer_all();
+    assert_int_equal(world.calls, 2);
+    assert_int_equal(metric(METRIC_REQUESTS_ACKNOWLEDGED_LOST), 1);
+}
+
+static void calls_that_wait_for_their_node_hold_no_place(void **state)
+{
+    (void)state;
+    begin(adjust);
+    fake_function(&world, "other", ", response_type: :none, nodes: [:other@localhost]");
+    world.up[1] = "other@localhost";
+    world.busy = "svc@localhost";
+    ask(4, ASK("none", "n"));
+    pass_ms(1000);
+    ask(1, ASK("other", "o"));
+    assert_int_equal(world.calls, 1);
+    world.busy = NULL;
+    pass_ms(300);
+    assert_int_equal(world.calls, 2);
+    answer_all();
+    assert_int_equal(world.calls, 5);
+}
+
+static void a_call_without_a_result_does_not_wait_for_a_full_client(void **state)
+{
+    (void)state;
+    begin(adjust);
+    is_full = true;
+    ask(1, ASK("sync", "s"));
+    ask(1, ASK("none", "n"));
+    assert_int_equal(world.calls, 1);
+}
+
 /* ---- E-217 ---- */
 
 static void a_sync_call_counts_until_it_ends_and_is_not_retried(void **state)
@@ -330,6 +386,10 @@ int main(void)
         TEST(it_waits_for_a_node_without_room_but_not_for_a_lost_one),
         TEST(a_withheld_acknowledgement_promises_nothing),
         TEST(the_end_counts_what_has_not_run_and_starts_nothing),
+        TEST(a_call_that_has_waited_goes_to_the_nodes_of_its_start),
+        TEST(a_call_that_finds_no_node_is_counted_as_lost),
+        TEST(calls_that_wait_for_their_node_hold_no_place),
+        TEST(a_call_without_a_result_does_not_wait_for_a_full_client),
         TEST(a_sync_call_counts_until_it_ends_and_is_not_retried),
         TEST(a_killed_call_counts_no_longer),
         TEST(a_stopped_stream_keeps_its_place_until_its_call_returns),
