@@ -73,7 +73,8 @@ static bool others_go_on(const struct server *s)
     return s->worker && !s->worker->board->stopping;
 }
 
-/* E-216: no platform sets a deadline for an upgrade, so a worker that is replaced goes on starting acknowledged calls. */
+/* E-216: no platform sets a deadline for an upgrade, so a worker that is replaced goes on starting acknowledged calls.
+ */
 static bool stays_for_acknowledged(struct server *s)
 {
     enum { STAY_MAX_S = 600 };

@@ -10,6 +10,8 @@
  */
 #include "sim.h"
 
+#include "functions/request/request_load.h"
+
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -240,7 +242,10 @@ static void world_init(struct sim *s, uint64_t seed)
     s->limits.dry_run[LIMIT_IN_FLIGHT] = sim_chance(s, 20);
     s->o.limits = sim_chance(s, 50) ? &s->limits : NULL;
     sim_told_init(s);
+    s->o.set.auto_limit = s->o.set.avoid_bad_nodes = sim_chance(s, 50) ? TOGGLE_ON : TOGGLE_OFF;
     s->gw = gateway_new(&s->o);
+    s->bound = sim_chance(s, 25) ? 1 + sim_random(s, 8) : 0;
+    assert_always(gateway_set_bounds(s->gw, &(struct bound_settings){"*/*", s->bound}, s->bound > 0));
     sim_trace(s, "in_flight=%u async=%u queue=%u retry_on_error=%d fallback_on_exit=%d", s->o.set.max_in_flight,
               s->o.set.async_limit, s->o.set.async_queue, is_on(s->o.set.retry_on_error), is_on(s->o.set.fallback_on_exit));
     for (uint32_t i = 0; i < SIM_FUNS; i++)

@@ -196,6 +196,7 @@ struct sim {
     struct timers timers;
     struct config_db *db;
     struct gateway *gw;
+    uint32_t bound; /* max_running of all functions; 0: none */
     struct gateway_options o;
     struct offloaded *job;  /* what another thread would work on */
     struct timer job_timer; /* when it is done */

@@ -85,6 +85,8 @@ static void check_running(struct sim *s)
     for (uint32_t i = 0; i < SIM_CLIENTS; i++)
         sim_rule(s, of_client[i] <= s->client[i].asker.held[COMMON_REQUESTS],
                  "client %u has more calls running than it is charged for (E-217)", i);
+    uint32_t all = of_type[RESPONSE_SYNC] + of_type[RESPONSE_ASYNC] + of_type[RESPONSE_NONE] + of_type[RESPONSE_STREAM];
+    sim_rule(s, s->bound == 0 || all <= s->bound, "%u calls run under a bound of %u (E-240)", all, s->bound);
     const struct pool *pools = s->gw->pools;
     sim_rule(s, of_type[RESPONSE_ASYNC] + of_type[RESPONSE_NONE] <= pools[POOL_ASYNC].places.used,
              "more async calls run than have a place (E-217)");

@@ -573,10 +573,11 @@ static void check_shares(struct sim *s)
     }
     sim_rule(s, gw->after_alone.used <= gw->after_alone.total, "%zu after hooks run by themselves",
              gw->after_alone.used);
+    bool has_limits = s->bound > 0 || is_on(s->o.set.auto_limit);
     for (uint32_t c = 0; c < SIM_CLIENTS; c++) {
         const struct asker *a = &s->client[c].asker;
         bool waits = a->held[COMMON_QUEUE] + a->held[COMMON_STREAM_QUEUE] > 0;
-        sim_rule(s, (a->waiting != NULL) == waits, "client %u waits for nothing, or nowhere", c);
+        sim_rule(s, (a->waiting != NULL) == waits || (a->waiting && has_limits), "client %u waits for nothing, or nowhere", c);
         for (const struct pool *p = gw->pools; p < gw->pools + POOL_KINDS; p++) {
             bool has_turn = queue_has_asker(&p->queue, a);
             sim_rule(s, !has_turn || a->held[p->room.kind] > 0, "client %u has a turn for nothing", c);

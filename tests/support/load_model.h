@@ -303,8 +303,8 @@ static inline void model_ask(uint32_t function, uint32_t user)
     if (patience_us > 0)
         model_arm(&v->timer, model_on_leave, patience_us);
     snprintf(payload, sizeof(payload),
-             "{\"service\":\"svc\",\"request_type\":\"f%u\",\"request_id\":\"r\",\"args\":{\"user\":\"%03u\"}}", function,
-             user);
+             "{\"service\":\"svc\",\"request_type\":\"f%u\",\"request_id\":\"r\",\"args\":{\"user\":\"%03u\"}}",
+             function, user);
     gateway_request(model.world.gw, v->self, &v->waiting, &v->session, &model.world.rules, SLICE_LIT("1"),
                     slice_str(payload), NULL);
 }
@@ -337,7 +337,8 @@ static inline struct tally model_tally(uint32_t functions, unsigned from, unsign
     struct tally sum = {0};
     for (uint32_t f = 0; f < functions; f++) {
         for (const struct tally *t = &model.seconds[f][from]; t < &model.seconds[f][until]; t++)
-            sum = (struct tally){sum.useful + t->useful, sum.refused + t->refused, sum.failed + t->failed, sum.slow + t->slow};
+            sum = (struct tally){sum.useful + t->useful, sum.refused + t->refused, sum.failed + t->failed,
+                                 sum.slow + t->slow};
     }
     return sum;
 }

@@ -271,7 +271,7 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
         fun_config_unref(r->fc); /* left from before the request began again */
     if (found == CONFIG_FOUND)
         r->fc = fun_config_ref(fc);
-    if (gw->traces_on && r->fc)
+    if (gw->traces_on && r->fc && r->progress.restarts == 0 && !r->progress.renews_nodes)
         r->traced |= trace_match(r, a);
     if (found == CONFIG_NOT_FOUND && is_to_come(gw, service, type, version))
         return step_failed(f, refused);
@@ -284,6 +284,15 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
     r->is_latest = !version.ptr || slice_is(version, "0.0.0");
     if (fc->after_execute.present || (may_begin_again(r) && a->payload.len <= REQUEST_KEEP_BYTES / 2))
         request_keep_payload(r, a->payload);
+    return STEP_NEXT;
+}
+
+static enum step stage_new_nodes(struct request *r, struct asked *a, struct failure *f)
+{
+    (void)a;
+    (void)f;
+    if (r->progress.renews_nodes)
+        request_keep_checks(r);
     return STEP_NEXT;
 }
 
@@ -463,6 +472,7 @@ static enum step (*const stages[STAGES])(struct request *r, struct asked *a, str
     [STAGE_CLIENT] = stage_client,
     [STAGE_CONFIG] = stage_config,
     [STAGE_NODES] = stage_nodes,
+    [STAGE_NEW_NODES] = stage_new_nodes,
     [STAGE_BEFORE_HOOK] = stage_before_hook,
     [STAGE_HOOKS_NODES] = stage_hooks_nodes,
     [STAGE_PERMISSION] = stage_permission,

@@ -1,6 +1,6 @@
 /*
- * request_admit.c: see request_admit.h. A call needs a place of its function and one of each bound that it fits. It takes
- * all of them or none, so a request that waits for a narrow bound holds nothing of a wide one.
+ * request_admit.c: see request_admit.h. A call needs a place of its function and one of each bound that it fits. It
+ * takes all of them or none, so a request that waits for a narrow bound holds nothing of a wide one.
  */
 #include "request_admit.h"
 

@@ -10,7 +10,8 @@ void admit_init(struct gateway *gw);
 bool admit_is_bounded(const struct request *r);
 /* Calls go_on when the request has its places, which may be at once, or with a failure if it is refused. */
 void admit_start(struct request *r, go_on_fn *go_on);
-/* Returns whether a first try of the request's function would have to wait, even if the request gave its places back. */
+/* Returns whether a first try of the request's function would have to wait, even if the request gave its places back.
+ */
 bool admit_is_crowded(const struct request *r);
 /* Takes the places for a retry. Returns false unless they are free and no first try waits for them. */
 bool admit_retry(struct request *r) MUST_CHECK;

@@ -362,7 +362,8 @@ void finish_failure(struct request *r, const struct failure *f)
         buf_fini(&text);
     } else if (f->ending == ENDING_REFUSED) {
         struct failure refused = *f;
-        refused.kind = FAILURE_UNAVAILABLE;
+        bool has_begun_again = r->tries.may_have_run && !request_is(r, REQUEST_CALLING);
+        refused.kind = has_begun_again ? FAILURE_INTERNAL : FAILURE_UNAVAILABLE; /* What may have run has no can_retry. */
         metric_inc(r->gw->o.metrics, METRIC_REQUESTS_REFUSED);
         finish_with_text(r, &refused, SLICE_NONE);
     } else if (f->ending == ENDING_OPAQUE) {

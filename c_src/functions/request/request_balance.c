@@ -1,7 +1,7 @@
 /*
- * request_balance.c: see request_balance.h. Of two nodes that were drawn, the one with fewer running calls gets the call.
- * That would feed a node that fails at once, so outliers.h decides which nodes to avoid. While no call fails, a choice
- * costs the same however many nodes there are.
+ * request_balance.c: see request_balance.h. Of two nodes that were drawn, the one with fewer running calls gets the
+ * call. That would feed a node that fails at once, so outliers.h decides which nodes to avoid. While no call fails, a
+ * choice costs the same however many nodes there are.
  */
 #include "request_balance.h"
 
@@ -11,10 +11,10 @@
 #include "request_nodes.h"
 
 enum {
-    STALL_US = 20000,      /* time without an answer after which a quick function's calls pile up on a node */
-    MARK_US = 100000,      /* interval in which the nodes' states are looked at, while calls fail */
-    WATCH_US = 30000000,   /* longer than outliers.c remembers a failure */
-    FORGET_US = 60000000   /* time without a call after which a node's record may go */
+    STALL_US = 20000,    /* time without an answer after which a quick function's calls pile up on a node */
+    MARK_US = 100000,    /* interval in which the nodes' states are looked at, while calls fail */
+    WATCH_US = 30000000, /* longer than outliers.c remembers a failure */
+    FORGET_US = 60000000 /* time without a call after which a node's record may go */
 };
 
 struct node_load {
@@ -218,7 +218,8 @@ void balance_order(struct request *r, const struct balance_choice *choice)
 void balance_note_sent(struct request *r)
 {
     uint64_t now_us = r->gw->o.timers->now_us;
-    struct node_load *n = r->balancing.applies ? node_of(&r->admission.function->balance, call_node_now(r), now_us) : NULL;
+    struct node_load *n =
+        r->balancing.applies ? node_of(&r->admission.function->balance, call_node_now(r), now_us) : NULL;
     r->balancing.is_counted = n != NULL;
     if (n && n->running++ == 0)
         n->progress_us = now_us;
@@ -237,7 +238,8 @@ void balance_note_stopped(struct request *r)
 static void log_change(const struct function_load *f, struct node_load *n)
 {
     if (n->outlier.avoided && !n->was_avoided)
-        log_limited(LOG_WARNING, "request", "a function fails on one node far more often than on others, which is avoided",
+        log_limited(LOG_WARNING, "request",
+                    "a function fails on one node far more often than on others, which is avoided",
                     "function=%s node=%s failed_percent=%u", log_text(f->name), log_text(n->name), n->outlier.percent);
     else if (!n->outlier.avoided && n->was_avoided)
         log_limited(LOG_INFO, "request", "a function's calls no longer avoid a node", "function=%s node=%s",

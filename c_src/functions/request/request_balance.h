@@ -47,8 +47,8 @@ enum node_verdict {
     NODE_UNJUDGED
 };
 
-/* The following three do nothing for a request that balance_order() has not seen. They are for the node of its last call:
- * the call was sent, it runs no longer, and what its end was. */
+/* The following three do nothing for a request that balance_order() has not seen. They are for the node of its last
+ * call: the call was sent, it runs no longer, and what its end was. */
 void balance_note_sent(struct request *r);
 void balance_note_stopped(struct request *r);
 void balance_judge(const struct request *r, enum node_verdict verdict);

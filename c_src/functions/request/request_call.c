@@ -437,11 +437,11 @@ static bool wait_for_room(struct request *r)
     return true;
 }
 
-static void restart(struct request *r)
+static void go_back(struct request *r, void (*to)(struct request *r))
 {
     r->tries.this_round = (struct round_state){0};
     r->tries.has_waited = false;
-    request_restart(r);
+    to(r);
     r->go_on(r, NULL);
 }
 
@@ -451,8 +451,23 @@ static bool begin_again(struct request *r, uint32_t tried)
 {
     if (!choice_is_in_doubt(r) || !choice_is_outdated(r, tried) || !request_may_restart(r))
         return false;
-    restart(r);
+    go_back(r, request_restart);
     return true;
+}
+
+/* Returns whether the function has another FunConfig by now, with a node in service. */
+static bool has_successor(const struct request *r)
+{
+    struct gateway *gw = r->gw;
+    struct fun_config *fc = NULL;
+    uint32_t count = 0;
+    if (config_db_find(gw->o.db, r->fc->service, r->fc->request_type, r->fc->version, &fc) != CONFIG_FOUND || fc == r->fc)
+        return false;
+    const struct slice *nodes = gateway_known_nodes(gw, fc, &count);
+    for (uint32_t i = 0; i < count; i++)
+        if (gw->o.call.node_up(gw->o.call.ctx, nodes[i]))
+            return true;
+    return false;
 }
 
 /* E-216: an acknowledged call may wait for so long that a deploy replaces all nodes that were chosen for it. */
@@ -460,9 +475,12 @@ static void call_after_wait(struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
     nodes_prefer_ready(r);
-    if (r->tries.has_waited && request_may_restart(r) &&
-        (r->candidate_count == 0 || !call->node_up(call->ctx, call_node_name(r, 0))))
-        restart(r);
+    bool may_choose_again = r->tries.has_waited && request_may_restart(r);
+    bool needs_nodes = may_choose_again && (r->candidate_count == 0 || !call->node_up(call->ctx, call_node_name(r, 0)));
+    if (needs_nodes && has_successor(r))
+        go_back(r, request_restart);
+    else if (needs_nodes && r->fc->nodes_kind == NODES_MFA)
+        go_back(r, request_renew_nodes);
     else
         call_again(r, NULL);
 }

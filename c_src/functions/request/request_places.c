@@ -1,5 +1,6 @@
 /*
- * request_places.c: see request_places.h. The queue is served from a timer, and never within the end of another request.
+ * request_places.c: see request_places.h. The queue is served from a timer, and never within the end of another
+ * request.
  *
  * Workers count together in their shared memory, and nothing tells one that another has given a place back. So a worker
  * with a queue looks every two milliseconds. In between it takes only its share of the places, or one that is always

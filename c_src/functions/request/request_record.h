@@ -121,6 +121,7 @@ enum __attribute__((packed)) stage {
     STAGE_CLIENT,
     STAGE_CONFIG,
     STAGE_NODES,
+    STAGE_NEW_NODES,
     STAGE_BEFORE_HOOK,
     STAGE_HOOKS_NODES,
     STAGE_PERMISSION,
@@ -177,6 +178,7 @@ struct request_progress {
     enum stage stage;     /* the next to run */
     uint8_t restarts;     /* times that it has begun again with another FunConfig */
     uint8_t hook_repeats; /* times that its before hook has run again for that reason */
+    bool renews_nodes;    /* whether it has passed all stages, and only chooses its nodes again */
     bool is_acknowledged; /* whether an async, stream or none request has had its reply */
 };
 
@@ -416,8 +418,8 @@ struct gateway {
     struct bound **bounds;         /* of the operator's, in the order in which they first came */
     uint32_t bounds_count;
     bool (*on_turn)(struct request *r); /* the way from request_places.c back to request_admit.c */
-    struct map slow_clients;       /* by channel, see request_pace.c */
-    struct list slow_turns;        /* the same, the next to look at first */
+    struct map slow_clients;            /* by channel, see request_pace.c */
+    struct list slow_turns;             /* the same, the next to look at first */
     struct timer pace_timer;
     struct map newest_lines; /* by socket and topic, while they have requests that owe their reply */
     struct list for_link;    /* requests, see request_link.c */

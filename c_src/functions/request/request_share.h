@@ -19,7 +19,8 @@ void share_weigh(struct request *r);
 /* E-210: sees to it that it will have a place beside the channel, now or later. False: there is no room for more. One
  * that may have to wait for something else first gets no place now. */
 bool share_reserve(struct request *r, bool may_wait_first) MUST_CHECK;
-/* Gives its place to another and keeps room in the queue, for a later share_start(). Without room it keeps the place. */
+/* Gives its place to another and keeps room in the queue, for a later share_start(). Without room it keeps the place.
+ */
 void share_step_back(struct request *r);
 /* Calls go_on when it has its place, which may be at once, or with a failure when it has waited too long. One of
  * which request_must_run() is true waits without an end. */

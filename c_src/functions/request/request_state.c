@@ -54,14 +54,39 @@ bool request_repeat_hook(struct request *r)
     return true;
 }
 
-void request_restart(struct request *r)
+static void go_back(struct request *r, enum stage stage)
 {
     request_enter(r, REQUEST_CHECKING);
-    r->progress.stage = STAGE_CONFIG;
+    r->progress.stage = stage;
     r->progress.left_digest = r->fc->digest;
-    r->progress.restarts++;
     choice_forget(r);
+    r->go_on = r->gw->resume;
+}
+
+static void forget_checks(struct request *r)
+{
+    r->progress.restarts++;
     hook_forget(r);
     buf_reset(&r->args);
-    r->go_on = r->gw->resume;
+}
+
+void request_restart(struct request *r)
+{
+    go_back(r, STAGE_CONFIG);
+    forget_checks(r);
+}
+
+void request_renew_nodes(struct request *r)
+{
+    go_back(r, STAGE_NODES);
+    r->progress.renews_nodes = true;
+}
+
+void request_keep_checks(struct request *r)
+{
+    r->progress.renews_nodes = false;
+    if (r->fc->digest == r->progress.left_digest)
+        r->progress.stage = STAGE_CALL;
+    else
+        forget_checks(r);
 }

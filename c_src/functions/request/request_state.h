@@ -43,5 +43,10 @@ bool request_repeat_hook(struct request *r) MUST_CHECK;
 /* Takes a request that is being called back to its first stage, since its nodes have another FunConfig now (S-206).
  * It keeps its acknowledgement, its place and its retries. The caller then calls request.go_on. */
 void request_restart(struct request *r);
+/* Takes it back to the choice of its nodes alone (E-216). Its payload must be kept. The caller then calls
+ * request.go_on. */
+void request_renew_nodes(struct request *r);
+/* After that choice, makes its call the next stage, unless the new nodes have another FunConfig. */
+void request_keep_checks(struct request *r);
 
 #endif

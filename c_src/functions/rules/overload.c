@@ -131,7 +131,8 @@ static void begin_half(struct overload *o, struct overload_period earlier, uint6
     o->half = (struct overload_period){.start_us = now_us, .had_limit = o->phase != OVERLOAD_SOUND};
 }
 
-/* Periods overlap by half, since a rush leaves a node several seconds of work for each second that it goes unnoticed. */
+/* Periods overlap by half, since a rush leaves a node several seconds of work for each second that it goes unnoticed.
+ */
 static void end_half(struct overload *o, uint64_t now_us)
 {
     if (o->earlier_half.start_us != 0) {

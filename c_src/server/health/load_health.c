@@ -10,10 +10,11 @@
 
 static void report_bound(struct health *h, const struct running_view *v)
 {
-    health_warning(h, v->name,
-                   "Calls of `%.*s` are refused, because %u of them run, which is their max_running. Add capacity to the "
-                   "service, and raise the bound with it.",
-                   SLICE_ARGS(v->name), v->limit);
+    health_warning(
+        h, v->name,
+        "Calls of `%.*s` are refused, because %u of them run, which is their max_running. Add capacity to the "
+        "service, and raise the bound with it.",
+        SLICE_ARGS(v->name), v->limit);
 }
 
 /* Each worker has seen only its part of the calls. */

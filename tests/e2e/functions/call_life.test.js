@@ -85,7 +85,8 @@ describe("acknowledged calls wait behind a stalled service, and all run (E-216)"
 it("async calls of a long-polling client run, although its tab has closed without a sign (E-216)", async () => {
   const gateway = await start(settings(FEW_PLACES));
   const tab = await (await new Poller(gateway).open()).join();
-  const call = (id) => ["1", id, "api:lobby", "api", { service: "jobs", request_type: "async", request_id: id, args: { id } }];
+  const payload = (id) => ({ service: "jobs", request_type: "async", request_id: id, args: { id } });
+  const call = (id) => ["1", id, "api:lobby", "api", payload(id)];
   assert.equal(await tab.send(ids("tab", 20).map(call)), 200);
   tab.close();
   assert.equal((await byHttp(gateway, "u1", "async", "told")).status, 503);

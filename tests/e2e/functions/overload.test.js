@@ -30,8 +30,8 @@ after(() => run?.stop());
 
 const start = (text, options) => run.gateway(text, { name: `gateway${++gateways}`, ...options });
 const rows = async (gateway, command) => (await ctl(gateway, command, "--json")).json;
-const finding = (gateway, pattern) =>
-  eventually(async () => pattern.test((await ctl(gateway, "health")).out.replace(/\s+/g, " ")), `health says ${pattern}`);
+const health = async (gateway) => (await ctl(gateway, "health")).out.replace(/\s+/g, " ");
+const finding = (gateway, text) => eventually(async () => text.test(await health(gateway)), `health says ${text}`);
 
 async function answer(conn) {
   for (;;) {
@@ -48,7 +48,9 @@ async function call(conn, type, id) {
   return body;
 }
 
-const users = (gateway, count) => times(count, (i) => connect(gateway, `user${i}`));
+// Users whose names nobody has verified are one client for each address.
+const users = (gateway, count) =>
+  times(count, (i) => connect(gateway, `user${i}`, "api:lobby", { localAddress: `127.0.0.${i + 2}` }));
 const leave = (conns) => Promise.all(conns.map((conn) => conn.close()));
 
 describe("the operator's bound (E-240)", () => {

@@ -370,7 +370,8 @@ describe("Table Viewer (D-21)", () => {
       "{[PhoenixGenApi.ConfigDb, PhoenixGenApi.ConfigFailed, :phoenix_gen_api_sticky_nodes, :rate_limiter_global, " +
         ":rate_limiter_api, :beamgate_limits, :beamgate_services, :beamgate_missing, :beamgate_clients, " +
         ":beamgate_links, :beamgate_breakers, " +
-        ":phoenix_gen_api_relay_groups, :beamgate_pools, :beamgate_nodes, :beamgate_functions, " +
+        ":phoenix_gen_api_relay_groups, :beamgate_pools, :beamgate_running, :beamgate_avoided, " +
+        ":beamgate_nodes, :beamgate_functions, " +
         ":beamgate_findings, :beamgate_config], true, []}");
   });
 

@@ -19,8 +19,8 @@ ${more}
 `;
 
 const times = (count, fn) => Promise.all(Array.from({ length: count }, (_, i) => fn(i)));
-const connect = async (gateway, user, topic = "api:lobby") =>
-  Object.assign(await (await Conn.open(gateway, `user_id=${user}&vsn=2.0.0`)).join(topic), { topic });
+const connect = async (gateway, user, topic = "api:lobby", options = {}) =>
+  Object.assign(await (await Conn.open(gateway, `user_id=${user}&vsn=2.0.0`, options)).join(topic), { topic });
 
 function send(conn, type, id, args = {}) {
   const payload = { service: "jobs", request_type: type, request_id: id, args: { id, ...args } };

@@ -225,6 +225,27 @@ static void a_call_that_has_waited_goes_to_the_nodes_of_its_start(void **state)
         assert_string_equal(world.call[i].node, "new@localhost");
 }
 
+static void its_nodes_function_is_asked_again_and_its_permission_is_not(void **state)
+{
+    (void)state;
+    begin(adjust);
+    fake_function(&world, "moving",
+                  ", response_type: :none, nodes: {M, :nodes, []}, permission_callback: {M, :may, []}");
+    world.serving[0] = "svc@localhost";
+    world.up[1] = "old@localhost";
+    ask(3, ASK("moving", "m"));
+    fake_answer(&world, 0, CALL_RETURN, "[:old@localhost]");
+    for (uint32_t call = 1; call <= 3; call++)
+        fake_answer(&world, call, CALL_RETURN, "true");
+    assert_int_equal(world.calls, 6);
+    world.up[1] = "new@localhost";
+    pass_ms(200);
+    fake_answer(&world, 4, CALL_RETURN, "1");
+    fake_answer(&world, 6, CALL_RETURN, "[:new@localhost]");
+    assert_string_equal(world.call[7].node, "new@localhost");
+    assert_string_equal(world.call[7].function, "Elixir.M:f");
+}
+
 static void a_call_that_finds_no_node_is_counted_as_lost(void **state)
 {
     (void)state;
@@ -387,6 +408,7 @@ int main(void)
         TEST(a_withheld_acknowledgement_promises_nothing),
         TEST(the_end_counts_what_has_not_run_and_starts_nothing),
         TEST(a_call_that_has_waited_goes_to_the_nodes_of_its_start),
+        TEST(its_nodes_function_is_asked_again_and_its_permission_is_not),
         TEST(a_call_that_finds_no_node_is_counted_as_lost),
         TEST(calls_that_wait_for_their_node_hold_no_place),
         TEST(a_call_without_a_result_does_not_wait_for_a_full_client),

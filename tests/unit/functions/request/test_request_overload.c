@@ -1,5 +1,6 @@
 /*
- * test_request_overload.c: the automatic limit (E-242 to E-246), in one table of troubles and of healthy uses. Each row
+ * test_request_overload.c: the automatic limit (E-242, E-243, E-244, E-245, E-246), in one table of troubles and of
+ * healthy uses. Each row
  * runs at a small service's size and at a hundred times that. With VERBOSE=1 the figures are printed.
  */
 #include "unit.h"
@@ -147,10 +148,11 @@ struct use {
     uint64_t (*patience_us)(void);
     bool asks_again;
     void (*each_second)(unsigned second);
-    bool is_cold;  /* whether the rush is the first that the gateway sees */
-    bool is_even;  /* whether the load is the same before the rush */
-    double slower; /* factor by which the capacity has shrunk; 0: it has not */
-    uint32_t nodes; /* 0: one */
+    bool is_cold;     /* whether the rush is the first that the gateway sees */
+    bool is_even;     /* whether the load is the same before the rush */
+    bool may_be_slow; /* whether answers may take more than 1.5 s, since two calls of each function already do */
+    double slower;    /* factor by which the capacity has shrunk; 0: it has not */
+    uint32_t nodes;   /* 0: one */
 };
 
 #define RETRY ", timeout: 5000, retry: {:all_nodes, 2}"
@@ -161,20 +163,21 @@ static const struct use uses[] = {
     {"five times", 5, .work = pooled, .is_trouble = true},
     {"twice, with retries", 2, .work = pooled, .is_trouble = true, .fields = RETRY},
     {"five times, with retries", 5, .work = pooled, .is_trouble = true, .fields = RETRY},
-    {"twice, in three functions", 2, .work = pooled, .is_trouble = true, .functions = 3},
-    {"twice, and callers give up and ask again", 2, .work = pooled, .is_trouble = true, .patience_us = one_to_four_seconds, .asks_again = true},
+    {"twice, in three functions", 2, .work = pooled, .is_trouble = true, .functions = 3, .may_be_slow = true},
+    {"twice, and callers give up and ask again", 2, .work = pooled, .is_trouble = true,
+     .patience_us = one_to_four_seconds, .asks_again = true},
     {"twice, and GenServer.call exits first", 2, .work = exits_early, .is_trouble = true},
     {"twice, and one in a hundred is cached", 2, .work = seldom_cached, .is_trouble = true},
     {"a little more than twice, for a new gateway", 2.2, .work = pooled, .is_trouble = true, .is_cold = true},
-    {"the service becomes slower", 0.5, .work = becomes_slower, .is_trouble = true, .slower = 4},
+    {"the service becomes slower", 0.5, .work = becomes_slower, .is_trouble = true, .slower = 4, .may_be_slow = true},
 
     {"a burst", 0.1, .work = pooled, .each_second = burst},
     {"a third of the calls hang", 2, .work = third_hangs},
     {"times spread widely around 3 s", 0.4, .work = widely_spread, .is_even = true},
     {"a rare slow function", 0.01, .work = takes_20_s, .fields = LONG, .is_even = true},
     {"long polls that some leave", 1, .work = long_poll, .fields = LONG, .patience_us = some_leave, .is_even = true},
-    {"a proxy restarts during calls of 15 s", 1, .work = takes_15_s, .fields = LONG, .patience_us = until_the_proxy_restarts,
-     .is_even = true},
+    {"a proxy restarts during calls of 15 s", 1, .work = takes_15_s, .fields = LONG,
+     .patience_us = until_the_proxy_restarts, .is_even = true},
     {"a pool that sheds load by itself", 3, .work = sheds},
     {"slow for one user", 0.2, .work = hangs_for_one_user, .each_second = one_user_insists},
     {"type-ahead that cancels", 2, .work = search, .patience_us = until_the_next_key},
@@ -227,8 +230,8 @@ static const char *judge(const struct use *u)
     for (const struct tally *t = model.seconds[MODEL_FUNCTIONS - 1]; t < model.seconds[MODEL_FUNCTIONS]; t++)
         sound_errors += t->refused;
     if (getenv("VERBOSE"))
-        print_message("%-45s x%-3u useful %.2f, slow %llu of %llu; refused %llu; afterwards %llu slow, %llu lost\n", u->name,
-                      size, ratio, (unsigned long long)last.slow, (unsigned long long)last.useful,
+        print_message("%-45s x%-3u useful %.2f, slow %llu of %llu; refused %llu; afterwards %llu slow, %llu lost\n",
+                      u->name, size, ratio, (unsigned long long)last.slow, (unsigned long long)last.useful,
                       (unsigned long long)refused_by_limits(), (unsigned long long)after.slow,
                       (unsigned long long)(after.failed + after.refused));
     if (!u->is_trouble)
@@ -237,9 +240,10 @@ static const char *judge(const struct use *u)
         return "a sound function was refused";
     if (ratio < 0.9)
         return "too few answers were useful";
-    if (u->slower == 0 && 2 * last.slow > last.useful)
+    if (!u->may_be_slow && 2 * last.slow > last.useful)
         return "most answers were slow";
-    return u->slower == 0 && after.slow + after.failed + after.refused > 0 ? "calls were not quick after the rush" : NULL;
+    return u->slower == 0 && after.slow + after.failed + after.refused > 0 ? "calls were not quick after the rush"
+                                                                           : NULL;
 }
 
 static void play_all(unsigned at_size)
@@ -311,6 +315,25 @@ static void the_limit_proposes_a_bound_and_ends_by_itself(void **state)
     model_fini();
 }
 
+static struct work has_an_outage(const struct model_call *c)
+{
+    (void)c;
+    return (struct work){.us = is_between(30, 60) ? 60 * SECOND : 2 * SECOND};
+}
+
+static void after_an_outage_a_function_is_served_again_within_15_s(void **state)
+{
+    (void)state;
+    model_init(1, ", timeout: 5000", model_adjust);
+    model.work = has_an_outage;
+    model_offer(100, 120, 1);
+    if (getenv("VERBOSE"))
+        print_message("refused after the outage: %llu\n", (unsigned long long)model_tally(1, 60, 120).refused);
+    assert_true(model_tally(1, 60, 75).refused > 0);
+    assert_int_equal(model_tally(1, 75, 120).refused, 0);
+    model_fini();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -318,6 +341,7 @@ int main(void)
         cmocka_unit_test(a_large_service),
         cmocka_unit_test(without_its_switch_the_service_collapses),
         cmocka_unit_test(the_limit_proposes_a_bound_and_ends_by_itself),
+        cmocka_unit_test(after_an_outage_a_function_is_served_again_within_15_s),
     };
     return cmocka_run_group_tests_name("request_overload", tests, NULL, NULL);
 }
