@@ -163,6 +163,7 @@ static void expire_keys(struct key_fetch *f)
 static void fail(struct key_fetch *f, const char *why, uint64_t retry_after_s)
 {
     f->fetching = f->source.awaited = false;
+    f->source.is_down = true;
     slice_cstr(slice_str(why), f->problem, sizeof(f->problem));
     expire_keys(f);
     metric_inc(f->metrics, METRIC_KEY_FETCH_FAILURES);
@@ -213,6 +214,7 @@ static void on_answer(void *ctx, const struct http_client_answer *a)
     f->fetching = f->source.awaited = false;
     f->fetched_us = f->timers->now_us;
     f->failures = 0;
+    f->source.is_down = false;
     f->failing = (struct log_repeat){0};
     schedule(f, interval_us(f));
 }

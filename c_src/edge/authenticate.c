@@ -446,6 +446,12 @@ static bool is_token(const struct auth_method *method)
     return method->type < AUTH_PARAM;
 }
 
+/* An issuer that cannot be asked may have begun to use a new key. */
+static bool may_have_other_keys(const struct socket_config *config, const struct auth_method *m, bool is_unanswered)
+{
+    return !m->jwt_keys || (is_unanswered && config->outage_status != 403);
+}
+
 /* All methods have refused. Only now are issuers asked, so that the tokens of one issuer cause no fetches at another. */
 static int ask_issuers(struct inquiry *q)
 {
@@ -458,7 +464,7 @@ static int ask_issuers(struct inquiry *q)
         if (jwt_verify(NULL, &m->jwt_rules, buf_slice(&q->token), q->now_ms, &q->scratch, &content) != TOKEN_NO_KEY)
             continue;
         m->key_source->refresh(m->key_source);
-        if (!m->jwt_keys) {
+        if (may_have_other_keys(q->config, m, q->unknown_key && m->key_source->is_down)) {
             q->who->verdict = TOKEN_KEYS_UNKNOWN;
             q->refusal = token_verdict_text(TOKEN_KEYS_UNKNOWN);
         }
@@ -486,7 +492,7 @@ int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms,
         forget(who);
         enum token_verdict v = verify_jwt(m, who, buf_slice(&who->token), now_ms, &scratch, &content);
         has_key = has_key || v != TOKEN_NO_KEY;
-        unknown = unknown || !m->jwt_keys;
+        unknown = unknown || may_have_other_keys(config, m, m->key_source->is_down || m->key_source->awaited);
         note_verdict(who, v);
         if (v != TOKEN_NO_KEY)
             *why = v == TOKEN_OK ? take_identity(m, &content, who) : token_verdict_text(v);

@@ -443,7 +443,9 @@ static void push(struct channel *ch, struct slice event, struct slice payload, s
 
 static void send_message(struct channel *ch, bool wants_position, struct message *msg)
 {
-    if (client_is_locked_out(ch->socket))
+    const bool is_unreadable =
+        msg->kind == MESSAGE_BINARY && client_polls(ch->socket) && !ch->socket->config->polls_binary;
+    if (is_unreadable || client_is_locked_out(ch->socket))
         return;
     enum serializer v = ch->socket->config->toon ? SERIALIZER_TOON : client_serializer(ch->socket);
     struct shared_frames *frames = message_frames(msg, v, wants_position);

@@ -52,10 +52,10 @@ static void look_in(struct handover *h, uint64_t us)
 static bool announce(struct handover *h)
 {
     struct phoenix_socket *s = h->socket;
-    bool has_pings = s->transport->ops->tcp(s->transport) >= 0;
+    bool has_pings = !client_polls(s);
     bool told_by_app = client_guest(s) && s->px->guests->announce_restart(client_guest(s));
     h->announced = true;
-    if (!told_by_app && !(s->channels && has_pings))
+    if (!told_by_app && !(s->channels && (has_pings || s->token_expired)))
         return false;
     uint64_t wait_us = has_pings ? PONG_US : FETCH_US;
     h->awaits_pong = has_pings;
@@ -86,6 +86,19 @@ static void end_streams(struct phoenix_socket *s)
         gateway_streams_expire(&ch->waiting);
 }
 
+/* The token guards the application's topics too. */
+static void leave_application(struct phoenix_socket *s, bool is_announced)
+{
+    struct hosted_client *guest = client_guest(s);
+    if (!guest)
+        return;
+    if (!is_announced)
+        (void)s->px->guests->announce_restart(guest);
+    s->extra->guest = NULL;
+    s->px->guests->end(guest);
+    transport_pause(s->transport, false);
+}
+
 static void close_client(struct phoenix_socket *s)
 {
     if (s->token_expired)
@@ -108,6 +121,8 @@ static void on_look(struct timer *t)
     if (!handover_is_idle(s) || awaits_application(h, waited_us)) {
         if (waited_us >= h->patience_us)
             handover_refuse_requests(s);
+        if (client_is_locked_out(s))
+            leave_application(s, h->announced);
         look_in(h, pause_us < LOOK_MAX_US ? pause_us : LOOK_MAX_US);
     } else if (h->announced || !announce(h)) {
         close_client(s);

@@ -113,6 +113,12 @@ static inline struct slice client_user(const struct phoenix_socket *s)
     return slice_make(s->text + s->ip_len, s->person.user_len);
 }
 
+/* Tells whether it uses long polling, which has no connection of its own. */
+static inline bool client_polls(const struct phoenix_socket *s)
+{
+    return s->transport->ops->tcp(s->transport) < 0;
+}
+
 /* Tells whether its token has expired and it gets nothing but the answers to its running calls (P-086). */
 static inline bool client_is_locked_out(const struct phoenix_socket *s)
 {

@@ -20,6 +20,7 @@ enum {
     PROBE_MS = 1000,
     SLOW_US = 1000000,
     SILENT_US = 6000000,
+    SILENT_ALONE_US = 14000000, /* TCP's sixth retransmission comes after 12.6 s */
     DESCRIBE_US = 5000000,
     LOADING_US = 30000000,
     EXPECTED_US = 8000000, /* below the default of listen.handshake_timeout_ms, which ends a client's wait */
@@ -458,10 +459,20 @@ static void probe(struct app_node *n)
     n->probing = node_commit(n);
 }
 
-/* Any batch shows that the node lives, and the answer may be queued behind many. */
+static bool has_substitute(const struct app_node *n)
+{
+    for (uint32_t i = 0; i < n->app->nodes_count; i++)
+        if (n->app->nodes[i] != n && app_node_takes_clients(n->app->nodes[i]) && !n->app->nodes[i]->slow)
+            return true;
+    return false;
+}
+
+/* Any batch shows that the node lives, and the answer may be queued behind many. While no other node answers either,
+ * packets may be lost, and its clients have nowhere to go (A-016). */
 static void await_answer(struct app_node *n, uint64_t now_us)
 {
-    if (now_us - n->asked_us >= SILENT_US && now_us - n->heard_us >= SILENT_US)
+    const uint64_t silent_us = has_substitute(n) ? SILENT_US : SILENT_ALONE_US;
+    if (now_us - n->asked_us >= silent_us && now_us - n->heard_us >= silent_us)
         fall_silent(n);
     else if (now_us - n->asked_us >= SLOW_US)
         set_slow(n, true);

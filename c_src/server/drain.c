@@ -29,7 +29,7 @@ static void leave_when_idle(struct timer *t)
     bool busy = has_requests || (s->otlp && !otlp_finish(s->otlp));
     if (!has_requests) /* Nothing waits for their places any more. */
         gateway_cancel_abandoned(s->gateway);
-    uint32_t abandoned = remote_calls_abandoned(s->calls);
+    uint32_t abandoned = remote_calls_abandoned(s->calls, !s->streams_ended);
     busy = busy || (abandoned > 0 && s->timers.now_us + LEAVING_US < s->drain_timer.deadline_us);
     if (busy && timer_arm_in(&s->timers, t, LOOK_US) == BG_OK)
         return;
@@ -112,6 +112,7 @@ static void end_streams(struct timer *t)
 {
     enum { LOOK_US = 100000 };
     struct server *s = container_of(t, struct server, streams_timer);
+    s->streams_ended = true;
     gateway_streams_down(s->gateway, "the application stops");
     (void)timer_arm_in(&s->timers, t, LOOK_US);
 }
@@ -120,6 +121,8 @@ static void end_streams(struct timer *t)
  * and streams are treated as when a node stops behind a separate gateway (N-3000). */
 static void begin_application_stop(struct server *s)
 {
+    if (!run_is_gateway())
+        return;
     pages_announce_stop(s->pages);
     hosted_announce_stop(s->hosted);
     s->streams_timer.fn = end_streams;
@@ -145,7 +148,7 @@ static void close_clients(struct timer *t)
         executor_close(s->executor);
         listener_stop_for_all();
     }
-    if (!s->retiring && run_is_gateway())
+    if (!s->retiring)
         begin_application_stop(s);
     api_drain(s->api);
     pages_drain(s->pages, d->timeout_ms / 2);
@@ -202,6 +205,7 @@ void server_stop(struct server *s)
         s->retiring = false;
         executor_close(s->executor);
         edge_end_handover(s->edge);
+        begin_application_stop(s);
     } else if (!s->done && !s->worker) {
         log_warning("server", "stopping at once: asked a second time", "connections=%u", edge_connections(s->edge));
         server_finish(s, EXIT_FORCED);

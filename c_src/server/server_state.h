@@ -172,6 +172,7 @@ struct server {
     struct ctl_server *ctl; /* NULL: no command line */
     struct timer drain_timer; /* the end of what a stop waits for at present */
     struct timer streams_timer; /* the end of the streams in a drain under `beamgate run` */
+    bool streams_ended;         /* whether it has fired */
     struct timer leave_timer; /* looks whether the cluster can be left */
     bool closing;             /* the drain cannot be taken back any more */
     bool retiring;            /* Other workers go on, and take over the clients. */

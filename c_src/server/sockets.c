@@ -230,6 +230,7 @@ static struct socket_config edge_socket(const struct server_config *c, const str
         .origins_count = from->origins_count,
         .timeout_ms = from->timeout_ms,
         .poll_ms = is_on(from->long_poll) && !is_toon(from) ? from->long_poll_ms : 0,
+        .polls_binary = is_on(from->long_poll_binary),
         .toon = is_toon(from),
         .compress = is_on(from->compress),
         .keeps_claims = c->requests.claims_count > 0,

@@ -54,6 +54,7 @@ enum auth_type {
 struct key_source {
     void (*refresh)(struct key_source *source); /* Has the keys fetched as soon as that is allowed. */
     bool awaited;                               /* whether a fetch is due or under way, for which clients should wait */
+    bool is_down;                               /* whether the last fetch has failed */
     const char *url;                            /* jwks_url, or else the issuer */
 };
 
@@ -93,6 +94,7 @@ struct socket_config {
     uint32_t outage_status;   /* status of an upgrade about which no function or issuer could be asked (P-007) */
     uint32_t timeout_ms;      /* idle time after which a client is closed (P-043) */
     uint32_t poll_ms;         /* longest wait of a poll (L-041); 0: no long polling */
+    bool polls_binary;        /* whether those who poll get binary broadcasts (L-060) */
     bool toon;                /* text frames as the TOON of V2 frames */
     uint32_t max_channels;    /* for each client (P-012) */
     uint32_t max_frame_bytes; /* for a whole message (P-075) */

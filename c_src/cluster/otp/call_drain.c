@@ -117,11 +117,11 @@ void call_drain_abandon(const struct call *call)
     calls[first] = added;
 }
 
-uint32_t remote_calls_abandoned(const struct remote_calls *rc)
+uint32_t remote_calls_abandoned(const struct remote_calls *rc, bool with_streams)
 {
     uint32_t running = 0, pos = 0;
     for (const struct callee *callee; (callee = peer_next(&rc->callees, &pos));)
-        running += count_abandoned(callee, true);
+        running += count_abandoned(callee, with_streams);
     return running;
 }
 

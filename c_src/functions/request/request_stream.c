@@ -29,6 +29,7 @@ enum delivery {
 };
 
 static go_on_fn pass_held;
+static timer_fn on_stream_timeout;
 
 static piece_value_fn value_of;
 
@@ -288,10 +289,14 @@ void gateway_node_down(struct gateway *gw, struct slice node)
 
 void gateway_streams_down(struct gateway *gw, const char *why)
 {
-    const struct request *r;
-    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
-        if (request_is(r, REQUEST_STREAMING) && !r->stream.is_producer_gone)
+    const struct failure f = {.kind = FAILURE_PRODUCER_GONE, .what = "a stream has lost its producer", .words = why};
+    struct request *r;
+    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;) {
+        if (!request_is(r, REQUEST_STREAMING) && r->timer.fn == on_stream_timeout)
+            finish_failure(r, &f); /* Its function may never return. */
+        else if (request_is(r, REQUEST_STREAMING) && !r->stream.is_producer_gone)
             gateway_stream_down(gw, r->self, why);
+    }
 }
 
 bool gateway_has_streams_on(const struct gateway *gw, struct slice node)

@@ -104,7 +104,7 @@ struct slice remote_call_ran_by(const struct remote_calls *rc);
 /* Calls begun and not yet ended. */
 uint32_t remote_calls_in_flight(const struct remote_calls *rc);
 /* Cancelled calls whose functions run on, and have not timed out. They are only known with node_watcher.drain_ms. */
-uint32_t remote_calls_abandoned(const struct remote_calls *rc);
+uint32_t remote_calls_abandoned(const struct remote_calls *rc, bool with_streams);
 /* Of these, those on the node at the other end of a link. */
 uint32_t remote_calls_on(const struct remote_calls *rc, handle_t link);
 

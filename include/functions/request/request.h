@@ -266,7 +266,7 @@ bool gateway_has_lines(const struct gateway *gw);
 void gateway_stream_message(struct gateway *gw, uint64_t tag, struct slice msg);
 /* The stream has no producer any more: the client is told (E-150 want). why: a constant for the log. */
 void gateway_stream_down(struct gateway *gw, uint64_t tag, const char *why);
-/* The same for every stream whose function has returned. Looks at every request. */
+/* The same for every stream that has begun, also if its function has not returned. Looks at every request. */
 void gateway_streams_down(struct gateway *gw, const char *why);
 /* There is news of the nodes that requests wait for, as that an attempt to connect to one has failed: they go on. */
 void gateway_links_changed(struct gateway *gw);

@@ -2,11 +2,14 @@
 "use strict";
 const assert = require("node:assert/strict");
 const crypto = require("node:crypto");
+const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
-const { Run, atLast, config, eventually, httpGet, within } = require("../harness");
+const { LongPoll, Socket } = require("phoenix");
+const { WebSocket } = require("ws");
+const { ROOT, Run, atLast, config, eventually, httpGet, sleep, within } = require("../harness");
 const { Conn } = require("../client");
 const { settled, spySocket } = require("../support/phoenix_client");
-const { Poller } = require("../support/poller");
+const { PollConn, Poller } = require("../support/poller");
 
 const SECRET = "0123456789abcdef".repeat(4);
 const LIFE_S = 2;
@@ -21,6 +24,7 @@ end
 TestService.Supporter.extra([TestService.Supporter.fun("held", :call, [], mfa: {Held, :call, []}, timeout: 120_000)])`;
 const CHANNELS = '[{topic: "api:*", event: api, broadcasts: true}]';
 const JWT = `type: jwt, algorithm: HS256, secret: "${SECRET}", audience: web`;
+// /socket is also the application's.
 const SOCKETS = `sockets:
   - path: /socket
     channels: ${CHANNELS}
@@ -29,6 +33,11 @@ const SOCKETS = `sockets:
       - {type: phoenix_token, secret: "${SECRET}", salt: salt, close_on_expiry: true}
   - {path: /aged, auth: [{${JWT}, close_on_expiry: true, max_age_s: 60, leeway_s: 30}], channels: ${CHANNELS}}
   - {path: /lasting, auth: [{${JWT}}], channels: ${CHANNELS}}
+`;
+const STAND_IN = { main: `Code.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()` };
+const MORE = `pubsub: {names: [App.PubSub]}
+http_api: {path: /api, socket: /socket}
+applications: [{nodes: [svc@127.0.0.1], endpoint: App.Endpoint}]
 `;
 let run, svc, gateway;
 
@@ -75,10 +84,11 @@ async function framesUntil(conn, isLast) {
 
 before(async () => {
   run = await Run.start();
-  svc = await run.beam("svc");
-  await svc.run(`${HELD}\nTestPubSub.start()`);
+  svc = await run.beam("svc", STAND_IN);
+  await svc.run(HELD);
   const text = config().replace(/^sockets:\n(?: .*\n|\n)*/m, SOCKETS);
-  gateway = await run.gateway(`${text}\npubsub: {names: [MyApp.PubSub]}\nhttp_api: {path: /api, socket: /socket}\n`);
+  gateway = await run.gateway(`${text}\n${MORE}`);
+  await gateway.waitLine(/ready for clients/);
 });
 after(() => run?.stop());
 
@@ -124,10 +134,46 @@ describe("a token's end", { concurrency: true }, () => {
     assert.deepEqual(results, Array(calls).fill({ slept: 50 }));
   });
 
+  it("finds the manual's client with a token that is ready, so it never falls back to long polling", async (t) => {
+    const [, lines] = /## When a token expires[^]*?```js\n([^]*?)```/.exec(
+      fs.readFileSync(`${ROOT}/docs/authentication.md`, "utf8"),
+    );
+    const names = ["Socket", "fetchToken", "TOKEN_LIFE_MS", "setInterval"];
+    const page = new (async () => {}).constructor(...names, `${lines}\nreturn socket;`);
+    await inTime(async (_, lifeS) => {
+      const options = { transport: WebSocket, longPollFallbackMs: atLast(10000) };
+      const make = function (url, more) {
+        return new Socket(gateway.url, { ...more, ...options });
+      };
+      const fetchToken = () => sleep(80).then(() => jwt({ exp: now() + lifeS }));
+      const repeat = (fn, ms) => t.after(clearInterval.bind(null, setInterval(fn, ms)));
+      const socket = await page(make, fetchToken, lifeS * 1000, repeat);
+      t.after(() => socket.disconnect());
+      let opens = 0;
+      socket.onOpen(() => opens++);
+      socket.connect();
+      await eventually(() => opens > 1 || socket.transport === LongPoll, "the second connection");
+      assert.equal(socket.transport, WebSocket);
+    });
+  });
+
+  it("tells a client that polls before it is closed, so that it keeps its next call", async () => {
+    const conn = await inTime(async (exp) => {
+      const fresh = await PollConn.open(gateway, `vsn=2.0.0&token=${jwt({ exp })}`);
+      fresh.send(["1", "1", "api:lobby", "phx_join", {}]);
+      assert.match(await fresh.inbox.take(), /"status":"ok"/);
+      return fresh;
+    });
+    assert.match(await conn.inbox.take(60000), /"api:lobby","phx_error"/);
+    assert.match(await conn.inbox.take(), /polls no more/);
+  });
+
   it("ends streams and lets nothing new in or out, but the close waits for a running call", async () => {
     const topic = "api:news";
     const conn = await inTime(async (exp) => {
       const fresh = await (await (await open(jwt({ exp }))).join()).join(topic, "2");
+      fresh.send(["4", "4", "room:old", "phx_join", {}]);
+      assert.match(await fresh.recv(), /"room:old".*"status":"ok"/);
       fresh.send(request("stream_ticks", "stream", { ms: 100 }));
       fresh.send(request("held", "held"));
       await fresh.fence();
@@ -135,12 +181,15 @@ describe("a token's end", { concurrency: true }, () => {
     });
     const end = (await framesUntil(conn, (frame) => frame[4].request_id === "stream" && !frame[4].has_more)).at(-1)[4];
     assert.deepEqual([end.success, end.error], [false, "Authentication required"]);
-    await eventually(async () => (await conn.call("echo", { msg: "m" })).push.can_retry, "a refusal of new calls");
+    assert.deepEqual((await conn.recvJson()).slice(2, 4), ["room:old", "phx_error"], "the application's side ends");
+    assert.equal((await conn.call("echo", { msg: "m" })).push.can_retry, true);
 
     const listener = await (await open(jwt({ exp: now() + 3600 }))).join(topic);
-    await svc.run(`TestPubSub.broadcast("${topic}", "secret", %{})`);
+    await svc.run(`App.Endpoint.broadcast("room:old", "secret", %{})
+      TestPubSub.broadcast_in(App.PubSub.Adapter, "${topic}", "secret")`);
     assert.equal((await listener.recvJson())[3], "secret");
     conn.send(["3", "3", "api:more", "phx_join", {}]);
+    conn.send(["5", "5", "room:new", "phx_join", {}]);
     assert.deepEqual(await conn.fence(), []);
 
     await svc.run("send(:held, :go)");

@@ -6,12 +6,15 @@ const { after, before, it } = require("node:test");
 const { LongPoll, Socket } = require("phoenix");
 const { ROOT, Run, atLast, ctl, eventually, sleep, within } = require("../harness");
 const { settled } = require("../support/phoenix_client");
-const { PollConn } = require("../support/poller");
+const { PollConn, Poller } = require("../support/poller");
 
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {port: @PORT@}
 applications: [{nodes: [a@127.0.0.1, b@127.0.0.1], endpoint: App.Endpoint}]
-sockets: [{path: /socket, channels: [{topic: "api:*"}]}]
+pubsub: {names: [App.PubSub]}
+sockets:
+  - {path: /socket, long_poll_binary: false, channels: [{topic: "api:*", broadcasts: true}]}
+  - {path: /own, channels: [{topic: "api:*", broadcasts: true}]}
 `;
 const NO_REPLY_MS = 1;
 const STAND_IN = { main: `Code.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()` };
@@ -46,6 +49,21 @@ it("phoenix.js gets binary replies, pushes and broadcasts, also in many pieces (
       const answer = await within(atLast(60000), echo(new Uint8Array(bytes).buffer), way);
       assert.ok(bytes.equals(Buffer.from(answer)), `${way} of ${size} bytes`);
     }
+});
+
+it("binary broadcasts on the gateway's own topics are left out without long_poll_binary (L-060)", async (t) => {
+  const pollers = ["own", "socket"].map((path) => new Poller(gateway, "vsn=2.0.0", `/${path}/longpoll`));
+  t.after(() => pollers.forEach((poller) => poller.close()));
+  for (const poller of pollers) await (await poller.open()).join();
+  await a.run(`TestPubSub.broadcast_in(App.PubSub.Adapter, "api:lobby", "e", {:binary, <<255>>})
+    TestPubSub.broadcast_in(App.PubSub.Adapter, "api:lobby", "text")`);
+  const frames = async (poller) => {
+    const all = [];
+    while (typeof all.at(-1) !== "string") all.push(...(await poller.request("GET")).json.messages);
+    return all.slice(0, -1);
+  };
+  const binary = Buffer.from("\x02\x09\x01api:lobbye\xff", "latin1").toString("base64");
+  assert.deepEqual(await Promise.all(pollers.map(frames)), [[{ binary }], []]);
 });
 
 it("health names a Phoenix that refuses polls without a number, until a poll succeeds (A-3000)", async () => {

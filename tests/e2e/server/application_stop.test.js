@@ -21,6 +21,9 @@ services:
      args: [user_service]}
 drain: {node_stream_timeout_ms: 300}
 `;
+// The function of this stream does not return.
+const INLINE = `TestService.Supporter.extra([TestService.Supporter.fun("inline", :slow, [{"ms", :num}],
+  response_type: :stream, timeout: 300_000)])`.replace("\n", "");
 const RUN = [BINARY, "run", "--defaults", newestDefaults(), "--drain-timeout-ms", NEVER_MS];
 let run;
 
@@ -31,7 +34,7 @@ after(() => run?.stop());
 async function start(name, wrap = (words) => words) {
   const port = await freePort();
   const node = ["--name", `${name}@127.0.0.1`, "--cookie", run.cookie, "-pz", `${ROOT}/build/erl`];
-  const [program, ...args] = wrap(["elixir", ...node, "--no-halt", `${ROOT}/tests/hosted/stopping_node.exs`]);
+  const [program, ...args] = wrap(["elixir", ...node, "--no-halt", "-r", `${ROOT}/tests/hosted/stopping_node.exs`]);
   const libraries = process.env.PHOENIX_APP ? { ERL_LIBS: path.join(process.env.MIX_BUILD_PATH, "lib") } : {};
   const env = { ...run.env, ...QUICK, ...libraries, PORT: `${port}`, SHELL: "/bin/sh" };
   const app = run.add(new Child(name, program, args, { env, cwd: run.dir }));
@@ -69,15 +72,18 @@ describe("a page and a channel hear of the stop", { concurrency: 2 }, () => {
   it("under run with workers, where a function's stream has only its own time (N-3000)", async () => {
     const file = path.join(run.dir, "streams.yml");
     fs.writeFileSync(file, STREAMS);
-    const app = await start("under", (words) => [...RUN, "--workers", "2", "--config", file, "--", ...words]);
+    const flags = ["--workers", "2", "--config", file, "--"];
+    const app = await start("under", ([elixir, ...words]) => [...RUN, ...flags, elixir, "-e", INLINE, ...words]);
     const conn = await (await Conn.open(app)).join();
     await eventually(async () => (await conn.call("echo", { msg: "m" })).push.success, "the functions are there");
-    const stream = { service: "user_service", request_type: "stream_ticks", request_id: "s", args: { ms: 600000 } };
-    conn.send(["1", "2", "api:lobby", "api", stream]);
+    for (const type of ["inline", "stream_ticks"]) {
+      const stream = { service: "user_service", request_type: type, request_id: type, args: { ms: 600000 } };
+      conn.send(["1", type, "api:lobby", "api", stream]);
+    }
     while (!/"tick":1/.test(await conn.recv()));
     assert.deepEqual(await stop(app, app.port), AS_ALONE);
     await conn.closed;
-    assert.match(conn.inbox.items.join(), /Stream producer is gone/);
+    assert.equal(conn.inbox.items.filter((frame) => /Stream producer is gone/.test(frame)).length, 2);
   });
 
   it("and the application stops when the terminal of run is closed (N-3001)", async () => {

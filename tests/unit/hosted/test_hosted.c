@@ -481,7 +481,9 @@ static void a_node_is_silent_only_when_no_batch_comes_either(void **state)
         tell_frame(id, SLICE_LIT("news"));
     }
     assert_int_equal(rig_node()->state, NODE_READY);
-    pass_seconds(6, 1000);
+    pass_seconds(12, 1000); /* Packets may be lost, and there is no other node. */
+    assert_int_equal(ann->hosted->state, CLIENT_SETTLED);
+    pass_seconds(2, 1000);
     assert_int_equal(rig_node()->state, NODE_SILENT);
     assert_int_not_equal(ann->hosted->state, CLIENT_SETTLED);
 }
