@@ -301,7 +301,7 @@ static enum step stage_room(struct request *r, struct asked *a, struct failure *
 {
     (void)a;
     bool needs_place = r->fc->response_type != RESPONSE_SYNC && !r->progress.is_acknowledged;
-    return !needs_place || share_reserve(r, admit_is_bounded(r)) ? STEP_NEXT : step_failed(f, refused);
+    return !needs_place || share_reserve(r, admit_would_wait(r)) ? STEP_NEXT : step_failed(f, refused);
 }
 
 /* The request is accepted and waits from now on. async, stream and none are answered before the work is done

@@ -6,6 +6,7 @@
 
 #include "request_function.h"
 #include "request_queue.h"
+#include "request_share.h"
 
 enum { WAIT_ONE_IN = 10 /* the part of its timeout for which a call waits */ };
 
@@ -113,10 +114,13 @@ void admit_init(struct gateway *gw)
     gw->on_turn = on_turn;
 }
 
-bool admit_is_bounded(const struct request *r)
+bool admit_would_wait(const struct request *r)
 {
     const struct function_load *f = r->gw->bounds_count > 0 ? function_of(r->gw, r->fc) : NULL;
-    return f && f->places_count > 1;
+    for (uint16_t i = 0; f && i < f->places_count; i++)
+        if (f->places[i]->waiting > 0 || f->places[i]->taken >= f->places[i]->max)
+            return true;
+    return false;
 }
 
 /* The time counts from the request's arrival, so that an ordered line does not grow behind it. */
@@ -131,6 +135,8 @@ static void begin_wait(struct request *r, uint16_t full)
         refuse(r);
     else if (timer_arm(timers, &r->timer, until_us) != BG_OK || !wait_for(r, full))
         r->go_on(r, &no_memory);
+    else
+        share_step_back(r);
 }
 
 /* A request that has begun again may have its places already. */
@@ -155,7 +161,7 @@ bool admit_is_crowded(const struct request *r)
     for (uint16_t i = 0; i < f->places_count; i++)
         if (f->places[i]->waiting > 0 || f->places[i]->taken > f->places[i]->max)
             return true;
-    return false;
+    return is_ruled(r) && overload_is_sinking(&f->overload);
 }
 
 bool admit_retry(struct request *r)
@@ -198,7 +204,7 @@ void admit_note_end(struct request *r, enum overload_end end)
     if (!r->admission.is_watched)
         return;
     const struct overload_call call = {end, r->tries.called_us, asker_client(r->asker)};
-    bool is_lost = overload_ended(&f->overload, &call, r->gw->o.timers->now_us);
-    r->admission.is_watched = end == OVERLOAD_GIVEN_UP && !is_lost;
+    overload_ended(&f->overload, &call, r->gw->o.timers->now_us);
+    r->admission.is_watched = false;
     function_follow_limit(f);
 }

@@ -6,12 +6,11 @@
 #include "request_record.h"
 
 void admit_init(struct gateway *gw);
-/* Returns whether a bound of the operator's may keep the request waiting. */
-bool admit_is_bounded(const struct request *r);
+/* Returns whether a bound of the operator's would keep the request waiting now. */
+bool admit_would_wait(const struct request *r);
 /* Calls go_on when the request has its places, which may be at once, or with a failure if it is refused. */
 void admit_start(struct request *r, go_on_fn *go_on);
-/* Returns whether a first try of the request's function would have to wait, even if the request gave its places back.
- */
+/* Returns whether a retry would take room from first tries: they wait, or the function loses all calls. */
 bool admit_is_crowded(const struct request *r);
 /* Takes the places for a retry. Returns false unless they are free and no first try waits for them. */
 bool admit_retry(struct request *r) MUST_CHECK;
@@ -20,7 +19,7 @@ void admit_release(struct request *r);
 /* Ends all that admit_start() has begun. It is harmless without that. */
 void admit_forget(struct request *r);
 
-/* Tell the automatic limit that the call has been sent, and how it has ended or that its caller has left. */
+/* Tell the automatic limit that the call has been sent, and how it has ended. */
 void admit_note_sent(struct request *r);
 void admit_note_end(struct request *r, enum overload_end end);
 

@@ -11,6 +11,7 @@
 #include "request_nodes.h"
 
 enum {
+    STARVED_TIMEOUTS = 2,
     STALL_US = 20000,    /* time without an answer after which a quick function's calls pile up on a node */
     MARK_US = 100000,    /* interval in which the nodes' states are looked at, while calls fail */
     WATCH_US = 30000000, /* longer than outliers.c remembers a failure */
@@ -23,6 +24,8 @@ struct node_load {
     uint64_t progress_us; /* time of its last answer, or of the call with which it became busy */
     bool has_erred;       /* whether its last answer was an error of any kind */
     bool was_avoided;     /* what the log has said last */
+    uint32_t timeouts;    /* since its last answer */
+    bool was_passed_over; /* whether a less busy node has taken a call of it since then */
     struct slice name;
 };
 
@@ -181,13 +184,15 @@ static bool is_worth_comparing(const struct node_load *first, const struct fun_c
 /* A node that gives errors at once has few running calls, and must not win by that. */
 static void prefer_less_busy(struct request *r, struct balance *b, const struct balance_choice *c)
 {
-    const struct node_load *first = node_find(b, candidate_name(r, c, 0));
+    struct node_load *first = node_find(b, candidate_name(r, c, 0));
     if (!is_worth_comparing(first, c->fc, r->gw->o.timers->now_us))
         return;
     const struct node_load *second = node_find(b, candidate_name(r, c, 1));
     bool is_less_busy = !second || (second->running < first->running && (!second->has_erred || first->has_erred));
-    if (is_less_busy && c->is_first_choice(c->ctx, candidate_name(r, c, 1)))
-        move_candidate(r, 1, 0);
+    if (!is_less_busy || !c->is_first_choice(c->ctx, candidate_name(r, c, 1)))
+        return;
+    move_candidate(r, 1, 0);
+    first->was_passed_over = true;
 }
 
 void balance_order(struct request *r, const struct balance_choice *choice)
@@ -261,14 +266,28 @@ void balance_judge(const struct request *r, enum node_verdict verdict)
     uint64_t now_us = r->gw->o.timers->now_us;
     if (verdict == NODE_FAILED || verdict == NODE_TIMED_OUT)
         f->balance.watch_until_us = now_us + WATCH_US;
-    if (verdict != NODE_TIMED_OUT)
+    n->timeouts = verdict == NODE_TIMED_OUT ? n->timeouts + 1 : 0;
+    if (verdict != NODE_TIMED_OUT) {
         n->progress_us = now_us;
+        n->was_passed_over = false;
+    }
     if (verdict != NODE_UNJUDGED)
         n->has_erred = verdict != NODE_SUCCEEDED;
     const struct outlier_attempt attempt = {ends[verdict], asker_client(r->asker), r->tries.called_us};
     outlier_ended(&f->balance.outliers, &n->outlier, &attempt, now_us);
     if (n->outlier.avoided != n->was_avoided)
         log_change(f, n);
+}
+
+/* A node that hangs may lose its calls to less busy ones before enough have failed for outliers.h. */
+static bool is_starved(const struct balance *b, const struct node_load *n)
+{
+    if (n->timeouts < STARVED_TIMEOUTS || !n->was_passed_over || n->running == 0)
+        return false;
+    list_each (other, const struct node_load, outlier.link, &b->outliers.nodes)
+        if (other->outlier.ready && !other->has_erred)
+            return true;
+    return false;
 }
 
 bool balance_next_avoided(struct balance *b, uint64_t now_us, size_t *pos, struct avoided_view *v)
@@ -278,9 +297,9 @@ bool balance_next_avoided(struct balance *b, uint64_t now_us, size_t *pos, struc
     if (*pos == 0)
         outliers_review(&b->outliers, now_us);
     for (const struct node_load *n; (n = map_next(&b->nodes, pos, NULL)) != NULL;) {
-        if (n->outlier.avoided && n->outlier.ready) {
+        if (n->outlier.ready && (n->outlier.avoided || is_starved(b, n))) {
             v->node = n->name;
-            v->percent = n->outlier.percent;
+            v->percent = n->outlier.avoided ? n->outlier.percent : 100;
             return true;
         }
     }

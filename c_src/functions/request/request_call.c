@@ -605,13 +605,27 @@ static void on_place(struct request *r, const struct failure *f)
         call_next(r, NULL);
 }
 
-/* The limits of its function come first, so that it holds no place of other functions while it waits for them. */
+static go_on_fn on_admitted;
+
+static void on_awaited_place(struct request *r, const struct failure *f)
+{
+    if (f)
+        finish_failure(r, f);
+    else
+        admit_start(r, on_admitted);
+}
+
+/* A call beside its channel needs a place in its pool too. It holds neither kind while it waits for the other. */
 static void on_admitted(struct request *r, const struct failure *f)
 {
-    if (f || r->fc->response_type == RESPONSE_SYNC)
+    if (f || r->fc->response_type == RESPONSE_SYNC) {
         on_place(r, f);
-    else
+    } else if (share_can_start(r)) {
         share_start(r, on_place);
+    } else {
+        admit_release(r);
+        share_start(r, on_awaited_place);
+    }
 }
 
 void call_begin(struct request *r)

@@ -78,6 +78,10 @@ static void put_key(const struct fun_config *fc, struct buf *out)
     buf_add_slice(out, fc->service);
     buf_putc(out, '/');
     buf_add_slice(out, fc->request_type);
+    if (fc->version.len > 0 && !slice_is(fc->version, "0.0.0")) {
+        buf_putc(out, ' ');
+        buf_add_slice(out, fc->version);
+    }
 }
 
 static struct function_load *function_new(struct gateway *gw, struct slice key)

@@ -1,4 +1,4 @@
-/* request_function.h: what the gateway keeps for each function that is called, whatever its version and FunConfig. */
+/* request_function.h: what the gateway keeps for each version of a function that is called, whatever its FunConfig. */
 #ifndef BEAMGATE_REQUEST_FUNCTION_H
 #define BEAMGATE_REQUEST_FUNCTION_H
 
@@ -8,7 +8,7 @@
 
 struct function_load {
     handle_t self;
-    struct slice name; /* SERVICE/FUNCTION */
+    struct slice name; /* SERVICE/FUNCTION, and its version if it has one */
     struct slice key;  /* its key in gateway.functions */
     uint32_t requests; /* requests that refer to it */
 

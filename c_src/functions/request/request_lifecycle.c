@@ -194,8 +194,6 @@ void request_finish(struct request *r)
     struct gateway *gw = r->gw;
     struct line *line = line_of(r);
     end_for_client(r);
-    if (r->tries.is_running)
-        admit_note_end(r, OVERLOAD_GIVEN_UP);
     if (r->tries.is_running && gw->o.calls_run_on && !gw->is_ending) {
         abandon(r);
     } else {

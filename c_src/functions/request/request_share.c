@@ -245,6 +245,11 @@ static void on_waited_too_long(struct timer *t)
     r->go_on(r, &f);
 }
 
+bool share_can_start(const struct request *r)
+{
+    return r->share.place == PLACE_HELD || has_free_place(r);
+}
+
 void share_start(struct request *r, go_on_fn *go_on)
 {
     struct gateway *gw = r->gw;

@@ -22,6 +22,8 @@ bool share_reserve(struct request *r, bool may_wait_first) MUST_CHECK;
 /* Gives its place to another and keeps room in the queue, for a later share_start(). Without room it keeps the place.
  */
 void share_step_back(struct request *r);
+/* Returns whether share_start() would go on at once. */
+bool share_can_start(const struct request *r);
 /* Calls go_on when it has its place, which may be at once, or with a failure when it has waited too long. One of
  * which request_must_run() is true waits without an end. */
 void share_start(struct request *r, go_on_fn *go_on);

@@ -13,6 +13,10 @@
 
 enum {
     HALF_PERIOD_CALLS = 8,
+    SINKING_RUN = 8,   /* lost calls in a row from which none is retried */
+    COLLAPSE_RUN = 24, /* and those that a collapse needs, which chance does not bring while half succeed */
+    CLIENTS_MIN = 3,
+    CLIENTS_MANY = 48,    /* of the 64 that a set tells apart */
     PERIOD_SUCCESSES = 4, /* the least from which a period tells the usual time */
     PROBES = 2,           /* The first success may have waited behind the node's old work. */
     LIMIT_MIN = 2,
@@ -64,6 +68,8 @@ static void remember_period(struct overload *o, const struct overload_period *p,
         return;
     if (m->number != minute_of(now_us))
         *m = (struct overload_minute){.number = minute_of(now_us)};
+    m->successes += p->successes;
+    m->success_us += p->success_us;
     take_better(m, larger(p->success_us / p->successes, 1), p->successes / in_seconds(now_us - p->start_us));
 }
 
@@ -79,16 +85,47 @@ static struct overload_minute best_of(const struct overload *o, uint64_t now_us)
     return best;
 }
 
+/* Returns the least mean time of a whole minute, or 0. Where times are uneven, the best period says little of that. The
+ * last two minutes may have the beginning of the trouble. */
+static uint64_t calm_mean_of(const struct overload *o, uint64_t now_us)
+{
+    uint64_t least_us = 0;
+    for (const struct overload_minute *m = o->history; m < o->history + OVERLOAD_HISTORY_MINUTES; m++) {
+        uint64_t age = minute_of(now_us) - m->number;
+        bool is_calm = m->successes > 0 && age >= 2 && age < OVERLOAD_HISTORY_MINUTES;
+        if (is_calm && (least_us == 0 || m->success_us / m->successes < least_us))
+            least_us = m->success_us / m->successes;
+    }
+    return least_us;
+}
+
 /* ---- the collapse ---- */
 
-/* A caller may leave and a function may raise for any reason, so those count only if the call was also late. */
+/* A function may raise for any reason, so that counts only if the call was also late. */
 static bool is_lost(const struct overload *o, const struct overload_call *call, uint64_t now_us)
 {
-    if (call->end == OVERLOAD_RETURNED || call->end == OVERLOAD_TIMED_OUT)
+    if (call->end != OVERLOAD_RAISED)
         return call->end == OVERLOAD_TIMED_OUT;
     uint64_t took_us = now_us - call->sent_us;
     uint64_t usual_us = best_of(o, now_us).usual_us;
     return usual_us > 0 && took_us > SECOND_US && took_us > 2 * usual_us;
+}
+
+static uint64_t set_of(uint64_t client)
+{
+    return UINT64_C(1) << (client * UINT64_C(0x9e3779b97f4a7c15) >> 58);
+}
+
+static int size_of(uint64_t clients)
+{
+    return __builtin_popcountll(clients);
+}
+
+/* Clients are counted, since one or two can send any number of calls that hang. */
+static bool hits_most_clients(const struct overload_period *p)
+{
+    int lost = size_of(p->lost_clients);
+    return lost >= CLIENTS_MANY || lost >= CLIENTS_MIN + 3 * size_of(p->served_clients);
 }
 
 /* Calls are lost long after they were sent. When the load falls, they outnumber the successes of a sound function. */
@@ -96,14 +133,14 @@ static bool has_collapsed(const struct overload_period *p)
 {
     bool many_are_lost = 4 * (uint64_t)p->lost > p->sent;
     bool few_succeed = p->lost > 3 * (uint64_t)p->successes && p->sent > 3 * (uint64_t)p->successes;
-    return many_are_lost && few_succeed && p->is_lost_by_many;
+    return many_are_lost && few_succeed && p->longest_run >= COLLAPSE_RUN && hits_most_clients(p);
 }
 
 static void collapse(struct overload *o, uint64_t now_us)
 {
     if (o->phase == OVERLOAD_SOUND) {
         const struct overload_minute best = best_of(o, now_us);
-        o->usual_us = o->quickest_us = best.usual_us;
+        o->usual_us = o->quickest_us = larger(best.usual_us, calm_mean_of(o, now_us));
         o->peak = best.peak;
         o->review = (struct overload_window){.start_us = now_us};
     }
@@ -115,13 +152,14 @@ static void collapse(struct overload *o, uint64_t now_us)
 
 static struct overload_period join_halves(const struct overload_period *a, const struct overload_period *b)
 {
-    bool have_other_clients = a->lost > 0 && b->lost > 0 && a->lost_client != b->lost_client;
     return (struct overload_period){.start_us = a->start_us,
                                     .success_us = a->success_us + b->success_us,
                                     .sent = a->sent + b->sent,
                                     .successes = a->successes + b->successes,
                                     .lost = a->lost + b->lost,
-                                    .is_lost_by_many = a->is_lost_by_many || b->is_lost_by_many || have_other_clients,
+                                    .served_clients = a->served_clients | b->served_clients,
+                                    .lost_clients = a->lost_clients | b->lost_clients,
+                                    .longest_run = (uint32_t)larger(a->longest_run, b->longest_run),
                                     .had_limit = a->had_limit || b->had_limit};
 }
 
@@ -155,7 +193,7 @@ static void start_control(struct overload *o, uint64_t took_us, uint64_t now_us)
     o->target_us = larger(TARGET_MIN_US, 2 * larger(o->usual_us, took_us));
     o->limit = within(rate * in_seconds(o->target_us), LIMIT_MIN, LIMIT_MAX);
     o->quickest_us = took_us < o->quickest_us ? larger(took_us, 1) : o->quickest_us;
-    o->step = (struct overload_window){.start_us = now_us};
+    o->step = o->review = (struct overload_window){.start_us = now_us};
     begin_half(o, (struct overload_period){0}, now_us);
 }
 
@@ -173,11 +211,12 @@ static void end_step(struct overload *o, uint64_t now_us)
 static void review_target(struct overload *o, uint64_t now_us)
 {
     double rate = o->review.successes / in_seconds(now_us - o->review.start_us);
-    bool was_controlled = o->phase == OVERLOAD_CONTROLLED && o->collapsed_us < o->review.start_us;
-    if (!was_controlled || rate == 0 || 2 * rate >= o->peak)
+    uint64_t mean_us = o->review.successes > 0 ? o->review.success_us / o->review.successes : 0;
+    if (o->phase != OVERLOAD_CONTROLLED || 2 * rate >= o->peak || 2 * mean_us <= o->target_us)
         return;
-    uint64_t per_success_us = (uint64_t)(o->limit / rate * (double)SECOND_US);
-    o->target_us = larger(o->target_us, 2 * (per_success_us < MINUTE_US ? per_success_us : MINUTE_US));
+    o->target_us = 2 * mean_us;
+    o->limit = within(o->peak * in_seconds(mean_us), o->limit, LIMIT_MAX);
+    o->step = (struct overload_window){.start_us = now_us};
 }
 
 static void end_review(struct overload *o, uint64_t now_us)
@@ -212,32 +251,43 @@ void overload_sent(struct overload *o, uint64_t now_us)
 
 static void count_success(struct overload *o, const struct overload_call *call, uint64_t now_us)
 {
+    o->lost_run = 0;
+    o->run_clients = 0;
     o->half.successes++;
+    o->half.served_clients |= set_of(call->client);
     o->half.success_us += now_us - call->sent_us;
     if (o->phase == OVERLOAD_SOUND)
         return;
     o->step.successes++;
-    o->review.successes++;
+    if (o->phase == OVERLOAD_CONTROLLED) {
+        o->review.successes++;
+        o->review.success_us += now_us - call->sent_us;
+    }
     if (o->phase == OVERLOAD_COLLAPSED && call->sent_us > o->collapsed_us && ++o->probes == PROBES)
         start_control(o, now_us - call->sent_us, now_us);
 }
 
-static void count_lost(struct overload_period *p, uint64_t client)
+static void count_lost(struct overload *o, uint64_t client)
 {
-    if (p->lost++ == 0)
-        p->lost_client = client;
-    p->is_lost_by_many = p->is_lost_by_many || client != p->lost_client;
+    o->lost_run++;
+    o->run_clients |= set_of(client);
+    o->half.lost++;
+    o->half.lost_clients |= set_of(client);
+    o->half.longest_run = (uint32_t)larger(o->half.longest_run, o->lost_run);
 }
 
-bool overload_ended(struct overload *o, const struct overload_call *call, uint64_t now_us)
+void overload_ended(struct overload *o, const struct overload_call *call, uint64_t now_us)
 {
     overload_look(o, now_us);
-    bool lost = is_lost(o, call, now_us);
-    if (lost)
-        count_lost(&o->half, call->client);
+    if (is_lost(o, call, now_us))
+        count_lost(o, call->client);
     else if (call->end == OVERLOAD_RETURNED)
         count_success(o, call, now_us);
-    return lost;
+}
+
+bool overload_is_sinking(const struct overload *o)
+{
+    return o->lost_run >= SINKING_RUN && size_of(o->run_clients) >= CLIENTS_MIN;
 }
 
 void overload_refused(struct overload *o, uint64_t now_us)

@@ -6,6 +6,7 @@
 #include "../workers/worker.h"
 #include "functions/request/request_load.h"
 
+enum { BACKLOG_CALLS = 1000 };
 #define REFUSAL_SHOWN_US UINT64_C(10000000)
 
 static void report_bound(struct health *h, const struct running_view *v)
@@ -15,6 +16,14 @@ static void report_bound(struct health *h, const struct running_view *v)
         "Calls of `%.*s` are refused, because %u of them run, which is their max_running. Add capacity to the "
         "service, and raise the bound with it.",
         SLICE_ARGS(v->name), v->limit);
+}
+
+static void report_backlog(struct health *h, const struct running_view *v)
+{
+    health_warning(h, v->name,
+                   "More than %d calls of `%.*s` wait, because their max_running is %u. Further ones are refused when "
+                   "requests.async_queue is full. Add capacity to the service, and raise the bound with it.",
+                   BACKLOG_CALLS, SLICE_ARGS(v->name), v->limit);
 }
 
 /* Each worker has seen only its part of the calls. */
@@ -38,6 +47,8 @@ void check_overload(const struct server *s, struct health *h)
         bool has_just_refused = v.refused > 0 && s->timers.now_us - v.refused_us < REFUSAL_SHOWN_US;
         if (v.is_bound && has_just_refused)
             report_bound(h, &v);
+        else if (v.is_bound && v.waiting > BACKLOG_CALLS)
+            report_backlog(h, &v);
         else if (!v.is_bound && v.limit > 0)
             report_limit(s, h, &v);
     }

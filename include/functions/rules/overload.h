@@ -20,12 +20,13 @@ enum overload_phase {
 /* At least a second and 16 sent calls, or half of that. */
 struct overload_period {
     uint64_t start_us;
-    uint64_t success_us;  /* sum of the successes' times */
-    uint64_t lost_client; /* client of the first lost call */
+    uint64_t success_us;     /* sum of the successes' times */
+    uint64_t served_clients; /* set of the clients with a success, as bits by their hash */
+    uint64_t lost_clients;   /* the same of those with a lost call */
     uint32_t sent;
     uint32_t successes;
     uint32_t lost;
-    bool is_lost_by_many; /* whether another client has lost a call too */
+    uint32_t longest_run; /* most that overload.lost_run has been */
     bool had_limit;
 };
 
@@ -33,12 +34,15 @@ struct overload_period {
 struct overload_minute {
     uint64_t number; /* minutes of the clock, from 1; 0: unused */
     uint64_t usual_us;
-    double peak; /* successes a second */
+    double peak;         /* successes a second */
+    uint64_t successes;  /* of all its periods */
+    uint64_t success_us; /* sum of their times */
 };
 
 /* A stretch of time under a limit. */
 struct overload_window {
     uint64_t start_us;
+    uint64_t success_us; /* sum of the successes' times */
     uint32_t successes;
     uint32_t refusals; /* refused calls; in overload.review, seconds with any */
 };
@@ -46,6 +50,8 @@ struct overload_window {
 struct overload {
     enum overload_phase phase;
     uint32_t limit;
+    uint32_t lost_run;                   /* lost calls since the last success */
+    uint64_t run_clients;                /* set of their clients */
     struct overload_period half;         /* the half period that runs */
     struct overload_period earlier_half; /* the one before it; start_us 0: none */
     struct overload_minute history[OVERLOAD_HISTORY_MINUTES];
@@ -62,13 +68,8 @@ struct overload {
     struct overload_window review; /* the minute after which the limit may end */
 };
 
-/* How a call has ended, or has stopped being of use. */
-enum overload_end {
-    OVERLOAD_RETURNED,
-    OVERLOAD_TIMED_OUT,
-    OVERLOAD_RAISED,
-    OVERLOAD_GIVEN_UP /* its caller has left, and it may still run */
-};
+/* How a call has ended. That its caller has left says nothing of the service, so the call is judged by its end too. */
+enum overload_end { OVERLOAD_RETURNED, OVERLOAD_TIMED_OUT, OVERLOAD_RAISED };
 
 struct overload_call {
     enum overload_end end;
@@ -82,8 +83,11 @@ void overload_init(struct overload *o, uint64_t now_us);
 void overload_look(struct overload *o, uint64_t now_us);
 /* Counts a call that was sent to a node. */
 void overload_sent(struct overload *o, uint64_t now_us);
-/* Counts the end of such a call. Returns whether it is lost; then nothing more must be told of it. */
-bool overload_ended(struct overload *o, const struct overload_call *call, uint64_t now_us);
+/* Counts the end of such a call. */
+void overload_ended(struct overload *o, const struct overload_call *call, uint64_t now_us);
+/* Returns whether the function loses the calls of all its clients at the moment, so that a retry would only add to
+ * the node's queue. */
+bool overload_is_sinking(const struct overload *o);
 /* Counts a call that was refused for the limit. */
 void overload_refused(struct overload *o, uint64_t now_us);
 /* Returns a bound for the operator to set, under a limit: twice the calls that ran at a time when the function did

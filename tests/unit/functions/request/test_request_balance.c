@@ -90,6 +90,15 @@ static void a_slow_node_gets_fewer_before_any_call_fails(void **state)
     model_fini();
 }
 
+static void a_node_that_gets_no_calls_is_named_although_few_have_failed(void **state)
+{
+    (void)state;
+    begin(3, ", timeout: 30000", first_hangs);
+    model_offer(15, 65, 1);
+    assert_int_equal(avoided(), 1);
+    model_fini();
+}
+
 static void other_functions_keep_the_node(void **state)
 {
     (void)state;
@@ -175,6 +184,7 @@ int main(void)
         cmocka_unit_test(a_node_that_hangs_loses_its_calls),
         cmocka_unit_test(so_does_one_whose_function_raises),
         cmocka_unit_test(a_slow_node_gets_fewer_before_any_call_fails),
+        cmocka_unit_test(a_node_that_gets_no_calls_is_named_although_few_have_failed),
         cmocka_unit_test(other_functions_keep_the_node),
         cmocka_unit_test(a_node_that_has_recovered_gets_its_share_again),
         cmocka_unit_test(refusals_and_equal_failures_avoid_nobody),

@@ -111,6 +111,46 @@ static void acknowledged_calls_wait_until_they_can_run(void **state)
     assert_int_equal(model.nodes[0].most_running, 2);
 }
 
+static void few_async_places(struct gateway_options *o)
+{
+    model_adjust(o);
+    o->set.async_limit = 4;
+    o->set.async_queue = 4;
+}
+
+static void begin_with_few_async_places(void)
+{
+    model_init(1, ", timeout: 5000, response_type: :none", few_async_places);
+    model.work = takes_a_second;
+}
+
+static void a_backlog_under_one_bound_refuses_nothing_under_another(void **state)
+{
+    (void)state;
+    begin_with_few_async_places();
+    const struct bound_settings both[] = {{"svc/f0", 1}, {"svc/f1", 1}};
+    assert_true(gateway_set_bounds(model.world.gw, both, 2));
+    for (uint32_t user = 0; user < 20; user++)
+        model_ask(0, user);
+    model_ask(1, 21);
+    assert_int_equal(model.nodes[0].running, 2);
+}
+
+static void a_call_that_waits_for_an_async_place_does_not_count_as_running(void **state)
+{
+    (void)state;
+    struct running_view v;
+    begin_with_few_async_places();
+    bound("svc/f1", 1);
+    for (uint32_t user = 0; user < 4; user++)
+        model_ask(0, user);
+    model_ask(1, 5);
+    assert_true(gateway_next_running(model.world.gw, &(struct load_walk){0}, &v));
+    assert_int_equal(v.running, 0);
+    model_pass(3 * SECOND);
+    assert_int_equal(model.nodes[0].calls, 5);
+}
+
 static void a_retry_gets_no_place_before_a_first_try(void **state)
 {
     (void)state;
@@ -161,6 +201,8 @@ int main(void)
         TEST(those_who_wait_take_turns),
         TEST(a_call_under_two_bounds_holds_neither_while_it_waits),
         TEST(acknowledged_calls_wait_until_they_can_run),
+        TEST(a_backlog_under_one_bound_refuses_nothing_under_another),
+        TEST(a_call_that_waits_for_an_async_place_does_not_count_as_running),
         TEST(a_retry_gets_no_place_before_a_first_try),
         TEST(calls_of_those_who_have_left_keep_their_places),
         TEST(a_reload_changes_the_bound_of_calls_that_wait),

@@ -41,7 +41,7 @@ static struct work seldom_cached(const struct model_call *c)
 static struct work becomes_slower(const struct model_call *c)
 {
     struct work w = pooled(c);
-    w.us *= is_between(CALM_S, MODEL_SECONDS) ? 4 : 1;
+    w.us *= is_between(CALM_S, MODEL_SECONDS) ? 3 : 1;
     return w;
 }
 
@@ -92,7 +92,42 @@ static struct work search(const struct model_call *c)
     return (struct work){.us = 300 * MS + (uint64_t)(1.2e6 * model_uniform())};
 }
 
+static struct work two_to_20_s(const struct model_call *c)
+{
+    (void)c;
+    return (struct work){.us = 2 * SECOND + (uint64_t)(18e6 * model_uniform())};
+}
+
+static struct work hangs_for_two_users_and_by_chance(const struct model_call *c)
+{
+    return (struct work){.us = c->user < 2 || model_uniform() < 0.02 ? 60 * SECOND : 20 * MS};
+}
+
+static struct work half_hangs(const struct model_call *c)
+{
+    (void)c;
+    return (struct work){.us = unit_random() % 2 == 0 ? 60 * SECOND : 20 * MS};
+}
+
+static struct work search_becomes_slow(const struct model_call *c)
+{
+    (void)c;
+    return (struct work){.us = is_between(0, CALM_S) ? 200 * MS : 1200 * MS + (uint64_t)(8e5 * model_uniform())};
+}
+
 /* ---- what callers do ---- */
+
+static uint64_t most_leave_after_a_second(void)
+{
+    return model_uniform() < 0.85 ? 1100 * MS : 0;
+}
+
+static void two_users_insist(unsigned second)
+{
+    (void)second;
+    for (unsigned i = 0; i < 25 + size; i++)
+        model_ask(0, i % 2);
+}
 
 static uint64_t one_to_four_seconds(void)
 {
@@ -169,7 +204,7 @@ static const struct use uses[] = {
     {"twice, and GenServer.call exits first", 2, .work = exits_early, .is_trouble = true},
     {"twice, and one in a hundred is cached", 2, .work = seldom_cached, .is_trouble = true},
     {"a little more than twice, for a new gateway", 2.2, .work = pooled, .is_trouble = true, .is_cold = true},
-    {"the service becomes slower", 0.5, .work = becomes_slower, .is_trouble = true, .slower = 4, .may_be_slow = true},
+    {"the service becomes slower", 0.67, .work = becomes_slower, .is_trouble = true, .slower = 3, .may_be_slow = true},
 
     {"a burst", 0.1, .work = pooled, .each_second = burst},
     {"a third of the calls hang", 2, .work = third_hangs},
@@ -181,6 +216,12 @@ static const struct use uses[] = {
     {"a pool that sheds load by itself", 3, .work = sheds},
     {"slow for one user", 0.2, .work = hangs_for_one_user, .each_second = one_user_insists},
     {"type-ahead that cancels", 2, .work = search, .patience_us = until_the_next_key},
+    {"a proxy restarts during calls of 2 to 20 s", 2, .work = two_to_20_s, .fields = LONG,
+     .patience_us = until_the_proxy_restarts, .asks_again = true, .is_even = true},
+    {"slow for two users, and now and then for others", 1, .work = hangs_for_two_users_and_by_chance,
+     .each_second = two_users_insist},
+    {"half of the calls hang", 3, .work = half_hangs},
+    {"type-ahead that becomes slow", 2, .work = search_becomes_slow, .patience_us = most_leave_after_a_second},
     {"a deploy", 0.8, .work = pooled, .each_second = deploy, .nodes = 2},
 };
 
@@ -315,6 +356,20 @@ static void the_limit_proposes_a_bound_and_ends_by_itself(void **state)
     model_fini();
 }
 
+static void a_limit_is_for_one_version(void **state)
+{
+    (void)state;
+    model_init(1, ", timeout: 5000", model_adjust);
+    model.pool = 1;
+    model.work = pooled;
+    fake_function(&model.world, "f0",
+                  ", version: \"2.0.0\", nodes: [:n00@host], timeout: 5000, mfa: {M, :f0, [\"000\"]}");
+    model_offer(50, 10, 1);
+    assert_slice_is(first_view().name, "svc/f0 2.0.0");
+    assert_int_equal(first_view().limit, 1);
+    model_fini();
+}
+
 static struct work has_an_outage(const struct model_call *c)
 {
     (void)c;
@@ -334,6 +389,32 @@ static void after_an_outage_a_function_is_served_again_within_15_s(void **state)
     model_fini();
 }
 
+static unsigned outage_s;
+
+static struct work uneven_with_an_outage(const struct model_call *c)
+{
+    return is_between(outage_s, outage_s + 40) ? (struct work){.us = 60 * SECOND} : two_to_20_s(c);
+}
+
+/* The probes take a timeout and two calls. A gateway that has just started does not know the mean, and has to learn it.
+ */
+static void long_and_uneven_calls_are_served_again_after_an_outage(void **state)
+{
+    static const struct {
+        unsigned outage_s, served_s;
+    } rows[] = {{180, 290}, {30, 300}};
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        outage_s = rows[i].outage_s;
+        model_init(1, LONG, model_adjust);
+        model.work = uneven_with_an_outage;
+        model_offer(20, 500, 1);
+        assert_true(model_tally(1, 0, rows[i].served_s).refused > 0);
+        assert_int_equal(model_tally(1, rows[i].served_s, 500).refused, 0);
+        model_fini();
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -342,6 +423,8 @@ int main(void)
         cmocka_unit_test(without_its_switch_the_service_collapses),
         cmocka_unit_test(the_limit_proposes_a_bound_and_ends_by_itself),
         cmocka_unit_test(after_an_outage_a_function_is_served_again_within_15_s),
+        cmocka_unit_test(a_limit_is_for_one_version),
+        cmocka_unit_test(long_and_uneven_calls_are_served_again_after_an_outage),
     };
     return cmocka_run_group_tests_name("request_overload", tests, NULL, NULL);
 }
