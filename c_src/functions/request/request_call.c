@@ -463,6 +463,10 @@ static bool has_successor(const struct request *r)
     uint32_t count = 0;
     if (config_db_find(gw->o.db, r->fc->service, r->fc->request_type, r->fc->version, &fc) != CONFIG_FOUND || fc == r->fc)
         return false;
+    if (r->hook.request.len > 0 && r->fc->digest == 0) /* Its hook has named another function, or other nodes. */
+        return false;
+    if (fc->response_type != r->fc->response_type)
+        return false;
     const struct slice *nodes = gateway_known_nodes(gw, fc, &count);
     for (uint32_t i = 0; i < count; i++)
         if (gw->o.call.node_up(gw->o.call.ctx, nodes[i]))
