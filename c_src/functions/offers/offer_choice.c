@@ -58,9 +58,12 @@ static uint64_t new_since_us(const struct offer_candidate *c)
     return c->is_pulled && c->started_us > c->pushed_us ? c->started_us : c->pushed_us;
 }
 
+/* A node that has made a change answers with it, while the others may not. */
 static uint64_t content_since_us(const struct offer_candidate *c)
 {
-    return c->is_pulled ? c->started_us : c->accepted;
+    if (!c->is_pulled)
+        return c->accepted;
+    return c->changed_us > c->started_us ? c->changed_us : c->started_us;
 }
 
 static bool is_newer(const struct offer_candidate *a, const struct offer_candidate *b)

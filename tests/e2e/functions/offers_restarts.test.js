@@ -79,6 +79,23 @@ it("keeps a function that names one node on that node, through a change at run t
   assert.equal(await answers(puller, "pulled", "eu", undefined, 2), UNAVAILABLE);
 });
 
+it("serves the change of one node to all without per-node configs, although a younger node answers pulls", async () => {
+  const [a, b] = [await up("a"), await start("b")];
+  const one = await gateway("0.5");
+  const pulled = '[module: Offering, function: :get_config, args: ["followed"]]';
+  async function push(node, label) {
+    await rig.set(node, "followed", label, `[f: [${BOTH}]]`);
+    await node.run(`Offering.push(:"${one.node}", "followed", "${label}", ${nodes("a")}, ${pulled})`);
+    await ctl(one, "pull");
+  }
+  for (const node of [a, b]) await push(node, "1");
+  await settles(one, "followed", "f", "a/1 b/1");
+  await push(a, "2");
+  await sleep(GRACE_MS);
+  await ctl(one, "pull");
+  assert.equal(await answers(one, "followed", "f"), "a/2 b/2");
+});
+
 it("keeps a permission closed when the node that has verified, and then closed it, stops", async () => {
   const [a, b] = [await up("a"), await up("b")];
   const [told, all] = await fleets("0.5");
