@@ -274,7 +274,7 @@ static const char *judge(const struct use *u)
         print_message("%-45s x%-3u useful %.2f, slow %llu of %llu; refused %llu; afterwards %llu slow, %llu lost\n",
                       u->name, size, ratio, (unsigned long long)last.slow, (unsigned long long)last.useful,
                       (unsigned long long)refused_by_limits(), (unsigned long long)after.slow,
-                      (unsigned long long)(after.failed + after.refused));
+                      (unsigned long long)after.failed + after.refused);
     if (!u->is_trouble)
         return refused_by_limits() > 0 ? "calls were refused" : NULL;
     if (sound_errors > 0)
