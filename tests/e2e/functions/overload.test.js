@@ -4,8 +4,9 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { after, before, beforeEach, describe, it } = require("node:test");
-const { ROOT, Run, ctl, eventually, freePort } = require("../harness");
+const { ROOT, Run, atLast, ctl, eventually, freePort } = require("../harness");
 const { realNode } = require("../../gen_api/service");
+const { launchBrowser, needsBrowser } = require("../support/browser");
 const { post } = require("../support/http_client");
 const { acknowledged, byHttp, connect, counts, send, settings, times, waitFor } = require("../support/jobs");
 
@@ -118,6 +119,28 @@ describe("the operator's bound (E-240)", () => {
     assert.equal((await upgraded).code, 0);
     await gateway.stop();
   });
+});
+
+it("the console shows a bound with its calls (E-249)", needsBrowser, async (t) => {
+  const port = await freePort();
+  const gateway = await start(settings(`${bound(1)}\nadmin: {port: ${port}}`));
+  const holder = await connect(gateway, "holder");
+  send(holder, "sync", "held");
+  await waitFor(svc, "waiting", 1);
+  assert.equal((await byHttp(gateway, "web", "brief", "web")).status, 503);
+  const browser = await launchBrowser();
+  t.after(() => browser.close());
+  const page = await browser.newPage();
+  page.setDefaultTimeout(atLast(15000));
+  await page.goto(`http://127.0.0.1:${port}/`);
+  const cells = page.getByTestId("table-load").locator("td");
+  await cells.first().waitFor();
+  const [name, by, running, limit, waiting, , refused] = await cells.allTextContents();
+  assert.deepEqual([name, by, running, limit, waiting, refused], ["jobs/*", "max_running", "1", "1", "0", "1"]);
+  await svc.run("Jobs.open()");
+  assert.ok((await answer(holder)).success);
+  await holder.close();
+  await gateway.stop();
 });
 
 // Each user calls again and again, until the condition holds.
