@@ -27,6 +27,7 @@ struct handover {
     uint64_t begun_us;
     uint64_t patience_us;
     bool announced;
+    bool told_by_app; /* whether the application's channels have had their phx_error */
     bool awaits_pong;
 };
 
@@ -48,12 +49,21 @@ static void look_in(struct handover *h, uint64_t us)
     timer_arm_in(h->socket->px->timers, &h->timer, us);
 }
 
+/* Tells the application's channels, at most once. Returns whether there were any. */
+static bool announce_for_application(struct handover *h)
+{
+    struct phoenix_socket *s = h->socket;
+    if (!h->told_by_app && client_guest(s))
+        h->told_by_app = s->px->guests->announce_restart(client_guest(s));
+    return h->told_by_app;
+}
+
 /* Returns false if there is nothing to tell. */
 static bool announce(struct handover *h)
 {
     struct phoenix_socket *s = h->socket;
     bool has_pings = !client_polls(s);
-    bool told_by_app = client_guest(s) && s->px->guests->announce_restart(client_guest(s));
+    bool told_by_app = announce_for_application(h);
     h->announced = true;
     if (!told_by_app && !(s->channels && (has_pings || s->token_expired)))
         return false;
@@ -75,7 +85,7 @@ static bool announce(struct handover *h)
 static bool awaits_application(const struct handover *h, uint64_t waited_us)
 {
     const struct phoenix_socket *s = h->socket;
-    return client_guest(s) && waited_us < h->patience_us + (h->announced ? h->patience_us / 2 : 0) &&
+    return client_guest(s) && waited_us < h->patience_us + (h->announced || h->told_by_app ? h->patience_us / 2 : 0) &&
            s->px->guests->awaits_reply(client_guest(s));
 }
 
@@ -86,14 +96,14 @@ static void end_streams(struct phoenix_socket *s)
         gateway_streams_expire(&ch->waiting);
 }
 
-/* The token guards the application's topics too. */
-static void leave_application(struct phoenix_socket *s, bool is_announced)
+/* The token guards the application's topics too. The client is told first, and its last pushes are answered. */
+static void leave_application(struct handover *h, uint64_t waited_us)
 {
+    struct phoenix_socket *s = h->socket;
     struct hosted_client *guest = client_guest(s);
-    if (!guest)
+    (void)announce_for_application(h);
+    if (!guest || waited_us < h->patience_us + h->patience_us / 2)
         return;
-    if (!is_announced)
-        (void)s->px->guests->announce_restart(guest);
     s->extra->guest = NULL;
     s->px->guests->end(guest);
     transport_pause(s->transport, false);
@@ -122,7 +132,7 @@ static void on_look(struct timer *t)
         if (waited_us >= h->patience_us)
             handover_refuse_requests(s);
         if (client_is_locked_out(s))
-            leave_application(s, h->announced);
+            leave_application(h, waited_us);
         look_in(h, pause_us < LOOK_MAX_US ? pause_us : LOOK_MAX_US);
     } else if (h->announced || !announce(h)) {
         close_client(s);

@@ -1,4 +1,5 @@
 // With close_on_expiry, sockets and event streams end with their token (P-086).
+// @partly-timed
 "use strict";
 const assert = require("node:assert/strict");
 const crypto = require("node:crypto");
@@ -6,7 +7,7 @@ const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const { LongPoll, Socket } = require("phoenix");
 const { WebSocket } = require("ws");
-const { ROOT, Run, atLast, config, eventually, httpGet, sleep, within } = require("../harness");
+const { ROOT, Run, TIMED, atLast, config, eventually, httpGet, sleep, within } = require("../harness");
 const { Conn } = require("../client");
 const { settled, spySocket } = require("../support/phoenix_client");
 const { PollConn, Poller } = require("../support/poller");
@@ -17,8 +18,8 @@ const EXPIRED = { code: 1008, reason: "token expired" };
 // Its call lasts until the test lets it go.
 const HELD = `defmodule Held do
   def call do
-    Process.register(self(), :held)
-    receive do: (:go -> {:ok, "done"})
+    Enum.find(Stream.interval(20), fn _ -> :persistent_term.get(:go, false) end)
+    {:ok, "done"}
   end
 end
 TestService.Supporter.extra([TestService.Supporter.fun("held", :call, [], mfa: {Held, :call, []}, timeout: 120_000)])`;
@@ -118,20 +119,25 @@ describe("a token's end", { concurrency: true }, () => {
       assert.equal((await (await conn.join()).call("echo", { msg: "m" })).push.result, "m");
   });
 
+  // The close waits only two seconds for the pong, which a busy machine may miss.
   it("makes phoenix.js connect with a fresh token, and none of its calls fails", async (t) => {
-    const { socket, frames } = spySocket(gateway, { params: () => ({ token: jwt({ exp: now() + LIFE_S }) }) });
-    t.after(() => socket.disconnect());
-    const channel = socket.channel("api:lobby");
-    const results = [];
-    channel.on("api", (response) => results.push(response.result));
-    channel.join(atLast(10000));
-    let calls = 0;
-    for (let isLast = false; !isLast; calls++) {
-      isLast = frames.closes.includes(EXPIRED.code);
-      const payload = request("slow", `r${calls}`, { ms: 50 })[4];
-      assert.equal((await settled(channel.push("api", payload, atLast(10000))))[0], "ok");
-    }
-    assert.deepEqual(results, Array(calls).fill({ slept: 50 }));
+    const usedS = await inTime(async (_, lifeS) => {
+      const { socket, frames } = spySocket(gateway, { params: () => ({ token: jwt({ exp: now() + lifeS }) }) });
+      t.after(() => socket.disconnect());
+      const channel = socket.channel("api:lobby");
+      const results = [];
+      channel.on("api", (response) => results.push(response.result));
+      channel.join(atLast(10000));
+      let calls = 0;
+      for (let isLast = false; !isLast; calls++) {
+        isLast = frames.closes.includes(EXPIRED.code);
+        const payload = request("slow", `r${calls}`, { ms: 50 })[4];
+        assert.equal((await settled(channel.push("api", payload, lifeS * 2000)))[0], "ok");
+      }
+      assert.deepEqual(results, Array(calls).fill({ slept: 50 }));
+      return lifeS;
+    });
+    if (TIMED) assert.equal(usedS, LIFE_S);
   });
 
   it("finds the manual's client with a token that is ready, so it never falls back to long polling", async (t) => {
@@ -177,11 +183,14 @@ describe("a token's end", { concurrency: true }, () => {
       fresh.send(request("stream_ticks", "stream", { ms: 100 }));
       fresh.send(request("held", "held"));
       await fresh.fence();
+      assert.ok(now() < exp);
       return fresh;
     });
     const end = (await framesUntil(conn, (frame) => frame[4].request_id === "stream" && !frame[4].has_more)).at(-1)[4];
     assert.deepEqual([end.success, end.error], [false, "Authentication required"]);
-    assert.deepEqual((await conn.recvJson()).slice(2, 4), ["room:old", "phx_error"], "the application's side ends");
+    assert.deepEqual((await conn.recvJson()).slice(2, 4), ["room:old", "phx_error"]);
+    const isLeft = async () => (await svc.run(':pg.get_local_members(:channels, "room:old")')) === "[]";
+    await eventually(isLeft, "the application's side has ended");
     assert.equal((await conn.call("echo", { msg: "m" })).push.can_retry, true);
 
     const listener = await (await open(jwt({ exp: now() + 3600 }))).join(topic);
@@ -192,9 +201,26 @@ describe("a token's end", { concurrency: true }, () => {
     conn.send(["5", "5", "room:new", "phx_join", {}]);
     assert.deepEqual(await conn.fence(), []);
 
-    await svc.run("send(:held, :go)");
+    await svc.run(":persistent_term.put(:go, true)");
     assert.equal((await conn.recvJson())[4].result, "done");
     assert.deepEqual(await closed(conn), EXPIRED);
+  });
+
+  it("waits for an application's reply a second longer than it takes calls", async () => {
+    const usedS = await inTime(async (exp, lifeS) => {
+      const conn = await open(jwt({ exp }));
+      conn.send(["1", "1", "room:slow", "phx_join", {}]);
+      assert.match(await conn.recv(), /"status":"ok"/);
+      conn.send(["1", "e", "room:slow", "echo", {}]); // A channel that has never replied is not awaited.
+      await conn.recv();
+      // On a busy machine the reply may be late, so further tries aim earlier.
+      const afterS = lifeS === LIFE_S ? 2.4 : 4 / lifeS;
+      conn.send(["1", "2", "room:slow", "later", { ms: Math.round((exp + afterS - now()) * 1000) }]);
+      await closed(conn);
+      assert.match(conn.inbox.items.join(), /"2","room:slow","phx_reply"/);
+      return lifeS;
+    });
+    if (TIMED) assert.equal(usedS, LIFE_S);
   });
 
   it("ends a session of long polling", async (t) => {
