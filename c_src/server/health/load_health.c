@@ -49,7 +49,7 @@ void check_overload(const struct server *s, struct health *h)
             report_bound(h, &v);
         else if (v.is_bound && v.waiting > BACKLOG_CALLS)
             report_backlog(h, &v);
-        else if (!v.is_bound && v.limit > 0)
+        else if (!v.is_bound && v.limit > 0 && has_just_refused)
             report_limit(s, h, &v);
     }
 }

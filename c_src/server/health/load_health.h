@@ -5,7 +5,7 @@
 #include "../server_state.h"
 #include "ops/facts/health.h"
 
-/* Reports each function that has an automatic limit, and each bound that has just refused a call. */
+/* Reports each automatic limit and each bound that has just refused a call, and each bound with a backlog. */
 void check_overload(const struct server *s, struct health *h);
 /* Reports each node that a function's calls avoid. */
 void check_avoided_by_functions(const struct server *s, struct health *h);
