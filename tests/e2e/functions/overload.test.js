@@ -154,7 +154,7 @@ async function callUntil(conns, type, isOver) {
 }
 
 it("a function whose calls are lost gets a limit, and the others none (E-242, E-249)", async () => {
-  const gateway = await start(settings());
+  const gateway = await start(settings("requests: {auto_limit: true}"));
   const conns = await users(gateway, 40);
   await callUntil(conns, "brief", () => finding(gateway, /Most calls of `jobs\/brief` were lost, so it has a limit/));
   const [row] = await rows(gateway, "running");
