@@ -7,9 +7,10 @@
 #   WINDOW=3     seconds of each measured window     REPEAT=1   windows per case at most: one in which other processes
 #                took less than a tenth of a core ends the case; of several the least disturbed is shown
 #   ROUNDS=5     of the cases budget and compare
-#   BASELINE=path/to/beamgate   another program, which the cases compare, edge and gen_api measure beside this one
+#   BASELINE=path/to/beamgate   another program, which the cases compare, edge, gen_api and overload measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
 #                start broadcast tls crowds edge large workers micro http batch specs fleet dashboard memory gen_api deploys releases phoenix pages
+#   ONLY=overload   takes over an hour, and runs only when it is named; overload.js lists its settings
 #   PEER=program  with ONLY=peer: another server to compare with (docs/internals/benchmarks.md)
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
@@ -543,7 +544,7 @@ gen_api_release() (
     cd "$here/../gen_api" || exit 1
     { [ -n "${DEPS_DIR:-}" ] || mix deps.get </dev/null; } && mix release --overwrite --path "$gen_api/release"
 )
-for each in gen_api deploys releases; do
+for each in gen_api deploys releases overload; do
     wants $each || { [ $each = releases ] && wants deploys; } || continue
     echo
     gen_api=$(dirname "$build")/phoenix-gen-api

@@ -34,3 +34,12 @@ if System.get_env("SHOP_GATEWAY") do
 end
 
 if System.get_env("SHOP_LEDGER"), do: config(:phoenix_gen_api, client_mode: true)
+
+# `make bench ONLY=overload` runs it as the gateway of a service with a pool, and as that service's nodes. Logging
+# thousands of errors a second would take the cores from what is measured.
+if System.get_env("POOLED_NODES") do
+  service = %{service: "pooled", nodes: [:"pooled1@127.0.0.1"], module: Pooled, function: :configs, args: []}
+  config :phoenix_gen_api, :gen_api, service_configs: [service]
+  config :phoenix_gen_api, client_mode: is_nil(System.get_env("POOLED_GATEWAY"))
+  config :logger, level: :none
+end

@@ -9,7 +9,15 @@ defmodule Deployed do
     ledger = %{id: Ledger, start: {Agent, :start_link, [fn -> "ledger" end, [name: Deployed.Ledger]]}}
     children = if System.get_env("DEPLOYED_PORT"), do: [ledger, Deployed.Endpoint, {Task, &join/0}], else: []
     shop = if System.get_env("SHOP_LEDGER"), do: [{Task, &push/0}], else: []
-    Supervisor.start_link(children ++ shop, strategy: :one_for_one)
+    Supervisor.start_link(children ++ shop ++ pooled(), strategy: :one_for_one)
+  end
+
+  defp pooled do
+    case System.get_env() do
+      %{"POOLED_GATEWAY" => ports} -> [{Task, fn -> Pooled.Gateway.start(ports) end}]
+      %{"POOLED_NODES" => _} -> [Pooled]
+      _ -> []
+    end
   end
 
   defp push do
