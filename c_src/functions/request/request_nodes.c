@@ -696,11 +696,14 @@ static void join_answer(struct nodes_join *join, struct node_list *l)
         nodes_join_add(join, l->name[i]);
 }
 
-/* What was asked while the nodes agreed stands in if no release has answered. */
+/* What was asked while the nodes agreed stands in for the oldest release's answer, or if no release has answered. */
 void nodes_join_answers(struct nodes_join *join, const struct request *r, const struct nodes_source *sources, uint32_t count)
 {
-    for (uint32_t i = 0; i < count; i++)
-        join_answer(join, answer_of(r->gw, &sources[i], count));
+    for (uint32_t i = 0; i < count; i++) {
+        struct node_list *l = answer_of(r->gw, &sources[i], count);
+        bool is_awaited = !l && i == 0 && sources[i].has_sound_node;
+        join_answer(join, is_awaited ? last_list(r->gw, sources[i].fc, ANY_RELEASE) : l);
+    }
     for (uint32_t i = 0; i < count && join->answers_count == 0; i++)
         join_answer(join, last_list(r->gw, sources[i].fc, ANY_RELEASE));
 }

@@ -20,20 +20,21 @@
 #include "codec/transcode.h"
 #include "functions/rules/config_db.h"
 
-/* Who sticks: hashes of the service, of the key's name with the nodes, and of the value (want of E-167: not the value
+/* Who sticks: hashes of the service, of the value, and of the function (want of E-167: not the value
  * alone). 64 keyed bits each: if two ever met, two clients would share a node. So an entry's size does not depend on what
  * clients send. */
 struct sticky_key {
     uint64_t service;
-    uint64_t scope;
     uint64_t value;
-    uint64_t kind; /* enum json_kind: 5 and "5" are two */
+    uint64_t kind;         /* enum json_kind: 5 and "5" are two */
+    uint64_t request_type; /* last, since the rest is the key of the value */
 };
 
 struct sticky {
     struct list by_use;
+    struct list siblings; /* a ring of the value's entries in all functions of the service */
     struct sticky_key key;
-    struct fun_config *user; /* a reference to the function that has used it last */
+    struct fun_config *user; /* a reference to the FunConfig that has used it last */
     uint64_t node;           /* hash of its name */
     uint32_t at;   /* where it stood in the list last */
     uint64_t used_us;
@@ -56,6 +57,7 @@ struct node_selector {
     void *random_ctx;
     uint64_t turn;
     struct map sticky;
+    struct map values; /* one entry of each ring of siblings */
     struct list by_use;
     struct lasting shares;
     uint64_t *forgotten;
@@ -87,13 +89,46 @@ struct node_selector *node_selector_new(void)
     s->random = random_default;
     lasting_init(&s->shares, NODE_STICKY_MAX);
     map_init(&s->sticky);
+    map_init(&s->values);
     list_init(&s->by_use);
     buf_init(&s->scratch, 0);
     return s;
 }
 
+static struct slice value_key(const struct sticky_key *key)
+{
+    return slice_make(key, offsetof(struct sticky_key, request_type));
+}
+
+static struct sticky *next_sibling(const struct sticky *e)
+{
+    return container_of(e->siblings.next, struct sticky, siblings);
+}
+
+/* Without memory the siblings are not found, and each function chooses for itself. */
+static void siblings_join(struct node_selector *s, struct sticky *e)
+{
+    struct sticky *first = map_get(&s->values, value_key(&e->key));
+    if (first)
+        list_append(&first->siblings, &e->siblings);
+    else if (map_put(&s->values, value_key(&e->key), e) != BG_OK && s->forgotten)
+        ++*s->forgotten;
+}
+
+static void siblings_leave(struct node_selector *s, struct sticky *e)
+{
+    struct sticky *next = next_sibling(e);
+    list_remove(&e->siblings);
+    if (map_get(&s->values, value_key(&e->key)) != e)
+        return;
+    map_del(&s->values, value_key(&e->key));
+    if (next != e)
+        siblings_join(s, next);
+}
+
 static void sticky_drop(struct node_selector *s, struct sticky *e)
 {
+    siblings_leave(s, e);
     map_del(&s->sticky, slice_make(&e->key, sizeof(e->key)));
     list_remove(&e->by_use);
     lasting_give(&s->shares, e->asker, 1);
@@ -108,6 +143,7 @@ void node_selector_free(struct node_selector *s)
     while (!list_empty(&s->by_use))
         sticky_drop(s, container_of(s->by_use.next, struct sticky, by_use));
     map_fini(&s->sticky);
+    map_fini(&s->values);
     lasting_fini(&s->shares);
     buf_fini(&s->scratch);
     free(s);
@@ -140,8 +176,7 @@ bool node_selector_next_sticky(const struct node_selector *s, size_t *pos, struc
     const struct sticky *e = map_next(&s->sticky, pos, NULL);
     if (!e)
         return false;
-    *v = (struct node_sticky_view){e->key.service, hash_bytes(e->user->request_type.ptr, e->user->request_type.len),
-                                   e->key.value, e->node, e->used_us};
+    *v = (struct node_sticky_view){e->key.service, e->key.request_type, e->key.value, e->node, e->used_us};
     return true;
 }
 
@@ -259,8 +294,7 @@ static uint64_t hash_of(struct slice text)
     return hash_bytes(text.ptr, text.len);
 }
 
-/* Functions with the same key and nodes function share their choices. A list grows with its service, so it is no part of
- * the key: see sticky_find(). */
+/* Returns a digest of the function's key, and of its nodes function if it has one. */
 static uint64_t scope_of(const struct fun_config *fc)
 {
     const struct mfa *nodes = &fc->nodes_mfa;
@@ -285,7 +319,7 @@ static bool sticky_key(struct chooser *ch, struct sticky_key *key, uint32_t *val
         text = key->kind == JSON_STRING ? json_string_in(raw, &ch->s->scratch) : raw;
     }
     key->service = hash_bytes(ch->fc->service.ptr, ch->fc->service.len);
-    key->scope = scope_of(ch->fc);
+    key->request_type = hash_of(ch->fc->request_type);
     key->value = hash_bytes(text.ptr, text.len);
     *value = phash2_binary(text);
     return true;
@@ -391,7 +425,9 @@ static void sticky_store(struct chooser *ch, const struct sticky_key *key, uint3
     e->asker = ch->c->asker;
     e->node = hash_bytes(ch->nodes[node].ptr, ch->nodes[node].len);
     list_init(&e->by_use);
+    list_init(&e->siblings);
     if (map_put(&s->sticky, slice_make(&e->key, sizeof(e->key)), e) == BG_OK) {
+        siblings_join(s, e);
         sticky_use(ch, e, node);
         return;
     }
@@ -399,45 +435,56 @@ static void sticky_store(struct chooser *ch, const struct sticky_key *key, uint3
     free(e);
 }
 
-/* Returns a digest of the nodes that the function lists now, in any order. */
+/* Their order does not count. */
+static uint64_t digest_of(const struct slice *nodes, uint32_t count)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < count; i++)
+        sum += hash_of(nodes[i]);
+    return sum;
+}
+
+/* Returns a digest of the nodes that the function lists now. */
 static uint64_t present_nodes(const struct chooser *ch, const struct fun_config *fc)
 {
     struct fun_config *latest = NULL;
-    uint64_t sum = 0;
     if (ch->c->db && config_db_find(ch->c->db, fc->service, fc->request_type, SLICE_NONE, &latest) == CONFIG_FOUND)
         fc = latest;
-    for (uint32_t i = 0; i < fc->nodes_count; i++)
-        sum += hash_of(fc->nodes[i]);
-    return sum;
+    return digest_of(fc->nodes, fc->nodes_count);
 }
 
 static bool is_shared(const struct chooser *ch, const struct sticky *e)
 {
-    return ch->fc->nodes_kind != NODES_LIST || slice_eq(e->user->request_type, ch->fc->request_type) ||
-           present_nodes(ch, e->user) == present_nodes(ch, ch->fc);
+    if (scope_of(e->user) != scope_of(ch->fc))
+        return false;
+    return ch->fc->nodes_kind != NODES_LIST || present_nodes(ch, e->user) == present_nodes(ch, ch->fc);
 }
 
-/* A value has an entry for each list of nodes among its functions. Returns that of this function's list, or else NULL with
- * the key for a new one. Beyond a few lists, a function has an entry to itself. */
-static struct sticky *sticky_find(const struct chooser *ch, struct sticky_key *key)
+/* Returns the listed node that the entry still holds, or n. e may be NULL. */
+static uint32_t held_node(const struct chooser *ch, const struct sticky *e)
 {
-    enum { LISTS_MAX = 4 };
-    uint64_t scope = key->scope;
-    uint64_t vacant = scope + hash_of(ch->fc->request_type);
-    bool has_vacancy = false;
-    for (unsigned i = 0; i <= LISTS_MAX; i++) {
-        key->scope = scope + (i < LISTS_MAX ? i : hash_of(ch->fc->request_type));
-        struct sticky *e = map_get(&ch->s->sticky, slice_make(key, sizeof(*key)));
-        if (e && is_shared(ch, e))
-            return e;
-        if (!e && !has_vacancy)
-            vacant = key->scope;
-        has_vacancy = has_vacancy || !e;
-    }
-    key->scope = vacant;
-    return NULL;
+    return e && !too_old(e, ch->c->now_us) ? sticky_index(ch, e) : ch->n;
 }
 
+/* Takes the node that the value has in another function with the same key and nodes, or draws one. Such functions whose
+ * node has left the list follow at once, so that they do not part if it returns. */
+static uint32_t choose_with_siblings(const struct chooser *ch, const struct sticky_key *key, uint32_t value)
+{
+    struct sticky *first = map_get(&ch->s->values, value_key(key));
+    uint32_t at = ch->n;
+    for (struct sticky *e = first; e && at == ch->n; e = next_sibling(e) == first ? NULL : next_sibling(e))
+        at = is_shared(ch, e) ? held_node(ch, e) : ch->n;
+    if (at == ch->n)
+        at = pick_for(ch, value);
+    if (ch->fc->nodes_kind == NODES_LIST && digest_of(ch->nodes, ch->n) != present_nodes(ch, ch->fc))
+        return at; /* A request for another version does not tell which nodes have left. */
+    for (struct sticky *e = first; e; e = next_sibling(e) == first ? NULL : next_sibling(e))
+        if (is_shared(ch, e) && sticky_index(ch, e) == ch->n)
+            e->node = hash_of(ch->nodes[at]);
+    return at;
+}
+
+/* A function keeps a value on its node for as long as it lists that node, whatever other functions do. */
 static void order_sticky(struct chooser *ch)
 {
     struct sticky_key key;
@@ -446,14 +493,14 @@ static void order_sticky(struct chooser *ch)
         order_random(ch);
         return;
     }
-    struct sticky *e = sticky_find(ch, &key);
-    uint32_t at = e && !too_old(e, ch->c->now_us) ? sticky_index(ch, e) : ch->n;
+    struct sticky *e = map_get(&ch->s->sticky, slice_make(&key, sizeof(key)));
+    uint32_t at = held_node(ch, e);
     if (at < ch->n) {
         sticky_use(ch, e, at);
     } else {
         if (e)
             sticky_drop(ch->s, e);
-        at = pick_for(ch, value);
+        at = choose_with_siblings(ch, &key, value);
         sticky_store(ch, &key, at);
     }
     /* Rotated, so that the clients of a node that goes down spread over the others and each still has its own. */

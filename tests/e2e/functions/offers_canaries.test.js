@@ -153,6 +153,17 @@ it("does not wait for a canary whose nodes function hangs", async () => {
   await within(atLast(0), settles(gateway, "stuck", "f", "a/1 b/1"), "the old nodes answer");
 });
 
+it("keeps sticky values on the old nodes while their nodes function is slower than the canary's", async () => {
+  const functions = '[f: [nodes: {Offering, :nodes, ["slow"]}, choose_node_mode: {:sticky, "k"}]]';
+  for (const node of [a, b]) await node.run(`Offering.set_nodes("slow", ${nodes("a b")})`);
+  await c.run(`Offering.set_nodes("slow", ${nodes("c")})`);
+  await pushOld("slow", functions);
+  const before = await homes("slow", "f");
+  for (const node of [a, b]) await node.run('Offering.set_nodes("slow", :hang)');
+  await pushCanary("slow", functions);
+  assert.deepEqual(await homes("slow", "f"), before);
+});
+
 it("gives [node()] back to its node once all have pushed a change", async () => {
   for (const node of [a, b, c]) await rig.push(node, [gateway], "changed", "1", "[f: []]");
   for (const node of [b, c, a]) await rig.push(node, [gateway], "changed", "2", "[f: []]");

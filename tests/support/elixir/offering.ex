@@ -34,7 +34,7 @@ defmodule Offering do
 
   def run(label, args), do: {:ok, %{node: hd(String.split("#{node()}", "@")), label: label, args: args}}
 
-  def nodes(service), do: :persistent_term.get({__MODULE__, :nodes, service})
+  def nodes(service), do: with(:hang <- :persistent_term.get({__MODULE__, :nodes, service}), do: hang())
   def hang, do: Process.sleep(:infinity)
   def set_nodes(service, nodes), do: :persistent_term.put({__MODULE__, :nodes, service}, nodes)
 

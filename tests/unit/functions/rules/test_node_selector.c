@@ -286,7 +286,35 @@ static void sticky_is_shared_by_functions_with_the_same_key_and_nodes(void **sta
     use(f, "{:sticky, \"user\"}", three, "get");
     see_users(f, got, USERS);
     assert_string_equal(got, put);
-    assert_int_equal(node_selector_sticky_count(f->s), 2 * USERS);
+}
+
+static void see_function(struct fixture *f, const char *type, const char *nodes, char *out, int users)
+{
+    use(f, "{:sticky, \"user\"}", nodes, type);
+    see_users(f, out, users);
+}
+
+static void sticky_stays_when_its_list_grows_whatever_other_functions_list(void **state)
+{
+    enum { USERS = 60 };
+    struct fixture *f = *state;
+    char put[USERS + 1], now[USERS + 1];
+    see_function(f, "wide", three, now, USERS);
+    see_function(f, "put", "[:a@h, :b@h]", put, USERS);
+    see_function(f, "narrow", "[:a@h, :b@h]", now, USERS);
+    see_function(f, "put", three, now, USERS);
+    assert_string_equal(now, put);
+}
+
+static void sticky_is_taken_over_by_a_function_that_is_first_called_after_the_list_grew(void **state)
+{
+    enum { USERS = 60 };
+    struct fixture *f = *state;
+    char put[USERS + 1], got[USERS + 1];
+    see_function(f, "put", "[:a@h, :b@h]", put, USERS);
+    see_function(f, "put", three, put, USERS);
+    see_function(f, "get", three, got, USERS);
+    assert_string_equal(got, put);
 }
 
 /* E-167: a node is known by its name; one that has left the list is chosen anew. */
@@ -585,6 +613,8 @@ int main(void)
         TEST(a_new_node_moves_no_value_that_is_remembered),
         TEST(sticky_choices_can_be_walked),
         TEST(sticky_is_shared_by_functions_with_the_same_key_and_nodes),
+        TEST(sticky_stays_when_its_list_grows_whatever_other_functions_list),
+        TEST(sticky_is_taken_over_by_a_function_that_is_first_called_after_the_list_grew),
         TEST(sticky_follows_the_list_of_nodes),
         TEST(sticky_by_a_field_of_the_request),
         TEST(the_sticky_choice_used_longest_ago_makes_room),
