@@ -4,7 +4,7 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { after, before, beforeEach, describe, it } = require("node:test");
-const { ROOT, Run, atLast, ctl, eventually, freePort } = require("../harness");
+const { ROOT, Run, atLast, ctl, eventually, freePort, sleep } = require("../harness");
 const { realNode } = require("../../gen_api/service");
 const { launchBrowser, needsBrowser } = require("../support/browser");
 const { post } = require("../support/http_client");
@@ -93,8 +93,10 @@ describe("the operator's bound (E-240)", () => {
     const held = call(holder, "sync", "held");
     await waitFor(svc, "waiting", 1);
     for (let i = 0; i < 10; i++) send(conn, "brief", `line${i}`);
-    assert.equal((await answer(conn)).can_retry, true);
-    assert.equal((await conn.fence()).filter((frame) => JSON.parse(frame)[3] === "api").length, 9);
+    const frames = await conn.fence();
+    await sleep(100); // twice the wait of one call, and a fifth of all ten
+    frames.push(...(await conn.fence()), ...(await conn.fence()));
+    assert.equal(frames.filter((frame) => JSON.parse(frame)[4].can_retry).length, 10);
     await svc.run("Jobs.open()");
     await held;
     await leave([holder, conn]);
