@@ -222,6 +222,12 @@ bool function_docs_refresh(struct function_docs *d, struct docs_waiter *w)
     return true;
 }
 
+struct docs_options function_docs_options(const struct function_docs *d)
+{
+    (void)d;
+    return (struct docs_options){0};
+}
+
 struct function_doc function_docs_find(const struct function_docs *d, const struct fun_config *fc)
 {
     (void)d, (void)fc;
