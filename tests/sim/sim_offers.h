@@ -21,7 +21,7 @@ enum naming { NAMES_ITSELF, NAMES_LIST, NAMES_CONNECTED, NAMES_BY_FUNCTION, NAMI
 enum phase { DOWN, BOOTING, RUNNING, STOPPING };
 
 struct shop {
-    char name[8];
+    char name[16];
     enum phase phase;
     uint32_t release;
     uint32_t own_release; /* of its own offer, which a loan does not change */
@@ -49,7 +49,7 @@ struct shop_link {
 
 struct shop_member {
     struct shop_world *w;
-    char name[8];
+    char name[16];
     enum offer_mode mode;
     struct shop_link links[SHOPS + 1];
     struct node_registry registry;
