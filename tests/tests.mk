@@ -216,7 +216,7 @@ phoenix-gen-api: ## the part of `make phoenix` that compares beamgate with the r
 phoenix-record: ## record that gateway's answers for `make test`, in tests/gen_api/recorded.json
 phoenix-gen-api phoenix-record: all
 	$(Q)$(PEER_PATH) cd tests/gen_api && $(GET_DEPS) && mix compile
-	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js gen_api import_guards import_routes call_life
+	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js gen_api import_guards import_routes call_life overload
 
 # One case of these runs may take longer than the five minutes that a test otherwise has.
 fuzz-e2e soak deploys page-ports workers interop observer observer-clicks: export E2E_TIMEOUT := 14400
