@@ -60,7 +60,7 @@ async function offer(to, module, types) {
 }
 
 before(async () => {
-  run = await Run.start();
+  run = await Run.start({ borrows: true });
   svc = await run.beam("svc");
   await compile(svc, `Code.compile_file("${ROOT}/tests/e2e/support/strict_service.exs")`);
   gateway = await start("beamgate");

@@ -20,6 +20,7 @@ const LIMITS = `limits:
   flood_ms: 1000
   joins_per_s: 50
   max_buffered_bytes: 1048576
+  max_unread_ms: 5000
 `;
 const attacked = () =>
   config().replace("  port: @PORT@\n", `  port: @PORT@\n  ${LONG}\n  max_pending: 1200\n`) + LIMITS;

@@ -66,7 +66,7 @@ const allReady = () =>
   }, "both nodes are ready");
 
 before(async () => {
-  run = await startRun();
+  run = await startRun({ borrows: true });
   run.env.BEAMGATE_TEST_HEALTH_STEP_MS = String(WINDOW_MS / 10);
   collector = http.createServer((asked, response) => asked.resume() && response.writeHead(collector.status).end("{}"));
   const port = await freePort();
