@@ -95,7 +95,7 @@ struct wanted_tool {
 static bool is_wanted_tool(const void *ctx, struct slice service, struct slice function)
 {
     const struct wanted_tool *wanted = ctx;
-    struct mcp_name name;
+    struct mcp_name name = {0};
     if (!mcp_name_of_service(wanted->name, service) || !is_listed(wanted->api, service, function))
         return false;
     if (mcp_name_dotted(service, function, &name) && slice_eq(mcp_name_text(&name), wanted->name))
