@@ -490,7 +490,7 @@ describe("a lost node", () => {
   const config = () => `listen: {port: @PORT@}
 sockets: [{path: /socket, user_id_param: user, channels: [{topic: "api:*", event: api}]}]
 services: [{service: far, nodes: [b@127.0.0.1], module: Trouble, function: offer, args: [far]}]
-requests: {breaker_threshold: 2, breaker_cooldown_ms: 500, borrow_configs: true}
+requests: {breaker_threshold: 2, breaker_cooldown_ms: 500}
 applications: [{endpoint: Trouble.Endpoint, nodes: [b@127.0.0.1], pages: true, wait_ms: 100}]\n`;
   const NO_NODE = /^application error: No node of applications\[0\].* is ready/;
 
