@@ -36,7 +36,6 @@ struct key_fetch {
     char problem[200]; /* reason of the last failure */
     struct buf text;   /* the answer from which the keys in use come */
     struct log_repeat failing, discovery_failing;
-    uint64_t fetched_us; /* 0 until this process has fetched a usable answer */
 };
 
 static void schedule(struct key_fetch *f, uint64_t delay_us)
@@ -151,7 +150,7 @@ static uint64_t interval_us(const struct key_fetch *f)
 static void expire_keys(struct key_fetch *f)
 {
     uint64_t max_age_us = (uint64_t)f->from->jwks_max_age_s * 1000000;
-    uint64_t since_us = f->fetched_us ? f->fetched_us : f->started_us;
+    uint64_t since_us = f->source.answered_us ? f->source.answered_us : f->started_us;
     if (!f->to->jwt_keys || !max_age_us || f->timers->now_us - since_us < max_age_us)
         return;
     jwt_keys_free(f->to->jwt_keys);
@@ -212,7 +211,7 @@ static void on_answer(void *ctx, const struct http_client_answer *a)
     if (!jwt_keys_count(f->to->jwt_keys))
         metric_inc(f->metrics, METRIC_KEY_FETCH_FAILURES);
     f->fetching = f->source.awaited = false;
-    f->fetched_us = f->timers->now_us;
+    f->source.answered_us = f->timers->now_us;
     f->failures = 0;
     f->source.is_down = false;
     f->failing = (struct log_repeat){0};
@@ -265,7 +264,7 @@ int key_fetch_start(uv_loop_t *loop, struct timers *timers, struct metrics *m, c
 struct slice key_fetch_text(const struct auth_method *method, uint64_t *fetched_us)
 {
     const struct key_fetch *f = container_of(method->key_source, struct key_fetch, source);
-    *fetched_us = f->fetched_us;
+    *fetched_us = f->source.answered_us;
     return buf_slice(&f->text);
 }
 
@@ -274,7 +273,8 @@ const char *key_fetch_problem(const struct auth_method *method)
     const struct key_fetch *f = container_of(method->key_source, struct key_fetch, source);
     if (f->failures)
         return f->problem;
-    return f->fetched_us && method->jwt_keys && !jwt_keys_count(method->jwt_keys) ? "it has no usable key" : NULL;
+    return f->source.answered_us && method->jwt_keys && !jwt_keys_count(method->jwt_keys) ? "it has no usable key"
+                                                                                          : NULL;
 }
 
 void key_fetch_restore(struct auth_method *method, struct slice text, uint64_t fetched_us)

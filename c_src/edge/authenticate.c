@@ -476,7 +476,14 @@ static int ask_issuers(struct inquiry *q)
     return q->who->ask ? BG_EMORE : BG_EINVAL;
 }
 
-int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms, struct identity *who, const char **why)
+/* One answer decides about a client. The fetch that later clients have asked for is not its own. */
+static bool owes_answer(const struct key_source *source, uint64_t came_us)
+{
+    return source->awaited && source->answered_us <= came_us;
+}
+
+int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms, uint64_t came_us, struct identity *who,
+                            const char **why)
 {
     struct buf scratch;
     struct token_content content;
@@ -488,11 +495,11 @@ int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms,
         const struct auth_method *m = &config->auth[i];
         if (!m->key_source)
             continue;
-        awaited = awaited || m->key_source->awaited;
+        awaited = awaited || owes_answer(m->key_source, came_us);
         forget(who);
         enum token_verdict v = verify_jwt(m, who, buf_slice(&who->token), now_ms, &scratch, &content);
         has_key = has_key || v != TOKEN_NO_KEY;
-        unknown = unknown || may_have_other_keys(config, m, m->key_source->is_down || m->key_source->awaited);
+        unknown = unknown || may_have_other_keys(config, m, m->key_source->is_down || owes_answer(m->key_source, came_us));
         note_verdict(who, v);
         if (v != TOKEN_NO_KEY)
             *why = v == TOKEN_OK ? take_identity(m, &content, who) : token_verdict_text(v);

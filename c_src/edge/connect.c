@@ -24,7 +24,7 @@ struct question {
     char key[KEY_MAX]; /* up.key points here: the request head has gone */
     struct connects *owner;
     struct timer look; /* It is armed while the client waits for the keys of an issuer. */
-    uint64_t look_until_us;
+    uint64_t came_us;
 };
 
 struct connects {
@@ -225,8 +225,9 @@ static void on_look(struct timer *t)
     struct question *q = container_of(t, struct question, look);
     struct connects *cs = q->owner;
     const char *why = NULL;
-    int rc = edge_authenticate_again(q->up.config, (uint64_t)clock_wall_ms(), &q->up.who, &why);
-    if (rc == BG_EMORE && cs->o.timers->now_us < q->look_until_us && timer_arm_in(cs->o.timers, t, KEYS_LOOK_US) == BG_OK)
+    int rc = edge_authenticate_again(q->up.config, (uint64_t)clock_wall_ms(), q->came_us, &q->up.who, &why);
+    bool may_wait = cs->o.timers->now_us - q->came_us < KEYS_WAIT_US;
+    if (rc == BG_EMORE && may_wait && timer_arm_in(cs->o.timers, t, KEYS_LOOK_US) == BG_OK)
         return;
     client_question_take(&cs->questions, q->base.tag);
     if (rc != BG_OK)
@@ -242,7 +243,7 @@ static int await_keys(struct connects *cs, struct upgrade *up, uint64_t *tag)
     struct question *q = question_new(cs, up, tag);
     if (q) {
         q->look.fn = on_look;
-        q->look_until_us = cs->o.timers->now_us + KEYS_WAIT_US;
+        q->came_us = cs->o.timers->now_us;
         if (timer_arm_in(cs->o.timers, &q->look, KEYS_LOOK_US) == BG_OK)
             return BG_EMORE;
         client_question_forget(&cs->questions, *tag);

@@ -65,9 +65,10 @@ void identity_fini(struct identity *who);
 int edge_authenticate(const struct socket_config *config, const struct http_head *h, uint64_t now_ms, struct metrics *m,
                       struct identity *who) MUST_CHECK;
 /* Decides about a client whose who->ask is a jwt method, with the keys that are known at now_ms. Returns BG_OK; BG_EMORE
- * while keys are still awaited; or BG_EINVAL. Unless it is BG_OK, who->verdict is set, and *why for the caller's log. */
-int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms, struct identity *who, const char **why)
-    MUST_CHECK;
+ * while an issuer has not answered since the client came, at came_us; or BG_EINVAL. Unless it is BG_OK, who->verdict is
+ * set, and *why for the caller's log. */
+int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms, uint64_t came_us, struct identity *who,
+                            const char **why) MUST_CHECK;
 /* Takes user, roles and device from what a function of the services has returned; none of them must be there. NULL, or
  * why it is not acceptable: then *who is empty. */
 const char *identity_take_assigns(const struct auth_method *method, struct slice assigns, struct identity *who);

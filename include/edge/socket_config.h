@@ -55,6 +55,7 @@ struct key_source {
     void (*refresh)(struct key_source *source); /* Has the keys fetched as soon as that is allowed. */
     bool awaited;                               /* whether a fetch is due or under way, for which clients should wait */
     bool is_down;                               /* whether the last fetch has failed */
+    uint64_t answered_us;                       /* end of the last fetch that has succeeded; 0: none has */
     const char *url;                            /* jwks_url, or else the issuer */
 };
 

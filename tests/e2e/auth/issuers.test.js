@@ -189,9 +189,12 @@ describe("keys", { concurrency: true }, () => {
     assert.equal(await status("rotating", jwt({})), 101);
     issuers["/rotating"] = serve(jwk(fresh, "fresh"));
     const forged = [];
-    const flood = setInterval(() => forged.push(status("rotating", jwt({}, { kid: crypto.randomUUID() }))), 100);
+    const forge = () => forged.push(status("rotating", jwt({}, { kid: crypto.randomUUID() })));
+    forge();
+    // Those who come after a fetch must not keep those who came before it waiting for the next.
+    const flood = setInterval(forge, 20);
     const first = await status("rotating", jwt({}, { kid: "fresh", key: fresh.privateKey }));
-    clearInterval(flood);
+    await Promise.all(forged).finally(() => clearInterval(flood));
     assert.equal(first, 101);
     forged.push(status("rotating", jwt({})));
     for (let i = 0; i < 20; i++) forged.push(status("rotating", jwt({}, { kid: `${i}` })));
