@@ -601,6 +601,12 @@ static bool ops_is_full(void *ctx, handle_t channel)
     return t && t->out && transport_unsent(t) >= t->shared->o.max_buffered_bytes / 2;
 }
 
+static enum liveness ops_liveness(void *ctx, handle_t channel)
+{
+    const struct channel *ch = channel_by_handle(ctx, channel);
+    return ch ? liveness_ask(ch->socket) : LIVENESS_UNKNOWN;
+}
+
 static void ops_hold(void *ctx, struct asker *a)
 {
     (void)ctx;
@@ -624,6 +630,7 @@ struct client_ops phoenix_client_ops(struct phoenix *px)
                                .reply = ops_reply,
                                .is_behind = ops_is_behind,
                                .is_full = ops_is_full,
+                               .liveness = ops_liveness,
                                .hold = ops_hold,
                                .release = ops_release};
 }

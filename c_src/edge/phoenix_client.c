@@ -7,8 +7,22 @@
  */
 #include "phoenix_internal.h"
 
+#include <stdlib.h>
+
 #include "codec/term_pairs.h"
 #include "codec/toon.h"
+
+bool client_extra_make(struct phoenix_socket *s)
+{
+    if (s->extra)
+        return true;
+    s->extra = calloc(1, sizeof(*s->extra));
+    if (!s->extra)
+        return false;
+    s->extra->socket = s;
+    list_init(&s->extra->by_id);
+    return true;
+}
 
 char *client_put_text(char *at, struct slice part)
 {
@@ -45,7 +59,6 @@ const struct session *client_session(const struct phoenix_socket *s, const struc
         .conn = s->transport->id,
         .device_id = slice_make(end, p.device_len),
         .traceparent = client_traceparent(s),
-        .is_polling = s->transport->ops->unread == NULL,
     };
     if (s->person.assigns_len)
         identity_tell(s->config, client_assigns(s), s->has_claims, &s->px->session);

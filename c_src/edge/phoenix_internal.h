@@ -6,6 +6,7 @@
  *   channel_join.c    whether it may join a topic
  *   recovery.c        what it has missed there
  *   channel.c         a topic that it has joined
+ *   liveness.c        whether it is still there
  *   phoenix_client.c  who it is, and what it is answered
  *   socket_outcome.c  how it counts for health
  * Nobody else includes it.
@@ -22,7 +23,13 @@ struct person {
     uint16_t user_len, roles_len, device_len, assigns_len;
 };
 
-/* What only some configurations have for a socket. */
+/* The gateway's question whether a client is still there. Only liveness.c writes it. */
+struct liveness_probe {
+    bool awaits_pong;
+    uint64_t valid_until_us; /* end of the time for which its last pong counts */
+};
+
+/* What only some sockets have. */
 struct extra {
     struct phoenix_socket *socket;
     struct join_list joining;
@@ -31,6 +38,7 @@ struct extra {
     struct list by_id;
     struct handover *handover; /* NULL: it stays */
     struct expiry *expiry;     /* NULL: it outlasts its token */
+    struct liveness_probe probe;
 };
 
 struct phoenix_socket {
@@ -86,6 +94,8 @@ struct hearing_channel {
 
 /* ---- phoenix_client.c ---- */
 
+/* Gives the socket its extra, unless it has one. Returns false without memory. */
+bool client_extra_make(struct phoenix_socket *s) MUST_CHECK;
 static inline enum serializer client_serializer(const struct phoenix_socket *s)
 {
     return (enum serializer)s->serializer;
@@ -191,6 +201,13 @@ bool channel_has_event(const struct channel *ch, struct slice event);
 void channel_leave(struct phoenix_socket *s, struct channel *ch, const struct channel_frame *f);
 /* Any other event for a joined topic. event: its text. */
 void channel_event(struct channel *ch, const struct channel_frame *f, struct slice event);
+
+/* ---- liveness.c ---- */
+
+/* Returns whether the client has just answered a ping. If not, it is sent one, unless one is under way. */
+enum liveness liveness_ask(struct phoenix_socket *s);
+/* Returns true if the pong answers that ping, and so concerns nobody else. */
+bool liveness_take_pong(struct phoenix_socket *s, struct slice payload);
 
 /* ---- recovery.c ---- */
 

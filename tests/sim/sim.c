@@ -336,7 +336,9 @@ static void event_reading(struct sim *s)
         return;
     c->behind = sim_chance(s, 40);
     c->full = c->behind && sim_chance(s, 50);
-    sim_trace(s, "client %u %s", (unsigned)(c - s->client), c->full ? "is full" : c->behind ? "falls behind" : "has read all");
+    c->silent = c->behind && sim_chance(s, 50);
+    sim_trace(s, "client %u %s%s", (unsigned)(c - s->client), c->full ? "is full" : c->behind ? "falls behind" : "has read all",
+              c->silent ? ", and is silent" : "");
 }
 
 /* As the edge does it: the client gets what it has asked for, and nothing new is taken from it. */
@@ -377,7 +379,7 @@ static void end_by_time(struct sim *s)
     for (uint32_t i = 0; i < SIM_NODES; i++)
         s->cluster.link[i].busy = false;
     for (uint32_t i = 0; i < SIM_CLIENTS; i++)
-        s->client[i].behind = s->client[i].full = false;
+        s->client[i].behind = s->client[i].full = s->client[i].silent = false;
     for (uint32_t round = 0; gateway_in_flight(s->gw) + s->metrics.value[METRIC_REQUESTS_ABANDONED] > 0; round++) {
         sim_rule(s, round < ROUNDS_MAX, "%u requests have no end", gateway_in_flight(s->gw));
         s->step++;

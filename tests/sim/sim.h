@@ -152,6 +152,7 @@ struct sim_client {
     uint32_t frames_until_gone; /* 0: stays */
     bool behind;               /* it has much to read */
     bool full;                 /* so much that results wait */
+    bool silent;               /* it has lost its network, and answers no ping */
     uint32_t holds;            /* of its asker, by the gateway */
     size_t room;               /* bytes that one frame may have; 0: no bound */
     struct session session;

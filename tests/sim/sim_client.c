@@ -88,6 +88,14 @@ static bool op_is_full(void *ctx, handle_t channel)
     return c && c->full;
 }
 
+static enum liveness op_liveness(void *ctx, handle_t channel)
+{
+    const struct sim_client *c = client_of(ctx, channel);
+    if (!c)
+        return LIVENESS_UNKNOWN;
+    return c->silent ? LIVENESS_ASKED : LIVENESS_SHOWN;
+}
+
 static void op_hold(void *ctx, struct asker *a)
 {
     (void)ctx;
@@ -129,7 +137,7 @@ struct client_ops sim_client_ops(struct sim *s)
     return (struct client_ops){.ctx = s, .session = op_session, .push_begin = op_push_begin, .push_end = op_push_end,
                                .reply = op_reply, .is_behind = op_is_behind, .push_form = op_push_form,
                                .push_packed = op_push_packed, .is_full = op_is_full, .hold = op_hold,
-                               .release = op_release};
+                               .release = op_release, .liveness = op_liveness};
 }
 
 void sim_job_end(struct sim *s)
@@ -174,7 +182,7 @@ void sim_client_join(struct sim *s, uint32_t client)
     c->channel->waiting.asker = &c->asker;
     c->channel->waiting.of_socket = &c->of_socket;
     c->handle = handle_make(client, ++c->generation);
-    c->gone = c->behind = c->full = false;
+    c->gone = c->behind = c->full = c->silent = false;
     c->frames_until_gone = sim_chance(s, 15) ? 1 + sim_random(s, 12) : 0;
     c->room = rooms[sim_random(s, ARRAY_SIZE(rooms))];
     c->roles[0] = SLICE_LIT("admin");

@@ -43,7 +43,7 @@ static void check_promise(struct sim *s, const struct sim_request *q)
     const struct sim_client *c = &s->client[q->client];
     const struct sim_life *life = &q->life;
     bool had_channel = c->channel && c->handle == q->channel;
-    bool was_told = q->type == RESPONSE_ASYNC && had_channel;
+    bool was_told = q->type == RESPONSE_ASYNC && had_channel && !c->silent;
     bool had_wrong_arguments =
         life->reply_step == s->step && s->metrics.value[METRIC_REQUESTS_INVALID] > s->invalid_before;
     if (was_told || had_wrong_arguments || life->has_no_nodes || s->lacks_module || s->gw->is_ending)

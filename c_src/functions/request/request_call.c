@@ -29,7 +29,6 @@
 enum {
     BACKOFF_FIRST_MS = 100, /* E-192 with its want: the pause grows from round to round */
     BACKOFF_MAX_MS = 5000,
-    CROWDED_PAUSE_US = 250 * 1000,
     STARTING_US = 60 * 1000 * 1000 /* what a node that comes up may take to have its functions */
 };
 
@@ -425,11 +424,15 @@ static bool wait_for_room(struct request *r)
 {
     static const struct failure waits = {.what = "an acknowledged call waits for its node",
                                          .words = "the node is connected, but takes no call"};
-    if (!r->tries.this_round.is_crowded || r->tries.this_round.has_run || !request_must_run(r))
+    if (!r->tries.this_round.is_crowded || r->tries.this_round.has_run)
         return false;
-    request_log(r, &waits, NULL);
+    enum liveness listener = request_listener(r);
+    if (listener == LIVENESS_SHOWN)
+        return false;
+    if (listener == LIVENESS_UNKNOWN)
+        request_log(r, &waits, NULL);
     r->timer.fn = on_crowded_pause_over;
-    if (timer_arm_in(r->gw->o.timers, &r->timer, CROWDED_PAUSE_US) != BG_OK)
+    if (timer_arm_in(r->gw->o.timers, &r->timer, REQUEST_LOOK_AGAIN_US) != BG_OK)
         return false;
     r->tries.has_waited = true;
     admit_release(r);
@@ -570,7 +573,7 @@ static void retry_without_room(struct request *r)
 {
     static const struct failure crowded = {.kind = FAILURE_INTERNAL,
                                            .what = "the call has failed, and there is no room for its retry"};
-    if (request_is_promised(r) && timer_arm_in(r->gw->o.timers, &r->timer, CROWDED_PAUSE_US) == BG_OK)
+    if (request_is_promised(r) && timer_arm_in(r->gw->o.timers, &r->timer, REQUEST_LOOK_AGAIN_US) == BG_OK)
         return;
     finish_last_round(r, &crowded);
 }

@@ -54,6 +54,16 @@ const struct session *request_session(const struct request *r)
     return &gw->hook_session;
 }
 
+enum liveness request_listener(const struct request *r)
+{
+    const struct client_ops *client = &r->gw->o.client;
+    if (!request_is_promised(r))
+        return LIVENESS_SHOWN;
+    if (!answer_is_heard(r) || !request_session(r))
+        return LIVENESS_UNKNOWN;
+    return client->liveness ? client->liveness(client->ctx, r->channel) : LIVENESS_SHOWN;
+}
+
 void request_recall(const struct request *r, const struct session *who, struct asked *a)
 {
     struct span payload = r->hook.request.len ? r->hook.payload : r->payload;

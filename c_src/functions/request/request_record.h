@@ -556,12 +556,12 @@ static inline bool answer_is_heard(const struct request *r)
  * gone. It is valid until the next call. */
 const struct session *request_session(const struct request *r);
 
-/* E-216: returns whether it must not be refused for lack of room, since perhaps nobody would learn of that. */
-static inline bool request_must_run(const struct request *r)
-{
-    const struct session *who = answer_is_heard(r) ? request_session(r) : NULL;
-    return request_is_promised(r) && (!who || who->is_polling);
-}
+/* E-216: the pause after which a call that waits looks again whether its client or its node has answered. */
+enum { REQUEST_LOOK_AGAIN_US = 250 * 1000 };
+
+/* E-216: returns whether a refusal of this call would be heard. Only then may it be refused for lack of room. A call
+ * that has not been promised needs no proof of that. */
+enum liveness request_listener(const struct request *r);
 
 /* Lets the session stand in for the payload: its user, also when it has none (E-002), and its device if it has one. */
 void request_take_session(const struct request *r, struct asked *a);

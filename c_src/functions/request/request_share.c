@@ -237,12 +237,18 @@ static void on_waited_too_long(struct timer *t)
     static const struct failure waits = {.what = "an acknowledged call still waits for a place",
                                          .words = "its service is slow, or requests.async_limit is too low"};
     struct request *r = container_of(t, struct request, timer);
-    if (request_must_run(r)) {
+    switch (request_listener(r)) {
+    case LIVENESS_SHOWN:
+        metric_inc(r->gw->o.metrics, METRIC_REQUESTS_QUEUE_TIMEOUT);
+        r->go_on(r, &f);
+        break;
+    case LIVENESS_ASKED:
+        (void)timer_arm_in(r->gw->o.timers, t, REQUEST_LOOK_AGAIN_US);
+        break;
+    case LIVENESS_UNKNOWN:
         request_log(r, &waits, NULL);
-        return;
+        break;
     }
-    metric_inc(r->gw->o.metrics, METRIC_REQUESTS_QUEUE_TIMEOUT);
-    r->go_on(r, &f);
 }
 
 bool share_can_start(const struct request *r)

@@ -24,8 +24,8 @@ bool share_reserve(struct request *r, bool may_wait_first) MUST_CHECK;
 void share_step_back(struct request *r);
 /* Returns whether share_start() would go on at once. */
 bool share_can_start(const struct request *r);
-/* Calls go_on when it has its place, which may be at once, or with a failure when it has waited too long. One of
- * which request_must_run() is true waits without an end. */
+/* Calls go_on when it has its place, which may be at once, or with a failure when it has waited too long. It
+ * waits on for as long as request_listener() does not show that its client would hear of that. */
 void share_start(struct request *r, go_on_fn *go_on);
 /* Gives up the request's place while it goes on, which may start other requests. */
 void share_place_free(struct request *r);

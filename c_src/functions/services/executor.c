@@ -177,6 +177,15 @@ static bool ops_is_full(void *ctx, handle_t channel)
     return clients->is_full && clients->is_full(clients->ctx, channel);
 }
 
+/* Who waits for a run has just asked for it, and gets its one answer or notices the loss. */
+static enum liveness ops_liveness(void *ctx, handle_t channel)
+{
+    const struct client_ops *clients = &((const struct executor *)ctx)->clients;
+    if (run_of(ctx, channel) || !clients->liveness)
+        return LIVENESS_SHOWN;
+    return clients->liveness(clients->ctx, channel);
+}
+
 static void ops_hold(void *ctx, struct asker *a)
 {
     const struct client_ops *clients = &((const struct executor *)ctx)->clients;
@@ -217,6 +226,7 @@ struct client_ops executor_client_ops(struct executor *ex)
                                .take = ops_take,
                                .is_behind = ops_is_behind,
                                .is_full = ops_is_full,
+                               .liveness = ops_liveness,
                                .hold = ops_hold,
                                .release = ops_release,
                                .reply = ops_reply};

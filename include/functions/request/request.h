@@ -44,7 +44,6 @@ struct session {
     struct slice traceparent; /* of its requests that bring none; empty: none */
     struct slice claims;  /* the term in its token; empty: none, or request_info has no use for it */
     struct slice assigns; /* the map that its connect and join functions gave; empty: likewise */
-    bool is_polling;    /* whether it fetches its frames, and so may have gone without a sign */
     bool is_operator;   /* at the command line: is told why a request failed, whatever clients are told (E-201) */
 };
 
@@ -78,6 +77,13 @@ struct push_form {
     void *(*pack)(const struct push_form *form, struct slice text);
 };
 
+/* Whether a client would hear what is sent to it now. It may have lost its network without a sign. */
+enum liveness {
+    LIVENESS_SHOWN,   /* It has just answered. */
+    LIVENESS_ASKED,   /* Its answer is awaited. */
+    LIVENESS_UNKNOWN  /* It has gone, or cannot be asked. */
+};
+
 /* Frames to a client's channel. A channel that has gone makes push_begin return NULL and reply do nothing. These never
  * end a channel before they return: a client that must go is closed from the loop. */
 struct client_ops {
@@ -100,6 +106,8 @@ struct client_ops {
     /* Whether it has so much to read that more might get it closed. Results and new calls then wait (E-013). NULL: it
      * never has. */
     bool (*is_full)(void *ctx, handle_t channel);
+    /* Returns what is known of the client, and asks it if need be (E-216). NULL: all clients are there. */
+    enum liveness (*liveness)(void *ctx, handle_t channel);
     /* Keep an asker alive while calls of it outlast their channel, and let it go again. NULL: askers last for ever. */
     void (*hold)(void *ctx, struct asker *a);
     void (*release)(void *ctx, struct asker *a);

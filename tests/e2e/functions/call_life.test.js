@@ -94,6 +94,42 @@ it("async calls of a long-polling client run, although its tab has closed withou
   await gateway.stop();
 });
 
+describe("a WebSocket must show that it listens before its async call is refused (E-216)", () => {
+  const VARIANTS = { alone: "", "with workers": "workers: 2" };
+  for (const [name, more] of Object.entries(VARIANTS))
+    it(`${name}: the calls of a client that has lost its network run`, async () => {
+      const gateway = await start(settings(`requests: {async_limit: 10, queue_timeout_ms: 1000}\n${more}`));
+      const silent = await connect(gateway, "tunnel", "api:lobby", { autoPong: false });
+      await acknowledged(silent, "async", ids("tunnel", 20));
+      silent.ws.pause();
+      const stays = await connect(gateway, "stays");
+      await acknowledged(stays, "async", ids("stays", 20));
+      assert.equal((await stays.recvJson())[4].can_retry, true);
+      await stays.close();
+      silent.terminate();
+      await svc.run("Jobs.open()");
+      const ran = `:sys.get_state(Jobs).runs |> Map.keys() |> Enum.count(&String.starts_with?(&1, "tunnel"))`;
+      await eventually(async () => (await gateway.metric("requests_in_flight")) === 0, "idle");
+      assert.equal(await svc.run(ran), "20");
+      await gateway.stop();
+    });
+
+  it("a client that comes back is told, and is pinged once meanwhile", async () => {
+    const gateway = await start(settings(FEW_PLACES));
+    const conn = await connect(gateway, "tunnel", "api:lobby", { autoPong: false });
+    const pings = [];
+    conn.ws.on("ping", (payload) => pings.push(payload));
+    await acknowledged(conn, "async", ids("tunnel", 8));
+    assert.equal((await byHttp(gateway, "tunnel", "async", "told")).status, 503);
+    assert.deepEqual([await conn.fence(), pings.length], [[], 1]);
+    conn.ws.pong(pings[0]);
+    for (let i = 0; i < 3; i++) assert.equal((await conn.recvJson())[4].can_retry, true);
+    await allRunOnce(5);
+    await conn.close();
+    await gateway.stop();
+  });
+});
+
 describe("a gateway that stops", () => {
   it("waits for acknowledged calls (E-216)", async () => {
     const gateway = await start(settings(FEW_PLACES));

@@ -11,11 +11,18 @@ static struct fake_world world;
 static struct asker asker;
 static int holds;
 static bool is_full;
+static enum liveness liveness;
 
 static bool client_is_full(void *ctx, handle_t channel)
 {
     (void)ctx, (void)channel;
     return is_full && !world.gone;
+}
+
+static enum liveness client_liveness(void *ctx, handle_t channel)
+{
+    (void)ctx, (void)channel;
+    return liveness;
 }
 
 static void hold(void *ctx, struct asker *a)
@@ -37,6 +44,7 @@ static void adjust(struct gateway_options *o)
     o->set.max_in_flight = 20;
     o->set.max_kept_bytes = 20000;
     o->client.is_full = client_is_full;
+    o->client.liveness = client_liveness;
     o->client.hold = hold;
     o->client.release = release;
 }
@@ -53,6 +61,7 @@ static void begin(void (*options)(struct gateway_options *o))
     asker_init(&asker, 1, true);
     world.waiting.asker = &asker;
     is_full = false;
+    liveness = LIVENESS_SHOWN;
     fake_function(&world, "sync", ", retry: 2");
     fake_function(&world, "async", ", response_type: :async");
     fake_function(&world, "none", ", response_type: :none");
@@ -147,6 +156,24 @@ static void only_a_call_whose_client_is_told_waits_too_long(void **state)
     assert_true(frame_has(world.frames - 1, "\"request_id\":\"a\",\"can_retry\":true"));
     answer_all();
     assert_int_equal(world.calls, 3);
+}
+
+static void a_call_waits_while_its_client_is_silent(void **state)
+{
+    (void)state;
+    begin(adjust);
+    liveness = LIVENESS_ASKED;
+    world.busy = world.up[0];
+    ask(3, ASK("async", "a"));
+    pass_ms(60000);
+    assert_int_equal(gateway_in_flight(world.gw), 3);
+    world.busy = NULL;
+    pass_ms(600);
+    assert_int_equal(world.calls, 2);
+    liveness = LIVENESS_SHOWN;
+    pass_ms(10300);
+    assert_int_equal(metric(METRIC_REQUESTS_QUEUE_TIMEOUT), 1);
+    answer_all();
 }
 
 static void an_acknowledged_call_has_its_retries(void **state)
@@ -403,6 +430,7 @@ int main(void)
         TEST(acknowledged_calls_outlast_their_channel),
         TEST(also_where_calls_are_killed),
         TEST(only_a_call_whose_client_is_told_waits_too_long),
+        TEST(a_call_waits_while_its_client_is_silent),
         TEST(an_acknowledged_call_has_its_retries),
         TEST(it_waits_for_a_node_without_room_but_not_for_a_lost_one),
         TEST(a_withheld_acknowledgement_promises_nothing),
