@@ -17,7 +17,7 @@ enum {
 static void forget_departed(struct departed_list *d)
 {
     offer_list_unref(d->list);
-    *d = (struct departed_list){NULL};
+    *d = (struct departed_list){0};
 }
 
 void offer_departed(struct offer_service *s, enum config_source source, struct offer_list *list)
