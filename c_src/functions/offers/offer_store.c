@@ -28,7 +28,7 @@ void offer_refusal_clear(struct offer_node *n)
 {
     free(n->refused_types);
     n->refused_types = NULL;
-    n->refusal = (struct offer_refusal){REFUSAL_NONE};
+    n->refusal = (struct offer_refusal){.kind = REFUSAL_NONE};
 }
 
 void offer_pair_clear(struct offer_pair *pair)
