@@ -1,15 +1,15 @@
 /*
  * request_call.c: the call of a request: its nodes in order, and retry with growing pauses.
  *
- * A function that may have run is run again only when the config's retry says so, or the operator chose the library's way
- * (E-182). may_have_run() is the one place that decides; nodes and rounds, and what the client is told about trying again,
- * follow it.
+ * A function that may have run is run again only when the config's retry says so, or the operator chose the library's
+ * way (E-182). may_have_run() is the one place that decides; nodes and rounds, and what the client is told about trying
+ * again, follow it.
  */
 #include "request_call.h"
 
 #include "base/backoff.h"
-#include "functions/rules/breaker.h"
 #include "cluster/discovery/node_exports.h"
+#include "functions/rules/breaker.h"
 #include "request_admit.h"
 #include "request_answer.h"
 #include "request_balance.h"
@@ -121,11 +121,17 @@ static void finish_last_round(struct request *r, const struct failure *last)
     finish_failure(r, &f);
 }
 
+static void report_repeated(const struct request *r, const struct failure *f)
+{
+    request_log(r, f, NULL);
+    request_count_repeated(r, f);
+}
+
 /* The round's nodes have failed: another round, or the end. */
 static void round_failed(struct request *r, const struct failure *last)
 {
     if (retry_later(r))
-        request_log(r, last, NULL);
+        report_repeated(r, last);
     else
         finish_last_round(r, last);
 }
@@ -157,7 +163,8 @@ static void returned(struct request *r, struct slice value)
         finish_result(r, value);
     } else if (tuple_element(value, SLICE_LIT("error"), &arity, &second) && arity <= 3) {
         returned_error(r, value, second);
-    } else if (tuple_element(value, SLICE_LIT("EXIT"), &arity, &second) && arity == 2) { /* what `catch` gives for a crash */
+    } else if (tuple_element(value, SLICE_LIT("EXIT"), &arity, &second) &&
+               arity == 2) { /* what `catch` gives for a crash */
         balance_judge(r, NODE_FAILED);
         finish_detailed(r, &f, second, DETAIL_CALL);
     } else {
@@ -176,11 +183,12 @@ static const struct failure outcomes[] = {
     [CALL_BUSY] = {.kind = FAILURE_NODE_LOST, .what = "the call did not reach the service node"},
     [CALL_ABSENT] = {.kind = FAILURE_NODE_LOST,
                      .what = "the service node does not have the function; it may still be starting"},
-    [CALL_UNREAD] = {.kind = FAILURE_INTERNAL, .what = "the service node's answer is too large or of a kind that is not read"},
+    [CALL_UNREAD] = {.kind = FAILURE_INTERNAL,
+                     .what = "the service node's answer is too large or of a kind that is not read"},
 };
 
-/* An answer of any kind speaks for the node, a time-out against it. A lost connection does neither: it shows in node_up() at
- * once, and one loss ends many calls. */
+/* An answer of any kind speaks for the node, a time-out against it. A lost connection does neither: it shows in
+ * node_up() at once, and one loss ends many calls. */
 static void report(const struct request *r, enum call_outcome outcome)
 {
     if (outcome == CALL_TIMEOUT)
@@ -200,12 +208,12 @@ void call_breaker_changed(void *ctx, struct slice node, bool open)
     }
     metric_inc(gw->o.metrics, METRIC_BREAKERS_OPENED);
     log_warning("request", "circuit breaker opened: the node does not answer",
-                "node=%s calls_without_answer=%u cooldown_ms=%u hint=\"is the node overloaded or stopped?\"", log_text(node),
-                gw->o.set.breaker_threshold, gw->o.set.breaker_cooldown_ms);
+                "node=%s calls_without_answer=%u cooldown_ms=%u hint=\"is the node overloaded or stopped?\"",
+                log_text(node), gw->o.set.breaker_threshold, gw->o.set.breaker_cooldown_ms);
 }
 
-/* {undef, [{M, F, Args or Arity, _} | _]} with exactly the function that was called: its node does not have it, or not yet.
- * An undef from deeper inside has another one there. */
+/* {undef, [{M, F, Args or Arity, _} | _]} with exactly the function that was called: its node does not have it, or not
+ * yet. An undef from deeper inside has another one there. */
 static bool is_unknown_there(const struct request *r, struct slice reason)
 {
     struct term_reader t = term_reader(reason);
@@ -245,7 +253,8 @@ static void call_failed(struct request *r, enum call_outcome outcome, struct sli
     balance_judge(r, verdict_of(r, outcome, value));
     if (outcome == CALL_EXIT && may_have_run(r, outcome, value))
         exception_report(r, value);
-    if (outcome == CALL_UNREAD || call_lost_runner(outcome, value)) /* For the former, another node would answer the same. */
+    if (outcome == CALL_UNREAD ||
+        call_lost_runner(outcome, value)) /* For the former, another node would answer the same. */
         finish_detailed(r, &f, value, DETAIL_CALL);
     else if (!may_have_run(r, outcome, value) || is_on(r->gw->o.set.fallback_on_exit))
         call_next(r, &f);
@@ -378,8 +387,10 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
     struct buf *out = NULL;
     if (r->span)
         span_calling(r);
-    /* What has run on one node and may run on the next does not wait for a word about the module: it would begin anew. */
-    if (node_exports_may_call(r->gw->exports, node, fc->mfa.module, &why) || (r->tries.may_have_run && why == CALL_CONNECTING))
+    /* What has run on one node and may run on the next does not wait for a word about the module: it would begin anew.
+     */
+    if (node_exports_may_call(r->gw->exports, node, fc->mfa.module, &why) ||
+        (r->tries.may_have_run && why == CALL_CONNECTING))
         out = opener->begin(opener->ctx, node, fc->mfa.module, fc->mfa.function, r->args_count, &why);
     if (!out) {
         *coming = *coming || why == CALL_CONNECTING;
@@ -464,7 +475,8 @@ static bool has_successor(const struct request *r)
     struct gateway *gw = r->gw;
     struct fun_config *fc = NULL;
     uint32_t count = 0;
-    if (config_db_find(gw->o.db, r->fc->service, r->fc->request_type, r->fc->version, &fc) != CONFIG_FOUND || fc == r->fc)
+    if (config_db_find(gw->o.db, r->fc->service, r->fc->request_type, r->fc->version, &fc) != CONFIG_FOUND ||
+        fc == r->fc)
         return false;
     if (r->hook.request.len > 0 && r->fc->digest == 0) /* Its hook has named another function, or other nodes. */
         return false;
@@ -492,7 +504,8 @@ static void call_after_wait(struct request *r)
         call_again(r, NULL);
 }
 
-/* E-181: a key's own node may hold state for it, so it is not passed over merely because it is being asked for the module. */
+/* E-181: a key's own node may hold state for it, so it is not passed over merely because it is being asked for the
+ * module. */
 static bool awaits_own_node(const struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
@@ -555,7 +568,7 @@ static void call_next(struct request *r, const struct failure *last)
         if (again)
             metric_inc(r->gw->o.metrics, METRIC_CALLS_FALLOVER);
         if (last)
-            request_log(r, last, NULL);
+            report_repeated(r, last);
         forget_arguments(r);
         return;
     }
@@ -565,7 +578,7 @@ static void call_next(struct request *r, const struct failure *last)
     if (!waits)
         round_failed(r, last ? last : why_nobody_took_it(r));
     else if (last)
-        request_log(r, last, NULL);
+        report_repeated(r, last);
 }
 
 /* E-241: a retry gets no place before a first try. Only an acknowledged call waits for one. */

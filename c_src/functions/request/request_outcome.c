@@ -3,6 +3,14 @@
 
 #include "base/outcomes.h"
 
+static void count_on_node(const struct outcomes *all, struct slice node, uint64_t client, enum outcome how,
+                          const char *reason)
+{
+    struct attempt a = {.kind = ATTEMPT_CALL_ON_NODE, .name = node, .client = client};
+    a.key = attempt_key(&a);
+    outcome_add(all, &a, how, reason);
+}
+
 /* A function keeps its key, because this runs for every request. */
 static void count(const struct request *r, uint64_t client, enum outcome how, const char *reason)
 {
@@ -21,11 +29,8 @@ static void count(const struct request *r, uint64_t client, enum outcome how, co
     if (!a.key)
         fc->attempt_key = attempt_key(&a);
     outcome_add(all, &a, how, reason);
-    if (!node.len)
-        return;
-    a = (struct attempt){.kind = ATTEMPT_CALL_ON_NODE, .name = node, .client = a.client};
-    a.key = attempt_key(&a);
-    outcome_add(all, &a, how, reason);
+    if (node.len)
+        count_on_node(all, node, client, how, reason);
 }
 
 /* Counts a request whose function has not failed by what its client has got. */
@@ -80,6 +85,14 @@ void request_count_failure(const struct request *r, const struct failure *f)
     uint64_t client = how == OUTCOME_REFUSED && f->answer != ANSWER_NONE ? 0 : asker_client(r->asker);
     count(r, client, how, buf_ok(&text) ? (const char *)text.data : "no memory");
     buf_fini(&text);
+}
+
+/* Several timeouts in a row take longer than health may wait. The client may yet get its answer, so this is no error.
+ */
+void request_count_repeated(const struct request *r, const struct failure *f)
+{
+    if (f->kind == FAILURE_TIMEOUT)
+        count_on_node(r->gw->o.metrics->outcomes, f->node, 0, OUTCOME_FAILED, f->what);
 }
 
 /* A client may leave a stream whenever it likes. */

@@ -26,6 +26,8 @@ void request_log_ended(const struct request *r);
 /* request_outcome.c counts a request that fails of f, and one that has ended in another way. */
 void request_count_failure(const struct request *r, const struct failure *f);
 void request_count_end(const struct request *r);
+/* Counts a call that has failed of f and will be repeated. Only a timeout counts, and only for its node. */
+void request_count_repeated(const struct request *r, const struct failure *f);
 /* These set request.verdict, by which the request is counted if its function does not fail. The client has stopped
  * waiting for it; or it has had its turn in an ordered line. */
 void request_note_unanswered(struct request *r, enum unanswered why);
