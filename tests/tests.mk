@@ -182,7 +182,7 @@ phoenix: phoenix-app ## a real Phoenix application, PHOENIX=1.5 to 1.8, behind t
 	$(Q)$(if $(filter 1.8,$(PHOENIX)),$(MAKE) --no-print-directory phoenix-gen-api phoenix-dashboard)
 phoenix-app: all erl_src
 	$(Q)$(PEER_PATH) cd tests/hosted/phoenix_app && $(GET_DEPS) && mix compile
-	$(Q)$(PEER_PATH) PHOENIX_APP=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js endpoint_table pages/ application_stop host_module phoenix_app hosted_sockets hosted_nodes presence gaps presence_options manual mix_test phoenix_guide
+	$(Q)$(PEER_PATH) PHOENIX_APP=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js endpoint_table pages/ application_stop lost_packets host_module phoenix_app hosted_sockets hosted_nodes presence gaps presence_options manual mix_test phoenix_guide
 
 # DASHBOARD_MAIN: a checkout of LiveDashboard's main branch, which is driven after the release. RECORD=1 writes the calls
 # for `make test` into tests/dashboard/recorded.json.
@@ -216,7 +216,7 @@ phoenix-gen-api: ## the part of `make phoenix` that compares beamgate with the r
 phoenix-record: ## record that gateway's answers for `make test`, in tests/gen_api/recorded.json
 phoenix-gen-api phoenix-record: all
 	$(Q)$(PEER_PATH) cd tests/gen_api && $(GET_DEPS) && mix compile
-	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js gen_api import_guards import_routes call_life overload
+	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js gen_api import_guards import_routes call_life overload lost_packets
 
 # One case of these runs may take longer than the five minutes that a test otherwise has.
 fuzz-e2e soak deploys page-ports workers interop observer observer-clicks: export E2E_TIMEOUT := 14400

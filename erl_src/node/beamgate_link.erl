@@ -9,9 +9,11 @@
 -define(IPPROTO_TCP, 6).
 -define(TCP_INFO, 11).
 -define(TCP_USER_TIMEOUT, 18).
+-define(TCP_RTO_MAX_MS, 44).
 -define(BYTES_ACKED_AT, 120). % in struct tcp_info
 -define(STALL_MS, 5000).
 -define(LOOK_MS, 500).
+-define(RETRANSMIT_MS, 1000).
 %% Ticks end a link that is not full. This ends a full one if its guard has been killed.
 -define(UNGUARDED_MS, 75000).
 
@@ -20,9 +22,19 @@
 protect(Gateway) ->
     Socket = socket_of(Gateway, os:type()),
     case net_kernel:setopts(Gateway, options(os:type(), Socket)) of
-        ok -> spawn(fun() -> guard(Gateway, Socket) end), ok;
-        Refusal -> Refusal
+        ok ->
+            _ = retransmit_each_second(Gateway, os:type()),
+            spawn(fun() -> guard(Gateway, Socket) end),
+            ok;
+        Refusal ->
+            Refusal
     end.
+
+%% The gateway does the same on its side (D-3000). Linux before 6.15 refuses this.
+retransmit_each_second(Gateway, {unix, linux}) ->
+    net_kernel:setopts(Gateway, [{raw, ?IPPROTO_TCP, ?TCP_RTO_MAX_MS, <<?RETRANSMIT_MS:32/native>>}]);
+retransmit_each_second(_, _) ->
+    ignored.
 
 %% Where the guard cannot watch the socket, a timeout does its work. Linux ends the connection when data stays
 %% unacknowledged, or the window closed, for that time. Elsewhere the BEAM closes the socket when one write waits for

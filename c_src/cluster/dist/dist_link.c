@@ -18,6 +18,7 @@
 #include "dist_link_internal.h"
 
 #include <arpa/inet.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -30,7 +31,7 @@ enum {
     LARGE_HEAD = 16 * 1024, /* looked at of a packet that is too large: its control message says whom it is for */
     READ_CHUNK = 64 * 1024, /* read at once */
     READ_A_TURN = 256 * 1024,
-    CHECK_AHEAD = 4,    /* bytes checked for each that is read: the check of a long list begins late, and must catch up */
+    CHECK_AHEAD = 4, /* bytes checked for each that is read: the check of a long list begins late, and must catch up */
     TICKS_TO_DEATH = 4, /* net_tickintensity's default: 4 ticks make a net_ticktime */
     ANSWER_GAP_US = 100 * 1000
 };
@@ -505,11 +506,28 @@ static int start_tls(struct dist_link *l)
     return BG_OK;
 }
 
+#ifndef TCP_RTO_MAX_MS
+#define TCP_RTO_MAX_MS 44 /* Linux 6.15 */
+#endif
+
+/* TCP doubles its pause before each retransmission, so four seconds of loss would silence a node for more than six
+ * (D-3000). Linux derives the time after which it gives up from the longest pause, so that is set to its usual value.
+ * An older kernel refuses the first option. */
+static void retransmit_each_second(struct dist_link *l)
+{
+    static const int longest_pause_ms = 1000, give_up_ms = 15 * 60 * 1000;
+    uv_os_fd_t fd = -1;
+    if (uv_fileno((uv_handle_t *)&l->tcp, &fd) == 0 &&
+        setsockopt(fd, IPPROTO_TCP, TCP_RTO_MAX_MS, &longest_pause_ms, sizeof(longest_pause_ms)) == 0)
+        setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &give_up_ms, sizeof(give_up_ms));
+}
+
 /* From here to the end of the link reading never stops (D-09). Small packets must not wait for Nagle's timer. */
 static int start_reading(struct dist_link *l)
 {
     put_address(l);
     uv_tcp_nodelay(&l->tcp, 1);
+    retransmit_each_second(l);
     l->state = LINK_HANDSHAKE;
     if (l->host->tls && (start_tls(l) != BG_OK || l->state == LINK_CLOSED))
         return UV_ENOMEM;

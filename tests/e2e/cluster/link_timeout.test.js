@@ -8,6 +8,7 @@ const { describe, it } = require("node:test");
 const { BeamNode, ROOT, Run, eventually, sleep } = require("../harness");
 const { Certs, distFlags } = require("../certs");
 const { Conn } = require("../client");
+const { LINK_PEERS, losePackets } = require("../support/packet_loss");
 
 const settings = (svc, more = "", name = "@NAME@") => `
 node: {name: "${name}", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 500${more}}
@@ -85,15 +86,6 @@ const fanOut = (svc) =>
     task = Task.async(fn -> :timer.tc(fn -> for _ <- 1..2000, do: send(pid, text) end) end)
     case Task.yield(task, 20_000), do: ({:ok, {us, _}} -> div(us, 1000); nil -> :stalled)`);
 
-// With an IP_MINTTL of 255 the node's socket drops all that comes, so none of its own packets is acknowledged.
-const losePackets = (ms) => `[gateway] = Node.list(:hidden)
-  {:ok, {:net_address, peer, _, _, _}} = :net_kernel.node_info(gateway, :address)
-  [socket] = for port <- Port.list(), Port.info(port, :name) == {:name, ~c"tcp_inet"},
-    :inet.peername(port) == {:ok, peer}, do: port
-  :ok = :inet.setopts(socket, [{:raw, 0, 21, <<255::native-32>>}])
-  Process.sleep(${ms})
-  :inet.setopts(socket, [{:raw, 0, 21, <<0::native-32>>}])`;
-
 const KEEP_PID = `:persistent_term.put(:gateway_pid,
   Enum.find(:pg.get_members(Phoenix.PubSub, MyApp.PubSub.Adapter), &(node(&1) != node())))`;
 
@@ -162,7 +154,7 @@ describe("links", { concurrency: true }, () => {
         else if (response.result?.tick) ticks.push(response.result.tick);
       };
       while (!ticks.length) await hear();
-      assert.equal(await svc.run(losePackets(8000), 30000), ":ok");
+      assert.equal(await svc.run(losePackets(LINK_PEERS, 8000), 30000), "1");
       while (!call || ticks.length < 40) await hear();
       await conn.close();
       assert.deepEqual(ticks, Array.from(ticks.keys(), (i) => i + 1));
