@@ -437,11 +437,15 @@ it("goes back to a node that has started, when a pusher hangs in its start for 3
 });
 
 it("pulls on all members from an outdated node that returns just after the pusher has gone (W-2655)", async () => {
-  const [older, pusher, quiet] = await startInTurn("n42", "n43", "n44");
+  const older = await startedNode("n42");
   const members = [await memberOf("quiet", "told"), await memberOf("quiet", "other")];
-  const fields = `${PULLED} ++ [nodes: [:"${older.node}", :"${pusher.node}", :"${quiet.node}"]]`;
-  for (const [node, more] of [[older, "[]"], [pusher, CLOSED], [quiet, CLOSED]]) await supports(node, "quiet", more);
+  const fields = `${PULLED} ++ [nodes: [:"n42@127.0.0.1", :"n43@127.0.0.1", :"n44@127.0.0.1"]]`;
+  await supports(older, "quiet", "[]");
   await push(older, members[0], "quiet", 1, "[]", fields);
+  // Had the pusher been running when it was listed, its push would be a change for all nodes (S-202).
+  const [pusher, quiet] = await startInTurn("n43", "n44");
+  for (const node of [pusher, quiet]) await supports(node, "quiet", CLOSED);
+  for (const member of members) for (const node of [pusher, quiet]) await heal(node, member);
   for (const member of members) for (const node of [older, pusher, quiet]) await linked(node, member);
   await push(pusher, members[0], "quiet", 2, CLOSED, fields);
   await allAnswer("quiet/f1", 403, members);
