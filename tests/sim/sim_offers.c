@@ -256,8 +256,9 @@ static void check_member(const struct shop_world *w, struct shop_member *m, uint
         if (may_have_lost_its_node(w, release))
             continue;
         ask(m, release);
-        bool is_refused =
-            strstr(m->error, "unsupported") || (release < VISITOR_RELEASE && strstr(m->error, "unavailable"));
+        /* A visitor that has stood in for all nodes is missed like one of them (S-200). */
+        bool may_be_missed = release < VISITOR_RELEASE || m->registry.visitors_stand_in;
+        bool is_refused = strstr(m->error, "unsupported") || (may_be_missed && strstr(m->error, "unavailable"));
         sim_rule(w->s, exists ? m->answer_release == release : is_refused, "%s %s the function of release %u", m->name,
                  exists ? "lacks" : "keeps", release);
     }
