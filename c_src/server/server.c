@@ -526,6 +526,8 @@ static int start_gateway(struct server *s, struct err *e)
     o.rules = &s->access.rules;
     o.service_node = server_service_node;
     o.service_ctx = s;
+    o.has_peers = server_has_peers;
+    o.peers_ctx = s;
     o.hook_node = r->hook_node ? slice_str(r->hook_node) : SLICE_NONE;
     o.code_nodes = s->code_nodes;
     o.report_exception = is_on(r->report_exceptions) ? report_exception : NULL;

@@ -69,7 +69,8 @@ static inline uint8_t order_nodes(struct request *r, const struct asked *a, stru
     struct gateway *gw = r->gw;
     uint32_t count = 0;
     const struct slice *nodes = request_nodes(r, &count);
-    if (count <= 1) { /* nothing to choose, and no turn of anybody's (E-166) */
+    const bool is_sticky = fc->choose_node_mode == CHOOSE_STICKY;
+    if (count == 0 || (count == 1 && !is_sticky)) { /* nothing to choose, and no turn of anybody's (E-166) */
         r->candidate[0] = 0;
         return (uint8_t)count;
     }
@@ -92,6 +93,7 @@ static inline uint8_t order_nodes(struct request *r, const struct asked *a, stru
         .now_us = gw->o.timers->now_us,
         .loop_turn = gw->o.timers->runs,
         .asker = r->asker->id,
+        .is_only_process = is_sticky && !(gw->o.has_peers && gw->o.has_peers(gw->o.peers_ctx)),
         .node_up = is_first_choice,
         .ctx = &o,
     };

@@ -580,9 +580,19 @@ static void wait_for(struct request *r, struct nodes_question *q, bool is_joined
         timer_arm_in(r->gw->o.timers, &q->patience, PATIENCE_US);
 }
 
+/* The oldest release may keep state by key, so no request goes on without some answer of it. */
+static bool lacks_oldest(struct gateway *gw, const struct nodes_source *sources, uint32_t count)
+{
+    struct fun_config *fc = sources[0].fc;
+    bool has_answered = last_list(gw, fc, release_to_ask(sources, count)) || last_list(gw, fc, ANY_RELEASE);
+    return sources[0].has_sound_node && !is_own_list(fc) && !has_answered;
+}
+
 /* Returns whether the nodes of some sound release are known, and nobody is asking for them. */
 static bool has_settled_release(struct gateway *gw, const struct nodes_source *sources, uint32_t count, bool has_lists)
 {
+    if (!has_lists && lacks_oldest(gw, sources, count))
+        return false;
     for (const struct nodes_source *source = sources; source < sources + count; source++) {
         uint64_t release = release_to_ask(source, count);
         bool has_answered = last_list(gw, source->fc, release) && !find_question(gw, source->fc, release);

@@ -5,7 +5,7 @@
  *
  * Invariants: what is written to order is a part of a permutation of 0..n-1; sticky entries are in the table, in the
  * list, the one used longest ago first, and in the share of the asker for whom they were made; never more than the
- * bound.
+ * bound. Only a call of its own function changes an entry.
  *
  * It knows nothing of links; one counter serves all functions in turn (E-166), as in the library.
  */
@@ -34,7 +34,7 @@ struct sticky {
     struct list by_use;
     struct list siblings; /* a ring of the value's entries in all functions of the service */
     struct sticky_key key;
-    struct fun_config *user; /* a reference to the FunConfig that has used it last */
+    struct fun_config *user; /* a reference to its function's FunConfig at the last use */
     uint64_t node;           /* hash of its name */
     uint32_t at;   /* where it stood in the list last */
     uint64_t used_us;
@@ -382,11 +382,23 @@ static uint32_t pick_for(const struct chooser *ch, uint32_t value)
     return best;
 }
 
+/* A hook makes a FunConfig for each call, and entries must not keep all those. */
+static struct fun_config *lasting_config(const struct chooser *ch)
+{
+    struct fun_config *fc = ch->fc;
+    struct fun_config *stored = NULL;
+    bool is_stored =
+        ch->c->db && config_db_find(ch->c->db, fc->service, fc->request_type, fc->version, &stored) == CONFIG_FOUND;
+    return is_stored ? stored : fc;
+}
+
 static void sticky_use(struct chooser *ch, struct sticky *e, uint32_t at)
 {
     struct fun_config *last = e->user;
-    e->user = fun_config_ref(ch->fc);
-    fun_config_unref(last);
+    if (last != ch->fc) {
+        e->user = fun_config_ref(lasting_config(ch));
+        fun_config_unref(last);
+    }
     e->at = at;
     e->used_us = ch->c->now_us;
     list_remove(&e->by_use);
@@ -466,45 +478,69 @@ static uint32_t held_node(const struct chooser *ch, const struct sticky *e)
     return e && !too_old(e, ch->c->now_us) ? sticky_index(ch, e) : ch->n;
 }
 
-/* Takes the node that the value has in another function with the same key and nodes, or draws one. Such functions whose
- * node has left the list follow at once, so that they do not part if it returns. */
-static uint32_t choose_with_siblings(const struct chooser *ch, const struct sticky_key *key, uint32_t value)
+/* Walks a ring of siblings. Returns NULL behind the last. */
+static const struct sticky *sibling_after(const struct sticky *e, const struct sticky *first)
 {
-    struct sticky *first = map_get(&ch->s->values, value_key(key));
-    uint32_t at = ch->n;
-    for (struct sticky *e = first; e && at == ch->n; e = next_sibling(e) == first ? NULL : next_sibling(e))
-        at = is_shared(ch, e) ? held_node(ch, e) : ch->n;
-    if (at == ch->n)
-        at = pick_for(ch, value);
-    if (ch->fc->nodes_kind == NODES_LIST && digest_of(ch->nodes, ch->n) != present_nodes(ch, ch->fc))
-        return at; /* A request for another version does not tell which nodes have left. */
-    for (struct sticky *e = first; e; e = next_sibling(e) == first ? NULL : next_sibling(e))
-        if (is_shared(ch, e) && sticky_index(ch, e) == ch->n)
-            e->node = hash_of(ch->nodes[at]);
-    return at;
+    return next_sibling(e) == first ? NULL : next_sibling(e);
+}
+
+/* Takes the node that the value has in another function with the same key and nodes, or draws one. Other processes know
+ * nothing of that function's choice, so where there are any, only the draw gives all the same node. */
+static uint32_t choose_first(const struct chooser *ch, const struct sticky_key *key, uint32_t value)
+{
+    const struct sticky *first = ch->c->is_only_process ? map_get(&ch->s->values, value_key(key)) : NULL;
+    for (const struct sticky *e = first; e; e = sibling_after(e, first)) {
+        uint32_t at = held_node(ch, e);
+        if (at < ch->n && is_shared(ch, e))
+            return at;
+    }
+    return pick_for(ch, value);
+}
+
+/* Returns whether some function keeps the value on a node that is not listed now. */
+static bool is_held_elsewhere(const struct chooser *ch, const struct sticky_key *key)
+{
+    const struct sticky *first = map_get(&ch->s->values, value_key(key));
+    for (const struct sticky *e = first; e; e = sibling_after(e, first))
+        if (!too_old(e, ch->c->now_us) && sticky_index(ch, e) == ch->n && is_shared(ch, e))
+            return true;
+    return false;
 }
 
 /* A function keeps a value on its node for as long as it lists that node, whatever other functions do. */
+static uint32_t stick(struct chooser *ch, const struct sticky_key *key, uint32_t value)
+{
+    struct sticky *e = map_get(&ch->s->sticky, slice_make(key, sizeof(*key)));
+    uint32_t at = held_node(ch, e);
+    if (at < ch->n) {
+        sticky_use(ch, e, at);
+        return at;
+    }
+    if (e)
+        sticky_drop(ch->s, e);
+    at = choose_first(ch, key, value);
+    sticky_store(ch, key, at);
+    return at;
+}
+
 static void order_sticky(struct chooser *ch)
 {
     struct sticky_key key;
     uint32_t value;
-    if (!sticky_key(ch, &key, &value)) {
-        order_random(ch);
-        return;
-    }
-    struct sticky *e = map_get(&ch->s->sticky, slice_make(&key, sizeof(key)));
-    uint32_t at = held_node(ch, e);
-    if (at < ch->n) {
-        sticky_use(ch, e, at);
-    } else {
-        if (e)
-            sticky_drop(ch->s, e);
-        at = choose_with_siblings(ch, &key, value);
-        sticky_store(ch, &key, at);
-    }
     /* Rotated, so that the clients of a node that goes down spread over the others and each still has its own. */
-    order_rotated(ch, at);
+    if (sticky_key(ch, &key, &value))
+        order_rotated(ch, stick(ch, &key, value));
+    else
+        order_random(ch);
+}
+
+/* The value then stays when a second node comes. One whose own node is away for a moment returns to that. */
+static void remember_only_node(struct chooser *ch)
+{
+    struct sticky_key key;
+    uint32_t value;
+    if (ch->c->is_only_process && sticky_key(ch, &key, &value) && !is_held_elsewhere(ch, &key))
+        (void)stick(ch, &key, value);
 }
 
 size_t node_selector_cleanup(struct node_selector *s, uint64_t now_us)
@@ -587,6 +623,8 @@ uint32_t node_selector_choose(struct node_selector *s, struct fun_config *fc, co
     if (ch.n == 0 || max == 0)
         return 0;
     if (ch.n == 1) { /* E-166: does not count */
+        if (fc->choose_node_mode == CHOOSE_STICKY)
+            remember_only_node(&ch);
         order[0] = 0;
         return 1;
     }

@@ -547,7 +547,7 @@ static uint64_t sticky_size(const struct facts *f)
 
 static uint64_t sticky_bytes(const struct facts *f)
 {
-    enum { STICKY_BYTES = 120 }; /* node_selector.c: its record and its place in the map */
+    enum { STICKY_BYTES = 200 }; /* node_selector.c: its record and its places in the maps */
     return sticky_size(f) * STICKY_BYTES;
 }
 

@@ -186,6 +186,8 @@ struct gateway_options {
      * not answer. False: there are no more. NULL: none are known. */
     bool (*service_node)(void *ctx, struct slice service, uint32_t i, struct slice *node);
     void *service_ctx;
+    bool (*has_peers)(void *ctx); /* whether other workers or gateways take calls too (E-167); NULL: none do */
+    void *peers_ctx;
     struct slice hook_node;        /* hooks run there and nowhere else (E-046); empty: on the node of the call */
     const struct node_set *code_nodes; /* These have the old gateway's code (E-048). It may be NULL. */
     /* Has the node evaluate beamgate_report:crash with these terms as arguments (E-209). It may be NULL. */

@@ -15,9 +15,9 @@ enum {
     NODE_STICKY_AGE_MS = 3600000
 };
 
-/* What a choice may depend on. The request's fields are raw, checked JSON; ptr NULL where they are missing. */
 struct config_db;
 
+/* What a choice may depend on. The request's fields are raw, checked JSON; ptr NULL where they are missing. */
 struct node_choice {
     const struct config_db *db; /* tells which functions list the same nodes now; NULL: their own FunConfigs do */
     struct slice request_id;
@@ -33,6 +33,7 @@ struct node_choice {
     uint64_t now_us;
     uint64_t loop_turn; /* the turn whose quick calls share a draw (E-1631); 0: a draw of its own */
     uint64_t asker; /* his id, for his share of the sticky choices */
+    bool is_only_process; /* whether no other worker or gateway takes calls (E-167) */
     /* Nodes for which it says false are tried last. NULL: all are taken to be up. */
     bool (*node_up)(void *ctx, struct slice node);
     void *ctx;

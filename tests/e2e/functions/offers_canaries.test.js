@@ -164,6 +164,15 @@ it("keeps sticky values on the old nodes while their nodes function is slower th
   assert.deepEqual(await homes("slow", "f"), before);
 });
 
+it("waits for the old nodes' first answer, however quick the canary's nodes function is", async () => {
+  const functions = '[f: [nodes: {Offering, :nodes, ["late"]}, choose_node_mode: {:sticky, "k"}]]';
+  for (const node of [a, b]) await node.run(`Offering.set_nodes("late", {:after, 900, ${nodes("a b")}})`);
+  await c.run(`Offering.set_nodes("late", ${nodes("c")})`);
+  await deploy("late", functions, functions);
+  const found = await Promise.all(KEYS.map((k) => call(gateway, "late", "f", { k })));
+  assert.deepEqual([...new Set(found)].sort(), ["a/1", "b/1", "c/2"]);
+});
+
 it("gives [node()] back to its node once all have pushed a change", async () => {
   for (const node of [a, b, c]) await rig.push(node, [gateway], "changed", "1", "[f: []]");
   for (const node of [b, c, a]) await rig.push(node, [gateway], "changed", "2", "[f: []]");
@@ -232,4 +241,19 @@ it("brings pushed functions back after ConfigDb.clear, also by a push of the sam
   assert.equal(await call(gateway, "cleared", "f"), "unknown");
   assert.match(await rig.push(a, [gateway], "cleared", "1", "[f: []]"), /skipped/);
   assert.equal(await call(gateway, "cleared", "f"), "a/1");
+});
+
+// Last, since the first gateway is not alone from here on.
+it("gives a value one node on two gateways, although one has seen it before a node was added", async () => {
+  const other = await rig.startGateway(run, "other", { peer: gateway });
+  await gateway.waitLine(/link up.*other@/);
+  const sticky = '[nodes: {Node, :list, []}, choose_node_mode: {:sticky, "k"}]';
+  const functions = `[put: ${sticky}, get: ${sticky}, search: ${sticky}, probe: [nodes: {Node, :list, []}]]`;
+  for (const node of [a, b]) await rig.push(node, [gateway, other], "two", "1", functions);
+  await settles(gateway, "two", "probe", "a/1 b/1");
+  await homes("two", "search");
+  await rig.push(c, [gateway, other], "two", "1", functions);
+  for (const each of [gateway, other]) await settles(each, "two", "probe", "a/1 b/1 c/1");
+  const put = await homes("two", "put");
+  assert.deepEqual(await Promise.all(KEYS.map((k) => call(other, "two", "get", { k }))), put);
 });

@@ -34,7 +34,14 @@ defmodule Offering do
 
   def run(label, args), do: {:ok, %{node: hd(String.split("#{node()}", "@")), label: label, args: args}}
 
-  def nodes(service), do: with(:hang <- :persistent_term.get({__MODULE__, :nodes, service}), do: hang())
+  def nodes(service) do
+    case :persistent_term.get({__MODULE__, :nodes, service}) do
+      :hang -> hang()
+      {:after, ms, nodes} -> with(:ok <- Process.sleep(ms), do: nodes)
+      nodes -> nodes
+    end
+  end
+
   def hang, do: Process.sleep(:infinity)
   def set_nodes(service, nodes), do: :persistent_term.put({__MODULE__, :nodes, service}, nodes)
 

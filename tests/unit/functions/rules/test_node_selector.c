@@ -39,6 +39,7 @@ static int setup(void **state)
     node_selector_set_random(f.s, counting_random, &f);
     f.choice.node_up = node_up;
     f.choice.ctx = &f;
+    f.choice.is_only_process = true;
     *state = &f;
     return 0;
 }
@@ -315,6 +316,74 @@ static void sticky_is_taken_over_by_a_function_that_is_first_called_after_the_li
     see_function(f, "put", three, put, USERS);
     see_function(f, "get", three, got, USERS);
     assert_string_equal(got, put);
+}
+
+static void sticky_stays_when_a_second_node_comes(void **state)
+{
+    enum { USERS = 60 };
+    struct fixture *f = *state;
+    char put[USERS + 1], got[USERS + 1];
+    see_function(f, "put", "[:a@h]", put, USERS);
+    see_function(f, "put", three, got, USERS);
+    assert_string_equal(got, put);
+}
+
+/* A list from a nodes function differs by function and by moment. */
+static void see_answer(struct fixture *f, const char *type, uint32_t nodes_count, char *out, int users)
+{
+    static const struct slice nodes[] = {SLICE_LIT("a@h"), SLICE_LIT("b@h"), SLICE_LIT("c@h"), SLICE_LIT("d@h")};
+    f->choice.nodes = nodes;
+    f->choice.nodes_count = nodes_count;
+    see_function(f, type, "{:m, :nodes, []}", out, users);
+}
+
+static void sticky_returns_when_one_of_two_nodes_was_away(void **state)
+{
+    enum { USERS = 60 };
+    struct fixture *f = *state;
+    char put[USERS + 1], got[USERS + 1];
+    see_answer(f, "put", 2, put, USERS);
+    see_answer(f, "put", 1, got, USERS);
+    see_answer(f, "get", 1, got, USERS);
+    see_answer(f, "get", 2, got, USERS);
+    assert_string_equal(got, put);
+}
+
+/* E-167: the invariant. Each function is called for some users with some list, in any order. */
+static void no_call_moves_a_value_of_another_function(void **state)
+{
+    enum { USERS = 24, FUNCTIONS = 3, STEPS = 400 };
+    static const char *const types[FUNCTIONS] = {"put", "get", "search"};
+    struct fixture *f = *state;
+    char last[FUNCTIONS][USERS + 1] = {{0}};
+    char now[USERS + 1];
+    for (int step = 0; step < STEPS; step++) {
+        uint32_t type = (uint32_t)(unit_random() % FUNCTIONS);
+        uint32_t nodes_count = 2 + (uint32_t)(unit_random() % 3);
+        int users = 1 + (int)(unit_random() % USERS);
+        see_answer(f, types[type], nodes_count, now, users);
+        for (int user = 0; user < users; user++) {
+            bool is_still_listed = last[type][user] && (uint32_t)(last[type][user] - 'a') < nodes_count;
+            if (is_still_listed)
+                assert_int_equal(now[user], last[type][user]);
+            last[type][user] = now[user];
+        }
+    }
+}
+
+/* S-200: another process has not seen this one's calls, and must come to the same first choice. */
+static void among_several_processes_a_first_choice_is_the_hash(void **state)
+{
+    enum { USERS = 60 };
+    struct fixture *f = *state;
+    char hashed[USERS + 1], now[USERS + 1];
+    f->choice.is_only_process = false;
+    see_answer(f, "put", 3, hashed, USERS);
+    node_selector_cleanup(f->s, (uint64_t)NODE_STICKY_AGE_MS * 1000);
+    see_answer(f, "search", 2, now, USERS);
+    see_answer(f, "put", 1, now, USERS);
+    see_answer(f, "put", 3, now, USERS);
+    assert_string_equal(now, hashed);
 }
 
 /* E-167: a node is known by its name; one that has left the list is chosen anew. */
@@ -615,6 +684,10 @@ int main(void)
         TEST(sticky_is_shared_by_functions_with_the_same_key_and_nodes),
         TEST(sticky_stays_when_its_list_grows_whatever_other_functions_list),
         TEST(sticky_is_taken_over_by_a_function_that_is_first_called_after_the_list_grew),
+        TEST(sticky_stays_when_a_second_node_comes),
+        TEST(sticky_returns_when_one_of_two_nodes_was_away),
+        TEST(no_call_moves_a_value_of_another_function),
+        TEST(among_several_processes_a_first_choice_is_the_hash),
         TEST(sticky_follows_the_list_of_nodes),
         TEST(sticky_by_a_field_of_the_request),
         TEST(the_sticky_choice_used_longest_ago_makes_room),
