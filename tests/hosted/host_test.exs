@@ -253,6 +253,11 @@ defmodule HostTest do
     test "names what is above the newest tested versions, without a warning" do
       set_version(:phoenix, ~c"1.10.0-rc.1")
       set_version(:plug, ~c"1.19.99")
+
+      for name <- [:bandit, :thousand_island, :websock_adapter],
+          Application.spec(name),
+          do: set_version(name, ~c"0.5.0")
+
       assert {:ok, %{untested: "phoenix 1.10.0-rc.1", warnings: []}} = :host_one.describe(:undefined)
     end
 
@@ -424,11 +429,12 @@ defmodule HostTest do
 
     test "takes validate_utf8 for validate_text_frames from Bandit 1.15 on", %{collector: collector} do
       upgrade = &Plug.Conn.upgrade_adapter(&1, :websocket, {Host.Raw, %{}, [validate_utf8: false]})
-      assert {:upgraded, _, _, %{validate_text: true}} = call_with(collector, 1, upgrade)
 
       if :application.load({:application, :bandit, vsn: ~c"1.12.5"}) == :ok,
         do: on_exit(fn -> :application.unload(:bandit) end)
 
+      set_version(:bandit, ~c"1.12.5")
+      assert {:upgraded, _, _, %{validate_text: true}} = call_with(collector, 1, upgrade)
       set_version(:bandit, ~c"1.15.0")
       assert {:upgraded, _, _, %{validate_text: false}} = call_with(collector, 2, upgrade)
     end

@@ -5,6 +5,7 @@ const crypto = require("node:crypto");
 const { after, before, it } = require("node:test");
 const { Run, freePort, httpGet } = require("../harness");
 const { Conn } = require("../client");
+const { OWN_PORT, startCompared } = require("../support/own_port");
 
 const b64 = (value) => Buffer.from(JSON.stringify(value)).toString("base64url");
 const SIGNATURE = crypto.randomBytes(256).toString("base64url");
@@ -56,4 +57,19 @@ it("with defaults: 0.6 they give 403", async () => {
   assert.deepEqual(await statuses(gateway, "function"), [403, 500]);
   assert.deepEqual(await statuses(gateway, "issuer"), [403, 403]);
   assert.deepEqual(await statuses(gateway, "origin"), [403, 403]);
+});
+
+it("the clients that are refused are those that the own port refuses", OWN_PORT, async () => {
+  const app = await startCompared(run, "app");
+  const socket = `  - path: /socket
+    auth: [{type: remote, module: Compared.Auth, function: connect, nodes: [${app.node}]}]
+    channels: [{topic: "*"}]\n`;
+  const gateway = await run.gateway(text + socket, { name: "compared" });
+  await gateway.waitLine(/link up.*app@/);
+  const opened = (conn) => conn.close().then(() => 101);
+  const status = (server, token) => Conn.open(server, `vsn=2.0.0&token=${token}`).then(opened, (e) => e.status);
+  const all = (server) => Promise.all(["valid", "forged", "raises", "slow", "away"].map((t) => status(server, t)));
+  const [own, ours] = await Promise.all([app, gateway].map(all));
+  assert.deepEqual(own, [101, 403, 500, 500, 500]);
+  assert.deepEqual(ours, [101, 403, 503, 503, 503]);
 });

@@ -5,6 +5,7 @@ const { randomBytes } = require("node:crypto");
 const { after, before, it } = require("node:test");
 const { LongPoll, Socket } = require("phoenix");
 const { ROOT, Run, atLast, ctl, eventually, sleep, within } = require("../harness");
+const { OWN_PORT, startCompared } = require("../support/own_port");
 const { settled } = require("../support/phoenix_client");
 const { PollConn, Poller } = require("../support/poller");
 
@@ -31,8 +32,8 @@ after(() => {
   return run?.stop();
 });
 
-it("phoenix.js gets binary replies, pushes and broadcasts, also in many pieces (L-060)", async (t) => {
-  const socket = new Socket(`http://127.0.0.1:${gateway.port}/socket`, { transport: LongPoll, timeout: 60000 });
+async function echoesBytes(t, server) {
+  const socket = new Socket(`http://127.0.0.1:${server.port}/socket`, { transport: LongPoll, timeout: 60000 });
   t.after(() => socket.disconnect());
   socket.connect();
   const channel = socket.channel("room:bytes");
@@ -49,6 +50,18 @@ it("phoenix.js gets binary replies, pushes and broadcasts, also in many pieces (
       const answer = await within(atLast(60000), echo(new Uint8Array(bytes).buffer), way);
       assert.ok(bytes.equals(Buffer.from(answer)), `${way} of ${size} bytes`);
     }
+}
+
+it("phoenix.js gets binary replies, pushes and broadcasts, also in many pieces (L-060)", (t) =>
+  echoesBytes(t, gateway));
+
+it("it gets the same bytes as on the own port (L-060)", OWN_PORT, async (t) => {
+  const app = await startCompared(run, "app");
+  const canSendBytes = await app.run('Version.match?("#{Application.spec(:phoenix, :vsn)}", ">= 1.8.17")');
+  if (canSendBytes !== "true") return t.skip("needs Phoenix 1.8.17 or later");
+  await echoesBytes(t, app);
+  const shared = SETTINGS.replace(/nodes: .*App.Endpoint/, `nodes: [${app.node}], endpoint: Compared.Endpoint`);
+  await echoesBytes(t, await run.gateway(shared.replace(/^pubsub.*/m, ""), { name: "compared" }));
 });
 
 it("binary broadcasts on the gateway's own topics are left out without long_poll_binary (L-060)", async (t) => {

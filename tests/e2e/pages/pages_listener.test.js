@@ -3,11 +3,12 @@
 // @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
-const { once } = require("node:events");
+const http = require("node:http");
 const http2 = require("node:http2");
 const { after, before, describe, it } = require("node:test");
 const { tlsListener } = require("../certs");
 const { ROOT, ctl, eventually } = require("../harness");
+const { OWN_PORT } = require("../support/own_port");
 const { COWBOY, release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
 const { BALANCER, visitAsStrangers } = require("../support/strangers");
 const { ask } = require("../../hosted/table/page_rows");
@@ -101,6 +102,16 @@ async function claim(t, library, tested) {
   t.after(() => node.run(`Pages.claim(:${library}, "${tested}")`));
 }
 
+const ownPort = async () => Number(await node.run("{:ok, {_, port}} = Pages.Endpoint.server_info(:http); port"));
+
+it("on the own port, the pages of a client share one connection", OWN_PORT, async (t) => {
+  const [port, agent] = [await ownPort(), new http.Agent({ keepAlive: true, maxSockets: 1 })];
+  t.after(() => agent.destroy());
+  const seen = new Set();
+  for (let i = 0; i < 10; i++) seen.add((await ask(port, "/connection", { agent })).body);
+  assert.equal(seen.size, 1);
+});
+
 const FAILED_CHECK = /has failed the check for shared connections/;
 
 for (const [library, tested] of [["bandit", "1.12.0"], ["thousand_island", "1.5.0"]])
@@ -143,17 +154,59 @@ for (const [what, condition] of Object.entries(SPLITS))
     await gateway.stop();
   });
 
-it("where the endpoint has disabled HTTP/2, its limits for HTTP/1 hold for that too (U-037)", BANDIT, async () => {
-  await node.run(`config = Application.get_env(:table, Pages.Endpoint)
-    Application.put_env(:table, Pages.Endpoint, put_in(config[:http][:http_2_options], enabled: false))
+const restartWith = (key, options) =>
+  node.run(`config = Application.get_env(:table, Pages.Endpoint)
+    Application.put_env(:table, Pages.Endpoint, put_in(config[:http][:${key}], ${options}))
     {Application.stop(:table), Application.start(:table)}`);
-  const gateway = await start("without");
-  const session = http2.connect(`http://127.0.0.1:${gateway.port}`);
-  const status = async (count) => {
-    const headers = Object.fromEntries(Array.from({ length: count }, (_, i) => [`x-${i}`, "v"]));
-    return (await once(session.request({ ":path": "/status/200", ...headers }).resume(), "response"))[0][":status"];
-  };
-  assert.deepEqual([await status(40), await status(70)], [200, 431]);
-  session.close();
-  await gateway.stop();
+
+describe("where the endpoint has disabled HTTP/2 (U-037)", BANDIT, () => {
+  const headers = (count) => Object.fromEntries(Array.from({ length: count }, (_, i) => [`x-${i}`, "v"]));
+  before(() => restartWith("http_2_options", "enabled: false"));
+
+  async function statusByHttp2(port, count) {
+    const session = http2.connect(`http://127.0.0.1:${port}`).on("error", () => {});
+    const stream = session.request({ ":path": "/status/200", ...headers(count) }).resume();
+    const status = await new Promise((resolve) => {
+      stream.on("response", (head) => resolve(head[":status"]));
+      for (const end of ["error", "close"]) stream.on(end, () => resolve("closed"));
+    });
+    session.destroy();
+    return status;
+  }
+
+  it("its own port serves no request that exceeds its limits for HTTP/1", OWN_PORT, async () => {
+    const port = await ownPort();
+    const status = async (count) => (await ask(port, "/status/200", { headers: headers(count) })).status;
+    assert.deepEqual([await status(40), await status(70), await statusByHttp2(port, 70)], [200, 431, "closed"]);
+  });
+
+  it("those limits hold for HTTP/2 through the gateway", async () => {
+    const gateway = await start("without");
+    assert.deepEqual([await statusByHttp2(gateway.port, 40), await statusByHttp2(gateway.port, 70)], [200, 431]);
+    await gateway.stop();
+  });
+});
+
+describe("where the endpoint's listener takes two connections", BANDIT, () => {
+  const LIMITED = "num_acceptors: 1, num_connections: 2, max_connections_retry_count: 0";
+  before(() => restartWith("thousand_island_options", LIMITED));
+
+  // Returns the status of a page that is asked for while two others wait.
+  async function third(port, name) {
+    const slow = [1, 2].map(() => ask(port, `/wait/${name}`));
+    await waiting(node, name, 2);
+    const { status } = await ask(port, "/status/200").catch(() => ({ status: "closed" }));
+    await release(node, name);
+    await Promise.all(slow);
+    return status;
+  }
+
+  it("its own port refuses a third", OWN_PORT, async () => assert.equal(await third(await ownPort(), "own"), "closed"));
+
+  it("the gateway serves a third, and its log says so once", async () => {
+    const gateway = await start("limited");
+    assert.equal(await third(gateway.port, "behind"), 200);
+    assert.equal(gateway.count(/level=warning.*num_connections does not apply/), 1, gateway.log());
+    await gateway.stop();
+  });
 });

@@ -7,17 +7,19 @@ const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { BINARY, Child, ROOT, Run, atLast, eventually, freePort, newestDefaults, within } = require("../harness");
 const { Conn } = require("../client");
+const { OWN_PORT } = require("../support/own_port");
 const { QUICK, connects, descendants, inTerminal } = require("../support/run_rig");
 const { begin } = require("../../hosted/table/page_rows");
 
 const NEVER_MS = "600000";
-const SEPARATE = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
+const separate = (node) => `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {port: @PORT@}
-applications: [{nodes: [behind@127.0.0.1], endpoint: Stopping.Endpoint, pages: true}]
+applications: [{nodes: [${node}], endpoint: Stopping.Endpoint, pages: true}]
 `;
-const STREAMS = `sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
+const streams = (node) => `sockets:
+  - {path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}
 services:
-  - {service: user_service, nodes: ["\${BEAMGATE_NODE}"], module: TestService.Supporter, function: get_config,
+  - {service: user_service, nodes: ["${node}"], module: TestService.Supporter, function: get_config,
      args: [user_service]}
 drain: {node_stream_timeout_ms: 300}
 `;
@@ -25,20 +27,22 @@ drain: {node_stream_timeout_ms: 300}
 const INLINE = `TestService.Supporter.extra([TestService.Supporter.fun("inline", :slow, [{"ms", :num}],
   response_type: :stream, timeout: 300_000)])`.replace("\n", "");
 const RUN = [BINARY, "run", "--defaults", newestDefaults(), "--drain-timeout-ms", NEVER_MS];
+const [STARTED, OPEN] = [/has started/, /the port is open/];
+const GONE = "Stream producer is gone";
 let run;
 
 before(async () => (run = await Run.start()));
 after(() => run?.stop());
 
-// `wrap` makes the command of the application's words.
-async function start(name, wrap = (words) => words) {
+// `wrap` makes the command of the application's words, and `ready` is the line after which it serves.
+async function start(name, wrap, ready) {
   const port = await freePort();
   const node = ["--name", `${name}@127.0.0.1`, "--cookie", run.cookie, "-pz", `${ROOT}/build/erl`];
   const [program, ...args] = wrap(["elixir", ...node, "--no-halt", "-r", `${ROOT}/tests/hosted/stopping_node.exs`]);
   const libraries = process.env.PHOENIX_APP ? { ERL_LIBS: path.join(process.env.MIX_BUILD_PATH, "lib") } : {};
   const env = { ...run.env, ...QUICK, ...libraries, PORT: `${port}`, SHELL: "/bin/sh" };
   const app = run.add(new Child(name, program, args, { env, cwd: run.dir }));
-  await app.waitLine(program === "elixir" ? /has started/ : /the port is open/, 120000);
+  await app.waitLine(ready, 120000);
   return Object.assign(app, { port });
 }
 
@@ -56,47 +60,64 @@ async function stop(app, port) {
 
 const AS_ALONE = { page: "data: hello\n\ndata: goodbye\n\n", channel: "{:shutdown, :draining}", code: 1012 };
 
+// The same while two streams of functions run, which must not hold up the stop. Returns their errors.
+async function stopWithStreams(app, gateway) {
+  const conn = await (await Conn.open(gateway)).join();
+  await eventually(async () => (await conn.call("echo", { msg: "m" })).push.success, "the functions are there");
+  for (const type of ["inline", "stream_ticks"]) {
+    const stream = { service: "user_service", request_type: type, request_id: type, args: { ms: 600000 } };
+    conn.send(["1", type, "api:lobby", "api", stream]);
+  }
+  while (!/"tick":1/.test(await conn.recv()));
+  const heard = await stop(app, gateway.port);
+  const errors = [];
+  while (errors.length < 2) {
+    const [, , , event, response] = await conn.recvJson();
+    if (event === "api" && !response.success) errors.push(response.error);
+  }
+  assert.deepEqual(heard, AS_ALONE);
+  return errors.sort();
+}
+
+// Closes the terminal of a command, which has the application's words at its end.
+async function endsWithItsTerminal(name, command, ready) {
+  const terminal = await start(name, (words) => inTerminal([...command, ...words]), ready);
+  const pids = descendants(terminal.process.pid).filter((pid) => !/epmd/.test(commandOf(pid)));
+  try {
+    assert.equal(await connects(terminal.port), true);
+    await terminal.kill("SIGKILL");
+    await eventually(() => !pids.some(commandOf), "all processes have ended");
+    assert.equal(await connects(terminal.port), false);
+  } finally {
+    for (const pid of pids.filter(commandOf)) process.kill(pid, "SIGKILL");
+  }
+}
+
 describe("a page and a channel hear of the stop", { concurrency: 2 }, () => {
-  it("on the own port", { skip: !process.env.PHOENIX_APP && "needs the real Phoenix: make phoenix" }, async () => {
-    const app = await start("alone");
+  it("on the own port", OWN_PORT, async () => {
+    const app = await start("alone", (words) => words, STARTED);
     assert.deepEqual(await stop(app, app.port), AS_ALONE);
   });
 
-  it("behind a separate gateway (U-3000)", async () => {
-    const app = await start("behind");
-    const gateway = await run.gateway(SEPARATE, { wait: false });
+  it("behind a separate gateway, where a function's stream has only its own time (U-3000)", async () => {
+    const app = await start("behind", ([elixir, ...words]) => [elixir, "-e", INLINE, ...words], STARTED);
+    const gateway = await run.gateway(separate("behind@127.0.0.1") + streams("behind@127.0.0.1"), { wait: false });
     await gateway.waitLine(/ready for pages/);
-    assert.deepEqual(await stop(app, gateway.port), AS_ALONE);
+    assert.deepEqual(await stopWithStreams(app, gateway), ["Internal Server Error", GONE]);
   });
 
-  it("under run with workers, where a function's stream has only its own time (N-3000)", async () => {
+  it("under run with workers, where a function's stream has no more (N-3000)", async () => {
     const file = path.join(run.dir, "streams.yml");
-    fs.writeFileSync(file, STREAMS);
-    const flags = ["--workers", "2", "--config", file, "--"];
-    const app = await start("under", ([elixir, ...words]) => [...RUN, ...flags, elixir, "-e", INLINE, ...words]);
-    const conn = await (await Conn.open(app)).join();
-    await eventually(async () => (await conn.call("echo", { msg: "m" })).push.success, "the functions are there");
-    for (const type of ["inline", "stream_ticks"]) {
-      const stream = { service: "user_service", request_type: type, request_id: type, args: { ms: 600000 } };
-      conn.send(["1", type, "api:lobby", "api", stream]);
-    }
-    while (!/"tick":1/.test(await conn.recv()));
-    assert.deepEqual(await stop(app, app.port), AS_ALONE);
-    await conn.closed;
-    assert.equal(conn.inbox.items.filter((frame) => /Stream producer is gone/.test(frame)).length, 2);
+    fs.writeFileSync(file, streams("${BEAMGATE_NODE}"));
+    const command = [...RUN, "--workers", "2", "--config", file, "--"];
+    const app = await start("under", ([elixir, ...words]) => [...command, elixir, "-e", INLINE, ...words], OPEN);
+    assert.deepEqual(await stopWithStreams(app, app), [GONE, GONE]);
   });
+});
 
-  it("and the application stops when the terminal of run is closed (N-3001)", async () => {
-    const terminal = await start("hung", (words) => inTerminal([...RUN, "--", ...words]));
-    const pids = descendants(terminal.process.pid).filter((pid) => !/epmd/.test(commandOf(pid)));
-    try {
-      await terminal.kill("SIGKILL");
-      await eventually(() => !pids.some(commandOf), "all processes have ended");
-      assert.equal(await connects(terminal.port), false);
-    } finally {
-      for (const pid of pids.filter(commandOf)) process.kill(pid, "SIGKILL");
-    }
-  });
+describe("the application stops when its terminal is closed", { concurrency: 2 }, () => {
+  it("without the gateway", OWN_PORT, () => endsWithItsTerminal("plain", [], STARTED));
+  it("under run (N-3001)", () => endsWithItsTerminal("hung", [...RUN, "--"], OPEN));
 });
 
 // A process that has ended has none.
