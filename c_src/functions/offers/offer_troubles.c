@@ -156,7 +156,42 @@ static enum offer_trouble trouble_of(const struct offer_service *s, const struct
     return has_foreign_loan(n) ? TROUBLE_LOAN_DIFFERS : TROUBLE_NONE;
 }
 
+/* ---- the service as a whole ---- */
+
+bool offer_service_is_deserted(const struct offer_service *s)
+{
+    return s && !offers_may_be_lent(s->store) && !s->has_counting && (s->lead[CONFIG_PULL] || s->lead[CONFIG_PUSH]);
+}
+
+static bool is_ready(const struct offer_service *s, const struct offer_node *n)
+{
+    bool has_booted = n->state.rank == NODE_RANK_READY || n->state.rank == NODE_RANK_STARTING;
+    if (!n->state.is_connected || !has_booted || !offer_node_counts(n))
+        return false;
+    return may_run_on(offer_of(s, n)->list, n->name) && trouble_of(s, n) == TROUBLE_NONE;
+}
+
+uint32_t offer_put_ready_nodes(const struct offer_service *s, struct buf *slices)
+{
+    if (!s)
+        return 0;
+    list_each (n, struct offer_node, link, &s->nodes)
+        if (is_ready(s, n))
+            buf_add(slices, &n->name, sizeof(n->name));
+    return buf_ok(slices) ? (uint32_t)(slices->len / sizeof(struct slice)) : 0;
+}
+
 /* ---- the words ---- */
+
+/* The gateway cannot know which of the connected nodes was meant to offer the service. */
+void offer_put_desertion(const struct offer_service *s, struct buf *text)
+{
+    bool is_configured = s->listing && !offer_pull_follows_push(s);
+    buf_printf(text, "No running node has offered the service %.*s. Start one of its nodes. If one runs, %s.",
+               ARGS(s->name),
+               is_configured ? "see that the service's nodes in this gateway's configuration have its name"
+                             : "let it push after each of its starts and each of the gateway's");
+}
 
 static const char *remedy_of_no_offer(const struct offer_service *s)
 {
@@ -251,6 +286,10 @@ uint32_t offer_put_troubles(const struct offer_service *s, struct buf *text, str
     list_each (n, struct offer_node, link, &s->nodes)
         if (count < OFFER_TROUBLES_SHOWN && offer_put_trouble(s, n, text))
             ends[++count] = text->len;
+    if (count == 0 && offer_service_is_deserted(s)) {
+        offer_put_desertion(s, text);
+        ends[++count] = text->len;
+    }
     for (uint32_t i = 0; buf_ok(text) && i < count; i++)
         out[i] = slice_make(text->data + ends[i], ends[i + 1] - ends[i]);
     return buf_ok(text) ? count : 0;

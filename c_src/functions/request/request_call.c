@@ -539,10 +539,14 @@ static const struct failure *why_nobody_took_it(const struct request *r)
     static const struct failure nobody = {.kind = FAILURE_NODE_LOST,
                                           .what = "no service node took the call",
                                           .words = "is the service node up, and its name in the FunConfig right?"};
+    static const struct failure deserted = {
+        .kind = FAILURE_NODE_LOST, .what = "no service node took the call", .words = CHOICE_DESERTED_WORDS};
     if (r->tries.this_round.lacking)
         return &outcomes[CALL_ABSENT];
     const struct failure *why = r->tries.may_have_run ? NULL : choice_why_no_node(r);
-    return why ? why : &nobody;
+    if (why)
+        return why;
+    return choice_is_deserted(r) ? &deserted : &nobody;
 }
 
 /* Tries the candidates that are left, in order; with none left the round has failed. last: the try before this; NULL:

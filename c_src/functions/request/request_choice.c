@@ -6,6 +6,7 @@
 #include "request_choice.h"
 
 #include "functions/offers/offer_events.h"
+#include "functions/offers/offer_report.h"
 #include "functions/rules/breaker.h"
 #include "request_balance.h"
 #include "request_hook.h"
@@ -488,6 +489,11 @@ const struct failure *choice_why_no_node(const struct request *r)
     if (verdict == OFFER_REFUSES_IT)
         return &refused;
     return verdict != OFFER_HAS_IT && r->fc->digest && !offers_may_be_lent(offers) ? &not_offered : NULL;
+}
+
+bool choice_is_deserted(const struct request *r)
+{
+    return r->gw->o.offers && r->fc->digest && offer_service_is_deserted(service_of(r));
 }
 
 static bool is_offered_elsewhere(const struct request *r, uint32_t tried)

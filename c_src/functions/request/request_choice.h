@@ -25,6 +25,9 @@ bool choice_allows(const struct request *r, struct slice node, bool *coming);
 bool choice_is_outdated(const struct request *r, uint32_t tried);
 /* Returns why no node has taken the request, if one that is connected has no FunConfig for it, or else NULL. */
 const struct failure *choice_why_no_node(const struct request *r);
+/* Returns whether no running node has offered the request's service. The words tell an operator so. */
+bool choice_is_deserted(const struct request *r);
+#define CHOICE_DESERTED_WORDS "no running node has offered the service: start one, and let it push or be pulled"
 /* Takes the request's nodes from it, so that stage_nodes() chooses anew. */
 void choice_forget(struct request *r);
 

@@ -97,6 +97,11 @@ const char *hook_words(enum call_outcome outcome)
     }
 }
 
+static const char *words_of_request(const struct request *r, enum call_outcome outcome)
+{
+    return r->candidate_count == 0 && choice_is_deserted(r) ? CHOICE_DESERTED_WORDS : hook_words(outcome);
+}
+
 /* Nodes that have lacked a function for a minute are not starting any more, so another try will not help (E-185). */
 static bool lacks_for_good(const struct request *r, uint64_t *since_us, enum call_outcome outcome)
 {
@@ -227,7 +232,7 @@ static struct failure hook_failure(const struct request *r, enum call_outcome ou
     bool may_retry = is_undecided(outcome, value) && !lacks_for_good(r, &r->fc->before_lacked_since_us, outcome);
     return (struct failure){.kind = may_retry ? FAILURE_HOOK_LOST : FAILURE_HOOK_CRASHED, .ending = ENDING_MORE,
                             .text = buf_slice(text), .what = "before_execute failed", .reason = value,
-                            .words = hook_words(outcome), .hook = &r->fc->before_execute};
+                            .words = words_of_request(r, outcome), .hook = &r->fc->before_execute};
 }
 
 /* Why a hook's {ok, Request, FunConfig} cannot be gone on with. The originals are no way out: the hook may have meant to
@@ -419,7 +424,7 @@ static struct failure callback_failure(const struct request *r, const char *what
 {
     bool may_retry = is_undecided(outcome, value) && !lacks_for_good(r, &r->fc->callback_lacked_since_us, outcome);
     return (struct failure){.kind = may_retry ? FAILURE_UNDECIDED : FAILURE_CALLBACK_CRASHED, .ending = ENDING_DENIED,
-                            .what = what, .reason = value, .words = hook_words(outcome),
+                            .what = what, .reason = value, .words = words_of_request(r, outcome),
                             .hook = &r->fc->permission_callback};
 }
 

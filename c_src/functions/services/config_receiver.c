@@ -267,15 +267,31 @@ void config_receiver_put_status(const struct config_receiver *r, struct buf *out
     }
 }
 
+static void read_status(const struct pushed *p, struct config_receiver_status *status)
+{
+    const struct kept_push *serving = pushed_serving(p);
+    bool pulled = offer_pull_follows_push(p->offers);
+    *status = (struct config_receiver_status){
+        .service = p->offers->name, .version = serving ? serving->config.version : SLICE_NONE, .pulled = pulled,
+        .offers = p->offers, .changed_us = p->changed_us};
+    status->functions = config_db_source_count(p->r->o.store->db, p->offers->sources[pulled ? CONFIG_PULL : CONFIG_PUSH]);
+}
+
 bool config_receiver_next(const struct config_receiver *r, size_t *pos, struct config_receiver_status *status)
 {
     const struct pushed *p = next(r, pos);
-    if (!p)
-        return false;
-    bool pulled = offer_pull_follows_push(p->offers);
-    *status = (struct config_receiver_status){
-        .service = p->offers->name, .version = pushed_serving(p)->config.version, .pulled = pulled,
-        .offers = p->offers, .changed_us = p->changed_us};
-    status->functions = config_db_source_count(r->o.store->db, p->offers->sources[pulled ? CONFIG_PULL : CONFIG_PUSH]);
-    return true;
+    if (p)
+        read_status(p, status);
+    return p != NULL;
+}
+
+bool config_receiver_next_shown(const struct config_receiver *r, size_t *pos, struct config_receiver_status *status)
+{
+    for (const struct pushed *p; (p = map_next(&r->services, pos, NULL)) != NULL;) {
+        if (pushed_serving(p) || (pushed_has_refusals(p) && !p->offers->listing)) {
+            read_status(p, status);
+            return true;
+        }
+    }
+    return false;
 }

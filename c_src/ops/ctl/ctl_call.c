@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "codec/json.h"
 #include "functions/offers/offer_query.h"
+#include "functions/offers/offer_report.h"
 #include "functions/request/response.h"
 #include "functions/rules/failure.h"
 #include "functions/services/executor.h"
@@ -51,6 +52,24 @@ static bool put_refusal(const struct ctl_job *job, struct buf *out)
             ctl_put_reasons(&e, out);
             return true;
         }
+    }
+    return false;
+}
+
+/* A refused push also closes sound FunConfigs. It bars a node from all functions, so beside a node that serves, a typo
+ * is the likelier cause. */
+static bool put_refused_push(const struct ctl_job *job, struct buf *out)
+{
+    const struct facts *f = job->o->facts;
+    const struct offer_service *s = f->offers ? map_get(&f->offers->services, job->request.args[0]) : NULL;
+    const struct offer_query q = {.type = job->request.args[1], .is_latest = true};
+    struct offer_candidate unused;
+    if (!s)
+        return false;
+    list_each (n, struct offer_node, link, &s->nodes) {
+        bool is_likely_cause = n->refusal.kind != REFUSAL_NONE && (offer_node_counts(n) || !s->has_counting);
+        if (is_likely_cause && offer_find_counting(s, n, &q, &unused) == OFFER_REFUSES_IT)
+            return offer_put_trouble(s, n, out);
     }
     return false;
 }
@@ -106,7 +125,7 @@ static void put_reason(const struct ctl_job *job, const struct response *resp, s
     if (resp->reason && (is_bare || is_of_hook)) {
         buf_puts(out, resp->reason);
     } else if (is_unknown || (is_bare && resp->failure == FAILURE_UNAVAILABLE)) {
-        bool is_told = put_refusal(job, out) || put_pull_error(f, service, out);
+        bool is_told = put_refusal(job, out) || put_refused_push(job, out) || put_pull_error(f, service, out);
         if (!is_told && is_unknown)
             put_known_names(f, service, out);
     }

@@ -151,24 +151,50 @@ static const struct fact_column service_columns[] = {
     {"node", FACT_ATOM, "NODE"},             {"last_error", FACT_TEXT, "LAST ERROR"},
     {"nodes", FACT_TEXTS, NULL},             {"version", FACT_TEXT, NULL},
     {"releases", FACT_TEXTS, "RELEASES"},    {"troubles", FACT_TEXTS, ""},
+    {"ready_nodes", FACT_TEXTS, "READY NODES"},
 };
+
+/* The cells that a service's offers fill, and their memory. */
+struct offer_cells {
+    struct fact_cell releases;
+    struct fact_cell troubles;
+    struct fact_cell ready_nodes;
+    struct slice release_list[OFFER_RELEASES_SHOWN];
+    struct slice trouble_list[OFFER_TROUBLES_SHOWN];
+    struct buf release_text;
+    struct buf trouble_text;
+    struct buf ready_list;
+};
+
+static void offer_cells_fill(struct offer_cells *c, const struct offer_service *s)
+{
+    *c = (struct offer_cells){.releases.texts = c->release_list, .troubles.texts = c->trouble_list};
+    c->releases.number = offer_put_releases(s, &c->release_text, c->release_list);
+    c->troubles.number = offer_put_troubles(s, &c->trouble_text, c->trouble_list);
+    c->ready_nodes.number = offer_put_ready_nodes(s, &c->ready_list);
+    c->ready_nodes.texts = (const void *)c->ready_list.data;
+}
+
+static void offer_cells_fini(struct offer_cells *c)
+{
+    buf_fini(&c->release_text);
+    buf_fini(&c->trouble_text);
+    buf_fini(&c->ready_list);
+}
 
 static bool step_pushed(struct fact_walk *w)
 {
-    struct slice releases[OFFER_RELEASES_SHOWN];
-    struct slice troubles[OFFER_TROUBLES_SHOWN];
-    struct buf text = {0};
-    struct buf words = {0};
+    struct offer_cells c;
     struct config_receiver_status p;
-    if (!w->f->receiver || !config_receiver_next(w->f->receiver, &w->pos.then, &p))
+    if (!w->f->receiver || !config_receiver_next_shown(w->f->receiver, &w->pos.then, &p))
         return false;
-    if (!p.pulled)
-        GIVE(w, service_columns, TEXT(p.service), WORD("pushed"), NUMBER(p.functions), NUMBER(FACT_UNKNOWN),
-             NUMBER(FACT_UNKNOWN), NUMBER(FACT_UNKNOWN), TEXT(SLICE_NONE), TEXT(SLICE_NONE), TEXTS(NULL, 0),
-             TEXT(p.version), TEXTS(releases, offer_put_releases(p.offers, &text, releases)),
-             TEXTS(troubles, offer_put_troubles(p.offers, &words, troubles)));
-    buf_fini(&text);
-    buf_fini(&words);
+    if (p.pulled)
+        return true;
+    offer_cells_fill(&c, p.offers);
+    GIVE(w, service_columns, TEXT(p.service), WORD("pushed"), NUMBER(p.functions), NUMBER(FACT_UNKNOWN),
+         NUMBER(FACT_UNKNOWN), NUMBER(FACT_UNKNOWN), TEXT(SLICE_NONE), TEXT(SLICE_NONE), TEXTS(NULL, 0),
+         TEXT(p.version), c.releases, c.troubles, c.ready_nodes);
+    offer_cells_fini(&c);
     return true;
 }
 
@@ -176,21 +202,17 @@ static bool step_services(struct fact_walk *w)
 {
     static const char *const from[] = {
         [PULL_CONFIGURED] = "configured", [PULL_ADDED] = "added", [PULL_PUSHED] = "pushed, pulled"};
-    struct slice releases[OFFER_RELEASES_SHOWN];
-    struct slice troubles[OFFER_TROUBLES_SHOWN];
-    struct buf text = {0};
-    struct buf words = {0};
+    struct offer_cells c;
     struct config_puller_status p;
     if (!config_puller_next(w->f->puller, &w->pos.at, &p))
         return step_pushed(w);
+    offer_cells_fill(&c, p.offers);
     GIVE(w, service_columns, TEXT(p.config->service), WORD(from[p.config->start]),
          NUMBER(config_db_source_count(w->f->db, p.config->service)), NUMBER(p.refused), NUMBER(p.failures),
          NUMBER(p.pulled_at_us ? age_ms(w->f, p.pulled_at_us) : FACT_UNKNOWN), TEXT(p.node.len ? p.node : SLICE_NONE),
-         WORD(p.last_error_in_full), TEXTS(p.nodes->nodes, p.nodes->count), TEXT(SLICE_NONE),
-         TEXTS(releases, offer_put_releases(p.offers, &text, releases)),
-         TEXTS(troubles, offer_put_troubles(p.offers, &words, troubles)));
-    buf_fini(&text);
-    buf_fini(&words);
+         WORD(p.last_error_in_full), TEXTS(p.nodes->nodes, p.nodes->count), TEXT(SLICE_NONE), c.releases, c.troubles,
+         c.ready_nodes);
+    offer_cells_fini(&c);
     return true;
 }
 

@@ -54,12 +54,31 @@ static bool has_nobody_to_ask(const struct server *s, const struct fun_config *f
     return false;
 }
 
-/* The version changes when a function changes or a node is lost, and once a minute for the nodes of services. */
+/* {Node, :list, []} has no name of a node that could be missed. Returns the service if it lacks all, or NULL. */
+static const struct offer_service *deserted_service(const struct server *s, const struct fun_config *fc)
+{
+    if (!fc->digest || fc->is_native || fc->disabled || !fun_config_names_connected(fc))
+        return NULL;
+    const struct offer_service *service = map_get(&s->offers.services, fc->service);
+    return offer_service_is_deserted(service) ? service : NULL;
+}
+
+static void report_desertion(const struct offer_service *service, struct health *h)
+{
+    struct buf text = {0};
+    offer_put_desertion(service, &text);
+    if (buf_ok(&text))
+        health_error(h, service->name, "%.*s", SLICE_ARGS(buf_slice(&text)));
+    buf_fini(&text);
+}
+
+/* The version changes when a function or an offer changes or a node is lost, and once a minute for the nodes of
+ * services. */
 static uint64_t version_of_nodes(const struct server *s)
 {
     struct missing_node m;
-    uint64_t version =
-        1 + config_db_generation(s->db) + s->metrics.value[METRIC_LINK_DOWNS] + s->timers.now_us / MINUTE_US;
+    uint64_t version = 1 + config_db_generation(s->db) + s->offers.epoch + s->metrics.value[METRIC_LINK_DOWNS] +
+                       s->timers.now_us / MINUTE_US;
     for (size_t pos = 0; cluster_next_missing(s->cluster, &pos, &m);)
         version += hash_bytes(m.node.ptr, m.node.len);
     return version;
@@ -78,7 +97,15 @@ void check_function_nodes(const struct server *s, struct health *h)
     for (size_t pos = 0; (c.fc = config_db_next(s->db, &pos)) != NULL;) {
         const struct fun_config *fc = c.fc;
         bool asks = asks_for_nodes(fc);
-        if (slice_eq(fc->service, reported) || !(asks ? has_nobody_to_ask(s, fc) : lacks_node(&c)))
+        if (slice_eq(fc->service, reported))
+            continue;
+        const struct offer_service *deserted = deserted_service(s, fc);
+        if (deserted) {
+            reported = fc->service;
+            report_desertion(deserted, h);
+            continue;
+        }
+        if (!(asks ? has_nobody_to_ask(s, fc) : lacks_node(&c)))
             continue;
         reported = fc->service;
         struct slice node = asks || fc->nodes_count == 0 ? fc->origin : fc->nodes[0];

@@ -14,7 +14,17 @@ const struct fun_config *offer_find_foreign(const struct offer_service *s, struc
 
 /* Appends sentences that say what is wrong with the node, and the remedy. Returns false if nothing is. */
 bool offer_put_trouble(const struct offer_service *s, const struct offer_node *n, struct buf *text);
-/* Does so for the service's first nodes with a trouble, in slices of text. Returns how many. s may be NULL. */
+/* Does so for the service's first nodes with a trouble, or else for its desertion, in slices of text. Returns how many.
+ * s may be NULL. */
 uint32_t offer_put_troubles(const struct offer_service *s, struct buf *text, struct slice out[OFFER_TROUBLES_SHOWN]);
+
+/* Returns whether the service has functions, but no running node has offered it and none may borrow. s may be NULL. */
+bool offer_service_is_deserted(const struct offer_service *s);
+/* Appends sentences that say so, and the remedy. */
+void offer_put_desertion(const struct offer_service *s, struct buf *text);
+
+/* Appends a struct slice for each node that can take the service's calls without any trouble. Returns how many. The
+ * names last until the next review. s may be NULL. */
+uint32_t offer_put_ready_nodes(const struct offer_service *s, struct buf *slices);
 
 #endif

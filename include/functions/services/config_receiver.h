@@ -121,6 +121,8 @@ struct config_receiver_status {
     uint64_t changed_us; /* when its records last changed */
 };
 bool config_receiver_next(const struct config_receiver *r, size_t *pos, struct config_receiver_status *status);
+/* The same, but also for a service that is not pulled, and all of whose pushes were refused. That has no version. */
+bool config_receiver_next_shown(const struct config_receiver *r, size_t *pos, struct config_receiver_status *status);
 /* S-044: appends #{status, pushed_services, pushed_configs}. */
 void config_receiver_put_status(const struct config_receiver *r, struct buf *out);
 

@@ -80,6 +80,12 @@ it("leaves [node()] with its node beside a canary that spreads its calls", async
   assert.equal(await answers(gateway, "spread", "f"), "a/1");
 });
 
+it("leaves the old nodes their list beside a canary whose nodes function names only itself", async () => {
+  await c.run('Offering.set_nodes("selfish", [node()])');
+  await deploy("selfish", `[f: [nodes: ${nodes("a b")}]]`, '[f: [nodes: {Offering, :nodes, ["selfish"]}]]');
+  await settles(gateway, "selfish", "f", "a/1 b/1 c/2");
+});
+
 it("disables a function only on the nodes that say so, and on all if the operator does", async () => {
   await deploy("closed", `[f: [${ALL}]]`, `[f: [${ALL}, disabled: true]]`);
   await settles(gateway, "closed", "f", "a/1 b/1");
@@ -195,16 +201,24 @@ it("closes only the functions that a refused push would have changed", async () 
   assert.equal(await answers(gateway, "slip", "f"), "a/1");
   assert.match(await answers(gateway, "slip", "g"), /^(unknown|unavailable)$/);
   await rig.shows(gateway, "services", /a@\S+ gets no calls of the functions of slip that its refused push/);
+  assert.match(await rig.toldBy(gateway, "slip", "g"), /a@\S+ gets no calls .* its refused push .*push again/);
+  assert.match(await rig.toldBy(gateway, "slip", "typo"), /unsupported function: [^@]*ctl flows/);
   await rig.push(a, [gateway], "slip", "1", "[f: [], g: []]");
   assert.equal(await answers(gateway, "slip", "g"), "a/1");
+});
+
+it("shows a service whose first push was refused", async () => {
+  assert.match(await rig.push(a, [gateway], "stillborn", "1", `[f: [${rig.INVALID}]]`), /all_invalid/);
+  await rig.shows(gateway, "services", /stillborn pushed 0 .*a@\S+ gets no calls of stillborn, because its push was/);
+  assert.match(await rig.push(a, [gateway], "stillborn", "1", "[f: []]"), /accepted/);
+  await rig.shows(gateway, "services", /^(?!.*calls of stillborn).*stillborn pushed 1 /);
 });
 
 it("names a node that lacks a function for which only it is named", async () => {
   await rig.push(b, [gateway], "lacking", "1", "[g: []]");
   await rig.push(a, [gateway], "lacking", "2", `[f: [nodes: ${nodes("b")}, retry: 1], g: []]`);
   await rig.shows(gateway, "services", /b@\S+ gets no calls of lacking\/f, .*requests.borrow_configs/);
-  const { out, err } = await ctl(gateway, "call", "lacking", "f", '{"k":"x"}');
-  assert.match(out + err, /have not offered it since they started.*requests.borrow_configs/);
+  assert.match(await rig.toldBy(gateway, "lacking", "f"), /have not offered it since they started.*borrow_configs/);
 });
 
 it("gives the old nodes nothing of a canary that its own lists leave out, and says so", async () => {
@@ -231,8 +245,7 @@ it("never calls a node by an earlier FunConfig than its refused one", async () =
 it("tells the operator's own call why a named node gets none", async () => {
   await rig.push(a, [gateway], "described", "1", `[f: [nodes: ${nodes("b")}]]`);
   assert.equal(await answers(gateway, "described", "f"), rig.UNAVAILABLE);
-  const { out, err } = await ctl(gateway, "call", "described", "f", '{"k":"x"}');
-  assert.match(out + err, /have not offered it since they started.*requests.borrow_configs/);
+  assert.match(await rig.toldBy(gateway, "described", "f"), /have not offered it since they started.*borrow_configs/);
 });
 
 it("brings pushed functions back after ConfigDb.clear, also by a push of the same version", async () => {

@@ -1,11 +1,12 @@
 // What a node is called by after nodes and gateways have stopped, restarted or hung (S-200..S-208). Each case asks the
 // defaults that it concerns, alone and as a member with workers that only hears of pushes from its fleet.
-// @slow nodes restart, and grace periods pass
+// @slow nodes restart, and grace periods pass; needs jq
 "use strict";
 const assert = require("node:assert/strict");
+const { spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const { after, afterEach, before, it } = require("node:test");
-const { Run, ctl, eventually, sleep } = require("../harness");
+const { BINARY, Run, ctl, eventually, linesOf, sleep } = require("../harness");
 const { byMcp } = require("../support/two_releases");
 const rig = require("../support/offering");
 
@@ -136,6 +137,93 @@ it("gives a node no calls before it has pushed in this start, and names it", asy
   await rig.push(running.b, [second], "late", "2", `[f: [${BOTH}]]`);
   await settles(second, "late", "f", "a/1 b/2");
   await rig.shows(second, "health", /^(?!.*gets no calls)/);
+});
+
+it("gives a successor with a new name no calls before its push, and says that nobody offers the service", async () => {
+  const all = "nodes: {Node, :list, []}";
+  const functions = `[f: [${all}], hooked: [${all}, before_execute: {Offering, :route}]]`;
+  const [a, successor] = [await up("a"), await up("c")];
+  const one = await gateway("newest");
+  await rig.push(a, [one], "renamed", "1", functions);
+  await settles(one, "renamed", "f", "a/1");
+  await successor.run(`Node.connect(:"${one.node}")`);
+  await stop("a");
+  await sleep(GRACE_MS);
+  for (const command of ["health", "services"])
+    await rig.shows(one, command, /No running node has offered the service renamed\. .*let it push/);
+  assert.equal(await answers(one, "renamed", "f"), UNAVAILABLE);
+  const reason = /no running node has offered the service.*push/;
+  for (const type of ["f", "hooked"]) assert.match(await rig.toldBy(one, "renamed", type), reason);
+  await one.waitLine(reason);
+  await rig.push(successor, [one], "renamed", "2", functions);
+  await settles(one, "renamed", "f", "c/2");
+  for (const command of ["health", "services"]) await rig.shows(one, command, /^(?!.*No running node)/);
+});
+
+// Runs the manual's check for a deploy script, and returns whether it has passed.
+function isReady(one, service, node) {
+  const check = linesOf("docs/rolling-deploys.md", "beamgate ctl --json services")
+    .replace("beamgate ctl", `${BINARY} ctl -s ${run.dir}/${one.name}.sock`)
+    .replace("shop@10.0.0.7", node.node)
+    .replace('"shop"', `"${service}"`);
+  const { status, stderr } = spawnSync("sh", ["-c", check], { encoding: "utf8" });
+  assert.equal(stderr, "");
+  return status === 0;
+}
+
+it("tells a deploy script when the new node gets calls", async () => {
+  const functions = "[f: [nodes: {Node, :list, []}]]";
+  const [a, b] = [await up("a"), await up("b")];
+  await rig.set(a, "asked", "1", functions);
+  const one = await gateway("newest", { rows: [rig.pulled("asked", "a b")], more: "workers: 2" });
+  await rig.push(a, [one], "told", "1", functions);
+  await one.waitLine(/link up.*node="b@/);
+  for (const service of ["asked", "told"]) {
+    await eventually(() => isReady(one, service, a), `a is ready for ${service}`);
+    assert.ok(!isReady(one, service, b), `b has not offered ${service}`);
+  }
+  await rig.push(b, [one], "told", "2", `[f: [${rig.INVALID}], g: []]`);
+  await settles(one, "told", "g", "b/2");
+  assert.ok(!isReady(one, "told", b), "a FunConfig of b was refused");
+  await rig.push(a, [one], "listed", "1", `[f: [nodes: ${nodes("a c")}]]`);
+  await rig.push(b, [one], "listed", "1", `[f: [nodes: ${nodes("a c")}]]`);
+  await settles(one, "listed", "f", "a/1");
+  assert.ok(!isReady(one, "listed", b), "no FunConfig names b");
+  await rig.push(b, [one], "told", "3", functions);
+  await rig.set(b, "asked", "3", functions);
+  await ctl(one, "pull");
+  for (const service of ["asked", "told"]) await eventually(() => isReady(one, service, b), `b has ${service}`);
+  await stop("a");
+  for (const service of ["asked", "told"]) {
+    assert.equal(await answers(one, service, "f"), "b/3");
+    assert.ok(!isReady(one, service, a), "a has stopped");
+  }
+});
+
+it("calls a restarted node by no earlier FunConfig than the refused one of its answer", async () => {
+  await rig.set(await up("a"), "slipped", "1", "[f: [], g: []]");
+  const one = await gateway("0.6", { rows: [rig.pulled("slipped", "a")] });
+  await settles(one, "slipped", "f", "a/1");
+  await rig.set(await start("a"), "slipped", "2", `[f: [${rig.INVALID}], g: []]`);
+  const isPulled = async () => (await ctl(one, "pull")) && (await answers(one, "slipped", "g")) === "a/2";
+  await eventually(isPulled, "the new answer serves");
+  assert.match(await answers(one, "slipped", "f"), /^(unknown|unavailable)$/);
+});
+
+it("takes back an old node that has restarted beside a canary once it pushes with force", async () => {
+  const functions = "[f: [nodes: {Node, :list, []}]]";
+  const one = await gateway("newest");
+  const text = fs.readFileSync(one.file, "utf8");
+  fs.writeFileSync(one.file, text.replace("push: {", "push: {reject_downgrades: true, "));
+  assert.equal((await ctl(one, "reload")).code, 0);
+  await rig.push(await up("a"), [one], "older", "1.0.0", functions);
+  await rig.push(await up("c"), [one], "older", "2.0.0", functions);
+  const a = await start("a");
+  assert.match(await rig.push(a, [one], "older", "1.0.0", functions), /error/);
+  await settles(one, "older", "f", "c/2.0.0");
+  await rig.shows(one, "health", /a@\S+ gets no calls of older, because its push was refused/);
+  await rig.push(a, [one], "older", "1.0.0", functions, { how: "force" });
+  await settles(one, "older", "f", "a/1.0.0 c/2.0.0");
 });
 
 it("gives a node whose supporter fails no calls, however long that takes, and names it", async () => {

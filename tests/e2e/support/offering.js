@@ -69,6 +69,12 @@ const shows = (gateway, command, pattern) =>
     return true;
   }, `${command} of ${gateway.name}`);
 
+// Resolves with what `ctl call` prints.
+async function toldBy(gateway, service, type) {
+  const { out, err } = await ctl(gateway, "call", service, type, '{"k":"x"}');
+  return (out + err).replace(/\s+/g, " ");
+}
+
 module.exports = {
   CLOSED,
   INVALID,
@@ -83,4 +89,5 @@ module.exports = {
   shows,
   startGateway,
   startNode,
+  toldBy,
 };

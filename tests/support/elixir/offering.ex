@@ -19,11 +19,11 @@ defmodule Offering do
     end
   end
 
-  def push(gateway, service, version, nodes, more \\ []) do
-    {:ok, functions} = get_config(service)
-    config = ConfigPusher.from_service_config(service, [node()], functions, config_version: version)
-    ConfigPusher.push(gateway, struct!(config, [nodes: nodes] ++ more))
-  end
+  def push(gateway, service, version, nodes, more \\ []),
+    do: ConfigPusher.push(gateway, push_config(service, version, [nodes: nodes] ++ more))
+
+  def force(gateway, service, version, nodes),
+    do: TestPusher.push(gateway, push_config(service, version, nodes: nodes), force: true)
 
   def verify_then_push(gateway, service, version, nodes, more \\ []) do
     case ConfigPusher.verify(gateway, service, version) do
@@ -47,6 +47,11 @@ defmodule Offering do
 
   # A before hook that sends the request to the node which its argument names.
   def route(request, config), do: {:ok, request, %{config | nodes: [:"#{request.args["k"]}@127.0.0.1"]}}
+
+  defp push_config(service, version, fields) do
+    {:ok, functions} = get_config(service)
+    struct!(ConfigPusher.from_service_config(service, [node()], functions, config_version: version), fields)
+  end
 
   defp config(service, label, name, fields) do
     usual = [
