@@ -86,6 +86,19 @@ it("a trusted proxy's connection serves a visitor while others cancel 500 pages 
   }
 });
 
+it("the log says why the connection of a proxy that is not trusted ends when it cancels as many", async (t) => {
+  const session = connect(t, ports.secure, { localAddress: "127.0.0.4" }).on("error", () => {});
+  const isOpen = () => !session.closed && !session.destroyed;
+  await once(session, "remoteSettings");
+  for (let round = 0; round < 10 && isOpen(); round++) {
+    const head = { ":method": "POST", ":path": "/upload" }; // The body never comes, so the streams stay open.
+    const streams = Array.from({ length: 50 }, () => session.request(head).on("error", () => {}));
+    for (let i = 0; i < 2 && isOpen(); i++) await new Promise((resolve) => session.ping(resolve)); // They have arrived.
+    for (const stream of streams) stream.destroy(new Error("the visitor has left"));
+  }
+  await gateway.waitLine(/HTTP\/2 error, closing.*peer=127\.0\.0\.4.*cancelled too many.*trusted_proxies/);
+});
+
 it("the application sees the client, its scheme and all its cookies", async (t) => {
   const cookie = ["a=1", `b=${"2".repeat(9000)}`];
   const { body } = await ask(connect(t, ports.secure, { localAddress: "127.0.0.2" }), "/seen?a", { cookie });
