@@ -255,32 +255,50 @@ static bool has_refusal(const struct gateway_notes *notes)
     return false;
 }
 
-/* A snapshot has neither the answers of nodes, nor the last good FunConfig of older defaults. */
+/* A snapshot has neither the answers of nodes, nor the last good FunConfig of older defaults. Which one that is also
+ * depends on the order of the pulls. */
 static bool hold_the_same(const struct play *p)
 {
     bool is_pulled = p->setup.source == PULL_ALL || p->setup.source == PULL_ONE || p->setup.source == PUSH_AND_PULL;
     bool keeps_last_good = mode_of(p, 1) == OFFERS_NEWEST && has_refusal(&p->notes[1]);
     bool has_lost_some = p->notes[0].has_forgotten || (p->notes[0].has_restarted && (is_pulled || keeps_last_good));
-    return mode_of(p, 0) == mode_of(p, 1) && !has_lost_some;
+    return mode_of(p, 0) == mode_of(p, 1) && !has_lost_some && !(keeps_last_good && is_pulled);
+}
+
+static bool have_chosen_alike(const struct play *p)
+{
+    return memcmp(p->notes[0].calls, p->notes[1].calls, sizeof(p->notes[0].calls)) == 0;
+}
+
+/* A pull may be answered meanwhile, so a function must be served only if that was so before too. */
+static void check_service(struct play *p, uint32_t times)
+{
+    bool was_due[PLAY_GATEWAYS][PLAY_FUNCTIONS];
+    for (uint32_t g = 0; g < PLAY_GATEWAYS; g++)
+        for (uint32_t f = 0; f < PLAY_FUNCTIONS; f++) {
+            was_due[g][f] = must_be_served(p, g, f);
+            p->notes[g].failures[f] = p->notes[g].unknowns[f] = 0;
+        }
+    ask(p, times);
+    for (uint32_t g = 0; g < PLAY_GATEWAYS; g++) {
+        require(p, p->w.members[g].waiting.count == 0, "a request has no answer");
+        for (uint32_t f = 0; f < PLAY_FUNCTIONS; f++) {
+            bool is_due = was_due[g][f] && must_be_served(p, g, f);
+            require(p, !p->notes[g].failures[f] || !is_due, "invariant 4: f%u is not served", f);
+            require(p, !p->notes[g].unknowns[f] || !has_just_lost(p, g, f), "invariant 4: f%u is unknown at once", f);
+        }
+    }
 }
 
 void rules_check_end(struct play *p)
 {
-    ask(p, 1); /* The first request goes to whichever node first says that it has the module. */
+    check_service(p, 1); /* The first request goes to whichever node first says that it has the module. */
+    check_service(p, PROBES);
+    if (!hold_the_same(p) || (have_chosen_alike(p) && !p->notes[0].has_restarted))
+        return;
+    /* One of them may still have waited for a node's first offer, or for its word about a module. */
+    play_wait(p, 6ULL * SECOND_US);
     ask(p, PROBES);
-    for (uint32_t g = 0; g < PLAY_GATEWAYS; g++) {
-        require(p, p->w.members[g].waiting.count == 0, "a request has no answer");
-        for (uint32_t f = 0; f < PLAY_FUNCTIONS; f++) {
-            require(p, !p->notes[g].failures[f] || !must_be_served(p, g, f), "invariant 4: f%u is not served", f);
-            require(p, !p->notes[g].unknowns[f] || !has_just_lost(p, g, f), "invariant 4: f%u is unknown at once", f);
-        }
-    }
-    if (hold_the_same(p) && p->notes[0].has_restarted) {
-        play_wait(p, 6ULL * SECOND_US); /* Its links are new, so it may still wait for first offers. */
-        ask(p, PROBES);
-        ask(p, PROBES);
-    }
-    if (hold_the_same(p))
-        require(p, memcmp(p->notes[0].calls, p->notes[1].calls, sizeof(p->notes[0].calls)) == 0,
-                "invariant 6: the gateways choose differently");
+    ask(p, PROBES);
+    require(p, have_chosen_alike(p), "invariant 6: the gateways choose differently");
 }

@@ -204,8 +204,18 @@ static void play_named(struct enumeration *all, const char *name)
     struct sequence q = {.setup = (uint32_t)strtoul(name, &rest, 10) % SETUPS};
     while (*rest == ',' && q.count < PLAY_EVENTS_MAX)
         append(&q, (uint32_t)strtoul(rest + 1, &rest, 10) % EVENT_CODES);
-    all->s->tell = true;
     play(all, &q);
+}
+
+/* Sequences that have broken a rule, and that the gate's sample lacks. */
+static void play_known(struct enumeration *all)
+{
+    static const char *const known[] = {
+        "41,15,27,33,30", /* A node returns while its supporter fails. */
+        "409,5,10,20",    /* A loan hides a push that has replaced an answer. */
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(known); i++)
+        play_named(all, known[i]);
 }
 
 static void play_short(struct enumeration *all)
@@ -226,8 +236,10 @@ void sim_plays_run(struct sim *s)
     const char *name = getenv("PLAY");
     all.s = s;
     if (name && *name) {
+        s->tell = true;
         play_named(&all, name);
     } else {
+        play_known(&all);
         play_short(&all);
         for (uint64_t i = number_in("LONG", 0); i > 0; i--)
             play_long(&all, i << 32 | number_in("FIRST_SEED", 1));

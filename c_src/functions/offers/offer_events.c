@@ -34,12 +34,13 @@ void offer_put_push(struct offer_service *s, struct offer_node *n, struct offer 
     if (have_one_version(o->list, with.list) && o->pushed_us > with.pushed_us)
         with.pushed_us = o->pushed_us;
     with.stamp = e->stamp;
+    with.taken_us = e->is_late ? 0 : now_us;
     with.is_repeated = e->is_late;
     offer_replace(o, with);
     if (!with.lender && pair->loan.stamp <= e->stamp)
         offer_replace(&pair->loan, (struct offer){0});
     n->latest = e->is_late ? CONFIG_PULL : CONFIG_PUSH;
-    n->push_taken_us = e->is_late ? 0 : now_us;
+    n->push_taken_us = with.taken_us;
     if (e->grace_us && !n->state.is_connected)
         n->state.since_us = now_us;
     if (!with.lender)

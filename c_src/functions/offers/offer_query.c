@@ -191,6 +191,17 @@ static enum offer_verdict find_in(const struct offer_service *s, const struct of
 
 /* ---- one function on one node ---- */
 
+/* A loan hides the node's own push, but must not bring back the answer that this push has replaced. */
+static bool is_answer_outdated(const struct offer_service *s, const struct offer_node *n, const struct offer_query *q)
+{
+    const struct offer_pair *pushed = &n->sources[CONFIG_PUSH];
+    const struct offer_item *item = NULL;
+    if (!pushed->loan.lender || !offers_are_per_node(s->store))
+        return false;
+    bool has_pushed_since = pushed->own.taken_us > offer_current(n, CONFIG_PULL)->stamp;
+    return has_pushed_since && find_item(s, pushed->own.list, q, &item) != OFFER_LACKS_IT;
+}
+
 /* A push beside an operator's pull is a set of its own. A pull that follows a push replaces it (S-026). */
 enum offer_verdict offer_find(const struct offer_service *s, const struct offer_node *n, const struct offer_query *q,
                               struct offer_candidate *out)
@@ -201,6 +212,8 @@ enum offer_verdict offer_find(const struct offer_service *s, const struct offer_
     enum offer_verdict verdict = find_in(s, n, first, q, out);
     bool replaces_push = first == CONFIG_PULL && offer_pull_follows_push(s);
     if (is_final(s, verdict) || replaces_push || !is_in_force(s, offer_current(n, other_source(first))))
+        return verdict;
+    if (first == CONFIG_PUSH && is_answer_outdated(s, n, q))
         return verdict;
     enum offer_verdict second = find_in(s, n, other_source(first), q, out);
     return second == OFFER_LACKS_IT ? verdict : second;

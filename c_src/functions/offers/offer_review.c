@@ -257,14 +257,17 @@ static bool is_worth_a_record(const struct offer_service *s, const struct offer_
     return has_list || was_answered || n->wait != WAIT_NONE || (is_missed && n->state.is_connected);
 }
 
-/* A node that returns is pulled again. Until it answers, its older push must not serve in place of its last answer. */
+/* A node that returns is pulled again. Until it answers, its last answer serves: its supporter may fail, and its older
+ * push must not stand in. */
 static void forget_unused(struct offer_service *s)
 {
     struct list *it;
     struct list *next;
     list_each_safe (it, next, &s->nodes) {
         struct offer_node *n = container_of(it, struct offer_node, link);
-        if (!offer_serves(offer_current(n, CONFIG_PULL)) && !offer_current(n, CONFIG_PUSH)->list)
+        const struct offer *answer = offer_current(n, CONFIG_PULL);
+        bool may_return = answer->until_us > 0 && n->listing != PULL_UNLISTED;
+        if (!offer_serves(answer) && !may_return && !offer_current(n, CONFIG_PUSH)->list)
             offer_pair_clear(&n->sources[CONFIG_PULL]);
         if (!is_worth_a_record(s, n))
             offer_node_free(s, n);

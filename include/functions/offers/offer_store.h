@@ -86,6 +86,7 @@ struct offer {
     char *lender;              /* the sender of a loan; NULL for an offer */
     uint64_t stamp;            /* time of day of its push; for an answer, when it was asked for, by the timers */
     uint64_t pushed_us;        /* time of day of the last push of that version, by any node */
+    uint64_t taken_us;         /* arrival of its push here, by the timers; 0 for an answer or a late push */
     uint64_t until_us;         /* end of the time in which it counts without a link; 0: its start has ended */
     uint32_t creation;         /* number of the node's start */
     uint32_t position;         /* the node's place in the PushConfig */
