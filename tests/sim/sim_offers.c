@@ -273,6 +273,22 @@ static void check_members(struct shop_world *w, const struct shop *newest)
         check_member(w, m, serving);
 }
 
+/* S-202: where the newest list serves all, the first push of a node that was listed while it ran counts as a change at
+ * run time. Its release then stays on the other nodes until they offer again. */
+static bool has_lent_first_push(const struct shop_world *w)
+{
+    for (const struct shop_member *m = w->members; !is_per_node(w) && m < w->members + GATEWAYS; m++) {
+        const struct offer_service *service = map_get(&m->store.services, SLICE_LIT("shop"));
+        for (const struct shop *shop = w->shops; service && !w->has_changed && shop < w->shops + SHOPS; shop++) {
+            const struct offer_node *n = offer_node_find(service, slice_str(shop->name));
+            const struct offer *list = n && n->latest == CONFIG_PUSH ? offer_current(n, CONFIG_PUSH) : NULL;
+            if (list && list->lender && list->is_change && offer_counts(list))
+                return true;
+        }
+    }
+    return false;
+}
+
 static void settle(struct shop_world *w)
 {
     uint64_t nodes_delay_us = w->nodes_delay_us;
@@ -286,7 +302,7 @@ static void settle(struct shop_world *w)
     pass_time(w, SECOND_US, 20);
     pass_time(w, SETTLE_US, 0);
     const struct shop *newest = newest_shop(w);
-    if (newest)
+    if (newest && !has_lent_first_push(w))
         check_members(w, newest);
     w->nodes_delay_us = nodes_delay_us;
 }
@@ -359,7 +375,7 @@ static void change_at_run_time(struct shop_world *w)
     bool by_script = (w->naming == NAMES_LIST || w->naming == NAMES_BY_FUNCTION) && sim_chance(w->s, 50);
     struct shop pusher = by_script ? w->shops[VISITOR] : *oldest;
     pusher.release = oldest->release % RELEASES + 1;
-    w->is_changing = true;
+    w->is_changing = w->has_changed = true;
     if (!by_script)
         w->shops[oldest - w->shops].own_release = pusher.release;
     member_take_push(any_member(w), &pusher);

@@ -97,6 +97,7 @@ struct shop_world {
     bool is_calm;            /* whether no link, node or gateway fails, so that no call may */
     bool must_answer;
     bool is_changing; /* whether a push lists all nodes that run */
+    bool has_changed; /* whether a change at run time has been made */
     struct shop shops[SHOPS + 1];
     struct shop_member members[GATEWAYS];
     struct shared_push pushes[PUSHES_MAX];

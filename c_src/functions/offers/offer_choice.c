@@ -108,18 +108,36 @@ static bool is_sounder(const struct offer_candidate *a, const struct offer_candi
     return first_wins(reasons, ARRAY_SIZE(reasons), a, b);
 }
 
+/* A lent [node()] may go on naming its lender (S-202). It says nothing where a node has offered that FunConfig itself.
+ */
+static bool is_mere_copy(const struct offer_candidate *c, const struct offer_candidate *original)
+{
+    bool names_lender = c->sender.len > 0 && !c->names_itself;
+    return names_lender && original && c->definition == original->definition;
+}
+
+static const struct offer_candidate *find_original(const struct offer_candidate *all, uint32_t count,
+                                                   const struct definition *definition)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (all[i].definition == definition && all[i].names_itself && all[i].counts)
+            return &all[i];
+    return NULL;
+}
+
 struct offer_choice offer_choose(const struct offer_candidate *all, uint32_t count, bool per_node)
 {
     const struct offer_candidate *newest = NULL;
     const struct offer_candidate *soundest = NULL;
-    bool is_single = count > 0;
-    for (uint32_t i = 0; i < count; i++) {
+    for (uint32_t i = 0; i < count; i++)
         if (!newest || is_newer(&all[i], newest))
             newest = &all[i];
-        is_single = is_single && all[i].names_itself;
-    }
+    const struct offer_candidate *original = newest ? find_original(all, count, newest->definition) : NULL;
+    bool is_single = count > 0;
+    for (uint32_t i = 0; i < count; i++)
+        is_single = is_single && (all[i].names_itself || is_mere_copy(&all[i], original));
     for (uint32_t i = 0; i < count; i++) {
-        bool competes = is_single || all[i].definition == newest->definition;
+        bool competes = is_single ? all[i].names_itself : all[i].definition == newest->definition;
         if (competes && (!soundest || is_sounder(&all[i], soundest, newest, is_single && per_node)))
             soundest = &all[i];
     }
