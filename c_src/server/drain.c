@@ -19,13 +19,24 @@ static void on_left_cluster(void *ctx)
     server_finish(s, s->cut_short ? EXIT_FORCED : EXIT_STOPPED);
 }
 
+static bool others_go_on(const struct server *s)
+{
+    return s->worker && !s->worker->board->stopping;
+}
+
+/* E-216, E-240: no platform sets a deadline for an upgrade, so a worker that is replaced can finish its calls. */
+static uint32_t calls_to_stay_for(const struct server *s)
+{
+    return s->retiring && others_go_on(s) ? gateway_calls_to_stay_for(s->gateway) : 0;
+}
+
 /* The node stays in the cluster until the requests of other nodes are answered and the spans are exported.
  * It also waits for functions whose clients have left, since their nodes can ask nobody afterwards (E-2252). */
 static void leave_when_idle(struct timer *t)
 {
     enum { LOOK_US = 50000, LEAVING_US = 2000000 };
     struct server *s = container_of(t, struct server, leave_timer);
-    bool has_requests = executor_count(s->executor) > 0 || gateway_has_lines(s->gateway);
+    bool has_requests = executor_count(s->executor) > 0 || gateway_has_lines(s->gateway) || calls_to_stay_for(s) > 0;
     bool busy = has_requests || (s->otlp && !otlp_finish(s->otlp));
     if (!has_requests) /* Nothing waits for their places any more. */
         gateway_cancel_abandoned(s->gateway);
@@ -68,21 +79,15 @@ static void on_drain_over(struct timer *t)
     server_finish(s, EXIT_FORCED);
 }
 
-static bool others_go_on(const struct server *s)
-{
-    return s->worker && !s->worker->board->stopping;
-}
-
-/* E-216: no platform sets a deadline for an upgrade, so a worker that is replaced goes on starting acknowledged calls.
- */
-static bool stays_for_acknowledged(struct server *s)
+static bool stays_for_calls(struct server *s)
 {
     enum { STAY_MAX_S = 600 };
-    uint32_t waiting = s->retiring && others_go_on(s) ? gateway_acknowledged_waiting(s->gateway) : 0;
-    if (waiting > 0 && s->stayed_s == 0)
-        log_warning("server", "staying beyond drain.timeout_ms, since acknowledged calls have not begun",
-                    "calls=%u at_most_s=%d", waiting, STAY_MAX_S);
-    return waiting > 0 && s->stayed_s++ < STAY_MAX_S;
+    uint32_t calls = calls_to_stay_for(s);
+    if (calls > 0 && s->stayed_s == 0)
+        log_warning("server",
+                    "staying beyond drain.timeout_ms for calls that are acknowledged or count for max_running",
+                    "calls=%u at_most_s=%d", calls, STAY_MAX_S);
+    return calls > 0 && s->stayed_s++ < STAY_MAX_S;
 }
 
 /* Clients whose requests still run are closed like the others, and get a moment to receive the close frame. */
@@ -90,7 +95,7 @@ static void on_drain_timeout(struct timer *t)
 {
     enum { LAST_WORD_MS = 1000 };
     struct server *s = container_of(t, struct server, drain_timer);
-    if (stays_for_acknowledged(s)) {
+    if (stays_for_calls(s)) {
         wait_in_drain(s, 1000, on_drain_timeout);
         return;
     }

@@ -83,6 +83,9 @@ struct sim_life {
     uint32_t most_runs; /* by its `retry` */
     uint32_t runs;
     uint32_t outages;   /* sim.outages at its reply */
+    uint32_t troubles;  /* sim.troubles at its reply */
+    uint32_t call_step; /* the step in which the last call of its function has ended */
+    uint32_t checks[2]; /* runs of its before hook, and of its permission callback, since its reply */
     uint32_t abandoned; /* the step in which it was last seen running for nobody */
 };
 
@@ -93,6 +96,9 @@ struct sim_request {
     handle_t channel;
     char *type_name; /* text; NULL: none */
     char *raw_id;    /* as it was sent */
+    uint32_t fun;      /* the function that it names */
+    uint32_t revision; /* sim.revision of that function at its arrival */
+    bool has_hooks_config; /* whether its before hook has given a FunConfig */
     bool anonymous; /* its frames bear "unknown" */
     int type;       /* enum response_type; -1: must be refused */
     bool exact;     /* it names its function's version */
@@ -233,6 +239,11 @@ struct sim {
     struct buf term; /* the term under way */
     uint64_t answered_ok, answered_error;
     uint32_t outages;       /* times that a call has found no node, no function or no memory */
+    uint32_t troubles;           /* those of the outages that a connected node has caused */
+    uint32_t away_step;          /* the last step in which some node was not connected */
+    uint32_t revision[SIM_FUNS]; /* changes of each function, apart from those of its nodes */
+    uint64_t shape[SIM_FUNS];    /* the chance from which all of its FunConfig but the nodes is drawn */
+    uint64_t lost_before;        /* acknowledged calls that were counted as lost before this step */
     uint32_t outage_step;   /* the step of the last */
     bool lacks_module;      /* whether a node has said so, which the gateway remembers */
     uint64_t invalid_before; /* requests that were invalid before this step */
@@ -334,6 +345,8 @@ uint32_t oracle_unreplied_in_order(const struct sim *s, const struct sim_client 
 void life_acknowledged(struct sim *s, struct sim_request *q, const struct fun_config *fc, uint32_t nodes);
 /* A call has found no node, no function or no memory, which may end an acknowledged one. */
 void life_outage(struct sim *s);
+/* The same, if the node is connected. */
+void life_trouble(struct sim *s);
 void life_call_ended(struct sim *s, const struct sim_call *call, enum call_outcome outcome, struct slice value);
 /* What must hold between two events, once the requests in flight have their stamps. */
 void life_step(struct sim *s);

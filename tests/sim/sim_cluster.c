@@ -170,7 +170,7 @@ static struct buf *begin(struct sim *s, const struct call_ops *real, struct slic
     struct buf *out = s->way == WAY_OWN ? own_begin(s, l, nargs, why)
                                         : real->begin(real->ctx, node, module, function, nargs, why);
     if (!out && *why != CALL_BUSY)
-        life_outage(s);
+        life_trouble(s);
     if (out) {
         s->opened = call_new(s, l->node, asks_of(function));
         s->opened->nargs = nargs;
@@ -251,7 +251,7 @@ static handle_t op_commit(void *ctx, uint64_t timeout_us, call_done_fn *done, vo
               (unsigned long long)timeout_us / 1000, call->spawned ? ", spawned" : call->batched ? ", batched" : "");
     if (call->handle == HANDLE_NONE) {
         call->state = CALL_CANCELLED;
-        life_outage(s);
+        life_trouble(s);
     } else {
         oracle_call_begun(s, call);
     }

@@ -2,8 +2,10 @@
  * sim_life.c: the life of a call, whatever its client does.
  *
  * An acknowledged call runs, with its retries (E-216). It may end before that only if its client is told, its arguments
- * are wrong, it finds no node, or the gateway ends. Limits count what runs (E-217): each open call of a function holds
- * what its asker and its pool are charged for.
+ * are wrong, it finds no node, or the gateway ends. While its FunConfig changes only in its nodes, it is not checked
+ * again, and finds any node that the function has by then, whatever its size. If it is given up, it is counted.
+ *
+ * Limits count what runs (E-217): each open call of a function holds what its asker and its pool are charged for.
  */
 #include "c_src/functions/request/request_record.h"
 #include "sim.h"
@@ -14,7 +16,8 @@ void life_acknowledged(struct sim *s, struct sim_request *q, const struct fun_co
                                 .has_no_nodes = nodes == 0,
                                 .reply_step = s->step,
                                 .most_runs = 1 + (fc->retry_mode == RETRY_NONE ? 0 : fc->retry_count),
-                                .outages = s->outages};
+                                .outages = s->outages,
+                                .troubles = s->troubles};
 }
 
 void life_outage(struct sim *s)
@@ -23,19 +26,69 @@ void life_outage(struct sim *s)
     s->outage_step = s->step;
 }
 
+void life_trouble(struct sim *s)
+{
+    s->troubles++;
+    life_outage(s);
+}
+
+static void count_check(struct sim *s, const struct sim_call *call)
+{
+    struct sim_request *q = call->q;
+    q->has_hooks_config = q->has_hooks_config || call->new_type >= 0;
+    if (!q->life.is_promised)
+        return;
+    uint32_t runs = ++q->life.checks[call->asks == ASKS_PERMIT];
+    sim_rule(s, runs <= s->revision[q->fun] - q->revision, "request %u was acknowledged, and is checked again (E-216)",
+             q->number);
+}
+
 void life_call_ended(struct sim *s, const struct sim_call *call, enum call_outcome outcome, struct slice value)
 {
     if (call->asks == ASKS_MODULE && !(outcome == CALL_RETURN && call->ok))
         s->lacks_module = true;
+    if ((call->asks == ASKS_BEFORE || call->asks == ASKS_PERMIT) && outcome == CALL_RETURN)
+        count_check(s, call);
+    if (call->asks == ASKS_MAIN)
+        call->q->life.call_step = s->step;
     if (call->asks != ASKS_MAIN || outcome == CALL_BUSY)
         return;
-    if (outcome == CALL_EXIT && call->unknown) {
-        life_outage(s);
+    struct term_reader reason = term_reader(value);
+    if (outcome == CALL_EXIT && call->unknown && term_read_tagged_of(&reason, "undef", 2)) {
+        life_trouble(s);
         return;
     }
     bool is_final = outcome == CALL_RETURN || outcome == CALL_UNREAD || term_is_atom(value, "call_runner_ended");
     call->q->life.runs++;
     call->q->life.wants_retry = !is_final;
+}
+
+static bool lists_connected_node(struct sim *s, const struct sim_request *q)
+{
+    struct fun_config *fc = NULL;
+    struct slice version = q->exact ? SLICE_LIT("1.0.0") : SLICE_NONE;
+    if (config_db_find(s->db, SLICE_LIT("svc"), slice_str(q->type_name), version, &fc) != CONFIG_FOUND)
+        return false;
+    for (uint32_t i = 0; fc->nodes_kind == NODES_LIST && i < fc->nodes_count; i++)
+        if (cluster_link(&s->cluster, fc->nodes[i]))
+            return true;
+    return false;
+}
+
+/* The call has ended without the run that was due. */
+static void check_loss(struct sim *s, const struct sim_request *q, bool is_revised)
+{
+    sim_rule(s, s->metrics.value[METRIC_REQUESTS_ACKNOWLEDGED_LOST] > s->lost_before++,
+             "request %u was acknowledged, and its loss is not counted (E-216)", q->number);
+    bool has_excuse = is_revised || q->has_hooks_config || s->troubles > q->life.troubles;
+    sim_rule(s, has_excuse || !lists_connected_node(s, q),
+             "request %u was acknowledged, and is lost although its function has a node (E-216)", q->number);
+}
+
+/* The gateway may have seen that a node is away without trying a call. */
+static bool has_missing_node(const struct sim *s, const struct sim_life *life)
+{
+    return s->outages > life->outages || s->away_step >= life->reply_step;
 }
 
 static void check_promise(struct sim *s, const struct sim_request *q)
@@ -47,6 +100,11 @@ static void check_promise(struct sim *s, const struct sim_request *q)
     bool had_wrong_arguments =
         life->reply_step == s->step && s->metrics.value[METRIC_REQUESTS_INVALID] > s->invalid_before;
     if (was_told || had_wrong_arguments || life->has_no_nodes || s->lacks_module || s->gw->is_ending)
+        return;
+    bool is_revised = s->revision[q->fun] != q->revision;
+    if (life->runs == 0 || (life->wants_retry && life->call_step != s->step))
+        check_loss(s, q, is_revised);
+    if (is_revised && has_missing_node(s, life)) /* It may have begun again, with other checks and retries. */
         return;
     sim_rule(s, life->runs > 0 || s->outage_step == s->step, "request %u was acknowledged, and has not run (E-216)",
              q->number);
@@ -95,9 +153,12 @@ static void check_running(struct sim *s)
 
 void life_step(struct sim *s)
 {
-    for (uint32_t i = 0; i < SIM_NODES; i++)
+    for (uint32_t i = 0; i < SIM_NODES; i++) {
         if (s->cluster.link[i].closed) /* The gateway sees that without trying a call. */
             life_outage(s);
+        if (!s->cluster.link[i].up)
+            s->away_step = s->step;
+    }
     stamp_abandoned(s);
     check_running(s);
     for (uint32_t i = 0; i < s->requests; i++) {
@@ -107,5 +168,6 @@ void life_step(struct sim *s)
         check_promise(s, q);
         q->life.is_promised = false;
     }
+    s->lost_before = s->metrics.value[METRIC_REQUESTS_ACKNOWLEDGED_LOST];
     s->invalid_before = s->metrics.value[METRIC_REQUESTS_INVALID];
 }

@@ -45,8 +45,13 @@ static int node_list(struct sim *s, char *text, size_t size)
     return n + snprintf(text + n, size - (size_t)n, "]");
 }
 
-/* The text of a FunConfig in which everything but its name is chance. */
-static void config_text(struct sim *s, uint32_t fun, char *text, size_t size)
+static uint64_t draw_shape(struct sim *s)
+{
+    return sim_random(s, UINT32_MAX);
+}
+
+/* The text of a FunConfig in which everything but its name is chance. The same shape gives the same but for the nodes. */
+static void config_text(struct sim *s, uint32_t fun, uint64_t shape, char *text, size_t size)
 {
     static const char *const rest[][6] = {
         {", choose_node_mode: :random", ", choose_node_mode: :hash", ", choose_node_mode: {:hash, \"k\"}",
@@ -66,14 +71,18 @@ static void config_text(struct sim *s, uint32_t fun, char *text, size_t size)
          ", arg_types: %{\"k\" => :string, \"l\" => :list_num}, arg_orders: :map", "", "", ""},
         {", disabled: true", "", "", "", "", ""},
     };
-    int n = snprintf(text, size, "%%{request_type: \"f%u\", service: \"svc\", mfa: {M, :run, [%s]}, ", fun,
-                     sim_chance(s, 20) ? "\"own\", 2" : "");
-    n += node_list(s, text + n, size - (size_t)n);
+    char nodes[128];
+    (void)node_list(s, nodes, sizeof(nodes));
+    uint64_t random = s->random;
+    s->random = shape;
+    int n = snprintf(text, size, "%%{request_type: \"f%u\", service: \"svc\", mfa: {M, :run, [%s]}, %s", fun,
+                     sim_chance(s, 20) ? "\"own\", 2" : "", nodes);
     if (fun_version(fun))
         n += snprintf(text + n, size - (size_t)n, ", version: \"%s\"", fun_version(fun));
     for (size_t i = 0; i < ARRAY_SIZE(rest); i++)
         n += snprintf(text + n, size - (size_t)n, "%s", PICK(s, rest[i]));
     snprintf(text + n, size - (size_t)n, "}");
+    s->random = random;
 }
 
 static struct fun_config *config_new(struct sim *s, const char *text)
@@ -85,15 +94,30 @@ static struct fun_config *config_new(struct sim *s, const char *text)
     return fc;
 }
 
-void load_config(struct sim *s, uint32_t fun)
+static void store_config(struct sim *s, uint32_t fun)
 {
     char text[TEXT_MAX];
-    config_text(s, fun, text, sizeof(text));
+    config_text(s, fun, s->shape[fun], text, sizeof(text));
     struct fun_config *fc = config_new(s, text);
     sim_trace(s, "config %s", text);
     sim_rule(s, config_db_put(s->db, fc, SLICE_LIT("svc")) == BG_OK, "a FunConfig could not be stored");
     s->config = sim_grow(s->config, s->configs, sizeof(*s->config));
     s->config[s->configs++] = fc;
+}
+
+void load_config(struct sim *s, uint32_t fun)
+{
+    s->shape[fun] = draw_shape(s);
+    s->revision[fun]++;
+    store_config(s, fun);
+}
+
+/* A deploy of the same code: each function is what it was, on other nodes. */
+static void replace_node(struct sim *s)
+{
+    for (uint32_t fun = 0; fun < SIM_FUNS; fun++)
+        store_config(s, fun);
+    sim_node_down(s, sim_random(s, SIM_NODES));
 }
 
 static void config_offer(struct sim *s)
@@ -112,9 +136,14 @@ void load_config_event(struct sim *s)
     char name[16];
     snprintf(name, sizeof(name), "f%u", fun);
     bool disable = sim_chance(s, 40);
-    switch (sim_random(s, 8)) {
+    switch (sim_random(s, 11)) {
     case 0:
         config_offer(s);
+        break;
+    case 8:
+    case 9:
+    case 10:
+        replace_node(s);
         break;
     case 1:
         sim_trace(s, "config %s is deleted", name);
@@ -240,6 +269,8 @@ void load_request(struct sim *s)
         }
     } else {
         put_payload(s, q, fun, &b);
+        q->fun = fun;
+        q->revision = s->revision[fun];
         q->exact = memmem(b.data, b.len, "\"1.0.0\"", 7) != NULL;
         q->type = load_type_of(s, q);
     }
@@ -371,7 +402,8 @@ static void put_hook_config(struct sim *s, struct sim_call *call, struct buf *ou
         config_db_find(s->db, SLICE_LIT("svc"), slice_str(call->q->type_name), SLICE_NONE, &fc) == CONFIG_FOUND) {
         fun_config_ref(fc);
     } else {
-        config_text(s, sim_random(s, SIM_FUNS), text, sizeof(text));
+        uint32_t fun = sim_random(s, SIM_FUNS);
+        config_text(s, fun, draw_shape(s), text, sizeof(text));
         fc = config_new(s, text);
         sim_trace(s, "  (the hook's config: %s)", text);
     }

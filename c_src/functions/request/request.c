@@ -36,6 +36,7 @@
 #include "request_nodes.h"
 #include "request_order.h"
 #include "request_pace.h"
+#include "request_renewal.h"
 #include "request_report.h"
 #include "request_result.h"
 #include "request_share.h"
@@ -244,11 +245,10 @@ static bool is_to_come(const struct gateway *gw, struct slice service, struct sl
     return gw->o.offers && offer_store_misses(gw->o.offers, service, type, slice_is(version, "0.0.0") ? SLICE_NONE : version);
 }
 
-/* Its FunConfig or its nodes may change while it waits (S-206, E-216). */
+/* Its FunConfig may change while it waits (S-206). */
 static bool may_begin_again(const struct request *r)
 {
-    bool is_to_be_promised = r->fc->response_type == RESPONSE_ASYNC || r->fc->response_type == RESPONSE_NONE;
-    return (r->fc->digest && is_on(r->gw->o.set.per_node_configs)) || is_to_be_promised;
+    return r->fc->digest && is_on(r->gw->o.set.per_node_configs);
 }
 
 /* E-030..E-034. */
@@ -264,14 +264,14 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
     if (found == CONFIG_NOT_FOUND && named && (fc = native_find(gw, service, type)) != NULL)
         found = CONFIG_FOUND;
     if (r->progress.is_acknowledged && (found != CONFIG_FOUND || fc->response_type != r->fc->response_type))
-        return step_failed(f, refused);
+        return r->renewal ? STEP_NEXT : step_failed(f, refused); /* Its own nodes function may still know a node. */
     if (found == CONFIG_FOUND && has_code_nodes(gw) && code_nodes_pending(gw, fc) && link_wait(r))
         return STEP_AGAIN;
     if (found == CONFIG_FOUND && r->fc)
         fun_config_unref(r->fc); /* left from before the request began again */
     if (found == CONFIG_FOUND)
         r->fc = fun_config_ref(fc);
-    if (gw->traces_on && r->fc && r->progress.restarts == 0 && !r->progress.renews_nodes)
+    if (gw->traces_on && r->fc && r->progress.restarts == 0 && !r->renewal)
         r->traced |= trace_match(r, a);
     if (found == CONFIG_NOT_FOUND && is_to_come(gw, service, type, version))
         return step_failed(f, refused);
@@ -287,12 +287,20 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
     return STEP_NEXT;
 }
 
-static enum step stage_new_nodes(struct request *r, struct asked *a, struct failure *f)
+/* E-216: the checks of an acknowledged call stay decided while it chooses its nodes again. */
+static enum step stage_hook_once(struct request *r, struct asked *a, struct failure *f)
 {
-    (void)a;
-    (void)f;
-    if (r->progress.renews_nodes)
-        request_keep_checks(r);
+    if (!r->renewal)
+        return stage_before_hook(r, a, f);
+    renewal_decide(r, a);
+    return STEP_NEXT;
+}
+
+static enum step stage_permission_once(struct request *r, struct asked *a, struct failure *f)
+{
+    if (!r->renewal)
+        return stage_permission(r, a, f);
+    renewal_finish(r);
     return STEP_NEXT;
 }
 
@@ -461,6 +469,10 @@ static enum step stage_call(struct request *r, struct asked *a, struct failure *
     }
     struct gateway *gw = r->gw;
     handle_t large = a->payload.len + r->hook.request.len > REQUEST_KEEP_BYTES / 2 ? r->self : HANDLE_NONE;
+    if (r->progress.is_acknowledged && !request_has_stream(r)) { /* E-216: it may have to choose its nodes again. */
+        request_keep_payload(r, a->payload);
+        large = HANDLE_NONE;
+    }
     share_weigh(r);
     call_begin(r);
     if (large != HANDLE_NONE && (r = request_find(gw, large)) != NULL && r->progress.restarts == 0)
@@ -472,10 +484,9 @@ static enum step (*const stages[STAGES])(struct request *r, struct asked *a, str
     [STAGE_CLIENT] = stage_client,
     [STAGE_CONFIG] = stage_config,
     [STAGE_NODES] = stage_nodes,
-    [STAGE_NEW_NODES] = stage_new_nodes,
-    [STAGE_BEFORE_HOOK] = stage_before_hook,
+    [STAGE_BEFORE_HOOK] = stage_hook_once,
     [STAGE_HOOKS_NODES] = stage_hooks_nodes,
-    [STAGE_PERMISSION] = stage_permission,
+    [STAGE_PERMISSION] = stage_permission_once,
     [STAGE_RATE_LIMIT] = stage_rate_limit,
     [STAGE_ROOM] = stage_room,
     [STAGE_DISPATCH] = stage_dispatch,
@@ -483,13 +494,32 @@ static enum step (*const stages[STAGES])(struct request *r, struct asked *a, str
     [STAGE_CALL] = stage_call,
 };
 
+static void report_given_up(const struct request *r, const char *words)
+{
+    metric_inc(r->gw->o.metrics, METRIC_REQUESTS_ACKNOWLEDGED_LOST);
+    request_log(r, &(struct failure){.what = "an acknowledged call is given up", .words = words}, NULL);
+}
+
+/* A call that has found no new nodes goes on with its old ones, and so keeps its retries. */
+static void stage_failed(struct request *r, const struct failure *f)
+{
+    if (r->renewal) {
+        renewal_undo(r);
+        call_begin(r);
+        return;
+    }
+    if (request_is_promised(r) && r->progress.restarts > 0)
+        report_given_up(r, "its nodes have another FunConfig by now, whose checks it has not passed");
+    finish_failure(r, f);
+}
+
 /* Runs stages while they say so, beginning with what the last one said. Every way out has answered or waits. */
 static void advance(struct request *r, struct asked *a, enum step step, struct failure *f)
 {
     while (step == STEP_NEXT) /* The last stage never returns it. */
         step = stages[request_next_stage(r)](r, a, f);
     if (step == STEP_FAILED) {
-        finish_failure(r, f);
+        stage_failed(r, f);
     } else if (step != STEP_LEFT) {
         request_suspend(r, step);
         request_keep_payload(r, a->payload);
@@ -501,11 +531,8 @@ static void advance(struct request *r, struct asked *a, enum step step, struct f
 /* The client has left: nobody is there to be answered. */
 static void request_drop(struct request *r)
 {
-    static const struct failure lost = {.what = "an acknowledged call is given up", .words = "no memory"};
-    if (request_is_promised(r) && !r->tries.is_running && !r->gw->is_ending) {
-        metric_inc(r->gw->o.metrics, METRIC_REQUESTS_ACKNOWLEDGED_LOST);
-        request_log(r, &lost, NULL);
-    }
+    if (request_is_promised(r) && !r->tries.is_running && !r->gw->is_ending)
+        report_given_up(r, "no memory");
     r->result = RESULT_DROPPED;
     request_finish(r);
 }
@@ -532,7 +559,7 @@ static void resume(struct request *r, const struct failure *failed)
     struct failure f;
     const struct session *who = failed ? NULL : request_session(r);
     if (failed) {
-        finish_failure(r, failed);
+        stage_failed(r, failed);
     } else if (!who) {
         request_drop(r);
     } else if (!buf_ok(&r->text)) {
@@ -646,9 +673,15 @@ static uint32_t count_promised(const struct gateway *gw, bool is_running)
     return count;
 }
 
-uint32_t gateway_acknowledged_waiting(const struct gateway *gw)
+uint32_t gateway_calls_to_stay_for(const struct gateway *gw)
 {
-    return count_promised(gw, false);
+    uint32_t count = 0;
+    const struct request *r;
+    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;) {
+        bool is_owed_a_run = request_is_promised(r) && (!r->tries.is_running || call_has_round_left(r));
+        count += is_owed_a_run || admit_holds_bound(r);
+    }
+    return count;
 }
 
 /* E-216: a function that runs goes on without the gateway, but one that waits for a place or a retry is lost. */

@@ -164,6 +164,11 @@ bool admit_is_crowded(const struct request *r)
     return is_ruled(r) && overload_is_sinking(&f->overload);
 }
 
+bool admit_holds_bound(const struct request *r)
+{
+    return r->admission.state == ADMISSION_HOLDS && r->admission.held > 1; /* The first is the function's own. */
+}
+
 bool admit_retry(struct request *r)
 {
     uint16_t full = 0;

@@ -12,6 +12,8 @@ bool admit_would_wait(const struct request *r);
 void admit_start(struct request *r, go_on_fn *go_on);
 /* Returns whether a retry would take room from first tries: they wait, or the function loses all calls. */
 bool admit_is_crowded(const struct request *r);
+/* Returns whether the request has a place of a bound, which all workers share. */
+bool admit_holds_bound(const struct request *r);
 /* Takes the places for a retry. Returns false unless they are free and no first try waits for them. */
 bool admit_retry(struct request *r) MUST_CHECK;
 /* Gives the places back, if it has them, since nothing of it runs any more. */

@@ -297,6 +297,15 @@ static struct response response_of(const struct failure *f, struct slice text)
                              .failure = (uint8_t)f->kind};
 }
 
+/* The checks of a request that has begun again must not invite a retry of what may have run (E-182). */
+static struct response response_to(const struct request *r, const struct failure *f, struct slice text)
+{
+    struct response resp = response_of(f, text);
+    if (r->tries.may_have_run && request_is(r, REQUEST_CHECKING))
+        resp.can_retry = false;
+    return resp;
+}
+
 /* "TEXT OF THE KIND: more" */
 static void put_text(struct buf *out, enum failure_kind why, struct slice more)
 {
@@ -329,7 +338,7 @@ void finish_not_run(struct request *r, struct failure f)
 
 static void finish_with_text(struct request *r, const struct failure *f, struct slice text)
 {
-    struct response resp = response_of(f, text);
+    struct response resp = response_to(r, f, text);
     if (f->ending == ENDING_REFUSED)
         resp.reason = f->words;
     log_failed(r, f);
@@ -340,7 +349,7 @@ static void finish_with_text(struct request *r, const struct failure *f, struct 
 
 static void finish_denied(struct request *r, const struct failure *f)
 {
-    struct response resp = response_of(f, SLICE_NONE);
+    struct response resp = response_to(r, f, SLICE_NONE);
     if (!f->reason.len) /* Otherwise push() adds the cause, with that term. */
         resp.reason = f->words ? f->words : f->what;
     request_enter(r, REQUEST_ANSWERING);

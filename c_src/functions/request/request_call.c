@@ -19,6 +19,7 @@
 #include "request_lifecycle.h"
 #include "request_link.h"
 #include "request_nodes.h"
+#include "request_renewal.h"
 #include "request_report.h"
 #include "request_result.h"
 #include "request_share.h"
@@ -58,7 +59,7 @@ static void finish_result(struct request *r, struct slice value)
 }
 
 /* A stream has no other round, since its producer may be at work. */
-static bool round_left(const struct request *r)
+bool call_has_round_left(const struct request *r)
 {
     return r->fc->retry_mode != RETRY_NONE && r->tries.round < r->fc->retry_count && !request_has_stream(r);
 }
@@ -66,7 +67,7 @@ static bool round_left(const struct request *r)
 /* Pauses before the next round. False when no round is left, or the retry would compete with first tries (E-241). */
 static bool retry_later(struct request *r)
 {
-    if (!round_left(r) || (admit_is_crowded(r) && !request_is_promised(r)))
+    if (!call_has_round_left(r) || (admit_is_crowded(r) && !request_is_promised(r)))
         return false;
     admit_release(r);
     uint64_t ms = backoff_pause(BACKOFF_FIRST_MS, r->tries.round, BACKOFF_MAX_MS);
@@ -108,7 +109,7 @@ static bool is_nowhere(const struct request *r)
 /* Where nothing has run the client may try again. */
 static void finish_last_round(struct request *r, const struct failure *last)
 {
-    if (request_is_promised(r) && !r->tries.may_have_run)
+    if (request_is_promised(r) && !r->tries.this_round.has_run)
         metric_inc(r->gw->o.metrics, METRIC_REQUESTS_ACKNOWLEDGED_LOST);
     if (r->tries.may_have_run || is_nowhere(r)) {
         finish_exhausted(r, last, last->reason, false);
@@ -361,7 +362,7 @@ static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, s
 /* The call has left: large arguments that no other call can need are not kept until its answer. */
 static void forget_arguments(struct request *r)
 {
-    if (r->args.cap <= REQUEST_KEEP_BYTES || r->candidate_next < r->candidate_count || round_left(r))
+    if (r->args.cap <= REQUEST_KEEP_BYTES || r->candidate_next < r->candidate_count || call_has_round_left(r))
         return;
     if (r->progress.is_acknowledged && !request_has_stream(r)) /* Its node may turn out to have no room for it. */
         return;
@@ -424,9 +425,20 @@ static void call_again(struct request *r, const struct failure *last)
     call_next(r, last);
 }
 
+/* E-216: a deploy may replace all nodes of a call while it waits. */
+static void note_wait(struct request *r)
+{
+    r->tries.renewals = 0;
+}
+
 static void on_crowded_pause_over(struct timer *t)
 {
     call_begin(container_of(t, struct request, timer));
+}
+
+static bool lacks_room(const struct request *r)
+{
+    return r->tries.this_round.is_crowded && !r->tries.this_round.has_run;
 }
 
 /* E-216: repeats the round after a pause, if only a lack of room has kept a call from running that must run. Calls to
@@ -435,9 +447,11 @@ static bool wait_for_room(struct request *r)
 {
     static const struct failure waits = {.what = "an acknowledged call waits for its node",
                                          .words = "the node is connected, but takes no call"};
-    if (!r->tries.this_round.is_crowded || r->tries.this_round.has_run)
+    if (!lacks_room(r))
         return false;
-    enum liveness listener = request_listener(r);
+    uint64_t patient_until_us = r->since_us + (uint64_t)r->gw->o.set.queue_timeout_ms * 1000;
+    bool is_patient = request_is_promised(r) && call_has_round_left(r) && r->gw->o.timers->now_us < patient_until_us;
+    enum liveness listener = is_patient ? LIVENESS_UNKNOWN : request_listener(r);
     if (listener == LIVENESS_SHOWN)
         return false;
     if (listener == LIVENESS_UNKNOWN)
@@ -445,63 +459,61 @@ static bool wait_for_room(struct request *r)
     r->timer.fn = on_crowded_pause_over;
     if (timer_arm_in(r->gw->o.timers, &r->timer, REQUEST_LOOK_AGAIN_US) != BG_OK)
         return false;
-    r->tries.has_waited = true;
+    note_wait(r);
     admit_release(r);
     share_step_back(r);
     return true;
 }
 
-static void go_back(struct request *r, void (*to)(struct request *r))
+/* E-216: lets an acknowledged call choose its nodes again. Returns false without memory. */
+static bool renew_nodes(struct request *r, bool has_failed)
 {
+    if (!renewal_begin(r, has_failed))
+        return false;
     r->tries.this_round = (struct round_state){0};
-    r->tries.has_waited = false;
-    to(r);
+    r->tries.renewals++;
     r->go_on(r, NULL);
+    return true;
 }
 
 /* S-206: lets the request begin again if none of its nodes is left, and another offers the function. tried is the
  * number of its nodes that have failed it. Returns false if it does not. */
 static bool begin_again(struct request *r, uint32_t tried)
 {
-    if (!choice_is_in_doubt(r) || !choice_is_outdated(r, tried) || !request_may_restart(r))
+    if (!choice_is_in_doubt(r) || !choice_is_outdated(r, tried))
         return false;
-    go_back(r, request_restart);
+    if (request_is_promised(r))
+        return r->tries.renewals < RESTARTS_MAX && renew_nodes(r, tried > 0);
+    if (!request_may_restart(r))
+        return false;
+    r->tries.this_round = (struct round_state){0};
+    request_restart(r, r->tries.round > 0);
+    r->go_on(r, NULL);
     return true;
 }
 
-/* Returns whether the function has another FunConfig by now, with a node in service. */
-static bool has_successor(const struct request *r)
-{
-    struct gateway *gw = r->gw;
-    struct fun_config *fc = NULL;
-    uint32_t count = 0;
-    if (config_db_find(gw->o.db, r->fc->service, r->fc->request_type, r->fc->version, &fc) != CONFIG_FOUND ||
-        fc == r->fc)
-        return false;
-    if (r->hook.request.len > 0 && r->fc->digest == 0) /* Its hook has named another function, or other nodes. */
-        return false;
-    if (fc->response_type != r->fc->response_type)
-        return false;
-    const struct slice *nodes = gateway_known_nodes(gw, fc, &count);
-    for (uint32_t i = 0; i < count; i++)
-        if (gw->o.call.node_up(gw->o.call.ctx, nodes[i]))
-            return true;
-    return false;
-}
-
-/* E-216: an acknowledged call may wait for so long that a deploy replaces all nodes that were chosen for it. */
-static void call_after_wait(struct request *r)
+/* E-216: returns whether none of the nodes of an acknowledged call is in service, and it has not just chosen them. */
+static bool needs_new_nodes(const struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
+    if (!request_is_promised(r) || r->tries.renewals > 0 || r->tries.this_round.has_run)
+        return false;
+    for (uint8_t i = 0; i < r->candidate_count; i++)
+        if (call->node_up(call->ctx, call_node_name(r, i)))
+            return false;
+    return true;
+}
+
+static void call_after_wait(struct request *r)
+{
     nodes_prefer_ready(r);
-    bool may_choose_again = r->tries.has_waited && request_may_restart(r);
-    bool needs_nodes = may_choose_again && (r->candidate_count == 0 || !call->node_up(call->ctx, call_node_name(r, 0)));
-    if (needs_nodes && has_successor(r))
-        go_back(r, request_restart);
-    else if (needs_nodes && r->fc->nodes_kind == NODES_MFA)
-        go_back(r, request_renew_nodes);
-    else
-        call_again(r, NULL);
+    r->tries.this_round = (struct round_state){0};
+    if (needs_new_nodes(r)) {
+        r->link_until_us = 0; /* The new nodes may have to be connected first. */
+        if (renew_nodes(r, false))
+            return;
+    }
+    call_again(r, NULL);
 }
 
 /* E-181: a key's own node may hold state for it, so it is not passed over merely because it is being asked for the
@@ -578,27 +590,40 @@ static void call_next(struct request *r, const struct failure *last)
     }
     if (begin_again(r, 0))
         return;
-    bool waits = (coming && !r->tries.may_have_run && link_wait(r)) || wait_for_room(r);
-    if (!waits)
-        round_failed(r, last ? last : why_nobody_took_it(r));
-    else if (last)
-        report_repeated(r, last);
+    bool awaits_link = coming && !r->tries.may_have_run && link_wait(r);
+    if (awaits_link)
+        note_wait(r);
+    if (awaits_link || wait_for_room(r)) {
+        if (last)
+            report_repeated(r, last);
+        return;
+    }
+    if (needs_new_nodes(r) && renew_nodes(r, false))
+        return;
+    const struct failure *why = last ? last : why_nobody_took_it(r);
+    if (request_is_promised(r) && lacks_room(r)) /* Its client listens, and hears of it. No retry is used up in silence. */
+        finish_last_round(r, why);
+    else
+        round_failed(r, why);
 }
 
-/* E-241: a retry gets no place before a first try. Only an acknowledged call waits for one. */
+/* E-241: a retry gets no place before a first try. Only an acknowledged call waits for one, and other calls get its
+ * place in the pool meanwhile. */
 static void retry_without_room(struct request *r)
 {
     static const struct failure crowded = {.kind = FAILURE_INTERNAL,
                                            .what = "the call has failed, and there is no room for its retry"};
     if (request_is_promised(r) && timer_arm_in(r->gw->o.timers, &r->timer, REQUEST_LOOK_AGAIN_US) == BG_OK)
-        return;
-    finish_last_round(r, &crowded);
+        share_step_back(r);
+    else
+        finish_last_round(r, &crowded);
 }
 
 /* E-191: same_node begins with the same node again, all_nodes with the one after it. */
 static void on_pause_over(struct timer *t)
 {
     struct request *r = container_of(t, struct request, timer);
+    note_wait(r);
     if (!admit_retry(r)) {
         retry_without_room(r);
         return;
@@ -610,8 +635,10 @@ static void on_pause_over(struct timer *t)
         memmove(r->candidate, r->candidate + 1, (r->candidate_count - 1) * sizeof(r->candidate[0]));
         r->candidate[r->candidate_count - 1] = first;
     }
-    r->tries.has_waited = request_is_promised(r);
-    call_after_wait(r);
+    if (r->share.place == PLACE_AWAITED)
+        call_begin(r);
+    else
+        call_after_wait(r);
 }
 
 static void on_place(struct request *r, const struct failure *f)
@@ -659,5 +686,5 @@ void call_begin(struct request *r)
     request_enter(r, REQUEST_QUEUED);
     admit_start(r, on_admitted);
     if (promised != HANDLE_NONE && (r = request_find(gw, promised)) != NULL && request_is(r, REQUEST_QUEUED))
-        r->tries.has_waited = true;
+        note_wait(r);
 }

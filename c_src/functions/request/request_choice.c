@@ -186,11 +186,10 @@ static unsigned cost_among_offers(void *chooser, struct slice node)
     const struct offer_node *n = offer_node_find(ch->service, node);
     bool is_away = rank == NODE_RANK_AWAY || !breaker_allows(r->gw->breakers, node);
     bool is_awaited = n && n->wait != WAIT_NONE;
-    bool has_failed_it = r->progress.restarts > 0 && r->tries.round > 0 && fc->digest == r->progress.left_digest;
     unsigned cost = rank;
     if (is_away)
         cost = n && n->state.is_connected ? COST_AWAY : COST_UNLINKED;
-    else if (is_awaited || has_failed_it)
+    else if (is_awaited || request_was_failed_by(r, fc) || request_prefers_own_to(r, fc))
         cost += COST_LAST_CHOICE;
     if (fitting_takes_arguments(ch->fitting, fc))
         return cost;

@@ -8,6 +8,7 @@
  */
 #include "request_hook.h"
 
+#include "base/text.h"
 #include "functions/rules/mfa_rules.h"
 #include "functions/rules/permission.h"
 #include "cluster/discovery/node_exports.h"
@@ -266,6 +267,24 @@ void hook_forget(struct request *r)
     r->hook = (struct request_hook){0};
 }
 
+void hook_drop_nodes(struct request *r)
+{
+    r->hook.chooses_nodes = true;
+    r->candidate_count = 0;
+    node_list_unref(r->nodes);
+    r->nodes = NULL;
+}
+
+/* A compiled FunConfig has its fields in one order. */
+uint64_t hook_config_digest(const struct fun_config *fc)
+{
+    struct slice nodes = slice_make(fc->term.ptr, 0);
+    (void)fun_config_field(fc->term, "nodes", &nodes);
+    size_t before = (size_t)(nodes.ptr - fc->term.ptr);
+    struct slice after = slice_drop(fc->term, before + nodes.len);
+    return (hash_bytes(fc->term.ptr, before) + hash_bytes(after.ptr, after.len)) | 1;
+}
+
 /* What is wrong with a hook's FunConfig; the rules that hold for configs that arrive hold for it too (E-045 want). */
 static const char *judge_config(const struct request *r, struct fun_config *fc)
 {
@@ -293,11 +312,9 @@ static const char *take_fun_config(struct request *r, struct slice term)
     uint64_t digest = config_db_compare(fc, r->fc) == 0 ? r->fc->digest : 0;
     fc->digest = same_nodes ? digest : 0;
     fc->hooked_digest = same_nodes ? 0 : digest;
-    if (!same_nodes || (r->nodes && !r->is_mixed)) {
-        r->candidate_count = 0;
-        node_list_unref(r->nodes);
-        r->nodes = NULL;
-    }
+    if (!same_nodes || (r->nodes && !r->is_mixed))
+        hook_drop_nodes(r);
+    fc->given_digest = hook_config_digest(r->fc);
     fun_config_unref(r->fc);
     r->fc = fc;
     return NULL;

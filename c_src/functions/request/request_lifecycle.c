@@ -11,6 +11,7 @@
 #include "request_large.h"
 #include "request_link.h"
 #include "request_order.h"
+#include "request_renewal.h"
 #include "request_report.h"
 #include "request_share.h"
 #include "request_state.h"
@@ -22,6 +23,7 @@ static void request_fini(struct request *r)
     r->fc = NULL;
     node_list_unref(r->nodes);
     r->nodes = NULL;
+    renewal_forget(r);
     buf_fini(&r->text);
     buf_fini(&r->args);
     backlog_forget(r);
@@ -170,6 +172,8 @@ static void release(struct request *r)
     r->fc = NULL;
     node_list_unref(r->nodes);
     r->nodes = NULL;
+    if (r->renewal)
+        renewal_forget(r);
     buf_shrink(&r->text, REQUEST_KEEP_BYTES);
     buf_shrink(&r->args, REQUEST_KEEP_BYTES);
     request_enter(r, REQUEST_FREE);

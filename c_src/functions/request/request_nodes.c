@@ -568,6 +568,11 @@ bool nodes_may_be_outdated(const struct request *r)
     return r->asking.age != NODES_ASKED_SINCE;
 }
 
+void nodes_forget_asking(struct request *r)
+{
+    r->asking = (struct request_asking){0};
+}
+
 static void wait_for(struct request *r, struct nodes_question *q, bool is_joined)
 {
     node_list_unref(r->nodes);

@@ -7,6 +7,7 @@
  *   error                             typed errors
  *   answer                            the frames to the client
  *   lifecycle                         the one exit, which releases what the files below hold for a request
+ *   renewal                           an acknowledged call that chooses its nodes again
  *   state                             the transitions between a request's states, and its restart
  *   order, line, pace, backlog        what waits for earlier requests, or for the client
  *   admit, balance, function, places  the calls that run on the nodes, and their limits
@@ -121,7 +122,6 @@ enum __attribute__((packed)) stage {
     STAGE_CLIENT,
     STAGE_CONFIG,
     STAGE_NODES,
-    STAGE_NEW_NODES,
     STAGE_BEFORE_HOOK,
     STAGE_HOOKS_NODES,
     STAGE_PERMISSION,
@@ -178,7 +178,7 @@ struct request_progress {
     enum stage stage;     /* the next to run */
     uint8_t restarts;     /* times that it has begun again with another FunConfig */
     uint8_t hook_repeats; /* times that its before hook has run again for that reason */
-    bool renews_nodes;    /* whether it has passed all stages, and only chooses its nodes again */
+    bool has_failed_left; /* whether the nodes of that FunConfig have failed it, so that another is better */
     bool is_acknowledged; /* whether an async, stream or none request has had its reply */
 };
 
@@ -232,7 +232,7 @@ struct request_tries {
     bool is_running;   /* whether request.call is the call of the function, and no question */
     bool was_sent;     /* whether the function has been called on some node */
     bool may_have_run; /* whether it may have run there, even if the call failed */
-    bool has_waited;   /* whether it is acknowledged, and has waited for a place since its nodes were chosen */
+    uint8_t renewals;  /* times that it has chosen its nodes again since it has last waited (E-216) */
 };
 
 /* request_stream.c */
@@ -248,6 +248,7 @@ struct request_stream {
 struct request_hook {
     struct span request; /* the Request that the before hook gave, as a term; len 0: none did */
     struct span payload; /* the same as JSON, for the gateway's own rules */
+    bool chooses_nodes;  /* whether the nodes are chosen by its answer */
     uint8_t absent;      /* nodes that had only just come up, and lacked the hook or callback */
 };
 
@@ -334,6 +335,7 @@ struct request {
     uint16_t candidate[CANDIDATES_MAX]; /* indices into request_nodes(), in the order to try */
     uint32_t epoch;                     /* epoch of the offers, when its FunConfig was looked up */
     struct node_list *nodes;            /* what the config's {M, F, A} gave; NULL: the config's own list */
+    struct renewal *renewal;            /* NULL unless it is choosing its nodes again, see request_renewal.c */
 
     /* What it waits for. */
     go_on_fn *go_on;
@@ -350,9 +352,9 @@ struct request {
     /* How it ends, and who is told. */
     uint8_t result;       /* enum request_result; while it runs, what it would be if it ended now */
     bool failed;          /* whether it was answered with an error */
+    enum verdict verdict; /* written by request_outcome.c */
     uint16_t span;        /* its place in gateway.spans; 0: it is not sampled */
     uint32_t traced;      /* a bit for each trace that wants to see it */
-    enum verdict verdict; /* written by request_outcome.c */
     struct error_type error;
 
     struct request_share share;

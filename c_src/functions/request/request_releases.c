@@ -8,6 +8,7 @@
 
 #include "codec/json.h"
 #include "request_readings.h"
+#include "request_state.h"
 
 /* ---- one FunConfig ---- */
 
@@ -158,7 +159,7 @@ static uint32_t find_usable(const struct offer_service *s, struct fitting *f)
         const struct fun_config *fc = config_of(r, &c);
         bool is_disabled =
             fc != r->fc && (c.is_disabled || (c.definition->is_disabled && !offers_are_per_node(s->store)));
-        bool has_failed_it = r->progress.restarts > 0 && r->tries.round > 0 && fc->digest == r->progress.left_digest;
+        bool has_failed_it = request_was_failed_by(r, fc);
         c.is_misfit =
             offers_are_per_node(s->store) && (!fitting_takes_arguments(f, fc) || (has_failed_it && !c.names_itself));
         if (!is_disabled && request_may_take(r, fc))

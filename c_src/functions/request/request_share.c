@@ -232,11 +232,13 @@ void share_queue_run(struct gateway *gw)
 
 static void on_waited_too_long(struct timer *t)
 {
-    static const struct failure f = {
-        .kind = FAILURE_UNAVAILABLE, .what = "no place was free in time", .words = "requests.queue_timeout_ms"};
     static const struct failure waits = {.what = "an acknowledged call still waits for a place",
                                          .words = "its service is slow, or requests.async_limit is too low"};
     struct request *r = container_of(t, struct request, timer);
+    /* What may have run has no can_retry. */
+    const struct failure f = {.kind = r->tries.may_have_run ? FAILURE_INTERNAL : FAILURE_UNAVAILABLE,
+                              .what = "no place was free in time",
+                              .words = "requests.queue_timeout_ms"};
     switch (request_listener(r)) {
     case LIVENESS_SHOWN:
         metric_inc(r->gw->o.metrics, METRIC_REQUESTS_QUEUE_TIMEOUT);

@@ -14,8 +14,6 @@
 #include "request_choice.h"
 #include "request_hook.h"
 
-enum { RESTARTS_MAX = 3 };
-
 #define TO(state) [REQUEST_##state] = true
 #define ENDS TO(ANSWERING), TO(FREE)
 
@@ -54,39 +52,26 @@ bool request_repeat_hook(struct request *r)
     return true;
 }
 
-static void go_back(struct request *r, enum stage stage)
+void request_go_back(struct request *r, bool has_failed)
 {
     request_enter(r, REQUEST_CHECKING);
-    r->progress.stage = stage;
+    r->progress.stage = STAGE_CONFIG;
     r->progress.left_digest = r->fc->digest;
+    r->progress.has_failed_left = has_failed;
     choice_forget(r);
     r->go_on = r->gw->resume;
 }
 
-static void forget_checks(struct request *r)
+void request_forget_checks(struct request *r)
 {
-    r->progress.restarts++;
+    if (r->progress.restarts < RESTARTS_MAX)
+        r->progress.restarts++;
     hook_forget(r);
     buf_reset(&r->args);
 }
 
-void request_restart(struct request *r)
+void request_restart(struct request *r, bool has_failed)
 {
-    go_back(r, STAGE_CONFIG);
-    forget_checks(r);
-}
-
-void request_renew_nodes(struct request *r)
-{
-    go_back(r, STAGE_NODES);
-    r->progress.renews_nodes = true;
-}
-
-void request_keep_checks(struct request *r)
-{
-    r->progress.renews_nodes = false;
-    if (r->fc->digest == r->progress.left_digest)
-        r->progress.stage = STAGE_CALL;
-    else
-        forget_checks(r);
+    request_go_back(r, has_failed);
+    request_forget_checks(r);
 }

@@ -4,6 +4,8 @@
 
 #include "request_record.h"
 
+enum { RESTARTS_MAX = 3 };
+
 /* Whether a request may go from the first state to the second. */
 extern const bool request_transitions[REQUEST_STATES][REQUEST_STATES];
 
@@ -40,13 +42,30 @@ bool request_may_restart(const struct request *r);
 /* Makes the before hook the next stage again, since it has named a node of another release (S-206). Returns false if
  * that has happened too often. */
 bool request_repeat_hook(struct request *r) MUST_CHECK;
-/* Takes a request that is being called back to its first stage, since its nodes have another FunConfig now (S-206).
- * It keeps its acknowledgement, its place and its retries. The caller then calls request.go_on. */
-void request_restart(struct request *r);
-/* Takes it back to the choice of its nodes alone (E-216). Its payload must be kept. The caller then calls
- * request.go_on. */
-void request_renew_nodes(struct request *r);
-/* After that choice, makes its call the next stage, unless the new nodes have another FunConfig. */
-void request_keep_checks(struct request *r);
+/* Takes a request that is being called back to STAGE_CONFIG, without its nodes. It keeps its acknowledgement, its place
+ * and its retries. has_failed tells that its nodes have failed it. The caller then calls request.go_on. */
+void request_go_back(struct request *r, bool has_failed);
+/* Drops its hook's answer and its arguments, since it has another FunConfig now (S-206). */
+void request_forget_checks(struct request *r);
+/* Does both. */
+void request_restart(struct request *r, bool has_failed);
+
+static inline void request_skip_to(struct request *r, enum stage stage)
+{
+    r->progress.stage = stage;
+}
+
+/* Returns whether the request has gone back, because nodes with this FunConfig have failed it. */
+static inline bool request_was_failed_by(const struct request *r, const struct fun_config *fc)
+{
+    return r->progress.has_failed_left && fc->digest == r->progress.left_digest;
+}
+
+/* E-216: returns whether this FunConfig would check an acknowledged call again, which has no reason to leave its own.
+ */
+static inline bool request_prefers_own_to(const struct request *r, const struct fun_config *fc)
+{
+    return r->renewal && !r->progress.has_failed_left && fc->digest != r->progress.left_digest;
+}
 
 #endif

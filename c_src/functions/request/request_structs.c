@@ -347,11 +347,40 @@ bool structs_have_failed(const struct request *r)
     return r->self != HANDLE_NONE && r->gw->structs_failed == r->self;
 }
 
-/* A result may have waited for its client until its node has gone. The request's other nodes can encode it too. */
+static bool is_connected(const struct request *r, struct slice node)
+{
+    return call_node_state(&r->gw->o.call, node).is_connected;
+}
+
+/* Gives the request one connected node of those that its function has now, if there is any. */
+static void take_present_node(struct request *r)
+{
+    struct fun_config *fc = NULL;
+    uint32_t count = 0;
+    if (config_db_find(r->gw->o.db, r->fc->service, r->fc->request_type, r->fc->version, &fc) != CONFIG_FOUND)
+        return;
+    const struct slice *nodes = gateway_known_nodes(r->gw, fc, &count);
+    for (uint32_t i = 0; i < count; i++) {
+        struct nodes_join join = {0};
+        struct failure f;
+        if (!is_connected(r, nodes[i]))
+            continue;
+        nodes_join_add(&join, nodes[i]);
+        if (nodes_join_end(&join, r, &f) == STEP_NEXT) {
+            r->candidate[0] = 0;
+            r->candidate_count = r->candidate_next = 1;
+        }
+        return;
+    }
+}
+
+/* A result may have waited for its client until its node has gone. The function's other nodes can encode it too. */
 static void pass_lost_nodes(struct request *r)
 {
-    while (r->candidate_next < r->candidate_count && !call_node_state(&r->gw->o.call, call_node_now(r)).is_connected)
+    while (r->candidate_next < r->candidate_count && !is_connected(r, call_node_now(r)))
         r->candidate_next++;
+    if (r->tries.was_sent && !is_connected(r, call_node_now(r)))
+        take_present_node(r);
 }
 
 bool structs_ask(struct request *r, go_on_fn *go_on, struct err *e)

@@ -268,8 +268,9 @@ uint32_t gateway_channel_left(struct gateway *gw, struct request_list *waiting, 
 uint32_t gateway_lines_end(struct gateway *gw);
 /* Cancels the calls for which nobody waits, and gives their places back. */
 void gateway_cancel_abandoned(struct gateway *gw);
-/* Returns how many acknowledged calls have yet to be sent to a node, and would be lost in a stop. */
-uint32_t gateway_acknowledged_waiting(const struct gateway *gw);
+/* Returns how many calls need this process while other workers go on: acknowledged ones that wait or have a retry left
+ * (E-216), and all that count for a bound of the operator's (E-240). */
+uint32_t gateway_calls_to_stay_for(const struct gateway *gw);
 /* Whether any request has outlived its channel. */
 bool gateway_has_lines(const struct gateway *gw);
 /* A message to the stream's process; tag as given to stream_ops.open. Stale tags are fine. */

@@ -160,6 +160,24 @@ describe("a gateway that stops", () => {
     assert.equal((await upgraded).code, 0);
     await gateway.stop();
   });
+
+  const RUNNING = {
+    "have a retry left": { type: "retried", runs: 24 },
+    "count for a bound": { type: "sync", runs: 12, more: 'functions: [{match: "jobs/*", max_running: 12}]' },
+  };
+  for (const [name, { type, runs, more = "" }] of Object.entries(RUNNING))
+    it(`a worker that is replaced stays for running calls that ${name} (E-216)`, async () => {
+      const gateway = await start(settings(`workers: 2\ndrain: {timeout_ms: 300}\n${more}`));
+      const conns = await times(12, (user) => connect(gateway, `user${user}`));
+      conns.forEach((conn, user) => send(conn, type, `job${user}`));
+      await waitFor(svc, "waiting", 12);
+      await Promise.all(conns.map((conn) => conn.close()));
+      const upgraded = ctl(gateway, "upgrade");
+      await gateway.waitLine(/staying beyond drain.timeout_ms/);
+      await allRunOnce(12, runs);
+      assert.equal((await upgraded).code, 0);
+      await gateway.stop();
+    });
 });
 
 describe("a call whose client has left keeps its place (E-217)", () => {

@@ -2,6 +2,7 @@
 #include "unit.h"
 
 #include "fake_world.h"
+#include "functions/request/request_load.h"
 
 #define ASK(type, id) "{\"service\":\"svc\",\"request_type\":\"" type "\",\"request_id\":\"" id "\"}"
 
@@ -273,6 +274,127 @@ static void its_nodes_function_is_asked_again_and_its_permission_is_not(void **s
     assert_string_equal(world.call[7].function, "Elixir.M:f");
 }
 
+/* Gives the function these other members, on a node that takes the place of all others. */
+static void move_to(const char *node, const char *name, const char *members)
+{
+    char text[300];
+    (void)snprintf(text, sizeof(text), ", response_type: :none, nodes: [:%s]%s", node, members);
+    fake_function(&world, name, text);
+    world.up[0] = node;
+}
+
+static void assert_last_call(const char *node, const char *function)
+{
+    assert_string_equal(world.call[world.calls - 1].node, node);
+    assert_string_equal(world.call[world.calls - 1].function, function);
+}
+
+static void answer_last(enum call_outcome outcome, const char *value)
+{
+    fake_answer(&world, world.calls - 1, outcome, value);
+}
+
+static void a_large_call_follows_its_function_through_any_number_of_deploys(void **state)
+{
+    static const char *const nodes[] = {"a@localhost", "b@localhost", "c@localhost", "d@localhost", "e@localhost"};
+    char payload[2200];
+    (void)state;
+    begin(adjust);
+    move_to("svc@localhost", "big", ", retry: 5");
+    (void)snprintf(payload, sizeof(payload),
+                   "{\"service\":\"svc\",\"request_type\":\"big\",\"request_id\":\"b\",\"pad\":\"%2000s\"}", "");
+    ask(1, payload);
+    for (size_t i = 0; i < ARRAY_SIZE(nodes); i++) {
+        move_to(nodes[i], "big", ", retry: 5");
+        answer_last(CALL_NODEDOWN, NULL);
+        pass_ms(5000);
+        assert_last_call(nodes[i], "Elixir.M:f");
+    }
+}
+
+#define CHECKED ", retry: 2, before_execute: {M, :before}, permission_callback: {M, :may, []}"
+#define HOOKED(nodes)                                                                                                  \
+    "{:ok, %{}, %{service: \"svc\", request_type: \"checked\", response_type: :none, retry: 2, timeout: 5000, "        \
+    "mfa: {M, :hooked, []}, nodes: " nodes "}}"
+
+static void run_checked(const char *hooks_answer)
+{
+    begin(adjust);
+    move_to("svc@localhost", "checked", CHECKED);
+    ask(1, ASK("checked", "c"));
+    answer_last(CALL_RETURN, hooks_answer);
+}
+
+static void what_its_hook_has_decided_holds_on_the_new_node(void **state)
+{
+    (void)state;
+    run_checked(HOOKED("[:svc@localhost]"));
+    move_to("new@localhost", "checked", CHECKED);
+    answer_last(CALL_NODEDOWN, NULL);
+    pass_ms(200);
+    assert_last_call("new@localhost", "Elixir.M:hooked");
+    assert_int_equal(world.calls, 3);
+}
+
+static void the_nodes_that_its_hook_has_named_hold_too(void **state)
+{
+    (void)state;
+    run_checked(HOOKED("[:svc@localhost, :ghost@localhost]"));
+    move_to("new@localhost", "checked", CHECKED);
+    answer_last(CALL_NODEDOWN, NULL);
+    pass_ms(2000);
+    assert_int_equal(world.calls, 2);
+    assert_int_equal(metric(METRIC_REQUESTS_ACKNOWLEDGED_LOST), 1);
+}
+
+static void another_fun_config_checks_again_and_its_refusal_is_counted(void **state)
+{
+    (void)state;
+    run_checked(HOOKED("[:svc@localhost]"));
+    move_to("new@localhost", "checked", CHECKED ", request_info: true");
+    answer_last(CALL_NODEDOWN, NULL);
+    pass_ms(200);
+    assert_last_call("new@localhost", "Elixir.M:before");
+    answer_last(CALL_RETURN, "{:error, :duplicate}");
+    assert_int_equal(metric(METRIC_REQUESTS_ACKNOWLEDGED_LOST), 1);
+}
+
+static void a_round_without_room_uses_up_no_retry(void **state)
+{
+    (void)state;
+    begin(adjust);
+    fake_function(&world, "heard", ", response_type: :async, retry: 1");
+    world.busy = world.up[0];
+    ask(1, ASK("heard", "h"));
+    pass_ms(1000);
+    world.busy = NULL;
+    pass_ms(300);
+    answer_last(CALL_EXIT, ":boom");
+    pass_ms(300);
+    assert_int_equal(world.calls, 2);
+}
+
+static void a_retry_that_waits_for_a_bound_holds_no_place(void **state)
+{
+    (void)state;
+    begin(adjust);
+    fake_function(&world, "db_sync", ", timeout: 100000");
+    fake_function(&world, "db_none", ", response_type: :none, retry: 1");
+    assert_true(gateway_set_bounds(world.gw, &(struct bound_settings){"svc/db_*", 2}, 1));
+    ask(2, ASK("db_none", "n"));
+    ask(2, ASK("db_sync", "s"));
+    fake_answer(&world, 0, CALL_EXIT, ":boom");
+    fake_answer(&world, 1, CALL_EXIT, ":boom");
+    pass_ms(1000);
+    ask(1, ASK("async", "a"));
+    assert_int_equal(world.calls, 5);
+    for (int i = 0; i < 2; i++) {
+        answer_all();
+        pass_ms(300);
+    }
+    assert_int_equal(world.calls, 7);
+}
+
 static void a_call_that_finds_no_node_is_counted_as_lost(void **state)
 {
     (void)state;
@@ -390,6 +512,40 @@ static void a_result_that_waits_gives_its_place_back(void **state)
     assert_int_equal(world.calls, 3);
 }
 
+static void assert_waiting_result_is_encoded_on(const char *node)
+{
+    is_full = false;
+    pass_ms(10);
+    assert_int_equal(world.frames, 0);
+    assert_string_equal(world.call[world.calls - 1].node, node);
+}
+
+static void return_a_struct_to_a_full_client(const char *members)
+{
+    begin(adjust);
+    fake_function(&world, "user", members);
+    ask(1, ASK("user", "u"));
+    is_full = true;
+    answer_last(CALL_RETURN, "%{__struct__: App.User, id: 1}");
+}
+
+static void another_of_its_nodes_encodes_a_result_that_has_waited(void **state)
+{
+    (void)state;
+    return_a_struct_to_a_full_client(", nodes: [:svc@localhost, :other@localhost]");
+    world.up[0] = "other@localhost";
+    assert_waiting_result_is_encoded_on("other@localhost");
+}
+
+static void so_does_the_node_that_has_replaced_them(void **state)
+{
+    (void)state;
+    return_a_struct_to_a_full_client("");
+    fake_function(&world, "user", ", nodes: [:ghost@localhost, :new@localhost]");
+    world.up[0] = "new@localhost";
+    assert_waiting_result_is_encoded_on("new@localhost");
+}
+
 static void beyond_the_share_a_result_is_a_final_error(void **state)
 {
     char large[6003] = "\"";
@@ -437,6 +593,12 @@ int main(void)
         TEST(the_end_counts_what_has_not_run_and_starts_nothing),
         TEST(a_call_that_has_waited_goes_to_the_nodes_of_its_start),
         TEST(its_nodes_function_is_asked_again_and_its_permission_is_not),
+        TEST(a_large_call_follows_its_function_through_any_number_of_deploys),
+        TEST(what_its_hook_has_decided_holds_on_the_new_node),
+        TEST(the_nodes_that_its_hook_has_named_hold_too),
+        TEST(another_fun_config_checks_again_and_its_refusal_is_counted),
+        TEST(a_round_without_room_uses_up_no_retry),
+        TEST(a_retry_that_waits_for_a_bound_holds_no_place),
         TEST(a_call_that_finds_no_node_is_counted_as_lost),
         TEST(calls_that_wait_for_their_node_hold_no_place),
         TEST(a_call_without_a_result_does_not_wait_for_a_full_client),
@@ -445,6 +607,8 @@ int main(void)
         TEST(a_stopped_stream_keeps_its_place_until_its_call_returns),
         TEST(results_and_new_calls_wait_for_a_full_client_in_order),
         TEST(a_result_that_waits_gives_its_place_back),
+        TEST(another_of_its_nodes_encodes_a_result_that_has_waited),
+        TEST(so_does_the_node_that_has_replaced_them),
         TEST(beyond_the_share_a_result_is_a_final_error),
         TEST(a_line_that_waits_for_its_client_goes_on_without_it),
     };
