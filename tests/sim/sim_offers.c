@@ -49,6 +49,12 @@ static void end_shop(struct shop_world *w, struct shop *shop)
         shop_link_set(link_to(m, shop), false);
 }
 
+static const struct offer_node *record_of(const struct shop_member *m, const struct shop *shop)
+{
+    const struct offer_service *service = map_get(&m->store.services, SLICE_LIT("shop"));
+    return service ? offer_node_find(service, slice_str(shop->name)) : NULL;
+}
+
 /* A node pushes at some time in its boot, or soon after it. */
 static void tick_shop(struct shop_world *w, struct shop *shop)
 {
@@ -59,6 +65,8 @@ static void tick_shop(struct shop_world *w, struct shop *shop)
         sim_chance(w->s, shop->phase == BOOTING ? 10 : 70)) {
         shop_link_set(link_to(told, shop), true);
         member_take_push(told, shop);
+        const struct offer_node *n = record_of(told, shop);
+        w->has_misread_push = w->has_misread_push || (n && n->sources[CONFIG_PUSH].own.is_change);
     }
     if (shop->phase == BOOTING && w->s->timers.now_us >= shop->phase_ends_us)
         shop->phase = RUNNING;
@@ -277,10 +285,11 @@ static void check_members(struct shop_world *w, const struct shop *newest)
  * run time. Its release then stays on the other nodes until they offer again. */
 static bool has_lent_first_push(const struct shop_world *w)
 {
-    for (const struct shop_member *m = w->members; !is_per_node(w) && m < w->members + GATEWAYS; m++) {
-        const struct offer_service *service = map_get(&m->store.services, SLICE_LIT("shop"));
-        for (const struct shop *shop = w->shops; service && !w->has_changed && shop < w->shops + SHOPS; shop++) {
-            const struct offer_node *n = offer_node_find(service, slice_str(shop->name));
+    if (is_per_node(w) || !w->has_misread_push)
+        return false;
+    for (const struct shop_member *m = w->members; m < w->members + GATEWAYS; m++) {
+        for (const struct shop *shop = w->shops; shop < w->shops + SHOPS; shop++) {
+            const struct offer_node *n = record_of(m, shop);
             const struct offer *list = n && n->latest == CONFIG_PUSH ? offer_current(n, CONFIG_PUSH) : NULL;
             if (list && list->lender && list->is_change && offer_counts(list))
                 return true;
@@ -375,7 +384,7 @@ static void change_at_run_time(struct shop_world *w)
     bool by_script = (w->naming == NAMES_LIST || w->naming == NAMES_BY_FUNCTION) && sim_chance(w->s, 50);
     struct shop pusher = by_script ? w->shops[VISITOR] : *oldest;
     pusher.release = oldest->release % RELEASES + 1;
-    w->is_changing = w->has_changed = true;
+    w->is_changing = true;
     if (!by_script)
         w->shops[oldest - w->shops].own_release = pusher.release;
     member_take_push(any_member(w), &pusher);
