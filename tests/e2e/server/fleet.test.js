@@ -524,29 +524,35 @@ describe("gateways beside a fleet", () => {
     await Promise.all(joined.map((member) => member.stop()));
   });
 
+  // 0.4.0 has not saved which start of a node has pushed, so only members that borrow serve its pushes (S-209).
+  const borrowing = (fleet) => ({ fleet: `fleet: ${fleet}`, defaults: "0.6" });
+  const startFleet = (fleet) => Promise.all(["a", "b"].map((name) => start(`${name}_${fleet}`, borrowing(fleet))));
+
   it("takes from a snapshot of 0.4.0 only what the fleet lacks", { skip: OLD.skip }, async () => {
+    const [a, b] = await startFleet("joined");
     const old = await start("joins", { fleet: "", binary: OLD.program });
     await push(a, "both", 3, CLOSED);
     for (const service of ["both", "only"]) await push(old, service, 2);
     await old.stop();
-    const member = await start("joins");
+    const member = await start("joins", borrowing("joined"));
     assert.equal(await statusOf(member, "both/f1"), 403);
     await allAnswer("only/f1", 200, [a, b, member]);
     await allAnswer("both/f1", 403, [a, b, member]);
     await member.stop();
     const back = await start("joins", { fleet: "", binary: OLD.program });
     assert.equal(await statusOf(back, "both/f1"), 403);
-    await back.stop();
+    await Promise.all([back.stop(), a.stop(), b.stop()]);
   });
 
   it("takes in workers of 0.4.0 by an upgrade, with their pushes", { skip: OLD.skip }, async () => {
+    const [a, b] = await startFleet("upgrading");
     const binary = path.join(run.dir, "program");
     install(OLD.program, binary);
     const old = await start("upgraded", { fleet: "workers: 2", binary });
     await push(old, "before", 1);
     await push(a, "meanwhile", 1);
     install(BINARY, binary);
-    fs.appendFileSync(old.file, "fleet: shop\n");
+    fs.appendFileSync(old.file, "fleet: upgrading\n");
     assert.equal((await ctl(old, "upgrade")).code, 0);
     assert.equal(await statusOf(old, "meanwhile/f1"), 200);
     await allAnswer("before/f1", 200, [a, b, old]);

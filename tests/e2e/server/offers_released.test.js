@@ -156,8 +156,13 @@ function explain(play, key, before, now) {
   if (`${lost}` === "unknown" && `${gained}` === rig.UNAVAILABLE) return "a node has just gone";
   if (naming === "each" && lost.some(isOnOtherNode) && !now.some(isOnOtherNode)) return "one node was named";
   if (naming === "list" && /pullone/.test(source) && `${now}` === rig.UNAVAILABLE) return "no stranger is called";
+  if (lost.length > 0 && lost.every((answer) => isCall(answer) && !isRight(answer)) && `${gained}` === rig.UNAVAILABLE)
+    return "a call by another release is refused";
+  // A change at run time reaches the node that its PushConfig lists.
+  const isLentChange = (answer) => answer.startsWith("a/") && Number(answer.slice(2)) > 2;
   const isNoScript = listing === "first" && source !== "script" && !/list|asked/.test(naming);
   if (isNoScript && gained.every(isRight) && (gained.length > 0 || !lost.some(isRight))) return "no script";
+  if (isNoScript && !lost.some(isRight) && gained.every((one) => isRight(one) || isLentChange(one))) return "no script";
   return undefined;
 }
 
