@@ -71,7 +71,7 @@ static inline uint8_t order_nodes(struct request *r, const struct asked *a, stru
     uint32_t count = 0;
     const struct slice *nodes = request_nodes(r, &count);
     const bool is_sticky = fc->choose_node_mode == CHOOSE_STICKY;
-    if (count == 0 || (count == 1 && !is_sticky)) { /* nothing to choose, and no turn of anybody's (E-166) */
+    if (count <= 1) { /* nothing to choose, and no turn of anybody's (E-166) */
         r->candidate[0] = 0;
         return (uint8_t)count;
     }

@@ -585,12 +585,12 @@ static void wait_for(struct request *r, struct nodes_question *q, bool is_joined
         timer_arm_in(r->gw->o.timers, &q->patience, PATIENCE_US);
 }
 
-/* The oldest release may keep state by key, so no request goes on without some answer of it. */
+/* If the oldest release keeps state by a key, no request goes on without some answer of it. */
 static bool lacks_oldest(struct gateway *gw, const struct nodes_source *sources, uint32_t count)
 {
     struct fun_config *fc = sources[0].fc;
     bool has_answered = last_list(gw, fc, release_to_ask(sources, count)) || last_list(gw, fc, ANY_RELEASE);
-    return sources[0].has_sound_node && !is_own_list(fc) && !has_answered;
+    return nodes_are_chosen_by_key(fc) && sources[0].has_sound_node && !is_own_list(fc) && !has_answered;
 }
 
 /* Returns whether the nodes of some sound release are known, and nobody is asking for them. */

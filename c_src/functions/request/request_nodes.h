@@ -8,6 +8,12 @@
 /* E-160: finds out the nodes of a config that gives them as {M, F, A}. */
 enum step nodes_resolve(struct request *r, struct failure *f);
 
+/* Returns whether the function's mode lets its nodes keep state by a key. */
+static inline bool nodes_are_chosen_by_key(const struct fun_config *fc)
+{
+    return fc->choose_node_mode == CHOOSE_HASH_KEY || fc->choose_node_mode == CHOOSE_STICKY;
+}
+
 /* The nodes function of one release. */
 struct nodes_source {
     struct fun_config *fc;

@@ -62,15 +62,10 @@ bool fitting_takes_arguments(struct fitting *f, const struct fun_config *fc)
 
 /* ---- ways of choosing a node ---- */
 
-static bool has_key(const struct fun_config *fc)
-{
-    return fc->choose_node_mode == CHOOSE_HASH_KEY || fc->choose_node_mode == CHOOSE_STICKY;
-}
-
 /* Modes without a key keep no state, so they all go together. */
 static bool have_one_mode(const struct fun_config *a, const struct fun_config *b)
 {
-    if (!has_key(a) && !has_key(b))
+    if (!nodes_are_chosen_by_key(a) && !nodes_are_chosen_by_key(b))
         return true;
     return a->choose_node_mode == b->choose_node_mode && slice_eq(a->choose_key, b->choose_key);
 }

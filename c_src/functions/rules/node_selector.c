@@ -497,16 +497,6 @@ static uint32_t choose_first(const struct chooser *ch, const struct sticky_key *
     return pick_for(ch, value);
 }
 
-/* Returns whether some function keeps the value on a node that is not listed now. */
-static bool is_held_elsewhere(const struct chooser *ch, const struct sticky_key *key)
-{
-    const struct sticky *first = map_get(&ch->s->values, value_key(key));
-    for (const struct sticky *e = first; e; e = sibling_after(e, first))
-        if (!too_old(e, ch->c->now_us) && sticky_index(ch, e) == ch->n && is_shared(ch, e))
-            return true;
-    return false;
-}
-
 /* A function keeps a value on its node for as long as it lists that node, whatever other functions do. */
 static uint32_t stick(struct chooser *ch, const struct sticky_key *key, uint32_t value)
 {
@@ -532,15 +522,6 @@ static void order_sticky(struct chooser *ch)
         order_rotated(ch, stick(ch, &key, value));
     else
         order_random(ch);
-}
-
-/* The value then stays when a second node comes. One whose own node is away for a moment returns to that. */
-static void remember_only_node(struct chooser *ch)
-{
-    struct sticky_key key;
-    uint32_t value;
-    if (ch->c->is_only_process && sticky_key(ch, &key, &value) && !is_held_elsewhere(ch, &key))
-        (void)stick(ch, &key, value);
 }
 
 size_t node_selector_cleanup(struct node_selector *s, uint64_t now_us)
@@ -623,8 +604,6 @@ uint32_t node_selector_choose(struct node_selector *s, struct fun_config *fc, co
     if (ch.n == 0 || max == 0)
         return 0;
     if (ch.n == 1) { /* E-166: does not count */
-        if (fc->choose_node_mode == CHOOSE_STICKY)
-            remember_only_node(&ch);
         order[0] = 0;
         return 1;
     }

@@ -170,6 +170,13 @@ it("keeps sticky values on the old nodes while their nodes function is slower th
   assert.deepEqual(await homes("slow", "f"), before);
 });
 
+it("does not wait for old nodes whose nodes function hangs, if the function has no key", async () => {
+  const asked = (mfa) => `[f: [nodes: ${mfa}, timeout: 300_000]]`;
+  await c.run(`Offering.set_nodes("mended", ${nodes("c")})`);
+  await deploy("mended", asked("{Offering, :hang, []}"), asked('{Offering, :nodes, ["mended"]}'));
+  await within(atLast(0), settles(gateway, "mended", "f", "c/2"), "the canary answers");
+});
+
 it("waits for the old nodes' first answer, however quick the canary's nodes function is", async () => {
   const functions = '[f: [nodes: {Offering, :nodes, ["late"]}, choose_node_mode: {:sticky, "k"}]]';
   for (const node of [a, b]) await node.run(`Offering.set_nodes("late", {:after, 900, ${nodes("a b")}})`);

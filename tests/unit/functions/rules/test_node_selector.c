@@ -318,16 +318,6 @@ static void sticky_is_taken_over_by_a_function_that_is_first_called_after_the_li
     assert_string_equal(got, put);
 }
 
-static void sticky_stays_when_a_second_node_comes(void **state)
-{
-    enum { USERS = 60 };
-    struct fixture *f = *state;
-    char put[USERS + 1], got[USERS + 1];
-    see_function(f, "put", "[:a@h]", put, USERS);
-    see_function(f, "put", three, got, USERS);
-    assert_string_equal(got, put);
-}
-
 /* A list from a nodes function differs by function and by moment. */
 static void see_answer(struct fixture *f, const char *type, uint32_t nodes_count, char *out, int users)
 {
@@ -335,6 +325,19 @@ static void see_answer(struct fixture *f, const char *type, uint32_t nodes_count
     f->choice.nodes = nodes;
     f->choice.nodes_count = nodes_count;
     see_function(f, type, "{:m, :nodes, []}", out, users);
+}
+
+/* A gateway that has restarted hears of one node first. */
+static void a_list_of_one_is_not_remembered(void **state)
+{
+    enum { USERS = 60 };
+    struct fixture *f = *state;
+    char put[USERS + 1], got[USERS + 1];
+    see_answer(f, "put", 2, put, USERS);
+    node_selector_cleanup(f->s, (uint64_t)NODE_STICKY_AGE_MS * 1000);
+    see_answer(f, "get", 1, got, USERS);
+    see_answer(f, "get", 2, got, USERS);
+    assert_string_equal(got, put);
 }
 
 static void sticky_returns_when_one_of_two_nodes_was_away(void **state)
@@ -684,7 +687,7 @@ int main(void)
         TEST(sticky_is_shared_by_functions_with_the_same_key_and_nodes),
         TEST(sticky_stays_when_its_list_grows_whatever_other_functions_list),
         TEST(sticky_is_taken_over_by_a_function_that_is_first_called_after_the_list_grew),
-        TEST(sticky_stays_when_a_second_node_comes),
+        TEST(a_list_of_one_is_not_remembered),
         TEST(sticky_returns_when_one_of_two_nodes_was_away),
         TEST(no_call_moves_a_value_of_another_function),
         TEST(among_several_processes_a_first_choice_is_the_hash),
