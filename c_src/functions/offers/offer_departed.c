@@ -102,7 +102,9 @@ void offer_outlive_gone(struct offer_service *s)
         bool has_stopped = !may_return(n);
         if (has_stopped || s->store->timers->now_us > n->lost_us + GONE_US)
             n->is_outlived = true;
-        if (has_stopped && !awaits_any_start(n) && n != s->lead[CONFIG_PUSH])
+        /* A node that has lost its link during its stop may connect once more. */
+        bool has_ended = has_stopped && s->store->timers->now_us > n->lost_us + OFFER_GRACE_US;
+        if (has_ended && !awaits_any_start(n) && n != s->lead[CONFIG_PUSH])
             offer_pair_clear(&n->sources[CONFIG_PUSH]);
     }
 }
