@@ -79,26 +79,11 @@ static void on_drain_over(struct timer *t)
     server_finish(s, EXIT_FORCED);
 }
 
-static bool stays_for_calls(struct server *s)
-{
-    enum { STAY_MAX_S = 600 };
-    uint32_t calls = calls_to_stay_for(s);
-    if (calls > 0 && s->stayed_s == 0)
-        log_warning("server",
-                    "staying beyond drain.timeout_ms for calls that are acknowledged or count for max_running",
-                    "calls=%u at_most_s=%d", calls, STAY_MAX_S);
-    return calls > 0 && s->stayed_s++ < STAY_MAX_S;
-}
-
 /* Clients whose requests still run are closed like the others, and get a moment to receive the close frame. */
-static void on_drain_timeout(struct timer *t)
+static void give_up_requests(struct timer *t)
 {
     enum { LAST_WORD_MS = 1000 };
     struct server *s = container_of(t, struct server, drain_timer);
-    if (stays_for_calls(s)) {
-        wait_in_drain(s, 1000, on_drain_timeout);
-        return;
-    }
     uint32_t busy = edge_drain_rest(s->edge), handed_over = executor_count(s->executor);
     uint32_t left = gateway_lines_end(s->gateway);
     if (busy + handed_over + left == 0) {
@@ -110,6 +95,33 @@ static void on_drain_timeout(struct timer *t)
     log_warning("server", "giving up requests that still run: drain.timeout_ms is over",
                 "clients=%u handed_over=%u without_channel=%u", busy, handed_over, left);
     wait_in_drain(s, LAST_WORD_MS, on_drain_over);
+}
+
+enum { STAY_MAX_S = 600 };
+
+static void on_stayed_a_second(struct timer *t)
+{
+    struct server *s = container_of(t, struct server, drain_timer);
+    if (calls_to_stay_for(s) > 0 && ++s->stayed_s < STAY_MAX_S)
+        wait_in_drain(s, 1000, on_stayed_a_second);
+    else
+        give_up_requests(t);
+}
+
+/* The calls that a worker stays for outlive their channels, so its clients move on to a worker that serves. */
+static void on_drain_timeout(struct timer *t)
+{
+    struct server *s = container_of(t, struct server, drain_timer);
+    uint32_t calls = calls_to_stay_for(s);
+    if (calls == 0) {
+        give_up_requests(t);
+        return;
+    }
+    wait_in_drain(s, 1000, on_stayed_a_second);
+    uint32_t closed = edge_drain_rest(s->edge);
+    s->cut_short = s->cut_short || closed > 0;
+    log_warning("server", "staying beyond drain.timeout_ms for calls that are acknowledged or count for max_running",
+                "calls=%u closed_clients=%u at_most_s=%d", calls, closed, STAY_MAX_S);
 }
 
 /* A stream may have begun since the last look. */

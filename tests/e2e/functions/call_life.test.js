@@ -178,6 +178,20 @@ describe("a gateway that stops", () => {
       assert.equal((await upgraded).code, 0);
       await gateway.stop();
     });
+
+  it("a worker that stays closes its clients all the same (E-216)", async () => {
+    const gateway = await start(settings("workers: 2\ndrain: {timeout_ms: 300}"));
+    const conn = await connect(gateway, "user");
+    await acknowledged(conn, "retried", ["kept"]);
+    send(conn, "sync", "cut");
+    await waitFor(svc, "waiting", 2);
+    const upgraded = ctl(gateway, "upgrade");
+    await gateway.waitLine(/staying beyond drain.timeout_ms/);
+    assert.match(await conn.recv(), /WS close code=1012/);
+    await allRunOnce(2, 3);
+    assert.equal((await upgraded).code, 0);
+    await gateway.stop();
+  });
 });
 
 describe("a call whose client has left keeps its place (E-217)", () => {
