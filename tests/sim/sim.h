@@ -82,6 +82,7 @@ struct sim_life {
     uint32_t reply_step;
     uint32_t most_runs; /* by its `retry` */
     uint32_t runs;
+    uint32_t spent_retries; /* those that were used up without a run, while its client listened */
     uint32_t outages;   /* sim.outages at its reply */
     uint32_t troubles;  /* sim.troubles at its reply */
     uint32_t call_step; /* the step in which the last call of its function has ended */

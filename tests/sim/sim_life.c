@@ -108,7 +108,7 @@ static void check_promise(struct sim *s, const struct sim_request *q)
         return;
     sim_rule(s, life->runs > 0 || s->outage_step == s->step, "request %u was acknowledged, and has not run (E-216)",
              q->number);
-    sim_rule(s, !life->wants_retry || life->runs >= life->most_runs || s->outages > life->outages,
+    sim_rule(s, !life->wants_retry || life->runs + life->spent_retries >= life->most_runs || s->outages > life->outages,
              "request %u was acknowledged, and has had %u runs of %u (E-216)", q->number, life->runs, life->most_runs);
 }
 
@@ -138,7 +138,7 @@ static void check_running(struct sim *s)
         if (call->state != CALL_OPEN)
             continue;
         of_client[call->q->client]++;
-        of_type[request_find(s->gw, call->tag)->fc->response_type]++;
+        of_type[request_response_type(request_find(s->gw, call->tag))]++;
     }
     for (uint32_t i = 0; i < SIM_CLIENTS; i++)
         sim_rule(s, of_client[i] <= s->client[i].asker.held[COMMON_REQUESTS],
@@ -151,6 +151,20 @@ static void check_running(struct sim *s)
     sim_rule(s, of_type[RESPONSE_STREAM] <= pools[POOL_STREAM].places.used, "more streams start than have a place");
 }
 
+/* After queue_timeout_ms, a round without room uses up a retry of a client that listens. It may fall silent later. */
+static void note_spent_retries(struct sim *s)
+{
+    const struct request *r;
+    for (uint32_t pos = 0; (r = slots_next(&s->gw->requests, &pos, NULL)) != NULL;) {
+        if (!request_is_promised(r) || !answer_is_heard(r))
+            continue;
+        struct sim_request *q = oracle_request_by_tag(s, r->self);
+        bool is_old = s->o.timers->now_us - r->since_us >= (uint64_t)s->o.set.queue_timeout_ms * 1000;
+        if (is_old && !s->client[q->client].silent && r->tries.round > q->life.runs)
+            q->life.spent_retries = r->tries.round - q->life.runs;
+    }
+}
+
 void life_step(struct sim *s)
 {
     for (uint32_t i = 0; i < SIM_NODES; i++) {
@@ -161,6 +175,7 @@ void life_step(struct sim *s)
     }
     stamp_abandoned(s);
     check_running(s);
+    note_spent_retries(s);
     for (uint32_t i = 0; i < s->requests; i++) {
         struct sim_request *q = s->request[i];
         if (!q->life.is_promised || q->stamp == s->step)

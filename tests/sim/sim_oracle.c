@@ -415,7 +415,7 @@ void oracle_call_ended(struct sim *s, const struct sim_call *call, enum call_out
         change_result(q, call, outcome);
         return;
     }
-    if (call->asks == ASKS_BEFORE && outcome == CALL_RETURN && call->new_type >= 0)
+    if (call->asks == ASKS_BEFORE && outcome == CALL_RETURN && call->new_type >= 0 && !q->life.is_promised)
         q->type = call->new_type;
     q->ran = q->ran || (call->asks == ASKS_MAIN && outcome != CALL_BUSY && !(outcome == CALL_EXIT && call->unknown));
     if (call->asks == ASKS_BEFORE || call->asks == ASKS_PERMIT)

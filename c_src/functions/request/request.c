@@ -29,6 +29,7 @@
 #include "request_function.h"
 #include "request_hook.h"
 #include "request_large.h"
+#include "request_kept.h"
 #include "request_lifecycle.h"
 #include "request_limit.h"
 #include "request_link.h"
@@ -36,6 +37,7 @@
 #include "request_nodes.h"
 #include "request_order.h"
 #include "request_pace.h"
+#include "request_releases.h"
 #include "request_renewal.h"
 #include "request_report.h"
 #include "request_result.h"
@@ -263,7 +265,7 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
     enum config_lookup found = named ? config_db_find(gw->o.db, service, type, version, &fc) : CONFIG_NOT_FOUND;
     if (found == CONFIG_NOT_FOUND && named && (fc = native_find(gw, service, type)) != NULL)
         found = CONFIG_FOUND;
-    if (r->progress.is_acknowledged && (found != CONFIG_FOUND || fc->response_type != r->fc->response_type))
+    if (r->progress.is_acknowledged && (found != CONFIG_FOUND || !request_may_take(r, fc)))
         return r->renewal ? STEP_NEXT : step_failed(f, refused); /* Its own nodes function may still know a node. */
     if (found == CONFIG_FOUND && has_code_nodes(gw) && code_nodes_pending(gw, fc) && link_wait(r))
         return STEP_AGAIN;
@@ -419,7 +421,7 @@ static enum step stage_arguments(struct request *r, struct asked *a, struct fail
         return STEP_NEXT;
     struct slice text = rc == BG_EINVAL ? buf_slice(&r->gw->message) : SLICE_LIT("the arguments are too large");
     const struct failure bad = {.kind = FAILURE_ARGUMENTS, .text = text, .argument = wrong};
-    if (r->fc->response_type != RESPONSE_SYNC)
+    if (request_response_type(r) != RESPONSE_SYNC)
         return step_failed(f, bad);
     finish_not_run(r, bad);
     return STEP_LEFT;
@@ -429,19 +431,8 @@ static enum step stage_arguments(struct request *r, struct asked *a, struct fail
  * it, or the request may have to begin again. */
 static void forget_payload(struct request *r)
 {
-    struct buf rest;
-    if (r->fc->after_execute.present || choice_is_in_doubt(r) || !buf_ok(&r->text))
-        return;
-    buf_init(&rest, 0);
-    buf_add(&rest, r->text.data, r->payload.at);
-    if (!buf_ok(&rest)) {
-        buf_fini(&rest);
-        return;
-    }
-    buf_fini(&r->text);
-    r->text = rest;
-    r->payload.len = 0;
-    hook_forget(r);
+    if (!r->fc->after_execute.present && !choice_is_in_doubt(r))
+        kept_forget_payload(r);
 }
 
 /* S-206: a request that has not been sent yet has to begin again if its FunConfig changes meanwhile. */
@@ -471,6 +462,7 @@ static enum step stage_call(struct request *r, struct asked *a, struct failure *
     handle_t large = a->payload.len + r->hook.request.len > REQUEST_KEEP_BYTES / 2 ? r->self : HANDLE_NONE;
     if (r->progress.is_acknowledged && !request_has_stream(r)) { /* E-216: it may have to choose its nodes again. */
         request_keep_payload(r, a->payload);
+        kept_fit(r);
         large = HANDLE_NONE;
     }
     share_weigh(r);

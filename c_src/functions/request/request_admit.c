@@ -14,7 +14,7 @@ static const struct failure no_memory = {.ending = ENDING_REFUSED, .what = "no m
 
 static bool is_ruled(const struct request *r)
 {
-    return is_on(r->gw->o.set.auto_limit) && r->fc->response_type == RESPONSE_SYNC;
+    return is_on(r->gw->o.set.auto_limit) && request_response_type(r) == RESPONSE_SYNC;
 }
 
 static void give_back(const struct function_load *f, uint16_t count)

@@ -16,6 +16,7 @@
 #include "request_choice.h"
 #include "request_error.h"
 #include "request_held.h"
+#include "request_kept.h"
 #include "request_lifecycle.h"
 #include "request_link.h"
 #include "request_nodes.h"
@@ -359,17 +360,6 @@ static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, s
 
 /* -- nodes and rounds ---------------------------------------------------------------------------- */
 
-/* The call has left: large arguments that no other call can need are not kept until its answer. */
-static void forget_arguments(struct request *r)
-{
-    if (r->args.cap <= REQUEST_KEEP_BYTES || r->candidate_next < r->candidate_count || call_has_round_left(r))
-        return;
-    if (r->progress.is_acknowledged && !request_has_stream(r)) /* Its node may turn out to have no room for it. */
-        return;
-    buf_shrink(&r->args, REQUEST_KEEP_BYTES);
-    share_weigh(r);
-}
-
 /* Sends the call to one node. False when that node cannot take it: nothing was sent; *coming: it is being connected. */
 static bool call_node(struct request *r, struct slice node, bool *coming)
 {
@@ -447,7 +437,7 @@ static bool wait_for_room(struct request *r)
 {
     static const struct failure waits = {.what = "an acknowledged call waits for its node",
                                          .words = "the node is connected, but takes no call"};
-    if (!lacks_room(r))
+    if (!lacks_room(r) || r->has_dropped_args)
         return false;
     uint64_t patient_until_us = r->since_us + (uint64_t)r->gw->o.set.queue_timeout_ms * 1000;
     bool is_patient = request_is_promised(r) && call_has_round_left(r) && r->gw->o.timers->now_us < patient_until_us;
@@ -465,7 +455,7 @@ static bool wait_for_room(struct request *r)
     return true;
 }
 
-/* E-216: lets an acknowledged call choose its nodes again. Returns false without memory. */
+/* E-216: lets an acknowledged call choose its nodes again. Returns false without memory, or without its payload. */
 static bool renew_nodes(struct request *r, bool has_failed)
 {
     if (!renewal_begin(r, has_failed))
@@ -539,11 +529,20 @@ static enum spec_verdict check_arguments(struct request *r, struct slice node)
 {
     struct failure f;
     enum spec_verdict verdict = spec_check(r, node, &f);
-    if (verdict == SPEC_WRONG && r->fc->response_type == RESPONSE_SYNC)
+    if (verdict == SPEC_WRONG && request_response_type(r) == RESPONSE_SYNC)
         finish_not_run(r, f);
     else if (verdict == SPEC_WRONG)
         finish_failure(r, &f);
     return verdict;
+}
+
+static bool has_become_stream(const struct request *r)
+{
+    struct fun_config *fc = NULL;
+    struct slice version = r->is_latest ? SLICE_NONE : r->fc->version;
+    return request_is_promised(r) &&
+           config_db_find(r->gw->o.db, r->fc->service, r->fc->request_type, version, &fc) == CONFIG_FOUND &&
+           fc->response_type == RESPONSE_STREAM;
 }
 
 static const struct failure *why_nobody_took_it(const struct request *r)
@@ -553,8 +552,14 @@ static const struct failure *why_nobody_took_it(const struct request *r)
                                           .words = "is the service node up, and its name in the FunConfig right?"};
     static const struct failure deserted = {
         .kind = FAILURE_NODE_LOST, .what = "no service node took the call", .words = CHOICE_DESERTED_WORDS};
+    static const struct failure retyped = {
+        .kind = FAILURE_NODE_LOST,
+        .what = "no service node took the call",
+        .words = "its function is a stream by now, which cannot take a call that was acknowledged as async or none"};
     if (r->tries.this_round.lacking)
         return &outcomes[CALL_ABSENT];
+    if (!lacks_room(r) && has_become_stream(r))
+        return &retyped;
     const struct failure *why = r->tries.may_have_run ? NULL : choice_why_no_node(r);
     if (why)
         return why;
@@ -585,7 +590,8 @@ static void call_next(struct request *r, const struct failure *last)
             metric_inc(r->gw->o.metrics, METRIC_CALLS_FALLOVER);
         if (last)
             report_repeated(r, last);
-        forget_arguments(r);
+        if (!call_has_round_left(r))
+            kept_note_last_round(r);
         return;
     }
     if (begin_again(r, 0))
@@ -600,11 +606,7 @@ static void call_next(struct request *r, const struct failure *last)
     }
     if (needs_new_nodes(r) && renew_nodes(r, false))
         return;
-    const struct failure *why = last ? last : why_nobody_took_it(r);
-    if (request_is_promised(r) && lacks_room(r)) /* Its client listens, and hears of it. No retry is used up in silence. */
-        finish_last_round(r, why);
-    else
-        round_failed(r, why);
+    round_failed(r, last ? last : why_nobody_took_it(r));
 }
 
 /* E-241: a retry gets no place before a first try. Only an acknowledged call waits for one, and other calls get its
@@ -669,7 +671,7 @@ static void on_awaited_place(struct request *r, const struct failure *f)
 /* A call beside its channel needs a place in its pool too. It holds neither kind while it waits for the other. */
 static void on_admitted(struct request *r, const struct failure *f)
 {
-    if (f || r->fc->response_type == RESPONSE_SYNC) {
+    if (f || request_response_type(r) == RESPONSE_SYNC) {
         on_place(r, f);
     } else if (share_can_start(r)) {
         share_start(r, on_place);

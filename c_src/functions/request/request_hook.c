@@ -18,6 +18,7 @@
 #include "request_code.h"
 #include "request_link.h"
 #include "request_raised.h"
+#include "request_releases.h"
 #include "request_report.h"
 #include "request_terms.h"
 
@@ -269,7 +270,6 @@ void hook_forget(struct request *r)
 
 void hook_drop_nodes(struct request *r)
 {
-    r->hook.chooses_nodes = true;
     r->candidate_count = 0;
     node_list_unref(r->nodes);
     r->nodes = NULL;
@@ -290,7 +290,7 @@ static const char *judge_config(const struct request *r, struct fun_config *fc)
 {
     if (!fc || fun_config_set_origin(fc, r->fc->origin) != BG_OK)
         return config_not_valid;
-    if (r->progress.is_acknowledged && fc->response_type != r->fc->response_type)
+    if (!request_may_take(r, fc))
         return config_not_valid; /* The request has begun again, and the client has had its acknowledgement. */
     return mfa_rules_refused(r->gw->o.rules, fc) ? config_not_allowed : NULL;
 }
@@ -312,6 +312,7 @@ static const char *take_fun_config(struct request *r, struct slice term)
     uint64_t digest = config_db_compare(fc, r->fc) == 0 ? r->fc->digest : 0;
     fc->digest = same_nodes ? digest : 0;
     fc->hooked_digest = same_nodes ? 0 : digest;
+    r->hook.chooses_nodes = !same_nodes;
     if (!same_nodes || (r->nodes && !r->is_mixed))
         hook_drop_nodes(r);
     fc->given_digest = hook_config_digest(r->fc);

@@ -86,6 +86,7 @@ struct request *request_take(struct gateway *gw, handle_t channel, struct reques
     r->since_us = gw->o.timers->now_us;
     r->payload = (struct span){0, 0};
     r->args_count = 0;
+    r->has_dropped_args = false;
     r->is_mixed = false;
     r->asking = (struct request_asking){0};
     r->readings = (struct span){0, 0};

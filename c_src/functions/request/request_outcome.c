@@ -112,7 +112,7 @@ static uint64_t waited_us(const struct request *r)
 /* An HTTP caller waits for the result of an async function as for any other. */
 static bool is_awaited(const struct request *r)
 {
-    return !r->progress.is_acknowledged || (r->waiting->withholds_ack && r->fc->response_type == RESPONSE_ASYNC);
+    return !r->progress.is_acknowledged || (r->waiting->withholds_ack && request_response_type(r) == RESPONSE_ASYNC);
 }
 
 void request_note_unanswered(struct request *r, enum unanswered why)

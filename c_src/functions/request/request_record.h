@@ -180,6 +180,7 @@ struct request_progress {
     uint8_t hook_repeats; /* times that its before hook has run again for that reason */
     bool has_failed_left; /* whether the nodes of that FunConfig have failed it, so that another is better */
     bool is_acknowledged; /* whether an async, stream or none request has had its reply */
+    uint8_t answered_as;  /* enum response_type, of that reply */
 };
 
 /* How new the answers of nodes functions are that a request has, or waits for (E-160). */
@@ -248,7 +249,7 @@ struct request_stream {
 struct request_hook {
     struct span request; /* the Request that the before hook gave, as a term; len 0: none did */
     struct span payload; /* the same as JSON, for the gateway's own rules */
-    bool chooses_nodes;  /* whether the nodes are chosen by its answer */
+    bool chooses_nodes;  /* whether its answer names other nodes */
     uint8_t absent;      /* nodes that had only just come up, and lacked the hook or callback */
 };
 
@@ -323,9 +324,10 @@ struct request {
     struct fun_config *fc;
     struct buf args; /* the call's argument terms, kept for the next node */
     uint16_t args_count;
-    bool override;       /* E-002, the channel's rule */
-    bool null_is_absent; /* E-2302, the channel's rule */
-    bool is_latest;      /* whether the client has named no version */
+    bool has_dropped_args; /* whether they are gone, so that it cannot be sent again */
+    bool override;         /* E-002, the channel's rule */
+    bool null_is_absent;   /* E-2302, the channel's rule */
+    bool is_latest;        /* whether the client has named no version */
 
     /* Where it goes. */
     bool is_mixed; /* whether its nodes were chosen among different offers */
@@ -540,18 +542,24 @@ static inline void asker_let_go(struct gateway *gw, struct asker *a)
         gw->o.client.release(gw->o.client.ctx, a);
 }
 
+/* E-216: returns how the request is answered. After its acknowledgement, another FunConfig does not change that. */
+static inline enum response_type request_response_type(const struct request *r)
+{
+    return r->progress.is_acknowledged ? (enum response_type)r->progress.answered_as : r->fc->response_type;
+}
+
 /* E-216: returns whether the client knows that the call was accepted, and it has not ended. */
 static inline bool request_is_promised(const struct request *r)
 {
     bool is_told = r->progress.is_acknowledged && !r->waiting->withholds_ack;
     bool has_ended = request_is(r, REQUEST_ANSWERING) || request_is(r, REQUEST_ABANDONED);
-    return is_told && !has_ended && r->fc->response_type != RESPONSE_STREAM;
+    return is_told && !has_ended && request_response_type(r) != RESPONSE_STREAM;
 }
 
 /* Returns whether a client gets the request's last answer. After the reply of none, nobody listens (E-137). */
 static inline bool answer_is_heard(const struct request *r)
 {
-    return !r->progress.is_acknowledged || (r->fc->response_type != RESPONSE_NONE && !line_of(r));
+    return !r->progress.is_acknowledged || (request_response_type(r) != RESPONSE_NONE && !line_of(r));
 }
 
 /* Returns the channel's session, with the roles of the before hook if it gave any (E-042), or NULL when the channel has

@@ -17,10 +17,11 @@ struct offer_query request_query(const struct request *r)
     return (struct offer_query){r->fc->request_type, r->fc->version, r->is_latest};
 }
 
-/* A client that has had its acknowledgement expects answers of that kind. */
+/* E-216: a call is answered as it was acknowledged. Only the function of a stream works in another way. */
 bool request_may_take(const struct request *r, const struct fun_config *fc)
 {
-    return !r->progress.is_acknowledged || fc->response_type == r->fc->response_type;
+    bool is_stream = request_response_type(r) == RESPONSE_STREAM;
+    return !r->progress.is_acknowledged || (fc->response_type == RESPONSE_STREAM) == is_stream;
 }
 
 static bool is_required(const struct arg_spec *arg)

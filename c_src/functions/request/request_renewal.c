@@ -21,7 +21,7 @@ struct renewal {
 
 bool renewal_begin(struct request *r, bool has_failed)
 {
-    struct renewal *old = buf_ok(&r->text) ? malloc(sizeof(*old)) : NULL;
+    struct renewal *old = r->payload.len > 0 && !r->has_dropped_args && buf_ok(&r->text) ? malloc(sizeof(*old)) : NULL;
     if (!old)
         return false;
     *old = (struct renewal){.fc = fun_config_ref(r->fc),

@@ -11,7 +11,8 @@
 #include "request_record.h"
 
 /* Sets the call's nodes and its hook's answer aside, and takes it back to STAGE_CONFIG. The caller then calls
- * request.go_on. Returns false without memory. has_failed is as for request_restart(). */
+ * request.go_on. Returns false without memory, or if it has dropped its payload. has_failed is as for
+ * request_restart(). */
 bool renewal_begin(struct request *r, bool has_failed) MUST_CHECK;
 /* Takes the place of the before hook, once the nodes are chosen. Sets the next stage, and may fill *a anew. */
 void renewal_decide(struct request *r, struct asked *a);

@@ -68,6 +68,7 @@ void request_forget_checks(struct request *r)
         r->progress.restarts++;
     hook_forget(r);
     buf_reset(&r->args);
+    r->has_dropped_args = false;
 }
 
 void request_restart(struct request *r, bool has_failed)

@@ -33,6 +33,7 @@ static inline enum stage request_next_stage(struct request *r)
 static inline void request_acknowledge(struct request *r)
 {
     r->progress.is_acknowledged = true;
+    r->progress.answered_as = (uint8_t)r->fc->response_type;
 }
 
 /* Sets the stage at which the request goes on, after the last one has returned STEP_WAITS, STEP_AGAIN or STEP_ANEW. */

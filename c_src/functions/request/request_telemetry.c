@@ -70,7 +70,7 @@ void tell_stop(const struct request *r)
     struct buf *b = begin(r, TELEMETRY_REQUEST_STOP);
     if (!b)
         return;
-    bool beside = r->fc && (r->fc->response_type == RESPONSE_ASYNC || r->fc->response_type == RESPONSE_STREAM);
+    bool beside = r->fc && (request_response_type(r) == RESPONSE_ASYNC || request_response_type(r) == RESPONSE_STREAM);
     telemetry_put_duration(b, r->telemetry.came_us);
     put_facts(r, 2, b);
     pair_atom(b, "success", r->failed ? "false" : "true");

@@ -374,6 +374,126 @@ static void a_round_without_room_uses_up_no_retry(void **state)
     assert_int_equal(world.calls, 2);
 }
 
+static void a_call_without_room_has_its_retries_before_it_is_refused(void **state)
+{
+    (void)state;
+    begin(adjust);
+    fake_function(&world, "heard", ", response_type: :async, retry: 10");
+    world.busy = world.up[0];
+    ask(1, ASK("heard", "h"));
+    pass_ms(12000);
+    world.busy = NULL;
+    pass_ms(8000);
+    assert_int_equal(world.calls, 1);
+    world.busy = world.up[0];
+    answer_last(CALL_BUSY, NULL);
+    pass_ms(60000);
+    assert_true(frame_has(world.frames - 1, "\"can_retry\":true"));
+}
+
+/* The function has this type on the node that replaces that of a running call. */
+static void retype(const char *from, const char *to)
+{
+    char members[100];
+    (void)snprintf(members, sizeof(members), ", retry: 1, response_type: :%s", from);
+    fake_function(&world, "retyped", members);
+    ask(1, ASK("retyped", "r"));
+    (void)snprintf(members, sizeof(members), ", retry: 1, response_type: :%s, nodes: [:new@localhost]", to);
+    fake_function(&world, "retyped", members);
+    world.up[0] = "new@localhost";
+    answer_last(CALL_NODEDOWN, NULL);
+    pass_ms(200);
+}
+
+static void a_call_is_answered_as_it_was_acknowledged_whatever_the_new_type(void **state)
+{
+    static const struct {
+        const char *from, *to;
+        uint32_t pushes;
+    } cases[] = {{"none", "async", 0}, {"none", "sync", 0}, {"async", "none", 1}, {"async", "sync", 1}};
+    (void)state;
+    begin(adjust);
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        world.up[0] = "svc@localhost";
+        retype(cases[i].from, cases[i].to);
+        assert_last_call("new@localhost", "Elixir.M:f");
+        uint32_t frames = world.frames;
+        answer_last(CALL_RETURN, "1");
+        assert_int_equal(world.frames - frames, cases[i].pushes);
+    }
+}
+
+static void a_stream_cannot_take_it(void **state)
+{
+    (void)state;
+    begin(adjust);
+    retype("none", "stream");
+    assert_int_equal(world.calls, 1);
+    assert_int_equal(metric(METRIC_REQUESTS_ACKNOWLEDGED_LOST), 1);
+}
+
+static void a_hook_that_names_no_nodes_leaves_them_to_the_new_nodes_function(void **state)
+{
+    (void)state;
+    begin(adjust);
+    world.serving[0] = "svc@localhost";
+    world.up[1] = "old@localhost";
+    fake_function(&world, "checked", ", response_type: :none, nodes: {M, :blue, []}" CHECKED);
+    ask(1, ASK("checked", "c"));
+    answer_last(CALL_RETURN, "[:old@localhost]");
+    answer_last(CALL_RETURN, HOOKED("{M, :blue, []}"));
+    if (strcmp(world.call[world.calls - 1].function, "Elixir.M:blue") == 0)
+        answer_last(CALL_RETURN, "[:old@localhost]");
+    assert_last_call("old@localhost", "Elixir.M:hooked");
+    fake_function(&world, "checked", ", response_type: :none, nodes: {M, :green, []}" CHECKED);
+    world.up[1] = "new@localhost";
+    answer_last(CALL_NODEDOWN, NULL);
+    pass_ms(200);
+    assert_last_call("svc@localhost", "Elixir.M:green");
+    answer_last(CALL_RETURN, "[:new@localhost]");
+    assert_last_call("new@localhost", "Elixir.M:hooked");
+}
+
+enum { LARGE = 9000 };
+
+static void roomy(struct gateway_options *o)
+{
+    adjust(o);
+    o->set.max_kept_bytes = 100 * LARGE;
+}
+
+static void ask_large(const char *members)
+{
+    static char text[LARGE + 100];
+    begin(roomy);
+    (void)snprintf(text, sizeof(text),
+                   ", response_type: :none, arg_types: %%{\"a\" => {:string, 100000}}, arg_orders: [\"a\"]%s", members);
+    fake_function(&world, "big", text);
+    (void)snprintf(text, sizeof(text),
+                   "{\"service\":\"svc\",\"request_type\":\"big\",\"request_id\":\"b\",\"args\":{\"a\":\"%*s\"}}",
+                   LARGE, "");
+    ask(1, text);
+    assert_int_equal(world.calls, 1);
+}
+
+static void a_large_call_in_its_last_round_keeps_nothing_and_is_not_sent_again(void **state)
+{
+    (void)state;
+    ask_large("");
+    assert_in_range(metric(METRIC_REQUESTS_KEPT_BYTES), 1, 2000);
+    answer_last(CALL_BUSY, NULL);
+    pass_ms(1000);
+    assert_int_equal(world.calls, 1);
+    assert_int_equal(metric(METRIC_REQUESTS_ACKNOWLEDGED_LOST), 1);
+}
+
+static void with_a_round_left_it_weighs_its_length(void **state)
+{
+    (void)state;
+    ask_large(", retry: 1");
+    assert_in_range(metric(METRIC_REQUESTS_KEPT_BYTES), 2 * LARGE, 2 * LARGE + 2000);
+}
+
 static void a_retry_that_waits_for_a_bound_holds_no_place(void **state)
 {
     (void)state;
@@ -598,6 +718,12 @@ int main(void)
         TEST(the_nodes_that_its_hook_has_named_hold_too),
         TEST(another_fun_config_checks_again_and_its_refusal_is_counted),
         TEST(a_round_without_room_uses_up_no_retry),
+        TEST(a_call_without_room_has_its_retries_before_it_is_refused),
+        TEST(a_call_is_answered_as_it_was_acknowledged_whatever_the_new_type),
+        TEST(a_stream_cannot_take_it),
+        TEST(a_hook_that_names_no_nodes_leaves_them_to_the_new_nodes_function),
+        TEST(a_large_call_in_its_last_round_keeps_nothing_and_is_not_sent_again),
+        TEST(with_a_round_left_it_weighs_its_length),
         TEST(a_retry_that_waits_for_a_bound_holds_no_place),
         TEST(a_call_that_finds_no_node_is_counted_as_lost),
         TEST(calls_that_wait_for_their_node_hold_no_place),
