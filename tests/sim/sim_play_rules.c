@@ -73,6 +73,18 @@ static bool may_be_ended_loan(const struct play *p, uint32_t gateway, const stru
     return scripts > 1;
 }
 
+/* S-209: a later loan lacks the function, and the FunConfig of a node that its own list leaves out is meant for others.
+ */
+static bool may_borrow_beside_loan(const struct play *p, uint32_t gateway, const struct delivery_note *offer,
+                                   uint32_t function)
+{
+    const struct gateway_notes *notes = &p->notes[gateway];
+    for (const struct delivery_note *d = offer + 1; d < notes->deliveries + notes->count; d++)
+        if (p->setup.naming == ALL_OTHERS && d->sender != offer->sender && !d->content.has[function])
+            return true;
+    return false;
+}
+
 static bool has_one_content(const struct gateway_notes *notes)
 {
     for (uint32_t i = 1; i < notes->count; i++)
@@ -189,7 +201,9 @@ void rules_check_call(struct play *p, uint32_t gateway, uint32_t node, uint32_t 
     if (mode == OFFERS_OWN)
         require(p, is_its_own, "invariant 3: f%u of s%u is called by list %u", function, node, number);
     if (mode == OFFERS_BORROWED && offer && !is_its_own && speaks_of(offer, function))
-        require(p, may_be_lent(p, gateway, offer, number) || may_be_ended_loan(p, gateway, offer),
+        require(p,
+                may_be_lent(p, gateway, offer, number) || may_be_ended_loan(p, gateway, offer) ||
+                    may_borrow_beside_loan(p, gateway, offer, function),
                 "invariant 5: f%u of s%u is called by list %u, not by %u", function, node, number,
                 offer->content.number);
     if (notes->binding_change)
@@ -255,6 +269,21 @@ static bool has_refusal(const struct gateway_notes *notes)
     return false;
 }
 
+static bool has_offering_node(const struct play *p, uint32_t gateway)
+{
+    for (uint32_t node = 0; node < PLAY_NODES; node++)
+        if (is_linked(p, gateway, node) && offer_of_start(p, gateway, node))
+            return true;
+    return false;
+}
+
+/* S-201: an offer from a snapshot counts for some seconds, and so may be the last that has counted. */
+static bool may_differ_in_last_release(const struct play *p)
+{
+    bool has_changed = p->last_number > 2;
+    return p->notes[0].has_restarted && mode_of(p, 0) == OFFERS_BORROWED && has_changed && !has_offering_node(p, 0);
+}
+
 /* A snapshot has neither the answers of nodes, nor the last good FunConfig of older defaults. Which one that is also
  * depends on the order of the pulls. */
 static bool hold_the_same(const struct play *p)
@@ -262,7 +291,8 @@ static bool hold_the_same(const struct play *p)
     bool is_pulled = p->setup.source == PULL_ALL || p->setup.source == PULL_ONE || p->setup.source == PUSH_AND_PULL;
     bool keeps_last_good = mode_of(p, 1) == OFFERS_NEWEST && has_refusal(&p->notes[1]);
     bool has_lost_some = p->notes[0].has_forgotten || (p->notes[0].has_restarted && (is_pulled || keeps_last_good));
-    return mode_of(p, 0) == mode_of(p, 1) && !has_lost_some && !(keeps_last_good && is_pulled);
+    return mode_of(p, 0) == mode_of(p, 1) && !has_lost_some && !(keeps_last_good && is_pulled) &&
+           !may_differ_in_last_release(p);
 }
 
 static bool have_chosen_alike(const struct play *p)
