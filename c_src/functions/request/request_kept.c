@@ -3,11 +3,11 @@
 
 #include <stdlib.h>
 
+#include "request_choice.h"
 #include "request_hook.h"
 #include "request_share.h"
 
-/* E-216: an acknowledged call up to this size keeps all, since its node may turn out not to take it. With the default
- * limits, such calls have a 32nd of max_kept_bytes at most. */
+/* With the default limits, acknowledged calls up to this size have a 32nd of max_kept_bytes at most. */
 enum { SMALL_CALL_BYTES = 8192 };
 
 static void fit(struct buf *b)
@@ -42,10 +42,19 @@ void kept_forget_payload(struct request *r)
     hook_forget(r);
 }
 
+/* E-216: its node may turn out not to take an acknowledged call. Only a lack of memory makes it give up the way back.
+ */
+static bool keeps_way_back(const struct request *r)
+{
+    bool is_small = r->text.len + r->args.len <= SMALL_CALL_BYTES;
+    bool is_memory_ample = r->gw->kept.used < common_free(&r->gw->kept);
+    return is_small || is_memory_ample || choice_is_in_doubt(r);
+}
+
 void kept_note_last_round(struct request *r)
 {
     bool may_renew = r->progress.is_acknowledged && !request_has_stream(r) && r->payload.len > 0;
-    if (may_renew ? r->text.len + r->args.len <= SMALL_CALL_BYTES : r->args.cap <= REQUEST_KEEP_BYTES)
+    if (may_renew ? keeps_way_back(r) : r->args.cap <= REQUEST_KEEP_BYTES)
         return;
     if (may_renew)
         kept_forget_payload(r);

@@ -462,10 +462,17 @@ static void roomy(struct gateway_options *o)
     o->set.max_kept_bytes = 100 * LARGE;
 }
 
-static void ask_large(const char *members)
+/* One large call takes more than half of this. */
+static void tight(struct gateway_options *o)
+{
+    adjust(o);
+    o->set.max_kept_bytes = 7 * LARGE / 2;
+}
+
+static void ask_large(void (*options)(struct gateway_options *o), const char *members)
 {
     static char text[LARGE + 100];
-    begin(roomy);
+    begin(options);
     (void)snprintf(text, sizeof(text),
                    ", response_type: :none, arg_types: %%{\"a\" => {:string, 100000}}, arg_orders: [\"a\"]%s", members);
     fake_function(&world, "big", text);
@@ -476,10 +483,20 @@ static void ask_large(const char *members)
     assert_int_equal(world.calls, 1);
 }
 
-static void a_large_call_in_its_last_round_keeps_nothing_and_is_not_sent_again(void **state)
+static void a_large_call_that_its_node_does_not_take_is_sent_again(void **state)
 {
     (void)state;
-    ask_large("");
+    ask_large(roomy, "");
+    answer_last(CALL_BUSY, NULL);
+    pass_ms(1000);
+    assert_int_equal(world.calls, 2);
+    assert_int_equal(metric(METRIC_REQUESTS_ACKNOWLEDGED_LOST), 0);
+}
+
+static void when_memory_is_short_it_keeps_nothing_in_its_last_round(void **state)
+{
+    (void)state;
+    ask_large(tight, "");
     assert_in_range(metric(METRIC_REQUESTS_KEPT_BYTES), 1, 2000);
     answer_last(CALL_BUSY, NULL);
     pass_ms(1000);
@@ -490,7 +507,7 @@ static void a_large_call_in_its_last_round_keeps_nothing_and_is_not_sent_again(v
 static void with_a_round_left_it_weighs_its_length(void **state)
 {
     (void)state;
-    ask_large(", retry: 1");
+    ask_large(roomy, ", retry: 1");
     assert_in_range(metric(METRIC_REQUESTS_KEPT_BYTES), 2 * LARGE, 2 * LARGE + 2000);
 }
 
@@ -722,7 +739,8 @@ int main(void)
         TEST(a_call_is_answered_as_it_was_acknowledged_whatever_the_new_type),
         TEST(a_stream_cannot_take_it),
         TEST(a_hook_that_names_no_nodes_leaves_them_to_the_new_nodes_function),
-        TEST(a_large_call_in_its_last_round_keeps_nothing_and_is_not_sent_again),
+        TEST(a_large_call_that_its_node_does_not_take_is_sent_again),
+        TEST(when_memory_is_short_it_keeps_nothing_in_its_last_round),
         TEST(with_a_round_left_it_weighs_its_length),
         TEST(a_retry_that_waits_for_a_bound_holds_no_place),
         TEST(a_call_that_finds_no_node_is_counted_as_lost),

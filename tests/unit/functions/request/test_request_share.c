@@ -308,13 +308,13 @@ static void one_who_keeps_all_the_memory_he_may_leaves_some(void **state)
     }
 }
 
-/* Arguments are kept for another node or another round, also those of an acknowledged call (E-216). */
+/* Arguments are kept for another node or another round, which an acknowledged call may always need (E-216). */
 static void what_no_other_call_can_need_is_not_kept(void **state)
 {
     static const struct {
         const char *fields;
         bool kept;
-    } cases[] = {{"", false}, {", retry: 1", true}, {", response_type: :async", false}, {", nodes: [:svc@localhost]", false}};
+    } cases[] = {{"", false}, {", retry: 1", true}, {", response_type: :async", true}, {", nodes: [:svc@localhost]", false}};
     struct fixture *f = *state;
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
         char fields[200];
