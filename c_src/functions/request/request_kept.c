@@ -47,7 +47,8 @@ void kept_forget_payload(struct request *r)
 static bool keeps_way_back(const struct request *r)
 {
     bool is_small = r->text.len + r->args.len <= SMALL_CALL_BYTES;
-    bool is_memory_ample = r->gw->kept.used < common_free(&r->gw->kept);
+    /* A quarter, since one client may have only half, and needs room for its next call or result. */
+    bool is_memory_ample = r->gw->kept.used < r->gw->o.set.max_kept_bytes / 4;
     return is_small || is_memory_ample || choice_is_in_doubt(r);
 }
 

@@ -462,11 +462,11 @@ static void roomy(struct gateway_options *o)
     o->set.max_kept_bytes = 100 * LARGE;
 }
 
-/* One large call takes more than half of this. */
+/* One large call takes more than a quarter of this. */
 static void tight(struct gateway_options *o)
 {
     adjust(o);
-    o->set.max_kept_bytes = 7 * LARGE / 2;
+    o->set.max_kept_bytes = 6 * LARGE;
 }
 
 static void ask_large(void (*options)(struct gateway_options *o), const char *members)
