@@ -143,6 +143,9 @@ class Play {
 
 const isCall = (answer) => answer.includes("/");
 const isRightCall = (play, answer) => play.labels[answer[0]] === answer.slice(2);
+// The labels 1 and 2 are the releases. A change at run time also holds for other nodes (S-202).
+const isCallByChange = (answer) => isCall(answer) && Number(answer.slice(2)) > 2;
+const nodesOf = (answers) => `${answers.map((answer) => answer[0])}`;
 
 // Returns the correction that makes two sets of answers differ, or undefined.
 function explain(play, key, before, now) {
@@ -158,11 +161,11 @@ function explain(play, key, before, now) {
   if (naming === "list" && /pullone/.test(source) && `${now}` === rig.UNAVAILABLE) return "no stranger is called";
   if (lost.length > 0 && lost.every((answer) => isCall(answer) && !isRight(answer)) && `${gained}` === rig.UNAVAILABLE)
     return "a call by another release is refused";
-  // A change at run time reaches the node that its PushConfig lists.
-  const isLentChange = (answer) => answer.startsWith("a/") && Number(answer.slice(2)) > 2;
+  if (source === "verify" && gained.every(isCallByChange) && nodesOf(lost) === nodesOf(gained))
+    return "a node that has verified makes a change";
   const isNoScript = listing === "first" && source !== "script" && !/list|asked/.test(naming);
-  if (isNoScript && gained.every(isRight) && (gained.length > 0 || !lost.some(isRight))) return "no script";
-  if (isNoScript && !lost.some(isRight) && gained.every((one) => isRight(one) || isLentChange(one))) return "no script";
+  const gainsRightCalls = gained.length > 0 && gained.every(isRight);
+  if (isNoScript && (gainsRightCalls || !lost.some(isRight))) return "no script";
   return undefined;
 }
 
@@ -172,7 +175,8 @@ function judge(play, found, key, old, now) {
   const isRight = (name) => keys.every((one) => found[name][one].every((answer) => isRightCall(play, answer)));
   const reason = explain(play, key, found[old][key], found[now][key]);
   if (now !== "new_older") return reason;
-  if (reason === "equal") return isRight("five") && !isRight(now) ? undefined : reason;
+  const followsChange = keys.every((one) => found[now][one].every(isCallByChange));
+  if (reason === "equal") return isRight("five") && !isRight(now) && !followsChange ? undefined : reason;
   const five = found.five[key].filter((answer) => !answer.startsWith("script/")); // 0.6.0 has stopped calling visitors.
   return `${five}` === `${found[now][key]}` ? "as in 0.5.0" : reason;
 }
