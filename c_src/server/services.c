@@ -61,8 +61,9 @@ int server_add_services(struct server *s, struct err *e)
 bool server_has_peers(void *server)
 {
     const struct server *s = server;
-    struct slice node;
-    bool sees_gateway = s->gateways && gateways_next_node(s->gateways, &(size_t){0}, &node);
+    struct slice node = SLICE_NONE;
+    size_t pos = 0;
+    bool sees_gateway = s->gateways && gateways_next_node(s->gateways, &pos, &node);
     return s->worker || s->config->fleet || sees_gateway;
 }
 
