@@ -319,8 +319,10 @@ static void a_small_service(void **state)
 static void a_large_service(void **state)
 {
     (void)state;
-    if (getenv("UNDER_VALGRIND"))
-        skip(); /* the same code as the small one, for several minutes */
+    if (getenv("UNDER_VALGRIND")) {
+        print_message("skipped: takes minutes under valgrind; run it with make unit T=test_request_overload\n");
+        skip();
+    }
     play_all(LARGE, 1);
 }
 
