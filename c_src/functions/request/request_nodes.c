@@ -34,6 +34,7 @@ struct node_list {
     struct fun_config *fc; /* the owner of name, if the list is that FunConfig's own */
     uint32_t checked_epoch;
     uint64_t service;      /* hash of the service's name */
+    bool is_timeout;       /* no answer, only the record that the first question has timed out */
 };
 
 void node_list_unref(struct node_list *l)
@@ -68,12 +69,19 @@ static void put_key(const struct fun_config *fc, uint64_t release, struct buf *o
         buf_add(out, &release, sizeof(release));
 }
 
-/* The last answer, however old. */
-static struct node_list *last_list(struct gateway *gw, const struct fun_config *fc, uint64_t release)
+/* Returns the last answer, the record of a timeout, or NULL. */
+static struct node_list *cache_entry(struct gateway *gw, const struct fun_config *fc, uint64_t release)
 {
     buf_reset(&gw->message);
     put_key(fc, release, &gw->message);
     return map_get(&gw->node_lists, buf_slice(&gw->message));
+}
+
+/* The last answer, however old. */
+static struct node_list *last_list(struct gateway *gw, const struct fun_config *fc, uint64_t release)
+{
+    struct node_list *l = cache_entry(gw, fc, release);
+    return l && !l->is_timeout ? l : NULL;
 }
 
 /* Whether one of them is connected and not stopping. */
@@ -168,6 +176,16 @@ static struct node_list *keep_list(struct gateway *gw, const struct fun_config *
     }
     node_list_unref(old);
     return l;
+}
+
+static void keep_timeout(struct gateway *gw, const struct fun_config *fc, uint64_t release)
+{
+    struct buf no_nodes = {0};
+    term_put_nil(&no_nodes);
+    struct node_list *l = buf_ok(&no_nodes) ? keep_list(gw, fc, release, buf_slice(&no_nodes)) : NULL;
+    if (l)
+        l->is_timeout = true;
+    buf_fini(&no_nodes);
 }
 
 /* -- asking ---------------------------------------------------------------------------------------- */
@@ -395,6 +413,8 @@ static void on_nodes_done(void *owner, uint64_t tag, enum call_outcome outcome, 
         l->expires_us = 0;
     if (has_failed)
         l = renew_last_list(q->gw, q->fc, q->release);
+    if (!l && outcome == CALL_TIMEOUT)
+        keep_timeout(q->gw, q->fc, q->release);
     if (l)
         l->refs++; /* those who go on may make the cache forget it */
     list_init(&all);
@@ -585,12 +605,13 @@ static void wait_for(struct request *r, struct nodes_question *q, bool is_joined
         timer_arm_in(r->gw->o.timers, &q->patience, PATIENCE_US);
 }
 
-/* If the oldest release keeps state by a key, no request goes on without some answer of it. */
+/* If the oldest release keeps state by a key, no request goes on without some answer of it. After one timeout the wait
+ * protects nothing, since the requests that waited have gone on too. */
 static bool lacks_oldest(struct gateway *gw, const struct nodes_source *sources, uint32_t count)
 {
     struct fun_config *fc = sources[0].fc;
-    bool has_answered = last_list(gw, fc, release_to_ask(sources, count)) || last_list(gw, fc, ANY_RELEASE);
-    return nodes_are_chosen_by_key(fc) && sources[0].has_sound_node && !is_own_list(fc) && !has_answered;
+    bool is_wait_over = cache_entry(gw, fc, release_to_ask(sources, count)) || last_list(gw, fc, ANY_RELEASE);
+    return nodes_are_chosen_by_key(fc) && sources[0].has_sound_node && !is_own_list(fc) && !is_wait_over;
 }
 
 /* Returns whether the nodes of some sound release are known, and nobody is asking for them. */

@@ -177,6 +177,17 @@ it("does not wait for old nodes whose nodes function hangs, if the function has 
   await within(atLast(0), settles(gateway, "mended", "f", "c/2"), "the canary answers");
 });
 
+it("waits only once for an old node whose nodes function hangs, if the function has a key", async () => {
+  const sticky = 'nodes: {Offering, :nodes, ["once"]}, choose_node_mode: {:sticky, "k"}';
+  const functions = `[brief: [${sticky}, timeout: 1500], patient: [${sticky}, timeout: 300_000]]`;
+  await a.run('Offering.set_nodes("once", :hang)');
+  await c.run(`Offering.set_nodes("once", ${nodes("c")})`);
+  await rig.push(a, [gateway], "once", "1", functions);
+  await pushCanary("once", functions);
+  await eventually(async () => (await call(gateway, "once", "brief", { k: "x" })) === "c/2", "the canary answers");
+  assert.equal(await within(atLast(0), call(gateway, "once", "patient", { k: "x" }), "the canary answers"), "c/2");
+});
+
 it("waits for the old nodes' first answer, however quick the canary's nodes function is", async () => {
   const functions = '[f: [nodes: {Offering, :nodes, ["late"]}, choose_node_mode: {:sticky, "k"}]]';
   for (const node of [a, b]) await node.run(`Offering.set_nodes("late", {:after, 900, ${nodes("a b")}})`);
