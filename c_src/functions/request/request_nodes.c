@@ -686,6 +686,9 @@ enum step nodes_ask(struct request *r, const struct nodes_source *sources, uint3
                     struct failure *f)
 {
     bool coming = false;
+    /* What it has asked while there was one release says nothing about the age of each release's own answer. */
+    if (count > 1 && !r->asking.is_joined)
+        nodes_forget_asking(r);
     bool has_waited = r->asking.waits > 0 || r->asking.age != NODES_CACHED;
     if (has_waited && awaits_release(r, sources, count, has_lists))
         return STEP_AGAIN;

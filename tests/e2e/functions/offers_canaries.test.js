@@ -197,6 +197,20 @@ it("waits for the old nodes' first answer, however quick the canary's nodes func
   assert.deepEqual([...new Set(found)].sort(), ["a/1", "b/1", "c/2"]);
 });
 
+it("uses no list of an earlier deploy if the canary returns while a call asks for its nodes", async () => {
+  const functions = '[f: [nodes: {Offering, :nodes, ["again"]}]]';
+  for (const node of [a, b, c]) await node.run(`Offering.set_nodes("again", ${nodes("gone")})`);
+  await deploy("again", functions, functions);
+  assert.equal(await call(gateway, "again", "f"), rig.UNAVAILABLE);
+  await rig.push(c, [gateway], "again", "1", functions);
+  await a.run(`Offering.set_nodes("again", {:held, ${nodes("a")}})`);
+  const answer = call(gateway, "again", "f");
+  await eventually(async () => (await a.run("Process.whereis(:held_nodes) != nil")) === "true", "the call asks");
+  await pushCanary("again", functions);
+  await a.run("send(:held_nodes, :go)");
+  assert.equal(await answer, "a/1");
+});
+
 it("gives [node()] back to its node once all have pushed a change", async () => {
   for (const node of [a, b, c]) await rig.push(node, [gateway], "changed", "1", "[f: []]");
   for (const node of [b, c, a]) await rig.push(node, [gateway], "changed", "2", "[f: []]");

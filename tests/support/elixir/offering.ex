@@ -38,8 +38,16 @@ defmodule Offering do
     case :persistent_term.get({__MODULE__, :nodes, service}) do
       :hang -> hang()
       {:after, ms, nodes} -> with(:ok <- Process.sleep(ms), do: nodes)
+      {:held, nodes} -> hold_once(service, nodes)
       nodes -> nodes
     end
+  end
+
+  # This call answers when :held_nodes gets :go, and later ones at once.
+  defp hold_once(service, nodes) do
+    set_nodes(service, nodes)
+    Process.register(self(), :held_nodes)
+    receive do: (:go -> nodes)
   end
 
   def hang, do: Process.sleep(:infinity)
