@@ -101,11 +101,20 @@ static void rank_version(struct offer_service *s, const struct offer_list *list,
     }
 }
 
+/* Returns whether a push of a later start of the sender has come first. */
+static bool is_overtaken(const struct offer_service *s, const struct push_event *e)
+{
+    const struct offer_node *n = offer_node_find(s, e->node);
+    const struct offer *own = n ? &n->sources[CONFIG_PUSH].own : NULL;
+    return own && own->list && own->stamp > e->stamp && own->creation != e->creation;
+}
+
 void offer_push_ends(struct offer_service *s, struct offer_list *list, const struct push_event *e, bool was_taken)
 {
     const struct offer_node *lead = s->lead[CONFIG_PUSH];
     bool is_newest = !lead || e->stamp > offer_current(lead, CONFIG_PUSH)->pushed_us;
-    if (was_taken || e->is_accepted)
+    /* The members that have got an overtaken push in time have ranked it, and all must agree. */
+    if (was_taken || e->is_accepted || is_overtaken(s, e))
         rank_version(s, list, e->stamp);
     if (e->is_accepted && e->stamp > list->accepted)
         list->accepted = e->stamp;

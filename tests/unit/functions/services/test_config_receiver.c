@@ -1062,6 +1062,27 @@ static void an_old_node_that_restarts_in_a_deploy_does_not_bury_the_new_one(void
     assert_serves(f, "c@h", "\"1.1.0\"");
 }
 
+/* The member that was told the push in time serves its version afterwards, so this one must too. */
+static void a_skipped_push_counts_although_its_nodes_next_start_has_overtaken_it(void **state)
+{
+    struct fixture *f = *state;
+    struct buf late = {0};
+    begin_deploy(f);
+    no_configs(f);
+    config(f, "nodes", "[:d@h]", NULL);
+    struct slice term = push_term(f, 1, "service: \"user\", nodes: [:d@h], config_version: \"1.0.0\"");
+    config_receiver_put_stamped(f->r, term, SLICE_LIT("d@h"), &late);
+    wait_s(f, 1);
+    f->restarts['d']++;
+    push_version(f, "d@h", "1.2.0", NULL, ACCEPTED);
+    const struct push_copy copy = {buf_slice(&late), SLICE_LIT("d@h"), 1, .was_skipped = true, .is_replaced = true,
+                                   .is_late = true};
+    assert_false(config_receiver_take_copy(f->r, &copy, NULL, NULL));
+    buf_fini(&late);
+    lose(f, "d@h", "a@h b@h c@h");
+    assert_serves(f, "a@h", "\"1.0.0\"");
+}
+
 static void a_push_whose_functions_run_elsewhere_outlives_its_node(void **state)
 {
     struct fixture *f = *state;
@@ -1308,6 +1329,7 @@ int main(void)
         TEST(a_receiver_that_ends_takes_the_rest_with_it),
         TEST(an_earlier_push_serves_while_the_last_one_has_no_node),
         TEST(an_old_node_that_restarts_in_a_deploy_does_not_bury_the_new_one),
+        TEST(a_skipped_push_counts_although_its_nodes_next_start_has_overtaken_it),
         TEST(a_push_whose_functions_run_elsewhere_outlives_its_node),
         TEST(the_earlier_pushes_outlive_a_restart),
         TEST(a_refused_config_keeps_its_last_good_one),
