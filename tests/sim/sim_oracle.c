@@ -350,7 +350,7 @@ struct sim_request *oracle_request_by_tag(const struct sim *s, uint64_t tag)
 }
 
 /* E-182, E-191: only who has asked for it gets more than one run. */
-static bool may_run_again(const struct sim *s, const struct sim_call *call)
+static bool allows_another_run(const struct sim *s, const struct sim_call *call)
 {
     const struct fun_config *fc = request_find(s->gw, call->tag)->fc;
     return is_on(s->o.set.fallback_on_exit) || (fc->retry_mode != RETRY_NONE && fc->response_type != RESPONSE_STREAM);
@@ -383,7 +383,8 @@ void oracle_call_begun(struct sim *s, const struct sim_call *call)
     if (asks_late(call))
         return;
     if (call->asks == ASKS_MAIN) {
-        rule_frame(s, q, !q->ran || may_run_again(s, call), "its function is run again (E-182)");
+        rule_frame(s, q, !q->ran || q->may_run_again, "its function is run again (E-182)");
+        q->may_run_again = allows_another_run(s, call) || (q->ran && q->may_run_again);
         q->node = call->node;
         q->called = true;
     }
