@@ -101,12 +101,12 @@ static void rank_version(struct offer_service *s, const struct offer_list *list,
     }
 }
 
-/* Returns whether a push of a later start of the sender has come first. */
+/* Returns whether it is a start's first push, and one of the sender's next start has come before it. */
 static bool is_overtaken(const struct offer_service *s, const struct push_event *e)
 {
     const struct offer_node *n = offer_node_find(s, e->node);
     const struct offer *own = n ? &n->sources[CONFIG_PUSH].own : NULL;
-    return own && own->list && own->stamp > e->stamp && own->creation != e->creation;
+    return e->is_first && own && own->list && own->stamp > e->stamp && own->creation != e->creation;
 }
 
 void offer_push_ends(struct offer_service *s, struct offer_list *list, const struct push_event *e, bool was_taken)

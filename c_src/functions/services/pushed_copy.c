@@ -3,6 +3,7 @@
  * stands in further keys of the PushConfig, which earlier releases ignore:
  *
  *   beamgate_stamp => {Creation, Stamp}
+ *   beamgate_first => true, if this start of the node had offered nothing before
  *   beamgate_loans => whom it reaches, see pushed_loans.c
  *   beamgate_start => Creation, in a push from before the fleet, which has no stamp (W-2652)
  */
@@ -12,6 +13,7 @@
 #include "functions/offers/offer_loans.h"
 
 #define STAMP_KEY "beamgate_stamp"
+#define FIRST_KEY "beamgate_first"
 #define LOANS_KEY "beamgate_loans"
 #define START_KEY "beamgate_start"
 #define STAMP_MAX (INT64_C(1) << 62)
@@ -31,6 +33,13 @@ bool pushed_read_numbers(struct term_reader *r, uint64_t *numbers, unsigned coun
     return count == 0;
 }
 
+static bool is_first_of_start(const struct config_receiver *r, const struct push_config *pc, const struct push_event *e)
+{
+    struct slice name;
+    const struct pushed *p = term_text(pc->field[PUSH_SERVICE], &name) ? map_get(&r->services, name) : NULL;
+    return !p || !pushed_start_has_offered(offer_node_find(p->offers, e->node), e);
+}
+
 void config_receiver_put_stamped(struct config_receiver *r, struct slice config, struct slice node, struct buf *out)
 {
     size_t at = out->len;
@@ -44,7 +53,13 @@ void config_receiver_put_stamped(struct config_receiver *r, struct slice config,
     term_put_uint(out, e.creation);
     term_put_uint(out, e.stamp);
     struct push_config pc;
-    if (offers_may_be_lent(r->o.store) && push_config_read(&pc, config)) {
+    if (!push_config_read(&pc, config))
+        return;
+    if (is_first_of_start(r, &pc, &e)) {
+        pushed_put_key(out, at, FIRST_KEY);
+        term_put_atom(out, "true");
+    }
+    if (offers_may_be_lent(r->o.store)) {
         pushed_put_key(out, at, LOANS_KEY);
         pushed_put_loans(r, &pc, &e, out);
     }
@@ -75,13 +90,14 @@ bool pushed_read_stamp(struct slice config, struct push_event *e)
         return false;
     e->creation = (uint32_t)numbers[0];
     e->stamp = numbers[1];
+    e->is_first = term_map_get(config, FIRST_KEY, &value);
     return true;
 }
 
 void config_receiver_put_shared(const struct config_receiver *r, struct slice config, struct slice node,
                                 struct buf *out)
 {
-    static const char *const added[] = {STAMP_KEY, LOANS_KEY, START_KEY};
+    static const char *const added[] = {STAMP_KEY, FIRST_KEY, LOANS_KEY, START_KEY};
     struct push_config from;
     struct push_config copy;
     struct buf nodes = {0};

@@ -15,6 +15,7 @@ struct push_event {
     uint64_t grace_us; /* time that its nodes may take to connect */
     bool is_accepted;
     bool is_late;
+    bool is_first; /* of its node's start, as far as the process that was told knew */
 };
 
 /* Announces a push, before it becomes an offer or loans. */

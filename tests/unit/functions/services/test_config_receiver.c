@@ -1062,12 +1062,10 @@ static void an_old_node_that_restarts_in_a_deploy_does_not_bury_the_new_one(void
     assert_serves(f, "c@h", "\"1.1.0\"");
 }
 
-/* The member that was told the push in time serves its version afterwards, so this one must too. */
-static void a_skipped_push_counts_although_its_nodes_next_start_has_overtaken_it(void **state)
+/* d pushes 1.0.0 to another member, which skips it. That push comes here after one of d's next start. Then d goes. */
+static void overtake_a_skipped_push(struct fixture *f)
 {
-    struct fixture *f = *state;
     struct buf late = {0};
-    begin_deploy(f);
     no_configs(f);
     config(f, "nodes", "[:d@h]", NULL);
     struct slice term = push_term(f, 1, "service: \"user\", nodes: [:d@h], config_version: \"1.0.0\"");
@@ -1080,7 +1078,27 @@ static void a_skipped_push_counts_although_its_nodes_next_start_has_overtaken_it
     assert_false(config_receiver_take_copy(f->r, &copy, NULL, NULL));
     buf_fini(&late);
     lose(f, "d@h", "a@h b@h c@h");
+}
+
+/* A member that gets the push in time ranks it, so this one must too. */
+static void a_skipped_push_counts_although_its_nodes_next_start_has_overtaken_it(void **state)
+{
+    struct fixture *f = *state;
+    begin_deploy(f);
+    overtake_a_skipped_push(f);
     assert_serves(f, "a@h", "\"1.0.0\"");
+}
+
+static void an_overtaken_push_does_not_count_if_it_only_repeats_an_offer(void **state)
+{
+    struct fixture *f = *state;
+    in_pieces(f);
+    f->up = "a@h b@h c@h d@h";
+    push_version(f, "a@h", "1.0.0", NULL, ACCEPTED);
+    push_version(f, "d@h", "1.0.0", NULL, SKIPPED);
+    push_version(f, "c@h", "1.1.0", NULL, ACCEPTED);
+    overtake_a_skipped_push(f);
+    assert_serves(f, "c@h", "\"1.1.0\"");
 }
 
 static void a_push_whose_functions_run_elsewhere_outlives_its_node(void **state)
@@ -1330,6 +1348,7 @@ int main(void)
         TEST(an_earlier_push_serves_while_the_last_one_has_no_node),
         TEST(an_old_node_that_restarts_in_a_deploy_does_not_bury_the_new_one),
         TEST(a_skipped_push_counts_although_its_nodes_next_start_has_overtaken_it),
+        TEST(an_overtaken_push_does_not_count_if_it_only_repeats_an_offer),
         TEST(a_push_whose_functions_run_elsewhere_outlives_its_node),
         TEST(the_earlier_pushes_outlive_a_restart),
         TEST(a_refused_config_keeps_its_last_good_one),
