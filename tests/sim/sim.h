@@ -124,7 +124,8 @@ struct sim_request {
     uint32_t node;  /* of the newest call of its function */
     bool called;    /* its function, so that somebody knows the stream's pid */
     bool ran;       /* a call of its function was sent, and may have run it */
-    bool may_run_again; /* by the FunConfig of that call */
+    bool has_retry; /* by the FunConfig of its newest call */
+    bool may_run_again; /* by the FunConfig of the newest call that may have run it */
     bool returned;  /* the function has returned... */
     bool ok;        /* ...a value that can be sent... */
     uint32_t serial;

@@ -384,7 +384,7 @@ void oracle_call_begun(struct sim *s, const struct sim_call *call)
         return;
     if (call->asks == ASKS_MAIN) {
         rule_frame(s, q, !q->ran || q->may_run_again, "its function is run again (E-182)");
-        q->may_run_again = allows_another_run(s, call) || (q->ran && q->may_run_again);
+        q->has_retry = allows_another_run(s, call);
         q->node = call->node;
         q->called = true;
     }
@@ -418,7 +418,10 @@ void oracle_call_ended(struct sim *s, const struct sim_call *call, enum call_out
     }
     if (call->asks == ASKS_BEFORE && outcome == CALL_RETURN && call->new_type >= 0 && !q->life.is_promised)
         q->type = call->new_type;
-    q->ran = q->ran || (call->asks == ASKS_MAIN && outcome != CALL_BUSY && !(outcome == CALL_EXIT && call->unknown));
+    if (call->asks == ASKS_MAIN && outcome != CALL_BUSY && !(outcome == CALL_EXIT && call->unknown)) {
+        q->ran = true;
+        q->may_run_again = q->has_retry;
+    }
     if (call->asks == ASKS_BEFORE || call->asks == ASKS_PERMIT)
         q->denied = outcome != CALL_RETURN || !call->ok;
     if (call->asks != ASKS_MAIN || outcome != CALL_RETURN)
