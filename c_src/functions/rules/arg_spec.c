@@ -25,7 +25,7 @@ static const struct {
     const char *name;
     unsigned takes;
 } type_rows[] = {
-#define ARG_TYPE(id, name, takes, check, query, declared, json_type, keywords) [id] = {name, takes},
+#define ARG_TYPE(id, name, takes, check, query, declared, json_type, keywords) [id] = {(name), (takes)},
 #include "functions/rules/arg_types.def"
 #undef ARG_TYPE
 };

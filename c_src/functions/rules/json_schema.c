@@ -19,7 +19,7 @@ static const struct {
     const char *type;
     const char *keywords;
 } forms[] = {
-#define ARG_TYPE(id, name, takes, check, query, declared, json_type, keywords) [id] = {json_type, keywords},
+#define ARG_TYPE(id, name, takes, check, query, declared, json_type, keywords) [id] = {(json_type), (keywords)},
 #include "functions/rules/arg_types.def"
 #undef ARG_TYPE
 };
