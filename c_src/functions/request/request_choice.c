@@ -213,6 +213,14 @@ static bool lacks_better_node(struct chooser *ch)
     return false;
 }
 
+static bool has_usable_node(struct chooser *ch)
+{
+    for (uint32_t i = 0; i < ch->lookup.nodes_count; i++)
+        if (cost_among_offers(ch, ch->lookup.nodes[i]) < COST_AWAY)
+            return true;
+    return false;
+}
+
 /* Only a request learns what a nodes function names, so it tells the store of those without an offer. */
 static void tell_of_missed_offers(const struct chooser *ch)
 {
@@ -258,6 +266,9 @@ static enum step choose_spread(struct chooser *ch, const struct asked *a, struct
     bool calls_function = nodes_call_function(releases->sources, releases->sources_count);
     if (calls_function && nodes_may_be_outdated(r) && lacks_better_node(ch) &&
         nodes_ask_anew(r, releases->sources, releases->sources_count, releases->has_lists))
+        return STEP_AGAIN;
+    if (calls_function && !has_usable_node(ch) && lacks_better_node(ch) &&
+        nodes_await_answer(r, releases->sources, releases->sources_count))
         return STEP_AGAIN;
     struct fun_config *first = draw_nodes(ch, a);
     if (calls_function)

@@ -201,6 +201,7 @@ struct nodes_question {
     bool has_timed_out;  /* on one node */
     bool is_outdated;    /* a change of the service's offers since the question began */
     bool is_slow;        /* a request has waited for PATIENCE_US */
+    bool is_for_key;     /* a function that chooses its node by a key has needed it */
     struct list waiting; /* requests, by waits */
     struct timer patience;
 };
@@ -371,12 +372,17 @@ static struct node_list *renew_last_list(struct gateway *gw, const struct fun_co
     return l;
 }
 
+static bool is_joined(const struct request *r)
+{
+    return r->asking.scope != NODES_OF_ONE_ANSWER;
+}
+
 /* A request with several releases looks at all their answers again. */
 static void go_on(struct request *r, struct node_list *l, const struct failure *f)
 {
-    if (l && !r->asking.is_joined)
+    if (l && !is_joined(r))
         use_list(r, l);
-    r->go_on(r, l || r->asking.is_joined ? NULL : f);
+    r->go_on(r, l || is_joined(r) ? NULL : f);
 }
 
 /* Those who still have no other answer come back, and arm the timer again. */
@@ -389,7 +395,7 @@ static void on_patience_over(struct timer *t)
     list_init(&joined);
     list_append_all(&all, &q->waiting);
     while ((it = list_pop(&all)))
-        list_append(container_of(it, struct request, waits)->asking.is_joined ? &joined : &q->waiting, it);
+        list_append(is_joined(container_of(it, struct request, waits)) ? &joined : &q->waiting, it);
     while ((it = list_pop(&joined)))
         go_on(container_of(it, struct request, waits), NULL, NULL);
 }
@@ -413,7 +419,7 @@ static void on_nodes_done(void *owner, uint64_t tag, enum call_outcome outcome, 
         l->expires_us = 0;
     if (has_failed)
         l = renew_last_list(q->gw, q->fc, q->release);
-    if (!l && outcome == CALL_TIMEOUT)
+    if (!l && outcome == CALL_TIMEOUT && q->is_for_key)
         keep_timeout(q->gw, q->fc, q->release);
     if (l)
         l->refs++; /* those who go on may make the cache forget it */
@@ -439,6 +445,8 @@ static struct nodes_question *ask(struct gateway *gw, struct fun_config *fc, uin
     *is_earlier = *is_earlier || q;
     if (!q)
         q = question_new(gw, fc, release, coming);
+    if (q && nodes_are_chosen_by_key(fc))
+        q->is_for_key = true;
     struct node_list *old = q ? last_list(gw, fc, release) : renew_last_list(gw, fc, release);
     if (old && old->expires_us <= gw->o.timers->now_us)
         old->expires_us = gw->o.timers->now_us + ASK_AGAIN_US;
@@ -465,7 +473,7 @@ static enum step ask_nodes(struct request *r, struct failure *f)
     bool is_earlier = false;
     struct nodes_question *q = ask(r->gw, r->fc, ANY_RELEASE, &is_earlier, &coming);
     note_asked(r, is_earlier);
-    r->asking.is_joined = false;
+    r->asking.scope = NODES_OF_ONE_ANSWER;
     if (q) {
         list_append(&q->waiting, &r->waits);
         return STEP_AGAIN;
@@ -593,15 +601,14 @@ void nodes_forget_asking(struct request *r)
     r->asking = (struct request_asking){0};
 }
 
-static void wait_for(struct request *r, struct nodes_question *q, bool is_joined)
+static void wait_for(struct request *r, struct nodes_question *q)
 {
     node_list_unref(r->nodes);
     r->nodes = NULL;
-    r->asking.is_joined = is_joined;
     if (!q->is_slow || r->asking.waits == 0)
         r->asking.waits++;
     list_append(&q->waiting, &r->waits);
-    if (is_joined && !timer_armed(&q->patience))
+    if (is_joined(r) && !timer_armed(&q->patience))
         timer_arm_in(r->gw->o.timers, &q->patience, PATIENCE_US);
 }
 
@@ -634,6 +641,10 @@ static bool ask_releases(struct request *r, const struct nodes_source *sources, 
 {
     struct nodes_question *first = NULL;
     bool is_earlier = false;
+    if (count > 1)
+        r->asking.scope = NODES_OF_EACH_RELEASE;
+    else
+        r->asking.scope = has_lists ? NODES_OF_ANSWER_AND_LISTS : NODES_OF_ONE_ANSWER;
     for (uint32_t i = 0; i < count; i++) {
         uint64_t release = release_to_ask(&sources[i], count);
         if (!is_to_ask(sources, count, i, has_lists))
@@ -648,7 +659,7 @@ static bool ask_releases(struct request *r, const struct nodes_source *sources, 
     if (first && first->is_slow && has_settled_release(r->gw, sources, count, has_lists))
         return false;
     if (first)
-        wait_for(r, first, count > 1 || has_lists);
+        wait_for(r, first);
     return first != NULL;
 }
 
@@ -659,7 +670,7 @@ static bool awaits_release(struct request *r, const struct nodes_source *sources
         struct nodes_question *q = find_question(r->gw, sources[i].fc, release_to_ask(&sources[i], count));
         bool is_given_up = q && (q->has_timed_out || (q->is_slow && has_settled_release(r->gw, sources, count, has_lists)));
         if (q && !is_given_up && is_to_ask(sources, count, i, has_lists)) {
-            wait_for(r, q, true);
+            wait_for(r, q);
             return true;
         }
     }
@@ -687,7 +698,7 @@ enum step nodes_ask(struct request *r, const struct nodes_source *sources, uint3
 {
     bool coming = false;
     /* What it has asked while there was one release says nothing about the age of each release's own answer. */
-    if (count > 1 && !r->asking.is_joined)
+    if (count > 1 && r->asking.scope != NODES_OF_EACH_RELEASE)
         nodes_forget_asking(r);
     bool has_waited = r->asking.waits > 0 || r->asking.age != NODES_CACHED;
     if (has_waited && awaits_release(r, sources, count, has_lists))
@@ -703,6 +714,18 @@ bool nodes_ask_anew(struct request *r, const struct nodes_source *sources, uint3
 {
     bool coming = false;
     return ask_releases(r, sources, count, has_lists, true, &coming);
+}
+
+bool nodes_await_answer(struct request *r, const struct nodes_source *sources, uint32_t count)
+{
+    for (uint32_t i = 0; i < count && r->asking.waits < WAITS_MAX; i++) {
+        struct nodes_question *q = find_question(r->gw, sources[i].fc, release_to_ask(&sources[i], count));
+        if (q && !q->has_timed_out && sources[i].has_sound_node) {
+            wait_for(r, q);
+            return true;
+        }
+    }
+    return false;
 }
 
 void nodes_join_add(struct nodes_join *join, struct slice node)

@@ -186,11 +186,18 @@ struct request_progress {
 /* How new the answers of nodes functions are that a request has, or waits for (E-160). */
 enum __attribute__((packed)) nodes_age { NODES_CACHED, NODES_ASKED_EARLIER, NODES_ASKED_SINCE };
 
+/* What a request's nodes come from. */
+enum __attribute__((packed)) nodes_scope {
+    NODES_OF_ONE_ANSWER,
+    NODES_OF_ANSWER_AND_LISTS, /* one release's nodes function, and the lists of others */
+    NODES_OF_EACH_RELEASE      /* an answer of each release, and perhaps lists */
+};
+
 /* request_nodes.c */
 struct request_asking {
     enum nodes_age age;
-    uint8_t waits;  /* times that it has waited for the answer of one of several releases */
-    bool is_joined; /* whether its nodes come from several lists or answers */
+    enum nodes_scope scope;
+    uint8_t waits; /* times that it has waited for the answer of one of several releases */
 };
 
 /* request_share.c */

@@ -197,18 +197,42 @@ it("waits for the old nodes' first answer, however quick the canary's nodes func
   assert.deepEqual([...new Set(found)].sort(), ["a/1", "b/1", "c/2"]);
 });
 
-it("uses no list of an earlier deploy if the canary returns while a call asks for its nodes", async () => {
-  const functions = '[f: [nodes: {Offering, :nodes, ["again"]}]]';
-  for (const node of [a, b, c]) await node.run(`Offering.set_nodes("again", ${nodes("gone")})`);
-  await deploy("again", functions, functions);
-  assert.equal(await call(gateway, "again", "f"), rig.UNAVAILABLE);
-  await rig.push(c, [gateway], "again", "1", functions);
-  await a.run(`Offering.set_nodes("again", {:held, ${nodes("a")}})`);
-  const answer = call(gateway, "again", "f");
-  await eventually(async () => (await a.run("Process.whereis(:held_nodes) != nil")) === "true", "the call asks");
-  await pushCanary("again", functions);
-  await a.run("send(:held_nodes, :go)");
-  assert.equal(await answer, "a/1");
+const LISTS_A_GONE_NODE = `[f: [nodes: ${nodes("gone")}]]`;
+
+for (const [service, beside] of Object.entries({ again: "", again_listed: ", also beside a release with a list" }))
+  it(`uses no list of an earlier deploy if the canary returns while a call asks for its nodes${beside}`, async () => {
+    const functions = `[f: [nodes: {Offering, :nodes, ["${service}"]}]]`;
+    for (const node of [a, c]) await node.run(`Offering.set_nodes("${service}", ${nodes("gone")})`);
+    if (beside) await rig.push(b, [gateway], service, "0", LISTS_A_GONE_NODE);
+    await rig.push(a, [gateway], service, "1", functions);
+    await pushCanary(service, functions);
+    assert.equal(await call(gateway, service, "f"), rig.UNAVAILABLE);
+    await rig.push(c, [gateway], service, "1", functions);
+    await a.run(`Offering.set_nodes("${service}", {:held, ${nodes("a")}})`);
+    const answer = call(gateway, service, "f");
+    await eventually(async () => (await a.run("Process.whereis(:held_nodes) != nil")) === "true", "the call asks");
+    await pushCanary(service, functions);
+    await a.run("send(:held_nodes, :go)");
+    assert.equal(await answer, "a/1");
+  });
+
+it("waits for a slow nodes function if the other release has no node that is up", async () => {
+  await a.run(`Offering.set_nodes("only", {:after, 900, ${nodes("a")}})`);
+  await rig.push(b, [gateway], "only", "0", LISTS_A_GONE_NODE);
+  await rig.push(a, [gateway], "only", "1", '[f: [nodes: {Offering, :nodes, ["only"]}]]');
+  assert.equal(await call(gateway, "only", "f"), "a/1");
+});
+
+it("waits for the old node's first answer although a function without a key has timed out on it", async () => {
+  const asked = 'nodes: {Offering, :nodes, ["shared"]}';
+  const functions = `[brief: [${asked}, timeout: 200], keyed: [${asked}, choose_node_mode: {:hash, "k"}]]`;
+  await a.run(`Offering.set_nodes("shared", {:after, 1200, ${nodes("a")}})`);
+  await c.run(`Offering.set_nodes("shared", ${nodes("c")})`);
+  await rig.push(a, [gateway], "shared", "1", functions);
+  await pushCanary("shared", functions);
+  await call(gateway, "shared", "brief");
+  const found = await Promise.all(KEYS.map((k) => call(gateway, "shared", "keyed", { k })));
+  assert.deepEqual([...new Set(found)].sort(), ["a/1", "c/2"]);
 });
 
 it("gives [node()] back to its node once all have pushed a change", async () => {
