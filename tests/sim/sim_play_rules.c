@@ -271,8 +271,21 @@ static bool has_refusal(const struct gateway_notes *notes)
 
 static bool has_offering_node(const struct play *p, uint32_t gateway)
 {
+    for (uint32_t node = 0; node < PLAY_NODES; node++) {
+        const struct delivery_note *offer = is_linked(p, gateway, node) ? offer_of_start(p, gateway, node) : NULL;
+        for (uint32_t f = 0; offer && f < PLAY_FUNCTIONS; f++)
+            if (offer->content.has[f] && !offer->content.is_invalid[f])
+                return true;
+    }
+    return false;
+}
+
+/* S-202: whether a node whose pulls fail follows a change depends on the order of each gateway's pulls. */
+static bool may_differ_in_loan(const struct play *p)
+{
+    bool has_changed = p->last_number > 2;
     for (uint32_t node = 0; node < PLAY_NODES; node++)
-        if (is_linked(p, gateway, node) && offer_of_start(p, gateway, node))
+        if (p->supporter_fails[node] && has_changed && mode_of(p, 0) != OFFERS_OWN)
             return true;
     return false;
 }
@@ -281,7 +294,7 @@ static bool has_offering_node(const struct play *p, uint32_t gateway)
 static bool may_differ_in_last_release(const struct play *p)
 {
     bool has_changed = p->last_number > 2;
-    return p->notes[0].has_restarted && mode_of(p, 0) == OFFERS_BORROWED && has_changed && !has_offering_node(p, 0);
+    return p->notes[0].has_restarted && mode_of(p, 0) != OFFERS_OWN && has_changed && !has_offering_node(p, 0);
 }
 
 /* A snapshot has neither the answers of nodes, nor the last good FunConfig of older defaults. Which one that is also
@@ -292,7 +305,7 @@ static bool hold_the_same(const struct play *p)
     bool keeps_last_good = mode_of(p, 1) == OFFERS_NEWEST && has_refusal(&p->notes[1]);
     bool has_lost_some = p->notes[0].has_forgotten || (p->notes[0].has_restarted && (is_pulled || keeps_last_good));
     return mode_of(p, 0) == mode_of(p, 1) && !has_lost_some && !(keeps_last_good && is_pulled) &&
-           !may_differ_in_last_release(p);
+           !may_differ_in_last_release(p) && !(is_pulled && may_differ_in_loan(p));
 }
 
 static bool have_chosen_alike(const struct play *p)
