@@ -7,6 +7,8 @@ const path = require("node:path");
 const { freePort } = require("./harness");
 
 const EC = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes"];
+// The system's configuration may not say so, as under `make bench`, and from OpenSSL 3.2 on that is not implied.
+const IS_CA = ["-config", "/dev/null", "-addext", "basicConstraints=critical,CA:TRUE"];
 const openssl = (...args) => execFileSync("openssl", args, { stdio: ["ignore", "pipe", "pipe"] });
 
 class Certs {
@@ -20,7 +22,7 @@ class Certs {
 
   authority(name = "ca") {
     const f = this.files(name);
-    openssl("req", "-x509", ...EC, "-days", "30", "-subj", `/CN=${name}`, "-keyout", f.key, "-out", f.crt);
+    openssl("req", "-x509", ...EC, ...IS_CA, "-days", "30", "-subj", `/CN=${name}`, "-keyout", f.key, "-out", f.crt);
     return { ...f, pem: fs.readFileSync(f.crt) };
   }
 
