@@ -128,16 +128,21 @@ describe("limits and their answers", () => {
   });
 
   it("a client that does not read is closed, and the others are served meanwhile", async () => {
-    const small = await run.gateway(withLimits("limits:\n  max_buffered_bytes: 1000000\n"), { name: "slow" });
+    const small = await run.gateway(withLimits("limits: {max_buffered_bytes: 1000000, max_unread_ms: 2000}\n"), { name: "slow" });
     const lazy = await (await Conn.open(small)).join();
+    const other = await (await Conn.open(small)).join();
     lazy.ws._socket.pause();
     for (let i = 0; i < 60; i++) {
       const payload = { service: "user_service", request_type: "big", request_id: `b${i}`, args: { n: 900000 } };
       lazy.send(["1", `${i}`, "api:lobby", "api", payload]);
     }
-    await eventually(async () => (await small.metric("client_slow_closed_total")) === 1, "closed as too slow");
-    const other = await (await Conn.open(small)).join();
-    assert.equal((await other.call("echo", { msg: "x" })).push.result, "x");
+    const answers = new Set();
+    await eventually(async () => {
+      answers.add(await other.call("echo", { msg: "x" }).then(({ push }) => push.result ?? push.error, String));
+      return (await small.metric("client_slow_closed_total")) === 1;
+    }, "closed as too slow");
+    assert.deepEqual([...answers], ["x"]);
+    assert.equal(await small.metric("limit_unread_total"), 1);
     assert.ok(small.rss() < 200000, `RSS ${small.rss()} kB`);
     lazy.terminate();
     await other.close();
