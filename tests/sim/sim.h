@@ -319,6 +319,8 @@ void sim_clients_fini(struct sim *s);
 struct sim_request *sim_request_new(struct sim *s, uint32_t client);
 /* A frame that the client got; taken_back: it was begun, and did not fit. */
 void oracle_push(struct sim *s, struct sim_client *c, struct slice json, bool taken_back);
+/* Notes a reply that the gateway has written for a client whose connection had just ended. */
+void oracle_reply_lost(struct sim *s, const struct sim_client *c, struct slice ref, const char *status);
 void oracle_reply(struct sim *s, struct sim_client *c, struct slice ref, const char *status, struct slice response);
 /* The client is no longer there: nothing is owed to it. */
 void oracle_client_gone(struct sim *s, struct sim_client *c);

@@ -69,8 +69,12 @@ static void op_reply(void *ctx, handle_t channel, struct slice ref, const char *
 {
     struct sim *s = ctx;
     struct sim_client *c = client_of(s, channel);
-    if (!c)
+    if (!c) {
+        const struct sim_client *gone = &s->client[handle_index(channel)];
+        if (gone->channel && gone->handle == channel)
+            oracle_reply_lost(s, gone, ref, status);
         return;
+    }
     sim_rule(s, !c->pushing, "a reply inside a push");
     oracle_reply(s, c, ref, status, response);
     frame_taken(s, c);

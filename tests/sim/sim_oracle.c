@@ -325,6 +325,20 @@ void oracle_reply(struct sim *s, struct sim_client *c, struct slice ref, const c
         note_promise(s, q, c);
 }
 
+/* The gateway cannot tell which of its last frames a client has had, so this reply binds it like any other (E-216). */
+void oracle_reply_lost(struct sim *s, const struct sim_client *c, struct slice ref, const char *status)
+{
+    struct sim_request *q = request_by_raw(s, ref);
+    if (!q || strcmp(status, "ok") != 0)
+        return;
+    list_each (r, const struct request, in_channel, &c->channel->waiting.head) {
+        bool is_at_dispatch = r->progress.stage == STAGE_DISPATCH + 1 && request_is(r, REQUEST_CHECKING);
+        bool is_promise = q->type == RESPONSE_ASYNC || q->type == RESPONSE_NONE;
+        if (is_at_dispatch && is_promise && request_by_raw(s, request_text(r, r->ref)) == q)
+            life_acknowledged(s, q, r->fc, r->candidate_count);
+    }
+}
+
 uint32_t oracle_unreplied_in_order(const struct sim *s, const struct sim_client *c)
 {
     uint32_t n = 0;
