@@ -45,7 +45,7 @@ static void report_loss(struct gateway *gw, struct fun_config *fc, const struct 
                         struct slice reason)
 {
     metric_inc(gw->o.metrics, METRIC_AFTER_HOOKS_DROPPED);
-    after_hook_log(fc, r, hook_words(outcome), reason);
+    after_hook_log(fc, r, hook_words(gw, outcome), reason);
 }
 
 static bool run_alone(struct after_hook *h)

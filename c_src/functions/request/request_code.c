@@ -19,6 +19,17 @@ bool is_code_node(const struct gateway *gw, struct slice node)
     return false;
 }
 
+bool code_nodes_are_away(const struct gateway *gw)
+{
+    const struct node_set *set = gw->o.code_nodes;
+    if (!set || set->count + set->patterns_count == 0)
+        return false;
+    for (uint32_t i = 0; i < set->count; i++)
+        if (call_node_rank(&gw->o.call, set->nodes[i]) != NODE_RANK_AWAY)
+            return false;
+    return true;
+}
+
 struct slice code_node_for(const struct gateway *gw, const struct mfa *mfa, uint32_t own)
 {
     struct slice node = SLICE_NONE;

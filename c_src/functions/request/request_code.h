@@ -13,6 +13,8 @@ static inline bool has_code_nodes(const struct gateway *gw)
 
 /* Returns whether the node is one of them. */
 bool is_code_node(const struct gateway *gw, struct slice node);
+/* Returns whether requests.code_nodes has entries, and none of their nodes is connected. */
+bool code_nodes_are_away(const struct gateway *gw);
 /* Returns a code node that exports the function with own arguments before those of the MFA, or an empty slice. */
 struct slice code_node_for(const struct gateway *gw, const struct mfa *mfa, uint32_t own);
 /* Returns whether a code node has yet to say if it has one of the functions that the FunConfig names besides its own.

@@ -85,11 +85,12 @@ struct buf *hook_begin(const struct request *r, const struct mfa *hook, uint32_t
     return call->ask(call->ctx, node, hook->module, hook->function, own + hook->args_count, why);
 }
 
-const char *hook_words(enum call_outcome outcome)
+const char *hook_words(const struct gateway *gw, enum call_outcome outcome)
 {
     switch (outcome) {
     case CALL_ABSENT:
-        return "its node does not have it";
+        return code_nodes_are_away(gw) ? "its node does not have it, and no node of requests.code_nodes is connected"
+                                       : "its node does not have it";
     case CALL_TIMEOUT:
         return "it timed out";
     case CALL_BUSY:
@@ -101,7 +102,7 @@ const char *hook_words(enum call_outcome outcome)
 
 static const char *words_of_request(const struct request *r, enum call_outcome outcome)
 {
-    return r->candidate_count == 0 && choice_is_deserted(r) ? CHOICE_DESERTED_WORDS : hook_words(outcome);
+    return r->candidate_count == 0 && choice_is_deserted(r) ? CHOICE_DESERTED_WORDS : hook_words(r->gw, outcome);
 }
 
 /* Nodes that have lacked a function for a minute are not starting any more, so another try will not help (E-185). */

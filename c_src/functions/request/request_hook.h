@@ -18,6 +18,6 @@ void hook_drop_nodes(struct request *r);
 /* Returns a digest of all of a FunConfig but its nodes, which is never 0. */
 uint64_t hook_config_digest(const struct fun_config *fc);
 /* Says for the log why a hook has failed that gave no reason. */
-const char *hook_words(enum call_outcome outcome);
+const char *hook_words(const struct gateway *gw, enum call_outcome outcome);
 
 #endif

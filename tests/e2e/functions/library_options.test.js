@@ -55,6 +55,8 @@ const SERVICE = `defmodule Shop do
       stamped: [after_execute: {Shared, :stamp}, permission_callback: {Shared, :allow, []}],
       explained: [after_execute: {Shop, :explain, [%{name: ["is taken"]}]}], placed: [nodes: {Shop, :here, []}],
       unexplained: [after_execute: {Shop, :explain, [%{name: {:no, :json}}]}],
+      guarded: [before_execute: {Legacy, :guard}], judged: [permission_callback: {Legacy, :judge, []}],
+      audited: [after_execute: {Legacy, :audit}],
       local: [nodes: :local, mfa: {Shared, :where, []}],
       any: [nodes: {Node, :list, []}, mfa: {Shared, :where, []}, choose_node_mode: :round_robin]]
     base = %PhoenixGenApi.Structs.FunConfig{service: "shop", nodes: [node()], mfa: {Shop, :get, []},
@@ -177,3 +179,14 @@ it("a reload gives workers code nodes by pattern, where hooks run; callbacks sta
   for (let i = 0; i < 6; i++)
     assert.deepEqual([await call(gateway, "stamped"), await call(gateway, "any")], [code.node, svc.node]);
 });
+
+for (const [name, entry] of [["named", "away@127.0.0.1"], ["pattern", "away*@*"]])
+  it(`the log says that no code node is connected when a hook is missing for that reason: ${name}`, async () => {
+    const gateway = await run.gateway(settings(`code_nodes: ["${entry}"]`), { name });
+    const why = "its node does not have it, and no node of requests.code_nodes is connected";
+    for (const type of ["guarded", "judged", "audited"]) {
+      await call(gateway, type);
+      await gateway.waitLine(new RegExp(`request_type="?${type}.*${why}`));
+    }
+    await gateway.stop();
+  });
