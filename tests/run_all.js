@@ -56,6 +56,7 @@ const CHECK = [
     { name: "lint", what: "cppcheck and clang-tidy", run: "make lint", minutes: 60 },
     { name: "lint-test", what: "the linters' tests", run: "sh tests/lint/test_lint.sh", read: checks },
     { name: "layers", what: "layers of the sources", run: "make layers" },
+    { name: "arg-types", what: "an incomplete argument type does not compile", run: "make arg-types", read: checks },
     { name: "tidy", what: "nothing that nobody needs", run: "make tidy" },
     { name: "citations", what: "cited numbers and metrics are documented", run: "make citations" },
   ],

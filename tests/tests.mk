@@ -271,10 +271,13 @@ debian13: ## build, package and test the last commit in a Debian 13 tree (root; 
 
 # ---- Linters
 
-.PHONY: layers citations tidy cppcheck lint lint-new format
+.PHONY: layers arg-types citations tidy cppcheck lint lint-new format
 
 layers: all $(PORTABLE_OBJ) ## check that a file includes and calls only its own or lower layers, and that pure code needs no event loop
 	$(Q)sh tests/layers.sh "$(LAYERS)" "$(PURE)" $(BUILD)
+
+arg-types: ## check that an incomplete argument type does not compile
+	$(Q)sh tests/arg_types.sh $(CC) $(ALL_CFLAGS)
 
 citations: ## check that numbers, metrics and the tests of promises are where the documents say
 	$(Q)sh tests/citations.sh
