@@ -18,8 +18,8 @@
 #include "request_link.h"
 
 enum { LISTS_MAX = 1024, LIST_NODES_MAX = 1024, ASK_AGAIN_US = 1000000, UNUSABLE_US = 100000 };
-enum { WAITS_MAX = 2 * NODES_SOURCES_MAX }; /* one for a question that is older than the request, and one for the next */
-enum { PATIENCE_US = 500000 };              /* with one release, if another has answered */
+enum { CHANGES_MAX = 3 };      /* of the releases, for which a waiting request asks anew */
+enum { PATIENCE_US = 500000 }; /* with one release, if another has answered */
 #define ANY_RELEASE 0
 
 /* The answer to one question. Counted: requests that chose from it hold it. */
@@ -67,6 +67,13 @@ static void put_key(const struct fun_config *fc, uint64_t release, struct buf *o
     buf_putc(out, fc->digest != 0);
     if (release != ANY_RELEASE)
         buf_add(out, &release, sizeof(release));
+}
+
+static uint32_t key_digest(struct gateway *gw, const struct fun_config *fc, uint64_t release)
+{
+    buf_reset(&gw->message);
+    put_key(fc, release, &gw->message);
+    return (uint32_t)hash_bytes(gw->message.data, gw->message.len);
 }
 
 /* Returns the last answer, the record of a timeout, or NULL. */
@@ -197,6 +204,7 @@ struct nodes_question {
     struct buf key;
     handle_t call;
     uint64_t release;
+    uint32_t number;     /* its place among the gateway's questions */
     struct buf asked;    /* hashes of the nodes that have been asked */
     bool has_timed_out;  /* on one node */
     bool is_outdated;    /* a change of the service's offers since the question began */
@@ -344,6 +352,7 @@ static struct nodes_question *question_new(struct gateway *gw, struct fun_config
     q->gw = gw;
     q->fc = fun_config_ref(fc);
     q->release = release;
+    q->number = ++gw->question_serial;
     list_init(&q->waiting);
     q->patience.fn = on_patience_over;
     buf_init(&q->key, 0);
@@ -372,17 +381,12 @@ static struct node_list *renew_last_list(struct gateway *gw, const struct fun_co
     return l;
 }
 
-static bool is_joined(const struct request *r)
-{
-    return r->asking.scope != NODES_OF_ONE_ANSWER;
-}
-
 /* A request with several releases looks at all their answers again. */
 static void go_on(struct request *r, struct node_list *l, const struct failure *f)
 {
-    if (l && !is_joined(r))
+    if (l && !r->asking.is_joined)
         use_list(r, l);
-    r->go_on(r, l || is_joined(r) ? NULL : f);
+    r->go_on(r, l || r->asking.is_joined ? NULL : f);
 }
 
 /* Those who still have no other answer come back, and arm the timer again. */
@@ -395,7 +399,7 @@ static void on_patience_over(struct timer *t)
     list_init(&joined);
     list_append_all(&all, &q->waiting);
     while ((it = list_pop(&all)))
-        list_append(is_joined(container_of(it, struct request, waits)) ? &joined : &q->waiting, it);
+        list_append(container_of(it, struct request, waits)->asking.is_joined ? &joined : &q->waiting, it);
     while ((it = list_pop(&joined)))
         go_on(container_of(it, struct request, waits), NULL, NULL);
 }
@@ -454,8 +458,10 @@ static struct nodes_question *ask(struct gateway *gw, struct fun_config *fc, uin
 }
 
 /* A question that is under way at the request's second try was asked after its first. */
-static void note_asked(struct request *r, bool is_earlier)
+static void note_asked(struct request *r, uint32_t subject, bool is_earlier)
 {
+    r->asking.subject = subject;
+    r->asking.last_question = r->gw->question_serial;
     r->asking.age = is_earlier && r->asking.age == NODES_CACHED ? NODES_ASKED_EARLIER : NODES_ASKED_SINCE;
 }
 
@@ -472,8 +478,8 @@ static enum step ask_nodes(struct request *r, struct failure *f)
     bool coming = false;
     bool is_earlier = false;
     struct nodes_question *q = ask(r->gw, r->fc, ANY_RELEASE, &is_earlier, &coming);
-    note_asked(r, is_earlier);
-    r->asking.scope = NODES_OF_ONE_ANSWER;
+    note_asked(r, key_digest(r->gw, r->fc, ANY_RELEASE), is_earlier);
+    r->asking.is_joined = false;
     if (q) {
         list_append(&q->waiting, &r->waits);
         return STEP_AGAIN;
@@ -574,6 +580,24 @@ static uint64_t release_to_ask(const struct nodes_source *source, uint32_t count
     return count > 1 && !is_own_list(source->fc) ? source->release : ANY_RELEASE;
 }
 
+/* The order of the releases does not count. */
+static uint32_t subject_of(struct gateway *gw, const struct nodes_source *sources, uint32_t count)
+{
+    uint32_t sum = 0;
+    for (uint32_t i = 0; i < count; i++)
+        sum += key_digest(gw, sources[i].fc, release_to_ask(&sources[i], count));
+    return sum;
+}
+
+/* Returns the release's question if the request has asked or joined it. If it waited for those of later requests too, it
+ * could wait for as long as requests come. */
+static struct nodes_question *own_question(const struct request *r, const struct nodes_source *source, uint32_t count)
+{
+    struct nodes_question *q = find_question(r->gw, source->fc, release_to_ask(source, count));
+    bool is_later = q && (int32_t)(q->number - r->asking.last_question) > 0;
+    return is_later ? NULL : q;
+}
+
 /* A release whose nodes are all silent or away is asked only for want of another. */
 static bool is_to_ask(const struct nodes_source *sources, uint32_t count, uint32_t i, bool has_lists)
 {
@@ -605,10 +629,9 @@ static void wait_for(struct request *r, struct nodes_question *q)
 {
     node_list_unref(r->nodes);
     r->nodes = NULL;
-    if (!q->is_slow || r->asking.waits == 0)
-        r->asking.waits++;
+    r->asking.has_waited = true;
     list_append(&q->waiting, &r->waits);
-    if (is_joined(r) && !timer_armed(&q->patience))
+    if (r->asking.is_joined && !timer_armed(&q->patience))
         timer_arm_in(r->gw->o.timers, &q->patience, PATIENCE_US);
 }
 
@@ -641,10 +664,7 @@ static bool ask_releases(struct request *r, const struct nodes_source *sources, 
 {
     struct nodes_question *first = NULL;
     bool is_earlier = false;
-    if (count > 1)
-        r->asking.scope = NODES_OF_EACH_RELEASE;
-    else
-        r->asking.scope = has_lists ? NODES_OF_ANSWER_AND_LISTS : NODES_OF_ONE_ANSWER;
+    r->asking.is_joined = count > 1 || has_lists;
     for (uint32_t i = 0; i < count; i++) {
         uint64_t release = release_to_ask(&sources[i], count);
         if (!is_to_ask(sources, count, i, has_lists))
@@ -655,7 +675,7 @@ static bool ask_releases(struct request *r, const struct nodes_source *sources, 
         first = q && (!first || first->is_slow) ? q : first;
     }
     if (first || asks_all)
-        note_asked(r, is_earlier);
+        note_asked(r, subject_of(r->gw, sources, count), is_earlier);
     if (first && first->is_slow && has_settled_release(r->gw, sources, count, has_lists))
         return false;
     if (first)
@@ -666,8 +686,8 @@ static bool ask_releases(struct request *r, const struct nodes_source *sources, 
 /* After one answer, the request waits for the others that are under way. */
 static bool awaits_release(struct request *r, const struct nodes_source *sources, uint32_t count, bool has_lists)
 {
-    for (uint32_t i = 0; count > 1 && i < count && r->asking.waits < WAITS_MAX; i++) {
-        struct nodes_question *q = find_question(r->gw, sources[i].fc, release_to_ask(&sources[i], count));
+    for (uint32_t i = 0; count > 1 && i < count; i++) {
+        struct nodes_question *q = own_question(r, &sources[i], count);
         bool is_given_up = q && (q->has_timed_out || (q->is_slow && has_settled_release(r->gw, sources, count, has_lists)));
         if (q && !is_given_up && is_to_ask(sources, count, i, has_lists)) {
             wait_for(r, q);
@@ -693,19 +713,26 @@ static bool has_answer(struct gateway *gw, const struct nodes_source *sources, u
     return false;
 }
 
+/* What a request has asked of other releases says nothing about the answers of these. */
+static void follow_releases(struct request *r, const struct nodes_source *sources, uint32_t count)
+{
+    struct request_asking *asking = &r->asking;
+    bool has_changed = asking->age != NODES_CACHED && asking->subject != subject_of(r->gw, sources, count);
+    if (has_changed && asking->changes < CHANGES_MAX)
+        *asking = (struct request_asking){.changes = (uint8_t)(asking->changes + 1)};
+}
+
 enum step nodes_ask(struct request *r, const struct nodes_source *sources, uint32_t count, bool has_lists,
                     struct failure *f)
 {
     bool coming = false;
-    /* What it has asked while there was one release says nothing about the age of each release's own answer. */
-    if (count > 1 && r->asking.scope != NODES_OF_EACH_RELEASE)
-        nodes_forget_asking(r);
-    bool has_waited = r->asking.waits > 0 || r->asking.age != NODES_CACHED;
-    if (has_waited && awaits_release(r, sources, count, has_lists))
+    follow_releases(r, sources, count);
+    bool has_asked = r->asking.age != NODES_CACHED;
+    if (has_asked && awaits_release(r, sources, count, has_lists))
         return STEP_AGAIN;
-    if (has_waited && (has_lists || has_answer(r->gw, sources, count)))
+    if (has_asked && (has_lists || has_answer(r->gw, sources, count)))
         return STEP_NEXT;
-    if (r->asking.waits == 0 && ask_releases(r, sources, count, has_lists, false, &coming))
+    if (!r->asking.has_waited && ask_releases(r, sources, count, has_lists, false, &coming))
         return STEP_AGAIN;
     return has_lists || has_answer(r->gw, sources, count) ? STEP_NEXT : wait_for_link(r, coming, f);
 }
@@ -718,8 +745,8 @@ bool nodes_ask_anew(struct request *r, const struct nodes_source *sources, uint3
 
 bool nodes_await_answer(struct request *r, const struct nodes_source *sources, uint32_t count)
 {
-    for (uint32_t i = 0; i < count && r->asking.waits < WAITS_MAX; i++) {
-        struct nodes_question *q = find_question(r->gw, sources[i].fc, release_to_ask(&sources[i], count));
+    for (uint32_t i = 0; i < count; i++) {
+        struct nodes_question *q = own_question(r, &sources[i], count);
         if (q && !q->has_timed_out && sources[i].has_sound_node) {
             wait_for(r, q);
             return true;

@@ -186,18 +186,14 @@ struct request_progress {
 /* How new the answers of nodes functions are that a request has, or waits for (E-160). */
 enum __attribute__((packed)) nodes_age { NODES_CACHED, NODES_ASKED_EARLIER, NODES_ASKED_SINCE };
 
-/* What a request's nodes come from. */
-enum __attribute__((packed)) nodes_scope {
-    NODES_OF_ONE_ANSWER,
-    NODES_OF_ANSWER_AND_LISTS, /* one release's nodes function, and the lists of others */
-    NODES_OF_EACH_RELEASE      /* an answer of each release, and perhaps lists */
-};
-
 /* request_nodes.c */
 struct request_asking {
+    uint32_t subject;       /* digest of the functions and releases that it has asked */
+    uint32_t last_question; /* number of the gateway's newest question, when it asked last */
     enum nodes_age age;
-    enum nodes_scope scope;
-    uint8_t waits; /* times that it has waited for the answer of one of several releases */
+    bool is_joined;  /* whether its nodes come from several answers, or from an answer and lists */
+    bool has_waited; /* whether it has waited for the answer of a release */
+    uint8_t changes; /* times that the releases have changed while it asked */
 };
 
 /* request_share.c */
@@ -378,7 +374,7 @@ struct request {
     struct request_telemetry telemetry;
 };
 
-_Static_assert(sizeof(struct request) <= 640, "100,000 in flight take 64 MB, texts and terms not counted");
+_Static_assert(sizeof(struct request) <= 656, "100,000 in flight take 66 MB, texts and terms not counted");
 
 /* The requests that outlive their channel, with a copy of its session. */
 struct line {
@@ -418,6 +414,7 @@ struct gateway {
     go_on_fn *resume;          /* the way back into the state machine */
     struct map node_lists;     /* answers of {M, F, A}, see request_nodes.c */
     struct map node_questions; /* the questions that are under way */
+    uint32_t question_serial;  /* number of the newest of them */
     struct map specs;          /* by node and module, see request_spec.c */
     size_t specs_bytes;
     struct list lines;

@@ -216,6 +216,52 @@ for (const [service, beside] of Object.entries({ again: "", again_listed: ", als
     assert.equal(await answer, "a/1");
   });
 
+const askedFor = (service) => `[f: [nodes: {Offering, :nodes, ["${service}"]}, timeout: 300_000]]`;
+const hold = (node, service, names) => node.run(`Offering.set_nodes("${service}", {:held, ${nodes(names)}})`);
+const isHeld = async (node) => (await node.run("Process.whereis(:held_nodes) != nil")) === "true";
+
+async function letGo(node) {
+  await node.run("send(:held_nodes, :go)");
+  await eventually(async () => !(await isHeld(node)), "the nodes function has answered");
+}
+
+for (const [version, change] of [["1", "goes back to the old release"], ["3", "is replaced"]])
+  it(`asks the releases that there are now if the canary ${change} while a call asks for its nodes`, async () => {
+    const service = `changed${version}`;
+    await rig.push(b, [gateway], service, "0", LISTS_A_GONE_NODE);
+    await hold(a, service, "gone");
+    await hold(c, service, "gone");
+    await rig.push(a, [gateway], service, "1", askedFor(service));
+    await pushCanary(service, askedFor(service));
+    const answer = call(gateway, service, "f");
+    await eventually(async () => (await isHeld(a)) && isHeld(c), "the call asks");
+    await rig.push(c, [gateway], service, version, askedFor(service));
+    for (const node of [a, c]) await node.run(`Offering.set_nodes("${service}", ${nodes("c")})`);
+    for (const node of [a, c]) await letGo(node);
+    assert.equal(await answer, `c/${version}`);
+  });
+
+it("does not wait for what later calls ask the nodes functions (E-160)", async () => {
+  await rig.push(b, [gateway], "later", "0", LISTS_A_GONE_NODE);
+  await hold(a, "later", "gone");
+  await hold(c, "later", "gone");
+  await rig.push(a, [gateway], "later", "1", askedFor("later"));
+  await pushCanary("later", askedFor("later"));
+  const first = call(gateway, "later", "f");
+  await eventually(async () => (await isHeld(a)) && isHeld(c), "the first call asks");
+  await letGo(a);
+  await hold(a, "later", "a");
+  const later = [];
+  await eventually(() => later.push(call(gateway, "later", "f")) && isHeld(a), "a later call asks again");
+  await letGo(c);
+  try {
+    assert.equal(await within(atLast(0), first, "the first call's answer"), rig.UNAVAILABLE);
+  } finally {
+    await letGo(a);
+  }
+  assert.deepEqual([...new Set(await Promise.all(later))], ["a/1"]);
+});
+
 it("waits for a slow nodes function if the other release has no node that is up", async () => {
   await a.run(`Offering.set_nodes("only", {:after, 900, ${nodes("a")}})`);
   await rig.push(b, [gateway], "only", "0", LISTS_A_GONE_NODE);
