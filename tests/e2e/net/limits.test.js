@@ -7,12 +7,12 @@ const { Run, config, eventually, httpGet } = require("../harness");
 const { tlsListener } = require("../certs");
 const { Conn } = require("../client");
 
-let run, gateway, secure;
+let run, svc, gateway, secure;
 let opens = 0;
 
 before(async () => {
   run = await Run.start();
-  await run.beam("svc");
+  svc = await run.beam("svc");
   secure = await tlsListener(run);
   gateway = await run.gateway(`${config()}
 ${secure.settings}limits:
@@ -66,7 +66,18 @@ async function inFlight(conn, topics, n) {
   return (await gateway.metric("requests_in_flight")) - was;
 }
 
-it("requests in flight are bounded for a user, over all channels and sockets (E-138)", async () => {
+// The processes of the node that run such a request.
+const SLOW_CALLS = `for pid <- Process.list(), {_, stack} <- [Process.info(pid, :current_stacktrace)],
+  Enum.any?(stack, &match?({TestService, :slow, 1, _}, &1)), do: pid`;
+const nodeRuns = (count) =>
+  eventually(async () => (await svc.run(`length((${SLOW_CALLS}))`)) === `${count}`, `${count} calls run`);
+
+async function endSlowCalls() {
+  await svc.run(`Enum.each((${SLOW_CALLS}), &Process.exit(&1, :kill))`);
+  await eventually(async () => (await gateway.metric("requests_abandoned")) === 0, "the calls have ended");
+}
+
+it("requests in flight are bounded for a user, over all channels and sockets (E-138, E-217)", async () => {
   const one = await (await opened("bob")).join("api:a");
   await one.join("api:b");
   assert.equal(await inFlight(one, ["api:a", "api:b"], 5), 10);
@@ -75,11 +86,17 @@ it("requests in flight are bounded for a user, over all channels and sockets (E-
   assert.equal(await gateway.metric("limit_client_in_flight_total"), 3);
   const other = await (await opened("eve")).join("api:a");
   assert.equal(await inFlight(other, ["api:a"], 5), 5);
+  await nodeRuns(17);
   for (const c of [one, two, other]) c.terminate();
-  await eventually(async () => (await gateway.metric("requests_in_flight")) === 0, "forgotten");
+  await eventually(async () => (await gateway.metric("requests_abandoned")) === 17, "their clients have left");
   const again = await (await opened("bob")).join("api:a");
+  assert.equal(await inFlight(again, ["api:a"], 10), 0, "calls count for their user until they end");
+  await endSlowCalls();
   assert.equal(await inFlight(again, ["api:a"], 10), 10);
+  await nodeRuns(10);
   again.terminate();
+  await eventually(async () => (await gateway.metric("requests_abandoned")) === 10, "its client has left");
+  await endSlowCalls();
 });
 
 it("who is in stays when a limit is lowered, and rates change for those who are here", async () => {
