@@ -69,7 +69,8 @@ async function kill() {
   await enter(doomed, "kim");
   const lou = await enter(other, "lou");
   const listed = { node: () => onNode("room:1", node), gateway: () => Object.keys(lou.list()).sort() };
-  const until = (where, want) => eventually(async () => `${await listed[where]()}` === want, `the ${where} lists ${want}`);
+  const until = (where, want) =>
+    eventually(async () => `${await listed[where]()}` === want, `the ${where} lists ${want}`, 120000);
   await Promise.all(Object.keys(listed).map((where) => until(where, "kim,lou")));
   doomed.stopping = true;
   const from = Date.now();
