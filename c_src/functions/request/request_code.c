@@ -25,7 +25,7 @@ bool code_nodes_are_away(const struct gateway *gw)
     if (!set || set->count + set->patterns_count == 0)
         return false;
     for (uint32_t i = 0; i < set->count; i++)
-        if (call_node_rank(&gw->o.call, set->nodes[i]) != NODE_RANK_AWAY)
+        if (call_node_state(&gw->o.call, set->nodes[i]).is_connected)
             return false;
     return true;
 }
