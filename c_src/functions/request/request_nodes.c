@@ -18,7 +18,7 @@
 #include "request_link.h"
 
 enum { LISTS_MAX = 1024, LIST_NODES_MAX = 1024, ASK_AGAIN_US = 1000000, UNUSABLE_US = 100000 };
-enum { CHANGES_MAX = 3 };      /* of the releases, for which a waiting request asks anew */
+enum { CHANGES_MAX = 8 };      /* of the releases, for which a waiting request asks anew */
 enum { PATIENCE_US = 500000 }; /* with one release, if another has answered */
 #define ANY_RELEASE 0
 
@@ -457,7 +457,7 @@ static struct nodes_question *ask(struct gateway *gw, struct fun_config *fc, uin
     return q;
 }
 
-/* A question that is under way at the request's second try was asked after its first. */
+/* A question that is under way at the request's next try was asked after its first, unless it is still the same. */
 static void note_asked(struct request *r, uint32_t subject, bool is_earlier)
 {
     r->asking.subject = subject;
@@ -644,14 +644,14 @@ static bool lacks_oldest(struct gateway *gw, const struct nodes_source *sources,
     return nodes_are_chosen_by_key(fc) && sources[0].has_sound_node && !is_own_list(fc) && !is_wait_over;
 }
 
-/* Returns whether the nodes of some sound release are known, and nobody is asking for them. */
-static bool has_settled_release(struct gateway *gw, const struct nodes_source *sources, uint32_t count, bool has_lists)
+/* Returns whether the nodes of some sound release are known, and the request is not asking for them. */
+static bool has_settled_release(const struct request *r, const struct nodes_source *sources, uint32_t count, bool has_lists)
 {
+    struct gateway *gw = r->gw;
     if (!has_lists && lacks_oldest(gw, sources, count))
         return false;
     for (const struct nodes_source *source = sources; source < sources + count; source++) {
-        uint64_t release = release_to_ask(source, count);
-        bool has_answered = last_list(gw, source->fc, release) && !find_question(gw, source->fc, release);
+        bool has_answered = last_list(gw, source->fc, release_to_ask(source, count)) && !own_question(r, source, count);
         if (source->has_sound_node && (has_answered || is_own_list(source->fc)))
             return true;
     }
@@ -676,7 +676,7 @@ static bool ask_releases(struct request *r, const struct nodes_source *sources, 
     }
     if (first || asks_all)
         note_asked(r, subject_of(r->gw, sources, count), is_earlier);
-    if (first && first->is_slow && has_settled_release(r->gw, sources, count, has_lists))
+    if (first && first->is_slow && has_settled_release(r, sources, count, has_lists))
         return false;
     if (first)
         wait_for(r, first);
@@ -688,7 +688,7 @@ static bool awaits_release(struct request *r, const struct nodes_source *sources
 {
     for (uint32_t i = 0; count > 1 && i < count; i++) {
         struct nodes_question *q = own_question(r, &sources[i], count);
-        bool is_given_up = q && (q->has_timed_out || (q->is_slow && has_settled_release(r->gw, sources, count, has_lists)));
+        bool is_given_up = q && (q->has_timed_out || (q->is_slow && has_settled_release(r, sources, count, has_lists)));
         if (q && !is_given_up && is_to_ask(sources, count, i, has_lists)) {
             wait_for(r, q);
             return true;
@@ -737,22 +737,37 @@ enum step nodes_ask(struct request *r, const struct nodes_source *sources, uint3
     return has_lists || has_answer(r->gw, sources, count) ? STEP_NEXT : wait_for_link(r, coming, f);
 }
 
+/* Returns a question of the request that a sound release may still answer, or NULL. */
+static struct nodes_question *open_question(const struct request *r, const struct nodes_source *sources, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        struct nodes_question *q = own_question(r, &sources[i], count);
+        if (q && !q->has_timed_out && sources[i].has_sound_node)
+            return q;
+    }
+    return NULL;
+}
+
+/* The second try does not wait for a slow question of the first, since another release may do. The third one does. */
 bool nodes_ask_anew(struct request *r, const struct nodes_source *sources, uint32_t count, bool has_lists)
 {
     bool coming = false;
-    return ask_releases(r, sources, count, has_lists, true, &coming);
+    enum nodes_age age = r->asking.age;
+    bool rejoins = age != NODES_CACHED && open_question(r, sources, count);
+    if (rejoins && age == NODES_REJOINED)
+        return false;
+    bool waits = ask_releases(r, sources, count, has_lists, true, &coming);
+    if (rejoins)
+        r->asking.age = NODES_REJOINED;
+    return waits;
 }
 
 bool nodes_await_answer(struct request *r, const struct nodes_source *sources, uint32_t count)
 {
-    for (uint32_t i = 0; i < count; i++) {
-        struct nodes_question *q = own_question(r, &sources[i], count);
-        if (q && !q->has_timed_out && sources[i].has_sound_node) {
-            wait_for(r, q);
-            return true;
-        }
-    }
-    return false;
+    struct nodes_question *q = open_question(r, sources, count);
+    if (q)
+        wait_for(r, q);
+    return q != NULL;
 }
 
 void nodes_join_add(struct nodes_join *join, struct slice node)

@@ -33,8 +33,7 @@ bool nodes_call_function(const struct nodes_source *sources, uint32_t count);
 bool nodes_may_be_outdated(const struct request *r);
 /* Then this asks past the cache. Returns whether the request waits, to run its stage again. */
 bool nodes_ask_anew(struct request *r, const struct nodes_source *sources, uint32_t count, bool has_lists);
-/* Lets the request wait for a sound release whose answer is on its way, however slow. Returns false if there is none.
- */
+/* Lets the request wait for a sound release that it has asked, however slow. Returns false if there is none. */
 bool nodes_await_answer(struct request *r, const struct nodes_source *sources, uint32_t count);
 /* Forgets what the request has asked, so that it takes its answers for old again. */
 void nodes_forget_asking(struct request *r);

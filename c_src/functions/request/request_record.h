@@ -184,7 +184,12 @@ struct request_progress {
 };
 
 /* How new the answers of nodes functions are that a request has, or waits for (E-160). */
-enum __attribute__((packed)) nodes_age { NODES_CACHED, NODES_ASKED_EARLIER, NODES_ASKED_SINCE };
+enum __attribute__((packed)) nodes_age {
+    NODES_CACHED,
+    NODES_ASKED_EARLIER, /* some were asked for before it came */
+    NODES_REJOINED,      /* at its second try, a slow question of its first was still under way */
+    NODES_ASKED_SINCE
+};
 
 /* request_nodes.c */
 struct request_asking {

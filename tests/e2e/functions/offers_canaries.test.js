@@ -3,7 +3,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
-const { Run, atLast, ctl, eventually, within } = require("../harness");
+const { Run, atLast, ctl, eventually, sleep, within } = require("../harness");
 const { byMcp } = require("../support/two_releases");
 const rig = require("../support/offering");
 
@@ -235,8 +235,8 @@ for (const [version, change] of [["1", "goes back to the old release"], ["3", "i
     await pushCanary(service, askedFor(service));
     const answer = call(gateway, service, "f");
     await eventually(async () => (await isHeld(a)) && isHeld(c), "the call asks");
-    await rig.push(c, [gateway], service, version, askedFor(service));
     for (const node of [a, c]) await node.run(`Offering.set_nodes("${service}", ${nodes("c")})`);
+    await rig.push(c, [gateway], service, version, askedFor(service));
     for (const node of [a, c]) await letGo(node);
     assert.equal(await answer, `c/${version}`);
   });
@@ -260,6 +260,39 @@ it("does not wait for what later calls ask the nodes functions (E-160)", async (
     await letGo(a);
   }
   assert.deepEqual([...new Set(await Promise.all(later))], ["a/1"]);
+});
+
+it("goes on beside a nodes function that hangs, although a later call asks the other release again", async () => {
+  await a.run('Offering.set_nodes("renewed", :hang)');
+  await hold(c, "renewed", "c");
+  await rig.push(a, [gateway], "renewed", "1", askedFor("renewed"));
+  await pushCanary("renewed", askedFor("renewed"));
+  const first = call(gateway, "renewed", "f");
+  await eventually(() => isHeld(c), "the first call asks");
+  await rig.push(b, [gateway], "renewed", "1", askedFor("renewed")); // So the canary's answer expires at once.
+  await letGo(c);
+  await hold(c, "renewed", "c");
+  const later = [];
+  await eventually(() => later.push(call(gateway, "renewed", "f")) && isHeld(c), "a later call asks again");
+  try {
+    assert.equal(await within(atLast(0), first, "the first call's answer"), "c/2");
+  } finally {
+    await letGo(c);
+  }
+  assert.deepEqual([...new Set(await Promise.all(later))], ["c/2"]);
+});
+
+it("asks again if a slow answer that an earlier call has asked for names no node that is up (E-160)", async () => {
+  await rig.push(b, [gateway], "rejoined", "0", LISTS_A_GONE_NODE);
+  await hold(a, "rejoined", "gone");
+  await rig.push(a, [gateway], "rejoined", "1", askedFor("rejoined"));
+  const earlier = call(gateway, "rejoined", "f");
+  await eventually(() => isHeld(a), "the earlier call asks");
+  await a.run(`Offering.set_nodes("rejoined", ${nodes("a")})`);
+  const later = call(gateway, "rejoined", "f");
+  await sleep(1100); // An answer is slow after half a second.
+  await letGo(a);
+  assert.deepEqual(await Promise.all([earlier, later]), [rig.UNAVAILABLE, "a/1"]);
 });
 
 it("waits for a slow nodes function if the other release has no node that is up", async () => {
