@@ -1,5 +1,6 @@
 // Plays sequences of deploy events against this program and the releases 0.5.0 and 0.6.0, with the same file. Each
-// set-up of tests/sim/sim_plays.h is a service of the same nodes. A difference must be a corrected wrong result.
+// set-up of tests/sim/sim_plays.h is a service of the same nodes. A difference must be a corrected wrong result, or
+// one that the manual names.
 // SEED draws the sequences, and PLAYS says how many.
 // @slow needs the programs of 0.5.0 and 0.6.0
 "use strict";
@@ -169,12 +170,19 @@ function explain(play, key, before, now) {
   return undefined;
 }
 
+// Since 0.6.0 a sender that its push does not list is not asked for the nodes (S-203), which upgrading.md says.
+function hasNobodyToAsk(play, key, answers) {
+  const { naming, listing } = SETUPS.find((setup) => key.startsWith(`${setup.service}/`));
+  return naming === "asked" && listing === "first" && !play.nodes.a && `${answers}` === rig.UNAVAILABLE;
+}
+
 // Returns what explain() does for the two programs, unless only 0.5.0 is right about the service.
 function judge(play, found, key, old, now) {
   const keys = TYPES.map((type) => `${key.split("/")[0]}/${type}`);
   const isRight = (name) => keys.every((one) => found[name][one].every((answer) => isRightCall(play, answer)));
   const reason = explain(play, key, found[old][key], found[now][key]);
   if (now !== "new_older") return reason;
+  if (reason === "equal" && hasNobodyToAsk(play, key, found[now][key])) return "the only listed node is down";
   const followsChange = keys.every((one) => found[now][one].every(isCallByChange));
   if (reason === "equal") return isRight("five") && !isRight(now) && !followsChange ? undefined : reason;
   const five = found.five[key].filter((answer) => !answer.startsWith("script/")); // 0.6.0 has stopped calling visitors.
