@@ -185,6 +185,11 @@ function judge(play, found, key, old, now) {
   if (reason === "equal" && hasNobodyToAsk(play, key, found[now][key])) return "the only listed node is down";
   const followsChange = keys.every((one) => found[now][one].every(isCallByChange));
   if (reason === "equal") return isRight("five") && !isRight(now) && !followsChange ? undefined : reason;
+  const isByLastChange = (answer) => isCallByChange(answer) && answer.slice(2) === `${play.count}`;
+  const isByRelease = (answer) => isCall(answer) && !isCallByChange(answer);
+  const changeStands = Object.values(play.labels).includes(`${play.count}`);
+  if (changeStands && found[now][key].every(isByLastChange) && found[old][key].every(isByRelease))
+    return "a change at run time is not undone";
   const five = found.five[key].filter((answer) => !answer.startsWith("script/")); // 0.6.0 has stopped calling visitors.
   return `${five}` === `${found[now][key]}` ? "as in 0.5.0" : reason;
 }
