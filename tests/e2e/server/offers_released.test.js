@@ -46,6 +46,7 @@ const SETUPS = ["pullall", "pullone", "push", "verify", "one", "script", "both"]
 class Play {
   nodes = {};
   labels = {}; // of each running node's present FunConfigs
+  hasOffered = new Set();
   gateways = {};
   count = 2;
 
@@ -85,6 +86,7 @@ class Play {
 
   async offer(name, label, release, isChange) {
     this.labels[name] = label;
+    this.hasOffered.add(name);
     await this.nodes[name].run(`${this.code(label, release, name, isChange)}\n:ok`, 60000);
     if (name === "a" || isChange) await this.script.run(`${this.code(label, release, "script")}\n:ok`, 60000);
     await Promise.all(Object.values(this.gateways).map((gateway) => ctl(gateway, "pull")));
@@ -167,13 +169,17 @@ function explain(play, key, before, now) {
   const isNoScript = listing === "first" && source !== "script" && !/list|asked/.test(naming);
   const gainsRightCalls = gained.length > 0 && gained.every(isRight);
   if (isNoScript && (gainsRightCalls || !lost.some(isRight))) return "no script";
+  // These FunConfigs do not list c, so its push is a script's for a. That of b no longer replaces it (upgrading.md).
+  const isLentByC = play.hasOffered.has("c") && /two|each/.test(naming);
+  if (isNoScript && isLentByC && [...lost, ...gained].every((answer) => answer.startsWith("a/")))
+    return "a node's push leaves a script's alone";
   return undefined;
 }
 
-// Since 0.6.0 a sender that its push does not list is not asked for the nodes (S-203), which upgrading.md says.
-function hasNobodyToAsk(play, key, answers) {
+// Since 0.6.0 a sender that its push does not list is neither asked for the nodes nor pulled (S-203, upgrading.md).
+function hasNobodyToAsk(play, key) {
   const { naming, listing } = SETUPS.find((setup) => key.startsWith(`${setup.service}/`));
-  return naming === "asked" && listing === "first" && !play.nodes.a && `${answers}` === rig.UNAVAILABLE;
+  return naming === "asked" && listing === "first" && !play.nodes.a;
 }
 
 // Returns what explain() does for the two programs, unless only 0.5.0 is right about the service.
@@ -182,7 +188,7 @@ function judge(play, found, key, old, now) {
   const isRight = (name) => keys.every((one) => found[name][one].every((answer) => isRightCall(play, answer)));
   const reason = explain(play, key, found[old][key], found[now][key]);
   if (now !== "new_older") return reason;
-  if (reason === "equal" && hasNobodyToAsk(play, key, found[now][key])) return "the only listed node is down";
+  if (reason === "equal" && hasNobodyToAsk(play, key)) return "the only listed node is down";
   const followsChange = keys.every((one) => found[now][one].every(isCallByChange));
   if (reason === "equal") return isRight("five") && !isRight(now) && !followsChange ? undefined : reason;
   const isByLastChange = (answer) => isCallByChange(answer) && answer.slice(2) === `${play.count}`;
