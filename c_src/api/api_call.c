@@ -570,8 +570,7 @@ struct api_call *api_call_open(const struct api_visit *v, const struct api_order
         gate_hold(c->asker);
     }
     if (c && v->expires_ms)
-        c->expiry =
-            expiry_new(caller_expiries(api->o.edge), (uint64_t)clock_wall_ms(), v->expires_ms, on_token_expired, c);
+        c->expiry = expiry_new(caller_expiries(api->o.edge), v->expires_ms, on_token_expired, c);
     if (c && c->asker && (c->expiry || !v->expires_ms))
         c->client = http_exchange_open(api->server, &exchange_events, c, 0);
     if (!c || c->client == HANDLE_NONE) {

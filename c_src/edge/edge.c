@@ -148,7 +148,7 @@ struct edge *edge_new(const struct edge_options *o, struct err *e)
     ed->phoenix.timers = o->timers;
     ed->phoenix.gateway = o->gateway;
     ed->phoenix.json = &ed->o.json;
-    expiries_init(&ed->phoenix.expiries, o->timers);
+    expiries_init(&ed->phoenix.expiries, o->timers, clock_wall_ms);
     if (rc != BG_OK)
         err_set(e, rc, 0, "no memory");
     start_transports(ed);

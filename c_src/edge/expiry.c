@@ -12,6 +12,7 @@ struct expiry {
     struct expiries *all;
     struct timer timer;
     struct list due;
+    uint64_t expires_ms;
     void (*expired)(void *owner);
     void *owner;
 };
@@ -33,16 +34,27 @@ static void on_batch(struct timer *t)
         await_batch(all);
 }
 
+static uint64_t time_left_us(const struct expiry *e)
+{
+    const uint64_t now_ms = (uint64_t)e->all->wall_ms();
+    const uint64_t left_ms = e->expires_ms > now_ms ? e->expires_ms - now_ms : 0;
+    return (left_ms < LONGEST_MS ? left_ms : LONGEST_MS) * 1000;
+}
+
+/* Timers count from the start of the loop's turn, so one that was armed late in a long turn comes early. */
 static void on_due(struct timer *t)
 {
     struct expiry *e = container_of(t, struct expiry, timer);
+    const uint64_t left_us = time_left_us(e);
+    if (left_us > 0 && timer_arm_in(e->all->timers, t, left_us) == BG_OK)
+        return;
     list_append(&e->all->due, &e->due);
     await_batch(e->all);
 }
 
-void expiries_init(struct expiries *all, struct timers *timers)
+void expiries_init(struct expiries *all, struct timers *timers, int64_t (*wall_ms)(void))
 {
-    *all = (struct expiries){.timers = timers, .batch.fn = on_batch};
+    *all = (struct expiries){.timers = timers, .wall_ms = wall_ms, .batch.fn = on_batch};
     list_init(&all->due);
 }
 
@@ -51,16 +63,14 @@ void expiries_fini(struct expiries *all)
     timer_disarm(all->timers, &all->batch);
 }
 
-struct expiry *expiry_new(struct expiries *all, uint64_t now_ms, uint64_t expires_ms, void (*expired)(void *owner),
-                          void *owner)
+struct expiry *expiry_new(struct expiries *all, uint64_t expires_ms, void (*expired)(void *owner), void *owner)
 {
-    const uint64_t left_ms = expires_ms > now_ms ? expires_ms - now_ms : 0;
     struct expiry *e = malloc(sizeof(*e));
     if (!e)
         return NULL;
-    *e = (struct expiry){.all = all, .timer.fn = on_due, .expired = expired, .owner = owner};
+    *e = (struct expiry){.all = all, .timer.fn = on_due, .expires_ms = expires_ms, .expired = expired, .owner = owner};
     list_init(&e->due);
-    if (timer_arm_in(all->timers, &e->timer, (left_ms < LONGEST_MS ? left_ms : LONGEST_MS) * 1000) == BG_OK)
+    if (timer_arm_in(all->timers, &e->timer, time_left_us(e)) == BG_OK)
         return e;
     free(e);
     return NULL;

@@ -14,6 +14,7 @@ enum { EXPIRY_BATCH = 64, EXPIRY_INTERVAL_US = 10000 };
 
 struct expiries {
     struct timers *timers;
+    int64_t (*wall_ms)(void); /* the clock by which tokens expire */
     struct list due;
     struct timer batch;
 };
@@ -21,13 +22,13 @@ struct expiries {
 struct expiry;
 
 /* The timers are borrowed. */
-void expiries_init(struct expiries *all, struct timers *timers);
+void expiries_init(struct expiries *all, struct timers *timers, int64_t (*wall_ms)(void));
 /* Every expiry must have been freed. */
 void expiries_fini(struct expiries *all);
 
-/* Has expired(owner) called once, from a timer, when the clock that now says now_ms has reached expires_ms. The
+/* Has expired(owner) called once, from a timer, when the wall clock has reached expires_ms. The
  * callback may free any expiry. Returns NULL without memory; otherwise the owner frees the result. */
-struct expiry *expiry_new(struct expiries *all, uint64_t now_ms, uint64_t expires_ms, void (*expired)(void *owner),
+struct expiry *expiry_new(struct expiries *all, uint64_t expires_ms, void (*expired)(void *owner),
                           void *owner) MUST_CHECK;
 /* Cancels the call if it is still to come. NULL is allowed. */
 void expiry_free(struct expiry *e);

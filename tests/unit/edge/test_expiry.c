@@ -9,12 +9,19 @@ static struct timers timers;
 static struct expiries all;
 static struct expiry *clients[CROWD];
 static unsigned told;
+static int64_t wall_offset_ms;
+
+static int64_t wall_ms(void)
+{
+    return wall_offset_ms + (int64_t)((timers.now_us - 1) / 1000);
+}
 
 static int begin(void **state)
 {
     (void)state;
     timers_init(&timers, 1);
-    expiries_init(&all, &timers);
+    wall_offset_ms = NOW_MS;
+    expiries_init(&all, &timers, wall_ms);
     told = 0;
     return 0;
 }
@@ -42,7 +49,7 @@ static void leave(void *owner)
 
 static void enter(unsigned i, uint64_t expires_ms)
 {
-    clients[i] = expiry_new(&all, NOW_MS, expires_ms, leave, (void *)&clients[i]);
+    clients[i] = expiry_new(&all, expires_ms, leave, (void *)&clients[i]);
     assert_non_null(clients[i]);
 }
 
@@ -67,6 +74,21 @@ static void each_is_told_after_its_own_time(void **state)
     pass(UINT64_C(1) << 50);
     pass(EXPIRY_INTERVAL_US);
     assert_int_equal(told, 2);
+}
+
+static void one_that_came_late_in_a_long_turn_is_not_told_early(void **state)
+{
+    enum { TURN_MS = 200 };
+    (void)state;
+    wall_offset_ms = NOW_MS + TURN_MS; /* The loop's clock still shows the start of the turn. */
+    enter(0, NOW_MS + 1000);
+    wall_offset_ms = NOW_MS;
+    pass((1000 - TURN_MS) * UINT64_C(1000));
+    pass(EXPIRY_INTERVAL_US);
+    assert_int_equal(told, 0);
+    pass(TURN_MS * UINT64_C(1000));
+    pass(EXPIRY_INTERVAL_US);
+    assert_int_equal(told, 1);
 }
 
 static void a_crowd_is_told_in_batches(void **state)
@@ -101,6 +123,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(each_is_told_after_its_own_time),
+        TEST(one_that_came_late_in_a_long_turn_is_not_told_early),
         TEST(a_crowd_is_told_in_batches),
         TEST(one_that_leaves_the_queue_is_not_told),
     };
