@@ -20,7 +20,7 @@ services:
   web:
     image: myapp
     # With --asset-cache, plugs before Plug.Static do not see a hit.
-    command: [/app/bin/beamgate, run, --defaults=0.7, --asset-cache, --, /app/bin/server]
+    command: [/app/bin/beamgate, run, --defaults=0.8, --asset-cache, --, /app/bin/server]
     environment:
       <<: *secrets
       PHX_HOST: localhost
@@ -41,9 +41,9 @@ services:
 
   beamgate:
     profiles: [functions]
-    image: beamgate:0.7.0
+    image: beamgate:0.8.0
     command:
-      - --defaults=0.7
+      - --defaults=0.8
       - --service=users=MyApp.Supporter.get_config
       - --service-node=myapp*@*
       - --auth=token:user socket
