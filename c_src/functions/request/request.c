@@ -14,10 +14,10 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "cluster/discovery/node_exports.h"
 #include "functions/offers/offer_query.h"
 #include "functions/rules/args.h"
 #include "functions/rules/breaker.h"
-#include "cluster/discovery/node_exports.h"
 #include "request_admit.h"
 #include "request_after.h"
 #include "request_answer.h"
@@ -28,8 +28,9 @@
 #include "request_code.h"
 #include "request_function.h"
 #include "request_hook.h"
-#include "request_large.h"
+#include "request_interrupt.h"
 #include "request_kept.h"
+#include "request_large.h"
 #include "request_lifecycle.h"
 #include "request_limit.h"
 #include "request_link.h"
@@ -215,7 +216,8 @@ static bool names_type(struct gateway *gw, const struct request_fields *f, enum 
     struct fun_config *fc = NULL;
     return names_function(f) &&
            config_db_find(gw->o.db, raw_text(f->service, &gw->service), raw_text(f->request_type, &gw->type),
-                          config_db_client_version(gw->o.db, raw_text(f->version, &gw->version)), &fc) == CONFIG_FOUND &&
+                          config_db_client_version(gw->o.db, raw_text(f->version, &gw->version)),
+                          &fc) == CONFIG_FOUND &&
            fc->response_type == type;
 }
 
@@ -244,7 +246,8 @@ static bool is_to_come(const struct gateway *gw, struct slice service, struct sl
 {
     if (gw->o.awaits && gw->o.awaits(gw->o.awaits_ctx, service))
         return true;
-    return gw->o.offers && offer_store_misses(gw->o.offers, service, type, slice_is(version, "0.0.0") ? SLICE_NONE : version);
+    return gw->o.offers &&
+           offer_store_misses(gw->o.offers, service, type, slice_is(version, "0.0.0") ? SLICE_NONE : version);
 }
 
 /* Its FunConfig may change while it waits (S-206). */
@@ -427,8 +430,8 @@ static enum step stage_arguments(struct request *r, struct asked *a, struct fail
     return STEP_LEFT;
 }
 
-/* A large payload that was kept for a hook or a permission callback is not kept for the call, unless the after hook is to see
- * it, or the request may have to begin again. */
+/* A large payload that was kept for a hook or a permission callback is not kept for the call, unless the after hook is
+ * to see it, or the request may have to begin again. */
 static void forget_payload(struct request *r)
 {
     if (!r->fc->after_execute.present && !choice_is_in_doubt(r))
@@ -520,17 +523,20 @@ static void advance(struct request *r, struct asked *a, enum step step, struct f
     }
 }
 
-/* The client has left: nobody is there to be answered. */
+/* The client has left: nobody is there to be answered. The spare has no handle, and waits for nothing. */
 static void request_drop(struct request *r)
 {
     if (request_is_promised(r) && !r->tries.is_running && !r->gw->is_ending)
         report_given_up(r, "no memory");
     r->result = RESULT_DROPPED;
-    request_finish(r);
+    if (r == &r->gw->spare)
+        request_finish(r);
+    else
+        request_interrupt(r->gw, r->self, NULL);
 }
 
-/* Its request_id found no memory: nobody could tell whose answer it is, so the client is closed. A node that asked waits for
- * this one answer. */
+/* Its request_id found no memory: nobody could tell whose answer it is, so the client is closed. A node that asked
+ * waits for this one answer. */
 static void finish_unnamed(struct request *r)
 {
     const struct client_ops *client = &r->gw->o.client;
@@ -574,11 +580,13 @@ static bool refuse_undecodable(struct request *r, const struct asked *a, const s
     struct gateway *gw = r->gw;
     struct slice user = a->overridden ? a->who->user_id : SLICE_NONE;
     if (rules->require_verified_user_id && a->who->user_id.len == 0) {
-        finish_not_run(r, (struct failure){.kind = FAILURE_NO_USER, .text = slice_str(failure_rows[FAILURE_NO_USER].text)});
+        finish_not_run(
+            r, (struct failure){.kind = FAILURE_NO_USER, .text = slice_str(failure_rows[FAILURE_NO_USER].text)});
         return true;
     }
     if (a->payload.ptr ? json_kind(a->payload) != JSON_OBJECT : a->payload.len == 0) {
-        finish_not_run(r, (struct failure){.kind = FAILURE_UNDECODED, .text = SLICE_LIT("the payload must be a JSON object")});
+        finish_not_run(
+            r, (struct failure){.kind = FAILURE_UNDECODED, .text = SLICE_LIT("the payload must be a JSON object")});
         return true;
     }
     if (request_size_check(a->payload, &a->f, user, gw->o.set.max_payload_bytes, &gw->o.json, &gw->message) == BG_OK &&
@@ -703,15 +711,16 @@ uint32_t gateway_lines_end(struct gateway *gw)
     return dropped;
 }
 
-/* A stream that still waits for its turn on the channel ends when that comes, without a call. The payload of a waiting
+/* A stream that still waits for its turn or its checks ends after them, without a call. The payload of a waiting
  * request is read for one stop only, however many name it. */
 bool gateway_stream_stop(struct request_list *waiting, struct slice request_id)
 {
     struct list *it, *next;
-    list_each_safe(it, next, &waiting->head)
-    {
+    list_each_safe (it, next, &waiting->head) {
         struct request *r = container_of(it, struct request, in_channel);
-        bool in_line = (r->order != ORDER_NONE || request_is(r, REQUEST_HELD_BACK)) && !r->stream.was_stopped;
+        bool is_checked = request_is(r, REQUEST_CHECKING) && (!r->fc || r->fc->response_type == RESPONSE_STREAM);
+        bool in_line =
+            (r->order != ORDER_NONE || request_is(r, REQUEST_HELD_BACK) || is_checked) && !r->stream.was_stopped;
         if ((!request_has_stream(r) && !in_line) || !slice_eq(request_text(r, r->request_id), request_id))
             continue;
         if (request_has_stream(r)) {

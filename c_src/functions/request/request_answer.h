@@ -22,7 +22,9 @@ void answer_hold(struct request *r, enum held_kind kind, struct slice bytes);
 void finish_response(struct request *r, const struct response *resp);
 /* Logs the failure and answers it as its ending says. */
 void finish_failure(struct request *r, const struct failure *f);
-/* The same, with as much of the reason as the operator allows the client to know (E-201, E-204). */
+/* The same without any wait: the after hook is shown the answer, but cannot change it. */
+void finish_at_once(struct request *r, const struct failure *f);
+/* As finish_failure(), with as much of the reason as the operator allows the client to know (E-201, E-204). */
 void finish_detailed(struct request *r, const struct failure *f, struct slice reason, enum detail from);
 /* Answers a request that was not run at all: an error push, and a reply with status error (E-003, E-007, E-008). */
 void finish_not_run(struct request *r, struct failure f);

@@ -9,9 +9,9 @@
 #include "request_hook.h"
 
 #include "base/text.h"
+#include "cluster/discovery/node_exports.h"
 #include "functions/rules/mfa_rules.h"
 #include "functions/rules/permission.h"
-#include "cluster/discovery/node_exports.h"
 #include "hook_view.h"
 #include "request_call.h"
 #include "request_choice.h"
@@ -38,14 +38,15 @@ static bool may_call(const struct request *r, struct slice node, struct slice mo
 
 /* Opens a call of mfa with own arguments before its own, on the node that would run the call: the first candidate
  * that takes it. NULL when none does, with *why as for hook_begin(). */
-static struct buf *ask_begin(const struct request *r, const struct mfa *mfa, uint32_t own, enum call_outcome *why)
+static struct buf *ask_begin(struct request *r, const struct mfa *mfa, uint32_t own, enum call_outcome *why)
 {
     const struct call_ops *call = &r->gw->o.call;
     enum call_outcome its;
     struct buf *out = NULL;
     *why = r->candidate_count ? CALL_ABSENT : CALL_NODEDOWN;
-    for (uint32_t i = 0; !out && i < r->candidate_count; i++) {
+    for (uint32_t i = r->after.was_asked ? 0 : r->hook.asked; !out && i < r->candidate_count; i++) {
         bool coming = false;
+        r->hook.asked = (uint8_t)(i + 1);
         if (choice_is_in_doubt(r) && !choice_allows(r, call_node_name(r, i), &coming))
             its = coming ? CALL_CONNECTING : CALL_NODEDOWN;
         else if (may_call(r, call_node_name(r, i), mfa->module, &its))
@@ -72,9 +73,9 @@ static struct slice hook_home(const struct request *r, const struct mfa *hook, u
     return r->gw->o.hook_node.len ? r->gw->o.hook_node : code_node_for(r->gw, hook, own);
 }
 
-/* As ask_begin() for hooks, which an operator may have put on one node (E-046 want): when that cannot be reached they do not
- * run elsewhere, where their module may be another one. */
-struct buf *hook_begin(const struct request *r, const struct mfa *hook, uint32_t own, enum call_outcome *why)
+/* As ask_begin() for hooks, which an operator may have put on one node (E-046 want): when that cannot be reached they
+ * do not run elsewhere, where their module may be another one. */
+struct buf *hook_begin(struct request *r, const struct mfa *hook, uint32_t own, enum call_outcome *why)
 {
     const struct call_ops *call = &r->gw->o.call;
     struct slice node = hook_home(r, hook, own);
@@ -115,7 +116,8 @@ static bool lacks_for_good(const struct request *r, uint64_t *since_us, enum cal
     return outcome == CALL_ABSENT && now_us - *since_us >= STARTING_US;
 }
 
-static bool ask_commit(struct request *r, struct buf *out, const struct mfa *mfa, uint32_t timeout_ms, call_done_fn *done)
+static bool ask_commit(struct request *r, struct buf *out, const struct mfa *mfa, uint32_t timeout_ms,
+                       call_done_fn *done)
 {
     const struct call_ops *call = &r->gw->o.call;
     buf_add_slice(out, mfa->args);
@@ -123,11 +125,12 @@ static bool ask_commit(struct request *r, struct buf *out, const struct mfa *mfa
     return r->call != HANDLE_NONE;
 }
 
-/* The node that was asked has just come up and does not have the function yet: whether the others are still to be asked. Then
- * *a is what was asked about. */
+/* The node that was asked has just come up and does not have the function yet: whether the others are still to be
+ * asked. Then *a is what was asked about. */
 static bool may_ask_others(struct request *r, enum call_outcome outcome, struct asked *a)
 {
-    const struct session *who = outcome == CALL_ABSENT && ++r->hook.absent < r->candidate_count ? request_session(r) : NULL;
+    bool has_others = r->hook.asked > 0 && r->hook.asked < r->candidate_count;
+    const struct session *who = outcome == CALL_ABSENT && has_others ? request_session(r) : NULL;
     if (!who || !buf_ok(&r->text))
         return false;
     request_recall(r, who, a);
@@ -156,14 +159,14 @@ static bool put_undefined(struct slice reason, struct buf *out)
     buf_init(&shape, 0);
     term_inspect_as(TERM_SHOWN_SHAPE, frame, &shape, INSPECT_MAX); /* Mod.fun/2 (file:line) */
     const char *end = shape.len ? memchr(shape.data, ' ', shape.len) : NULL;
-    buf_printf(out, "function %.*s is undefined or private", end ? (int)(end - (const char *)shape.data) : (int)shape.len,
-               shape.len ? (const char *)shape.data : "");
+    buf_printf(out, "function %.*s is undefined or private",
+               end ? (int)(end - (const char *)shape.data) : (int)shape.len, shape.len ? (const char *)shape.data : "");
     buf_fini(&shape);
     return true;
 }
 
-/* What a node reports: {Exception, Stack} of a raise, its message; the bare reason of an exit, as {:exit, Reason}. True for
- * the latter, which is inspected already. */
+/* What a node reports: {Exception, Stack} of a raise, its message; the bare reason of an exit, as {:exit, Reason}. True
+ * for the latter, which is inspected already. */
 static bool put_raised_text(struct slice reason, struct buf *out)
 {
     struct term_reader t = term_reader(reason);
@@ -233,21 +236,25 @@ static struct failure hook_failure(const struct request *r, enum call_outcome ou
     else if (!put_thrown(value, text))
         put_raised(value, text);
     bool may_retry = is_undecided(outcome, value) && !lacks_for_good(r, &r->fc->before_lacked_since_us, outcome);
-    return (struct failure){.kind = may_retry ? FAILURE_HOOK_LOST : FAILURE_HOOK_CRASHED, .ending = ENDING_MORE,
-                            .text = buf_slice(text), .what = "before_execute failed", .reason = value,
-                            .words = words_of_request(r, outcome), .hook = &r->fc->before_execute};
+    return (struct failure){.kind = may_retry ? FAILURE_HOOK_LOST : FAILURE_HOOK_CRASHED,
+                            .ending = ENDING_MORE,
+                            .text = buf_slice(text),
+                            .what = "before_execute failed",
+                            .reason = value,
+                            .words = words_of_request(r, outcome),
+                            .hook = &r->fc->before_execute};
 }
 
-/* Why a hook's {ok, Request, FunConfig} cannot be gone on with. The originals are no way out: the hook may have meant to
- * allow less than they do. */
+/* Why a hook's {ok, Request, FunConfig} cannot be gone on with. The originals are no way out: the hook may have meant
+ * to allow less than they do. */
 static const char no_answer[] = "before_execute returned neither {:ok, request, fun_config} nor {:error, reason}";
 static const char request_not_valid[] = "before_execute returned a Request that is not valid";
 static const char config_not_valid[] = "before_execute returned a FunConfig that is not valid";
 static const char config_not_allowed[] = "before_execute returned a FunConfig that is not allowed";
 
-/* The hook's Request takes the payload's place; its user and its roles are the hook's word, which may be believed: it runs
- * on the service's side and was shown the session's. Without a key user_roles (no %Request{}) the session's stay. NULL,
- * or why not. */
+/* The hook's Request takes the payload's place; its user and its roles are the hook's word, which may be believed: it
+ * runs on the service's side and was shown the session's. Without a key user_roles (no %Request{}) the session's stay.
+ * NULL, or why not. */
 static const char *take_request(struct request *r, struct slice request)
 {
     struct buf view;
@@ -380,8 +387,10 @@ static void on_hook_status(void *owner, uint64_t tag, enum call_outcome outcome,
         hook_exited(r, raised_reason(r), rc == BG_EMORE);
         return;
     }
-    const struct failure f = {.kind = FAILURE_REJECTED, .ending = ENDING_MORE,
-                              .text = hook_failure(r, CALL_EXIT, raised_reason(r)).text, .reason = raised_reason(r)};
+    const struct failure f = {.kind = FAILURE_REJECTED,
+                              .ending = ENDING_MORE,
+                              .text = hook_failure(r, CALL_EXIT, raised_reason(r)).text,
+                              .reason = raised_reason(r)};
     r->go_on(r, &f);
 }
 
@@ -427,7 +436,7 @@ enum step stage_before_hook(struct request *r, struct asked *a, struct failure *
     enum call_outcome why;
     if (!r->fc->before_execute.present)
         return STEP_NEXT;
-    r->hook.absent = 0;
+    r->hook.asked = 0;
     if (ask_before(r, a, &why))
         return STEP_WAITS;
     if (why == CALL_CONNECTING && link_wait(r))
@@ -439,16 +448,20 @@ enum step stage_before_hook(struct request *r, struct asked *a, struct failure *
 
 static bool ask_permission(struct request *r, const struct asked *a, enum call_outcome *why);
 
-static struct failure callback_failure(const struct request *r, const char *what, enum call_outcome outcome, struct slice value)
+static struct failure callback_failure(const struct request *r, const char *what, enum call_outcome outcome,
+                                       struct slice value)
 {
     bool may_retry = is_undecided(outcome, value) && !lacks_for_good(r, &r->fc->callback_lacked_since_us, outcome);
-    return (struct failure){.kind = may_retry ? FAILURE_UNDECIDED : FAILURE_CALLBACK_CRASHED, .ending = ENDING_DENIED,
-                            .what = what, .reason = value, .words = words_of_request(r, outcome),
+    return (struct failure){.kind = may_retry ? FAILURE_UNDECIDED : FAILURE_CALLBACK_CRASHED,
+                            .ending = ENDING_DENIED,
+                            .what = what,
+                            .reason = value,
+                            .words = words_of_request(r, outcome),
                             .hook = &r->fc->permission_callback};
 }
 
-/* The library runs a callback on the node of the call, so a code node is asked only if that node lacks it (E-048). Returns
- * the code node, or else an empty slice. *pending tells that the node of the call has yet to say. */
+/* The library runs a callback on the node of the call, so a code node is asked only if that node lacks it (E-048).
+ * Returns the code node, or else an empty slice. *pending tells that the node of the call has yet to say. */
 static struct slice callback_home(const struct request *r, bool *pending)
 {
     const struct mfa *callback = &r->fc->permission_callback;
@@ -457,7 +470,9 @@ static struct slice callback_home(const struct request *r, bool *pending)
     *pending = false;
     if (code.len == 0 || r->candidate_count == 0)
         return SLICE_NONE;
-    struct export_query q = {.node = call_node_name(r, 0), .module = callback->module, .function = callback->function,
+    struct export_query q = {.node = call_node_name(r, 0),
+                             .module = callback->module,
+                             .function = callback->function,
                              .arity = (int)(own + callback->args_count)};
     enum export_state state = node_exports_find(r->gw->exports, &q);
     *pending = state == EXPORT_PENDING;
@@ -479,7 +494,8 @@ static void callback_exited(struct request *r, struct slice reason, bool may_be_
 
 static void on_callback_status(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    static const struct failure denied = {.kind = FAILURE_DENIED, .ending = ENDING_DENIED,
+    static const struct failure denied = {.kind = FAILURE_DENIED,
+                                          .ending = ENDING_DENIED,
                                           .words = "permission_callback raised an exception with a 4xx status"};
     struct request *r = request_find(owner, tag);
     if (!r)
@@ -513,7 +529,8 @@ static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outc
     }
     if (may_ask_others(r, outcome, &a) && ask_permission(r, &a, &why))
         return;
-    struct failure f = {.kind = FAILURE_DENIED, .ending = ENDING_DENIED, .words = "permission_callback did not return true"};
+    struct failure f = {
+        .kind = FAILURE_DENIED, .ending = ENDING_DENIED, .words = "permission_callback did not return true"};
     if (outcome != CALL_RETURN)
         f = callback_failure(r, "permission_callback failed", outcome, value);
     r->go_on(r, &f);
@@ -531,7 +548,7 @@ static void put_question(const struct request *r, const struct asked *a, struct 
     put_args(out, a, lim);
 }
 
-static struct buf *callback_begin(const struct request *r, const struct mfa *callback, uint32_t own, enum call_outcome *why)
+static struct buf *callback_begin(struct request *r, const struct mfa *callback, uint32_t own, enum call_outcome *why)
 {
     const struct call_ops *call = &r->gw->o.call;
     bool pending;
@@ -539,7 +556,8 @@ static struct buf *callback_begin(const struct request *r, const struct mfa *cal
     if (code.len == 0)
         return ask_begin(r, callback, own, why);
     *why = CALL_CONNECTING;
-    return pending ? NULL : call->ask(call->ctx, code, callback->module, callback->function, own + callback->args_count, why);
+    return pending ? NULL
+                   : call->ask(call->ctx, code, callback->module, callback->function, own + callback->args_count, why);
 }
 
 static bool ask_permission(struct request *r, const struct asked *a, enum call_outcome *why)
@@ -564,7 +582,7 @@ enum step stage_permission(struct request *r, struct asked *a, struct failure *f
     case PERMISSION_ALLOWED:
         return STEP_NEXT;
     case PERMISSION_ASK:
-        r->hook.absent = 0;
+        r->hook.asked = 0;
         if (ask_permission(r, a, &why))
             return STEP_WAITS;
         if (why == CALL_CONNECTING && link_wait(r))

@@ -10,7 +10,7 @@ enum step stage_before_hook(struct request *r, struct asked *a, struct failure *
 enum step stage_permission(struct request *r, struct asked *a, struct failure *f);
 /* Opens a call of a hook with own arguments before its own. NULL: nobody takes it. Then *why is CALL_CONNECTING if
  * a node is being connected, CALL_ABSENT if all nodes lack the hook, and something else otherwise. */
-struct buf *hook_begin(const struct request *r, const struct mfa *hook, uint32_t own, enum call_outcome *why);
+struct buf *hook_begin(struct request *r, const struct mfa *hook, uint32_t own, enum call_outcome *why);
 /* Forgets the Request that the before hook gave, so that the client's payload counts again. */
 void hook_forget(struct request *r);
 /* Takes the request's nodes from it, so that stage_hooks_nodes() chooses by the hook's answer. */

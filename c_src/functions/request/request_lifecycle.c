@@ -2,6 +2,12 @@
 #include "request_lifecycle.h"
 
 #include <stdlib.h>
+#ifdef __SANITIZE_ADDRESS__
+#include <sanitizer/asan_interface.h>
+#else
+#define ASAN_POISON_MEMORY_REGION(at, size) ((void)0)
+#define ASAN_UNPOISON_MEMORY_REGION(at, size) ((void)0)
+#endif
 
 #include "request_admit.h"
 #include "request_after.h"
@@ -19,6 +25,7 @@
 static void request_fini(struct request *r)
 {
     timer_disarm(r->gw->o.timers, &r->timer);
+    timer_disarm(r->gw->o.timers, &r->stream.timeout);
     fun_config_unref(r->fc);
     r->fc = NULL;
     node_list_unref(r->nodes);
@@ -33,14 +40,10 @@ static void request_fini(struct request *r)
 
 static struct request *pool_take(struct gateway *gw)
 {
-    if (gw->pooled > 0)
-        return gw->pool[--gw->pooled];
-    struct request *r = calloc(1, sizeof(*r));
+    struct request *r = gw->pooled > 0 ? gw->pool[--gw->pooled] : calloc(1, sizeof(*r));
     if (!r)
         return NULL;
-    list_init(&r->in_channel);
-    list_init(&r->in_queue);
-    list_init(&r->waits);
+    ASAN_UNPOISON_MEMORY_REGION(r, sizeof(*r));
     r->gw = gw;
     return r;
 }
@@ -53,19 +56,25 @@ static void pool_give(struct gateway *gw, struct request *r)
         return;
     }
     gw->pool[gw->pooled++] = r;
+    ASAN_POISON_MEMORY_REGION(r, sizeof(*r));
 }
 
-/* The other parts are left clear by request_finish(). */
-static void clear_parts(struct request *r)
+/* Only the memory of two buffers passes from one request to the next. */
+static void clear_record(struct gateway *gw, struct request *r)
 {
-    r->tries = (struct request_tries){0};
-    r->balancing = (struct request_balancing){0};
-    r->stream = (struct request_stream){0};
-    r->hook = (struct request_hook){0};
-    r->raised = (struct request_raised){0};
-    r->after = (struct request_after){0};
-    r->structs = (struct request_structs){0};
-    r->telemetry = (struct request_telemetry){0};
+    static const struct request blank;
+    const struct buf text = r->text;
+    const struct buf args = r->args;
+    assert_always(request_is(r, REQUEST_FREE));
+    *r = blank;
+    r->gw = gw;
+    r->text = text;
+    r->args = args;
+    buf_reset(&r->text);
+    buf_reset(&r->args);
+    list_init(&r->in_channel);
+    list_init(&r->in_queue);
+    list_init(&r->waits);
 }
 
 struct request *request_take(struct gateway *gw, handle_t channel, struct request_list *waiting,
@@ -77,30 +86,14 @@ struct request *request_take(struct gateway *gw, handle_t channel, struct reques
         pool_give(gw, r);
     if (self == HANDLE_NONE)
         r = &gw->spare;
+    clear_record(gw, r);
     r->self = self;
     r->waiting = waiting;
     r->asker = waiting->asker ? waiting->asker : &gw->others;
     r->channel = channel;
     request_begin(r);
-    clear_parts(r);
     r->since_us = gw->o.timers->now_us;
-    r->payload = (struct span){0, 0};
-    r->args_count = 0;
-    r->has_dropped_args = false;
-    r->is_mixed = false;
-    r->asking = (struct request_asking){0};
-    r->readings = (struct span){0, 0};
-    r->candidate_count = r->candidate_next = 0;
-    r->call = HANDLE_NONE;
-    r->link_until_us = 0;
     r->result = RESULT_DROPPED;
-    r->failed = false;
-    r->verdict = VERDICT_NONE;
-    r->span = 0;
-    r->traced = 0;
-    r->error = (struct error_type){0};
-    buf_reset(&r->text);
-    buf_reset(&r->args);
     return r;
 }
 
@@ -152,6 +145,7 @@ static void end_for_client(struct request *r)
         order_leave(r);
     if (request_has_stream(r)) {
         gw->o.stream.close(gw->o.stream.ctx, r->stream.process);
+        timer_disarm(gw->o.timers, &r->stream.timeout);
         r->stream = (struct request_stream){0};
         backlog_forget(r);
     }
@@ -240,7 +234,7 @@ void requests_free(struct gateway *gw)
         request_fini(r);
     }
     while (gw->pooled > 0) {
-        r = gw->pool[--gw->pooled];
+        r = pool_take(gw);
         request_fini(r);
         free(r);
     }

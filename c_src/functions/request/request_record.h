@@ -247,7 +247,9 @@ struct request_tries {
 /* request_stream.c */
 struct request_stream {
     handle_t process;      /* HANDLE_NONE: it is no stream, or is not open yet */
+    struct timer timeout;  /* the end of the producer's time */
     uint32_t chunks;       /* chunks that the client was sent */
+    bool has_begun;        /* whether it has had its place, so that its time runs */
     bool is_producer_gone; /* an end that waits for the first call or for the backlog */
     bool has_timed_out;    /* an end that waits for the backlog */
     bool was_stopped;      /* a stop that came before the stream's turn */
@@ -258,7 +260,7 @@ struct request_hook {
     struct span request; /* the Request that the before hook gave, as a term; len 0: none did */
     struct span payload; /* the same as JSON, for the gateway's own rules */
     bool chooses_nodes;  /* whether its answer names other nodes */
-    uint8_t absent;      /* nodes that had only just come up, and lacked the hook or callback */
+    uint8_t asked;       /* candidates that the question of the hook or callback has passed */
 };
 
 /* request_raised.c */
@@ -379,7 +381,7 @@ struct request {
     struct request_telemetry telemetry;
 };
 
-_Static_assert(sizeof(struct request) <= 656, "100,000 in flight take 66 MB, texts and terms not counted");
+_Static_assert(sizeof(struct request) <= 768, "100,000 in flight take 77 MB, texts and terms not counted");
 
 /* The requests that outlive their channel, with a copy of its session. */
 struct line {

@@ -19,7 +19,6 @@ static inline void request_enter(struct request *r, enum request_state state)
 /* Makes a free record that of a request before its first stage. */
 static inline void request_begin(struct request *r)
 {
-    assert_always(request_is(r, REQUEST_FREE));
     r->progress = (struct request_progress){.state = REQUEST_CHECKING, .stage = STAGE_CLIENT};
 }
 

@@ -1,6 +1,6 @@
 /*
- * request_stream.c: requests that are answered in pieces (E-145..E-155). The service sends plain messages to the stream's
- * pid, a process that stands for the request; each becomes a push, in the order they came.
+ * request_stream.c: requests that are answered in pieces (E-145..E-155). The service sends plain messages to the
+ * stream's pid, a process that stands for the request; each becomes a push, in the order they came.
  *
  * A stream ends with exactly one frame whose has_more is false: the producer's last word, its error, the timeout of the
  * config, or the loss of its node. A client that leaves ends it in silence, and the producer's messages are
@@ -8,12 +8,13 @@
  */
 #include "request_stream.h"
 
-#include "functions/rules/breaker.h"
 #include "cluster/discovery/node_exports.h"
+#include "functions/rules/breaker.h"
 #include "request_answer.h"
 #include "request_backlog.h"
 #include "request_error.h"
 #include "request_held.h"
+#include "request_interrupt.h"
 #include "request_large.h"
 #include "request_lifecycle.h"
 #include "request_report.h"
@@ -68,7 +69,7 @@ static enum delivery finish_stream(struct request *r, struct slice last)
     r->result = RESULT_OK;
     if (r->telemetry.is_on)
         tell_stream_end(r, SLICE_NONE, FAILURE_INTERNAL);
-    request_finish(r);
+    request_interrupt(r->gw, r->self, NULL); /* Its client may stop it in any state. */
     return DELIVERY_ENDED;
 }
 
@@ -153,7 +154,7 @@ static void finish_timed_out(struct request *r)
 {
     static const struct failure timed_out = {.kind = FAILURE_STREAM_TIMEOUT, .what = "stream timed out"};
     static const struct failure expired = {.kind = FAILURE_NO_USER};
-    finish_failure(r, r->waiting->token_expired ? &expired : &timed_out);
+    request_interrupt(r->gw, r->self, r->waiting->token_expired ? &expired : &timed_out);
 }
 
 /* Nothing waits any more: an end that has come meanwhile is due. */
@@ -183,7 +184,8 @@ static bool hold_large(struct request *r, enum held_kind kind, struct slice byte
            held_keep_large(r, kind, bytes);
 }
 
-/* Passes on the piece and then the backlog, or holds it while it is converted or its node is asked. The request may end. */
+/* Passes on the piece and then the backlog, or holds it while it is converted or its node is asked. The request may
+ * end. */
 static void pass_on(struct request *r, enum held_kind kind, struct slice bytes)
 {
     if (!answer_is_held(r) && large_is(r->gw, bytes) && hold_large(r, kind, bytes))
@@ -255,10 +257,11 @@ void gateway_stream_message(struct gateway *gw, uint64_t tag, struct slice msg)
         pass_message(r, msg);
         return;
     }
-    const struct failure f = {.kind = FAILURE_INTERNAL, .what = "a stream sent too much before it could be passed on",
+    const struct failure f = {.kind = FAILURE_INTERNAL,
+                              .what = "a stream sent too much before it could be passed on",
                               .words = backlog_add(r, msg, is_last_word(msg), &ops)};
     if (f.words)
-        finish_failure(r, &f);
+        request_interrupt(gw, tag, &f);
 }
 
 void gateway_stream_down(struct gateway *gw, uint64_t tag, const char *why)
@@ -268,7 +271,7 @@ void gateway_stream_down(struct gateway *gw, uint64_t tag, const char *why)
         return;
     const struct failure f = {.kind = FAILURE_PRODUCER_GONE, .what = "a stream has lost its producer", .words = why};
     if (request_is(r, REQUEST_STREAMING) && !answer_is_held(r) && !r->backlog) {
-        finish_failure(r, &f);
+        request_interrupt(gw, tag, &f);
     } else {
         request_log(r, &f, NULL);
         r->stream.is_producer_gone = true; /* what its call returns, and what it had sent, goes first (E-154) */
@@ -292,8 +295,8 @@ void gateway_streams_down(struct gateway *gw, const char *why)
     const struct failure f = {.kind = FAILURE_PRODUCER_GONE, .what = "a stream has lost its producer", .words = why};
     struct request *r;
     for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;) {
-        if (!request_is(r, REQUEST_STREAMING) && r->timer.fn == on_stream_timeout)
-            finish_failure(r, &f); /* Its function may never return. */
+        if (!request_is(r, REQUEST_STREAMING) && r->stream.has_begun)
+            request_interrupt(gw, r->self, &f); /* Its function may never return. */
         else if (request_is(r, REQUEST_STREAMING) && !r->stream.is_producer_gone)
             gateway_stream_down(gw, r->self, why);
     }
@@ -334,7 +337,7 @@ bool gateway_stream_view(const struct gateway *gw, uint64_t tag, struct stream_v
 /* E-149 want: the client is told. The time is the producer's: what it has sent in time is passed on first. */
 static void on_stream_timeout(struct timer *t)
 {
-    struct request *r = container_of(t, struct request, timer);
+    struct request *r = container_of(t, struct request, stream.timeout);
     if (request_is(r, REQUEST_STREAMING) && (r->backlog || large_is_converting(r)))
         r->stream.has_timed_out = true;
     else
@@ -345,8 +348,8 @@ void gateway_streams_expire(struct request_list *waiting)
 {
     waiting->token_expired = true;
     list_each (r, struct request, in_channel, &waiting->head)
-        if (r->timer.fn == on_stream_timeout)
-            (void)timer_arm_in(r->gw->o.timers, &r->timer, 0);
+        if (r->stream.has_begun)
+            (void)timer_arm_in(r->gw->o.timers, &r->stream.timeout, 0);
 }
 
 bool stream_open(struct request *r)
@@ -358,9 +361,10 @@ bool stream_open(struct request *r)
 
 void stream_begin(struct request *r)
 {
-    r->timer.fn = on_stream_timeout;
+    r->stream.has_begun = true;
+    r->stream.timeout.fn = on_stream_timeout;
     if (r->fc->timeout_ms)
-        (void)timer_arm_in(r->gw->o.timers, &r->timer, (uint64_t)r->fc->timeout_ms * 1000);
+        (void)timer_arm_in(r->gw->o.timers, &r->stream.timeout, (uint64_t)r->fc->timeout_ms * 1000);
 }
 
 void stream_called(struct request *r, struct slice value)

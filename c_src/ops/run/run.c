@@ -42,7 +42,8 @@ struct supervisor {
     bool channel_closed;
     bool stopping;
     bool child_told;
-    bool has_own_handler; /* whether the VM gets SIGTERM at once, and says when the drain begins */
+    bool gateway_was_killed; /* by us, at its deadline */
+    bool has_own_handler;    /* whether the VM gets SIGTERM at once, and says when the drain begins */
     bool has_reported;
     bool ignores_hangup; /* as under nohup */
     int child_code;
@@ -185,9 +186,12 @@ static void on_message(void *ctx, struct slice message)
 
 static void on_gateway_ended(struct supervisor *s, int code)
 {
+    bool is_replaced = !s->stopping && s->variables.len;
+    /* A gateway that is still starting has no handler for the signal that stops it. */
+    bool has_obeyed = s->stopping && (code == SIGNAL_EXIT_BASE + SIGTERM || s->gateway_was_killed);
     s->gateway = 0;
     s->gateway_deadline_us = 0;
-    if (s->stopping || s->variables.len)
+    if (is_replaced || has_obeyed || s->failure_code || s->child_code)
         return;
     if (code != EXIT_STOPPED && code != EXIT_FORCED) {
         log_error("run", "the gateway has failed, so the application is stopped", "exit_code=%d", code);
@@ -239,8 +243,10 @@ static void watch_deadlines(struct supervisor *s)
 {
     if (s->stopping && s->gateway && !s->vm && !s->gateway_deadline_us)
         s->gateway_deadline_us = clock_now_us() + FAREWELL_US;
-    if (is_over(&s->gateway_deadline_us))
+    if (is_over(&s->gateway_deadline_us)) {
+        s->gateway_was_killed = true;
         send_signal(s->gateway, SIGKILL);
+    }
     if (is_over(&s->child_deadline_us)) {
         log_error("run", "the application does not stop, and is killed", "");
         send_signal(s->vm, SIGKILL);

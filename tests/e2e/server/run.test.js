@@ -176,6 +176,15 @@ describe("beamgate run", () => {
     assert.match(app.lines.at(-1), /because of the error above" exit_code=137/);
   });
 
+  it("fails when the gateway dies in its drain (N-095)", async () => {
+    const app = await (await start({ flags: ["--drain-timeout-ms", "120000"] })).open();
+    await waitingRequest(app);
+    app.process.kill("SIGTERM");
+    await app.waitLine(/closing clients/);
+    process.kill(await app.gateway(), "SIGKILL");
+    assert.equal((await app.exited).code, 137);
+  });
+
   it("leaves nothing behind when it is killed, also behind a script that does not exec", async () => {
     const script = `"$0/bin/myapp" eval 'IO.puts("migrated")' && "$0/bin/server"; echo after`;
     const app = await (await start({ command: ["sh", "-c", script, release] })).open();
