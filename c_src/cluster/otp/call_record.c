@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "cluster/dist/dist_send.h"
+#include "codec/exit_reason.h"
 
 /* ---- the node ---- */
 
@@ -134,21 +135,19 @@ static uint64_t function_hash(struct slice module, struct slice function, uint32
     return mix_in(mix_in((uint64_t)arity << 32, module), function) | 1;
 }
 
-/* {undef, [{M, F, _, _} | _]} of the very function that was called: nothing of it has run. A question may as well fail
- * deeper inside, or for want of a process: whoever would answer it is not there yet. */
-static bool says_absent(const struct call *call, enum call_outcome outcome, struct slice reason)
+/* Only this is a fact about the node. Any other failure may be the fault of one client's arguments. */
+static bool lacks_function(const struct call *call, struct slice reason)
 {
-    struct term_reader r = term_reader(reason);
-    struct slice word, module, function;
-    uint32_t n, arity;
-    if (outcome != CALL_EXIT || term_read_tuple(&r, &n) != BG_OK || n != 2 || term_read_atom(&r, &word) != BG_OK)
-        return false;
-    bool undef = slice_is(word, "undef");
-    if (call->question)
-        return undef || slice_is(word, "noproc");
-    return undef && term_read_list(&r, &n) == BG_OK && n > 0 && term_read_tuple(&r, &n) == BG_OK && n >= 2 &&
-           term_read_atom(&r, &module) == BG_OK && term_read_atom(&r, &function) == BG_OK &&
-           term_read_arity(&r, &arity) && function_hash(module, function, arity) == call->function;
+    struct undefined_function lacked;
+    return exit_reason_undefined(reason, &lacked) &&
+           function_hash(lacked.module, lacked.function, lacked.arity) == call->function;
+}
+
+/* A question fails so while the code or the process that would answer it is not there yet. */
+static bool may_be_starting(struct slice reason)
+{
+    struct slice rest;
+    return term_as_pair(reason, "undef", &rest) || term_as_pair(reason, "noproc", &rest);
 }
 
 static void note_absent(struct remote_calls *rc, struct callee *callee, uint64_t function)
@@ -184,9 +183,11 @@ void call_finish(struct remote_calls *rc, struct call *call, enum call_outcome o
     call_done_fn *fn = call->fn;
     void *owner = call->owner;
     uint64_t tag = call->tag;
-    if (call->function && says_absent(call, outcome, value)) {
-        note_absent(rc, call->callee, call->function);
-        outcome = call->question ? CALL_ABSENT : outcome;
+    if (call->function && outcome == CALL_EXIT) {
+        if (lacks_function(call, value))
+            note_absent(rc, call->callee, call->function);
+        if (call->question && may_be_starting(value))
+            outcome = CALL_ABSENT;
     }
     if (counters[outcome] >= 0 && !call->uncounted)
         metric_inc(rc->metrics, (enum metric)counters[outcome]);

@@ -9,6 +9,7 @@
 
 #include "base/backoff.h"
 #include "cluster/discovery/node_exports.h"
+#include "codec/exit_reason.h"
 #include "functions/rules/breaker.h"
 #include "request_admit.h"
 #include "request_answer.h"
@@ -218,13 +219,9 @@ void call_breaker_changed(void *ctx, struct slice node, bool open)
  * yet. An undef from deeper inside has another one there. */
 static bool is_unknown_there(const struct request *r, struct slice reason)
 {
-    struct term_reader t = term_reader(reason);
-    struct slice module, function;
-    uint32_t n, arity;
-    return term_read_tagged(&t, "undef", &n) == BG_OK && n == 2 && term_read_list(&t, &n) == BG_OK && n > 0 &&
-           term_read_tuple(&t, &n) == BG_OK && n >= 3 && term_read_atom(&t, &module) == BG_OK &&
-           term_read_atom(&t, &function) == BG_OK && term_read_arity(&t, &arity) &&
-           slice_eq(module, r->fc->mfa.module) && slice_eq(function, r->fc->mfa.function) && arity == r->args_count;
+    struct undefined_function lacked;
+    return exit_reason_undefined(reason, &lacked) && slice_eq(lacked.module, r->fc->mfa.module) &&
+           slice_eq(lacked.function, r->fc->mfa.function) && lacked.arity == r->args_count;
 }
 
 /* Whether the function may have run in a call that ended so. No, if the call never began there, or if the node says
