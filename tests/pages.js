@@ -1,19 +1,16 @@
 // Checks the documents: links and anchors resolve, and so do the pages that sources name. The pages for users are in
-// the README's table, name only options that exist, and cite no numbered fact. All but the reference stay short,
-// and assume the newest `defaults`. The README has the commands of the guides.
+// docs/README.md, name only options that exist, and cite no numbered fact. They are short in sum, and assume the
+// newest `defaults`. The README has the commands of the guides.
 // Usage: node tests/pages.js [--words], which also prints the words of each page.
 "use strict";
 const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 
-// A newcomer reads these pages whole.
-const WORD_BUDGETS = {
-  "README.md": 780, "docs/install.md": 900, "docs/functions.md": 900, "docs/moving.md": 1150, "docs/phoenix.md": 1000,
-};
-// A topic's page has about 1,500 words. The count includes the bars of its tables.
-const TOPIC_BUDGET = 1650;
-const REFERENCE = /\/(compatibility|configuration|limits-reference|metrics|performance|upgrading)\.md$/;
+// Only the manual's sum is held, since a cap on single pages moves text into others. The bars of tables count as words.
+const MANUAL_WORDS_MAX = 45000;
+const README_WORDS_MAX = 780;
+const CONTENTS = "docs/README.md";
 // The pages that say what older defaults do, or with which a figure was measured.
 const NAMES_OLDER_DEFAULTS = /\/(configuration|performance|upgrading)\.md$/;
 const FACT = /\b(?:HC|[A-Z])-\d{2,4}\b|\b08 §/g;
@@ -80,6 +77,15 @@ function checkCommandsOfGuides() {
 
 const words = (file) => read(file).split(/\s+/).filter(Boolean).length;
 
+function checkLength(name, files, max) {
+  const sum = files.reduce((total, file) => total + words(file), 0);
+  if (sum > max) problem(name, `${sum} words are more than the budget of ${max}`);
+}
+
+function checkListed(file) {
+  if (!read(CONTENTS).includes(`](${path.basename(file)})`)) problem(file, `${CONTENTS} does not list it`);
+}
+
 pages.forEach(checkLinks);
 checkNamedPages();
 checkCommandsOfGuides();
@@ -87,8 +93,9 @@ for (const file of userPages) {
   checkOptions(file);
   if (!NAMES_OLDER_DEFAULTS.test(file)) checkDefaults(file);
   for (const fact of read(file).match(FACT) ?? []) if (!NO_FACT.test(fact)) problem(file, `it cites ${fact}`);
-  if (file !== "README.md" && !read("README.md").includes(`](${file})`)) problem(file, "the README does not list it");
-  const budget = WORD_BUDGETS[file] ?? (REFERENCE.test(file) ? Infinity : TOPIC_BUDGET);
-  if (words(file) > budget) problem(file, `it has ${words(file)} words; its budget is ${budget}`);
 }
+const manual = userPages.filter((file) => file.startsWith("docs/"));
+manual.filter((file) => file !== CONTENTS).forEach(checkListed);
+checkLength("docs/*.md", manual, MANUAL_WORDS_MAX);
+checkLength("README.md", ["README.md"], README_WORDS_MAX);
 if (process.argv.includes("--words")) for (const file of userPages) console.log(words(file), file);

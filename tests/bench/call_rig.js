@@ -10,18 +10,20 @@ const LOADGEN = path.join(path.dirname(process.env.BEAMGATE), "bench", "loadgen"
 const ROUNDS = Number(process.env.ROUNDS || 5);
 
 const median = (numbers) => numbers.sort((a, b) => a - b)[numbers.length >> 1];
-const PAGE = path.join(ROOT, "docs", "performance.md");
+const PAGES = ["performance.md", "internals/benchmarks.md"].map((name) => path.join(ROOT, "docs", name));
 
-// Prints a table of figures, and puts it in the place of the one with that head in docs/performance.md.
+// Prints a table of figures, and puts it in the place of the one with that head in one of these pages.
 function publish(head, rows) {
   const rule = head.map((_, i) => (i ? "---:" : "---"));
   const lines = [head, rule, ...rows].map((cells) => `| ${cells.join(" | ")} |`.replace("|  |", "| |"));
-  const blocks = fs.readFileSync(PAGE, "utf8").split("\n\n");
-  const at = blocks.findIndex((block) => block.startsWith(lines[0]));
   console.log(`${lines.join("\n")}\n`);
-  if (at < 0) throw new Error(`${PAGE} has no table with this head`);
-  blocks[at] = lines.join("\n");
-  fs.writeFileSync(PAGE, blocks.join("\n\n"));
+  const blocksOf = (page) => fs.readFileSync(page, "utf8").split("\n\n");
+  const isTable = (block) => block.startsWith(lines[0]);
+  const page = PAGES.find((each) => blocksOf(each).some(isTable));
+  if (!page) throw new Error(`none of ${PAGES.join(", ")} has a table with this head`);
+  const blocks = blocksOf(page);
+  blocks[blocks.findIndex(isTable)] = lines.join("\n");
+  fs.writeFileSync(page, blocks.join("\n\n"));
 }
 
 function loadCommand(server, args) {

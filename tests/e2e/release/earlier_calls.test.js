@@ -18,7 +18,7 @@ sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", ev
 services: [{service: table, nodes: [svc@127.0.0.1], module: Table, function: configs}]
 `;
 
-// Each correction stands in docs/upgrading.md.
+// Each correction stands in CHANGELOG.md.
 const CORRECTIONS = [
   { call: /^hook_adds_atom_key |^hook_terms .* %\{:a => :b, "a" => 1\}$/, why: "a hook gives one name twice" },
   { call: /^hook_terms :(list_)?uuid .*jane@example/, why: "16 bytes are no UUID without its version" },

@@ -50,7 +50,7 @@ static void every_limit_is_an_option_with_the_same_default(void **state)
     }
 }
 
-/* | `OPTION` | DEFAULT | what happens | `COUNTER` | */
+/* | `OPTION` | what happens | `COUNTER` | */
 static void every_limit_has_its_row_in_the_manual(void **state)
 {
     (void)state;
@@ -59,13 +59,11 @@ static void every_limit_has_its_row_in_the_manual(void **state)
         char begin[128], end[128];
         struct config_option o;
         assert_true(find_option(limit_rows[i].option, &o));
-        /* The page assumes the newest `defaults`, which turn these checks on. */
-        const char *value = i == LIMIT_SPEC_ARGUMENTS ? "true" : o.fallback;
-        snprintf(begin, sizeof(begin), "\n| `%s` | %s |", limit_rows[i].option, value);
+        snprintf(begin, sizeof(begin), "\n| `%s` |", limit_rows[i].option);
         snprintf(end, sizeof(end), "| `%s` |\n", metric_name[limit_rows[i].counter]);
         const char *row = strstr(text, begin), *tail = row ? strstr(row + 1, end) : NULL;
         if (!row || !tail || memchr(row + 1, '\n', (size_t)(tail - row - 1)))
-            fail_msg("docs/limits-reference.md lacks a row \"| `%s` | DEFAULT | ... | `%s` |\"", limit_rows[i].option,
+            fail_msg("docs/limits-reference.md lacks a row \"| `%s` | ... | `%s` |\"", limit_rows[i].option,
                      metric_name[limit_rows[i].counter]);
     }
 }
