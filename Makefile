@@ -1,6 +1,7 @@
 # Builds and installs beamgate. tests/tests.mk and rel/release.mk have the other targets; `make help` lists all.
 #
 # Variables: CC=gcc|clang  V=1 (show commands)  SANITIZE=address,undefined (own build directory)  WERROR=1
+#            OPTIMIZE=1 (also for the demo and the tests)  DEBUG_INFO=-g1 (compiles faster than -g)
 #            ERL_INTERFACE=FOLDER (with include/ei.h; default: that of the erl on the PATH)
 #            ESCRIPT=PROGRAM (its OTP compiles the code for nodes; default: the escript on the PATH)
 
@@ -9,8 +10,22 @@ VERSION := 0.8.0
 ifeq ($(MAKELEVEL)$(filter clean,$(MAKECMDGOALS)),0)
 MAKEFLAGS += -j$(shell nproc 2>/dev/null || echo 1)
 endif
+MAKEFLAGS += --no-builtin-rules
 ifeq ($(origin CC),default)
 CC := gcc
+endif
+
+# Most of a build's time is the optimiser's. So the demo and the everyday tests use an unoptimised program, unless the
+# optimised one exists, or another goal or a variable asks for more.
+EVERYDAY_GOALS := demo test check unit e2e cli layers tidy demo-build test-build unit-build bench-build erl_src
+OTHER_GOALS := $(filter-out $(EVERYDAY_GOALS),$(or $(MAKECMDGOALS),all))
+CHOICES := $(OPTIMIZE)$(TIMED)$(SANITIZE)$(CFLAGS)$(BUILD)$(filter-out gcc,$(CC))
+UNOPTIMIZED := $(if $(wildcard build/gcc/beamgate)$(OTHER_GOALS)$(CHOICES),,1)
+DEBUG_INFO ?= -g
+ifdef UNOPTIMIZED
+BUILD := build/gcc-O0
+CFLAGS := -O0 $(DEBUG_INFO) -U_FORTIFY_SOURCE
+unexport BUILD CFLAGS
 endif
 BUILD ?= build/$(CC)$(if $(SANITIZE),-san)
 PREFIX ?= /usr/local
@@ -27,7 +42,7 @@ endif
 
 Q := $(if $(V),,@)
 # The sanitizers' checks take the compiler twice the time with -O2.
-CFLAGS ?= $(if $(SANITIZE),-O1,-O2) -g
+CFLAGS ?= $(if $(SANITIZE),-O1,-O2) $(DEBUG_INFO)
 WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith -Wwrite-strings \
         -Wformat=2 -Wno-format-zero-length -Wvla -Wimplicit-fallthrough -Wconversion -Wno-sign-conversion $(if $(WERROR),-Werror)
 HARDEN := $(if $(SANITIZE),,-D_FORTIFY_SOURCE=2) -fstack-protector-strong -fstack-clash-protection -fPIE
@@ -48,17 +63,21 @@ PORTABLE_SRC := c_src/net/libcurl_on_demand.c
 PORTABLE_OBJ := $(PORTABLE_SRC:c_src/%.c=$(BUILD)/%.o)
 SRC := $(filter-out $(PORTABLE_SRC),$(sort $(foreach l,$(LAYERS),$(wildcard c_src/$(l)/*.c))))
 
-.PHONY: all released install uninstall clean help
+.PHONY: all requirements released install uninstall clean help
 all: $(BUILD)/beamgate ## build the gateway
 
 $(BUILD)/beamgate: $(SRC:c_src/%.c=$(BUILD)/%.o) $(BUILD)/node_code.o
 	@echo "  LINK  $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
 
+CHECK_REQUIREMENTS = sh rel/requirements.sh "$(CC)" "$(ERL_INTERFACE)" "$(ESCRIPT)"
+requirements:
+	$(Q)$(CHECK_REQUIREMENTS)
+
 # This file describes the compiler, the flags and the libraries. It changes when they do, and all is then built again.
 # `sudo make install` has another environment, and installs what was built.
 $(BUILD)/toolchain: $(if $(filter install,$(MAKECMDGOALS)),,FORCE)
-	$(Q)sh rel/requirements.sh "$(CC)" "$(ERL_INTERFACE)" "$(ESCRIPT)" && mkdir -p $(@D)
+	$(Q)$(CHECK_REQUIREMENTS) && mkdir -p $(@D)
 	$(Q){ $(CC) --version && $(CC) -dumpmachine && pkg-config --modversion $(PKGS) && cksum <$(ERL_INTERFACE)/lib/libei.a \
 		&& getconf GNU_LIBC_VERSION 2>&1; echo '$(subst ','\'',$(CC) $(PKG_CFLAGS) $(SAN) $(CFLAGS) $(LDFLAGS))'; } >$@.$$$$; \
 		if cmp -s $@.$$$$ $@; then rm $@.$$$$; else mv $@.$$$$ $@; fi

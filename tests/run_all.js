@@ -1,6 +1,7 @@
 // Runs the steps of `make test`, or with the argument "check" or "more" those of `make check` or `make test-more`.
 // Each step has its log in build/test-logs. The last line adds up the tests of all steps. The exit code is 1 if
 // anything has failed. ONLY="unit e2e" chooses steps of any target; FUZZ_SECONDS is the time of each fuzzer.
+// make names the program's folder in GCC_BUILD.
 "use strict";
 const { spawn, spawnSync } = require("node:child_process");
 const fs = require("node:fs");
@@ -28,19 +29,19 @@ const e2e = (names, jobs, env) => ({
 const unit = (command) => ({ run: command, read: cmocka(command), minutes: 60 });
 const build = (name, what, run) => ({ name, what, run, isVital: true, minutes: 60 });
 
-const BUILD = build("build-gcc", "build with gcc -Werror",
-  "make CC=gcc WERROR=1 all erl_src build/gcc/short_memory.so build/gcc/net/libcurl_on_demand.o");
+const BUILD = build("build-gcc", "build with gcc -Werror", "make CC=gcc WERROR=1 test-build");
 const BUILD_TESTS = build("build-tests", "build the unit tests", "make unit-build");
 const BUILD_SAN = build("build-san", "build with ASan and UBSan",
   `make all unit-build seeds-build build/gcc-san/sim/sim build/gcc-san/torture/torture ${SAN}`);
 
 // A target is a list of phases, which run in turn. A phase is one step, or a list of steps that share the cores. Those
-// find everything built, since two makes in one build directory would be in each other's way.
+// find everything built, since two makes in one build directory would be in each other's way. The longest come
+// first, so that no core is idle at the end.
 const TEST = [
   BUILD,
   BUILD_TESTS,
   [
-    { name: "e2e", what: "end-to-end tests", ...e2e("@test", E2E_JOBS) },
+    { name: "e2e", what: "the quick end-to-end tests", ...e2e("@test", E2E_JOBS) },
     { name: "unit", what: "unit tests", ...unit("make unit") },
     { name: "cli", what: "command line, exit codes, start and stop", run: "make cli", read: checks },
     { name: "demo", what: "the demo, once", run: "make demo ONCE=1", isDemo: true },
@@ -52,21 +53,19 @@ const CHECK = [
   BUILD_SAN,
   { name: "build-bench", what: "build the benchmarks", run: "make bench-build" },
   [
-    { name: "lint-new", what: "linters on new files", run: "make lint-new", read: linters },
+    { name: "e2e-check", what: "recorded releases, and the other end-to-end tests", ...e2e("@check", E2E_JOBS) },
     { name: "lint", what: "cppcheck and clang-tidy", run: "make lint", minutes: 60 },
+    { name: "lint-new", what: "linters on new files", run: "make lint-new", read: linters },
+    { name: "unit-san", what: "unit tests under ASan and UBSan", ...unit(`make unit ${SAN}`) },
+    { name: "sim", what: "the simulator", run: "make sim", read: simulator },
+    { name: "plays", what: "a sample of all short deploys", run: "make plays", read: plays },
     { name: "lint-test", what: "the linters' tests", run: "sh tests/lint/test_lint.sh", read: checks },
+    { name: "torture", what: "each allocation of the lower layers fails once", ...unit("make torture") },
+    { name: "fuzz-seeds", what: "the fuzzers' seeds", run: "make fuzz-seeds", read: fuzzers("make fuzz-seeds") },
     { name: "layers", what: "layers of the sources", run: "make layers" },
     { name: "arg-types", what: "an incomplete argument type does not compile", run: "make arg-types", read: checks },
     { name: "tidy", what: "nothing that nobody needs", run: "make tidy" },
     { name: "citations", what: "cited numbers and metrics are documented", run: "make citations" },
-  ],
-  [
-    { name: "e2e-check", what: "recorded releases, and the longer end-to-end tests", ...e2e("@check", E2E_JOBS) },
-    { name: "unit-san", what: "unit tests under ASan and UBSan", ...unit(`make unit ${SAN}`) },
-    { name: "sim", what: "the simulator", run: "make sim", read: simulator },
-    { name: "plays", what: "a sample of all short deploys", run: "make plays", read: plays },
-    { name: "torture", what: "each allocation of the lower layers fails once", ...unit("make torture") },
-    { name: "fuzz-seeds", what: "the fuzzers' seeds", run: "make fuzz-seeds", read: fuzzers("make fuzz-seeds") },
   ],
 ];
 
@@ -121,6 +120,10 @@ const MORE = [
   { name: "phoenix-gen-api", what: "the real PhoenixGenApi", run: "make phoenix-gen-api", needs: realPeers },
   { name: "phoenix-dashboard", what: "the real LiveDashboard", run: "make phoenix-dashboard", needs: realPeers },
   { name: "systemd", what: "the Debian package in a booted systemd", run: "make systemd", read: checks },
+  {
+    name: "containers", what: "the examples in the Dockerfile's image, and before Compose and kube-apiserver",
+    ...e2e("@containers", 1, { E2E_TIMEOUT: "3600" }),
+  },
   {
     name: "unit-timed", what: "unit tests with their bounds on time", read: cmocka("TIMED=1 make unit"),
     run: 'TIMED=1 make unit T="$(grep -rl unit_is_timed tests/unit | xargs basename -s .c | xargs)"',
@@ -228,6 +231,9 @@ async function main(target = "test") {
   const tools = firstTargetOf(phases.flat().at(-1));
   if (tools !== "test" && spawnSync("sh", ["tests/setup.sh", tools], { cwd: ROOT, stdio: "inherit" }).status !== 0)
     throw new Error("the tools of these steps are missing");
+  // The steps of `make test-more` time and package the program, also when `make test ONLY=...` names them.
+  if (tools === "more") Object.assign(process.env, { OPTIMIZE: "1", GCC_BUILD: "build/gcc" });
+  process.env.BEAMGATE ??= `${process.env.GCC_BUILD}/beamgate`;
   fs.mkdirSync(LOGS, { recursive: true });
   cpuSinceLastCall();
   await runAll(phases);

@@ -11,19 +11,23 @@ TEST_CFLAGS := -I. -Itests/support
 
 # ---- The gate, and what it needs
 
-.PHONY: test check test-more deps erl_src cli
+.PHONY: test check test-more test-build deps erl_src cli
 
-test: ## install what is missing, then the unit and end-to-end tests (ONLY="unit e2e" for some steps)
-	$(Q)sh tests/setup.sh test
-	$(Q)node tests/run_all.js
+RUN_ALL = GCC_BUILD=$(if $(UNOPTIMIZED),$(BUILD),build/gcc) node tests/run_all.js
 
-check: ## the rest of the gate: linters, recorded releases, longer end-to-end tests, ASan and UBSan
+test: ## install what is missing, then the unit tests and the quick end-to-end tests (ONLY="unit e2e" for some steps)
 	$(Q)sh tests/setup.sh test
-	$(Q)node tests/run_all.js check
+	$(Q)$(RUN_ALL)
+
+check: ## the rest of the gate: linters, recorded releases, the other end-to-end tests, ASan and UBSan
+	$(Q)sh tests/setup.sh test
+	$(Q)$(RUN_ALL) check
 
 test-more: ## the check of a release: slow and timed tests, valgrind, fuzzers, soak, other releases and machines, systemd
 	$(Q)sh tests/setup.sh test
-	$(Q)node tests/run_all.js more
+	$(Q)$(RUN_ALL) more
+
+test-build: all erl_src $(BUILD)/short_memory.so $(PORTABLE_OBJ)
 
 deps: ## install from Debian and npm what building and all tests need
 	$(Q)sh tests/setup.sh more
@@ -346,11 +350,14 @@ observer-load: $(BUILD)/beamgate $(BUILD)/bench/loadgen erl_src ## what Observer
 
 # ---- The demo
 
-.PHONY: demo screenshots
+.PHONY: demo demo-build screenshots
+
+demo-build: all erl_src
 
 demo: ## install what is missing, build, start a demo cluster and make some calls (ONCE=1: then end)
 	$(Q)sh tests/setup.sh run
-	$(Q)$(MAKE) -s all erl_src
+	$(Q)$(MAKE) -s demo-build
+	$(if $(UNOPTIMIZED),@echo 'program     $(BUILD)/beamgate is not optimised; run `make` before you measure it')
 	$(Q)BEAMGATE=$(BUILD)/beamgate ONCE=$(ONCE) node rel/demo/demo.js
 
 screenshots: ## install what is missing, run the demo under traffic for TRAFFIC_S=180 seconds, and write docs/images/console.png

@@ -22,7 +22,7 @@ const END_AFTER_FAILURE_MS = 5000;
 // These variables change what a file does, so the command that repeats it has them too.
 const SETTINGS = ["E2E_WORKERS", "E2E_SLOW", "SOAK_SECONDS", "PHOENIX_APP", "PHOENIX_GEN_API", "SEED", "ROUNDS",
   "TIMED"];
-const PLACES = ["@check", "@slow", "@timed"];
+const PLACES = ["@check", "@slow", "@timed", "@containers"];
 const TAGS = [...PLACES, "@partly-timed", "@again", "@sanitized", "@portable"];
 
 const nameOf = (file) => path.basename(file, ".test.js");
@@ -34,12 +34,20 @@ function allFiles() {
   return folders.flatMap(filesIn).filter((file) => file.endsWith(".test.js"));
 }
 
-// A file that names no other place belongs to `make test`, and has the tag @test.
+// Throws if the list names a file that has gone.
+function quickFiles() {
+  const names = fs.readFileSync(path.join(__dirname, "quick.txt"), "utf8").match(/^[^#\s]\S*/gm);
+  return names.map((name) => fs.realpathSync(path.join(__dirname, `${name}.test.js`)));
+}
+
+const QUICK_FILES = quickFiles();
+
+// A file that names no place has the tag @test if quick.txt lists it, and else @check.
 function tagsOf(file) {
   const tags = fs.readFileSync(file, "utf8").match(/(?<=^\/\/ )@\S+(?=[^]*^"use strict")/gm) ?? [];
   const unknown = tags.find((tag) => !TAGS.includes(tag));
   if (unknown) throw new Error(`${file}: ${unknown} is none of ${TAGS.join(" ")}`);
-  return tags.some((tag) => PLACES.includes(tag)) ? tags : [...tags, "@test"];
+  return tags.some((tag) => PLACES.includes(tag)) ? tags : [...tags, QUICK_FILES.includes(file) ? "@test" : "@check"];
 }
 
 function filesNamed(name) {
