@@ -39,6 +39,9 @@ int file_read_disk(const char *path, size_t max, struct buf *out, struct stat *s
 {
     struct stat unused;
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    /* In a container, the user is seldom the one who has mounted the file. */
+    if (fd < 0 && errno == EACCES)
+        return err_set(e, BG_ESYS, 0, "%s for user %u", strerror(EACCES), geteuid());
     if (fd < 0)
         return err_set(e, errno == ENOENT ? BG_EGONE : BG_ESYS, 0, "%s", strerror(errno));
     int rc = read_all(fd, max, out, st ? st : &unused, e);

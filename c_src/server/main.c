@@ -23,6 +23,7 @@
 #include "ops/run/run.h"
 #include "workers/parent.h"
 #include "process_setup.h"
+#include "under_test.h"
 #include "workers/worker.h"
 
 #define DEFAULT_FILE "/etc/beamgate/beamgate.yml"
@@ -501,6 +502,8 @@ int main(int argc, char **argv)
         return ctl_main(argc - 1, argv + 1);
     if (argc == 2 && strcmp(argv[1], "help") == 0 && access("help", F_OK) != 0)
         return print(usage);
+    if (argc == 3 && is_under_test() && strcmp(argv[1], "--json") == 0)
+        return under_test_print_file(argv[2]);
     hold_signals();
     log_open(STDERR_FILENO);
     int rc = take_options(&cmd, argc, argv);

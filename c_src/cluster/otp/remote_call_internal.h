@@ -156,6 +156,7 @@ struct remote_calls {
     struct pool_chunk *chunks;
     struct peer_table callees;
     struct way_ctx ways[CALL_WAYS];
+    struct call_wrapper wrapper;
     struct node_watcher watcher; /* all zero: no node is asked for its status */
     uint32_t closed;             /* nodes that have reached DRAIN_CLOSE, and get no new request */
     handle_t following_up;       /* the link of the awaited call whose callback runs, or HANDLE_NONE */

@@ -130,4 +130,16 @@ void remote_call_on_link_down(struct remote_calls *rc, struct dist_link *l);
  */
 void remote_calls_set_pid(struct remote_calls *rc, handle_t self_pid);
 
+/* A module that runs calls on the nodes. In place of M:F(Args), they get its run(M, F, Args, call | question, Note).
+ * That must end by a tail call of apply/3, so that the outcome is the function's own. */
+struct call_wrapper {
+    const char *module; /* NULL: functions are called themselves */
+    /* Returns the binary Note for a call with the owner and the tag of remote_call_commit(). */
+    struct slice (*note)(void *ctx, const void *owner, uint64_t tag);
+    void *ctx;
+};
+
+/* Wraps all later calls but those over rex. No call may be open. */
+void remote_calls_wrap(struct remote_calls *rc, struct call_wrapper wrapper);
+
 #endif
