@@ -17,12 +17,18 @@ defmodule Beamgate.Release do
     target = Path.join(release.path, "bin/beamgate")
     File.mkdir_p!(Path.dirname(target))
     File.rm_rf!(target)
-    program = Beamgate.Portable.for_foreign_runtime(Compiler.sources(), release.erts_source) || Compiler.program()
-    File.cp!(program, target)
+    File.cp!(program(release), target)
     File.chmod!(target, 0o755)
     # Newer versions of Mix take the program's C headers for those of an Erlang application.
     if app = release.applications[:beamgate], do: File.rm_rf!("#{release.path}/lib/beamgate-#{app[:vsn]}/include")
     Mix.shell().info([:green, "* copying ", :reset, Path.relative_to_cwd(target)])
     release
+  end
+
+  @spec program(Mix.Release.t()) :: Path.t()
+  defp program(release) do
+    if Compiler.named_program(),
+      do: Compiler.program(),
+      else: Beamgate.Portable.for_foreign_runtime(Compiler.sources(), release.erts_source) || Compiler.program()
   end
 end

@@ -1,0 +1,100 @@
+defmodule Beamgate.Build do
+  @moduledoc false
+  # Builds the program from its sources. It does not depend on the Mix environment, so all of them share one folder.
+
+  @sources ~w(Makefile c_src erl_src include rel)
+  @version Mix.Project.config()[:version]
+  @toolchain_variables ~w(CC CFLAGS LDFLAGS ERL_INTERFACE ESCRIPT)
+
+  # The kernel frees the lock however its holder ends. The command does not get the descriptor, which a compiler's
+  # daemon would keep.
+  @with_lock ~S"""
+  exec 9>>lock
+  flock -n 9 || { echo "Waiting for another build of beamgate"; flock 9; }
+  "$@" 9>&-
+  """
+
+  @doc """
+  Builds the program and copies it to `program`. `app` is the dependency's folder in the build path. An error says what
+  this machine lacks. It raises if the compiler fails.
+  """
+  @spec run(Path.t(), Path.t(), Path.t()) :: :ok | {:error, String.t()}
+  def run(sources, app, program) do
+    folder = folder(sources, app)
+    # The old program may have been built for another system.
+    File.rm_rf!(program)
+
+    with :ok <- check_system(), :ok <- link_sources(sources, folder), :ok <- check_libraries(folder) do
+      new = "#{program}.#{System.pid()}"
+      File.mkdir_p!(Path.dirname(program))
+      script = ~s(make -s -j#{System.schedulers_online()} BUILD=build all && cp build/beamgate "$0")
+      {_, status} = locked(["/bin/sh", "-c", script, new], [into: IO.stream(:stdio, :line)] ++ make_options(folder))
+      if status != 0, do: Mix.raise("beamgate could not be built; the compiler's messages stand above.")
+      File.chmod!(new, 0o755)
+      File.rename!(new, program)
+    end
+  end
+
+  @doc """
+  Returns the folder of the build. make goes by dates, which say nothing between two versions or copies of the sources,
+  so each has its own. So has each choice of the toolchain.
+  """
+  @spec folder(Path.t(), Path.t()) :: Path.t()
+  def folder(sources, app) do
+    # With MIX_BUILD_PATH, the folder above the environment's is not Mix's.
+    is_shared = can_lock?() and System.get_env("MIX_BUILD_PATH") == nil
+    Path.expand(if(is_shared, do: "../../../beamgate/#{shared_name(sources)}", else: "make"), app)
+  end
+
+  @spec shared_name(Path.t()) :: String.t()
+  defp shared_name(sources) do
+    {real_path, 0} = System.cmd("/bin/sh", ["-c", "pwd -P"], cd: sources)
+    "#{@version}-#{Mix.target()}-#{:erlang.phash2([real_path | Enum.map(@toolchain_variables, &System.get_env/1)])}"
+  end
+
+  @spec can_lock?() :: boolean()
+  defp can_lock?, do: System.find_executable("flock") != nil
+
+  @spec locked([String.t()], keyword()) :: {Collectable.t(), non_neg_integer()}
+  defp locked(command, options) do
+    [program | arguments] = if can_lock?(), do: ["/bin/sh", "-c", @with_lock, "sh" | command], else: command
+    System.cmd(program, arguments, options)
+  end
+
+  # The linker strips the program, since a cross build's strip has an unknown name.
+  @spec make_options(Path.t()) :: keyword()
+  defp make_options(folder) do
+    env = [{"CFLAGS", System.get_env("CFLAGS", "-O2")}, {"LDFLAGS", "-s " <> System.get_env("LDFLAGS", "")}]
+    [cd: folder, env: env, stderr_to_stdout: true]
+  end
+
+  @spec check_system() :: :ok | {:error, String.t()}
+  defp check_system do
+    cond do
+      :os.type() != {:unix, :linux} -> {:error, "beamgate builds on Linux only. Elsewhere, use its container."}
+      !System.find_executable("make") -> {:error, "beamgate is built with make. Install the packages make and gcc."}
+      true -> :ok
+    end
+  end
+
+  # make runs in a folder of links, because it cannot handle paths with spaces and the sources may be read-only. Another
+  # build may be using a link, so it is replaced in one step.
+  @spec link_sources(Path.t(), Path.t()) :: :ok
+  defp link_sources(sources, folder) do
+    File.mkdir_p!(folder)
+
+    Enum.each(@sources, fn name ->
+      new = Path.join(folder, "#{name}.#{System.pid()}.#{System.os_time()}")
+      File.ln_s!(Path.join(sources, name), new)
+      File.rename!(new, Path.join(folder, name))
+    end)
+  end
+
+  @spec check_libraries(Path.t()) :: :ok | {:error, String.t()}
+  defp check_libraries(folder) do
+    case System.cmd("make", ["-s", "BUILD=build", "requirements"], make_options(folder)) do
+      {_, 0} -> :ok
+      {output, _} -> {:error, String.replace(output, ~r/^make.*\n/m, "")}
+    end
+  end
+end
