@@ -10,7 +10,7 @@ defmodule Beamgate.Test do
 
       defmodule MyApp.UsersTest do
         use ExUnit.Case, async: true
-        import Beamgate.Test
+        use Beamgate.Test
 
         test "only an admin deletes a user" do
           assert {:ok, _} = call("users", "delete_user", %{id: "1"}, user: "ada", roles: ["admin"])
@@ -22,10 +22,14 @@ defmodule Beamgate.Test do
   Each call connects to the gateway, joins a channel and sends one request. So permissions, hooks, argument checks and
   JSON apply as in production, and results have string keys. Calls of several tests may run at the same time.
 
-  ## Ecto's sandbox
+  ## Mox and Ecto's sandbox
 
-  A function runs in a process that the gateway starts, and not in the test's. It reaches the test's transaction only in
-  the sandbox's shared mode, which Phoenix's `DataCase` takes for `async: false`. Likewise, Mox needs its global mode.
+  Like a `Task`, a function has its test in `$callers`, and so have its hooks and callbacks. They see the test's
+  expectations and its transaction, also with `async: true`.
+
+  ## macOS and Windows
+
+  The gateway runs on Linux. Elsewhere, `start!/1` excludes the tests that have the tag `:beamgate`, and says so.
 
   ## The test VM
 
@@ -36,13 +40,14 @@ defmodule Beamgate.Test do
   The gateway ends with the VM, also if that is killed.
   """
 
-  alias Beamgate.Test.{Channel, Gateway}
+  alias Beamgate.Test.{Channel, Gateway, Http}
 
   @typedoc "A module with `get_config/0`, or any function that returns `{:ok, fun_configs}`."
   @type supporter :: module() | {module(), atom(), [term()]}
 
   @type start_option ::
           {:services, [{atom() | String.t(), supporter()}]}
+          | {:file, Path.t()}
           | {:config, keyword()}
           | {:channel, keyword()}
           | {:program, Path.t()}
@@ -54,12 +59,14 @@ defmodule Beamgate.Test do
           | {:assigns, map()}
           | {:device_id, String.t()}
           | {:version, String.t()}
+          | {:via, :channel | :http}
 
   @typedoc """
   An error as a client gets it. `code` is `nil` without `requests.typed_errors`. `reason` is the cause in the gateway's
-  log, which no client sees; it is for people, and its words may change.
+  log, which no client sees; it is for people, and its words may change. A call by HTTP adds its `status`.
   """
   @type error :: %{
+          optional(:status) => pos_integer(),
           code: String.t() | nil,
           message: term(),
           details: term(),
@@ -68,6 +75,15 @@ defmodule Beamgate.Test do
         }
 
   @call_options [:user, :roles, :claims, :assigns, :device_id, :version]
+
+  @doc "Imports this module, and gives the tests the tag `:beamgate`. It comes after `use ExUnit.Case`."
+  @spec __using__(keyword()) :: Macro.t()
+  defmacro __using__(_) do
+    quote do
+      import Beamgate.Test
+      @moduletag :beamgate
+    end
+  end
 
   @doc """
   Starts the gateway for this VM, in place of an earlier one.
@@ -79,14 +95,15 @@ defmodule Beamgate.Test do
 
     * `:services` - the name of each service, with its `t:supporter/0`. Each supporter is called once. A list in a
       FunConfig's `nodes` is replaced by this node; a function there must return this node itself.
-    * `:config` - options of the gateway's file, as keyword lists. Give those of production that change answers, such as
-      `[defaults: "0.6", requests: [request_info: [:roles]]]`. Without `defaults`, the newest apply.
+    * `:file` - your `beamgate.yml`. Only the options that change answers are taken; docs/testing.md lists them.
+    * `:config` - options as keyword lists, such as `[requests: [request_info: [:roles]]]`, which win over the file's.
+      Without a file and `defaults`, the newest defaults apply.
     * `:channel` - options of the channel, such as `[require_verified_user_id: false]`.
     * `:program` - the path of a `beamgate` program, in place of the one that Mix has built.
   """
   @spec start!([start_option()]) :: :ok
   def start!(options) do
-    options |> Keyword.validate!([:services, :program, config: [], channel: []]) |> Gateway.start!()
+    options |> Keyword.validate!([:services, :program, :file, config: [], channel: []]) |> Gateway.start!()
   end
 
   @doc "Stops the gateway before the VM ends. The VM keeps its name."
@@ -96,8 +113,8 @@ defmodule Beamgate.Test do
   @doc """
   Calls a function, and waits for its result or its error. That includes an `:async` function.
 
-  A `:none` function gives `:ok` once the gateway has accepted the call, which may be before it runs. Like a client, the
-  test hears nothing of what fails after that. For a `:stream` function, use `stream/4`.
+  A `:none` function gives `:ok` once it has begun. If it cannot, as with wrong arguments, the test gets an error that no
+  client would see. For a `:stream` function, use `stream/4`.
 
   ## Options
 
@@ -107,11 +124,38 @@ defmodule Beamgate.Test do
     * `:assigns` - what a connect or join function has assigned, for `requests.request_info`. As there, `user_id` and
       `roles` in them replace the caller's.
     * `:device_id`, `:version` - these fields of the request.
+    * `:via` - `:channel`, or `:http` for the HTTP API, which has neither `:assigns` nor `:device_id`.
   """
   @spec call(String.t() | atom(), String.t() | atom(), map(), [call_option()]) ::
           {:ok, term()} | {:error, error()} | :ok
   def call(service, request_type, args \\ %{}, options \\ []) do
-    channel = Channel.request!(service, request_type, args, Keyword.validate!(options, @call_options))
+    check_args!(args)
+
+    case options |> Keyword.validate!([:via | @call_options]) |> Keyword.pop(:via, :channel) do
+      {:channel, options} -> call_by_channel(service, request_type, args, options)
+      {:http, options} -> Http.call(service, request_type, args, options)
+      {other, _} -> raise ArgumentError, ":via is :channel or :http, not #{inspect(other)}"
+    end
+  end
+
+  @doc "Returns the tools that MCP lists, as maps with string keys. It takes `:user`, `:roles` and `:claims`."
+  @spec mcp_tools([call_option()]) :: [map()]
+  def mcp_tools(options), do: Http.tools!(Keyword.validate!(options, [:user, :roles, :claims]))
+
+  @doc "Clears the counters of all rate limits, also for tests that run at the same time."
+  @spec reset_gateway_rate_limits() :: :ok
+  def reset_gateway_rate_limits, do: :ok = :erpc.call(Gateway.info!().name, PhoenixGenApi.RateLimiter, :clear, [])
+
+  @spec check_args!(term()) :: :ok
+  defp check_args!(args) when is_map(args), do: :ok
+
+  defp check_args!(_),
+    do: raise(ArgumentError, "the arguments must be a map, and the options follow them, as in %{}, user: \"ada\"")
+
+  @spec call_by_channel(String.t() | atom(), String.t() | atom(), map(), keyword()) ::
+          {:ok, term()} | {:error, error()} | :ok
+  defp call_by_channel(service, request_type, args, options) do
+    channel = Channel.request!(service, request_type, args, options)
 
     try do
       case Channel.first_answer(channel) do
@@ -125,7 +169,7 @@ defmodule Beamgate.Test do
 
   @doc """
   Returns the chunks of a `:stream` function as a lazy enumerable, which calls the function when it is read. It takes the
-  options of `call/4`.
+  options of `call/4`, except `:via`.
 
   Each item is `{:ok, chunk}`, and the first is what the function has returned. If the call is refused or the stream
   fails, the last is `{:error, error}`. A stream that is not read to its end, as with `Enum.take/2`, is stopped.
@@ -134,6 +178,7 @@ defmodule Beamgate.Test do
   """
   @spec stream(String.t() | atom(), String.t() | atom(), map(), [call_option()]) :: Enumerable.t()
   def stream(service, request_type, args \\ %{}, options \\ []) do
+    check_args!(args)
     options = Keyword.validate!(options, @call_options)
 
     Stream.resource(

@@ -3,7 +3,7 @@ defmodule Beamgate.Test.Channel do
   # One request on a channel of its own, as docs/clients.md describes it. Nothing here has a timeout: the gateway ends
   # each call by its FunConfig's, and ExUnit each test.
 
-  alias Beamgate.Test.{Gateway, Json, Log, WebSocket}
+  alias Beamgate.Test.{Callers, Gateway, Json, Log, WebSocket}
 
   @enforce_keys [:socket, :request, :request_id, :log, :log_position]
   defstruct @enforce_keys
@@ -15,9 +15,12 @@ defmodule Beamgate.Test.Channel do
           log: Path.t(),
           log_position: non_neg_integer()
         }
+  @typedoc "What finds a request in the log."
+  @type call :: %{:request_id => String.t(), :log => Path.t(), :log_position => non_neg_integer(), any() => any()}
   @typep answer :: {:ok, term()} | {:error, Beamgate.Test.error()}
 
   @token_lifetime_s 3600
+  @poll_ms 1
 
   @doc "The claim with the user's roles. Its name leaves the usual ones to the test."
   @spec roles_claim() :: String.t()
@@ -25,13 +28,9 @@ defmodule Beamgate.Test.Channel do
 
   @doc "Connects, and begins to join. The request is sent when the join has succeeded. `options` are those of `Beamgate.Test.call/4`."
   @spec request!(String.t() | atom(), String.t() | atom(), map(), keyword()) :: t()
-  def request!(_, _, args, _) when not is_map(args) do
-    raise ArgumentError, "the arguments must be a map, and the options follow them, as in %{}, user: \"ada\""
-  end
-
   def request!(service, request_type, args, options) do
     gateway = Gateway.info!()
-    id = "test-#{System.unique_integer([:positive])}-call"
+    id = Callers.register()
     # The log names a refused join by its topic.
     topic = "api:#{id}"
     named = [service: service, request_type: request_type, request_id: id, args: args]
@@ -57,10 +56,33 @@ defmodule Beamgate.Test.Channel do
   @spec first_answer(t()) :: answer() | :ok | :stream
   def first_answer(channel) do
     case next_message(channel) do
-      :reply -> :ok
+      :reply -> await_begin(channel)
       %{"success" => true, "async" => true, "has_more" => true} -> :stream
       %{"success" => true, "async" => true} -> answer(channel, next_response(channel))
       response -> answer(channel, response)
+    end
+  end
+
+  @doc """
+  Waits until an accepted `:none` function is called. Its arguments are checked after the client has had its reply, so
+  only the log tells of a call that never begins.
+  """
+  @spec await_begin(call()) :: :ok | {:error, Beamgate.Test.error()}
+  def await_begin(call) do
+    # The log is read first, so that a function that begins and fails always gives :ok.
+    class = Log.failure(call.log, call.log_position, call.request_id)["class"]
+
+    cond do
+      Callers.begun?(call.request_id) or not Callers.in_use?() ->
+        :ok
+
+      class != nil ->
+        code = if class == "invalid_request", do: "invalid_argument", else: "unavailable"
+        {:error, error(call, %{"code" => code, "error" => "the call was accepted, and has not run"})}
+
+      true ->
+        Process.sleep(@poll_ms)
+        await_begin(call)
     end
   end
 
@@ -83,8 +105,9 @@ defmodule Beamgate.Test.Channel do
 
   ## Who calls
 
+  @doc "Returns the headers that authenticate the caller of `Beamgate.Test.call/4`."
   @spec credentials(keyword(), String.t()) :: [{String.t(), String.t()}]
-  defp credentials(options, secret) do
+  def credentials(options, secret) do
     case {options[:user], Keyword.take(options, [:roles, :claims])} do
       {nil, of_user} ->
         for {key, value} <- of_user,
@@ -150,16 +173,18 @@ defmodule Beamgate.Test.Channel do
 
   @spec answer(t(), map()) :: answer()
   defp answer(_, %{"success" => true, "result" => result}), do: {:ok, result}
+  defp answer(channel, response), do: {:error, error(channel, response)}
 
-  defp answer(channel, response) do
-    {:error,
-     %{
-       code: response["code"],
-       message: response["error"],
-       details: response["details"],
-       can_retry: response["can_retry"] == true,
-       reason: Log.cause(Log.failure(channel.log, channel.log_position, channel.request_id))
-     }}
+  @doc "Returns the error of a response, with its cause from the log."
+  @spec error(call(), map()) :: Beamgate.Test.error()
+  def error(call, response) do
+    %{
+      code: response["code"],
+      message: response["error"],
+      details: response["details"],
+      can_retry: response["can_retry"] == true,
+      reason: Log.cause(Log.failure(call.log, call.log_position, call.request_id))
+    }
   end
 
   @spec lost!(String.t(), Path.t(), non_neg_integer()) :: no_return()

@@ -1,14 +1,15 @@
 defmodule Beamgate.Test.Config do
   @moduledoc false
-  # The configuration of the test gateway, as JSON, which is YAML too.
+  # The configuration of the test gateway, to be written as JSON, which is YAML too.
 
-  alias Beamgate.Test.{Channel, Gateway, Json}
+  alias Beamgate.Test.{Channel, ConfigFile, Gateway}
 
   @day_ms 86_400_000
 
   # They would lead the gateway to other nodes and ports, or take from this module what it relies on.
-  @fixed ~w(admin applications control discovery fleet http_api listen listeners log mcp node services sockets workers)
+  @fixed ~w(acme admin applications control discovery fleet listen listeners log node services sockets workers)
   @fixed_of_channel ~w(event join_function join_module join_nodes topic)
+  @paths %{"http_api" => "/api", "mcp" => "/mcp"}
 
   @type facts :: %{
           release: String.t(),
@@ -20,14 +21,42 @@ defmodule Beamgate.Test.Config do
           services: [String.t()]
         }
 
-  @doc "Returns the text of the file. `options` are those of `Beamgate.Test.start!/1`."
-  @spec text(facts(), keyword()) :: binary()
-  def text(facts, options) do
+  @doc "Returns the configuration. `options` are those of `Beamgate.Test.start!/1`, and win over the team's file."
+  @spec build(facts(), ConfigFile.t(), keyword()) :: map()
+  def build(facts, file, options) do
+    channel = given!(options, :channel, @fixed_of_channel)
+
     usual(facts)
+    |> merge(file.config)
     |> merge(given!(options, :config, @fixed))
-    |> merge(fixed(facts, given!(options, :channel, @fixed_of_channel)))
+    |> merge(fixed(facts, merge(file.channel, channel)))
+    |> serve_api("http_api", merge(file.http_api, channel))
+    |> serve_api("mcp", merge(file.mcp, channel))
     |> allow_join_function()
-    |> Json.encode!()
+    |> allow_resets()
+  end
+
+  @doc "Returns the paths of the HTTP API and of MCP, where the configuration has them."
+  @spec paths(map()) :: %{String.t() => String.t()}
+  def paths(config), do: Map.take(@paths, Map.keys(config))
+
+  # An HTTP request joins nothing, so it follows the rules of a channel without the join function.
+  @spec serve_api(map(), String.t(), map()) :: map()
+  defp serve_api(%{"sockets" => [socket]} = config, section, channel) when is_map_key(config, section) do
+    merge(config, %{
+      section => %{"path" => @paths[section], "socket" => socket["path"], "channel" => section},
+      "sockets" => [
+        %{socket | "channels" => socket["channels"] ++ [Map.put(ConfigFile.rules(channel), "topic", section)]}
+      ]
+    })
+  end
+
+  defp serve_api(config, _, _), do: config
+
+  @spec allow_resets(map()) :: map()
+  defp allow_resets(config) do
+    given = with(%{"security" => %{"admin_actions" => actions}} <- config, do: List.wrap(actions), else: (_ -> []))
+    merge(config, %{"security" => %{"admin_actions" => Enum.uniq(["update_rate_limit_config" | given])}})
   end
 
   @spec given!(keyword(), :config | :channel, [String.t()]) :: map()

@@ -4,12 +4,13 @@ defmodule Beamgate.Test.Gateway do
 
   use GenServer
 
-  alias Beamgate.Test.{Config, Distribution, Json, Log}
+  alias Beamgate.Test.{Callers, Config, ConfigFile, Distribution, Json, Log}
+  alias Mix.Tasks.Compile.Beamgate, as: Compiler
 
   # Descriptor 3 is the port's input, which closes however the VM ends. The gateway keeps nothing that a graceful stop
   # would save. The folder stays until then, since the log says why a gateway has ended by itself.
   @supervisor ~S"""
-  "$0" "$1/beamgate.yml" </dev/null >>"$1/log" 2>&1 3<&- 4>&- &
+  BEAMGATE_UNDER_TEST=1 "$0" "$1/beamgate.yml" </dev/null >>"$1/log" 2>&1 3<&- 4>&- &
   gateway=$!
   { read -r _ <&3; kill -KILL "$gateway" 2>/dev/null; } 4>&- &
   watcher=$!
@@ -27,7 +28,7 @@ defmodule Beamgate.Test.Gateway do
   # The path of a Unix socket has about a hundred bytes.
   @tmp_dir_bytes_max 60
 
-  @type info :: %{port: :inet.port_number(), secret: String.t(), log: Path.t()}
+  @type info :: %{port: :inet.port_number(), secret: String.t(), log: Path.t(), name: node(), paths: map()}
 
   @doc "Takes the options of `Beamgate.Test.start!/1`."
   @spec start!(keyword()) :: :ok
@@ -35,6 +36,21 @@ defmodule Beamgate.Test.Gateway do
     if options[:services] in [nil, []],
       do: raise(ArgumentError, "name the services, as in [services: [users: MyApp.Supporter]]")
 
+    if can_run?(), do: launch!(options), else: exclude_tests()
+  end
+
+  @spec can_run?() :: boolean()
+  defp can_run?, do: :os.type() == {:unix, :linux}
+
+  @spec exclude_tests() :: :ok
+  defp exclude_tests do
+    excluded = Enum.uniq([:beamgate | List.wrap(Application.get_env(:ex_unit, :exclude))])
+    Application.put_env(:ex_unit, :exclude, excluded, persistent: true)
+    IO.puts("beamgate runs on Linux only, so the tests with the tag :beamgate are excluded.")
+  end
+
+  @spec launch!(keyword()) :: :ok
+  defp launch!(options) do
     if function_exported?(Mix, :ensure_application!, 1), do: apply(Mix, :ensure_application!, [:crypto])
     stop()
     program = program(options[:program])
@@ -42,16 +58,18 @@ defmodule Beamgate.Test.Gateway do
     offers = for {_, supporter} <- options[:services], do: ask(supporter)
     folder = Path.join(tmp_dir(), "beamgate-test-#{random()}")
     facts = facts(program, folder, node_port, options[:services])
-    text = Config.text(facts, options)
+    config = Config.build(facts, ConfigFile.read!(program, options[:file]), options)
     Node.set_cookie(facts.name, String.to_atom(facts.cookie))
-    {:ok, _} = GenServer.start(__MODULE__, {program, folder, text, offers}, name: __MODULE__)
+    {:ok, _} = GenServer.start(__MODULE__, {program, folder, Json.encode!(config), offers}, name: __MODULE__)
 
     try do
       log = Path.join(folder, "log")
       port = await_link(log, System.monotonic_time(:millisecond) + @start_timeout_ms)
       check_functions!(facts.control)
       warn_of_other_services(log)
-      GenServer.call(__MODULE__, {:serves, %{port: port, secret: facts.secret, log: log}})
+      unless Callers.in_use?(), do: IO.warn("#{program} is too old to give functions their test in $callers", [])
+      info = %{port: port, secret: facts.secret, log: log, name: facts.name, paths: Config.paths(config)}
+      GenServer.call(__MODULE__, {:serves, info})
     rescue
       error ->
         stop()
@@ -67,6 +85,9 @@ defmodule Beamgate.Test.Gateway do
   @doc "Returns what a client needs. It raises unless the gateway serves."
   @spec info!() :: info()
   def info! do
+    unless can_run?(),
+      do: raise("beamgate runs on Linux only. Exclude this test here, by `use Beamgate.Test` or `@tag :beamgate`")
+
     (Process.whereis(__MODULE__) && GenServer.call(__MODULE__, :info, :infinity)) ||
       raise "no gateway runs. Start it in test/test_helper.exs, with Beamgate.Test.start!/1"
   end
@@ -81,7 +102,7 @@ defmodule Beamgate.Test.Gateway do
   @spec program(Path.t() | nil) :: Path.t()
   defp program(nil) do
     built = Application.app_dir(:beamgate, "bin/beamgate")
-    if File.exists?(built), do: built, else: Mix.Tasks.Compile.Beamgate.program()
+    if File.exists?(built) and Compiler.named_program() == nil, do: built, else: Compiler.program()
   end
 
   defp program(given) do
@@ -214,6 +235,7 @@ defmodule Beamgate.Test.Gateway do
   @impl true
   @spec init({Path.t(), Path.t(), binary(), [term()]}) :: {:ok, state()}
   def init({program, folder, config, offers}) do
+    Callers.new()
     File.mkdir!(folder)
     File.chmod!(folder, 0o700)
     File.write!(Path.join(folder, "log"), "")
@@ -222,7 +244,9 @@ defmodule Beamgate.Test.Gateway do
     File.write!(Path.join(folder, "beamgate.yml"), config)
     # These variables would override the file, or tie the gateway to the developer's own services.
     unset =
-      for {name, _} <- System.get_env(), name =~ ~r/^(BEAMGATE_|OTEL_|LISTEN_|NOTIFY_SOCKET)/, do: {~c"#{name}", false}
+      for {name, _} <- System.get_env(),
+          name =~ ~r/^(BEAMGATE_|OTEL_|LISTEN_|NOTIFY_SOCKET|STATE_DIRECTORY)/,
+          do: {~c"#{name}", false}
 
     arguments = ["-c", @supervisor, program, folder]
     port = Port.open({:spawn_executable, "/bin/sh"}, [:nouse_stdio, :exit_status, args: arguments, env: unset])

@@ -5,6 +5,8 @@ defmodule Beamgate.Test.WebSocket do
   @text 1
   @continuation 0
   @close 8
+  @ping 9
+  @pong 10
 
   @doc "Connects to a port on loopback. An error is the status of the refusal, or the reason of `:gen_tcp`."
   @spec connect(:inet.port_number(), String.t(), [{String.t(), String.t()}]) ::
@@ -44,7 +46,10 @@ defmodule Beamgate.Test.WebSocket do
 
   @doc "Sends a text. If the gateway has closed the socket, `receive_text/1` says so."
   @spec send_text(:gen_tcp.socket(), binary()) :: :ok
-  def send_text(socket, text) do
+  def send_text(socket, text), do: send_frame(socket, @text, text)
+
+  @spec send_frame(:gen_tcp.socket(), 0..15, binary()) :: :ok
+  defp send_frame(socket, opcode, text) do
     size =
       case byte_size(text) do
         n when n < 126 -> <<1::1, n::7>>
@@ -53,7 +58,7 @@ defmodule Beamgate.Test.WebSocket do
       end
 
     # A mask of zeros leaves the text as it is.
-    _ = :gen_tcp.send(socket, [<<1::1, 0::3, @text::4>>, size, <<0::32>>, text])
+    _ = :gen_tcp.send(socket, [<<1::1, 0::3, opcode::4>>, size, <<0::32>>, text])
     :ok
   end
 
@@ -63,6 +68,9 @@ defmodule Beamgate.Test.WebSocket do
     with {:ok, <<final::1, _::3, opcode::4, 0::1, short::7>>} <- read(socket, 2),
          {:ok, size} <- read_size(socket, short),
          {:ok, payload} <- read(socket, size) do
+      # The gateway refuses a call that has waited too long only if its client listens (E-216).
+      if opcode == @ping, do: send_frame(socket, @pong, payload)
+
       case {opcode, final, payload} do
         {@close, _, <<code::16, _::binary>>} -> {:error, code}
         {data, 1, _} when data in [@text, @continuation] -> {:ok, begun <> payload}

@@ -7,8 +7,9 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { Conn } = require("../client");
-const { Child, ROOT, Run, atLast, eventually, freePort, httpGet, within } = require("../harness");
+const { BINARY, Child, ROOT, Run, atLast, eventually, freePort, httpGet, within } = require("../harness");
 const { block, fill } = require("../support/manual");
+const { JSON_STAND_IN } = require("../support/mix_project");
 
 const SOURCES = [".gitignore", "Makefile", "c_src", "erl_src", "include", "mix.exs", "rel"];
 let run, project, env;
@@ -55,7 +56,7 @@ describe("beamgate as a Mix dependency", () => {
   before(async () => {
     run = await Run.start();
     project = path.join(run.dir, "my app");
-    env = { ...run.env, MIX_ENV: "prod", CFLAGS: "-O0 -U_FORTIFY_SOURCE", RELEASE_COOKIE: run.cookie };
+    env = { ...run.env, MIX_ENV: "prod", CFLAGS: "-O0 -g1 -U_FORTIFY_SOURCE", RELEASE_COOKIE: run.cookie };
     env.ERL_FLAGS = "+sbwt none +sbwtdcpu none +sbwtdio none"; // idle schedulers leave the CPU to the compiler
     for (const name of Object.keys(env)) if (/^(MAKE|MFLAGS|SANITIZE|MIX_(BUILD|DEPS))/.test(name)) delete env[name];
     const settings = fill(block("install.md", "elixir", "Beamgate.Release"), {
@@ -64,7 +65,11 @@ describe("beamgate as a Mix dependency", () => {
       "steps:": "include_erts: false, steps:", // packing the runtime would take most of the time
     });
     write(path.join(project, "mix.exs"), `defmodule MyApp.MixProject do\nuse Mix.Project\n${settings}\nend\n`);
-    write(path.join(project, "lib/users.ex"), block("functions.md", "elixir", "MyApp.Supporter"));
+    write(path.join(project, "lib/users.ex"), fill(block("functions.md", "elixir", "MyApp.Supporter"), {
+      "  @doc": "  def delete(id), do: {:ok, %{deleted: id}}\n  @doc",
+      "%FunConfig{": `${block("functions.md", "elixir", "check_permission").trim()}, %FunConfig{`,
+    }));
+    write(path.join(project, "lib/json.ex"), JSON_STAND_IN);
     fs.copyFileSync(path.join(ROOT, "tests/support/elixir/phoenix_gen_api.ex"), path.join(project, "lib/stand_in.ex"));
     await finish(start("mix", ["deps.get"]));
   });
@@ -84,14 +89,20 @@ describe("beamgate as a Mix dependency", () => {
     assert.doesNotMatch(said, /No such file/);
   });
 
-  it("is built by mix compile, which adds nothing to the project but the tasks and the page", async () => {
-    const said = await finish(start("mix", ["do", "deps.compile", "beamgate", "--force,", "compile"]));
+  it("is built once by two environments at a time, and adds only its own modules to the project", async () => {
+    const compile = (MIX_ENV) =>
+      finish(start("mix", ["do", "deps.compile", "beamgate", "--force,", "compile"], { MIX_ENV }));
+    const said = (await Promise.all(["prod", "dev"].map(compile))).join("\n");
     assert.doesNotMatch(said, /warning.*\n.*erl_src/);
     assert.doesNotMatch(said, /built programs|No such file/);
-    assert.match(said, /\[120\/\d+\]/);
+    const compiled = said.match(/(?<= CC .*)c_src\S+/g);
+    assert.equal(compiled.length, new Set(compiled).size, "no source is compiled twice");
+    for (const name of ["prod", "dev"])
+      execFileSync(`${project}/_build/${name}/lib/beamgate/bin/beamgate`, ["--version"]);
     assert.equal(fs.existsSync(path.join(project, "deps/beamgate/build")), false, "the sources stay as they are");
     const modules = fs.readdirSync(path.join(project, "_build/prod/lib/beamgate/ebin"));
     assert.deepEqual(modules.filter((name) => !name.startsWith("Elixir.Beamgate.Test.")).sort(), [
+      "Elixir.Beamgate.Build.beam",
       "Elixir.Beamgate.Dashboard.Tables.beam",
       "Elixir.Beamgate.Dashboard.beam",
       "Elixir.Beamgate.Portable.beam",
@@ -102,8 +113,16 @@ describe("beamgate as a Mix dependency", () => {
     ]);
   });
 
+  it("passes the guide's test without another build", async () => {
+    write(path.join(project, "test/test_helper.exs"), `ExUnit.start()\n${block("functions.md", "elixir", "start!")}`);
+    write(path.join(project, "test/users_test.exs"), block("functions.md", "elixir", "ExUnit.Case"));
+    const said = await finish(start("mix", ["test"], { MIX_ENV: "test" }));
+    assert.match(said, /^1 test, 0 failures/m);
+    assert.doesNotMatch(said, / CC | LINK /);
+  });
+
   it("is in the release and its archive, and serves that release's functions", async () => {
-    await finish(start("mix", ["release"]));
+    assert.doesNotMatch(await finish(start("mix", ["release"])), / CC | LINK /);
     const unpacked = path.join(run.dir, "unpacked");
     fs.mkdirSync(unpacked);
     execFileSync("tar", ["-xzf", path.join(project, "_build/prod/myapp-0.1.0.tar.gz"), "-C", unpacked]);
@@ -138,6 +157,12 @@ describe("beamgate as a Mix dependency", () => {
     const release = path.join(project, "_build/prod/rel/myapp/bin/myapp");
     const said = await finish(start(release, ["eval", "IO.inspect(Beamgate.Dashboard.menu_link(%{}, %{}))"]));
     assert.match(said, /\{:ok, "beamgate"\}/);
+  });
+
+  it("compiles and releases the program that BEAMGATE_PROGRAM names, without a C compiler", async () => {
+    const ready = { MIX_ENV: "staging", CC: "no-such-gcc", BEAMGATE_PROGRAM: BINARY };
+    assert.doesNotMatch(await finish(start("mix", ["release"], ready)), /cannot/);
+    assert.ok(fs.readFileSync(`${project}/_build/staging/rel/myapp/bin/beamgate`).equals(fs.readFileSync(BINARY)));
   });
 
   it("never ships the program of another target or compiler", async () => {

@@ -5,9 +5,10 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
-const { ROOT, Run, TIMED, eventually, freePort } = require("../harness");
-const { output, start, write } = require("../support/manual");
+const { BINARY, ROOT, Run, TIMED, eventually, freePort } = require("../harness");
+const { fill, output, start, write } = require("../support/manual");
 const { JSON_STAND_IN, dependency } = require("../support/mix_project");
+const { QUICK } = require("../support/run_rig");
 
 const START = "Beamgate.Test.start!(services: [shop: Shop])";
 const CALL = 'IO.inspect(Beamgate.Test.call("shop", "echo", %{value: 1}, user: "ada"))';
@@ -26,7 +27,7 @@ before(async () => {
   end`);
   // No epmd has this port. The variables would lead another gateway astray.
   env = { ERL_EPMD_PORT: await freePort(), BEAMGATE_COOKIE: "another", MIX_ENV: "test", TMPDIR: `${run.dir}/tmp` };
-  Object.assign(env, { MIX_BUILD_PATH: undefined, MIX_DEPS_PATH: undefined });
+  Object.assign(env, QUICK, { MIX_BUILD_PATH: undefined, MIX_DEPS_PATH: undefined });
   fs.mkdirSync(env.TMPDIR);
   await output(start(run, "mix compile", { cwd: project, env }), 300000);
 });
@@ -81,6 +82,39 @@ it("serves several VMs at once, with and without names of their own", async () =
   const named = ["--sname mine@localhost", "--name other@127.0.0.1", ""].map((flags) => script(code, flags, epmd));
   for (const vm of [...named, script(code), script(code)]) assert.match(await output(vm), /^\{:ok, 1\}$/m);
   await leavesNothing();
+});
+
+it("runs all other tests on macOS, and says that it excludes those of the gateway", async () => {
+  const onMac = path.join(run.dir, "mac");
+  fs.cpSync(project, onMac, { recursive: true });
+  const source = path.join(onMac, "vendor/beamgate/erl_src/mix/test/gateway.ex");
+  const darwin = { ":os.type()": "Function.identity({:unix, :darwin})" };
+  fs.writeFileSync(source, fill(fs.readFileSync(source, "utf8"), darwin));
+  fs.rmSync(path.join(onMac, "test/calls_test.exs"));
+  write(onMac, "test/start_test.exs", `defmodule GatewayTest do
+      use ExUnit.Case
+      use Beamgate.Test
+      test "calls", do: call("shop", "echo")
+    end
+    defmodule OtherTest do
+      use ExUnit.Case
+      test "is told of the tag", do: assert_raise(RuntimeError, ~r/@tag :beamgate/, fn -> ${CALL} end)
+      @tag :slow
+      test "stays excluded", do: flunk()
+    end`);
+  const printed = await output(start(run, "mix test --exclude slow", { cwd: onMac, env }), 300000);
+  assert.equal(printed.match(/runs on Linux only/g).length, 1);
+  assert.match(printed, /^[13] tests?, 0 failures.* \(?2 excluded/m);
+});
+
+it("takes the program that BEAMGATE_PROGRAM names, and fails on Linux without one", async () => {
+  const program = write(run.dir, "ready program", `#!/bin/sh\ntouch '${run.dir}/used'\nexec '${BINARY}' "$@"\n`);
+  fs.chmodSync(program, 0o755);
+  assert.match(await output(script(`${START}; ${CALL}`, "", { BEAMGATE_PROGRAM: program })), /^\{:ok, 1\}$/m);
+  assert.ok(fs.existsSync(`${run.dir}/used`));
+  const vm = script(START, "", { BEAMGATE_PROGRAM: "no-such-beamgate" });
+  assert.equal((await vm.exited).code, 1);
+  assert.match(vm.log(), /BEAMGATE_PROGRAM names no-such-beamgate, and there is no such program/);
 });
 
 it("says so if the gateway has died", async () => {

@@ -13,6 +13,21 @@ defmodule Shop do
   def hang, do: Process.sleep(:infinity)
   def tell(name), do: send(String.to_existing_atom(name), :told)
 
+  # Each of these tells the last of its callers, as Mox and Ecto's sandbox would find it.
+  def report(what), do: send(List.last(Process.get(:"$callers")), what)
+  def reported(value), do: {:ok, report(value)}
+  def before(request, config), do: report(:before) && {:ok, request, config}
+  def allowed?(_), do: report(:callback) && true
+  def encoded(result), do: report(:encoder) && result
+  def later(_, _, response), do: report(:after) && response
+  def callers, do: {:ok, inspect(Process.get(:"$callers"))}
+  def hold, do: report({:holding, self()}) && receive(do: (:go -> {:ok, nil}))
+
+  def reported_stream(info) do
+    Task.start(fn -> report(:task) && count("complete", info) end)
+    {:ok, "started"}
+  end
+
   @spec page(pos_integer()) :: {:ok, pos_integer()}
   def page(number), do: {:ok, number}
 
@@ -52,8 +67,17 @@ defmodule Shop do
     value = [{"value", :any}]
     admin = [check_permission: {:role, ["admin"]}]
     stream = [response_type: :stream, request_info: true]
+    hooks = [before_execute: {Shop, :before}, permission_callback: {Shop, :allowed?, []}, after_execute: {Shop, :later}]
 
     offer([
+      Map.put(fun("hooked", :reported, value, hooks), :result_encoder, {Shop, :encoded, []}),
+      fun("hooked_later", :reported, value, [response_type: :async] ++ hooks),
+      fun("reported", :reported, value),
+      fun("reported_none", :reported, value, response_type: :none),
+      fun("reported_stream", :reported_stream, [], stream),
+      fun("callers", :callers),
+      fun("page_none", :page, [{"number", :num}], response_type: :none),
+      fun("crash_none", :crash, [], response_type: :none),
       fun("echo", :echo, value),
       fun("elsewhere", :echo, value, nodes: [:"shop@production.invalid"]),
       fun("versioned", :echo, value, version: "1.0.0"),

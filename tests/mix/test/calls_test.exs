@@ -1,7 +1,7 @@
 # Beamgate.Test as a team uses it. tests/e2e/release/mix_test.test.js runs this.
 defmodule CallsTest do
   use ExUnit.Case, async: true
-  import Beamgate.Test
+  use Beamgate.Test
 
   test "a result has been through JSON, whatever its size" do
     assert call("shop", "echo", %{value: %{name: :pen, tags: ["é\n"]}}, user: "ada") ==
@@ -69,6 +69,52 @@ defmodule CallsTest do
     assert_receive :told, 60_000
   end
 
+  test "a none function with wrong arguments gives an error, and one that fails later does not" do
+    for via <- [:channel, :http], options = [user: "ada", via: via] do
+      assert {:error, %{code: "invalid_argument"}} = call("shop", "page_none", %{other: 1}, options)
+      assert {:error, %{code: "invalid_argument"}} = call("shop", "page_none", %{number: 0}, options)
+      assert :ok = call("shop", "page_none", %{number: 1}, options)
+      assert :ok = call("shop", "crash_none", %{}, options)
+    end
+  end
+
+  test "functions, hooks, callbacks, encoders and streams have their test in $callers" do
+    for via <- [:channel, :http], options = [user: "ada", via: via] do
+      assert {:ok, 1} = call("shop", "hooked", %{value: 1}, options)
+      for report <- [:before, :callback, 1, :encoder, :after], do: assert_received(^report)
+      assert {:ok, 2} = call("shop", "hooked_later", %{value: 2}, options)
+      assert :ok = call("shop", "reported_none", %{value: 3}, options)
+      for report <- [:before, :callback, 2, :after, 3], do: assert_receive(^report, 60_000)
+    end
+
+    assert [ok: "started", ok: 1] = Enum.to_list(stream("shop", "reported_stream", %{}, user: "ada"))
+    assert_received :task
+  end
+
+  test "a call from a task has the task and its test in $callers" do
+    task = Task.async(fn -> call("shop", "callers", %{}, user: "ada") end)
+    assert Task.await(task, :infinity) == {:ok, inspect([task.pid, self()])}
+  end
+
+  test "a call by HTTP has HTTP's rules, and its status" do
+    http = [user: "ada", via: :http]
+    assert {:ok, "ada"} = call("shop", "own", %{}, http)
+    assert {:error, %{code: "permission_denied"}} = call("shop", "own", %{}, user: "ada")
+    assert {:ok, 1} = call("shop", "versioned", %{value: 1}, [version: "1.0.0"] ++ http)
+
+    for value <- [nil, String.duplicate("é", 70_000)],
+        do: assert(call("shop", "echo", %{value: [value]}, http) == {:ok, [value]})
+
+    assert {:error, %{status: 409, message: "This name is taken", details: %{"id" => 7}}} =
+             call("shop", "taken", %{}, http)
+
+    assert {:error, %{status: 403, reason: reason}} = call("shop", "guarded", %{value: 1}, http)
+    assert reason =~ "roles: admin"
+    assert {:error, %{status: 401, code: "unauthenticated"}} = call("shop", "echo", %{value: 1}, via: :http)
+    assert_raise ArgumentError, ~r/stream\/4/, fn -> call("shop", "count", %{ending: "last"}, http) end
+    assert_raise ArgumentError, ~r/:assigns/, fn -> call("shop", "echo", %{}, [assigns: %{}] ++ http) end
+  end
+
   test "a stream gives its chunks, and its error last" do
     read = &Enum.to_list(stream("shop", &1, %{ending: &2}, user: "ada"))
     assert read.("count", "complete") == [ok: "started", ok: 1]
@@ -97,11 +143,13 @@ end
 for number <- 1..6 do
   defmodule Module.concat(StrangersTest, "N#{number}") do
     use ExUnit.Case, async: true
-    import Beamgate.Test
+    use Beamgate.Test
 
     test "gets its own answers and reasons beside other tests" do
       for round <- 1..40, user = "#{__MODULE__}-#{round}" do
         assert {:ok, ^user} = call("shop", "own", %{id: user}, user: user)
+        assert {:ok, ^user} = call("shop", "reported", %{value: user}, user: "one user")
+        assert_received ^user
         assert {:error, %{reason: reason}} = call("shop", "guarded", %{value: 1}, user: "one user")
         assert reason =~ "roles: admin"
       end

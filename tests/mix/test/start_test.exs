@@ -1,7 +1,7 @@
 # These tests replace the gateway, which ExUnit lets them do after the concurrent ones.
 defmodule StartTest do
   use ExUnit.Case, async: false
-  import Beamgate.Test
+  use Beamgate.Test
   import Shop, only: [fun: 3, fun: 4]
 
   @value [{"value", :any}]
@@ -73,6 +73,55 @@ defmodule StartTest do
 
     start([fun("echo", :echo, @value, nodes: :local)], config: [requests: [code_nodes: ["*@*"]]])
     assert {:ok, 1} = call("shop", "echo", %{value: 1}, user: "ada")
+  end
+
+  test "the team's file gives the options that change answers, and nothing that leads elsewhere" do
+    start(for(name <- ~w(get_one get_all drop), do: fun(name, :echo, @value)), file: "beamgate.yml")
+    staff = [user: "ada", roles: [:staff], via: :http]
+    assert {:ok, 1} = call("shop", "drop", %{value: 1})
+    assert {:error, %{status: 404}} = call("shop", "drop", %{value: 1}, staff)
+    assert {:error, %{status: 403}} = call("shop", "get_one", %{value: 1}, user: "bob", via: :http)
+    assert [%{"name" => "shop_get_one", "description" => "Gets \"one\" ✓" <> _}] = mcp_tools(user: "bob")
+
+    for _ <- 1..2, do: assert({:ok, 1} = call("shop", "get_one", %{value: 1}, staff))
+    assert {:error, %{status: 429}} = call("shop", "get_one", %{value: 1}, staff)
+    reset_gateway_rate_limits()
+    assert {:ok, 1} = call("shop", "get_one", %{value: 1}, staff)
+
+    refute File.read!(Path.join(Path.dirname(Beamgate.Test.Gateway.info!().log), "beamgate.yml")) =~ "PRODUCTION"
+
+    start([fun("echo", :echo, @value)], file: "beamgate.yml", config: [rate_limiter: [enabled: false]])
+    for _ <- 1..3, do: assert({:ok, 1} = call("shop", "echo", %{value: 1}, user: "ada"))
+  end
+
+  @tag :tmp_dir
+  test "a file without defaults and http_api has neither, and a wrong file fails the start", %{tmp_dir: dir} do
+    file = Path.join(dir, "beamgate.yml")
+    assert_raise ArgumentError, ~r/No such file/, fn -> start([], file: file) end
+
+    for {text, message} <- [{"a: [", ~r/beamgate.yml:\d: not YAML/}, {"- a", ~r/no configuration/}] do
+      File.write!(file, text)
+      assert_raise ArgumentError, message, fn -> start([], file: file) end
+    end
+
+    File.write!(file, "\uFEFFlisten: {port: 4000}\r\nrequests:\r\nlimits: {max_connections: 5}\r\n")
+    start([fun("taken", :taken, [])], file: file)
+    assert {:error, %{code: nil}} = call("shop", "taken", %{}, user: "ada")
+    assert_raise ArgumentError, ~r/has http_api/, fn -> call("shop", "taken", %{}, user: "ada", via: :http) end
+  end
+
+  test "an async call that waits too long is refused, as for a client that answers pings" do
+    config = [requests: [async_limit: 1, queue_timeout_ms: 100]]
+
+    start([fun("hold", :hold, [], response_type: :async), fun("later", :echo, @value, response_type: :async)],
+      config: config
+    )
+
+    holder = Task.async(fn -> call("shop", "hold", %{}, user: "ada") end)
+    assert_receive {:holding, pid}, 60_000
+    assert {:error, %{can_retry: true}} = call("shop", "later", %{value: 1}, user: "bob")
+    send(pid, :go)
+    assert {:ok, nil} = Task.await(holder, :infinity)
   end
 
   test "a request that closes its socket raises" do

@@ -1,0 +1,69 @@
+defmodule Beamgate.Test.ConfigFile do
+  @moduledoc false
+  # Takes from the team's beamgate.yml the options that change answers. It names what it takes, so that no later option
+  # can lead a test to production's nodes, issuers or files. docs/testing.md has the same list.
+
+  alias Beamgate.Test.Json
+
+  @whole ~w(defaults functions rate_limiter requests)
+  @parts %{
+    "http_api" => ~w(functions),
+    "limits" => ~w(dry_run),
+    "mcp" => ~w(functions tool_names),
+    "security" => ~w(mfa_allowlist)
+  }
+  @of_channel ~w(override_user_id require_user require_verified_user_id roles)
+
+  @typedoc "The options, and those of the channel whose rules apply to each way of calling."
+  @type t :: %{config: map(), channel: map(), http_api: map(), mcp: map()}
+
+  @doc "Lets the program read the file. Variables stay as they are, so only those of the options taken must be set."
+  @spec read!(Path.t(), Path.t() | nil) :: t()
+  def read!(_, nil), do: %{config: %{"http_api" => %{}}, channel: %{}, http_api: %{}, mcp: %{}}
+
+  def read!(program, path) do
+    case System.cmd(program, ["--json", path], env: [{"BEAMGATE_UNDER_TEST", "1"}], stderr_to_stdout: true) do
+      {json, 0} -> take(Json.decode!(json))
+      {said, _} -> raise ArgumentError, "Beamgate.Test cannot use the file:\n\n#{said}"
+    end
+  end
+
+  @doc "Returns those options of a channel that say who may call."
+  @spec rules(map()) :: map()
+  def rules(channel), do: Map.take(channel, @of_channel)
+
+  @spec take(map()) :: t()
+  defp take(file) do
+    parts = for {name, keys} <- @parts, is_map(file[name]), into: %{}, do: {name, Map.take(file[name], keys)}
+    # A file without the option has the defaults of the first release.
+    config = file |> Map.take(@whole) |> Map.merge(parts) |> Map.put_new("defaults", "0.1")
+
+    %{
+      config: without_nodes(config),
+      channel: channel(file, nil),
+      http_api: channel(file, parts["http_api"] && file["http_api"]),
+      mcp: channel(file, parts["mcp"] && file["mcp"])
+    }
+  end
+
+  @spec without_nodes(map()) :: map()
+  defp without_nodes(%{"requests" => %{} = requests} = config) do
+    %{config | "requests" => Map.drop(requests, ~w(code_nodes hook_node))}
+  end
+
+  defp without_nodes(config), do: config
+
+  @spec channel(map(), map() | nil) :: map()
+  defp channel(file, api) do
+    socket = named_or_first!(file["sockets"], "path", api["socket"])
+    socket["channels"] |> named_or_first!("topic", api["channel"]) |> rules()
+  end
+
+  @spec named_or_first!(term(), String.t(), term()) :: map()
+  defp named_or_first!(entries, _, nil), do: Enum.find(List.wrap(entries), %{}, &is_map/1)
+
+  defp named_or_first!(entries, key, name) do
+    Enum.find(List.wrap(entries), &match?(%{^key => ^name}, &1)) ||
+      raise ArgumentError, "the file names the #{key} #{inspect(name)}, which none of its sockets has"
+  end
+end
