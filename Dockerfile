@@ -10,7 +10,7 @@ FROM debian:12-slim
 # Only JWT keys from a URL and traces need libcurl. `--build-arg LIBCURL=` leaves it out.
 ARG LIBCURL=libcurl4
 # The user has a number, so that Kubernetes can see that it is not root.
-RUN groupadd --system --gid 10001 beamgate && useradd --system --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent beamgate && \
+RUN groupadd --gid 10001 beamgate && useradd --no-log-init --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent beamgate && \
     apt-get update && apt-get install -y --no-install-recommends libssl3 ca-certificates $LIBCURL && rm -rf /var/lib/apt/lists/* && \
     install -d /etc/beamgate && install -d -o beamgate -g beamgate /run/beamgate /var/lib/beamgate
 COPY --from=build /src/build/gcc/portable/beamgate /src/build/epmd /usr/bin/
@@ -18,7 +18,8 @@ COPY --from=build /src/build/gcc/portable/LICENSE /src/build/gcc/portable/*.json
 # Where beamgate ctl finds the gateway.
 ENV RUNTIME_DIRECTORY=/run/beamgate
 USER 10001:10001
-EXPOSE 4000
+# The ports of the example file, and of a gateway without a file.
+EXPOSE 4000 4001
 # Asks whether the gateway answers. `beamgate ctl health` would also fail while a node is missing.
 HEALTHCHECK CMD beamgate ctl stats >/dev/null || exit 1
 ENTRYPOINT ["beamgate"]

@@ -19,6 +19,7 @@ x-secrets: &secrets
 services:
   web:
     image: myapp
+    restart: unless-stopped
     # With --asset-cache, plugs before Plug.Static do not see a hit.
     command: [/app/bin/beamgate, run, --defaults=0.8, --asset-cache, --, /app/bin/server]
     environment:
@@ -30,6 +31,7 @@ services:
   myapp:
     profiles: [functions]
     image: myapp
+    restart: unless-stopped
     environment: *secrets
     deploy: {replicas: 2}
     # Passes once the release has booted.
@@ -42,6 +44,7 @@ services:
   beamgate:
     profiles: [functions]
     image: beamgate:0.8.0
+    restart: unless-stopped
     command:
       - --defaults=0.8
       - --service=users=MyApp.Supporter.get_config

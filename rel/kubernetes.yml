@@ -68,6 +68,9 @@ spec:
             - {name: clients, containerPort: 4001}
             # Every pod can reach /metrics and the console here, unless a NetworkPolicy forbids it.
             - {name: admin, containerPort: 9568}
+          # Without requests, a pod is the first to be evicted. A limit on CPU would stall all its clients at once.
+          resources:
+            requests: {cpu: 250m, memory: 256Mi}
           readinessProbe:
             httpGet: {path: /ready, port: admin}
             periodSeconds: 2
