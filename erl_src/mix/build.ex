@@ -3,7 +3,6 @@ defmodule Beamgate.Build do
   # Builds the program from its sources. It does not depend on the Mix environment, so all of them share one folder.
 
   @sources ~w(Makefile c_src erl_src include rel)
-  @version Mix.Project.config()[:version]
   @toolchain_variables ~w(CC CFLAGS LDFLAGS ERL_INTERFACE ESCRIPT)
 
   # The kernel frees the lock however its holder ends. The command does not get the descriptor, which a compiler's
@@ -49,7 +48,8 @@ defmodule Beamgate.Build do
   @spec shared_name(Path.t()) :: String.t()
   defp shared_name(sources) do
     {real_path, 0} = System.cmd("/bin/sh", ["-c", "pwd -P"], cd: sources)
-    "#{@version}-#{Mix.target()}-#{:erlang.phash2([real_path | Enum.map(@toolchain_variables, &System.get_env/1)])}"
+    [_, version] = Regex.run(~r/^VERSION := (\S+)/m, File.read!(Path.join(sources, "Makefile")))
+    "#{version}-#{Mix.target()}-#{:erlang.phash2([real_path | Enum.map(@toolchain_variables, &System.get_env/1)])}"
   end
 
   @spec can_lock?() :: boolean()
