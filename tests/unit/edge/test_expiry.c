@@ -96,7 +96,7 @@ static void a_crowd_is_told_in_batches(void **state)
     (void)state;
     for (unsigned i = 0; i < CROWD; i++)
         enter(i, NOW_MS + 1000);
-    pass(1000000);
+    pass(1000000 - EXPIRY_INTERVAL_US);
     for (unsigned expected = EXPIRY_BATCH; expected < CROWD; expected += EXPIRY_BATCH) {
         pass(EXPIRY_INTERVAL_US);
         assert_int_equal(told, expected);
@@ -117,6 +117,21 @@ static void one_that_leaves_the_queue_is_not_told(void **state)
     assert_int_equal(told, 1);
 }
 
+static void a_step_of_the_clock_counts_in_both_directions(void **state)
+{
+    enum { HOUR_MS = 3600000 };
+    (void)state;
+    enter(0, NOW_MS + HOUR_MS);
+    wall_offset_ms -= HOUR_MS;
+    pass(HOUR_MS * UINT64_C(1000));
+    pass(EXPIRY_INTERVAL_US);
+    assert_int_equal(told, 0);
+    wall_offset_ms += HOUR_MS;
+    pass(1000000);
+    pass(EXPIRY_INTERVAL_US);
+    assert_int_equal(told, 1);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
 
 int main(void)
@@ -124,6 +139,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(each_is_told_after_its_own_time),
         TEST(one_that_came_late_in_a_long_turn_is_not_told_early),
+        TEST(a_step_of_the_clock_counts_in_both_directions),
         TEST(a_crowd_is_told_in_batches),
         TEST(one_that_leaves_the_queue_is_not_told),
     };
