@@ -74,12 +74,13 @@ static bool needs_body(const struct fun_config *fc)
     return false;
 }
 
-static void put_success(struct buf *out, const struct fun_config *fc, struct slice result)
+static void put_success(struct buf *out, const struct fun_config *fc, const struct function_types *types)
 {
+    const struct slice result = types->result;
     if (fc->response_type == RESPONSE_NONE) {
         buf_puts(out, ACCEPTED);
     } else if (fc->response_type == RESPONSE_STREAM && result.len) {
-        openapi_put_items(out, result);
+        openapi_put_items(out, result, types->errors);
     } else if (fc->response_type == RESPONSE_STREAM) {
         buf_puts(
             out,
@@ -187,7 +188,7 @@ static void put_operation(struct buf *out, const struct openapi_options *o, cons
         buf_puts(out, "}}}");
     }
     buf_puts(out, ",\"responses\":{");
-    put_success(out, fc, types->result);
+    put_success(out, fc, types);
     if (is_published(o) && !typed_errors)
         buf_puts(out, ",\"4XX\":{\"$ref\":\"#/components/responses/Error\"}");
     openapi_put_errors(out, typed_errors, types->errors);

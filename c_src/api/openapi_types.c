@@ -7,19 +7,23 @@
 #define STRING "{\"type\":\"string\"}"
 
 /* As generators expect it, the schema of a stream describes one line, or the data of one event. */
-void openapi_put_items(struct buf *out, struct slice item)
+void openapi_put_items(struct buf *out, struct slice item, struct spec_errors errors)
 {
     buf_puts(out, "\"200\":{\"description\":\"A stream: each line has `result`, or a last one `error`. Each event "
                   "`next` has an item, and `complete` or `error` follows.\",\"content\":{\"application/x-ndjson\":{"
-                  "\"schema\":{\"type\":\"object\",\"properties\":{"
-                  "\"error\":{\"$ref\":\"#/components/schemas/Error\"},\"result\":");
+                  "\"schema\":{\"type\":\"object\",\"properties\":{\"error\":");
+    if (json_schema_has_declared(errors))
+        json_schema_put_errors(out, errors, 0, true);
+    else
+        buf_puts(out, "{\"$ref\":\"#/components/schemas/Error\"}");
+    buf_puts(out, ",\"result\":");
     buf_add_slice(out, item);
     buf_puts(out, "}}},\"text/event-stream\":{\"schema\":");
     buf_add_slice(out, item);
     buf_puts(out, "}}}");
 }
 
-static void put_response(struct buf *out, struct slice errors, unsigned status)
+static void put_response(struct buf *out, struct spec_errors errors, unsigned status)
 {
     buf_puts(out, "{\"description\":\"The request has failed.\",\"content\":{\"application/json\":{\"schema\":");
     json_schema_put_errors(out, errors, status, true);
@@ -27,7 +31,7 @@ static void put_response(struct buf *out, struct slice errors, unsigned status)
 }
 
 /* A function that declares details needs its own default, or the common one would widen their type in a client. */
-void openapi_put_errors(struct buf *out, bool typed_errors, struct slice errors)
+void openapi_put_errors(struct buf *out, bool typed_errors, struct spec_errors errors)
 {
     for (unsigned status = api_status(API_INVALID); typed_errors && status;
          status = json_schema_next_status(errors, status)) {
@@ -45,7 +49,7 @@ void openapi_put_schemas(struct buf *out, bool typed_errors, const struct named_
 {
     buf_puts(out, "\"schemas\":{\"Error\":");
     if (typed_errors) {
-        json_schema_put_errors(out, SLICE_NONE, 0, true);
+        json_schema_put_errors(out, (struct spec_errors){0}, 0, true);
         buf_printf(out, ",\"FieldErrors\":%s", json_schema_field_errors);
     } else {
         buf_puts(out, "{\"type\":\"object\",\"required\":[\"code\",\"message\"],\"properties\":{"

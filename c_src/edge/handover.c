@@ -31,9 +31,19 @@ struct handover {
     bool awaits_pong;
 };
 
+static bool is_owed_an_answer(const struct phoenix_socket *s)
+{
+    for (const struct channel *ch = s->channels; ch; ch = ch->next)
+        if (gateway_owes_answer(&ch->waiting))
+            return true;
+    return false;
+}
+
+/* After an expiry the gateway stays, so calls without an answer run on without the socket. */
 bool handover_is_idle(const struct phoenix_socket *s)
 {
-    return s->in_flight == 0 && !(s->extra && s->extra->joining.first);
+    const bool has_requests = s->token_expired ? is_owed_an_answer(s) : s->in_flight > 0;
+    return !has_requests && !(s->extra && s->extra->joining.first);
 }
 
 void handover_refuse_requests(struct phoenix_socket *s)

@@ -284,6 +284,8 @@ static int start_configs(struct server *s, struct err *e)
     s->checks = s->code_nodes && s->db && s->exports ? function_checks_new(&checks) : NULL;
     const struct docs_options described = {.named_types = is_on(c->requests.named_types),
                                            .typed_errors = is_on(c->requests.typed_errors),
+                                           .declared_errors =
+                                               is_on(c->requests.typed_errors) && is_on(c->requests.declared_errors),
                                            .spec_arguments = is_on(c->requests.spec_arguments),
                                            .ahead = c->http_api.path || c->mcp.path};
     s->docs = s->db ? function_docs_new(&call, s->db, &s->timers, described) : NULL;

@@ -15,8 +15,9 @@
 %% types with references. Each schema that they lead to is a member under its name. `$lack` says why the module has no
 %% specs. With Arguments, `arguments` has the shapes of a function's parameters.
 %%
-%% For request_spec.c, the kind `arguments` has only those shapes as its members. Each wrong argument leads to that
-%% question, so its answer is kept until one of the files changes from which it was made.
+%% For request_spec.c, the kind `arguments` has those shapes as its members, and `$errors` has the error atoms of each
+%% function. Each wrong argument leads to that question, so its answer is kept until one of the files changes from which
+%% it was made.
 %%
 %% The process must be a new one, since its dictionary is used.
 -spec encode(docs, {module(), Named :: boolean(), Arguments :: boolean()}) -> binary();
@@ -36,19 +37,27 @@ encode(arguments, Module) ->
         true -> Kept;
         false ->
             Functions = maps:to_list(beamgate_docs_code:functions(Module)),
-            Json = json(Module, [{Name, Found} || {Name, Function} <- Functions, Found <- shapes(Module, Function)], #{}),
+            Shapes = [{Name, Found} || {Name, Function} <- Functions, Found <- shapes(Module, Function)],
+            Errors = [{key(Name), Atoms} || {Name, Function} <- Functions, [_ | _] = Atoms <- [errors(Module, Function)]],
+            Json = json(Module, Shapes, #{<<"$errors">> => maps:from_list(Errors)}),
             persistent_term:put(Key, {beamgate_docs_code:stamps(), Json}),
             Json
     end.
 
 %% No call may be refused by the spec in a file that is not what the node runs.
-shapes(Module, #{spec := {Source, _, _} = Spec}) ->
-    [beamgate_docs_args:shapes(Spec) || not lists:member(replaced, [beamgate_docs_code:lack(M) || M <- [Module, Source]])];
-shapes(_, _) -> [].
+running_spec(Module, #{spec := {Source, _, _} = Spec}) ->
+    [Spec || not lists:member(replaced, [beamgate_docs_code:lack(M) || M <- [Module, Source]])];
+running_spec(_, _) -> [].
+
+shapes(Module, Function) -> [beamgate_docs_args:shapes(Spec) || Spec <- running_spec(Module, Function)].
+
+errors(Module, Function) ->
+    lists:usort([Atom || Spec <- running_spec(Module, Function), #{reason := Atom} <- failures(Spec, plain)]).
+
+key({Name, Arity}) -> <<(atom_to_binary(Name))/binary, "/", (integer_to_binary(Arity))/binary>>.
 
 json(Module, Functions, Others) ->
-    Members = [{<<(atom_to_binary(Name))/binary, "/", (integer_to_binary(Arity))/binary>>, Member}
-               || {{Name, Arity}, Member} <- Functions],
+    Members = [{key(Name), Member} || {Name, Member} <- Functions],
     Lack = [{<<"$lack">>, atom_to_binary(Why)} || Why <- [beamgate_docs_code:lack(Module)], Why =/= none],
     iolist_to_binary(beamgate_json_plain:encode(maps:merge(Others, maps:from_list(Lack ++ Members)))).
 
@@ -61,13 +70,15 @@ signature(Offered, #{spec := Spec}, true) ->
     Inline#{spec => true, named => parts(Offered, Spec, named, ?MAX_SCHEMA_BYTES)};
 signature(_, _, _) -> #{}.
 
-parts(Offered, {Module, Name, Clauses}, Detail, MaxBytes) ->
+returned({Module, _, Clauses}, Detail, MayName) ->
     Scope = scope(Module, Detail),
-    Returned = fun(MayName) ->
-        lists:append([choices(Type, bind(Constraints, Scope), MayName) || {_, Type, Constraints} <- Clauses])
-    end,
-    Results = budgeted(fun() -> lists:flatmap(fun success/1, Returned(true)) end),
-    Errors = budgeted(fun() -> lists:flatmap(fun failure/1, Returned(false)) end),
+    lists:append([choices(Type, bind(Constraints, Scope), MayName) || {_, Type, Constraints} <- Clauses]).
+
+failures(Spec, Detail) -> budgeted(fun() -> lists:flatmap(fun failure/1, returned(Spec, Detail, false)) end).
+
+parts(Offered, {Module, Name, _} = Spec, Detail, MaxBytes) ->
+    Results = budgeted(fun() -> lists:flatmap(fun success/1, returned(Spec, Detail, true)) end),
+    Errors = failures(Spec, Detail),
     Item = budgeted(fun() -> item([Offered, {Module, Name}], Results, Detail) end),
     maps:filter(fun(_, Part) ->
                     Part =/= #{} andalso Part =/= [] andalso iolist_size(beamgate_json_plain:encode(Part)) =< MaxBytes

@@ -186,6 +186,11 @@ uint32_t gateway_in_flight(const struct gateway *gw)
 /* -- stages ------------------------------------------------------------------------------------- */
 
 static const struct failure refused = {.ending = ENDING_REFUSED};
+static const char token_expired[] = "the token has expired";
+static const struct failure locked_out = {.kind = FAILURE_UNAVAILABLE,
+                                          .ending = ENDING_MORE,
+                                          .text = {token_expired, sizeof(token_expired) - 1},
+                                          .words = token_expired};
 static const struct failure internal = {.kind = FAILURE_INTERNAL};
 
 /* Text of a raw string, escapes resolved into room; anything else gives its raw text. */
@@ -605,6 +610,14 @@ static enum step enter_line(struct request *r, const struct session *who, struct
     return step;
 }
 
+static void refuse_without_record(struct request *r)
+{
+    const bool is_locked_out = r->waiting->closing && r->waiting->token_expired;
+    if (is_locked_out)
+        metric_inc(r->gw->o.metrics, METRIC_REQUESTS_REFUSED);
+    finish_failure(r, is_locked_out ? &locked_out : &refused);
+}
+
 void gateway_request(struct gateway *gw, handle_t channel, struct request_list *waiting, const struct session *who,
                      const struct channel_rules *rules, struct slice ref, struct slice payload,
                      const struct json_members *members)
@@ -623,6 +636,7 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
     else
         a.f = (struct request_fields){0};
     r->override = rules->override_user_id;
+    r->wants_outcome = slice_is(a.f.with_outcome, "true");
     r->null_is_absent = rules->null_is_absent;
     r->go_on = resume;
     request_take_session(r, &a);
@@ -645,7 +659,7 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
     if (gw->telemetry->wanted)
         tell_start(r, &a);
     if (r->self == HANDLE_NONE)
-        finish_failure(r, &refused);
+        refuse_without_record(r);
     else
         advance(r, &a, rules->in_order ? enter_line(r, who, &f) : STEP_NEXT, &f);
 }

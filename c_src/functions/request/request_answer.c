@@ -10,6 +10,7 @@
 #include "request_answer.h"
 
 #include "request_after.h"
+#include "request_fate.h"
 #include "request_held.h"
 #include "request_large.h"
 #include "request_lifecycle.h"
@@ -25,6 +26,7 @@ static const struct response *with_type(const struct request *r, const struct re
     typed->code = r->error.code != API_OK ? r->error.code : (uint8_t)api_code_of(resp->failure);
     typed->status = r->error.status;
     typed->details = request_text(r, r->error.details);
+    typed->declared = request_text(r, r->error.declared);
     return typed;
 }
 
@@ -44,13 +46,18 @@ static int explain_refusal(struct gateway *gw, struct slice result, int rc, stru
 
 static int push(const struct request *r, const struct response *resp, struct err *e)
 {
-    struct response typed, explained;
+    struct response typed, explained, judged;
     if (resp->error.ptr && is_on(r->gw->o.set.typed_errors))
         resp = with_type(r, resp, &typed);
     if (resp->error.ptr && !resp->reason && request_cause(r)) {
         explained = *resp;
         explained.reason = request_cause(r);
         resp = &explained;
+    }
+    if (resp->error.ptr && r->wants_outcome) {
+        judged = *resp;
+        fate_tell(r, &judged);
+        resp = &judged;
     }
     const struct client_ops *client = &r->gw->o.client;
     struct term_structs *structs = &r->gw->structs;
@@ -340,6 +347,16 @@ void finish_not_run(struct request *r, struct failure f)
     buf_fini(&text);
 }
 
+/* E-3201: this comes last, so that all which counts or decides has seen the error as an undeclared one. */
+static void name_declared(struct request *r, struct slice atom, struct response *resp)
+{
+    const struct span name = request_keep(r, atom);
+    if (!buf_ok(&r->text))
+        return;
+    r->error = (struct error_type){.declared = name, .status = DECLARED_ERROR_STATUS, .code = API_PRECONDITION};
+    resp->error = atom;
+}
+
 static void finish_with_text(struct request *r, const struct failure *f, struct slice text)
 {
     struct response resp = response_to(r, f, text);
@@ -348,6 +365,8 @@ static void finish_with_text(struct request *r, const struct failure *f, struct 
     log_failed(r, f);
     if (r->telemetry.is_on && request_has_stream(r))
         tell_stream_end(r, resp.error, f->kind);
+    if (f->declared.len)
+        name_declared(r, f->declared, &resp);
     finish_response(r, &resp);
 }
 

@@ -16,6 +16,7 @@
 #include "request_balance.h"
 #include "request_choice.h"
 #include "request_error.h"
+#include "request_fate.h"
 #include "request_held.h"
 #include "request_kept.h"
 #include "request_lifecycle.h"
@@ -142,8 +143,11 @@ static void round_failed(struct request *r, const struct failure *last)
 /* E-190 want: an error that the function itself returned is retried only where the operator opted in. */
 static void returned_error(struct request *r, struct slice value, struct slice reason)
 {
-    const struct failure f = {
-        .kind = FAILURE_INTERNAL, .answer = error_answer(value), .what = "function returned an error", .reason = value};
+    const struct failure f = {.kind = FAILURE_INTERNAL,
+                              .answer = error_answer(value),
+                              .what = "function returned an error",
+                              .reason = value,
+                              .declared = error_declared(r, value)};
     balance_judge(r, f.answer == ANSWER_NONE ? NODE_FAILED : NODE_REFUSED);
     if (!is_on(r->gw->o.set.retry_on_error))
         finish_detailed(r, &f, reason, DETAIL_RETURNED);
@@ -174,6 +178,7 @@ static void returned(struct request *r, struct slice value)
         balance_judge(r, NODE_FAILED);
         f.kind = FAILURE_RESULT;
         f.what = "function returned a tuple that is neither ok nor error";
+        f.declared = error_declared(r, value); /* of an Ecto.Multi */
         finish_failure(r, &f);
     }
 }
@@ -340,6 +345,8 @@ static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, s
     measure(r, outcome, value);
     bool ran = may_have_run(r, outcome, value);
     r->tries.may_have_run = r->tries.may_have_run || ran;
+    if (!ran || fate_is_own_end(outcome, value))
+        r->tries.undecided--;
     r->tries.this_round.has_run = r->tries.this_round.has_run || ran;
     if (outcome == CALL_BUSY)
         r->tries.this_round.is_crowded = true;
@@ -394,6 +401,7 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
     if (r->call == HANDLE_NONE)
         return false;
     r->tries.was_sent = r->tries.is_running = true;
+    r->tries.undecided++;
     if (r->span)
         span_called(r);
     r->tries.called_us = r->gw->o.timers->now_us;

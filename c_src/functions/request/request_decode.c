@@ -24,7 +24,9 @@ static struct slice *field_named(struct request_fields *f, const char *name, siz
     case 10:
         return memcmp(name, "request_id", 10) == 0 ? &f->request_id : NULL;
     case 12:
-        return memcmp(name, "request_type", 12) == 0 ? &f->request_type : NULL;
+        return memcmp(name, "request_type", 12) == 0   ? &f->request_type
+               : memcmp(name, "with_outcome", 12) == 0 ? &f->with_outcome
+                                                       : NULL;
     default:
         return NULL;
     }
@@ -44,6 +46,7 @@ static struct slice *field_of_key(struct request_fields *f, struct slice raw_key
 static void no_fields(struct request_fields *f)
 {
     f->request_type = f->request_id = f->service = f->version = f->user_id = f->device_id = f->args = SLICE_NONE;
+    f->with_outcome = SLICE_NONE;
 }
 
 /* seen has a bit for each field that had a key before this one. */

@@ -7,6 +7,7 @@
 
 #include "request_answer.h"
 #include "request_report.h"
+#include "request_spec.h"
 #include "request_structs.h"
 
 enum { PARTS_MAX = 3, STATUS_DIGITS = 3, FIELDS_DEPTH_MAX = 16 };
@@ -17,6 +18,7 @@ struct reason {
     struct slice message;
     struct slice details; /* a term, or empty */
     bool is_exception;    /* whether the details are an exception, of which only the status counts */
+    struct slice atom;    /* its first part, if that is an atom which a @spec may declare; or empty */
 };
 
 static const char invalid_fields[] = "Validation failed";
@@ -83,6 +85,8 @@ static struct reason reason_of_parts(const struct slice *parts, uint32_t count)
     if (count == 0 || !term_text(parts[0], &reason.message))
         return reason;
     reason.code = api_code_of_reason(reason.message);
+    if (term_kind(parts[0]) == TERM_ATOM && api_code_is_free(reason.message))
+        reason.atom = reason.message;
     for (uint32_t i = 1; i < count; i++) {
         if (!parts[i].len || term_is_nil(parts[i]))
             continue;
@@ -103,7 +107,7 @@ static struct reason reason_of_term(struct slice term)
     if (term_map_has_atom(term, "__exception__", "true"))
         return (struct reason){.details = term, .is_exception = true};
     if (is_changeset(term) || is_field_errors(term))
-        return (struct reason){API_UNPROCESSABLE, SLICE_LIT(invalid_fields), term, false};
+        return (struct reason){.code = API_UNPROCESSABLE, .message = SLICE_LIT(invalid_fields), .details = term};
     if (term_read_tuple(&t, &count) == BG_OK) {
         count = read_parts(&t, count, parts);
     } else if (!term_map_get(term, "__struct__", &module) && term_map_get(term, "code", &parts[0])) {
@@ -212,6 +216,8 @@ enum error_form error_read(struct request *r, enum error_origin origin, struct s
     const struct reason reason = reason_of(origin, value);
     struct buf json = {.limit = ERROR_DETAILS_MAX};
     struct err e = {.text = ""};
+    if (reason.atom.len && is_on(r->gw->o.set.declared_errors) && spec_await_errors(r, go_on))
+        return ERROR_WAITS;
     if (reason.code == API_OK && !reason.is_exception)
         return ERROR_UNTYPED;
     int rc = reason.details.len ? put_details(r, &reason, &json, &e) : BG_OK;
@@ -236,6 +242,14 @@ enum answer error_answer(struct slice value)
     if (reason.code == API_OK)
         return reason.is_exception ? ANSWER_NONE : ANSWER_UNKNOWN;
     return api_status(reason.code) < 500 ? ANSWER_EXPECTED : ANSWER_NONE;
+}
+
+struct slice error_declared(struct request *r, struct slice value)
+{
+    if (!is_on(r->gw->o.set.typed_errors) || !is_on(r->gw->o.set.declared_errors))
+        return SLICE_NONE;
+    const struct slice atom = reason_of(ERROR_RETURNED, value).atom;
+    return atom.len && spec_declares_error(r, atom) ? atom : SLICE_NONE;
 }
 
 /* The function has run, so none of these kinds tells the client that it can retry. */

@@ -24,6 +24,9 @@ enum error_form error_read(struct request *r, enum error_origin origin, struct s
                            struct typed_error *error) MUST_CHECK;
 /* Tells what an untyped {:error, Reason} would mean as a typed one. */
 enum answer error_answer(struct slice value);
+/* Returns the atom of an untyped error, as a part of the value, if the function's @spec declares it and clients are
+ * told such atoms (E-3201). Otherwise the result is empty. */
+struct slice error_declared(struct request *r, struct slice value);
 /* Ends the request with an error that was read from this value. */
 void error_finish(struct request *r, const struct typed_error *error, struct slice value);
 

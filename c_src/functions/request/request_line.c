@@ -130,3 +130,13 @@ bool gateway_has_lines(const struct gateway *gw)
 {
     return !list_empty(&gw->lines);
 }
+
+bool gateway_owes_answer(const struct request_list *waiting)
+{
+    list_each (r, const struct request, in_channel, &waiting->head) {
+        if (answer_is_heard(r)) {
+            return true;
+        }
+    }
+    return false;
+}

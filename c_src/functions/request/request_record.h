@@ -51,9 +51,10 @@ struct span {
 
 /* What a client reads of an error beside its text, with typed_errors. */
 struct error_type {
-    struct span details; /* raw JSON */
-    uint16_t status;     /* 0, like the code, unless the function has chosen it */
-    uint8_t code;        /* enum api_code */
+    struct span details;  /* raw JSON */
+    struct span declared; /* as in struct response */
+    uint16_t status;      /* 0, like the code, unless the function has chosen it */
+    uint8_t code;         /* enum api_code */
 };
 
 /* Tells whether the error is an expected answer, and no failure of the service. */
@@ -87,6 +88,7 @@ struct failure {
     struct slice node;      /* where, unless it is the node of the last call */
     struct slice service;   /* what was asked for, if no function was found */
     struct slice argument;  /* the name of the declared argument that is wrong */
+    struct slice declared;  /* the function's error atom, if the client is told it (E-3201) */
 };
 
 /* What a stage returns. The state machine acts on it: it keeps a request that waits, and answers a failure. */
@@ -237,6 +239,7 @@ struct round_state {
 struct request_tries {
     uint64_t called_us; /* time of the last call */
     uint32_t round;     /* round of retry, from 0 */
+    uint32_t undecided; /* calls that were sent, and are not known to have run to their end or not at all */
     struct round_state this_round;
     bool is_running;   /* whether request.call is the call of the function, and no question */
     bool was_sent;     /* whether the function has been called on some node */
@@ -337,6 +340,7 @@ struct request {
     bool has_dropped_args; /* whether they are gone, so that it cannot be sent again */
     bool override;         /* E-002, the channel's rule */
     bool null_is_absent;   /* E-2302, the channel's rule */
+    bool wants_outcome;    /* E-3200, the client's wish */
     bool is_latest;        /* whether the client has named no version */
 
     /* Where it goes. */
@@ -426,6 +430,7 @@ struct gateway {
     size_t specs_bytes;
     struct list lines;
     struct request_list abandoned; /* the requests in REQUEST_ABANDONED */
+    bool has_ended_streams;        /* whether gateway_streams_down() has been called */
     bool is_ending;                /* whether gateway_lines_end() has been called */
     struct map functions;          /* struct function_load, by name; see request_function.c */
     struct slots function_slots;   /* the same, by handle */

@@ -1,5 +1,5 @@
 /*
- * request_spec.c: keeps the shapes of arguments for each node and module that is called. See request_spec.h.
+ * request_spec.c: keeps the shapes of arguments, and the error atoms, for each node and module that is called.
  *
  * Invariants: no function is called on a node before that node has answered about its module, or has failed to in time.
  * A request is refused only by an answer to a question that was sent after the request came, since a node may load new
@@ -49,9 +49,12 @@ struct module_specs {
     uint64_t digest;   /* its hash; 0 before the first one */
     uint64_t as_of_us; /* when its question was sent */
     enum lack lack;
-    bool is_passed_over; /* whether calls go out without waiting for an answer, since one was awaited in vain */
-    handle_t call;       /* the question under way */
-    uint64_t asked_us;   /* when that was sent */
+    struct slice errors;   /* the part of json with the error atoms of each function, or empty */
+    struct list waiters;   /* requests whose error waits for the first answer */
+    bool checks_arguments; /* whether it was ever wanted for that, and not only for errors */
+    bool is_passed_over;   /* whether calls go out without waiting for an answer, since one was awaited in vain */
+    handle_t call;         /* the question under way */
+    uint64_t asked_us;     /* when that was sent */
     uint64_t silent_until_us;
     enum node_json_step step;
     struct slice node, module; /* parts of key */
@@ -77,6 +80,7 @@ static struct module_specs *find_or_add(struct gateway *gw, struct slice node, s
         return m;
     memcpy(m->key, key, len);
     m->gw = gw;
+    list_init(&m->waiters);
     m->node = slice_make(m->key, node.len);
     m->module = slice_make(m->key + node.len + 1, module.len);
     if (map_put(&gw->specs, key_of(m), m) == BG_OK)
@@ -96,15 +100,29 @@ static void drop(struct module_specs *m)
     free(m);
 }
 
+/* A request that goes on may add or drop modules, so the list must be the caller's own. */
+static void wake(struct list *waiters)
+{
+    for (struct list *it; (it = list_pop(waiters)) != NULL;) {
+        struct request *r = container_of(it, struct request, waits);
+        r->go_on(r, NULL);
+    }
+}
+
 void specs_forget(struct gateway *gw, struct slice node)
 {
     struct module_specs *m;
+    struct list waiters;
+    list_init(&waiters);
     for (size_t pos = 0; (m = map_next(&gw->specs, &pos, NULL));) {
         if (node.len && !slice_eq(m->node, node))
             continue;
+        if (node.len) /* Otherwise the gateway ends, and its requests have been freed. */
+            list_append_all(&waiters, &m->waiters);
         drop(m);
         pos--;
     }
+    wake(&waiters);
 }
 
 /* ---- asking ---- */
@@ -137,6 +155,8 @@ static bool ask(struct module_specs *m)
 
 static void warn_unchecked(const struct module_specs *m, const char *reason)
 {
+    if (!m->checks_arguments)
+        return;
     log_limited(LOG_WARNING, "config", "the arguments of a module's functions are checked only as declared",
                 "node=%s module=%s reason=%s", log_text(m->node), log_text(m->module), log_text(slice_str(reason)));
 }
@@ -167,6 +187,7 @@ static void take_answer(struct module_specs *m, struct slice json)
     buf_add_slice(&m->json, json);
     gw->specs_bytes += m->json.len;
     m->digest = buf_ok(&m->json) ? hash_bytes(json.ptr, json.len) | 1 : 0;
+    m->errors = m->json.len ? json_member(buf_slice(&m->json), SLICE_LIT("$errors")) : SLICE_NONE;
     enum lack lack = lack_of(json);
     if (lack != m->lack && lacks[lack].reason)
         warn_unchecked(m, lacks[lack].reason);
@@ -193,7 +214,12 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
         return;
     if (rc == BG_EMORE || !node_json_was_answered(outcome))
         m->silent_until_us = m->gw->o.timers->now_us + PAUSE_US;
-    gateway_links_changed(m->gw);
+    struct gateway *gw = m->gw;
+    struct list waiters;
+    list_init(&waiters);
+    list_append_all(&waiters, &m->waiters);
+    wake(&waiters);
+    gateway_links_changed(gw);
 }
 
 /* A node's first answer may take longer than a connection, since it has to load code. */
@@ -230,7 +256,7 @@ static enum spec_verdict ask_first(struct request *r, struct module_specs *m)
         m->is_passed_over = true;
         warn_unchecked(m, "the node has not answered about its @spec; is its code server or its disk stalled?");
     }
-    if (!is_up && !is_asked && m->silent_until_us == 0)
+    if (!is_up && !is_asked && m->silent_until_us == 0 && list_empty(&m->waiters))
         drop(m); /* No link will end it. */
     return SPEC_FITS;
 }
@@ -249,7 +275,7 @@ bool gateway_next_unchecked(const struct gateway *gw, size_t *pos, struct unchec
     while (specs_are_wanted(gw) && (m = map_next(&gw->specs, pos, NULL)) != NULL) {
         bool is_recent = gw->o.timers->now_us - m->as_of_us < REPLACED_SHOWN_US;
         *out = (struct unchecked_module){m->node, m->module, m->lack == LACK_STRIPPED};
-        if (m->lack == LACK_STRIPPED || (m->lack == LACK_REPLACED && is_recent))
+        if (m->checks_arguments && (m->lack == LACK_STRIPPED || (m->lack == LACK_REPLACED && is_recent)))
             return true;
     }
     return false;
@@ -257,15 +283,21 @@ bool gateway_next_unchecked(const struct gateway *gw, size_t *pos, struct unchec
 
 /* ---- checking ---- */
 
+/* Returns the function's member of an object of the node's answer, or an empty slice. */
+static struct slice member_for(struct slice object, const struct fun_config *fc)
+{
+    char name[NAME_BYTES + 16];
+    (void)snprintf(name, sizeof(name), "%.*s/%u", (int)fc->mfa.function.len, fc->mfa.function.ptr, args_arity(fc));
+    return object.len && json_kind(object) == JSON_OBJECT ? json_member(object, slice_str(name)) : SLICE_NONE;
+}
+
 /* The shapes stay with the function for as long as its nodes give the same answer. */
 static const struct arg_shapes *shapes_of(struct fun_config *fc, const struct module_specs *m)
 {
-    char name[NAME_BYTES + 16];
     if (fc->shapes && fc->shapes_digest == m->digest)
         return fc->shapes;
-    (void)snprintf(name, sizeof(name), "%.*s/%u", (int)fc->mfa.function.len, fc->mfa.function.ptr, args_arity(fc));
     arg_shapes_free(fc->shapes);
-    fc->shapes = arg_shapes_new(fc, m->json.len ? json_member(buf_slice(&m->json), slice_str(name)) : SLICE_NONE);
+    fc->shapes = arg_shapes_new(fc, member_for(buf_slice(&m->json), fc));
     fc->shapes_digest = m->digest;
     return fc->shapes;
 }
@@ -332,6 +364,7 @@ enum spec_verdict spec_check(struct request *r, struct slice node, struct failur
     struct module_specs *m = find_or_add(r->gw, node, r->fc->mfa.module);
     if (!m)
         return SPEC_UNKNOWN;
+    m->checks_arguments = true;
     if (!m->digest || (m->lack == LACK_ABSENT && m->as_of_us < r->since_us))
         return ask_first(r, m);
     if (r->gw->o.timers->now_us - m->as_of_us > RENEW_US)
@@ -344,4 +377,52 @@ enum spec_verdict spec_check(struct request *r, struct slice node, struct failur
     if (shapes->narrow)
         check_dry(r, shapes);
     return SPEC_FITS;
+}
+
+/* ---- errors ---- */
+
+/* Only the end of a link drops a module, so none is added for a node without one. */
+static struct module_specs *specs_of_call(struct request *r)
+{
+    const struct slice node = call_node_now(r);
+    const bool is_connected = node.len && call_node_state(&r->gw->o.call, node).is_connected;
+    return is_connected ? find_or_add(r->gw, node, r->fc->mfa.module) : NULL;
+}
+
+bool spec_await_errors(struct request *r, go_on_fn *go_on)
+{
+    struct module_specs *m = specs_of_call(r);
+    if (!m || (m->digest && r->gw->o.timers->now_us - m->as_of_us <= RENEW_US))
+        return false;
+    const bool has_been_silent = m->silent_until_us != 0 || m->is_passed_over;
+    if (!ask(m) || m->as_of_us != 0 || has_been_silent)
+        return false;
+    r->go_on = go_on;
+    list_append(&m->waiters, &r->waits);
+    return true;
+}
+
+static const char *why_unread(const struct module_specs *m)
+{
+    if (!m->digest)
+        return "the node has not answered about it";
+    return m->json.len ? lacks[m->lack].reason : "the node cannot describe it, or its types are too large";
+}
+
+bool spec_declares_error(struct request *r, struct slice atom)
+{
+    const struct module_specs *m = specs_of_call(r);
+    const struct slice atoms = m ? member_for(m->errors, r->fc) : SLICE_NONE;
+    struct json_iter it;
+    struct slice key, name;
+    if (atoms.len && json_kind(atoms) == JSON_ARRAY) {
+        for (json_iter_init(&it, atoms); json_iter_next(&it, &key, &name);)
+            if (json_kind(name) == JSON_STRING && json_string_is(name, atom))
+                return true;
+    } else if (m && why_unread(m)) {
+        log_limited(LOG_INFO, "request", "an error stays hidden, since its function's @spec cannot be read",
+                    "node=%s module=%s reason=%s", log_text(m->node), log_text(m->module),
+                    log_text(slice_str(why_unread(m))));
+    }
+    return false;
 }

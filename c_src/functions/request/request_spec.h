@@ -1,4 +1,4 @@
-/* request_spec.h: checks the arguments of a request by the `@spec` that the node of its call has (E-1292). */
+/* request_spec.h: checks arguments and errors by the `@spec` that the node of a call has (E-1292, E-3201). */
 #ifndef BEAMGATE_REQUEST_SPEC_H
 #define BEAMGATE_REQUEST_SPEC_H
 
@@ -26,6 +26,11 @@ static inline bool specs_are_wanted(const struct gateway *gw)
 
 /* Is for a request that is about to be called on the node. It never ends the request. */
 enum spec_verdict spec_check(struct request *r, struct slice node, struct failure *f);
+/* Is for a request whose function has returned an error. Returns true if the node's first answer about the module is
+ * still to come: go_on is then called after it, or when the question has failed. */
+bool spec_await_errors(struct request *r, go_on_fn *go_on) MUST_CHECK;
+/* Tells whether the function's @spec on the node of its last call declares this error atom (E-3201). */
+bool spec_declares_error(struct request *r, struct slice atom);
 /* Forgets the specs of a node, whose next link may lead to other code, or with an empty name those of all nodes. */
 void specs_forget(struct gateway *gw, struct slice node);
 

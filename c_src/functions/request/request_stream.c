@@ -115,11 +115,12 @@ static enum delivery push_message(struct request *r, struct slice msg)
     case STREAM_LAST_RESULT:
         return finish_stream(r, value);
     case STREAM_ERROR: {
-        const struct failure f = {.kind = FAILURE_INTERNAL, .what = "stream ended with an error", .reason = value};
+        struct failure f = {.kind = FAILURE_INTERNAL, .what = "stream ended with an error", .reason = value};
         struct typed_error error;
         enum error_form form = error_read(r, ERROR_RETURNED, msg, pass_held, &error);
         if (form == ERROR_WAITS)
             return DELIVERY_WAITS;
+        f.declared = error_declared(r, msg);
         if (form == ERROR_TYPED)
             error_finish(r, &error, value);
         else
@@ -294,6 +295,7 @@ void gateway_streams_down(struct gateway *gw, const char *why)
 {
     const struct failure f = {.kind = FAILURE_PRODUCER_GONE, .what = "a stream has lost its producer", .words = why};
     struct request *r;
+    gw->has_ended_streams = true;
     for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;) {
         if (!request_is(r, REQUEST_STREAMING) && r->stream.has_begun)
             request_interrupt(gw, r->self, &f); /* Its function may never return. */

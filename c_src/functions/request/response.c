@@ -20,9 +20,18 @@ static int put_result(struct buf *out, const struct response *resp, struct term_
 
 void response_put_type(struct buf *out, const struct response *resp)
 {
-    buf_printf(out, ",\"code\":\"%s\"", api_code_name(resp->code));
+    buf_puts(out, ",\"code\":");
+    json_put_text(out, resp->declared.len ? resp->declared : slice_str(api_code_name(resp->code)));
     buf_puts(out, resp->details.len ? ",\"details\":" : "");
     buf_add_slice(out, resp->details);
+}
+
+static void put_outcome(struct buf *out, const struct response *resp)
+{
+    static const char *const names[] = {
+        [RUN_NEVER] = "not_run", [RUN_ANSWERED] = "answered", [RUN_UNKNOWN] = "unknown"};
+    buf_printf(out, ",\"outcome\":\"%s\"", names[resp->outcome]);
+    buf_puts(out, resp->is_interrupted ? ",\"interrupted\":true" : "");
 }
 
 /* Everything before the result. */
@@ -41,6 +50,8 @@ static void put_head(struct buf *out, const struct response *resp)
         buf_puts(out, "null");
     if (resp->code != API_OK)
         response_put_type(out, resp);
+    if (resp->outcome != RUN_UNTOLD)
+        put_outcome(out, resp);
     buf_puts(out, resp->async ? ",\"async\":true" : ",\"async\":false");
     buf_puts(out, resp->error.ptr ? ",\"success\":false" : ",\"success\":true");
     buf_puts(out, ",\"result\":");

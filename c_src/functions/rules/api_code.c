@@ -65,3 +65,9 @@ enum api_code api_code_of_status(unsigned status)
             return (enum api_code)i;
     return API_PRECONDITION;
 }
+
+bool api_code_is_free(struct slice atom)
+{
+    const bool is_name = atom.len > 0 && !slice_is(atom, "nil") && !slice_is(atom, "true") && !slice_is(atom, "false");
+    return is_name && api_code_of_reason(atom) == API_OK;
+}

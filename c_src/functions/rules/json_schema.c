@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/map.h"
 #include "codec/transcode.h"
 #include "functions/rules/api_code.h"
 #include "functions/rules/arg_shape.h"
@@ -205,25 +206,63 @@ static bool next_error(struct json_iter *it, enum api_code *code, struct slice *
     return false;
 }
 
-unsigned json_schema_next_status(struct slice errors, unsigned after)
+/* Steps to the next error that has a code of its own, which it gives as raw JSON. */
+static bool next_declared(struct json_iter *it, struct slice *name)
+{
+    struct slice key, error;
+    while (json_iter_next(it, &key, &error)) {
+        *name = json_kind(error) == JSON_OBJECT ? json_member(error, SLICE_LIT("reason")) : SLICE_NONE;
+        if (json_kind(*name) == JSON_STRING && api_code_is_free(json_unquoted(*name)))
+            return true;
+    }
+    return false;
+}
+
+bool json_schema_has_declared(struct spec_errors errors)
+{
+    struct json_iter it;
+    struct slice name;
+    json_iter_init(&it, errors.json);
+    return errors.are_all_named && next_declared(&it, &name);
+}
+
+/* Appends those codes to a list with commas. A spec may have one atom in several forms. */
+static void add_declared(struct buf *names, struct spec_errors errors)
+{
+    struct json_iter it;
+    struct slice name;
+    struct map seen;
+    map_init(&seen);
+    json_iter_init(&it, errors.json);
+    while (errors.are_all_named && next_declared(&it, &name)) {
+        if (map_get(&seen, name))
+            continue;
+        names->failed |= map_put(&seen, name, names) != BG_OK;
+        buf_puts(names, names->len ? "," : "");
+        buf_add_slice(names, name);
+    }
+    map_fini(&seen);
+}
+
+unsigned json_schema_next_status(struct spec_errors errors, unsigned after)
 {
     struct json_iter it;
     struct slice details;
     enum api_code code;
-    unsigned next = 0;
-    json_iter_init(&it, errors);
+    unsigned next = after < DECLARED_ERROR_STATUS && json_schema_has_declared(errors) ? DECLARED_ERROR_STATUS : 0;
+    json_iter_init(&it, errors.json);
     while (next_error(&it, &code, &details))
         if (api_status(code) > after && (!next || api_status(code) < next))
             next = api_status(code);
     return next;
 }
 
-bool json_schema_has_details(struct slice errors)
+bool json_schema_has_details(struct spec_errors errors)
 {
     struct json_iter it;
     struct slice details;
     enum api_code code;
-    json_iter_init(&it, errors);
+    json_iter_init(&it, errors.json);
     while (next_error(&it, &code, &details))
         if (details.len)
             return true;
@@ -240,7 +279,7 @@ static bool is_wanted(enum api_code code, unsigned status)
 }
 
 /* Appends the schemas that the details of a code can have, with commas between them, and returns their number. */
-static unsigned put_details(struct buf *out, struct slice errors, enum api_code wanted, bool for_http)
+static unsigned put_details(struct buf *out, struct spec_errors errors, enum api_code wanted, bool for_http)
 {
     struct json_iter it;
     struct slice details;
@@ -248,7 +287,7 @@ static unsigned put_details(struct buf *out, struct slice errors, enum api_code 
     unsigned count = strcmp(api_code_name(wanted), api_code_name(API_INVALID)) == 0;
     if (count)
         buf_puts(out, for_http ? "{\"$ref\":\"#/components/schemas/FieldErrors\"}" : json_schema_field_errors);
-    json_iter_init(&it, errors);
+    json_iter_init(&it, errors.json);
     while (next_error(&it, &code, &details)) {
         if (!details.len || strcmp(api_code_name(code), api_code_name(wanted)) != 0)
             continue;
@@ -272,7 +311,7 @@ static void put_error(struct buf *out, struct slice names, struct slice details,
 }
 
 /* Each code whose details are known is an alternative by itself, and the other codes share one. */
-void json_schema_put_errors(struct buf *out, struct slice errors, unsigned status, bool for_http)
+void json_schema_put_errors(struct buf *out, struct spec_errors errors, unsigned status, bool for_http)
 {
     struct buf union_of = {0}, others = {0}, details = {0};
     unsigned count = 0;
@@ -291,6 +330,8 @@ void json_schema_put_errors(struct buf *out, struct slice errors, unsigned statu
         out->failed |= !buf_ok(&details);
         buf_reset(&details);
     }
+    if (!status || status == DECLARED_ERROR_STATUS)
+        add_declared(&others, errors);
     if (others.len) {
         buf_puts(&union_of, count++ ? "," : "");
         put_error(&union_of, buf_slice(&others), SLICE_NONE, 0, for_http);

@@ -425,7 +425,7 @@ static struct function_types types_in(struct slice member, const struct fun_conf
         types.result = member_of_kind(member, SLICE_LIT("item"), JSON_OBJECT);
     else if (!fc->result_encoder.present && !fc->after_execute.present)
         types.result = member_of_kind(member, SLICE_LIT("result"), JSON_OBJECT);
-    types.errors = member_of_kind(member, SLICE_LIT("errors"), JSON_ARRAY);
+    types.errors.json = member_of_kind(member, SLICE_LIT("errors"), JSON_ARRAY);
     return types;
 }
 
@@ -480,6 +480,7 @@ struct function_doc function_docs_find(const struct function_docs *d, const stru
     doc.lack = indexed(m, SLICE_LIT("$lack"));
     doc.plain = types_in(member, fc);
     doc.named = types_in(member_of_kind(member, SLICE_LIT("named"), JSON_OBJECT), fc);
+    doc.plain.errors.are_all_named = doc.named.errors.are_all_named = function_docs_options(d).declared_errors;
     doc.result = fc->response_type == RESPONSE_STREAM ? SLICE_NONE : doc.plain.result;
     return doc;
 }

@@ -27,7 +27,7 @@ struct ctl_types {
     struct buf text;
 };
 
-static void put_errors(struct buf *out, struct slice errors)
+static void put_errors(struct buf *out, struct spec_errors errors)
 {
     struct buf schema = {0};
     json_schema_put_errors(&schema, errors, 0, false);

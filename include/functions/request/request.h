@@ -271,6 +271,8 @@ void gateway_cancel_abandoned(struct gateway *gw);
 /* Returns how many calls need this process while other workers go on: acknowledged ones that wait or have a retry left
  * (E-216), and all that count for a bound of the operator's (E-240). */
 uint32_t gateway_calls_to_stay_for(const struct gateway *gw);
+/* Whether the client waits for any request of the list. It does not for a none call that has been acknowledged. */
+bool gateway_owes_answer(const struct request_list *waiting);
 /* Whether any request has outlived its channel. */
 bool gateway_has_lines(const struct gateway *gw);
 /* A message to the stream's process; tag as given to stream_ops.open. Stale tags are fine. */

@@ -16,6 +16,7 @@ struct request_fields {
     struct slice user_id;
     struct slice device_id;
     struct slice args;
+    struct slice with_outcome;
 };
 
 /* Reads a checked raw JSON object. The first of duplicate keys wins (E-234); unknown keys are ignored (E-026). */

@@ -10,6 +10,9 @@
 struct blob;
 struct term_structs;
 
+/* What has become of a request that failed (E-3200). Only a client that asks is told. */
+enum __attribute__((packed)) run_outcome { RUN_UNTOLD, RUN_NEVER, RUN_ANSWERED, RUN_UNKNOWN };
+
 /* What a Response says beside its request_id. All zero: success with result null. */
 struct response {
     struct slice error;       /* ptr NULL: success */
@@ -26,6 +29,9 @@ struct response {
     uint8_t code;         /* With typed_errors, an error has an enum api_code (E-205). */
     uint16_t status;      /* It is 0 unless the function itself has chosen the code. */
     struct slice details; /* This is raw JSON, or empty. */
+    struct slice declared; /* the atom that takes the place of the code's name (E-3201), or empty */
+    enum run_outcome outcome;
+    bool is_interrupted; /* whether a deploy, a lost node or an expiry has ended the stream */
 };
 
 /* Appends the object. request_id: raw JSON. structs: as for term_to_json(), or NULL. Returns 0; BG_EMORE when they found some;

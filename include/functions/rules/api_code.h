@@ -33,6 +33,17 @@ enum api_code {
 /* The message and the details of a typed error may have so many bytes (E-207). */
 enum { ERROR_MESSAGE_MAX = 1024, ERROR_DETAILS_MAX = 64 * 1024 };
 
+/* The status of an error that only a function's @spec names (E-3201). */
+enum { DECLARED_ERROR_STATUS = 422 };
+
+/* The errors of a function's @spec. */
+struct spec_errors {
+    struct slice json;  /* checked array of {"reason": atom}, perhaps with "details"; or empty */
+    bool are_all_named; /* whether clients are also told the atoms that are no codes */
+};
+
+/* Tells whether a @spec may declare this atom as a code of its own. */
+bool api_code_is_free(struct slice atom);
 /* Returns the HTTP status of a code. */
 unsigned api_status(enum api_code code);
 /* Returns the name by which clients know a code. */

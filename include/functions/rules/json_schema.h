@@ -3,6 +3,7 @@
 #ifndef BEAMGATE_JSON_SCHEMA_H
 #define BEAMGATE_JSON_SCHEMA_H
 
+#include "functions/rules/api_code.h"
 #include "functions/rules/args.h"
 
 /* Returns the argument that must equal the user's id (E-052), or NULL. Over HTTP and MCP the gateway fills it in. */
@@ -27,11 +28,13 @@ void json_schema_put_tool_args(struct buf *out, const struct fun_config *fc, str
 extern const char json_schema_field_errors[];
 
 /* Returns the lowest HTTP status above `after` among a function's errors (function_types.errors), or 0. */
-unsigned json_schema_next_status(struct slice errors, unsigned after);
+unsigned json_schema_next_status(struct spec_errors errors, unsigned after);
 /* Tells whether any of these errors has details. */
-bool json_schema_has_details(struct slice errors);
+bool json_schema_has_details(struct spec_errors errors);
+/* Tells whether any of them has a code of its own. */
+bool json_schema_has_declared(struct spec_errors errors);
 /* Appends the schema of the typed errors with this status, or with 0 of all, as a union that `code` discriminates.
  * for_http adds the other members of an HTTP error, and refers to the schema FieldErrors by its name. */
-void json_schema_put_errors(struct buf *out, struct slice errors, unsigned status, bool for_http);
+void json_schema_put_errors(struct buf *out, struct spec_errors errors, unsigned status, bool for_http);
 
 #endif

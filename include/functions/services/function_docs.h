@@ -9,14 +9,16 @@
 #include "base/call.h"
 #include "base/list.h"
 #include "base/timers.h"
+#include "functions/rules/api_code.h"
 #include "functions/rules/config_db.h"
 
 struct function_docs;
 
 struct docs_options {
-    bool named_types;    /* requests.named_types */
-    bool typed_errors;   /* requests.typed_errors */
-    bool spec_arguments; /* requests.spec_arguments */
+    bool named_types;     /* requests.named_types */
+    bool typed_errors;    /* requests.typed_errors */
+    bool declared_errors; /* requests.declared_errors, if typed_errors is on too */
+    bool spec_arguments;  /* requests.spec_arguments */
     bool ahead; /* whether nodes are asked after each change of the store, before anybody wants a description */
 };
 
@@ -27,10 +29,10 @@ enum docs_state {
     DOCS_UNREACHABLE /* no answer from any node, now or earlier */
 };
 
-/* Each member is checked JSON, or empty. */
+/* The slices are checked JSON, or empty. */
 struct function_types {
     struct slice result; /* schema of a successful result, or of each item of a stream */
-    struct slice errors; /* array of {"reason": atom} for each error of the spec, perhaps with "details" */
+    struct spec_errors errors;
 };
 
 /* The slices are checked JSON, or empty if they are not known. They are valid until the loop turns. */
