@@ -4,7 +4,7 @@
  *
  * Rule: what has no honest answer here is not in the table, so that the caller gets undef, as from a BEAM that lacks
  * it. Numbers that must exist for Observer to draw anything but mean nothing to this program (atoms, byte code,
- * collections) are 0, and docs/observer.md lists them.
+ * collections) are 0.
  */
 #define _GNU_SOURCE
 #include "observer_internal.h"

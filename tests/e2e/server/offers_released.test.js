@@ -169,14 +169,14 @@ function explain(play, key, before, now) {
   const isNoScript = listing === "first" && source !== "script" && !/list|asked/.test(naming);
   const gainsRightCalls = gained.length > 0 && gained.every(isRight);
   if (isNoScript && (gainsRightCalls || !lost.some(isRight))) return "no script";
-  // These FunConfigs do not list c, so its push is a script's for a. That of b no longer replaces it (upgrading.md).
+  // These FunConfigs do not list c, so its push is a script's for a. That of b no longer replaces it (CHANGELOG.md).
   const isLentByC = play.hasOffered.has("c") && /two|each/.test(naming);
   if (isNoScript && isLentByC && [...lost, ...gained].every((answer) => answer.startsWith("a/")))
     return "a node's push leaves a script's alone";
   return undefined;
 }
 
-// Since 0.6.0 a sender that its push does not list is neither asked for the nodes nor pulled (S-203, upgrading.md).
+// Since 0.6.0 a sender that its push does not list is neither asked for the nodes nor pulled (S-203, CHANGELOG.md).
 function hasNobodyToAsk(play, key) {
   const { naming, listing } = SETUPS.find((setup) => key.startsWith(`${setup.service}/`));
   return naming === "asked" && listing === "first" && !play.nodes.a;
