@@ -88,7 +88,7 @@ groups:
           summary: "{{ $labels.instance }} will soon have no file descriptor for another client"
           description: "Raise LimitNOFILE in its unit."
       - alert: BeamgateCertificateExpires
-        expr: (beamgate_tls_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400
+        expr: (beamgate_tls_certificate_expiry_timestamp_seconds > 0) - time() and beamgate_tls_certificate_overdue_timestamp_seconds < time()
         labels: {severity: warning}
         annotations:
           summary: "A certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"

@@ -6,7 +6,7 @@
  * queue is empty before each of its calls, so that an error is never somebody else's; after a failure a session is not
  * used again (OpenSSL forbids it), it only answers that it is broken.
  *
- * What it deliberately refuses: TLS below 1.2, renegotiation (a handshake costs us much more than the peer),
+ * What it deliberately refuses: TLS below 1.2, renegotiation by clients (a handshake costs us much more than them),
  * compression, ciphers without forward secrecy or authentication, and any protocol in ALPN but HTTP where that is
  * asked for. A key with a pass phrase would be asked for on a terminal: refused, too.
  */
@@ -19,10 +19,14 @@
 #include <openssl/x509v3.h>
 #include <stdlib.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/file.h"
+#include "base/text.h"
+#include "codec/ip_address.h"
+#include "codec/origin.h"
 
-enum { TICKET_LIFE_S = 2 * 3600, CHAIN_DEPTH = 8, PEM_BYTES_MAX = 16 * 1024 * 1024 };
+enum { TICKET_LIFE_S = 2 * 3600, CHAIN_DEPTH = 8, HOST_BYTES = 256, PEM_BYTES_MAX = 16 * 1024 * 1024 };
 
 /* 1.2 only: what Mozilla's "intermediate" has, without finite-field Diffie-Hellman. 1.3 has no bad ones. */
 static const char ciphers_1_2[] =
@@ -33,8 +37,8 @@ struct tls_context {
     struct tls_options o;
     BIO_METHOD *method;
     SSL_CTX *ctx;
-    SSL_CTX *next; /* read, but not yet in use */
-    int64_t expires_s;
+    struct tls_context *alternative; /* the next one of the same port, or NULL */
+    char first_name[HOST_BYTES];
     int64_t tickets_since_s; /* when the keys of session tickets were made */
 };
 
@@ -145,11 +149,22 @@ static bool use_key(SSL_CTX *ctx, BIO *pem)
     return good;
 }
 
+/* A ticket resumes a session only under the authorities that have let its client in. */
+static bool bind_tickets(SSL_CTX *ctx, BIO *authorities)
+{
+    char *text = NULL;
+    unsigned char digest[EVP_MAX_MD_SIZE];
+    unsigned size = 0;
+    long len = BIO_get_mem_data(authorities, &text);
+    return EVP_Digest(text, (size_t)len, digest, &size, EVP_sha256(), NULL) == 1 &&
+           SSL_CTX_set_session_id_context(ctx, digest, size) == 1;
+}
+
 static bool use_authorities(SSL_CTX *ctx, BIO *pem)
 {
+    bool good = bind_tickets(ctx, pem), any = false;
     STACK_OF(X509_INFO) *all = PEM_X509_INFO_read_bio(pem, NULL, no_pass_phrase, NULL);
     X509_STORE *store = SSL_CTX_get_cert_store(ctx);
-    bool good = true, any = false;
     for (int i = 0; good && i < sk_X509_INFO_num(all); i++) {
         const X509_INFO *each = sk_X509_INFO_value(all, i);
         any = any || each->x509;
@@ -179,7 +194,7 @@ static int load(SSL_CTX *ctx, const char *what, const char *path, bool (*use)(SS
 
 static int load_certificate(const struct tls_options *o, SSL_CTX *ctx, struct err *e)
 {
-    if (!o->certificate)
+    if (!o->certificate || (o->is_managed && file_access(o->certificate, F_OK) != 0))
         return BG_OK;
     int rc = load(ctx, "certificate", o->certificate, use_chain, e);
     return rc == BG_OK ? load(ctx, "key", o->key, use_key, e) : rc;
@@ -198,64 +213,87 @@ static int load_ca(const struct tls_options *o, SSL_CTX *ctx, struct err *e)
 
 /* Tickets are the only way to resume: they cost us no memory. One is enough, since a client resumes one connection.
  * The groups of the key exchange are left to OpenSSL and its configuration. */
-static bool set_policy(struct tls_options *o, SSL_CTX *ctx)
+static bool set_policy(const struct tls_options *o, SSL_CTX *ctx)
 {
     static const unsigned char id[] = "beamgate";
-    SSL_CTX_set_options(ctx, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_CIPHER_SERVER_PREFERENCE |
-                                 SSL_OP_PRIORITIZE_CHACHA);
+    SSL_CTX_set_options(ctx, SSL_OP_NO_COMPRESSION | SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
+    SSL_CTX_set_options(ctx, o->may_renegotiate ? SSL_OP_ALLOW_CLIENT_RENEGOTIATION : SSL_OP_NO_RENEGOTIATION);
     SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_timeout(ctx, TICKET_LIFE_S);
     SSL_CTX_set_default_passwd_cb(ctx, no_pass_phrase);
-    if (o->http)
-        SSL_CTX_set_alpn_select_cb(ctx, choose_alpn, o);
     return SSL_CTX_set_min_proto_version(ctx, o->min_version == TLS_1_3 ? TLS1_3_VERSION : TLS1_2_VERSION) == 1 &&
            SSL_CTX_set_cipher_list(ctx, ciphers_1_2) == 1 &&
            SSL_CTX_set_num_tickets(ctx, 1) == 1 && SSL_CTX_set_session_id_context(ctx, id, sizeof(id) - 1) == 1;
 }
 
-static int64_t end_of(SSL_CTX *ctx)
+/* OpenSSL takes a name with a leading dot for all names below it. */
+static bool has_name(const struct tls_context *t, struct slice host, unsigned flags)
 {
-    const X509 *x = SSL_CTX_get0_certificate(ctx);
-    struct tm tm;
-    if (!x || ASN1_TIME_to_tm(X509_get0_notAfter(x), &tm) != 1)
-        return INT64_MAX;
-    return (int64_t)timegm(&tm);
+    X509 *x = SSL_CTX_get0_certificate(t->ctx);
+    return x && host.len && host.ptr[0] != '.' && X509_check_host(x, host.ptr, host.len, flags, NULL) == 1;
 }
 
-int tls_context_prepare(struct tls_context *t, struct err *e)
+static const struct tls_context *find_name(const struct tls_context *t, struct slice host, unsigned flags)
+{
+    while (t && !has_name(t, host, flags))
+        t = t->alternative;
+    return t;
+}
+
+static int choose_certificate(SSL *ssl, int *alert, void *ctx)
+{
+    struct slice host = slice_optional(SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name));
+    const struct tls_context *chosen = find_name(ctx, host, X509_CHECK_FLAG_NO_WILDCARDS);
+    if (!chosen)
+        chosen = find_name(ctx, host, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
+    if (!chosen)
+        return SSL_TLSEXT_ERR_NOACK;
+    if (SSL_set_SSL_CTX(ssl, chosen->ctx))
+        return SSL_TLSEXT_ERR_OK;
+    *alert = SSL_AD_INTERNAL_ERROR;
+    return SSL_TLSEXT_ERR_ALERT_FATAL;
+}
+
+static void set_callbacks(struct tls_context *t)
+{
+    if (t->o.http)
+        SSL_CTX_set_alpn_select_cb(t->ctx, choose_alpn, &t->o);
+    if (t->alternative) {
+        SSL_CTX_set_tlsext_servername_callback(t->ctx, choose_certificate);
+        SSL_CTX_set_tlsext_servername_arg(t->ctx, t);
+    }
+}
+
+static void note_first_name(struct tls_context *t)
+{
+    const X509 *x = SSL_CTX_get0_certificate(t->ctx);
+    GENERAL_NAMES *names = x ? X509_get_ext_d2i(x, NID_subject_alt_name, NULL, NULL) : NULL;
+    t->first_name[0] = '\0';
+    for (int i = 0; !t->first_name[0] && i < sk_GENERAL_NAME_num(names); i++) {
+        const GENERAL_NAME *each = sk_GENERAL_NAME_value(names, i);
+        struct origin parsed;
+        if (each->type != GEN_DNS)
+            continue;
+        struct slice name =
+            slice_make(ASN1_STRING_get0_data(each->d.dNSName), (size_t)ASN1_STRING_length(each->d.dNSName));
+        if (origin_parse_host(name, &parsed) == BG_OK && !memchr(name.ptr, '*', name.len))
+            slice_cstr(parsed.host, t->first_name, sizeof(t->first_name));
+    }
+    GENERAL_NAMES_free(names);
+}
+
+static int read_files(struct tls_context *t, struct err *e)
 {
     int rc;
     ERR_clear_error();
-    SSL_CTX *ctx = SSL_CTX_new(TLS_method());
-    if (!ctx || !set_policy(&t->o, ctx))
+    t->ctx = SSL_CTX_new(TLS_method());
+    if (!t->ctx || !set_policy(&t->o, t->ctx))
         rc = err_set(e, BG_ENOMEM, 0, "TLS cannot be set up: %s", why("no memory"));
-    else if ((rc = load_certificate(&t->o, ctx, e)) == BG_OK)
-        rc = load_ca(&t->o, ctx, e);
+    else if ((rc = load_certificate(&t->o, t->ctx, e)) == BG_OK)
+        rc = load_ca(&t->o, t->ctx, e);
     ERR_clear_error();
-    tls_context_drop(t);
-    if (rc == BG_OK)
-        t->next = ctx;
-    else
-        SSL_CTX_free(ctx);
     return rc;
-}
-
-void tls_context_apply(struct tls_context *t)
-{
-    if (!t->next)
-        return;
-    SSL_CTX_free(t->ctx); /* its sessions hold on to it */
-    t->ctx = t->next;
-    t->next = NULL;
-    t->expires_s = end_of(t->ctx);
-    t->tickets_since_s = time(NULL);
-}
-
-void tls_context_drop(struct tls_context *t)
-{
-    SSL_CTX_free(t->next);
-    t->next = NULL;
 }
 
 struct tls_context *tls_context_new(const struct tls_options *o, struct err *e)
@@ -269,11 +307,13 @@ struct tls_context *tls_context_new(const struct tls_options *o, struct err *e)
         return NULL;
     }
     t->o = *o;
-    if (tls_context_prepare(t, e) != BG_OK) {
+    if (read_files(t, e) != BG_OK) {
         tls_context_free(t);
         return NULL;
     }
-    tls_context_apply(t);
+    set_callbacks(t);
+    note_first_name(t);
+    t->tickets_since_s = time(NULL);
     return t;
 }
 
@@ -281,15 +321,82 @@ void tls_context_free(struct tls_context *t)
 {
     if (!t)
         return;
-    tls_context_drop(t);
-    SSL_CTX_free(t->ctx);
+    SSL_CTX_free(t->ctx); /* Its sessions hold on to it. */
     BIO_meth_free(t->method);
     free(t);
 }
 
-int64_t tls_context_expires(const struct tls_context *t)
+void tls_context_replace(struct tls_context *t, struct tls_context *next)
 {
-    return t->expires_s;
+    uint8_t keys[TLS_TICKET_KEYS_BYTES];
+    SSL_CTX *old = t->ctx;
+    if (SSL_CTX_get_tlsext_ticket_keys(old, keys, sizeof(keys)) == 1)
+        SSL_CTX_set_tlsext_ticket_keys(next->ctx, keys, sizeof(keys));
+    OPENSSL_cleanse(keys, sizeof(keys));
+    t->ctx = next->ctx;
+    next->ctx = old;
+    tls_context_free(next);
+    set_callbacks(t);
+    note_first_name(t);
+}
+
+void tls_context_add_alternative(struct tls_context *t, struct tls_context *other)
+{
+    struct tls_context *last = t;
+    while (last->alternative)
+        last = last->alternative;
+    last->alternative = other;
+    set_callbacks(t);
+}
+
+static struct tls_validity validity_of(const X509 *x, bool is_intermediate)
+{
+    struct tm begin, end;
+    if (!x || ASN1_TIME_to_tm(X509_get0_notBefore(x), &begin) != 1 || ASN1_TIME_to_tm(X509_get0_notAfter(x), &end) != 1)
+        return (struct tls_validity){.expires_s = INT64_MAX};
+    int64_t expires_s = timegm(&end);
+    return (struct tls_validity){expires_s, expires_s - timegm(&begin), is_intermediate};
+}
+
+static bool is_self_signed(X509 *x)
+{
+    return x && (X509_get_extension_flags(x) & EXFLAG_SS);
+}
+
+/* A root in the file does not count, since peers use their own copy. */
+struct tls_validity tls_context_validity(const struct tls_context *t)
+{
+    struct tls_validity first = validity_of(SSL_CTX_get0_certificate(t->ctx), false);
+    STACK_OF(X509) *chain = NULL;
+    SSL_CTX_get0_chain_certs(t->ctx, &chain);
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        X509 *x = sk_X509_value(chain, i);
+        const struct tls_validity each = validity_of(x, true);
+        bool hides_expired_leaf = !first.is_of_intermediate && first.expires_s < time(NULL);
+        if (each.expires_s < first.expires_s && !is_self_signed(x) && !hides_expired_leaf)
+            first = each;
+    }
+    return first;
+}
+
+bool tls_context_covers(const struct tls_context *t, struct slice host)
+{
+    char text[HOST_BYTES];
+    X509 *x = SSL_CTX_get0_certificate(t->ctx);
+    struct ip_address unused;
+    if (x && ip_parse(host, &unused) == BG_OK)
+        return X509_check_ip_asc(x, slice_cstr(host, text, sizeof(text)), 0) == 1;
+    return has_name(t, host, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
+}
+
+struct slice tls_context_first_name(const struct tls_context *t)
+{
+    return slice_str(t->first_name);
+}
+
+bool tls_context_is_self_signed(const struct tls_context *t)
+{
+    return is_self_signed(SSL_CTX_get0_certificate(t->ctx));
 }
 
 void tls_context_set_ticket_keys(struct tls_context *t, const uint8_t keys[TLS_TICKET_KEYS_BYTES])
@@ -301,17 +408,21 @@ void tls_context_set_ticket_keys(struct tls_context *t, const uint8_t keys[TLS_T
     t->tickets_since_s = time(NULL);
 }
 
-/* Who gets hold of a ticket key reads what was sent under its tickets: so no key is old. Clients with older tickets do
- * a whole handshake. */
-static void renew_ticket_keys(struct tls_context *t)
+void tls_context_renew_ticket_keys(struct tls_context *t)
 {
     uint8_t keys[TLS_TICKET_KEYS_BYTES];
-    int64_t now = time(NULL);
-    if (now - t->tickets_since_s < TLS_TICKET_KEYS_S && now >= t->tickets_since_s)
-        return;
     random_bytes(keys, sizeof(keys));
     tls_context_set_ticket_keys(t, keys);
     OPENSSL_cleanse(keys, sizeof(keys));
+}
+
+/* Who gets hold of a ticket key reads what was sent under its tickets: so no key is old. Clients with older tickets do
+ * a whole handshake. */
+static void renew_old_ticket_keys(struct tls_context *t)
+{
+    int64_t now = time(NULL);
+    if (now - t->tickets_since_s >= TLS_TICKET_KEYS_S || now < t->tickets_since_s)
+        tls_context_renew_ticket_keys(t);
 }
 
 /* --- sessions ----------------------------------------------------------------------------------------------------- */
@@ -363,7 +474,7 @@ struct tls_session *tls_session_new(struct tls_context *t, enum tls_side side, c
     struct tls_session *s = calloc(1, sizeof(*s));
     if (!s)
         return NULL;
-    renew_ticket_keys(t);
+    renew_old_ticket_keys(t);
     ERR_clear_error();
     s->ssl = SSL_new(t->ctx);
     if (s->ssl && session_start(s, t, side, name))
@@ -442,6 +553,11 @@ long tls_read(struct tls_session *s, struct slice *in, struct buf *out, void *ds
     }
     leave(s);
     return rc;
+}
+
+bool tls_is_renegotiating(const struct tls_session *s)
+{
+    return !s->broken && SSL_version(s->ssl) == TLS1_2_VERSION && SSL_in_init(s->ssl);
 }
 
 int tls_write(struct tls_session *s, struct slice plain, struct buf *out)

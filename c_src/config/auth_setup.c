@@ -29,14 +29,12 @@ static int read_secret(const struct auth_settings *from, struct buf *secret, str
         return BG_OK;
     }
     config_report_init(&report);
-    int rc = config_secret_file(from->secret_file, secret, &report);
+    int rc = config_auth_secret(from, secret, &report);
     struct slice text = buf_slice(&report.text);
     if (text.len)
         text.len--; /* its line end */
     if (rc != BG_OK)
         err_set(e, rc, 0, "%.*s", (int)text.len, text.ptr);
-    else if (text.len)
-        log_warning("config", "secret file", "text=%s", log_text(text));
     config_report_fini(&report);
     return rc;
 }
@@ -50,6 +48,7 @@ static int make_phoenix_key(const struct auth_settings *from, struct auth_method
     if (rc == BG_OK && phoenix_token_key(buf_slice(&secret), slice_str(from->salt), &rule, &to->key) != BG_OK)
         rc = err_set(e, BG_EINVAL, 0, "no key could be derived from the secret");
     to->secret_hash = hash_bytes(secret.data, secret.len);
+    to->secret_bytes = secret.len;
     file_wipe(&secret);
     return rc;
 }
@@ -70,10 +69,10 @@ const char *auth_keys_file(const struct auth_settings *from)
 
 bool auth_fetches_keys(const struct auth_settings *from)
 {
-    return strcmp(from->type, "jwt") == 0 && !auth_keys_file(from) && !from->secret && !from->secret_file;
+    return strcmp(from->type, "jwt") == 0 && !config_auth_has_own_keys(from);
 }
 
-static struct jwt_keys *load_keys(const struct auth_settings *from, uint64_t *hash, struct err *e)
+static struct jwt_keys *load_keys(const struct auth_settings *from, struct auth_method *to, struct err *e)
 {
     struct err why = {0};
     struct buf text = {0};
@@ -81,7 +80,8 @@ static struct jwt_keys *load_keys(const struct auth_settings *from, uint64_t *ha
     const char *path = auth_keys_file(from);
     int rc = path ? read_keys_file(path, &text, e) : read_secret(from, &text, e);
     if (rc == BG_OK) {
-        *hash = hash_bytes(text.data, text.len);
+        to->secret_hash = hash_bytes(text.data, text.len);
+        to->secret_bytes = text.len;
         keys = from->jwks_file ? jwt_keys_parse(buf_slice(&text), from->algorithm, &why)
                                : jwt_keys_new(from->algorithm, buf_slice(&text), &why);
         if (!keys)
@@ -93,8 +93,8 @@ static struct jwt_keys *load_keys(const struct auth_settings *from, uint64_t *ha
 
 struct jwt_keys *auth_load_keys(const struct auth_settings *from, struct err *e)
 {
-    uint64_t hash;
-    return load_keys(from, &hash, e);
+    struct auth_method unused;
+    return load_keys(from, &unused, e);
 }
 
 static int make_key(const struct auth_settings *from, struct auth_method *to, struct err *e)
@@ -109,7 +109,7 @@ static int make_key(const struct auth_settings *from, struct auth_method *to, st
         return err_set(e, BG_EINVAL, 0, "jwks_proxy: HTTPS_PROXY is not an http:// or https:// URL");
     if (auth_fetches_keys(from))
         return BG_OK; /* The server fetches the keys once it runs. */
-    to->jwt_keys = load_keys(from, &to->secret_hash, e);
+    to->jwt_keys = load_keys(from, to, e);
     return to->jwt_keys ? BG_OK : BG_EINVAL;
 }
 
@@ -149,19 +149,11 @@ int auth_setup(const struct auth_settings *from, struct auth_method *to, struct 
     return make_key(from, to, e);
 }
 
-int auth_reload_secret(const struct auth_settings *from, struct auth_method *to, struct err *e)
+bool auth_is_long_secret(const char *path, size_t bytes, struct err *e)
 {
-    struct auth_method fresh = {.type = to->type};
-    int rc = make_key(from, &fresh, e);
-    if (rc == BG_OK) {
-        struct jwt_keys *old = to->jwt_keys;
-        to->secret_hash = fresh.secret_hash;
-        to->key = fresh.key;
-        to->jwt_keys = fresh.jwt_keys;
-        fresh.jwt_keys = old;
-    }
-    auth_clear(&fresh, 1);
-    return rc;
+    if (bytes < AUTH_SECRET_MIN)
+        err_set(e, BG_EINVAL, 0, "%s: the secret is shorter than %d bytes", path, AUTH_SECRET_MIN);
+    return bytes >= AUTH_SECRET_MIN;
 }
 
 void auth_clear(struct auth_method *methods, uint32_t count)

@@ -284,6 +284,16 @@ static void check_node_settings(const struct whole *w)
         config_check_secret(w->source, "node.cookie", n->cookie, "join the cluster");
 }
 
+static bool is_ipv6(const char *address)
+{
+    return strchr(address, ':') != NULL;
+}
+
+static bool includes(const char *address, const char *other)
+{
+    return strcmp(address, is_ipv6(other) ? "::" : "0.0.0.0") == 0;
+}
+
 /* Port 0 may come several times: the kernel chooses for each. */
 static void check_listener(const struct whole *w, uint32_t i)
 {
@@ -295,14 +305,19 @@ static void check_listener(const struct whole *w, uint32_t i)
     if (!l.tls_certificate != !l.tls_key)
         config_error(w->report, w->name, line, "%s: tls_certificate and tls_key go together; %s is missing", name,
                      l.tls_key ? "tls_certificate" : "tls_key");
-    if (l.tls_client_ca && !l.tls_certificate)
+    if (l.tls_client_ca && !config_certificate_count(&l))
         config_error(w->report, w->name, line, "%s: tls_client_ca needs tls_certificate and tls_key", name);
+    if (l.https_redirect && config_certificate_count(&l))
+        config_error(w->report, w->name, line, "%s: https_redirect is for a port without TLS", name);
     if (is_on(l.proxy_protocol) && !w->c->listen.trusted_proxies_count)
         config_error(w->report, w->name, line, "%s: proxy_protocol needs listen.trusted_proxies: whom to believe", name);
     for (uint32_t k = 0; k < i; k++) {
         const struct listener_settings other = config_listener(w->c, k);
         if (l.port && l.port == other.port && strcmp(l.address, other.address) == 0)
             config_error(w->report, w->name, line, "%s: %s port %u is listed twice", name, l.address, l.port);
+        else if (l.port && l.port == other.port && (includes(l.address, other.address) || includes(other.address, l.address)))
+            config_warning(w->report, w->name, line, "%s: %s and %s overlap on port %u, so only one of them can be opened",
+                           name, other.address, l.address, l.port);
     }
 }
 
@@ -472,10 +487,32 @@ struct listener_settings config_listener(const struct server_config *c, uint32_t
         .port = l->port,
         .tls_certificate = l->tls_certificate,
         .tls_key = l->tls_key,
+        .tls_certificates = l->tls_certificates,
+        .tls_certificates_count = l->tls_certificates_count,
+        .https_redirect = l->https_redirect,
         .tls_client_ca = l->tls_client_ca,
         .tls_min_version = l->tls_min_version,
         .proxy_protocol = l->proxy_protocol,
     };
+}
+
+uint32_t config_certificate_count(const struct listener_settings *l)
+{
+    return (l->tls_certificate ? 1 : 0) + l->tls_certificates_count;
+}
+
+bool config_listens_with_tls(const struct server_config *c)
+{
+    const struct listener_settings first = config_listener(c, 0);
+    return config_certificate_count(&first) > 0;
+}
+
+bool config_has_ipv4_port(const struct server_config *c, uint16_t port)
+{
+    for (uint32_t i = 0; port && i <= c->listeners_count; i++)
+        if (config_listener(c, i).port == port && !is_ipv6(config_listener(c, i).address))
+            return true;
+    return false;
 }
 
 /* ---- deprecated options -------------------------------------------------------------------------------- */
@@ -851,17 +888,39 @@ int config_cookie(const struct server_config *c, const struct config_overrides *
     return BG_EINVAL;
 }
 
-int config_secret_file(const char *path, struct buf *secret, struct config_report *report)
+/* A binary key may end with any byte, so only text is trimmed. */
+static void drop_trailing_space(struct buf *secret)
+{
+    for (size_t i = 0; i < secret->len; i++)
+        if (!isprint(secret->data[i]) && !isspace(secret->data[i]))
+            return;
+    while (secret->len > 0 && isspace(secret->data[secret->len - 1]))
+        secret->len--;
+}
+
+static int load_secret(const char *path, bool trims, struct buf *secret, struct config_report *report)
 {
     struct stat st;
     if (read_secret_file("secret", path, secret, &st, report) != BG_OK)
         return BG_EINVAL;
+    if (trims)
+        drop_trailing_space(secret);
     secret->len = trim_secret(path, buf_slice(secret), report).len;
     if (secret->len == 0)
         config_error(report, path, 0, "is no secret file: it is empty");
     else
         check_mode("secret", path, &st, report);
     return secret->len ? BG_OK : BG_EINVAL;
+}
+
+int config_secret_file(const char *path, struct buf *secret, struct config_report *report)
+{
+    return load_secret(path, false, secret, report);
+}
+
+int config_auth_secret(const struct auth_settings *a, struct buf *secret, struct config_report *report)
+{
+    return load_secret(a->secret_file, is_on(a->trim_secret_file), secret, report);
 }
 
 /* A token in the file itself is there already. */

@@ -78,13 +78,18 @@ static void diff_items(struct diff *d, const struct option *o, const char *a, co
     }
 }
 
+static bool is_live_auth(const void *socket, const void *other)
+{
+    return config_auth_change(socket, other) == AUTH_CHANGE_LIVE;
+}
+
 /* Depth is the table's, not the input's: three levels. */
 static void diff_section(struct diff *d, const struct section *s, const char *a, const char *b, bool live)
 {
     for (uint32_t i = 0; i < s->count; i++) {
         const struct option *o = &s->options[i];
         size_t outer = d->path.len;
-        bool is_live = live || o->live;
+        bool is_live = live || o->live || (config_is_auth_option(o) && is_live_auth(a, b));
         buf_printf(&d->path, "%s%s", outer ? "." : "", o->key);
         if (o->kind == OPT_SECTION)
             diff_section(d, o->child, a + o->offset, b + o->offset, is_live);
@@ -117,14 +122,79 @@ static void note_any(void *ctx, const char *path, bool live)
     *any = true;
 }
 
+static const struct section *section_of(const struct section *outer, const char *key)
+{
+    const struct option *o = outer->options;
+    while (strcmp(o->key, key) != 0)
+        o++;
+    return o->child;
+}
+
 bool config_same_service(const struct service_settings *a, const struct service_settings *b)
 {
     bool differ = false;
-    const struct option *o = config_section.options;
-    while (strcmp(o->key, "services") != 0)
-        o++;
-    run(o->child, a, b, note_any, &differ);
+    run(section_of(&config_section, "services"), a, b, note_any, &differ);
     return !differ;
+}
+
+static void note_unless_live(void *ctx, const char *path, bool live)
+{
+    if (!live)
+        note_any(ctx, path, live);
+}
+
+/* The nodes of a function do not count: they change by themselves. */
+static bool same_auth(const struct auth_settings *a, const struct auth_settings *b)
+{
+    bool differ = false;
+    run(section_of(section_of(&config_section, "sockets"), "auth"), a, b, note_unless_live, &differ);
+    return !differ;
+}
+
+bool config_is_auth_option(const struct option *o)
+{
+    return o->kind == OPT_SECTIONS && strcmp(o->key, "auth") == 0;
+}
+
+bool config_auth_has_own_keys(const struct auth_settings *a)
+{
+    return a->secret || a->secret_file || a->key_file || a->jwks_file;
+}
+
+bool config_next_lasting_auth(const struct socket_settings *socket, uint32_t *i)
+{
+    while (*i < socket->auth_count && config_auth_has_own_keys(&socket->auth[*i]))
+        ++*i;
+    return *i < socket->auth_count;
+}
+
+static bool same_lasting_auth(const struct socket_settings *a, const struct socket_settings *b)
+{
+    uint32_t k = 0;
+    for (uint32_t i = 0; config_next_lasting_auth(a, &i); i++, k++)
+        if (!config_next_lasting_auth(b, &k) || !same_auth(&a->auth[i], &b->auth[k]))
+            return false;
+    return !config_next_lasting_auth(b, &k);
+}
+
+enum auth_change config_auth_change(const struct socket_settings *a, const struct socket_settings *b)
+{
+    if (!b || strcmp(a->path, b->path) != 0)
+        return AUTH_CHANGE_RESTART;
+    bool is_same = a->auth_count == b->auth_count;
+    for (uint32_t i = 0; is_same && i < a->auth_count; i++)
+        is_same = same_auth(&a->auth[i], &b->auth[i]);
+    if (is_same)
+        return AUTH_CHANGE_NONE;
+    return a->auth_count && b->auth_count && same_lasting_auth(a, b) ? AUTH_CHANGE_LIVE : AUTH_CHANGE_RESTART;
+}
+
+const struct socket_settings *config_socket_at(const struct server_config *c, const char *path)
+{
+    for (uint32_t i = 0; i < c->sockets_count; i++)
+        if (strcmp(c->sockets[i].path, path) == 0)
+            return &c->sockets[i];
+    return NULL;
 }
 
 enum { PATHS_BYTES_MAX = 16 * 1024 };

@@ -13,19 +13,16 @@
 #include "config/tls_setup.h"
 
 /* Phoenix.Token refuses a shorter secret_key_base, so this is probably not the application's (N-066). */
-static void check_secret_length(const struct auth_settings *a, const char *where, struct config_report *report)
+static void warn_of_secret(const struct auth_settings *a, const struct auth_method *method, const char *where,
+                           struct config_report *report)
 {
-    enum { PHOENIX_SECRET_MIN = 20 };
-    struct config_report told; /* auth_setup() has said what there is to say about the file. */
-    struct buf secret;
-    config_report_init(&told);
-    buf_init(&secret, 0);
-    bool known = a->secret || config_secret_file(a->secret_file, &secret, &told) == BG_OK;
-    if (known && (a->secret ? strlen(a->secret) : secret.len) < PHOENIX_SECRET_MIN)
+    struct buf secret = {0};
+    bool is_phoenix = method->type == AUTH_PHOENIX_TOKEN || method->type == AUTH_PHOENIX_ENCRYPTED;
+    bool is_usable = !a->secret_file || config_auth_secret(a, &secret, report) == BG_OK;
+    if (is_usable && is_phoenix && method->secret_bytes < AUTH_SECRET_MIN)
         config_note(report, false, where,
                     "the secret is shorter than 20 bytes, so tokens are easy to forge; is it the secret_key_base?");
     file_wipe(&secret);
-    config_report_fini(&told);
 }
 
 static void check_auth(const struct server_config *c, struct config_report *report)
@@ -38,8 +35,8 @@ static void check_auth(const struct server_config *c, struct config_report *repo
             snprintf(where, sizeof(where), "sockets[%u].auth[%u]", i, k);
             if (auth_setup(&c->sockets[i].auth[k], &method, &e) != BG_OK)
                 config_note(report, true, where, e.text);
-            else if (method.type == AUTH_PHOENIX_TOKEN || method.type == AUTH_PHOENIX_ENCRYPTED)
-                check_secret_length(&c->sockets[i].auth[k], where, report);
+            else
+                warn_of_secret(&c->sockets[i].auth[k], &method, where, report);
             auth_clear(&method, 1);
         }
     }

@@ -230,6 +230,18 @@ const char *config_check_endpoint(const char *text)
     return http_client_url_valid(text) ? NULL : "is not an http:// or https:// URL without a user or password";
 }
 
+static const char *check_hsts(const char *text)
+{
+    struct slice rest = slice_str(text), age = http_trim(slice_split(&rest, ';'));
+    bool is_good = slice_eq_nocase(slice_split(&age, '='), SLICE_LIT("max-age")) && age.len > 0 &&
+                   strspn(age.ptr, "0123456789") == age.len;
+    while (is_good && rest.len) {
+        struct slice word = http_trim(slice_split(&rest, ';'));
+        is_good = slice_eq_nocase(word, SLICE_LIT("includeSubDomains")) || slice_eq_nocase(word, SLICE_LIT("preload"));
+    }
+    return is_good ? NULL : "is not a value of Strict-Transport-Security, such as max-age=31536000; includeSubDomains";
+}
+
 static const char *check_header_name(const char *text)
 {
     return config_is_header_name(slice_str(text)) ? NULL : "is not the name of a header";

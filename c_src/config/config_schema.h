@@ -119,4 +119,7 @@ void config_check_refusals(const struct server_config *c, uint32_t socket, const
 void config_check_origin(const struct server_config *c, uint32_t socket, const char *name, size_t line,
                          struct config_report *r);
 
+/* Tells whether this is sockets[].auth, whose values decide whether a reload can change it. */
+bool config_is_auth_option(const struct option *o);
+
 #endif

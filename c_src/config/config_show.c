@@ -9,6 +9,7 @@
 struct show {
     config_value_fn *fn;
     void *ctx;
+    const struct server_config *live;
     unsigned release; /* config_release_rank() of `defaults` */
     struct buf path;
     struct buf value;
@@ -87,11 +88,19 @@ static void show_item(struct show *s, const struct option *o, const char *list_o
     buf_truncate(&s->path, outer);
 }
 
+static const void *socket_with_auth_in_force(const struct show *s, const void *at_start)
+{
+    const struct socket_settings *start = at_start, *live = config_socket_at(s->live, start->path);
+    return config_auth_change(start, live) == AUTH_CHANGE_LIVE ? live : start;
+}
+
 /* Of an option that a reload can change the newest value is in force, of the others that of the start. */
 static void show_option(struct show *s, const struct option *o, const char *start, const char *live)
 {
     size_t outer = s->path.len;
     const char *from = o->live ? live : start;
+    if (config_is_auth_option(o))
+        from = socket_with_auth_in_force(s, start);
     buf_printf(&s->path, "%s%s", outer ? "." : "", o->key);
     if (o->kind == OPT_SECTION) {
         show_section(s, o->child, start + o->offset, live + o->offset);
@@ -120,7 +129,7 @@ bool config_next_values(const struct server_config *start, const struct server_c
                         config_value_fn *fn, void *ctx)
 {
     const struct option *o = &config_section.options[*at];
-    struct show s = {.fn = fn, .ctx = ctx, .release = config_release_rank(start->defaults)};
+    struct show s = {.fn = fn, .ctx = ctx, .live = live, .release = config_release_rank(start->defaults)};
     if (*at == config_section.count)
         return false;
     buf_init(&s.path, 0);

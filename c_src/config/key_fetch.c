@@ -290,6 +290,15 @@ void key_fetch_restore(struct auth_method *method, struct slice text, uint64_t f
     f->started_us = fetched_us; /* jwks_max_age_s counts from there. */
 }
 
+void key_fetch_move(struct auth_method *from, struct auth_method *to)
+{
+    if (!from->key_source)
+        return;
+    container_of(from->key_source, struct key_fetch, source)->to = to;
+    from->key_source = NULL;
+    from->jwt_keys = NULL;
+}
+
 void key_fetch_stop(struct auth_method *method)
 {
     if (!method->key_source)

@@ -18,12 +18,13 @@ struct tls_options tls_node_options(const struct node_settings *n)
         .ca = n->tls_ca,
         .peer_optional = !is_on(n->tls_require_certificate),
         .min_version = version_of(n->tls_min_version),
+        .may_renegotiate = true,
     };
 }
 
 struct tls_options tls_listener_options(const struct server_config *c, const struct listener_settings *l)
 {
-    bool offers_http2 = config_has_pages(c) && (l->tls_certificate || is_on(c->listen.h2c));
+    bool offers_http2 = config_has_pages(c) && (config_certificate_count(l) || is_on(c->listen.h2c));
     return (struct tls_options){
         .certificate = l->tls_certificate,
         .key = l->tls_key,
@@ -32,6 +33,18 @@ struct tls_options tls_listener_options(const struct server_config *c, const str
         .http = true,
         .http2 = c->listen.http2 == TOGGLE_UNSET ? offers_http2 : is_on(c->listen.http2),
     };
+}
+
+struct tls_options tls_certificate_options(const struct server_config *c, const struct listener_settings *l, uint32_t i)
+{
+    struct tls_options o = tls_listener_options(c, l);
+    if (l->tls_certificate && i == 0)
+        return o;
+    const struct certificate_settings *listed = &l->tls_certificates[l->tls_certificate ? i - 1 : i];
+    o.certificate = listed->certificate;
+    o.key = listed->key;
+    o.is_managed = false;
+    return o;
 }
 
 static void check(const struct tls_options *o, const char *where, struct config_report *report)
@@ -49,10 +62,12 @@ void tls_check_files(const struct server_config *c, struct config_report *report
     check(&node, "node", report);
     for (uint32_t i = 0; i <= c->listeners_count; i++) {
         const struct listener_settings l = config_listener(c, i);
-        const struct tls_options o = tls_listener_options(c, &l);
         char where[32] = "listen";
         if (i)
             snprintf(where, sizeof(where), "listeners[%u]", i - 1);
-        check(&o, where, report);
+        for (uint32_t k = 0; k < config_certificate_count(&l); k++) {
+            const struct tls_options o = tls_certificate_options(c, &l, k);
+            check(&o, where, report);
+        }
     }
 }

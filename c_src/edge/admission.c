@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "base/log.h"
+#include "https_redirect.h"
 
 enum { LINES_BYTES = 8000000 };
 
@@ -203,9 +204,10 @@ static enum app_poll polls_application(const struct edge *ed, const struct http_
 static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from, bool proxied)
 {
     const struct edge *ed = ctx;
-    bool known = proxied || http_routes_is_call(&ed->routes, h) || polled_socket(ed, h) ||
+    bool browses = proxied || (ed->pages && https_redirect_will_be_due(&ed->o, h, from));
+    bool known = browses || http_routes_is_call(&ed->routes, h) || polled_socket(ed, h) ||
                  polls_application(ed, h) == APP_POLL_SESSION;
-    return entrance_identify(ed->entrance, h, from, known, proxied) ? 0 : 429;
+    return entrance_identify(ed->entrance, h, from, known, browses) ? 0 : 429;
 }
 
 /* Only the media type counts, whatever its parameters are (L-046, L-047). */
@@ -417,6 +419,10 @@ static bool route_request(void *ctx, const struct http_head *h, const struct cli
 {
     const struct edge *ed = ctx;
     const struct http_request req = {h, from, again, ed->http, http_server_body_is_too_long(ed->http)};
+    if (https_redirect_is_due(&ed->o, h, from)) {
+        https_redirect_answer(&ed->o, h, from, res);
+        return false;
+    }
     if (ed->refuses_clients && !again && refuse_at_once(ed, h, from, res))
         return false;
     return http_routes_answer(&ed->routes, &req, res);
@@ -469,7 +475,7 @@ static bool is_for_pages(const struct edge *ed, const struct http_head *h, const
 static bool is_page(void *ctx, const struct http_head *h, const struct client_source *from)
 {
     const struct edge *ed = ctx;
-    return !ed->refuses_clients && is_for_pages(ed, h, from);
+    return !ed->refuses_clients && !https_redirect_will_be_due(&ed->o, h, from) && is_for_pages(ed, h, from);
 }
 
 static void on_page(void *ctx, const struct http_head *h, const struct client_source *from)
@@ -498,6 +504,7 @@ bool admission_start(struct edge *ed)
         .max_unread_us = (uint64_t)o->max_unread_ms * 1000,
         .keep_alive_us = (uint64_t)o->keep_alive_ms * 1000,
         .http2_idle_us = (uint64_t)o->http2_idle_ms * 1000,
+        .hsts = o->hsts,
         .gzip = o->gzip,
         .strict = o->strict_http,
         .handlers = {.ctx = ed,

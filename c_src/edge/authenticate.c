@@ -423,7 +423,7 @@ static int take_remote(struct inquiry *q, const struct auth_method *method)
         return BG_EGONE;
     find_token(q, NULL);
     buf_add_slice(&q->who->token, buf_slice(&q->token));
-    q->who->ask = method;
+    q->who->ask = method->original ? method->original : method;
     return buf_ok(&q->who->token) ? BG_EMORE : BG_EINVAL;
 }
 

@@ -77,6 +77,7 @@ void edge_forget_known(struct edge *ed)
 {
     connects_forget_known(ed->connects, SLICE_NONE);
     origin_checks_forget_known(ed->origins);
+    yes_cache_forget(&ed->verified, SLICE_NONE);
 }
 
 void edge_count_open_sockets(struct edge *ed)

@@ -124,6 +124,7 @@ static void on_accepted(void *ctx, int fd, const struct sockaddr *peer)
     from.admin = w->config->admin;
     from.browses = w->entrance->has_pages && !from.admin;
     from.http2 = w->config->http2;
+    from.https_redirect = w->config->https_redirect;
     from.local_port = listener_port(w->listener);
     if (!from.admin) {
         metric_inc(o->metrics, METRIC_CLIENT_ACCEPTED);
@@ -154,6 +155,7 @@ static int way_open(struct way *w, struct err *e)
         .address = w->config->address,
         .port = w->config->port,
         .reuse_port = w->config->reuse_port,
+        .ipv6_only = w->config->ipv6_only,
         .accepted = on_accepted,
         .starved = on_starved,
         .ctx = w,

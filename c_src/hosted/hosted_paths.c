@@ -286,3 +286,8 @@ void host_check_taken(struct hosted_path *host)
                     "path=%s hint=\"set applications[].hosts or applications[].port\"", host->path);
     }
 }
+
+const char *hosted_url_host(const struct hosted *h, uint32_t index)
+{
+    return h->apps[index].url_host;
+}

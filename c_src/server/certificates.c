@@ -1,6 +1,6 @@
 /*
- * certificates.c: see certificates.h. Which files there are is settled at the start; a reload reads the same files
- * again, as renewing a certificate is putting a new one in the place of the old.
+ * certificates.c: see certificates.h. Which files there are is settled at the start, as renewing a certificate is
+ * putting a new one in the place of the old. Each has its own watch, so one site's bad file holds up no other's renewal.
  *
  * Invariant: either all contexts have what the last reload read, or none.
  */
@@ -11,73 +11,257 @@
 
 #include "base/log.h"
 #include "config/tls_setup.h"
+#include "ops/facts/health.h"
+#include "served_hosts.h"
 
 #define LOOK_US UINT64_C(3600000000) /* once an hour */
 
-/* When the first one ends, in seconds since 1970; INT64_MAX when there is none. */
-static int64_t first_end(const struct server *s)
+struct certificate {
+    struct server *server;
+    struct tls_options options;
+    const struct listener_config *listener; /* NULL for the links to nodes */
+    struct tls_context *tls;
+    struct key_watch *watch;
+};
+
+/* ---- expiry -------------------------------------------------------------------------------------------- */
+
+/* Clients of ACME renew with a third of the lifetime left, so with a sixth left something is wrong. */
+static int64_t overdue_at(const struct certificate *c)
 {
-    int64_t first = INT64_MAX;
-    for (uint32_t i = 0; i < s->certificates_count; i++) {
-        int64_t end = tls_context_expires(s->certificates[i].tls);
-        first = end < first ? end : first;
-    }
-    return first;
+    const struct tls_validity v = tls_context_validity(c->tls);
+    const int64_t longest_s = (int64_t)CERTIFICATE_SOON_DAYS * DAY_S, sixth_s = v.lifetime_s / 6;
+    return v.expires_s - (sixth_s < longest_s ? sixth_s : longest_s);
+}
+
+static const char *remedy(const struct certificate *c)
+{
+    if (c->options.is_managed)
+        return "The finding `acme` says why it is not renewed.";
+    return key_watch_status(c->watch).is_followed ? "Put a new one in its place."
+                                                  : "Put a new one in its place and run `beamgate ctl reload`.";
 }
 
 static void warn(const struct certificate *c, int64_t now)
 {
-    int64_t left = tls_context_expires(c->tls) - now;
-    static const char hint[] = "put a new one in its place and reload (SIGHUP)";
+    int64_t left = tls_context_validity(c->tls).expires_s - now;
+    struct slice file = slice_str(c->options.certificate);
     if (left < 0)
-        log_error("server", "certificate has expired", "file=%s hint=\"%s\"", log_text(slice_str(c->file)), hint);
-    else if (left < (int64_t)CERTIFICATE_SOON_DAYS * DAY_S)
-        log_warning("server", "certificate expires soon", "file=%s days=%lld hint=\"%s\"", log_text(slice_str(c->file)),
-                    (long long)(left / DAY_S), hint);
+        log_error("server", "certificate has expired", "file=%s hint=\"%s\"", log_text(file), remedy(c));
+    else if (now > overdue_at(c) && !c->options.is_managed)
+        log_warning("server", "certificate expires soon", "file=%s days=%lld hint=\"%s\"", log_text(file),
+                    (long long)(left / DAY_S), remedy(c));
 }
 
-/* Warns once a day, which is when the number of days changes. */
-static void look(struct server *s, bool loaded)
+/* Returns whether the number of days has changed. */
+static bool update_metrics(struct server *s, int64_t now)
 {
-    int64_t end = first_end(s), now = (int64_t)time(NULL);
-    uint64_t shown = end == INT64_MAX || end < now ? 0 : (uint64_t)(end - now) / DAY_S;
-    bool changed = s->metrics.value[METRIC_TLS_CERTIFICATE_DAYS] != shown;
-    s->metrics.value[METRIC_TLS_CERTIFICATE_DAYS] = shown;
+    int64_t end = INT64_MAX, overdue = INT64_MAX;
+    for (const struct certificate *c = s->certificates; c < s->certificates + s->certificates_count; c++) {
+        int64_t expires = tls_context_validity(c->tls).expires_s;
+        end = expires < end ? expires : end;
+        overdue = overdue_at(c) < overdue ? overdue_at(c) : overdue;
+    }
+    uint64_t days = end == INT64_MAX || end < now ? 0 : (uint64_t)(end - now) / DAY_S;
+    bool has_changed = s->metrics.value[METRIC_TLS_CERTIFICATE_DAYS] != days;
+    s->metrics.value[METRIC_TLS_CERTIFICATE_DAYS] = days;
     s->metrics.value[METRIC_TLS_CERTIFICATE_EXPIRY] = end == INT64_MAX ? 0 : (uint64_t)end;
-    for (uint32_t i = 0; (changed || loaded) && i < s->certificates_count; i++)
-        warn(&s->certificates[i], now);
+    s->metrics.value[METRIC_TLS_CERTIFICATE_OVERDUE] = end == INT64_MAX ? 0 : (uint64_t)overdue;
+    return has_changed;
 }
 
+/* Warns once a day. */
 static void on_look(struct timer *t)
 {
     struct server *s = container_of(t, struct server, certificate_timer);
-    look(s, false);
+    bool is_new_day = update_metrics(s, time(NULL));
+    for (uint32_t i = 0; is_new_day && i < s->certificates_count; i++)
+        warn(&s->certificates[i], time(NULL));
     if (timer_arm_in(&s->timers, t, LOOK_US) != BG_OK)
         log_error("server", "no memory for a timer: nobody will be warned before a certificate ends", "");
 }
 
-static int add(struct server *s, const struct tls_options *o, struct tls_context **tls, struct err *e)
+void check_certificates(const struct server *s, struct health *h)
 {
-    struct certificate *c = &s->certificates[s->certificates_count];
-    c->tls = *tls = tls_context_new(o, e);
-    c->file = o->certificate;
-    s->certificates_count += c->tls != NULL;
-    return c->tls ? BG_OK : BG_EINVAL;
+    for (const struct certificate *c = s->certificates; c < s->certificates + s->certificates_count; c++) {
+        const struct tls_validity v = tls_context_validity(c->tls);
+        const char *file = c->options.certificate;
+        const char *what = v.is_of_intermediate ? "An intermediate certificate in" : "The certificate";
+        long long left_s = v.expires_s - time(NULL), days = left_s / DAY_S;
+        if (left_s < 0 && v.is_of_intermediate) /* Clients may have another path to a root. */
+            health_warning(h, slice_str(file), "%s %s has expired. %s", what, file, remedy(c));
+        else if (left_s < 0)
+            health_error(h, slice_str(file), "%s %s has expired. %s", what, file, remedy(c));
+        else if (time(NULL) > overdue_at(c) && !c->options.is_managed)
+            health_warning(h, slice_str(file), "%s %s expires within %lld day%s. %s", what, file, days + 1,
+                           days ? "s" : "", remedy(c));
+    }
+}
+
+/* ---- names --------------------------------------------------------------------------------------------- */
+
+static bool is_on_port(const struct certificate *c, uint32_t port)
+{
+    return c->listener && (!port || c->listener->port == port);
+}
+
+bool certificates_cover(const struct server *s, struct slice host, uint32_t port)
+{
+    for (const struct certificate *c = s->certificates; c < s->certificates + s->certificates_count; c++)
+        if (is_on_port(c, port) && tls_context_covers(c->tls, host))
+            return true;
+    return false;
+}
+
+struct slice certificates_first_name(const struct server *s)
+{
+    for (const struct certificate *c = s->certificates; c < s->certificates + s->certificates_count; c++)
+        if (c->listener && tls_context_first_name(c->tls).len)
+            return tls_context_first_name(c->tls);
+    return SLICE_NONE;
+}
+
+/* A self-signed certificate behind a proxy only encrypts the last hop, where nobody compares names. */
+static bool shows_clients_a_certificate(const struct server *s, uint32_t port)
+{
+    for (const struct certificate *c = s->certificates; c < s->certificates + s->certificates_count; c++) {
+        bool is_for_proxy = s->config->listen.trusted_proxies_count && tls_context_is_self_signed(c->tls);
+        bool exists = tls_context_validity(c->tls).expires_s != INT64_MAX;
+        if (is_on_port(c, port) && exists && !is_for_proxy)
+            return true;
+    }
+    return false;
+}
+
+void check_certificate_names(const struct server *s, struct health *h)
+{
+    struct served_host host;
+    for (uint32_t n = 0; served_host_at(s, n, &host); n++)
+        if (shows_clients_a_certificate(s, host.port) && !certificates_cover(s, host.name, host.port))
+            health_warning(h, host.name,
+                           "No certificate covers the host %.*s, so its clients refuse HTTPS. Get one with that name.",
+                           SLICE_ARGS(host.name));
+}
+
+/* Tells whether `next` covers one of the served hosts that c covers. If c covers none, its own first name stands for
+ * them, unless c is a self-signed stopgap. */
+static bool keeps_a_host(const struct certificate *c, const struct tls_context *next, struct err *e)
+{
+    struct served_host host;
+    struct slice lost = SLICE_NONE;
+    if (!c->listener || c->options.is_managed)
+        return true;
+    for (uint32_t n = 0; served_host_at(c->server, n, &host); n++) {
+        bool is_covered = tls_context_covers(c->tls, host.name);
+        bool is_lacking = !certificates_cover(c->server, host.name, 0);
+        if (tls_context_covers(next, host.name) && (is_covered || is_lacking))
+            return true;
+        lost = is_covered ? host.name : lost;
+    }
+    if (!lost.len && !tls_context_is_self_signed(c->tls))
+        lost = tls_context_first_name(c->tls);
+    if (!lost.len || tls_context_covers(next, lost))
+        return true;
+    err_set(e, BG_EINVAL, 0, "the new certificate does not cover %.*s, unlike the old one", SLICE_ARGS(lost));
+    return false;
+}
+
+/* ---- following the files ------------------------------------------------------------------------------- */
+
+static void *load_context(const void *ctx, struct err *e)
+{
+    const struct certificate *c = ctx;
+    return tls_context_new(&c->options, e);
+}
+
+static bool has_expired(const struct tls_context *tls)
+{
+    const struct tls_validity v = tls_context_validity(tls);
+    return v.expires_s < time(NULL) && !v.is_of_intermediate;
+}
+
+static bool may_take_context(const void *ctx, const void *next, struct err *e)
+{
+    const struct certificate *c = ctx;
+    if (!has_expired(next) || has_expired(c->tls))
+        return keeps_a_host(c, next, e);
+    err_set(e, BG_EINVAL, 0, "the new certificate has expired");
+    return false;
+}
+
+static void take_context(void *ctx, void *next)
+{
+    const struct certificate *c = ctx;
+    tls_context_replace(c->tls, next);
+    update_metrics(c->server, time(NULL));
+    warn(c, time(NULL));
+}
+
+static void free_context(void *tls)
+{
+    tls_context_free(tls);
+}
+
+void certificates_look_now(struct server *s)
+{
+    for (uint32_t i = 0; i < s->certificates_count; i++)
+        if (s->certificates[i].options.is_managed)
+            key_watch_now(s->certificates[i].watch);
+}
+
+/* ---- life ---------------------------------------------------------------------------------------------- */
+
+static struct tls_context *add(struct server *s, const struct tls_options *o, const struct listener_config *listener,
+                               struct err *e)
+{
+    static const struct key_kind kind = {.noun = "certificate",
+                                         .taken = "certificate read again",
+                                         .rejected = "certificate not reloaded, the old one stays",
+                                         .load = load_context,
+                                         .may_take = may_take_context,
+                                         .take = take_context,
+                                         .free = free_context};
+    struct certificate *c = &s->certificates[s->certificates_count++];
+    const char *paths[] = {o->certificate, strcmp(o->key, o->certificate) != 0 ? o->key : NULL, o->ca};
+    const struct key_watch_options watch = {&kind, c, paths, ARRAY_SIZE(paths),
+                                            o->is_managed ? KEY_WATCH_INTERVAL_MS : server_watch_interval_ms(s)};
+    *c = (struct certificate){.server = s, .options = *o, .listener = listener};
+    c->watch = key_watch_new(&s->key_watches, &watch);
+    if (!c->watch)
+        err_set(e, BG_ENOMEM, 0, "no memory for the listeners");
+    else if ((c->tls = tls_context_new(o, e)) != NULL)
+        warn(c, time(NULL));
+    return c->tls;
 }
 
 static int add_node(struct server *s, struct err *e)
 {
     const struct tls_options o = tls_node_options(&s->config->node);
-    return o.certificate ? add(s, &o, &s->node_tls, e) : BG_OK;
+    s->node_tls = o.certificate ? add(s, &o, NULL, e) : NULL;
+    return s->node_tls || !o.certificate ? BG_OK : BG_EINVAL;
 }
 
 static int add_listener(struct server *s, uint32_t i, struct err *e)
 {
     const struct listener_settings l = config_listener(s->config, i);
-    const struct tls_options o = tls_listener_options(s->config, &l);
-    s->listeners[i] = (struct listener_config){
-        .address = l.address, .port = l.port, .proxy_protocol = is_on(l.proxy_protocol), .http2 = o.http2};
-    return l.tls_certificate ? add(s, &o, &s->listeners[i].tls, e) : BG_OK;
+    struct listener_config *to = &s->listeners[i];
+    *to = (struct listener_config){.address = l.address,
+                                   .port = l.port,
+                                   .ipv6_only = config_has_ipv4_port(s->config, l.port),
+                                   .https_redirect = l.https_redirect,
+                                   .proxy_protocol = is_on(l.proxy_protocol),
+                                   .http2 = tls_listener_options(s->config, &l).http2};
+    for (uint32_t k = 0; k < config_certificate_count(&l); k++) {
+        const struct tls_options o = tls_certificate_options(s->config, &l, k);
+        struct tls_context *tls = add(s, &o, to, e);
+        if (!tls)
+            return BG_EINVAL;
+        if (to->tls)
+            tls_context_add_alternative(to->tls, tls);
+        else
+            to->tls = tls;
+    }
+    return BG_OK;
 }
 
 /* Plain: who needs more than a token puts a proxy in front. */
@@ -90,57 +274,72 @@ static void add_admin(struct server *s)
 
 int certificates_start(struct server *s, struct err *e)
 {
-    int rc;
+    size_t most = 1; /* that of the node */
     s->listeners_count = s->config->listeners_count + 1;
+    for (uint32_t i = 0; i < s->listeners_count; i++)
+        most += 1 + config_listener(s->config, i).tls_certificates_count;
     s->listeners = calloc(s->listeners_count + 1, sizeof(*s->listeners));
-    s->certificates = calloc(s->listeners_count + 1, sizeof(*s->certificates));
+    s->certificates = calloc(most, sizeof(*s->certificates));
     if (!s->listeners || !s->certificates)
         return err_set(e, BG_ENOMEM, 0, "no memory for the listeners");
-    rc = add_node(s, e);
+    int rc = add_node(s, e);
     for (uint32_t i = 0; i < s->listeners_count && rc == BG_OK; i++)
         rc = add_listener(s, i, e);
     add_admin(s);
     if (rc != BG_OK || s->certificates_count == 0)
         return rc;
-    look(s, true);
+    update_metrics(s, time(NULL));
     s->certificate_timer.fn = on_look;
     return timer_arm_in(&s->timers, &s->certificate_timer, LOOK_US);
 }
 
-void certificates_end(struct server *s)
+void certificates_stop_watching(struct server *s)
 {
     timer_disarm(&s->timers, &s->certificate_timer);
+    for (uint32_t i = 0; i < s->certificates_count; i++)
+        key_watch_free(s->certificates[i].watch);
+}
+
+void certificates_end(struct server *s)
+{
     for (uint32_t i = 0; i < s->certificates_count; i++)
         tls_context_free(s->certificates[i].tls);
     free(s->certificates);
     free(s->listeners);
 }
 
+/* ---- reload -------------------------------------------------------------------------------------------- */
+
 int certificates_prepare(struct server *s, const struct server_config *now, struct config_report *report)
 {
     (void)now;
-    int rc = BG_OK;
-    for (uint32_t i = 0; i < s->certificates_count && rc == BG_OK; i++) {
+    for (const struct certificate *c = s->certificates; c < s->certificates + s->certificates_count; c++) {
         struct err e;
-        rc = tls_context_prepare(s->certificates[i].tls, &e);
-        if (rc != BG_OK)
+        if (c->options.is_managed) /* No operator changes it, and its watch is always on. */
+            continue;
+        const struct tls_context *next = key_watch_prepare(c->watch, &e);
+        if (!next) {
             config_note(report, true, "tls", e.text);
+            return BG_EINVAL;
+        }
+        if (!keeps_a_host(c, next, &e))
+            config_note(report, false, c->options.certificate, e.text);
     }
-    return rc;
+    return BG_OK;
 }
 
 void certificates_apply(struct server *s, const struct server_config *before, const struct server_config *now)
 {
     (void)before;
     (void)now;
-    for (uint32_t i = 0; i < s->certificates_count; i++)
-        tls_context_apply(s->certificates[i].tls);
-    if (s->certificates_count)
-        look(s, true);
+    for (uint32_t i = 0; i < s->certificates_count; i++) {
+        key_watch_apply(s->certificates[i].watch);
+        tls_context_renew_ticket_keys(s->certificates[i].tls);
+    }
 }
 
 void certificates_drop(struct server *s)
 {
     for (uint32_t i = 0; i < s->certificates_count; i++)
-        tls_context_drop(s->certificates[i].tls);
+        key_watch_drop(s->certificates[i].watch);
 }

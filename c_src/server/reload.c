@@ -14,6 +14,8 @@
 #include "base/text.h"
 #include "certificates.h"
 #include "codec/log_json.h"
+#include "socket_auth.h"
+#include "token_files.h"
 #include "workers/worker.h"
 
 /* ---- parts that need a line only ----------------------------------------------------------------------- */
@@ -45,11 +47,13 @@ static const struct reload_part parts[] = {
     {"log.", NULL, apply_log, NULL},
     {NULL, NULL, apply_pull, NULL}, /* the allowlist is borrowed from the file that was read last */
     {NULL, access_reload_prepare, access_reload_apply, access_reload_drop}, /* the token may stand in a file */
+    {NULL, NULL, token_files_reload, NULL},
     {NULL, certificates_prepare, certificates_apply, certificates_drop},
     {"rate_limiter.", NULL, limiter_reload, NULL},
     {NULL, NULL, applications_reload, NULL},
     {"services", NULL, services_reload, NULL},
-    {NULL, NULL, sockets_reload, NULL}, /* keys stand in files */
+    {NULL, socket_auth_prepare, socket_auth_apply, socket_auth_drop}, /* keys stand in files */
+    {NULL, NULL, sockets_reload, NULL},
     {NULL, NULL, server_reload_discovery, NULL}, /* any list may have gained a pattern */
     {NULL, NULL, limits_reload, NULL}, /* of several sections */
 };
@@ -113,7 +117,7 @@ static void take(struct server *s, const struct changes *c, struct server_config
     struct server_config *old = s->reloaded;
     s->live = s->reloaded = now;
     s->facts.live = now;
-    sockets_reload_secrets(s, c->report);
+    socket_auth_report_secrets(s, c->report);
     for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
         if (c->affected[i])
             parts[i].apply(s, before, now);

@@ -34,8 +34,6 @@ void access_reload_drop(struct server *s);
 void limiter_reload(struct server *s, const struct server_config *before, const struct server_config *now);
 /* sockets.c */
 void sockets_reload(struct server *s, const struct server_config *before, const struct server_config *now);
-/* Reads each secret_file again, and reports those with a new content as changed. sockets_reload() must follow. */
-void sockets_reload_secrets(struct server *s, struct reload_report *report);
 /* limit_setup.c */
 void limits_reload(struct server *s, const struct server_config *before, const struct server_config *now);
 /* services.c */

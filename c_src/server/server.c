@@ -33,6 +33,8 @@
 #include "ops/rpc/rpc_sync.h"
 #include "ops/rpc/telemetry_handlers.h"
 #include "ports.h"
+#include "served_hosts.h"
+#include "token_files.h"
 #include "under_test.h"
 #include "workers/worker.h"
 #include "workers/worker_changes.h"
@@ -390,7 +392,7 @@ static int start_openapi(struct server *s, struct http_routes *routes, struct er
                                       .limits = {r->string_max_bytes, r->list_max_items, r->map_max_items, json_limits(s)}};
     s->openapi = openapi_new(&o, routes);
     s->console.http_api = (struct console_http_api){.path = o.path, .socket = c->http_api.socket, .port = c->listen.port,
-                                                    .tls = c->listen.tls_certificate != NULL, .offers = openapi_offers,
+                                                    .tls = config_listens_with_tls(c), .offers = openapi_offers,
                                                     .ctx = s->openapi};
     return s->openapi ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory for the OpenAPI document");
 }
@@ -451,6 +453,10 @@ static int start_edge(struct server *s, struct err *e)
     o.keep_alive_ms = c->listen.keep_alive_ms;
     o.http2_idle_ms = c->listen.http2_idle_ms;
     o.acme_webroot = c->listen.acme_webroot;
+    o.ready_path = c->listen.ready_path;
+    o.redirect_host = served_host_for_redirect;
+    o.redirect_ctx = s;
+    o.hsts = c->listen.hsts;
     o.gzip = is_on(c->listen.gzip);
     o.strict_http = is_on(c->listen.strict_http);
     o.max_history_bytes = c->limits.max_history_bytes;
@@ -735,7 +741,7 @@ static int (*const parts[])(struct server *s, struct err *e) = {
     start_processes, start_configs,      start_edge,          server_start_limiter,
     start_gateway,   start_gateways,     start_pubsub,        start_broadcasts,
     start_relay,     start_presences,    server_start_applications, server_add_services,
-    start_snapshot, server_start_deploys, server_start_status, start_api, start_functions,
+    start_snapshot, server_start_deploys, server_start_status, start_api, token_files_start, start_functions,
     server_start_cut_off, server_start_monitoring, server_start_fleet,
 };
 
@@ -816,6 +822,8 @@ static struct server *make_server(const struct server_config *config, const char
     }
     s->config = s->live = config;
     s->worker = worker;
+    s->key_watches = (struct key_watches){.loop = &s->loop, .metrics = &s->metrics};
+    list_init(&s->key_watches.all);
     if (worker)
         worker_prepare(s);
     s->facts.started_us = now;
@@ -959,6 +967,8 @@ void server_free(struct server *s)
     timer_disarm(&s->timers, &s->streams_timer);
     timer_disarm(&s->timers, &s->leave_timer);
     timer_disarm(&s->timers, &s->status_timer);
+    certificates_stop_watching(s);
+    token_files_end(s);
     server_stop_fleet(s);
     server_stop_monitoring(s);
     timer_disarm(&s->timers, &s->visitor_timer);

@@ -20,6 +20,7 @@
 #include "base/gather.h"
 #include "base/loop_meter.h"
 #include "base/outcomes.h"
+#include "config/key_watch.h"
 #include "edge/console.h"
 #include "edge/edge.h"
 #include "edge/probes.h"
@@ -45,11 +46,6 @@ struct access {
     struct mfa_rule *mfa_rules_memory;
     struct push_rule *push_rules; /* NULL: any node may push any service */
     uint32_t push_rules_count;
-};
-
-struct certificate {
-    struct tls_context *tls;
-    const char *file;
 };
 
 struct shared_counters {
@@ -144,8 +140,7 @@ struct server {
     struct timer certificate_timer;
     struct tls_context *node_tls; /* one of them; NULL: links to nodes are plain */
     struct socket_config *sockets;   /* the edge's view of config->sockets */
-    struct auth_method *auth; /* of all sockets */
-    uint32_t auth_count;
+    struct socket_auth *auth; /* one for each socket */
     struct node_registry nodes;
     struct discovery *discovery;
     struct node_set *listed_gateways;
@@ -164,7 +159,8 @@ struct server {
     struct relay_calls *relay_calls; /* what clients may do with them */
     struct relay_api relay_api;
     struct presences *presences; /* NULL: no topic has presence */
-    struct key_watch **key_watches; /* one for each of auth; NULL where nothing is to be watched */
+    struct key_watches key_watches;
+    struct token_files *token_files;
     struct channel_config *channels; /* all sockets' channels, one after another */
     struct refusal *refusals;        /* likewise */
     struct otlp *otlp;   /* NULL: no spans are made */
@@ -312,5 +308,11 @@ void server_watch_start(struct server *s);
 int server_start_status(struct server *s, struct err *e);
 /* One datagram to systemd when it asked for it (NOTIFY_SOCKET). False when it must be sent again later. */
 bool server_notify(const char *text);
+
+/* Returns the interval for the watch of a certificate or a secret. */
+static inline uint32_t server_watch_interval_ms(const struct server *s)
+{
+    return is_on(s->config->security.watch_files) ? KEY_WATCH_INTERVAL_MS : 0;
+}
 
 #endif

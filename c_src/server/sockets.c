@@ -1,7 +1,7 @@
 /*
  * sockets.c: what the configuration says about sockets, in the form in which the edge wants it: one array each of
- * sockets, channels and ways to tell who a client is. Built once at start; texts stay the configuration's, which
- * outlives the server. Only keys and lists of nodes change later.
+ * sockets, channels and refusals. Built once at start; texts stay the configuration's, which
+ * outlives the server. Only lists of nodes change later, and what socket_auth.c keeps.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,11 +9,9 @@
 #include "base/log.h"
 #include "cluster/discovery/function_nodes.h"
 #include "codec/term.h"
-#include "config/auth_setup.h"
-#include "config/key_fetch.h"
-#include "config/key_watch.h"
 #include "ops/facts/health.h"
 #include "reload.h"
+#include "socket_auth.h"
 
 /* ---- functions that are asked -------------------------------------------------------------------------- */
 
@@ -170,43 +168,14 @@ static enum origin_check origin_check_of(const struct socket_settings *s)
     return s->origins_count ? ORIGIN_LIST : ORIGIN_SAME_HOST;
 }
 
-/* The files with keys change while the gateway runs: those of a set every few weeks. */
-static int watch_keys(struct server *s, const struct auth_settings *from, struct auth_method *to, struct err *e)
-{
-    enum { LOOK_MS = 5000 };
-    if (auth_fetches_keys(from))
-        return key_fetch_start(&s->loop, &s->timers, &s->metrics, from, to, e);
-    if (to->type != AUTH_JWT || !auth_keys_file(from))
-        return BG_OK;
-    jwt_keys_log_skipped(to->jwt_keys, auth_keys_file(from));
-    struct key_watch *w = key_watch_new(&s->loop, &s->metrics, from, to, LOOK_MS);
-    s->key_watches[to - s->auth] = w;
-    return w ? BG_OK : err_set(e, BG_ENOMEM, 0, "the file %s cannot be watched", auth_keys_file(from));
-}
-
-/* Every socket's methods, one after the other. */
 static int make_auth(struct server *s, struct err *e)
 {
     const struct server_config *c = s->config;
+    int rc = socket_auth_start(s, e);
     for (uint32_t i = 0; i < c->sockets_count; i++)
-        s->auth_count += c->sockets[i].auth_count;
-    s->auth = calloc(s->auth_count + 1, sizeof(*s->auth));
-    s->key_watches = calloc(s->auth_count + 1, sizeof(struct key_watch *));
-    if (!s->auth || !s->key_watches)
-        return err_set(e, BG_ENOMEM, 0, "no memory for the sockets");
-    struct auth_method *to = s->auth;
-    for (uint32_t i = 0; i < c->sockets_count; i++) {
-        for (uint32_t k = 0; k < c->sockets[i].auth_count; k++) {
-            int rc = auth_setup(&c->sockets[i].auth[k], to, e);
-            if (rc == BG_OK)
-                rc = ask_who(s, &c->sockets[i].auth[k], to, e);
-            if (rc == BG_OK)
-                rc = watch_keys(s, &c->sockets[i].auth[k], to++, e);
-            if (rc != BG_OK)
-                return rc;
-        }
-    }
-    return BG_OK;
+        for (uint32_t k = 0; rc == BG_OK && k < c->sockets[i].auth_count; k++)
+            rc = ask_who(s, &c->sockets[i].auth[k], &socket_auth_methods(s, i)[k], e);
+    return rc;
 }
 
 /* Such a socket has no long polling, whose batches separate messages by line ends. */
@@ -220,7 +189,6 @@ static struct socket_config edge_socket(const struct server_config *c, const str
     return (struct socket_config){
         .path = from->path,
         .user_id_param = from->user_id_param,
-        .auth_count = from->auth_count,
         .refusals_count = from->refusals_count,
         .outage_status = from->outage_status,
         .id = from->id,
@@ -271,7 +239,7 @@ static void tell_any_audience(const struct socket_settings *from)
 int server_make_sockets(struct server *s, struct err *e)
 {
     const struct server_config *c = s->config;
-    uint32_t channels = 0, refusals = 0, used = 0, auth_used = 0, refusals_used = 0;
+    uint32_t channels = 0, refusals = 0, used = 0, refusals_used = 0;
     for (uint32_t i = 0; i < c->sockets_count; i++) {
         channels += c->sockets[i].channels_count;
         refusals += c->sockets[i].refusals_count;
@@ -281,7 +249,7 @@ int server_make_sockets(struct server *s, struct err *e)
     s->refusals = calloc(refusals + 1, sizeof(*s->refusals));
     if (!s->sockets || !s->channels || !s->refusals)
         return err_set(e, BG_ENOMEM, 0, "no memory for the sockets");
-    int rc = make_auth(s, e);
+    int rc = BG_OK;
     for (uint32_t i = 0; rc == BG_OK && i < c->sockets_count; i++) {
         const struct socket_settings *from = &c->sockets[i];
         rc = edge_channels(s, from, s->channels + used, e);
@@ -291,14 +259,12 @@ int server_make_sockets(struct server *s, struct err *e)
         if (rc == BG_OK)
             rc = ask_origin(s, from, &s->sockets[i], e);
         s->sockets[i].channels = s->channels + used;
-        s->sockets[i].auth = s->auth + auth_used;
         edge_refusals(from, s->refusals + refusals_used);
         s->sockets[i].refusals = s->refusals + refusals_used;
         refusals_used += from->refusals_count;
         used += from->channels_count;
-        auth_used += from->auth_count;
     }
-    return rc;
+    return rc == BG_OK ? make_auth(s, e) : rc;
 }
 
 /* All links have ended by now, so no node is being asked whether it has a function. */
@@ -308,14 +274,8 @@ void server_free_sockets(struct server *s)
         s->asked = f->next;
         function_nodes_fini(&f->at);
     }
-    for (uint32_t i = 0; s->key_watches && i < s->auth_count; i++)
-        key_watch_free(s->key_watches[i]);
-    for (uint32_t i = 0; s->auth && i < s->auth_count; i++)
-        key_fetch_stop(&s->auth[i]);
-    free(s->key_watches);
+    socket_auth_end(s);
     free(s->sockets);
-    auth_clear(s->auth, s->auth_count);
-    free(s->auth);
     free(s->channels);
     free(s->refusals);
 }
@@ -348,35 +308,10 @@ static void reload_socket(struct server *s, const struct socket_config *to, cons
     }
 }
 
-/* A method keeps the settings of the start, such as its salt. Only the content of its file is new. */
-void sockets_reload_secrets(struct server *s, struct reload_report *report)
-{
-    struct auth_method *to = s->auth;
-    struct err e;
-    for (uint32_t i = 0; i < s->config->sockets_count; i++) {
-        for (uint32_t k = 0; k < s->config->sockets[i].auth_count; k++, to++) {
-            const struct auth_settings *from = &s->config->sockets[i].auth[k];
-            uint64_t before = to->secret_hash;
-            if (from->secret_file && auth_reload_secret(from, to, &e) != BG_OK)
-                log_error("config", "secret not reloaded, the old one stays", "reason=%s", log_text(slice_str(e.text)));
-            if (to->secret_hash != before) {
-                report->changed_count++;
-                buf_printf(&report->changed, "sockets[%u].auth[%u].secret_file\n", i, k);
-            }
-        }
-    }
-}
-
 void sockets_reload(struct server *s, const struct server_config *before, const struct server_config *now)
 {
     (void)before;
     for (uint32_t i = 0; i < s->config->sockets_count && i < now->sockets_count; i++)
         if (strcmp(s->sockets[i].path, now->sockets[i].path) == 0)
             reload_socket(s, &s->sockets[i], &now->sockets[i]);
-    edge_forget_known(s->edge);
-    for (uint32_t i = 0; i < s->auth_count; i++)
-        if (s->key_watches[i])
-            key_watch_now(s->key_watches[i]);
-        else if (s->auth[i].key_source)
-            s->auth[i].key_source->refresh(s->auth[i].key_source);
 }

@@ -23,7 +23,7 @@ enum metric_merge { MERGE_SUM, MERGE_LARGEST, MERGE_SMALLEST };
     X(CONNECT_CALLS, "connect_calls_total", "connect functions of services asked about a client") \
     X(CONNECT_FAILURES, "connect_failures_total", "connect functions that gave no answer") \
     X(KEY_FETCH_FAILURES, "key_fetch_failures_total", "requests to a jwks_url that brought no usable keys") \
-    X(KEY_FILE_FAILURES, "key_file_failures_total", "files with JWT keys that changed and could not be used") \
+    X(KEY_FILE_FAILURES, "key_file_failures_total", "files with keys that changed and could not be used") \
     X(PROXY_REFUSED, "proxy_refused_total", "connections refused on ports for proxies")                  \
     X(ADMIN_REFUSED, "admin_refused_total", "pages for operators refused: without the token, or too many at a time") \
     X(TLS_HANDSHAKES, "tls_handshakes_total", "TLS handshakes with clients done")                       \
@@ -31,6 +31,8 @@ enum metric_merge { MERGE_SUM, MERGE_LARGEST, MERGE_SMALLEST };
     X(TLS_CERTIFICATE_DAYS, "tls_certificate_days", "days until the first of our certificates ends", "-", MERGE_SMALLEST) \
     X(TLS_CERTIFICATE_EXPIRY, "tls_certificate_expiry", "when the first of our certificates ends, in seconds since 1970", \
       "tls_certificate_expiry_timestamp_seconds", MERGE_SMALLEST) \
+    X(TLS_CERTIFICATE_OVERDUE, "tls_certificate_overdue", "when the first renewal is overdue, in seconds since 1970", \
+      "tls_certificate_overdue_timestamp_seconds", MERGE_SMALLEST) \
     X(CLIENT_ADDRESSES, "client_addresses", "addresses of clients remembered now")                         \
     X(CLIENT_USERS, "client_users", "users with a socket now")                                             \
     X(LIMIT_CONNECTIONS, "limit_connections_total", "clients refused: too many connections")               \

@@ -26,6 +26,8 @@ struct tls_options {
     enum tls_version min_version;
     bool http;  /* ALPN: http/1.1 or nothing */
     bool http2; /* with http: h2 is preferred */
+    bool may_renegotiate; /* whether the peer may repeat the handshake of TLS 1.2, as nodes do */
+    bool is_managed;      /* whether the gateway writes the certificate itself; handshakes fail until it exists */
 };
 
 enum {
@@ -33,22 +35,35 @@ enum {
     TLS_REASON_MAX = 192
 };
 
-/* Reads the files. NULL with a text for the operator. */
+/* Reads the files, in any thread. NULL with a text for the operator. */
 struct tls_context *tls_context_new(const struct tls_options *o, struct err *e) MUST_CHECK;
 /* Its sessions must be gone. NULL is allowed. */
 void tls_context_free(struct tls_context *t);
-/* Reads the files again and keeps what they hold beside what is in use. BG_EINVAL with a text: they are no good. */
-int tls_context_prepare(struct tls_context *t, struct err *e) MUST_CHECK;
-/* Sessions that begin from now on use what was prepared last. */
-void tls_context_apply(struct tls_context *t);
-/* Forgets what was prepared. */
-void tls_context_drop(struct tls_context *t);
+/* Sessions that begin from now on use what `next` has read, with the same options. It frees `next`. Session tickets stay
+ * valid unless the CA file has changed. */
+void tls_context_replace(struct tls_context *t, struct tls_context *next);
+/* A client of t that asks for a name (SNI) gets the first context that has it, else the first with a wildcard for it,
+ * else t. `other` differs only in certificate and key, and lives as long as t. */
+void tls_context_add_alternative(struct tls_context *t, struct tls_context *other);
 enum { TLS_TICKET_KEYS_BYTES = 80, TLS_TICKET_KEYS_S = 6 * 3600 };
-/* Uses these keys for session tickets, until tls_context_apply() or for TLS_TICKET_KEYS_S. Contexts that have the same
+/* Uses these keys for session tickets, for TLS_TICKET_KEYS_S. Contexts that have the same
  * keys resume each other's sessions. */
 void tls_context_set_ticket_keys(struct tls_context *t, const uint8_t keys[TLS_TICKET_KEYS_BYTES]);
-/* When the certificate ends, in seconds since 1970; INT64_MAX without one. */
-int64_t tls_context_expires(const struct tls_context *t);
+/* Uses random keys for session tickets, which makes all earlier tickets invalid. */
+void tls_context_renew_ticket_keys(struct tls_context *t);
+
+/* The validity of the certificate in the chain that ends first. */
+struct tls_validity {
+    int64_t expires_s; /* seconds since 1970; INT64_MAX without a certificate */
+    int64_t lifetime_s;
+    bool is_of_intermediate;
+};
+struct tls_validity tls_context_validity(const struct tls_context *t);
+/* Tells whether the certificate is for this host name or IP address. */
+bool tls_context_covers(const struct tls_context *t, struct slice host);
+/* Returns the certificate's first DNS name that is no wildcard; it is empty if there is none. */
+struct slice tls_context_first_name(const struct tls_context *t);
+bool tls_context_is_self_signed(const struct tls_context *t);
 
 /* A session before its handshake. Accepting: name is NULL. Connecting: name is whom the peer's certificate must be for
  * (a host name or an IP address; also told to it as SNI), NULL for anybody. NULL without memory. */
@@ -64,6 +79,8 @@ int tls_handshake(struct tls_session *s, struct slice *in, struct buf *out, stru
  * says why, send out and close. Answers that TLS itself owes go to out. */
 long tls_read(struct tls_session *s, struct slice *in, struct buf *out, void *dst, size_t size,
               struct err *e) MUST_CHECK;
+/* Tells whether a renegotiation is under way, during which tls_write() must wait for further calls of tls_read(). */
+bool tls_is_renegotiating(const struct tls_session *s);
 /* Encrypts all of plain into out. BG_OK, or BG_ENOMEM: nothing more can be sent. */
 int tls_write(struct tls_session *s, struct slice plain, struct buf *out) MUST_CHECK;
 /* Tells the peer that nothing more follows (close_notify). */

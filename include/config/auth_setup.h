@@ -7,11 +7,13 @@
 #include "config/config.h"
 #include "edge/edge.h"
 
-/* Reads the secret and derives the key. from must outlive *to. BG_EINVAL with a text for the operator. */
+enum { AUTH_SECRET_MIN = 20 }; /* bytes, as Phoenix.Token demands */
+
+/* Reads the secret and derives the key; for a method with a secret, in any thread. from must outlive *to.
+ * BG_EINVAL with a text for the operator. */
 int auth_setup(const struct auth_settings *from, struct auth_method *to, struct err *e) MUST_CHECK;
-/* Reads the secret_file of a method again and replaces its key. After an error, with a text for the operator, the old
- * key stays. */
-int auth_reload_secret(const struct auth_settings *from, struct auth_method *to, struct err *e) MUST_CHECK;
+/* Tells whether a secret from a changed file is long enough to be taken without an operator; if not, e says so. */
+bool auth_is_long_secret(const char *path, size_t bytes, struct err *e);
 /* The file that a jwt method's keys come from, and that may change; NULL when it has a secret. */
 const char *auth_keys_file(const struct auth_settings *from);
 /* Returns whether this is a jwt method whose keys come from jwks_url, or are found from its issuer. */

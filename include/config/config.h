@@ -47,6 +47,12 @@ static inline bool config_port_range(const char *text, unsigned *first, unsigned
 
 /* Port i of listeners_count + 1: listen is the first. */
 struct listener_settings config_listener(const struct server_config *c, uint32_t i);
+/* Returns how many certificates a port has; 0 means that it is plain. */
+uint32_t config_certificate_count(const struct listener_settings *l);
+/* Tells whether the port of `listen` has TLS. */
+bool config_listens_with_tls(const struct server_config *c);
+/* Tells whether a listener has this port on an IPv4 address, so that one on :: must leave IPv4 to it. */
+bool config_has_ipv4_port(const struct server_config *c, uint16_t port);
 
 /* Every message for the operator, one a line, "FILE:LINE: text" (no line number where none applies). */
 struct config_report {
@@ -110,6 +116,8 @@ void config_drop_byte_order_mark(struct buf *text);
 /* The bytes of a file that holds a secret, without byte order mark and final line end, into *secret (initialised).
  * BG_EINVAL when it is unusable or empty: reported. A file that others can read is a warning. */
 int config_secret_file(const char *path, struct buf *secret, struct config_report *report) MUST_CHECK;
+/* The same for a method's secret_file, with trim_secret_file applied. */
+int config_auth_secret(const struct auth_settings *a, struct buf *secret, struct config_report *report) MUST_CHECK;
 
 enum { CONFIG_TOKEN_MAX = 512 }; /* bytes of a push token */
 /* Puts the push token into c->push.token, from, in this order: the environment, push.token_file, push.token. Never
@@ -157,6 +165,16 @@ void reload_report_init(struct reload_report *r);
 void reload_report_fini(struct reload_report *r);
 
 bool config_same_service(const struct service_settings *a, const struct service_settings *b);
+
+/* Returns the socket with that path, or NULL. */
+const struct socket_settings *config_socket_at(const struct server_config *c, const char *path);
+/* Tells whether a method has a secret or a file of keys. A reload can add, change and remove only such methods. */
+bool config_auth_has_own_keys(const struct auth_settings *a);
+/* Moves *i forward to a method without own keys, unless it is at one. Returns false if none is left. */
+bool config_next_lasting_auth(const struct socket_settings *socket, uint32_t *i);
+enum auth_change { AUTH_CHANGE_NONE, AUTH_CHANGE_LIVE, AUTH_CHANGE_RESTART };
+/* Tells what it takes to go from the methods of socket a to those of b, which is NULL if the socket is gone. */
+enum auth_change config_auth_change(const struct socket_settings *a, const struct socket_settings *b);
 
 /* Writes the atom a name in the file stands for: MyApp.Supporter gives Elixir.MyApp.Supporter, :my_mod and
  * my_mod give my_mod. BG_EINVAL when it names no atom or is too long. */

@@ -21,6 +21,8 @@ struct slice key_fetch_text(const struct auth_method *method, uint64_t *fetched_
 const char *key_fetch_problem(const struct auth_method *method);
 /* Uses another worker's key_fetch_text(), with its time, until a fetch succeeds. A method that has keys keeps them. */
 void key_fetch_restore(struct auth_method *method, struct slice text, uint64_t fetched_us);
+/* Hands the fetching and the keys over to `to`, a copy of `from`. It does nothing for a method that fetches none. */
+void key_fetch_move(struct auth_method *from, struct auth_method *to);
 /* Drops a fetch that is under way, and leaves the keys to the method. It is harmless if nothing was started. */
 void key_fetch_stop(struct auth_method *method);
 

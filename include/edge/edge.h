@@ -23,6 +23,8 @@ struct listener_config {
     const char *address;
     uint16_t port;   /* 0: the kernel chooses */
     bool reuse_port; /* SO_REUSEPORT: several workers share the port */
+    bool ipv6_only;  /* whether another listener has the port for IPv4 */
+    uint16_t https_redirect; /* the port to which its clients are sent; 0: none */
     struct tls_context *tls; /* borrowed; NULL: no TLS */
     bool proxy_protocol;     /* only for trusted proxies, which say who the client is before anything else */
     bool http2;              /* Clients may speak HTTP/2: by ALPN with TLS, else by prior knowledge. */
@@ -57,6 +59,11 @@ struct edge_options {
     uint32_t keep_alive_ms;         /* between two HTTP requests of a connection; 0: 75000 */
     uint32_t http2_idle_ms;         /* the same for HTTP/2; 0: as in http_options */
     const char *acme_webroot;       /* NULL: ACME challenges are not answered */
+    const char *ready_path;         /* the path of a further probe, which is not redirected; or NULL */
+    /* Returns the host to which a client that asked for this one is redirected; it is empty if there is none. */
+    struct slice (*redirect_host)(void *ctx, struct slice asked);
+    void *redirect_ctx;
+    const char *hsts; /* the value of Strict-Transport-Security, or NULL */
     bool gzip, strict_http;         /* as in http_options */
     struct json_limits json;        /* of a client's message; beyond them the socket closes with 1011 */
     size_t max_held_bytes;          /* the same of all clients, and of messages that are still coming in */

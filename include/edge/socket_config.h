@@ -69,6 +69,8 @@ struct auth_method {
     uint32_t max_age_s;
     bool close_on_expiry; /* whether sockets and streams end with their token (P-086) */
     uint64_t secret_hash; /* the hash by which a reload knows a new secret */
+    size_t secret_bytes;
+    const struct auth_method *original; /* in a copy made by a reload: the same method at a lasting address; else NULL */
     struct phoenix_key key;
     struct jwt_keys *jwt_keys;     /* owned by the server, which may replace them between turns of the loop */
     struct key_source *key_source; /* NULL unless the keys come from a URL */

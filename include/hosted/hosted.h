@@ -51,6 +51,8 @@ bool hosted_is_silent(const struct hosted *h, struct slice node);
 void hosted_reload(struct hosted *h, const struct application_settings *now, uint32_t count, uint32_t round_ms);
 /* Tells whether the application with this index in the configuration has a node that takes clients. */
 bool hosted_is_available(const struct hosted *h, uint32_t index);
+/* Returns the host of the endpoint's URL, which is empty until a node has told it. */
+const char *hosted_url_host(const struct hosted *h, uint32_t index);
 /* Returns how many applications have no node that takes clients. */
 uint32_t hosted_unavailable(const struct hosted *h);
 /* Counts the joins that are late, and ends the avoidance of nodes that no longer holds. It is called each second. */

@@ -24,6 +24,7 @@ struct client_source {
     bool http2;                /* it speaks HTTP/2; before its first request: its listener allows that */
     uint16_t port;             /* the client's own; 0 where a header has named its address */
     uint16_t local_port;       /* of the listener */
+    uint16_t https_redirect;   /* the port to which the listener sends plain requests; 0: none */
     struct slice certificate;  /* of the TLS peer, as DER, until the request is answered or upgraded; may be empty */
     uint64_t accepted_us;      /* when it came: what it has to say first counts from here */
     struct gate_address *at;   /* its place at the gate, once it is in; whoever has the connection gives it back */

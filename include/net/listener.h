@@ -18,6 +18,7 @@ struct listener_options {
     const char *address; /* an IP address */
     uint16_t port;       /* 0: the kernel chooses */
     bool reuse_port;     /* SO_REUSEPORT: several processes share the port */
+    bool ipv6_only;      /* whether :: leaves IPv4 to another socket */
     /* A new connection: fd is the callee's, non-blocking. */
     void (*accepted)(void *ctx, int fd, const struct sockaddr *peer);
     /* The same, but there is no descriptor for another one: turn it away at once. */

@@ -26,16 +26,27 @@ class Certs {
     return { ...f, pem: fs.readFileSync(f.crt) };
   }
 
-  // names as in "DNS:localhost,IP:127.0.0.1"; negative days: expired.
-  leaf(name, ca, { names = "DNS:localhost,IP:127.0.0.1", days = 30 } = {}) {
+  // names as in "DNS:localhost,IP:127.0.0.1"; negative days: expired. age: days since it was issued.
+  leaf(name, ca, { names = "DNS:localhost,IP:127.0.0.1", days = 30, age = 0, isAuthority = false } = {}) {
     const f = this.files(name);
     const csr = path.join(this.dir, `${name}.csr`);
     const ext = path.join(this.dir, `${name}.ext`);
-    fs.writeFileSync(ext, `subjectAltName=${names}\n`);
+    fs.writeFileSync(ext, `subjectAltName=${names}\n${isAuthority ? "basicConstraints=critical,CA:TRUE\n" : ""}`);
     openssl("req", "-new", ...EC, "-subj", `/CN=${name}`, "-keyout", f.key, "-out", csr);
     const signed = ["-CA", ca.crt, "-CAkey", ca.key, "-CAcreateserial", "-days", String(days), "-extfile", ext];
-    openssl("x509", "-req", "-in", csr, ...signed, "-out", f.crt);
+    if (age) this.signEarlier(ca, age, days, ["-in", csr, "-extfile", ext, "-out", f.crt]);
+    else openssl("x509", "-req", "-in", csr, ...signed, "-out", f.crt);
     return f;
+  }
+
+  // Only `openssl ca` takes a start date.
+  signEarlier(ca, age, days, args) {
+    const dir = fs.mkdtempSync(path.join(this.dir, "ca-"));
+    const date = (ahead) => new Date(Date.now() + ahead * 864e5).toISOString().replace(/^\d\d|[-:T]|\.\d+/g, "");
+    fs.writeFileSync(`${dir}/index`, "");
+    fs.writeFileSync(`${dir}/conf`, `[own]\ndatabase=${dir}/index\nserial=${dir}/serial\npolicy=any\n[any]\ncommonName=supplied\n`);
+    openssl("ca", "-batch", "-notext", "-config", `${dir}/conf`, "-name", "own", "-md", "sha256", "-rand_serial", "-outdir", dir,
+      "-cert", ca.crt, "-keyfile", ca.key, "-startdate", date(-age), "-enddate", date(days), ...args);
   }
 }
 

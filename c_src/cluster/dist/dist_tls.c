@@ -77,7 +77,8 @@ size_t dist_tls_read(struct dist_tls *t, struct slice *in, uint8_t *dst, size_t 
 
 size_t dist_tls_write(struct dist_tls *t, struct slice plain, struct buf *sealed, const char **why)
 {
-    struct slice piece = slice_make(plain.ptr, !t->shaken ? 0 : plain.len < PIECE ? plain.len : PIECE);
+    bool must_wait = !t->shaken || tls_is_renegotiating(t->session);
+    struct slice piece = slice_make(plain.ptr, must_wait ? 0 : plain.len < PIECE ? plain.len : PIECE);
     if (!buf_ok(&t->owed))
         *why = "peer does not read what TLS owes it";
     buf_reset(sealed);

@@ -387,6 +387,13 @@ struct admin *admin_new(const struct admin_settings *s, const struct facts *f, s
     return NULL;
 }
 
+void admin_set_token(struct admin *a, struct buf *token)
+{
+    buf_fini(&a->token);
+    a->token = *token;
+    *token = (struct buf){0};
+}
+
 void admin_free(struct admin *a)
 {
     if (!a)

@@ -95,7 +95,7 @@ static bool export_agent(int channel, const struct run_options *o, uint16_t port
         return false;
     snprintf(text, sizeof(text), "%d socket:[%llu] %u %u %s %s %s %s %u %s", fd, (unsigned long long)st.st_ino,
              c->listen.port, port, c->node.tls_certificate ? "tls" : "plain",
-             c->listen.tls_certificate ? "https" : "http", o->states_address ? "stated" : address,
+             config_listens_with_tls(c) ? "https" : "http", o->states_address ? "stated" : address,
              is_on(c->drain.forward_sigterm) ? "forward" : "hold", c->drain.delay_ms, named_endpoint(c));
     return setenv("BEAMGATE_RUN", text, 1) == 0 && export_script() && add_evaluation("ERL_AFLAGS") &&
            add_evaluation("ERL_ZFLAGS");

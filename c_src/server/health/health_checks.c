@@ -32,35 +32,28 @@ enum { AT_ONCE = 0, SETTLED = 10, SUSTAINED = 20, AFTER_RESTART = 30 };
 
 /* ---- keys, certificates and options -------------------------------------------------------------------- */
 
-static void check_keys(const struct server *s, struct health *h)
+static void check_fetched_keys(const struct auth_method *m, struct health *h)
 {
-    for (uint32_t i = 0; i < s->auth_count; i++) {
-        const struct auth_method *m = &s->auth[i];
-        const char *why = m->key_source ? key_fetch_problem(m) : NULL, *url = why ? m->key_source->url : NULL;
-        const char *file = s->key_watches[i] ? key_watch_failed_file(s->key_watches[i]) : NULL;
-        if (file)
-            health_warning(h, slice_str(file), "%s has no usable JWT key, so the old keys stay. Correct it.", file);
-        else if (why && m->jwt_keys && jwt_keys_count(m->jwt_keys))
-            health_warning(h, slice_str(url), "The JWT keys from %s cannot be renewed (%s). Check the issuer.", url,
-                           why);
-        else if (why)
-            health_error(h, slice_str(url),
-                         "Tokens are refused for want of JWT keys from %s (%s). Check the URL and the issuer.", url,
-                         why);
-    }
+    const char *why = m->key_source ? key_fetch_problem(m) : NULL, *url = why ? m->key_source->url : NULL;
+    if (why && m->jwt_keys && jwt_keys_count(m->jwt_keys))
+        health_warning(h, slice_str(url), "The JWT keys from %s cannot be renewed (%s). Check the issuer.", url, why);
+    else if (why)
+        health_error(h, slice_str(url),
+                     "Tokens are refused for want of JWT keys from %s (%s). Check the URL and the issuer.", url, why);
 }
 
-static void check_certificates(const struct server *s, struct health *h)
+static void check_keys(const struct server *s, struct health *h)
 {
-    static const char remedy[] = "Put a new one in its place and run `beamgate ctl reload`.";
-    for (const struct certificate *c = s->certificates; c < s->certificates + s->certificates_count; c++) {
-        long long left_s = tls_context_expires(c->tls) - time(NULL), days = left_s / DAY_S;
-        if (left_s < 0)
-            health_error(h, slice_str(c->file), "The certificate %s has expired. %s", c->file, remedy);
-        else if (days < CERTIFICATE_SOON_DAYS)
-            health_warning(h, slice_str(c->file), "The certificate %s expires within %lld day%s. %s", c->file, days + 1,
-                           days ? "s" : "", remedy);
+    for (const struct key_watch *w = NULL; (w = key_watch_next(&s->key_watches, w)) != NULL;) {
+        const struct key_watch_status status = key_watch_status(w);
+        struct slice paths = status.name, first = slice_split(&paths, ',');
+        if (status.problem)
+            health_warning(h, status.name, "%.*s has no usable %s, so the old one stays (%s). Correct it.",
+                           SLICE_ARGS(first), status.kind->noun, status.problem);
     }
+    for (uint32_t i = 0; i < s->config->sockets_count; i++)
+        for (uint32_t k = 0; k < s->sockets[i].auth_count; k++)
+            check_fetched_keys(&s->sockets[i].auth[k], h);
 }
 
 static void add_waiting_option(void *list, const char *path, bool live)
@@ -544,6 +537,7 @@ static const struct {
 } checks[] = {
     {"keys", AT_ONCE, check_keys},
     {"certificate", AT_ONCE, check_certificates},
+    {"certificate_names", AT_ONCE, check_certificate_names},
     {"restart", AT_ONCE, check_restart},
     {"reload", AT_ONCE, check_reload},
     {"upgrade", AT_ONCE, check_upgrade},

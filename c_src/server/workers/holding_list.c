@@ -2,8 +2,8 @@
 #include <stdio.h>
 
 #include "../server_state.h"
+#include "../socket_auth.h"
 #include "base/text.h"
-#include "config/auth_setup.h"
 #include "config/key_fetch.h"
 #include "config/key_watch.h"
 #include "holdings.h"
@@ -17,19 +17,43 @@ struct walk {
 
 /* ---- keys ---------------------------------------------------------------------------------------------- */
 
+/* The index counts through the methods of all sockets. */
+static struct auth_method *method_at(const struct server *s, size_t index)
+{
+    uint32_t socket = 0;
+    while (index >= s->sockets[socket].auth_count)
+        index -= s->sockets[socket++].auth_count;
+    return &socket_auth_methods(s, socket)[index];
+}
+
 static void save_keys(struct server *s, size_t index, struct buf *out)
 {
     uint64_t unused = 0;
-    const struct key_watch *watch = s->key_watches[index];
-    buf_add_slice(out, watch ? key_watch_files(watch, &unused) : key_fetch_text(&s->auth[index], &unused));
+    buf_add_slice(out, key_fetch_text(method_at(s, index), &unused));
 }
 
 static void restore_keys(struct server *s, size_t index, struct slice saved, uint64_t obtained_us)
 {
-    if (s->key_watches[index])
-        key_watch_restore(s->key_watches[index], saved);
-    else
-        key_fetch_restore(&s->auth[index], saved, obtained_us);
+    key_fetch_restore(method_at(s, index), saved, obtained_us);
+}
+
+static struct key_watch *watch_at(const struct server *s, size_t index)
+{
+    struct key_watch *watch = NULL;
+    for (size_t i = 0; i <= index; i++)
+        watch = key_watch_next(&s->key_watches, watch);
+    return watch;
+}
+
+static void save_files(struct server *s, size_t index, struct buf *out)
+{
+    buf_add_slice(out, key_watch_status(watch_at(s, index)).files);
+}
+
+static void restore_files(struct server *s, size_t index, struct slice saved, uint64_t obtained_us)
+{
+    (void)obtained_us;
+    key_watch_restore(watch_at(s, index), saved);
 }
 
 /* An old worker does not say whether it has keys, and a wrong no would lock every client out. */
@@ -41,22 +65,32 @@ static enum holding_guess guess_keys(const struct server *s, struct slice name, 
     return HOLDING_HELD;
 }
 
-static void list_keys(const struct walk *w, const struct auth_settings *from, size_t index)
+static void list_fetched_keys(const struct walk *w, const struct auth_method *method, size_t index)
 {
-    static const struct holding_kind kind = {"the keys of", save_keys, restore_keys, guess_keys};
-    const struct auth_method *method = &w->s->auth[index];
-    const struct key_watch *watch = w->s->key_watches[index];
-    struct holding it = {.kind = &kind, .index = index};
-    if (watch) {
-        it.name = slice_str(auth_keys_file(from));
-        it.held = w->s->worker->was_ready || !key_watch_is_reading(watch);
-        (void)key_watch_files(watch, &it.obtained_us);
-    } else if (method->key_source) {
-        it.name = slice_optional(from->jwks_url ? from->jwks_url : from->issuer);
-        it.held = key_fetch_text(method, &it.obtained_us).len > 0;
+    static const struct holding_kind kind = {
+        .what = "the keys of", .save = save_keys, .restore = restore_keys, .guess = guess_keys};
+    if (!method->key_source)
+        return;
+    struct holding it = {.kind = &kind, .name = slice_str(method->key_source->url), .index = index};
+    it.held = key_fetch_text(method, &it.obtained_us).len > 0;
+    w->fn(w->h, &it);
+}
+
+static void list_key_files(const struct walk *w)
+{
+    static const struct holding_kind kind = {
+        .what = "the keys of", .save = save_files, .restore = restore_files, .guess = guess_keys};
+    const struct key_watch *watch = NULL;
+    for (size_t index = 0; (watch = key_watch_next(&w->s->key_watches, watch)) != NULL; index++) {
+        const struct key_watch_status status = key_watch_status(watch);
+        const struct holding it = {.kind = &kind,
+                                   .name = status.name,
+                                   .index = index,
+                                   .held = w->s->worker->was_ready || status.is_settled,
+                                   .obtained_us = status.loaded_us};
+        if (status.is_followed)
+            w->fn(w->h, &it);
     }
-    if (it.name.ptr)
-        w->fn(w->h, &it);
 }
 
 /* ---- nodes --------------------------------------------------------------------------------------------- */
@@ -94,8 +128,8 @@ static void list_sockets(const struct walk *w)
         for (uint32_t k = 0; k < socket->channels_count; k++)
             list_asked_function(w, &socket->channels[k].join);
         for (uint32_t k = 0; k < socket->auth_count; k++, index++) {
-            list_asked_function(w, &s->auth[index].remote);
-            list_keys(w, &s->config->sockets[i].auth[k], index);
+            list_asked_function(w, &socket->auth[k].remote);
+            list_fetched_keys(w, &socket->auth[k], index);
         }
     }
 }
@@ -227,6 +261,7 @@ void holdings_each(struct server *s, holding_fn *fn, struct holdings *h)
 {
     const struct walk w = {s, fn, h};
     list_sockets(&w);
+    list_key_files(&w);
     list_pushes(&w);
     list_services(&w);
     list_applications(&w);

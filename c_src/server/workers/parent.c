@@ -238,7 +238,9 @@ static int open_port(struct parent *p, const char *address, uint16_t port, struc
     if (p->board->sockets_count == WORKER_SOCKETS)
         return err_set(e, BG_ELIMIT, 0, "workers can share at most %d ports", WORKER_SOCKETS);
     struct worker_socket *s = &p->board->sockets[p->board->sockets_count];
-    s->fd = listener_open(&(struct listener_options){.address = address, .port = port}, e);
+    const struct listener_options o = {
+        .address = address, .port = port, .ipv6_only = config_has_ipv4_port(p->config, port)};
+    s->fd = listener_open(&o, e);
     if (s->fd < 0)
         return BG_ESYS;
     slice_cstr(slice_str(address), s->address, sizeof(s->address));

@@ -319,9 +319,9 @@ void worker_catch_up(struct server *s)
         (void)server_reload(s, &report); /* logs its own outcome */
         reload_report_fini(&report);
     }
-    for (uint32_t i = 0; w->generation > w->board->count && i < s->auth_count; i++)
-        if (s->key_watches[i]) /* The other workers have followed these files since they were kept. */
-            key_watch_now(s->key_watches[i]);
+    bool has_kept_files = !has_newest && w->generation > w->board->count;
+    for (struct key_watch *each = NULL; has_kept_files && (each = key_watch_next(&s->key_watches, each)) != NULL;)
+        key_watch_mark_inherited(each);
     if (!has_newest)
         log_set_level((enum log_level)w->board->log_level);
     w->board->log_level = w->log_level = log_level_now();

@@ -32,4 +32,7 @@ void admin_answer_metrics(struct admin *a, struct slice page);
 /* Before the edge. NULL is fine. */
 void admin_free(struct admin *a);
 
+/* Replaces the token of admin.token_file by one that is not empty, whose bytes it takes over. */
+void admin_set_token(struct admin *a, struct buf *token);
+
 #endif

@@ -20,6 +20,8 @@ tests:
       - {series: 'process_open_fds{job="beamgate",instance="a"}', values: 500x30}
       - {series: 'process_max_fds{job="beamgate",instance="a"}', values: 1000x30}
       - {series: 'beamgate_tls_certificate_expiry_timestamp_seconds{job="beamgate",instance="a"}', values: 0x30}
+      - {series: 'beamgate_tls_certificate_expiry_timestamp_seconds{job="beamgate",instance="b"}', values: 518400x30}
+      - {series: 'beamgate_tls_certificate_overdue_timestamp_seconds{job="beamgate",instance="b"}', values: 432000x30}
       - {series: 'beamgate_node_page_failures_total{job="beamgate",instance="a",application="0",node="n"}', values: 0+1x30}
       - {series: 'beamgate_node_page_duration_seconds_count{job="beamgate",instance="a",application="0",node="n"}', values: 0+100x30}
     promql_expr_test:
@@ -44,6 +46,7 @@ tests:
       - {series: 'process_open_fds{job="beamgate",instance="a"}', values: 950x30}
       - {series: 'process_max_fds{job="beamgate",instance="a"}', values: 1000x30}
       - {series: 'beamgate_tls_certificate_expiry_timestamp_seconds{job="beamgate",instance="a"}', values: 86400x30}
+      - {series: 'beamgate_tls_certificate_overdue_timestamp_seconds{job="beamgate",instance="a"}', values: 1x30}
       - {series: 'beamgate_node_page_failures_total{job="beamgate",instance="a",application="0",node="n"}', values: 0+20x30}
       - {series: 'beamgate_node_page_duration_seconds_count{job="beamgate",instance="a",application="0",node="n"}', values: 0+100x30}
     promql_expr_test:

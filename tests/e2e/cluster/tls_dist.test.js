@@ -59,6 +59,23 @@ describe("a cluster over TLS", () => {
     assert.equal(await other.run(`:net_adm.ping(:"${gateway.node}")`), ":pong");
   });
 
+  it("a link outlasts renegotiations under traffic, whichever side has opened it (D-2801)", async () => {
+    const options = flags("busy", certs.leaf("busy", ca, { names: "DNS:127.0.0.1,IP:127.0.0.1" }));
+    const file = options.split(" ").at(-1);
+    const often = "{versions, ['tlsv1.2']}, {renegotiate_at, 50}, {certfile";
+    fs.writeFileSync(file, fs.readFileSync(file, "utf8").replaceAll("{certfile", often));
+    const busy = await run.beam("busy", { flags: options });
+    const text = config().replace("node:\n", `node:\n  tls_certificate: ${ours.crt}\n  tls_key: ${ours.key}\n  tls_ca: ${ca.crt}\n`);
+    const dialling = await run.gateway(text.replaceAll("svc@", "busy@"), { name: "dialling" });
+    for (const peer of [dialling, gateway]) {
+      const calls = `fn _ -> Enum.count(1..300, fn _ -> :rpc.call(:"${peer.node}", :erlang, :node, []) == :"${peer.node}" end) end`;
+      const all = `Task.async_stream(1..8, ${calls}, max_concurrency: 8, timeout: :infinity)`;
+      assert.equal(await busy.run(`Enum.sum(for {:ok, n} <- ${all}, do: n)`), "2400", peer.log());
+      assert.deepEqual(peer.lines.filter((line) => /link down.*busy@/.test(line)), []);
+    }
+    await dialling.stop();
+  });
+
   it("refuses a node whose certificate another authority has signed, and says why", async () => {
     const stranger = certs.leaf("stranger", certs.authority("other"), { names: "DNS:127.0.0.1,IP:127.0.0.1" });
     const from = gateway.lines.length;

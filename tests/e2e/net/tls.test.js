@@ -309,7 +309,7 @@ describe("renewing certificates", () => {
   });
 
   it("one that ends soon is told", async () => {
-    const soon = certs.leaf("soon", ca, { days: 3 });
+    const soon = certs.leaf("soon", ca, { days: 3, age: 87 });
     fs.copyFileSync(soon.crt, live.crt);
     fs.copyFileSync(soon.key, live.key);
     assert.match(await reload(/certificate expires soon/), /days=[23] /);

@@ -139,13 +139,13 @@ describe("a health check", { concurrency: true }, () => {
   }
 
   it("finds a certificate that ends within two weeks, or has ended", async () => {
-    const live = certs.leaf("live", ca, { days: 15 });
+    const live = certs.leaf("live", ca, { days: 15, age: 350 });
     const more = `listeners: [{port: ${await freePort()}, tls_certificate: ${live.crt}, tls_key: ${live.key}}]`;
     const gateway = await start("certificate", { more });
     await shows(gateway, "certificate");
     const rows = [[13, /^warning: .*live\.crt expires within 1[34] days/], [-1, /^error: .*expired/], [90]];
     for (const [days, ...wanted] of rows) {
-      install(certs.leaf("next", ca, { days }), live);
+      install(certs.leaf("next", ca, { days, age: 80 }), live);
       await gateway.ctl("reload");
       await shows(gateway, "certificate", ...wanted);
     }

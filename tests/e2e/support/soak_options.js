@@ -25,6 +25,8 @@ const DRAWN = {
   "listen.h2c": SWITCH,
   "listen.acme_webroot": [({ dir }) => dir, DEFAULT],
   "listeners[].tls_min_version": ["1.3", "1.2"],
+  "listen.hsts": ["max-age=60", DEFAULT],
+  "security.watch_files": SWITCH,
 
   "sockets[].compress": SWITCH,
   "sockets[].long_poll_binary": SWITCH,
@@ -71,6 +73,7 @@ const DRAWN = {
   "requests.detail_error": SWITCH,
   "requests.pass_error_reason": SWITCH,
   "requests.typed_errors": SWITCH,
+  "requests.declared_errors": SWITCH,
   "requests.named_types": SWITCH,
   "requests.spec_arguments": SWITCH,
   "requests.per_node_configs": SWITCH,
@@ -178,10 +181,12 @@ const EXCUSED = {
     "sockets[].auth[].{jwks_file jwks_url jwks_ca_file jwks_refresh_s jwks_max_age_s jwks_proxy}",
     "sockets[].{user_id_param check_origin origins}",
     "sockets[].{origin_module origin_function origin_args origin_nodes origin_timeout_ms origin_cache_ms}",
-    "listeners[].{tls_client_ca proxy_protocol}",
+    "sockets[].auth[].trim_secret_file",
+    "listeners[].{tls_client_ca proxy_protocol https_redirect tls_certificates[].certificate tls_certificates[].key}",
   ],
   "The first port stays plain; the second has TLS.": [
     "listen.{tls_certificate tls_key tls_client_ca tls_min_version proxy_protocol}",
+    "listen.{https_redirect tls_certificates[].certificate tls_certificates[].key}",
   ],
   "The gateways share one cluster, whose nodes have fixed names, epmd and plain links.": [
     "node.{epmd gateways tls_certificate tls_key tls_ca tls_min_version tls_check_host tls_require_certificate}",

@@ -364,7 +364,7 @@ static void new_sessions_get_the_new_certificate_and_old_ones_go_on(void **state
     snprintf(key, sizeof(key), "%s/live.key", certs.dir);
     const struct tls_options so = {.certificate = crt, .key = key}, co = files(NULL, "ca");
     struct tls_context *server = context(&so), *client = context(&co);
-    int64_t first = tls_context_expires(server), now = (int64_t)time(NULL);
+    int64_t first = tls_context_validity(server).expires_s, now = (int64_t)time(NULL);
     assert_in_range(first - now, 19 * 86400, 20 * 86400);
     struct pair old, young;
     struct buf got;
@@ -373,19 +373,11 @@ static void new_sessions_get_the_new_certificate_and_old_ones_go_on(void **state
     pair_shake(&old, 4096);
     /* Half a change is no change. */
     certs_copy(&certs, "gw2.crt", "live.crt");
-    assert_int_equal(tls_context_prepare(server, &e), BG_EINVAL);
+    assert_null(tls_context_new(&so, &e));
     assert_non_null(strstr(e.text, "key values mismatch"));
-    tls_context_apply(server);
-    assert_int_equal(tls_context_expires(server), first);
     certs_copy(&certs, "gw2.key", "live.key");
-    assert_int_equal(tls_context_prepare(server, &e), BG_OK);
-    assert_int_equal(tls_context_expires(server), first);
-    tls_context_drop(server);
-    tls_context_apply(server);
-    assert_int_equal(tls_context_expires(server), first);
-    assert_int_equal(tls_context_prepare(server, &e), BG_OK);
-    tls_context_apply(server);
-    assert_in_range(tls_context_expires(server) - now, 9 * 86400, 10 * 86400);
+    tls_context_replace(server, context(&so));
+    assert_in_range(tls_context_validity(server).expires_s - now, 9 * 86400, 10 * 86400);
     pair_init(&young, server, client, "gw.test");
     pair_shake(&young, 4096);
     assert_int_equal(young.server_rc, BG_OK);

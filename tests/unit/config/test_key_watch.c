@@ -1,109 +1,170 @@
-/* test_key_watch.c: the file with a JWT method's keys changes while the gateway runs. */
+/* test_key_watch.c: files with keys change while the gateway runs (N-2801). */
 #include "unit.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "config/key_watch.h"
+#include "base/file.h"
 #include "base/log.h"
+#include "config/key_watch.h"
 
-#define FIRST "tests/data/tokens/jwks.json"
-#define SECOND "{\"keys\":[{\"kty\":\"oct\",\"alg\":\"HS256\",\"k\":\"MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY\"}]}"
-enum { LOOK_MS = 20, PATIENCE_MS = 60000 };
+enum { LOOK_MS = 3600000 };
 
 static uv_loop_t loop;
 static struct metrics metrics;
-static char path[] = "/tmp/beamgate-keys-XXXXXX";
-static struct auth_settings settings;
-static struct auth_method method;
+static struct key_watches watches = {.loop = &loop, .metrics = &metrics};
+static struct key_watch *watch;
+static char path[32], taken[256];
 
-/* In one step, as key servers' clients do it. */
 static void write_file(const char *text)
 {
-    char next[64];
-    snprintf(next, sizeof(next), "%s.next", path);
-    FILE *f = fopen(next, "w");
+    FILE *f = fopen(path, "w");
     assert_non_null(f);
     assert_true(fputs(text, f) >= 0);
     assert_int_equal(fclose(f), 0);
-    assert_int_equal(rename(next, path), 0);
+}
+
+static void *load(const void *ctx, struct err *e)
+{
+    struct buf text = {0};
+    bool is_good = file_read(ctx, 100, &text, NULL, e) == BG_OK && !slice_is(buf_slice(&text), "broken");
+    char *key = is_good ? slice_dup(buf_slice(&text)) : NULL;
+    err_set(e, BG_EINVAL, 0, "no key");
+    buf_fini(&text);
+    return key;
+}
+
+static bool may_take(const void *ctx, const void *key, struct err *e)
+{
+    (void)ctx;
+    err_set(e, BG_EINVAL, 0, "doubtful");
+    return strcmp(key, "odd") != 0;
+}
+
+static void take(void *ctx, void *key)
+{
+    (void)ctx;
+    size_t at = strlen(taken);
+    snprintf(taken + at, sizeof(taken) - at, "%s;", (char *)key);
+    free(key);
+}
+
+static void make_due(uv_handle_t *handle, void *arg)
+{
+    uv_timer_t *timer = (uv_timer_t *)handle;
+    (void)arg;
+    assert_true(uv_is_active(handle));
+    uv_timer_start(timer, timer->timer_cb, 0, 0);
+}
+
+/* The interval never ends by itself, so the test counts the reads. */
+static void look(unsigned times)
+{
+    while (times-- > 0) {
+        uv_walk(&loop, make_due, NULL);
+        uv_run(&loop, UV_RUN_NOWAIT);
+        while (loop.active_reqs.count > 0)
+            uv_run(&loop, UV_RUN_ONCE);
+    }
 }
 
 static int begin(void **state)
 {
+    static const struct key_kind kind = {"key", "taken", "rejected", load, may_take, take, free};
+    const char *paths[] = {NULL, path};
     (void)state;
-    static char type[] = "jwt";
-    struct err e;
-    int fd = mkstemp(path);
-    assert_true(fd >= 0);
-    close(fd);
-    write_file(SECOND);
-    settings = (struct auth_settings){.type = type, .jwks_file = path};
+    snprintf(path, sizeof(path), "/tmp/beamgate-keys-XXXXXX");
+    close(mkstemp(path));
+    write_file("first");
+    taken[0] = '\0';
+    metrics.value[METRIC_KEY_FILE_FAILURES] = 0;
     log_set_level(LOG_ERROR);
     assert_int_equal(uv_loop_init(&loop), 0);
-    return auth_setup(&settings, &method, &e);
+    list_init(&watches.all);
+    watch = key_watch_new(&watches, &(struct key_watch_options){&kind, path, paths, 2, LOOK_MS});
+    look(1);
+    return 0;
 }
 
 static int end(void **state)
 {
     (void)state;
-    auth_clear(&method, 1);
+    key_watch_free(watch);
+    uv_run(&loop, UV_RUN_DEFAULT);
     unlink(path);
     return uv_loop_close(&loop);
 }
 
-static void turn_until_keys(uint32_t count, uint64_t failures)
+static void a_change_counts_after_two_equal_reads(void **state)
 {
-    uint64_t until = clock_now_us() + PATIENCE_MS * UINT64_C(1000);
-    while (jwt_keys_count(method.jwt_keys) != count || metrics.value[METRIC_KEY_FILE_FAILURES] != failures) {
-        assert_true(clock_now_us() < until);
-        uv_run(&loop, UV_RUN_NOWAIT);
-        usleep(1000);
+    static const char *const growing[] = {"", "sec", "second"};
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(growing); i++) {
+        write_file(growing[i]);
+        look(1);
     }
+    assert_string_equal(taken, "");
+    look(4);
+    assert_string_equal(taken, "second;");
 }
 
-static void copy_first(void)
-{
-    static char text[64 * 1024];
-    FILE *f = fopen(FIRST, "r");
-    assert_non_null(f);
-    text[fread(text, 1, sizeof(text) - 1, f)] = '\0';
-    fclose(f);
-    write_file(text);
-}
-
-static void keys_follow_their_file_and_a_wrong_file_changes_nothing(void **state)
+static void an_unusable_file_is_told_once_and_changes_nothing(void **state)
 {
     (void)state;
-    struct key_watch *w = key_watch_new(&loop, &metrics, &settings, &method, LOOK_MS);
-    assert_non_null(w);
-    assert_int_equal(jwt_keys_count(method.jwt_keys), 1);
-    key_watch_now(w); /* as SIGHUP does; two at once are two reads, one after the other */
-    key_watch_now(w);
-    copy_first();
-    turn_until_keys(6, 0);
-    write_file("{\"keys\":[");
-    turn_until_keys(6, 1);
+    write_file("broken");
+    look(5);
+    assert_string_equal(key_watch_status(watch).problem, "no key");
     assert_int_equal(unlink(path), 0);
-    for (int i = 0; i < 100; i++) {
-        uv_run(&loop, UV_RUN_NOWAIT);
-        usleep(1000);
-    }
-    assert_int_equal(jwt_keys_count(method.jwt_keys), 6);
-    write_file(SECOND);
-    turn_until_keys(1, metrics.value[METRIC_KEY_FILE_FAILURES]);
-    key_watch_now(w);
-    const struct jwt_keys *last = method.jwt_keys;
-    key_watch_free(w);
+    look(5);
+    assert_non_null(strstr(key_watch_status(watch).problem, "cannot be read"));
+    assert_int_equal(metrics.value[METRIC_KEY_FILE_FAILURES], 2);
+    write_file("first");
+    look(2);
+    assert_null(key_watch_status(watch).problem);
+    assert_string_equal(taken, "");
+}
+
+static void a_reload_takes_what_the_watch_doubts(void **state)
+{
+    struct err e;
+    (void)state;
+    write_file("odd");
+    look(3);
+    assert_non_null(key_watch_prepare(watch, &e));
+    key_watch_drop(watch);
+    key_watch_apply(watch);
+    assert_string_equal(key_watch_status(watch).problem, "doubtful");
+    assert_non_null(key_watch_prepare(watch, &e));
+    key_watch_apply(watch);
+    look(3);
+    assert_null(key_watch_status(watch).problem);
+    assert_string_equal(taken, "odd;");
+}
+
+static void a_read_under_way_is_dropped_with_its_watch(void **state)
+{
+    (void)state;
+    write_file("second");
+    key_watch_now(watch);
+    look(1);
+    assert_string_equal(taken, "second;");
+    write_file("third");
+    key_watch_now(watch);
+    uv_run(&loop, UV_RUN_NOWAIT);
+    key_watch_free(watch);
+    watch = NULL;
     uv_run(&loop, UV_RUN_DEFAULT);
-    assert_ptr_equal(method.jwt_keys, last); /* The read that was under way is dropped. */
+    assert_string_equal(taken, "second;");
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(keys_follow_their_file_and_a_wrong_file_changes_nothing),
+        cmocka_unit_test_setup_teardown(a_change_counts_after_two_equal_reads, begin, end),
+        cmocka_unit_test_setup_teardown(an_unusable_file_is_told_once_and_changes_nothing, begin, end),
+        cmocka_unit_test_setup_teardown(a_reload_takes_what_the_watch_doubts, begin, end),
+        cmocka_unit_test_setup_teardown(a_read_under_way_is_dropped_with_its_watch, begin, end),
     };
-    return cmocka_run_group_tests(tests, begin, end);
+    return cmocka_run_group_tests(tests, NULL, NULL);
 }

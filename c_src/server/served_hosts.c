@@ -1,0 +1,50 @@
+/* served_hosts.c: see served_hosts.h. */
+#include "served_hosts.h"
+
+#include "certificates.h"
+
+/* Phoenix says localhost where nobody has named a host. */
+static const char *endpoint_host(const struct server *s, uint32_t application)
+{
+    const char *host = s->hosted ? hosted_url_host(s->hosted, application) : "";
+    return host[0] && strcmp(host, "localhost") != 0 ? host : NULL;
+}
+
+/* An IPv6 address loses its brackets. */
+static struct slice bare_host(const char *host)
+{
+    size_t len = strlen(host);
+    return host[0] == '[' && len > 2 ? slice_make(host + 1, len - 2) : slice_make(host, len);
+}
+
+bool served_host_at(const struct server *s, uint32_t n, struct served_host *host)
+{
+    const struct server_config *c = s->config;
+    if (c->listen.host && n-- == 0) {
+        *host = (struct served_host){.name = bare_host(c->listen.host)};
+        return true;
+    }
+    for (uint32_t i = 0; i < c->applications_count; i++) {
+        const struct application_settings *a = &c->applications[i];
+        const char *learned = a->hosts_count ? NULL : endpoint_host(s, i);
+        uint32_t count = learned ? 1 : a->hosts_count;
+        if (n < count) {
+            *host = (struct served_host){bare_host(learned ? learned : a->hosts[n]), a->port};
+            return true;
+        }
+        n -= count;
+    }
+    return false;
+}
+
+struct slice served_host_for_redirect(void *server, struct slice asked)
+{
+    const struct server *s = server;
+    struct served_host host;
+    for (uint32_t n = 0; served_host_at(s, n, &host); n++)
+        if (slice_eq_nocase(host.name, asked))
+            return host.name;
+    if (certificates_cover(s, asked, 0))
+        return asked;
+    return served_host_at(s, 0, &host) ? host.name : certificates_first_name(s);
+}
