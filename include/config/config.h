@@ -16,6 +16,7 @@
 enum call_way_setting { CALL_WAY_ERPC, CALL_WAY_REX, CALL_WAY_SPAWN, CALL_WAY_BATCH };
 
 enum { CONFIG_WORKERS_MAX = 128 };
+enum { CONFIG_DOWN_PAGE_MAX = 1024 * 1024 }; /* bytes */
 
 /* struct server_config, and a struct for each of its sections */
 #define WITHOUT_REQUEST_OPTIONS

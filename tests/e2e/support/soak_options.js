@@ -42,6 +42,8 @@ const DRAWN = {
   "applications[].rejoin_rate": [20, DEFAULT],
   "applications[0].access_log": SWITCH,
   "applications[0].asset_cache": SWITCH,
+  "applications[0].asset_gzip": SWITCH,
+  "applications[0].down_page": ["@ROOT@/LICENSE", DEFAULT],
   "applications[0].strip_url_path": SWITCH,
   "applications[0].forwarded_headers": SWITCH,
 
