@@ -25,9 +25,12 @@ const WORKERS = Number(process.env.E2E_WORKERS || 0);
 // Upper bounds on time are checked only with TIMED=1, which says that the test has the machine to itself.
 const TIMED = Boolean(process.env.TIMED);
 
+const versionOf = (binary) => execFileSync(binary, ["--version"], { encoding: "utf8" });
+let ownVersion;
+
 // The newest value of `defaults` that a program knows, or null before 0.4.
 function newestDefaults(binary = BINARY) {
-  const [release] = /\d+\.\d+/.exec(execFileSync(binary, ["--version"], { encoding: "utf8" }));
+  const [release] = /\d+\.\d+/.exec(binary === BINARY ? (ownVersion ??= versionOf(binary)) : versionOf(binary));
   return /^0\.[123]$/.test(release) ? null : release;
 }
 
