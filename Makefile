@@ -56,7 +56,7 @@ LDFLAGS_ALL = -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 
 # The folders of c_src/, lowest first. A file includes only headers of its own folder and of lower ones.
 LAYERS := base codec auth cluster/dist cluster/otp cluster/discovery net functions/rules functions/offers \
-          functions/request functions/services edge api fleet messaging/pubsub messaging/presence messaging/relay \
+          functions/routes functions/request functions/services edge api fleet messaging/pubsub messaging/presence messaging/relay \
           hosted pages config ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin ops/import ops/run \
           server server/workers server/fleet server/health
 PORTABLE_SRC := c_src/net/libcurl_on_demand.c

@@ -2,6 +2,7 @@
 # Checks the layers. Every folder of c_src/ and include/ is a layer, and a file includes only headers of its own layer and
 # of lower ones. Its object refers to no symbol of a higher layer, wherever that is declared. A pure source reaches neither
 # libuv nor libwebsockets, also not through other headers.
+# In functions/, at most six files call each other in a cycle.
 # Usage: tests/layers.sh "LAYER..." "PURE_SOURCE..." BUILD_FOLDER (the lowest layer first; `make layers` gives both)
 cd "$(dirname "$0")/.." || exit 1
 find c_src include -name '*.[ch]' -print0 | xargs -0 awk -v layers="$1" -v pure="$2" '
@@ -57,5 +58,13 @@ END {
             print "c_src/" user[i] " uses " used[i] " of c_src/" home[used[i]] ", which is in a higher layer"
             failed = 1
         }
+    for (i = 1; i <= uses; i++)
+        if (user[i] ~ /^functions\// && used[i] in home) files[user[i]] = reaches[user[i], home[used[i]]] = 1
+    for (via in files) for (a in files) if ((a, via) in reaches) for (b in files) if ((via, b) in reaches) reaches[a, b] = 1
+    for (a in files) {
+        size = 0
+        for (b in files) size += (a, b) in reaches && (b, a) in reaches
+        if (size > 6) { print "c_src/" a " is in a cycle of " size " files"; failed = 1 }
+    }
     exit failed
 }'

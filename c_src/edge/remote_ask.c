@@ -37,8 +37,8 @@ static uint64_t try_node(void *ctx, uint32_t index)
     return a->ask->out ? 0 : NODE_UNUSABLE;
 }
 
-struct buf *remote_ask_begin(const struct call_ops *call, const struct remote_function *fn, uint32_t *turn,
-                             uint32_t nargs, struct remote_ask *ask, enum call_outcome *why)
+struct buf *remote_ask_begin(const struct call_ops *call, const struct remote_function *fn, uint32_t *turn, uint32_t nargs,
+                             struct remote_ask *ask, enum call_outcome *why)
 {
     struct node_search search = {.first = *turn};
     *why = CALL_NODEDOWN;
@@ -88,21 +88,16 @@ void remote_ask_fini(struct remote_ask *ask)
 const char *remote_outcome_text(enum call_outcome outcome)
 {
     static const char *const text[] = {
-        [CALL_RETURN] = "returned something else",
-        [CALL_EXIT] = "raised or exited",
-        [CALL_BADRPC] = "cannot be called",
-        [CALL_TIMEOUT] = "did not answer in time",
-        [CALL_NODEDOWN] = "has no node that is up",
-        [CALL_BUSY] = "has only nodes that are too busy",
-        [CALL_UNREAD] = "returned too much",
-        [CALL_CONNECTING] = "has no connected node yet",
+        [CALL_RETURN] = "returned something else",    [CALL_EXIT] = "raised or exited",
+        [CALL_BADRPC] = "cannot be called",           [CALL_TIMEOUT] = "did not answer in time",
+        [CALL_NODEDOWN] = "has no node that is up",   [CALL_BUSY] = "has only nodes that are too busy",
+        [CALL_UNREAD] = "returned too much",          [CALL_CONNECTING] = "has no connected node yet",
         [CALL_ABSENT] = "is not on its node, which may still be starting",
     };
     return text[outcome];
 }
 
-void remote_put_failure(struct buf *out, const struct remote_function *fn, enum call_outcome outcome,
-                        struct slice value)
+void remote_put_failure(struct buf *out, const struct remote_function *fn, enum call_outcome outcome, struct slice value)
 {
     enum { REASON_MAX = 240 };
     const char *module = strncmp(fn->module, "Elixir.", 7) == 0 ? fn->module + 7 : fn->module;

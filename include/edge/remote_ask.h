@@ -19,8 +19,8 @@ struct remote_ask {
 };
 
 /* Opens a call of fn on the next of its nodes that takes it; as call_ops.ask(). *turn goes round among the nodes. */
-struct buf *remote_ask_begin(const struct call_ops *call, const struct remote_function *fn, uint32_t *turn,
-                             uint32_t nargs, struct remote_ask *ask, enum call_outcome *why);
+struct buf *remote_ask_begin(const struct call_ops *call, const struct remote_function *fn, uint32_t *turn, uint32_t nargs,
+                             struct remote_ask *ask, enum call_outcome *why);
 /* Sends it, as call_ops.commit(). */
 handle_t remote_ask_commit(const struct call_ops *call, const struct remote_function *fn, struct remote_ask *ask,
                            call_done_fn *done, void *owner, uint64_t tag);
@@ -31,7 +31,6 @@ void remote_ask_fini(struct remote_ask *ask);
 /* For log lines: how a question ended that gave no answer. */
 const char *remote_outcome_text(enum call_outcome outcome);
 /* Appends that text after the function's name, and then the reason of an exit without its values. */
-void remote_put_failure(struct buf *out, const struct remote_function *fn, enum call_outcome outcome,
-                        struct slice value);
+void remote_put_failure(struct buf *out, const struct remote_function *fn, enum call_outcome outcome, struct slice value);
 
 #endif

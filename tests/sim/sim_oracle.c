@@ -298,7 +298,7 @@ static void note_promise(struct sim *s, struct sim_request *q, const struct sim_
 {
     list_each (r, const struct request, in_channel, &c->channel->waiting.head)
         if (request_by_raw(s, request_text(r, r->ref)) == q)
-            life_acknowledged(s, q, r->fc, r->candidate_count);
+            life_acknowledged(s, q, r->fc, r->route.count);
 }
 
 void oracle_reply(struct sim *s, struct sim_client *c, struct slice ref, const char *status, struct slice response)
@@ -335,7 +335,7 @@ void oracle_reply_lost(struct sim *s, const struct sim_client *c, struct slice r
         bool is_at_dispatch = r->progress.stage == STAGE_DISPATCH + 1 && request_is(r, REQUEST_CHECKING);
         bool is_promise = q->type == RESPONSE_ASYNC || q->type == RESPONSE_NONE;
         if (is_at_dispatch && is_promise && request_by_raw(s, request_text(r, r->ref)) == q)
-            life_acknowledged(s, q, r->fc, r->candidate_count);
+            life_acknowledged(s, q, r->fc, r->route.count);
     }
 }
 
@@ -486,13 +486,15 @@ static void check_record(struct sim *s, const struct request *r, bool gone)
     if (!gone)
         rule_frame(s, q, !q->over || q->type == RESPONSE_NONE, "in flight after its last frame");
     bool queued = list_linked(&r->in_queue);
-    bool pause = timer_armed(&r->timer) && !request_has_stream(r) && !queued; /* there it is the end of the wait */
+    bool link = list_linked(&r->wait.link);
+    bool pause = timer_armed(&r->wait.timer) && !link && !queued; /* there it is the end of the wait */
     bool streaming = request_is(r, REQUEST_STREAMING);
     q->in_line = r->progress.stage <= STAGE_CONFIG;
     if (q->in_line && q->raw_id)
         q->type = load_type_of(s, q); /* what counts is the store when its turn comes */
     if (request_is(r, REQUEST_IN_LINE) && !q->lost && !has_to_wait(s, q))
-        rule_frame(s, q, timer_armed(&r->timer) && r->timer.deadline_us <= s->timers.now_us + 1, "it waits for nobody");
+        rule_frame(s, q, timer_armed(&r->wait.timer) && r->wait.timer.deadline_us <= s->timers.now_us + 1,
+                   "it waits for nobody");
     bool backlog = r->backlog && (r->stream.has_timed_out || streaming);
     bool converts = large_is_converting(r);
     sim_rule(s, !converts || s->job, "request %u: nobody will convert its result", q->number);
@@ -500,11 +502,15 @@ static void check_record(struct sim *s, const struct request *r, bool gone)
              "request %u: nobody will pass its backlog on", q->number);
     bool held = streaming && (r->call != HANDLE_NONE || converts); /* a piece waits for its JSON, and others behind it */
     sim_rule(s, !held || answer_is_held(r), "request %u: its stream waits for nothing", q->number);
-    bool link = list_linked(&r->waits);
     int reasons = (r->call != HANDLE_NONE) + converts + queued + pause + link + (streaming && !held);
     sim_rule(s, reasons == 1, "request %u (%s) waits for %d things: call=%d queue=%d pause=%d link=%d stream=%d", q->number,
              type_name(q), reasons, r->call != HANDLE_NONE, queued, pause, link, streaming);
-    sim_rule(s, !request_has_stream(r) || !r->fc->timeout_ms || timer_armed(&r->timer) ||
+    enum awaited what = r->wait.what;
+    sim_rule(s, (what == AWAITS_ANSWER) == (r->call != HANDLE_NONE) && (what == AWAITS_CONVERSION) == converts &&
+                    (what == AWAITS_POOL || what == AWAITS_BOUND) == queued && (what == AWAITS_NOTHING) == (streaming && !held),
+             "request %u does not say what it waits for: %d", q->number, what);
+    const struct timer *end = r->stream.has_begun ? &r->stream.timeout : &r->wait.timer;
+    sim_rule(s, !request_has_stream(r) || !r->fc->timeout_ms || timer_armed(end) ||
                     ((backlog || held) && r->stream.has_timed_out),
              "request %u: no end in sight (E-149)", q->number);
     sim_rule(s, !streaming || held || backlog || !q->producer_gone, "request %u: its stream goes on without a producer", q->number);

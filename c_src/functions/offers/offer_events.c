@@ -206,7 +206,8 @@ void offer_expected(struct offer_service *s, struct slice node)
 void offer_missed(struct offer_service *s, struct slice node)
 {
     uint64_t now_us = s->store->timers->now_us;
-    struct offer_node *n = get_without_offer(s, node);
+    bool was_reviewed = s->changed_us != 0;
+    struct offer_node *n = was_reviewed ? get_without_offer(s, node) : NULL;
     if (!n)
         return;
     if (n->named_until_us <= now_us) {

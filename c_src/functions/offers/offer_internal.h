@@ -45,13 +45,6 @@ void offer_put_push(struct offer_service *s, struct offer_node *n, struct offer 
 bool offer_put_record(struct offer_service *s, struct offer_list *list, const struct offer_record *record,
                       char *lender);
 
-/* ---- offer_review.c ---- */
-
-/* Returns whether the node's last push was refused for its FunConfigs after its list from that source had come. */
-bool offer_precedes_refusal(const struct offer_service *s, const struct offer_node *n, enum config_source source);
-/* Is the function of offer_service.timer. */
-void offer_on_timer(struct timer *t);
-
 /* ---- offer_departed.c ---- */
 
 /* Remembers for a while the functions of a list that has stopped counting, since its node has gone. */
@@ -67,6 +60,8 @@ uint64_t offer_surplus_due_us(const struct offer_service *s);
 
 /* ---- offer_query.c ---- */
 
+/* Returns whether the node's last push was refused for its FunConfigs after its list from that source had come. */
+bool offer_precedes_refusal(const struct offer_service *s, const struct offer_node *n, enum config_source source);
 /* Returns what the rankings need of the node's present list from that source, without any function. */
 struct offer_candidate offer_candidate_of(const struct offer_service *s, const struct offer_node *n,
                                           enum config_source source);

@@ -29,6 +29,17 @@ const struct offer *offer_of(const struct offer_service *s, const struct offer_n
     return is_in_force(s, o) ? o : NULL;
 }
 
+/* Where answers replace pushes, the refused push has replaced the last answer too. */
+bool offer_precedes_refusal(const struct offer_service *s, const struct offer_node *n, enum config_source source)
+{
+    uint64_t stamp = offer_current(n, source)->stamp;
+    if (n->refusal.kind != REFUSAL_OF_CONFIGS || !offers_are_per_node(s->store))
+        return false;
+    if (source == CONFIG_PUSH)
+        return stamp < n->refusal.stamp;
+    return offer_pull_follows_push(s) && stamp < n->refusal_taken_us;
+}
+
 bool offer_node_is_barred(const struct offer_node *n)
 {
     return n->refusal.kind != REFUSAL_NONE && n->state.is_connected && !offer_node_counts(n);

@@ -81,17 +81,6 @@ static bool is_present(const struct offer_service *s, const struct offer *o, con
     return may_get_a_start && s->store->timers->now_us < o->until_us;
 }
 
-/* Where answers replace pushes, the refused push has replaced the last answer too. */
-bool offer_precedes_refusal(const struct offer_service *s, const struct offer_node *n, enum config_source source)
-{
-    uint64_t stamp = offer_current(n, source)->stamp;
-    if (n->refusal.kind != REFUSAL_OF_CONFIGS || !offers_are_per_node(s->store))
-        return false;
-    if (source == CONFIG_PUSH)
-        return stamp < n->refusal.stamp;
-    return offer_pull_follows_push(s) && stamp < n->refusal_taken_us;
-}
-
 static bool is_ended_by_refusal(const struct offer_service *s, const struct offer_node *n, enum config_source source)
 {
     return n->refusal.types.len == 0 && offer_precedes_refusal(s, n, source);
@@ -378,6 +367,8 @@ static bool needs_polling(const struct offer_service *s)
     return is_unsettled || present > 1;
 }
 
+static timer_fn on_timer;
+
 static void plan_next(struct offer_service *s)
 {
     uint64_t now_us = s->store->timers->now_us;
@@ -385,6 +376,7 @@ static void plan_next(struct offer_service *s)
     uint64_t poll_us = now_us + POLL_US - now_us % POLL_US;
     if (poll_us < due_us && needs_polling(s))
         due_us = poll_us;
+    s->timer.fn = on_timer;
     if (due_us != UINT64_MAX)
         timer_arm(s->store->timers, &s->timer, due_us);
 }
@@ -470,7 +462,7 @@ void offer_service_review(struct offer_service *s)
 }
 
 /* Nothing is dropped while a snapshot is read, whose later records may show that more nodes have run. */
-void offer_on_timer(struct timer *t)
+static void on_timer(struct timer *t)
 {
     struct offer_service *s = container_of(t, struct offer_service, timer);
     offer_drop_surplus(s);

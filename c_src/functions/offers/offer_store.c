@@ -84,7 +84,7 @@ static struct offer_service *service_new(struct offer_store *store, struct slice
     if (!s)
         return NULL;
     char *text = (char *)(s + 1);
-    *s = (struct offer_service){.store = store, .timer.fn = offer_on_timer, .signature = 1};
+    *s = (struct offer_service){.store = store, .signature = 1};
     s->sources[CONFIG_PUSH] = slice_make(slice_keep(&text, prefix).ptr, prefix.len + name.len);
     s->sources[CONFIG_PULL] = s->name = slice_keep(&text, name);
     list_init(&s->nodes);

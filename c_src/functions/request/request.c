@@ -14,10 +14,10 @@
 #include <stdlib.h>
 
 #include "base/text.h"
-#include "cluster/discovery/node_exports.h"
 #include "functions/offers/offer_query.h"
 #include "functions/rules/args.h"
 #include "functions/rules/breaker.h"
+#include "cluster/discovery/node_exports.h"
 #include "request_admit.h"
 #include "request_after.h"
 #include "request_answer.h"
@@ -31,6 +31,7 @@
 #include "request_interrupt.h"
 #include "request_kept.h"
 #include "request_large.h"
+#include "request_kept.h"
 #include "request_lifecycle.h"
 #include "request_limit.h"
 #include "request_link.h"
@@ -110,9 +111,7 @@ struct gateway *gateway_new(const struct gateway_options *o)
     gw->kept = (struct common){COMMON_REQUEST_BYTES, o->set.max_kept_bytes, 0};
     share_init(gw);
     asker_init(&gw->others, 0, false);
-    list_init(&gw->spare.in_channel);
-    list_init(&gw->spare.in_queue);
-    list_init(&gw->spare.waits);
+    nodes_init(gw);
     list_init(&gw->lines);
     request_list_init(&gw->abandoned);
     pace_init(gw);
@@ -140,8 +139,7 @@ void gateway_free(struct gateway *gw)
     lasting_fini(&gw->after_alone);
     timer_disarm(gw->o.timers, &gw->link_timer);
     timer_disarm(gw->o.timers, &gw->backlog_timer);
-    node_questions_forget(gw);
-    node_lists_forget(gw);
+    nodes_cache_fini(&gw->nodes);
     specs_forget(gw, SLICE_NONE);
     map_fini(&gw->specs);
     map_fini(&gw->newest_lines);
@@ -221,8 +219,7 @@ static bool names_type(struct gateway *gw, const struct request_fields *f, enum 
     struct fun_config *fc = NULL;
     return names_function(f) &&
            config_db_find(gw->o.db, raw_text(f->service, &gw->service), raw_text(f->request_type, &gw->type),
-                          config_db_client_version(gw->o.db, raw_text(f->version, &gw->version)),
-                          &fc) == CONFIG_FOUND &&
+                          config_db_client_version(gw->o.db, raw_text(f->version, &gw->version)), &fc) == CONFIG_FOUND &&
            fc->response_type == type;
 }
 
@@ -251,8 +248,7 @@ static bool is_to_come(const struct gateway *gw, struct slice service, struct sl
 {
     if (gw->o.awaits && gw->o.awaits(gw->o.awaits_ctx, service))
         return true;
-    return gw->o.offers &&
-           offer_store_misses(gw->o.offers, service, type, slice_is(version, "0.0.0") ? SLICE_NONE : version);
+    return gw->o.offers && offer_store_misses(gw->o.offers, service, type, slice_is(version, "0.0.0") ? SLICE_NONE : version);
 }
 
 /* Its FunConfig may change while it waits (S-206). */
@@ -275,7 +271,7 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
         found = CONFIG_FOUND;
     if (r->progress.is_acknowledged && (found != CONFIG_FOUND || !request_may_take(r, fc)))
         return r->renewal ? STEP_NEXT : step_failed(f, refused); /* Its own nodes function may still know a node. */
-    if (found == CONFIG_FOUND && has_code_nodes(gw) && code_nodes_pending(gw, fc) && link_wait(r))
+    if (found == CONFIG_FOUND && has_code_nodes(gw) && code_nodes_pending(gw, fc) && link_wait(r, AWAITS_LINK))
         return STEP_AGAIN;
     if (found == CONFIG_FOUND && r->fc)
         fun_config_unref(r->fc); /* left from before the request began again */
@@ -290,7 +286,7 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
         f->service = service;
         return STEP_FAILED;
     }
-    r->epoch = gw->o.offers ? gw->o.offers->epoch : 0;
+    route_set_epoch(&r->route, gw->o.offers ? gw->o.offers->epoch : 0);
     r->is_latest = !version.ptr || slice_is(version, "0.0.0");
     if (fc->after_execute.present || (may_begin_again(r) && a->payload.len <= REQUEST_KEEP_BYTES / 2))
         request_keep_payload(r, a->payload);
@@ -435,8 +431,8 @@ static enum step stage_arguments(struct request *r, struct asked *a, struct fail
     return STEP_LEFT;
 }
 
-/* A large payload that was kept for a hook or a permission callback is not kept for the call, unless the after hook is
- * to see it, or the request may have to begin again. */
+/* A large payload that was kept for a hook or a permission callback is not kept for the call, unless the after hook is to see
+ * it, or the request may have to begin again. */
 static void forget_payload(struct request *r)
 {
     if (!r->fc->after_execute.present && !choice_is_in_doubt(r))
@@ -540,8 +536,8 @@ static void request_drop(struct request *r)
         request_interrupt(r->gw, r->self, NULL);
 }
 
-/* Its request_id found no memory: nobody could tell whose answer it is, so the client is closed. A node that asked
- * waits for this one answer. */
+/* Its request_id found no memory: nobody could tell whose answer it is, so the client is closed. A node that asked waits for
+ * this one answer. */
 static void finish_unnamed(struct request *r)
 {
     const struct client_ops *client = &r->gw->o.client;
@@ -585,13 +581,11 @@ static bool refuse_undecodable(struct request *r, const struct asked *a, const s
     struct gateway *gw = r->gw;
     struct slice user = a->overridden ? a->who->user_id : SLICE_NONE;
     if (rules->require_verified_user_id && a->who->user_id.len == 0) {
-        finish_not_run(
-            r, (struct failure){.kind = FAILURE_NO_USER, .text = slice_str(failure_rows[FAILURE_NO_USER].text)});
+        finish_not_run(r, (struct failure){.kind = FAILURE_NO_USER, .text = slice_str(failure_rows[FAILURE_NO_USER].text)});
         return true;
     }
     if (a->payload.ptr ? json_kind(a->payload) != JSON_OBJECT : a->payload.len == 0) {
-        finish_not_run(
-            r, (struct failure){.kind = FAILURE_UNDECODED, .text = SLICE_LIT("the payload must be a JSON object")});
+        finish_not_run(r, (struct failure){.kind = FAILURE_UNDECODED, .text = SLICE_LIT("the payload must be a JSON object")});
         return true;
     }
     if (request_size_check(a->payload, &a->f, user, gw->o.set.max_payload_bytes, &gw->o.json, &gw->message) == BG_OK &&
@@ -730,7 +724,8 @@ uint32_t gateway_lines_end(struct gateway *gw)
 bool gateway_stream_stop(struct request_list *waiting, struct slice request_id)
 {
     struct list *it, *next;
-    list_each_safe (it, next, &waiting->head) {
+    list_each_safe(it, next, &waiting->head)
+    {
         struct request *r = container_of(it, struct request, in_channel);
         bool is_checked = request_is(r, REQUEST_CHECKING) && (!r->fc || r->fc->response_type == RESPONSE_STREAM);
         bool in_line =

@@ -7,6 +7,7 @@
 #include "request_function.h"
 #include "request_queue.h"
 #include "request_share.h"
+#include "request_wait.h"
 
 enum { WAIT_ONE_IN = 10 /* the part of its timeout for which a call waits */ };
 
@@ -48,6 +49,7 @@ static struct places *awaited(const struct request *r)
 static void stop_waiting(struct request *r)
 {
     places_leave(awaited(r), r);
+    wait_end_if(r, AWAITS_BOUND);
     r->admission.state = ADMISSION_NONE;
 }
 
@@ -81,7 +83,7 @@ static void refuse(struct request *r)
 /* By now an HTTP caller may have had its 202. */
 static void on_waited_too_long(struct timer *t)
 {
-    struct request *r = container_of(t, struct request, timer);
+    struct request *r = waiter_of_timer(t);
     if (request_is_promised(r))
         return;
     stop_waiting(r);
@@ -99,8 +101,7 @@ static bool on_turn(struct request *r)
     (void)queue_next(&p->queue); /* Its asker has had its turn. */
     places_leave(p, r);
     if (has_all) {
-        timer_disarm(r->gw->o.timers, &r->timer);
-        r->go_on(r, NULL);
+        wait_resume(r);
         return true;
     }
     r->admission.state = ADMISSION_NONE;
@@ -130,10 +131,9 @@ static void begin_wait(struct request *r, uint16_t full)
     uint64_t timeout_ms = r->fc->timeout_ms ? r->fc->timeout_ms : TIMEOUT_INFINITY_MS;
     uint64_t until_us = r->since_us + timeout_ms * 1000 / WAIT_ONE_IN;
     r->admission.awaited = full;
-    r->timer.fn = on_waited_too_long;
     if (until_us <= timers->now_us && !request_is_promised(r))
         refuse(r);
-    else if (timer_arm(timers, &r->timer, until_us) != BG_OK || !wait_for(r, full))
+    else if (!wait_until(r, AWAITS_BOUND, NULL, until_us, on_waited_too_long) || !wait_for(r, full))
         r->go_on(r, &no_memory);
     else
         share_step_back(r);

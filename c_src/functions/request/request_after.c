@@ -13,6 +13,7 @@
 #include "request_hook.h"
 #include "request_report.h"
 #include "request_terms.h"
+#include "request_wait.h"
 
 struct after_hook {
     struct list all;
@@ -82,12 +83,11 @@ static void hook_end(struct after_hook *h, const struct request *r, enum call_ou
 static void on_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct after_hook *h = owner;
-    struct request *r = request_find(h->gw, tag);
+    struct request *r = wait_answered(h->gw, tag);
     after_done_fn *done = h->done;
     hook_end(h, r, outcome, value);
     if (!r)
         return;
-    r->call = HANDLE_NONE;
     r->after.hook = NULL;
     done(r, outcome, value);
 }
@@ -159,7 +159,7 @@ bool after_ask(struct request *r, const struct response *resp, after_done_fn *do
         return false;
     }
     if (done) {
-        r->call = call;
+        (void)wait_for_answer(r, call);
         r->after.hook = h;
     }
     return done != NULL;

@@ -19,6 +19,7 @@
 #include "request_share.h"
 #include "request_state.h"
 #include "request_structs.h"
+#include "request_wait.h"
 
 static const struct response *with_type(const struct request *r, const struct response *resp, struct response *typed)
 {
@@ -79,8 +80,8 @@ static int push(const struct request *r, const struct response *resp, struct err
         rc = err_set(e, BG_ELIMIT, 0, "%s", too_large);
     if (r->traced && rc == BG_OK)
         trace_send(r, resp, out->len - before);
-    /* What has no result of a service is as small as it gets: without room for it the client must not be left waiting,
-     * and is closed by whoever ends a frame that failed. */
+    /* What has no result of a service is as small as it gets: without room for it the client must not be left waiting, and is
+     * closed by whoever ends a frame that failed. */
     bool hopeless = !buf_ok(out) && resp->result_term.len == 0;
     client->push_end(client->ctx, r->channel, rc == BG_OK || hopeless);
     return rc;
@@ -148,7 +149,7 @@ static void finish_unkept(struct request *r)
     static const struct failure unread = {.kind = FAILURE_INTERNAL,
                                           .what = "result cannot wait for a client that reads slowly",
                                           .words = "its client has its share of requests.max_kept_bytes"};
-    bool is_for_client = list_linked(&r->waits);
+    bool is_for_client = request_awaits(r, AWAITS_CLIENT);
     request_cancel_call(r);
     finish_failure(r, is_for_client ? &unread : &unkept);
 }
@@ -185,8 +186,7 @@ static bool hears_error(const struct request *r)
     return (!r->tries.was_sent && r->waiting->withholds_ack) || (who && who->is_operator);
 }
 
-/* Ends the request and returns true, unless the result waits for its client, its conversion or the texts of its
- * structs. */
+/* Ends the request and returns true, unless the result waits for its client, its conversion or the texts of its structs. */
 static bool send_last(struct request *r, const struct response *resp)
 {
     struct response failed;
@@ -250,11 +250,8 @@ static struct slice error_as_json(const struct request *r, struct slice response
         return SLICE_NONE;
     if (term_to_json(error, json, NULL, &e) == BG_OK && buf_ok(json))
         return buf_slice(json);
-    request_log(r,
-                &(struct failure){.what = "the error of after_execute cannot be sent",
-                                  .words = "it is no plain JSON, "
-                                           "or larger than 64 KiB"},
-                NULL);
+    request_log(r, &(struct failure){.what = "the error of after_execute cannot be sent", .words = "it is no plain JSON, "
+                                     "or larger than 64 KiB"}, NULL);
     return SLICE_NONE;
 }
 
@@ -304,8 +301,8 @@ void finish_response(struct request *r, const struct response *resp)
 static struct response response_of(const struct failure *f, struct slice text)
 {
     const struct failure_row *row = &failure_rows[f->kind];
-    return (struct response){
-        .error = text.len ? text : slice_str(row->text), .can_retry = row->can_retry, .failure = (uint8_t)f->kind};
+    return (struct response){.error = text.len ? text : slice_str(row->text), .can_retry = row->can_retry,
+                             .failure = (uint8_t)f->kind};
 }
 
 /* The checks of a request that has begun again must not invite a retry of what may have run (E-182). */
@@ -407,8 +404,7 @@ void finish_failure(struct request *r, const struct failure *f)
     } else if (f->ending == ENDING_REFUSED) {
         struct failure refused = *f;
         bool has_begun_again = r->tries.may_have_run && !request_is(r, REQUEST_CALLING);
-        refused.kind =
-            has_begun_again ? FAILURE_INTERNAL : FAILURE_UNAVAILABLE; /* What may have run has no can_retry. */
+        refused.kind = has_begun_again ? FAILURE_INTERNAL : FAILURE_UNAVAILABLE; /* What may have run has no can_retry. */
         metric_inc(r->gw->o.metrics, METRIC_REQUESTS_REFUSED);
         finish_with_text(r, &refused, SLICE_NONE);
     } else if (f->ending == ENDING_OPAQUE) {

@@ -95,19 +95,19 @@ static struct node_load *node_of(struct balance *b, struct slice name, uint64_t 
 /* ---- the choice ---- */
 
 /* Moves the candidate at that position to another, and those between up or down. */
-static void move_candidate(struct request *r, uint32_t from, uint32_t to)
+static void move_candidate(const struct balance_choice *c, uint32_t from, uint32_t to)
 {
-    uint16_t moved = r->candidate[from];
+    uint16_t moved = c->order[from];
     for (; from > to; from--)
-        r->candidate[from] = r->candidate[from - 1];
+        c->order[from] = c->order[from - 1];
     for (; from < to; from++)
-        r->candidate[from] = r->candidate[from + 1];
-    r->candidate[to] = moved;
+        c->order[from] = c->order[from + 1];
+    c->order[to] = moved;
 }
 
-static struct slice candidate_name(const struct request *r, const struct balance_choice *c, uint32_t position)
+static struct slice candidate_name(const struct balance_choice *c, uint32_t position)
 {
-    return c->nodes[r->candidate[position]];
+    return c->nodes[c->order[position]];
 }
 
 static void mark_ready(struct balance *b, const struct gateway *gw, const struct balance_choice *c)
@@ -130,7 +130,7 @@ static void mark_ready(struct balance *b, const struct gateway *gw, const struct
 
 /* Puts the node first that outliers.h has drawn, if it suits the request. With very many nodes it may be no candidate
  * yet, and then takes the place of the last. */
-static bool take_drawn(struct request *r, struct balance *b, const struct balance_choice *c)
+static bool take_drawn(struct balance *b, const struct balance_choice *c)
 {
     const struct node_load *drawn = NULL;
     list_each (n, const struct node_load, outlier.link, &b->outliers.nodes) {
@@ -144,10 +144,10 @@ static bool take_drawn(struct request *r, struct balance *b, const struct balanc
     if (!drawn || index == c->nodes_count || !c->is_first_choice(c->ctx, drawn->name))
         return false;
     uint32_t position = 0;
-    while (position + 1 < c->candidates && r->candidate[position] != index)
+    while (position + 1 < c->candidates && c->order[position] != index)
         position++;
-    r->candidate[position] = (uint16_t)index;
-    move_candidate(r, position, 0);
+    c->order[position] = (uint16_t)index;
+    move_candidate(c, position, 0);
     return true;
 }
 
@@ -159,16 +159,16 @@ static bool is_avoided(struct balance *b, struct slice name)
 
 /* The first choices are the head of the candidates, and avoided nodes go to the end of that. Returns how many first
  * choices stand before them. Only so many are looked at as a request may well try. */
-static uint32_t put_avoided_last(struct request *r, struct balance *b, const struct balance_choice *c)
+static uint32_t put_avoided_last(struct balance *b, const struct balance_choice *c)
 {
     uint32_t sound = 0;
     for (uint32_t i = 0; i < c->candidates && sound < 3; i++) {
-        struct slice name = candidate_name(r, c, i);
+        struct slice name = candidate_name(c, i);
         if (is_avoided(b, name))
             continue;
         if (!c->is_first_choice(c->ctx, name))
             break;
-        move_candidate(r, i, sound++);
+        move_candidate(c, i, sound++);
     }
     return sound;
 }
@@ -182,16 +182,16 @@ static bool is_worth_comparing(const struct node_load *first, const struct fun_c
 }
 
 /* A node that gives errors at once has few running calls, and must not win by that. */
-static void prefer_less_busy(struct request *r, struct balance *b, const struct balance_choice *c)
+static void prefer_less_busy(const struct request *r, struct balance *b, const struct balance_choice *c)
 {
-    struct node_load *first = node_find(b, candidate_name(r, c, 0));
+    struct node_load *first = node_find(b, candidate_name(c, 0));
     if (!is_worth_comparing(first, c->fc, r->gw->o.timers->now_us))
         return;
-    const struct node_load *second = node_find(b, candidate_name(r, c, 1));
+    const struct node_load *second = node_find(b, candidate_name(c, 1));
     bool is_less_busy = !second || (second->running < first->running && (!second->has_erred || first->has_erred));
-    if (!is_less_busy || !c->is_first_choice(c->ctx, candidate_name(r, c, 1)))
+    if (!is_less_busy || !c->is_first_choice(c->ctx, candidate_name(c, 1)))
         return;
-    move_candidate(r, 1, 0);
+    move_candidate(c, 1, 0);
     first->was_passed_over = true;
 }
 
@@ -207,10 +207,10 @@ void balance_order(struct request *r, const struct balance_choice *choice)
     if (gw->o.timers->now_us < b->watch_until_us || b->outliers.draws) {
         mark_ready(b, gw, choice);
         outliers_rank(&b->outliers, gw->o.timers->now_us, random_u64());
-        usable = put_avoided_last(r, b, choice);
-        if (take_drawn(r, b, choice))
+        usable = put_avoided_last(b, choice);
+        if (take_drawn(b, choice))
             usable = 1;
-        struct node_load *chosen = node_find(b, candidate_name(r, choice, 0));
+        struct node_load *chosen = node_find(b, candidate_name(choice, 0));
         if (chosen)
             outlier_chosen(&b->outliers, &chosen->outlier, gw->o.timers->now_us);
     }

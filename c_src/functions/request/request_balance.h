@@ -23,7 +23,8 @@ struct balance_choice {
     struct fun_config *fc; /* the FunConfig whose mode has ordered them */
     const struct slice *nodes;
     uint32_t nodes_count;
-    uint32_t candidates; /* how many of request.candidate are set */
+    uint16_t *order;     /* the candidates, as indices into the nodes */
+    uint32_t candidates; /* their number */
     bool (*is_first_choice)(void *ctx, struct slice node);
     void *ctx;
 };
@@ -35,7 +36,7 @@ static inline bool balance_applies(const struct gateway *gw, const struct fun_co
     return may_move && is_on(gw->o.set.avoid_bad_nodes);
 }
 
-/* Puts the best of the first choices at the head of the request's candidates. */
+/* Puts the best of the first choices at the head of the order. */
 void balance_order(struct request *r, const struct balance_choice *choice);
 
 /* What the end of a call says about its node. */

@@ -29,6 +29,7 @@
 #include "request_spec.h"
 #include "request_state.h"
 #include "request_stream.h"
+#include "request_wait.h"
 
 enum {
     BACKOFF_FIRST_MS = 100, /* E-192 with its want: the pause grows from round to round */
@@ -79,8 +80,7 @@ static bool retry_later(struct request *r)
         tell_retry(r, pause_us / 1000);
     r->tries.round++;
     metric_inc(r->gw->o.metrics, METRIC_CALLS_RETRIED);
-    r->timer.fn = on_pause_over;
-    return timer_arm_in(r->gw->o.timers, &r->timer, pause_us) == BG_OK;
+    return wait_at_most(r, AWAITS_RETRY, pause_us, on_pause_over);
 }
 
 /* No round is left (O-153). returned: the function itself said so. */
@@ -102,7 +102,7 @@ static void finish_exhausted(struct request *r, const struct failure *last, stru
 static bool is_nowhere(const struct request *r)
 {
     uint64_t now = r->gw->o.timers->now_us;
-    if (r->tries.this_round.lacking < r->candidate_count || r->candidate_count == 0)
+    if (r->tries.this_round.lacking < r->route.count || r->route.count == 0)
         return false;
     if (r->fc->lacked_since_us == 0)
         r->fc->lacked_since_us = now;
@@ -236,11 +236,6 @@ static bool may_have_run(const struct request *r, enum call_outcome outcome, str
     return outcome != CALL_BUSY && (outcome != CALL_EXIT || !is_unknown_there(r, reason));
 }
 
-bool call_lost_runner(enum call_outcome outcome, struct slice reason)
-{
-    return outcome == CALL_BADRPC && term_is_atom(reason, "call_runner_ended");
-}
-
 /* A node that is lost, or lacks the function, is passed over anyway. */
 static enum node_verdict verdict_of(const struct request *r, enum call_outcome outcome, struct slice reason)
 {
@@ -327,10 +322,9 @@ static void measure(struct request *r, enum call_outcome outcome, struct slice v
 /* The owner and tag of a call are the gateway and the request's handle. */
 static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = request_find(owner, tag);
+    struct request *r = wait_answered(owner, tag);
     if (!r)
         return;
-    r->call = HANDLE_NONE;
     r->tries.is_running = false;
     if (request_is(r, REQUEST_ABANDONED)) {
         measure(r, outcome, value);
@@ -397,8 +391,7 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
     }
     buf_add_slice(out, buf_slice(&r->args));
     uint32_t timeout_ms = fc->timeout_ms ? fc->timeout_ms : TIMEOUT_INFINITY_MS;
-    r->call = call->commit(call->ctx, (uint64_t)timeout_ms * 1000, on_call_done, r->gw, r->self);
-    if (r->call == HANDLE_NONE)
+    if (!wait_for_answer(r, call->commit(call->ctx, (uint64_t)timeout_ms * 1000, on_call_done, r->gw, r->self)))
         return false;
     r->tries.was_sent = r->tries.is_running = true;
     r->tries.undecided++;
@@ -415,7 +408,7 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
 
 static void call_again(struct request *r, const struct failure *last)
 {
-    r->candidate_next = 0;
+    route_rewind(&r->route);
     r->tries.this_round = (struct round_state){0};
     call_next(r, last);
 }
@@ -428,7 +421,9 @@ static void note_wait(struct request *r)
 
 static void on_crowded_pause_over(struct timer *t)
 {
-    call_begin(container_of(t, struct request, timer));
+    struct request *r = waiter_of_timer(t);
+    wait_end(r);
+    call_begin(r);
 }
 
 static bool lacks_room(const struct request *r)
@@ -451,8 +446,7 @@ static bool wait_for_room(struct request *r)
         return false;
     if (listener == LIVENESS_UNKNOWN)
         request_log(r, &waits, NULL);
-    r->timer.fn = on_crowded_pause_over;
-    if (timer_arm_in(r->gw->o.timers, &r->timer, REQUEST_LOOK_AGAIN_US) != BG_OK)
+    if (!wait_at_most(r, AWAITS_ROOM, REQUEST_LOOK_AGAIN_US, on_crowded_pause_over))
         return false;
     note_wait(r);
     admit_release(r);
@@ -493,7 +487,7 @@ static bool needs_new_nodes(const struct request *r)
     const struct call_ops *call = &r->gw->o.call;
     if (!request_is_promised(r) || r->tries.renewals > 0 || r->tries.this_round.has_run)
         return false;
-    for (uint8_t i = 0; i < r->candidate_count; i++)
+    for (uint8_t i = 0; i < r->route.count; i++)
         if (call->node_up(call->ctx, call_node_name(r, i)))
             return false;
     return true;
@@ -501,7 +495,7 @@ static bool needs_new_nodes(const struct request *r)
 
 static void call_after_wait(struct request *r)
 {
-    nodes_prefer_ready(r);
+    route_prefer_ready(&r->route, r->fc, &r->gw->o.call);
     r->tries.this_round = (struct round_state){0};
     if (needs_new_nodes(r)) {
         r->link_until_us = 0; /* The new nodes may have to be connected first. */
@@ -517,7 +511,7 @@ static bool awaits_own_node(const struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
     enum choose_node_mode mode = r->fc->choose_node_mode;
-    return mode != CHOOSE_RANDOM && mode != CHOOSE_ROUND_ROBIN && r->candidate_next == 1 && !r->tries.may_have_run &&
+    return mode != CHOOSE_RANDOM && mode != CHOOSE_ROUND_ROBIN && r->route.next == 1 && !r->tries.may_have_run &&
            call->node_up(call->ctx, call_node_name(r, 0));
 }
 
@@ -577,9 +571,9 @@ static void call_next(struct request *r, const struct failure *last)
 {
     bool coming = false;
     r->go_on = call_again;
-    while (r->candidate_next < r->candidate_count) {
-        bool again = r->candidate_next > 0;
-        struct slice node = call_node_name(r, r->candidate_next++);
+    while (r->route.next < r->route.count) {
+        bool again = r->route.next > 0;
+        struct slice node = route_take_next(&r->route, r->fc);
         if ((coming && is_worse_than_waiting(r, node)) || (choice_is_in_doubt(r) && !choice_allows(r, node, &coming)))
             continue;
         enum spec_verdict spec = specs_are_wanted(r->gw) ? check_arguments(r, node) : SPEC_FITS;
@@ -587,7 +581,7 @@ static void call_next(struct request *r, const struct failure *last)
             return;
         coming = coming || spec == SPEC_ASKED;
         if (spec != SPEC_FITS || !call_node(r, node, &coming)) {
-            if (coming && awaits_own_node(r) && link_wait(r))
+            if (coming && awaits_own_node(r) && link_wait(r, AWAITS_LINK))
                 return;
             continue;
         }
@@ -601,7 +595,7 @@ static void call_next(struct request *r, const struct failure *last)
     }
     if (begin_again(r, 0))
         return;
-    bool awaits_link = coming && !r->tries.may_have_run && link_wait(r);
+    bool awaits_link = coming && !r->tries.may_have_run && link_wait(r, AWAITS_LINK);
     if (awaits_link)
         note_wait(r);
     if (awaits_link || wait_for_room(r)) {
@@ -620,7 +614,7 @@ static void retry_without_room(struct request *r)
 {
     static const struct failure crowded = {.kind = FAILURE_INTERNAL,
                                            .what = "the call has failed, and there is no room for its retry"};
-    if (request_is_promised(r) && timer_arm_in(r->gw->o.timers, &r->timer, REQUEST_LOOK_AGAIN_US) == BG_OK)
+    if (request_is_promised(r) && wait_at_most(r, AWAITS_RETRY, REQUEST_LOOK_AGAIN_US, on_pause_over))
         share_step_back(r);
     else
         finish_last_round(r, &crowded);
@@ -629,7 +623,8 @@ static void retry_without_room(struct request *r)
 /* E-191: same_node begins with the same node again, all_nodes with the one after it. */
 static void on_pause_over(struct timer *t)
 {
-    struct request *r = container_of(t, struct request, timer);
+    struct request *r = waiter_of_timer(t);
+    wait_end(r);
     note_wait(r);
     if (!admit_retry(r)) {
         retry_without_room(r);
@@ -637,11 +632,8 @@ static void on_pause_over(struct timer *t)
     }
     if (r->fc->retry_mode == RETRY_ALL_NODES && begin_again(r, r->tries.round))
         return;
-    if (r->fc->retry_mode == RETRY_ALL_NODES && r->candidate_count > 1) {
-        uint16_t first = r->candidate[0];
-        memmove(r->candidate, r->candidate + 1, (r->candidate_count - 1) * sizeof(r->candidate[0]));
-        r->candidate[r->candidate_count - 1] = first;
-    }
+    if (r->fc->retry_mode == RETRY_ALL_NODES)
+        route_rotate(&r->route);
     if (r->share.place == PLACE_AWAITED)
         call_begin(r);
     else

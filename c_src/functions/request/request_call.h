@@ -8,8 +8,6 @@
 void call_begin(struct request *r);
 /* Returns whether its `retry` allows another round. */
 bool call_has_round_left(const struct request *r);
-/* Returns whether the runner has ended under the call. The function still runs, but its answer is lost (E-188). */
-bool call_lost_runner(enum call_outcome outcome, struct slice reason);
 /* Implements breaker_options.changed, with the gateway as ctx. */
 void call_breaker_changed(void *ctx, struct slice node, bool open);
 

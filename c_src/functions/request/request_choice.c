@@ -37,14 +37,6 @@ static void take_config(struct request *r, struct fun_config *fc)
     r->fc = fc;
 }
 
-void choice_forget(struct request *r)
-{
-    node_list_unref(r->nodes);
-    r->nodes = NULL;
-    r->candidate_count = r->candidate_next = 0;
-    r->is_mixed = false;
-}
-
 /* ---- the order of the nodes ---- */
 
 /* Returns a number that is lower for a better node. Of the nodes with the lowest, the function's mode chooses. */
@@ -63,17 +55,18 @@ static bool is_first_choice(void *ctx, struct slice node)
 }
 
 /* Fills the request's candidates by the FunConfig's mode and these arguments. o.lowest is the highest cost that a first
- * choice may have. Returns how many. */
-static inline uint8_t order_nodes(struct request *r, const struct asked *a, struct fun_config *fc, struct slice args,
-                                  struct ordering o)
+ * choice may have. */
+static inline void order_nodes(struct request *r, const struct asked *a, struct fun_config *fc, struct slice args,
+                               struct ordering o)
 {
     struct gateway *gw = r->gw;
+    uint16_t order[CANDIDATES_MAX] = {0};
     uint32_t count = 0;
     const struct slice *nodes = request_nodes(r, &count);
     const bool is_sticky = fc->choose_node_mode == CHOOSE_STICKY;
     if (count <= 1) { /* nothing to choose, and no turn of anybody's (E-166) */
-        r->candidate[0] = 0;
-        return (uint8_t)count;
+        route_set_candidates(&r->route, order, count);
+        return;
     }
     for (uint32_t i = 0; i < count && o.lowest > 0; i++) {
         unsigned cost = o.cost(o.ctx, nodes[i]);
@@ -98,10 +91,10 @@ static inline uint8_t order_nodes(struct request *r, const struct asked *a, stru
         .node_up = is_first_choice,
         .ctx = &o,
     };
-    uint32_t candidates = node_selector_choose(gw->selector, fc, &choice, r->candidate, CANDIDATES_MAX);
+    uint32_t candidates = node_selector_choose(gw->selector, fc, &choice, order, CANDIDATES_MAX);
     if (balance_applies(gw, fc))
-        balance_order(r, &(const struct balance_choice){fc, nodes, count, candidates, is_first_choice, &o});
-    return (uint8_t)candidates;
+        balance_order(r, &(const struct balance_choice){fc, nodes, count, order, candidates, is_first_choice, &o});
+    route_set_candidates(&r->route, order, candidates);
 }
 
 /* ---- while all nodes offer the same ---- */
@@ -113,7 +106,7 @@ static unsigned rank_of(void *gateway, struct slice node)
 
 static void order_by_rank(struct request *r, const struct asked *a)
 {
-    r->candidate_count = order_nodes(r, a, r->fc, a->f.args, (struct ordering){rank_of, r->gw, NODE_RANK_AVOIDED});
+    order_nodes(r, a, r->fc, a->f.args, (struct ordering){rank_of, r->gw, NODE_RANK_AVOIDED});
 }
 
 static bool is_connected(const struct request *r, struct slice node)
@@ -126,7 +119,7 @@ static bool is_connected(const struct request *r, struct slice node)
 static bool all_nodes_offer(const struct request *r)
 {
     uint32_t epoch = r->gw->o.offers->epoch;
-    uint32_t *checked_in = nodes_checked_epoch(r);
+    uint32_t *checked_in = r->route.nodes ? &r->route.nodes->checked_epoch : &r->fc->checked_epoch;
     if (*checked_in == epoch)
         return true;
     const struct offer_service *s = service_of(r);
@@ -239,15 +232,18 @@ static struct fun_config *draw_nodes(struct chooser *ch, const struct asked *a)
     struct fun_config *first = NULL;
     struct slice args;
     (void)reading_args(r, a, senior, &args);
-    uint8_t count = order_nodes(r, a, senior, args, (struct ordering){cost_among_offers, ch, COST_BARRED});
-    for (uint8_t i = 0; i < count; i++) {
+    order_nodes(r, a, senior, args, (struct ordering){cost_among_offers, ch, COST_BARRED});
+    uint16_t kept[CANDIDATES_MAX] = {0};
+    uint32_t count = 0;
+    for (uint8_t i = 0; i < r->route.count; i++) {
         struct fun_config *fc = config_of(ch, call_node_name(r, i));
         first = first ? first : fc;
         if (fc && fc != senior && senior->credit_us > 0)
             senior->credit_us = 0; /* One release's times say nothing of the other's (E-1631). */
         if (fc && fc == first)
-            r->candidate[r->candidate_count++] = r->candidate[i];
+            kept[count++] = r->route.candidate[i];
     }
+    route_set_candidates(&r->route, kept, count);
     return first;
 }
 
@@ -258,18 +254,16 @@ static enum step choose_spread(struct chooser *ch, const struct asked *a, struct
     enum step step = releases_join_nodes(releases, ch->service, r, f);
     if (step != STEP_NEXT)
         return step;
-    if (!nodes_keep(r))
+    if (!route_keep_nodes(&r->route, r->fc))
         return step_failed(f, no_memory);
     if (releases->keeps_requests)
         take_config(r, releases->senior);
     ch->lookup = lookup_of(r, ch->service, r->is_latest);
-    bool calls_function = nodes_call_function(releases->sources, releases->sources_count);
-    if (calls_function && nodes_may_be_outdated(r) && lacks_better_node(ch) &&
-        nodes_ask_anew(r, releases->sources, releases->sources_count, releases->has_lists))
-        return STEP_AGAIN;
-    if (calls_function && !has_usable_node(ch) && lacks_better_node(ch) &&
-        nodes_await_answer(r, releases->sources, releases->sources_count))
-        return STEP_AGAIN;
+    bool calls_function = nodes_call_function(&releases->sources);
+    if (calls_function && lacks_better_node(ch))
+        step = nodes_ask(r, &releases->sources, has_usable_node(ch) ? NEED_BETTER_NODE : NEED_USABLE_NODE, f);
+    if (step != STEP_NEXT)
+        return step;
     struct fun_config *first = draw_nodes(ch, a);
     if (calls_function)
         tell_of_missed_offers(ch);
@@ -283,15 +277,12 @@ static enum step choose_single(struct chooser *ch, struct failure *f)
 {
     struct request *r = ch->r;
     struct slice node = ch->releases->single_node;
-    struct nodes_join join = {0};
-    nodes_join_add(&join, node);
-    enum step step = nodes_join_end(&join, r, f);
-    if (step != STEP_NEXT)
-        return step;
+    if (!route_set_only(&r->route, node))
+        return step_failed(f, no_memory);
     take_config(r, ch->releases->senior);
     ch->lookup = lookup_of(r, ch->service, r->is_latest);
-    r->candidate[0] = 0;
-    r->candidate_count = offers_may_be_lent(ch->service->store) || config_of(ch, node);
+    if (!offers_may_be_lent(ch->service->store) && !config_of(ch, node))
+        route_set_candidates(&r->route, (const uint16_t[CANDIDATES_MAX]){0}, 0);
     return STEP_NEXT;
 }
 
@@ -316,7 +307,7 @@ static enum step choose_among_offers(struct request *r, struct asked *a, struct 
     enum step step = STEP_NEXT;
     releases_find(&releases, s, &fitting);
     if (releases.single_node.ptr || offers_are_per_node(s->store)) {
-        choice_forget(r);
+        route_clear(&r->route);
         step = releases.single_node.ptr ? choose_single(&ch, f) : choose_spread(&ch, a, f);
     } else if (r->fc->nodes_kind == NODES_LIST || (step = nodes_resolve(r, f)) == STEP_NEXT) {
         order_by_rank(r, a);
@@ -324,13 +315,13 @@ static enum step choose_among_offers(struct request *r, struct asked *a, struct 
     if (step != STEP_NEXT)
         return step;
     request_keep_payload(r, a->payload);
-    r->is_mixed = true;
-    if (awaits_offer(r, s) && link_wait(r)) {
-        choice_forget(r);
+    route_set_mixed(&r->route);
+    if (awaits_offer(r, s) && link_wait(r, AWAITS_OFFER)) {
+        route_clear(&r->route);
         return STEP_ANEW;
     }
     /* A hook would only find that it has no node to run on. */
-    bool has_no_node = r->candidate_count == 0 || !is_connected(r, call_node_now(r));
+    bool has_no_node = r->route.count == 0 || !is_connected(r, call_node_now(r));
     bool asks_node_first = r->fc->before_execute.present || r->fc->permission_callback.present;
     const struct failure *why =
         has_no_node && asks_node_first && r->progress.restarts == 0 ? choice_why_no_node(r) : NULL;
@@ -389,16 +380,11 @@ static enum step repeat_hook(struct request *r, struct asked *a, struct fun_conf
 {
     static const struct failure undecided = {.ending = ENDING_REFUSED,
                                              .what = "the before hooks of several releases name each other's nodes"};
-    struct nodes_join join = {0};
     if (!request_repeat_hook(r))
         return step_failed(f, undecided);
-    nodes_join_add(&join, call_node_now(r));
-    enum step step = nodes_join_end(&join, r, f);
-    if (step != STEP_NEXT)
-        return step;
+    if (!route_set_only(&r->route, call_node_now(r)))
+        return step_failed(f, no_memory);
     take_config(r, fc);
-    r->candidate[0] = 0;
-    r->candidate_count = 1;
     hook_forget(r);
     const struct session *who = request_session(r);
     if (!who)
@@ -409,7 +395,7 @@ static enum step repeat_hook(struct request *r, struct asked *a, struct fun_conf
 
 enum step stage_hooks_nodes(struct request *r, struct asked *a, struct failure *f)
 {
-    if (r->candidate_count > 0 || !r->hook.request.len || (r->fc->is_native && !native_asks(r->fc)))
+    if (r->route.count > 0 || !r->hook.request.len || (r->fc->is_native && !native_asks(r->fc)))
         return STEP_NEXT;
     enum step step = r->fc->nodes_kind != NODES_LIST ? nodes_resolve(r, f) : STEP_NEXT;
     if (step != STEP_NEXT)
@@ -419,8 +405,8 @@ enum step stage_hooks_nodes(struct request *r, struct asked *a, struct failure *
         order_by_rank(r, a);
         return STEP_NEXT;
     }
-    r->is_mixed = true;
-    r->candidate_count = order_nodes(r, a, r->fc, a->f.args, (struct ordering){cost_after_hook, r, NODE_RANK_AVOIDED});
+    route_set_mixed(&r->route);
+    order_nodes(r, a, r->fc, a->f.args, (struct ordering){cost_after_hook, r, NODE_RANK_AVOIDED});
     bool is_barred = false;
     struct fun_config *own = r->fc->hooked_digest ? other_config(r, call_node_now(r), &is_barred) : NULL;
     return own ? repeat_hook(r, a, own, f) : STEP_NEXT;
@@ -523,7 +509,7 @@ static bool is_offered_elsewhere(const struct request *r, uint32_t tried)
 static bool hooks_node_has_changed(const struct request *r)
 {
     bool is_barred = false;
-    for (uint8_t i = 0; i < r->candidate_count; i++)
+    for (uint8_t i = 0; i < r->route.count; i++)
         if (other_config(r, call_node_name(r, i), &is_barred))
             return true;
     return false;
@@ -536,7 +522,7 @@ bool choice_is_outdated(const struct request *r, uint32_t tried)
     bool coming = false;
     if (r->fc->hooked_digest ? !hooks_node_has_changed(r) : !is_offered_elsewhere(r, tried))
         return false;
-    for (uint8_t i = 0; i < r->candidate_count; i++) {
+    for (uint8_t i = 0; i < r->route.count; i++) {
         struct slice node = call_node_name(r, i);
         bool is_up = call_node_rank(&gw->o.call, node) != NODE_RANK_AWAY && breaker_allows(gw->breakers, node);
         usable += is_up && choice_allows(r, node, &coming);

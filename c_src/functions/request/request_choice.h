@@ -14,7 +14,7 @@ enum step stage_hooks_nodes(struct request *r, struct asked *a, struct failure *
 static inline bool choice_is_in_doubt(const struct request *r)
 {
     const struct offer_store *offers = r->gw->o.offers;
-    bool may_differ = offers && (r->is_mixed || r->epoch != offers->epoch) && offers_are_per_node(offers);
+    bool may_differ = offers && (r->route.is_mixed || r->route.epoch != offers->epoch) && offers_are_per_node(offers);
     return may_differ && (r->fc->digest || r->fc->hooked_digest);
 }
 
@@ -28,7 +28,5 @@ const struct failure *choice_why_no_node(const struct request *r);
 /* Returns whether no running node has offered the request's service. The words tell an operator so. */
 bool choice_is_deserted(const struct request *r);
 #define CHOICE_DESERTED_WORDS "no running node has offered the service: start one, and let it push or be pulled"
-/* Takes the request's nodes from it, so that stage_nodes() chooses anew. */
-void choice_forget(struct request *r);
 
 #endif

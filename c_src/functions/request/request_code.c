@@ -11,14 +11,6 @@ static enum export_state find(const struct gateway *gw, const struct mfa *mfa, u
     return state == EXPORT_UNKNOWN && q.outcome == CALL_CONNECTING ? EXPORT_PENDING : state;
 }
 
-bool is_code_node(const struct gateway *gw, struct slice node)
-{
-    for (uint32_t i = 0; has_code_nodes(gw) && i < gw->o.code_nodes->count; i++)
-        if (slice_eq(gw->o.code_nodes->nodes[i], node))
-            return true;
-    return false;
-}
-
 bool code_nodes_are_away(const struct gateway *gw)
 {
     const struct node_set *set = gw->o.code_nodes;

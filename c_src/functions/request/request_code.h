@@ -11,8 +11,6 @@ static inline bool has_code_nodes(const struct gateway *gw)
     return gw->o.code_nodes && gw->o.code_nodes->count > 0;
 }
 
-/* Returns whether the node is one of them. */
-bool is_code_node(const struct gateway *gw, struct slice node);
 /* Returns whether requests.code_nodes has entries, and none of their nodes is connected. */
 bool code_nodes_are_away(const struct gateway *gw);
 /* Returns a code node that exports the function with own arguments before those of the MFA, or an empty slice. */

@@ -9,11 +9,10 @@
 #include "request_hook.h"
 
 #include "base/text.h"
-#include "cluster/discovery/node_exports.h"
 #include "functions/rules/mfa_rules.h"
 #include "functions/rules/permission.h"
+#include "cluster/discovery/node_exports.h"
 #include "hook_view.h"
-#include "request_call.h"
 #include "request_choice.h"
 #include "request_code.h"
 #include "request_link.h"
@@ -21,6 +20,7 @@
 #include "request_releases.h"
 #include "request_report.h"
 #include "request_terms.h"
+#include "request_wait.h"
 
 /* -- asking ------------------------------------------------------------------------------------ */
 
@@ -43,8 +43,8 @@ static struct buf *ask_begin(struct request *r, const struct mfa *mfa, uint32_t 
     const struct call_ops *call = &r->gw->o.call;
     enum call_outcome its;
     struct buf *out = NULL;
-    *why = r->candidate_count ? CALL_ABSENT : CALL_NODEDOWN;
-    for (uint32_t i = r->after.was_asked ? 0 : r->hook.asked; !out && i < r->candidate_count; i++) {
+    *why = r->route.count ? CALL_ABSENT : CALL_NODEDOWN;
+    for (uint32_t i = r->after.was_asked ? 0 : r->hook.asked; !out && i < r->route.count; i++) {
         bool coming = false;
         r->hook.asked = (uint8_t)(i + 1);
         if (choice_is_in_doubt(r) && !choice_allows(r, call_node_name(r, i), &coming))
@@ -61,7 +61,7 @@ static struct buf *ask_begin(struct request *r, const struct mfa *mfa, uint32_t 
 static struct slice asked_candidate(const struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
-    for (uint32_t i = 0; i < r->candidate_count; i++)
+    for (uint32_t i = 0; i < r->route.count; i++)
         if (call_node_rank(call, call_node_name(r, i)) != NODE_RANK_AWAY)
             return call_node_name(r, i);
     return call_node_now(r);
@@ -103,7 +103,7 @@ const char *hook_words(const struct gateway *gw, enum call_outcome outcome)
 
 static const char *words_of_request(const struct request *r, enum call_outcome outcome)
 {
-    return r->candidate_count == 0 && choice_is_deserted(r) ? CHOICE_DESERTED_WORDS : hook_words(r->gw, outcome);
+    return r->route.count == 0 && choice_is_deserted(r) ? CHOICE_DESERTED_WORDS : hook_words(r->gw, outcome);
 }
 
 /* Nodes that have lacked a function for a minute are not starting any more, so another try will not help (E-185). */
@@ -116,20 +116,18 @@ static bool lacks_for_good(const struct request *r, uint64_t *since_us, enum cal
     return outcome == CALL_ABSENT && now_us - *since_us >= STARTING_US;
 }
 
-static bool ask_commit(struct request *r, struct buf *out, const struct mfa *mfa, uint32_t timeout_ms,
-                       call_done_fn *done)
+static bool ask_commit(struct request *r, struct buf *out, const struct mfa *mfa, uint32_t timeout_ms, call_done_fn *done)
 {
     const struct call_ops *call = &r->gw->o.call;
     buf_add_slice(out, mfa->args);
-    r->call = call->commit(call->ctx, (uint64_t)timeout_ms * 1000, done, r->gw, r->self);
-    return r->call != HANDLE_NONE;
+    return wait_for_answer(r, call->commit(call->ctx, (uint64_t)timeout_ms * 1000, done, r->gw, r->self));
 }
 
-/* The node that was asked has just come up and does not have the function yet: whether the others are still to be
- * asked. Then *a is what was asked about. */
+/* The node that was asked has just come up and does not have the function yet: whether the others are still to be asked. Then
+ * *a is what was asked about. */
 static bool may_ask_others(struct request *r, enum call_outcome outcome, struct asked *a)
 {
-    bool has_others = r->hook.asked > 0 && r->hook.asked < r->candidate_count;
+    bool has_others = r->hook.asked > 0 && r->hook.asked < r->route.count;
     const struct session *who = outcome == CALL_ABSENT && has_others ? request_session(r) : NULL;
     if (!who || !buf_ok(&r->text))
         return false;
@@ -159,14 +157,14 @@ static bool put_undefined(struct slice reason, struct buf *out)
     buf_init(&shape, 0);
     term_inspect_as(TERM_SHOWN_SHAPE, frame, &shape, INSPECT_MAX); /* Mod.fun/2 (file:line) */
     const char *end = shape.len ? memchr(shape.data, ' ', shape.len) : NULL;
-    buf_printf(out, "function %.*s is undefined or private",
-               end ? (int)(end - (const char *)shape.data) : (int)shape.len, shape.len ? (const char *)shape.data : "");
+    buf_printf(out, "function %.*s is undefined or private", end ? (int)(end - (const char *)shape.data) : (int)shape.len,
+               shape.len ? (const char *)shape.data : "");
     buf_fini(&shape);
     return true;
 }
 
-/* What a node reports: {Exception, Stack} of a raise, its message; the bare reason of an exit, as {:exit, Reason}. True
- * for the latter, which is inspected already. */
+/* What a node reports: {Exception, Stack} of a raise, its message; the bare reason of an exit, as {:exit, Reason}. True for
+ * the latter, which is inspected already. */
 static bool put_raised_text(struct slice reason, struct buf *out)
 {
     struct term_reader t = term_reader(reason);
@@ -236,25 +234,21 @@ static struct failure hook_failure(const struct request *r, enum call_outcome ou
     else if (!put_thrown(value, text))
         put_raised(value, text);
     bool may_retry = is_undecided(outcome, value) && !lacks_for_good(r, &r->fc->before_lacked_since_us, outcome);
-    return (struct failure){.kind = may_retry ? FAILURE_HOOK_LOST : FAILURE_HOOK_CRASHED,
-                            .ending = ENDING_MORE,
-                            .text = buf_slice(text),
-                            .what = "before_execute failed",
-                            .reason = value,
-                            .words = words_of_request(r, outcome),
-                            .hook = &r->fc->before_execute};
+    return (struct failure){.kind = may_retry ? FAILURE_HOOK_LOST : FAILURE_HOOK_CRASHED, .ending = ENDING_MORE,
+                            .text = buf_slice(text), .what = "before_execute failed", .reason = value,
+                            .words = words_of_request(r, outcome), .hook = &r->fc->before_execute};
 }
 
-/* Why a hook's {ok, Request, FunConfig} cannot be gone on with. The originals are no way out: the hook may have meant
- * to allow less than they do. */
+/* Why a hook's {ok, Request, FunConfig} cannot be gone on with. The originals are no way out: the hook may have meant to
+ * allow less than they do. */
 static const char no_answer[] = "before_execute returned neither {:ok, request, fun_config} nor {:error, reason}";
 static const char request_not_valid[] = "before_execute returned a Request that is not valid";
 static const char config_not_valid[] = "before_execute returned a FunConfig that is not valid";
 static const char config_not_allowed[] = "before_execute returned a FunConfig that is not allowed";
 
-/* The hook's Request takes the payload's place; its user and its roles are the hook's word, which may be believed: it
- * runs on the service's side and was shown the session's. Without a key user_roles (no %Request{}) the session's stay.
- * NULL, or why not. */
+/* The hook's Request takes the payload's place; its user and its roles are the hook's word, which may be believed: it runs
+ * on the service's side and was shown the session's. Without a key user_roles (no %Request{}) the session's stay. NULL,
+ * or why not. */
 static const char *take_request(struct request *r, struct slice request)
 {
     struct buf view;
@@ -269,18 +263,6 @@ static const char *take_request(struct request *r, struct slice request)
     }
     buf_fini(&view);
     return good ? NULL : request_not_valid;
-}
-
-void hook_forget(struct request *r)
-{
-    r->hook = (struct request_hook){0};
-}
-
-void hook_drop_nodes(struct request *r)
-{
-    r->candidate_count = 0;
-    node_list_unref(r->nodes);
-    r->nodes = NULL;
 }
 
 /* A compiled FunConfig has its fields in one order. */
@@ -321,8 +303,8 @@ static const char *take_fun_config(struct request *r, struct slice term)
     fc->digest = same_nodes ? digest : 0;
     fc->hooked_digest = same_nodes ? 0 : digest;
     r->hook.chooses_nodes = !same_nodes;
-    if (!same_nodes || (r->nodes && !r->is_mixed))
-        hook_drop_nodes(r);
+    if (!same_nodes || (r->route.nodes && !r->route.is_mixed))
+        route_set_nodes(&r->route, NULL);
     fc->given_digest = hook_config_digest(r->fc);
     fun_config_unref(r->fc);
     r->fc = fc;
@@ -378,30 +360,26 @@ static void hook_exited(struct request *r, struct slice reason, bool may_be_refu
 
 static void on_hook_status(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = request_find(owner, tag);
+    struct request *r = wait_answered(owner, tag);
     if (!r)
         return;
-    r->call = HANDLE_NONE;
     int rc = raised_read(r, outcome, value);
     if (rc != BG_OK) {
         hook_exited(r, raised_reason(r), rc == BG_EMORE);
         return;
     }
-    const struct failure f = {.kind = FAILURE_REJECTED,
-                              .ending = ENDING_MORE,
-                              .text = hook_failure(r, CALL_EXIT, raised_reason(r)).text,
-                              .reason = raised_reason(r)};
+    const struct failure f = {.kind = FAILURE_REJECTED, .ending = ENDING_MORE,
+                              .text = hook_failure(r, CALL_EXIT, raised_reason(r)).text, .reason = raised_reason(r)};
     r->go_on(r, &f);
 }
 
 static void on_before_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = request_find(owner, tag);
+    struct request *r = wait_answered(owner, tag);
     struct asked a;
     enum call_outcome why;
     if (!r)
         return;
-    r->call = HANDLE_NONE;
     if (r->telemetry.is_on)
         tell_hook_end(r->gw->telemetry, r->fc, HOOK_BEFORE, r->telemetry.started_us, outcome, value);
     if (outcome == CALL_EXIT) {
@@ -439,7 +417,7 @@ enum step stage_before_hook(struct request *r, struct asked *a, struct failure *
     r->hook.asked = 0;
     if (ask_before(r, a, &why))
         return STEP_WAITS;
-    if (why == CALL_CONNECTING && link_wait(r))
+    if (why == CALL_CONNECTING && link_wait(r, AWAITS_LINK))
         return STEP_AGAIN;
     return step_failed(f, hook_failure(r, why == CALL_ABSENT ? why : CALL_NODEDOWN, SLICE_NONE));
 }
@@ -448,31 +426,25 @@ enum step stage_before_hook(struct request *r, struct asked *a, struct failure *
 
 static bool ask_permission(struct request *r, const struct asked *a, enum call_outcome *why);
 
-static struct failure callback_failure(const struct request *r, const char *what, enum call_outcome outcome,
-                                       struct slice value)
+static struct failure callback_failure(const struct request *r, const char *what, enum call_outcome outcome, struct slice value)
 {
     bool may_retry = is_undecided(outcome, value) && !lacks_for_good(r, &r->fc->callback_lacked_since_us, outcome);
-    return (struct failure){.kind = may_retry ? FAILURE_UNDECIDED : FAILURE_CALLBACK_CRASHED,
-                            .ending = ENDING_DENIED,
-                            .what = what,
-                            .reason = value,
-                            .words = words_of_request(r, outcome),
+    return (struct failure){.kind = may_retry ? FAILURE_UNDECIDED : FAILURE_CALLBACK_CRASHED, .ending = ENDING_DENIED,
+                            .what = what, .reason = value, .words = words_of_request(r, outcome),
                             .hook = &r->fc->permission_callback};
 }
 
-/* The library runs a callback on the node of the call, so a code node is asked only if that node lacks it (E-048).
- * Returns the code node, or else an empty slice. *pending tells that the node of the call has yet to say. */
+/* The library runs a callback on the node of the call, so a code node is asked only if that node lacks it (E-048). Returns
+ * the code node, or else an empty slice. *pending tells that the node of the call has yet to say. */
 static struct slice callback_home(const struct request *r, bool *pending)
 {
     const struct mfa *callback = &r->fc->permission_callback;
     uint32_t own = r->fc->callback_of_args ? 2 : 1;
     struct slice code = code_node_for(r->gw, callback, own);
     *pending = false;
-    if (code.len == 0 || r->candidate_count == 0)
+    if (code.len == 0 || r->route.count == 0)
         return SLICE_NONE;
-    struct export_query q = {.node = call_node_name(r, 0),
-                             .module = callback->module,
-                             .function = callback->function,
+    struct export_query q = {.node = call_node_name(r, 0), .module = callback->module, .function = callback->function,
                              .arity = (int)(own + callback->args_count)};
     enum export_state state = node_exports_find(r->gw->exports, &q);
     *pending = state == EXPORT_PENDING;
@@ -494,13 +466,11 @@ static void callback_exited(struct request *r, struct slice reason, bool may_be_
 
 static void on_callback_status(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    static const struct failure denied = {.kind = FAILURE_DENIED,
-                                          .ending = ENDING_DENIED,
+    static const struct failure denied = {.kind = FAILURE_DENIED, .ending = ENDING_DENIED,
                                           .words = "permission_callback raised an exception with a 4xx status"};
-    struct request *r = request_find(owner, tag);
+    struct request *r = wait_answered(owner, tag);
     if (!r)
         return;
-    r->call = HANDLE_NONE;
     int rc = raised_read(r, outcome, value);
     if (rc == BG_OK)
         r->go_on(r, &denied);
@@ -511,12 +481,11 @@ static void on_callback_status(void *owner, uint64_t tag, enum call_outcome outc
 /* E-055: only exactly true allows. */
 static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = request_find(owner, tag);
+    struct request *r = wait_answered(owner, tag);
     struct asked a;
     enum call_outcome why;
     if (!r)
         return;
-    r->call = HANDLE_NONE;
     if (outcome == CALL_EXIT) {
         callback_exited(r, value, true);
         return;
@@ -529,8 +498,7 @@ static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outc
     }
     if (may_ask_others(r, outcome, &a) && ask_permission(r, &a, &why))
         return;
-    struct failure f = {
-        .kind = FAILURE_DENIED, .ending = ENDING_DENIED, .words = "permission_callback did not return true"};
+    struct failure f = {.kind = FAILURE_DENIED, .ending = ENDING_DENIED, .words = "permission_callback did not return true"};
     if (outcome != CALL_RETURN)
         f = callback_failure(r, "permission_callback failed", outcome, value);
     r->go_on(r, &f);
@@ -556,8 +524,7 @@ static struct buf *callback_begin(struct request *r, const struct mfa *callback,
     if (code.len == 0)
         return ask_begin(r, callback, own, why);
     *why = CALL_CONNECTING;
-    return pending ? NULL
-                   : call->ask(call->ctx, code, callback->module, callback->function, own + callback->args_count, why);
+    return pending ? NULL : call->ask(call->ctx, code, callback->module, callback->function, own + callback->args_count, why);
 }
 
 static bool ask_permission(struct request *r, const struct asked *a, enum call_outcome *why)
@@ -585,7 +552,7 @@ enum step stage_permission(struct request *r, struct asked *a, struct failure *f
         r->hook.asked = 0;
         if (ask_permission(r, a, &why))
             return STEP_WAITS;
-        if (why == CALL_CONNECTING && link_wait(r))
+        if (why == CALL_CONNECTING && link_wait(r, AWAITS_LINK))
             return STEP_AGAIN;
         why = why == CALL_ABSENT ? why : CALL_NODEDOWN;
         return step_failed(f, callback_failure(r, "permission_callback cannot be asked", why, SLICE_NONE));

@@ -12,9 +12,17 @@ enum step stage_permission(struct request *r, struct asked *a, struct failure *f
  * a node is being connected, CALL_ABSENT if all nodes lack the hook, and something else otherwise. */
 struct buf *hook_begin(struct request *r, const struct mfa *hook, uint32_t own, enum call_outcome *why);
 /* Forgets the Request that the before hook gave, so that the client's payload counts again. */
-void hook_forget(struct request *r);
-/* Takes the request's nodes from it, so that stage_hooks_nodes() chooses by the hook's answer. */
-void hook_drop_nodes(struct request *r);
+static inline void hook_forget(struct request *r)
+{
+    r->hook = (struct request_hook){0};
+}
+
+/* Gives it back what it had before that. */
+static inline void hook_restore(struct request *r, const struct request_hook *kept)
+{
+    r->hook = *kept;
+}
+
 /* Returns a digest of all of a FunConfig but its nodes, which is never 0. */
 uint64_t hook_config_digest(const struct fun_config *fc);
 /* Says for the log why a hook has failed that gave no reason. */

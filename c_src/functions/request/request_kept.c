@@ -59,7 +59,7 @@ void kept_note_last_round(struct request *r)
         return;
     if (may_renew)
         kept_forget_payload(r);
-    if (r->candidate_next == r->candidate_count) {
+    if (r->route.next == r->route.count) {
         buf_shrink(&r->args, REQUEST_KEEP_BYTES);
         r->has_dropped_args = true;
     }

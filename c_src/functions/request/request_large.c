@@ -16,6 +16,7 @@
 #include "base/blob.h"
 #include "request_pace.h"
 #include "request_structs.h"
+#include "request_wait.h"
 
 struct large {
     struct blob *blob;
@@ -225,6 +226,7 @@ static void leave_job(struct request *r)
 {
     struct conversion *c = r->large->job;
     r->large->job = NULL;
+    wait_end_if(r, AWAITS_CONVERSION);
     if (c && c == r->gw->converting)
         c->request = NULL;
     else if (c)
@@ -277,6 +279,7 @@ static int begin(struct request *r, const struct response *resp, struct slice te
     }
     buf_init(&w->text, w->form.head.len + gw->o.set.max_result_bytes + w->form.tail.len);
     r->large->job = c;
+    wait_begin(r, AWAITS_CONVERSION, NULL);
     enqueue(gw, c);
     return PUSH_LATER;
 }

@@ -15,21 +15,20 @@
 #include "request_balance.h"
 #include "request_held.h"
 #include "request_large.h"
-#include "request_link.h"
 #include "request_order.h"
 #include "request_renewal.h"
 #include "request_report.h"
 #include "request_share.h"
 #include "request_state.h"
+#include "request_wait.h"
 
 static void request_fini(struct request *r)
 {
-    timer_disarm(r->gw->o.timers, &r->timer);
+    wait_end(r);
     timer_disarm(r->gw->o.timers, &r->stream.timeout);
     fun_config_unref(r->fc);
     r->fc = NULL;
-    node_list_unref(r->nodes);
-    r->nodes = NULL;
+    route_clear(&r->route);
     renewal_forget(r);
     buf_fini(&r->text);
     buf_fini(&r->args);
@@ -74,7 +73,7 @@ static void clear_record(struct gateway *gw, struct request *r)
     buf_reset(&r->args);
     list_init(&r->in_channel);
     list_init(&r->in_queue);
-    list_init(&r->waits);
+    list_init(&r->wait.link);
 }
 
 struct request *request_take(struct gateway *gw, handle_t channel, struct request_list *waiting,
@@ -128,6 +127,7 @@ void request_cancel_call(struct request *r)
     if (!after_leave(r))
         r->gw->o.call.cancel(r->gw->o.call.ctx, r->call);
     r->call = HANDLE_NONE;
+    wait_end_if(r, AWAITS_ANSWER);
 }
 
 /* Ends all that is there for the client. */
@@ -139,8 +139,7 @@ static void end_for_client(struct request *r)
         span_end(r);
     if (r->traced)
         trace_end(r);
-    timer_disarm(gw->o.timers, &r->timer);
-    link_release(r);
+    wait_end(r);
     if (r->order != ORDER_NONE)
         order_leave(r);
     if (request_has_stream(r)) {
@@ -165,8 +164,7 @@ static void release(struct request *r)
         share_release(r); /* the last to tell of it: what it bears is needed until here */
     fun_config_unref(r->fc);
     r->fc = NULL;
-    node_list_unref(r->nodes);
-    r->nodes = NULL;
+    route_clear(&r->route);
     if (r->renewal)
         renewal_forget(r);
     buf_shrink(&r->text, REQUEST_KEEP_BYTES);
@@ -183,6 +181,7 @@ static void release(struct request *r)
 static void abandon(struct request *r)
 {
     request_enter(r, REQUEST_ABANDONED);
+    wait_begin(r, AWAITS_ANSWER, NULL);
     asker_hold(r->gw, r->asker);
     buf_shrink(&r->args, REQUEST_KEEP_BYTES);
     share_abandon(r);

@@ -28,7 +28,7 @@ static struct slice node_of(const struct request *r, const struct failure *f)
 {
     if (f->node.len)
         return f->node;
-    return r->fc && r->candidate_next > 0 ? call_node_now(r) : SLICE_LIT("");
+    return r->fc && r->route.next > 0 ? call_node_now(r) : SLICE_LIT("");
 }
 
 /* A refusal that the function has chosen needs no operator, so it has no `what`. */

@@ -13,6 +13,7 @@
  * are refused at once makes no recursion and does not hold the loop.
  */
 #include "request_order.h"
+#include "request_wait.h"
 
 /* The timer is armed from the start, because moving an armed one cannot fail. */
 #define WAIT_MAX_US (UINT64_C(3600) * 1000 * 1000)
@@ -26,7 +27,8 @@ static void on_turn(struct timer *t)
 {
     static const struct failure late = {.ending = ENDING_REFUSED,
                                         .what = "the earlier requests of its channel took an hour"};
-    struct request *r = container_of(t, struct request, timer);
+    struct request *r = waiter_of_timer(t);
+    wait_end(r);
     r->go_on(r, r->order == ORDER_FIRST ? NULL : &late);
 }
 
@@ -41,7 +43,7 @@ static void give_turn(struct request *r)
     if (!r || r->order != ORDER_WAITS)
         return;
     r->order = ORDER_FIRST;
-    (void)timer_arm_in(r->gw->o.timers, &r->timer, 0);
+    wait_move_timer(r, 0);
 }
 
 static void put_key(uint32_t conn, struct slice topic, uint64_t key[2])
@@ -88,8 +90,7 @@ enum step order_enter(struct request *r, const struct session *who, struct failu
         r->order = ORDER_FIRST;
         return STEP_NEXT;
     }
-    r->timer.fn = on_turn;
-    if (timer_arm_in(r->gw->o.timers, &r->timer, WAIT_MAX_US) != BG_OK)
+    if (!wait_at_most(r, AWAITS_TURN, WAIT_MAX_US, on_turn))
         return step_failed(f, (struct failure){.ending = ENDING_REFUSED});
     if (line)
         line->successor = r->self;

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "request_share.h"
+#include "request_wait.h"
 
 enum { LOOK_AGAIN_US = 5000, TURN_REQUESTS = 64 /* that go on in one turn of the loop */ };
 
@@ -17,7 +18,7 @@ enum { LOOK_AGAIN_US = 5000, TURN_REQUESTS = 64 /* that go on in one turn of the
 struct slow_client {
     handle_t channel;     /* its key in gateway.slow_clients */
     handle_t woken;       /* the request that has gone on last */
-    struct list requests; /* by request.waits, the next one first */
+    struct list requests; /* by request.wait, the next one first */
     struct list turn;     /* entry in gateway.slow_turns */
 };
 
@@ -54,7 +55,7 @@ static void slow_client_free(struct gateway *gw, struct slow_client *c)
 static bool is_sending(const struct gateway *gw, const struct slow_client *c)
 {
     const struct request *r = request_find(gw, c->woken);
-    return r && r->held.kind == HELD_RESULT && !list_linked(&r->waits);
+    return r && r->held.kind == HELD_RESULT && !request_awaits(r, AWAITS_CLIENT);
 }
 
 /* Without memory the request goes on at once. */
@@ -69,7 +70,7 @@ bool pace_wait_slowly(struct request *r, bool is_full, go_on_fn *go_on)
     c = c ? c : slow_client_new(gw, r->channel);
     if (!c)
         return false;
-    list_append(has_turn ? c->requests.next : &c->requests, &r->waits);
+    wait_begin(r, AWAITS_CLIENT, has_turn ? c->requests.next : &c->requests);
     r->go_on = go_on;
     if (r->share.place != PLACE_NONE) /* Its function has returned, and a slow client must hold up no other. */
         share_place_free(r);
@@ -81,12 +82,11 @@ static unsigned serve(struct gateway *gw, struct slow_client *c, unsigned most)
 {
     unsigned served = 0;
     for (; served < most && !list_empty(&c->requests) && !is_sending(gw, c); served++) {
-        struct request *r = container_of(c->requests.next, struct request, waits);
+        struct request *r = waiter_of_link(c->requests.next);
         if (pace_is_full(r))
             break;
-        list_remove(&r->waits);
         c->woken = r->self;
-        r->go_on(r, NULL);
+        wait_resume(r);
     }
     return served;
 }

@@ -2,6 +2,7 @@
 #include "request_raised.h"
 
 #include "request_share.h"
+#include "request_wait.h"
 
 static bool read_exception(struct slice reason, struct slice *exception)
 {
@@ -35,9 +36,9 @@ bool raised_ask(struct request *r, struct slice node, struct slice reason, call_
                                         .done = done,
                                         .owner = r->gw,
                                         .tag = r->self};
-    r->call = buf_ok(&question) ? node_json_ask(&r->gw->o.call, node, &call, &r->raised.step) : HANDLE_NONE;
+    handle_t asked = buf_ok(&question) ? node_json_ask(&r->gw->o.call, node, &call, &r->raised.step) : HANDLE_NONE;
     buf_fini(&question);
-    return r->call != HANDLE_NONE;
+    return wait_for_answer(r, asked);
 }
 
 int raised_read(struct request *r, enum call_outcome outcome, struct slice value)

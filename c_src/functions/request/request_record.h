@@ -1,10 +1,10 @@
 /*
  * request_record.h: the record of a request, and the contract between the state machine and its stages.
  *
- * Calls go one way, and never from one of these rows to a row above it:
+ * Calls go down these rows. Within a row files may call each other, and `make layers` bounds such cycles:
  *   request.c                         the state machine, which runs the stages in their order
  *   call, then result or stream       the call, and what becomes of its result
- *   error                             typed errors
+ *   error, interrupt                  typed errors, and ends from outside
  *   answer                            the frames to the client
  *   lifecycle                         the one exit, which releases what the files below hold for a request
  *   renewal                           an acknowledged call that chooses its nodes again
@@ -26,6 +26,7 @@
 #include "functions/request/request.h"
 #include "functions/request/request_decode.h"
 #include "functions/request/response.h"
+#include "functions/routes/route_decision.h"
 #include "functions/rules/api_code.h"
 #include "functions/rules/failure.h"
 #include "functions/rules/function_times.h"
@@ -35,7 +36,6 @@
 #include "functions/rules/telemetry.h"
 
 enum {
-    CANDIDATES_MAX = 32,         /* nodes tried for one request */
     TIMEOUT_INFINITY_MS = 25000, /* E-181 */
     REQUEST_KEEP_BYTES = 1024,   /* memory a pooled request keeps in each buffer */
     POOL_MAX = 1024,             /* pooled requests */
@@ -171,7 +171,8 @@ struct node_overrides {
     uint8_t forms;
 };
 
-/* Each of the following parts of a request is written only by the file that it names, and begins all zero. */
+/* Each of the following parts of a request is written only by functions of the module that it names, and begins all
+ * zero. */
 
 /* request_state.c */
 struct request_progress {
@@ -185,22 +186,30 @@ struct request_progress {
     uint8_t answered_as;  /* enum response_type, of that reply */
 };
 
-/* How new the answers of nodes functions are that a request has, or waits for (E-160). */
-enum __attribute__((packed)) nodes_age {
-    NODES_CACHED,
-    NODES_ASKED_EARLIER, /* some were asked for before it came */
-    NODES_REJOINED,      /* at its second try, a slow question of its first was still under way */
-    NODES_ASKED_SINCE
+/* What a request waits for. */
+enum __attribute__((packed)) awaited {
+    AWAITS_NOTHING,        /* It is being worked on, or is a stream between two messages. */
+    AWAITS_TURN,           /* of its channel (E-012) */
+    AWAITS_CLIENT,         /* which has too much to read (E-013) */
+    AWAITS_NODES_FUNCTION, /* E-160 */
+    AWAITS_LINK,           /* or a new node's word about a module (E-181) */
+    AWAITS_OFFER,          /* of a node that has just come (S-206) */
+    AWAITS_SPEC,           /* E-1292 */
+    AWAITS_BOUND,          /* E-240 */
+    AWAITS_POOL,           /* E-210 */
+    AWAITS_ROOM,           /* on a node that takes no call (E-216) */
+    AWAITS_RETRY,
+    AWAITS_ANSWER,     /* of request.call: its function, a hook, a callback or an encoder */
+    AWAITS_ERROR_SPEC, /* which tells whether its error is a declared one */
+    AWAITS_CONVERSION  /* of a large result, on another thread */
 };
 
-/* request_nodes.c */
-struct request_asking {
-    uint32_t subject;       /* digest of the functions and releases that it has asked */
-    uint32_t last_question; /* number of the gateway's newest question, when it asked last */
-    enum nodes_age age;
-    bool is_joined;  /* whether its nodes come from several answers, or from an answer and lists */
-    bool has_waited; /* whether it has waited for the answer of a release */
-    uint8_t changes; /* times that the releases have changed while it asked */
+/* request_wait.h */
+struct request_wait {
+    enum awaited what;
+    uint32_t count;   /* waits so far */
+    struct list link; /* entry in the list of those that wait for the same */
+    struct timer timer;
 };
 
 /* request_share.c */
@@ -344,21 +353,14 @@ struct request {
     bool is_latest;        /* whether the client has named no version */
 
     /* Where it goes. */
-    bool is_mixed; /* whether its nodes were chosen among different offers */
-    struct request_asking asking;
-    uint8_t candidate_count;
-    uint8_t candidate_next;
-    uint16_t candidate[CANDIDATES_MAX]; /* indices into request_nodes(), in the order to try */
-    uint32_t epoch;                     /* epoch of the offers, when its FunConfig was looked up */
-    struct node_list *nodes;            /* what the config's {M, F, A} gave; NULL: the config's own list */
-    struct renewal *renewal;            /* NULL unless it is choosing its nodes again, see request_renewal.c */
+    struct route route;
+    struct renewal *renewal; /* NULL unless it is choosing its nodes again, see request_renewal.c */
 
     /* What it waits for. */
     go_on_fn *go_on;
     handle_t call;
-    struct timer timer;      /* the timeout or pause of its state */
+    struct request_wait wait;
     struct list in_queue;    /* entry in a queue for places, see request_queue.c */
-    struct list waits;       /* entry in the list of those that wait for a connection, nodes or their client */
     uint64_t link_until_us;  /* end of its wait for a connection; 0: it has not waited */
     struct backlog *backlog; /* NULL: no message of its stream waits */
     struct large *large;     /* a large value that is held, see request_large.c; NULL: none */
@@ -422,11 +424,9 @@ struct gateway {
     struct lasting after_alone;  /* and those of them that no request waits for */
     uint32_t traces_on;          /* a bit for each trace */
     struct trace_filter traces[TRACES_MAX];
-    go_on_fn *resume;          /* the way back into the state machine */
-    struct map node_lists;     /* answers of {M, F, A}, see request_nodes.c */
-    struct map node_questions; /* the questions that are under way */
-    uint32_t question_serial;  /* number of the newest of them */
-    struct map specs;          /* by node and module, see request_spec.c */
+    go_on_fn *resume; /* the way back into the state machine */
+    struct nodes_cache nodes;
+    struct map specs; /* by node and module, see request_spec.c */
     size_t specs_bytes;
     struct list lines;
     struct request_list abandoned; /* the requests in REQUEST_ABANDONED */
@@ -531,6 +531,12 @@ static inline bool request_is(const struct request *r, enum request_state state)
 static inline bool request_has_stream(const struct request *r)
 {
     return r->stream.process != HANDLE_NONE;
+}
+
+/* Returns whether the runner has ended under a call. The function still runs, but its answer is lost (E-188). */
+static inline bool call_lost_runner(enum call_outcome outcome, struct slice reason)
+{
+    return outcome == CALL_BADRPC && term_is_atom(reason, "call_runner_ended");
 }
 
 /* Returns whether the request holds a value. */

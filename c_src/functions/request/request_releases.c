@@ -7,6 +7,7 @@
 #include "request_releases.h"
 
 #include "codec/json.h"
+#include "functions/routes/connected_nodes.h"
 #include "request_readings.h"
 #include "request_state.h"
 
@@ -120,17 +121,18 @@ static uint32_t keep_alike(struct offer_candidate *all, uint32_t count, struct o
 static void add_source(struct releases *all, const struct offer_candidate *c)
 {
     uint64_t started_us = c->started_us ? c->started_us : UINT64_MAX;
-    struct nodes_source *source = all->sources;
-    while (source < all->sources + all->sources_count && source->release != c->release)
+    struct nodes_source *source = all->sources.each;
+    while (source < all->sources.each + all->sources.count && source->release != c->release)
         source++;
-    if (source == all->sources + NODES_SOURCES_MAX)
+    if (source == all->sources.each + ROUTE_RELEASES_MAX)
         return;
-    if (source == all->sources + all->sources_count)
-        all->sources[all->sources_count++] = (struct nodes_source){c->definition->fc, c->release, started_us, false};
+    if (source == all->sources.each + all->sources.count)
+        all->sources.each[all->sources.count++] =
+            (struct nodes_source){c->definition->fc, c->release, started_us, false};
     source->has_sound_node = source->has_sound_node || (c->counts && c->rank < NODE_RANK_AVOIDED);
     if (started_us < source->started_us)
         source->started_us = started_us;
-    for (; source > all->sources && source->started_us < source[-1].started_us; source--) {
+    for (; source > all->sources.each && source->started_us < source[-1].started_us; source--) {
         const struct nodes_source earlier = source[-1];
         source[-1] = *source;
         *source = earlier;
@@ -186,7 +188,7 @@ void releases_find(struct releases *out, const struct offer_service *s, struct f
     }
     for (const struct offer_candidate *c = s->candidates; c < s->candidates + out->count; c++) {
         if (c->definition->fc->nodes_kind == NODES_LIST)
-            out->has_lists = true;
+            out->sources.has_lists = true;
         else
             add_source(out, c);
     }
@@ -204,16 +206,16 @@ bool releases_include(const struct releases *all, const struct offer_service *s,
 
 /* ---- their nodes ---- */
 
-static void join_list(struct nodes_join *join, const struct offer_candidate *c)
+static void join_list(struct node_join *join, const struct offer_candidate *c)
 {
     if (!c->nodes.ptr)
-        nodes_join_add(join, c->sender);
+        node_join_add(join, c->sender);
     else if (c->nodes.len > 0)
-        nodes_join_term(join, c->nodes);
+        node_join_term(join, c->nodes);
 }
 
 /* The order is that of the config_db, and does not depend on the function's version. */
-static void join_lists(const struct releases *all, const struct offer_service *s, struct nodes_join *join)
+static void join_lists(const struct releases *all, const struct offer_service *s, struct node_join *join)
 {
     struct slice last = SLICE_NONE;
     join_list(join, offer_choose(s->candidates, all->count, true).serving);
@@ -228,7 +230,7 @@ static void join_lists(const struct releases *all, const struct offer_service *s
 /* The FunConfig of the config_db has the joined lists of its own version already. */
 static bool has_joined_lists(const struct releases *all, const struct offer_service *s, const struct fun_config *fc)
 {
-    if (all->keeps_requests || all->sources_count > 0 || s->is_storing || fc->nodes_kind != NODES_LIST)
+    if (all->keeps_requests || all->sources.count > 0 || s->is_storing || fc->nodes_kind != NODES_LIST)
         return false;
     for (const struct offer_candidate *c = s->candidates; c < s->candidates + all->count; c++)
         if (c->names_itself || !slice_eq(c->definition->version, fc->version))
@@ -237,29 +239,29 @@ static bool has_joined_lists(const struct releases *all, const struct offer_serv
 }
 
 /* The keys of a release that keeps its requests stay where they were before the other one came. */
-static void join_own_nodes(const struct releases *all, const struct offer_service *s, struct nodes_join *join)
+static void join_own_nodes(const struct releases *all, const struct offer_service *s, struct node_join *join)
 {
     for (const struct offer_candidate *c = s->candidates; c < s->candidates + all->count; c++)
         if (c->counts && offer_node_find(s, c->node)->state.is_connected)
-            nodes_join_add(join, c->node);
+            node_join_add(join, c->node);
 }
 
 enum step releases_join_nodes(const struct releases *all, const struct offer_service *s, struct request *r,
                               struct failure *f)
 {
-    struct nodes_join join = {0};
-    bool only_own_nodes = all->keeps_requests && fun_config_names_connected(all->senior) && nodes_are_own(r->gw, s);
+    struct node_join join = {0};
+    bool only_own_nodes =
+        all->keeps_requests && fun_config_names_connected(all->senior) && connected_nodes_are_own(&r->gw->nodes, s);
     if (all->count == 0 || has_joined_lists(all, s, r->fc))
         return r->fc->nodes_kind == NODES_LIST ? STEP_NEXT : nodes_resolve(r, f);
     if (only_own_nodes) {
         join_own_nodes(all, s, &join);
-        return nodes_join_end(&join, r, f);
+        return nodes_take_joined(r, &join, NULL, f);
     }
-    enum step step = nodes_ask(r, all->sources, all->sources_count, all->has_lists, f);
+    enum step step = nodes_ask(r, &all->sources, NEED_NODES, f);
     if (step != STEP_NEXT)
         return step;
-    if (all->has_lists)
+    if (all->sources.has_lists)
         join_lists(all, s, &join);
-    nodes_join_answers(&join, r, all->sources, all->sources_count);
-    return nodes_join_end(&join, r, f);
+    return nodes_take_joined(r, &join, &all->sources, f);
 }

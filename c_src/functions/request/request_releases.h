@@ -27,9 +27,7 @@ struct releases {
     struct slice single_node; /* the one node of [node()], whose FunConfig senior is; ptr NULL: there are several */
     bool keeps_requests;      /* whether another way of choosing nodes must not mix with the senior's */
     uint32_t count;           /* of their offers, at the head of the service's candidates */
-    struct nodes_source sources[NODES_SOURCES_MAX]; /* their nodes functions, the longest running first */
-    uint32_t sources_count;
-    bool has_lists;
+    struct nodes_sources sources;
 };
 
 /* Looks at the service's offers of the request's function. */

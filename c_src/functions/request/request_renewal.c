@@ -3,7 +3,6 @@
 
 #include <stdlib.h>
 
-#include "request_choice.h"
 #include "request_hook.h"
 #include "request_nodes.h"
 #include "request_state.h"
@@ -12,11 +11,7 @@
 struct renewal {
     struct fun_config *fc;
     struct request_hook hook;
-    struct node_list *nodes;
-    uint16_t candidate[CANDIDATES_MAX];
-    uint8_t candidate_count;
-    uint32_t epoch;
-    bool is_mixed;
+    struct route route;
 };
 
 bool renewal_begin(struct request *r, bool has_failed)
@@ -24,16 +19,10 @@ bool renewal_begin(struct request *r, bool has_failed)
     struct renewal *old = r->payload.len > 0 && !r->has_dropped_args && buf_ok(&r->text) ? malloc(sizeof(*old)) : NULL;
     if (!old)
         return false;
-    *old = (struct renewal){.fc = fun_config_ref(r->fc),
-                            .hook = r->hook,
-                            .nodes = r->nodes,
-                            .candidate_count = r->candidate_count,
-                            .epoch = r->epoch,
-                            .is_mixed = r->is_mixed};
-    memcpy(old->candidate, r->candidate, sizeof(old->candidate));
+    *old = (struct renewal){.fc = fun_config_ref(r->fc), .hook = r->hook};
+    route_move(&old->route, &r->route);
+    route_set_epoch(&r->route, old->route.epoch);
     r->renewal = old;
-    r->nodes = NULL;
-    nodes_forget_asking(r);
     hook_forget(r);
     request_go_back(r, has_failed);
     return true;
@@ -44,7 +33,7 @@ void renewal_forget(struct request *r)
     if (!r->renewal)
         return;
     fun_config_unref(r->renewal->fc);
-    node_list_unref(r->renewal->nodes);
+    route_clear(&r->renewal->route);
     free(r->renewal);
     r->renewal = NULL;
 }
@@ -64,21 +53,16 @@ static void take_old_config(struct request *r)
 void renewal_undo(struct request *r)
 {
     struct renewal *old = r->renewal;
-    choice_forget(r);
     take_old_config(r);
-    r->hook = old->hook;
-    r->nodes = old->nodes;
-    old->nodes = NULL;
-    memcpy(r->candidate, old->candidate, sizeof(r->candidate));
-    r->candidate_count = old->candidate_count;
-    r->epoch = old->epoch;
-    r->is_mixed = old->is_mixed;
+    hook_restore(r, &old->hook);
+    route_move(&r->route, &old->route);
+    route_rewind(&r->route);
     go_to_call(r);
 }
 
 void renewal_finish(struct request *r)
 {
-    if (r->candidate_count > 0)
+    if (r->route.count > 0)
         go_to_call(r);
     else
         renewal_undo(r);
@@ -95,19 +79,19 @@ static bool has_same_config(const struct request *r)
 static bool repeat_answer(struct request *r)
 {
     const struct renewal *old = r->renewal;
-    r->hook = old->hook;
-    if (r->fc == old->fc)
-        r->is_mixed = r->is_mixed || old->is_mixed;
+    hook_restore(r, &old->hook);
+    if (r->fc == old->fc && old->route.is_mixed)
+        route_set_mixed(&r->route);
     if (r->fc == old->fc || !old->fc->given_digest)
         return true;
-    if (!nodes_keep(r))
+    if (!route_keep_nodes(&r->route, r->fc))
         return false;
     /* That FunConfig is this call's alone, and now stands for the one that the new nodes offer. */
     old->fc->digest = old->fc->digest ? r->fc->digest : 0;
     old->fc->hooked_digest = old->fc->hooked_digest ? r->fc->digest : 0;
     take_old_config(r);
     if (old->hook.chooses_nodes)
-        hook_drop_nodes(r);
+        route_set_nodes(&r->route, NULL);
     return true;
 }
 

@@ -5,15 +5,15 @@
 #include "request_code.h"
 #include "request_nodes.h"
 #include "request_state.h"
+#include "request_wait.h"
 
 /* {ok, X} counts as X. When it fails its failure is the answer, never what it was there to change. */
 static void on_encoder_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = request_find(owner, tag);
+    struct request *r = wait_answered(owner, tag);
     struct slice inner;
     if (!r)
         return;
-    r->call = HANDLE_NONE;
     struct failure f = {.kind = FAILURE_ENCODER, .what = "result_encoder failed", .reason = value};
     if (outcome != CALL_RETURN) {
         if (!value.len)
@@ -40,8 +40,8 @@ static bool encode_result(struct request *r, struct slice value)
         return false;
     term_put_raw(out, value);
     buf_add_slice(out, mfa->args);
-    r->call = call->commit(call->ctx, (uint64_t)r->fc->hook_timeout_ms * 1000, on_encoder_done, r->gw, r->self);
-    return r->call != HANDLE_NONE;
+    return wait_for_answer(
+        r, call->commit(call->ctx, (uint64_t)r->fc->hook_timeout_ms * 1000, on_encoder_done, r->gw, r->self));
 }
 
 void finish_value(struct request *r, struct slice value)

@@ -16,6 +16,7 @@
 #include "request_large.h"
 #include "request_queue.h"
 #include "request_report.h"
+#include "request_wait.h"
 
 /* Askers who wait and may have nothing more are passed over, but not thousands of them for each place that gets free. */
 enum { PASSED_OVER_MAX = 32 };
@@ -195,7 +196,7 @@ static void leave_queue(struct request *r)
     if (list_linked(&r->in_queue))
         p->counts.queued--;
     queue_leave(&p->queue, r);
-    timer_disarm(r->gw->o.timers, &r->timer);
+    wait_end_if(r, AWAITS_POOL);
     asker_give(r->asker, &p->room, 1);
 }
 
@@ -234,7 +235,7 @@ static void on_waited_too_long(struct timer *t)
 {
     static const struct failure waits = {.what = "an acknowledged call still waits for a place",
                                          .words = "its service is slow, or requests.async_limit is too low"};
-    struct request *r = container_of(t, struct request, timer);
+    struct request *r = waiter_of_timer(t);
     /* What may have run has no can_retry. */
     const struct failure f = {.kind = r->tries.may_have_run ? FAILURE_INTERNAL : FAILURE_UNAVAILABLE,
                               .what = "no place was free in time",
@@ -245,7 +246,7 @@ static void on_waited_too_long(struct timer *t)
         r->go_on(r, &f);
         break;
     case LIVENESS_ASKED:
-        (void)timer_arm_in(r->gw->o.timers, t, REQUEST_LOOK_AGAIN_US);
+        wait_move_timer(r, REQUEST_LOOK_AGAIN_US);
         break;
     case LIVENESS_UNKNOWN:
         request_log(r, &waits, NULL);
@@ -270,8 +271,8 @@ void share_start(struct request *r, go_on_fn *go_on)
     }
     pool_of(r)->counts.queued++;
     queue_add(&pool_of(r)->queue, r);
-    r->timer.fn = on_waited_too_long;
-    (void)timer_arm_in(gw->o.timers, &r->timer, (uint64_t)gw->o.set.queue_timeout_ms * 1000);
+    if (!wait_at_most(r, AWAITS_POOL, (uint64_t)gw->o.set.queue_timeout_ms * 1000, on_waited_too_long))
+        wait_begin(r, AWAITS_POOL, NULL);
 }
 
 void share_step_back(struct request *r)

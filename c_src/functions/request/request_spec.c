@@ -17,6 +17,7 @@
 #include "request_link.h"
 #include "request_nodes.h"
 #include "request_report.h"
+#include "request_wait.h"
 
 enum {
     RENEW_US = 5000000,
@@ -103,10 +104,8 @@ static void drop(struct module_specs *m)
 /* A request that goes on may add or drop modules, so the list must be the caller's own. */
 static void wake(struct list *waiters)
 {
-    for (struct list *it; (it = list_pop(waiters)) != NULL;) {
-        struct request *r = container_of(it, struct request, waits);
-        r->go_on(r, NULL);
-    }
+    for (struct list *it; (it = list_pop(waiters)) != NULL;)
+        wait_resume(waiter_of_link(it));
 }
 
 void specs_forget(struct gateway *gw, struct slice node)
@@ -348,7 +347,7 @@ static enum spec_verdict check(struct request *r, struct module_specs *m, const 
     bool waits = false;
     if (m->as_of_us < r->since_us && ask(m)) {
         be_patient(r);
-        waits = link_wait(r);
+        waits = link_wait(r, AWAITS_SPEC);
     }
     if (!waits && details.len && buf_ok(&details))
         request_keep_details(r, buf_slice(&details), &r->error);
@@ -398,7 +397,7 @@ bool spec_await_errors(struct request *r, go_on_fn *go_on)
     if (!ask(m) || m->as_of_us != 0 || has_been_silent)
         return false;
     r->go_on = go_on;
-    list_append(&m->waiters, &r->waits);
+    wait_begin(r, AWAITS_ERROR_SPEC, &m->waiters);
     return true;
 }
 

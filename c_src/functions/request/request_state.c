@@ -11,7 +11,6 @@
  */
 #include "request_state.h"
 
-#include "request_choice.h"
 #include "request_hook.h"
 
 #define TO(state) [REQUEST_##state] = true
@@ -58,7 +57,9 @@ void request_go_back(struct request *r, bool has_failed)
     r->progress.stage = STAGE_CONFIG;
     r->progress.left_digest = r->fc->digest;
     r->progress.has_failed_left = has_failed;
-    choice_forget(r);
+    if (!r->route.is_mixed) /* Among several offers it has already asked for better nodes. */
+        route_look_at(&r->route, 0, 0);
+    route_clear(&r->route);
     r->go_on = r->gw->resume;
 }
 

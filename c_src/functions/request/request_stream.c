@@ -1,6 +1,6 @@
 /*
- * request_stream.c: requests that are answered in pieces (E-145..E-155). The service sends plain messages to the
- * stream's pid, a process that stands for the request; each becomes a push, in the order they came.
+ * request_stream.c: requests that are answered in pieces (E-145..E-155). The service sends plain messages to the stream's
+ * pid, a process that stands for the request; each becomes a push, in the order they came.
  *
  * A stream ends with exactly one frame whose has_more is false: the producer's last word, its error, the timeout of the
  * config, or the loss of its node. A client that leaves ends it in silence, and the producer's messages are
@@ -8,8 +8,8 @@
  */
 #include "request_stream.h"
 
-#include "cluster/discovery/node_exports.h"
 #include "functions/rules/breaker.h"
+#include "cluster/discovery/node_exports.h"
 #include "request_answer.h"
 #include "request_backlog.h"
 #include "request_error.h"
@@ -185,8 +185,7 @@ static bool hold_large(struct request *r, enum held_kind kind, struct slice byte
            held_keep_large(r, kind, bytes);
 }
 
-/* Passes on the piece and then the backlog, or holds it while it is converted or its node is asked. The request may
- * end. */
+/* Passes on the piece and then the backlog, or holds it while it is converted or its node is asked. The request may end. */
 static void pass_on(struct request *r, enum held_kind kind, struct slice bytes)
 {
     if (!answer_is_held(r) && large_is(r->gw, bytes) && hold_large(r, kind, bytes))
@@ -258,8 +257,7 @@ void gateway_stream_message(struct gateway *gw, uint64_t tag, struct slice msg)
         pass_message(r, msg);
         return;
     }
-    const struct failure f = {.kind = FAILURE_INTERNAL,
-                              .what = "a stream sent too much before it could be passed on",
+    const struct failure f = {.kind = FAILURE_INTERNAL, .what = "a stream sent too much before it could be passed on",
                               .words = backlog_add(r, msg, is_last_word(msg), &ops)};
     if (f.words)
         request_interrupt(gw, tag, &f);
@@ -287,7 +285,7 @@ void gateway_node_down(struct gateway *gw, struct slice node)
     structs_node_down(gw, node);
     specs_forget(gw, node);
     for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
-        if (request_is(r, REQUEST_STREAMING) && r->candidate_next > 0 && slice_eq(call_node_now(r), node))
+        if (request_is(r, REQUEST_STREAMING) && r->route.next > 0 && slice_eq(call_node_now(r), node))
             gateway_stream_down(gw, r->self, "the stream's node went down");
 }
 
@@ -308,7 +306,7 @@ bool gateway_has_streams_on(const struct gateway *gw, struct slice node)
 {
     const struct request *r;
     for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
-        if (request_is(r, REQUEST_STREAMING) && r->candidate_next > 0 && slice_eq(call_node_now(r), node))
+        if (request_is(r, REQUEST_STREAMING) && r->route.next > 0 && slice_eq(call_node_now(r), node))
             return true;
     return false;
 }

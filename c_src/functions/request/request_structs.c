@@ -12,6 +12,7 @@
 #include "request_backlog.h"
 #include "request_nodes.h"
 #include "request_share.h"
+#include "request_wait.h"
 
 #include <stdio.h>
 
@@ -141,10 +142,9 @@ static void take_overrides(struct request *r, enum call_outcome outcome, struct 
 
 static void on_overrides(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = request_find(owner, tag);
+    struct request *r = wait_answered(owner, tag);
     if (!r)
         return;
-    r->call = HANDLE_NONE;
     take_overrides(r, outcome, value);
     r->go_on(r, NULL);
 }
@@ -164,11 +164,11 @@ static bool ask_overrides(struct request *r)
     for (unsigned form = 0; form < TERM_STRUCT_FORMS; form++)
         term_put_atom(out, implementation(form, name, sizeof(name)));
     term_put_nil(out);
-    r->call = call->commit(call->ctx, (uint64_t)r->fc->hook_timeout_ms * 1000, on_overrides, gw, r->self);
+    handle_t asked = call->commit(call->ctx, (uint64_t)r->fc->hook_timeout_ms * 1000, on_overrides, gw, r->self);
     /* One request refreshes an entry for all. That does not hold after the node has been down: it may be another. */
     if (entry && entry->expires_us)
         entry->expires_us = gw->o.timers->now_us + OVERRIDES_US;
-    return r->call != HANDLE_NONE;
+    return wait_for_answer(r, asked);
 }
 
 /* ---- the JSON of structs ---- */
@@ -307,11 +307,10 @@ static bool read_texts(struct slice json, uint32_t count, struct json_iter *text
 static void on_json(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct gateway *gw = owner;
-    struct request *r = request_find(gw, tag);
+    struct request *r = wait_answered(gw, tag);
     struct slice json;
     if (!r)
         return;
-    r->call = HANDLE_NONE;
     int rc = node_json_read(outcome, value, &r->structs.step, &json, &gw->structs_error);
     if (rc == BG_EINVAL)
         gw->structs_failed = r->self;
@@ -338,8 +337,7 @@ static bool ask_json(struct request *r)
                                         .owner = gw,
                                         .tag = r->self};
     r->structs.asked = call.count;
-    r->call = node_json_ask(&gw->o.call, call_node_now(r), &call, &r->structs.step);
-    return r->call != HANDLE_NONE;
+    return wait_for_answer(r, node_json_ask(&gw->o.call, call_node_now(r), &call, &r->structs.step));
 }
 
 bool structs_have_failed(const struct request *r)
@@ -361,15 +359,10 @@ static void take_present_node(struct request *r)
         return;
     const struct slice *nodes = gateway_known_nodes(r->gw, fc, &count);
     for (uint32_t i = 0; i < count; i++) {
-        struct nodes_join join = {0};
-        struct failure f;
         if (!is_connected(r, nodes[i]))
             continue;
-        nodes_join_add(&join, nodes[i]);
-        if (nodes_join_end(&join, r, &f) == STEP_NEXT) {
-            r->candidate[0] = 0;
-            r->candidate_count = r->candidate_next = 1;
-        }
+        if (route_set_only(&r->route, nodes[i]))
+            (void)route_take_next(&r->route, r->fc);
         return;
     }
 }
@@ -377,8 +370,8 @@ static void take_present_node(struct request *r)
 /* A result may have waited for its client until its node has gone. The function's other nodes can encode it too. */
 static void pass_lost_nodes(struct request *r)
 {
-    while (r->candidate_next < r->candidate_count && !is_connected(r, call_node_now(r)))
-        r->candidate_next++;
+    while (r->route.next < r->route.count && !is_connected(r, call_node_now(r)))
+        (void)route_take_next(&r->route, r->fc);
     if (r->tries.was_sent && !is_connected(r, call_node_now(r)))
         take_present_node(r);
 }

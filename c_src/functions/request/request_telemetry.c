@@ -111,10 +111,10 @@ void tell_retry(const struct request *r, uint64_t backoff_ms)
     pair_atom(b, "mode", retry_mode(r));
     pair_atom(b, "type", "remote");
     term_put_atom(b, "nodes");
-    term_put_list(b, r->candidate_count);
-    for (uint32_t i = 0; i < r->candidate_count; i++)
+    term_put_list(b, r->route.count);
+    for (uint32_t i = 0; i < r->route.count; i++)
         term_put_atom_slice(b, call_node_name(r, i));
-    if (r->candidate_count)
+    if (r->route.count)
         term_put_nil(b);
     end(r);
 }

@@ -1,14 +1,13 @@
 /*
- * test_edge_remote.c: functions of the services that decide about pages, who comes in and who joins (P-007..P-011,
- * P-045..P-051), and what configuration alone decides about joins. The service is this file: a call waits until the
- * test answers it.
+ * test_edge_remote.c: functions of the services that decide about pages, who comes in and who joins (P-007..P-011, P-045..P-051),
+ * and what configuration alone decides about joins. The service is this file: a call waits until the test answers it.
  */
-#include "cluster/discovery/node_set.h"
 #include "edge_harness.h"
+#include "cluster/discovery/node_set.h"
 #include "term_text.h"
 
-#include "base/log.h"
 #include "edge/authenticate.h"
+#include "base/log.h"
 
 #define PLAIN "vsn=2.0.0"
 
@@ -217,7 +216,7 @@ static void the_service_sees_the_connection_as_phoenix_shows_it(void **state)
     ask_to_connect();
     rig_start(&r);
     int fd = ask(PLAIN, "X-Forwarded-Host: h\r\nX-A: 1\r\nUser-Agent: ua/1\r\nTraceparent: 00-1\r\n"
-                        "Sec-WebSocket-Protocol: phoenix, base64url.bearer.phx.dG9r\r\n");
+                     "Sec-WebSocket-Protocol: phoenix, base64url.bearer.phx.dG9r\r\n");
     const char *info = argument(0, 1);
     static const char *const parts[] = {
         "peer_data: %{address: {127, 0, 0, 1}, port: 0, ssl_cert: nil}",
@@ -488,8 +487,7 @@ static void with_a_parameter_only_who_shows_it_is_asked_about(void **state)
     close(fd);
 }
 
-/* --- origin (P-009) -------------------------------------------------------------------------------------------------
- */
+/* --- origin (P-009) ------------------------------------------------------------------------------------------------- */
 
 #define ORIGIN "Origin: https://Shop.example:8443\r\n"
 
@@ -502,7 +500,8 @@ static void ask_about_origins(void)
     term_put_atom(&origin_args, "my_app");
     term_put_int(&origin_args, 7);
     r.socket.origin_check = ORIGIN_FUNCTION;
-    r.socket.origin_function = (struct remote_function){"Elixir.MyApp.Auth", "origin_allowed?", &nodes, 2000, 0};
+    r.socket.origin_function =
+        (struct remote_function){"Elixir.MyApp.Auth", "origin_allowed?", &nodes, 2000, 0};
     r.socket.origin_args = buf_slice(&origin_args);
     r.socket.origin_args_count = 2;
     rig_start(&r);
@@ -572,9 +571,9 @@ static void an_origin_that_is_not_plainly_allowed_is_refused(void **state)
         enum call_outcome outcome;
         const char *term;
     } rows[] = {
-        {CALL_RETURN, "false"},    {CALL_RETURN, "nil"},  {CALL_RETURN, "{:error, :no}"}, {CALL_RETURN, ":ok"},
-        {CALL_RETURN, "\"true\""}, {CALL_RETURN, "1"},    {CALL_EXIT, ":boom"},           {CALL_BADRPC, ":nope"},
-        {CALL_TIMEOUT, NULL},      {CALL_NODEDOWN, NULL},
+        {CALL_RETURN, "false"},       {CALL_RETURN, "nil"}, {CALL_RETURN, "{:error, :no}"}, {CALL_RETURN, ":ok"},
+        {CALL_RETURN, "\"true\""},     {CALL_RETURN, "1"},   {CALL_EXIT, ":boom"},           {CALL_BADRPC, ":nope"},
+        {CALL_TIMEOUT, NULL},          {CALL_NODEDOWN, NULL},
     };
     ask_about_origins();
     for (uint32_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -603,10 +602,8 @@ static void the_origin_is_decided_before_vsn_user_and_upgrade_headers(void **sta
     static const struct {
         const char *query, *verdict, *status;
     } rows[] = {
-        {"vsn=9.9.9", "false", "403"},
-        {"vsn=9.9.9", "true", "403"}, /* vsn */
-        {PLAIN, "false", "403"},
-        {PLAIN, "true", "400"}, /* no upgrade */
+        {"vsn=9.9.9", "false", "403"}, {"vsn=9.9.9", "true", "403"}, /* vsn */
+        {PLAIN, "false", "403"},          {PLAIN, "true", "400"},          /* no upgrade */
         {"user_id[]=x&" PLAIN, "true", "403"},
     };
     char text[256];
@@ -628,19 +625,14 @@ static void the_origin_is_decided_before_vsn_user_and_upgrade_headers(void **sta
 static void who_sends_no_origin_or_none_that_is_one_is_not_asked_about(void **state)
 {
     (void)state;
-    static const char *const bad[] = {"null",
-                                      "",
-                                      "http://u@shop.example",
-                                      "https://shop.example/path",
-                                      "shop.example",
+    static const char *const bad[] = {"null", "", "http://u@shop.example", "https://shop.example/path", "shop.example",
                                       "https://shop.example\r\nOrigin: https://shop.example"};
     char head[512], answer[512];
     ask_about_origins();
     int fd = ws_open(&r, PLAIN);
     close(fd);
     for (size_t i = 0; i < ARRAY_SIZE(bad); i++) {
-        snprintf(head, sizeof(head), "GET /socket/websocket?" PLAIN " HTTP/1.1\r\nHost: h\r\nOrigin: %s\r\n\r\n",
-                 bad[i]);
+        snprintf(head, sizeof(head), "GET /socket/websocket?" PLAIN " HTTP/1.1\r\nHost: h\r\nOrigin: %s\r\n\r\n", bad[i]);
         http_exchange(&r, head, answer, sizeof(answer));
         if (strncmp(answer + 9, "403", 3) != 0)
             fail_msg("%s: %s", bad[i], answer);
@@ -842,14 +834,11 @@ static void messages_to_a_pending_channel_wait_for_it(void **state)
     expect_heartbeat(&r, fd, false);
     answer_call(0, CALL_RETURN, "{:ok, %{}, %{user_id: \"u9\"}}");
     expect_text(&r, fd, "[\"1\",\"1\",\"room:a\",\"phx_reply\"," OK_EMPTY "]");
-    expect_text(&r, fd,
-                "[\"1\",null,\"room:a\",\"api\",{\"got\":7,\"user\":\"u9\"}]"); /* whom the join made of nobody */
+    expect_text(&r, fd, "[\"1\",null,\"room:a\",\"api\",{\"got\":7,\"user\":\"u9\"}]"); /* whom the join made of nobody */
     expect_text(&r, fd, "[\"1\",\"2\",\"room:a\",\"phx_reply\",{\"status\":\"ok\",\"response\":\"done\"}]");
     expect_text(&r, fd, "[\"1\",\"3\",\"room:a\",\"phx_reply\"," OK_EMPTY "]");
     expect_text(&r, fd, "[\"1\",\"1\",\"room:a\",\"phx_close\",{}]");
-    expect_text(
-        &r, fd,
-        "[null,\"4\",\"room:a\",\"phx_reply\",{\"status\":\"error\",\"response\":{\"reason\":\"unmatched topic\"}}]");
+    expect_text(&r, fd, "[null,\"4\",\"room:a\",\"phx_reply\",{\"status\":\"error\",\"response\":{\"reason\":\"unmatched topic\"}}]");
     close(fd);
 }
 
@@ -890,9 +879,8 @@ static void what_waits_for_a_join_is_bounded(void **state)
     for (int i = 0; i < KEPT; i++)
         ws_text(&r, fd, "[\"1\",\"2\",\"room:a\",\"phx_leave\",{}]");
     ws_text(&r, fd, "[\"1\",\"x\",\"room:a\",\"api\",1]");
-    expect_text(&r, fd,
-                "[null,\"x\",\"room:a\",\"phx_reply\",{\"status\":\"error\",\"response\":"
-                "{\"reason\":\"too many messages wait for the join\"}}]");
+    expect_text(&r, fd, "[null,\"x\",\"room:a\",\"phx_reply\",{\"status\":\"error\",\"response\":"
+                        "{\"reason\":\"too many messages wait for the join\"}}]");
     answer_call(0, CALL_TIMEOUT, NULL);
     expect_text(&r, fd, "[\"1\",\"1\",\"room:a\",\"phx_reply\"," CRASHED "]");
     for (int i = 0; i < KEPT; i++)
@@ -910,9 +898,8 @@ static void a_pending_join_counts_as_a_channel(void **state)
     int fd = ws_open(&r, PLAIN);
     join(fd, "1", "room:a");
     ws_text(&r, fd, "[\"2\",\"2\",\"room:b\",\"phx_join\",{}]");
-    expect_text(&r, fd,
-                "[\"2\",\"2\",\"room:b\",\"phx_reply\",{\"status\":\"error\",\"response\":"
-                "{\"reason\":\"too many channels joined\"}}]");
+    expect_text(&r, fd, "[\"2\",\"2\",\"room:b\",\"phx_reply\",{\"status\":\"error\",\"response\":"
+                        "{\"reason\":\"too many channels joined\"}}]");
     close(fd);
     WAIT_FOR(&r, calls_cancelled == 1); /* the client has left */
 }
@@ -934,8 +921,8 @@ static void a_socket_that_ends_takes_what_waits_with_it(void **state)
 
 /* --- rules without a function ------------------------------------------------------------------------------------- */
 
-/* S-050 want: a node is there before its application. Whoever is asked about is asked about again on the next one, in
- * the same words, and refused only when none has the function. */
+/* S-050 want: a node is there before its application. Whoever is asked about is asked about again on the next one, in the same
+ * words, and refused only when none has the function. */
 static void ask_two_starting_nodes(bool known)
 {
     uint32_t first = calls_made - 1;
@@ -974,9 +961,7 @@ static void a_node_that_is_starting_is_made_up_for_by_the_next(void **state)
         expect_text(&r, fd, "[\"1\",\"1\",\"room:a\",\"phx_reply\",{\"status\":\"ok\",\"response\":{}}]");
         join(fd, "2", "room:b");
         ask_two_starting_nodes(false);
-        expect_text(
-            &r, fd,
-            "[\"2\",\"2\",\"room:b\",\"phx_reply\",{\"status\":\"error\",\"response\":{\"reason\":\"join crashed\"}}]");
+        expect_text(&r, fd, "[\"2\",\"2\",\"room:b\",\"phx_reply\",{\"status\":\"error\",\"response\":{\"reason\":\"join crashed\"}}]");
         close(fd);
     }
 }

@@ -93,8 +93,8 @@ static void a_label_goes_along_as_a_trace_token(void **state)
     ops.label(ops.ctx, SLICE_LIT("00-ab"));
     assert_non_null(ops.begin(ops.ctx, SLICE_LIT("svc@h"), SLICE_LIT("m"), SLICE_LIT("f"), 0, &why));
     handle_t h = ops.commit(ops.ctx, 1000, done, &res, 42);
-    expect_sent(world.l, textf("{16,%s,'',rex,{0,<<\"00-ab\">>,1,%s,0}} | {'$gen_call',{%s,%lld},{call,m,f,[],user}}",
-                               me, me, me, tag_of(h)));
+    expect_sent(world.l, textf("{16,%s,'',rex,{0,<<\"00-ab\">>,1,%s,0}} | {'$gen_call',{%s,%lld},{call,m,f,[],user}}", me, me, me,
+                               tag_of(h)));
     feed(textf("{23,<svc@h:9.0>,%s,{0,<<\"00-ab\">>,2,<svc@h:9.0>,1}}", me), textf("{%lld,7}", tag_of(h)));
     expect_done(CALL_RETURN, "7");
     assert_non_null(ops.begin(ops.ctx, SLICE_LIT("svc@h"), SLICE_LIT("m"), SLICE_LIT("f"), 0, &why));
@@ -409,9 +409,8 @@ static void a_label_goes_along_over_spawn_too(void **state)
     ops.label(ops.ctx, SLICE_LIT("00-ab"));
     assert_non_null(ops.begin(ops.ctx, SLICE_LIT("svc@h"), SLICE_LIT("m"), SLICE_LIT("f"), 0, &why));
     handle_t h = ops.commit(ops.ctx, 1000, done, &res, 42);
-    expect_sent(world.l,
-                textf("{30,%s,%s," USER ",{erpc,execute_call,4},[monitor],{0,<<\"00-ab\">>,1,%s,0}} | [%lld,m,f,[]]",
-                      ref_of(h), me, me, tag_of(h)));
+    expect_sent(world.l, textf("{30,%s,%s," USER ",{erpc,execute_call,4},[monitor],{0,<<\"00-ab\">>,1,%s,0}} | [%lld,m,f,[]]",
+                               ref_of(h), me, me, tag_of(h)));
     ops.cancel(ops.ctx, h);
 }
 
@@ -488,14 +487,12 @@ static void a_question_is_answered_by_what_is_returned_and_by_nothing_else(void 
         handle_t h = remote_call_commit(world.rc, 1000000, done, &res, 42);
         const char *reason = textf("%s%lld%s", cases[i / 2].reason[0], tag_of(h), cases[i / 2].reason[1]);
         if (way == CALL_SPAWN) {
-            expect_sent(world.l, textf("{29,%s,%s," USER ",{erpc,execute_call,4},[monitor]} | [%lld,m,f,[1]]",
-                                       ref_of(h), me, tag_of(h)));
+            expect_sent(world.l, textf("{29,%s,%s," USER ",{erpc,execute_call,4},[monitor]} | [%lld,m,f,[1]]", ref_of(h), me, tag_of(h)));
             started(h);
             ended(h, reason);
         } else {
-            expect_sent(world.l,
-                        textf("{6,%s,'',rex} | {'$gen_call',{%s,%lld},{call,erpc,execute_call,[%lld,m,f,[1]],user}}",
-                              me, me, tag_of(h), tag_of(h)));
+            expect_sent(world.l, textf("{6,%s,'',rex} | {'$gen_call',{%s,%lld},{call,erpc,execute_call,[%lld,m,f,[1]],user}}",
+                                       me, me, tag_of(h), tag_of(h)));
             answer(h, textf("{badrpc,{'EXIT',%s}}", reason));
         }
         expect_done(cases[i / 2].outcome, cases[i / 2].value);
@@ -505,12 +502,10 @@ static void a_question_is_answered_by_what_is_returned_and_by_nothing_else(void 
 static void a_question_that_nobody_has_run_is_not_answered(void **state)
 {
     (void)state;
-    static const char *const results[] = {"true", "{badrpc,{'EXIT',{undef,[]}}}", "{badrpc,{'EXIT',{5,return,true}}}",
-                                          "{badrpc,x}"};
+    static const char *const results[] = {"true", "{badrpc,{'EXIT',{undef,[]}}}", "{badrpc,{'EXIT',{5,return,true}}}", "{badrpc,x}"};
     enum call_outcome why;
     for (size_t i = 0; i < ARRAY_SIZE(results); i++) {
-        assert_non_null(
-            remote_call_ask(world.rc, SLICE_LIT("svc@h"), CALL_REX, SLICE_LIT("m"), SLICE_LIT("f"), 0, &why));
+        assert_non_null(remote_call_ask(world.rc, SLICE_LIT("svc@h"), CALL_REX, SLICE_LIT("m"), SLICE_LIT("f"), 0, &why));
         answer(remote_call_commit(world.rc, 1000000, done, &res, 42), results[i]);
         assert_int_equal(res.count, i + 1);
         assert_int_not_equal(res.outcome, CALL_RETURN);
@@ -560,8 +555,7 @@ static void a_starting_node_is_not_flooded_with_calls_of_what_it_lacks(void **st
     for (int i = 0; i < 2; i++) /* from deeper inside: the function itself is there */
         answer(call_abs(CALL_REX, 1000000), "{badrpc,{'EXIT',{undef,[{other,g,[],[]},{erlang,abs,1,[]}]}}}");
     answer(call_abs(CALL_REX, 1000000), "{badrpc,{'EXIT',{undef,[{erlang,abs,[-7],[]},{erpc,execute_call,3,[]}]}}}");
-    assert_null(
-        remote_call_begin(world.rc, SLICE_LIT("svc@h"), CALL_REX, SLICE_LIT("erlang"), SLICE_LIT("abs"), 1, &why));
+    assert_null(remote_call_begin(world.rc, SLICE_LIT("svc@h"), CALL_REX, SLICE_LIT("erlang"), SLICE_LIT("abs"), 1, &why));
     assert_int_equal(why, CALL_ABSENT);
     timers_run(&world.timers, world.timers.now_us + 1000000, 0);
     answer(call_abs(CALL_REX, 1000000), "7");

@@ -1,13 +1,13 @@
 /*
- * test_request_rules.c: the pipeline's rules that take several requests, nodes or a passing clock to see: retry,
- * fall-over, breakers, places of async requests, clients that leave, and the shape of every Response.
+ * test_request_rules.c: the pipeline's rules that take several requests, nodes or a passing clock to see: retry, fall-over,
+ * breakers, places of async requests, clients that leave, and the shape of every Response.
  */
 #define _GNU_SOURCE /* pipe2 */
 #include "unit.h"
 
+#include "functions/rules/breaker.h"
 #include "caught_log.h"
 #include "fake_world.h"
-#include "functions/rules/breaker.h"
 
 #define ASK(type, id, rest) "{\"service\":\"svc\",\"request_type\":\"" type "\",\"request_id\":\"" id "\"" rest "}"
 #define TWO_NODES ", nodes: [:a@h, :b@h], choose_node_mode: {:hash, \"none\"}"
@@ -71,8 +71,7 @@ static void answer_has(const struct fake_world *w, const char *what)
 
 /* ---- the shape of a Response ---- */
 
-/* F-101, F-111, F-121, F-122: seven keys always, whatever the payload holds besides; an error is what has success false
- */
+/* F-101, F-111, F-121, F-122: seven keys always, whatever the payload holds besides; an error is what has success false */
 static void every_response_has_its_seven_keys_and_only_those(void **state)
 {
     static const char *const answers[] = {"1", "{:error, :x}", "nil", "{:weird, 1, 2}"};
@@ -104,8 +103,8 @@ static void one_place(struct gateway_options *o)
     o->set.async_queue = 1;
 }
 
-/* E-153, E-210, E-215, F-120: a stream takes a place until its first call has returned; the full queue has the
- * library's text, worth another try */
+/* E-153, E-210, E-215, F-120: a stream takes a place until its first call has returned; the full queue has the library's text,
+ * worth another try */
 static void a_stream_takes_a_place_until_its_call_has_returned(void **state)
 {
     struct fake_world *w = *state;
@@ -127,8 +126,7 @@ static void a_stream_takes_a_place_until_its_call_has_returned(void **state)
     assert_int_equal(w->calls, 4);
 }
 
-/* E-213, E-214: each request that ran counts once, and as failed when it ended with an error; E-212: no breaker stops a
- * pool */
+/* E-213, E-214: each request that ran counts once, and as failed when it ended with an error; E-212: no breaker stops a pool */
 static void what_has_run_is_counted_once(void **state)
 {
     struct fake_world *w = *state;
@@ -149,8 +147,7 @@ static void what_has_run_is_counted_once(void **state)
 /* E-011: what comes after the reply is pushed, and has no reply of its own; E-155: other terms are passed over */
 static void later_results_are_pushed_without_a_reply(void **state)
 {
-    static const char *const ignored[] = {"{:stream_started, 1, 2}", "{:result}", "{:result, 1, 2}", "[:complete]",
-                                          "%{}"};
+    static const char *const ignored[] = {"{:stream_started, 1, 2}", "{:result}", "{:result, 1, 2}", "[:complete]", "%{}"};
     struct fake_world *w = *state;
     fake_function(w, "later", ", response_type: :async");
     fake_function(w, "s", ", response_type: :stream");
@@ -203,8 +200,7 @@ static void library_fall_over(struct gateway_options *o)
     o->set.retry_on_error = TOGGLE_ON;
 }
 
-/* E-184: an error that the function returned goes to no other node, not even in the library's way; retry takes the same
- */
+/* E-184: an error that the function returned goes to no other node, not even in the library's way; retry takes the same */
 static void a_returned_error_does_not_fall_over(void **state)
 {
     struct fake_world *w = *state;
@@ -225,8 +221,8 @@ static void a_returned_error_does_not_fall_over(void **state)
     answer_has(w, "\"success\":true");
 }
 
-/* E-182: a call that was sent is not sent again by itself, whatever became of it, and the client is not told to; but
- * where the node says that it does not have the function, nothing has run */
+/* E-182: a call that was sent is not sent again by itself, whatever became of it, and the client is not told to; but where the
+ * node says that it does not have the function, nothing has run */
 static void what_may_have_run_is_run_again_only_by_option(void **state)
 {
     static const struct {
@@ -239,7 +235,7 @@ static void what_may_have_run_is_run_again_only_by_option(void **state)
         {CALL_BADRPC, ":x", true},
         {CALL_EXIT, ":killed", true},
         {CALL_EXIT, "{:undef, []}", true},
-        {CALL_EXIT, "{:undef, [{M, :f, [1], []}]}", true},                /* of another arity */
+        {CALL_EXIT, "{:undef, [{M, :f, [1], []}]}", true}, /* of another arity */
         {CALL_EXIT, "{:undef, [{M, :g, [], []}, {M, :f, 0, []}]}", true}, /* from inside */
         {CALL_EXIT, "{:undef, [{M, :f, [], []}, {:erpc, :execute_call, 4, []}]}", false},
         {CALL_EXIT, "{:undef, [{M, :f, 0, []}]}", false},
@@ -273,8 +269,7 @@ static void what_may_have_run_is_run_again_only_by_option(void **state)
 /* S-050 want: a node is there before its application, so what it does not have yet is asked of the next */
 static void a_node_that_is_starting_refuses_nobody(void **state)
 {
-    static const char *const fields[] = {TWO_NODES ", before_execute: {H, :before}",
-                                         TWO_NODES ", permission_callback: {P, :ask, []}"};
+    static const char *const fields[] = {TWO_NODES ", before_execute: {H, :before}", TWO_NODES ", permission_callback: {P, :ask, []}"};
     struct fake_world *w = *state;
     for (uint32_t i = 0; i < 2 * ARRAY_SIZE(fields); i++) {
         with(w, NULL);
@@ -296,16 +291,14 @@ static void a_node_that_is_starting_refuses_nobody(void **state)
     }
 }
 
-/* E-185: nodes that are starting do not have their functions yet; what none has after a minute is not worth waiting for
- */
+/* E-185: nodes that are starting do not have their functions yet; what none has after a minute is not worth waiting for */
 static void a_function_that_no_node_has_is_no_start_for_ever(void **state)
 {
     static const struct {
         uint64_t ms;
         bool has;
         bool can_retry;
-    } rows[] = {{0, false, true},     {59999, false, true}, {1, false, false},
-                {5000, false, false}, {1, true, false},     {1, false, true}};
+    } rows[] = {{0, false, true}, {59999, false, true}, {1, false, false}, {5000, false, false}, {1, true, false}, {1, false, true}};
     struct fake_world *w = *state;
     with(w, NULL);
     two_nodes(w);
@@ -359,8 +352,7 @@ static void can_retry_says_whether_it_can_help(void **state)
         fake_function(w, "f", TWO_NODES);
         fake_request(w, "1", ASK("f", "r", ""));
         for (uint32_t n = 0; n < 2 && rows[i].outcome[n] != CALL_BUSY; n++)
-            fake_answer(w, n, rows[i].outcome[n],
-                        rows[i].outcome[n] == CALL_EXIT ? "{:undef, [{M, :f, [], []}]}" : NULL);
+            fake_answer(w, n, rows[i].outcome[n], rows[i].outcome[n] == CALL_EXIT ? "{:undef, [{M, :f, [], []}]}" : NULL);
         answer_has(w, rows[i].can_retry ? "\"can_retry\":true" : "\"can_retry\":false");
         answer_has(w, rows[i].can_retry ? UNAVAILABLE : INTERNAL);
     }
@@ -558,9 +550,7 @@ static void an_open_breaker_is_passed_over_for_the_next_node(void **state)
     struct fake_world *w = *state;
     with(w, quick_breaker);
     two_nodes(w);
-    fake_function(
-        w, "f",
-        ", nodes: [:a@h, :b@h], choose_node_mode: {:hash, \"k\"}, arg_types: %{\"k\" => :string}, arg_orders: [\"k\"]");
+    fake_function(w, "f", ", nodes: [:a@h, :b@h], choose_node_mode: {:hash, \"k\"}, arg_types: %{\"k\" => :string}, arg_orders: [\"k\"]");
     for (uint32_t i = 0; i < 2; i++) {
         fake_request(w, "1", ASK("f", "r", ",\"args\":{\"k\":\"x\"}"));
         fake_answer(w, i, CALL_TIMEOUT, NULL);
@@ -573,8 +563,7 @@ static void an_open_breaker_is_passed_over_for_the_next_node(void **state)
     answer_has(w, "\"success\":true");
 }
 
-/* E-138: a node that has too much waiting, or is passed over, makes the answer, also when the nodes after it are down
- */
+/* E-138: a node that has too much waiting, or is passed over, makes the answer, also when the nodes after it are down */
 static void a_busy_node_counts_though_the_next_one_is_down(void **state)
 {
     struct fake_world *w = *state;
@@ -621,9 +610,8 @@ static void a_hook_may_nest_deeper_than_a_client(void **state)
     fake_function(w, "f", ", before_execute: {H, :before}");
     fake_request(w, "1", ASK("f", "r", ""));
     snprintf(text, sizeof(text),
-             "{:ok, %%{request_type: \"f\", request_id: \"r\", service: \"svc\", user_id: \"u1\", args: %%{\"a\" => "
-             "%s}}, " HOOKED_CONFIG ", permission_callback: {P, :ask, []}, after_execute: {H, :after}}}",
-             deep);
+             "{:ok, %%{request_type: \"f\", request_id: \"r\", service: \"svc\", user_id: \"u1\", args: %%{\"a\" => %s}}, "
+             HOOKED_CONFIG ", permission_callback: {P, :ask, []}, after_execute: {H, :after}}}", deep);
     fake_answer(w, 0, CALL_RETURN, text);
     assert_int_equal(w->calls, 2);
     expect_sound_arguments(w, 1);
@@ -631,8 +619,7 @@ static void a_hook_may_nest_deeper_than_a_client(void **state)
     struct slice request, args;
     struct buf want;
     uint32_t n;
-    assert_true(term_read_list(&t, &n) == BG_OK && term_skip(&t, &request) == BG_OK &&
-                term_map_get(request, "args", &args));
+    assert_true(term_read_list(&t, &n) == BG_OK && term_skip(&t, &request) == BG_OK && term_map_get(request, "args", &args));
     snprintf(text, sizeof(text), "%%{\"a\" => %s}", deep);
     buf_init(&want, 0);
     assert_true(term_equal(args, term_of(&want, text)));
@@ -640,8 +627,8 @@ static void a_hook_may_nest_deeper_than_a_client(void **state)
 }
 
 #define HOOK_REPLY(user, device)                                                                                       \
-    "{:ok, %{request_type: \"f\", request_id: \"r\", service: \"svc\", user_id: \"" user "\", device_id: \"" device    \
-    "\", args: %{}}, %{request_type: \"f\", service: \"svc\", nodes: [:svc@localhost], mfa: {M, :f, []}, "             \
+    "{:ok, %{request_type: \"f\", request_id: \"r\", service: \"svc\", user_id: \"" user "\", device_id: \"" device             \
+    "\", args: %{}}, %{request_type: \"f\", service: \"svc\", nodes: [:svc@localhost], mfa: {M, :f, []}, "                  \
     "after_execute: {H, :after}}}"
 
 /* E-002, E-025: each hook is shown the same user and device, as the channel's rule has it */
@@ -766,9 +753,8 @@ static void slow_requests_have_a_line(void **state)
     fake_answer(w, 1, CALL_RETURN, "{:ok, 1}");
     const char *said = log_caught();
     log_set_requests(false, 0);
-    const char *line =
-        strstr(said, "level=warning part=request msg=\"slow request\" result=ok request_id=\"r9\" user=\"u1\" conn=17 "
-                     "service=\"svc\" request_type=\"late\" node=\"svc@localhost\" duration_ms=500.0");
+    const char *line = strstr(said, "level=warning part=request msg=\"slow request\" result=ok request_id=\"r9\" user=\"u1\" conn=17 "
+                                    "service=\"svc\" request_type=\"late\" node=\"svc@localhost\" duration_ms=500.0");
     if (!line || strstr(line + 60, "level="))
         fail_msg("got %s", said);
 }

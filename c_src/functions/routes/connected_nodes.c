@@ -1,0 +1,53 @@
+/* connected_nodes.c: see connected_nodes.h. */
+#include "functions/routes/connected_nodes.h"
+
+#include <stdlib.h>
+
+#include "cluster/discovery/node_set.h"
+#include "functions/offers/offer_query.h"
+
+static bool is_code_node(const void *cache, struct slice node)
+{
+    const struct node_set *code = ((const struct nodes_cache *)cache)->code_nodes;
+    return code && node_list_index(code->nodes, code->count, node) < code->count;
+}
+
+bool connected_nodes_are_own(const struct nodes_cache *c, const struct offer_service *s)
+{
+    return offer_has_own_nodes(s, is_code_node, c);
+}
+
+/* An Elixir gateway that is pulled is no node of the service. */
+static bool offers_service(const struct offer_service *s, struct slice node)
+{
+    const struct offer_node *n = offer_node_find(s, node);
+    if (n && s->pull_kind == PULL_KIND_OLD_GATEWAY)
+        return offer_counts(offer_current(n, CONFIG_PUSH));
+    return n && offer_node_counts(n);
+}
+
+static int compare_names(const void *a, const void *b)
+{
+    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
+}
+
+/* The old gateway was not in its own Node.list(), so code nodes are left out. */
+struct node_list *connected_nodes_list(const struct nodes_cache *c, const struct fun_config *fc)
+{
+    if (fc->nodes_kind == NODES_LOCAL)
+        return c->code_nodes ? node_list_new(c->code_nodes->nodes, c->code_nodes->count) : node_list_new(NULL, 0);
+    const struct offer_service *s = c->offers && fc->digest ? map_get(&c->offers->services, fc->service) : NULL;
+    bool only_own = s && connected_nodes_are_own(c, s);
+    struct buf atoms = {0};
+    struct node_join join = {0};
+    uint32_t left = c->call->nodes(c->call->ctx, &atoms);
+    struct term_reader t = term_reader(buf_slice(&atoms));
+    for (struct slice name; left > 0 && buf_ok(&atoms) && term_read_atom(&t, &name) == BG_OK; left--)
+        if (!is_code_node(c, name) && (!only_own || offers_service(s, name)))
+            node_join_add(&join, name);
+    struct node_list *l = buf_ok(&atoms) ? node_join_end(&join) : NULL;
+    buf_fini(&atoms);
+    if (l) /* Each process has its own order of links, but a hash must find the same node in all. */
+        qsort(l->name, l->count, sizeof(l->name[0]), compare_names);
+    return l;
+}

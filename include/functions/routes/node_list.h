@@ -1,0 +1,41 @@
+/* node_list.h: lists of nodes' names, which the cache of nodes functions and routes share. */
+#ifndef BEAMGATE_NODE_LIST_H
+#define BEAMGATE_NODE_LIST_H
+
+#include "base/map.h"
+#include "functions/rules/fun_config.h"
+
+enum { NODE_LIST_MAX = 1024 };
+
+struct node_list {
+    uint32_t refs;
+    uint32_t count;
+    struct slice *name;
+    struct fun_config *fc;  /* the owner of the names, if the list is that FunConfig's own; else NULL */
+    uint32_t checked_epoch; /* the epoch of the offers in which its nodes were found to offer the function */
+};
+
+/* Each of these returns a list with one reference, or NULL without memory. The first copies the names. */
+struct node_list *node_list_new(const struct slice *names, uint32_t count) MUST_CHECK;
+struct node_list *node_list_of_config(struct fun_config *fc) MUST_CHECK;
+/* Reads a checked term (E-161). Also returns NULL if that is no list, or too long. */
+struct node_list *node_list_of_term(struct slice term) MUST_CHECK;
+/* Returns the list with one more reference. NULL is allowed in both. */
+struct node_list *node_list_ref(struct node_list *l);
+void node_list_unref(struct node_list *l);
+/* Returns the index of the node among the names, or count. */
+uint32_t node_list_index(const struct slice *names, uint32_t count, struct slice node);
+
+/* A list in the making, which has each node once, in the order in which they are added. It begins all zero. */
+struct node_join {
+    struct map seen;
+    struct buf names; /* slices, which are borrowed until the end */
+};
+
+void node_join_add(struct node_join *join, struct slice node);
+/* Adds the nodes of a checked term. */
+void node_join_term(struct node_join *join, struct slice term);
+/* Frees the join, and returns as node_list_new() does. */
+struct node_list *node_join_end(struct node_join *join) MUST_CHECK;
+
+#endif
