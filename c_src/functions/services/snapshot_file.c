@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "base/file.h"
+#include "base/file_replace.h"
 #include "base/conditions.h"
 #include "base/log.h"
 #include "base/text.h"
@@ -40,56 +41,14 @@ struct snapshot {
 
 /* ---- writing: in a thread ------------------------------------------------------------------------------ */
 
-/* write() may take less than it was given, and a signal none of it. */
-static bool write_all(int fd, const void *data, size_t n)
-{
-    for (const uint8_t *p = data; n > 0;) {
-        ssize_t done = write(fd, p, n);
-        if (done < 0 && errno == EINTR)
-            continue;
-        if (done <= 0)
-            return false;
-        p += done;
-        n -= (size_t)done;
-    }
-    return true;
-}
-
-/* The new name is on disk only when the directory is. */
-static bool sync_directory(const char *path)
-{
-    char dir[1024];
-    const char *slash = strrchr(path, '/');
-    snprintf(dir, sizeof(dir), "%.*s", slash ? (int)(slash - path) + 1 : 1, slash ? path : ".");
-    int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool ok = fd >= 0 && fsync(fd) == 0;
-    if (fd >= 0)
-        close(fd);
-    return ok;
-}
-
-/* fsync before rename: a power cut must not leave the new name on an empty file. Mode 0600, since PushConfigs name
- * nodes and functions that are nobody else's affair. */
-static bool write_file(const char *temporary, const char *path, struct slice body)
-{
-    uint8_t head[SNAPSHOT_HEAD];
-    snapshot_head(body, head);
-    int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    bool ok = fd >= 0 && write_all(fd, head, sizeof(head)) && write_all(fd, body.ptr, body.len) && fsync(fd) == 0;
-    if (fd >= 0)
-        ok = close(fd) == 0 && ok;
-    return ok && rename(temporary, path) == 0 && sync_directory(path);
-}
-
 static void write_snapshot(struct snapshot *n)
 {
     char temporary[1100];
-    n->error.text[0] = '\0';
+    uint8_t head[SNAPSHOT_HEAD];
+    snapshot_head(buf_slice(&n->body), head);
     snprintf(temporary, sizeof(temporary), "%s.tmp%.0u", n->o.path, n->o.slot);
-    if (write_file(temporary, n->o.path, buf_slice(&n->body)))
-        return;
-    err_set(&n->error, BG_ESYS, 0, "%s", strerror(errno));
-    (void)unlink(temporary); /* On a full disk it would hold all free space. */
+    if (file_replace(n->o.path, temporary, slice_make(head, sizeof(head)), buf_slice(&n->body), &n->error) == BG_OK)
+        n->error.text[0] = '\0';
 }
 
 static void on_work(uv_work_t *w)
