@@ -7,7 +7,7 @@ WORKDIR /src
 RUN make portable CFLAGS=-O2 && cp -L /usr/bin/epmd build/
 
 FROM debian:12-slim
-# Only JWT keys from a URL and traces need libcurl. `--build-arg LIBCURL=` leaves it out.
+# Only ACME, JWT keys from a URL and traces need libcurl. `--build-arg LIBCURL=` leaves it out.
 ARG LIBCURL=libcurl4
 # The user has a number, so that Kubernetes can see that it is not root.
 RUN groupadd --gid 10001 beamgate && useradd --no-log-init --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent beamgate && \

@@ -15,6 +15,7 @@
 
 #include "base/file.h"
 #include "cluster/dist/node_identity.h"
+#include "config_acme.h"
 
 enum { FILE_MAX_BYTES = 4 * 1024 * 1024, REPORT_MAX_BYTES = 64 * 1024, SECRET_FILE_MAX_BYTES = 4096, LISTENERS_MAX = 8 };
 enum { PROBLEMS_MAX = 20 };
@@ -331,7 +332,7 @@ static void check_push_settings(const struct whole *w)
         config_check_secret(w->source, "push.token", p->token, "push functions");
 }
 
-static bool is_loopback(const char *address)
+bool config_is_loopback(const char *address)
 {
     return strncmp(address, "127.", 4) == 0 || strcmp(address, "::1") == 0;
 }
@@ -345,7 +346,7 @@ static void check_admin(const struct whole *w)
         if (l.port == a->port && strcmp(l.address, a->address) == 0)
             config_error(w->report, w->name, line, "admin: %s port %u is for clients already", a->address, a->port);
     }
-    if (a->port && !a->token_file && !is_loopback(a->address))
+    if (a->port && !a->token_file && !config_is_loopback(a->address))
         config_warning(w->report, w->name, line,
                        "admin: whoever reaches %s port %u can read the metrics and the list of functions; "
                        "admin.token_file keeps others out", a->address, a->port);
@@ -645,6 +646,7 @@ static struct server_config *parse(struct config_source source, struct slice tex
     if (report->errors == before) {
         const struct whole whole = {name, c, report, &source};
         resolve_names(c);
+        config_expand_acme(c, &source);
         expand_private_ranges(&c->listen);
         apply_deprecated_limits(c, &whole);
         warn_of_application_options(&whole);

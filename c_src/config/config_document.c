@@ -292,6 +292,11 @@ static const struct config_node *value_of(const struct config_node *mapping, str
     return NULL;
 }
 
+bool config_document_has(const struct config_document *document, const char *key)
+{
+    return document->root && document->root->kind == NODE_MAPPING && value_of(document->root, slice_str(key));
+}
+
 static struct config_node *lay(struct builder *b, const struct config_node *upper, const struct config_node *lower,
                                bool by_entry);
 
@@ -354,9 +359,12 @@ void config_document_lay_between(struct config_document *document, struct slice 
                                  struct config_report *report)
 {
     struct builder b = {.name = CONFIG_RUN_NAME, .report = report, .document = *document};
-    const struct config_node *lower = adopt(&b, below), *upper = adopt(&b, above);
-    if (lower && upper && document->root && document->root->kind == NODE_MAPPING)
-        b.document.root = lay(&b, upper, lay(&b, document->root, lower, false), false);
+    const struct config_node *lower = adopt(&b, below), *upper = above.len ? adopt(&b, above) : NULL;
+    if (lower && document->root && document->root->kind == NODE_MAPPING) {
+        b.document.root = lay(&b, document->root, lower, false);
+        if (upper)
+            b.document.root = lay(&b, upper, b.document.root, false);
+    }
     *document = b.document;
 }
 

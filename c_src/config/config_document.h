@@ -33,8 +33,11 @@ bool config_node_is_null(const struct config_node *node);
  * with config_document_fini() in either case. */
 struct config_document config_document_parse(const char *name, struct slice text, struct config_report *report);
 
+/* Tells whether the document has this key at its top. */
+bool config_document_has(const struct config_document *document, const char *key);
+
 /* Puts the document between two texts of our own. Groups of keys are merged, and so are the entries of `applications`;
- * otherwise the higher value wins unless it is empty. */
+ * otherwise the higher value wins unless it is empty. above may be SLICE_NONE. */
 void config_document_lay_between(struct config_document *document, struct slice below, struct slice above,
                                  struct config_report *report);
 

@@ -11,6 +11,7 @@
 #include "base/file.h"
 #include "config/auth_setup.h"
 #include "config/tls_setup.h"
+#include "config_acme.h"
 
 /* Phoenix.Token refuses a shorter secret_key_base, so this is probably not the application's (N-066). */
 static void warn_of_secret(const struct auth_settings *a, const struct auth_method *method, const char *where,
@@ -84,6 +85,7 @@ int config_check_files(const struct server_config *c, struct config_report *repo
 {
     unsigned before = report->errors;
     tls_check_files(c, report);
+    config_check_acme_files(c, report);
     check_auth(c, report);
     if (is_on(c->console.enabled))
         check_readable("console.phoenix_js", c->console.phoenix_js, report);

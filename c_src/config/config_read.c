@@ -12,6 +12,7 @@
 #include "codec/json.h"
 #include "codec/term.h"
 #include "config_document.h"
+#include "config_acme.h"
 #include "config_schema.h"
 
 enum { OPTIONS_MAX = 64, VALUE_BYTES_MAX = 65536, ITEM_BYTES_MAX = 1024, NAME_BYTES_MAX = 63 };
@@ -500,6 +501,8 @@ static unsigned stated_release(struct reader *r, const struct config_node *root)
 void config_read(struct config_source *source, struct slice text, struct server_config *c)
 {
     struct config_document document = config_document_parse(source->name, text, source->report);
+    if (config_document_has(&document, "acme"))
+        config_document_lay_between(&document, SLICE_LIT(CONFIG_ACME_LISTEN), SLICE_NONE, source->report);
     if (source->below.len)
         config_document_lay_between(&document, source->below, source->above, source->report);
     const struct config_node *root = document.root;

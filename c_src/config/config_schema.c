@@ -23,6 +23,7 @@
 #include "messaging/relay/relay.h"
 #include "functions/request/request.h"
 #include "codec/topic.h"
+#include "config_acme.h"
 #include "net/http_client.h"
 
 /* ---- checks -------------------------------------------------------------------------------------------- */

@@ -91,6 +91,9 @@ const char *config_check_endpoint(const char *text);
 const char *config_check_name(const char *text);
 const char *config_check_attributes(const char *text);
 
+/* Tells whether only this machine can reach the IP address. */
+bool config_is_loopback(const char *address);
+
 /* Whether text names one of the deprecated limits that requests.max_in_flight_per_client replaces. */
 bool config_is_deprecated_limit(const char *text);
 

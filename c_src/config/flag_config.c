@@ -8,6 +8,7 @@
 #include <uv.h>
 
 #include "cluster/dist/node_identity.h"
+#include "config_acme.h"
 
 static const struct {
     const char *name;
@@ -27,6 +28,7 @@ static const struct {
     [FLAG_TOPIC] = {"topic", "sockets[].channels", true},
     [FLAG_ADDRESS] = {"address", "listen.address", false},
     [FLAG_PORT] = {"port", "listen.port", false},
+    [FLAG_HTTPS] = {"https", "acme.hosts", false},
     [FLAG_TRUSTED_PROXY] = {"trusted-proxy", "listen.trusted_proxies", false},
     [FLAG_CLIENT_ADDRESS_HEADER] = {"client-address-header", "listen.client_address_header", false},
     [FLAG_DRAIN_TIMEOUT_MS] = {"drain-timeout-ms", "drain.timeout_ms", false},
@@ -298,6 +300,11 @@ static void put_common(struct buf *yaml, const struct flags *f, const char *defa
         buf_truncate(yaml, buf_ok(yaml) ? yaml->len - strlen(", ") : 0);
         buf_putc(yaml, '\n');
     }
+    if (has(f, FLAG_HTTPS)) {
+        buf_puts(yaml, "acme: {");
+        put_list(yaml, "hosts", f, FLAG_HTTPS);
+        buf_puts(yaml, "}\n");
+    }
     buf_puts(yaml, "drain: {");
     put_pair(yaml, "timeout_ms", value_of(f, FLAG_DRAIN_TIMEOUT_MS, NULL));
     put_pair(yaml, "delay_ms", value_of(f, FLAG_DRAIN_DELAY_MS, NULL));
@@ -406,7 +413,7 @@ struct server_config *flags_config(const struct flags *f, bool has_name, struct 
     if (!read_nodes(f, &nodes, report))
         return NULL;
     buf_init(&yaml, 0);
-    put_common(&yaml, f, "4001");
+    put_common(&yaml, f, has(f, FLAG_HTTPS) ? NULL : "4001");
     put_node(&yaml, nodes.first_host, has_name);
     if (nodes.has_pattern && has_variable("DNS_CLUSTER_QUERY"))
         buf_puts(&yaml, "discovery: {dns: ['${DNS_CLUSTER_QUERY}']}\n");
@@ -466,13 +473,14 @@ static const char *any_address(void)
 }
 
 /* Docker allows ten seconds. After the drain, the gateway and the VM need up to a second each. */
-static void put_run_defaults(struct buf *yaml)
+static void put_run_defaults(struct buf *yaml, const struct flags *f)
 {
-    buf_printf(yaml,
-               "defaults: 0.4\ndrain: {timeout_ms: 7000}\n"
-               "listen: {port: '${PORT:-4000}', address: '${BEAMGATE_RUN_ADDRESS:-%s}'}\n"
-               "node: {name: '${BEAMGATE_RUN_NAME:-beamgate@127.0.0.1}', ",
-               any_address());
+    if (has(f, FLAG_HTTPS))
+        buf_puts(yaml, CONFIG_ACME_LISTEN);
+    else
+        buf_printf(yaml, "listen: {port: '${PORT:-4000}', address: '${BEAMGATE_RUN_ADDRESS:-%s}'}\n", any_address());
+    buf_puts(yaml, "defaults: 0.4\ndrain: {timeout_ms: 7000}\n"
+                   "node: {name: '${BEAMGATE_RUN_NAME:-beamgate@127.0.0.1}', ");
     put_pair(yaml, "listen_address", getenv("BEAMGATE_RUN_NODE_ADDRESS"));
     buf_puts(yaml, "}\napplications: [{pages: true, ");
     put_pair(yaml, "endpoint", getenv("BEAMGATE_RUN_ENDPOINT"));
@@ -496,7 +504,7 @@ struct server_config *flags_run_config(const struct flags *f, const char *file, 
     const struct flags all = with_child(f);
     struct buf below = {0}, above = {0};
     struct server_config *c = NULL;
-    put_run_defaults(&below);
+    put_run_defaults(&below, f);
     put_common(&above, f, NULL);
     buf_puts(&above, "applications: [{");
     put_application_options(&above, f);

@@ -5,6 +5,8 @@
 
 #include <stdio.h>
 
+#include "base/text.h"
+
 static enum tls_version version_of(const char *text)
 {
     return strcmp(text, "1.3") == 0 ? TLS_1_3 : TLS_1_2;
@@ -31,6 +33,7 @@ struct tls_options tls_listener_options(const struct server_config *c, const str
         .ca = l->tls_client_ca,
         .min_version = version_of(l->tls_min_version),
         .http = true,
+        .is_managed = c->acme.hosts_count && slice_is(slice_optional(l->tls_certificate), c->listen.tls_certificate),
         .http2 = c->listen.http2 == TOGGLE_UNSET ? offers_http2 : is_on(c->listen.http2),
     };
 }

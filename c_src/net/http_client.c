@@ -16,7 +16,7 @@
 #include "base/text.h"
 #include "codec/http_head.h"
 
-enum { CA_FILE_MAX = 16 * 1024 * 1024 };
+enum { CA_FILE_MAX = 16 * 1024 * 1024, HEAD_KEPT_MAX = 64 * 1024 };
 
 struct http_client {
     struct http_client_options o;
@@ -34,7 +34,7 @@ struct http_client {
     struct timer deadline;
     struct timer wakeup; /* the timer that libcurl asks for */
     bool transferring;
-    struct buf body;
+    struct buf head, body;
     char error[CURL_ERROR_SIZE];
 };
 
@@ -61,20 +61,33 @@ static void finish(struct http_client *c, const char *error, bool untrusted)
 {
     long status = 0;
     curl_off_t retry_after = 0;
-    struct buf body = c->body;
+    struct buf head = c->head, body = c->body;
     if (c->transferring) {
         curl_easy_getinfo(c->easy, CURLINFO_RESPONSE_CODE, &status);
         curl_easy_getinfo(c->easy, CURLINFO_RETRY_AFTER, &retry_after);
     }
     stop(c);
+    buf_init(&c->head, HEAD_KEPT_MAX);
     buf_init(&c->body, c->o.max_body_bytes);
     const struct http_client_answer answer = {.status = (unsigned)status,
                                               .error = error,
                                               .untrusted = untrusted,
+                                              .head = buf_slice(&head),
                                               .body = error ? SLICE_NONE : buf_slice(&body),
                                               .retry_after_s = retry_after > 0 ? (uint64_t)retry_after : 0};
     c->o.done(c->o.ctx, &answer);
+    buf_fini(&head);
     buf_fini(&body);
+}
+
+struct slice http_client_header(const struct http_client_answer *answer, const char *name)
+{
+    for (struct slice rest = answer->head; rest.len;) {
+        struct slice line = slice_split(&rest, '\n');
+        if (slice_eq_nocase(slice_split(&line, ':'), slice_str(name)))
+            return http_trim(slice_split(&line, '\r'));
+    }
+    return SLICE_NONE;
 }
 
 static const char *error_text(struct http_client *c, CURLcode code)
@@ -185,6 +198,16 @@ static int set_watch(CURL *easy, curl_socket_t fd, int what, void *ctx, void *so
         uv_poll_start(&s->poll, (what & CURL_POLL_IN ? UV_READABLE : 0) | (what & CURL_POLL_OUT ? UV_WRITABLE : 0),
                       on_ready);
     return 0;
+}
+
+/* A proxy's answer or an interim one may come first. */
+static size_t on_head_line(char *data, size_t size, size_t count, void *head)
+{
+    const struct slice line = slice_make(data, size * count);
+    if (slice_begins(line, SLICE_LIT("HTTP/")))
+        buf_reset(head);
+    buf_add_slice(head, line);
+    return line.len;
 }
 
 static size_t on_body(char *data, size_t size, size_t count, void *ctx)
@@ -469,6 +492,8 @@ static bool configure(struct http_client *c)
     curl_easy_setopt(c->easy, CURLOPT_ERRORBUFFER, c->error);
     curl_easy_setopt(c->easy, CURLOPT_WRITEFUNCTION, on_body);
     curl_easy_setopt(c->easy, CURLOPT_WRITEDATA, &c->body);
+    curl_easy_setopt(c->easy, CURLOPT_HEADERFUNCTION, on_head_line);
+    curl_easy_setopt(c->easy, CURLOPT_HEADERDATA, &c->head);
     /* With HTTP/1.1 a request that times out takes its connection along, so that a dead one is not used again. */
     curl_easy_setopt(c->easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     curl_easy_setopt(c->easy, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2);
@@ -493,6 +518,7 @@ struct http_client *http_client_new(const struct http_client_options *o)
     c->wakeup.fn = on_wakeup;
     c->lookup.fn = on_resolved;
     list_init(&c->sockets);
+    buf_init(&c->head, HEAD_KEPT_MAX);
     buf_init(&c->body, o->max_body_bytes);
     c->hosts = host_lookups_new(o->loop, o->resolve ? o->resolve : getaddrinfo);
     c->easy = curl_easy_init();
@@ -516,6 +542,7 @@ void http_client_free(struct http_client *c)
     curl_slist_free_all(c->headers);
     curl_slist_free_all(c->addresses);
     forget_host(c);
+    buf_fini(&c->head);
     buf_fini(&c->body);
     free(c);
     curl_global_cleanup();

@@ -62,6 +62,7 @@ static const char usage[] =
     "    + --topic TOPIC        where they are called (api:*)\n"
     "      --address IP         the address for clients (127.0.0.1)\n"
     "      --port N             the port for clients (4001)\n"
+    "    + --https HOST         serve ports 443 and 80 with a certificate from Let's Encrypt, accepting its terms\n"
     "    + --trusted-proxy IP   the address or range of a proxy in front, or private for all private ranges\n"
     "      --client-address-header NAME\n"
     "                           the header in which that proxy names the client (X-Forwarded-For)\n"
@@ -123,6 +124,7 @@ static const struct option common_options[] = {
     {"help", no_argument, NULL, 'h'},
     /* Abbreviations that a release took, before a newer flag began alike. */
     {"a", required_argument, NULL, OPT_FLAG + FLAG_APPLICATION},
+    {"h", no_argument, NULL, 'h'},
     {"p", required_argument, NULL, OPT_FLAG + FLAG_PORT},
     {"l", required_argument, NULL, OPT_LOG_LEVEL},
     {"lo", required_argument, NULL, OPT_LOG_LEVEL},

@@ -24,6 +24,11 @@ bool served_host_at(const struct server *s, uint32_t n, struct served_host *host
         *host = (struct served_host){.name = bare_host(c->listen.host)};
         return true;
     }
+    if (n < c->acme.hosts_count) {
+        *host = (struct served_host){.name = slice_str(c->acme.hosts[n])};
+        return true;
+    }
+    n -= c->acme.hosts_count;
     for (uint32_t i = 0; i < c->applications_count; i++) {
         const struct application_settings *a = &c->applications[i];
         const char *learned = a->hosts_count ? NULL : endpoint_host(s, i);

@@ -9,7 +9,7 @@ struct served_host {
     uint32_t port;     /* the only port on which it is served, or 0 */
 };
 
-/* Gives host number n, of listen.host and each application's hosts or endpoint URL. Returns false after the last. */
+/* Gives host number n, of listen.host, acme.hosts and each application's hosts or URL. Returns false after the last. */
 bool served_host_at(const struct server *s, uint32_t n, struct served_host *host);
 /* Returns the host for a redirect: `asked` if it is served or on a certificate, else the first such name. It is empty if
  * the gateway knows none. */

@@ -14,6 +14,7 @@
 
 #include "api/openapi.h"
 #include "base/text.h"
+#include "acme_client.h"
 #include "certificates.h"
 #include "fleet/cut_off.h"
 #include "health/health_checks.h"
@@ -737,7 +738,7 @@ static void fill_facts(struct server *s)
 
 /* After the cluster, in the order in which they need each other. */
 static int (*const parts[])(struct server *s, struct err *e) = {
-    server_prepare_fleet,
+    server_prepare_fleet, acme_client_start,
     start_processes, start_configs,      start_edge,          server_start_limiter,
     start_gateway,   start_gateways,     start_pubsub,        start_broadcasts,
     start_relay,     start_presences,    server_start_applications, server_add_services,
@@ -969,6 +970,7 @@ void server_free(struct server *s)
     timer_disarm(&s->timers, &s->status_timer);
     certificates_stop_watching(s);
     token_files_end(s);
+    acme_client_stop(s);
     server_stop_fleet(s);
     server_stop_monitoring(s);
     timer_disarm(&s->timers, &s->visitor_timer);

@@ -137,6 +137,7 @@ struct server {
     struct ip_range *trusted; /* config->listen.trusted_proxies */
     struct certificate *certificates; /* see certificates.c */
     uint32_t certificates_count;
+    struct acme_client *acme; /* NULL if this process orders no certificate */
     struct timer certificate_timer;
     struct tls_context *node_tls; /* one of them; NULL: links to nodes are plain */
     struct socket_config *sockets;   /* the edge's view of config->sockets */

@@ -16,6 +16,7 @@ struct http_client_answer {
     unsigned status;        /* 0 if no status line has arrived */
     const char *error;      /* NULL if the whole answer has arrived */
     bool untrusted;         /* whether the error is that the server's certificate could not be verified */
+    struct slice head;      /* the lines before the body, for http_client_header() */
     struct slice body;      /* empty after an error */
     uint64_t retry_after_s; /* from Retry-After; 0 without that header */
 };
@@ -55,6 +56,8 @@ int http_client_add_header(struct http_client *c, struct slice name, struct slic
 /* Starts a POST, or a GET if body.ptr is NULL. No request may be under way, and body must live until done() is called.
  * Returns BG_OK, or BG_ENOMEM, after which done() is not called. */
 int http_client_send(struct http_client *c, struct slice body) MUST_CHECK;
+/* Returns the value of the answer's first header of that name, or SLICE_NONE. */
+struct slice http_client_header(const struct http_client_answer *answer, const char *name);
 /* Drops a request without calling done(), and waits for nothing. The loop must turn once more. NULL is allowed. */
 void http_client_free(struct http_client *c);
 

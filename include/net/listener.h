@@ -42,6 +42,8 @@ void listener_share(const struct listener_sharing *s);
 void listener_defer(uint16_t except_port, const char *url);
 /* Ends that: the listeners open their ports within a moment. */
 void listener_end_deferral(void);
+/* Tells whether the time between those two calls lasts. */
+bool listener_is_deferring(void);
 /* Returns a listening socket for o's address and port, which may be systemd's, or a negative code with a text. */
 int listener_open(const struct listener_options *o, struct err *e) MUST_CHECK;
 /* Listens. NULL with a text for the operator. */

@@ -51,6 +51,7 @@ const SURROUNDINGS = [
     authorization_servers: ["https://a.example"] }, ...auth({ type: "jwt", jwks_file: "@DIR@/jwks" }) },
   auth({ type: "jwt", jwks_url: "https://127.0.0.1:1/keys" }),
   { opentelemetry: { endpoint: "https://127.0.0.1:4318" } },
+  { acme: { hosts: ["a.example"], url: "https://127.0.0.1:1/directory" } },
   { admin: { port: 9568 } },
   { opentelemetry: { endpoint: "http://127.0.0.1:4318" } },
 ];

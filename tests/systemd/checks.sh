@@ -73,11 +73,11 @@ expect "and says where it is wrong" 0 'beamgate.yml:[0-9]*: unknown key "lisen".
 expect "and changes nothing" 0 "^$main active\$" echo "$(unit MainPID) $(unit ActiveState)"
 
 # ---- port 443, and keys as certbot leaves them -------------------------------------------------------------------
-# The deploy hook is that of docs/tls.md.
+# The deploy hook is that of docs/https.md.
 hook=/etc/letsencrypt/renewal-hooks/deploy/beamgate
-live=/etc/letsencrypt/live/gw.example.com
+live=/etc/letsencrypt/live/example.com
 mkdir -p "${hook%/*}" "$live"
-sed -n '/^    #!\/bin\/sh/,/^$/s/^    //p' "$root/docs/tls.md" >"$hook"
+sed -n '/^#!\/bin\/sh/,/^systemctl/p' "$root/docs/https.md" >"$hook"
 chmod 755 "$hook"
 renew() {
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj "/CN=$1" -days 30 \

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "../acme_client.h"
 #include "../certificates.h"
 #include "../fleet/cut_off.h"
 #include "../fleet/fleet_health.h"
@@ -538,6 +539,7 @@ static const struct {
     {"keys", AT_ONCE, check_keys},
     {"certificate", AT_ONCE, check_certificates},
     {"certificate_names", AT_ONCE, check_certificate_names},
+    {"acme", AT_ONCE, check_acme},
     {"restart", AT_ONCE, check_restart},
     {"reload", AT_ONCE, check_reload},
     {"upgrade", AT_ONCE, check_upgrade},

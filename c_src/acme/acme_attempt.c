@@ -1,0 +1,427 @@
+/*
+ * acme_attempt.c: see acme_attempt.h. The requests are, in this order:
+ *
+ *   directory, nonce, account, [the stored order], new order, (authorization, challenge)..., order, finalize, chain
+ *
+ * Invariants: an attempt places at most one order. Its URL and key are stored before it is finalized, so a certificate
+ * that was issued is never lost. The certificate in the state is replaced only by one that has been checked.
+ */
+#include "acme/acme_attempt.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "acme_crypto.h"
+#include "base/text.h"
+
+enum {
+    NONCE_RETRIES_MAX = 20, /* for each request */
+    POLLS_MAX = 20,         /* for each authorization, and for the order */
+    POLL_PAUSE_MAX_S = 60,
+    RETRY_AFTER_MAX_S = 86400
+};
+
+#define PROBLEM_PREFIX "urn:ietf:params:acme:error:"
+
+/* The request whose answer is awaited. */
+enum phase { DIRECTORY, NONCE, ACCOUNT, STORED_ORDER, NEW_ORDER, AUTHORIZATION, CHALLENGE, ORDER, FINALIZE, CHAIN };
+
+struct acme_attempt {
+    struct acme_state *state;
+    const struct acme_target *target;
+    int64_t now; /* the time of the last answer */
+    enum phase phase;
+    json_t *directory;
+    char account[ACME_URL_SIZE];
+    char nonce[ACME_URL_SIZE];
+    json_t *authorizations; /* the URLs of the order's authorizations */
+    size_t authorized;      /* the number of those that are valid */
+    bool challenge_sent;    /* whether the current one's validation has been asked for */
+    bool csr_sent;
+    unsigned polls, nonce_retries;
+    struct acme_step step;
+    char url[ACME_URL_SIZE];
+    struct buf payload, signed_payload;
+};
+
+/* ---- reading ---- */
+
+/* Returns "" for anything but a string. */
+static const char *text_of(const json_t *object, const char *key)
+{
+    const char *text = json_string_value(json_object_get(object, key));
+    return text ? text : "";
+}
+
+static bool has_status(const json_t *object, const char *status)
+{
+    return strcmp(text_of(object, "status"), status) == 0;
+}
+
+static bool is_url(struct slice text)
+{
+    for (size_t i = 0; i < text.len; i++)
+        if (text.ptr[i] <= ' ' || text.ptr[i] > '~')
+            return false;
+    return text.len < ACME_URL_SIZE && slice_begins_nocase(text, "https://");
+}
+
+static const json_t *http_challenge(const json_t *authorization)
+{
+    const json_t *all = json_object_get(authorization, "challenges");
+    for (size_t i = 0; i < json_array_size(all); i++)
+        if (strcmp(text_of(json_array_get(all, i), "type"), "http-01") == 0)
+            return json_array_get(all, i);
+    return NULL;
+}
+
+/* ---- failing ---- */
+
+/* What a failure means for the open order. */
+enum order_fate { KEEP_ORDER, DROP_ORDER };
+
+static void PRINTF_LIKE(3, 4) fail(struct acme_attempt *a, enum order_fate fate, const char *format, ...)
+{
+    struct acme_attempts *attempts = &a->state->attempts;
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(attempts->reason, sizeof(attempts->reason), format, args);
+    va_end(args);
+    for (char *c = attempts->reason; *c; c++)
+        if (*c < ' ' || *c > '~')
+            *c = '?';
+    attempts->last_at = a->now;
+    if (fate == DROP_ORDER)
+        a->state->order = (struct acme_order){0};
+    a->step = (struct acme_step){.save = true};
+}
+
+/* problem is a document of RFC 7807, or anything else. */
+static void fail_with(struct acme_attempt *a, enum order_fate fate, const char *what, const json_t *problem)
+{
+    struct slice type = slice_str(text_of(problem, "type"));
+    const char *detail = text_of(problem, "detail");
+    const char *more = text_of(json_array_get(json_object_get(problem, "subproblems"), 0), "detail");
+    slice_take(&type, SLICE_LIT(PROBLEM_PREFIX));
+    fail(a, fate, "%s%s%s%s%s%s%s", what, type.len ? ": " : "", type.ptr, detail[0] ? ": " : "", detail,
+         more[0] ? ": " : "", more);
+}
+
+/* ---- requests ---- */
+
+static void sign(struct acme_attempt *a)
+{
+    const char *key = a->state->account_key;
+    bool has_account = a->phase != ACCOUNT;
+    json_t *header = json_pack("{ss ss ss so}", "alg", "ES256", "nonce", a->nonce, "url", a->url,
+                               has_account ? "kid" : "jwk", has_account ? json_string(a->account) : acme_key_jwk(key));
+    buf_reset(&a->signed_payload);
+    acme_sign(key, header, buf_slice(&a->payload), &a->signed_payload);
+    json_decref(header);
+    a->step.body = buf_slice(&a->signed_payload);
+    if (!buf_ok(&a->payload) || !buf_ok(&a->signed_payload))
+        fail(a, DROP_ORDER, "a request cannot be signed");
+}
+
+static bool is_signed(enum phase phase)
+{
+    return phase != DIRECTORY && phase != NONCE;
+}
+
+static void request(struct acme_attempt *a, enum phase phase, const char *url)
+{
+    if (!is_url(slice_optional(url))) {
+        fail(a, phase > ACCOUNT ? DROP_ORDER : KEEP_ORDER, "the answer of %s lacks an https URL that ACME needs",
+             a->url);
+        return;
+    }
+    a->phase = phase;
+    a->nonce_retries = 0;
+    a->step.url = slice_cstr(slice_str(url), a->url, sizeof(a->url));
+    if (is_signed(phase))
+        sign(a);
+}
+
+static void fetch(struct acme_attempt *a, enum phase phase, const char *url)
+{
+    buf_reset(&a->payload);
+    request(a, phase, url);
+}
+
+/* Takes the reference to the payload. */
+static void post(struct acme_attempt *a, enum phase phase, const char *url, json_t *payload)
+{
+    buf_reset(&a->payload);
+    acme_put_json(&a->payload, payload, JSON_COMPACT);
+    json_decref(payload);
+    request(a, phase, url);
+}
+
+static void poll_again(struct acme_attempt *a, enum phase phase, const char *url, const struct acme_answer *answer)
+{
+    if (++a->polls > POLLS_MAX) {
+        fail(a, KEEP_ORDER, "the authority has not finished %s in time", url);
+        return;
+    }
+    uint64_t pause = answer->retry_after_s ? answer->retry_after_s : a->polls;
+    a->step.wait_s = pause < POLL_PAUSE_MAX_S ? (uint32_t)pause : POLL_PAUSE_MAX_S;
+    fetch(a, phase, url);
+}
+
+static void place_order(struct acme_attempt *a)
+{
+    json_t *names = json_array();
+    for (uint32_t i = 0; i < a->target->hosts_count; i++)
+        json_array_append_new(names, json_pack("{ss ss}", "type", "dns", "value", a->target->hosts[i]));
+    a->state->order = (struct acme_order){0};
+    post(a, NEW_ORDER, text_of(a->directory, "newOrder"), json_pack("{so}", "identifiers", names));
+}
+
+static const char *authorization_url(const struct acme_attempt *a)
+{
+    return json_string_value(json_array_get(a->authorizations, a->authorized));
+}
+
+static void authorize_next(struct acme_attempt *a)
+{
+    a->polls = 0;
+    a->challenge_sent = false;
+    if (a->authorized < json_array_size(a->authorizations))
+        fetch(a, AUTHORIZATION, authorization_url(a));
+    else
+        fetch(a, ORDER, a->state->order.url);
+}
+
+/* ---- answers ---- */
+
+static void on_directory(struct acme_attempt *a, json_t *directory)
+{
+    a->directory = json_incref(directory);
+    fetch(a, NONCE, text_of(directory, "newNonce"));
+}
+
+/* For a key that it knows, the authority names the account that exists. */
+static void on_nonce(struct acme_attempt *a)
+{
+    post(a, ACCOUNT, text_of(a->directory, "newAccount"), json_pack("{sb}", "termsOfServiceAgreed", 1));
+}
+
+static void on_account(struct acme_attempt *a, const struct acme_answer *answer)
+{
+    slice_cstr(answer->location, a->account, sizeof(a->account));
+    if (!is_url(answer->location))
+        fail(a, KEEP_ORDER, "the authority has named no account");
+    else if (a->state->order.url[0])
+        fetch(a, STORED_ORDER, a->state->order.url);
+    else
+        place_order(a);
+}
+
+static void on_order(struct acme_attempt *a, const struct acme_answer *answer, const json_t *order)
+{
+    json_t *authorizations = json_object_get(order, "authorizations");
+    bool is_open = has_status(order, "pending") || has_status(order, "ready") || has_status(order, "processing");
+    if (has_status(order, "valid")) {
+        fetch(a, CHAIN, text_of(order, "certificate"));
+    } else if (!is_open && a->phase == STORED_ORDER) {
+        place_order(a);
+    } else if (!is_open || json_array_size(authorizations) > ACME_HOSTS_MAX) {
+        fail_with(a, DROP_ORDER, "the order is invalid", json_object_get(order, "error"));
+    } else if (has_status(order, "pending") && authorizations && !a->authorizations) {
+        a->authorizations = json_incref(authorizations);
+        authorize_next(a);
+    } else if (has_status(order, "ready") && !a->csr_sent) {
+        a->csr_sent = true;
+        post(a, FINALIZE, text_of(order, "finalize"),
+             json_pack("{so}", "csr", acme_csr(a->state->order.key, a->target)));
+    } else {
+        poll_again(a, ORDER, a->state->order.url, answer);
+    }
+}
+
+static void on_new_order(struct acme_attempt *a, const struct acme_answer *answer, const json_t *body)
+{
+    struct acme_order *order = &a->state->order;
+    if (!is_url(answer->location)) {
+        fail(a, DROP_ORDER, "the authority has named no order");
+    } else if (!acme_key_generate(order->key)) {
+        fail(a, DROP_ORDER, "no key can be made");
+    } else {
+        slice_cstr(answer->location, order->url, sizeof(order->url));
+        order->ordered_at = a->now;
+        a->step.save = true;
+        on_order(a, answer, body);
+    }
+}
+
+static void accept_challenge(struct acme_attempt *a, const struct acme_answer *answer, const json_t *challenge)
+{
+    struct acme_order *order = &a->state->order;
+    const char *token = text_of(challenge, "token");
+    char thumbprint[ACME_DIGEST_SIZE];
+    if (!acme_is_token(token) || !acme_key_thumbprint(a->state->account_key, thumbprint)) {
+        fail(a, DROP_ORDER, "the authority offers no usable http-01 challenge");
+        return;
+    }
+    slice_cstr(slice_str(token), order->token, sizeof(order->token));
+    (void)snprintf(order->proof, sizeof(order->proof), "%.*s.%s", ACME_TOKEN_SIZE - 1, token, thumbprint);
+    a->step.save = true;
+    a->challenge_sent = true;
+    if (has_status(challenge, "pending"))
+        post(a, CHALLENGE, text_of(challenge, "url"), json_object());
+    else
+        poll_again(a, AUTHORIZATION, authorization_url(a), answer);
+}
+
+static void on_authorization(struct acme_attempt *a, const struct acme_answer *answer, const json_t *authorization)
+{
+    const json_t *challenge = http_challenge(authorization), *problem = json_object_get(challenge, "error");
+    bool has_failed_to_the_end = problem && a->polls == POLLS_MAX; /* Some authorities keep trying. */
+    if (has_status(authorization, "valid")) {
+        a->authorized++;
+        authorize_next(a);
+    } else if (!has_status(authorization, "pending") || has_failed_to_the_end) {
+        char what[ACME_REASON_SIZE];
+        (void)snprintf(what, sizeof(what), "the authority cannot validate %.253s",
+                       text_of(json_object_get(authorization, "identifier"), "value"));
+        fail_with(a, DROP_ORDER, what, problem);
+    } else if (a->challenge_sent) {
+        poll_again(a, AUTHORIZATION, authorization_url(a), answer);
+    } else {
+        accept_challenge(a, answer, challenge);
+    }
+}
+
+static void on_chain(struct acme_attempt *a, const struct acme_answer *answer)
+{
+    struct acme_state *s = a->state;
+    struct acme_certificate issued = {.ordered_at = s->order.ordered_at};
+    memcpy(issued.key, s->order.key, sizeof(issued.key));
+    memcpy(issued.target, s->attempts.target, sizeof(issued.target));
+    const char *problem = acme_chain_read(answer->body, a->target, &issued);
+    if (problem) {
+        fail(a, DROP_ORDER, "the authority's certificate %s", problem);
+        return;
+    }
+    s->certificate = issued;
+    s->attempts = (struct acme_attempts){0};
+    s->order = (struct acme_order){0};
+    a->step.save = true;
+}
+
+static void on_success(struct acme_attempt *a, const struct acme_answer *answer, json_t *body)
+{
+    switch (a->phase) {
+    case DIRECTORY:
+        on_directory(a, body);
+        break;
+    case NONCE:
+        on_nonce(a);
+        break;
+    case ACCOUNT:
+        on_account(a, answer);
+        break;
+    case NEW_ORDER:
+        on_new_order(a, answer, body);
+        break;
+    case AUTHORIZATION:
+        on_authorization(a, answer, body);
+        break;
+    case CHALLENGE:
+        poll_again(a, AUTHORIZATION, authorization_url(a), answer);
+        break;
+    case STORED_ORDER:
+    case ORDER:
+    case FINALIZE:
+        on_order(a, answer, body);
+        break;
+    case CHAIN:
+        on_chain(a, answer);
+        break;
+    }
+}
+
+static void on_refusal(struct acme_attempt *a, const struct acme_answer *answer, const json_t *problem)
+{
+    bool is_bad_nonce = is_signed(a->phase) && strcmp(text_of(problem, "type"), PROBLEM_PREFIX "badNonce") == 0;
+    bool is_temporary = is_bad_nonce || answer->status == 429 || answer->status >= 500;
+    bool concerns_order = a->phase > ACCOUNT;
+    if (is_bad_nonce && ++a->nonce_retries <= NONCE_RETRIES_MAX) {
+        a->step.url = a->url;
+        sign(a);
+    } else if (a->phase == STORED_ORDER && !is_temporary) {
+        place_order(a);
+    } else {
+        char what[48];
+        (void)snprintf(what, sizeof(what), "the authority answers %u", answer->status);
+        a->state->attempts.retry_after_s =
+            answer->retry_after_s < RETRY_AFTER_MAX_S ? (int64_t)answer->retry_after_s : RETRY_AFTER_MAX_S;
+        fail_with(a, concerns_order && !is_temporary ? DROP_ORDER : KEEP_ORDER, what, problem);
+    }
+}
+
+void acme_attempt_answer(struct acme_attempt *a, const struct acme_answer *answer, int64_t now)
+{
+    assert_always(a->step.url);
+    json_t *body = json_loadb(answer->body.ptr, answer->body.len, 0, NULL);
+    a->now = now;
+    a->step = (struct acme_step){0};
+    if (answer->nonce.len)
+        slice_cstr(answer->nonce, a->nonce, sizeof(a->nonce));
+    if (answer->error)
+        fail(a, KEEP_ORDER, "%s: %s", a->url, answer->error);
+    else if (answer->status / 100 == 2)
+        on_success(a, answer, body);
+    else
+        on_refusal(a, answer, body);
+    json_decref(body);
+}
+
+/* ---- the attempt ---- */
+
+static void count_attempt(struct acme_state *s, const struct acme_target *t, int64_t now)
+{
+    enum { ORDER_KEPT_S = 2 * RETRY_AFTER_MAX_S }; /* An order that is stuck must not block all later ones. */
+    struct acme_attempts first = {0};
+    acme_target_digest(t, first.target);
+    bool is_new_target = strcmp(s->attempts.target, first.target) != 0;
+    if (is_new_target)
+        s->attempts = first;
+    if (is_new_target || now - s->order.ordered_at > ORDER_KEPT_S)
+        s->order = (struct acme_order){0};
+    s->attempts.count++;
+    s->attempts.last_at = now;
+    s->attempts.retry_after_s = 0;
+}
+
+struct acme_attempt *acme_attempt_new(struct acme_state *s, const struct acme_target *t, int64_t now)
+{
+    struct acme_attempt *a = calloc(1, sizeof(*a));
+    if (!a || (!s->account_key[0] && !acme_key_generate(s->account_key))) {
+        free(a);
+        return NULL;
+    }
+    a->state = s;
+    a->target = t;
+    a->now = now;
+    count_attempt(s, t, now);
+    a->step.save = true;
+    fetch(a, DIRECTORY, t->url);
+    return a;
+}
+
+const struct acme_step *acme_attempt_step(const struct acme_attempt *a)
+{
+    return &a->step;
+}
+
+void acme_attempt_free(struct acme_attempt *a)
+{
+    if (!a)
+        return;
+    json_decref(a->directory);
+    json_decref(a->authorizations);
+    buf_fini(&a->payload);
+    buf_fini(&a->signed_payload);
+    free(a);
+}

@@ -1,0 +1,169 @@
+/* config_acme.c: see config_acme.h. */
+#include "config_acme.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "acme/acme_store.h"
+#include "base/text.h"
+#include "codec/ip_address.h"
+#include "net/http_client.h"
+
+enum { HTTP_PORT = 80, NAME_BYTES_MAX = 253, LABEL_BYTES_MAX = 63 };
+
+static bool is_label(struct slice label)
+{
+    for (size_t i = 0; i < label.len; i++)
+        if (!isalnum((unsigned char)label.ptr[i]) && label.ptr[i] != '-')
+            return false;
+    return label.len > 0 && label.len <= LABEL_BYTES_MAX && label.ptr[0] != '-' && label.ptr[label.len - 1] != '-';
+}
+
+const char *config_check_acme_host(const char *text)
+{
+    struct ip_address address;
+    struct slice rest = slice_str(text);
+    if (strchr(text, '*'))
+        return "is a wildcard, which needs a DNS challenge; list each name, or use certbot and listen.tls_certificate";
+    if (ip_parse(rest, &address) == BG_OK)
+        return "is an address; give a DNS name that leads to it";
+    if (strpbrk(text, ", "))
+        return "is not one name; write a list, or repeat the flag";
+    bool is_name = rest.len <= NAME_BYTES_MAX;
+    while (is_name && rest.ptr)
+        is_name = is_label(slice_split(&rest, '.'));
+    return is_name ? NULL : "is not a host name; write it as example.com, and an international one in its xn-- form";
+}
+
+const char *config_check_acme_url(const char *text)
+{
+    if (http_client_unavailable())
+        return http_client_unavailable();
+    bool is_good = slice_begins_nocase(slice_str(text), "https://") && http_client_url_valid(text);
+    return is_good ? NULL : "is not an https:// URL without a user or password";
+}
+
+static const char *contradiction(const struct server_config *c)
+{
+    if (c->fleet)
+        return "does not go with fleet, since a challenge may reach any gateway; end TLS at the load balancer, or give "
+               "each gateway listen.tls_certificate";
+    if (c->listen.tls_certificate || c->listen.tls_key)
+        return "replaces listen.tls_certificate and tls_key; remove them, or move them to listen.tls_certificates";
+    if (c->listen.acme_webroot)
+        return "answers the challenges itself; remove listen.acme_webroot";
+    if (c->listen.port == HTTP_PORT)
+        return "makes listen the port for HTTPS, and opens port 80 itself; remove listen.port";
+    if (c->acme.hosts_count > ACME_HOSTS_MAX)
+        return "takes at most 100 hosts";
+    if (strlen(c->acme.folder) > ACME_FOLDER_MAX)
+        return "needs a folder with a shorter path";
+    return http_client_unavailable();
+}
+
+/* Another spelling of the same names must not order another certificate. */
+static void normalize_hosts(struct acme_settings *acme)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < acme->hosts_count; i++) {
+        char *host = acme->hosts[i];
+        for (char *c = host; *c; c++)
+            *c = (char)tolower((unsigned char)*c);
+        if (slice_among(slice_str(host), (const char *const *)acme->hosts, kept))
+            free(host);
+        else
+            acme->hosts[kept++] = host;
+    }
+    acme->hosts_count = kept;
+}
+
+/* systemd sets STATE_DIRECTORY, to a list if the unit names several. */
+static void set_default_folder(struct acme_settings *acme)
+{
+    char path[2 * ACME_FOLDER_MAX];
+    const char *state = getenv("STATE_DIRECTORY");
+    if (!state || !state[0])
+        state = "/var/lib/beamgate";
+    (void)snprintf(path, sizeof(path), "%.*s/acme", (int)strcspn(state, ":"), state);
+    config_replace_text(&acme->folder, path);
+}
+
+/* Port 80 may be forwarded to another one, which the file then gives the redirect. */
+static bool is_for_challenges(const struct listener_settings *l)
+{
+    return l->port == HTTP_PORT || l->https_redirect;
+}
+
+static void add_http_port(struct server_config *c)
+{
+    for (uint32_t i = 0; i < c->listeners_count; i++)
+        if (is_for_challenges(&c->listeners[i]))
+            return;
+    struct listener_settings *all = realloc(c->listeners, (c->listeners_count + 1) * sizeof(*all));
+    assert_always(all);
+    c->listeners = all;
+    struct listener_settings *l = &all[c->listeners_count++];
+    *l = (struct listener_settings){
+        .port = HTTP_PORT, .https_redirect = c->listen.port, .proxy_protocol = c->listen.proxy_protocol};
+    config_replace_text(&l->address, c->listen.address);
+    config_replace_text(&l->tls_min_version, c->listen.tls_min_version);
+}
+
+static void expand(struct server_config *c, const struct config_source *source)
+{
+    char file[ACME_FOLDER_MAX + sizeof("/" ACME_CERTIFICATE_FILE)];
+    if (!c->acme.folder)
+        set_default_folder(&c->acme);
+    const char *problem = contradiction(c);
+    if (problem) {
+        config_error(source->report, source->name, config_line_of(source, "acme"), "acme: %s", problem);
+        return;
+    }
+    normalize_hosts(&c->acme);
+    (void)snprintf(file, sizeof(file), "%s/" ACME_CERTIFICATE_FILE, c->acme.folder);
+    config_replace_text(&c->listen.tls_certificate, file);
+    config_replace_text(&c->listen.tls_key, file);
+    config_replace_text(&c->listen.acme_webroot, c->acme.folder);
+    add_http_port(c);
+}
+
+/* An entry of `listeners` does not inherit listen.address, which would show only at the first renewal. */
+static void warn_of_hidden_challenges(const struct server_config *c, const struct config_source *source)
+{
+    struct listener_settings hidden = {0};
+    for (uint32_t i = 0; i <= c->listeners_count; i++) {
+        const struct listener_settings l = config_listener(c, i);
+        if (!is_for_challenges(&l))
+            continue;
+        if (!config_is_loopback(l.address))
+            return;
+        hidden = l;
+    }
+    if (hidden.address && !config_is_loopback(c->listen.address))
+        config_warning(source->report, source->name, config_line_of(source, "listeners"),
+                       "listeners: port %u is open only on %s, so no certificate can be renewed; add address: \"%s\"",
+                       hidden.port, hidden.address, c->listen.address);
+}
+
+void config_expand_acme(struct server_config *c, const struct config_source *source)
+{
+    if (c->acme.hosts_count)
+        expand(c, source);
+    if (c->listen.acme_webroot)
+        warn_of_hidden_challenges(c, source);
+}
+
+/* The folder may come with the start (systemd), so only the start fails without it. */
+void config_check_acme_files(const struct server_config *c, struct config_report *report)
+{
+    struct err e;
+    if (!c->acme.hosts_count)
+        return;
+    if (c->acme.ca_file && http_client_check_ca_file(c->acme.ca_file, &e) != BG_OK)
+        config_note(report, true, "acme.ca_file", e.text);
+    if (!http_client_proxy_valid())
+        config_note(report, true, "acme", "HTTPS_PROXY names no usable proxy");
+    if (acme_store_check(c->acme.folder, &e) != BG_OK)
+        config_note(report, false, "acme.folder", e.text);
+}

@@ -1,0 +1,67 @@
+/* acme_state.h: all that the ACME client remembers, and when it orders next. Times are seconds since 1970. */
+#ifndef BEAMGATE_ACME_STATE_H
+#define BEAMGATE_ACME_STATE_H
+
+#include "base/buf.h"
+
+enum {
+    ACME_HOSTS_MAX = 100,
+    ACME_URL_SIZE = 1024,
+    ACME_KEY_SIZE = 512,
+    ACME_TOKEN_SIZE = 256,
+    ACME_DIGEST_SIZE = 44,
+    ACME_CHAIN_SIZE = 32 * 1024,
+    ACME_REASON_SIZE = 400
+};
+
+/* Which certificate is wanted, and from whom. */
+struct acme_target {
+    const char *url;    /* the authority's directory */
+    char *const *hosts; /* distinct names in lower case */
+    uint32_t hosts_count;
+};
+
+/* The certificate in use. */
+struct acme_certificate {
+    char target[ACME_DIGEST_SIZE]; /* acme_target_digest() of its order */
+    char key[ACME_KEY_SIZE];
+    char chain[ACME_CHAIN_SIZE];
+    int64_t ordered_at, not_before, not_after;
+};
+
+/* The attempts since the last success. */
+struct acme_attempts {
+    char target[ACME_DIGEST_SIZE];
+    int64_t count;
+    int64_t last_at;               /* the last one's start, and then its end */
+    int64_t retry_after_s;         /* the pause that the authority has asked for */
+    char reason[ACME_REASON_SIZE]; /* the cause of the last failure, in printable ASCII */
+};
+
+/* The order that is open. A later attempt finishes it, since authorities ration certificates. */
+struct acme_order {
+    char url[ACME_URL_SIZE];
+    char key[ACME_KEY_SIZE];
+    int64_t ordered_at;
+    char token[ACME_TOKEN_SIZE];                    /* the name of the current challenge */
+    char proof[ACME_TOKEN_SIZE + ACME_DIGEST_SIZE]; /* its answer */
+};
+
+/* All zero at first. Keys and certificates are PEM, and what does not exist is empty. */
+struct acme_state {
+    char account_key[ACME_KEY_SIZE];
+    struct acme_certificate certificate;
+    struct acme_attempts attempts;
+    struct acme_order order;
+};
+
+/* Writes a text that identifies the authority and the hosts, in whatever order they are listed. */
+void acme_target_digest(const struct acme_target *t, char digest[ACME_DIGEST_SIZE]);
+/* Returns when the next attempt for the target of that digest may begin; not after now if one is due. */
+int64_t acme_state_due_at(const struct acme_state *s, const char *target, int64_t now);
+/* Appends the state as JSON. Without memory, out fails. */
+void acme_state_encode(const struct acme_state *s, struct buf *out);
+/* Returns BG_OK, or BG_EINVAL with a reason if the text is damaged or of another version. *s is then all zero. */
+int acme_state_decode(struct slice text, struct acme_state *s, struct err *e) MUST_CHECK;
+
+#endif

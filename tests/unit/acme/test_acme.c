@@ -1,0 +1,304 @@
+/* test_acme.c: attempts against an authority that fails in each way, the schedule with a held clock, and the store. */
+#define _GNU_SOURCE /* nftw */
+#include "unit.h"
+
+#include <ftw.h>
+
+#include "acme/acme_store.h"
+#include "base/file.h"
+#include "fake_authority.h"
+
+enum { START = 1800000000, HOUR = 3600, DAY = 86400, REQUESTS = 10, NO_KILL = 1000 };
+#define PROBLEM(type, detail) "{\"type\":\"urn:ietf:params:acme:error:" type "\",\"detail\":\"" detail "\"}"
+
+static struct fake_authority ca;
+static struct acme_state disk;
+static int64_t clock_ahead_s;
+/* The answer that the authority gives to a URL in place of the right one. */
+static struct {
+    const char *url;
+    unsigned times;
+    struct acme_answer answer;
+} fault;
+
+static int reset(void **state)
+{
+    (void)state;
+    ca = (struct fake_authority){.now = START, .lifetime_s = 90 * DAY};
+    memset(&disk, 0, sizeof(disk));
+    fault.times = 0;
+    clock_ahead_s = 0;
+    return 0;
+}
+
+static void set_fault(const char *url, unsigned status, const char *body)
+{
+    fault.url = url;
+    fault.times = UINT32_MAX;
+    fault.answer = (struct acme_answer){.status = status, .body = slice_str(body)};
+}
+
+/* Runs an attempt from what is on disk. The process dies when the authority has got so many requests. */
+static void attempt(unsigned kill_after)
+{
+    struct acme_state memory = disk;
+    struct acme_attempt *a = acme_attempt_new(&memory, &fake_target, ca.now + clock_ahead_s);
+    for (unsigned sent = 0; sent < kill_after; sent++) {
+        const struct acme_step *step = acme_attempt_step(a);
+        if (step->save)
+            disk = memory;
+        if (!step->url)
+            break;
+        bool fails = fault.times && strcmp(step->url, fault.url) == 0;
+        fault.times -= fails;
+        const struct acme_answer answer = fails ? fault.answer : fake_answer(&ca, step->url, &disk);
+        acme_attempt_answer(a, &answer, ca.now + clock_ahead_s);
+    }
+    acme_attempt_free(a);
+}
+
+static int64_t due_in(const struct acme_target *t)
+{
+    char digest[ACME_DIGEST_SIZE];
+    int64_t now = ca.now + clock_ahead_s;
+    acme_target_digest(t, digest);
+    return acme_state_due_at(&disk, digest, now) - now;
+}
+
+static void assert_has(const char *text, const char *part)
+{
+    if (!strstr(text, part))
+        fail_msg("\"%s\" lacks \"%s\"", text, part);
+}
+
+static void renewal_follows_the_lifetime_with_a_new_key(void **state)
+{
+    static const int64_t cases[][2] = {{90 * DAY, 60 * DAY}, {45 * DAY, 30 * DAY}, {160 * HOUR, 80 * HOUR}};
+    (void)state;
+    attempt(NO_KILL);
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        const struct acme_state before = disk;
+        ca.now += due_in(&fake_target);
+        ca.lifetime_s = cases[i][0];
+        attempt(NO_KILL);
+        assert_string_equal(disk.certificate.chain, ca.chain);
+        assert_int_equal(due_in(&fake_target), cases[i][1]);
+        assert_string_equal(disk.account_key, before.account_key);
+        assert_string_not_equal(disk.certificate.key, before.certificate.key);
+    }
+}
+
+static void only_other_names_or_another_authority_are_due_at_once(void **state)
+{
+    char www[] = "www.example.test", one[ACME_DIGEST_SIZE], other[ACME_DIGEST_SIZE];
+    char *const names[] = {www, fake_host, www};
+    (void)state;
+    attempt(NO_KILL);
+    attempt(1);
+    assert_int_equal(due_in(&(struct acme_target){fake_target.url, names, 2}), 0);
+    assert_int_equal(due_in(&(struct acme_target){CA "staging", fake_hosts, 1}), 0);
+    acme_target_digest(&(struct acme_target){CA, names, 2}, one);
+    acme_target_digest(&(struct acme_target){CA, names + 1, 2}, other);
+    assert_string_equal(one, other);
+}
+
+static void a_kill_at_any_step_costs_no_second_certificate(void **state)
+{
+    for (unsigned step = 1; step <= REQUESTS; step++) {
+        reset(state);
+        attempt(step);
+        assert_int_equal(due_in(&fake_target), 5);
+        attempt(NO_KILL);
+        assert_int_equal(ca.issued, 1);
+        assert_string_equal(disk.certificate.chain, ca.chain);
+    }
+}
+
+static void a_crash_loop_keeps_the_backoff(void **state)
+{
+    static const int64_t pauses[] = {5, 60, 600, HOUR, HOUR};
+    (void)state;
+    for (size_t i = 0; i < 30; i++) {
+        ca.now += due_in(&fake_target);
+        attempt(1);
+        if (i < ARRAY_SIZE(pauses))
+            assert_int_equal(due_in(&fake_target), pauses[i]);
+    }
+    assert_int_equal(due_in(&fake_target), 6 * HOUR);
+}
+
+static void a_wrong_clock_neither_floods_nor_stops_orders(void **state)
+{
+    (void)state;
+    clock_ahead_s = 1000 * DAY;
+    attempt(NO_KILL);
+    assert_int_equal(due_in(&fake_target), 9 * DAY);
+    attempt(1);
+    clock_ahead_s = 0;
+    assert_int_equal(due_in(&fake_target), 60 * DAY);
+}
+
+static void retry_after_is_obeyed_up_to_a_day(void **state)
+{
+    (void)state;
+    set_fault(CA "new-order", 429, PROBLEM("rateLimited", "too many"));
+    fault.answer.retry_after_s = 3 * HOUR;
+    attempt(NO_KILL);
+    assert_int_equal(due_in(&fake_target), 3 * HOUR);
+    fault.answer.retry_after_s = UINT64_MAX;
+    attempt(NO_KILL);
+    assert_int_equal(due_in(&fake_target), DAY);
+}
+
+static void a_failure_keeps_the_certificate_and_gives_the_reason(void **state)
+{
+    static const struct {
+        const char *url;
+        unsigned status, orders; /* The orders are those of this attempt and the next. */
+        const char *body, *reason;
+    } cases[] = {
+        {CA "directory", 200, 1, "<html>", "lacks an https URL"},
+        {CA "directory", 200, 1, "{\"newNonce\":\"http://ca.test/\"}", "lacks an https URL"},
+        {CA "account", 400, 1, PROBLEM("badNonce", "stale"), "400: badNonce: stale"},
+        {CA "account", 201, 1, "{}", "named no account"},
+        {CA "new-order", 400, 1, "{\"detail\":\"a\\nb\",\"subproblems\":[{\"detail\":\"c\"}]}", "400: a?b: c"},
+        {CA "authorization", 200, 2,
+         "{\"status\":\"pending\",\"challenges\":[{\"type\":\"http-01\",\"token\":\"../x\"}]}", "no usable http-01"},
+        {CA "order", 200, 1, "{\"status\":\"processing\"}", "in time"},
+        {CA "order", 200, 2, "{\"status\":\"invalid\",\"error\":" PROBLEM("caa", "no") "}", "invalid: caa: no"},
+        {CA "finalize", 400, 2, PROBLEM("badCSR", "weak"), "badCSR: weak"},
+        {CA "chain", 503, 1, "", "answers 503"},
+        {CA "chain", 200, 2, "text", "is empty"},
+        {CA "chain", 200, 2, disk.certificate.chain, "for another key"},
+    };
+    (void)state;
+    attempt(NO_KILL);
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        const struct acme_certificate old = disk.certificate;
+        ca.orders = 0;
+        set_fault(cases[i].url, cases[i].status, cases[i].body);
+        attempt(NO_KILL);
+        assert_has(disk.attempts.reason, cases[i].reason);
+        assert_string_equal(disk.certificate.chain, old.chain);
+        assert_string_equal(disk.certificate.key, old.key);
+        fault.times = 0;
+        attempt(NO_KILL);
+        assert_int_equal(disk.attempts.count, 0);
+        assert_int_equal(ca.orders, cases[i].orders);
+    }
+}
+
+static void refused_nonces_and_a_forgotten_order_fail_no_attempt(void **state)
+{
+    (void)state;
+    set_fault(CA "finalize", 400, PROBLEM("badNonce", ""));
+    fault.times = 10;
+    attempt(NO_KILL);
+    assert_int_equal(disk.attempts.count, 0);
+    attempt(REQUESTS);
+    set_fault(CA "order", 404, "");
+    fault.times = 1;
+    attempt(NO_KILL);
+    assert_int_equal(disk.attempts.count, 0);
+    assert_int_equal(ca.orders, 3);
+}
+
+static void a_chain_with_a_key_or_other_names_is_refused(void **state)
+{
+    (void)state;
+    attempt(REQUESTS);
+    slice_cstr(slice_str(disk.account_key), ca.chain + strlen(ca.chain), ACME_KEY_SIZE);
+    attempt(NO_KILL);
+    assert_has(disk.attempts.reason, "no certificate");
+    attempt(REQUESTS);
+    fake_issue(&ca, disk.order.key, "DNS:other.test");
+    attempt(NO_KILL);
+    assert_has(disk.attempts.reason, "lacks one of the hosts");
+    assert_string_equal(disk.certificate.chain, "");
+}
+
+/* ---- the store ---- */
+
+static void assert_private_file(const char *path, struct slice content)
+{
+    struct buf text = {0};
+    struct stat st;
+    assert_int_equal(file_read_disk(path, 65536, &text, &st, NULL), BG_OK);
+    assert_true(slice_eq(buf_slice(&text), content));
+    assert_int_equal(st.st_mode & 0777, 0600);
+    buf_fini(&text);
+}
+
+static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *at)
+{
+    (void)st;
+    (void)type;
+    (void)at;
+    return remove(path);
+}
+
+static void assert_refused(const struct acme_store *store, const char *text, const char *reason)
+{
+    struct err e;
+    FILE *file = fopen("a/b/state.json", "w");
+    assert_true(file && fputs(text, file) >= 0 && fclose(file) == 0);
+    assert_int_equal(acme_store_acquire(store, &disk, &e), BG_EINVAL);
+    assert_has(e.text, reason);
+    assert_private_file("a/b/state.json", slice_str(text));
+}
+
+/* It changes the working directory, so it is the last test. */
+static void the_store_keeps_format_1_for_one_process(void **state)
+{
+    char top[] = "/tmp/beamgate-acme-XXXXXX";
+    struct acme_store first, second;
+    struct buf sample = {0};
+    (void)state;
+    assert_int_equal(file_read_disk("tests/data/fuzz/acme/state-1.json", 65536, &sample, NULL, NULL), BG_OK);
+    assert_true(mkdtemp(top) && chdir(top) == 0);
+    assert_int_equal(acme_store_check("a/b", NULL), BG_OK);
+    assert_int_not_equal(access("a", F_OK), 0);
+    assert_int_equal(acme_store_open(&first, "a/b", NULL), BG_OK);
+    assert_int_equal(acme_store_open(&second, "a/b/lock/c", NULL), BG_ESYS);
+    assert_int_equal(acme_store_open(&second, "a/b", NULL), BG_OK);
+    assert_int_equal(acme_store_acquire(&first, &disk, NULL), BG_OK);
+    assert_int_equal(acme_store_acquire(&second, &disk, NULL), BG_EEXIST);
+
+    assert_int_equal(acme_state_decode(buf_slice(&sample), &disk, NULL), BG_OK);
+    assert_int_equal(acme_store_save(&first, &disk, NULL), BG_OK);
+    assert_private_file("a/b/state.json", buf_slice(&sample));
+    assert_private_file("a/b/.well-known/acme-challenge/t0ken", SLICE_LIT("t0ken.proof"));
+
+    assert_int_equal(unlink("a/b/certificate.pem"), 0); /* as after a kill between the two writes */
+    acme_store_close(&first);
+    assert_int_equal(acme_store_acquire(&second, &disk, NULL), BG_OK);
+    assert_int_equal(due_in(&fake_target), 60 * DAY);
+    disk.order = (struct acme_order){0};
+    assert_private_file("a/b/certificate.pem", SLICE_LIT("chain\nkey\n"));
+    assert_int_equal(acme_store_save(&second, &disk, NULL), BG_OK);
+    assert_int_not_equal(access("a/b/.well-known/acme-challenge/t0ken", F_OK), 0);
+
+    assert_refused(&second, "{\"version\": 2}", "of a later release");
+    assert_refused(&second, "{\"version\": 1}", "account_key is damaged");
+    assert_refused(&second, "", "it is damaged");
+    acme_store_close(&second);
+    buf_fini(&sample);
+    assert_int_equal(nftw(top, remove_entry, 8, FTW_DEPTH | FTW_PHYS), 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(renewal_follows_the_lifetime_with_a_new_key, reset),
+        cmocka_unit_test_setup(only_other_names_or_another_authority_are_due_at_once, reset),
+        cmocka_unit_test_setup(a_kill_at_any_step_costs_no_second_certificate, reset),
+        cmocka_unit_test_setup(a_crash_loop_keeps_the_backoff, reset),
+        cmocka_unit_test_setup(a_wrong_clock_neither_floods_nor_stops_orders, reset),
+        cmocka_unit_test_setup(retry_after_is_obeyed_up_to_a_day, reset),
+        cmocka_unit_test_setup(a_failure_keeps_the_certificate_and_gives_the_reason, reset),
+        cmocka_unit_test_setup(refused_nonces_and_a_forgotten_order_fail_no_attempt, reset),
+        cmocka_unit_test_setup(a_chain_with_a_key_or_other_names_is_refused, reset),
+        cmocka_unit_test_setup(the_store_keeps_format_1_for_one_process, reset),
+    };
+    return cmocka_run_group_tests_name("acme", tests, NULL, NULL);
+}
