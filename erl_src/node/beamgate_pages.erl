@@ -232,19 +232,23 @@ own_options(Endpoint, Scheme) ->
     hd([Options || Key <- [Scheme, http, https], Options <- [Endpoint:config(Key)], is_list(Options)] ++ [[]]).
 
 %% A process serves one request (U-031). The gateway drops clients that do not read, which send_timeout cannot tell from
-%% slow ones behind the large buffers of a fast network.
+%% slow ones behind the large buffers of a fast network. The transport takes the high priority back (U-3100).
 bandit_options(Own, Secret, Address, {First, Last}) ->
     Http1 = option(http_1_options, Own, []),
     Island = option(thousand_island_options, Own, []),
+    Server = option(genserver_options, Island, []),
+    Spawn = option(spawn_opt, Server, [{min_heap_size, ?HEAP_WORDS}]),
+    Ours = #{last_port => Last, hash => crypto:hash(sha256, Secret), priority => option(priority, Spawn, normal)},
     Transport = [{ip, Address}, {backlog, 4096}, {send_timeout, infinity}, {keepalive, true},
-                 {exit_on_close, false}, {beamgate, #{last_port => Last, hash => crypto:hash(sha256, Secret)}}],
+                 {exit_on_close, false}, {beamgate, Ours}],
     [{port, First}, {startup_log, false},
      {http_1_options, ?LISTENER_LIMITS ++ without([enabled | proplists:get_keys(?LISTENER_LIMITS)], Http1)},
      {http_2_options, [{enabled, false}]}, {websocket_options, [{enabled, false}]},
      {thousand_island_options,
       [{transport_module, beamgate_pages_tcp}, {transport_options, Transport}, {num_acceptors, 8},
        {read_timeout, 60000},
-       {genserver_options, option(genserver_options, Island, []) ++ [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]}
+       {genserver_options, [{spawn_opt, [{priority, high} | without([priority], Spawn)]}
+                            | without([spawn_opt], Server)]}
        | only([shutdown_timeout, silent_terminate_on_error], Island)]}
      | only([http_options], Own)].
 

@@ -8,6 +8,9 @@
 %% its whole response, the process gives the socket back to its acceptor, which accepts it again when the next request
 %% comes. In every other case the socket is closed.
 %%
+%% An acceptor starts one request at a time, and waits for the supervisor and the new process. On a busy node each wait
+%% would last a turn of the run queue, so the three have high priority, the new process until its handshake (U-3100).
+%%
 %% Invariant: once a request's socket has been given back, no call with its #socket{} reads, writes or closes the port.
 %% So each callback that does asks turn/1 first.
 -module(beamgate_pages_tcp).
@@ -19,10 +22,10 @@
          negotiated_protocol/1, connection_information/1]).
 
 %% `hash` is that of the secret, in a listener. `request` returns what the acceptor has read and the size of its head. A
-%% function shows none of that in a crash report.
+%% function shows none of that in a crash report. `priority` is that of the application's requests.
 -record(socket, {port :: inet:socket(), acceptor :: pid() | undefined, state :: atomics:atomics_ref() | undefined,
                  hash = <<>> :: binary(), client :: client() | {refused, Status :: binary()} | undefined,
-                 request :: fun(() -> {binary(), pos_integer()}) | undefined}).
+                 request :: fun(() -> {binary(), pos_integer()}) | undefined, priority :: low | normal | high | max}).
 %% The request's process keeps this. `unread` counts the bytes of the request that Bandit has yet to get.
 -record(turn, {state :: atomics:atomics_ref(), early :: binary(), unread :: integer() | unknown,
                next = other :: form()}).
@@ -73,23 +76,23 @@ expect(Form) ->
 %% Takes the first free port from Port to last_port.
 -spec listen(inet:port_number(), list()) -> {ok, socket()} | {error, term()}.
 listen(Port, Options) ->
-    {value, {_, #{last_port := Last, hash := Hash}}, Others} = lists:keytake(beamgate, 1, Options),
+    {value, {_, #{last_port := Last, hash := Hash, priority := Priority}}, Others} = lists:keytake(beamgate, 1, Options),
     case ?TCP:listen(Port, Others) of
-        {ok, Listener} -> {ok, #socket{port = Listener, hash = Hash}};
+        {ok, Listener} -> {ok, #socket{port = Listener, hash = Hash, priority = Priority}};
         {error, eaddrinuse} when Port < Last -> listen(Port + 1, Options);
         Error -> Error
     end.
 
 %% Idle sockets wait here, since Bandit's first read would hold up a shutdown.
 -spec accept(socket()) -> {ok, socket()} | {error, term()}.
-accept(#socket{port = Listener, hash = Hash} = Socket) ->
+accept(#socket{port = Listener, hash = Hash, priority = Priority} = Socket) ->
     Self = self(),
-    _ = put(beamgate_accepts, true) =:= undefined andalso spawn_link(fun() -> start_accepting(Listener, Self) end),
+    _ = put(beamgate_accepts, true) =:= undefined andalso become_acceptor(Listener, Self),
     receive
         {tcp, Port, Data} ->
             case collect_head(Port, Data) of
                 {Bytes, End} ->
-                    Accepted = #socket{port = Port, acceptor = Self, state = atomics:new(1, [])},
+                    Accepted = #socket{port = Port, acceptor = Self, state = atomics:new(1, []), priority = Priority},
                     {ok, take_head(Bytes, End, Hash, Accepted)};
                 none ->
                     accept(Socket)
@@ -107,6 +110,25 @@ accept(#socket{port = Listener, hash = Hash} = Socket) ->
             Error;
         _ ->
             accept(Socket)
+    end.
+
+become_acceptor(Listener, Self) ->
+    process_flag(priority, high),
+    spawn_opt(fun() -> start_accepting(Listener, Self) end, [link, {priority, high}]).
+
+%% The acceptor calls this with each new process. That names the supervisor, which has no option for its priority.
+-spec controlling_process(socket(), pid()) -> term().
+controlling_process(#socket{port = Port}, Pid) ->
+    _ = get(beamgate_has_raised) =:= true orelse put(beamgate_has_raised, raise_supervisor_of(Pid)),
+    ?TCP:controlling_process(Port, Pid).
+
+raise_supervisor_of(Pid) ->
+    try
+        {dictionary, Keys} = process_info(Pid, dictionary),
+        {_, [Supervisor | _]} = lists:keyfind('$ancestors', 1, Keys),
+        _ = sys:replace_state(Supervisor, fun(State) -> process_flag(priority, high), State end),
+        true
+    catch _:_ -> false
     end.
 
 start_accepting(Listener, Acceptor) ->
@@ -202,7 +224,8 @@ client_of(Words) ->
 
 %% Makes the first caller the request's process.
 -spec handshake(socket()) -> {ok, socket()} | {error, closed}.
-handshake(#socket{port = Port, state = State, client = Client, request = Request} = Socket) ->
+handshake(#socket{port = Port, state = State, client = Client, request = Request, priority = Priority} = Socket) ->
+    process_flag(priority, Priority),
     case {atomics:compare_exchange(State, 1, ?ACCEPTED, ?OWN), Client} of
         {ok, {refused, Status}} ->
             _ = ?TCP:send(Port, [<<"HTTP/1.1 ">>, Status, <<"\r\nconnection: close\r\n\r\n">>]),
@@ -371,8 +394,6 @@ getstat(_) -> {error, enotsup}.
 shutdown(Socket, _) -> close(Socket).
 -spec upgrade(socket(), term()) -> {error, unsupported_upgrade}.
 upgrade(_, _) -> {error, unsupported_upgrade}.
--spec controlling_process(socket(), pid()) -> term().
-controlling_process(#socket{port = Port}, Pid) -> ?TCP:controlling_process(Port, Pid).
 -spec getopts(socket(), list()) -> term().
 getopts(#socket{port = Port}, Options) -> ?TCP:getopts(Port, Options).
 -spec negotiated_protocol(socket()) -> term().

@@ -67,6 +67,30 @@ describe("with a tested Bandit", BANDIT, () => {
     assert.equal((await next).status, 200);
   });
 
+  it("a node that computes starts many pages in one turn of its run queue, at normal priority (U-3100)", async () => {
+    const PAGES = 400;
+    const members = ':pg.get_local_members(:waiting, "busy")';
+    await node.run(`schedulers = :erlang.system_flag(:schedulers_online, 1)
+      busy = for _ <- 1..300, do: spawn(fn -> Stream.run(Stream.cycle([1])) end)
+      spawn(fn ->
+        counts = Stream.repeatedly(fn -> :erlang.yield(); length(${members}) end)
+        turns = counts |> Stream.take_while(&(&1 < ${PAGES})) |> Stream.dedup() |> Enum.count()
+        for pid <- busy, do: Process.exit(pid, :kill)
+        :erlang.system_flag(:schedulers_online, schedulers)
+        IO.puts("turns: #{turns}")
+      end)`);
+    await node.freeze();
+    const pages = Array.from({ length: PAGES }, () => ask(gateway.port, "/wait/busy"));
+    await eventually(async () => (await gateway.gauge("pages_in_flight")) === PAGES, "all are on their way");
+    node.thaw();
+    const turns = Number((await node.waitLine(/^turns: /)).split(" ")[1]);
+    const priorities = await node.run(`${members} |> Enum.map(&Process.info(&1, :priority)) |> Enum.uniq()`);
+    await release(node, "busy");
+    for (const { status } of await Promise.all(pages)) assert.equal(status, 200);
+    assert.ok(turns < PAGES / 10, `pages have begun in ${turns} turns`);
+    assert.equal(priorities, "[priority: :normal]");
+  });
+
   it("a head that takes many reads arrives whole", async () => {
     const headers = Object.fromEntries([1, 2, 3, 4, 5, 6, 7, 8].map((n) => [`x-${n}`, `${n}`.repeat(9000)]));
     const post = { method: "POST", headers, body: "\r\nbeamgate-client: x\r\n\r\n" };

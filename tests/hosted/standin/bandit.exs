@@ -25,7 +25,9 @@ end
 
 defmodule ThousandIsland do
   def listener_info(server), do: GenServer.call(server, :info)
-  def connection_pids(server), do: {:ok, Task.Supervisor.children(GenServer.call(server, :connections))}
+
+  def connection_pids(server),
+    do: {:ok, for({_, pid, _, _} <- DynamicSupervisor.which_children(GenServer.call(server, :connections)), do: pid)}
 end
 
 defmodule Bandit do
@@ -42,7 +44,7 @@ defmodule Bandit do
 
     case transport.listen(options[:port], island[:transport_options]) do
       {:ok, socket} ->
-        {:ok, connections} = Task.Supervisor.start_link()
+        {:ok, connections} = DynamicSupervisor.start_link(strategy: :one_for_one)
         server = %{plug: {plug, plug.init(argument)}, transport: transport, options: options}
         spawn_link(fn -> accept(socket, connections, server) end)
         {:ok, %{socket: socket, connections: connections, server: server}}
@@ -64,17 +66,24 @@ defmodule Bandit do
 
   defp accept(listener, connections, server) do
     with {:ok, socket} <- server.transport.accept(listener) do
-      shutdown = server.options[:thousand_island_options][:shutdown_timeout] || 15_000
-      start = fn -> receive(do: (:owner -> Bandit.Adapter.serve(socket, server))) end
-      {:ok, pid} = Task.Supervisor.start_child(connections, start, shutdown: shutdown)
+      island = server.options[:thousand_island_options]
+      spawn_options = island[:genserver_options][:spawn_opt] || []
+      start = {:proc_lib, :start_link, [Bandit.Adapter, :init, [server], :infinity, spawn_options]}
+      child = %{id: :connection, start: start, restart: :temporary, shutdown: island[:shutdown_timeout] || 15_000}
+      {:ok, pid} = DynamicSupervisor.start_child(connections, child)
       server.transport.controlling_process(socket, pid)
-      send(pid, :owner)
+      send(pid, {:ready, socket})
       accept(listener, connections, server)
     end
   end
 end
 
 defmodule Bandit.Adapter do
+  def init(server) do
+    :proc_lib.init_ack({:ok, self()})
+    receive do: ({:ready, socket} -> serve(socket, server))
+  end
+
   def serve(socket, %{transport: transport} = server) do
     Process.flag(:trap_exit, true)
     transport.peername(socket)
