@@ -500,6 +500,7 @@ bool admission_start(struct edge *ed)
         .limits = o->limits,
         .gate = ed->gate,
         .messages = &ed->transports.bufs.kept,
+        .unsent = &ed->transports.bufs.unsent,
         .max_unsent_bytes = o->max_buffered_bytes,
         .max_unread_us = (uint64_t)o->max_unread_ms * 1000,
         .keep_alive_us = (uint64_t)o->keep_alive_ms * 1000,

@@ -355,6 +355,13 @@ static void end_with_loss(struct poller *s)
     transport_want_flush(&s->t);
 }
 
+static void on_back_over_budget(struct unsent_reader *reader)
+{
+    struct transport *t = container_of(reader, struct client_buf, reader)->of;
+    if (transport_refused(t, LIMIT_UNSENT))
+        end_with_loss(container_of(t, struct poller, t));
+}
+
 /* An answer that did not arrive is for the next fetch. */
 static void take_back(struct poller *s, struct slice answer)
 {
@@ -368,6 +375,8 @@ static void take_back(struct poller *s, struct slice answer)
     s->back->asker = s->t.asker;
     buf_add_slice(&s->back->b, answer);
     client_buf_count(bufs, s->back);
+    s->back->of = &s->t;
+    client_buf_watch(bufs, s->back, on_back_over_budget);
     if (s->fetch != HANDLE_NONE)
         transport_want_flush(&s->t);
 }

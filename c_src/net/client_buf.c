@@ -24,6 +24,7 @@ void client_bufs_init(struct client_bufs *all, struct timers *ts, struct metrics
 {
     *all = (struct client_bufs){.timers = ts, .metrics = m, .kept = {COMMON_MESSAGE_BYTES, max_bytes, 0}};
     buf_init(&all->gathered, 0);
+    unsent_init(&all->unsent, ts);
 }
 
 static uint32_t shared_count(const struct client_buf *cb)
@@ -55,6 +56,7 @@ static void destroy(struct client_buf *cb)
 
 void client_bufs_fini(struct client_bufs *all)
 {
+    unsent_fini(&all->unsent);
     buf_fini(&all->gathered);
     while (all->free) {
         struct client_buf *cb = all->free;
@@ -94,6 +96,7 @@ void client_buf_put(struct client_bufs *all, struct client_buf **slot)
     if (!cb)
         return;
     timer_disarm(all->timers, &cb->deadline);
+    unsent_forget(&all->unsent, &cb->reader);
     forget_shared(cb);
     buf_reset(&cb->b);
     cb->extra = 0;
@@ -235,10 +238,16 @@ struct shared_frames *shared_frames_build(enum frame_type type, struct slice pay
     return f;
 }
 
+static void keep_shared(struct client_bufs *all, size_t more)
+{
+    client_bufs_keep(all, more);
+    all->unsent.used += more;
+}
+
 void shared_frames_count(struct client_bufs *all, struct shared_frames *f)
 {
     f->all = all;
-    client_bufs_keep(all, f->len);
+    keep_shared(all, f->len);
 }
 
 struct shared_frames *shared_frames_new(struct client_bufs *all, enum frame_type type, struct slice payload)
@@ -268,7 +277,7 @@ void shared_frames_keep_compressed(struct shared_frames *f, size_t index, struct
     if (!copy)
         return;
     f->compressed[index] = slice_make(memcpy(copy, frame.ptr, frame.len), frame.len);
-    client_bufs_keep(f->all, frame.len);
+    keep_shared(f->all, frame.len);
 }
 
 void shared_frames_unref(struct shared_frames *f)
@@ -278,11 +287,11 @@ void shared_frames_unref(struct shared_frames *f)
     if (f->home)
         *f->home = NULL;
     for (size_t i = 0; f->compressed && i <= frame_index(f->len - 1); i++) {
-        client_bufs_keep(f->all, -f->compressed[i].len);
+        keep_shared(f->all, -f->compressed[i].len);
         free((void *)f->compressed[i].ptr);
     }
     free(f->compressed);
-    client_bufs_keep(f->all, -f->len);
+    keep_shared(f->all, -f->len);
     free(f);
 }
 
@@ -389,9 +398,16 @@ static void compact_shared(struct client_buf *cb)
     cb->sent.shared = 0;
 }
 
+void client_buf_watch(struct client_bufs *all, struct client_buf *cb, unsent_close_fn *close)
+{
+    unsent_watch(&all->unsent, &cb->reader, cb->b.len + cb->shared.len, client_buf_left(cb), close);
+}
+
 void client_buf_compact(struct client_bufs *all, struct client_buf *cb)
 {
     size_t sent = cb->sent.own;
+    if (cb->reader.close)
+        client_buf_watch(all, cb, cb->reader.close);
     compact_shared(cb);
     if (sent < CLIENT_BUF_CHUNK || sent < cb->b.len / 2)
         return;

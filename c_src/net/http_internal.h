@@ -18,6 +18,7 @@
 #include "codec/gzip.h"
 #include "codec/http_chunks.h"
 #include "net/http_server.h"
+#include "net/unsent_budget.h"
 
 enum request_state {
     REQUEST_HEAD,      /* head incomplete or refused */
@@ -85,6 +86,7 @@ struct http_exchange {
     struct slice rest;   /* the part of it that has not been written */
     size_t largest;      /* the largest piece since nothing waited */
     struct timer unread; /* armed while output waits, unless http_watch_whole() has set a deadline */
+    struct unsent_reader reader;
     struct {
         enum { GZIP_UNWANTED, GZIP_ACCEPTED, GZIP_ON } state;
         struct gzip_writer writer;
@@ -227,6 +229,8 @@ void http_put_piece(struct http_exchange *x, struct slice piece);
 void http_flush(struct http_exchange *x);
 /* Flushes, and watches that the client takes what has to wait. `added` is the size of the piece that was put. */
 void http_flush_watched(struct http_exchange *x, size_t added);
+/* Tells the budget for unsent output what waits for the client. */
+void http_watch_output(struct http_exchange *x);
 /* Gives the client a new period in which to take some of what waits. */
 void http_expect_progress(struct http_exchange *x);
 /* Goes on with an ending response that has been flushed. The exchange may be gone afterwards. */

@@ -36,11 +36,14 @@ static struct slice answer_of(const struct http_exchange *x)
 void http_count(struct http_exchange *x)
 {
     count_as(x, http_input_bytes(x) + x->body.len + answer_of(x).len + http_unsent(x));
+    if (x->response >= RESPONSE_BODY)
+        http_watch_output(x);
 }
 
 void http_uncount(struct http_exchange *x)
 {
     count_as(x, 0);
+    unsent_forget(x->server->o.unsent, &x->reader);
 }
 
 /* The rule of asker_fits(), for bytes that are counted already. Behind a proxy the address is not known before the head

@@ -35,6 +35,7 @@ void transports_init(struct transports *all, const struct transport_options *o)
     deferred_init(&all->crowd, o->timers, flush_in_crowd);
     asker_init(&all->others, 0, false);
     client_bufs_init(&all->bufs, o->timers, o->metrics, o->max_held_bytes);
+    all->bufs.unsent.limits = o->limits;
 }
 
 void transports_fini(struct transports *all)
@@ -198,6 +199,20 @@ static void close_slow(struct transport *t)
     t->ops->close(t, CLOSE_POLICY);
 }
 
+/* The output of a client that is being closed already has a deadline. */
+static void on_over_budget(struct unsent_reader *reader)
+{
+    struct transport *t = container_of(reader, struct client_buf, reader)->of;
+    if (t->state == TRANSPORT_OPEN && transport_refused(t, LIMIT_UNSENT))
+        close_slow(t);
+}
+
+static void watch_output(struct transport *t)
+{
+    t->out->of = t;
+    client_buf_watch(&t->shared->bufs, t->out, on_over_budget);
+}
+
 /* A client that takes a whole chunk in its time is slow, but reads; one frame may be many chunks long. */
 static void on_unread(struct timer *timer)
 {
@@ -217,6 +232,8 @@ void transport_expect_progress(struct transport *t)
     struct client_buf *out = t->out;
     if (out->unwritten == 0 || timer_armed(&out->deadline))
         return;
+    if (t->state == TRANSPORT_OPEN)
+        watch_output(t);
     out->of = t;
     out->deadline.fn = on_unread;
     out->acked = tcp_bytes(t->ops->tcp(t)).acknowledged;
@@ -331,6 +348,8 @@ static void queued(struct transport *t, size_t frame)
     client_buf_count(&t->shared->bufs, t->out);
     if (too_slow(t, frame))
         close_slow(t);
+    else if (t->out->unwritten > 0 || client_buf_left(t->out) > CLIENT_BUF_CHUNK)
+        watch_output(t);
 }
 
 void transport_frame_end(struct transport *t, enum frame_type type)

@@ -28,6 +28,7 @@ static const struct {
     AT(FLOOD, limits.flood_ms),
     AT(JOINS, limits.joins_per_s),
     AT(CLIENT_IN_FLIGHT, requests.max_in_flight_per_client),
+    AT(UNSENT, limits.max_unsent_bytes),
 #undef AT
 };
 

@@ -50,6 +50,7 @@ enum limit_notice {
     X(CLIENT_IN_FLIGHT, "requests.max_in_flight_per_client", 1000, "request refused", LOGS)                            \
     X(SPEC_ARGUMENTS, "requests.spec_arguments", 0, "request refused", LOGS)                                           \
     X(BUFFERED, "limits.max_buffered_bytes", 0, "closed with 1008", LISTS)                                             \
+    X(UNSENT, "limits.max_unsent_bytes", 0, "closed with 1008", LISTS)                                                 \
     X(UNREAD, "limits.max_unread_ms", 0, "closed with 1008", LISTS)
 
 /* The limits that limits.dry_run cannot name: settings of an application, options of the links, and fixed bounds.

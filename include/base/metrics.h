@@ -65,6 +65,7 @@ enum metric_merge { MERGE_SUM, MERGE_LARGEST, MERGE_SMALLEST };
     X(LIMIT_USER_IN_FLIGHT, "limit_user_in_flight_total", "of those: several sockets of one user", "-") \
     X(LIMIT_SPEC_ARGUMENTS, "limit_spec_arguments_total", "requests refused: an argument breaks the @spec") \
     X(LIMIT_BUFFERED, "limit_buffered_total", "sockets closed: too many bytes unsent")                      \
+    X(LIMIT_UNSENT, "limit_unsent_total", "sockets closed: too much output waited for all clients")         \
     X(LIMIT_UNREAD, "limit_unread_total", "sockets closed: the client read too little for too long")        \
     X(LIMIT_OTHER, "limit_other_total", "clients refused: a fixed limit, or one of the links to nodes")     \
     X(HTTP_REQUESTS, "http_requests_total", "HTTP requests read, upgrades included")                    \

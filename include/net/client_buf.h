@@ -11,6 +11,7 @@
 #include "base/buf.h"
 #include "base/metrics.h"
 #include "base/timers.h"
+#include "net/unsent_budget.h"
 
 struct transport;
 
@@ -55,6 +56,7 @@ struct client_buf {
     size_t counted;      /* bytes of it that are in client_bufs.kept */
     size_t extra;        /* memory elsewhere that counts with it */
     struct client_buf *next;
+    struct unsent_reader reader; /* its client, while that is behind with its output */
     /* Only for frames. b has the client's own; the open one begins at open. */
     struct buf shared; /* struct shared_ref: frames that stand between those of b */
     size_t shared_left; /* their bytes that have not been sent */
@@ -71,6 +73,7 @@ struct client_bufs {
     struct timers *timers;
     struct metrics *metrics;
     struct common kept; /* bytes in all buffers, and of shared frames */
+    struct unsent_budget unsent;
     struct buf gathered; /* small frames that leave together */
     struct client_buf *free;
     uint32_t free_count;
@@ -131,7 +134,9 @@ struct queued_frame client_buf_peek(const struct client_buf *cb);
 struct slice client_buf_next(struct client_bufs *all, const struct client_buf *cb, size_t most);
 /* The first n bytes of them have been sent. */
 void client_buf_sent(struct client_buf *cb, size_t n);
-/* Removes what has been sent, if that is most of the buffer. */
+/* Tells the budget for unsent output what waits in the buffer. */
+void client_buf_watch(struct client_bufs *all, struct client_buf *cb, unsent_close_fn *close);
+/* Notes the client's progress, and removes what has been sent, if that is most of the buffer. */
 void client_buf_compact(struct client_bufs *all, struct client_buf *cb);
 /* Forgets the frames that have not been sent. */
 void client_buf_drop_unsent(struct client_buf *cb);

@@ -2,6 +2,7 @@
 // @sanitized
 "use strict";
 const assert = require("node:assert/strict");
+const http = require("node:http");
 const { after, before, beforeEach, describe, it } = require("node:test");
 const { Run, eventually } = require("../harness");
 const { connect, counts, send, settings, times, waitFor } = require("../support/jobs");
@@ -92,4 +93,29 @@ it("a client that does not read is closed, and its results are freed", async () 
   conn.terminate();
   await eventually(async () => (await strict.metric("requests_kept_bytes")) === 0, "nothing is kept");
   await strict.stop();
+});
+
+it("beyond the budget for unsent output, those who have read nothing for longest are closed (E-3100)", async () => {
+  const small = await run.gateway(settings(`limits: {max_unsent_bytes: ${30 * MB}}\nworkers: 1`), { name: "budget" });
+  const closed = (count) => eventually(async () => (await small.metric("limit_unsent_total")) === count, "closes");
+  await svc.run("Jobs.open()");
+  const response = await new Promise((resolve) => {
+    const options = { method: "POST", headers: { "content-type": "application/json" } };
+    const request = http.request(`http://127.0.0.1:${small.port}/api/jobs/text?user_id=web`, options, resolve);
+    request.end(JSON.stringify({ id: "web", bytes: 12 * MB }));
+  });
+  const ended = new Promise((resolve) => response.on("error", resolve).on("end", resolve));
+  const conns = [];
+  for (const user of ["a", "b", "c"]) {
+    const conn = await askWithoutReading(small, user, 1, 12 * MB);
+    await eventually(() => conn.ws._socket.readableLength > 0, "the result begins");
+    await closed(conns.push(conn) - 1);
+  }
+  for (const conn of conns.slice(1)) assert.ok((await readAll(conn, 1, 12 * MB))[0].success);
+  response.resume();
+  assert.equal((await ended)?.code, "ECONNRESET");
+  conns[0].ws._socket.resume();
+  await conns[0].closed;
+  await Promise.all(conns.map((conn) => conn.close()));
+  await small.stop();
 });

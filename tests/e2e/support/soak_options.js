@@ -157,6 +157,7 @@ const EXCUSED = {
     "http_api.idempotency_ttl_ms",
   ],
   "Reaching this limit closes a connection or drops data, which the soak takes for a fault.": [
+    "limits.max_unsent_bytes",
     "node.{max_packet_bytes max_output_bytes max_pending}",
     "listen.{max_pending max_head_bytes max_headers}",
     "sockets[].{max_channels max_frame_bytes max_topic_bytes}",

@@ -1,0 +1,52 @@
+/*
+ * unsent_budget.h: one budget for the output that waits for all clients of a worker (E-3100). Beyond it, the clients
+ * that have read nothing for longest are closed. The rule does no I/O, and closes only from a timer.
+ */
+#ifndef BEAMGATE_UNSENT_BUDGET_H
+#define BEAMGATE_UNSENT_BUDGET_H
+
+#include "base/limit.h"
+#include "base/list.h"
+#include "base/timers.h"
+
+struct unsent_reader;
+
+/* Closes the client and drops its output, unless the limit has a dry run. The reader has been forgotten by then. */
+typedef void unsent_close_fn(struct unsent_reader *reader);
+
+/* A client for which output waits. All zero is one that is not watched. */
+struct unsent_reader {
+    unsent_close_fn *close; /* NULL while it is not watched */
+    struct list node;       /* entry in unsent_budget.readers */
+    size_t held;            /* bytes of memory that only this client holds */
+    size_t left;            /* bytes that it has yet to read */
+    uint64_t read_us;       /* time at which it last read, or began to be watched */
+};
+
+struct unsent_budget {
+    struct timers *timers;
+    const struct client_limits *limits; /* LIMIT_UNSENT; NULL, or a value of 0: no budget */
+    size_t used;                        /* bytes that the readers hold, and those of shared frames */
+    struct list readers;                /* in the order of read_us */
+    struct timer timer;
+};
+
+/* Makes a budget without limits. */
+void unsent_init(struct unsent_budget *b, struct timers *timers);
+/* Stops its timer. */
+void unsent_fini(struct unsent_budget *b);
+/* Notes what waits for a client now. It has read if `left` is less than the last time. */
+void unsent_watch(struct unsent_budget *b, struct unsent_reader *reader, size_t held, size_t left,
+                  unsent_close_fn *close);
+
+/* Notes that nothing waits for the client any more. It is harmless on a reader that is not watched. */
+static inline void unsent_forget(struct unsent_budget *b, struct unsent_reader *reader)
+{
+    if (!reader->close)
+        return;
+    b->used -= reader->held;
+    list_remove(&reader->node);
+    *reader = (struct unsent_reader){0};
+}
+
+#endif

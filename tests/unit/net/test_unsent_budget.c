@@ -1,0 +1,97 @@
+/* The budget for unsent output, with a held clock (E-3100). */
+#include "net/unsent_budget.h"
+#include "unit.h"
+
+static struct timers timers;
+static struct client_limits limits;
+static struct unsent_budget budget;
+static struct unsent_reader readers[4];
+static char closed[8]; /* the readers' numbers, in the order in which they were closed */
+
+static void on_close(struct unsent_reader *reader)
+{
+    closed[strlen(closed)] = (char)('0' + (reader - readers));
+}
+
+static int begin(void **state)
+{
+    (void)state;
+    memset(readers, 0, sizeof(readers));
+    memset(closed, 0, sizeof(closed));
+    timers_init(&timers, 1);
+    unsent_init(&budget, &timers);
+    limits.value[LIMIT_UNSENT] = 1000;
+    budget.limits = &limits;
+    return 0;
+}
+
+static int end(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(readers); i++)
+        unsent_forget(&budget, &readers[i]);
+    unsent_fini(&budget);
+    timers_fini(&timers);
+    return budget.used != 0;
+}
+
+static void pass_ms(uint64_t ms)
+{
+    timers_run(&timers, timers.now_us + ms * 1000, 100);
+}
+
+static void watch(size_t reader, size_t held, size_t left)
+{
+    unsent_watch(&budget, &readers[reader], held, left, on_close);
+}
+
+static void those_that_have_read_nothing_for_longest_go_until_the_rest_fits(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < 3; i++)
+        watch(i, 300, 300);
+    watch(0, 300, 299);
+    watch(1, 350, 350);
+    pass_ms(5000);
+    assert_string_equal(closed, "");
+    watch(3, 600, 600);
+    pass_ms(10);
+    assert_string_equal(closed, "12");
+}
+
+static void clients_that_read_may_take_twice_the_budget(void **state)
+{
+    (void)state;
+    for (size_t left = 1000; left > 990; left--) {
+        watch(0, 1000, left);
+        watch(1, 1000, left);
+        pass_ms(900);
+    }
+    assert_string_equal(closed, "");
+    watch(2, 10, 10);
+    pass_ms(10);
+    assert_string_equal(closed, "0");
+    pass_ms(100);
+    assert_string_equal(closed, "01");
+}
+
+static void one_client_alone_stays_and_so_do_all_without_a_budget(void **state)
+{
+    (void)state;
+    watch(0, 5000, 5000);
+    pass_ms(5000);
+    limits.value[LIMIT_UNSENT] = 0;
+    watch(1, 5000, 5000);
+    pass_ms(5000);
+    assert_string_equal(closed, "");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(those_that_have_read_nothing_for_longest_go_until_the_rest_fits, begin, end),
+        cmocka_unit_test_setup_teardown(clients_that_read_may_take_twice_the_budget, begin, end),
+        cmocka_unit_test_setup_teardown(one_client_alone_stays_and_so_do_all_without_a_budget, begin, end),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
