@@ -8,6 +8,7 @@
  *   offer_query.c      a node's FunConfig
  *   offer_choice.c     the rankings
  *   offer_apply.c      the config_db
+ *   offer_reach.c      which nodes a push has not reached, and which depend on borrowing
  *   offer_report.c, offer_troubles.c   what operators are told
  * and, only with borrowing:
  *   offer_loans.c      a node has got a loan
@@ -77,6 +78,13 @@ struct fun_config *offer_borrow_config(struct offer_lookup *l, struct slice node
 
 /* Stores the next functions that serve, or with at_once all. Returns whether the config_db has caught up. */
 bool offer_apply_step(struct offer_service *s, bool at_once);
+
+/* ---- offer_reach.c ---- */
+
+/* Returns whether a FunConfig of the node's own list may name that node. */
+bool offer_may_run_on(const struct offer_list *list, struct slice node);
+/* Returns whether a FunConfig that serves is known to name the node, which has no list. */
+bool offer_would_call(const struct offer_service *s, const struct offer_node *n);
 
 /* ---- offer_troubles.c, offer_report.c ---- */
 

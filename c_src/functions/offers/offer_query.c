@@ -78,7 +78,7 @@ struct slice offer_item_sender(const struct offer_node *n, enum config_source so
  * so, which holds for all releases. */
 static bool is_disabled_by_its_node(const struct offer_service *s, const struct definition *d)
 {
-    if (!d->is_disabled || !offers_are_per_node(s->store))
+    if (!d->is_disabled || !offers_are_per_node(s->store) || s->store->borrows_loosely)
         return false;
     const struct fun_config *stored = config_db_get(s->store->db, s->name, d->type, d->version);
     const struct definition *its = stored && !stored->disabled ? offer_definition_find(s, stored->digest) : NULL;
@@ -300,7 +300,7 @@ static bool shows_own_nodes(const struct offer_service *s, const struct offer_no
 {
     const struct offer *pulled = offer_current(n, CONFIG_PULL);
     const struct offer *pushed = offer_current(n, CONFIG_PUSH);
-    bool is_operators_choice = pulled->list && s->pull_kind == PULL_KIND_SEPARATE;
+    bool is_operators_choice = pulled->list && s->pull_kind == PULL_KIND_SEPARATE && !s->store->borrows_loosely;
     bool has_pushed = offer_counts(pushed) && pushed->start != START_ANY && n->state.is_connected;
     return is_operators_choice || offer_counts(pulled) || has_pushed;
 }

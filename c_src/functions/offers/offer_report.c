@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "functions/rules/permission.h"
 #include "offer_internal.h"
 
 enum { NAMES_SHOWN = 8 };
@@ -116,6 +117,58 @@ const struct fun_config *offer_find_foreign(const struct offer_service *s, struc
         }
     }
     return NULL;
+}
+
+/* ---- permissions ---- */
+
+static bool have_one_permission(const struct fun_config *a, const struct fun_config *b)
+{
+    return a == b ||
+           (fun_config_same_field(a, b, "check_permission") && fun_config_same_field(a, b, "permission_callback"));
+}
+
+static bool is_called(const struct offer_candidate *c, const struct fun_config *stored)
+{
+    return c->counts && !c->is_disabled && (stored->nodes_kind == NODES_LOCAL || may_name(stored, c->node));
+}
+
+/* Appends the permission of the first offer and all nodes that have it. Leaves the others, and returns how many. */
+static uint32_t put_first_permission(struct offer_candidate *offers, uint32_t count, struct buf *text)
+{
+    const struct fun_config *first = offers[0].definition->fc;
+    uint32_t shown = 0;
+    uint32_t left = 0;
+    permission_describe(first, text);
+    buf_puts(text, " on");
+    for (uint32_t i = 0; i < count; i++) {
+        if (have_one_permission(first, offers[i].definition->fc))
+            put_name(text, offers[i].node, &shown);
+        else
+            offers[left++] = offers[i];
+    }
+    return left;
+}
+
+void offer_put_permissions(const struct offer_store *store, const struct fun_config *fc, struct buf *text)
+{
+    const struct offer_service *s =
+        store && fc->digest && offers_are_per_node(store) ? map_get(&store->services, fc->service) : NULL;
+    const struct offer_query q = {.type = fc->request_type, .version = fc->version};
+    uint32_t found = s && s->is_mixed ? offer_find_all(s, &q) : 0;
+    uint32_t count = 0;
+    bool differs = false;
+    for (uint32_t i = 0; i < found; i++) {
+        if (!is_called(&s->candidates[i], fc))
+            continue;
+        differs = differs || !have_one_permission(fc, s->candidates[i].definition->fc);
+        s->candidates[count++] = s->candidates[i];
+    }
+    if (!differs)
+        permission_describe(fc, text);
+    while (differs && count > 0) {
+        count = put_first_permission(s->candidates, count, text);
+        buf_puts(text, count > 0 ? "; " : "");
+    }
 }
 
 /* ---- [node()] ---- */

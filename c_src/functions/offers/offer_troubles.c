@@ -52,20 +52,6 @@ static bool pulls_fail(const struct offer_node *n)
     return n->listing == PULL_RETRYING || n->listing == PULL_FAILING;
 }
 
-/* A PushConfig's list matters only where the FunConfigs have none. */
-static bool would_be_called(const struct offer_service *s, const struct offer_node *n)
-{
-    if (n->named_until_us > s->store->timers->now_us)
-        return true;
-    list_each (other, struct offer_node, link, &s->nodes) {
-        const struct offer *o = n->is_named ? offer_of(s, other) : NULL;
-        if (o && (offer_list_names(o->list, n->name) ||
-                  (o->list->asks_for_nodes && nodes_term_has(o->list->push_nodes, n->name))))
-            return true;
-    }
-    return false;
-}
-
 static bool may_be_named_by_function(const struct offer_service *s)
 {
     for (unsigned source = 0; source < OFFER_SOURCES; source++)
@@ -89,19 +75,14 @@ static enum offer_trouble trouble_without_list(const struct offer_service *s, co
         if (pulls_fail(n))
             return TROUBLE_NO_ANSWER;
         bool has_pushed_before = n->sources[CONFIG_PUSH].own.list && !n->is_outlived;
-        return has_pushed_before || would_be_called(s, n) ? TROUBLE_NO_OFFER : TROUBLE_NONE;
+        return has_pushed_before || offer_would_call(s, n) ? TROUBLE_NO_OFFER : TROUBLE_NONE;
     }
-    bool is_called = would_be_called(s, n) || ((has_offered(n) || pulls_fail(n)) && may_be_named_by_function(s));
+    bool is_called = offer_would_call(s, n) || ((has_offered(n) || pulls_fail(n)) && may_be_named_by_function(s));
     bool is_awaited = n->wait != WAIT_NONE;
     return is_called && !is_awaited && should_have_offered(s, n) ? TROUBLE_BORROWS : TROUBLE_NONE;
 }
 
 /* ---- lists for other nodes ---- */
-
-static bool may_run_on(const struct offer_list *list, struct slice node)
-{
-    return list->names_sender || list->asks_for_nodes || offer_list_names(list, node);
-}
 
 /* Nothing is lost if a node that runs the functions has offered the same. */
 static bool describes_only_others(const struct offer_service *s, const struct offer_node *n)
@@ -110,11 +91,11 @@ static bool describes_only_others(const struct offer_service *s, const struct of
     const struct offer *o = offer_of(s, n);
     bool is_recent = !o && pushed->list && (uint64_t)clock_wall_us() < pushed->stamp + DESCRIBED_US;
     o = is_recent ? pushed : o;
-    if (!o || !o->list->names_nodes || may_run_on(o->list, n->name))
+    if (!o || !o->list->names_nodes || offer_may_run_on(o->list, n->name))
         return false;
     list_each (other, struct offer_node, link, &s->nodes) {
         const struct offer *its = offer_of(s, other);
-        if (its && its->list->release == o->list->release && may_run_on(its->list, other->name))
+        if (its && its->list->release == o->list->release && offer_may_run_on(its->list, other->name))
             return false;
         if (is_recent && offer_has_push_since(other, pushed->stamp + 1))
             return false;
@@ -122,6 +103,7 @@ static bool describes_only_others(const struct offer_service *s, const struct of
     return true;
 }
 
+/* A sender whose PushConfig lists only other nodes is a deploy script, which the operator has allowed. */
 static bool has_foreign_loan(const struct offer_node *n)
 {
     const struct offer *own = &n->sources[CONFIG_PUSH].own;
@@ -130,7 +112,8 @@ static bool has_foreign_loan(const struct offer_node *n)
     if (!has_both || loan->is_change || loan->list->release == own->list->release)
         return false;
     struct slice lender = slice_str(loan->lender);
-    return !offer_list_names(own->list, lender) && !nodes_term_has(own->list->push_nodes, lender);
+    bool lists_lender = loan->list->push_nodes.len == 0 || nodes_term_has(loan->list->push_nodes, lender);
+    return lists_lender && !offer_list_names(own->list, lender) && !nodes_term_has(own->list->push_nodes, lender);
 }
 
 static enum offer_trouble trouble_of(const struct offer_service *s, const struct offer_node *n)
@@ -149,6 +132,8 @@ static enum offer_trouble trouble_of(const struct offer_service *s, const struct
         return TROUBLE_CHANGE_REFUSED;
     if (lacks_list(s, n))
         return trouble_without_list(s, n);
+    if (offer_missed_sender(s, n))
+        return TROUBLE_UNREACHED;
     if (n->lacked && offer_definition_find(s, n->lacked))
         return TROUBLE_LACKS_FUNCTION;
     if (s->store->mode == OFFERS_OWN)
@@ -168,7 +153,9 @@ static bool is_ready(const struct offer_service *s, const struct offer_node *n)
     bool has_booted = n->state.rank == NODE_RANK_READY || n->state.rank == NODE_RANK_STARTING;
     if (!n->state.is_connected || !has_booted || !offer_node_counts(n))
         return false;
-    return may_run_on(offer_of(s, n)->list, n->name) && trouble_of(s, n) == TROUBLE_NONE;
+    enum offer_trouble trouble = trouble_of(s, n);
+    bool takes_calls = trouble == TROUBLE_NONE || (trouble == TROUBLE_UNREACHED && !n->lacked);
+    return takes_calls && offer_may_run_on(offer_of(s, n)->list, n->name);
 }
 
 uint32_t offer_put_ready_nodes(const struct offer_service *s, struct buf *slices)
@@ -190,7 +177,8 @@ void offer_put_desertion(const struct offer_service *s, struct buf *text)
     buf_printf(text, "No running node has offered the service %.*s. Start one of its nodes. If one runs, %s.",
                ARGS(s->name),
                is_configured ? "see that the service's nodes in this gateway's configuration have its name"
-                             : "let it push after each of its starts and each of the gateway's");
+                             : "let it push after each of its starts and each of the gateway's, or name a "
+                               "supporter in its PushConfig's module and function");
 }
 
 static const char *remedy_of_no_offer(const struct offer_service *s)
@@ -200,8 +188,8 @@ static const char *remedy_of_no_offer(const struct offer_service *s)
     if (s->listing && !offer_pull_follows_push(s))
         return "Add it to the service's nodes in this gateway's configuration, or set requests.borrow_configs to let "
                "one node describe the others.";
-    return "Let it push after each of its starts and each of the gateway's, or set requests.borrow_configs to let one "
-           "node describe the others.";
+    return "Let it push after each of its starts and each of the gateway's, name a supporter in its PushConfig's "
+           "module and function, or set requests.borrow_configs.";
 }
 
 static void put_words(const struct offer_service *s, const struct offer_node *n, enum offer_trouble trouble,
@@ -220,6 +208,12 @@ static void put_words(const struct offer_service *s, const struct offer_node *n,
                    "gets no calls of the functions of %.*s that its refused push would have changed. Its answer and "
                    "the log have the reason; let it push again.",
                    ARGS(s->name));
+        break;
+    case TROUBLE_UNREACHED:
+        buf_printf(text,
+                   "keeps its own FunConfigs and permissions of %.*s, although %.*s has pushed others for it. Let each "
+                   "node push a new config_version, or set requests.borrow_configs.",
+                   ARGS(s->name), ARGS(offer_missed_sender(s, n)->name));
         break;
     case TROUBLE_LACKS_FUNCTION:
         buf_printf(text,
@@ -256,10 +250,12 @@ static void put_words(const struct offer_service *s, const struct offer_node *n,
                    ARGS(s->name));
         break;
     case TROUBLE_LOAN_DIFFERS:
-        buf_printf(text,
-                   "is called by the FunConfigs of %.*s that %s has pushed, which differ from its own. Unless that was "
-                   "a deploy script, let the node push again, and turn off requests.borrow_configs.",
-                   ARGS(s->name), n->sources[CONFIG_PUSH].loan.lender);
+        buf_printf(
+            text,
+            "is called by the FunConfigs of %.*s that %s has pushed, which differ from its own. A deploy script's "
+            "PushConfig must not list the script. Otherwise let the node push again, and turn off "
+            "requests.borrow_configs.",
+            ARGS(s->name), n->sources[CONFIG_PUSH].loan.lender);
         break;
     default:
         buf_printf(text,
@@ -305,6 +301,8 @@ static const char *log_message_of(enum offer_trouble trouble)
         return "a node gets no calls for lack of its own FunConfigs";
     case TROUBLE_DESCRIBES_OTHERS:
         return "FunConfigs that describe only other nodes are not used";
+    case TROUBLE_UNREACHED:
+        return "a push has not reached a node that it lists";
     case TROUBLE_BORROWS:
         return "a node is called by another node's FunConfigs";
     default:

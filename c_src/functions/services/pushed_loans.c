@@ -110,13 +110,37 @@ static bool may_one_push_for_all(const struct decision *d, const struct offer_no
     uint32_t pushers = 0;
     list_each (n, struct offer_node, link, &d->service->offers->nodes)
         pushers += has_pushed_at_start(n) && n->state.is_connected;
-    return pushers <= 1 && !has_pushed_at_start(sender) && sender->state.rank != NODE_RANK_BOOTING;
+    return pushers <= 1 && !(sender && has_pushed_at_start(sender));
+}
+
+static bool has_unlisted_node_verified(const struct decision *d)
+{
+    list_each (n, struct offer_node, link, &d->service->offers->nodes)
+        if (n->verified_creation && !lists_node(d, n->name))
+            return true;
+    return false;
+}
+
+/* A listed node has pushed for the sender, which now pushes another version for that node. sender may be NULL. */
+static bool answers_push_for_all(const struct decision *d, const struct offer_node *sender)
+{
+    struct slice version;
+    if (!d->service || !lists_only_others(d) || !may_one_push_for_all(d, sender) || has_unlisted_node_verified(d) ||
+        !term_text(d->config->field[PUSH_CONFIG_VERSION], &version))
+        return false;
+    list_each (other, struct offer_node, link, &d->service->offers->nodes) {
+        const struct offer_list *list = other->sources[CONFIG_PUSH].own.list;
+        bool has_pushed_for_sender = list && lists_node(d, other->name) && offer_list_names(list, d->event->node);
+        if (has_pushed_for_sender && !slice_eq(list->version, version))
+            return true;
+    }
+    return false;
 }
 
 /* Where the newest list serves all, a node that a push has listed has been called by that push since. */
 static bool was_listed_while_it_ran(const struct decision *d, const struct offer_node *n)
 {
-    if (!may_one_push_for_all(d, n))
+    if (!may_one_push_for_all(d, n) || n->state.rank == NODE_RANK_BOOTING)
         return false;
     list_each (other, struct offer_node, link, &d->service->offers->nodes) {
         const struct offer_list *list = offer_current(other, CONFIG_PUSH)->list;
@@ -164,14 +188,17 @@ static void put_listed_nodes(struct decision *d)
     }
 }
 
-/* A sender without a list of its own start has run by whichever served. */
+/* A sender without a list of its own start has run by whichever served. A change that lists only other nodes is meant
+ * for them, whatever they have now. */
 static bool is_fellow(const struct decision *d, const struct offer_node *sender, const struct offer_node *n)
 {
     const struct offer *had = offer_current(sender, CONFIG_PUSH);
     bool had_list = had->list && (had->start == START_ANY || had->creation == d->event->creation);
     bool has_same_release = !had_list || had->list->release == offer_current(n, CONFIG_PUSH)->list->release;
     bool names_all = !offers_are_per_node(d->r->o.store) || has_nodes_function(d);
-    return has_same_release && (names_all || lists_node(d, n->name));
+    if (lists_node(d, n->name))
+        return has_same_release || lists_only_others(d);
+    return has_same_release && names_all;
 }
 
 /* A sender that its own FunConfigs leave out gets no calls, so it speaks for the nodes that they name. A push that a
@@ -208,7 +235,7 @@ void pushed_put_loans(const struct config_receiver *r, const struct push_config 
     d.service = term_text(pc->field[PUSH_SERVICE], &name) ? map_get(&r->services, name) : NULL;
     const struct offer_node *sender = d.service ? offer_node_find(d.service->offers, e->node) : NULL;
     read_nodes(&d);
-    enum sender_role role = is_change(&d, sender) ? ROLE_CHANGER : ROLE_NODE;
+    enum sender_role role = is_change(&d, sender) || answers_push_for_all(&d, sender) ? ROLE_CHANGER : ROLE_NODE;
     if (lists_only_others(&d) && !d.lists_sender)
         role = ROLE_SCRIPT;
     term_put_tuple(out, 2);

@@ -14,7 +14,6 @@
 #include "functions/request/request_load.h"
 #include "functions/rules/breaker.h"
 #include "functions/rules/function_times.h"
-#include "functions/rules/permission.h"
 #include "functions/rules/node_selector.h"
 #include "ops/facts/facts.h"
 #include "ops/facts/health.h"
@@ -61,7 +60,7 @@ static bool step_flows(struct fact_walk *w)
         return false;
     bool ask = fc->nodes_kind == NODES_MFA;
     struct buf permission = {0};
-    permission_describe(fc, &permission);
+    offer_put_permissions(w->f->offers, fc, &permission);
     GIVE(w, flow_columns, TEXT(fc->service), TEXT(fc->request_type), TEXT(fc->version), TEXT(fc->term),
          WORD(response_type_name(fc->response_type)), WORD(fc->disabled ? "disabled" : "enabled"),
          TEXTS(ask ? &asked : fc->nodes, ask ? 1 : fc->nodes_count), TEXT(fc->mfa.module), TEXT(fc->mfa.function),
@@ -151,7 +150,7 @@ static const struct fact_column service_columns[] = {
     {"node", FACT_ATOM, "NODE"},             {"last_error", FACT_TEXT, "LAST ERROR"},
     {"nodes", FACT_TEXTS, NULL},             {"version", FACT_TEXT, NULL},
     {"releases", FACT_TEXTS, "RELEASES"},    {"troubles", FACT_TEXTS, ""},
-    {"ready_nodes", FACT_TEXTS, "READY NODES"},
+    {"ready_nodes", FACT_TEXTS, "READY NODES"}, {"borrowers", FACT_TEXTS, "BORROWERS"},
 };
 
 /* The cells that a service's offers fill, and their memory. */
@@ -159,11 +158,13 @@ struct offer_cells {
     struct fact_cell releases;
     struct fact_cell troubles;
     struct fact_cell ready_nodes;
+    struct fact_cell borrowers;
     struct slice release_list[OFFER_RELEASES_SHOWN];
     struct slice trouble_list[OFFER_TROUBLES_SHOWN];
     struct buf release_text;
     struct buf trouble_text;
     struct buf ready_list;
+    struct buf borrower_list;
 };
 
 static void offer_cells_fill(struct offer_cells *c, const struct offer_service *s)
@@ -173,6 +174,8 @@ static void offer_cells_fill(struct offer_cells *c, const struct offer_service *
     c->troubles.number = offer_put_troubles(s, &c->trouble_text, c->trouble_list);
     c->ready_nodes.number = offer_put_ready_nodes(s, &c->ready_list);
     c->ready_nodes.texts = (const void *)c->ready_list.data;
+    c->borrowers.number = offer_put_borrowers(s, &c->borrower_list);
+    c->borrowers.texts = (const void *)c->borrower_list.data;
 }
 
 static void offer_cells_fini(struct offer_cells *c)
@@ -180,6 +183,7 @@ static void offer_cells_fini(struct offer_cells *c)
     buf_fini(&c->release_text);
     buf_fini(&c->trouble_text);
     buf_fini(&c->ready_list);
+    buf_fini(&c->borrower_list);
 }
 
 static bool step_pushed(struct fact_walk *w)
@@ -193,7 +197,7 @@ static bool step_pushed(struct fact_walk *w)
     offer_cells_fill(&c, p.offers);
     GIVE(w, service_columns, TEXT(p.service), WORD("pushed"), NUMBER(p.functions), NUMBER(FACT_UNKNOWN),
          NUMBER(FACT_UNKNOWN), NUMBER(FACT_UNKNOWN), TEXT(SLICE_NONE), TEXT(SLICE_NONE), TEXTS(NULL, 0),
-         TEXT(p.version), c.releases, c.troubles, c.ready_nodes);
+         TEXT(p.version), c.releases, c.troubles, c.ready_nodes, c.borrowers);
     offer_cells_fini(&c);
     return true;
 }
@@ -211,7 +215,7 @@ static bool step_services(struct fact_walk *w)
          NUMBER(config_db_source_count(w->f->db, p.config->service)), NUMBER(p.refused), NUMBER(p.failures),
          NUMBER(p.pulled_at_us ? age_ms(w->f, p.pulled_at_us) : FACT_UNKNOWN), TEXT(p.node.len ? p.node : SLICE_NONE),
          WORD(p.last_error_in_full), TEXTS(p.nodes->nodes, p.nodes->count), TEXT(SLICE_NONE), c.releases, c.troubles,
-         c.ready_nodes);
+         c.ready_nodes, c.borrowers);
     offer_cells_fini(&c);
     return true;
 }

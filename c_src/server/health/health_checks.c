@@ -553,6 +553,7 @@ static const struct {
     {"missing_hook", AT_ONCE, check_missing_hooks},
     {"function_node", SETTLED, check_function_nodes},
     {"releases", SETTLED, check_releases},
+    {"unreached", AT_ONCE, check_unreached_nodes},
     {"undescribed", SETTLED, check_undescribed},
     {"spec", SETTLED, check_unchecked_specs},
     {"socket_function", SETTLED, check_socket_functions},

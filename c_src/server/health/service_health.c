@@ -119,10 +119,17 @@ void check_function_nodes(const struct server *s, struct health *h)
 
 /* ---- releases ------------------------------------------------------------------------------------------ */
 
+static void report_trouble(const struct offer_service *service, const struct offer_node *n, struct health *h)
+{
+    struct buf text = {0};
+    if (offer_put_trouble(service, n, &text) && buf_ok(&text))
+        health_warning(h, buf_slice(&text), "%.*s", SLICE_ARGS(buf_slice(&text)));
+    buf_fini(&text);
+}
+
 void check_releases(const struct server *s, struct health *h)
 {
     const struct offer_service *service;
-    struct buf text = {0};
     for (size_t pos = 0; (service = map_next(&s->offers.services, &pos, NULL)) != NULL;) {
         struct slice node;
         bool lasts = service->differs_since_us && s->timers.now_us >= service->differs_since_us + MINUTE_US;
@@ -134,12 +141,19 @@ void check_releases(const struct server *s, struct health *h)
                            "Finish the deploy, or set requests.per_node_configs.",
                            SLICE_ARGS(service->name), SLICE_ARGS(node), SLICE_ARGS(fc->request_type));
         list_each (n, struct offer_node, link, &service->nodes) {
-            buf_reset(&text);
-            if (offer_put_trouble(service, n, &text) && buf_ok(&text))
-                health_warning(h, buf_slice(&text), "%.*s", SLICE_ARGS(buf_slice(&text)));
+            if (!offer_missed_sender(service, n))
+                report_trouble(service, n, h);
         }
     }
-    buf_fini(&text);
+}
+
+void check_unreached_nodes(const struct server *s, struct health *h)
+{
+    const struct offer_service *service;
+    for (size_t pos = 0; (service = map_next(&s->offers.services, &pos, NULL)) != NULL;)
+        list_each (n, struct offer_node, link, &service->nodes)
+            if (offer_missed_sender(service, n))
+                report_trouble(service, n, h);
 }
 
 /* ---- what nodes have not told about their functions ---------------------------------------------------- */

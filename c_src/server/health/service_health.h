@@ -15,5 +15,7 @@ void check_unchecked_specs(const struct server *s, struct health *h);
 void check_mesh(const struct server *s, struct health *h);
 /* S-207, S-208: reports nodes that get no calls after a refused push, or calls by the FunConfig of another release. */
 void check_releases(const struct server *s, struct health *h);
+/* Reports the nodes that keep their own FunConfigs, although a later push lists them. */
+void check_unreached_nodes(const struct server *s, struct health *h);
 
 #endif

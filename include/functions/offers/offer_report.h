@@ -11,6 +11,8 @@ enum { OFFER_RELEASES_SHOWN = 8, OFFER_TROUBLES_SHOWN = 8 };
 uint32_t offer_put_releases(const struct offer_service *s, struct buf *text, struct slice out[OFFER_RELEASES_SHOWN]);
 /* Returns a FunConfig that serves and may call *node by another MFA, arguments or permission than its own, or NULL. */
 const struct fun_config *offer_find_foreign(const struct offer_service *s, struct slice *node);
+/* Appends the permission of a stored FunConfig, or each one with its nodes if they differ. store may be NULL. */
+void offer_put_permissions(const struct offer_store *store, const struct fun_config *fc, struct buf *text);
 
 /* Appends sentences that say what is wrong with the node, and the remedy. Returns false if nothing is. */
 bool offer_put_trouble(const struct offer_service *s, const struct offer_node *n, struct buf *text);
@@ -26,5 +28,13 @@ void offer_put_desertion(const struct offer_service *s, struct buf *text);
 /* Appends a struct slice for each node that can take the service's calls without any trouble. Returns how many. The
  * names last until the next review. s may be NULL. */
 uint32_t offer_put_ready_nodes(const struct offer_service *s, struct buf *slices);
+/* Does so for the nodes that would lose their calls, or get other FunConfigs, without borrowing. */
+uint32_t offer_put_borrowers(const struct offer_service *s, struct buf *slices);
+
+/* Returns the sender of the last push that was meant for the node, if the node is called by something older; or NULL.
+ */
+const struct offer_node *offer_missed_sender(const struct offer_service *s, const struct offer_node *n);
+/* Returns whether a connected node may get calls of the service. */
+bool offer_service_has_node(const struct offer_service *s);
 
 #endif

@@ -271,7 +271,8 @@ it("sends {Node, :list, []} to no other node while the service has none, unless 
   const functions = "[f: [nodes: {Node, :list, []}]]";
   await rig.set(a, "pulled_all", "1", functions);
   const rows = [rig.pulled("pulled_all", "a")];
-  const [own, borrowing] = [await gateway("newest", { rows }), await gateway("0.6", { rows })];
+  const more = "requests: {strict_borrowing: true}";
+  const [own, borrowing] = [await gateway("newest", { rows }), await gateway("0.6", { rows, more })];
   await rig.push(a, [own, borrowing], "pushed_all", "1", functions);
   for (const { node } of [own, borrowing]) await c.run(`Node.connect(:"${node}")`);
   await allSettle([own, borrowing], "pulled_all", "f", "a/1");
@@ -364,4 +365,28 @@ it("leaves no unfinished snapshot behind when it cannot be written", async () =>
   await rig.push(await up("b"), [one], "saved", "1", "[f: []]");
   await one.waitLine(/pushed functions not written/);
   assert.deepEqual(fs.readdirSync(run.dir).filter((name) => /pushed\.tmp/.test(name)), []);
+});
+
+it("refuses an upgrade that ends the borrowing on which a service depends, until its nodes have pushed", async () => {
+  const one = await gateway("0.5", { more: "workers: 2" });
+  const services = { listed: `[f: [${BOTH}]]`, alone: "[f: []]", any: "[f: [nodes: {Node, :list, []}]]" };
+  async function pushAll(node, how) {
+    for (const [service, functions] of Object.entries(services))
+      await rig.push(node, [one], service, "1", functions, { how });
+  }
+  const borrowers = async () => (await ctl(one, "--json", "services")).json.map((row) => `${row.borrowers}`);
+  await stop("b");
+  for (let starts = 0; starts < 2; starts++) await pushAll(await start("a"), "verify_then_push");
+  for (const service of Object.keys(services)) await settles(one, service, "f", "a/1");
+  const before = await borrowers();
+  fs.writeFileSync(one.file, fs.readFileSync(one.file, "utf8").replace(/^defaults: .*/m, "defaults: 0.7"));
+  assert.notEqual((await ctl(one, "upgrade")).code, 0);
+  await one.waitLine(/upgrade failed.*old workers go on.*own FunConfigs \(see BORROWERS/);
+  await one.waitLine(/worker ended.*worker=3/);
+  assert.deepEqual(before, Array(3).fill("a@127.0.0.1"));
+  for (const service of Object.keys(services)) assert.equal(await answers(one, service, "f"), "a/1");
+  await pushAll(running.a, "push");
+  assert.deepEqual(await borrowers(), ["", "", ""]);
+  assert.equal((await ctl(one, "upgrade")).code, 0);
+  for (const service of Object.keys(services)) assert.equal(await answers(one, service, "f"), "a/1");
 });

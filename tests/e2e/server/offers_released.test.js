@@ -1,35 +1,47 @@
-// Plays sequences of deploy events against this program and the releases 0.5.0 and 0.6.0, with the same file. Each
-// set-up of tests/sim/sim_plays.h is a service of the same nodes. A difference must be a corrected wrong result, or
-// one that the manual names.
-// SEED draws the sequences, and PLAYS says how many.
-// @slow needs the programs of 0.5.0 and 0.6.0
+// Plays sequences of deploy events against this program and earlier releases, with the same file. Each set-up of
+// tests/sim/sim_plays.h is a service of the same nodes. tests/data/offer_differences.txt lists each allowed difference.
+// @slow needs the programs of 0.5.0, 0.6.0 and 0.7.0
 "use strict";
 const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const path = require("node:path");
 const { it } = require("node:test");
-const { BINARY, Run, ctl, sleep } = require("../harness");
+const { BINARY, ROOT, Run, ctl, sleep } = require("../harness");
 const rig = require("../support/offering");
 const { RELEASES } = require("../support/releases");
 const { byChannel, settings } = require("../support/two_releases");
 
 const released = (version) => RELEASES.find((release) => release.version === version);
-const skip = released("0.5.0").skip || released("0.6.0").skip;
+const skip = released("0.5.0").skip || released("0.6.0").skip || released("0.7.0").skip;
+// Each has a program and its defaults.
 const PROGRAMS = {
-  five: [released("0.5.0").program, "0.5"],
-  six_older: [released("0.6.0").program, "0.5"],
-  new_older: [BINARY, "0.5"],
-  six: [released("0.6.0").program, "0.6"],
-  new: [BINARY, "0.6"],
+  v5_d5: [released("0.5.0").program, "0.5"],
+  v6_d5: [released("0.6.0").program, "0.5"],
+  v6_d6: [released("0.6.0").program, "0.6"],
+  v7_d5: [released("0.7.0").program, "0.5"],
+  v7_d6: [released("0.7.0").program, "0.6"],
+  v7_d7: [released("0.7.0").program, "0.7"],
+  new_d5: [BINARY, "0.5"],
+  new_d6: [BINARY, "0.6"],
+  new_d7: [BINARY, "0.7"],
+};
+// Each begins with a and b on release 1.
+const PLAYS = {
+  A: ["b makes a change", "b stops", "the gateways restart", "b starts release 1"],
+  B: ["c starts release 2", "c stops"],
+  C: ["a stops", "a starts release 2"],
 };
 const NODES = ["a", "b", "c"];
-const TYPES = ["f", "g"];
+const TYPES = ["f", "keyed", "g"];
+const KEYS = ["w", "x", "y", "z"];
 const SETTLE_MS = 7500;
 
-// Each gives a FunConfig's nodes in Elixir, for function 0 or 1.
+// Each gives a FunConfig's nodes in Elixir, for a request type.
 const NAMINGS = {
   own: () => "[node()]",
   all: () => rig.nodes("a b c"),
   two: () => rig.nodes("a b"),
-  each: (i) => rig.nodes(NODES[i]),
+  each: (type) => rig.nodes(type === "g" ? "b" : "a"),
   list: () => "{Node, :list, []}",
   asked: () => '{Offering, :nodes, ["all"]}',
 };
@@ -46,7 +58,6 @@ const SETUPS = ["pullall", "pullone", "push", "verify", "one", "script", "both"]
 class Play {
   nodes = {};
   labels = {}; // of each running node's present FunConfigs
-  hasOffered = new Set();
   gateways = {};
   count = 2;
 
@@ -73,7 +84,10 @@ class Play {
   code(label, release, name, isChange) {
     const gateways = `~w(${Object.values(this.gateways).map(({ node }) => node).join(" ")})a`;
     return SETUPS.map(({ source, naming, listing, service }) => {
-      const functions = TYPES.slice(0, 3 - release).map((type, i) => `${type}: [nodes: ${NAMINGS[naming](i)}]`);
+      const functions = TYPES.filter((type) => release === 1 || type !== "g").map((type) => {
+        const mode = type === "keyed" ? '{:hash, "k"}' : ":round_robin";
+        return `${type}: [nodes: ${NAMINGS[naming](type)}, choose_node_mode: ${mode}]`;
+      });
       const ofNode = /push|verify|both/.test(source) || (source === "one" && (name === "a" || isChange));
       const pushes = name === "script" ? source === "script" : ofNode;
       const more = source === "both" ? `[module: Offering, function: :get_config, args: ["${service}"]]` : "[]";
@@ -86,7 +100,6 @@ class Play {
 
   async offer(name, label, release, isChange) {
     this.labels[name] = label;
-    this.hasOffered.add(name);
     await this.nodes[name].run(`${this.code(label, release, name, isChange)}\n:ok`, 60000);
     if (name === "a" || isChange) await this.script.run(`${this.code(label, release, "script")}\n:ok`, 60000);
     await Promise.all(Object.values(this.gateways).map((gateway) => ctl(gateway, "pull")));
@@ -123,19 +136,20 @@ class Play {
     return all;
   }
 
-  // Resolves with the distinct answers of each function.
+  // Resolves with the distinct answers of each function; those of the keyed one in the order of the keys.
   async ask(name) {
     const call = await byChannel(this.gateways[name]);
     const found = {};
     for (const round of ["warm", "counted"])
       for (const { service } of SETUPS)
         for (const type of TYPES) {
-          const seen = new Set();
-          for (let i = 0; i < (round === "warm" ? 3 : 4); i++) {
-            const { node, label, value } = await call(service, type, { k: "x" });
-            seen.add(node ? `${node}/${label}` : /unavailable/.test(value) ? rig.UNAVAILABLE : value);
+          const seen = [];
+          for (const k of round === "warm" ? KEYS.slice(2) : KEYS) {
+            const { node, label, value } = await call(service, type, { k });
+            seen.push(node ? `${node}/${label}` : /unavailable/.test(value) ? rig.UNAVAILABLE : value);
           }
-          found[`${service}/${type}`] = [...seen].sort();
+          const distinct = [...new Set(seen)].sort();
+          found[`${service}/${type}`] = type === "keyed" && distinct.length > 1 ? seen : distinct;
         }
     call.end();
     return found;
@@ -144,94 +158,51 @@ class Play {
 
 // ---- differences ----
 
-const isCall = (answer) => answer.includes("/");
-const isRightCall = (play, answer) => play.labels[answer[0]] === answer.slice(2);
-// The labels 1 and 2 are the releases. A change at run time also holds for other nodes (S-202).
-const isCallByChange = (answer) => isCall(answer) && Number(answer.slice(2)) > 2;
-const nodesOf = (answers) => `${answers.map((answer) => answer[0])}`;
-
-// Returns the correction that makes two sets of answers differ, or undefined.
-function explain(play, key, before, now) {
-  const [service, type] = key.split("/");
-  const { source, naming, listing } = SETUPS.find((setup) => setup.service === service);
-  const lost = before.filter((answer) => !now.includes(answer));
-  const gained = now.filter((answer) => !before.includes(answer));
-  const isOnOtherNode = (answer) => isCall(answer) && !answer.startsWith(NODES[TYPES.indexOf(type)]);
-  const isRight = (answer) => isRightCall(play, answer);
-  if (`${before}` === `${now}`) return "equal";
-  if (`${lost}` === "unknown" && `${gained}` === rig.UNAVAILABLE) return "a node has just gone";
-  if (naming === "each" && lost.some(isOnOtherNode) && !now.some(isOnOtherNode)) return "one node was named";
-  if (naming === "list" && /pullone/.test(source) && `${now}` === rig.UNAVAILABLE) return "no stranger is called";
-  if (lost.length > 0 && lost.every((answer) => isCall(answer) && !isRight(answer)) && `${gained}` === rig.UNAVAILABLE)
-    return "a call by another release is refused";
-  if (source === "verify" && gained.every(isCallByChange) && nodesOf(lost) === nodesOf(gained))
-    return "a node that has verified makes a change";
-  const isNoScript = listing === "first" && source !== "script" && !/list|asked/.test(naming);
-  const gainsRightCalls = gained.length > 0 && gained.every(isRight);
-  if (isNoScript && (gainsRightCalls || !lost.some(isRight))) return "no script";
-  // These FunConfigs do not list c, so its push is a script's for a. That of b no longer replaces it (CHANGELOG.md).
-  const isLentByC = play.hasOffered.has("c") && /two|each/.test(naming);
-  if (isNoScript && isLentByC && [...lost, ...gained].every((answer) => answer.startsWith("a/")))
-    return "a node's push leaves a script's alone";
-  return undefined;
+// Returns "step | program | before -> now | service/function" for each difference that the file allows.
+function readAllowed() {
+  const text = fs.readFileSync(path.join(ROOT, "tests/data/offer_differences.txt"), "utf8");
+  const rows = text.replace(/\n +/g, " ").match(/^[^#\n].*/gm) ?? [];
+  return rows.flatMap((row) => {
+    const [steps, programs, result, keys] = row.split(" | ");
+    const cases = steps.split(" ").flatMap((step) => programs.split(" ").map((name) => `${step} | ${name}`));
+    return cases.flatMap((one) => keys.split(" ").map((key) => `${one} | ${result} | ${key}`));
+  });
 }
 
-// Since 0.6.0 a sender that its push does not list is neither asked for the nodes nor pulled (S-203, CHANGELOG.md).
-function hasNobodyToAsk(play, key) {
-  const { naming, listing } = SETUPS.find((setup) => key.startsWith(`${setup.service}/`));
-  return naming === "asked" && listing === "first" && !play.nodes.a;
+// 0.5.0 knows no offers, so it is a control only for a service whose nodes it calls by their own FunConfigs.
+function isControl(play, name, found, service) {
+  const isRight = (answer) => play.labels[answer[0]] === answer.slice(2);
+  return name !== "v5_d5" || TYPES.every((type) => found[`${service}/${type}`].every(isRight));
 }
 
-// Returns what explain() does for the two programs, unless only 0.5.0 is right about the service.
-function judge(play, found, key, old, now) {
-  const keys = TYPES.map((type) => `${key.split("/")[0]}/${type}`);
-  const isRight = (name) => keys.every((one) => found[name][one].every((answer) => isRightCall(play, answer)));
-  const reason = explain(play, key, found[old][key], found[now][key]);
-  if (now !== "new_older") return reason;
-  if (reason === "equal" && hasNobodyToAsk(play, key)) return "the only listed node is down";
-  const followsChange = keys.every((one) => found[now][one].every(isCallByChange));
-  if (reason === "equal") return isRight("five") && !isRight(now) && !followsChange ? undefined : reason;
-  const isByLastChange = (answer) => isCallByChange(answer) && answer.slice(2) === `${play.count}`;
-  const isByRelease = (answer) => isCall(answer) && !isCallByChange(answer);
-  const changeStands = Object.values(play.labels).includes(`${play.count}`);
-  if (changeStands && found[now][key].every(isByLastChange) && found[old][key].every(isByRelease))
-    return "a change at run time is not undone";
-  const five = found.five[key].filter((answer) => !answer.startsWith("script/")); // 0.6.0 has stopped calling visitors.
-  return `${five}` === `${found[now][key]}` ? "as in 0.5.0" : reason;
+function differences(play, step, found) {
+  const rows = [];
+  for (const name of Object.keys(PROGRAMS).filter((one) => !one.startsWith("new")))
+    for (const [key, before] of Object.entries(found[name])) {
+      const now = found[name.replace(/^v\d+/, "new")][key];
+      if (`${before}` !== `${now}` && isControl(play, name, found[name], key.split("/")[0]))
+        rows.push(`${step} | ${name} | ${before} -> ${now} | ${key}`);
+    }
+  return rows;
 }
 
-function draws(seed) {
-  return (below) => (seed = (seed * 48271) % 2147483647) % below;
-}
-
-for (let number = 0; number < Number(process.env.PLAYS || 3); number++)
-  it(`differs from the releases only by corrections, in play ${number}`, { skip }, async (t) => {
+for (const [letter, events] of Object.entries(PLAYS))
+  it(`differs from the releases only as listed, in play ${letter}: ${events.join(", ")}`, { skip }, async (t) => {
     const run = await Run.start();
     t.after(() => run.stop());
     const play = new Play(run);
-    const draw = draws(Number(process.env.SEED || 1) * 7919 + number * 104729 + 1);
     play.script = await play.startNode("script", "-hidden");
     await play.startGateways();
     for (const name of ["a", "b"]) await play.start(name, 1);
-    const [history, unexplained, counts] = [[], [], { compared: 0 }];
-    for (let step = 0; step < 3; step++) {
-      const events = Object.entries(play.events());
-      const [name, event] = events[draw(events.length)];
-      history.push(name);
-      await event();
+    const seen = [];
+    for (const [index, event] of events.entries()) {
+      await play.events()[event]();
       await sleep(SETTLE_MS);
-      const names = Object.keys(PROGRAMS);
-      const found = Object.fromEntries(await Promise.all(names.map(async (name) => [name, await play.ask(name)])));
-      for (const key of Object.keys(found.new))
-        for (const [old, now] of [["six", "new"], ["six_older", "new_older"]]) {
-          counts.compared++;
-          const all = names.map((name) => `${name} ${found[name][key]}`);
-          const line = `${history.join(", ")}: ${key}: ${all.join("; ")}`;
-          const reason = judge(play, found, key, old, now);
-          if (reason) counts[reason] = (counts[reason] ?? 0) + 1;
-          else unexplained.push(`${now}: ${line}`);
-        }
+      const answers = await Promise.all(Object.keys(PROGRAMS).map(async (name) => [name, await play.ask(name)]));
+      seen.push(...differences(play, `${letter}${index + 1}`, Object.fromEntries(answers)));
     }
-    t.diagnostic(`${history.join(", ")}: ${JSON.stringify(counts)}`);
-    assert.equal(unexplained.length, 0, unexplained.slice(0, 200).join("\n"));
+    const allowed = readAllowed().filter((row) => row.startsWith(letter));
+    for (const row of allowed.filter((one) => !seen.includes(one))) t.diagnostic(`listed, but not seen: ${row}`);
+    const unlisted = seen.filter((row) => !allowed.includes(row));
+    assert.equal(unlisted.length, 0, `not listed:\n${unlisted.join("\n")}`);
   });
