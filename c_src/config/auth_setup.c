@@ -135,6 +135,7 @@ int auth_setup(const struct auth_settings *from, struct auth_method *to, struct 
         .device_id_path = from->device_id_path,
         .max_age_s = from->max_age_s,
         .close_on_expiry = is_on(from->close_on_expiry),
+        .is_renewable = is_on(from->renewable),
         .jwt_rules = {.issuer = from->issuer,
                       .audiences = (const char *const *)from->audience,
                       .audiences_count = from->audience_count,

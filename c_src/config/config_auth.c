@@ -112,6 +112,7 @@ static const char *stray_key(const struct auth_settings *a, unsigned takes)
         {"device_id_path", KEY_USER, a->device_id_path != NULL},
         {"max_age_s", KEY_MAX_AGE, a->max_age_s != 0},
         {"close_on_expiry", KEY_MAX_AGE, is_on(a->close_on_expiry)},
+        {"renewable", KEY_MAX_AGE, is_on(a->renewable)},
         {"module", KEY_REMOTE, a->module != NULL},
         {"function", KEY_REMOTE, a->function != NULL},
         {"nodes", KEY_REMOTE, a->nodes_count != 0},
@@ -203,8 +204,12 @@ void config_check_auth(const struct server_config *c, uint32_t socket, uint32_t 
     const struct auth_kind *kind = kind_of(a->type);
     const char *stray = stray_key(a, kind->takes), *problem = stray ? NULL : problem_of(a);
     if (a->salt && strstr(a->salt, "\xc2\xa0"))
-        config_warning(r, name, line, "sockets[%u].auth[%u].salt: holds a no-break space, U+00A0; was it copied from a "
-                       "web page?", socket, method);
+        config_warning(r, name, line,
+                       "sockets[%u].auth[%u].salt: holds a no-break space, U+00A0; was it copied from a "
+                       "web page?",
+                       socket, method);
+    if (!stray && is_on(a->renewable) && !is_on(a->close_on_expiry))
+        config_warning(r, name, line, "sockets[%u].auth[%u].renewable: has no effect without close_on_expiry", socket, method);
     if (stray && kind->all)
         config_error(r, name, line, "sockets[%u].auth[%u]: %s takes %s", socket, method, a->type, kind->all);
     else if (stray)

@@ -320,6 +320,7 @@ static void forget(struct identity *who)
     buf_reset(&who->assigns);
     who->has_claims = false;
     who->expires_ms = 0;
+    who->is_renewable = false;
 }
 
 static const char *take_rest(const struct auth_method *method, struct slice data, struct identity *who)
@@ -341,6 +342,7 @@ static const char *take_identity(const struct auth_method *method, const struct 
                  who->user_id.len <= USER_ID_MAX;
     who->has_claims = found;
     who->expires_ms = method->close_on_expiry ? content->expires_ms : 0;
+    who->is_renewable = method->is_renewable && who->expires_ms;
     return found ? take_rest(method, data, who) : "token names no user (see user_id_path)";
 }
 
@@ -398,13 +400,10 @@ static void note_verdict(struct identity *who, enum token_verdict v)
         who->verdict = v == TOKEN_OK ? TOKEN_BAD_CONTENT : v;
 }
 
-static int take_token(struct inquiry *q, const struct auth_method *method)
+static int check_token(struct inquiry *q, const struct auth_method *method, struct token_content *content)
 {
-    struct token_content content = {0};
-    if (!find_token(q, token_param(q, method)))
-        return BG_EGONE;
-    enum token_verdict v = verify(q, method, &content);
-    const char *why = v == TOKEN_OK ? take_identity(method, &content, q->who) : token_verdict_text(v);
+    enum token_verdict v = verify(q, method, content);
+    const char *why = v == TOKEN_OK ? take_identity(method, content, q->who) : token_verdict_text(v);
     if (!why)
         return BG_OK;
     if (!q->refusal || v != TOKEN_MALFORMED) /* of several methods, the one whose token it was */
@@ -414,6 +413,12 @@ static int take_token(struct inquiry *q, const struct auth_method *method)
     q->signed_by_known_key = q->signed_by_known_key || (v != TOKEN_MALFORMED && !may_need_new_key(v));
     forget(q->who);
     return BG_EINVAL;
+}
+
+static int take_token(struct inquiry *q, const struct auth_method *method)
+{
+    struct token_content content = {0};
+    return find_token(q, token_param(q, method)) ? check_token(q, method, &content) : BG_EGONE;
 }
 
 /* With a parameter, the function is asked only about clients that show a token there or elsewhere. */
@@ -452,16 +457,20 @@ static bool may_have_other_keys(const struct socket_config *config, const struct
     return !m->jwt_keys || (is_unanswered && config->outage_status != 403);
 }
 
-/* All methods have refused. Only now are issuers asked, so that the tokens of one issuer cause no fetches at another. */
-static int ask_issuers(struct inquiry *q)
+/* A signature is not checked twice: without keys, only the form of the token is. */
+static bool may_be_of_issuer(struct inquiry *q, const struct auth_method *m)
 {
     struct token_content content;
+    return jwt_verify(NULL, &m->jwt_rules, buf_slice(&q->token), q->now_ms, &q->scratch, &content) == TOKEN_NO_KEY;
+}
+
+/* All methods have refused. Only now are issuers asked, so that the tokens of one issuer cause no fetches at another.
+ */
+static int ask_issuers(struct inquiry *q)
+{
     for (uint32_t i = 0; i < q->config->auth_count && !q->signed_by_known_key; i++) {
         const struct auth_method *m = &q->config->auth[i];
-        if (!m->key_source || !find_token(q, token_param(q, m)))
-            continue;
-        /* A signature is not checked twice: without keys, only the form of the token is. */
-        if (jwt_verify(NULL, &m->jwt_rules, buf_slice(&q->token), q->now_ms, &q->scratch, &content) != TOKEN_NO_KEY)
+        if (!m->key_source || !find_token(q, token_param(q, m)) || !may_be_of_issuer(q, m))
             continue;
         m->key_source->refresh(m->key_source);
         if (may_have_other_keys(q->config, m, q->unknown_key && m->key_source->is_down)) {
@@ -513,6 +522,37 @@ int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms,
         *why = token_verdict_text(TOKEN_KEYS_UNKNOWN);
     }
     return awaited && !has_key ? BG_EMORE : BG_EINVAL;
+}
+
+static bool any_method_accepts(struct inquiry *q)
+{
+    for (uint32_t i = 0; i < q->config->auth_count; i++) {
+        struct token_content content = {0};
+        if (is_token(&q->config->auth[i]) && check_token(q, &q->config->auth[i], &content) == BG_OK) {
+            q->who->expires_ms = content.expires_ms;
+            return true;
+        }
+    }
+    return false;
+}
+
+const char *edge_verify_token(const struct socket_config *config, struct slice token, uint64_t now_ms,
+                              struct identity *who)
+{
+    struct inquiry q = {.config = config, .now_ms = now_ms, .who = who, .refusal = token_verdict_text(TOKEN_MALFORMED)};
+    buf_init(&q.token, TOKEN_MAX);
+    buf_init(&q.scratch, TOKEN_MAX);
+    buf_add_slice(&q.token, token);
+    const bool is_accepted = q.token.len > 0 && any_method_accepts(&q);
+    const bool may_lack_key = q.token.len > 0 && !is_accepted && !q.signed_by_known_key;
+    for (uint32_t i = 0; may_lack_key && i < config->auth_count; i++) {
+        const struct auth_method *m = &config->auth[i];
+        if (m->key_source && may_be_of_issuer(&q, m))
+            m->key_source->refresh(m->key_source);
+    }
+    buf_fini(&q.token);
+    buf_fini(&q.scratch);
+    return is_accepted ? NULL : q.refusal;
 }
 
 static int try_all(struct inquiry *q, const struct offers *offers)

@@ -50,7 +50,7 @@ static bool is_too_long(const struct phoenix_socket *s, size_t len, size_t most)
     return len > most && client_refused(s, LIMIT_TOPIC_BYTES);
 }
 
-static bool joins_too_often(struct phoenix_socket *s)
+bool channel_joins_too_often(struct phoenix_socket *s)
 {
     return !token_bucket_try(&s->joins, &s->px->limits->rate[LIMIT_JOINS], s->px->timers->now_us) &&
            client_refused(s, LIMIT_JOINS);
@@ -64,7 +64,7 @@ static uint32_t pending_joins(const struct phoenix_socket *s)
 static struct slice limit_refusal(struct phoenix_socket *s, const struct channel_frame *f)
 {
     const size_t quotes = 2;
-    if (joins_too_often(s))
+    if (channel_joins_too_often(s))
         return SLICE_LIT("{\"reason\":\"too many joins\"}");
     if (is_too_long(s, f->topic.len, s->config->max_topic_bytes + quotes))
         return SLICE_LIT("{\"reason\":\"topic too long\"}");

@@ -3,6 +3,7 @@
  * only those below it:
  *   phoenix_socket.c  the client: its messages, heartbeats, limits, beginning and end
  *   handover.c        its move to another worker, or to a connection with a fresh token
+ *   token_renewal.c   a fresh token on the open socket
  *   channel_join.c    whether it may join a topic
  *   recovery.c        what it has missed there
  *   channel.c         a topic that it has joined
@@ -38,6 +39,7 @@ struct extra {
     struct list by_id;
     struct handover *handover; /* NULL: it stays */
     struct expiry *expiry;     /* NULL: it outlasts its token */
+    bool is_renewable;         /* whether a fresh token may move the expiry */
     struct liveness_probe probe;
 };
 
@@ -147,7 +149,7 @@ char *client_put_text(char *at, struct slice part);
 const struct session *client_session(const struct phoenix_socket *s, const struct channel *ch);
 /* Whether the client has one of these roles; none are named: it has. */
 bool client_has_role(const struct phoenix_socket *s, char *const *roles, uint32_t count);
-/* What connecting has left, for join functions: a map term, or empty. */
+/* What connecting has left, for join functions and renewals: a map term, or empty. */
 struct slice client_assigns(const struct phoenix_socket *s);
 /* Appends to out what a channel keeps of who is behind it, if the assigns of its join make somebody else of the
  * socket's client. False: they are not acceptable. roles_path may be NULL for "roles". */
@@ -250,8 +252,17 @@ bool handover_take_pong(struct handover *h, struct slice payload);
 /* Tells whether the client has been told that its channels have failed. */
 bool handover_is_announced(const struct handover *h);
 
+/* ---- token_renewal.c ---- */
+
+/* Tells whether the socket takes renewals on this topic, which is raw JSON. */
+bool token_renewal_has_topic(const struct phoenix_socket *s, struct slice topic);
+/* Replies to a message on that topic. event: its text. */
+void token_renewal_event(struct phoenix_socket *s, const struct channel_frame *f, struct slice event);
+
 /* ---- channel_join.c ---- */
 
+/* Counts against limits.joins_per_s, and tells whether that refuses the client. */
+bool channel_joins_too_often(struct phoenix_socket *s);
 /* Tells whether a channel of the socket's configuration has this topic, which is raw JSON. */
 bool channel_is_configured(const struct phoenix_socket *s, struct slice topic);
 /* phx_join (P-045..P-052); ch: the channel that has the topic already, or NULL. */

@@ -202,6 +202,8 @@ static struct socket_config edge_socket(const struct server_config *c, const str
         .toon = is_toon(from),
         .compress = is_on(from->compress),
         .keeps_claims = c->requests.claims_count > 0,
+        .claims = c->requests.claims,
+        .claims_count = c->requests.claims_count,
         .keeps_assigns = (info_keys(c->requests.request_info, c->requests.request_info_count) & INFO_ASSIGNS) != 0,
         .max_channels = from->max_channels,
         .max_frame_bytes = from->max_frame_bytes,

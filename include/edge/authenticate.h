@@ -1,7 +1,7 @@
 /*
  * authenticate.h: who may come in, decided once, from the upgrade request: is the page allowed (Origin), and who is
  * behind the socket (connect parameter, or a verified token). Nothing later asks again, but a socket may end with
- * its token (expiry.h).
+ * its token (expiry.h), or renew it.
  */
 #ifndef BEAMGATE_AUTHENTICATE_H
 #define BEAMGATE_AUTHENTICATE_H
@@ -31,10 +31,11 @@ struct identity {
     enum token_verdict verdict; /* After a refusal it says what was wrong with the token; TOKEN_OK if there was none. */
     struct buf token;        /* for that function: what came in Authorization or the subprotocol */
     char traceparent[TRACEPARENT_LEN + 1]; /* of its requests that bring none; empty: none */
-    uint64_t network;        /* client_source_network() of the client, which the caller sets */
-    uint64_t expires_ms;     /* Unix time at which its sockets and streams end (P-086); 0: never */
-    bool has_claims;         /* The assigns are the content of a token. */
-    bool phoenix_subprotocol; /* to be answered with sec-websocket-protocol: phoenix (P-015) */
+    uint64_t network;                      /* client_source_network() of the client, which the caller sets */
+    uint64_t expires_ms;                   /* Unix time at which its sockets and streams end (P-086); 0: never */
+    bool is_renewable;                     /* whether a fresh token may move that time (P-087) */
+    bool has_claims;                       /* The assigns are the content of a token. */
+    bool phoenix_subprotocol;              /* to be answered with sec-websocket-protocol: phoenix (P-015) */
 };
 
 /* Whether the request's Origin may open this socket (P-009): 0; BG_EMORE: socket_config.origin_function has to be asked
@@ -69,6 +70,11 @@ int edge_authenticate(const struct socket_config *config, const struct http_head
  * set, and *why for the caller's log. */
 int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms, uint64_t came_us, struct identity *who,
                             const char **why) MUST_CHECK;
+/* Verifies a token by each of the socket's methods for tokens, and fills *who, which is initialised. who->expires_ms is
+ * the token's, also without close_on_expiry. Returns NULL, or for the log why it is refused. A key that may be new is
+ * fetched, but not awaited. */
+const char *edge_verify_token(const struct socket_config *config, struct slice token, uint64_t now_ms,
+                              struct identity *who);
 /* Takes user, roles and device from what a function of the services has returned; none of them must be there. NULL, or
  * why it is not acceptable: then *who is empty. */
 const char *identity_take_assigns(const struct auth_method *method, struct slice assigns, struct identity *who);

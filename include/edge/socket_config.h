@@ -68,6 +68,7 @@ struct auth_method {
     const char *device_id_path; /* path of the device; NULL: each request names it */
     uint32_t max_age_s;
     bool close_on_expiry; /* whether sockets and streams end with their token (P-086) */
+    bool is_renewable;    /* whether such a socket takes a fresh token (P-087) */
     uint64_t secret_hash; /* the hash by which a reload knows a new secret */
     size_t secret_bytes;
     const struct auth_method *original; /* in a copy made by a reload: the same method at a lasting address; else NULL */
@@ -106,6 +107,8 @@ struct socket_config {
     bool compress;            /* permessage-deflate for clients that offer it (W-018) */
     bool keeps_claims;        /* whether a socket keeps its token's claims for functions */
     bool keeps_assigns;       /* whether a socket keeps the assigns of its connect and join functions (E-1321) */
+    char *const *claims;      /* paths of the claims that functions are told */
+    uint32_t claims_count;
     enum origin_check origin_check;
     const char *host;     /* the gateway's name for clients; NULL: their Host header */
     char *const *origins; /* patterns for origin_parse_pattern() */
