@@ -7,6 +7,7 @@
 #include "codec/url_encode.h"
 #include "functions/rules/config_walk.h"
 #include "functions/rules/json_schema.h"
+#include "functions/services/config_puller.h"
 #include "functions/services/named_schemas.h"
 #include "ops/facts/facts.h"
 
@@ -79,16 +80,16 @@ static void put_member(struct ctl_types *t, const struct fun_config *fc, bool wi
     buf_puts(out, ";\n  };\n");
 }
 
-static bool is_wanted(const struct ctl_job *job, const struct fun_config *fc)
+static bool is_wanted(const struct ctl_job *job, struct slice service)
 {
-    return job->request.argc == 0 || slice_eq(job->request.args[0], fc->service);
+    return job->request.argc == 0 || slice_eq(job->request.args[0], service);
 }
 
 static void put_function(void *ctx, const struct fun_config *fc, bool latest)
 {
     struct ctl_types *t = ctx;
     const struct args_limits limits = {0}; /* TypeScript has no bounds. */
-    if (!is_wanted(t->job, fc))
+    if (!is_wanted(t->job, fc->service))
         return;
     buf_reset(&t->schema);
     json_schema_put_args(&t->schema, fc, function_docs_find(t->job->o->docs, fc).parameters, &limits, false);
@@ -104,11 +105,29 @@ static bool are_all_known(struct ctl_job *job)
 {
     const struct fun_config *fc;
     for (size_t pos = 0; (fc = config_db_next(job->o->facts->db, &pos)) != NULL;) {
-        if (fc->disabled || !is_wanted(job, fc) || function_docs_state(job->o->docs, fc) == DOCS_KNOWN)
+        if (fc->disabled || !is_wanted(job, fc->service) || function_docs_state(job->o->docs, fc) == DOCS_KNOWN)
             continue;
         err_set(&job->error, BG_EGONE, 0,
                 "no node has given the documentation of the service %s; try again when one is up",
                 log_text(fc->service));
+        return false;
+    }
+    return true;
+}
+
+/* Nor is an empty interface printed while its functions are still to come. */
+static bool is_anything_loaded(struct ctl_job *job)
+{
+    const struct fun_config *fc;
+    struct config_puller_status s;
+    for (size_t pos = 0; (fc = config_db_next(job->o->facts->db, &pos)) != NULL;)
+        if (is_wanted(job, fc->service))
+            return true;
+    for (size_t pos = 0; job->o->puller && config_puller_next(job->o->puller, &pos, &s);) {
+        if (!is_wanted(job, s.config->service) || !config_puller_awaits(job->o->puller, s.config->service))
+            continue;
+        err_set(&job->error, BG_EGONE, 0, "the service %s has not been loaded; try again when one of its nodes is up",
+                log_text(s.config->service));
         return false;
     }
     return true;
@@ -153,7 +172,7 @@ enum ctl_step ctl_step_types(struct ctl_job *job, struct buf *out)
     }
     buf_reset(&t->text);
     if (!t->walk.heap) {
-        if (!are_all_known(job))
+        if (!is_anything_loaded(job) || !are_all_known(job))
             return CTL_FAILED;
         if (config_walk_begin(&t->walk, job->o->facts->db) != BG_OK)
             return fail_without_memory(job);

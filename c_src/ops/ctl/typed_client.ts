@@ -1,38 +1,53 @@
-// This is a typed client for a joined channel of phoenix.js: `createClient<Functions>(channel)`.
-import type { Channel } from "phoenix";
+// This is a typed client for a channel of phoenix.js: `createClient<Functions>(channel)`.
+import type { Channel, Push, Socket } from "phoenix";
 
 type Signatures<F> = { [Name in keyof F]: { kind: string; args: object; result: unknown } };
 type NamesOf<F extends Signatures<F>, Kind> = {
   [Name in keyof F]: F[Name]["kind"] extends Kind ? Name : never;
 }[keyof F];
 
-interface GatewayResponse {
-  request_id: string;
-  success: boolean;
-  result: unknown;
-  error: string | null;
-  code?: string;
+/**
+ * What has become of a call that failed:
+ * - `answered`: the function has run to its end.
+ * - `not_run`: it has not run, and never will.
+ * - `unknown`: it may have run, or may still run.
+ */
+export type Outcome = "answered" | "not_run" | "unknown";
+
+interface ErrorFacts {
+  code?: string | undefined;
   details?: unknown;
-  async: boolean;
-  has_more: boolean;
-  can_retry: boolean;
+  outcome?: Outcome;
+  requestId?: string;
+  interrupted?: boolean;
+  retryAfterMs?: number | undefined;
 }
 
-/**
- * A call or a stream has failed. With `canRetry` nothing has run, and the same request may succeed later. It has a
- * `code`, and perhaps `details`, if the gateway has `requests.typed_errors` and has answered.
- */
+/** A call or a stream has failed. */
 export class CallError extends Error {
+  /** Whether the same request may succeed later. Only `outcome` tells whether it has run. */
   readonly canRetry: boolean;
+  /** The error's code, if the gateway has answered and has `requests.typed_errors`. */
   readonly code: string | undefined;
   readonly details: unknown;
+  readonly outcome: Outcome;
+  /** The id under which the gateway logs the request. */
+  readonly requestId: string | undefined;
+  /** Whether a stream was cut off by a deploy, a token's expiry or a lost connection, and not by a failure. */
+  readonly interrupted: boolean;
+  /** The wait that a rate limit asks for. */
+  readonly retryAfterMs: number | undefined;
 
-  constructor(message: string, canRetry = false, { code, details }: { code?: string; details?: unknown } = {}) {
+  constructor(message: string, canRetry = false, facts: ErrorFacts = {}) {
     super(message);
     this.name = "CallError";
     this.canRetry = canRetry;
-    this.code = code;
-    this.details = details;
+    this.code = facts.code;
+    this.details = facts.details;
+    this.outcome = facts.outcome ?? "unknown";
+    this.requestId = facts.requestId;
+    this.interrupted = facts.interrupted ?? false;
+    this.retryAfterMs = facts.retryAfterMs;
   }
 }
 
@@ -41,99 +56,424 @@ export type Failure<Signature> = Omit<CallError, "code" | "details"> &
   (Signature extends { error: infer Typed } ? Typed | { code: undefined; details?: undefined } : unknown);
 
 export interface ClientOptions {
-  /** This is the channel's `event` in the gateway's configuration. */
+  /** The channel's `event` in the gateway's configuration. */
   event?: string;
-  /** This is its `result_event`, if it has one. */
+  /** Its `result_event`, if it has one. */
   resultEvent?: string;
-  /** The gateway must reply to a request within so many milliseconds; for a sync function that includes its work. */
+  /** The longest wait for the join, and then for the gateway's reply; for a sync function that includes its work. */
   timeoutMs?: number;
+  /** How often a request is repeated that has not run and may succeed later. The default is 0. */
+  retries?: number;
+  /**
+   * Gives a fresh token, with which the open socket is renewed. It is also called when a connect fails and the token
+   * may have expired, so keep its result for the socket's `params`.
+   */
+  token?: () => string | Promise<string>;
 }
 
-export function createClient<F extends Signatures<F>>(channel: Channel, options: ClientOptions = {}) {
-  const { event = "phoenix_gen_api", resultEvent = event, timeoutMs = 60_000 } = options;
-  const pending = new Map<string, (item: GatewayResponse | CallError) => void>();
-  const prefix = Math.random().toString(36).slice(2);
-  let count = 0;
+export interface CallOptions {
+  /** Withdraws an unsent request, stops a stream, or ends the wait for an answer. */
+  signal?: AbortSignal | undefined;
+  /** Takes the place of the client's `retries`. */
+  retries?: number | undefined;
+}
 
-  const failAll = () => pending.forEach((take) => take(new CallError("the channel was lost")));
-  channel.on(resultEvent, (response: GatewayResponse) => pending.get(response.request_id)?.(response));
-  channel.onError(failAll);
-  channel.onClose(failAll);
+interface GatewayResponse {
+  request_id: string;
+  success: boolean;
+  result: unknown;
+  error: string | null;
+  code?: string;
+  details?: unknown;
+  outcome?: Outcome;
+  interrupted?: boolean;
+  async: boolean;
+  has_more: boolean;
+  can_retry: boolean;
+}
 
-  // Sends a request and yields its successful responses. They wait for the reply, which names an invalid argument.
-  async function* responses(name: PropertyKey, args: object, isStream: boolean) {
-    const [service, request_type, version] = String(name).split(/[/@]/).map(decodeURIComponent);
-    const request_id = `${prefix}-${++count}`;
-    const queue: GatewayResponse[] = [];
-    const state: { replied: boolean; ended: boolean; failure?: CallError } = { replied: false, ended: false };
-    let wake = () => {};
-    const take = (item: GatewayResponse | CallError) => {
-      if (item instanceof CallError) state.failure ??= item;
-      else queue.push(item);
-      wake();
-    };
-    pending.set(request_id, take);
+// phoenix.js has these members, but @types/phoenix does not declare them.
+type PhoenixPush = Push & { ref: string; cancelTimeout(): void; cancelRefEvent(): void };
+type PhoenixChannel = Channel & {
+  socket: Socket;
+  canPush(): boolean;
+  joinRef(): string | null;
+  trigger(event: string, payload: unknown, ref: string | null): void;
+};
+type PhoenixMessage = { topic: string; event: string; payload: unknown; ref: string | null; join_ref?: string | null };
+
+const FIRST_BACKOFF_MS = 200;
+const MAX_BACKOFF_MS = 10_000;
+const MIN_RENEWAL_PAUSE_MS = 100;
+const TOKEN_FETCH_PAUSE_MS = 2_000;
+const MAX_TIMER_MS = 2 ** 31 - 1;
+
+/** One try of a request, from its wait for the join to its last response. */
+class Exchange {
+  private state: "unsent" | "sent" | "ended" = "unsent";
+  private push: PhoenixPush | undefined;
+  private hasReply = false;
+  private lastResponse: GatewayResponse | undefined;
+  private unread: GatewayResponse[] = [];
+  private failure: CallError | undefined;
+  private wake = () => {};
+  private readonly joinTimer: ReturnType<typeof setTimeout>;
+  private readonly dispatcher: Dispatcher;
+  private readonly request: object;
+  private readonly isStream: boolean;
+  readonly id: string;
+
+  constructor(dispatcher: Dispatcher, id: string, request: object, isStream: boolean) {
+    this.dispatcher = dispatcher;
+    this.id = id;
+    this.request = request;
+    this.isStream = isStream;
+    this.joinTimer = setTimeout(() => this.giveUp(dispatcher.whyUnsent(), "timeout"), dispatcher.timeoutMs);
+  }
+
+  /** Resolves with the next successful response, or with undefined after the last. Rejects with a CallError. */
+  async next(): Promise<GatewayResponse | undefined> {
+    while (this.unread.length === 0 && this.state !== "ended")
+      await new Promise<void>((resolve) => (this.wake = resolve));
+    if (this.unread.length === 0 && this.failure) throw this.failure;
+    return this.unread.shift();
+  }
+
+  send() {
+    const { channel, event, timeoutMs } = this.dispatcher;
+    const payload = { ...this.request, request_id: this.id, with_outcome: true };
+    clearTimeout(this.joinTimer);
     try {
-      channel
-        .push(event, { service, request_type, version, request_id, args }, timeoutMs)
-        .receive("ok", () => {
-          state.replied = true;
-          state.ended = queue.length === 0; // A function of the kind `none` has no response.
-          wake();
-        })
-        .receive("error", (reason) => {
-          take(new CallError(typeof reason === "string" ? reason : JSON.stringify(reason), false, queue[0]));
-        })
-        .receive("timeout", () => take(new CallError("the gateway has not replied in time")));
-      while (!state.ended) {
-        const response = state.replied ? queue.shift() : undefined;
-        if (response) {
-          state.ended = !response.success || !(isStream ? response.has_more : response.async);
-          if (!response.success)
-            throw new CallError(response.error ?? "the request failed", response.can_retry, response);
-          yield response;
-        } else if (state.failure) {
-          throw state.failure;
-        } else {
-          await new Promise<void>((resolve) => (wake = resolve));
-        }
-      }
-    } finally {
-      pending.delete(request_id);
-      if (isStream && !state.ended && !state.failure) channel.push(`${event}:stop`, { request_id });
+      this.push = channel.push(event, payload, timeoutMs) as PhoenixPush;
+    } catch (error) {
+      this.giveUp(`the request cannot be encoded: ${String(error)}`, "final");
+      return;
+    }
+    this.state = "sent";
+    this.push
+      .receive("ok", () => this.onAccepted())
+      .receive("error", (reason) => this.onRefused(reason))
+      .receive("timeout", () => this.giveUp("the gateway has not replied in time", "timeout"));
+  }
+
+  awaitsReply(ref: string | null) {
+    return this.push?.ref === ref;
+  }
+
+  // An error waits for the reply, which may name an invalid argument.
+  onResponse(response: GatewayResponse) {
+    this.lastResponse = response;
+    if (response.success) {
+      this.unread.push(response);
+      if (this.isStream ? response.has_more : response.async) this.wake();
+      else this.end();
+    } else if (this.hasReply) {
+      this.end(this.errorOf(response));
     }
   }
 
-  async function call<Name extends NamesOf<F, "sync" | "async" | "none">>(name: Name, args: F[Name]["args"]) {
-    let result: unknown;
-    for await (const response of responses(name, args, false)) result = response.result;
-    return result as F[Name]["result"];
+  /** Ends the wait for the gateway. An answer that has already come still counts. */
+  giveUp(message: string, cause: "timeout" | "loss" | "final") {
+    if (this.state === "ended") return;
+    if (this.state === "unsent") {
+      this.end(new CallError(message, cause !== "final", { outcome: "not_run", requestId: this.id }));
+    } else if (this.lastResponse?.success === false) {
+      this.end(this.errorOf(this.lastResponse));
+    } else {
+      if (this.isStream && cause !== "loss") this.dispatcher.stopStream(this.id);
+      const interrupted = this.isStream && cause === "loss";
+      this.end(new CallError(message, false, { outcome: "unknown", requestId: this.id, interrupted }));
+    }
+  }
+
+  /** Gives up for good, and drops the chunks that have not been read. */
+  abort() {
+    const message = "the request was aborted";
+    this.giveUp(message, "final");
+    if (!this.isStream || this.unread.length === 0) return;
+    this.unread = [];
+    this.failure ??= new CallError(message, false, { outcome: "answered", requestId: this.id });
+  }
+
+  // A function of the kind `none` has no response.
+  private onAccepted() {
+    this.hasReply = true;
+    if (!this.lastResponse) this.end();
+    else if (!this.lastResponse.success) this.end(this.errorOf(this.lastResponse));
+  }
+
+  private onRefused(reason: unknown) {
+    const error = typeof reason === "string" ? reason : JSON.stringify(reason);
+    this.end(this.errorOf({ outcome: "not_run", ...this.lastResponse, error }));
+  }
+
+  private errorOf(response: Partial<GatewayResponse>) {
+    const message = response.error ?? "the request failed";
+    const seconds = /^Rate limit exceeded\. Please retry after (\d+) seconds/.exec(message)?.[1];
+    const retryAfterMs = seconds ? Number(seconds) * 1000 : undefined;
+    return new CallError(message, response.can_retry, { ...response, requestId: this.id, retryAfterMs });
+  }
+
+  private end(failure?: CallError) {
+    this.state = "ended";
+    this.failure = failure;
+    clearTimeout(this.joinTimer);
+    this.push?.cancelTimeout();
+    this.push?.cancelRefEvent();
+    this.dispatcher.forget(this);
+    this.wake();
+  }
+}
+
+/**
+ * Sends the requests of one channel, and hands each its responses. It pushes only while the channel is joined, because
+ * nothing can be taken back from the buffer of phoenix.js.
+ */
+class Dispatcher {
+  readonly channel: PhoenixChannel;
+  readonly event: string;
+  readonly timeoutMs: number;
+  private readonly resultEvent: string;
+  private readonly unsent = new Set<Exchange>();
+  private readonly sent = new Map<string, Exchange>();
+  private readonly idPrefix = `${Math.random().toString(36).slice(2)}-`;
+  private count = 0;
+  private joinRefusal: string | undefined;
+  private handoverListeners: string[] = [];
+
+  constructor(channel: Channel, options: ClientOptions) {
+    this.channel = channel as PhoenixChannel;
+    this.event = options.event ?? "phoenix_gen_api";
+    this.resultEvent = options.resultEvent ?? this.event;
+    this.timeoutMs = options.timeoutMs ?? 60_000;
+    channel.on(this.resultEvent, (response: GatewayResponse) => this.onResponse(response));
+    channel.on("phx_reply", (reply: { status: string; response: unknown }, ref?: string) => {
+      if (ref === this.channel.joinRef())
+        this.joinRefusal = reply.status === "ok" ? undefined : JSON.stringify(reply.response);
+      this.flush();
+    });
+    channel.onError((error) => (error?.reason === "restart" ? this.followHandover() : this.loseSent("loss")));
+    channel.onClose(() => {
+      this.loseSent("final");
+      this.flush();
+    });
+  }
+
+  /** Returns an exchange that the next flush() may send. */
+  add(request: object, isStream: boolean) {
+    const exchange = new Exchange(this, `${this.idPrefix}${++this.count}`, request, isStream);
+    this.unsent.add(exchange);
+    return exchange;
+  }
+
+  flush() {
+    this.unsent.forEach((exchange) => {
+      if (this.channel.state === "closed") {
+        exchange.giveUp("the channel is closed", "final");
+      } else if (this.channel.canPush()) {
+        this.unsent.delete(exchange);
+        this.sent.set(exchange.id, exchange);
+        exchange.send();
+      }
+    });
+  }
+
+  forget(exchange: Exchange) {
+    this.unsent.delete(exchange);
+    this.sent.delete(exchange.id);
+  }
+
+  whyUnsent() {
+    if (!this.channel.socket.isConnected()) return "the socket has not connected in time";
+    return this.joinRefusal ? `the join was refused: ${this.joinRefusal}` : "the channel has not joined in time";
+  }
+
+  // This goes past the channel, which would hold it back during a handover.
+  stopStream(request_id: string) {
+    const { socket, topic, state } = this.channel;
+    if (!socket.isConnected() || state === "closed") return;
+    socket.push({ topic, event: `${this.event}:stop`, payload: { request_id }, ref: socket.makeRef(), join_ref: null });
+  }
+
+  // A stop may reach the gateway before its stream has begun, so it is repeated at the acknowledgement.
+  private onResponse(response: GatewayResponse) {
+    const exchange = this.sent.get(response.request_id);
+    const beginsStream = response.has_more && response.result === "init";
+    if (exchange) exchange.onResponse(response);
+    else if (beginsStream && String(response.request_id).startsWith(this.idPrefix)) this.stopStream(response.request_id);
+  }
+
+  // The gateway announces a handover by phx_error, and goes on answering until it closes the socket.
+  private followHandover() {
+    const { socket } = this.channel;
+    this.handoverListeners.push(
+      socket.onMessage((message) => this.rescue(message as PhoenixMessage)),
+      socket.onClose(() => this.loseSent("loss")),
+      socket.onOpen(() => this.loseSent("loss")),
+    );
+  }
+
+  // Once phoenix.js tries to join again, it drops the answers to the earlier join.
+  private rescue({ topic, event, payload, ref, join_ref }: PhoenixMessage) {
+    const { channel } = this;
+    const wasDropped = topic === channel.topic && join_ref && join_ref !== channel.joinRef();
+    if (!wasDropped) return;
+    if (event === this.resultEvent) this.onResponse(channel.onMessage(event, payload, ref));
+    else this.sent.forEach((exchange) => exchange.awaitsReply(ref) && channel.trigger(event, payload, ref));
+  }
+
+  private loseSent(cause: "loss" | "final") {
+    if (this.handoverListeners.length > 0) this.channel.socket.off(this.handoverListeners.splice(0));
+    this.sent.forEach((exchange) => exchange.giveUp("the channel was lost", cause));
+  }
+}
+
+type TokenSource = NonNullable<ClientOptions["token"]>;
+
+/** The clients of a socket share its renewal, and the newest gives the tokens. */
+const tokenSources = new WeakMap<Socket, TokenSource>();
+
+/** Renews the socket's token whenever half of the time that is left has passed. That also repeats a failed renewal. */
+function keepTokenFresh(socket: Socket, source: TokenSource) {
+  const isRunning = tokenSources.has(socket);
+  tokenSources.set(socket, source);
+  if (isRunning) return;
+
+  const channel = socket.channel("beamgate:token") as PhoenixChannel;
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  let expiresAt = 0;
+  let fetchedAt = 0;
+
+  async function renew() {
+    fetchedAt = Date.now();
+    schedule();
+    try {
+      const token = await tokenSources.get(socket)?.();
+      if (channel.canPush()) channel.push("renew", { token }).receive("ok", onTimeLeft);
+    } catch (error) {
+      if (socket.hasLogger()) socket.log("error", "no fresh token", error);
+    }
+  }
+
+  function schedule() {
+    const pauseMs = Math.min((expiresAt - Date.now()) / 2, MAX_TIMER_MS);
+    clearTimeout(timer);
+    if (channel.canPush() && pauseMs >= MIN_RENEWAL_PAUSE_MS) timer = setTimeout(renew, pauseMs);
+  }
+
+  function onTimeLeft({ expires_in_ms = 0 }: { expires_in_ms?: number }) {
+    expiresAt = Date.now() + expires_in_ms;
+    schedule();
+  }
+
+  // A browser does not tell why a connect has failed.
+  socket.onError(() => {
+    const mayHaveExpired = Date.now() >= expiresAt;
+    if (mayHaveExpired && Date.now() - fetchedAt >= TOKEN_FETCH_PAUSE_MS) void renew();
+  });
+  channel.onError(() => clearTimeout(timer));
+  channel.join().receive("ok", onTimeLeft);
+}
+
+/** Calls the listener when one of the signals is aborted, or at once if one is. Returns a function that ends this. */
+function onAbort(signals: AbortSignal[], listener: () => void) {
+  signals.forEach((signal) => (signal.aborted ? listener() : signal.addEventListener("abort", listener)));
+  return () => signals.forEach((signal) => signal.removeEventListener("abort", listener));
+}
+
+/** Waits before a retry, or until an abort. The jitter keeps clients that were refused together apart. */
+async function backOff(tries: number, error: CallError, signals: AbortSignal[]) {
+  const backoffMs = Math.min(FIRST_BACKOFF_MS * 2 ** tries, MAX_BACKOFF_MS) * (0.5 + Math.random() / 2);
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  let unlisten = () => {};
+  await new Promise<void>((resolve) => {
+    timer = setTimeout(resolve, Math.min((error.retryAfterMs ?? 0) + backoffMs, MAX_TIMER_MS));
+    unlisten = onAbort(signals, () => resolve());
+  });
+  clearTimeout(timer);
+  unlisten();
+}
+
+export function createClient<F extends Signatures<F>>(channel: Channel, options: ClientOptions = {}) {
+  const dispatcher = new Dispatcher(channel, options);
+  if (options.token) keepTokenFresh(dispatcher.channel.socket, options.token);
+
+  // Tries a request once, and yields its result or its chunks.
+  async function* tryOnce(request: object, isStream: boolean, signals: AbortSignal[]) {
+    const exchange = dispatcher.add(request, isStream);
+    const unlisten = onAbort(signals, () => exchange.abort());
+    try {
+      dispatcher.flush();
+      for (let index = 0, response; (response = await exchange.next()); index++) {
+        const { result, has_more } = response;
+        const isAcknowledgement = index === 0 && response.async;
+        const isEmptyEnd = isStream && !has_more && result === null;
+        if (isAcknowledgement || isEmptyEnd) continue;
+        // What a stream's function returns comes inside a response of its own.
+        yield isStream && index === 1 ? (result as GatewayResponse).result : result;
+      }
+    } finally {
+      unlisten();
+      exchange.abort();
+    }
+  }
+
+  // Only a stream has `stop`, which ends it without an error.
+  async function* results(name: PropertyKey, args: object, callOptions: CallOptions, stop?: AbortSignal) {
+    const [service, request_type, version] = String(name).split(/[/@]/).map(decodeURIComponent);
+    const signals = [callOptions.signal, stop].filter((signal): signal is AbortSignal => Boolean(signal));
+    const retries = callOptions.retries ?? options.retries ?? 0;
+    for (let tries = 0; ; tries++) {
+      try {
+        return yield* tryOnce({ service, request_type, version, args }, stop !== undefined, signals);
+      } catch (error) {
+        if (stop?.aborted) return;
+        if (!(error instanceof CallError)) throw error;
+        const isSafeToRepeat = error.outcome === "not_run";
+        if (!isSafeToRepeat || !error.canRetry || tries >= retries) throw error;
+        await backOff(tries, error, signals);
+      }
+    }
+  }
+
+  async function call<Name extends NamesOf<F, "sync" | "async" | "none">>(
+    name: Name,
+    args: F[Name]["args"],
+    callOptions: CallOptions = {},
+  ) {
+    let last: unknown;
+    for await (const result of results(name, args, callOptions)) last = result;
+    return last as F[Name]["result"];
   }
 
   return {
-    /** Calls a function. The promise is rejected with a CallError. */
+    /** Calls a function. The promise is rejected with a CallError. A `none` function is only acknowledged. */
     call,
 
     /** Calls a function, and returns its error with a type instead of throwing it. */
     async attempt<Name extends NamesOf<F, "sync" | "async" | "none">>(
       name: Name,
       args: F[Name]["args"],
+      callOptions: CallOptions = {},
     ): Promise<{ data: F[Name]["result"]; error?: undefined } | { data?: undefined; error: Failure<F[Name]> }> {
       try {
-        return { data: await call(name, args) };
+        return { data: await call(name, args, callOptions) };
       } catch (error) {
         return { error: error as Failure<F[Name]> }; // `call` throws nothing else.
       }
     },
 
-    /** Yields what a stream's function returns, and then each chunk. Leaving the loop stops the stream. */
-    async *stream<Name extends NamesOf<F, "stream">>(name: Name, args: F[Name]["args"]) {
-      let seen = 0;
-      for await (const { result, has_more } of responses(name, args, true)) {
-        // The first response is an acknowledgement, and a stream may end with an empty one.
-        if (seen++ === 0 || (!has_more && result === null)) continue;
-        yield (seen === 2 ? (result as GatewayResponse).result : result) as F[Name]["result"];
-      }
+    /** Yields what a stream's function returns, and then each chunk. Leaving the loop, or `return()`, stops it. */
+    stream<Name extends NamesOf<F, "stream">>(name: Name, args: F[Name]["args"], callOptions: CallOptions = {}) {
+      const stop = new AbortController();
+      const chunks = results(name, args, callOptions, stop.signal);
+      // A generator's own return() would wait for the next chunk.
+      const finish = chunks.return.bind(chunks);
+      chunks.return = (value) => {
+        stop.abort();
+        return finish(value);
+      };
+      return chunks as AsyncGenerator<Awaited<F[Name]["result"]>, void, unknown>;
     },
   };
 }

@@ -31,7 +31,7 @@ const SOCKETS = `sockets:
     channels: ${CHANNELS}
     auth:
       - {${JWT}, close_on_expiry: true}
-      - {type: phoenix_token, secret: "${SECRET}", salt: salt, close_on_expiry: true}
+      - {type: phoenix_token, secret: "${SECRET}", salt: salt, close_on_expiry: true, renewable: true}
   - {path: /aged, auth: [{${JWT}, close_on_expiry: true, max_age_s: 60, leeway_s: 30}], channels: ${CHANNELS}}
   - {path: /lasting, auth: [{${JWT}}], channels: ${CHANNELS}}
 `;
@@ -257,6 +257,15 @@ describe("a token's end", { concurrency: true }, () => {
     assert.match(events.body, /"tick":2[^]*event: error\ndata: .*"unauthenticated".*the token has expired.*\n\n$/);
     assert.match(lines.body, /"tick":2[^]*\{"error":.*the token has expired.*\n$/);
     assert.match(call.body, /slept/);
+  });
+
+  it("is put off by a renewal on the application's socket, also by long polling (P-087)", async (t) => {
+    for (const Transport of [Conn, PollConn]) {
+      const conn = await Transport.open(gateway, `vsn=2.0.0&token=${phoenixToken(100)}`);
+      t.after(() => conn.close());
+      conn.send(["1", "1", "beamgate:token", "renew", { token: jwt({ sub: "u", exp: now() + 3600 }) }]);
+      assert.ok(JSON.parse(await conn.inbox.take(60000))[4].response.expires_in_ms > 3000000);
+    }
   });
 
   it("closes all of a crowd", async () => {

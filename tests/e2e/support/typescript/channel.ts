@@ -46,3 +46,10 @@ export async function mistakes(channel: Channel) {
   // @ts-expect-error: this version has no such field.
   return (await client.call("demo/get_user@1.0.0", { user_id: "1" })).v;
 }
+
+export async function withOptions(channel: Channel, signal: AbortSignal) {
+  const client = createClient<Functions>(channel, { retries: 2, token: async () => "token" });
+  const { error } = await client.attempt("demo/add", { a: 1, b: 2 }, { signal, retries: 0 });
+  // @ts-expect-error: there are three outcomes.
+  return error?.outcome === "lost" || client.stream("demo/countdown", { n: 1 }, { signal });
+}

@@ -1,0 +1,96 @@
+// An error atom that a function's @spec declares reaches the caller by name (E-3201).
+"use strict";
+const assert = require("node:assert/strict");
+const { after, before, it } = require("node:test");
+const { Conn } = require("../client");
+const { Run } = require("../harness");
+const { post } = require("../support/http_client");
+const { jwt, startGateway, startTill } = require("../support/till");
+
+const settings = (more) => `http_api: {path: /api, openapi: {public: true}}
+mcp: {path: /mcp, functions: ["till/*"]}
+requests: {retry_on_error: true, ${more}}`;
+const HEADERS = { authorization: `Bearer ${jwt("ann")}` };
+let run, till, gateway, hiding;
+
+const byHttp = (name, args, at = gateway) => post(at, `/api/till/${name}`, args, HEADERS);
+const returning = (code) => ({ id: "1", how: `return ${code}` });
+
+async function byMcp(name, args) {
+  const body = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name: `till.${name}`, arguments: args } };
+  return JSON.parse((await post(gateway, "/mcp", body, HEADERS)).json.result.content[0].text);
+}
+
+async function byChannel(name, args) {
+  const conn = await (await Conn.open(gateway, `vsn=2.0.0&token=${jwt("ann")}`)).join();
+  conn.send(["1", "2", "api:lobby", "api", { service: "till", request_type: name, request_id: "r", args }]);
+  for (;;) {
+    const [, , , event, response] = await conn.recvJson();
+    if (event === "api" && !response.success) return response;
+  }
+}
+
+before(async () => {
+  run = await Run.start();
+  till = await startTill(run);
+  gateway = await startGateway(run, settings("spec_arguments: false"));
+  hiding = await startGateway(run, settings(""), { name: "hiding", defaults: "0.7" });
+});
+after(() => run?.stop());
+
+it("names the errors of the first calls, before which nobody has read the specs", async () => {
+  const answers = await Promise.all([
+    byChannel("close", {}),
+    byChannel("watch", { id: "1", how: "refuse" }),
+    byChannel("async", { id: "1", how: "refuse" }),
+  ]);
+  assert.deepEqual(answers.map(({ code }) => code), ["still_open", "out_of_stock", "out_of_stock"]);
+});
+
+for (const [value, status, code] of [
+  ["{:error, :out_of_stock}", 422, "out_of_stock"],
+  ['{:error, :"é \\"x\\""}', 422, 'é "x"'],
+  ['{:error, {:too_few, "secret"}}', 422, "too_few"],
+  ["{:error, :secret, :step_failed, %{secret: 1}}", 422, "step_failed"],
+  ["{:error, :not_found}", 404, "not_found"],
+  ["{:error, :timeout}", 504, "deadline_exceeded"],
+  ["{:error, :secret}", 500, "internal"],
+  ["{:error, :still_open}", 500, "internal"],
+  ['{:error, "out_of_stock"}', 500, "internal"],
+  ["{:error, nil}", 500, "internal"],
+  ["exit({:error, :out_of_stock})", 500, "internal"],
+]) {
+  it(`answers ${value} with ${code} by HTTP, channel and MCP`, async () => {
+    const http = await byHttp("sync", returning(value));
+    const answers = [http.json, await byChannel("sync", returning(value)), await byMcp("sync", returning(value))];
+    assert.deepEqual([http.status, ...answers.map((answer) => answer.code)], [status, code, code, code]);
+    assert.doesNotMatch(JSON.stringify(answers), /secret|"can_retry":true/);
+  });
+}
+
+it("changes only the answer: retries and the log are those of earlier defaults", async () => {
+  for (const [at, code] of [[gateway, "out_of_stock"], [hiding, "internal"]]) {
+    const { json } = await byHttp("retried", { id: code, how: "refuse" }, at);
+    assert.equal(json.code, at === gateway ? code : "unavailable");
+    assert.equal((await till.ids("ran")).filter((id) => id === code).length, 2);
+    await at.waitLine(/warning.*function returned an error.*class=unavailable.*request_type="?retried/);
+    assert.equal((await byHttp("sync", { id: "1", how: "refuse" }, at)).json.code, code);
+  }
+});
+
+it("lists the names in OpenAPI and TypeScript", async () => {
+  const { paths } = JSON.parse((await gateway.get("/api/openapi.json", { ms: 60000 })).body);
+  const { schema } = paths["/api/till/sync"].post.responses[422].content["application/json"];
+  const codes = schema.anyOf.flatMap((choice) => choice.properties.code.enum);
+  assert.deepEqual(codes, ["invalid_argument", "out_of_stock", 'é "x"', "too_few", "step_failed"]);
+  assert.match(JSON.stringify(paths["/api/till/watch"].post.responses), /out_of_stock/);
+  assert.match(await gateway.ctl("types"), /error: .*\| "still_open"/);
+  assert.doesNotMatch(await hiding.ctl("types"), /still_open/);
+});
+
+it("hides the errors of a stripped module, and logs why", async () => {
+  await till.run(`{:ok, _} = :beam_lib.strip(~c"${run.dir}/Elixir.Till.beam")`);
+  const fresh = await startGateway(run, settings("spec_arguments: false"), { name: "fresh" });
+  assert.equal((await byHttp("close", {}, fresh)).status, 500);
+  await fresh.waitLine(/an error stays hidden.*module="?Elixir.Till.*it is stripped/);
+});

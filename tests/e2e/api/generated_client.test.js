@@ -1,0 +1,273 @@
+// The client of `ctl types --client` tells what has become of each call (E-3200), on a line with delay.
+"use strict";
+const assert = require("node:assert/strict");
+const { randomUUID } = require("node:crypto");
+const fs = require("node:fs");
+const { after, before, describe, it } = require("node:test");
+const { runInThisContext } = require("node:vm");
+const { Socket } = require("phoenix");
+const { WebSocket } = require("ws");
+const { ROOT, Run, atLast, eventually, within } = require("../harness");
+const { compileClient, jwt, startGateway, startLine, startTill } = require("../support/till");
+
+const LIMIT = `rate_limiter:
+  api_limits: [{service: till, request_type: limited, key: user_id, max_requests: 1, window_ms: 1000}]`;
+let run, till, gateway, createClient;
+
+const job = (how = "ok") => ({ id: randomUUID(), how });
+const runsOf = async ({ id }) => (await till.ids("ran")).filter((other) => other === id).length;
+const started = (args) => eventually(() => runsOf(args), "the call runs");
+const stopped = ({ id }) => eventually(async () => (await till.ids("stopped")).includes(id), "the producer stops");
+const release = ({ id }) => till.run(`Till.release("${id}")`);
+const soon = (promise) => within(atLast(10000), promise, "the client");
+
+async function connect(t, { Phoenix = Socket, params, isDown = false, topic = "api:lobby", ...options } = {}) {
+  const user = randomUUID();
+  const line = Object.assign(await startLine(gateway.port), { isDown });
+  const timing = { reconnectAfterMs: () => 50, rejoinAfterMs: () => 50 };
+  const socket = new Phoenix(line.url, { transport: WebSocket, params: params ?? { token: jwt(user) }, ...timing });
+  const channel = socket.channel(topic);
+  const closes = [];
+  socket.onClose(({ code }) => closes.push(code));
+  socket.connect();
+  channel.join();
+  t.after(() => {
+    for (const each of [...socket.channels]) each.leave(1);
+    socket.disconnect();
+  });
+  return { line, socket, channel, closes, user, client: createClient(channel, { event: "api", ...options }) };
+}
+
+// Renews the socket with a token that is about to end, so that a test can set its scene at any pace.
+async function expire({ socket, user }) {
+  const channel = socket.channel("beamgate:token");
+  channel.join();
+  const renew = (lifeS) =>
+    new Promise((resolve) => {
+      const push = channel.push("renew", { token: jwt(user, lifeS) }, atLast(10000));
+      push.receive("ok", () => resolve(true)).receive("error", () => resolve(false));
+    });
+  for (let lifeS = 0.3; !(await renew(lifeS)); lifeS *= 2) assert.ok(lifeS < 30);
+}
+
+// On a busy machine a short token may be over too early. The scene is then played with a longer one.
+async function withShortTokens(play) {
+  for (let lifeS = 1; !(await play(lifeS)); lifeS *= 2) assert.ok(lifeS < 16, "no token was long enough");
+}
+
+// Resolves with a stream whose producer has begun.
+async function watch(client, args, options) {
+  const stream = client.stream("till/watch", args, options);
+  assert.deepEqual([(await stream.next()).value, (await stream.next()).value], ["started", "watching"]);
+  return stream;
+}
+
+before(async () => {
+  run = await Run.start();
+  till = await startTill(run);
+  gateway = await startGateway(run, LIMIT);
+  ({ createClient } = runInThisContext(compileClient(await gateway.ctl("types", "--client"))));
+});
+after(() => run?.stop());
+
+describe("the generated client", { concurrency: true }, () => {
+  it("says whether a failed call has run, and repeats none that may have", async (t) => {
+    const { client } = await connect(t, { retries: 3 });
+    for (const [name, how, outcome, runs] of [
+      ["sync", "refuse", "answered", 1],
+      ["async", "raise", "answered", 1],
+      ["hooked", "ok", "answered", 1],
+      ["hasty", "hold", "unknown", 1],
+      ["sync", "return Process.exit(self(), :kill)", "unknown", 1],
+      ["sync", 1, "not_run", 0],
+      ["async", 1, "not_run", 0],
+      ["sync", "x".repeat(2_500_000), "not_run", 0],
+      ["missing", "ok", "not_run", 0],
+    ]) {
+      const args = job(how);
+      const { error } = await client.attempt(`till/${name}`, args);
+      if (runs) await started(args);
+      assert.deepEqual([name, error.outcome, await runsOf(args)], [name, outcome, runs]);
+      assert.match(error.requestId, /-\d+$/);
+      await release(args);
+    }
+  });
+
+  it("waits as a rate limit asks, and then repeats the call", async (t) => {
+    const { client } = await connect(t);
+    const burst = () => Promise.all([1, 2].map(() => client.attempt("till/limited", job())));
+    const { error } = await eventually(async () => (await burst()).find((end) => end.error), "a refusal");
+    assert.deepEqual([error.outcome, error.canRetry, error.retryAfterMs >= 1000], ["not_run", true, true]);
+    const args = job();
+    assert.equal(await client.call("till/limited", args, { retries: 5 }), args.id);
+    assert.equal(await runsOf(args), 1);
+  });
+
+  for (const name of ["phoenix", "phoenix-1.7"]) {
+    it(`gets the answers that cross a handover, also after ${name} has tried to join again`, async (t) => {
+      const Phoenix = require(name).Socket;
+      const connection = await connect(t, { Phoenix });
+      const { client, channel, socket, closes } = connection;
+      const args = job("hold");
+      await client.call("till/sync", job());
+      // This hook runs before the channel has seen the notice, so the call crosses it.
+      const crossing = new Promise((resolve) => {
+        channel.onMessage = (_, payload) => {
+          if (payload?.reason === "restart") resolve({ end: client.attempt("till/sync", args) });
+          return payload;
+        };
+      });
+      await expire(connection);
+      const { end } = await soon(crossing);
+      const later = client.call("till/sync", job());
+      await eventually(() => channel.state === "joining" && socket.isConnected(), "the attempt to join");
+      await release(args);
+      assert.deepEqual(await end, { data: args.id });
+      await later;
+      assert.deepEqual(closes, [1008]);
+    });
+  }
+
+  it("keeps an unsent call through failed connects, and never sends one that it has rejected", async (t) => {
+    const { client, line, channel, closes } = await connect(t, { isDown: true });
+    const [kept, aborted, late] = [job(), job(), job()];
+    const controller = new AbortController();
+    const keptEnd = client.attempt("till/sync", kept);
+    const abortedEnd = client.attempt("till/sync", aborted, { signal: controller.signal });
+    const { error } = await createClient(channel, { event: "api", timeoutMs: 50 }).attempt("till/sync", late);
+    await eventually(() => closes.length > 1, "failed connects");
+    controller.abort();
+    line.isDown = false;
+    assert.deepEqual(await keptEnd, { data: kept.id });
+    assert.deepEqual([error.outcome, error.canRetry, (await abortedEnd).error.outcome], ["not_run", true, "not_run"]);
+    await assert.rejects(client.call("till/sync", aborted, { signal: controller.signal }), { outcome: "not_run" });
+    await client.call("till/sync", job());
+    assert.deepEqual([await runsOf(kept), await runsOf(aborted), await runsOf(late)], [1, 0, 0]);
+  });
+
+  it("names a refused join, and fails at once on a channel that was left", async (t) => {
+    const { client, channel } = await connect(t, { topic: "other", timeoutMs: 100 });
+    const message = async () => (await client.attempt("till/sync", job())).error.message;
+    await eventually(async () => /join was refused.*unmatched topic/.test(await message()), "the reason");
+    channel.leave();
+    assert.equal(await message(), "the channel is closed");
+  });
+
+  it("knows no outcome after an abort or a lost connection", async (t) => {
+    const { client, line } = await connect(t, { retries: 3 });
+    const args = job("hold");
+    const controller = new AbortController();
+    const ends = [client.attempt("till/sync", args, { signal: controller.signal }), client.attempt("till/async", args)];
+    const stream = await watch(client, args);
+    await eventually(async () => (await runsOf(args)) === 2, "both calls run");
+    controller.abort();
+    assert.equal((await soon(ends[0])).error.outcome, "unknown");
+    line.cut();
+    assert.equal((await soon(ends[1])).error.outcome, "unknown");
+    await assert.rejects(stream.next(), { interrupted: true, outcome: "unknown" });
+    await release(args);
+  });
+
+  it("stops a quiet stream at once, by return() or by a signal", async (t) => {
+    const { client } = await connect(t);
+    const [returned, aborted] = [job(), job()];
+    const controller = new AbortController();
+    const streams = [await watch(client, returned), await watch(client, aborted, { signal: controller.signal })];
+    for (const stream of streams) await stream.next();
+    const reads = streams.map((stream) => stream.next().catch((error) => error));
+    await soon(streams[0].return());
+    controller.abort();
+    assert.equal((await reads[0]).done, true);
+    assert.equal((await soon(reads[1])).interrupted, false);
+    await Promise.all([stopped(returned), stopped(aborted)]);
+  });
+
+  it("stops a stream that is still in its checks", async (t) => {
+    const { client, channel } = await connect(t);
+    await client.call("till/sync", job());
+    const ended = new Promise((resolve) => channel.on("api", (response) => response.has_more || resolve(response)));
+    const stream = client.stream("till/guarded", job());
+    await Promise.all([stream.next(), stream.return()]);
+    assert.equal((await soon(ended)).success, true);
+  });
+
+  it("tells a stream that an expiry has interrupted from one that has failed", async (t) => {
+    const connection = await connect(t);
+    for (const how of ["refuse", "raise"]) {
+      const args = job(`return Till.write("${how}", "hold"); Till.write("", "${how}")`);
+      const failing = await watch(connection.client, args);
+      await connection.client.call("till/sync", job()); // The gateway's monitor has reached the producer by then.
+      await release({ id: how });
+      await assert.rejects(failing.next(), { interrupted: false });
+    }
+    const stream = await watch(connection.client, job());
+    await stream.next();
+    await expire(connection);
+    await assert.rejects(stream.next(), { interrupted: true, code: "unauthenticated" });
+  });
+
+  it("is not held by a none call after an expiry, and is told of the token while another call holds it", async (t) => {
+    const connection = await connect(t);
+    const { client, closes } = connection;
+    const [unheard, awaited] = [job("hold"), job("hold")];
+    await client.call("till/none", unheard);
+    const answer = client.call("till/async", awaited);
+    await started(awaited);
+    await expire(connection);
+    const error = await eventually(async () => (await client.attempt("till/sync", job())).error, "a refusal");
+    assert.equal(error.message, "Service temporarily unavailable: the token has expired");
+    assert.deepEqual([error.outcome, error.canRetry], ["not_run", true]);
+    const isLogged = () => gateway.log().includes('reason="the token has expired"');
+    await eventually(() => client.attempt("till/sync", job()).then(isLogged), "a line that passes the log's limit");
+    await release(awaited);
+    assert.equal(await answer, awaited.id);
+    await eventually(() => closes.includes(1008), "the close");
+    await release(unheard);
+  });
+
+  it("keeps a stream through five renewals, although one fetch fails and the first token is stale", (t) =>
+    withShortTokens(async (lifeS) => {
+      let token = jwt("ann", -1);
+      let [fetches, renewals] = [0, 0];
+      const fetchToken = async () => (++fetches === 3 ? assert.fail("offline") : (token = jwt("ann", lifeS)));
+      const { client, socket, closes } = await connect(t, { params: () => ({ token }), token: fetchToken });
+      socket.onMessage(({ payload, ref, join_ref }) => {
+        if (ref !== join_ref && payload.response?.expires_in_ms) renewals++;
+      });
+      const args = job("hold");
+      const last = watch(client, args).then((stream) => stream.next()).catch((error) => error);
+      await eventually(() => renewals >= 5 || closes.includes(1008), "five renewals");
+      await release(args);
+      return (await last).value === args.id && !closes.includes(1008);
+    }));
+
+  it("is not needed for a renewal: the manual's lines for phoenix.js do it", (t) =>
+    withShortTokens(async (lifeS) => {
+      const blocks = fs.readFileSync(`${ROOT}/docs/authentication.md`, "utf8").split(/```(?:js)?\n/);
+      const lines = blocks.find((block) => block.includes('channel("beamgate:token")'));
+      const { socket, closes } = await connect(t, { params: () => ({ token: jwt("bob", lifeS) }) });
+      let fetches = 0;
+      const fetchToken = async () => ++fetches && jwt("bob", lifeS);
+      new Function("socket", "fetchToken", "token", lines)(socket, fetchToken);
+      await eventually(() => fetches > 3 || closes.length > 0, "three renewals");
+      return closes.length === 0;
+    }));
+});
+
+it("knows no outcome on a node that is lost, and calls its streams interrupted", async (t) => {
+  const { client } = await connect(t);
+  const args = job("hold");
+  const end = client.attempt("till/sync", args);
+  const stream = await watch(client, args);
+  await started(args);
+  till.run("System.halt()").catch(() => {});
+  assert.equal((await end).error.outcome, "unknown");
+  await assert.rejects(stream.next(), { interrupted: true, outcome: "unknown" });
+  assert.equal((await client.attempt("till/sync", job())).error.outcome, "not_run");
+});
+
+it("is not generated before a service has been loaded", async () => {
+  const early = await startGateway(run, "", { name: "early", wait: false, node: "absent" });
+  await early.waitLine(/msg="started"/);
+  await assert.rejects(early.ctl("types", "--client"), /the service "till" has not been loaded/);
+});
