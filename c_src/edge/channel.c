@@ -79,6 +79,21 @@ void channel_announce_restart(struct channel *ch)
     send_end(ch, SLICE_LIT("phx_error"), SLICE_LIT("{\"reason\":\"restart\"}"));
 }
 
+/* Clients drop a message for a topic that they have not joined, so it reaches only those that look for it. */
+void channel_announce_drained(struct channel *ch)
+{
+    const struct slice topic = SLICE_LIT("\"beamgate:handover\"");
+    struct buf *out = client_frame_begin(ch->socket);
+    if (!out)
+        return;
+    frame_put_push_head(out, client_serializer(ch->socket), json_null, json_null, topic, SLICE_LIT("drained"));
+    buf_puts(out, "{\"topic\":");
+    buf_add_slice(out, topic_of(ch));
+    buf_putc(out, '}');
+    frame_put_push_tail(out, client_serializer(ch->socket), topic);
+    client_frame_end(ch->socket);
+}
+
 static void leave_socket(struct channel *ch)
 {
     struct phoenix_socket *s = ch->socket;

@@ -197,6 +197,8 @@ void channel_send(struct channel *ch, struct message *m);
 void channel_end(struct channel *ch, enum channel_exit how);
 /* Sends phx_error, although the channel goes on until its socket is closed. */
 void channel_announce_restart(struct channel *ch);
+/* Says that no request without a reply has run. The socket must be idle, and be closed before it reads again. */
+void channel_announce_drained(struct channel *ch);
 /* True when the event, a text, is the channel's own. */
 bool channel_has_event(const struct channel *ch, struct slice event);
 /* phx_leave; ch NULL: the topic is not joined. */

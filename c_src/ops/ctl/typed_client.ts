@@ -117,7 +117,7 @@ class Exchange {
   private unread: GatewayResponse[] = [];
   private failure: CallError | undefined;
   private wake = () => {};
-  private readonly joinTimer: ReturnType<typeof setTimeout>;
+  private joinTimer: ReturnType<typeof setTimeout> | undefined;
   private readonly dispatcher: Dispatcher;
   private readonly request: object;
   private readonly isStream: boolean;
@@ -128,7 +128,18 @@ class Exchange {
     this.id = id;
     this.request = request;
     this.isStream = isStream;
-    this.joinTimer = setTimeout(() => this.giveUp(dispatcher.whyUnsent(), "timeout"), dispatcher.timeoutMs);
+    this.awaitJoin();
+  }
+
+  /** Makes it unsent, as it is at first. */
+  awaitJoin() {
+    this.cancelWaits();
+    this.state = "unsent";
+    this.joinTimer = setTimeout(() => this.giveUp(this.dispatcher.whyUnsent(), "timeout"), this.dispatcher.timeoutMs);
+  }
+
+  hasHeardNothing() {
+    return !this.hasReply && !this.lastResponse;
   }
 
   /** Resolves with the next successful response, or with undefined after the last. Rejects with a CallError. */
@@ -214,12 +225,16 @@ class Exchange {
     return new CallError(message, response.can_retry, { ...response, requestId: this.id, retryAfterMs });
   }
 
-  private end(failure?: CallError) {
-    this.state = "ended";
-    this.failure = failure;
+  private cancelWaits() {
     clearTimeout(this.joinTimer);
     this.push?.cancelTimeout();
     this.push?.cancelRefEvent();
+  }
+
+  private end(failure?: CallError) {
+    this.state = "ended";
+    this.failure = failure;
+    this.cancelWaits();
     this.dispatcher.forget(this);
     this.wake();
   }
@@ -234,7 +249,7 @@ class Dispatcher {
   readonly event: string;
   readonly timeoutMs: number;
   private readonly resultEvent: string;
-  private readonly unsent = new Set<Exchange>();
+  private unsent = new Set<Exchange>();
   private readonly sent = new Map<string, Exchange>();
   private readonly idPrefix = `${Math.random().toString(36).slice(2)}-`;
   private count = 0;
@@ -299,8 +314,9 @@ class Dispatcher {
   private onResponse(response: GatewayResponse) {
     const exchange = this.sent.get(response.request_id);
     const beginsStream = response.has_more && response.result === "init";
+    const isOurs = String(response.request_id).startsWith(this.idPrefix);
     if (exchange) exchange.onResponse(response);
-    else if (beginsStream && String(response.request_id).startsWith(this.idPrefix)) this.stopStream(response.request_id);
+    else if (beginsStream && isOurs) this.stopStream(response.request_id);
   }
 
   // The gateway announces a handover by phx_error, and goes on answering until it closes the socket.
@@ -308,6 +324,7 @@ class Dispatcher {
     const { socket } = this.channel;
     this.handoverListeners.push(
       socket.onMessage((message) => this.rescue(message as PhoenixMessage)),
+      socket.onMessage((message) => this.takeBackUnread(message as PhoenixMessage)),
       socket.onClose(() => this.loseSent("loss")),
       socket.onOpen(() => this.loseSent("loss")),
     );
@@ -320,6 +337,18 @@ class Dispatcher {
     if (!wasDropped) return;
     if (event === this.resultEvent) this.onResponse(channel.onMessage(event, payload, ref));
     else this.sent.forEach((exchange) => exchange.awaitsReply(ref) && channel.trigger(event, payload, ref));
+  }
+
+  // After its last message, the gateway reads nothing. What it has not answered is sent again, in its order.
+  private takeBackUnread({ topic, event, payload }: PhoenixMessage) {
+    const isLast = topic === "beamgate:handover" && event === "drained";
+    if (!isLast || (payload as { topic: string }).topic !== this.channel.topic) return;
+    const unread = Array.from(this.sent.values()).filter((exchange) => exchange.hasHeardNothing());
+    for (const exchange of unread) {
+      this.sent.delete(exchange.id);
+      exchange.awaitJoin();
+    }
+    this.unsent = new Set(unread.concat(Array.from(this.unsent)));
   }
 
   private loseSent(cause: "loss" | "final") {

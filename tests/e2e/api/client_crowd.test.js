@@ -72,7 +72,7 @@ async function play(writing, disturbances) {
   return tally([...ends.map(([, outcome]) => outcome), ...closes]);
 }
 
-async function playBoth(t, name, write) {
+async function playBoth(name, write) {
   const line = await startLine(gateway.port);
   const upgrade = () => gateway.ctl("upgrade");
   async function loseNetwork() {
@@ -84,10 +84,10 @@ async function playBoth(t, name, write) {
   const plan = { url: line.url, calls: CALLS };
   const upgradeSeldom = () => upgrade().then(() => sleep(4000)); // Tokens must have time to expire.
   const orderly = await play(write({ ...plan, prefix: `${name}-orderly` }), [upgradeSeldom]);
-  t.diagnostic(JSON.stringify(orderly));
+  console.log(name, "orderly", orderly);
   assert.ok(orderly[1012] && orderly[1008] && !orderly.unknown, JSON.stringify(orderly));
   const rough = await play(write({ ...plan, prefix: `${name}-rough`, aborts: true }), [upgrade, loseNetwork]);
-  t.diagnostic(JSON.stringify(rough));
+  console.log(name, "rough", rough);
   assert.ok(rough.answered && rough.not_run && rough.unknown, JSON.stringify(rough));
 }
 
@@ -115,8 +115,8 @@ it("the client of release 0.7.0 still works", async (t) => {
   await assert.rejects(client.call("till/close", {}), { code: "still_open" });
 });
 
-it("in Node.js", (t) =>
-  playBoth(t, "node", (plan) => writeAll({ Socket, WebSocket, fetchToken, ...runInThisContext(clientCode) }, plan)));
+it("in Node.js", () =>
+  playBoth("node", (plan) => writeAll({ Socket, WebSocket, fetchToken, ...runInThisContext(clientCode) }, plan)));
 
 it("in Chromium", needsBrowser, async (t) => {
   const browser = await launchBrowser();
@@ -126,5 +126,5 @@ it("in Chromium", needsBrowser, async (t) => {
   await page.addScriptTag({ path: `${ROOT}/node_modules/phoenix/priv/static/phoenix.js` });
   await page.exposeFunction("fetchToken", fetchToken);
   const tools = `{ Socket: Phoenix.Socket, WebSocket, fetchToken, ...${clientCode} }`;
-  await playBoth(t, "chromium", (plan) => page.evaluate(`(${writeAll})(${tools}, ${JSON.stringify(plan)})`));
+  await playBoth("chromium", (plan) => page.evaluate(`(${writeAll})(${tools}, ${JSON.stringify(plan)})`));
 });

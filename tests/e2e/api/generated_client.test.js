@@ -128,6 +128,26 @@ describe("the generated client", { concurrency: true }, () => {
     });
   }
 
+  it("sends a call again that the gateway has not read before the end of a handover", async (t) => {
+    const connection = await connect(t);
+    const { client, channel, socket } = connection;
+    const [read, unread] = [job(), job()];
+    await client.call("till/sync", job());
+    const ends = new Promise((resolve) => {
+      channel.onMessage = (_, payload) => {
+        if (payload?.reason !== "restart") return payload;
+        const first = client.attempt("till/none", read);
+        socket.conn.send = () => {}; // A busy page sends too late.
+        resolve(Promise.all([first, client.attempt("till/sync", unread)]));
+        return payload;
+      };
+    });
+    await expire(connection);
+    assert.deepEqual(await soon(ends), [{ data: undefined }, { data: unread.id }]);
+    await started(read);
+    assert.deepEqual([await runsOf(read), await runsOf(unread)], [1, 1]);
+  });
+
   it("keeps an unsent call through failed connects, and never sends one that it has rejected", async (t) => {
     const { client, line, channel, closes } = await connect(t, { isDown: true });
     const [kept, aborted, late] = [job(), job(), job()];

@@ -171,7 +171,9 @@ describe("a token's end", { concurrency: true }, () => {
       return fresh;
     });
     assert.match(await conn.inbox.take(60000), /"api:lobby","phx_error"/);
-    assert.match(await conn.inbox.take(), /polls no more/);
+    let last = await conn.inbox.take();
+    if (/"beamgate:handover","drained"/.test(last)) last = await conn.inbox.take(); // only if a poll was waiting
+    assert.match(last, /polls no more/);
   });
 
   it("ends streams and lets nothing new in or out, but the close waits for a running call", async () => {

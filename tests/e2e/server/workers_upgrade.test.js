@@ -184,6 +184,7 @@ describe("a client of a worker that is replaced (P-085)", () => {
     assert.deepEqual(await conn.recvJson(), RESTART);
     assert.equal((await conn.recvJson())[4].success, true);
     assert.equal((await conn.recvJson())[1], "4");
+    assert.deepEqual(await conn.recvJson(), [null, null, "beamgate:handover", "drained", { topic: "api:lobby" }]);
     assert.match(await conn.recv(), /WS close code=1012/);
     await upgraded;
   });
