@@ -33,7 +33,8 @@ async function writeAll({ Socket, WebSocket, createClient, fetchToken }, { url, 
     socket.onClose(({ code }) => closes.push(code));
     socket.connect();
     channel.join();
-    const client = createClient(channel, { event: "api", token: index % 2 ? refresh : undefined, retries: index % 3 ? 0 : 5 });
+    const options = { event: "api", token: index % 2 ? refresh : undefined, retries: index % 3 ? 0 : 5 };
+    const client = createClient(channel, options);
     const pending = [];
     while (count < calls) {
       const n = count++;
@@ -42,7 +43,8 @@ async function writeAll({ Socket, WebSocket, createClient, fetchToken }, { url, 
       const how = n % 97 === 0 ? "sleep 1500" : n % 7 === 0 ? "refuse" : "ok";
       const signal = aborts && n % 11 === 0 ? AbortSignal.timeout(n % 150) : undefined;
       const outcomeOf = ({ data, error }) => error?.outcome ?? (kind === "none" || data === id ? "answered" : "wrong");
-      pending.push(client.attempt(`till/${kind}`, { id, how }, { signal }).then((end) => ends.push([id, outcomeOf(end)])));
+      const attempt = client.attempt(`till/${kind}`, { id, how }, { signal });
+      pending.push(attempt.then((end) => ends.push([id, outcomeOf(end)])));
       await pause(50 + ((n * 37) % 100));
     }
     await Promise.all(pending);

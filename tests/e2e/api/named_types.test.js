@@ -69,7 +69,8 @@ it("describes the items of a stream, and the errors of a spec", () => {
   assert.deepEqual(schemaOf(responses("shop/feed")[200], "application/x-ndjson").properties.result, item);
   assert.deepEqual(Object.keys(responses("shop/user")), ["200", "400", "404", "409", "422", "default"]);
   assert.deepEqual(schemaOf(responses("shop/user")[404]).properties.code.enum, ["not_found"]);
-  assert.deepEqual(schemaOf(responses("shop/user")[422]).properties.details, ref("FieldErrors"));
+  const [invalid, declared] = schemaOf(responses("shop/user")[422]).anyOf;
+  assert.deepEqual([invalid.properties.details, declared.properties.code.enum], [ref("FieldErrors"), ["banned"]]);
 });
 
 it("lets generated clients handle errors and items with types, by HTTP and on a channel", async (t) => {

@@ -53,7 +53,7 @@ defmodule Shop do
   @type json :: String.t() | [json]
   @type feed_item :: Order.t()
 
-  @spec user(number) :: found(User.t()) | {:error, %{__struct__: Ecto.Changeset}} | {:error, :no_code}
+  @spec user(number) :: found(User.t()) | {:error, %{__struct__: Ecto.Changeset}} | {:error, :banned}
   def user(1), do: {:ok, %User{id: 1, role: :admin, password_hash: "secret"}}
   def user(2), do: {:error, {:already_exists, "taken", %{id: 2}}}
   def user(3), do: {:error, %{email: ["is taken"]}}

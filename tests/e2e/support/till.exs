@@ -29,7 +29,8 @@ defmodule Till do
   end
 
   @type refusal :: :out_of_stock | :"é \"x\"" | {:too_few, String.t()} | :not_found | :timeout | nil
-  @spec write(String.t(), String.t()) :: {:ok, String.t()} | {:error, refusal | atom} | {:error, atom, :step_failed, map}
+  @spec write(String.t(), String.t()) ::
+          {:ok, String.t()} | {:error, refusal | atom} | {:error, atom, :step_failed, map}
   def write(id, how) do
     :ets.insert(Till, {:ran, id})
     act(id, how)

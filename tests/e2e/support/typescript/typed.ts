@@ -10,6 +10,7 @@ export async function byHttp(baseUrl: string, id: number): Promise<string> {
   if (data) return data.boss?.role ?? data.role;
   if (error.code === "already_exists") return `exists as ${error.details?.id.toFixed()}`;
   if (error.code === "invalid_argument") return `invalid ${Object.keys(error.details ?? {}).join()}`;
+  if (error.code === "banned") return "declared";
   // @ts-expect-error: there is no such code.
   return error.code === "no_code" ? "" : error.code;
 }
@@ -19,7 +20,7 @@ export async function byChannel(channel: Channel, id: number): Promise<string | 
   if (!error) return data.boss?.role ?? data.role;
   if (error.code === "already_exists") return `exists as ${error.details?.id.toFixed()}`;
   if (error.code === "invalid_argument") return `invalid ${Object.keys(error.details ?? {}).join()}`;
-  return error.code;
+  return error.code === "banned" ? "declared" : error.code;
 }
 
 export async function orders(channel: Channel): Promise<number[]> {
