@@ -33,6 +33,7 @@ const DRAWN = {
   "sockets[].long_poll_ms": [2000, 1500],
   "sockets[].outage_status": [503, 403],
   "sockets[0].auth[0].close_on_expiry": [true, true, false],
+  "sockets[].auth[0].renewable": SWITCH,
   "sockets[0].auth[0].leeway_s": [0, 1],
   "sockets[1].auth[0].cache_ms": [1000, 0],
   "sockets[].channels[0].require_user": SWITCH,
