@@ -77,12 +77,32 @@ int shared_memory_open(struct shared_memory *m, int fd, struct metrics *metrics,
     return end(fd, &h, ok && set_lock(fd, F_WRLCK, m->member), 0, e);
 }
 
+struct shared_memory shared_memory_alone(struct metrics *metrics)
+{
+    struct shared_memory m = {.fd = -1, .member = 1, .metrics = metrics};
+    random_bytes(m.hash_key, sizeof(m.hash_key));
+    return m;
+}
+
+static void *map_alone(size_t size, shared_init_fn *init, struct err *e)
+{
+    void *region = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    if (region == MAP_FAILED) {
+        err_set(e, BG_ESYS, 0, "no address space for a table");
+        return NULL;
+    }
+    init(region, size);
+    return region;
+}
+
 void *shared_memory_map(const struct shared_memory *m, enum shared_region which, size_t *size, shared_init_fn *init,
                         struct err *e)
 {
     struct header h = {0};
     void *region = MAP_FAILED;
     assert_always(*size <= SHARED_REGION_BYTES);
+    if (m->fd < 0)
+        return map_alone(*size, init, e);
     if (begin(m->fd, &h)) {
         *size = h.size[which] ? (size_t)h.size[which] : *size;
         region = mmap(NULL, *size, PROT_READ | PROT_WRITE, MAP_SHARED, m->fd, offset_of(which));

@@ -11,8 +11,8 @@
 
 #include "codec/json.h"
 #include "codec/term.h"
-#include "config_document.h"
 #include "config_acme.h"
+#include "config_document.h"
 #include "config_schema.h"
 
 enum { OPTIONS_MAX = 64, VALUE_BYTES_MAX = 65536, ITEM_BYTES_MAX = 1024, NAME_BYTES_MAX = 63 };
@@ -517,6 +517,9 @@ void config_read(struct config_source *source, struct slice text, struct server_
     if (root && (root->kind == NODE_MAPPING || (root->kind == NODE_LIST && !root->count)) &&
         !config_line_of(source, "sockets") && !config_line_of(source, "applications"))
         PROBLEM(&r, root->line, "the key \"sockets\" is missing, or \"applications\"");
+    /* Gateways share no records of sticky values, so members agree only without them (E-167). */
+    if (c->fleet && r.release >= config_release_rank("0.8") && !config_line_of(source, "requests.max_sticky"))
+        c->requests.max_sticky = 0;
     if (source->defaults)
         config_replace_text(&c->defaults, source->defaults);
     buf_fini(&r.value);

@@ -16,7 +16,7 @@
 #include "base/text.h"
 #include "cluster/discovery/node_pattern.h"
 #include "cluster/dist/node_identity.h"
-#include "functions/rules/node_selector.h"
+#include "functions/routes/node_selector.h"
 #include "codec/origin.h"
 #include "auth/phoenix_token.h"
 #include "functions/rules/rate_limiter.h"

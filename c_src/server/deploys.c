@@ -38,6 +38,8 @@ static void on_node_stops(void *server, struct slice node)
     struct server *s = server;
     log_info("cluster", "node is stopping: new work goes to other nodes", "node=%s", log_text(node));
     cluster_expect_down(s->cluster, node);
+    if (s->gateway)
+        gateway_node_stops(s->gateway, node);
     hosted_node_stops(s->hosted, node);
     server_node_changes(s, node);
     server_node_leaves(s, node);

@@ -34,6 +34,7 @@
 #include "ops/rpc/rpc_sync.h"
 #include "ops/rpc/telemetry_handlers.h"
 #include "ports.h"
+#include "route_setup.h"
 #include "served_hosts.h"
 #include "token_files.h"
 #include "under_test.h"
@@ -97,6 +98,8 @@ static void on_link_down(void *ctx, struct dist_link *l, const char *reason)
     struct server *s = ctx;
     (void)reason;
     cut_off_link_down(s->cut_off, l);
+    if (s->gateway && !s->ending && !dist_link_is_gateway(l))
+        gateway_link_lost(s->gateway, dist_link_node(l));
     observer_link_down(s->observer, l);
     hosted_node_down(s->hosted, dist_link_node(l));
     node_registry_notify(&s->nodes, dist_link_node(l), false, l); /* before the process table hears of it */
@@ -537,8 +540,7 @@ static int start_gateway(struct server *s, struct err *e)
     o.rules = &s->access.rules;
     o.service_node = server_service_node;
     o.service_ctx = s;
-    o.has_peers = server_has_peers;
-    o.peers_ctx = s;
+    route_setup(s, &o);
     o.hook_node = r->hook_node ? slice_str(r->hook_node) : SLICE_NONE;
     o.code_nodes = s->code_nodes;
     o.report_exception = is_on(r->report_exceptions) ? report_exception : NULL;

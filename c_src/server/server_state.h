@@ -216,8 +216,6 @@ void server_review_visitors(struct server *s);
 
 /* services.c: node i, from 0, of those that serve a service, as far as is known; false: there are no more. */
 bool server_service_node(void *server, struct slice service, uint32_t i, struct slice *node);
-/* services.c: whether this process is a worker, a member of a fleet, or connected to another gateway. */
-bool server_has_peers(void *server);
 
 /* rpc_setup.c: fills s->rpc with the functions that other nodes may call, when the parts that they need are there, and
  * s->later. 0 or BG_ENOMEM. */

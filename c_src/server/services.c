@@ -58,15 +58,6 @@ int server_add_services(struct server *s, struct err *e)
     return rc;
 }
 
-bool server_has_peers(void *server)
-{
-    const struct server *s = server;
-    struct slice node = SLICE_NONE;
-    size_t pos = 0;
-    bool sees_gateway = s->gateways && gateways_next_node(s->gateways, &pos, &node);
-    return s->worker || s->config->fleet || sees_gateway;
-}
-
 /* Those that it is pulled from, then those of pushes: what is pushed beside a pull may have nodes of its own. */
 bool server_service_node(void *server, struct slice service, uint32_t i, struct slice *node)
 {

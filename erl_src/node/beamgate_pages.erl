@@ -264,7 +264,12 @@ address(Text) ->
     {ok, Address} = inet:parse_strict_address(binary_to_list(Text)),
     Address.
 
-started_ms() -> erlang:convert_time_unit(erlang:system_info(start_time) + erlang:time_offset(), native, millisecond).
+started_ms() ->
+    %% The offset follows the clock, so the first sum is kept for all who ask later.
+    Now = erlang:convert_time_unit(erlang:system_info(start_time) + erlang:time_offset(), native, microsecond),
+    Started = persistent_term:get(beamgate_started_us, Now),
+    persistent_term:put(beamgate_started_us, Started),
+    Started div 1000.
 
 reloads_code(Endpoint) -> not lists:member(Endpoint:config(code_reloader), [nil, false]).
 

@@ -145,6 +145,7 @@ enum metric_merge { MERGE_SUM, MERGE_LARGEST, MERGE_SMALLEST };
     X(REQUESTS_RATE_LIMITED, "requests_rate_limited_total", "requests refused by a rate limit", \
       "requests_total{result=\"rate_limited\"}") \
     X(REQUESTS_RATE_DRY_RUN, "requests_rate_dry_run_total", "requests that a dry-run rate limit would have refused") \
+    X(CALLS_STAND_IN, "calls_stand_in_total", "calls with a hashed or sticky key that went to another node than its own") \
     X(STICKY_FORGOTTEN, "sticky_forgotten_total", "choices of sticky nodes forgotten, or not remembered, for want of room") \
     X(RATE_LIMIT_VALUES, "rate_limit_values", "values that rate limits count now")                      \
     X(RATE_LIMIT_EVICTED, "rate_limit_evicted_total", "values forgotten before their window was over, for want of room") \

@@ -24,6 +24,8 @@ enum shared_region {
     SHARED_OUTCOMES_0_4, /* used only by workers of 0.4 */
     SHARED_OUTCOMES_0_5, /* the same for 0.5 */
     SHARED_OUTCOMES,
+    SHARED_STICKY,
+    SHARED_NODE_NEWS,
     SHARED_REGIONS
 };
 
@@ -32,7 +34,7 @@ enum shared_region {
 
 /* One process's view of the file. */
 struct shared_memory {
-    int fd;
+    int fd;                  /* -1: no file, and nobody to share with */
     uint32_t member;         /* never 0, and never used by another process */
     uint64_t hash_key[2];    /* secret, and the same for all members */
     struct metrics *metrics; /* borrowed */
@@ -41,6 +43,8 @@ struct shared_memory {
 /* Makes the process a member. The file may be empty. fd is borrowed; closing any descriptor of the file ends the
  * membership. It may wait for another process that opens the file or a region, so it is for the start only. */
 int shared_memory_open(struct shared_memory *m, int fd, struct metrics *metrics, struct err *e) MUST_CHECK;
+/* Returns a memory without a file, whose regions only this process has. Each mapping of one is a new region. */
+struct shared_memory shared_memory_alone(struct metrics *metrics);
 /* Fills a new region of size bytes. It may run again on a region that a killed process has left half filled. */
 typedef void shared_init_fn(void *region, size_t size);
 /* Maps a region, or returns NULL and sets e. The first caller decides its size and runs init. For later callers *size

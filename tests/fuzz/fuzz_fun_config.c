@@ -7,7 +7,7 @@
 #include "functions/rules/config_db.h"
 #include "fuzz.h"
 #include "codec/json.h"
-#include "functions/rules/node_selector.h"
+#include "functions/routes/node_selector.h"
 #include "functions/rules/permission.h"
 
 static struct metrics metrics;
@@ -16,17 +16,22 @@ static void use(struct fun_config *fc)
 {
     static const struct slice args = SLICE_LIT("{\"user_id\":\"u1\",\"a\":{\"user_id\":\"u1\"},\"k\":[1,{}]}");
     struct slice roles[] = {SLICE_LIT("admin"), SLICE_LIT("")};
-    struct node_choice choice = {.request_id = SLICE_LIT("\"r1\""), .args = args};
-    struct node_selector *s = node_selector_new();
+    const struct node_key_source source = {.request_id = SLICE_LIT("\"r1\""), .args = args};
+    struct config_db *db = config_db_new(&metrics, 1);
+    struct sticky_records *records = sticky_records_open(NULL, db, &metrics, 1, NULL);
+    struct node_selector *s = node_selector_new(records);
+    struct node_key key = node_selector_key(s, fc, &source);
     uint16_t order[64];
     bool seen[FUN_CONFIG_LIST_MAX] = {false};
-    uint32_t n = node_selector_choose(s, fc, &choice, order, 64);
+    uint32_t n = node_selector_choose(s, fc, &(struct node_choice){.key = &key}, order, 64).count;
     assert_always(n == (fc->nodes_count < 64 ? fc->nodes_count : 64));
     for (uint32_t i = 0; i < n; i++) {
         assert_always(order[i] < fc->nodes_count && !seen[order[i]]);
         seen[order[i]] = true;
     }
     node_selector_free(s);
+    sticky_records_close(records);
+    config_db_free(db);
     enum permission p = permission_check(fc, SLICE_LIT("u1"), roles, 2, args);
     assert_always((p == PERMISSION_ASK) == fc->permission_callback.present);
 }

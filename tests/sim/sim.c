@@ -6,7 +6,8 @@
  *
  * Usage: sim [SEEDS [FIRST]] | sim -s SEED, which runs one seed and prints its events. The same seed is the same run.
  * `sim plays` runs the enumeration of sim_plays.h instead.
- * With ALL_OFFERS in the environment, every seed has the world of sim_offers.h, which takes the longest.
+ * With ALL_OFFERS in the environment, every seed has the world of sim_offers.h, which takes the longest. With ONLY_ROUTES,
+ * each has that of sim_routes.c, and no other.
  */
 #include "sim.h"
 
@@ -509,6 +510,12 @@ int main(int argc, char **argv)
     __asan_set_death_callback(on_crash);
 #endif
     signal(SIGABRT, on_abort);
+    if (getenv("ONLY_ROUTES")) {
+        for (uint64_t i = 0; i < seeds; i++)
+            run_other(first + i, one, "routes", sim_routes_run);
+        printf("sim: %llu seeds of routes, 0 violations\n", (unsigned long long)seeds);
+        return 0;
+    }
     if (argc == 2 && strcmp(argv[1], "plays") == 0) {
         run_other(1, false, "plays", sim_plays_run);
         return 0;
@@ -523,6 +530,8 @@ int main(int argc, char **argv)
             run_other(first + i, one, "fleet", sim_fleet_run);
         if (one || all_offers || (first + i) % 32 == 3)
             run_other(first + i, one, "offers", sim_offers_run);
+        if (one || (first + i) % 32 == 5)
+            run_other(first + i, one, "routes", sim_routes_run);
         if (i % SEEDS_PER_CHECK == SEEDS_PER_CHECK - 1 || i == seeds - 1)
             check_leaks(first + i - i % SEEDS_PER_CHECK, first + i);
     }

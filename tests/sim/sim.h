@@ -362,6 +362,8 @@ void sim_groups_run(struct sim *s);
 void sim_fleet_run(struct sim *s);
 /* sim_offers.c: the releases of a service, with and without requests.per_node_configs. */
 void sim_offers_run(struct sim *s);
+/* sim_routes.c: a store with put and get by a key, behind two workers. */
+void sim_routes_run(struct sim *s);
 /* sim_plays.c: the enumeration of short deploys, as the environment says. */
 void sim_plays_run(struct sim *s);
 /* What its gateways take for the time. */

@@ -43,14 +43,19 @@ static void reply(void *member, handle_t channel, struct slice ref, const char *
     (void)member, (void)channel, (void)ref, (void)status, (void)response;
 }
 
-void member_request(struct shop_member *m, uint32_t only_in)
+void member_send(struct shop_member *m, const char *payload)
 {
     static const struct channel_rules rules = {.override_user_id = true};
+    gateway_request(m->gw, handle_make(1, 1), &m->waiting, session(m, 0), &rules, SLICE_LIT("\"1\""),
+                    slice_str(payload), NULL);
+}
+
+void member_request(struct shop_member *m, uint32_t only_in)
+{
     char payload[128];
     (void)snprintf(payload, sizeof(payload), "{\"service\":\"shop\",\"request_type\":\"f%u\",\"request_id\":\"f%u\"}",
                    only_in, only_in);
-    gateway_request(m->gw, handle_make(1, 1), &m->waiting, session(m, 0), &rules, SLICE_LIT("\"1\""),
-                    slice_str(payload), NULL);
+    member_send(m, payload);
 }
 
 /* ---- life ---- */
@@ -93,6 +98,10 @@ static void start_requests(struct shop_member *m)
     o.client = (struct client_ops){.ctx = m, .session = session, .reply = reply, .take = take_response};
     o.service_node = service_node;
     o.service_ctx = m;
+    o.dials = m->w->dials;
+    o.workers = m->memory;
+    if (m->w->has_no_records)
+        o.set.max_sticky = 0;
     m->gw = gateway_new(&o);
     asker_init(&m->asker, 1, true);
     request_list_init(&m->waiting);

@@ -307,6 +307,8 @@ static void tell_status(struct shop_link *l)
     l->state.since_us = l->state.has_started ? old.since_us : l->heard_us;
     if (old.is_known && old.has_started == l->state.has_started && old.is_stopping == l->state.is_stopping)
         return;
+    if (l->state.is_stopping)
+        gateway_node_stops(l->member->gw, slice_str(l->shop->name));
     note_node(l);
     if (l->state.is_stopping)
         gateway_node_leaves(l->member->gw);
@@ -360,6 +362,8 @@ void shop_link_set(struct shop_link *l, bool up)
     l->heard_us = up ? m->w->s->timers.now_us : 0;
     l->state = (struct node_state){.creation = up ? l->shop->creation : 0, .since_us = l->heard_us, .is_connected = up};
     l->is_unreachable = l->has_sent_list = l->is_pulled = false;
+    if (!up)
+        gateway_link_lost(m->gw, node);
     node_registry_notify(&m->registry, node, up, (struct dist_link *)l);
     if (up) {
         node_exports_node_up(m->exports, node);

@@ -40,6 +40,7 @@ struct shop_link {
     struct list calls;
     struct timer answers;
     uint64_t heard_us;
+    uint64_t dial_us; /* time at which its next dial ends, in a world that has a backoff */
     bool is_cut;
     bool is_wanted;      /* by a call */
     bool is_unreachable; /* at the last attempt */
@@ -58,6 +59,7 @@ struct shop_member {
     struct config_puller *puller;
     struct config_receiver *receiver;
     struct gateway *gw;
+    const struct shared_memory *memory; /* of its gateway, if it is a worker */
     struct asker asker;
     struct request_list waiting;
     uint64_t pushes; /* a bit for each push that it has */
@@ -89,6 +91,8 @@ struct shop_world {
     enum naming naming;
     enum offer_mode mode;
     const struct shop_script *script; /* NULL: the nodes of sim_offer_nodes.c */
+    const struct dial_ops *dials;     /* NULL: each link is dialled at each tick anyway */
+    bool has_no_records;              /* requests.max_sticky: 0 */
     bool by_pattern;
     bool has_version;
     bool retries;
@@ -146,6 +150,8 @@ bool member_verify(struct shop_member *m, const struct shop *shop, const char *v
 void member_take_push(struct shop_member *m, struct shop *shop);
 /* Gives it some of the pushes that the peer has, unless a split parts them. */
 void member_catch_up(struct shop_member *m, const struct shop_member *peer);
+/* Sends a request with this payload. */
+void member_send(struct shop_member *m, const char *payload);
 /* Sends a request for the function that only this release has, or with 0 for the one that all have. */
 void member_request(struct shop_member *m, uint32_t only_in);
 

@@ -33,6 +33,8 @@ struct peer {
     bool hurried; /* the timer is for the host name alone, which can do without */
     struct dist_link *opening;
     bool is_up;
+    bool is_urgent;            /* whether cluster_dial_now() has come while the end of its link was being told */
+    uint64_t urgent_us;        /* time of the last attempt that it has caused; 0: none */
     uint64_t down_us;          /* when it last was; 0: never */
     unsigned clashes;          /* attempts in a row that met another link under our name */
     uint64_t gave_way_us;      /* time of the last such attempt that left the link alone; 0: none */

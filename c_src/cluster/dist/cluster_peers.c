@@ -18,6 +18,7 @@ enum {
     FORGET_PAUSES = 6,     /* of reconnect_max_ms, until a node that nobody names is given up */
     SPARE_US = 500 * 1000, /* a name server's time where the host's last addresses are known */
     ASK_AGAIN_US = 20 * 1000,
+    URGENT_PAUSE_US = 1000 * 1000,
     RESTART_US = 60 * 1000 * 1000,
     OWNER_US = 30 * 1000 * 1000, /* time with links after which this node insists on its name */
     TIE_US = 10 * 1000 * 1000,   /* age of a link that a twin which came first would have taken back */
@@ -355,6 +356,32 @@ void peer_up(struct peer *p, struct dist_link *l)
     p->failing = (struct log_repeat){0};
 }
 
+/* Twins that take each other's link keep their backoff. */
+static void dial_now(struct peer *p)
+{
+    uint64_t now = cluster_now_us(p->c);
+    p->is_urgent = false;
+    if (p->dial || p->opening || p->clashes > 0 || p->c->stopping)
+        return;
+    p->unreachable = false;
+    if (p->urgent_us <= now) /* Otherwise one is due already. */
+        p->urgent_us = p->urgent_us && p->urgent_us + URGENT_PAUSE_US > now ? p->urgent_us + URGENT_PAUSE_US : now;
+    if (!timer_armed(&p->timer) || p->timer.deadline_us > p->urgent_us)
+        schedule(p, p->urgent_us - now);
+}
+
+void cluster_dial_now(struct cluster *c, struct slice node)
+{
+    if (cluster_link(c, node))
+        return;
+    (void)cluster_want(c, node, false);
+    struct peer *p = map_get(&c->peers, node);
+    if (p && p->is_up)
+        p->is_urgent = true;
+    else if (p)
+        dial_now(p);
+}
+
 /* The first attempt comes almost at once: within reconnect_min_ms. */
 void peer_down(struct peer *p, const struct dist_link *l, uint64_t up_us)
 {
@@ -374,6 +401,8 @@ void peer_down(struct peer *p, const struct dist_link *l, uint64_t up_us)
     if (up_us >= (uint64_t)p->c->o.reconnect_max_ms * 1000u)
         p->retries = 0;
     schedule_with_backoff(p);
+    if (p->is_urgent)
+        dial_now(p);
 }
 
 /* ---- who they are --------------------------------------------------------------------------------------- */

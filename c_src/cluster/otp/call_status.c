@@ -19,7 +19,9 @@ static void ask_in(struct callee *callee, uint64_t us)
 /* Returns 0 if the node has not told it. */
 static uint64_t started_us(const struct callee *callee)
 {
-    return callee->start_parts || callee->lacks_start ? 0 : callee->start_ns / 1000;
+    if (callee->start_parts || callee->lacks_start)
+        return 0;
+    return callee->kept_start_us ? callee->kept_start_us : callee->start_ns / 1000;
 }
 
 static bool is_young(const struct callee *callee)
@@ -138,36 +140,76 @@ bool call_status_ready(struct remote_calls *rc, struct callee *callee)
     return call_status_rank(rc, callee) == NODE_RANK_READY;
 }
 
+/* The parts of a node's start time, as the tags of their calls. */
+enum start_part { START_TIME, TIME_OFFSET, START_KEPT };
+#define START_KEY "beamgate_started_us"
+
+static void on_start_kept(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    (void)owner, (void)tag, (void)outcome, (void)value;
+}
+
+/* Calls a function with an atom, and with the number too unless that is NULL. Returns whether the call was sent. */
+static bool call_about_start(struct callee *callee, struct slice node, const char *const mfa[3], const uint64_t *number,
+                             call_done_fn *done, enum start_part part)
+{
+    struct remote_calls *rc = callee->calls_of;
+    enum call_outcome why = CALL_NODEDOWN;
+    struct buf *out = remote_call_begin(rc, node, CALL_REX, slice_str(mfa[0]), slice_str(mfa[1]), number ? 2 : 1, &why);
+    if (!out)
+        return false;
+    rc->open->uncounted = true;
+    term_put_atom(out, mfa[2]);
+    if (number)
+        term_put_uint(out, *number);
+    return remote_call_commit(rc, TIMEOUT_US, done, callee, part) != HANDLE_NONE;
+}
+
+/* The offset follows the node's clock, so the node keeps the first sum for all who ask later (E-173). A small integer
+ * in persistent_term costs it no garbage collection. */
+static void keep_start(struct callee *callee, struct slice node)
+{
+    static const char *const put[] = {"persistent_term", "put", START_KEY};
+    uint64_t us = started_us(callee);
+    if (us && !callee->kept_start_us)
+        (void)call_about_start(callee, node, put, &us, on_start_kept, START_KEPT);
+}
+
 static void on_start_part(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct callee *callee = owner;
     const struct remote_calls *rc = callee->calls_of;
     const struct dist_link *link = cluster_link_by_handle(rc->cluster, callee->link);
-    int64_t ns = 0;
-    (void)tag;
-    callee->lacks_start = callee->lacks_start || outcome != CALL_RETURN || !term_as_int(value, &ns);
-    callee->start_ns += (uint64_t)ns;
+    int64_t number = 0;
+    bool has_number = outcome == CALL_RETURN && term_as_int(value, &number);
+    if (tag == START_KEPT) {
+        callee->kept_start_us = has_number ? (uint64_t)number : 0;
+    } else {
+        callee->lacks_start = callee->lacks_start || !has_number;
+        callee->start_ns += (uint64_t)number;
+    }
     if (--callee->start_parts == 0 && callee->starting_us && !callee->booting && !is_young(callee)) {
         callee->started = true;
         callee->starting_us = 0;
     }
-    if (callee->start_parts == 0 && link && !callee->down)
-        rc->watcher.settled(rc->watcher.ctx, dist_link_node(link));
+    if (callee->start_parts > 0 || !link || callee->down)
+        return;
+    keep_start(callee, dist_link_node(link));
+    rc->watcher.settled(rc->watcher.ctx, dist_link_node(link));
 }
 
-/* The sum of start_time and time_offset is the same whenever it is asked for, and so the same for all gateways. */
-static void ask_start_part(struct callee *callee, struct slice node, const char *function, const char *argument)
+static void ask_start(struct callee *callee, struct slice node)
 {
-    struct remote_calls *rc = callee->calls_of;
-    enum call_outcome why = CALL_NODEDOWN;
-    struct buf *out = remote_call_begin(rc, node, CALL_REX, SLICE_LIT("erlang"), slice_str(function), 1, &why);
-    if (out) {
-        rc->open->uncounted = true;
-        term_put_atom(out, argument);
+    static const char *const parts[][3] = {[START_TIME] = {"erlang", "system_info", "start_time"},
+                                           [TIME_OFFSET] = {"erlang", "time_offset", "native"},
+                                           [START_KEPT] = {"persistent_term", "get", START_KEY}};
+    const uint64_t none = 0;
+    for (enum start_part part = START_TIME; part <= START_KEPT; part++) {
+        bool is_sent =
+            call_about_start(callee, node, parts[part], part == START_KEPT ? &none : NULL, on_start_part, part);
+        callee->start_parts += is_sent;
+        callee->lacks_start = callee->lacks_start || !is_sent;
     }
-    bool is_sent = out && remote_call_commit(rc, TIMEOUT_US, on_start_part, callee, 0) != HANDLE_NONE;
-    callee->start_parts += is_sent;
-    callee->lacks_start = callee->lacks_start || !is_sent;
 }
 
 /* The question for the status queues several times on a busy node, so any packet shows that the node is there. A packet
@@ -191,8 +233,7 @@ struct node_state call_status_state(struct remote_calls *rc, struct slice node)
     enum node_rank rank = call_status_ready(rc, callee) ? NODE_RANK_READY : call_status_rank(rc, callee);
     if (!callee->is_start_asked) {
         callee->is_start_asked = true;
-        ask_start_part(callee, node, "system_info", "start_time");
-        ask_start_part(callee, node, "time_offset", "native");
+        ask_start(callee, node);
     }
     return (struct node_state){.rank = is_silent(callee, l) && rank != NODE_RANK_AWAY ? NODE_RANK_AVOIDED : rank,
                                .creation = dist_link_creation(l),

@@ -134,6 +134,7 @@ struct callee {
     uint64_t starting_us; /* when it last said that it starts, or 0 */
     uint64_t start_ns;    /* sum of the parts of its start time that have come */
     uint8_t start_parts;  /* number of those that are still to come */
+    uint64_t kept_start_us; /* what the node has kept as that sum; 0: nothing */
     bool is_start_asked;
     bool lacks_start;
     struct callee_code code;

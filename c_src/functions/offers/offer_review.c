@@ -147,7 +147,9 @@ static void review_node(struct offer_service *s, struct offer_node *n)
     if (has_stopped && s->most_running > 0)
         s->most_running--;
     n->state = state;
-    n->position = pushed->list ? pushed->position : UINT32_MAX;
+    if (state.is_connected ||
+        !offer_node_counts(n)) /* A pattern lists no node without a link, which keeps its place. */
+        n->position = pushed->list ? pushed->position : UINT32_MAX;
     n->listing = s->listing ? s->listing(s->puller, n->name, &n->position) : PULL_UNLISTED;
     if (state.is_connected)
         forget_other_starts(n);
@@ -428,6 +430,8 @@ static void sum_up_nodes(struct offer_service *s)
         has_answer = has_answer || is_pulled;
         has_complete_answer = has_complete_answer || (is_pulled && n->state.rank != NODE_RANK_BOOTING);
     }
+    if (s->has_counting && !s->first_offer_us)
+        s->first_offer_us = s->store->timers->now_us;
     s->is_filling = has_answer && !has_complete_answer;
     if (running > s->most_running)
         s->most_running = running;

@@ -87,22 +87,21 @@ struct gateway *gateway_new(const struct gateway_options *o)
         gw->o.stream_call = o->call;
     if (!o->set.max_stream_backlog_bytes)
         gw->o.set.max_stream_backlog_bytes = o->set.max_result_bytes;
-    gw->selector = node_selector_new();
+    bool has_routes = nodes_init(gw);
     gw->breakers = breakers_of(gw);
     gw->exports = o->exports ? o->exports : node_exports_new(&o->call, o->timers);
     gw->times = function_times_new();
     gw->spans = o->span.ended ? open_spans_new() : NULL;
-    if (!gw->selector || !gw->breakers || !gw->exports || !gw->times || (o->span.ended && !gw->spans)) {
+    if (!has_routes || !gw->breakers || !gw->exports || !gw->times || (o->span.ended && !gw->spans)) {
         free(gw->spans);
         function_times_free(gw->times);
-        node_selector_free(gw->selector);
+        nodes_fini(gw);
         breakers_free(gw->breakers);
         release_exports(gw);
         free(gw);
         return NULL;
     }
     node_exports_watch(gw->exports, on_exports_answer, gw);
-    node_selector_set_sticky_max(gw->selector, o->set.max_sticky, &o->metrics->value[METRIC_STICKY_FORGOTTEN]);
     gw->telemetry = o->telemetry ? o->telemetry : &gw->nobody;
     list_init(&gw->after_hooks);
     lasting_init(&gw->after_alone, o->set.max_in_flight);
@@ -111,7 +110,6 @@ struct gateway *gateway_new(const struct gateway_options *o)
     gw->kept = (struct common){COMMON_REQUEST_BYTES, o->set.max_kept_bytes, 0};
     share_init(gw);
     asker_init(&gw->others, 0, false);
-    nodes_init(gw);
     list_init(&gw->lines);
     request_list_init(&gw->abandoned);
     pace_init(gw);
@@ -139,12 +137,11 @@ void gateway_free(struct gateway *gw)
     lasting_fini(&gw->after_alone);
     timer_disarm(gw->o.timers, &gw->link_timer);
     timer_disarm(gw->o.timers, &gw->backlog_timer);
-    nodes_cache_fini(&gw->nodes);
     specs_forget(gw, SLICE_NONE);
     map_fini(&gw->specs);
     map_fini(&gw->newest_lines);
     slots_fini(&gw->requests);
-    node_selector_free(gw->selector);
+    nodes_fini(gw);
     breakers_free(gw->breakers);
     release_exports(gw);
     function_times_free(gw->times);
@@ -159,11 +156,6 @@ void gateway_free(struct gateway *gw)
 const struct breakers *gateway_breakers(const struct gateway *gw)
 {
     return gw->breakers;
-}
-
-struct node_selector *gateway_node_selector(const struct gateway *gw)
-{
-    return gw->selector;
 }
 
 void gateway_keep_nodes(struct gateway *gw, bool (*keep)(void *ctx, struct slice node), void *ctx)
@@ -492,7 +484,7 @@ static enum step (*const stages[STAGES])(struct request *r, struct asked *a, str
 
 static void report_given_up(const struct request *r, const char *words)
 {
-    metric_inc(r->gw->o.metrics, METRIC_REQUESTS_ACKNOWLEDGED_LOST);
+    call_note_lost(r, words);
     request_log(r, &(struct failure){.what = "an acknowledged call is given up", .words = words}, NULL);
 }
 

@@ -12,6 +12,8 @@
 
 enum {
     STARVED_TIMEOUTS = 2,
+    ALL_ANSWERS = 65536,
+    RECENT_ANSWERS = 16,
     STALL_US = 20000,    /* time without an answer after which a quick function's calls pile up on a node */
     MARK_US = 100000,    /* interval in which the nodes' states are looked at, while calls fail */
     WATCH_US = 30000000, /* longer than outliers.c remembers a failure */
@@ -23,6 +25,7 @@ struct node_load {
     uint32_t running;
     uint64_t progress_us; /* time of its last answer, or of the call with which it became busy */
     bool has_erred;       /* whether its last answer was an error of any kind */
+    uint32_t errors;      /* share of such answers among its recent ones, of ALL_ANSWERS */
     bool was_avoided;     /* what the log has said last */
     uint32_t timeouts;    /* since its last answer */
     bool was_passed_over; /* whether a less busy node has taken a call of it since then */
@@ -181,14 +184,19 @@ static bool is_worth_comparing(const struct node_load *first, const struct fun_c
     return !node_selector_is_quick(fc) || now_us - first->progress_us >= STALL_US;
 }
 
-/* A node that gives errors at once has few running calls, and must not win by that. */
+/* A node that gives errors at once has few running calls, and must not win by that. Sound nodes give some too. */
+static bool errs_more(const struct node_load *n, const struct node_load *other)
+{
+    return n->has_erred && (!other->has_erred || n->errors > other->errors);
+}
+
 static void prefer_less_busy(const struct request *r, struct balance *b, const struct balance_choice *c)
 {
     struct node_load *first = node_find(b, candidate_name(c, 0));
     if (!is_worth_comparing(first, c->fc, r->gw->o.timers->now_us))
         return;
     const struct node_load *second = node_find(b, candidate_name(c, 1));
-    bool is_less_busy = !second || (second->running < first->running && (!second->has_erred || first->has_erred));
+    bool is_less_busy = !second || (second->running < first->running && !errs_more(second, first));
     if (!is_less_busy || !c->is_first_choice(c->ctx, candidate_name(c, 1)))
         return;
     move_candidate(c, 1, 0);
@@ -211,6 +219,7 @@ void balance_order(struct request *r, const struct balance_choice *choice)
         if (take_drawn(b, choice))
             usable = 1;
         struct node_load *chosen = node_find(b, candidate_name(choice, 0));
+        r->balancing.is_probe = chosen && chosen->outlier.avoided;
         if (chosen)
             outlier_chosen(&b->outliers, &chosen->outlier, gw->o.timers->now_us);
     }
@@ -271,8 +280,10 @@ void balance_judge(const struct request *r, enum node_verdict verdict)
         n->progress_us = now_us;
         n->was_passed_over = false;
     }
-    if (verdict != NODE_UNJUDGED)
+    if (verdict != NODE_UNJUDGED) {
         n->has_erred = verdict != NODE_SUCCEEDED;
+        n->errors = (n->errors * (RECENT_ANSWERS - 1) + (n->has_erred ? ALL_ANSWERS : 0)) / RECENT_ANSWERS;
+    }
     const struct outlier_attempt attempt = {ends[verdict], asker_client(r->asker), r->tries.called_us};
     outlier_ended(&f->balance.outliers, &n->outlier, &attempt, now_us);
     if (n->outlier.avoided != n->was_avoided)

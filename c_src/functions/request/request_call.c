@@ -19,9 +19,11 @@
 #include "request_fate.h"
 #include "request_held.h"
 #include "request_kept.h"
+#include "request_keyed.h"
 #include "request_lifecycle.h"
 #include "request_link.h"
 #include "request_nodes.h"
+#include "request_refresh.h"
 #include "request_renewal.h"
 #include "request_report.h"
 #include "request_result.h"
@@ -34,10 +36,12 @@
 enum {
     BACKOFF_FIRST_MS = 100, /* E-192 with its want: the pause grows from round to round */
     BACKOFF_MAX_MS = 5000,
+    NODELESS_US = 30 * 1000 * 1000, /* E-216 */
     STARTING_US = 60 * 1000 * 1000 /* what a node that comes up may take to have its functions */
 };
 
 static void call_next(struct request *r, const struct failure *last);
+static go_on_fn call_again;
 static timer_fn on_pause_over;
 
 /* -- results ----------------------------------------------------------------------------------- */
@@ -109,11 +113,23 @@ static bool is_nowhere(const struct request *r)
     return now - r->fc->lacked_since_us >= STARTING_US;
 }
 
+void call_note_lost(const struct request *r, const char *why)
+{
+    metric_inc(r->gw->o.metrics, METRIC_REQUESTS_ACKNOWLEDGED_LOST);
+    r->gw->last_lost = (struct lost_call){.at_us = r->gw->o.timers->now_us, .why = why ? why : "it was refused"};
+    slice_cstr(r->fc->service, r->gw->last_lost.service, sizeof(r->gw->last_lost.service));
+}
+
+const struct lost_call *gateway_last_lost_call(const struct gateway *gw)
+{
+    return &gw->last_lost;
+}
+
 /* Where nothing has run the client may try again. */
 static void finish_last_round(struct request *r, const struct failure *last)
 {
     if (request_is_promised(r) && !r->tries.this_round.has_run)
-        metric_inc(r->gw->o.metrics, METRIC_REQUESTS_ACKNOWLEDGED_LOST);
+        call_note_lost(r, last->what);
     if (r->tries.may_have_run || is_nowhere(r)) {
         finish_exhausted(r, last, last->reason, false);
         return;
@@ -244,6 +260,13 @@ static enum node_verdict verdict_of(const struct request *r, enum call_outcome o
     return outcome == CALL_EXIT && may_have_run(r, outcome, reason) ? NODE_FAILED : NODE_UNJUDGED;
 }
 
+/* E-171: returns whether the link of a key's node has broken before the call had left. */
+static bool has_lost_its_link(const struct request *r, enum call_outcome outcome)
+{
+    bool may_begin_anew = outcome == CALL_BUSY && r->route.has_home && !r->tries.may_have_run && !r->has_dropped_args;
+    return may_begin_anew && !call_node_state(&r->gw->o.call, call_node_now(r)).is_connected;
+}
+
 static void call_failed(struct request *r, enum call_outcome outcome, struct slice value)
 {
     struct failure f = outcomes[outcome];
@@ -255,6 +278,8 @@ static void call_failed(struct request *r, enum call_outcome outcome, struct sli
     if (outcome == CALL_UNREAD ||
         call_lost_runner(outcome, value)) /* For the former, another node would answer the same. */
         finish_detailed(r, &f, value, DETAIL_CALL);
+    else if (has_lost_its_link(r, outcome))
+        call_again(r, &f);
     else if (!may_have_run(r, outcome, value) || is_on(r->gw->o.set.fallback_on_exit))
         call_next(r, &f);
     else
@@ -345,7 +370,7 @@ static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, s
     if (outcome == CALL_BUSY)
         r->tries.this_round.is_crowded = true;
     if (ran)
-        r->fc->lacked_since_us = 0;
+        r->fc->lacked_since_us = r->tries.nodeless_until_us = 0;
     else if (outcome == CALL_EXIT)
         r->tries.this_round.lacking++;
     if (is_on(r->gw->o.set.typed_errors) && (outcome == CALL_RETURN || outcome == CALL_EXIT))
@@ -399,18 +424,13 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
         span_called(r);
     r->tries.called_us = r->gw->o.timers->now_us;
     admit_note_sent(r);
+    if (r->route.has_home)
+        keyed_note_sent(r);
     if (r->balancing.applies)
         balance_note_sent(r);
     if (r->traced)
         trace_call(r, node);
     return true;
-}
-
-static void call_again(struct request *r, const struct failure *last)
-{
-    route_rewind(&r->route);
-    r->tries.this_round = (struct round_state){0};
-    call_next(r, last);
 }
 
 /* E-216: a deploy may replace all nodes of a call while it waits. */
@@ -419,11 +439,42 @@ static void note_wait(struct request *r)
     r->tries.renewals = 0;
 }
 
-static void on_crowded_pause_over(struct timer *t)
+static void queue_again(struct request *r, const struct failure *f)
 {
-    struct request *r = waiter_of_timer(t);
-    wait_end(r);
+    (void)f;
     call_begin(r);
+}
+
+/* Calls to other nodes get its places during the wait that it has just begun. */
+static void step_aside(struct request *r)
+{
+    r->go_on = queue_again;
+    note_wait(r);
+    admit_release(r);
+    share_step_back(r);
+}
+
+/* E-170: begins a round with the nodes as they are now. Returns false if the call waits for one, or has ended. */
+static bool begin_round(struct request *r)
+{
+    route_rewind(&r->route);
+    r->tries.this_round = (struct round_state){0};
+    if (choice_refresh(r))
+        return true;
+    const struct failure *refusal = keyed_wait(r);
+    if (refusal)
+        finish_last_round(r, refusal);
+    else
+        step_aside(r);
+    return false;
+}
+
+static void call_again(struct request *r, const struct failure *last)
+{
+    if (last) /* Its texts may be those of the nodes that the new round replaces. */
+        report_repeated(r, last);
+    if (begin_round(r))
+        call_next(r, NULL);
 }
 
 static bool lacks_room(const struct request *r)
@@ -431,8 +482,7 @@ static bool lacks_room(const struct request *r)
     return r->tries.this_round.is_crowded && !r->tries.this_round.has_run;
 }
 
-/* E-216: repeats the round after a pause, if only a lack of room has kept a call from running that must run. Calls to
- * other nodes get its places meanwhile. */
+/* E-216: repeats the round after a pause, if only a lack of room has kept a call from running that must run. */
 static bool wait_for_room(struct request *r)
 {
     static const struct failure waits = {.what = "an acknowledged call waits for its node",
@@ -446,11 +496,9 @@ static bool wait_for_room(struct request *r)
         return false;
     if (listener == LIVENESS_UNKNOWN)
         request_log(r, &waits, NULL);
-    if (!wait_at_most(r, AWAITS_ROOM, REQUEST_LOOK_AGAIN_US, on_crowded_pause_over))
+    if (!wait_at_most(r, AWAITS_ROOM, REQUEST_LOOK_AGAIN_US, wait_resume_by_timer))
         return false;
-    note_wait(r);
-    admit_release(r);
-    share_step_back(r);
+    step_aside(r);
     return true;
 }
 
@@ -495,14 +543,14 @@ static bool needs_new_nodes(const struct request *r)
 
 static void call_after_wait(struct request *r)
 {
-    route_prefer_ready(&r->route, r->fc, &r->gw->o.call);
-    r->tries.this_round = (struct round_state){0};
+    if (!begin_round(r))
+        return;
     if (needs_new_nodes(r)) {
         r->link_until_us = 0; /* The new nodes may have to be connected first. */
         if (renew_nodes(r, false))
             return;
     }
-    call_again(r, NULL);
+    call_next(r, NULL);
 }
 
 /* E-181: a key's own node may hold state for it, so it is not passed over merely because it is being asked for the
@@ -542,6 +590,30 @@ static bool has_become_stream(const struct request *r)
     return request_is_promised(r) &&
            config_db_find(r->gw->o.db, r->fc->service, r->fc->request_type, version, &fc) == CONFIG_FOUND &&
            fc->response_type == RESPONSE_STREAM;
+}
+
+/* E-216: lets an acknowledged call outlast the restart of its nodes. A client that has only just asked, and hears the
+ * answer, is refused at once. A node that is there and lacks the function is no reason to begin the wait. */
+static bool wait_for_any_node(struct request *r)
+{
+    static const struct failure waits = {.what = "an acknowledged call waits for a node",
+                                         .words = "none of its nodes is in service; it is dropped after 30 s"};
+    const struct round_state *round = &r->tries.this_round;
+    uint64_t now_us = r->gw->o.timers->now_us;
+    if (!request_is_promised(r) || round->has_run || round->is_crowded || r->has_dropped_args || has_become_stream(r))
+        return false;
+    if (!r->tries.nodeless_until_us) {
+        bool is_told_at_once = answer_is_heard(r) && !r->tries.was_queued;
+        if (is_told_at_once || round->lacking > 0)
+            return false;
+        r->tries.nodeless_until_us = now_us + NODELESS_US;
+        request_log(r, &waits, NULL);
+    }
+    if (now_us >= r->tries.nodeless_until_us || !wait_at_most(r, AWAITS_ANY_NODE, REQUEST_LOOK_AGAIN_US, wait_resume_by_timer))
+        return false;
+    r->link_until_us = 0;
+    step_aside(r);
+    return true;
 }
 
 static const struct failure *why_nobody_took_it(const struct request *r)
@@ -603,7 +675,7 @@ static void call_next(struct request *r, const struct failure *last)
             report_repeated(r, last);
         return;
     }
-    if (needs_new_nodes(r) && renew_nodes(r, false))
+    if ((needs_new_nodes(r) && renew_nodes(r, false)) || wait_for_any_node(r))
         return;
     round_failed(r, last ? last : why_nobody_took_it(r));
 }
@@ -649,7 +721,7 @@ static void on_place(struct request *r, const struct failure *f)
     request_enter(r, REQUEST_CALLING);
     if (r->fc->response_type == RESPONSE_STREAM)
         stream_begin(r);
-    if (r->since_us != r->gw->o.timers->now_us) /* Its node may have begun to stop while it waited. */
+    if (choice_is_stale(r))
         call_after_wait(r);
     else
         call_next(r, NULL);
@@ -684,6 +756,8 @@ void call_begin(struct request *r)
     handle_t promised = request_is_promised(r) ? r->self : HANDLE_NONE;
     request_enter(r, REQUEST_QUEUED);
     admit_start(r, on_admitted);
-    if (promised != HANDLE_NONE && (r = request_find(gw, promised)) != NULL && request_is(r, REQUEST_QUEUED))
+    if (promised != HANDLE_NONE && (r = request_find(gw, promised)) != NULL && request_is(r, REQUEST_QUEUED)) {
+        r->tries.was_queued = true;
         note_wait(r);
+    }
 }

@@ -8,10 +8,11 @@
 #include "functions/offers/offer_events.h"
 #include "functions/offers/offer_report.h"
 #include "functions/rules/breaker.h"
-#include "request_balance.h"
 #include "request_hook.h"
+#include "request_keyed.h"
 #include "request_link.h"
 #include "request_native.h"
+#include "request_ordering.h"
 #include "request_readings.h"
 #include "request_releases.h"
 #include "request_state.h"
@@ -39,75 +40,25 @@ static void take_config(struct request *r, struct fun_config *fc)
 
 /* ---- the order of the nodes ---- */
 
-/* Returns a number that is lower for a better node. Of the nodes with the lowest, the function's mode chooses. */
-typedef unsigned node_cost_fn(void *ctx, struct slice node);
-
-struct ordering {
-    node_cost_fn *cost;
-    void *ctx;
-    unsigned lowest;
-};
-
-static bool is_first_choice(void *ctx, struct slice node)
+/* E-171: the stage runs again afterwards, from `from`. */
+static enum step await_unknown_node(struct request *r, enum step from, struct failure *f)
 {
-    const struct ordering *o = ctx;
-    return o->cost(o->ctx, node) <= o->lowest;
+    route_clear(&r->route);
+    const struct failure *refusal = keyed_wait(r);
+    return refusal ? step_failed(f, *refusal) : from;
 }
 
-/* Fills the request's candidates by the FunConfig's mode and these arguments. o.lowest is the highest cost that a first
- * choice may have. */
-static inline void order_nodes(struct request *r, const struct asked *a, struct fun_config *fc, struct slice args,
-                               struct ordering o)
+/* Orders the nodes of the request's own FunConfig, by their ranks if cost is NULL. */
+static enum step order_nodes(struct request *r, const struct asked *a, node_cost_fn *cost, struct failure *f)
 {
-    struct gateway *gw = r->gw;
-    uint16_t order[CANDIDATES_MAX] = {0};
-    uint32_t count = 0;
-    const struct slice *nodes = request_nodes(r, &count);
-    const bool is_sticky = fc->choose_node_mode == CHOOSE_STICKY;
-    if (count <= 1) { /* nothing to choose, and no turn of anybody's (E-166) */
-        route_set_candidates(&r->route, order, count);
-        return;
-    }
-    for (uint32_t i = 0; i < count && o.lowest > 0; i++) {
-        unsigned cost = o.cost(o.ctx, nodes[i]);
-        o.lowest = cost < o.lowest ? cost : o.lowest;
-    }
-    const struct node_choice choice = {
-        .db = gw->o.db,
-        .request_id = a->f.request_id,
-        .user_id = a->f.user_id,
-        .device_id = a->f.device_id,
-        .service = a->f.service,
-        .request_type = a->f.request_type,
-        .version = a->f.version,
-        .args = args,
-        .session_user = a->overridden ? a->who->user_id : SLICE_NONE,
-        .nodes = nodes,
-        .nodes_count = count,
-        .now_us = gw->o.timers->now_us,
-        .loop_turn = gw->o.timers->runs,
-        .asker = r->asker->id,
-        .is_only_process = is_sticky && !(gw->o.has_peers && gw->o.has_peers(gw->o.peers_ctx)),
-        .node_up = is_first_choice,
-        .ctx = &o,
-    };
-    uint32_t candidates = node_selector_choose(gw->selector, fc, &choice, order, CANDIDATES_MAX);
-    if (balance_applies(gw, fc))
-        balance_order(r, &(const struct balance_choice){fc, nodes, count, order, candidates, is_first_choice, &o});
-    route_set_candidates(&r->route, order, candidates);
+    ordering_read_key(r, a, r->fc, a->f.args);
+    enum choice_doubt doubt = ordering_apply(r, &(struct ordering){r->fc, cost, r, .highest = NODE_RANK_AVOIDED});
+    if (doubt == CHOICE_AWAITS_NODE)
+        return await_unknown_node(r, r->hook.request.len ? STEP_AGAIN : STEP_ANEW, f);
+    return doubt == CHOICE_LIST_OUTDATED ? nodes_renew(r, f) : STEP_NEXT;
 }
 
 /* ---- while all nodes offer the same ---- */
-
-static unsigned rank_of(void *gateway, struct slice node)
-{
-    return call_node_rank(&((struct gateway *)gateway)->o.call, node);
-}
-
-static void order_by_rank(struct request *r, const struct asked *a)
-{
-    order_nodes(r, a, r->fc, a->f.args, (struct ordering){rank_of, r->gw, NODE_RANK_AVOIDED});
-}
 
 static bool is_connected(const struct request *r, struct slice node)
 {
@@ -224,15 +175,33 @@ static void tell_of_missed_offers(const struct chooser *ch)
     }
 }
 
+static bool is_offered_by_all(const struct chooser *ch)
+{
+    uint32_t counting = 0;
+    list_each (n, struct offer_node, link, &ch->service->nodes)
+        counting += offer_node_counts(n);
+    return ch->releases->count >= counting;
+}
+
+static enum step draw_nodes(struct chooser *ch, const struct asked *a, struct failure *f)
+{
+    struct request *r = ch->r;
+    const struct ordering o = {ch->releases->senior, cost_among_offers, ch, COST_BARRED, !is_offered_by_all(ch)};
+    struct slice args;
+    (void)reading_args(r, a, o.fc, &args);
+    ordering_read_key(r, a, o.fc, args);
+    enum choice_doubt doubt = ordering_apply(r, &o);
+    if (doubt == CHOICE_AWAITS_NODE)
+        return await_unknown_node(r, STEP_ANEW, f);
+    return doubt == CHOICE_LIST_OUTDATED ? nodes_ask(r, &ch->releases->sources, NEED_BETTER_NODE, f) : STEP_NEXT;
+}
+
 /* Returns the FunConfig of the first node, or NULL, and keeps as candidates the nodes that have the same. */
-static struct fun_config *draw_nodes(struct chooser *ch, const struct asked *a)
+static struct fun_config *keep_first_release(struct chooser *ch)
 {
     struct request *r = ch->r;
     struct fun_config *senior = ch->releases->senior;
     struct fun_config *first = NULL;
-    struct slice args;
-    (void)reading_args(r, a, senior, &args);
-    order_nodes(r, a, senior, args, (struct ordering){cost_among_offers, ch, COST_BARRED});
     uint16_t kept[CANDIDATES_MAX] = {0};
     uint32_t count = 0;
     for (uint8_t i = 0; i < r->route.count; i++) {
@@ -262,9 +231,11 @@ static enum step choose_spread(struct chooser *ch, const struct asked *a, struct
     bool calls_function = nodes_call_function(&releases->sources);
     if (calls_function && lacks_better_node(ch))
         step = nodes_ask(r, &releases->sources, has_usable_node(ch) ? NEED_BETTER_NODE : NEED_USABLE_NODE, f);
+    if (step == STEP_NEXT)
+        step = draw_nodes(ch, a, f);
     if (step != STEP_NEXT)
         return step;
-    struct fun_config *first = draw_nodes(ch, a);
+    struct fun_config *first = keep_first_release(ch);
     if (calls_function)
         tell_of_missed_offers(ch);
     if (first)
@@ -280,6 +251,7 @@ static enum step choose_single(struct chooser *ch, struct failure *f)
     if (!route_set_only(&r->route, node))
         return step_failed(f, no_memory);
     take_config(r, ch->releases->senior);
+    ordering_read_key(r, ch->fitting->a, r->fc, ch->fitting->a->f.args);
     ch->lookup = lookup_of(r, ch->service, r->is_latest);
     if (!offers_may_be_lent(ch->service->store) && !config_of(ch, node))
         route_set_candidates(&r->route, (const uint16_t[CANDIDATES_MAX]){0}, 0);
@@ -310,7 +282,7 @@ static enum step choose_among_offers(struct request *r, struct asked *a, struct 
         route_clear(&r->route);
         step = releases.single_node.ptr ? choose_single(&ch, f) : choose_spread(&ch, a, f);
     } else if (r->fc->nodes_kind == NODES_LIST || (step = nodes_resolve(r, f)) == STEP_NEXT) {
-        order_by_rank(r, a);
+        step = order_nodes(r, a, NULL, f);
     }
     if (step != STEP_NEXT)
         return step;
@@ -336,6 +308,8 @@ enum step stage_nodes(struct request *r, struct asked *a, struct failure *f)
     const struct offer_store *offers = r->fc->digest ? r->gw->o.offers : NULL;
     if (r->fc->is_native && !native_asks(r->fc))
         return STEP_NEXT;
+    if (keyed_awaits_lead(r))
+        return await_unknown_node(r, STEP_ANEW, f);
     struct offer_service *s = offers && offers->mixed ? service_of(r) : NULL;
     if (s && s->is_mixed)
         return choose_among_offers(r, a, s, f);
@@ -344,7 +318,9 @@ enum step stage_nodes(struct request *r, struct asked *a, struct failure *f)
         return step;
     if (offers && !offers_may_be_lent(offers) && !all_nodes_offer(r))
         return choose_among_offers(r, a, service_of(r), f);
-    order_by_rank(r, a);
+    step = order_nodes(r, a, NULL, f);
+    if (step != STEP_NEXT)
+        return step;
     return r->readings.len == 0 || reading_take(r, a) ? STEP_NEXT : step_failed(f, no_memory);
 }
 
@@ -401,12 +377,12 @@ enum step stage_hooks_nodes(struct request *r, struct asked *a, struct failure *
     if (step != STEP_NEXT)
         return step;
     const struct offer_store *offers = r->gw->o.offers;
-    if (!offers || !offers_are_per_node(offers) || !(r->fc->digest || r->fc->hooked_digest)) {
-        order_by_rank(r, a);
-        return STEP_NEXT;
-    }
+    if (!offers || !offers_are_per_node(offers) || !(r->fc->digest || r->fc->hooked_digest))
+        return order_nodes(r, a, NULL, f);
     route_set_mixed(&r->route);
-    order_nodes(r, a, r->fc, a->f.args, (struct ordering){cost_after_hook, r, NODE_RANK_AVOIDED});
+    step = order_nodes(r, a, cost_after_hook, f);
+    if (step != STEP_NEXT)
+        return step;
     bool is_barred = false;
     struct fun_config *own = r->fc->hooked_digest ? other_config(r, call_node_now(r), &is_barred) : NULL;
     return own ? repeat_hook(r, a, own, f) : STEP_NEXT;

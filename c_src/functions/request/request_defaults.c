@@ -1,6 +1,6 @@
 /* request_defaults.c: the defaults of request_options.def, for a request pipeline without a configuration. */
 #include "functions/request/request.h"
-#include "functions/rules/node_selector.h"
+#include "functions/routes/node_selector.h"
 
 enum { MiB = 1024 * 1024 };
 

@@ -10,7 +10,8 @@ enum { LINK_WAIT_US = 2 * 1000 * 1000 };
 
 static void go_on(struct request *r)
 {
-    route_prefer_ready(&r->route, r->fc, &r->gw->o.call);
+    if (request_is(r, REQUEST_CHECKING)) /* for its hook or callback */
+        route_prefer_ready(&r->route, r->fc, &r->gw->o.call);
     wait_resume(r);
 }
 
@@ -19,12 +20,24 @@ static void on_waited(struct timer *t)
     go_on(waiter_of_timer(t));
 }
 
+/* The node of a key has as long for its first words as for its link. No request waits for a link beyond the deadline that
+ * other waits for its route have set (E-170). */
+static uint64_t end_of_wait_us(const struct request *r)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    uint64_t now = r->gw->o.timers->now_us, deadline_us = r->route.search.deadline_us;
+    if (r->route.count > 0 && call->node_up(call->ctx, route_node(&r->route, r->fc, 0)))
+        return now + (r->route.has_home ? UNKNOWN_US : LINK_WAIT_US);
+    bool has_deadline = deadline_us && !request_is_promised(r);
+    return has_deadline && deadline_us < now + LINK_WAIT_US ? deadline_us : now + LINK_WAIT_US;
+}
+
 bool link_wait(struct request *r, enum awaited what)
 {
     struct gateway *gw = r->gw;
     uint64_t now = gw->o.timers->now_us;
     if (r->link_until_us == 0)
-        r->link_until_us = now + LINK_WAIT_US;
+        r->link_until_us = end_of_wait_us(r);
     return now < r->link_until_us && wait_until(r, what, &gw->for_link, r->link_until_us, on_waited);
 }
 
@@ -43,7 +56,18 @@ bool gateway_awaits_link(const struct request_list *waiting)
     if (list_empty(&waiting->head))
         return false;
     enum awaited what = container_of(waiting->head.next, struct request, in_channel)->wait.what;
-    return what == AWAITS_NODES_FUNCTION || what == AWAITS_LINK || what == AWAITS_OFFER || what == AWAITS_SPEC;
+    return what == AWAITS_NODES_FUNCTION || what == AWAITS_UNKNOWN_NODE || what == AWAITS_LINK ||
+           what == AWAITS_OFFER || what == AWAITS_SPEC;
+}
+
+void gateway_node_stops(struct gateway *gw, struct slice node)
+{
+    unknown_nodes_stops(&gw->unknown, node);
+}
+
+void gateway_link_lost(struct gateway *gw, struct slice node)
+{
+    unknown_nodes_link_lost(&gw->unknown, node);
 }
 
 void gateway_node_leaves(struct gateway *gw)
@@ -54,6 +78,7 @@ void gateway_node_leaves(struct gateway *gw)
 void gateway_offers_changed(struct gateway *gw, struct slice service)
 {
     nodes_cache_expire(&gw->nodes, service);
+    unknown_nodes_offers_changed(&gw->unknown, service);
     if (!list_empty(&gw->for_link))
         timer_arm_in(gw->o.timers, &gw->link_timer, 0);
 }
@@ -61,6 +86,8 @@ void gateway_offers_changed(struct gateway *gw, struct slice service)
 void gateway_node_up(struct gateway *gw, struct slice node)
 {
     node_exports_node_up(gw->exports, node);
+    nodes_cache_links_changed(&gw->nodes);
+    unknown_nodes_link_up(&gw->unknown, node);
     gateway_links_changed(gw);
 }
 

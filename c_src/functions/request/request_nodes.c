@@ -9,7 +9,7 @@ enum { ACKNOWLEDGED_WAIT_MS = 30000 };
 
 static const struct failure no_memory = {.ending = ENDING_REFUSED, .what = "no memory for the nodes of a request"};
 
-/* ---- the cache ---- */
+/* ---- the gateway's parts ---- */
 
 static struct slice code_node(void *gateway, const struct mfa *function)
 {
@@ -27,8 +27,10 @@ static void wake(struct list *waiter)
     wait_resume(waiter_of_link(waiter));
 }
 
-void nodes_init(struct gateway *gw)
+bool nodes_init(struct gateway *gw)
 {
+    const struct gateway_options *o = &gw->o;
+    struct err e = {.text = ""};
     gw->nodes = (struct nodes_cache){.call = &gw->o.call,
                                      .timers = gw->o.timers,
                                      .offers = gw->o.offers,
@@ -38,6 +40,37 @@ void nodes_init(struct gateway *gw)
                                      .service_node = service_node,
                                      .wake = wake,
                                      .ctx = gw};
+    gw->unknown = (struct unknown_nodes){&o->call, o->timers, o->offers, o->dials, .ctx = o->service_ctx};
+    gw->sticky = sticky_records_open(o->workers, o->db, o->metrics, o->set.max_sticky, &e);
+    if (!gw->sticky || (o->workers && sibling_news_open(&gw->unknown.siblings, o->workers, &e) != BG_OK)) {
+        log_error("request", "the tables for routes cannot be opened", "reason=\"%s\"", e.text);
+        return false;
+    }
+    gw->selector = node_selector_new(gw->sticky);
+    return gw->selector != NULL;
+}
+
+void nodes_fini(struct gateway *gw)
+{
+    node_selector_free(gw->selector);
+    sticky_records_close(gw->sticky);
+    unknown_nodes_fini(&gw->unknown);
+    nodes_cache_fini(&gw->nodes);
+}
+
+struct node_selector *gateway_node_selector(const struct gateway *gw)
+{
+    return gw->selector;
+}
+
+struct sticky_records *gateway_sticky_records(const struct gateway *gw)
+{
+    return gw->sticky;
+}
+
+const struct nodes_cache *gateway_nodes_cache(const struct gateway *gw)
+{
+    return &gw->nodes;
 }
 
 static struct node_list *common_answer(struct gateway *gw, const struct fun_config *fc)
@@ -150,14 +183,24 @@ enum step nodes_ask(struct request *r, const struct nodes_sources *sources, enum
     return waits ? STEP_AGAIN : step_failed(f, no_memory);
 }
 
+static enum step ask_own(struct request *r, enum route_need need, struct failure *f)
+{
+    const struct nodes_sources own = {.each = {{.fc = r->fc, .has_sound_node = true}}, .count = 1};
+    return nodes_ask(r, &own, need, f);
+}
+
+enum step nodes_renew(struct request *r, struct failure *f)
+{
+    return ask_own(r, NEED_BETTER_NODE, f);
+}
+
 enum step nodes_resolve(struct request *r, struct failure *f)
 {
     if (r->route.nodes)
         return STEP_NEXT;
     struct node_list *l = r->route.search.subject ? NULL : nodes_cache_fresh(&r->gw->nodes, r->fc);
     if (!l) {
-        const struct nodes_sources own = {.each = {{.fc = r->fc, .has_sound_node = true}}, .count = 1};
-        enum step step = nodes_ask(r, &own, NEED_NODES, f);
+        enum step step = ask_own(r, NEED_NODES, f);
         if (step != STEP_NEXT)
             return step;
         l = common_answer(r->gw, r->fc);
@@ -204,8 +247,11 @@ enum step nodes_take_joined(struct request *r, struct node_join *join, const str
         for (uint32_t k = 0; k < answers[i]->count; k++)
             node_join_add(join, answers[i]->name[k]);
     struct node_list *joined = node_join_end(join);
-    while (count > 0)
-        node_list_unref(answers[--count]);
+    for (uint32_t i = 0; i < count; i++) {
+        if (joined && answers[i]->asked_us > joined->asked_us)
+            joined->asked_us = answers[i]->asked_us;
+        node_list_unref(answers[i]);
+    }
     if (!joined)
         return step_failed(f, no_memory);
     route_set_nodes(&r->route, joined);

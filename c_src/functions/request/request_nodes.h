@@ -19,12 +19,15 @@ struct nodes_sources {
     bool has_lists; /* whether other releases have lists in place of a function */
 };
 
-/* Prepares gateway.nodes. */
-void nodes_init(struct gateway *gw);
+/* Prepares the gateway's parts from functions/routes, or returns false. nodes_fini() is due in either case. */
+bool nodes_init(struct gateway *gw) MUST_CHECK;
+void nodes_fini(struct gateway *gw);
 /* Asks and waits as route_decide() says. Returns STEP_AGAIN while the request waits, and fails if no node is known. */
 enum step nodes_ask(struct request *r, const struct nodes_sources *sources, enum route_need need, struct failure *f);
 /* The same for the request's own FunConfig, if that has no list. The answer becomes its nodes, unless it has some. */
 enum step nodes_resolve(struct request *r, struct failure *f);
+/* Lets it wait for an answer of that function that was asked for after it came. STEP_NEXT: there will be none. */
+enum step nodes_renew(struct request *r, struct failure *f);
 /* Returns whether any of the sources runs on a node. */
 bool nodes_call_function(const struct nodes_sources *sources);
 /* Adds the last answers of the sources to the join, however old, and makes the whole the request's nodes. sources may

@@ -8,12 +8,13 @@
  *   answer                            the frames to the client
  *   lifecycle                         the one exit, which releases what the files below hold for a request
  *   renewal                           an acknowledged call that chooses its nodes again
+ *   refresh                           a call that orders its nodes again when it is sent
  *   state                             the transitions between a request's states, and its restart
  *   order, line, pace, backlog        what waits for earlier requests, or for the client
  *   admit, balance, function, places  the calls that run on the nodes, and their limits
  *   held, share, queue                what is kept, places, and the wait for one
  *   large                             results that are converted on another thread
- *   after, structs, hook, raised, limit, native, choice, nodes, spec, link    questions and checks
+ *   after, structs, hook, raised, limit, native, choice, ordering, keyed, nodes, spec, link    questions and checks
  * Any of them may report (request_report.h). What waited goes back up only through a callback, mostly request.go_on.
  */
 #ifndef BEAMGATE_REQUEST_RECORD_H
@@ -26,12 +27,13 @@
 #include "functions/request/request.h"
 #include "functions/request/request_decode.h"
 #include "functions/request/response.h"
+#include "functions/routes/node_selector.h"
 #include "functions/routes/route_decision.h"
+#include "functions/routes/unknown_nodes.h"
 #include "functions/rules/api_code.h"
 #include "functions/rules/failure.h"
 #include "functions/rules/function_times.h"
 #include "functions/rules/node_json.h"
-#include "functions/rules/node_selector.h"
 #include "functions/rules/rate_limiter.h"
 #include "functions/rules/telemetry.h"
 
@@ -192,6 +194,8 @@ enum __attribute__((packed)) awaited {
     AWAITS_TURN,           /* of its channel (E-012) */
     AWAITS_CLIENT,         /* which has too much to read (E-013) */
     AWAITS_NODES_FUNCTION, /* E-160 */
+    AWAITS_UNKNOWN_NODE,   /* which may have the state of its key (E-171) */
+    AWAITS_ANY_NODE,       /* for an acknowledged call that has none (E-216) */
     AWAITS_LINK,           /* or a new node's word about a module (E-181) */
     AWAITS_OFFER,          /* of a node that has just come (S-206) */
     AWAITS_SPEC,           /* E-1292 */
@@ -235,6 +239,7 @@ struct request_admission {
 struct request_balancing {
     bool applies;    /* whether its node was chosen by load */
     bool is_counted; /* whether its call counts as running on its node */
+    bool is_probe;   /* whether it was drawn to try a node that is avoided */
 };
 
 /* What the nodes have said in one round of tries. */
@@ -246,9 +251,11 @@ struct round_state {
 
 /* request_call.c */
 struct request_tries {
-    uint64_t called_us; /* time of the last call */
-    uint32_t round;     /* round of retry, from 0 */
-    uint32_t undecided; /* calls that were sent, and are not known to have run to their end or not at all */
+    uint64_t called_us;         /* time of the last call */
+    uint64_t nodeless_until_us; /* end of its wait for any node; 0: it has not begun */
+    bool was_queued;            /* whether it has waited for a place */
+    uint32_t round;             /* round of retry, from 0 */
+    uint32_t undecided;         /* calls that were sent, and are not known to have run to their end or not at all */
     struct round_state this_round;
     bool is_running;   /* whether request.call is the call of the function, and no question */
     bool was_sent;     /* whether the function has been called on some node */
@@ -402,6 +409,13 @@ struct line {
     struct slice roles[]; /* followed by the texts of the session */
 };
 
+/* request_keyed.c: what the log has said. */
+struct keyed_log {
+    uint64_t passed_over[64]; /* hashes of the nodes, each with a service, whose keys go to a stand-in */
+    uint32_t count;
+    uint64_t next_look_us; /* for another gateway; UINT64_MAX once one has been named */
+};
+
 struct gateway {
     struct gateway_options o;
     const struct native_ops *native; /* NULL: there are none */
@@ -426,6 +440,10 @@ struct gateway {
     struct trace_filter traces[TRACES_MAX];
     go_on_fn *resume; /* the way back into the state machine */
     struct nodes_cache nodes;
+    struct unknown_nodes unknown;
+    struct sticky_records *sticky;
+    struct keyed_log keyed;
+    struct lost_call last_lost;
     struct map specs; /* by node and module, see request_spec.c */
     size_t specs_bytes;
     struct list lines;

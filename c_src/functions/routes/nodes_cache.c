@@ -327,10 +327,12 @@ static void on_answer(void *entry, uint64_t tag, enum call_outcome outcome, stru
     e->state.ended_tick = ++c->tick;
     e->state.failure = NODES_NO_FAILURE;
     buf_reset(&e->reason);
-    if (l)
+    if (l) {
+        l->asked_us = e->state.question_us;
         keep_list(e, l, e->is_outdated ? 0 : c->lifetime_us);
-    else
+    } else {
         note_failure(e, outcome, value);
+    }
     list_init(&waiters);
     list_append_all(&waiters, &e->waiters);
     for (struct list *it; (it = list_pop(&waiters)) != NULL;)

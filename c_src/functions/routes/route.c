@@ -7,6 +7,7 @@ void route_set_nodes(struct route *route, struct node_list *nodes)
         node_list_unref(route->nodes);
     route->nodes = nodes;
     route->count = route->next = 0;
+    route->has_home = false;
 }
 
 bool route_set_only(struct route *route, struct slice node)
@@ -31,6 +32,12 @@ void route_clear(struct route *route)
 {
     route_set_nodes(route, NULL);
     route->is_mixed = false;
+}
+
+struct route route_copy(const struct route *route)
+{
+    node_list_ref(route->nodes);
+    return *route;
 }
 
 void route_move(struct route *to, struct route *from)

@@ -4,7 +4,10 @@
  */
 #include "functions/routes/route_decision.h"
 
-enum { SLOW_US = 500000 /* patience with one release, if another has answered */ };
+enum {
+    SLOW_US = 500000, /* patience with one release, if another has answered */
+    LOOK_US = 100000  /* No event tells that the time of an unknown node is over. */
+};
 
 static bool has_joined_question(const struct route_facts *f, const struct release_facts *r)
 {
@@ -104,5 +107,7 @@ struct route_decision route_decide(const struct route_facts *f)
     for (uint32_t i = 0; has_time && i < f->releases_count; i++)
         if (is_awaited_although_slow(f, &f->releases[i]))
             return await_answer(f, i);
-    return (struct route_decision){.verdict = knows_nodes(f) ? ROUTE_CALL : ROUTE_REFUSE};
+    if (f->has_unknown_node && has_time)
+        return wait_until(f, ROUTE_AWAIT_NODE, 0, f->now_us + LOOK_US);
+    return (struct route_decision){.verdict = knows_nodes(f) && !f->has_unknown_node ? ROUTE_CALL : ROUTE_REFUSE};
 }

@@ -14,7 +14,7 @@
 #include "functions/request/request_load.h"
 #include "functions/rules/breaker.h"
 #include "functions/rules/function_times.h"
-#include "functions/rules/node_selector.h"
+#include "functions/routes/sticky_records.h"
 #include "ops/facts/facts.h"
 #include "ops/facts/health.h"
 
@@ -551,15 +551,15 @@ static struct slice node_of_hash(const struct facts *f, uint64_t hash)
 {
     struct dist_link *l;
     for (uint32_t pos = 0; f->cluster && (l = cluster_next_link(f->cluster, &pos)) != NULL;)
-        if (hash_bytes(dist_link_node(l).ptr, dist_link_node(l).len) == hash)
+        if (sticky_node_id(gateway_sticky_records(f->gateway), dist_link_node(l)) == hash)
             return dist_link_node(l);
     return SLICE_NONE;
 }
 
 static bool step_sticky(struct fact_walk *w)
 {
-    struct node_sticky_view v;
-    if (!node_selector_next_sticky(gateway_node_selector(w->f->gateway), &w->pos.at, &v))
+    struct sticky_view v;
+    if (!sticky_records_next(gateway_sticky_records(w->f->gateway), &w->pos.at, &v))
         return false;
     GIVE(w, sticky_columns, NUMBER(v.service), NUMBER(v.request_type), NUMBER(v.value), TEXT(node_of_hash(w->f, v.node)),
          NUMBER(age_ms(w->f, v.used_us)));
@@ -568,13 +568,12 @@ static bool step_sticky(struct fact_walk *w)
 
 static uint64_t sticky_size(const struct facts *f)
 {
-    return node_selector_sticky_count(gateway_node_selector(f->gateway));
+    return sticky_records_count(gateway_sticky_records(f->gateway));
 }
 
 static uint64_t sticky_bytes(const struct facts *f)
 {
-    enum { STICKY_BYTES = 200 }; /* node_selector.c: its record and its places in the maps */
-    return sticky_size(f) * STICKY_BYTES;
+    return sticky_size(f) * STICKY_RECORD_BYTES;
 }
 
 /* ---- rate limits, and what they count ---------------------------------------------------------------------- */

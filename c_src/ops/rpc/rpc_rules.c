@@ -8,8 +8,8 @@
 #include "ops/rpc/rpc_api.h"
 
 #include "codec/term_pairs.h"
+#include "functions/routes/node_selector.h"
 #include "functions/rules/args.h"
-#include "functions/rules/node_selector.h"
 #include "functions/rules/permission.h"
 #include "ops/facts/facts.h"
 #include "rpc_request.h"
@@ -139,18 +139,20 @@ static enum rpc_outcome answer_nodes(const struct question *q, struct buf *out)
 {
     uint16_t order[FUN_CONFIG_LIST_MAX];
     const struct request_fields *f = &q->request.f;
-    const struct node_choice choice = {.request_id = f->request_id,
-                                       .user_id = f->user_id,
-                                       .device_id = f->device_id,
-                                       .service = f->service,
-                                       .request_type = f->request_type,
-                                       .version = f->version,
-                                       .args = f->args,
-                                       .now_us = q->facts->timers->now_us};
+    const struct node_key_source source = {.request_id = f->request_id,
+                                           .user_id = f->user_id,
+                                           .device_id = f->device_id,
+                                           .service = f->service,
+                                           .request_type = f->request_type,
+                                           .version = f->version,
+                                           .args = f->args};
+    struct node_key key = node_selector_key(gateway_node_selector(q->facts->gateway), q->fc, &source);
+    /* The caller's FunConfig may have any list, which must move no value of the real one. */
+    const struct node_choice choice = {.key = &key, .is_partial = true, .now_us = q->facts->timers->now_us};
     if (q->fc->nodes_kind == NODES_MFA)
         return no_dynamic_nodes(out);
     uint32_t n =
-        node_selector_choose(gateway_node_selector(q->facts->gateway), q->fc, &choice, order, ARRAY_SIZE(order));
+        node_selector_choose(gateway_node_selector(q->facts->gateway), q->fc, &choice, order, ARRAY_SIZE(order)).count;
     if (n == 0)
         return rpc_put_error(out, "no_nodes_available");
     prop_key(out, "ok");
@@ -251,7 +253,7 @@ static enum rpc_outcome cleanup_sticky_table(void *ctx, const struct rpc_call *c
 {
     const struct rules_api *a = ctx;
     (void)call;
-    (void)node_selector_cleanup(gateway_node_selector(a->facts->gateway), a->facts->timers->now_us);
+    (void)sticky_records_clean(gateway_sticky_records(a->facts->gateway), a->facts->timers->now_us);
     return rpc_put_atom(out, "ok");
 }
 

@@ -23,6 +23,7 @@
 #include "name_health.h"
 #include "ops/facts/health.h"
 #include "outcome_health.h"
+#include "route_health.h"
 #include "service_health.h"
 
 #define SILENT_US UINT64_C(4000000)
@@ -567,6 +568,8 @@ static const struct {
     {"avoided", AT_ONCE, check_avoided},
     {"avoided", AT_ONCE, check_avoided_by_functions},
     {"overload", AT_ONCE, check_overload},
+    {"nodes_function", AT_ONCE, check_nodes_functions},
+    {"lost_calls", AT_ONCE, check_lost_calls},
     {"origin", AT_ONCE, check_origins},
     {"version", AT_ONCE, check_versions},
     {"cordon", AT_ONCE, check_cordons},

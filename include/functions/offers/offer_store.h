@@ -199,6 +199,7 @@ struct offer_service {
     uint64_t last_release[OFFER_SOURCES];
     struct departed_list departed[OFFER_DEPARTED_MAX];
     uint64_t changed_us;
+    uint64_t first_offer_us;   /* when a list first counted; 0: none has */
     uint64_t differs_since_us; /* start of the time in which several releases count, or 0 */
     uint32_t removed;          /* functions removed since the log was last told */
     uint32_t most_running;     /* the most nodes that have run at a time, less those that have stopped */

@@ -29,6 +29,8 @@ struct function_times;
 struct mfa_rules;
 struct node_selector;
 struct node_set;
+struct nodes_cache;
+struct sticky_records;
 struct telemetry;
 
 /* Who asks. Filled by the edge from the authenticated socket, never from the payload. */
@@ -185,9 +187,10 @@ struct gateway_options {
     /* Node i, from 0, of those that are known to serve a service: whom to ask when the one that delivered a function does
      * not answer. False: there are no more. NULL: none are known. */
     bool (*service_node)(void *ctx, struct slice service, uint32_t i, struct slice *node);
-    void *service_ctx;
-    bool (*has_peers)(void *ctx); /* whether other workers or gateways take calls too (E-167); NULL: none do */
-    void *peers_ctx;
+    struct slice (*other_gateway)(void *ctx); /* one that is connected and no sibling, or an empty slice; may be NULL */
+    const struct dial_ops *dials;             /* for unknown nodes (E-171); may be NULL */
+    void *service_ctx;                        /* of these three */
+    const struct shared_memory *workers;      /* NULL: it is the gateway's only process */
     struct slice hook_node;        /* hooks run there and nowhere else (E-046); empty: on the node of the call */
     const struct node_set *code_nodes; /* These have the old gateway's code (E-048). It may be NULL. */
     /* Has the node evaluate beamgate_report:crash with these terms as arguments (E-209). It may be NULL. */
@@ -285,6 +288,10 @@ void gateway_streams_down(struct gateway *gw, const char *why);
 void gateway_links_changed(struct gateway *gw);
 /* A node is connected. */
 void gateway_node_up(struct gateway *gw, struct slice node);
+/* A node has announced its stop. */
+void gateway_node_stops(struct gateway *gw, struct slice node);
+/* A link has ended. This comes first, before its calls end and look for another node. */
+void gateway_link_lost(struct gateway *gw, struct slice node);
 /* A node is no longer connected: streams that it feeds end. */
 void gateway_node_down(struct gateway *gw, struct slice node);
 /* Some node has begun to stop or has gone: cached lists of nodes that name no usable one are asked for again. */
@@ -303,6 +310,8 @@ void gateway_streams_expire(struct request_list *waiting);
 /* For showing them; valid as long as the gateway. */
 const struct breakers *gateway_breakers(const struct gateway *gw);
 struct node_selector *gateway_node_selector(const struct gateway *gw);
+struct sticky_records *gateway_sticky_records(const struct gateway *gw);
+const struct nodes_cache *gateway_nodes_cache(const struct gateway *gw);
 const struct function_times *gateway_times(const struct gateway *gw);
 /* A module whose arguments are checked only as declared. The slices are borrowed until the loop turns. */
 struct unchecked_module {
@@ -324,6 +333,13 @@ struct stream_view {
     bool started;            /* its initial call has returned */
 };
 bool gateway_stream_view(const struct gateway *gw, uint64_t tag, struct stream_view *v);
+/* The last acknowledged call that did not run (E-216). */
+struct lost_call {
+    uint64_t at_us; /* by the timers; 0: there was none */
+    char service[96];
+    const char *why;
+};
+const struct lost_call *gateway_last_lost_call(const struct gateway *gw);
 /* Returns the requests that have not ended, without the calls for which nobody waits. */
 uint32_t gateway_in_flight(const struct gateway *gw);
 

@@ -4,6 +4,7 @@
 
 #include "base/call.h"
 #include "functions/routes/node_list.h"
+#include "functions/routes/node_selector.h"
 
 enum { CANDIDATES_MAX = 32 /* nodes tried for one request */ };
 
@@ -23,6 +24,10 @@ struct route {
     uint8_t next;                       /* position of the one to try next */
     bool is_mixed;                      /* whether they were chosen among different offers */
     uint32_t epoch;                     /* epoch of the offers, when the FunConfig was looked up */
+    struct node_key key;
+    uint32_t ordered_at_wait; /* number of the request's waits when they were last put in order */
+    uint16_t home;            /* index of the node that has the key's state */
+    bool has_home;
     struct route_search search;
 };
 
@@ -61,6 +66,19 @@ static inline void route_set_mixed(struct route *route)
     route->is_mixed = true;
 }
 
+/* Sets what orders its nodes, which are about to be ordered after so many waits of the request. */
+static inline void route_set_key(struct route *route, const struct node_key *key, uint32_t waits)
+{
+    route->key = *key;
+    route->ordered_at_wait = waits;
+}
+
+static inline void route_set_home(struct route *route, uint32_t index)
+{
+    route->home = (uint16_t)index;
+    route->has_home = true;
+}
+
 /* Makes the first so many indices the candidates, all untried. */
 static inline void route_set_candidates(struct route *route, const uint16_t order[CANDIDATES_MAX], uint32_t count)
 {
@@ -77,6 +95,8 @@ bool route_set_only(struct route *route, struct slice node) MUST_CHECK;
 bool route_keep_nodes(struct route *route, struct fun_config *fc) MUST_CHECK;
 /* Takes back the choice, and frees what it holds. The search stays. */
 void route_clear(struct route *route);
+/* Returns a copy, which has a reference of its own. */
+struct route route_copy(const struct route *route) MUST_CHECK;
 /* Replaces *to by *from, which is all zero afterwards. */
 void route_move(struct route *to, struct route *from);
 /* Moves the first candidate to the end. */

@@ -30,6 +30,7 @@ struct route_facts {
     uint32_t releases_count;
     bool has_lists;         /* whether it has nodes beside those of the nodes functions */
     bool oldest_keeps_keys; /* whether the first of the releases chooses by a key */
+    bool has_unknown_node; /* whether a node that has not been heard from could change the choice for its key (E-171) */
     enum route_need need;
     struct route_search search;
     uint64_t now_us;
@@ -39,6 +40,7 @@ enum route_verdict {
     ROUTE_CALL,         /* Take the nodes that are known. */
     ROUTE_ASK,          /* Ask the release's nodes function, and decide again. */
     ROUTE_AWAIT_ANSWER, /* Wait for that function. */
+    ROUTE_AWAIT_NODE,   /* Wait for news of the unknown nodes. */
     ROUTE_REFUSE
 };
 

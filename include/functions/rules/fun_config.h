@@ -47,6 +47,15 @@ struct mfa {
     bool present;
 };
 
+/* What a sticky function is to the records of its values, as hashes. sticky_groups.c writes it. */
+struct sticky_identity {
+    uint64_t generation; /* of the config_db for which it holds, plus one; 0: none yet */
+    uint64_t service;
+    uint64_t key;      /* of the service and the name of its key */
+    uint64_t function; /* of those and its request type */
+    uint64_t group;    /* of those and its present `nodes` */
+};
+
 struct fun_config {
     uint32_t refs;
     struct slice request_type;
@@ -99,6 +108,7 @@ struct fun_config {
     uint32_t checked_epoch;     /* the epoch of the offers in which its nodes were found to offer it */
     int32_t credit_us;          /* the time by which its recent calls were quick (E-1631); negative: slow */
     handle_t load;              /* its function's record in request_function.c; HANDLE_NONE: none yet */
+    struct sticky_identity sticky;
     uint64_t attempt_key;     /* its key in outcomes.h; 0: none yet */
     struct arg_shapes *shapes;  /* its arguments as a @spec narrows them; NULL: none yet */
     uint64_t shapes_digest;     /* the hash of the node's answer from which they were made */

@@ -391,9 +391,11 @@ it("brings pushed functions back after ConfigDb.clear, also by a push of the sam
   assert.equal(await call(gateway, "cleared", "f"), "a/1");
 });
 
-// Last, since the first gateway is not alone from here on.
-it("gives a value one node on two gateways, although one has seen it before a node was added", async () => {
-  const other = await rig.startGateway(run, "other", { peer: gateway });
+// Last, since it replaces the gateway.
+it("gives a value one node on two gateways without records, although a node was added", async () => {
+  const more = "requests: {max_sticky: 0}";
+  gateway = await rig.startGateway(run, "one", { more });
+  const other = await rig.startGateway(run, "other", { peer: gateway, more });
   await gateway.waitLine(/link up.*other@/);
   const sticky = '[nodes: {Node, :list, []}, choose_node_mode: {:sticky, "k"}]';
   const functions = `[put: ${sticky}, get: ${sticky}, search: ${sticky}, probe: [nodes: {Node, :list, []}]]`;

@@ -2,7 +2,7 @@
 #include "unit.h"
 
 #include "fake_world.h"
-#include "functions/rules/node_selector.h"
+#include "functions/routes/node_selector.h"
 
 #define NODES ", nodes: [:a@h, :b@h, :c@h]"
 

@@ -6,7 +6,7 @@
 
 #define ASK(type, id) "{\"service\":\"svc\",\"request_type\":\"" type "\",\"request_id\":\"" id "\"}"
 
-enum { PLACES = 4 /* of which one asker gets two */ };
+enum { PLACES = 4 /* of which one asker gets two */, NODELESS_MS = 30000 };
 
 static struct fake_world world;
 static struct asker asker;
@@ -191,7 +191,7 @@ static void an_acknowledged_call_has_its_retries(void **state)
     assert_int_equal(gateway_in_flight(world.gw), 0);
 }
 
-static void it_waits_for_a_node_without_room_but_not_for_a_lost_one(void **state)
+static void it_waits_for_a_node_without_room_but_not_long_for_a_lost_one(void **state)
 {
     (void)state;
     begin(adjust);
@@ -205,7 +205,7 @@ static void it_waits_for_a_node_without_room_but_not_for_a_lost_one(void **state
     assert_int_equal(world.calls, 2);
     world.up[0] = NULL;
     fake_answer(&world, 1, CALL_BUSY, NULL);
-    pass_ms(300);
+    pass_ms(300 + NODELESS_MS);
     assert_int_equal(gateway_in_flight(world.gw), 0);
     assert_int_equal(metric(METRIC_REQUESTS_UNAVAILABLE), 1);
 }
@@ -342,7 +342,7 @@ static void the_nodes_that_its_hook_has_named_hold_too(void **state)
     run_checked(HOOKED("[:svc@localhost, :ghost@localhost]"));
     move_to("new@localhost", "checked", CHECKED);
     answer_last(CALL_NODEDOWN, NULL);
-    pass_ms(2000);
+    pass_ms(2000 + NODELESS_MS);
     assert_int_equal(world.calls, 2);
     assert_int_equal(metric(METRIC_REQUESTS_ACKNOWLEDGED_LOST), 1);
 }
@@ -539,6 +539,7 @@ static void a_call_that_finds_no_node_is_counted_as_lost(void **state)
     ask(3, ASK("none", "n"));
     world.up[0] = NULL;
     answer_all();
+    pass_ms(NODELESS_MS);
     assert_int_equal(world.calls, 2);
     assert_int_equal(metric(METRIC_REQUESTS_ACKNOWLEDGED_LOST), 1);
 }
@@ -725,7 +726,7 @@ int main(void)
         TEST(only_a_call_whose_client_is_told_waits_too_long),
         TEST(a_call_waits_while_its_client_is_silent),
         TEST(an_acknowledged_call_has_its_retries),
-        TEST(it_waits_for_a_node_without_room_but_not_for_a_lost_one),
+        TEST(it_waits_for_a_node_without_room_but_not_long_for_a_lost_one),
         TEST(a_withheld_acknowledgement_promises_nothing),
         TEST(the_end_counts_what_has_not_run_and_starts_nothing),
         TEST(a_call_that_has_waited_goes_to_the_nodes_of_its_start),

@@ -149,7 +149,7 @@ static void a_call_that_belongs_to_a_node_waits_for_its_answer(void **state)
             if (answers)
                 fake_answer(w, from, CALL_RETURN, "{:module, M}");
             else
-                pass_ms(w, 2000);
+                pass_ms(w, i == 0 ? 2000 : 5000); /* The first has no key. */
             assert_non_null(called_node(w, from));
             assert_int_equal(strcmp(called_node(w, from), own) == 0, answers);
         }

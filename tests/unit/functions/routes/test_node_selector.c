@@ -1,15 +1,20 @@
 /* test_node_selector.c: on which node to call (E-160..E-169). */
 #include "unit.h"
 
-#include "base/map.h"
-#include "functions/rules/node_selector.h"
+#include "codec/json.h"
+#include "functions/routes/node_selector.h"
 #include "codec/phash2.h"
 #include "term_text.h"
 
 enum { MAX = 8 };
 
 struct fixture {
+    struct metrics metrics;
+    struct config_db *db;
+    struct sticky_records *records;
     struct node_selector *s;
+    struct node_key_source source;
+    struct node_order result;
     struct fun_config *fc;
     struct node_choice choice;
     const char *down; /* a node that is down, or NULL */
@@ -31,15 +36,32 @@ static bool node_up(void *ctx, struct slice node)
     return !f->down || !slice_is(node, f->down);
 }
 
+static void remember(struct fixture *f, size_t max)
+{
+    node_selector_free(f->s);
+    sticky_records_close(f->records);
+    f->records = sticky_records_open(NULL, f->db, &f->metrics, max, NULL);
+    f->s = node_selector_new(f->records);
+    node_selector_set_random(f->s, counting_random, f);
+}
+
+static uint32_t order_of(struct fixture *f, uint16_t *order, uint32_t max)
+{
+    struct node_key key = node_selector_key(f->s, f->fc, &f->source);
+    struct node_choice choice = f->choice;
+    choice.key = &key;
+    f->result = node_selector_choose(f->s, f->fc, &choice, order, max);
+    return f->result.count;
+}
+
 static int setup(void **state)
 {
     static struct fixture f;
     f = (struct fixture){0};
-    f.s = node_selector_new();
-    node_selector_set_random(f.s, counting_random, &f);
+    f.db = config_db_new(&f.metrics, 100);
+    remember(&f, STICKY_MAX);
     f.choice.node_up = node_up;
     f.choice.ctx = &f;
-    f.choice.is_only_process = true;
     *state = &f;
     return 0;
 }
@@ -48,6 +70,8 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
     node_selector_free(f->s);
+    sticky_records_close(f->records);
+    config_db_free(f->db);
     fun_config_unref(f->fc);
     return 0;
 }
@@ -64,6 +88,7 @@ static void use(struct fixture *f, const char *mode, const char *nodes, const ch
         config_term(&b, "choose_node_mode", mode, "nodes", nodes, "request_type", request_type, NULL), SLICE_NONE,
         &why);
     assert_non_null(f->fc);
+    assert_int_equal(config_db_put(f->db, f->fc, f->fc->service), BG_OK);
     buf_fini(&b);
 }
 
@@ -73,9 +98,9 @@ static const char three[] = "[:a@h, :b@h, :c@h]";
 static const char *choose(struct fixture *f, const char *request_id, const char *args)
 {
     static char letters[MAX + 1];
-    f->choice.request_id = request_id ? slice_str(request_id) : SLICE_NONE;
-    f->choice.args = args ? slice_str(args) : SLICE_NONE;
-    f->count = node_selector_choose(f->s, f->fc, &f->choice, f->order, MAX);
+    f->source.request_id = request_id ? slice_str(request_id) : SLICE_NONE;
+    f->source.args = args ? slice_str(args) : SLICE_NONE;
+    f->count = order_of(f, f->order, MAX);
     for (uint32_t i = 0; i < f->count; i++)
         letters[i] = (char)('a' + f->order[i]);
     letters[f->count] = '\0';
@@ -198,22 +223,22 @@ static void see_users(struct fixture *f, char *at, int users)
 static void sticky_keeps_its_node_for_an_hour_after_its_last_use(void **state)
 {
     struct fixture *f = *state;
-    const uint64_t hour_us = (uint64_t)NODE_STICKY_AGE_MS * 1000;
+    const uint64_t hour_us = (uint64_t)STICKY_AGE_MS * 1000;
     use(f, "{:sticky, \"user\"}", three, "t");
     char first = choose_user(f, "\"u1\"")[0];
     choose_user(f, "\"u2\"");
     assert_int_equal(choose_user(f, "\"\\u0075\\u0031\"")[0], first);
-    assert_int_equal(node_selector_sticky_count(f->s), 2);
+    assert_int_equal(sticky_records_count(f->records), 2);
     choose_user(f, "1"); /* the number 1 and the string "1" are two */
     choose_user(f, "\"1\"");
-    assert_int_equal(node_selector_sticky_count(f->s), 4);
+    assert_int_equal(sticky_records_count(f->records), 4);
     f->choice.now_us = hour_us - 1;
     assert_int_equal(choose_user(f, "\"u1\"")[0], first);
     f->choice.now_us = hour_us;
-    assert_int_equal(node_selector_cleanup(f->s, f->choice.now_us), 3);
+    assert_int_equal(sticky_records_clean(f->records, f->choice.now_us), 3);
     f->choice.now_us = 2 * hour_us - 2;
-    assert_int_equal(node_selector_cleanup(f->s, f->choice.now_us), 0);
-    assert_int_equal(node_selector_cleanup(f->s, f->choice.now_us + 1), 1);
+    assert_int_equal(sticky_records_clean(f->records, f->choice.now_us), 0);
+    assert_int_equal(sticky_records_clean(f->records, f->choice.now_us + 1), 1);
 }
 
 /* Whoever fills the memory: a value that was forgotten finds its node again, and the counter tells of it. */
@@ -222,10 +247,9 @@ static void strangers_move_nobody_to_another_node(void **state)
     enum { USERS = 40, STRANGERS = 1000 };
     struct fixture *f = *state;
     char before[USERS + 1], after[USERS + 1];
-    uint64_t forgotten = 0;
     use(f, "{:sticky, \"user\"}", three, "t");
     node_selector_set_random(f->s, even_random, f);
-    node_selector_set_sticky_max(f->s, 100, &forgotten);
+    remember(f, 100);
     see_users(f, before, USERS);
     assert_true(strchr(before, 'a') && strchr(before, 'b') && strchr(before, 'c'));
     for (int i = 0; i < STRANGERS; i++) {
@@ -234,7 +258,7 @@ static void strangers_move_nobody_to_another_node(void **state)
         snprintf(raw, sizeof(raw), "\"stranger %d\"", i);
         choose_user(f, raw);
     }
-    assert_int_equal(forgotten, USERS + STRANGERS - 100);
+    assert_int_equal(f->metrics.value[METRIC_STICKY_FORGOTTEN], USERS + STRANGERS - 100);
     see_users(f, after, USERS);
     assert_string_equal(before, after);
 }
@@ -250,7 +274,7 @@ static void a_new_node_moves_no_value_that_is_remembered(void **state)
     use(f, "{:sticky, \"user\"}", "[:a@h, :b@h, :c@h, :d@h]", "t");
     see_users(f, after, USERS);
     assert_string_equal(before, after);
-    node_selector_cleanup(f->s, (uint64_t)NODE_STICKY_AGE_MS * 1000);
+    sticky_records_clean(f->records, (uint64_t)STICKY_AGE_MS * 1000);
     see_users(f, anew, USERS);
     assert_non_null(strchr(anew, 'd'));
     for (int i = 0; i < USERS; i++)
@@ -260,15 +284,16 @@ static void a_new_node_moves_no_value_that_is_remembered(void **state)
 static void sticky_choices_can_be_walked(void **state)
 {
     struct fixture *f = *state;
-    struct node_sticky_view v;
+    struct sticky_view v;
     size_t pos = 0, n = 0;
     use(f, "{:sticky, \"user_id\"}", three, "t");
     f->choice.now_us = 7000;
     choose(f, NULL, "{\"user_id\":\"u1\"}");
     choose(f, NULL, "{\"user_id\":\"u2\"}");
-    for (; node_selector_next_sticky(f->s, &pos, &v); n++) {
+    for (; sticky_records_next(f->records, &pos, &v); n++) {
         assert_int_equal(v.used_us, 7000);
-        assert_true(v.node == hash_bytes("a@h", 3) || v.node == hash_bytes("b@h", 3) || v.node == hash_bytes("c@h", 3));
+        assert_true(v.node == sticky_node_id(f->records, f->fc->nodes[0]) || v.node == sticky_node_id(f->records, f->fc->nodes[1]) ||
+                    v.node == sticky_node_id(f->records, f->fc->nodes[2]));
     }
     assert_int_equal(n, 2);
 }
@@ -300,10 +325,13 @@ static void sticky_stays_when_its_list_grows_whatever_other_functions_list(void 
     enum { USERS = 60 };
     struct fixture *f = *state;
     char put[USERS + 1], now[USERS + 1];
-    see_function(f, "wide", three, now, USERS);
+    see_function(f, "wide", "[:a@h, :b@h, :c@h, :d@h]", now, USERS);
     see_function(f, "put", "[:a@h, :b@h]", put, USERS);
     see_function(f, "narrow", "[:a@h, :b@h]", now, USERS);
     see_function(f, "put", three, now, USERS);
+    assert_string_equal(now, put);
+    see_function(f, "put", "[:c@h, :d@h]", now, USERS);
+    see_function(f, "narrow", "[:a@h, :b@h, :x@h]", now, USERS);
     assert_string_equal(now, put);
 }
 
@@ -334,7 +362,7 @@ static void a_list_of_one_is_not_remembered(void **state)
     struct fixture *f = *state;
     char put[USERS + 1], got[USERS + 1];
     see_answer(f, "put", 2, put, USERS);
-    node_selector_cleanup(f->s, (uint64_t)NODE_STICKY_AGE_MS * 1000);
+    sticky_records_clean(f->records, (uint64_t)STICKY_AGE_MS * 1000);
     see_answer(f, "get", 1, got, USERS);
     see_answer(f, "get", 2, got, USERS);
     assert_string_equal(got, put);
@@ -353,12 +381,12 @@ static void sticky_returns_when_one_of_two_nodes_was_away(void **state)
 }
 
 /* E-167: the invariant. Each function is called for some users with some list, in any order. */
-static void no_call_moves_a_value_of_another_function(void **state)
+static void a_value_has_one_node_in_all_functions_while_that_is_listed(void **state)
 {
     enum { USERS = 24, FUNCTIONS = 3, STEPS = 400 };
     static const char *const types[FUNCTIONS] = {"put", "get", "search"};
     struct fixture *f = *state;
-    char last[FUNCTIONS][USERS + 1] = {{0}};
+    char last[USERS + 1] = {0};
     char now[USERS + 1];
     for (int step = 0; step < STEPS; step++) {
         uint32_t type = (uint32_t)(unit_random() % FUNCTIONS);
@@ -366,27 +394,45 @@ static void no_call_moves_a_value_of_another_function(void **state)
         int users = 1 + (int)(unit_random() % USERS);
         see_answer(f, types[type], nodes_count, now, users);
         for (int user = 0; user < users; user++) {
-            bool is_still_listed = last[type][user] && (uint32_t)(last[type][user] - 'a') < nodes_count;
+            bool is_still_listed = last[user] && (uint32_t)(last[user] - 'a') < nodes_count;
             if (is_still_listed)
-                assert_int_equal(now[user], last[type][user]);
-            last[type][user] = now[user];
+                assert_int_equal(now[user], last[user]);
+            last[user] = now[user];
         }
     }
 }
 
 /* S-200: another process has not seen this one's calls, and must come to the same first choice. */
-static void among_several_processes_a_first_choice_is_the_hash(void **state)
+static void without_records_each_choice_is_the_hash(void **state)
 {
     enum { USERS = 60 };
     struct fixture *f = *state;
     char hashed[USERS + 1], now[USERS + 1];
-    f->choice.is_only_process = false;
+    remember(f, 0);
     see_answer(f, "put", 3, hashed, USERS);
-    node_selector_cleanup(f->s, (uint64_t)NODE_STICKY_AGE_MS * 1000);
+    sticky_records_clean(f->records, (uint64_t)STICKY_AGE_MS * 1000);
     see_answer(f, "search", 2, now, USERS);
     see_answer(f, "put", 1, now, USERS);
     see_answer(f, "put", 3, now, USERS);
     assert_string_equal(now, hashed);
+}
+
+/* E-167: another worker has had a newer answer of the nodes function, or a canary alone has the function. */
+static void an_older_or_partial_list_replaces_no_node(void **state)
+{
+    enum { USERS = 60 };
+    struct fixture *f = *state;
+    char put[USERS + 1], now[USERS + 1];
+    f->choice.listed_us = 20;
+    see_answer(f, "put", 3, put, USERS);
+    f->choice.listed_us = 10;
+    see_answer(f, "get", 2, now, (int)(strchr(put, 'c') - put) + 1);
+    assert_int_equal(f->result.doubt, CHOICE_LIST_OUTDATED);
+    f->choice.listed_us = 30;
+    f->choice.is_partial = true;
+    see_answer(f, "further", 2, now, USERS);
+    see_answer(f, "get", 3, now, USERS);
+    assert_string_equal(now, put);
 }
 
 /* E-167: a node is known by its name; one that has left the list is chosen anew. */
@@ -401,7 +447,7 @@ static void sticky_follows_the_list_of_nodes(void **state)
     assert_int_equal(choose_user(f, "7")[0], first == 'b' ? 'b' : 'a'); /* c@h is first now */
     use(f, "{:sticky, \"user\"}", "[:a@h, :x@h]", "t");
     assert_int_equal(strlen(choose_user(f, "7")), 2);
-    assert_int_equal(node_selector_sticky_count(f->s), 1);
+    assert_int_equal(sticky_records_count(f->records), 1);
 }
 
 /* E-167, E-002: fields of the request serve too, the user of the session before the payload's. */
@@ -409,23 +455,23 @@ static void sticky_by_a_field_of_the_request(void **state)
 {
     struct fixture *f = *state;
     use(f, "{:sticky, \"user_id\"}", three, "t");
-    f->choice.user_id = SLICE_LIT("\"u1\"");
+    f->source.user_id = SLICE_LIT("\"u1\"");
     choose(f, "1", "{}");
-    f->choice.user_id = SLICE_LIT("\"somebody\"");
-    f->choice.session_user = SLICE_LIT("u1");
+    f->source.user_id = SLICE_LIT("\"somebody\"");
+    f->source.session_user = SLICE_LIT("u1");
     choose(f, "1", NULL);
     choose(f, "1", "{\"user_id\":\"u1\"}");
-    assert_int_equal(node_selector_sticky_count(f->s), 1);
-    f->choice.session_user = f->choice.user_id = SLICE_NONE;
+    assert_int_equal(sticky_records_count(f->records), 1);
+    f->source.session_user = f->source.user_id = SLICE_NONE;
     choose(f, "1", "{}"); /* nothing to stick to: random, nothing stored */
-    assert_int_equal(node_selector_sticky_count(f->s), 1);
+    assert_int_equal(sticky_records_count(f->records), 1);
 }
 
 static bool is_remembered(struct fixture *f, const char *user)
 {
-    struct node_sticky_view v;
-    for (size_t pos = 0; node_selector_next_sticky(f->s, &pos, &v);)
-        if (v.value == hash_bytes(user, strlen(user)))
+    struct sticky_view v;
+    for (size_t pos = 0; sticky_records_next(f->records, &pos, &v);)
+        if (v.value == sticky_value_id(f->records, f->fc, false, JSON_STRING, slice_str(user)))
             return true;
     return false;
 }
@@ -434,22 +480,21 @@ static void the_sticky_choice_used_longest_ago_makes_room(void **state)
 {
     struct fixture *f = *state;
     use(f, "{:sticky, \"user\"}", three, "t");
-    node_selector_set_sticky_max(f->s, 3, NULL);
+    remember(f, 3);
     static const char *const users[] = {"\"old\"", "\"older\"", "\"new\"", "\"old\"", "\"newer\""};
     for (size_t i = 0; i < ARRAY_SIZE(users); i++) {
-        f->choice.asker = i;
+        f->choice.asker = f->choice.now_us = i;
         choose_user(f, users[i]);
     }
-    assert_int_equal(node_selector_sticky_count(f->s), 3);
+    assert_int_equal(sticky_records_count(f->records), 3);
     assert_true(is_remembered(f, "old") && is_remembered(f, "new") && is_remembered(f, "newer"));
 }
 
 static void who_has_his_share_of_sticky_choices_pushes_out_nobody(void **state)
 {
     struct fixture *f = *state;
-    uint64_t forgotten = 0;
     use(f, "{:sticky, \"user\"}", three, "t");
-    node_selector_set_sticky_max(f->s, 20, &forgotten);
+    remember(f, 20);
     choose_user(f, "\"first\"");
     f->choice.asker = 1;
     for (int i = 0; i < 100; i++) {
@@ -457,13 +502,13 @@ static void who_has_his_share_of_sticky_choices_pushes_out_nobody(void **state)
         snprintf(raw, sizeof(raw), "%d", i);
         choose_user(f, raw);
     }
-    assert_int_equal(node_selector_sticky_count(f->s), 1 + 10);
-    assert_int_equal(forgotten, 90);
+    assert_int_equal(sticky_records_count(f->records), 1 + 10);
+    assert_int_equal(f->metrics.value[METRIC_STICKY_FORGOTTEN], 90);
     assert_true(is_remembered(f, "first"));
     f->choice.asker = 2;
     choose_user(f, "\"another\"");
     assert_true(is_remembered(f, "another"));
-    assert_int_equal(node_selector_cleanup(f->s, (uint64_t)NODE_STICKY_AGE_MS * 1000), 12);
+    assert_int_equal(sticky_records_clean(f->records, (uint64_t)STICKY_AGE_MS * 1000), 12);
     f->choice.asker = 1;
     choose_user(f, "\"later\"");
     assert_true(is_remembered(f, "later"));
@@ -507,13 +552,13 @@ static void many_nodes_cost_no_more_than_a_few(void **state)
     for (int i = 0; i < NODES; i++)
         len += (size_t)snprintf(text + len, sizeof(text) - len, "%s:n%d@h", i ? ", " : "[", i);
     snprintf(text + len, sizeof(text) - len, "]");
-    f->choice.args = SLICE_LIT("{\"user\":\"u\"}");
-    f->choice.request_id = SLICE_LIT("\"r\"");
+    f->source.args = SLICE_LIT("{\"user\":\"u\"}");
+    f->source.request_id = SLICE_LIT("\"r\"");
     for (size_t m = 0; m < ARRAY_SIZE(modes); m++) {
         use(f, modes[m], text, "t");
         f->asked = 0;
         for (int i = 0; i < CHOICES; i++) {
-            assert_int_equal(node_selector_choose(f->s, f->fc, &f->choice, order, ARRAY_SIZE(order)), ARRAY_SIZE(order));
+            assert_int_equal(order_of(f, order, ARRAY_SIZE(order)), ARRAY_SIZE(order));
             for (size_t a = 0; a < ARRAY_SIZE(order); a++)
                 for (size_t b = 0; b < a; b++)
                     assert_int_not_equal(order[a], order[b]);
@@ -534,9 +579,9 @@ static void dynamic_nodes_and_bounds(void **state)
     assert_string_equal(choose(f, "1", NULL), "ab");
     assert_string_equal(choose(f, "1", NULL), "ba");
     uint16_t order[2];
-    assert_int_equal(node_selector_choose(f->s, f->fc, &f->choice, order, 1), 1);
+    assert_int_equal(order_of(f, order, 1), 1);
     assert_int_equal(order[0], 0);
-    assert_int_equal(node_selector_choose(f->s, f->fc, &f->choice, order, 0), 0);
+    assert_int_equal(order_of(f, order, 0), 0);
 }
 
 /* ---- E-1631 ---- */
@@ -689,8 +734,9 @@ int main(void)
         TEST(sticky_is_taken_over_by_a_function_that_is_first_called_after_the_list_grew),
         TEST(a_list_of_one_is_not_remembered),
         TEST(sticky_returns_when_one_of_two_nodes_was_away),
-        TEST(no_call_moves_a_value_of_another_function),
-        TEST(among_several_processes_a_first_choice_is_the_hash),
+        TEST(a_value_has_one_node_in_all_functions_while_that_is_listed),
+        TEST(without_records_each_choice_is_the_hash),
+        TEST(an_older_or_partial_list_replaces_no_node),
         TEST(sticky_follows_the_list_of_nodes),
         TEST(sticky_by_a_field_of_the_request),
         TEST(the_sticky_choice_used_longest_ago_makes_room),

@@ -1,0 +1,128 @@
+/* request_keyed.c: see request_keyed.h. */
+#include "request_keyed.h"
+
+#include "request_nodes.h"
+#include "request_releases.h"
+#include "request_wait.h"
+
+enum { PEERS_LOOK_US = 1000000 };
+
+static const struct offer_service *service_of(const struct request *r)
+{
+    const struct offer_store *offers = r->gw->o.offers;
+    return offers && r->fc->digest ? map_get(&offers->services, r->fc->service) : NULL;
+}
+
+bool keyed_is_unknown(const struct request *r, struct slice node)
+{
+    struct gateway *gw = r->gw;
+    if (!unknown_nodes_may_exist(&gw->unknown) && call_node_ready(&gw->o.call, node))
+        return false;
+    return unknown_nodes_has(&gw->unknown, service_of(r), node);
+}
+
+/* A node's offer may lengthen a list, and has a nodes function asked again. For a sibling it may have done so. */
+static bool may_join(const struct request *r, const struct fun_config *fc, struct slice node)
+{
+    return fun_config_names_connected(fc) || unknown_nodes_is_news(&r->gw->unknown, service_of(r), node);
+}
+
+struct node_list *keyed_with_unlisted(const struct request *r, const struct fun_config *fc)
+{
+    const struct offer_service *s = fc->nodes_kind == NODES_LOCAL ? NULL : service_of(r);
+    struct node_list *unknown = s ? unknown_nodes_of(&r->gw->unknown, s) : NULL;
+    struct node_join join = {0};
+    uint32_t count = 0;
+    const struct slice *nodes = request_nodes(r, &count);
+    if (!unknown)
+        return NULL;
+    for (uint32_t i = 0; i < count; i++)
+        node_join_add(&join, nodes[i]);
+    size_t listed = join.seen.count;
+    for (uint32_t i = 0; i < unknown->count; i++)
+        if (may_join(r, fc, unknown->name[i]))
+            node_join_add(&join, unknown->name[i]);
+    struct node_list *all = node_join_end(&join);
+    node_list_unref(unknown);
+    if (all && all->count > listed)
+        return all;
+    node_list_unref(all);
+    return NULL;
+}
+
+bool keyed_may_have_unknown_lead(const struct request *r)
+{
+    const struct offer_service *s = service_of(r);
+    const struct offer_query q = request_query(r);
+    bool has_one_node = r->fc->nodes_kind == NODES_LIST && r->fc->nodes_count == 1;
+    return s && (has_one_node || s->is_mixed) && unknown_node_may_lead(&r->gw->unknown, s, &q);
+}
+
+/* No node is unknown for long, so an acknowledged call needs no deadline here. */
+const struct failure *keyed_wait(struct request *r)
+{
+    static const struct failure unheard = {.kind = FAILURE_NODE_LOST,
+                                           .ending = ENDING_REFUSED,
+                                           .what = "the node that may have the call's state has not been heard from",
+                                           .words = "its link or its offer has not come within the call's timeout"};
+    struct gateway *gw = r->gw;
+    route_limit_wait(&r->route, nodes_deadline_us(r));
+    struct route_facts facts = {.has_unknown_node = true, .search = r->route.search, .now_us = gw->o.timers->now_us};
+    if (request_is_promised(r))
+        facts.search.deadline_us = UINT64_MAX;
+    const struct route_decision d = route_decide(&facts);
+    route_look_at(&r->route, 0, 0); /* Its answers may be outdated afterwards. */
+    r->link_until_us = 0;           /* The node will be asked for the function's module first. */
+    bool waits = d.verdict == ROUTE_AWAIT_NODE &&
+                 wait_until(r, AWAITS_UNKNOWN_NODE, &gw->for_link, d.until_us, wait_resume_by_timer);
+    return waits ? NULL : &unheard;
+}
+
+/* ---- for the operator ---- */
+
+static void look_for_other_gateway(struct gateway *gw)
+{
+    struct slice other = gw->o.other_gateway ? gw->o.other_gateway(gw->o.service_ctx) : SLICE_NONE;
+    gw->keyed.next_look_us = other.len ? UINT64_MAX : gw->o.timers->now_us + PEERS_LOOK_US;
+    if (other.len)
+        log_warning("request", "another gateway may give a sticky value another node", "gateway=%s hint=\"%s\"",
+                    log_text(other), "set requests.max_sticky to 0 on all gateways, which then choose alike");
+}
+
+/* Returns whether that is a change. */
+static bool set_passed_over(struct keyed_log *k, const struct fun_config *fc, struct slice home, bool is_passed_over)
+{
+    uint64_t id = hash_bytes(home.ptr, home.len) + 3 * hash_bytes(fc->service.ptr, fc->service.len);
+    uint32_t at = 0;
+    while (at < k->count && k->passed_over[at] != id)
+        at++;
+    if ((at < k->count) == is_passed_over)
+        return false;
+    if (!is_passed_over)
+        k->passed_over[at] = k->passed_over[--k->count];
+    else if (k->count < ARRAY_SIZE(k->passed_over))
+        k->passed_over[k->count++] = id;
+    else
+        k->passed_over[id % ARRAY_SIZE(k->passed_over)] = id; /* Most of so many have gone for good. */
+    return true;
+}
+
+void keyed_note_sent(const struct request *r)
+{
+    struct gateway *gw = r->gw;
+    uint32_t count = 0;
+    struct slice home = request_nodes(r, &count)[r->route.home];
+    bool is_stand_in = r->route.candidate[r->route.next - 1] != r->route.home;
+    bool has_records = r->route.key.mode == CHOOSE_STICKY && gw->o.set.max_sticky > 0;
+    if (has_records && gw->o.timers->now_us >= gw->keyed.next_look_us)
+        look_for_other_gateway(gw);
+    if (is_stand_in)
+        metric_inc(gw->o.metrics, METRIC_CALLS_STAND_IN);
+    bool has_changed = (is_stand_in || gw->keyed.count > 0) && set_passed_over(&gw->keyed, r->fc, home, is_stand_in);
+    if (has_changed && is_stand_in)
+        log_limited(LOG_WARNING, "request", "calls with a key go to a stand-in", "service=%s node=%s stand_in=%s",
+                    log_text(r->fc->service), log_text(home), log_text(call_node_now(r)));
+    else if (has_changed)
+        log_limited(LOG_INFO, "request", "calls with a key are back on their node", "service=%s node=%s",
+                    log_text(r->fc->service), log_text(home));
+}

@@ -1,0 +1,28 @@
+/* request_keyed.h: calls whose node has state for them: by a hash, a sticky value, or [node()] (E-171, E-172). */
+#ifndef BEAMGATE_REQUEST_KEYED_H
+#define BEAMGATE_REQUEST_KEYED_H
+
+#include "request_record.h"
+
+/* Returns whether a node of the request's list is unknown. */
+bool keyed_is_unknown(const struct request *r, struct slice node);
+/* If the FunConfig's list follows the nodes that are there, and lacks unknown ones, returns a new list of the request's
+ * nodes and those. Otherwise it returns NULL. */
+struct node_list *keyed_with_unlisted(const struct request *r, const struct fun_config *fc) MUST_CHECK;
+
+/* Is the slow part of the next function. */
+bool keyed_may_have_unknown_lead(const struct request *r);
+
+/* Returns whether the one node of [node()], or the release that keeps the keys, may be that of an unknown node. */
+static inline bool keyed_awaits_lead(const struct request *r)
+{
+    return unknown_nodes_may_exist(&r->gw->unknown) && keyed_may_have_unknown_lead(r);
+}
+
+/* Lets the request wait for news of unknown nodes, and returns NULL; request.go_on follows. After its deadline, returns
+ * the refusal. */
+const struct failure *keyed_wait(struct request *r) MUST_CHECK;
+/* Tells the operator if the call that was just sent has gone to another node than the route's home. */
+void keyed_note_sent(const struct request *r);
+
+#endif

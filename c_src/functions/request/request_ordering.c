@@ -1,0 +1,107 @@
+/* request_ordering.c: see request_ordering.h. */
+#include "request_ordering.h"
+
+#include "request_balance.h"
+#include "request_keyed.h"
+#include "request_nodes.h"
+
+/* One ordering under way. */
+struct sorter {
+    struct request *r;
+    const struct ordering *o;
+    unsigned lowest; /* cost of a first choice */
+};
+
+void ordering_read_key(struct request *r, const struct asked *a, struct fun_config *fc, struct slice args)
+{
+    struct node_key key = {.mode = fc->choose_node_mode};
+    if (key.mode != CHOOSE_RANDOM && key.mode != CHOOSE_ROUND_ROBIN) {
+        const struct node_key_source source = {.request_id = a->f.request_id,
+                                               .user_id = a->f.user_id,
+                                               .device_id = a->f.device_id,
+                                               .service = a->f.service,
+                                               .request_type = a->f.request_type,
+                                               .version = a->f.version,
+                                               .args = args,
+                                               .session_user = a->overridden ? a->who->user_id : SLICE_NONE,
+                                               .is_hooks_list = r->hook.chooses_nodes};
+        key = node_selector_key(r->gw->selector, fc, &source);
+    }
+    route_set_key(&r->route, &key, r->wait.count);
+}
+
+static unsigned cost_of(const struct sorter *s, struct slice node)
+{
+    return s->o->cost ? s->o->cost(s->o->ctx, node) : call_node_rank(&s->r->gw->o.call, node);
+}
+
+static bool is_first_choice(void *sorter, struct slice node)
+{
+    const struct sorter *s = sorter;
+    return cost_of(s, node) <= s->lowest;
+}
+
+static bool is_unknown(void *sorter, struct slice node)
+{
+    return keyed_is_unknown(((const struct sorter *)sorter)->r, node);
+}
+
+static struct node_order sort(struct sorter *s, const struct slice *nodes, uint32_t count, uint16_t *order)
+{
+    struct request *r = s->r;
+    struct gateway *gw = r->gw;
+    struct node_key key = r->route.key;
+    s->lowest = s->o->highest;
+    for (uint32_t i = 0; i < count && s->lowest > 0; i++) {
+        unsigned cost = cost_of(s, nodes[i]);
+        s->lowest = cost < s->lowest ? cost : s->lowest;
+    }
+    const struct node_choice choice = {.key = &key,
+                                       .nodes = nodes,
+                                       .nodes_count = count,
+                                       .listed_us = r->route.nodes ? r->route.nodes->asked_us : 0,
+                                       .is_partial = s->o->is_partial,
+                                       .now_us = gw->o.timers->now_us,
+                                       .loop_turn = gw->o.timers->runs,
+                                       .asker = r->asker->id,
+                                       .node_up = is_first_choice,
+                                       .node_unknown = key.keeps_state ? is_unknown : NULL,
+                                       .ctx = s};
+    struct node_order result = node_selector_choose(gw->selector, s->o->fc, &choice, order, CANDIDATES_MAX);
+    route_set_key(&r->route, &key, r->wait.count);
+    return result;
+}
+
+/* E-171: returns whether the key might fall on another node once the unknown ones are in its list. One more node
+ * changes the place of every hash. */
+static bool awaits_unlisted_node(struct sorter *s)
+{
+    uint16_t order[CANDIDATES_MAX];
+    struct node_list *all = keyed_with_unlisted(s->r, s->o->fc);
+    bool awaits = all && all->count > 1;
+    if (awaits && s->r->route.key.mode == CHOOSE_STICKY)
+        awaits = sort(s, all->name, all->count, order).doubt == CHOICE_AWAITS_NODE;
+    node_list_unref(all);
+    return awaits;
+}
+
+enum choice_doubt ordering_apply(struct request *r, const struct ordering *o)
+{
+    struct sorter s = {r, o, 0};
+    uint16_t order[CANDIDATES_MAX] = {0};
+    uint32_t count = 0;
+    const struct slice *nodes = request_nodes(r, &count);
+    if (r->route.key.keeps_state && unknown_nodes_may_exist(&r->gw->unknown) && awaits_unlisted_node(&s))
+        return CHOICE_AWAITS_NODE;
+    if (count <= 1) { /* nothing to choose, and no turn of anybody's (E-166) */
+        route_set_candidates(&r->route, order, count);
+        return CHOICE_SURE;
+    }
+    const struct node_order result = sort(&s, nodes, count, order);
+    if (balance_applies(r->gw, o->fc))
+        balance_order(r, &(const struct balance_choice){o->fc, nodes, count, order, result.count, is_first_choice, &s});
+    route_set_candidates(&r->route, order, result.count);
+    if (r->route.key.keeps_state)
+        route_set_home(&r->route, result.home);
+    return result.doubt;
+}

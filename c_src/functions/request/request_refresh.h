@@ -1,0 +1,17 @@
+/* request_refresh.h: a call that has waited chooses among its FunConfig's present nodes when it is sent (E-170). */
+#ifndef BEAMGATE_REQUEST_REFRESH_H
+#define BEAMGATE_REQUEST_REFRESH_H
+
+#include "request_record.h"
+
+/* Returns whether the request has waited for anything since its nodes were put in order. */
+static inline bool choice_is_stale(const struct request *r)
+{
+    return r->wait.count != r->route.ordered_at_wait;
+}
+
+/* Orders its nodes again, by the same key or draw. It needs no payload and never waits. Returns false if the call has a
+ * key and must wait for an unknown node first. A retry keeps its nodes, the ready ones first. */
+bool choice_refresh(struct request *r) MUST_CHECK;
+
+#endif

@@ -1,0 +1,80 @@
+/* unknown_lead.c: ranks the offers of a function as if the unknown nodes were ready, to see whether one would lead. */
+#include "functions/routes/unknown_nodes.h"
+
+#include "functions/routes/nodes_cache.h"
+
+static bool is_among(const struct node_list *nodes, struct slice node)
+{
+    return node_list_index(nodes->name, nodes->count, node) < nodes->count;
+}
+
+static void take_for_ready(const struct offer_service *s, uint32_t count, const struct node_list *unknown)
+{
+    for (struct offer_candidate *c = s->candidates; c < s->candidates + count; c++)
+        if (is_among(unknown, c->node))
+            c->rank = NODE_RANK_READY;
+}
+
+/* Of the nodes that an operator has listed, the first that is ready leads, whatever the others offer. */
+static bool is_listed_behind(const struct offer_service *s, struct slice node, const struct offer_candidate *lead)
+{
+    uint32_t position = 0;
+    bool list_decides = s->listing && offers_are_per_node(s->store) && lead->is_pulled && lead->counts;
+    if (!list_decides || lead->rank != NODE_RANK_READY || s->listing(s->puller, node, &position) == PULL_UNLISTED)
+        return false;
+    return position > lead->position;
+}
+
+/* Returns whether its offer and its age are known from an earlier link, a snapshot or a sibling. */
+static bool can_be_ranked(const struct offer_service *s, struct slice node)
+{
+    const struct offer_node *n = offer_node_find(s, node);
+    return n && offer_node_counts(n) && n->state.started_us != 0;
+}
+
+static bool may_be_single(const struct offer_service *s, uint32_t count, const struct node_list *unknown)
+{
+    bool is_only_node = count == 1 && unknown->count == 1 && is_among(unknown, s->candidates[0].node);
+    if (is_only_node)
+        return false;
+    take_for_ready(s, count, unknown);
+    const struct offer_candidate *lead = offer_choose(s->candidates, count, offers_are_per_node(s->store)).serving;
+    for (uint32_t i = 0; i < unknown->count; i++)
+        if (!can_be_ranked(s, unknown->name[i]) && !is_listed_behind(s, unknown->name[i], lead))
+            return true;
+    return is_among(unknown, lead->node);
+}
+
+static const struct offer_candidate *longest_running(const struct offer_service *s, uint32_t count)
+{
+    const struct offer_candidate *best = s->candidates;
+    for (const struct offer_candidate *c = s->candidates; c < s->candidates + count; c++)
+        if (offer_is_senior(c, best))
+            best = c;
+    return best;
+}
+
+/* While the old release's nodes are unknown, a canary that chooses in another way must not take its keys. */
+static bool may_keep_keys(const struct offer_service *s, uint32_t count, const struct node_list *unknown)
+{
+    const struct fun_config *without = longest_running(s, count)->definition->fc;
+    take_for_ready(s, count, unknown);
+    const struct offer_candidate *lead = longest_running(s, count);
+    const struct fun_config *with = lead->definition->fc;
+    bool chooses_alike =
+        with->choose_node_mode == without->choose_node_mode && slice_eq(with->choose_key, without->choose_key);
+    return is_among(unknown, lead->node) && (lead->names_itself || (nodes_are_chosen_by_key(with) && !chooses_alike));
+}
+
+bool unknown_node_may_lead(struct unknown_nodes *u, const struct offer_service *s, const struct offer_query *q)
+{
+    struct node_list *unknown = unknown_nodes_of(u, s);
+    uint32_t count = unknown ? offer_find_all(s, q) : 0;
+    bool may_lead = false;
+    if (count > 0 && offer_choose(s->candidates, count, offers_are_per_node(s->store)).is_single)
+        may_lead = may_be_single(s, count, unknown);
+    else if (count > 0 && s->differs_since_us && offers_are_per_node(s->store))
+        may_lead = may_keep_keys(s, count, unknown);
+    node_list_unref(unknown);
+    return may_lead;
+}

@@ -1,0 +1,307 @@
+/*
+ * unknown_nodes.c: see unknown_nodes.h. Two things can be missing of a node, each for UNKNOWN_US after its event:
+ *
+ *   its link and status   when it is first named, when its link breaks, and when a sibling's comes up
+ *   its offer             when the service gets its first one, and when a sibling has that of the node
+ */
+#include "functions/routes/unknown_nodes.h"
+
+#include <stdlib.h>
+
+enum { RECORDS_MAX = 4096, NAME_BYTES = 256, ITS_LINK = 0 /* in place of a service */ };
+
+struct key {
+    uint64_t service;
+    char name[NAME_BYTES];
+};
+
+/* Of a node's link, or of its offer of one service. */
+struct record {
+    struct key key;
+    size_t name_len;
+    struct list ended; /* entry in the list of forget_ended() */
+    uint64_t until_us;
+    uint64_t lost_us;            /* when the link has last ended; 0: never */
+    bool stops;                  /* whether the node has announced its stop on the present link */
+    bool needs_dial;             /* whether it has yet to be dialled for its event */
+    enum node_rank sibling_rank; /* of an offer: the best that a sibling has told */
+    uint32_t sibling_creation;   /* the start of the node that it has told of */
+};
+
+/* ---- records ---- */
+
+static struct slice key_bytes(const struct key *key, size_t name_len)
+{
+    return slice_make(key, offsetof(struct key, name) + name_len);
+}
+
+static struct record *find(const struct unknown_nodes *u, uint64_t service, struct slice node)
+{
+    struct key key;
+    if (node.len == 0 || node.len > NAME_BYTES)
+        return NULL;
+    key.service = service;
+    memcpy(key.name, node.ptr, node.len);
+    return map_get(&u->records, key_bytes(&key, node.len));
+}
+
+static void forget_ended(struct unknown_nodes *u, uint64_t now_us)
+{
+    struct list ended;
+    struct record *r;
+    list_init(&ended);
+    for (size_t pos = 0; (r = map_next(&u->records, &pos, NULL)) != NULL;)
+        if (r->until_us <= now_us)
+            list_append(&ended, &r->ended);
+    for (struct list *it; (it = list_pop(&ended)) != NULL;) {
+        r = container_of(it, struct record, ended);
+        map_del(&u->records, key_bytes(&r->key, r->name_len));
+        free(r);
+    }
+}
+
+/* Returns NULL without room. Records whose time is over may be freed. */
+static struct record *find_or_add(struct unknown_nodes *u, uint64_t service, struct slice node)
+{
+    struct record *r = find(u, service, node);
+    if (r || node.len == 0 || node.len > NAME_BYTES)
+        return r;
+    if (u->records.count >= RECORDS_MAX)
+        forget_ended(u, u->timers->now_us);
+    if (u->records.count >= RECORDS_MAX || (r = malloc(sizeof(*r))) == NULL)
+        return NULL;
+    *r = (struct record){.key.service = service, .name_len = node.len};
+    memcpy(r->key.name, node.ptr, node.len);
+    list_init(&r->ended);
+    if (map_put(&u->records, key_bytes(&r->key, node.len), r) == BG_OK)
+        return r;
+    free(r);
+    return NULL;
+}
+
+void unknown_nodes_fini(struct unknown_nodes *u)
+{
+    forget_ended(u, UINT64_MAX);
+    map_fini(&u->records);
+    sibling_news_close(&u->siblings);
+}
+
+static void stay_alert(struct unknown_nodes *u, uint64_t since_us)
+{
+    if (since_us + UNKNOWN_US > u->until_us)
+        u->until_us = since_us + UNKNOWN_US;
+}
+
+static void begin(struct unknown_nodes *u, struct record *r)
+{
+    r->until_us = u->timers->now_us + UNKNOWN_US;
+    stay_alert(u, u->timers->now_us);
+}
+
+static bool is_open(const struct unknown_nodes *u, const struct record *r)
+{
+    return r && u->timers->now_us < r->until_us;
+}
+
+static void dial(const struct unknown_nodes *u, struct record *link)
+{
+    link->needs_dial = false;
+    if (u->ops)
+        u->ops->dial(u->ctx, slice_make(link->key.name, link->name_len));
+}
+
+/* ---- events ---- */
+
+void unknown_nodes_link_up(struct unknown_nodes *u, struct slice node)
+{
+    sibling_news_tell(&u->siblings, &(struct node_news){node, ITS_LINK, .at_us = u->timers->now_us});
+}
+
+void unknown_nodes_stops(struct unknown_nodes *u, struct slice node)
+{
+    struct record *link = find_or_add(u, ITS_LINK, node);
+    if (link)
+        link->stops = true;
+}
+
+static bool has_offer(const struct offer_service *s, struct slice node)
+{
+    const struct offer_node *n = offer_node_find(s, node);
+    return n && offer_node_counts(n);
+}
+
+static bool offers_any_service(const struct unknown_nodes *u, struct slice node)
+{
+    const struct offer_service *s;
+    for (size_t pos = 0; u->offers && (s = map_next(&u->offers->services, &pos, NULL)) != NULL;)
+        if (has_offer(s, node))
+            return true;
+    return false;
+}
+
+/* Any other node may be a shell, and is dialled only if a call names it. */
+void unknown_nodes_link_lost(struct unknown_nodes *u, struct slice node)
+{
+    struct record *link = find_or_add(u, ITS_LINK, node);
+    if (!link)
+        return;
+    bool was_announced = link->stops;
+    link->lost_us = u->timers->now_us;
+    link->until_us = 0;
+    link->stops = false;
+    if (was_announced)
+        return;
+    begin(u, link);
+    link->needs_dial = true;
+    if (offers_any_service(u, node))
+        dial(u, link);
+}
+
+void unknown_nodes_offers_changed(struct unknown_nodes *u, struct slice service)
+{
+    const struct offer_service *s = u->offers ? map_get(&u->offers->services, service) : NULL;
+    if (s && s->first_offer_us)
+        stay_alert(u, s->first_offer_us);
+    if (!s || !u->siblings.table)
+        return;
+    list_each (n, const struct offer_node, link, &s->nodes) {
+        if (!n->state.is_connected || !offer_node_counts(n))
+            continue;
+        const struct node_news news = {n->name, sibling_news_service(&u->siblings, service),
+                                       call_node_rank(u->call, n->name), n->state.creation, u->timers->now_us};
+        if (news.rank <= NODE_RANK_BOOTING && !n->state.is_stopping)
+            sibling_news_tell(&u->siblings, &news);
+    }
+}
+
+/* News are read when a call needs them, so the node has its time from now. */
+static void on_news(void *unknown, const struct node_news *news)
+{
+    struct unknown_nodes *u = unknown;
+    struct record *link = find_or_add(u, ITS_LINK, news->node);
+    if (!link || link->lost_us >= news->at_us)
+        return;
+    begin(u, link);
+    link->needs_dial = true;
+    if (news->service == ITS_LINK)
+        return;
+    dial(u, link);
+    struct record *offer = find_or_add(u, news->service, news->node);
+    if (!offer)
+        return;
+    if (!is_open(u, offer) || news->rank < offer->sibling_rank)
+        offer->sibling_rank = news->rank;
+    offer->sibling_creation = news->creation;
+    begin(u, offer);
+}
+
+void unknown_nodes_read_news(struct unknown_nodes *u)
+{
+    sibling_news_read(&u->siblings, u->timers->now_us, on_news, u);
+}
+
+/* ---- one node ---- */
+
+static bool awaits_link(struct unknown_nodes *u, struct slice node)
+{
+    struct record *link = find(u, ITS_LINK, node);
+    if (!link && (link = find_or_add(u, ITS_LINK, node)) != NULL) {
+        begin(u, link);
+        (void)call_node_rank(u->call, node); /* To name it is to dial it. */
+    }
+    if (!is_open(u, link))
+        return false;
+    if (link->needs_dial)
+        dial(u, link);
+    const struct node_state state = call_node_state(u->call, node);
+    if (!state.is_connected && !state.is_dialled)
+        link->until_us = 0;
+    return is_open(u, link);
+}
+
+static bool lacks_offer(const struct offer_node *n)
+{
+    bool pull_has_failed = n && (n->listing == PULL_RETRYING || n->listing == PULL_FAILING);
+    return !n || !(offer_node_counts(n) || n->refusal.kind != REFUSAL_NONE || pull_has_failed);
+}
+
+/* With borrowing, a node from which no offer is expected is called without one. */
+static bool expects_first_offer(const struct offer_service *s, const struct offer_node *n)
+{
+    if (n && n->listing == PULL_PENDING)
+        return true;
+    if (!offers_are_per_node(s->store) || !s->last_release[CONFIG_PUSH])
+        return false;
+    return !offers_may_be_lent(s->store) || (n && n->wait != WAIT_NONE);
+}
+
+static bool awaits_offer(const struct unknown_nodes *u, const struct offer_service *s, struct slice node,
+                         const struct node_state *state)
+{
+    const struct offer_node *n = offer_node_find(s, node);
+    const struct record *told = find(u, sibling_news_service(&u->siblings, s->name), node);
+    if (is_open(u, told) && told->sibling_creation == state->creation)
+        return lacks_offer(n) || state->rank > told->sibling_rank;
+    uint64_t since_us = state->since_us < s->first_offer_us ? state->since_us : s->first_offer_us;
+    bool is_first_meeting = u->timers->now_us < since_us + UNKNOWN_US && state->rank != NODE_RANK_BOOTING;
+    return is_first_meeting && lacks_offer(n) && expects_first_offer(s, n);
+}
+
+bool unknown_nodes_has(struct unknown_nodes *u, const struct offer_service *s, struct slice node)
+{
+    const struct node_state state = call_node_state(u->call, node);
+    const struct offer_node *n = s ? offer_node_find(s, node) : NULL;
+    if (state.is_stopping || state.rank == NODE_RANK_AVOIDED)
+        return false;
+    bool has_told_status = state.is_known && (!n || n->state.is_known);
+    if (!has_told_status && awaits_link(u, node))
+        return true;
+    if (!state.is_connected) /* The store learns of a failed dial at its next review, and chooses the node till then. */
+        return n && n->state.is_dialled && n->state.rank == NODE_RANK_READY;
+    return s && awaits_offer(u, s, node, &state);
+}
+
+bool unknown_nodes_is_news(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
+{
+    return is_open(u, find(u, sibling_news_service(&u->siblings, s->name), node));
+}
+
+/* ---- the nodes of a service ---- */
+
+static void add_node(void *join, struct slice node)
+{
+    node_join_add(join, node);
+}
+
+/* A pusher that has gone long ago is named no more, although its record is kept. */
+static struct node_list *named_for(const struct unknown_nodes *u, const struct offer_service *s)
+{
+    struct node_join named = {0};
+    const struct record *r;
+    uint64_t service = sibling_news_service(&u->siblings, s->name);
+    list_each (n, const struct offer_node, link, &s->nodes)
+        if (offer_node_counts(n) || (n->state.is_connected && n->listing != PULL_UNLISTED))
+            node_join_add(&named, n->name);
+    offer_list_each_node(offer_lead_list(s, CONFIG_PUSH), add_node, &named);
+    if (u->ops)
+        u->ops->add_missing(u->ctx, s->name, &named);
+    for (size_t pos = 0; u->siblings.table && (r = map_next(&u->records, &pos, NULL)) != NULL;)
+        if (r->key.service == service && is_open(u, r))
+            node_join_add(&named, slice_make(r->key.name, r->name_len));
+    return node_join_end(&named);
+}
+
+struct node_list *unknown_nodes_of(struct unknown_nodes *u, const struct offer_service *s)
+{
+    struct node_list *nodes = named_for(u, s);
+    uint32_t count = 0;
+    for (uint32_t i = 0; nodes && i < nodes->count; i++)
+        if (unknown_nodes_has(u, s, nodes->name[i]))
+            nodes->name[count++] = nodes->name[i];
+    if (count == 0) {
+        node_list_unref(nodes);
+        return NULL;
+    }
+    nodes->count = count;
+    return nodes;
+}

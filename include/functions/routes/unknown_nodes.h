@@ -1,0 +1,68 @@
+/*
+ * unknown_nodes.h: the nodes that this process has not heard from, and that need not be gone (E-171). A call with a
+ * key waits for such a node, where another would take the next.
+ */
+#ifndef BEAMGATE_UNKNOWN_NODES_H
+#define BEAMGATE_UNKNOWN_NODES_H
+
+#include "functions/offers/offer_query.h"
+#include "functions/routes/node_list.h"
+#include "functions/routes/sibling_news.h"
+
+enum { UNKNOWN_US = 5000000 /* the longest that a node is unknown for one reason */ };
+
+/* How the owner reaches nodes. */
+struct dial_ops {
+    /* Dials the node without its backoff, and takes it for expected until that has failed. */
+    void (*dial)(void *ctx, struct slice node);
+    /* Adds the nodes without a link that the service's entry in the configuration names, or fits by a pattern. */
+    void (*add_missing)(void *ctx, struct slice service, struct node_join *join);
+};
+
+/* The owner fills the first part, and leaves the rest zero. */
+struct unknown_nodes {
+    const struct call_ops *call;
+    const struct timers *timers;
+    const struct offer_store *offers; /* NULL: none */
+    const struct dial_ops *ops;       /* NULL: none */
+    void *ctx;
+    struct sibling_news siblings;
+
+    struct map records;
+    uint64_t until_us; /* end of the last reason for which any node may be unknown */
+};
+
+/* Frees all, and closes the news. */
+void unknown_nodes_fini(struct unknown_nodes *u);
+
+/* The events: a link has come up, its node has announced its stop, it has ended, and a service has other offers. */
+void unknown_nodes_link_up(struct unknown_nodes *u, struct slice node);
+void unknown_nodes_stops(struct unknown_nodes *u, struct slice node);
+void unknown_nodes_link_lost(struct unknown_nodes *u, struct slice node);
+void unknown_nodes_offers_changed(struct unknown_nodes *u, struct slice service);
+
+/* Is the slow part of the next function. */
+void unknown_nodes_read_news(struct unknown_nodes *u);
+
+/* Returns false if no event has made any node unknown of late. A node that was never named may still be. */
+static inline bool unknown_nodes_may_exist(struct unknown_nodes *u)
+{
+    if (sibling_news_are_due(&u->siblings))
+        unknown_nodes_read_news(u);
+    return u->timers->now_us < u->until_us;
+}
+
+/* Returns whether a node that a function of the service lists is unknown. s is NULL for a FunConfig of no offer. */
+bool unknown_nodes_has(struct unknown_nodes *u, const struct offer_service *s, struct slice node);
+/* Returns whether a sibling has told of the node's offer a moment ago. */
+bool unknown_nodes_is_news(const struct unknown_nodes *u, const struct offer_service *s, struct slice node);
+/* Returns a new list of the unknown nodes that are named for the service, or NULL if there are none. */
+struct node_list *unknown_nodes_of(struct unknown_nodes *u, const struct offer_service *s) MUST_CHECK;
+
+/* ---- unknown_lead.c ---- */
+
+/* Returns whether an unknown node might be the one node of a function with [node()], or the one whose release keeps
+ * the function's keys (S-205). It uses s->candidates. */
+bool unknown_node_may_lead(struct unknown_nodes *u, const struct offer_service *s, const struct offer_query *q);
+
+#endif

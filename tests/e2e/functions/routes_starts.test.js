@@ -1,0 +1,87 @@
+// A call with a key finds its node while gateways start, in a fleet, and through an upgrade (E-167, E-171).
+// @slow a node is awaited for five seconds, in which the test must have made its calls
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const path = require("node:path");
+const { after, before, it } = require("node:test");
+const { BINARY, Run, ctl, sleep } = require("../harness");
+const carts = require("../support/carts");
+const rig = require("../support/offering");
+const { RELEASES } = require("../support/releases");
+const { byHttp } = require("../support/two_releases");
+
+const LAST = RELEASES.find(({ version }) => version === "0.7.0");
+const rows = carts.ROWS;
+let run, a, b, c, put;
+const homes = (gateway, type = "get") => carts.homes(byHttp(gateway, false), type);
+
+before(async () => {
+  run = await Run.start();
+  [a, b, c] = await Promise.all([..."abc"].map((name) => carts.startNode(run, name)));
+  const gateway = await rig.startGateway(run, "first", { rows });
+  await carts.settles(gateway);
+  put = await homes(gateway, "put");
+  await gateway.stop();
+});
+after(() => run?.stop());
+
+for (const [name, more] of Object.entries({ alone: "", workers: "workers: 2" }))
+  it(`waits for a node whose handshake is slow: ${name}`, async () => {
+    await a.freeze();
+    const gateway = await rig.startGateway(run, name, { rows, more });
+    const got = homes(gateway);
+    await sleep(500);
+    a.thaw();
+    assert.deepEqual(await got, put);
+    await gateway.stop();
+  });
+
+it("waits for the nodes that a push lists, and that have yet to push", async () => {
+  const gateway = await rig.startGateway(run, "pushed");
+  const listed = rig.nodes("a b c");
+  async function pushAll(node) {
+    for (const each of carts.SERVICES) await rig.push(node, [gateway], each, "1", carts.functionsOf(each), { listed });
+  }
+  await pushAll(c);
+  const got = homes(gateway);
+  await sleep(500);
+  for (const node of [b, a]) await pushAll(node);
+  assert.deepEqual(await got, put);
+  await gateway.stop();
+});
+
+it("misses no cart through an upgrade from 0.7.0, nor after the way back", { skip: LAST.skip }, async () => {
+  const binary = path.join(run.dir, "beamgate");
+  function install(program) {
+    fs.rmSync(binary, { force: true });
+    fs.copyFileSync(program, binary);
+  }
+  install(LAST.program);
+  const gateway = await rig.startGateway(run, "upgraded", { rows, more: "workers: 2", binary });
+  await carts.settles(gateway);
+  install(BINARY);
+  let upgrade;
+  const ended = ctl(gateway, "upgrade").then((result) => (upgrade = result));
+  while (!upgrade) assert.deepEqual(await homes(gateway), put);
+  assert.equal((await ended).code, 0);
+  install(LAST.program);
+  assert.equal((await ctl(gateway, "upgrade")).code, 0);
+  await carts.settles(gateway);
+  assert.deepEqual(await homes(gateway), put);
+  await gateway.stop();
+});
+
+it("members of a fleet agree although one has seen the values without a node, and others warn", async () => {
+  await c.kill();
+  const one = await rig.startGateway(run, "one", { rows, more: "fleet: shop" });
+  await carts.settles(one, "a/1 b/1");
+  await homes(one);
+  c = await carts.startNode(run, "c");
+  const two = await rig.startGateway(run, "two", { rows, more: "fleet: shop", peer: one });
+  const stranger = await rig.startGateway(run, "stranger", { rows, peer: one });
+  for (const gateway of [one, two, stranger]) await carts.settles(gateway);
+  for (const gateway of [one, two, stranger]) assert.deepEqual(await homes(gateway), put, gateway.name);
+  await stranger.waitLine(/another gateway may give a sticky value another node.*max_sticky/);
+  assert.doesNotMatch(one.log(Infinity), /another gateway may give/);
+});

@@ -1,0 +1,415 @@
+/*
+ * sim_routes.c: a service that keeps carts by a hash, a sticky value or [node()], behind two workers (E-167, E-171).
+ *
+ * The oracle judges what the client sees. A get finds the last put that was acknowledged, unless a node went or came
+ * between them. A node goes from its announced stop to its end, and comes from its start until some worker can call it.
+ * With sticky records, a cart is found until its own node goes, within one life of the gateway. No call waits for its
+ * route beyond its timeout, and none fails while its worker has a node and none comes or goes (E-170).
+ */
+#include "sim_offers.h"
+
+#include <stdio.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "functions/routes/unknown_nodes.h"
+#include "term_text.h"
+
+enum { WORKERS = 2, CARTS = 6, EVENTS = 10, CANARY = 2 /* its release */ };
+enum {
+    STEP_US = 20000,
+    HANDSHAKE_US = 400000,
+    BACKOFF_US = 4 * SECOND_US,
+    TIMEOUT_US = 5 * SECOND_US,
+    CALL_US = 200000 /* the longest that a call takes once it has its route */
+};
+#define ALL_NODES "[:\"s0@h\", :\"s1@h\", :\"s2@h\", :\"s3@h\"]"
+
+struct cart {
+    const struct shop *shop; /* that has the last put; NULL: none is known */
+    uint32_t creation;
+    uint64_t changes; /* value of store.changes when that put was sent */
+    bool was_used;    /* in this life of the gateway */
+    bool is_recorded; /* whether its record is sure to name that node */
+};
+
+struct store {
+    struct shop_world w;
+    struct shared_memory memory[WORKERS];
+    bool is_sticky;
+    bool has_come[SHOPS];
+    uint64_t push_us[SHOPS]; /* when each node pushes next; 0: never */
+    uint64_t changes;        /* grows while a node comes or goes */
+    struct cart carts[CARTS];
+};
+
+static uint64_t now_us(const struct store *st)
+{
+    return st->w.s->timers.now_us;
+}
+
+static uint32_t draw(const struct store *st, uint32_t below)
+{
+    return sim_random(st->w.s, below);
+}
+
+/* ---- the nodes ---- */
+
+static void put_functions(const struct store *st, const struct shop *shop, struct buf *text)
+{
+    static const char *const types[] = {"put", "get", "further"};
+    static const char *const nodes[NAMINGS] = {NULL, ALL_NODES, "{Node, :list, []}", "{Shop, :nodes, []}"};
+    buf_putc(text, '[');
+    for (uint32_t i = 0; i < (shop->release == CANARY ? 3 : 2); i++) {
+        buf_printf(text,
+                   "%%{__struct__: PhoenixGenApi.Structs.FunConfig, service: \"shop\", request_type: \"%s\", "
+                   "mfa: {Shop, :work, []}, choose_node_mode: {:%s, \"k\"}, timeout: %d, response_type: :sync, "
+                   "arg_types: %%{\"k\" => :num}, arg_orders: [\"k\"], request_info: false, check_permission: false, ",
+                   types[i], st->is_sticky ? "sticky" : "hash", TIMEOUT_US / 1000);
+        if (st->w.naming == NAMES_ITSELF)
+            buf_printf(text, "nodes: [:\"%s\"]}, ", shop->name);
+        else
+            buf_printf(text, "nodes: %s}, ", nodes[st->w.naming]);
+    }
+    buf_puts(text, "]}");
+}
+
+static struct slice take_term(struct buf *text, struct buf *out)
+{
+    buf_putc(text, '\0');
+    struct slice term = term_of(out, (const char *)text->data);
+    buf_fini(text);
+    return term;
+}
+
+static enum call_outcome answer(struct shop_link *l, const char *function, struct slice args, struct buf *out)
+{
+    const struct store *st = container_of(l->member->w, struct store, w);
+    struct buf text = {0};
+    (void)args;
+    if (strcmp(function, "configs") == 0) {
+        buf_puts(&text, "{:ok, ");
+        put_functions(st, l->shop, &text);
+    } else if (strcmp(function, "nodes") == 0) {
+        buf_putc(&text, '[');
+        for (const struct shop *each = st->w.shops; each < st->w.shops + SHOPS; each++)
+            if (each->phase != DOWN)
+                buf_printf(&text, ":\"%s\", ", each->name);
+        buf_putc(&text, ']');
+    } else if (strcmp(function, "work") == 0) {
+        buf_printf(&text, "{:ok, 1%u}", (unsigned)(l->shop - st->w.shops));
+    } else {
+        buf_puts(&text, strcmp(function, "module_info") == 0 ? "[configs: 0, nodes: 0, work: 1]" : "{:module, Shop}");
+    }
+    (void)take_term(&text, out);
+    return CALL_RETURN;
+}
+
+static void on_call(struct shop_link *l, const char *function, struct slice args)
+{
+    (void)args;
+    sim_trace(l->member->w->s, "%s calls %s on %s", l->member->name, function, l->shop->name);
+}
+
+static void on_failure(struct shop_member *m, uint32_t function)
+{
+    (void)function;
+    assert_always(m->error[0]);
+}
+
+/* A node connects to the worker that it pushes to. */
+static void push(struct store *st, uint32_t node)
+{
+    struct shop *shop = &st->w.shops[node];
+    uint32_t worker = draw(st, WORKERS);
+    struct buf text = {0};
+    struct buf term = {0};
+    buf_printf(&text,
+               "%%{__struct__: PhoenixGenApi.Structs.PushConfig, service: \"shop\", nodes: " ALL_NODES ", "
+               "config_version: \"%u.0.0\", fun_configs: ",
+               shop->release);
+    put_functions(st, shop, &text);
+    sim_trace(st->w.s, "%s pushes", shop->name);
+    shop_link_set(&st->w.members[worker].links[node], true);
+    member_share_push(&st->w.members[worker], &st->w.members[1 - worker], shop, take_term(&text, &term));
+    buf_fini(&term);
+    st->push_us[node] = 0;
+}
+
+/* ---- links ---- */
+
+static void dial(void *member, struct slice node)
+{
+    struct shop_member *m = member;
+    struct shop_link *l = &m->links[node.ptr[1] - '0'];
+    uint64_t until_us = m->w->s->timers.now_us + sim_random(m->w->s, HANDSHAKE_US);
+    l->is_wanted = true;
+    l->is_unreachable = false;
+    l->dial_us = until_us < l->dial_us ? until_us : l->dial_us;
+}
+
+static void add_missing(void *member, struct slice service, struct node_join *join)
+{
+    const struct shop_member *m = member;
+    (void)service;
+    for (const struct shop_link *l = m->links; m->w->delivery == PULLED && l < m->links + SHOPS; l++)
+        if (!l->state.is_connected)
+            node_join_add(join, slice_str(l->shop->name));
+}
+
+static void cut(struct store *st, struct shop_link *l)
+{
+    l->dial_us = now_us(st) + draw(st, BACKOFF_US);
+    shop_link_set(l, false);
+}
+
+static bool can_call(const struct shop_link *l)
+{
+    const struct offer_service *s = map_get(&l->member->store.services, SLICE_LIT("shop"));
+    const struct offer_node *n = s ? offer_node_find(s, slice_str(l->shop->name)) : NULL;
+    return l->state.has_started && n && offer_node_counts(n);
+}
+
+/* ---- time ---- */
+
+static void end_node(struct store *st, uint32_t node)
+{
+    sim_trace(st->w.s, "%s ends", st->w.shops[node].name);
+    st->w.shops[node].phase = DOWN;
+    st->push_us[node] = 0;
+    st->changes++;
+    for (uint32_t worker = 0; worker < WORKERS; worker++)
+        cut(st, &st->w.members[worker].links[node]);
+}
+
+/* Each worker hears of a node's status at its own time. */
+static void step_node(struct store *st, uint32_t node)
+{
+    struct shop *shop = &st->w.shops[node];
+    if (shop->phase == STOPPING || (shop->phase != DOWN && !st->has_come[node]))
+        st->changes++;
+    if (shop->phase == STOPPING && now_us(st) >= shop->phase_ends_us)
+        end_node(st, node);
+    if (shop->phase == BOOTING && now_us(st) >= shop->phase_ends_us)
+        shop->phase = RUNNING;
+    if (st->push_us[node] && now_us(st) >= st->push_us[node])
+        push(st, node);
+    for (uint32_t worker = 0; worker < WORKERS; worker++) {
+        struct shop_link *l = &st->w.members[worker].links[node];
+        bool is_due = l->state.is_connected ? sim_chance(st->w.s, 20) : now_us(st) >= l->dial_us;
+        if (is_due)
+            shop_link_tick(l);
+        if (is_due && l->is_unreachable)
+            l->dial_us = now_us(st) + draw(st, BACKOFF_US);
+        st->has_come[node] = st->has_come[node] || can_call(l);
+    }
+}
+
+static void step(struct store *st)
+{
+    shops_run_timers(&st->w, STEP_US);
+    for (uint32_t node = 0; node < SHOPS; node++)
+        step_node(st, node);
+}
+
+static void pass(struct store *st, uint64_t us)
+{
+    for (uint64_t until_us = now_us(st) + us; now_us(st) < until_us;)
+        step(st);
+}
+
+/* ---- the client, and the oracle ---- */
+
+static uint32_t count_running(const struct store *st)
+{
+    uint32_t count = 0;
+    for (uint32_t node = 0; node < SHOPS; node++)
+        count += st->w.shops[node].phase == RUNNING && st->has_come[node];
+    return count;
+}
+
+/* Returns the node that has answered, or NULL. */
+static const struct shop *call(struct store *st, const char *type, uint32_t cart)
+{
+    struct shop_member *m = &st->w.members[draw(st, WORKERS)];
+    uint64_t sent_us = now_us(st);
+    uint64_t changes = st->changes;
+    bool has_node = false;
+    char payload[128];
+    for (uint32_t node = 0; node < SHOPS; node++)
+        has_node = has_node || can_call(&m->links[node]);
+    (void)snprintf(payload, sizeof(payload),
+                   "{\"service\":\"shop\",\"request_type\":\"%s\",\"request_id\":\"k0\",\"args\":{\"k\":%u}}", type,
+                   cart);
+    sim_trace(st->w.s, "%s gets a %s of cart %u", m->name, type, cart);
+    member_send(m, payload);
+    do {
+        sim_rule(st->w.s, now_us(st) <= sent_us + TIMEOUT_US + CALL_US, "a call waits beyond its timeout");
+        step(st);
+    } while (m->waiting.count > 0);
+    bool must_succeed = has_node && changes == st->changes && strcmp(type, "further") != 0;
+    sim_rule(st->w.s, m->answer_release || !must_succeed, "a call fails although no node comes or goes");
+    return m->answer_release ? &st->w.shops[m->answer_shop] : NULL;
+}
+
+static bool has_its_node(const struct cart *cart)
+{
+    return cart->shop && cart->shop->phase == RUNNING && cart->shop->creation == cart->creation;
+}
+
+static bool knows_service(const struct shop_member *m)
+{
+    struct fun_config *fc = NULL;
+    return config_db_find(m->store.db, SLICE_LIT("shop"), SLICE_LIT("get"), SLICE_NONE, &fc) == CONFIG_FOUND;
+}
+
+static void use_cart(struct store *st)
+{
+    uint32_t number = draw(st, CARTS);
+    struct cart *cart = &st->carts[number];
+    uint64_t changes = st->changes;
+    bool is_put = !cart->shop || sim_chance(st->w.s, 40);
+    bool has_records = st->is_sticky && !st->w.has_no_records && st->w.naming != NAMES_ITSELF;
+    if (!knows_service(&st->w.members[0]) || !knows_service(&st->w.members[1]))
+        return;
+    if (cart->was_used && sim_chance(st->w.s, 20))
+        (void)call(st, "further", number);
+    const struct shop *shop = call(st, is_put ? "put" : "get", number);
+    bool is_calm = changes == st->changes;
+    cart->is_recorded = cart->is_recorded && has_its_node(cart);
+    bool must_be_found = cart->shop && (cart->changes == st->changes || cart->is_recorded);
+    if (shop && must_be_found)
+        sim_rule(st->w.s, shop == cart->shop, "cart %u is on %s, and its call goes to %s", number, cart->shop->name,
+                 shop->name);
+    bool makes_record = has_records && !cart->was_used && is_calm && count_running(st) > 1;
+    if (shop && is_put)
+        *cart = (struct cart){shop, shop->creation, changes, .is_recorded = cart->is_recorded || makes_record};
+    cart->was_used = true;
+}
+
+/* ---- events ---- */
+
+static void start_node(struct store *st, uint32_t node, uint32_t release)
+{
+    struct shop *shop = &st->w.shops[node];
+    sim_trace(st->w.s, "%s starts with release %u", shop->name, release);
+    shop->phase = BOOTING;
+    shop->phase_ends_us = now_us(st) + draw(st, SECOND_US);
+    shop->release = release;
+    shop->creation++;
+    shop->started_us = (uint64_t)clock_wall_us() + node;
+    st->has_come[node] = false;
+    st->push_us[node] = st->w.delivery == PUSHED ? shop->phase_ends_us : 0;
+    st->changes++;
+}
+
+static void join_memory(struct store *st, uint32_t worker, int fd)
+{
+    assert_always(shared_memory_open(&st->memory[worker], fd, &st->w.s->metrics, NULL) == BG_OK);
+    st->w.members[worker].memory = &st->memory[worker];
+}
+
+static void new_memory(struct store *st)
+{
+    int fd = memfd_create("workers", MFD_CLOEXEC);
+    for (uint32_t worker = 0; worker < WORKERS; worker++)
+        join_memory(st, worker, fd);
+}
+
+static void delay_links(struct store *st, struct shop_member *m)
+{
+    for (uint32_t node = 0; node < SHOPS; node++)
+        m->links[node].dial_us = now_us(st) + draw(st, SECOND_US);
+}
+
+static void restart_worker(struct store *st, uint32_t worker)
+{
+    join_memory(st, worker, st->memory[worker].fd);
+    member_restart(&st->w.members[worker], &st->w.members[worker]);
+    delay_links(st, &st->w.members[worker]);
+}
+
+/* It has no snapshot, and the nodes push again in any order. Of two releases, the last to push has [node()] (S-205). */
+static void restart_gateway(struct store *st)
+{
+    bool loses_records = st->is_sticky && !st->w.has_no_records && st->w.naming != NAMES_ITSELF;
+    sim_trace(st->w.s, "the gateway restarts");
+    for (uint32_t worker = 0; worker < WORKERS; worker++)
+        member_stop(&st->w.members[worker]);
+    close(st->memory[0].fd);
+    new_memory(st);
+    for (uint32_t worker = 0; worker < WORKERS; worker++) {
+        member_start(&st->w.members[worker]);
+        delay_links(st, &st->w.members[worker]);
+    }
+    for (uint32_t node = 0; st->w.delivery == PUSHED && node < SHOPS; node++) {
+        if (st->w.shops[node].phase == RUNNING)
+            st->push_us[node] = now_us(st) + 1 + draw(st, 2 * SECOND_US);
+        if (st->w.naming == NAMES_ITSELF && st->w.shops[node].release == CANARY)
+            st->changes++;
+    }
+    if (loses_records)
+        memset(st->carts, 0, sizeof(st->carts));
+}
+
+static void event(struct store *st)
+{
+    enum { RESET, NODE_STOPS, NODE_IS_KILLED, WORKER_STARTS, GATEWAY_STARTS, KINDS };
+    uint32_t node = draw(st, SHOPS);
+    uint32_t kind = draw(st, KINDS);
+    struct shop *shop = &st->w.shops[node];
+    bool may_go = shop->phase == RUNNING && count_running(st) > 1;
+    if (shop->phase == DOWN) {
+        start_node(st, node, sim_chance(st->w.s, 25) ? CANARY : 1);
+    } else if (kind == WORKER_STARTS) {
+        restart_worker(st, draw(st, WORKERS));
+    } else if (kind == GATEWAY_STARTS) {
+        restart_gateway(st);
+    } else if (kind == NODE_IS_KILLED && may_go) {
+        end_node(st, node);
+    } else if (kind == NODE_STOPS && may_go) {
+        sim_trace(st->w.s, "%s stops", shop->name);
+        shop->phase = STOPPING;
+        shop->phase_ends_us = now_us(st) + draw(st, SECOND_US);
+    } else {
+        struct shop_link *l = &st->w.members[draw(st, WORKERS)].links[node];
+        if (l->state.is_connected)
+            cut(st, l);
+    }
+}
+
+static void use_carts(struct store *st)
+{
+    for (uint32_t n = draw(st, 5 * CARTS); n > 0; n--) {
+        use_cart(st);
+        pass(st, draw(st, 10 * STEP_US));
+    }
+}
+
+void sim_routes_run(struct sim *s)
+{
+    static const struct shop_script script = {answer, on_call, on_failure};
+    static const struct dial_ops dials = {dial, add_missing};
+    struct store st = {.w = {.s = s, .script = &script, .dials = &dials}};
+    struct shop_world *w = &st.w;
+    w->delivery = sim_chance(s, 50) ? PULLED : PUSHED;
+    w->naming = (enum naming)draw(&st, NAMINGS);
+    w->mode = w->delivery == PUSHED ? OFFERS_OWN : (enum offer_mode)draw(&st, OFFER_MODES);
+    w->by_pattern = sim_chance(s, 50);
+    w->has_no_records = sim_chance(s, 30);
+    st.is_sticky = sim_chance(s, 60);
+    sim_trace(s, "routes: mode=%d delivery=%d naming=%d by_pattern=%d sticky=%d no_records=%d", w->mode, w->delivery,
+              w->naming, w->by_pattern, st.is_sticky, w->has_no_records);
+    new_memory(&st);
+    shops_begin(w, WORKERS, w->mode);
+    for (uint32_t node = 1; node < SHOPS; node++)
+        start_node(&st, node, 1);
+    pass(&st, 2ULL * SECOND_US);
+    for (uint32_t n = 0; n < EVENTS; n++) {
+        use_carts(&st);
+        event(&st);
+    }
+    use_carts(&st);
+    shops_end(w, WORKERS);
+    close(st.memory[0].fd);
+}
