@@ -186,7 +186,8 @@ it("each abbreviation of a flag that a release took still means that flag", () =
         const short = flag.slice(0, length);
         const isAmbiguous = (names) => names.some((name) => name !== flag && name.startsWith(short));
         if (isAmbiguous(RELEASED_FLAGS.slice(0, i + 1).flat()) || !isAmbiguous(all)) continue;
-        assert.equal(answer(short), answer(flag));
+        if (flag === "help") assert.equal(once([`--${short}`]).stdout, once(["--help"]).stdout); // It takes no value.
+        else assert.equal(answer(short), answer(flag));
         overtaken++;
       }
   assert.ok(overtaken >= 11);
