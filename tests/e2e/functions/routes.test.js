@@ -5,18 +5,19 @@ const { spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
-const { Run, ctl, eventually } = require("../harness");
+const { Run, ctl, eventually, freePort, httpGet } = require("../harness");
 const carts = require("../support/carts");
 const rig = require("../support/offering");
 const { byChannel, byHttp, byMcp } = require("../support/two_releases");
 
-let run, gateway, a, b, c;
+let run, gateway, admin, a, b, c;
 const homes = (type) => carts.homes(byHttp(gateway, false), type);
 
 before(async () => {
   run = await Run.start();
   [a, b, c] = await Promise.all([..."abc"].map((name) => carts.startNode(run, name)));
-  gateway = await rig.startGateway(run, "gw", { rows: carts.ROWS, more: "workers: 2" });
+  admin = await freePort();
+  gateway = await rig.startGateway(run, "gw", { rows: carts.ROWS, more: `workers: 2\nadmin: {port: ${admin}}` });
   await carts.settles(gateway);
 });
 after(() => run?.stop());
@@ -40,7 +41,8 @@ it("gives a sticky value one node in all functions after its node's restart, and
   await carts.settles(gateway, "a/1 b/1");
   await homes("get");
   await gateway.waitLine(/calls with a key go to a stand-in.*service="hash" node="c@/);
-  await rig.shows(gateway, "stats", /calls_stand_in_total [1-9]/);
+  const counted = async () => /calls_stand_in_total\S* [1-9]/.test((await httpGet(admin, "/metrics")).body);
+  await eventually(counted, "the stand-ins are counted");
   c = await carts.startNode(run, "c");
   await carts.settles(gateway);
   assert.deepEqual(await homes("put"), await homes("get"));
