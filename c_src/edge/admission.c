@@ -235,7 +235,16 @@ static size_t on_body(void *ctx, const struct http_head *h)
     return has_lines(h) && one < LINES_BYTES ? LINES_BYTES : one;
 }
 
-/* Runs the checks and fills ed->upgrade, whose config stays NULL if the path is no socket. Returns true to go on. */
+/* H-057: an application that has not told its paths may have this one too, and its connect/3 must not be passed by. */
+static bool may_need_application(const struct edge *ed, const struct upgrade *up)
+{
+    const struct guest_ops *app_ops = ed->paths.app_ops;
+    bool has_session = up->polls && (up->wish == POLL_FETCH || up->wish == POLL_SEND);
+    bool is_ours_alone = !app_ops || socket_has_auth(up->config, AUTH_REMOTE);
+    return !up->host && !has_session && !is_ours_alone && app_ops->may_be_shared(app_ops->ctx);
+}
+
+/* Runs the checks and fills ed->upgrade, whose config stays NULL if the path is no known socket. Returns true to go on. */
 static bool judge_request(struct edge *ed, const struct http_head *h, const struct client_source *from,
                           enum origin_word origin, struct http_response *res)
 {
@@ -253,6 +262,10 @@ static bool judge_request(struct edge *ed, const struct http_head *h, const stru
     bool upgrade = up->forwards || (up->config && (up->polls ? poll_check : upgrade_check)(&ed->paths, h, res, up));
     if (upgrade && ((from->admin && ed->drain.fn) || (ed->refuses_clients && !up->polls))) {
         res->status = 503;
+        upgrade = false;
+    }
+    if (upgrade && may_need_application(ed, up)) {
+        up->config = NULL;
         upgrade = false;
     }
     if (upgrade && ed->upgrade.who.ask)

@@ -22,6 +22,19 @@ static bool may_be_ours(void *ctx)
     return unknown;
 }
 
+static bool may_be_shared(void *ctx)
+{
+    const struct hosted *h = ctx;
+    for (const struct app *app = h->apps; app < h->apps + h->o.applications_count; app++) {
+        if (app->described || app->set->paths_count > 0 || !is_on(app->set->await_paths))
+            continue;
+        log_limited(LOG_INFO, "hosted", "sockets admit nobody until an application has named its own", "hint=\"%s\"",
+                    "to admit clients on other paths meanwhile, list its sockets in applications[].paths");
+        return true;
+    }
+    return false;
+}
+
 static bool expects_node(void *ctx, const struct hosted_path *host)
 {
     struct hosted *h = ctx;
@@ -158,6 +171,7 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
                                 .find_router = host_find_router,
                                 .find_base = host_find_base,
                                 .may_be_ours = may_be_ours,
+                                .may_be_shared = may_be_shared,
                                 .expects_node = expects_node,
                                 .polls = forward_polls,
                                 .request = on_request,

@@ -45,6 +45,8 @@ struct guest_ops {
     struct slice (*find_base)(void *ctx, const struct http_head *h, uint16_t port, struct slice *rest);
     /* Tells whether a path that find() does not know may be one that an application has not told yet. */
     bool (*may_be_ours)(void *ctx);
+    /* The same for a path of `sockets`, if its clients are to wait until that is known (H-057). */
+    bool (*may_be_shared)(void *ctx);
     /* Tells whether the path's application has no node, but will probably have one in a moment. NULL stands for the
      * paths that are not known yet. After true, edge_resume_delayed() follows within seconds. */
     bool (*expects_node)(void *ctx, const struct hosted_path *host);

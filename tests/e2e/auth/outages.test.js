@@ -52,6 +52,18 @@ it("a function without a node, and an issuer that has never answered, give 503",
   assert.deepEqual(await statuses(gateway, "issuer", "nonsense"), [403, 403], "a token that no key could mend");
 });
 
+it("a socket that an application may share admits nobody before that has named its paths (H-057)", async () => {
+  const shared = (more) => `${text}  - {path: /own, user_id_param: token, channels: [{topic: "*"}]}
+applications: [{nodes: ${AWAY}, endpoint: App.Endpoint${more}}]\n`;
+  const opened = (conn) => conn.close().then(() => 101);
+  const status = (to) => Conn.open(to, "vsn=2.0.0&token=u", { path: "/own/websocket" }).then(opened, (e) => e.status);
+  const unknown = await run.gateway(shared(""), { name: "unknown", wait: false });
+  const known = await run.gateway(shared(", paths: [/live]"), { name: "known", wait: false });
+  for (const gateway of [unknown, known]) await gateway.waitLine(/cannot connect.*away@/);
+  assert.deepEqual([await status(unknown), await status(known)], [503, 101]);
+  assert.equal((await unknown.get("/own/longpoll?vsn=2.0.0&token=u")).status, 503);
+});
+
 it("with defaults: 0.6 they give 403", async () => {
   const gateway = await run.gateway(text, { name: "older", defaults: "0.6" });
   assert.deepEqual(await statuses(gateway, "function"), [403, 500]);

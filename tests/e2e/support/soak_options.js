@@ -40,6 +40,7 @@ const DRAWN = {
   "sockets[].channels[0].require_verified_user_id": SWITCH,
 
   "applications[].require_endpoint": SWITCH,
+  "applications[].await_paths": SWITCH,
   "applications[].rejoin_rate": [20, DEFAULT],
   "applications[0].access_log": SWITCH,
   "applications[0].asset_cache": SWITCH,
