@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/conditions.h"
 #include "base/heap.h"
 #include "cluster/dist/node_identity.h"
 #include "config/config_files.h"
@@ -384,8 +385,12 @@ static struct server_config *load_again(void *ctx, struct config_report *report)
     const struct reloader *r = ctx;
     char cookie[NODE_COOKIE_MAX + 1] = "";
     struct server_config *c = prepare(r->cmd, cookie, sizeof(cookie), report);
-    if (c && strcmp(cookie, r->cookie) != 0)
+    if (c && strcmp(cookie, r->cookie) != 0) {
+        condition_set(CONDITION_COOKIE, SLICE_NONE, SLICE_NONE);
         config_note(report, false, r->cmd->file, "the cookie has changed: a restart is needed to use it");
+    } else if (c) {
+        condition_clear(CONDITION_COOKIE, SLICE_NONE);
+    }
     explicit_bzero(cookie, sizeof(cookie));
     return c;
 }

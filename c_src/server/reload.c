@@ -14,6 +14,7 @@
 #include "base/text.h"
 #include "certificates.h"
 #include "codec/log_json.h"
+#include "ops/ctl/ctl.h"
 #include "socket_auth.h"
 #include "token_files.h"
 #include "workers/worker.h"
@@ -85,6 +86,14 @@ static void note_restart(void *ctx, const char *path, bool live)
         return;
     c->report->restart_count++;
     buf_printf(&c->report->restart, "%s\n", path);
+}
+
+/* A changed option is told by config_diff(). */
+bool reload_cookie_file_has_changed(const struct server *s, const struct server_config *now)
+{
+    const struct node_settings *a = &s->config->node, *b = &now->node;
+    return condition_next(CONDITION_COOKIE, &(size_t){0}) && slice_eq(slice_optional(a->cookie), slice_optional(b->cookie)) &&
+           slice_eq(slice_optional(a->cookie_file), slice_optional(b->cookie_file));
 }
 
 /* ---- taking it ----------------------------------------------------------------------------------------- */
@@ -176,6 +185,8 @@ static int reload(struct server *s, struct reload_report *r)
         c.affected[i] = !parts[i].path;
     config_diff(s->live, now, note_live, &c);
     config_diff(s->config, now, note_restart, &c);
+    if (reload_cookie_file_has_changed(s, now))
+        note_restart(&c, "node.cookie_file", false);
     int rc = prepare_parts(s, &c, now);
     if (rc != BG_OK) {
         config_free(now);
@@ -201,6 +212,7 @@ int server_reload(struct server *s, struct reload_report *r)
         condition_clear(CONDITION_RELOAD, SLICE_NONE);
     else if (s->source.load)
         condition_set(CONDITION_RELOAD, SLICE_NONE, SLICE_NONE);
+    ctl_server_restore(s->ctl);
     server_update_health(s);
     return rc;
 }

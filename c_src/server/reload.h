@@ -26,6 +26,9 @@ struct reload_part {
     void (*drop)(struct server *s);
 };
 
+/* Tells whether the last reload has found another cookie in the same file. */
+bool reload_cookie_file_has_changed(const struct server *s, const struct server_config *now);
+
 /* access.c */
 int access_reload_prepare(struct server *s, const struct server_config *now, struct config_report *report);
 void access_reload_apply(struct server *s, const struct server_config *before, const struct server_config *now);

@@ -57,6 +57,7 @@ struct ctl_conn {
 
 struct ctl_server {
     struct ctl_options o;
+    char path[512]; /* the copy to which o.path points */
     uv_pipe_t listener;
     bool listening;
     bool released;          /* by its owner: the last close callback frees it */
@@ -448,6 +449,7 @@ struct ctl_server *ctl_server_new(const struct ctl_options *o, struct err *e)
         return NULL;
     }
     c->o = *o;
+    c->o.path = o->path ? slice_cstr(slice_str(o->path), c->path, sizeof(c->path)) : NULL;
     c->o.max_clients = max;
     if (!o->path || start_listening(c, e) == BG_OK)
         return c;
@@ -455,11 +457,39 @@ struct ctl_server *ctl_server_new(const struct ctl_options *o, struct err *e)
     return NULL;
 }
 
+static void listen_again(struct ctl_server *c)
+{
+    struct err e;
+    if (start_listening(c, &e) == BG_OK)
+        log_info("ctl", "the deleted control socket is back", "path=%s", log_text(slice_str(c->path)));
+    else
+        log_error("ctl", "the control socket has been deleted", "reason=%s", log_long_text(slice_str(e.text)));
+}
+
 static void on_listener_closed(uv_handle_t *h)
 {
     struct ctl_server *c = h->data;
     c->listening = false;
-    free_if_closed(c);
+    if (c->released)
+        free_if_closed(c);
+    else
+        listen_again(c);
+}
+
+static void close_listener(struct ctl_server *c)
+{
+    c->waiting = false;
+    if (c->listening && !uv_is_closing((uv_handle_t *)&c->listener))
+        uv_close((uv_handle_t *)&c->listener, on_listener_closed);
+}
+
+void ctl_server_restore(struct ctl_server *c)
+{
+    bool is_deleted = c && c->o.path && access(c->o.path, F_OK) != 0 && errno == ENOENT;
+    if (is_deleted && c->listening)
+        close_listener(c);
+    else if (is_deleted)
+        listen_again(c);
 }
 
 /* uv_close() unlinks the socket's file at once. */
@@ -467,11 +497,9 @@ void ctl_server_free(struct ctl_server *c)
 {
     if (!c)
         return;
-    c->waiting = false;
+    close_listener(c);
     for (uint32_t i = 0; i <= c->o.max_clients; i++)
         close_conn(&c->conns[i]);
-    if (c->listening)
-        uv_close((uv_handle_t *)&c->listener, on_listener_closed);
     c->released = true;
     free_if_closed(c);
 }

@@ -10,6 +10,7 @@
 #include "../certificates.h"
 #include "../fleet/cut_off.h"
 #include "../fleet/fleet_health.h"
+#include "../reload.h"
 #include "../server_state.h"
 #include "../workers/holdings.h"
 #include "../workers/worker.h"
@@ -72,6 +73,8 @@ static void check_restart(const struct server *s, struct health *h)
         config_diff(s->config, s->reloaded, add_waiting_option, &list);
     else if (s->worker)
         buf_add_slice(&list, buf_slice(&s->worker->needs_restart));
+    if (reload_cookie_file_has_changed(s, s->live))
+        add_waiting_option(&list, "node.cookie_file", false);
     if (list.len)
         health_warning(h, SLICE_NONE, "Changed options wait for a restart: %.*s. %s", SLICE_ARGS(buf_slice(&list)),
                        s->worker && s->reloaded ? "Run `beamgate ctl upgrade`." : "Restart the gateway.");

@@ -88,6 +88,7 @@ static void on_signal(uv_signal_t *h, int signum)
     } else if (signum == SIGUSR1) {
         p->states_to_log = p->board->count + 1;
     } else if (signum == SIGHUP) {
+        ctl_server_restore(p->ctl);
         for (uint32_t i = 0; i <= p->board->count; i++)
             if (p->children[i].pid)
                 kill(p->children[i].pid, signum);

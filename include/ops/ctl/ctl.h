@@ -83,6 +83,8 @@ struct ctl_options {
 
 /* *o is copied. NULL with a text for the operator. */
 struct ctl_server *ctl_server_new(const struct ctl_options *o, struct err *e) MUST_CHECK;
+/* Listens anew if the socket's file has been deleted, and logs a failure. NULL is allowed. */
+void ctl_server_restore(struct ctl_server *c);
 /* Serves a command on a connected socket, which is the server's from now on. */
 void ctl_server_adopt(struct ctl_server *server, int fd);
 /* Ends every command; the memory is freed once the loop has closed the handles. NULL is fine. */

@@ -164,6 +164,20 @@ describe("files of keys", { concurrency: true }, () => {
     assert.deepEqual([await status(OLD), await status(NEW)], [401, 200]);
   });
 
+  for (const workers of [0, 2])
+    it(`a reload tells of a changed cookie, and SIGHUP restores the control socket: ${workers} workers`, async () => {
+      const cookie = write(`cookie${workers}`, OLD);
+      const gateway = await startAlone(run, "", { workers, args: ["--cookie-file", cookie] });
+      fs.writeFileSync(cookie, NEW);
+      assert.deepEqual((await gateway.json("reload")).needs_restart, ["node.cookie_file"]);
+      await gateway.finds(/wait for a restart: node.cookie_file/);
+      fs.writeFileSync(cookie, OLD);
+      fs.unlinkSync(gateway.socket);
+      gateway.process.kill("SIGHUP");
+      await gateway.waitLine(/control socket is back/);
+      assert.deepEqual((await gateway.json("reload")).needs_restart, []);
+    });
+
   it("trailing spaces are no part of a secret, except with earlier defaults (N-2804)", async () => {
     const text = socket(phoenix(write("spaces", `${OLD}  \n`)));
     assert.deepEqual(await logins(await startAlone(run, text), salted, OLD, `${OLD}  `), [101, 403]);
