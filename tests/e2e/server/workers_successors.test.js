@@ -69,7 +69,7 @@ describe("the files of a successor", () => {
     ];
     gateway = await startWorkers(run, 2, {
       name: "files",
-      more: `listeners: [{address: 127.0.0.1, port: ${tlsPort}, ${pair}}]\n`,
+      more: `listeners: [{address: 127.0.0.1, port: ${tlsPort}, ${pair}}]\nsecurity: {watch_files: false}\n`,
       edit: (text) =>
         withSockets(text, ...sockets)
           .replace("@COOKIE_FILE@", files.cookie)
@@ -194,7 +194,7 @@ describe("a successor", () => {
     const secret = secretSocket(write("secret", FIRST));
     const gateway = await startWorkers(run, 2, {
       name: "hosts",
-      more: "applications: [{nodes: [app@127.0.0.1], endpoint: App.Endpoint}]\n",
+      more: "security: {watch_files: false}\napplications: [{nodes: [app@127.0.0.1], endpoint: App.Endpoint}]\n",
       edit: (text) => withSockets(text.replace("path: /socket", "path: /functions"), secret),
     });
     for (const n of [1, 2]) await gateway.waitLine(new RegExp(`ready for clients.* worker=${n}$`));
