@@ -12,7 +12,7 @@ node:
   cookie_file: /etc/beamgate/cookie
 
 listen:
-  # Use 0.0.0.0 to accept clients from other machines. Set up auth below before you do.
+  # Use "::" to accept clients from other machines. Set up auth below before you do.
   address: 127.0.0.1
   port: 4000
   # Turn this off if a response can hold both a secret and text that an attacker chooses.

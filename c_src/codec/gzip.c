@@ -54,6 +54,19 @@ bool gzip_is_accepted(const struct http_head *h)
     return any;
 }
 
+void gzip_compress(struct slice file, struct buf *out)
+{
+    enum { GZIP_WRAPPER = 16, MEMORY_LEVEL = 8 };
+    z_stream z = {.next_in = (const Bytef *)file.ptr, .avail_in = (uInt)file.len, .avail_out = (uInt)file.len};
+    z.next_out = buf_reserve(out, file.len);
+    if (!z.next_out || deflateInit2(&z, Z_DEFAULT_COMPRESSION, Z_DEFLATED, MAX_WBITS + GZIP_WRAPPER, MEMORY_LEVEL,
+                                    Z_DEFAULT_STRATEGY) != Z_OK)
+        return;
+    if (deflate(&z, Z_FINISH) == Z_STREAM_END && z.avail_out > 0)
+        out->len = z.total_out;
+    deflateEnd(&z);
+}
+
 static void put_le32(struct buf *out, uint32_t v)
 {
     for (int shift = 0; shift < 32; shift += 8)

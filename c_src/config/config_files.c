@@ -43,15 +43,16 @@ static void check_auth(const struct server_config *c, struct config_report *repo
     }
 }
 
-static void check_readable(const char *where, const char *path, struct config_report *report)
+static void check_readable(const char *where, const char *path, size_t max_bytes, struct config_report *report)
 {
-    enum { MAX_BYTES = 4 * 1024 * 1024 };
     struct buf text = {0};
     struct err e, why = {.text = "is empty"};
     if (!path)
         return;
-    int rc = file_read(path, MAX_BYTES, &text, NULL, &why);
-    err_set(&e, rc, 0, "%s: %s", path, rc == BG_ELIMIT ? "is larger than 4 MiB" : why.text);
+    int rc = file_read(path, max_bytes, &text, NULL, &why);
+    if (rc == BG_ELIMIT)
+        err_set(&why, rc, 0, "is larger than %zu MiB", max_bytes >> 20);
+    err_set(&e, rc, 0, "%s: %s", path, why.text);
     if (rc != BG_OK || text.len == 0)
         config_note(report, true, where, e.text);
     buf_fini(&text);
@@ -83,12 +84,18 @@ static void check_folder(const char *where, const char *path, struct config_repo
 
 int config_check_files(const struct server_config *c, struct config_report *report)
 {
+    enum { PHOENIX_JS_MAX = 4 * 1024 * 1024 };
     unsigned before = report->errors;
     tls_check_files(c, report);
     config_check_acme_files(c, report);
     check_auth(c, report);
     if (is_on(c->console.enabled))
-        check_readable("console.phoenix_js", c->console.phoenix_js, report);
+        check_readable("console.phoenix_js", c->console.phoenix_js, PHOENIX_JS_MAX, report);
+    for (const struct application_settings *a = c->applications; a && a < c->applications + c->applications_count; a++) {
+        check_readable("applications[].down_page", a->down_page, CONFIG_DOWN_PAGE_MAX, report);
+        if (a->down_page && !is_on(a->pages))
+            config_note(report, false, "applications[].down_page", "it is not shown, since `pages` is off");
+    }
     check_secret(c->admin.token_file, report);
     check_folder("push.snapshot_file", c->push.snapshot_file, report);
     check_folder("control.socket", c->control.socket, report);

@@ -38,6 +38,8 @@ struct target {
 struct asset_body {
     struct asset_cache *cache;
     struct buf bytes;
+    struct buf gzip; /* the compressed form, or empty */
+    bool tried_gzip;
     struct list assets; /* the first of which is charged with the body */
     size_t size;        /* its charge */
     uint32_t holders;
@@ -88,7 +90,7 @@ struct slice asset_body_bytes(const struct asset_body *body)
     return buf_slice(&body->bytes);
 }
 
-static struct asset_body *hold(struct asset_body *body)
+struct asset_body *asset_body_hold(struct asset_body *body)
 {
     body->holders++;
     return body;
@@ -106,6 +108,7 @@ void asset_body_release(struct asset_body *body)
         return;
     charge_loose(body, 0);
     buf_fini(&body->bytes);
+    buf_fini(&body->gzip);
     free(body);
 }
 
@@ -147,7 +150,7 @@ static void drop_empty_target(struct asset_cache *c, struct target *t)
 /* The body passes to its next key. */
 static void remove_asset(struct asset *a)
 {
-    struct asset_body *body = hold(a->body);
+    struct asset_body *body = asset_body_hold(a->body);
     struct asset_cache *c = body->cache;
     leave_pool(a);
     list_remove(&a->of_body);
@@ -280,7 +283,7 @@ struct asset_body *asset_hit(struct asset *a, struct buf *lines)
     buf_puts(lines, "age: ");
     json_put_int(lines, (int64_t)age_of(a));
     buf_puts(lines, "\r\n");
-    return hold(a->body);
+    return asset_body_hold(a->body);
 }
 
 bool asset_cache_next(const struct asset_cache *c, size_t *pos, struct cached_asset *to)
@@ -294,7 +297,7 @@ bool asset_cache_next(const struct asset_cache *c, size_t *pos, struct cached_as
                                 .encoding = encoding.len ? encoding : SLICE_LIT("identity"),
                                 .application = a->application,
                                 .number = a->number,
-                                .bytes = a->body->size,
+                                .bytes = a->body->bytes.len,
                                 .hits = a->hits,
                                 .age_ms = (c->timers->now_us - a->kept_us) / 1000};
     return true;
@@ -633,7 +636,7 @@ struct asset_body *asset_fill_keep(struct asset_fill *f)
         trim(&body->bytes);
         body = keep(f);
     }
-    hold(body);
+    asset_body_hold(body);
     asset_fill_drop(f);
     return body;
 }
@@ -647,6 +650,45 @@ void asset_fill_drop(struct asset_fill *f)
     buf_fini(&f->terms.vary);
     buf_fini(&f->terms.replayed);
     free(f);
+}
+
+/* ---- compressed bodies ---- */
+
+static void charge_more(struct asset_body *body, size_t bytes)
+{
+    struct asset_cache *c = body->cache;
+    if (list_empty(&body->assets)) {
+        charge_loose(body, body->size + bytes);
+        return;
+    }
+    struct asset *first = first_of(body);
+    leave_pool(first);
+    body->size += bytes;
+    first->bytes += bytes;
+    enter_pool(first, &c->firsts);
+    make_room(c, &c->firsts, 0);
+    show_size(c);
+}
+
+void asset_body_set_gzip(struct asset_body *body, struct buf *gzip)
+{
+    body->tried_gzip = true;
+    if (!gzip->len)
+        return;
+    trim(gzip);
+    body->gzip = *gzip;
+    *gzip = (struct buf){0};
+    charge_more(body, body->gzip.len);
+}
+
+bool asset_body_tried_gzip(const struct asset_body *body)
+{
+    return body->tried_gzip;
+}
+
+struct slice asset_body_gzip(const struct asset_body *body)
+{
+    return buf_slice(&body->gzip);
 }
 
 /* ---- the cache ---- */

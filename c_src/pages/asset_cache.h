@@ -39,6 +39,14 @@ struct asset_body *asset_hit(struct asset *a, struct buf *lines) MUST_CHECK;
 struct slice asset_body_bytes(const struct asset_body *body);
 /* Gives a held body back. NULL is allowed. */
 void asset_body_release(struct asset_body *body);
+/* Holds a held body once more, and returns it. */
+struct asset_body *asset_body_hold(struct asset_body *body);
+/* Takes over the compressed form of a held body, once; an empty one says that there is none. It may remove answers. */
+void asset_body_set_gzip(struct asset_body *body, struct buf *gzip);
+/* Tells whether that has happened. */
+bool asset_body_tried_gzip(const struct asset_body *body);
+/* Returns the compressed form, which is empty if there is none. */
+struct slice asset_body_gzip(const struct asset_body *body);
 
 /* ---- checks ---- */
 

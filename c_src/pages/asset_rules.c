@@ -116,6 +116,51 @@ void asset_put_variant(const struct page_head *request, struct slice vary, struc
     }
 }
 
+/* ---- compression ---- */
+
+static bool has_element(struct slice list, const char *wanted)
+{
+    while (list.len)
+        if (slice_eq_nocase(http_trim(slice_split(&list, ',')), slice_str(wanted)))
+            return true;
+    return false;
+}
+
+bool asset_is_compressible(struct slice lines, size_t length)
+{
+    enum { BYTES_MIN = 1024 }; /* A shorter body fits into one packet anyway. */
+    static const struct slice types =
+        SLICE_LIT("text/*,application/javascript,application/x-javascript,application/json,application/manifest+json,"
+                  "application/xml,application/wasm,image/svg+xml,font/ttf,font/otf");
+    static const struct slice about_bytes = SLICE_LIT("content-encoding,content-digest,content-md5,repr-digest,digest");
+    struct http_header h;
+    bool is_text = false;
+    while (length >= BYTES_MIN && next_header(&lines, &h)) {
+        bool forbids = slice_eq_nocase(h.name, SLICE_LIT("cache-control")) && has_element(h.value, "no-transform");
+        if (forbids || is_listed(h.name, about_bytes))
+            return false;
+        if (slice_eq_nocase(h.name, SLICE_LIT("content-type")))
+            is_text = is_listed(http_trim(slice_split(&h.value, ';')), types);
+    }
+    return is_text;
+}
+
+/* Ranges come from the node, uncompressed. A weak tag keeps a client from joining them to these bytes. */
+void asset_put_gzip_lines(struct slice lines, struct buf *out)
+{
+    struct http_header h;
+    bool varies = false;
+    while (next_header(&lines, &h)) {
+        bool is_strong_tag = slice_eq_nocase(h.name, SLICE_LIT("etag")) && !slice_begins(h.value, SLICE_LIT("W/"));
+        varies = varies || (slice_eq_nocase(h.name, SLICE_LIT("vary")) && has_element(h.value, "accept-encoding"));
+        if (!slice_eq_nocase(h.name, SLICE_LIT("accept-ranges")))
+            buf_printf(out, "%.*s: %s%.*s\r\n", (int)h.name.len, h.name.ptr, is_strong_tag ? "W/" : "",
+                       (int)h.value.len, h.value.ptr);
+    }
+    buf_puts(out, varies ? "" : "vary: accept-encoding\r\n");
+    buf_puts(out, "content-encoding: gzip\r\n");
+}
+
 /* ---- answers ---- */
 
 struct freshness {

@@ -29,4 +29,9 @@ void asset_put_variant(const struct page_head *request, struct slice vary, struc
 /* Tells whether a 200 with these header lines is of the kind that is kept. */
 bool asset_is_immutable(const struct page_head *request, struct slice lines);
 
+/* Tells whether an answer with these header lines and a body of that length is text that the gateway may compress. */
+bool asset_is_compressible(struct slice lines, size_t length);
+/* Appends the header lines that such an answer has once it is compressed. */
+void asset_put_gzip_lines(struct slice lines, struct buf *out);
+
 #endif

@@ -29,7 +29,7 @@ enum page_response {
     PAGE_AWAITED,   /* no byte from the node */
     PAGE_HEAD,      /* some bytes from the node, but no final head */
     PAGE_ABANDONED, /* client gone before the final head; the node still at work (U-022) */
-    PAGE_BODY,      /* final head passed on, as in all further states */
+    PAGE_BODY,      /* final head passed on, as in all further states unless gzip is awaited */
     PAGE_EARLY,     /* all of the response passed on, while the request's body still comes (U-2402) */
     PAGE_COLLECTED, /* body read into the cache at the node's pace, and sent from there */
     PAGE_KEPT       /* whole body in memory; no connection to a node */
@@ -44,8 +44,15 @@ struct page_asset {
         ASSET_MISSES, /* asking a node for an answer that may be kept */
         ASSET_READS   /* a hit */
     } role;
-    struct asset_fill *fill; /* NULL unless the response is collected */
-    struct asset_body *body; /* NULL until all of it is in memory */
+    enum {
+        ASSET_UNCHANGED,     /* the node's bytes */
+        ASSET_GZIP_ACCEPTED, /* the same so far, for a client that would take them compressed */
+        ASSET_GZIP_AWAITED,  /* nothing sent yet, not even the head */
+        ASSET_GZIP           /* the compressed body */
+    } coding;
+    struct buf withheld_lines; /* the headers, while the compressed body is awaited */
+    struct asset_fill *fill;   /* NULL unless the response is collected */
+    struct asset_body *body;   /* NULL until all of it is in memory */
     struct asset_search search;
     struct timer patience;
 };
@@ -123,8 +130,18 @@ void page_asset_take_head(struct page *p, const struct http_exchange_head *head)
 void page_asset_take_end(struct page *p);
 /* Goes on with a response that is PAGE_COLLECTED or PAGE_KEPT. The latter may be gone afterwards. */
 void page_send_kept(struct page *p);
+/* Begins the response of a page that is PAGE_KEPT with these header lines. The page may be gone afterwards. */
+void page_respond_kept(struct page *p, struct slice lines);
 /* Gives up all that the page has of the cache. It may be called again. */
 void page_asset_end(struct page *p);
+
+/* ---- page_gzip.c ---- */
+
+/* Takes the header lines and the length of an answer for the cache or from it. The page may become ASSET_GZIP_AWAITED.
+ */
+void page_gzip_consider(struct page *p, struct slice lines, size_t length);
+/* Answers such a page, which is PAGE_KEPT, as soon as its body is compressed. The page may be gone afterwards. */
+void page_gzip_respond(struct page *p);
 
 /* ---- page_dispatch.c ---- */
 

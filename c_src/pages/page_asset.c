@@ -27,11 +27,19 @@ static struct page_node *ready_origin(const struct page *p, const struct asset *
 
 /* ---- a body in memory ---- */
 
+static struct slice kept_bytes(const struct page *p)
+{
+    if (p->asset.coding == ASSET_GZIP)
+        return asset_body_gzip(p->asset.body);
+    return p->asset.body ? asset_body_bytes(p->asset.body) : asset_fill_bytes(p->asset.fill);
+}
+
 void page_send_kept(struct page *p)
 {
     struct http_server *http = part_of(p)->edge.http;
-    struct slice rest = p->asset.body ? asset_body_bytes(p->asset.body) : asset_fill_bytes(p->asset.fill);
-    rest = slice_drop(rest, p->bytes);
+    if (p->asset.coding == ASSET_GZIP_AWAITED)
+        return;
+    struct slice rest = slice_drop(kept_bytes(p), p->bytes);
     size_t sent = http_exchange_write_some(http, p->exchange, rest);
     p->bytes += sent;
     p->paused = sent < rest.len;
@@ -39,6 +47,19 @@ void page_send_kept(struct page *p)
         http_exchange_write(http, p->exchange, SLICE_NONE, true);
         page_finish(p, UPSTREAM_CLOSE);
     }
+}
+
+void page_respond_kept(struct page *p, struct slice lines)
+{
+    struct slice body = kept_bytes(p);
+    const struct http_exchange_head head = {.status = 200, .headers = lines, .length = (int64_t)body.len};
+    bool is_small = body.len <= SMALL_BYTES;
+    p->bytes = is_small ? body.len : 0;
+    http_exchange_respond(part_of(p)->edge.http, p->exchange, &head, slice_make(body.ptr, p->bytes), is_small);
+    if (is_small)
+        page_finish(p, UPSTREAM_CLOSE);
+    else
+        page_send_kept(p);
 }
 
 /* A hit says nothing about the application's health, so it has no outcome. */
@@ -53,19 +74,14 @@ static void answer_from(struct page *p, struct asset *a)
         page_fail(p, 503, "no memory");
         return;
     }
-    struct slice body = asset_body_bytes(p->asset.body);
-    const struct http_exchange_head head = {
-        .status = 200, .headers = buf_slice(&all->text), .length = (int64_t)body.len};
-    bool is_small = body.len <= SMALL_BYTES;
     p->response = PAGE_KEPT;
     p->counted = true;
-    p->bytes = is_small ? body.len : 0;
-    page_note_status(p, head.status);
-    http_exchange_respond(all->edge.http, p->exchange, &head, slice_make(body.ptr, p->bytes), is_small);
-    if (is_small)
-        page_finish(p, UPSTREAM_CLOSE);
+    page_note_status(p, 200);
+    page_gzip_consider(p, buf_slice(&all->text), asset_body_bytes(p->asset.body).len);
+    if (p->asset.coding == ASSET_GZIP_AWAITED)
+        page_gzip_respond(p);
     else
-        page_send_kept(p);
+        page_respond_kept(p, buf_slice(&all->text));
 }
 
 /* ---- checks ---- */
@@ -147,6 +163,7 @@ void page_asset_end(struct page *p)
     timer_disarm(part_of(p)->o.timers, &p->asset.patience);
     asset_fill_drop(p->asset.fill);
     asset_body_release(p->asset.body);
+    buf_fini(&p->asset.withheld_lines);
     p->asset.fill = NULL;
     p->asset.body = NULL;
 }
@@ -221,6 +238,7 @@ void page_asset_take_head(struct page *p, const struct http_exchange_head *head)
         p->asset.fill = asset_fill_begin(cache, p->app->index, &p->head, n->identity, head->headers, head->length);
     if (p->asset.fill && p->reply.framing == HTTP_REPLY_COUNTED) {
         p->response = PAGE_COLLECTED;
+        page_gzip_consider(p, head->headers, (size_t)head->length);
         return;
     }
     struct asset *a = end_check(p);

@@ -200,11 +200,14 @@ static int pass_response(struct page *p, const struct http_exchange_head *head, 
         page_note_status(p, head->status);
         page_note_response(p, head->headers);
         page_count_response(p, head->headers, rc == BG_OK);
-        p->paused = !http_exchange_respond(all->edge.http, p->exchange, head, data, is_last);
+        if (p->asset.coding != ASSET_GZIP_AWAITED) {
+            p->paused = !http_exchange_respond(all->edge.http, p->exchange, head, data, is_last);
+            p->bytes += data.len;
+        }
     } else if (p->response == PAGE_BODY && (data.len || rc == BG_OK)) {
         p->paused = !http_exchange_write(all->edge.http, p->exchange, data, is_last);
+        p->bytes += data.len;
     }
-    p->bytes += head->status || p->response == PAGE_BODY ? data.len : 0;
     asset_fill_add(p->asset.fill, data);
     if (rc == BG_OK && !is_last)
         p->response = PAGE_EARLY;
@@ -239,7 +242,10 @@ static void go_on_from_memory(struct page *p)
     pool_release(p->upstream, end_of(p));
     p->upstream = NULL;
     p->response = PAGE_KEPT;
-    page_send_kept(p);
+    if (p->asset.coding == ASSET_GZIP_AWAITED)
+        page_gzip_respond(p);
+    else
+        page_send_kept(p);
 }
 
 void page_progress_request(struct page *p)

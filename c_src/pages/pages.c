@@ -4,6 +4,8 @@
 #include <ctype.h>
 #include <stdlib.h>
 
+#include "base/file.h"
+
 struct page_app *pages_application(struct pages *all, const struct http_head *h, uint16_t port)
 {
     int index = hosted_application_for(all->o.hosted, h, port);
@@ -96,6 +98,27 @@ uint32_t pages_clear_assets(struct pages *all)
     return all ? asset_cache_clear(all->assets) : 0;
 }
 
+static void read_down_page(struct page_app *app)
+{
+    struct buf page = {0};
+    struct err why = {.text = "it is empty"};
+    if (file_read(app->set->down_page, CONFIG_DOWN_PAGE_MAX, &page, NULL, &why) != BG_OK || !page.len) {
+        log_error("pages", "down_page not read, the old one stays", "file=%s reason=\"%s\"",
+                  log_text(slice_str(app->set->down_page)), why.text);
+        buf_fini(&page);
+        return;
+    }
+    buf_fini(&app->down_page);
+    app->down_page = page;
+}
+
+void pages_read_down_pages(struct pages *all)
+{
+    for (uint32_t i = 0; all && i < all->o.applications_count; i++)
+        if (all->apps[i].set->down_page)
+            read_down_page(&all->apps[i]);
+}
+
 struct pages *pages_new(const struct pages_options *o)
 {
     struct pages *all = calloc(1, sizeof(*all));
@@ -111,6 +134,8 @@ struct pages *pages_new(const struct pages_options *o)
     all->assets = assets;
     all->stalls.fn = pool_find_stalls;
     all->checked.fn = page_asset_resume;
+    all->compressed.fn = page_gzip_resume;
+    list_init(&all->awaiting_gzip);
     list_init(&all->requests);
     list_init(&all->awaiting_checks);
     lasting_init(&all->shares, o->limits->value[LIMIT_CONNECTIONS]);
@@ -120,6 +145,7 @@ struct pages *pages_new(const struct pages_options *o)
         list_init(&apps[i].nodes);
         list_init(&apps[i].waiting);
     }
+    pages_read_down_pages(all);
     all->edge = edge_set_pages(o->edge, &all->ops);
     hosted_watch(o->hosted, &(struct hosted_watcher){.ctx = all, .event = page_nodes_event});
     return all;
@@ -147,12 +173,14 @@ void pages_free(struct pages *all)
     hosted_watch(all->o.hosted, NULL);
     edge_set_pages(all->o.edge, NULL);
     page_end_all(all);
+    page_gzip_end(all);
     timer_disarm(all->o.timers, &all->audits);
     timer_disarm(all->o.timers, &all->drain);
     timer_disarm(all->o.timers, &all->stalls);
     timer_disarm(all->o.timers, &all->checked);
     for (uint32_t i = 0; i < all->o.applications_count; i++) {
         timer_disarm(all->o.timers, &all->apps[i].retry);
+        buf_fini(&all->apps[i].down_page);
         while (!list_empty(&all->apps[i].nodes))
             page_node_free(container_of(list_pop(&all->apps[i].nodes), struct page_node, of_app));
     }

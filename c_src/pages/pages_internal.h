@@ -53,6 +53,9 @@ struct pages {
     struct asset_cache *assets;
     struct list awaiting_checks; /* requests that wait for another's check of a kept answer */
     struct timer checked;        /* armed when a check has ended */
+    struct gzip_job *gzip_job;   /* NULL unless a file is being compressed */
+    struct list awaiting_gzip;   /* requests that wait for their file to be compressed */
+    struct timer compressed;     /* armed when a file has been */
     struct asset_searches searches;
     struct asset_probe probes[ASSET_PROBES];
     struct timer audits; /* running while digested answers are kept */
@@ -68,6 +71,7 @@ struct page_app {
     struct list nodes;                  /* with the one that was chosen last at the end */
     struct list waiting;                /* requests that wait for a node, oldest first */
     uint64_t slowest_us, slowest_at_us; /* the longest wait for an answer of late, and its end */
+    struct buf down_page;               /* empty without one */
     struct timer retry;
 };
 
@@ -77,6 +81,13 @@ struct page_app {
 struct page_app *pages_application(struct pages *all, const struct http_head *h, uint16_t port);
 /* Tells whether the path names a socket of the application, as it is or once it is decoded. */
 bool pages_is_socket(const struct page_app *app, struct slice path);
+
+/* ---- page_gzip.c ---- */
+
+/* The function of the timer `compressed`. */
+void page_gzip_resume(struct timer *t);
+/* Lets go of the file that is being compressed. No page is left. */
+void page_gzip_end(struct pages *all);
 
 /* ---- page_node.c ---- */
 

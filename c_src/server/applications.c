@@ -9,6 +9,7 @@
 static int start_pages(struct server *s, struct err *e)
 {
     const struct pages_options o = {
+        .loop = &s->loop,
         .edge = s->edge,
         .hosted = s->hosted,
         .processes = s->processes,
@@ -56,5 +57,6 @@ int server_start_applications(struct server *s, struct err *e)
 void applications_reload(struct server *s, const struct server_config *before, const struct server_config *now)
 {
     (void)before;
+    pages_read_down_pages(s->pages);
     hosted_reload(s->hosted, now->applications, now->applications_count, now->discovery.interval_ms);
 }

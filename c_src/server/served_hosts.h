@@ -11,8 +11,8 @@ struct served_host {
 
 /* Gives host number n, of listen.host, acme.hosts and each application's hosts or URL. Returns false after the last. */
 bool served_host_at(const struct server *s, uint32_t n, struct served_host *host);
-/* Returns the host for a redirect: `asked` if it is served or on a certificate, else the first such name. It is empty if
- * the gateway knows none. */
+/* Returns the host for a redirect: `asked` if it is served or on a certificate, else the first such name. It is empty
+ * if the gateway knows none. */
 struct slice served_host_for_redirect(void *server, struct slice asked);
 
 #endif

@@ -20,6 +20,9 @@ struct gzip_writer {
 /* Appends the next part of a body, of less than 1 GiB, in a form that the reader can inflate at once; last says that
  * the body ends with it. A lack of room fails out. */
 void gzip_put(struct gzip_writer *w, struct deflater *d, struct buf *out, struct slice part, bool last);
+/* Compresses a whole file of less than 1 GiB into out, which is empty, in any thread. out stays empty if the result is
+ * no smaller, or without memory. */
+void gzip_compress(struct slice file, struct buf *out);
 /* Appends what a whole body, of at most 1 GiB, inflates to. Returns BG_OK; BG_ELIMIT as soon as out would be longer
  * than max_len; BG_EINVAL if the data is invalid, ends too early or has far more blocks than its content needs; or
  * BG_ENOMEM. It always sets the surcharge, which is that of inflater_surcharge(). */

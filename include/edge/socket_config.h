@@ -71,7 +71,8 @@ struct auth_method {
     bool is_renewable;    /* whether such a socket takes a fresh token (P-087) */
     uint64_t secret_hash; /* the hash by which a reload knows a new secret */
     size_t secret_bytes;
-    const struct auth_method *original; /* in a copy made by a reload: the same method at a lasting address; else NULL */
+    const struct auth_method
+        *original; /* in a copy made by a reload: the same method at a lasting address; else NULL */
     struct phoenix_key key;
     struct jwt_keys *jwt_keys;     /* owned by the server, which may replace them between turns of the loop */
     struct key_source *key_source; /* NULL unless the keys come from a URL */

@@ -11,6 +11,7 @@
 struct pages;
 
 struct pages_options {
+    uv_loop_t *loop;
     struct edge *edge;
     struct hosted *hosted;
     struct process_table *processes;
@@ -27,6 +28,8 @@ struct pages_options {
 struct pages *pages_new(const struct pages_options *o) MUST_CHECK;
 /* Ends all requests. It is called before edge_free() and hosted_free(). NULL is allowed, here and below. */
 void pages_free(struct pages *all);
+/* Reads each application's down_page again. One that cannot be read is logged, and stays as it was. */
+void pages_read_down_pages(struct pages *all);
 /* The gateway stops. After so long, the responses to GET that are server-sent events break off: they may never end, and
  * their clients connect again by themselves. */
 void pages_drain(struct pages *all, uint32_t after_ms);

@@ -47,7 +47,8 @@ it("each client gets the certificate for the name that it asks for (W-2801)", as
     assert.deepEqual([seen.name, seen.protocol], [name, "http/1.1"], servername);
     assert.ok((await visit(secure, { servername, maxVersion, session: seen.session })).resumed, servername);
   };
-  await Promise.all(["TLSv1.2", "TLSv1.3"].flatMap((version) => Object.entries(wanted).map((row) => check(version, row))));
+  for (const version of ["TLSv1.2", "TLSv1.3"])
+    await Promise.all(Object.entries(wanted).map((row) => check(version, row)));
 });
 
 it("no name leads past the demand for a client certificate (W-2801)", async () => {
@@ -108,7 +109,8 @@ it("--check explains mistakes", () => {
     [`listen: {port: 1, tls_certificates: [${pair}, ${pair.replace("shop.key", "www.key")}]}`, /www.key.*mismatch/],
     ["listen: {port: 1}\nlisteners: [{address: 0.0.0.0, port: 1}]", /overlap on port 1/],
   ]) {
-    fs.writeFileSync(`${run.dir}/wrong.yml`, `node: {name: a@127.0.0.1, cookie_file: ${run.cookieFile}}\n${text}\n${ANY_SOCKET}\n`);
+    const node = `node: {name: a@127.0.0.1, cookie_file: ${run.cookieFile}}`;
+    fs.writeFileSync(`${run.dir}/wrong.yml`, `${node}\n${text}\n${ANY_SOCKET}\n`);
     assert.match(spawnSync(BINARY, ["--check", `${run.dir}/wrong.yml`], { encoding: "utf8" }).stderr, message);
   }
 });

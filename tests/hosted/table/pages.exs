@@ -136,6 +136,7 @@ defmodule Pages.Routes do
     case body do
       :hang -> send_resp(conn, 500, wait("hang"))
       :die -> Process.exit(self(), :kill)
+      {:file, name} -> send_file(conn, 200, file(name))
       status when is_integer(status) -> send_resp(conn, status, "")
       :echo -> send_resp(conn, 200, List.first(echo) || "none")
       :broken -> conn |> send_chunked(200) |> chunk("a part") |> tap(fn _ -> Process.sleep(50) && exit(:normal) end)
