@@ -107,10 +107,7 @@ void client_buf_put(struct client_bufs *all, struct client_buf **slot)
     }
     buf_shrink(&cb->b, KEEP_BYTES);
     buf_shrink(&cb->shared, KEEP_BYTES);
-    cb->asker = NULL;
-    cb->sent.own = cb->compressed = cb->open = cb->unwritten = cb->largest = 0;
-    cb->frame_open = false;
-    cb->next = all->free;
+    *cb = (struct client_buf){.b = cb->b, .shared = cb->shared, .next = all->free};
     all->free = cb;
     all->free_count++;
 }
