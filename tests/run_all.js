@@ -110,7 +110,7 @@ const MORE = [
   {
     name: "soak", what: "everything at once against a build with ASan and UBSan", prepare: `make ${SAN}`,
     ...e2e("soak", 1, {
-      ...SANITIZED, SEED: FRESH_SEED, SOAK_SECONDS: process.env.SOAK_SECONDS || "150", E2E_TIMEOUT: "1500",
+      ...SANITIZED, SEED: FRESH_SEED, SOAK_SECONDS: process.env.SOAK_SECONDS || "600", TIMED: "1", E2E_TIMEOUT: "1500",
     }),
   },
   {

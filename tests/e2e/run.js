@@ -2,7 +2,7 @@
 // (functions, or cluster/ where a file has the same name), a path or a tag (@slow). Without a name, all files run.
 // A file declares its tags in lines such as "// @slow needs nginx"; tests/README.md explains them.
 //   E2E_JOBS     how many files run at a time (1); with more than one, only files are listed, not their cases
-//   E2E_TIMEOUT  the seconds that a file may take to give its next result (300)
+//   E2E_TIMEOUT  the seconds that a file may take to give its next result, or a line "progress: ..." (300)
 //   E2E_RESULT   a file that gets the result as JSON, in place of the summary
 //   CASE         a text; only cases whose names contain it run
 //   E2E_RERUN    if set, a file that fails runs once more, to tell "flaky" from "failed"; both count as failures
@@ -135,7 +135,11 @@ function runFile(file) {
     expectMore();
   });
   for (const stream of [child.stdout, child.stderr])
-    readline.createInterface(stream).on("line", (line) => (JOBS === 1 ? console.log(line) : output.push(line)));
+    readline.createInterface(stream).on("line", (line) => {
+      if (/^ *progress: /.test(line)) expectMore();
+      if (JOBS === 1) console.log(line);
+      else output.push(line);
+    });
   // A process that the file has left behind may hold its pipes open.
   child.on("exit", () => {
     result.cpuSeconds = cpuSinceLastCall();

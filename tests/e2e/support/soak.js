@@ -4,56 +4,32 @@
 // excused. All are in one club, too, where they hear broadcasts, relayed messages and who is there: nothing twice, nothing out
 // of order, and nothing missing while nothing breaks.
 "use strict";
+const crypto = require("node:crypto");
 const { Presence } = require("phoenix");
 const { Conn } = require("../client");
 const { PollConn } = require("./poller");
-const { WORKERS, sleep } = require("../harness");
+const { atLast, within } = require("../harness");
+const { SECRET } = require("./soak_config");
+const { kindsFor } = require("./soak_kinds");
+const { describe } = require("./soak_ledger");
+const { pause } = require("./soak_pace");
 
 const LONG = 1500;
 const CLUB = "club:soak";
 const ORDERED = "ordered:soak"; // a channel with in_order
 const ROOM = "room:soak"; // a channel of an application, on its own nodes
 
-// What a request must come to: type as in the FunConfig; ok judges a result, error is a text that is right at any time, and
-// meanwhile says what else is right while nodes come and go.
-const own = (q, result) => result === q.v;
-const KINDS = {
-  echo: { ok: own },
-  echo_async: { type: "async", ok: own },
-  echo_none: { type: "none" },
-  hash: { ok: own },
-  sticky: { ok: own },
-  dynamic: { ok: own },
-  slow: { ok: own, args: (r) => ({ ms: r.below(300) }) },
-  slow_async: { type: "async", ok: own, args: (r) => ({ ms: r.below(300) }) },
-  deployed: { ok: own, args: (r) => ({ ms: r.below(800) }), never: /^Internal|^Call/ }, // The nodes only stop in order.
-  late: { error: /^Call timed out$/, args: () => ({ ms: 3000 }) },
-  fails: { error: /^Internal Server Error$/ },
-  fails_async: { type: "async", error: /^Internal Server Error$/ },
-  raises: { error: /^Internal Server Error$/ },
-  large: { ok: (q, result) => result?.[0] === q.v && result[1].length === q.args.n, args: (r) => ({ n: r.below(200000) }) },
-  who: { ok: (q, result) => result?.[0] === q.v && result[1] === q.client.user },
-  limited: { ok: own, error: /^Rate limit exceeded\. Please retry after \d+ seconds\.$/ },
-  asked: { ok: own },
-  denied: { name: "asked", prefix: "no", error: /^Permission denied$/ },
-  before: { ok: (q, result) => result === `b:${q.v}` },
-  rejected: { error: /^hook rejected: / },
-  after: { ok: (q, result) => result?.[0] === "a" && result[1] === q.v, meanwhile: own }, // a hook that cannot be asked changes nothing
-  stream: { type: "stream", ok: own, args: (r) => ({ n: 3 + r.below(20), ms: r.below(3) * 5 }), last: (q) => q.args.n + 1 },
-  endless: { type: "stream", ok: own, stop: true },
-  bad_args: { name: "slow", error: /./, args: () => ({ ms: "many" }) },
-  unknown: { error: /^unsupported function: unknown version latest$/ },
-  pushed: { name: "echo", service: "pushed", ok: own },
-};
+// Each chunk costs a turn of the test's loop, which is long on a busy machine.
+const DEFLATE = { zlibInflateOptions: { chunkSize: 1 << 19 } };
+const TOKEN_EXPIRED = 1008;
 
-// What may be said while nodes come and go.
-const EXCUSES = new RegExp(
-  "^(Internal Server Error|Call timed out|Service temporarily unavailable|Stream timed out|Stream producer is gone|" +
-    "Rate limit service unavailable|hook rejected: .*|unsupported function: .*)$",
-);
+function tokenOf(user, lifeS) {
+  const part = (value) => Buffer.from(JSON.stringify(value)).toString("base64url");
+  const text = `${part({ alg: "HS256" })}.${part({ sub: user, aud: "soak", exp: Date.now() / 1000 + lifeS })}`;
+  return `${text}.${crypto.createHmac("sha256", SECRET).update(text).digest("base64url")}`;
+}
 
 class Client {
-  // ledger: { violations: [], sent: Map of kind -> {ok, error, excused} }, shared by all clients.
   constructor(ledger, random, user) {
     Object.assign(this, { ledger, random, user, name: `c${ledger.clients++}` });
     this.open = new Map(); // request_id -> request
@@ -63,25 +39,40 @@ class Client {
     this.echoes = new Map(); // refs of events that the room has not answered
     this.entries = 0;
     this.position = "";
-    this.connections = this.messages = this.told = this.said = 0;
+    this.connections = this.messages = this.echoed = this.told = this.said = 0;
   }
 
   wrong(what, frame) {
-    this.ledger.violations.push(`${this.user}: ${what}: ${String(frame).slice(0, 600)}`);
+    this.ledger.violations.push(`${new Date().toISOString()} ${this.user} on ${this.gateway.name}: ${what}: ${String(frame).slice(0, 600)}`);
   }
 
-  // By WebSocket, or one time in three by long polling, whose requests may come to any gateway. Half of the WebSockets compress.
-  async connect(gateway) {
-    const way = this.random.chance(1 / 3) ? PollConn : Conn;
-    const through = this.random.chance(0.5) ? this.ledger.gateways : [gateway];
-    this.conn = await (await way.open(gateway, `user_id=${this.user}&vsn=2.0.0`, { through, perMessageDeflate: this.random.chance(0.5) })).join();
-    if (this.conn.ws.extensions) this.ledger.compressing++;
-    await this.conn.join(ORDERED);
+  // Returns whether it has connected. With lifeS it has a token that lasts so long. The requests of a client that polls may come
+  // to any gateway. Half of the WebSockets compress, and a third have TLS.
+  async connect(gateway, { lifeS, polls, onlyCalls = gateway.isAlone, compresses = this.random.chance(0.5) } = {}) {
+    const r = this.random;
+    const proof = lifeS ? `&token=${tokenOf(this.user, lifeS)}` : "";
+    const path = onlyCalls && !lifeS ? "/remote/websocket" : "/socket/websocket";
+    const query = `user_id=${this.user}&vsn=2.0.0${proof}`;
+    const through = !gateway.isAlone && r.chance(0.5) ? this.ledger.gateways : [gateway];
+    Object.assign(this, { gateway, onlyCalls, hasToken: Boolean(lifeS), isSentAway: false, inRoom: false, conn: null });
+    try {
+      this.conn = await (polls ? PollConn.open(gateway, query, { through })
+        : Conn.open(r.chance(1 / 3) ? gateway.tls : gateway, query, { path, perMessageDeflate: compresses && DEFLATE }));
+      await (await this.conn.join()).join(ORDERED);
+    } catch {
+      this.conn?.terminate();
+      return false;
+    }
     this.reader = this.read(this.conn);
+    if (onlyCalls) return true;
     this.joinClub();
     this.echoes.clear();
     this.enter();
-    return this;
+    return true;
+  }
+
+  isOpen() {
+    return this.isReading && this.conn.ws.readyState === 1;
   }
 
   joinClub() {
@@ -92,16 +83,17 @@ class Client {
   }
 
   async read(conn) {
-    for (;;) {
-      const text = await conn.inbox.take(3600000);
-      if (text.startsWith("(WS close")) return;
-      this.frame(text);
-    }
+    this.isReading = true;
+    for (let text; !(text = await conn.inbox.take(3600000)).startsWith("(WS close"); ) this.frame(text);
+    this.isReading = false;
+    // That close waits for running calls (P-086), so an unanswered one has crossed it.
+    if ((await conn.closed)?.code === TOKEN_EXPIRED) for (const q of this.open.values()) q.mustNotRun = !q.kind.type;
   }
 
   frame(text) {
     const [, ref, topic, event, payload] = JSON.parse(text);
-    if (event === "phx_error" && payload.reason === "restart") return; // The close follows (P-085).
+    if (event === "phx_error" && payload.reason === "restart") return (this.isSentAway = true); // The close follows (P-085).
+    if (topic === "beamgate:handover") return this.drained(payload.topic);
     if (topic === CLUB) return this.club(ref, event, payload, text);
     if (topic === ROOM) return this.room(ref, event, payload, text);
     if (event === "api") return this.push(payload, text);
@@ -109,8 +101,23 @@ class Client {
     const q = this.refs.get(ref);
     this.refs.delete(ref);
     if (!q) return this.wrong("a reply without a request", text);
-    q.replied = true;
-    if (q.kind.type === "none" && !q.ended) this.end(q, "ok");
+    if (q.kind.type === "none" && !q.outcome) {
+      q.isAcknowledged = true;
+      this.end(q, "ok");
+    }
+    q.hasReply?.();
+  }
+
+  // What has no reply by now has not run.
+  drained(topic) {
+    for (const q of this.refs.values()) if (q.topic === topic) q.mustNotRun = true;
+  }
+
+  // Asks for a longer life of the socket, which a gateway may refuse.
+  renew() {
+    const ref = `renew${this.count++}`;
+    this.refs.set(ref, { kind: {} });
+    this.conn.send(["1", ref, "beamgate:token", "renew", { token: tokenOf(this.user, 3) }]);
   }
 
   // heard: sender -> the last number that came from it.
@@ -137,7 +144,7 @@ class Client {
       this.position = payload.response.position;
       if (payload.response.repeated || !payload.response.recovered) this.heard.delete("ticks"); // some may come twice (B-206)
       // A new worker's copy of a history may overlap with what it has heard itself (B-211).
-      this.hearsCopy = WORKERS && payload.response.repeated;
+      this.hearsCopy = this.gateway.hasWorkers && payload.response.repeated;
     }
     else if (event !== "phx_reply" && event !== "api" && event !== "phx_close") this.wrong("an event of the club that is none", text);
   }
@@ -159,17 +166,16 @@ class Client {
   room(ref, event, payload, text) {
     if (event === "phx_error" || event === "phx_close") {
       for (const one of this.echoes.keys()) this.echoes.set(one, "forgiven");
-      this.ledger.rejoins++;
       this.enter();
     } else if (event !== "phx_reply") this.wrong("an event of the room that nobody sent", text);
     else if (ref === this.entry) {
       this.inRoom = payload.status === "ok";
-      if (!this.inRoom) setTimeout(() => this.conn.ws.readyState === 1 && this.entry === ref && this.enter(), 200);
+      if (!this.inRoom) setTimeout(() => this.isOpen() && this.entry === ref && this.enter(), 200);
     } else if (!/^room/.test(ref)) {
       const state = this.echoes.get(ref);
       this.echoes.delete(ref);
       if (!state) this.wrong("a second reply of the room, or one to nobody", text);
-      else if (payload.status === "ok" && payload.response.v === ref) this.ledger.echoes++;
+      else if (payload.status === "ok" && payload.response.v === ref) this.echoed++;
       else if (payload.status === "ok" || state === "due") this.wrong("no echo of the room", text);
     }
   }
@@ -190,16 +196,21 @@ class Client {
     if (!q) return this.wrong("an answer without a request, or a second one", text);
     if (!p.success) return this.failed(q, p, text);
     if (q.topic === ORDERED && this.ordered()[0] !== q) this.wrong("a result before that of an earlier call (E-012)", text);
-    if (q.kind.type === "async" && p.async) return (q.acked = q.acked ? this.wrong("two acknowledgements", text) : true);
+    if (q.kind.type === "async" && p.async) return (q.isAcknowledged = q.isAcknowledged ? this.wrong("two acknowledgements", text) : true);
     if (q.kind.type === "stream") return this.piece(q, p, text);
-    if (!q.kind.ok?.(q, p.result) && !(q.kind.meanwhile?.(q, p.result) && this.ledger.shaking)) this.wrong(`a wrong result of ${q.name}`, text);
-    this.end(q, "ok");
+    const isExcused = q.service !== "steady" && q.kind.meanwhile?.(q, p.result);
+    if (!q.kind.ok?.(q, p.result) && !isExcused) this.wrong(`a wrong result of ${describe(q)}`, text);
+    this.end(q, isExcused ? "excused" : "ok");
   }
 
   failed(q, p, text) {
-    const promised = q.kind.error?.test(p.error);
-    if (q.kind.never?.test(p.error) || (!promised && !EXCUSES.test(p.error))) this.wrong(`a wrong error of ${q.name}`, text);
-    this.end(q, promised ? "error" : "excused", p.error);
+    const how = this.ledger.judgeError(q, p.error, p.can_retry);
+    q.mustNotRun ||= p.outcome === "not_run";
+    const hasExpired = this.hasToken && p.error === "Authentication required";
+    const hasStopped = this.gateway.stopping && p.error === "Stream producer is gone";
+    const isInterrupted = q.kind.type === "stream" && (hasExpired || hasStopped);
+    if (how === "wrong" && !isInterrupted) this.wrong(`a wrong error of ${describe(q)}`, text);
+    this.end(q, isInterrupted ? "excused" : how);
   }
 
   // "init", the first call's own answer, then [v, 1], [v, 2] ...
@@ -207,7 +218,7 @@ class Client {
     const at = q.pieces++;
     const right = at === 0 ? p.result === "init" : at === 1 ? p.result?.result === q.v : p.result?.[0] === q.v && p.result[1] === at - 1;
     if (!right && !(q.stopped && !p.has_more)) this.wrong(`piece ${at} of a stream`, text);
-    if (q.kind.stop && at === 5) this.stop(q);
+    if (at === q.stopsAt) this.stop(q);
     if (p.has_more) return;
     if (q.kind.last && at !== q.kind.last(q) + 1) this.wrong("a stream that ended early", text);
     this.end(q, "ok");
@@ -216,16 +227,14 @@ class Client {
   stop(q) {
     q.stopped = true;
     const ref = `stop${this.count++}`;
-    this.refs.set(ref, { kind: {}, ended: true });
+    this.refs.set(ref, { kind: {} });
     this.conn.send(["1", ref, "api:lobby", "api:stop", { request_id: q.id }]);
   }
 
-  end(q, how, error) {
-    q.ended = true;
+  end(q, how) {
+    q.outcome = how;
     this.open.delete(q.id);
-    const sum = this.ledger.sum(q.name);
-    sum[how]++;
-    if (how === "excused") sum.texts.add(error);
+    q.hasEnd();
   }
 
   // The open requests of the channel with in_order, the oldest first.
@@ -233,84 +242,56 @@ class Client {
     return [...this.open.values()].filter((q) => q.topic === ORDERED);
   }
 
-  send(name, topic = "api:lobby") {
+  // Returns the call's record. `given` may have its service and args; with `keeps` the client does not stop an endless stream.
+  send(name, { topic = "api:lobby", keeps, ...given } = {}) {
     const r = this.random;
-    const kind = KINDS[name];
-    const id = `${this.name}-${this.count++}-${"i".repeat(r.chance(0.1) ? r.below(LONG) : r.below(20))}`;
-    const v = `${kind.prefix || ""}${id.slice(0, 40)}${"v".repeat(r.chance(0.2) ? r.below(3000) : 5)}`;
-    const args = { v, ...kind.args?.(r) };
-    const q = { id, v, args, name, kind, topic, client: this, pieces: 0 };
+    const q = this.ledger.begin(name, this, this.gateway, r, given);
+    const id = `q${q.number}-${"i".repeat(r.chance(0.1) ? r.below(LONG) : r.below(20))}`;
+    Object.assign(q, { id, topic, pieces: 0, stopsAt: q.kind.stop && !keeps ? r.below(6) : null });
+    q.answered = Promise.all([new Promise((resolve) => (q.hasEnd = resolve)), new Promise((resolve) => (q.hasReply = resolve))]);
     this.open.set(id, q);
-    this.refs.set(`${this.count}`, q);
+    this.refs.set(`q${q.number}`, q);
     const more = r.chance(0.2) ? { device_id: "d".repeat(r.below(900)) } : {};
-    const payload = { service: kind.service || "soak", request_type: kind.name || name, request_id: id, args, ...more };
-    this.conn.send(["1", `${this.count}`, topic, "api", payload]);
+    if (r.chance(0.5)) more.with_outcome = true;
+    if (r.chance(0.1)) more.traceparent = `00-${`${q.number + 1}`.padStart(32, "0")}-${"1".repeat(16)}-01`;
+    const payload = { service: q.service, request_type: q.kind.name || name, request_id: id, args: q.args, ...more, ...q.kind.fields };
+    this.conn.send(["1", `q${q.number}`, topic, "api", payload]);
+    return q;
   }
 
-  // What it has not been answered yet; null when nothing is due.
-  due() {
-    if (!this.open.size && !this.refs.size) return null;
-    return [...this.open.values()].map((q) => `${q.name} ${q.id.slice(0, 30)}`).join(", ") || "replies";
+  // Resolves when these calls, or else all, have their end and their reply, or the connection has closed.
+  answers(calls = [...this.open.values(), ...this.refs.values()]) {
+    const due = () => `the answers to ${[...new Set(calls)].filter((q) => this.open.has(q.id) || this.refs.has(`q${q.number}`)).map(describe)}`;
+    return within(atLast(120000), Promise.race([Promise.all(calls.map((q) => q.answered)), this.reader]), due);
   }
 
   // Leaves in the middle of things: nobody is owed an answer.
   async leave() {
-    this.conn.terminate();
+    this.conn?.terminate();
     await this.reader; // Compressed frames that have arrived are still being inflated.
     this.open.clear();
     this.refs.clear();
   }
 }
 
-class Ledger {
-  gateways = []; // those that know each other
-  shaking = true; // nodes come and go
-  clients = 0;
-  echoes = 0; // answers of the application's channels
-  rejoins = 0;
-  compressing = 0; // connections
-  violations = [];
-  kinds = new Map();
-  upgrading = false;
-  kills = 0; // of workers
-  killing = false; // A worker has been killed, and its successor is not ready yet.
-
-  // Returns a function that tells whether a worker has been killed since now, or just before.
-  watchKills() {
-    const { kills, killing } = this;
-    return () => killing || this.kills !== kills;
-  }
-
-  sum(name) {
-    if (!this.kinds.has(name)) this.kinds.set(name, { ok: 0, error: 0, excused: 0, texts: new Set() });
-    return this.kinds.get(name);
-  }
-
-  total(how) {
-    return [...this.kinds.values()].reduce((sum, k) => sum + k[how], 0);
-  }
-
-  toString() {
-    return [...this.kinds].map(([name, k]) => `${name}: ${k.ok} ok, ${k.error} errors, ${k.excused} excused ${[...k.texts].join(" | ")}`).join("\n");
-  }
-}
-
-// Keeps a client busy until over() says so; it leaves in the middle now and then, and comes back to any gateway.
-async function live(client, over) {
-  const names = Object.keys(KINDS);
+// Keeps a client busy until over() says so. It leaves now and then, in the middle of things or when it has all its answers, and
+// comes back to any of the gateways.
+async function live(client, gateways, over, pauseMs = 300) {
+  const names = kindsFor(gateways[0].isAlone ? ["steady"] : ["soak", "steady", "pushed", "deployed"]);
   const r = client.random;
-  while (!over()) {
-    if (client.conn.ws.readyState !== 1 || r.chance(0.01)) {
+  for (; !over(); await pause(r.below(pauseMs))) {
+    if (!client.isOpen() || r.chance(0.05)) {
+      if (r.chance(0.5)) await client.answers();
       await client.leave();
-      await client.connect(r.pick(client.ledger.gateways)).catch(() => sleep(200));
-      continue;
+      await client.connect(r.pick(gateways), { polls: r.chance(0.25), lifeS: r.pick([0, 0, 1, 3]) });
     }
-    for (let n = 1 + r.below(8); n > 0 && client.open.size < 60; n--) client.send(r.pick(names));
-    if (!client.ordered().length) for (const name of ["slow", "echo", "fails", "echo"]) client.send(name, ORDERED);
-    if (r.chance(0.2)) client.say();
+    if (!client.isOpen() || client.isSentAway) continue;
+    for (let n = 1 + r.below(8); n > 0 && client.open.size < 20; n--) client.send(r.pick(names));
+    if (!client.ordered().length && r.chance(0.3)) for (const name of ["slow", "echo", "fails", "echo"]) client.send(name, { topic: ORDERED });
+    if (!client.onlyCalls && r.chance(0.2)) client.say();
+    if (client.hasToken && client.gateway.settings.sockets[0].auth[0].renewable && r.chance(0.1)) client.renew();
     if (client.inRoom && client.echoes.size < 50) client.echo();
-    await sleep(r.below(40));
   }
 }
 
-module.exports = { CLUB, Client, KINDS, Ledger, live };
+module.exports = { CLUB, Client, DEFLATE, live };

@@ -94,7 +94,7 @@ const clusterSettings = (place) => ({
   services: [
     service("steady", [place.steadyNode]),
     service("soak", nodesNamed("s1", "s2", "s3")),
-    service("deployed", nodesNamed("d1", "d2")),
+    service("deployed", nodesNamed("steady", "deployed")),
   ],
   applications: [
     {
@@ -121,7 +121,7 @@ function put(section, [step, ...rest], value) {
 }
 
 // Adds the drawn options to the settings of gateway `number`. Number 0 has all features. The others get an option's
-// values in turn, from a start that depends on its name alone, so that a new row leaves the draw of all others as it is.
+// values in turn, from a start that depends on its name alone, so that a new row changes no other draw.
 function draw(settings, place, seed, number) {
   for (const [option, values] of Object.entries(DRAWN)) {
     const start = crypto.createHash("sha256").update(`${seed} ${option}`).digest().readUInt32BE();

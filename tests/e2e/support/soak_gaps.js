@@ -3,20 +3,21 @@
 // was told to load everything.
 "use strict";
 const { Conn } = require("../client");
-const { eventually, patience, sleep } = require("../harness");
+const { TIMED, atLast, eventually, patience, sleep } = require("../harness");
 const { PollConn } = require("./poller");
+const { BOOT_MS } = require("./soak_nodes");
 
 const TOPIC = "count:soak";
 const CHANNEL = `{topic: "count:*", broadcasts: true, history: {size: 5000}}`;
 // A node hears of a gateway a moment after the gateway has heard of the node. No reload is over by then.
-const RELOAD_MS = patience(1000);
+const RELOAD_MS = TIMED ? patience(1000) : atLast(1000);
 
 // Each message says when the one before it was sent.
 const count = (source) => `spawn(fn ->
   Enum.reduce(Stream.iterate(0, &(&1 + 1)), 0, fn i, before ->
     now = System.os_time(:millisecond)
     TestPubSub.broadcast("${TOPIC}", "n", %{source: "${source}", i: i, before: before})
-    Process.sleep(40)
+    Process.sleep(200)
     now
   end)
 end)`;
@@ -84,18 +85,19 @@ class Reader {
 }
 
 class Gaps {
+  kinds = [this.cutLink, this.restartNode, this.passGateway];
   violations = [];
   counts = { messages: 0, told: 0, reloads: 0, recovered: 0, moved: 0, events: 0 };
 
   // gateways have CHANNEL and hear MyApp.PubSub, of which the node `member` is one. passing: a configuration like it.
-  constructor(run, member, gateways, passing) {
-    Object.assign(this, { run, member, gateways, passing, open: [...gateways] });
+  constructor(run, boots, member, gateways, passing) {
+    Object.assign(this, { run, boots, member, gateways, passing, open: [...gateways] });
   }
 
   async startNode(name, source, peers) {
-    const node = await this.run.beam(name, { flags: "-connect_all false" });
+    const node = await this.boots.start(name);
     const connect = peers.map((peer) => `Node.connect(:"${peer.node}")`);
-    await node.run(["TestPubSub.start()", ...connect, count(source)].join("\n"));
+    await node.run(["TestPubSub.start()", ...connect, count(source)].join("\n"), BOOT_MS);
     return node;
   }
 
@@ -146,27 +148,25 @@ class Gaps {
     return eventually(async () => (await Promise.all(this.gateways.map(holds))).every(Boolean), "no more gaps");
   }
 
-  // Each kind of event happens at least once. The pauses let positions become valid on other gateways.
-  async live(randoms, over) {
+  // Whether each kind of event has happened, and readers have met both a loss and a recovery.
+  hasHadAll() {
+    const { events, told, recovered, moved } = this.counts;
+    return events >= this.kinds.length && told > 0 && recovered + moved > 0;
+  }
+
+  // The pauses let positions become valid on other gateways. Unless the round is long, only the cheapest event repeats.
+  async live(randoms, over, isLong) {
     const [random, ...others] = randoms;
-    const events = [this.cutLink, this.restartNode, this.passGateway];
     let reading = true;
     const readers = others.map(async (own) => {
       const reader = new Reader(this, own);
       while (reading) await reader.visit();
     });
     try {
-      for (; this.counts.events < events.length || !over(); this.counts.events++) {
-        await sleep(1000 + random.below(over() ? 1 : 7000));
-        await events[this.counts.events % events.length].call(this, random);
-      }
-      // With few events, a loss may have met no reader.
-      for (let more = 0; more < 5 && !this.counts.told; more++) {
-        await this.restartNode(random);
-        this.counts.events++;
-        await sleep(1000);
-        await this.cutLink(random);
-        await sleep(3500);
+      for (; !over(); this.counts.events++) {
+        await sleep(1000 + random.below(7000));
+        const event = isLong || !this.hasHadAll() ? this.kinds[this.counts.events % this.kinds.length] : this.cutLink;
+        if (!over()) await event.call(this, random);
       }
       await this.settle();
     } finally {

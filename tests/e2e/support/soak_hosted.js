@@ -5,6 +5,8 @@
 const assert = require("node:assert/strict");
 const { Conn } = require("../client");
 const { patience, sleep } = require("../harness");
+const { DEFLATE } = require("./soak");
+const { pause } = require("./soak_pace");
 
 const KINDS = [
   { topic: "room:alone", query: "", stays: true },
@@ -47,7 +49,7 @@ class Visit {
     }
     // The next node knows no channel for what was on its way.
     if (Number(ref ?? Infinity) < Number(this.joinRef) && payload.status === "error") return this.next();
-    assert.deepEqual([joinRef, topic], [this.joinRef, this.kind.topic]);
+    assert.deepEqual([joinRef, topic], [this.joinRef, this.kind.topic], text);
     if (event !== "phx_error") return { ref, event, payload };
     assert.ok(this.kind.stays, "a LiveView is closed when it loses its node");
     assert.ok(!this.kind.quick || this.moved, "`moved` comes before phx_error");
@@ -58,7 +60,7 @@ class Visit {
 
   async expectReply(ref) {
     const frame = await this.next();
-    assert.deepEqual([frame.ref, frame.event, frame.payload.status], [ref, "phx_reply", "ok"]);
+    assert.deepEqual([frame.ref, frame.event, frame.payload.status], [ref, "phx_reply", "ok"], JSON.stringify(frame));
     this.counts.frames++;
     return frame.payload.response;
   }
@@ -84,9 +86,9 @@ class Visit {
   // Joins, and works until the channel is lost or the visit ends.
   async work(r, over) {
     await this.expectReply(this.send("phx_join", {}));
-    while (!over() && !r.chance(0.03)) {
+    while (!over() && !r.chance(0.15)) {
       await (r.chance(0.5) ? this.upload(r) : this.download(r));
-      await sleep(r.below(300));
+      await pause(r.below(2000));
     }
   }
 }
@@ -99,7 +101,7 @@ async function visitApplication(ledger, counts, which, r, over) {
     const wasKilled = ledger.watchKills();
     let conn;
     try {
-      conn = await Conn.open(r.pick(ledger.gateways), query, { perMessageDeflate: r.chance(0.5) });
+      conn = await Conn.open(r.pick(ledger.gateways), query, { perMessageDeflate: r.chance(0.5) && DEFLATE });
     } catch {
       await sleep(200);
       continue;

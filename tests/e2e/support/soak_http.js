@@ -2,73 +2,98 @@
 // leave in the middle now and then. A request with an Idempotency-Key is sent twice, and must not run twice.
 "use strict";
 const assert = require("node:assert/strict");
-const { sleep } = require("../harness");
-const { KINDS } = require("./soak");
+const http = require("node:http");
+const { text: readText } = require("node:stream/consumers");
+const { atLast, within } = require("../harness");
+const { KINDS } = require("./soak_kinds");
+const { describe } = require("./soak_ledger");
+const { pause } = require("./soak_pace");
 
 const NAMES = ["echo", "echo_async", "echo_none", "slow", "slow_async", "fails", "large", "who", "before", "stream"];
-const EXCUSED = /^(Internal|Call timed|Service temporarily|Stream |all retry|hook rejected|unsupported|the user was)/;
 const RUNNING = 409;
 
-async function post(gateway, path, q, body, headers, signal) {
+const agent = new http.Agent({ keepAlive: true, timeout: 10000 });
+
+// An error of the connection is the `cause` of the one that this throws.
+function post(gateway, path, q, body, headers, signal) {
   const url = `http://127.0.0.1:${gateway.port}${path}?user_id=${q.client.user}`;
-  const init = { method: "POST", headers: { "content-type": "application/json", ...headers }, signal };
-  const response = await fetch(url, { ...init, body: JSON.stringify(body) });
-  return { status: response.status, text: await response.text() };
+  const options = { method: "POST", headers: { "content-type": "application/json", ...headers }, agent, signal };
+  const answer = new Promise((resolve, reject) => {
+    let wasIdle = false;
+    const broken = (cause) => reject(Object.assign(new Error("no answer", { cause }), { wasIdle }));
+    const read = (response) =>
+      readText(response).then((text) => resolve({ status: response.statusCode, text }), broken);
+    const request = http.request(url, options, read).on("error", (cause) => {
+      wasIdle = request.reusedSocket;
+      broken(cause);
+    });
+    request.end(JSON.stringify(body));
+  });
+  return within(atLast(120000), answer, "the answer");
 }
 
-// The two calls return { result } or { error }. The result of a stream is the array of its items.
+// The two calls return { result }, { error } or { accepted }. The result of a stream is the array of its items.
 async function byApi(gateway, name, q, headers, signal) {
-  const { status, text } = await post(gateway, `/api/soak/${name}`, q, q.args, headers, signal);
-  if (status === 202 || status === RUNNING) return { accepted: true };
+  const { status, text } = await post(gateway, `/api/${q.service}/${name}`, q, q.args, headers, signal);
+  if (status === 202 || status === RUNNING) return { accepted: status !== RUNNING };
   const values = text.trim().split("\n").map((line) => JSON.parse(line));
-  if (status !== 200) return { error: values[0].message };
+  if (status !== 200) return { error: values[0] };
   if (KINDS[name].type !== "stream") return { result: values[0] };
-  return values.at(-1).error ? { error: values.at(-1).error.message } : { result: values.map((v) => v.result) };
+  return values.at(-1).error ? values.at(-1) : { result: values.map((v) => v.result) };
 }
+
+// Without typed errors, a tool's error is only a text.
+const untyped = (message) => ({ message, can_retry: message.startsWith("Service temporarily") });
 
 async function byMcp(gateway, name, q, _headers, signal) {
-  const params = { name: `soak.${name}`, arguments: q.args };
-  const request = { jsonrpc: "2.0", id: q.v, method: "tools/call", params };
+  const separator = gateway.settings.mcp.tool_names === "dotted" ? "." : "_";
+  const params = { name: q.service + separator + name, arguments: q.args };
+  const request = { jsonrpc: "2.0", id: q.number, method: "tools/call", params };
   const answer = JSON.parse((await post(gateway, "/mcp", q, request, {}, signal)).text);
-  assert.equal(answer.id, q.v);
-  if (answer.error) return { error: `unsupported: ${answer.error.message}` };
+  assert.equal(answer.id, q.number);
+  if (answer.error) return { error: { message: `unsupported function: ${answer.error.message}` } };
   const { text } = answer.result.content[0];
-  if (answer.result.isError) return { error: JSON.parse(text).message };
-  return KINDS[name].type === "none" ? { accepted: true } : { result: text.startsWith("[") ? JSON.parse(text) : text };
+  if (answer.result.isError)
+    return { error: gateway.settings.requests.typed_errors ? JSON.parse(text) : untyped(text) };
+  const isPlain = gateway.settings.mcp.strict && !text.startsWith("[");
+  return KINDS[name].type === "none" ? { accepted: true } : { result: isPlain ? text : JSON.parse(text) };
 }
 
-function judge(name, q, answer) {
-  const kind = KINDS[name];
-  if (answer.accepted) return "ok";
+function judge(ledger, q, answer) {
+  const { kind } = q;
+  q.isAcknowledged ||= answer.accepted;
+  if ("accepted" in answer) return "ok";
+  if (answer.error?.message.startsWith("the user was")) return "excused";
   if (answer.error) {
-    assert.match(answer.error, EXCUSED);
-    return kind.error ? "error" : "excused";
+    const how = ledger.judgeError(q, answer.error.message, answer.error.can_retry);
+    assert.notEqual(how, "wrong", "a wrong error");
+    return how;
   }
-  const pieces = () => Array.from({ length: q.args.n + 1 }, (_, i) => [q.v, i + 1]);
+  const pieces = () => Array.from({ length: q.args.n + 1 }, (_, i) => [q.v, i + 1, ""]);
   if (kind.type === "stream") assert.deepEqual(answer.result, [q.v, ...pieces()]);
   else assert.ok(kind.ok(q, answer.result), JSON.stringify(answer).slice(0, 200));
   return "ok";
 }
 
 async function callByHttp(ledger, r, user, over) {
-  for (let n = 0; !over(); n++, await sleep(r.below(20))) {
+  for (; !over(); await pause(r.below(500))) {
     const [name, gateway, way] = [r.pick(NAMES), r.pick(ledger.gateways), r.pick([byApi, byApi, byMcp])];
-    const v = `http-${user}-${n}`;
-    const q = { v, client: { user }, args: { v, ...KINDS[name].args?.(r) } };
+    const q = ledger.begin(name, { user }, gateway, r);
     const keyed = way === byApi && name !== "stream" && r.chance(0.3);
     for (let tries = keyed ? 2 : 1; tries > 0; tries--) {
       const signal = r.chance(0.15) ? AbortSignal.timeout(r.below(30)) : undefined;
       const wasKilled = ledger.watchKills();
       try {
-        const answer = await way(gateway, name, q, keyed ? { "idempotency-key": v } : {}, signal);
-        ledger.sum(`${way.name} ${name}`)[judge(name, q, answer)]++;
+        const answer = await way(gateway, name, q, keyed ? { "idempotency-key": `${q.number}` } : {}, signal);
+        q.outcome = judge(ledger, q, answer);
       } catch (e) {
         // HTTP has no way to keep a request from crossing the close of an idle connection.
-        const wasCut = e.cause && (wasKilled() || (ledger.upgrading && /closed|ECONNRESET/.test(e.cause.message)));
+        const wasCut = e.cause && (wasKilled() || (gateway.hasWorkers && e.wasIdle));
         if (!signal?.aborted && !wasCut)
-          ledger.violations.push(`${way.name} ${name} ${v}: ${e.message} ${e.cause ?? ""}`);
+          ledger.violations.push(`${way.name} ${describe(q)}: ${e.message} ${e.cause ?? ""}`);
       }
     }
+    if (keyed) q.mustNotRun = false; // A refusal speaks for only one of the two requests.
   }
 }
 

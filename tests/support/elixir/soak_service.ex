@@ -1,50 +1,85 @@
-# The service `soak` of tests/e2e/server/soak.test.js. Every function is given a text that no other request has, and its answer
-# is made of it, so that an answer that reaches the wrong request shows. Each function also notes the text: one that was
+# The services of tests/e2e/server/soak.test.js. Every function is given a text that no other request has, and its answer
+# is made of it, so that an answer that reaches the wrong request shows. Each function also notes the number in that text: one that was
 # noted twice, on whatever nodes, has run twice for one request.
+
+defmodule SoakService.Row do
+  @moduledoc false
+  defstruct v: nil, secret: "hidden"
+end
+
+defmodule SoakService.Json do
+  @moduledoc false
+  def encode!(%SoakService.Row{v: v}), do: ~s({"v":"#{v}"})
+  def encode!(%module{} = date), do: ~s("#{module.to_iso8601(date)}")
+  def encode!(rows) when is_list(rows), do: "[#{Enum.map_join(rows, ",", &encode!/1)}]"
+  def encode_to_iodata!(value), do: encode!(value)
+end
 
 defmodule SoakService do
   @moduledoc false
   alias PhoenixGenApi.Structs.{Request, Response, StreamHelper}
 
-  # The notes live in a process of their own, since a function's process ends with its call.
   def start do
-    me = self()
-
-    spawn(fn ->
-      :ets.new(__MODULE__, [:named_table, :public, :duplicate_bag])
-      send(me, :ready)
-      Process.sleep(:infinity)
-    end)
-
-    receive do: (:ready -> :ok)
+    Logger.configure(level: :notice)
+    :logger.add_primary_filter(:no_errors, {&:logger_filters.level/2, {:stop, :eq, :error}})
+    {:ok, _} = Agent.start(fn -> :ets.new(__MODULE__, [:named_table, :public]) end)
+    Application.put_env(:phoenix, :json_library, SoakService.Json)
   end
 
-  def ran, do: for({v} <- :ets.tab2list(__MODULE__), do: v)
-  defp note(v), do: :ets.insert(__MODULE__, {v})
+  # The notes are in a file, so that they outlast a node that is killed.
+  defp note(v) do
+    [_, number, _] = :binary.split(v, ["<", ">"], [:global])
+    :ok == File.write!("ran", number <> "\n", [:append, :raw])
+  end
+
+  def connect(%{"user_id" => user}, _info), do: {:ok, %{user_id: user}}
+  def join(_topic, _payload, _socket), do: {:ok, %{}}
+  def handle_event(_event, _measurements, _metadata, _config), do: :ok
 
   def echo(v), do: with(true <- note(v), do: {:ok, v})
+  @spec slow(String.t(), non_neg_integer()) :: {:ok, String.t()}
   def slow(v, ms), do: with(true <- note(v), :ok <- Process.sleep(ms), do: {:ok, v})
   def fails(v), do: with(true <- note(v), do: {:error, %{reason: v}})
-  def raises(v), do: with(true <- note(v), do: raise(v))
+  def raises(v, _info \\ nil), do: with(true <- note(v), do: raise(v))
   def large(v, n), do: with(true <- note(v), do: {:ok, [v, String.duplicate("x", n)]})
   def who(v, info), do: with(true <- note(v), do: {:ok, [v, info.user_id]})
   def serving(nodes), do: Enum.filter(nodes, &(&1 in [node() | Node.list()]))
+  def row(v), do: with(true <- note(v), do: {:ok, [%SoakService.Row{v: v}, ~D[2024-01-02]]})
+  def second_try(v), do: if(:ets.insert_new(__MODULE__, {v}), do: exit(:first_try), else: echo(v))
+
+  def odd(v, n), do: with(true <- note(v), do: elem({{:maybe, v}, {:EXIT, v}, {:ok, self()}, {:error, v, v, v}}, n))
+
+  @spec refuses(String.t(), 0..5) :: {:ok, String.t()} | {:error, :sold_out}
+  def refuses(v, n) do
+    note(v)
+    typed = %{code: :not_found, message: "no such thing", details: %SoakService.Row{v: v}}
+    {:error, elem({:not_found, {:not_found, "no such thing", [v: v]}, typed, %{v: ["is taken"]}, %ArgumentError{}, :sold_out}, n)}
+  end
+
+  # Returns when the test has made the file.
+  def held(v, gate, _info \\ nil) do
+    note(v)
+    Enum.find(Stream.interval(50), fn _ -> File.exists?(gate) end)
+    {:ok, v}
+  end
 
   # Fails once the node's applications have begun to stop.
   def needs_node(v, ms) do
+    note(v)
     Process.sleep(ms)
     if match?({:stopping, _}, :init.get_status()), do: {:error, :stopping}, else: {:ok, v}
   end
 
   # n numbered pieces. With a pause of 0 most of them are there before the call has returned.
-  def stream(v, n, ms, info) do
+  def stream(v, n, ms, bytes, info) do
+    text = String.duplicate("x", bytes)
     note(v)
     stream = %StreamHelper{stream_pid: info.stream_pid, request_id: info.request_id}
-    for i <- 1..2, do: StreamHelper.send_result(stream, [v, i])
+    for i <- 1..2, do: StreamHelper.send_result(stream, [v, i, text])
 
     spawn(fn ->
-      for i <- 3..n, do: with(:ok <- Process.sleep(ms), do: StreamHelper.send_result(stream, [v, i]))
-      StreamHelper.send_last_result(stream, [v, n + 1])
+      for i <- 3..n, do: with(:ok <- Process.sleep(ms), do: StreamHelper.send_result(stream, [v, i, text]))
+      StreamHelper.send_last_result(stream, [v, n + 1, text])
     end)
 
     {:ok, v}
@@ -54,19 +89,40 @@ defmodule SoakService do
   def endless(v, info) do
     note(v)
     stream = %StreamHelper{stream_pid: info.stream_pid, request_id: info.request_id}
-    spawn(fn -> Stream.iterate(1, &(&1 + 1)) |> Enum.each(&tick(stream, v, &1)) end)
+    spawn(fn -> tick(stream, Process.monitor(info.stream_pid), v, 1) end)
     {:ok, v}
   end
 
-  defp tick(stream, v, i) when i < 200, do: with({:result, _} <- StreamHelper.send_result(stream, [v, i]), do: Process.sleep(50))
-  defp tick(_stream, _v, _i), do: exit(:normal)
+  defp tick(stream, monitor, v, i) do
+    StreamHelper.send_result(stream, [v, i, %SoakService.Row{v: i}])
+
+    receive do
+      {:DOWN, ^monitor, _, _, _} -> :ok
+    after
+      50 * i -> tick(stream, monitor, v, i + 1)
+    end
+  end
+
+  def broken_stream(v, info) do
+    StreamHelper.send_error(%StreamHelper{stream_pid: info.stream_pid}, :not_found)
+    echo(v)
+  end
 
   # questions before and after the function
   def allowed?(%Request{args: %{"v" => v}}), do: not String.starts_with?(v, "no")
   def before(request, config), do: {:ok, update_in(request.args["v"], &("b:" <> &1)), config}
+  def redirect(request, config), do: {:ok, request, %{config | nodes: {SoakService, :serving, [config.nodes]}, timeout: config.timeout + 1}}
+  def broken(request, _config \\ nil, _result \\ nil), do: break(request.args["n"])
+  defp break(0), do: raise("broken")
+  defp break(1), do: throw(:broken)
+  defp break(2), do: GenServer.call(:nobody, :broken)
+  defp break(3), do: :broken
+  def pass(request, config), do: {:ok, request, config}
+  def encode(v), do: %{encoded: v}
   def reject(_request, _config), do: {:error, :not_today}
   def after_changing(_request, _config, %Response{success: true} = r), do: %Response{r | result: ["a", r.result]}
   def after_changing(_request, _config, result), do: result
+  def after_slowly(request, config, result), do: with(:ok <- Process.sleep(50), do: after_changing(request, config, result))
 end
 
 defmodule SoakService.Supporter do
@@ -77,14 +133,21 @@ defmodule SoakService.Supporter do
   def get_config_version, do: Application.get_env(:soak, :version, "1")
 
   # The functions run on all of these nodes, whichever of them delivers the list.
-  def get_config(names) do
+  def get_config(service, names) do
     nodes = for name <- String.split(names), do: String.to_atom(name)
-    {:ok, functions("soak", nodes)}
+    {:ok, functions(to_string(service), nodes)}
   end
+
+  def functions("deployed", nodes), do: [fun("deployed", nodes, "deployed", :needs_node, [{"v", :string}, {"ms", :num}], timeout: 25_000)]
 
   def functions(service, nodes) do
     v = [{"v", :string}]
-    stream = [response_type: :stream, request_info: true, timeout: 20_000]
+    lasting = v ++ [{"ms", :num}]
+    gated = v ++ [{"gate", :string}]
+    pieces = v ++ [{"n", :num}, {"ms", :num}, {"bytes", :num}]
+    stream = [response_type: :stream, request_info: true]
+    hooks = [permission_callback: {SoakService, :allowed?, []}, after_execute: {SoakService, :after_slowly}]
+    release = Enum.at([[], [check_permission: :any_authenticated], [nodes: {SoakService, :serving, [nodes]}]], rem(String.to_integer(get_config_version()), 3))
     fun = &fun(service, nodes, &1, &2, &3, &4)
 
     [
@@ -96,8 +159,7 @@ defmodule SoakService.Supporter do
       fun.("dynamic", :echo, v, nodes: {SoakService, :serving, [nodes]}),
       fun.("slow", :slow, v ++ [{"ms", :num}], []),
       fun.("slow_async", :slow, v ++ [{"ms", :num}], response_type: :async),
-      fun.("deployed", :needs_node, v ++ [{"ms", :num}], nodes: [:"d1@127.0.0.1", :"d2@127.0.0.1"], timeout: 25_000),
-      fun.("late", :slow, v ++ [{"ms", :num}], timeout: 100),
+      fun.("late", :slow, v ++ [{"ms", :num}], timeout: 400),
       fun.("fails", :fails, v, []),
       fun.("fails_async", :fails, v, response_type: :async),
       fun.("raises", :raises, v, []),
@@ -108,19 +170,50 @@ defmodule SoakService.Supporter do
       fun.("before", :echo, v, before_execute: {SoakService, :before}),
       fun.("rejected", :echo, v, before_execute: {SoakService, :reject}),
       fun.("after", :echo, v, after_execute: {SoakService, :after_changing}),
-      fun.("stream", :stream, v ++ [{"n", :num}, {"ms", :num}], stream),
-      fun.("endless", :endless, v, stream)
+      fun.("struct", :row, v, []),
+      fun.("encoded", :echo, v, []) |> Map.put(:result_encoder, {SoakService, :encode, []}),
+      fun.("own_node", :echo, v, nodes: [node()]),
+      fun.("released", :echo, v, [choose_node_mode: {:hash, "v"}] ++ release),
+      fun.("released_async", :slow, lasting, [response_type: :async, retry: {:all_nodes, 2}, before_execute: {SoakService, :pass}] ++ release ++ [nodes: [node()]]),
+      fun.("bounded", :slow, lasting, [choose_node_mode: {:sticky, "ms"}] ++ hooks),
+      fun.("bounded_none", :slow, lasting, response_type: :none),
+      fun.("refuses", :refuses, v ++ [{"n", :num}], []),
+      fun.("exhausted", :raises, v, retry: {:all_nodes, 2}),
+      fun.("second_try", :second_try, v, response_type: :async, retry: {:same_node, 1}),
+      fun.("second_try_none", :second_try, v, response_type: :none, retry: {:same_node, 1}),
+      fun.("connected", :echo, v, nodes: {Node, :list, [[:this, :visible]]}),
+      fun.("lonely", :slow, lasting, nodes: [List.last(nodes)], response_type: :async, retry: {:same_node, 3}),
+      fun.("lonely_none", :echo, v, nodes: [List.last(nodes)], response_type: :none),
+      fun.("odd_result", :odd, v ++ [{"n", :num}], []),
+      fun.("redirected", :echo, v, before_execute: {SoakService, :redirect}),
+      fun.("broken_before", :large, v ++ [{"n", :num}], before_execute: {SoakService, :broken}),
+      fun.("broken_callback", :large, v ++ [{"n", :num}], permission_callback: {SoakService, :broken, []}),
+      fun.("broken_after", :slow, v ++ [{"n", :num}], after_execute: {SoakService, :broken}),
+      fun.("missing_hook", :echo, v, before_execute: {SoakService, :missing}),
+      fun.("raising_stream", :raises, v, stream),
+      fun.("stream", :stream, pieces, stream),
+      fun.("bounded_stream", :stream, pieces, stream ++ hooks),
+      fun.("endless", :endless, v, stream),
+      fun.("broken_stream", :broken_stream, v, stream),
+      fun.("late_stream", :endless, v, [timeout: 300] ++ stream),
+      fun.("held", :held, gated, hooks),
+      fun.("held_async", :held, gated, response_type: :async),
+      fun.("held_stream", :held, gated, stream)
     ]
   end
 
+  # No timeout is excused for the service `steady`, so a slow machine must not reach one.
   defp fun(service, nodes, request_type, function, args, more) do
+    timeout = if service == "steady", do: 120_000, else: 5_000
+
     struct!(
       %FunConfig{
         request_type: request_type,
         service: service,
         nodes: nodes,
         choose_node_mode: :random,
-        timeout: 5_000,
+        timeout: timeout,
+        hook_timeout: timeout,
         mfa: {SoakService, function, []},
         arg_types: Map.new(args, fn {name, type} -> {name, type(type)} end),
         arg_orders: Enum.map(args, &elem(&1, 0)),

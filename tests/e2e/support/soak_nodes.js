@@ -1,0 +1,49 @@
+// Starts the soak's nodes. Beside the traffic a busy machine needs minutes to boot a VM, so the first successor of a
+// node is booted in advance, and gets its name when its turn comes.
+"use strict";
+const { BeamNode, ROOT, eventually } = require("../harness");
+
+const BOOT_MS = 240000; // also for the modules that a node loads later
+const SMALL_VM = "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none";
+const FLAGS = `${SMALL_VM} -connect_all false`;
+
+// Loads what the code of the events needs.
+const WARM_UP = 'for n <- Enum.take_random([1], 1), do: {"#{n}" =~ "1", %{pid: self()}, [true, "text"]}';
+const DISTRIBUTION = `:code.ensure_modules_loaded([Node | ~w(auth erl_epmd inet_tcp inet_tcp_dist gen_tcp dist_util
+  erpc pg)a])`;
+
+function mainOf(name) {
+  if (name.startsWith("app")) return `Code.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()`;
+  return "SoakService.start(); TestNode.main()";
+}
+
+class Boots {
+  spares = new Map();
+
+  constructor(run) {
+    this.run = run;
+  }
+
+  async prepare(name) {
+    const args = ["-pa", `${ROOT}/build/erl`, "--erl", `-start_epmd false ${FLAGS}`, "-e", mainOf(name)];
+    const spare = this.run.add(new BeamNode(name, "elixir", args, { env: this.run.env, cwd: this.run.dir }));
+    spare.node = `${name}@127.0.0.1`;
+    await spare.run(DISTRIBUTION, BOOT_MS);
+    this.spares.set(name, spare);
+  }
+
+  // Returns the node NAME@127.0.0.1: one of the stand-in's application if it is called app..., else one of services.
+  async start(name) {
+    const spare = this.spares.get(name);
+    if (this.spares.delete(name)) {
+      const hasName = async () => (await spare.run(`elem(Node.start(:"${spare.node}"), 0)`, BOOT_MS)) === ":ok";
+      await eventually(hasName, `epmd has forgotten the last ${name}`);
+      return spare;
+    }
+    const node = await this.run.beam(name, { main: mainOf(name), flags: FLAGS, ms: BOOT_MS });
+    await node.run(WARM_UP, BOOT_MS);
+    return node;
+  }
+}
+
+module.exports = { BOOT_MS, Boots, SMALL_VM };
