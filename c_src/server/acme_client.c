@@ -296,7 +296,10 @@ void check_acme(const struct server *s, struct health *h)
     bool has_just_started = s->timers.now_us - s->facts.started_us < LOCK_OVERLAP_S * SECOND_US;
     bool awaits_predecessor = c->store_result.code == BG_EEXIST && has_just_started;
     bool serves = c->state.certificate.not_after > time(NULL);
-    if (c->store_result.code != BG_OK && !awaits_predecessor)
+    bool cannot_save = c->store_result.code != BG_OK && c->task == SAVE_STATE;
+    if (cannot_save && !serves)
+        health_error(h, SLICE_LIT("folder"), "There is no valid certificate: %s.", c->store_result.text);
+    else if (c->store_result.code != BG_OK && !awaits_predecessor)
         health_warning(h, SLICE_LIT("folder"), "No certificate can be ordered: %s.", c->store_result.text);
     else if (reason && serves)
         health_warning(h, SLICE_NONE, "The old certificate serves, since an order has failed (%s). Next attempt: %s.",

@@ -193,7 +193,7 @@ describe("ACME", { skip }, () => {
     }
     fs.mkdirSync(`${folder}/new.tmp`, { recursive: true });
     const gateway = await start(t, pebble, folder);
-    await finds(gateway, /state.json cannot be written/);
+    await finds(gateway, /no valid certificate.*state.json cannot be written/);
     assert.deepEqual(pebble.paths, []);
     fs.rmdirSync(`${folder}/new.tmp`);
     await served(pebble);
