@@ -206,6 +206,7 @@ static struct node_key sticky_key(struct node_selector *s, struct fun_config *fc
         text = kind == JSON_STRING ? json_string_in(raw, &s->scratch) : raw;
     }
     return (struct node_key){CHOOSE_STICKY, .keeps_state = true, .has_number = true, .number = phash2_binary(text),
+                             .names_version = has_value(c->version),
                              .sticky_id = sticky_value_id(s->records, fc, c->is_hooks_list, kind, text)};
 }
 
@@ -253,8 +254,17 @@ static uint32_t pick_for_value(void *chooser, bool *is_final)
 static void order_sticky(struct chooser *ch)
 {
     const struct node_choice *c = ch->c;
-    const struct sticky_question q = {ch->fc,        c->key->sticky_id, ch->nodes, ch->n,          c->listed_us,
-                                      c->is_partial, c->asker,          c->now_us, pick_for_value, ch};
+    const struct sticky_question q = {.fc = ch->fc,
+                                      .value = c->key->sticky_id,
+                                      .names_version = c->key->names_version,
+                                      .nodes = ch->nodes,
+                                      .nodes_count = ch->n,
+                                      .listed_us = c->listed_us,
+                                      .is_partial = c->is_partial,
+                                      .asker = c->asker,
+                                      .now_us = c->now_us,
+                                      .pick = pick_for_value,
+                                      .ctx = ch};
     const struct sticky_answer answer = sticky_choose(ch->s->records, &q);
     if (answer.is_recorded)
         ch->result.home = answer.node;

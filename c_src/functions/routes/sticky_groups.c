@@ -33,6 +33,8 @@ const struct sticky_identity *sticky_identity_of(const struct sticky_groups *g, 
     id->key = shared_memory_hash(g->memory, id->service, fc->choose_key);
     id->function = shared_memory_hash(g->memory, ~id->key, fc->request_type) | 1;
     id->group = digest_of_nodes(g->memory, id->key, latest);
+    const struct fun_config *stored = config_db_get(g->db, fc->service, fc->request_type, fc->version);
+    id->version_group = stored && stored != latest ? digest_of_nodes(g->memory, id->key, stored) : id->group;
     return id;
 }
 
@@ -51,14 +53,14 @@ static const struct sticky_identity *members_of(struct sticky_groups *g, size_t 
     return (const void *)g->members.data;
 }
 
-uint64_t sticky_group_of(struct sticky_groups *g, uint64_t function)
+bool sticky_is_member(struct sticky_groups *g, uint64_t function, uint64_t group)
 {
     size_t count = 0;
     const struct sticky_identity *members = members_of(g, &count);
     for (size_t i = 0; i < count; i++)
-        if (members[i].function == function)
-            return members[i].group;
-    return 0;
+        if (members[i].function == function && (group == 0 || members[i].version_group == group))
+            return true;
+    return false;
 }
 
 uint64_t sticky_member_of(struct sticky_groups *g, uint64_t group)
@@ -66,7 +68,7 @@ uint64_t sticky_member_of(struct sticky_groups *g, uint64_t group)
     size_t count = 0;
     const struct sticky_identity *members = members_of(g, &count);
     for (size_t i = 0; i < count; i++)
-        if (members[i].group == group)
+        if (members[i].version_group == group)
             return members[i].function;
     return 0;
 }

@@ -213,29 +213,32 @@ enum kinship {
     KIN_FOLLOWER, /* of a function that has come into the group */
 };
 
-static enum kinship kinship_of(struct sticky_records *s, const struct shared_record *r,
-                               const struct sticky_identity *id)
+static uint64_t group_of(const struct sticky_question *q)
+{
+    return q->names_version ? q->fc->sticky.version_group : q->fc->sticky.group;
+}
+
+static enum kinship kinship_of(struct sticky_records *s, const struct shared_record *r, const struct sticky_question *q)
 {
     uint64_t function = *word(s, r, WORD_FUNCTION);
-    uint64_t its_group = function == id->function ? id->group : sticky_group_of(&s->groups, function);
-    if (its_group == id->group)
+    if (function == q->fc->sticky.function || sticky_is_member(&s->groups, function, group_of(q)))
         return KIN_FOLLOWER;
-    return its_group == 0 && !sticky_member_of(&s->groups, r->state[STATE_GROUP]) ? KIN_ORPHAN : KIN_NONE;
+    bool is_in_use = sticky_is_member(&s->groups, function, 0) || sticky_member_of(&s->groups, r->state[STATE_GROUP]);
+    return is_in_use ? KIN_NONE : KIN_ORPHAN;
 }
 
 /* Returns the record of the function's group, or else the one that the group inherits, or NULL. */
 static struct shared_record *find(struct sticky_records *s, const struct sticky_question *q)
 {
-    const struct sticky_identity *id = &q->fc->sticky;
     struct shared_record *closest = NULL;
     enum kinship its_kinship = KIN_NONE;
     for (uint64_t i = 0; i < GROUPS_MAX; i++) {
         struct shared_record *r = shared_table_find(s->table, q->value + i);
         if (!is_value(r) || r->expires_us <= q->now_us)
             continue;
-        if (r->state[STATE_GROUP] == id->group)
+        if (r->state[STATE_GROUP] == group_of(q))
             return r;
-        enum kinship kinship = kinship_of(s, r, id);
+        enum kinship kinship = kinship_of(s, r, q);
         bool is_later_equal = closest && kinship == its_kinship && r->expires_us > closest->expires_us;
         if (kinship > its_kinship || is_later_equal) {
             closest = r;
@@ -262,7 +265,7 @@ static uint32_t position_of(const struct sticky_records *s, const struct shared_
 static struct shared_record *own_record(struct sticky_records *s, struct shared_record *r,
                                         const struct sticky_question *q)
 {
-    if (r && r->state[STATE_GROUP] == q->fc->sticky.group)
+    if (r && r->state[STATE_GROUP] == group_of(q))
         return r;
     uint64_t stays = r ? sticky_member_of(&s->groups, r->state[STATE_GROUP]) : 0;
     if (r)
@@ -272,7 +275,7 @@ static struct shared_record *own_record(struct sticky_records *s, struct shared_
 
 static void note_use(struct sticky_records *s, struct shared_record *r, const struct sticky_question *q, uint32_t at)
 {
-    r->state[STATE_GROUP] = q->fc->sticky.group;
+    r->state[STATE_GROUP] = group_of(q);
     r->state[STATE_POSITION] = at;
     if (q->listed_us && q->listed_us > *word(s, r, WORD_LISTED_US))
         *word(s, r, WORD_LISTED_US) = q->listed_us;

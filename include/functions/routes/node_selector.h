@@ -27,6 +27,7 @@ struct node_key {
     enum choose_node_mode mode;
     bool keeps_state; /* whether it is the value of {:hash, key} or {:sticky, key} */
     bool has_number;  /* false: the next choice draws one, or takes a turn */
+    bool names_version; /* of a sticky one: whether the request does */
     uint64_t number;  /* the hash, the draw or the turn */
     uint64_t sticky_id;
 };

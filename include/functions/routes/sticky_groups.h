@@ -18,8 +18,8 @@ struct sticky_groups {
 void sticky_groups_fini(struct sticky_groups *g);
 /* Returns what the function is at present. That is kept in the FunConfig. */
 const struct sticky_identity *sticky_identity_of(const struct sticky_groups *g, struct fun_config *fc);
-/* Returns the present group of a function, or 0 if there is no such sticky function. */
-uint64_t sticky_group_of(struct sticky_groups *g, uint64_t function);
+/* Returns whether a version of the sticky function is in the group at present, or with a group of 0 in any. */
+bool sticky_is_member(struct sticky_groups *g, uint64_t function, uint64_t group);
 /* Returns some function that is in the group at present, or 0. */
 uint64_t sticky_member_of(struct sticky_groups *g, uint64_t group);
 

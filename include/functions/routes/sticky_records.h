@@ -26,7 +26,8 @@ uint64_t sticky_value_id(struct sticky_records *s, struct fun_config *fc, bool i
 
 struct sticky_question {
     struct fun_config *fc;
-    uint64_t value; /* its id */
+    uint64_t value;     /* its id */
+    bool names_version; /* whether the request has asked for that of fc */
     const struct slice *nodes;
     uint32_t nodes_count;
     uint64_t listed_us; /* when a nodes function was asked for them; 0: they are the present ones */

@@ -53,7 +53,8 @@ struct sticky_identity {
     uint64_t service;
     uint64_t key;      /* of the service and the name of its key */
     uint64_t function; /* of those and its request type */
-    uint64_t group;    /* of those and its present `nodes` */
+    uint64_t group;    /* of those and the present `nodes` of its latest version */
+    uint64_t version_group; /* the same for this version */
 };
 
 struct fun_config {

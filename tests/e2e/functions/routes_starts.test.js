@@ -51,6 +51,23 @@ it("waits for the nodes that a push lists, and that have yet to push", async () 
   await gateway.stop();
 });
 
+it("waits for the pushers that its snapshot names", async () => {
+  let gateway = await rig.startGateway(run, "restored");
+  for (const node of [a, b, c])
+    for (const each of carts.SERVICES) await rig.push(node, [gateway], each, "1", carts.functionsOf(each));
+  const before = await homes(gateway);
+  for (const slow of [a, b, c]) {
+    await gateway.stop();
+    await slow.freeze();
+    gateway = await rig.startGateway(run, "restored");
+    const got = homes(gateway);
+    await sleep(500);
+    slow.thaw();
+    assert.deepEqual(await got, before, slow.name);
+  }
+  await gateway.stop();
+});
+
 it("misses no cart through an upgrade from 0.7.0, nor after the way back", { skip: LAST.skip }, async () => {
   const binary = path.join(run.dir, "beamgate");
   function install(program) {

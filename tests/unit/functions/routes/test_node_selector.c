@@ -17,6 +17,7 @@ struct fixture {
     struct node_order result;
     struct fun_config *fc;
     struct node_choice choice;
+    const char *version; /* of the next function */
     const char *down; /* a node that is down, or NULL */
     unsigned asked;   /* how often whether one is up */
     uint64_t next_random;
@@ -57,7 +58,7 @@ static uint32_t order_of(struct fixture *f, uint16_t *order, uint32_t max)
 static int setup(void **state)
 {
     static struct fixture f;
-    f = (struct fixture){0};
+    f = (struct fixture){.version = "nil"};
     f.db = config_db_new(&f.metrics, 100);
     remember(&f, STICKY_MAX);
     f.choice.node_up = node_up;
@@ -85,8 +86,8 @@ static void use(struct fixture *f, const char *mode, const char *nodes, const ch
     snprintf(request_type, sizeof(request_type), "\"%s\"", type);
     fun_config_unref(f->fc);
     f->fc = fun_config_from_term(
-        config_term(&b, "choose_node_mode", mode, "nodes", nodes, "request_type", request_type, NULL), SLICE_NONE,
-        &why);
+        config_term(&b, "choose_node_mode", mode, "nodes", nodes, "request_type", request_type, "version", f->version, NULL),
+        SLICE_NONE, &why);
     assert_non_null(f->fc);
     assert_int_equal(config_db_put(f->db, f->fc, f->fc->service), BG_OK);
     buf_fini(&b);
@@ -435,6 +436,21 @@ static void an_older_or_partial_list_replaces_no_node(void **state)
     assert_string_equal(now, put);
 }
 
+static void a_version_with_other_nodes_moves_no_value_of_the_latest(void **state)
+{
+    enum { USERS = 60 };
+    struct fixture *f = *state;
+    char put[USERS + 1], now[USERS + 1];
+    f->version = "\"2.0.0\"";
+    see_function(f, "get", three, put, USERS);
+    f->version = "\"1.0.0\"";
+    f->source.version = slice_str(f->version);
+    see_function(f, "get", "[:a@h, :b@h]", now, USERS);
+    f->source.version = SLICE_NONE;
+    see_function(f, "put", three, now, USERS);
+    assert_string_equal(now, put);
+}
+
 /* E-167: a node is known by its name; one that has left the list is chosen anew. */
 static void sticky_follows_the_list_of_nodes(void **state)
 {
@@ -737,6 +753,7 @@ int main(void)
         TEST(a_value_has_one_node_in_all_functions_while_that_is_listed),
         TEST(without_records_each_choice_is_the_hash),
         TEST(an_older_or_partial_list_replaces_no_node),
+        TEST(a_version_with_other_nodes_moves_no_value_of_the_latest),
         TEST(sticky_follows_the_list_of_nodes),
         TEST(sticky_by_a_field_of_the_request),
         TEST(the_sticky_choice_used_longest_ago_makes_room),
