@@ -10,6 +10,11 @@ static void dial(void *server, struct slice node)
     cluster_dial_now(((struct server *)server)->cluster, node);
 }
 
+static void hasten(void *server, struct slice node)
+{
+    (void)cluster_want(((struct server *)server)->cluster, node, true);
+}
+
 static bool is_listed(const struct config_puller_status *pulled, struct slice node)
 {
     for (uint32_t i = 0; i < pulled->config->nodes_count; i++)
@@ -45,7 +50,7 @@ static struct slice other_gateway(void *server)
 
 void route_setup(struct server *s, struct gateway_options *o)
 {
-    static const struct dial_ops dials = {dial, add_missing};
+    static const struct dial_ops dials = {dial, hasten, add_missing};
     o->dials = &dials;
     o->other_gateway = other_gateway;
     o->workers = s->limits.shared ? &s->counters.memory : NULL;

@@ -138,14 +138,19 @@ static void push(struct store *st, uint32_t node)
 
 /* ---- links ---- */
 
-static void dial(void *member, struct slice node)
+static void hasten(void *member, struct slice node)
 {
     struct shop_member *m = member;
     struct shop_link *l = &m->links[node.ptr[1] - '0'];
     uint64_t until_us = m->w->s->timers.now_us + sim_random(m->w->s, HANDSHAKE_US);
     l->is_wanted = true;
-    l->is_unreachable = false;
     l->dial_us = until_us < l->dial_us ? until_us : l->dial_us;
+}
+
+static void dial(void *member, struct slice node)
+{
+    ((struct shop_member *)member)->links[node.ptr[1] - '0'].is_unreachable = false;
+    hasten(member, node);
 }
 
 static void add_missing(void *member, struct slice service, struct node_join *join)
@@ -192,7 +197,7 @@ static void step_node(struct store *st, uint32_t node)
         end_node(st, node);
     if (shop->phase == BOOTING && now_us(st) >= shop->phase_ends_us)
         shop->phase = RUNNING;
-    if (st->push_us[node] && now_us(st) >= st->push_us[node])
+    if (st->push_us[node] && !st->w.members[0].links[node].is_cut && now_us(st) >= st->push_us[node])
         push(st, node);
     for (uint32_t worker = 0; worker < WORKERS; worker++) {
         struct shop_link *l = &st->w.members[worker].links[node];
@@ -352,9 +357,25 @@ static void restart_gateway(struct store *st)
         memset(st->carts, 0, sizeof(st->carts));
 }
 
+/* For longer than its offer lasts. It then comes again, as the same start, and for one worker first. */
+static void cut_off(struct store *st, uint32_t node)
+{
+    for (uint32_t worker = 0; worker < WORKERS; worker++) {
+        st->w.members[worker].links[node].is_cut = true;
+        cut(st, &st->w.members[worker].links[node]);
+    }
+    for (struct cart *cart = st->carts; cart < st->carts + CARTS; cart++)
+        if (cart->shop == &st->w.shops[node])
+            cart->shop = NULL;
+    st->has_come[node] = false;
+    pass(st, OFFER_GRACE_US + SECOND_US);
+    for (uint32_t worker = 0; worker < WORKERS; worker++)
+        st->w.members[worker].links[node].is_cut = false;
+}
+
 static void event(struct store *st)
 {
-    enum { RESET, NODE_STOPS, NODE_IS_KILLED, WORKER_STARTS, GATEWAY_STARTS, KINDS };
+    enum { RESET, OUTAGE, NODE_STOPS, NODE_IS_KILLED, WORKER_STARTS, GATEWAY_STARTS, KINDS };
     uint32_t node = draw(st, SHOPS);
     uint32_t kind = draw(st, KINDS);
     struct shop *shop = &st->w.shops[node];
@@ -365,6 +386,8 @@ static void event(struct store *st)
         restart_worker(st, draw(st, WORKERS));
     } else if (kind == GATEWAY_STARTS) {
         restart_gateway(st);
+    } else if (kind == OUTAGE && may_go) {
+        cut_off(st, node);
     } else if (kind == NODE_IS_KILLED && may_go) {
         end_node(st, node);
     } else if (kind == NODE_STOPS && may_go) {
@@ -389,7 +412,7 @@ static void use_carts(struct store *st)
 void sim_routes_run(struct sim *s)
 {
     static const struct shop_script script = {answer, on_call, on_failure};
-    static const struct dial_ops dials = {dial, add_missing};
+    static const struct dial_ops dials = {dial, hasten, add_missing};
     struct store st = {.w = {.s = s, .script = &script, .dials = &dials}};
     struct shop_world *w = &st.w;
     w->delivery = sim_chance(s, 50) ? PULLED : PUSHED;

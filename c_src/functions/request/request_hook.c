@@ -36,6 +36,14 @@ static bool may_call(const struct request *r, struct slice node, struct slice mo
     return node_exports_may_call(r->gw->exports, node, module, why) || (r->after.was_asked && *why == CALL_CONNECTING);
 }
 
+/* E-171: a hook or callback may need the state of the call's key too. */
+static bool may_await_home(const struct request *r)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    bool has_time = r->link_until_us == 0 || r->gw->o.timers->now_us < r->link_until_us;
+    return r->route.has_home && !r->after.was_asked && has_time && call->node_up(call->ctx, call_node_name(r, 0));
+}
+
 /* Opens a call of mfa with own arguments before its own, on the node that would run the call: the first candidate
  * that takes it. NULL when none does, with *why as for hook_begin(). */
 static struct buf *ask_begin(struct request *r, const struct mfa *mfa, uint32_t own, enum call_outcome *why)
@@ -53,6 +61,8 @@ static struct buf *ask_begin(struct request *r, const struct mfa *mfa, uint32_t 
             out = call->ask(call->ctx, call_node_name(r, i), mfa->module, mfa->function, own + mfa->args_count, &its);
         if (!out && its != CALL_ABSENT && *why != CALL_CONNECTING)
             *why = its;
+        if (!out && i == 0 && its == CALL_CONNECTING && may_await_home(r))
+            break;
     }
     return out;
 }

@@ -118,6 +118,8 @@ void keyed_note_sent(const struct request *r)
         look_for_other_gateway(gw);
     if (is_stand_in)
         metric_inc(gw->o.metrics, METRIC_CALLS_STAND_IN);
+    if (is_stand_in && gw->o.dials)
+        gw->o.dials->hasten(gw->o.service_ctx, home);
     bool has_changed = (is_stand_in || gw->keyed.count > 0) && set_passed_over(&gw->keyed, r->fc, home, is_stand_in);
     if (has_changed && is_stand_in)
         log_limited(LOG_WARNING, "request", "calls with a key go to a stand-in", "service=%s node=%s stand_in=%s",

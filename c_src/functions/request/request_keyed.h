@@ -22,7 +22,7 @@ static inline bool keyed_awaits_lead(const struct request *r)
 /* Lets the request wait for news of unknown nodes, and returns NULL; request.go_on follows. After its deadline, returns
  * the refusal. */
 const struct failure *keyed_wait(struct request *r) MUST_CHECK;
-/* Tells the operator if the call that was just sent has gone to another node than the route's home. */
+/* If the call that was just sent has not gone to the route's home, tells the operator and looks for that node. */
 void keyed_note_sent(const struct request *r);
 
 #endif

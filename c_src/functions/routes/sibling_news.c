@@ -69,7 +69,7 @@ void sibling_news_tell(struct sibling_news *n, const struct node_news *news)
     memcpy(told.name, news->node.ptr, news->node.len);
     struct slice bytes = slice_make(&told, offsetof(struct told, name) + news->node.len);
     struct shared_record *r = record_of(n->table, bytes, news->at_us);
-    if (r && (news->service == 0 || r->expires_us <= news->at_us)) {
+    if (r) {
         r->state[STATE_NUMBER] = __atomic_add_fetch(number, 1, __ATOMIC_RELEASE);
         r->state[STATE_MEMBER] = n->member;
         r->expires_us = news->at_us + NEWS_US;

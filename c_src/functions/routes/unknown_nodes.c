@@ -168,7 +168,7 @@ void unknown_nodes_offers_changed(struct unknown_nodes *u, struct slice service)
         if (!n->state.is_connected || !offer_node_counts(n))
             continue;
         const struct node_news news = {n->name, sibling_news_service(&u->siblings, service),
-                                       call_node_rank(u->call, n->name), n->state.creation, u->timers->now_us};
+                                       call_node_state(u->call, n->name).rank, n->state.creation, u->timers->now_us};
         if (news.rank <= NODE_RANK_BOOTING && !n->state.is_stopping)
             sibling_news_tell(&u->siblings, &news);
     }

@@ -29,7 +29,7 @@ int sibling_news_open(struct sibling_news *n, const struct shared_memory *worker
 void sibling_news_close(struct sibling_news *n);
 /* Returns the hash by which news name a service. It is never 0. */
 uint64_t sibling_news_service(const struct sibling_news *n, struct slice service);
-/* Tells the others. News of a service are told once in a minute, those of a link each time. */
+/* Tells the others, unless the table is full. */
 void sibling_news_tell(struct sibling_news *n, const struct node_news *news);
 
 /* Returns whether there may be news. It takes no lock. */

@@ -15,6 +15,8 @@ enum { UNKNOWN_US = 5000000 /* the longest that a node is unknown for one reason
 struct dial_ops {
     /* Dials the node without its backoff, and takes it for expected until that has failed. */
     void (*dial)(void *ctx, struct slice node);
+    /* Shortens the backoff of a node that is away, since calls miss it. */
+    void (*hasten)(void *ctx, struct slice node);
     /* Adds the nodes without a link that the service's entry in the configuration names, or fits by a pattern. */
     void (*add_missing)(void *ctx, struct slice service, struct node_join *join);
 };

@@ -197,6 +197,20 @@ static void a_call_that_had_not_left_waits_for_its_node_without_its_place(void *
     called_are("a");
 }
 
+static void its_callback_waits_for_the_module_on_its_own_node(void **state)
+{
+    (void)state;
+    both_offer(BOTH HASH ", permission_callback: {P, :may, []}");
+    ask_for(1);
+    char node = open_on(":may")[0];
+    ends(node, ":may", CALL_RETURN, "false");
+    gateway_node_up(world.gw, slice_str(rig_names[node - 'a']));
+    ask_for(1);
+    assert_string_equal(open_on(":may"), "");
+    ends(node, "ensure_loaded", CALL_RETURN, "{:module, P}");
+    assert_int_equal(open_on(":may")[0], node);
+}
+
 /* ---- the deadline ---- */
 
 static void all_waits_for_a_route_end_at_the_timeout(void **state)
@@ -337,6 +351,7 @@ int main(void)
         RIG_TEST(a_canary_without_a_key_takes_none_from_an_unknown_node),
         RIG_TEST(a_link_that_breaks_during_the_callback_is_awaited),
         RIG_TEST(a_call_that_had_not_left_waits_for_its_node_without_its_place),
+        RIG_TEST(its_callback_waits_for_the_module_on_its_own_node),
         RIG_TEST(all_waits_for_a_route_end_at_the_timeout),
         RIG_TEST(beside_a_function_that_hangs_it_takes_the_other_release_then),
         RIG_TEST(queued_calls_go_to_the_node_that_has_room),
