@@ -68,7 +68,7 @@ $(BUILD)/unit/net/test_http_server: LDFLAGS_ALL += -Wl,--wrap=recv,--wrap=send,-
 $(BUILD)/unit/cluster/dist/test_cluster $(BUILD)/unit/cluster/dist/test_dist_link: LDFLAGS_ALL += -Wl,--wrap=clock_now_us
 $(BUILD)/unit/server/test_worker_shares: LDFLAGS_ALL += -Wl,--wrap=edge_connections
 # These have their random numbers from SEED.
-$(addprefix $(BUILD)/unit/functions/request/test_request_,overload balance bounds): LDFLAGS_ALL += -Wl,--wrap=random_u64
+$(addprefix $(BUILD)/unit/functions/request/test_request_,overload balance bounds admission): LDFLAGS_ALL += -Wl,--wrap=random_u64
 
 unit-build: $(addprefix $(BUILD)/unit/,$(UNIT))
 

@@ -178,7 +178,8 @@ function showLoad(now) {
   tables.load.hidden = limits.length === 0;
   tables.load.fill(limits.map(({ labels: { kind, name }, value }) => {
     const of = (samples) => sum(samples, (labels) => labels.kind === kind && labels.name === name);
-    return [code(name), kind === "bound" ? "max_running" : pill("overload", "bad"), of(now.load_running), value,
+    const option = { bound: "max_running", node_bound: "max_running_per_node" }[kind];
+    return [code(name), option ?? pill("overload", "bad"), of(now.load_running), value,
       of(now.load_waiting), round(of(rates("load_refused_total"))), of(now.load_refused_total).toLocaleString()];
   }));
   const avoided = (now.load_node_avoided ?? []).filter((sample) => sample.value > 0);

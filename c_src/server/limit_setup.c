@@ -49,11 +49,15 @@ void server_apply_limits(struct server *s, const struct server_config *c)
 
 bool server_apply_bounds(struct server *s, const struct server_config *c)
 {
-    struct bound_settings *bounds = calloc(c->functions_count + 1, sizeof(*bounds));
+    struct bound_settings *bounds = calloc(2 * (size_t)c->functions_count + 1, sizeof(*bounds));
     uint32_t count = 0;
-    for (uint32_t i = 0; bounds && i < c->functions_count; i++)
-        if (c->functions[i].max_running > 0)
-            bounds[count++] = (struct bound_settings){c->functions[i].match, c->functions[i].max_running};
+    for (uint32_t i = 0; bounds && i < c->functions_count; i++) {
+        const struct function_settings *f = &c->functions[i];
+        if (f->max_running > 0)
+            bounds[count++] = (struct bound_settings){f->match, f->max_running, .is_per_node = false};
+        if (f->max_running_per_node > 0)
+            bounds[count++] = (struct bound_settings){f->match, f->max_running_per_node, .is_per_node = true};
+    }
     bool is_applied = bounds && gateway_set_bounds(s->gateway, bounds, count);
     free(bounds);
     return is_applied;

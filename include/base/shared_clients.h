@@ -23,6 +23,7 @@ enum shared_subject {
     SHARED_ADDRESS_BYTES,
     SHARED_BOUND_CALLS,  /* the calls that run under a bound of functions[].max_running */
     SHARED_BOUND_QUEUES, /* 1 for each worker in which calls wait for that bound */
+    SHARED_BOUND_JOBS,   /* those of its calls that leave room for sync ones (E-3103) */
 };
 
 /* m is borrowed. Returns NULL and sets e on failure. */

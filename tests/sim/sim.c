@@ -244,9 +244,12 @@ static void world_init(struct sim *s, uint64_t seed)
     s->o.limits = sim_chance(s, 50) ? &s->limits : NULL;
     sim_told_init(s);
     s->o.set.auto_limit = s->o.set.avoid_bad_nodes = sim_chance(s, 50) ? TOGGLE_ON : TOGGLE_OFF;
+    s->o.set.fair_admission = sim_chance(s, 60) ? TOGGLE_ON : TOGGLE_OFF;
     s->gw = gateway_new(&s->o);
     s->bound = sim_chance(s, 25) ? 1 + sim_random(s, 8) : 0;
-    assert_always(gateway_set_bounds(s->gw, &(struct bound_settings){"*/*", s->bound}, s->bound > 0));
+    s->node_bound = sim_chance(s, 30) ? 1 + sim_random(s, 4) : 0;
+    const struct bound_settings bounds[] = {{"*/*", s->bound, false}, {"*/*", s->node_bound, true}};
+    assert_always(gateway_set_bounds(s->gw, s->bound > 0 ? bounds : bounds + 1, (s->bound > 0) + (s->node_bound > 0)));
     sim_trace(s, "in_flight=%u async=%u queue=%u retry_on_error=%d fallback_on_exit=%d", s->o.set.max_in_flight,
               s->o.set.async_limit, s->o.set.async_queue, is_on(s->o.set.retry_on_error), is_on(s->o.set.fallback_on_exit));
     for (uint32_t i = 0; i < SIM_FUNS; i++)

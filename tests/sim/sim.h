@@ -207,6 +207,7 @@ struct sim {
     struct config_db *db;
     struct gateway *gw;
     uint32_t bound; /* max_running of all functions; 0: none */
+    uint32_t node_bound; /* the same for max_running_per_node */
     struct gateway_options o;
     struct offloaded *job;  /* what another thread would work on */
     struct timer job_timer; /* when it is done */

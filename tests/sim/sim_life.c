@@ -127,6 +127,7 @@ static void stamp_abandoned(struct sim *s)
 /* A call that is cancelled still runs, unless it was killed. */
 static void check_running(struct sim *s)
 {
+    uint32_t of_node[SIM_NODES] = {0};
     uint32_t of_client[SIM_CLIENTS] = {0};
     uint32_t of_type[RESPONSE_NONE + 1] = {0};
     for (uint32_t i = s->calls > 400 ? s->calls - 400 : 0; i < s->calls; i++) {
@@ -137,6 +138,9 @@ static void check_running(struct sim *s)
                  "the call of request %u runs on, and is not counted (E-217)", call->q->number);
         if (call->state != CALL_OPEN)
             continue;
+        of_node[call->node]++;
+        sim_rule(s, s->node_bound == 0 || of_node[call->node] <= s->node_bound, "node %u exceeds its bound (E-3101)",
+                 call->node);
         of_client[call->q->client]++;
         of_type[request_response_type(request_find(s->gw, call->tag))]++;
     }

@@ -588,7 +588,7 @@ static void check_shares(struct sim *s)
                                            &gw->pools[POOL_ASYNC].room, &gw->pools[POOL_STREAM].places,
                                            &gw->pools[POOL_STREAM].room};
     for (size_t i = 0; i < ARRAY_SIZE(things); i++) {
-        size_t held = gw->others.held[things[i]->kind];
+        size_t held = gw->others.held[things[i]->kind] + (i == 0 ? gw->queued.calls : i == 1 ? gw->queued.bytes : 0);
         for (uint32_t c = 0; c < SIM_CLIENTS; c++)
             held += s->client[c].asker.held[things[i]->kind];
         sim_rule(s, held == things[i]->used, "of thing %zu %zu are used and %zu held", i, things[i]->used, held);
@@ -597,7 +597,7 @@ static void check_shares(struct sim *s)
     }
     sim_rule(s, gw->after_alone.used <= gw->after_alone.total, "%zu after hooks run by themselves",
              gw->after_alone.used);
-    bool has_limits = s->bound > 0 || is_on(s->o.set.auto_limit);
+    bool has_limits = s->bound > 0 || s->node_bound > 0 || is_on(s->o.set.auto_limit);
     for (uint32_t c = 0; c < SIM_CLIENTS; c++) {
         const struct asker *a = &s->client[c].asker;
         bool waits = a->held[COMMON_QUEUE] + a->held[COMMON_STREAM_QUEUE] > 0;
@@ -605,7 +605,9 @@ static void check_shares(struct sim *s)
         for (const struct pool *p = gw->pools; p < gw->pools + POOL_KINDS; p++) {
             bool has_turn = queue_has_asker(&p->queue, a);
             sim_rule(s, !has_turn || a->held[p->room.kind] > 0, "client %u has a turn for nothing", c);
-            sim_rule(s, !has_turn || !asker_fits(a, &p->places, 1) || gw->is_ending,
+            bool is_for_newcomers = is_on(s->o.set.fair_admission) && a->held[p->places.kind] > 0 &&
+                                    10 * common_free(&p->places) <= p->places.total;
+            sim_rule(s, !has_turn || !asker_fits(a, &p->places, 1) || is_for_newcomers || gw->is_ending,
                      "client %u waits although there is a place", c);
         }
     }

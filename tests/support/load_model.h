@@ -18,6 +18,7 @@ struct work {
     uint64_t us;
     bool needs_pool;
     bool raises;
+    bool permits;      /* whether it returns true, as a permission callback */
     bool is_refusal;   /* whether it returns {:error, :not_found} */
     uint64_t exits_us; /* time after which the caller on the node exits, while the work stays in the queue; 0: never */
 };
@@ -143,6 +144,8 @@ static inline void model_on_end(struct timer *t)
     }
     if (c->work.raises)
         model_tell(c, CALL_EXIT, ":boom");
+    else if (c->work.permits)
+        model_tell(c, CALL_RETURN, "true");
     else
         model_tell(c, CALL_RETURN, c->work.is_refusal ? "{:error, :not_found}" : "1");
     model_call_free(c);
@@ -218,6 +221,12 @@ static inline handle_t model_commit(void *ctx, uint64_t timeout_us, call_done_fn
         model_arm(&c->end, model_on_end, c->work.us);
     }
     return c->self;
+}
+
+static inline void model_abort(void *ctx)
+{
+    (void)ctx;
+    free(model.next);
 }
 
 static inline void model_cancel(void *ctx, handle_t call)
@@ -351,7 +360,7 @@ static inline void model_adjust(struct gateway_options *o)
                                 .begin = model_begin,
                                 .ask = model_begin,
                                 .commit = model_commit,
-                                .abort = fake_abort,
+                                .abort = model_abort,
                                 .cancel = model_cancel};
     o->client = (struct client_ops){
         .session = model_session, .push_begin = model_push_begin, .push_end = model_push_end, .reply = model_reply};

@@ -17,6 +17,7 @@
 #include "functions/offers/offer_query.h"
 #include "functions/rules/args.h"
 #include "functions/rules/breaker.h"
+#include "functions/rules/permission.h"
 #include "cluster/discovery/node_exports.h"
 #include "request_admit.h"
 #include "request_after.h"
@@ -26,6 +27,7 @@
 #include "request_caller.h"
 #include "request_choice.h"
 #include "request_code.h"
+#include "request_early.h"
 #include "request_function.h"
 #include "request_hook.h"
 #include "request_interrupt.h"
@@ -288,26 +290,48 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
 /* E-216: the checks of an acknowledged call stay decided while it chooses its nodes again. */
 static enum step stage_hook_once(struct request *r, struct asked *a, struct failure *f)
 {
-    if (!r->renewal)
-        return stage_before_hook(r, a, f);
-    renewal_decide(r, a);
-    return STEP_NEXT;
+    if (r->renewal) {
+        renewal_decide(r, a);
+        return STEP_NEXT;
+    }
+    if (!r->fc->before_execute.present)
+        return STEP_NEXT;
+    enum step step = early_applies(r->gw) ? early_before_hook(r, f) : STEP_NEXT;
+    return step == STEP_NEXT ? stage_before_hook(r, a, f) : step;
 }
 
 static enum step stage_permission_once(struct request *r, struct asked *a, struct failure *f)
 {
-    if (!r->renewal)
-        return stage_permission(r, a, f);
-    renewal_finish(r);
-    return STEP_NEXT;
+    if (r->renewal) {
+        renewal_finish(r);
+        return STEP_NEXT;
+    }
+    if (permission_is_free(r->fc))
+        return STEP_NEXT;
+    enum step step = early_applies(r->gw) ? early_permission(r, a, f) : STEP_NEXT;
+    return step == STEP_NEXT ? stage_permission(r, a, f) : step;
 }
 
 /* E-138: no place for another request that runs beside the channel, and none to wait for one. */
 static enum step stage_room(struct request *r, struct asked *a, struct failure *f)
 {
-    (void)a;
-    bool needs_place = r->fc->response_type != RESPONSE_SYNC && !r->progress.is_acknowledged;
-    return !needs_place || share_reserve(r, admit_would_wait(r)) ? STEP_NEXT : step_failed(f, refused);
+    if (r->fc->response_type == RESPONSE_SYNC || r->progress.is_acknowledged || r->share.place != PLACE_NONE)
+        return STEP_NEXT;
+    bool waits_for_bound = admit_would_wait(r);
+    const char *why = share_why_no_room(r, waits_for_bound, a->payload.len);
+    if (!why)
+        return share_reserve(r, waits_for_bound) ? STEP_NEXT : step_failed(f, refused);
+    admit_note_overflow(r);
+    return step_failed(f, (struct failure){.ending = ENDING_REFUSED, .what = "the queue of calls is full", .words = why});
+}
+
+/* E-3104: a refusal for room uses up no rate limit. */
+static enum step stage_rate_limit_with_room(struct request *r, struct asked *a, struct failure *f)
+{
+    enum step step = STEP_NEXT;
+    if (early_applies(r->gw))
+        step = r->fc->response_type == RESPONSE_SYNC ? early_rate_limit(r, a, f) : stage_room(r, a, f);
+    return step == STEP_NEXT ? stage_rate_limit(r, a, f) : step;
 }
 
 /* The request is accepted and waits from now on. async, stream and none are answered before the work is done
@@ -475,7 +499,7 @@ static enum step (*const stages[STAGES])(struct request *r, struct asked *a, str
     [STAGE_BEFORE_HOOK] = stage_hook_once,
     [STAGE_HOOKS_NODES] = stage_hooks_nodes,
     [STAGE_PERMISSION] = stage_permission_once,
-    [STAGE_RATE_LIMIT] = stage_rate_limit,
+    [STAGE_RATE_LIMIT] = stage_rate_limit_with_room,
     [STAGE_ROOM] = stage_room,
     [STAGE_DISPATCH] = stage_dispatch,
     [STAGE_ARGUMENTS] = stage_arguments,
@@ -509,6 +533,8 @@ static void advance(struct request *r, struct asked *a, enum step step, struct f
     if (step == STEP_FAILED) {
         stage_failed(r, f);
     } else if (step != STEP_LEFT) {
+        if (step != STEP_WAITS)
+            admit_pause(r);
         request_suspend(r, step);
         request_keep_payload(r, a->payload);
         share_enter(r);

@@ -1,68 +1,142 @@
 /*
  * request_admit.c: see request_admit.h. A call needs a place of its function and one of each bound that it fits. It
  * takes all of them or none, so a request that waits for a narrow bound holds nothing of a wide one.
+ *
+ * Invariant: a call is sent only while it holds its places, and to the node on which it holds them.
  */
 #include "request_admit.h"
 
-#include "request_function.h"
 #include "request_queue.h"
+#include "request_refresh.h"
+#include "request_room.h"
 #include "request_share.h"
 #include "request_wait.h"
 
-enum { WAIT_ONE_IN = 10 /* the part of its timeout for which a call waits */ };
+/* The part of its timeout for which a call waits. */
+enum { LASTING_ONE_IN = 10, BURST_ONE_IN = 2 };
+enum { REFRESH_US = 1000000 };
+
+/* Whom a request lets go first. */
+enum courtesy {
+    AFTER_NOBODY,   /* It has its turn. */
+    AFTER_ITS_LANE, /* those who wait for the same */
+    AFTER_ALL       /* also those who have yet to look at a place that has just come free */
+};
+
+/* What a request has found no room for. */
+struct lack {
+    uint16_t index; /* in function_load.places */
+    struct place_need need;
+};
 
 static const struct failure no_memory = {.ending = ENDING_REFUSED, .what = "no memory to count a call"};
+
+static bool is_fair(const struct request *r)
+{
+    return is_on(r->gw->o.set.fair_admission);
+}
 
 static bool is_ruled(const struct request *r)
 {
     return is_on(r->gw->o.set.auto_limit) && request_response_type(r) == RESPONSE_SYNC;
 }
 
-static void give_back(const struct function_load *f, uint16_t count)
+static bool is_job(const struct request *r)
 {
-    for (uint16_t i = 0; i < count; i++)
-        places_give(f->places[i]);
+    return is_fair(r) && request_response_type(r) != RESPONSE_SYNC;
 }
 
-/* Takes all places and returns true, or else sets *full to the index of those that have none for the request. */
-static bool take_all(struct request *r, bool lets_others_first, uint16_t *full)
+static uint64_t timeout_us_of(const struct request *r)
 {
-    const struct function_load *f = r->admission.function;
-    for (uint16_t i = 0; i < f->places_count; i++) {
-        struct places *p = f->places[i];
-        if ((lets_others_first && p->waiting > 0) || !places_take(p)) {
-            give_back(f, i);
-            *full = i;
+    return (uint64_t)(r->fc->timeout_ms ? r->fc->timeout_ms : TIMEOUT_INFINITY_MS) * 1000;
+}
+
+/* Returns the record of its function, or NULL without memory. */
+static inline struct function_load *enter_function(struct request *r)
+{
+    struct request_admission *a = &r->admission;
+    if (!a->function && (a->function = function_of(r->gw, r->fc)) != NULL) {
+        a->function->requests++;
+        rush_arrived(&a->function->rush, r->gw->o.timers->now_us);
+    }
+    return a->function;
+}
+
+/* ---- taking places ---- */
+
+static bool others_wait(const struct places *p, struct place_need need)
+{
+    const struct lane *lane = p->waiting > 0 ? places_find_lane(p, need) : NULL;
+    return lane && !queue_is_empty(&lane->queue);
+}
+
+static bool must_yield(const struct places *p, struct place_need need, enum courtesy courtesy)
+{
+    return courtesy != AFTER_NOBODY && ((courtesy == AFTER_ALL && p->has_new_room) || others_wait(p, need));
+}
+
+/* Takes all places on that node and returns true, or else sets lack->index. lack->need names its lanes. */
+static bool take_on(struct request *r, uint64_t node, enum courtesy courtesy, struct lack *lack)
+{
+    struct request_admission *a = &r->admission;
+    const struct place_need need = {node, lack->need.is_job};
+    for (uint16_t i = 0; i < a->function->places_count; i++) {
+        struct places *p = a->function->places[i];
+        if (must_yield(p, lack->need, courtesy) || !places_take(p, need)) {
+            lack->index = i;
+            while (i > 0)
+                places_undo(a->function->places[--i], need);
             return false;
         }
     }
-    r->admission.state = ADMISSION_HOLDS;
-    r->admission.held = f->places_count;
+    a->held = a->function->places_count;
+    a->need = need;
+    a->next_node = 0;
     return true;
 }
+
+/* The same on any node that suits the request. It sets all of *lack. */
+static bool take_all(struct request *r, enum courtesy courtesy, struct lack *lack)
+{
+    const struct function_load *f = r->admission.function;
+    struct room_nodes nodes;
+    *lack = (struct lack){.need.is_job = is_job(r)};
+    if (!f->counts_nodes)
+        return take_on(r, 0, courtesy, lack);
+    room_find_nodes(r, &nodes);
+    lack->need.nodes = nodes.probed;
+    if (nodes.probed != 0 && courtesy != AFTER_NOBODY && take_on(r, nodes.probed, courtesy, lack))
+        return true;
+    lack->need.nodes = nodes.set;
+    for (uint32_t i = 0; i < nodes.count; i++) {
+        if (take_on(r, nodes.id[i], courtesy, lack))
+            return true;
+        if (!f->places[lack->index]->is_per_node)
+            break;
+    }
+    return false;
+}
+
+/* ---- waiting ---- */
 
 static struct places *awaited(const struct request *r)
 {
     return r->admission.function->places[r->admission.awaited];
 }
 
-static void stop_waiting(struct request *r)
+static bool join_lane(struct request *r, struct lane *lane)
 {
-    places_leave(awaited(r), r);
-    wait_end_if(r, AWAITS_BOUND);
-    r->admission.state = ADMISSION_NONE;
+    r->admission.lane = lane && places_wait(awaited(r), lane, r) ? lane : NULL;
+    return r->admission.lane != NULL;
 }
 
-static bool wait_for(struct request *r, uint16_t index)
+static void leave_lane(struct request *r)
 {
-    r->admission.awaited = index;
-    if (!places_wait(awaited(r), r))
-        return false;
-    r->admission.state = ADMISSION_WAITS;
-    return true;
+    places_leave(awaited(r), r->admission.lane, r);
+    r->admission.lane = NULL;
 }
 
-static void refuse(struct request *r)
+static const struct failure *count_refusal(const struct request *r, struct lane *lane)
 {
     static const struct failure overloaded = {.ending = ENDING_REFUSED,
                                               .what = "the function is overloaded",
@@ -70,15 +144,28 @@ static void refuse(struct request *r)
     static const struct failure bounded = {.ending = ENDING_REFUSED,
                                            .what = "the function is busy",
                                            .words = "as many calls run as functions[].max_running allows"};
+    static const struct failure node_bounded = {.ending = ENDING_REFUSED,
+                                                .what = "the function is busy",
+                                                .words =
+                                                    "as many calls run as functions[].max_running_per_node allows"};
     struct function_load *f = r->admission.function;
-    bool is_own = awaited(r) == &f->own;
-    places_refuse(awaited(r));
-    if (is_own) {
-        overload_refused(&f->overload, r->gw->o.timers->now_us);
-        function_follow_limit(f);
-    }
-    r->go_on(r, is_own ? &overloaded : &bounded);
+    places_refuse(awaited(r), lane, timeout_us_of(r) / BURST_ONE_IN);
+    if (awaited(r) != &f->own)
+        return awaited(r)->is_per_node ? &node_bounded : &bounded;
+    overload_refused(&f->overload, r->gw->o.timers->now_us);
+    function_follow_limit(f);
+    return &overloaded;
 }
+
+/* A call that has begun again after a failure must not be told that nothing has run. */
+static const struct failure *refusal_of(const struct request *r, struct lane *lane)
+{
+    const struct failure *f = count_refusal(r, lane);
+    return r->tries.may_have_run ? &admit_no_room_for_retry : f;
+}
+
+const struct failure admit_no_room_for_retry = {.kind = FAILURE_INTERNAL,
+                                                .what = "the call has failed, and there is no room for its retry"};
 
 /* By now an HTTP caller may have had its 202. */
 static void on_waited_too_long(struct timer *t)
@@ -86,27 +173,42 @@ static void on_waited_too_long(struct timer *t)
     struct request *r = waiter_of_timer(t);
     if (request_is_promised(r))
         return;
-    stop_waiting(r);
-    refuse(r);
+    const struct failure *f = refusal_of(r, r->admission.lane);
+    leave_lane(r);
+    wait_end(r);
+    r->go_on(r, f);
 }
 
-/* Is gateway.on_turn. A request that lacks other places goes to their queue. */
+/* E-170: a backlog lasts long enough for nodes to be added. The wait begins anew, so that the nodes are put in order
+ * once more when the call is sent. */
+static void look_for_new_nodes(struct request *r)
+{
+    struct request_admission *a = &r->admission;
+    uint64_t now_us = r->gw->o.timers->now_us;
+    if (!a->function->counts_nodes || !request_is_promised(r) || now_us - a->refreshed_us < REFRESH_US)
+        return;
+    a->refreshed_us = now_us;
+    a->next_node = 0;
+    (void)!choice_refresh(r); /* A key's unknown node is awaited then. */
+    wait_begin(r, AWAITS_BOUND, NULL);
+}
+
+/* Is gateway.on_turn. A request that lacks other places, or has other nodes by now, goes to their lane. */
 static bool on_turn(struct request *r)
 {
-    struct places *p = awaited(r);
-    uint16_t full = 0;
-    bool has_all = take_all(r, false, &full);
-    if (!has_all && full == r->admission.awaited)
+    struct request_admission *a = &r->admission;
+    struct lack lack;
+    look_for_new_nodes(r);
+    bool has_all = take_all(r, AFTER_NOBODY, &lack);
+    if (!has_all && lack.index == a->awaited && places_find_lane(awaited(r), lack.need) == a->lane)
         return false;
-    (void)queue_next(&p->queue); /* Its asker has had its turn. */
-    places_leave(p, r);
-    if (has_all) {
-        wait_resume(r);
-        return true;
+    places_note_turn(awaited(r), a->lane);
+    leave_lane(r);
+    a->awaited = lack.index;
+    if (has_all || !join_lane(r, places_lane(awaited(r), lack.need))) {
+        wait_end(r);
+        r->go_on(r, has_all ? NULL : &no_memory);
     }
-    r->admission.state = ADMISSION_NONE;
-    if (!wait_for(r, full))
-        r->go_on(r, &no_memory);
     return true;
 }
 
@@ -115,82 +217,183 @@ void admit_init(struct gateway *gw)
     gw->on_turn = on_turn;
 }
 
-bool admit_would_wait(const struct request *r)
+/* In a lasting queue the time counts from the request's arrival, so that an ordered line does not grow behind it. */
+static uint64_t lasting_until_us(const struct request *r)
 {
-    const struct function_load *f = r->gw->bounds_count > 0 ? function_of(r->gw, r->fc) : NULL;
-    for (uint16_t i = 0; f && i < f->places_count; i++)
-        if (f->places[i]->waiting > 0 || f->places[i]->taken >= f->places[i]->max)
+    return r->since_us + timeout_us_of(r) / LASTING_ONE_IN;
+}
+
+/* Returns why the request cannot wait, or NULL if it does. */
+static const struct failure *begin_wait(struct request *r, const struct lack *lack)
+{
+    uint64_t now_us = r->gw->o.timers->now_us, patience_us = timeout_us_of(r) / BURST_ONE_IN;
+    r->admission.awaited = lack->index;
+    r->admission.refreshed_us = now_us;
+    struct lane *lane = places_lane(awaited(r), lack->need);
+    if (!lane)
+        return &no_memory;
+    bool is_burst = is_fair(r) && awaited(r)->match && lane_is_burst(lane, patience_us, now_us);
+    uint64_t until_us = is_burst ? now_us + patience_us : lasting_until_us(r);
+    if (until_us <= now_us && !request_is_promised(r))
+        return refusal_of(r, lane);
+    return wait_until(r, AWAITS_BOUND, NULL, until_us, on_waited_too_long) && join_lane(r, lane) ? NULL : &no_memory;
+}
+
+/* ---- admission ---- */
+
+/* Gives up what the request has for a function that a hook or a restart has replaced. */
+static void drop_outdated(struct request *r)
+{
+    const struct request_admission *a = &r->admission;
+    if (a->function && a->function != function_of(r->gw, r->fc))
+        admit_forget(r);
+    else if (a->held > 1 && a->need.is_job != is_job(r))
+        admit_release(r);
+}
+
+bool admit_is_bounded(struct request *r)
+{
+    drop_outdated(r);
+    const struct function_load *f = enter_function(r);
+    for (uint16_t i = 1; f && i < f->places_count; i++) /* The first are the function's own. */
+        if (f->places[i]->max != PLACES_UNLIMITED)
             return true;
     return false;
 }
 
-/* The time counts from the request's arrival, so that an ordered line does not grow behind it. */
-static void begin_wait(struct request *r, uint16_t full)
+static bool lacks_room_on_all(struct places *p, const struct room_nodes *nodes, bool as_job)
 {
-    struct timers *timers = r->gw->o.timers;
-    uint64_t timeout_ms = r->fc->timeout_ms ? r->fc->timeout_ms : TIMEOUT_INFINITY_MS;
-    uint64_t until_us = r->since_us + timeout_ms * 1000 / WAIT_ONE_IN;
-    r->admission.awaited = full;
-    if (until_us <= timers->now_us && !request_is_promised(r))
-        refuse(r);
-    else if (!wait_until(r, AWAITS_BOUND, NULL, until_us, on_waited_too_long) || !wait_for(r, full))
-        r->go_on(r, &no_memory);
-    else
-        share_step_back(r);
+    for (uint32_t i = 0; i < nodes->count; i++)
+        if (!places_are_full(p, (struct place_need){nodes->id[i], as_job}))
+            return others_wait(p, (struct place_need){nodes->set, as_job});
+    return true;
 }
 
-/* A request that has begun again may have its places already. */
+bool admit_would_wait(struct request *r)
+{
+    if (r->gw->bounds_count == 0 || !admit_is_bounded(r) || r->admission.held > 0)
+        return false;
+    const struct function_load *f = r->admission.function;
+    struct room_nodes nodes = {.count = 1};
+    if (f->counts_nodes)
+        room_find_nodes(r, &nodes);
+    for (uint16_t i = 0; i < f->places_count; i++)
+        if (lacks_room_on_all(f->places[i], &nodes, is_job(r)))
+            return true;
+    return false;
+}
+
+enum step admit_step(struct request *r, struct failure *f)
+{
+    struct lack lack;
+    bool has_time = r->gw->o.timers->now_us < lasting_until_us(r);
+    if (r->admission.held > 0 || take_all(r, has_time ? AFTER_ALL : AFTER_ITS_LANE, &lack)) {
+        admit_prefer_held_node(r);
+        return STEP_NEXT;
+    }
+    const struct failure *refused = begin_wait(r, &lack);
+    return refused ? step_failed(f, *refused) : STEP_AGAIN;
+}
+
+static void start_slowly(struct request *r)
+{
+    struct failure f = no_memory;
+    drop_outdated(r);
+    enum step step = enter_function(r) ? admit_step(r, &f) : STEP_FAILED;
+    if (step == STEP_AGAIN)
+        share_step_back(r);
+    else
+        r->go_on(r, step == STEP_FAILED ? &f : NULL);
+}
+
 void admit_start(struct request *r, go_on_fn *go_on)
 {
-    struct request_admission *a = &r->admission;
-    uint16_t full = 0;
-    if (!a->function && (a->function = function_of(r->gw, r->fc)) != NULL)
-        a->function->requests++;
+    struct function_load *f = r->admission.function ? NULL : enter_function(r);
+    bool is_unbounded = f && f->places_count == 1 && f->own.waiting == 0;
     r->go_on = go_on;
-    if (!a->function)
-        go_on(r, &no_memory);
-    else if (a->state == ADMISSION_HOLDS || take_all(r, true, &full))
+    if (is_unbounded && places_take(&f->own, r->admission.need)) {
+        r->admission.held = 1;
         go_on(r, NULL);
-    else
-        begin_wait(r, full);
+    } else {
+        start_slowly(r);
+    }
+}
+
+void admit_prefer_held_node_slowly(struct request *r)
+{
+    if (r->admission.held > 0)
+        room_prefer_node(r, r->admission.need.nodes);
+}
+
+bool admit_on_node_slowly(struct request *r, struct slice node)
+{
+    struct request_admission *a = &r->admission;
+    uint64_t id = a->function->counts_nodes ? places_node_id(r->gw, node) : 0;
+    struct lack lack = {.need = {id, is_job(r)}};
+    if (a->held > 0 && a->need.nodes == id)
+        return true;
+    if (a->held > 0) /* The node of its place has not taken it, and would only be chosen again. */
+        a->next_node = id;
+    admit_release(r);
+    return take_on(r, id, AFTER_ITS_LANE, &lack);
 }
 
 bool admit_is_crowded(const struct request *r)
 {
     const struct function_load *f = r->admission.function;
-    for (uint16_t i = 0; i < f->places_count; i++)
-        if (f->places[i]->waiting > 0 || f->places[i]->taken > f->places[i]->max)
+    for (uint16_t i = 0; i < f->places_count; i++) {
+        const struct places *p = f->places[i];
+        if (!p->is_per_node && (others_wait(p, r->admission.need) || p->taken.calls > p->max))
             return true;
+    }
     return is_ruled(r) && overload_is_sinking(&f->overload);
 }
 
 bool admit_holds_bound(const struct request *r)
 {
-    return r->admission.state == ADMISSION_HOLDS && r->admission.held > 1; /* The first is the function's own. */
+    return r->admission.held > 1;
 }
 
 bool admit_retry(struct request *r)
 {
-    uint16_t full = 0;
-    return take_all(r, true, &full);
+    struct lack lack;
+    return r->admission.function->counts_nodes || take_all(r, AFTER_ITS_LANE, &lack);
 }
 
 void admit_release(struct request *r)
 {
-    if (r->admission.state != ADMISSION_HOLDS)
-        return;
-    r->admission.state = ADMISSION_NONE;
-    give_back(r->admission.function, r->admission.held);
+    struct request_admission *a = &r->admission;
+    for (uint16_t i = 0; i < a->held; i++)
+        places_give(a->function->places[i], a->need);
+    a->held = 0;
+}
+
+void admit_pause(struct request *r)
+{
+    r->admission.next_node = 0;
+    if (is_fair(r) && admit_holds_bound(r))
+        admit_release(r);
 }
 
 void admit_forget(struct request *r)
 {
-    if (r->admission.state == ADMISSION_WAITS)
-        stop_waiting(r);
-    admit_release(r);
+    if (r->admission.lane) {
+        leave_lane(r);
+        wait_end_if(r, AWAITS_BOUND);
+    }
+    if (r->admission.held > 0)
+        admit_release(r);
     if (r->admission.function)
         r->admission.function->requests--;
     r->admission = (struct request_admission){0};
+}
+
+/* ---- what health and the automatic limit hear ---- */
+
+void admit_note_overflow(struct request *r)
+{
+    if (enter_function(r))
+        r->admission.function->overflowed_us = r->gw->o.timers->now_us;
 }
 
 void admit_note_sent(struct request *r)
@@ -199,13 +402,15 @@ void admit_note_sent(struct request *r)
     r->admission.is_watched = is_ruled(r);
     if (!r->admission.is_watched)
         return;
-    overload_sent(&f->overload, r->gw->o.timers->now_us);
+    overload_sent(&f->overload, f->own.taken.calls, r->gw->o.timers->now_us);
     function_follow_limit(f);
 }
 
 void admit_note_end(struct request *r, enum overload_end end)
 {
     struct function_load *f = r->admission.function;
+    if (end == OVERLOAD_RETURNED)
+        rush_returned(&f->rush, r->gw->o.timers->now_us - r->tries.called_us);
     if (!r->admission.is_watched)
         return;
     const struct overload_call call = {end, r->tries.called_us, asker_client(r->asker)};

@@ -2,26 +2,56 @@
 #ifndef BEAMGATE_REQUEST_ADMIT_H
 #define BEAMGATE_REQUEST_ADMIT_H
 
-#include "functions/rules/overload.h"
-#include "request_record.h"
+#include "request_function.h"
+
+/* The end of a call that may have run, and finds no place for another try. */
+extern const struct failure admit_no_room_for_retry;
 
 void admit_init(struct gateway *gw);
-/* Returns whether a bound of the operator's would keep the request waiting now. */
-bool admit_would_wait(const struct request *r);
+/* Returns whether a bound of the operator's fits the request's function. */
+bool admit_is_bounded(struct request *r);
+/* Returns whether one would keep the request waiting now, as far as this worker knows. */
+bool admit_would_wait(struct request *r);
 /* Calls go_on when the request has its places, which may be at once, or with a failure if it is refused. */
 void admit_start(struct request *r, go_on_fn *go_on);
+/* The same within a stage, after admit_is_bounded() has said yes. Returns STEP_NEXT, STEP_AGAIN or STEP_FAILED. */
+enum step admit_step(struct request *r, struct failure *f);
+
+/* The rest of the next two. */
+void admit_prefer_held_node_slowly(struct request *r);
+bool admit_on_node_slowly(struct request *r, struct slice node);
+
+/* Makes the node on which a free call has its places its first candidate. */
+static inline void admit_prefer_held_node(struct request *r)
+{
+    if (r->admission.need.nodes != 0)
+        admit_prefer_held_node_slowly(r);
+}
+
+/* Returns whether the call may be sent to this node, after an exchange of its places if need be. Otherwise it has none
+ * afterwards, and admit_start() waits for them. */
+static inline bool admit_on_node(struct request *r, struct slice node)
+{
+    return r->admission.held == 1 || admit_on_node_slowly(r, node);
+}
+
 /* Returns whether a retry would take room from first tries: they wait, or the function loses all calls. */
 bool admit_is_crowded(const struct request *r);
 /* Returns whether the request has a place of a bound, which all workers share. */
 bool admit_holds_bound(const struct request *r);
-/* Takes the places for a retry. Returns false unless they are free and no first try waits for them. */
+/* Takes the places for a retry. Returns false unless they are free and no first try waits for them. With a bound for
+ * each node, it leaves all that to admit_on_node(). */
 bool admit_retry(struct request *r) MUST_CHECK;
 /* Gives the places back, if it has them, since nothing of it runs any more. */
 void admit_release(struct request *r);
-/* Ends all that admit_start() has begun. It is harmless without that. */
+/* E-3104: gives those of bounds back while the request waits for a node. */
+void admit_pause(struct request *r);
+/* Ends all that the others have begun. It is harmless without them. */
 void admit_forget(struct request *r);
 
-/* Tell the automatic limit that the call has been sent, and how it has ended. */
+/* Tells health that the request has found no room in the queue of its pool. */
+void admit_note_overflow(struct request *r);
+/* Tell health and the automatic limit that the call has been sent, and how it has ended. */
 void admit_note_sent(struct request *r);
 void admit_note_end(struct request *r, enum overload_end end);
 

@@ -154,7 +154,7 @@ static bool take_drawn(struct balance *b, const struct balance_choice *c)
     return true;
 }
 
-static bool is_avoided(struct balance *b, struct slice name)
+bool balance_avoids(struct balance *b, struct slice name)
 {
     const struct node_load *n = node_find(b, name);
     return n && n->outlier.avoided;
@@ -165,14 +165,17 @@ static bool is_avoided(struct balance *b, struct slice name)
 static uint32_t put_avoided_last(struct balance *b, const struct balance_choice *c)
 {
     uint32_t sound = 0;
+    bool replaces_first = balance_avoids(b, candidate_name(c, 0));
     for (uint32_t i = 0; i < c->candidates && sound < 3; i++) {
         struct slice name = candidate_name(c, i);
-        if (is_avoided(b, name))
+        if (balance_avoids(b, name))
             continue;
         if (!c->is_first_choice(c->ctx, name))
             break;
         move_candidate(c, i, sound++);
     }
+    if (replaces_first && sound > 1) /* Else one neighbour would get all its turns. */
+        move_candidate(c, (uint32_t)(random_u64() % sound), 0);
     return sound;
 }
 

@@ -39,6 +39,9 @@ static inline bool balance_applies(const struct gateway *gw, const struct fun_co
 /* Puts the best of the first choices at the head of the order. */
 void balance_order(struct request *r, const struct balance_choice *choice);
 
+/* Returns whether the function's calls avoid the node (E-248). */
+bool balance_avoids(struct balance *b, struct slice name);
+
 /* What the end of a call says about its node. */
 enum node_verdict {
     NODE_SUCCEEDED,

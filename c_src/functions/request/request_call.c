@@ -383,21 +383,27 @@ static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, s
 
 /* -- nodes and rounds ---------------------------------------------------------------------------- */
 
-/* Sends the call to one node. False when that node cannot take it: nothing was sent; *coming: it is being connected. */
-static bool call_node(struct request *r, struct slice node, bool *coming)
+enum sending {
+    SENDING_DONE,
+    SENDING_PASSED_OVER, /* The node cannot take the call. */
+    SENDING_LACKS_PLACE  /* It could, but a bound has no room. */
+};
+
+/* Sends the call to one node. Sets *coming if that is being connected. */
+static enum sending call_node(struct request *r, struct slice node, bool *coming)
 {
     const struct call_ops *call = &r->gw->o.call;
     const struct call_ops *opener = request_has_stream(r) ? &r->gw->o.stream_call : call;
     const struct fun_config *fc = r->fc;
     enum call_outcome why;
     if (call->node_closed && call->node_closed(call->ctx, node))
-        return false;
+        return SENDING_PASSED_OVER;
     if (!breaker_allows(r->gw->breakers, node)) {
         r->tries.this_round.is_crowded = true;
-        return false;
+        return SENDING_PASSED_OVER;
     }
     if (request_has_stream(r) && !stream_calling(r))
-        return false;
+        return SENDING_PASSED_OVER;
     struct buf *out = NULL;
     if (r->span)
         span_calling(r);
@@ -412,12 +418,16 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
             r->tries.this_round.lacking++;
         else if (why == CALL_BUSY || (why == CALL_CONNECTING && call->node_up(call->ctx, node)))
             r->tries.this_round.is_crowded = true;
-        return false;
+        return SENDING_PASSED_OVER;
+    }
+    if (!admit_on_node(r, node)) {
+        call->abort(call->ctx);
+        return SENDING_LACKS_PLACE;
     }
     buf_add_slice(out, buf_slice(&r->args));
     uint32_t timeout_ms = fc->timeout_ms ? fc->timeout_ms : TIMEOUT_INFINITY_MS;
     if (!wait_for_answer(r, call->commit(call->ctx, (uint64_t)timeout_ms * 1000, on_call_done, r->gw, r->self)))
-        return false;
+        return SENDING_PASSED_OVER;
     r->tries.was_sent = r->tries.is_running = true;
     r->tries.undecided++;
     if (r->span)
@@ -430,7 +440,7 @@ static bool call_node(struct request *r, struct slice node, bool *coming)
         balance_note_sent(r);
     if (r->traced)
         trace_call(r, node);
-    return true;
+    return SENDING_DONE;
 }
 
 /* E-216: a deploy may replace all nodes of a call while it waits. */
@@ -637,12 +647,39 @@ static const struct failure *why_nobody_took_it(const struct request *r)
     return choice_is_deserted(r) ? &deserted : &nobody;
 }
 
+static bool wait_for_link(struct request *r)
+{
+    if (!link_wait(r, AWAITS_LINK))
+        return false;
+    admit_pause(r);
+    return true;
+}
+
+/* E-241, E-3101: a call never passes a node over for lack of a place. It waits, unless it would only be repeated.
+ * is_coming tells that a node which it has passed over will soon take calls. */
+static void go_on_without_place(struct request *r, const struct failure *last, bool is_coming)
+{
+    if (r->tries.this_round.has_run || (r->tries.may_have_run && !request_is_promised(r))) {
+        round_failed(r, last ? last : &admit_no_room_for_retry);
+        return;
+    }
+    if (last)
+        report_repeated(r, last);
+    if (is_coming && !r->tries.may_have_run && wait_for_link(r))
+        return;
+    route_rewind(&r->route);
+    r->tries.this_round = (struct round_state){0};
+    call_begin(r);
+}
+
 /* Tries the candidates that are left, in order; with none left the round has failed. last: the try before this; NULL:
  * none in this round. */
 static void call_next(struct request *r, const struct failure *last)
 {
     bool coming = false;
     r->go_on = call_again;
+    if (r->route.next == 0)
+        admit_prefer_held_node(r);
     while (r->route.next < r->route.count) {
         bool again = r->route.next > 0;
         struct slice node = route_take_next(&r->route, r->fc);
@@ -652,8 +689,13 @@ static void call_next(struct request *r, const struct failure *last)
         if (spec == SPEC_WRONG || spec == SPEC_WAITS)
             return;
         coming = coming || spec == SPEC_ASKED;
-        if (spec != SPEC_FITS || !call_node(r, node, &coming)) {
-            if (coming && awaits_own_node(r) && link_wait(r, AWAITS_LINK))
+        enum sending sending = spec == SPEC_FITS ? call_node(r, node, &coming) : SENDING_PASSED_OVER;
+        if (sending == SENDING_LACKS_PLACE) {
+            go_on_without_place(r, last, coming);
+            return;
+        }
+        if (sending == SENDING_PASSED_OVER) {
+            if (coming && awaits_own_node(r) && wait_for_link(r))
                 return;
             continue;
         }
@@ -667,7 +709,7 @@ static void call_next(struct request *r, const struct failure *last)
     }
     if (begin_again(r, 0))
         return;
-    bool awaits_link = coming && !r->tries.may_have_run && link_wait(r, AWAITS_LINK);
+    bool awaits_link = coming && !r->tries.may_have_run && wait_for_link(r);
     if (awaits_link)
         note_wait(r);
     if (awaits_link || wait_for_room(r)) {
@@ -684,12 +726,10 @@ static void call_next(struct request *r, const struct failure *last)
  * place in the pool meanwhile. */
 static void retry_without_room(struct request *r)
 {
-    static const struct failure crowded = {.kind = FAILURE_INTERNAL,
-                                           .what = "the call has failed, and there is no room for its retry"};
     if (request_is_promised(r) && wait_at_most(r, AWAITS_RETRY, REQUEST_LOOK_AGAIN_US, on_pause_over))
         share_step_back(r);
     else
-        finish_last_round(r, &crowded);
+        finish_last_round(r, &admit_no_room_for_retry);
 }
 
 /* E-191: same_node begins with the same node again, all_nodes with the one after it. */

@@ -68,6 +68,7 @@ static bool add_places(struct function_load *f, struct places *p)
         return false;
     f->places = all;
     f->places[f->places_count++] = p;
+    f->counts_nodes = f->counts_nodes || p->is_per_node;
     return true;
 }
 
@@ -96,6 +97,7 @@ static struct function_load *function_new(struct gateway *gw, struct slice key)
     f->name = slice_drop(f->key, sizeof(size_t));
     places_init(&f->own, gw);
     overload_init(&f->overload, gw->o.timers->now_us);
+    f->rush.period.start_us = gw->o.timers->now_us;
     balance_init(&f->balance);
     f->self = slots_add(&gw->function_slots, f);
     if (f->self != HANDLE_NONE && add_places(f, &f->own) && map_put(&gw->functions, f->key, f) == BG_OK)
@@ -135,7 +137,8 @@ void function_change_limit(struct function_load *f)
 {
     if (f->own.max == PLACES_UNLIMITED)
         log_warning("request", "a function has collapsed under its load, and gets a limit",
-                    "function=%s hint=\"functions[].max_running protects it from the start\"", log_text(f->name));
+                    "function=%s hint=\"functions[].max_running_per_node protects it from the start\"",
+                    log_text(f->name));
     else if (f->overload.limit == OVERLOAD_NO_LIMIT)
         log_info("request", "a function needs its limit no longer", "function=%s", log_text(f->name));
     places_set_max(&f->own, f->overload.limit);
@@ -143,10 +146,10 @@ void function_change_limit(struct function_load *f)
 
 /* ---- bounds ---- */
 
-static struct bound *bound_for(struct gateway *gw, const char *match)
+static struct bound *bound_for(struct gateway *gw, const char *match, bool is_per_node)
 {
     for (uint32_t i = 0; i < gw->bounds_count; i++)
-        if (strcmp(gw->bounds[i]->match, match) == 0)
+        if (strcmp(gw->bounds[i]->match, match) == 0 && gw->bounds[i]->places.is_per_node == is_per_node)
             return gw->bounds[i];
     size_t size = strlen(match) + 1;
     struct bound **all = (struct bound **)realloc((void *)gw->bounds, (gw->bounds_count + 1U) * sizeof(struct bound *));
@@ -158,7 +161,7 @@ static struct bound *bound_for(struct gateway *gw, const char *match)
         return NULL;
     memcpy(b->match, match, size);
     places_init(&b->places, gw);
-    places_share(&b->places, slice_str(b->match));
+    places_bind(&b->places, b->match, is_per_node);
     gw->bounds[gw->bounds_count++] = b;
     return b;
 }
@@ -171,7 +174,7 @@ bool gateway_set_bounds(struct gateway *gw, const struct bound_settings *bounds,
         places_set_max(&gw->bounds[i]->places, PLACES_UNLIMITED);
     }
     for (const struct bound_settings *set = bounds; set < bounds + count; set++) {
-        struct bound *b = bound_for(gw, set->match);
+        struct bound *b = bound_for(gw, set->match, set->is_per_node);
         has_all = has_all && b;
         if (b && set->max < b->places.max) {
             b->is_configured = true;
@@ -186,7 +189,8 @@ bool gateway_set_bounds(struct gateway *gw, const struct bound_settings *bounds,
 static struct running_view view_of(const struct places *p, struct slice name)
 {
     return (struct running_view){.name = name,
-                                 .running = p->taken,
+                                 .is_per_node = p->is_per_node,
+                                 .running = p->taken.calls,
                                  .waiting = p->waiting,
                                  .limit = p->max == PLACES_UNLIMITED ? 0 : p->max,
                                  .refused = p->refused,
@@ -225,7 +229,8 @@ static bool next_function_view(struct gateway *gw, struct load_walk *walk, bool 
         bool is_limited = f->own.max != PLACES_UNLIMITED;
         if ((is_limited || f->own.refused > 0) == wants_limited) {
             *v = view_of(&f->own, f->name);
-            v->proposal = is_limited ? overload_proposal(&f->overload) : 0;
+            v->proposal = f->rush.proposal;
+            v->overflowed_us = f->overflowed_us;
             return true;
         }
     }
@@ -239,6 +244,26 @@ bool gateway_next_running(struct gateway *gw, struct load_walk *walk, struct run
         if (walk->part == BOUNDS ? next_bound(gw, walk, v) : next_function_view(gw, walk, walk->part == LIMITED, v))
             return true;
     }
+    return false;
+}
+
+/* The name may end with a version. */
+static bool is_named(const struct function_load *f, struct slice service, struct slice request_type)
+{
+    struct slice rest = f->name;
+    return slice_eq(slice_split(&rest, '/'), service) && slice_eq(slice_split(&rest, ' '), request_type);
+}
+
+bool gateway_has_bound(const struct gateway *gw, struct slice service, struct slice request_type, uint32_t *proposal)
+{
+    size_t at = 0;
+    *proposal = 0;
+    for (uint32_t i = 0; i < gw->bounds_count; i++)
+        if (gw->bounds[i]->is_configured && function_glob(gw->bounds[i]->match, service, request_type))
+            return true;
+    for (const struct function_load *f; (f = next_function(gw, &at)) != NULL;)
+        if (f->rush.proposal > 0 && is_named(f, service, request_type))
+            *proposal += f->rush.proposal;
     return false;
 }
 

@@ -3,6 +3,7 @@
 #define BEAMGATE_REQUEST_FUNCTION_H
 
 #include "functions/rules/overload.h"
+#include "functions/rules/rush_watch.h"
 #include "request_balance.h"
 #include "request_places.h"
 
@@ -17,8 +18,11 @@ struct function_load {
     struct places **places;
     uint16_t places_count;
     uint32_t bounds_seen; /* bounds of the gateway that it has been compared with */
+    bool counts_nodes;    /* whether one of its bounds is for each node */
     struct places own;
+    uint64_t overflowed_us; /* see struct running_view */
 
+    struct rush_watch rush;
     struct overload overload;
     struct balance balance;
 };

@@ -92,3 +92,16 @@ enum step stage_rate_limit(struct request *r, struct asked *a, struct failure *f
     metric_inc(gw->o.metrics, METRIC_REQUESTS_REFUSED); /* E-077 */
     return step_failed(f, (struct failure){.kind = FAILURE_LIMITER_FULL});
 }
+
+bool rate_limit_applies(const struct request *r)
+{
+    return r->gw->o.limiter && r->progress.restarts == 0 && !rate_limiter_is_idle(r->gw->o.limiter);
+}
+
+bool rate_limit_would_refuse(const struct request *r, const struct asked *a)
+{
+    if (!rate_limit_applies(r))
+        return false;
+    const struct rate_subject s = subject_of(r, a);
+    return rate_limiter_would_refuse(r->gw->o.limiter, r->gw->o.timers->now_us, &s);
+}

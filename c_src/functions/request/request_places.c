@@ -8,10 +8,26 @@
  */
 #include "request_places.h"
 
+#include <stdlib.h>
+
 #include "base/shared_clients.h"
+#include "cluster/discovery/node_pattern.h"
 #include "request_queue.h"
 
-enum { LOOK_US = 2000, TURN_REQUESTS = 256 /* that begin in one turn of the loop */ };
+enum {
+    LOOK_US = 2000,
+    LOOK_AT_NODES_US = 50000, /* Without workers, only a change of the nodes brings room unannounced. */
+    RECHECK_US = 1000000,
+    TURN_REQUESTS = 256, /* that begin in one turn of the loop */
+    SYNC_ONE_IN = 4      /* the part of a bound that jobs leave free */
+};
+
+struct node_count {
+    uint64_t id;
+    struct places_count taken;
+};
+
+/* ---- looks at the queue ---- */
 
 static void look_in(struct places *p, uint64_t us)
 {
@@ -20,7 +36,25 @@ static void look_in(struct places *p, uint64_t us)
 
 static bool has_work(const struct places *p)
 {
-    return p->waiting > 0 && p->taken < p->max && !p->gw->is_ending;
+    return p->waiting > 0 && (p->is_per_node || p->taken.calls < p->max) && !p->gw->is_ending;
+}
+
+static void look_later(struct places *p)
+{
+    if (p->waiting == 0 || timer_armed(&p->timer) || p->gw->is_ending)
+        return;
+    if (p->shared)
+        look_in(p, p->grab_us - p->gw->o.timers->now_us);
+    else if (p->is_per_node)
+        look_in(p, LOOK_AT_NODES_US);
+}
+
+static struct lane *next_lane(const struct places *p)
+{
+    list_each (lane, struct lane, entry, &p->lanes)
+        if (!queue_is_empty(&lane->queue) && lane->blocked_in != p->looks)
+            return lane;
+    return NULL;
 }
 
 static void on_look(struct timer *t)
@@ -28,79 +62,277 @@ static void on_look(struct timer *t)
     struct places *p = container_of(t, struct places, timer);
     uint64_t now_us = p->gw->o.timers->now_us;
     unsigned turns = 0;
+    p->looks++;
+    p->has_new_room = false;
     p->may_grab = now_us >= p->grab_us;
     if (p->may_grab)
         p->grab_us = now_us + LOOK_US;
-    while (turns < TURN_REQUESTS && has_work(p) && p->gw->on_turn(queue_first(&p->queue)))
-        turns++;
+    for (struct lane *lane; turns < TURN_REQUESTS && has_work(p) && (lane = next_lane(p)) != NULL;) {
+        if (p->gw->on_turn(queue_first(&lane->queue)))
+            turns++;
+        else
+            lane->blocked_in = p->looks;
+    }
     p->may_grab = false;
     if (turns == TURN_REQUESTS)
+        places_tell_of_room(p);
+    look_later(p);
+}
+
+void places_tell_of_room(struct places *p)
+{
+    p->has_new_room = has_work(p);
+    if (p->has_new_room)
         look_in(p, 0);
-    else if (p->shared && p->waiting > 0 && !timer_armed(t) && !p->gw->is_ending)
-        look_in(p, p->grab_us - now_us);
 }
 
 void places_init(struct places *p, struct gateway *gw)
 {
     *p = (struct places){.gw = gw, .max = PLACES_UNLIMITED, .timer.fn = on_look};
-    queue_init(&p->queue);
+    list_init(&p->lanes);
 }
 
-void places_share(struct places *p, struct slice name)
+static struct shared_clients *shared_of(const struct gateway *gw)
 {
-    p->shared = p->gw->o.limits ? p->gw->o.limits->shared : NULL;
-    p->shared_id = shared_clients_id(p->shared, name);
+    return gw->o.limits ? gw->o.limits->shared : NULL;
+}
+
+/* One pattern may have a bound of each kind. */
+void places_bind(struct places *p, const char *match, bool is_per_node)
+{
+    uint64_t id = shared_clients_id(shared_of(p->gw), slice_str(match));
+    p->match = match;
+    p->is_per_node = is_per_node;
+    p->shared = shared_of(p->gw);
+    p->shared_id = is_per_node ? ~id : id;
 }
 
 void places_fini(struct places *p)
 {
     timer_disarm(p->gw->o.timers, &p->timer);
+    for (struct list *it; (it = list_pop(&p->lanes)) != NULL;)
+        free(container_of(it, struct lane, entry));
+    map_fini(&p->nodes);
 }
 
 void places_set_max(struct places *p, uint32_t max)
 {
     p->max = max;
-    if (has_work(p))
-        look_in(p, 0);
+    places_tell_of_room(p);
 }
 
-bool places_take_shared(struct places *p)
+/* ---- the counts of a bound ---- */
+
+uint64_t places_node_id(const struct gateway *gw, struct slice node)
 {
+    return shared_clients_id(shared_of(gw), node);
+}
+
+static struct node_count *node_find(const struct places *p, uint64_t id)
+{
+    return map_get(&p->nodes, slice_make(&id, sizeof(id)));
+}
+
+static struct node_count *node_of(struct places *p, uint64_t id)
+{
+    struct node_count *n = node_find(p, id);
+    if (n || (n = calloc(1, sizeof(*n))) == NULL)
+        return n;
+    n->id = id;
+    if (map_put(&p->nodes, slice_make(&n->id, sizeof(n->id)), n) == BG_OK)
+        return n;
+    free(n);
+    return NULL;
+}
+
+/* Returns the count for which max holds. */
+static struct places_count count_for(const struct places *p, struct place_need need)
+{
+    if (!p->is_per_node)
+        return p->taken;
+    const struct node_count *n = node_find(p, need.nodes);
+    return n ? n->taken : (struct places_count){0};
+}
+
+static uint64_t shared_id_for(const struct places *p, struct place_need need)
+{
+    return p->shared_id + (p->is_per_node ? need.nodes : 0);
+}
+
+static bool finds_sync_function(const struct places *p)
+{
+    const struct fun_config *fc;
+    for (size_t pos = 0; (fc = config_db_next(p->gw->o.db, &pos)) != NULL;)
+        if (fc->response_type == RESPONSE_SYNC && function_glob(p->match, fc->service, fc->request_type))
+            return true;
+    return false;
+}
+
+/* E-3103 */
+static uint32_t max_jobs(struct places *p)
+{
+    uint64_t now_us = p->gw->o.timers->now_us;
+    if (!p->match || p->max < 2 || p->max == PLACES_UNLIMITED)
+        return p->max;
+    if (now_us >= p->recheck_us) {
+        p->matches_sync = finds_sync_function(p);
+        p->recheck_us = now_us + RECHECK_US;
+    }
+    uint32_t for_sync = p->max < SYNC_ONE_IN ? 1 : p->max / SYNC_ONE_IN;
+    return p->matches_sync ? p->max - for_sync : p->max;
+}
+
+bool places_are_full(struct places *p, struct place_need need)
+{
+    const struct places_count taken = count_for(p, need);
+    return taken.calls >= p->max || (need.is_job && taken.jobs >= max_jobs(p));
+}
+
+static void publish(const struct places *p, struct place_need need)
+{
+    if (!p->shared)
+        return;
+    const struct places_count taken = count_for(p, need);
+    shared_count_set(p->shared, SHARED_BOUND_CALLS, shared_id_for(p, need), taken.calls);
+    if (need.is_job)
+        shared_count_set(p->shared, SHARED_BOUND_JOBS, shared_id_for(p, need), taken.jobs);
+}
+
+/* A job is counted as one first, so that it never holds a place of the sync calls, even for a moment. */
+static bool take_shared(struct places *p, struct place_need need)
+{
+    const struct places_count taken = count_for(p, need);
+    uint64_t id = shared_id_for(p, need);
     uint64_t rivals = p->may_grab ? 0 : shared_count_others(p->shared, SHARED_BOUND_QUEUES, p->shared_id);
-    bool is_within_share = ((uint64_t)p->taken + 1) * (rivals + 1) <= p->max;
-    return is_within_share && shared_count_raise(p->shared, SHARED_BOUND_CALLS, p->shared_id, p->taken + 1, p->max);
-}
-
-void places_tell_of_room(struct places *p)
-{
-    if (p->shared)
-        shared_count_set(p->shared, SHARED_BOUND_CALLS, p->shared_id, p->taken);
-    if (has_work(p))
-        look_in(p, 0);
-}
-
-bool places_wait(struct places *p, struct request *r)
-{
-    if (!queue_reserve(&p->queue, r))
+    uint64_t of_its_kind = need.is_job ? taken.jobs : taken.calls - taken.jobs;
+    uint32_t max_of_its_kind = need.is_job ? max_jobs(p) : p->max;
+    if ((of_its_kind + 1) * (rivals + 1) > max_of_its_kind)
         return false;
-    queue_add(&p->queue, r);
-    if (p->waiting++ > 0 || !p->shared)
+    if (need.is_job && !shared_count_raise(p->shared, SHARED_BOUND_JOBS, id, taken.jobs + 1, max_of_its_kind))
+        return false;
+    if (shared_count_raise(p->shared, SHARED_BOUND_CALLS, id, taken.calls + 1, p->max))
         return true;
-    shared_count_set(p->shared, SHARED_BOUND_QUEUES, p->shared_id, 1);
-    p->grab_us = p->gw->o.timers->now_us + LOOK_US;
-    look_in(p, LOOK_US);
+    if (need.is_job)
+        publish(p, need);
+    return false;
+}
+
+static void count_by(struct places_count *taken, struct place_need need, int by)
+{
+    taken->calls += (uint32_t)by;
+    if (need.is_job)
+        taken->jobs += (uint32_t)by;
+}
+
+bool places_take_bound(struct places *p, struct place_need need)
+{
+    if (places_are_full(p, need) || (p->shared && !take_shared(p, need)))
+        return false;
+    if (p->is_per_node) {
+        struct node_count *n = node_of(p, need.nodes);
+        if (!n) {
+            publish(p, need);
+            return false;
+        }
+        count_by(&n->taken, need, 1);
+    }
+    count_by(&p->taken, need, 1);
     return true;
 }
 
-void places_leave(struct places *p, struct request *r)
+void places_undo_bound(struct places *p, struct place_need need)
 {
-    queue_leave(&p->queue, r);
-    if (--p->waiting == 0 && p->shared)
-        shared_count_set(p->shared, SHARED_BOUND_QUEUES, p->shared_id, 0);
+    count_by(&p->taken, need, -1);
+    if (p->is_per_node) {
+        struct node_count *n = node_find(p, need.nodes);
+        count_by(&n->taken, need, -1);
+        if (n->taken.calls == 0)
+            free(map_del(&p->nodes, slice_make(&n->id, sizeof(n->id))));
+    }
+    publish(p, need);
 }
 
-void places_refuse(struct places *p)
+/* ---- lanes ---- */
+
+struct lane *places_find_lane(const struct places *p, struct place_need need)
+{
+    list_each (lane, struct lane, entry, &p->lanes)
+        if (lane->need.is_job == need.is_job && (!p->is_per_node || lane->need.nodes == need.nodes))
+            return lane;
+    return NULL;
+}
+
+/* Names change with each deploy, so each new lane makes room. */
+static void forget_idle_lanes(struct places *p)
+{
+    struct list *it, *next;
+    list_each_safe (it, next, &p->lanes) {
+        struct lane *lane = container_of(it, struct lane, entry);
+        if (queue_is_empty(&lane->queue) && p->gw->o.timers->now_us >= lane->kept_until_us) {
+            list_remove(&lane->entry);
+            free(lane);
+        }
+    }
+}
+
+struct lane *places_lane(struct places *p, struct place_need need)
+{
+    struct lane *lane = places_find_lane(p, need);
+    if (!lane) {
+        forget_idle_lanes(p);
+        lane = calloc(1, sizeof(*lane));
+        if (!lane)
+            return NULL;
+        lane->need = need;
+        queue_init(&lane->queue);
+        list_append(&p->lanes, &lane->entry);
+    }
+    if (queue_is_empty(&lane->queue)) {
+        lane->began_us = p->gw->o.timers->now_us;
+        lane->refused_before_us = lane->refused_us;
+    }
+    return lane;
+}
+
+bool lane_is_burst(const struct lane *lane, uint64_t patience_us, uint64_t now_us)
+{
+    bool began_in_calm = lane->refused_before_us == 0 || lane->began_us - lane->refused_before_us >= patience_us;
+    return began_in_calm && now_us - lane->began_us < patience_us;
+}
+
+bool places_wait(struct places *p, struct lane *lane, struct request *r)
+{
+    if (!queue_reserve(&lane->queue, r))
+        return false;
+    queue_add(&lane->queue, r);
+    if (p->waiting++ > 0)
+        return true;
+    shared_count_set(p->shared, SHARED_BOUND_QUEUES, p->shared_id, 1);
+    p->grab_us = p->gw->o.timers->now_us + LOOK_US;
+    look_later(p);
+    return true;
+}
+
+void places_leave(struct places *p, struct lane *lane, struct request *r)
+{
+    queue_leave(&lane->queue, r);
+    if (--p->waiting > 0)
+        return;
+    shared_count_set(p->shared, SHARED_BOUND_QUEUES, p->shared_id, 0);
+    timer_disarm(p->gw->o.timers, &p->timer);
+    p->has_new_room = false;
+}
+
+void places_note_turn(struct places *p, struct lane *lane)
+{
+    (void)queue_next(&lane->queue);
+    list_remove(&lane->entry);
+    list_append(&p->lanes, &lane->entry);
+}
+
+void places_refuse(struct places *p, struct lane *lane, uint64_t patience_us)
 {
     p->refused++;
-    p->refused_us = p->gw->o.timers->now_us;
+    p->refused_us = lane->refused_us = p->gw->o.timers->now_us;
+    lane->kept_until_us = lane->refused_us + patience_us;
 }

@@ -14,6 +14,7 @@ struct waiting {
     struct list requests; /* the oldest first */
     struct list turn;     /* entry in queue.turns */
     uint32_t reservations;
+    struct queued_calls queued;
 };
 
 void queue_init(struct queue *q)
@@ -42,6 +43,12 @@ bool queue_has_asker(const struct queue *q, const struct asker *a)
 {
     const struct waiting *w = waiting_in(q, a);
     return w && !list_empty(&w->requests);
+}
+
+struct queued_calls *queue_calls_of(const struct queue *q, const struct asker *a)
+{
+    struct waiting *w = waiting_in(q, a);
+    return w ? &w->queued : NULL;
 }
 
 bool queue_reserve(struct queue *q, const struct request *r)

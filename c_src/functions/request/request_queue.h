@@ -13,6 +13,8 @@ static inline bool queue_is_empty(const struct queue *q)
 
 /* Returns whether a request of the asker waits in the queue. */
 bool queue_has_asker(const struct queue *q, const struct asker *a);
+/* Returns the counts that the queue's owner keeps for the asker, or NULL while the asker has no reservation. */
+struct queued_calls *queue_calls_of(const struct queue *q, const struct asker *a);
 /* Sees to it that queue_add() cannot fail for the request. Returns false without memory. Otherwise queue_leave() must
  * follow, whether the request is added or not. */
 bool queue_reserve(struct queue *q, const struct request *r) MUST_CHECK;

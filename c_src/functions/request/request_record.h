@@ -11,7 +11,8 @@
  *   refresh                           a call that orders its nodes again when it is sent
  *   state                             the transitions between a request's states, and its restart
  *   order, line, pace, backlog        what waits for earlier requests, or for the client
- *   admit, balance, function, places  the calls that run on the nodes, and their limits
+ *   early, admit, room                when a call takes its places, and on which node
+ *   balance, function, places         the calls that run on the nodes, and their limits
  *   held, share, queue                what is kept, places, and the wait for one
  *   large                             results that are converted on another thread
  *   after, structs, hook, raised, limit, native, choice, ordering, keyed, nodes, spec, link    questions and checks
@@ -148,6 +149,12 @@ struct queue {
     struct list turns; /* of the askers that have requests in it, the next one first */
 };
 
+/* Acknowledged calls that wait for a place (E-3103). */
+struct queued_calls {
+    size_t calls;
+    size_t bytes;
+};
+
 /* The places of one kind of requests that run beside their channel (E-210). */
 struct pool {
     struct common places;
@@ -222,17 +229,26 @@ struct request_share {
     enum place place;
     enum pool_kind pool; /* the pool of that place */
     bool has_started;    /* whether it has had its place, and counts as running in its pool */
+    bool is_queued;      /* whether it counts in gateway.queued */
 };
 
-enum __attribute__((packed)) admission_state { ADMISSION_NONE, ADMISSION_WAITS, ADMISSION_HOLDS };
+/* What a request takes of a bound, or waits for. */
+struct place_need {
+    uint64_t
+        nodes;   /* the id of its node, or the sum of the ids of which any will do; 0 without a bound for each node */
+    bool is_job; /* whether it has to leave room for sync calls (E-3103) */
+};
 
 /* request_admit.c */
 struct request_admission {
-    struct function_load *function; /* NULL before its call */
+    struct function_load *function; /* NULL before it has needed that */
+    struct lane *lane;              /* the one in which it waits; NULL: none */
+    struct place_need need;         /* what it holds, or has held last */
+    uint64_t next_node;             /* id of the node that it waits for, after another has not taken it; 0: none */
+    uint64_t refreshed_us;          /* time at which it last looked for new nodes in its lane */
     uint16_t held;                  /* how many of function.places it has, from the first */
     uint16_t awaited;               /* index of those that it waits for */
-    enum admission_state state;
-    bool is_watched; /* whether the automatic limit is to hear how its call ends */
+    bool is_watched;                /* whether the automatic limit is to hear how its call ends */
 };
 
 /* request_balance.c */
@@ -394,7 +410,7 @@ struct request {
     struct request_telemetry telemetry;
 };
 
-_Static_assert(sizeof(struct request) <= 768, "100,000 in flight take 77 MB, texts and terms not counted");
+_Static_assert(sizeof(struct request) <= 808, "100,000 in flight take 81 MB, texts and terms not counted");
 
 /* The requests that outlive their channel, with a copy of its session. */
 struct line {
@@ -429,7 +445,8 @@ struct gateway {
     uint32_t pooled;
     struct request spare; /* for the answer to a request that found no place */
     struct common in_flight;
-    struct common kept; /* bytes of requests that wait for something */
+    struct common kept;         /* bytes of requests that wait for something */
+    struct queued_calls queued; /* the part of those two that is in no asker's share */
     struct pool pools[POOL_KINDS];
     struct asker others;         /* those who are no clients, all together */
     struct telemetry *telemetry; /* never NULL */

@@ -7,6 +7,9 @@
  * whose client cannot be told goes on waiting (E-216). A stream needs its place for its first call only; then it waits
  * for its producer, which costs nothing here.
  *
+ * With requests.fair_admission, an acknowledged call that is queued counts in its asker's struct queued_calls, and not in
+ * what the asker holds. So a backlog takes nothing from the shares of its client's other calls (E-3103).
+ *
  * Invariant: what a request has taken is given back in share_release(), whatever ended it.
  */
 #include "request_share.h"
@@ -20,6 +23,7 @@
 
 /* Askers who wait and may have nothing more are passed over, but not thousands of them for each place that gets free. */
 enum { PASSED_OVER_MAX = 32 };
+enum { NEWCOMERS_ONE_IN = 10 }; /* the part of a pool that is kept for askers without a place */
 
 /* True when a limit says no; without limits the shares are all there is. */
 static bool refuse_at(const struct gateway *gw, enum limit which, const struct session *who)
@@ -61,6 +65,18 @@ static void publish_in_flight(const struct client_limits *l, struct asker *a, ui
     a->published = now >= step;
 }
 
+static struct queued_calls queued_of(const struct gateway *gw, const struct asker *a)
+{
+    const struct queued_calls *queued = queue_calls_of(&gw->pools[POOL_ASYNC].queue, a);
+    return queued ? *queued : (struct queued_calls){0};
+}
+
+/* A socket's count includes its queued calls, which are known only for its whole address. */
+static bool socket_has_room_beside_queue(const struct gateway *gw, const struct asker *a, const struct request_list *waiting)
+{
+    return !a->is_user && in_flight_of(a, waiting) < gw->o.limits->value[LIMIT_CLIENT_IN_FLIGHT] + queued_of(gw, a).calls;
+}
+
 /* The counter for the narrowest of channel, socket and user that has max requests in flight by itself. */
 static enum metric counter_of_scope(const struct request_list *waiting, uint32_t max)
 {
@@ -78,7 +94,7 @@ bool share_has_room(const struct gateway *gw, const struct request_list *waiting
         return false;
     if (!asker_fits(a, &gw->kept, bytes) && refuse_at(gw, LIMIT_KEPT_BYTES, who))
         return false;
-    if (!gw->o.limits || client_has_room(gw->o.limits, a, waiting))
+    if (!gw->o.limits || client_has_room(gw->o.limits, a, waiting) || socket_has_room_beside_queue(gw, a, waiting))
         return true;
     metric_inc(gw->o.limits->metrics, counter_of_scope(waiting, gw->o.limits->value[LIMIT_CLIENT_IN_FLIGHT]));
     return !refuse_at(gw, LIMIT_CLIENT_IN_FLIGHT, who);
@@ -93,10 +109,44 @@ static void count_in_flight(struct request *r, int by)
     r->gw->o.metrics->value[is_abandoned ? METRIC_REQUESTS_ABANDONED : METRIC_REQUESTS_IN_FLIGHT] += (uint64_t)by;
 }
 
-/* Less is more than SIZE_MAX: the sums come out right. */
+/* Moves so much from what the asker holds to its queued calls. Less is more than SIZE_MAX: the sums come out right. */
+static void move_to_queued(const struct request *r, size_t calls, size_t bytes)
+{
+    struct queued_calls *own = queue_calls_of(&r->gw->pools[POOL_ASYNC].queue, r->asker), *all = &r->gw->queued;
+    uint32_t before = r->asker->held[COMMON_REQUESTS];
+    *own = (struct queued_calls){own->calls + calls, own->bytes + bytes};
+    *all = (struct queued_calls){all->calls + calls, all->bytes + bytes};
+    r->asker->held[COMMON_REQUESTS] -= (uint32_t)calls;
+    r->asker->held[COMMON_REQUEST_BYTES] -= (uint32_t)bytes;
+    publish_in_flight(r->gw->o.limits, r->asker, before);
+}
+
+static bool has_fair_queue(const struct request *r)
+{
+    return is_on(r->gw->o.set.fair_admission) && r->share.pool == POOL_ASYNC;
+}
+
+static inline void count_if_queued(struct request *r)
+{
+    if (r->share.place != PLACE_AWAITED || !has_fair_queue(r) || !list_linked(&r->in_channel))
+        return;
+    r->share.is_queued = true;
+    move_to_queued(r, 1, r->share.weight);
+}
+
+static inline void uncount_queued(struct request *r)
+{
+    if (!r->share.is_queued)
+        return;
+    r->share.is_queued = false;
+    move_to_queued(r, SIZE_MAX, -r->share.weight);
+}
+
 static void set_weight(struct request *r, size_t bytes)
 {
     asker_take(r->asker, &r->gw->kept, bytes - r->share.weight);
+    if (r->share.is_queued)
+        move_to_queued(r, 0, bytes - r->share.weight);
     r->share.weight = bytes;
     r->gw->o.metrics->value[METRIC_REQUESTS_KEPT_BYTES] = r->gw->kept.used;
 }
@@ -117,12 +167,14 @@ void share_enter(struct request *r)
     count_in_flight(r, 1);
     asker_take(r->asker, &r->gw->in_flight, 1);
     publish_in_flight(r->gw->o.limits, r->asker, r->asker->held[COMMON_REQUESTS] - 1);
+    count_if_queued(r);
 }
 
 void share_leave(struct request *r)
 {
     if (!list_linked(&r->in_channel))
         return;
+    uncount_queued(r);
     list_remove(&r->in_channel);
     count_in_flight(r, -1);
     asker_give(r->asker, &r->gw->in_flight, 1);
@@ -160,22 +212,57 @@ static struct pool *pool_of(const struct request *r)
     return &r->gw->pools[r->share.pool];
 }
 
+static bool fits_place(const struct gateway *gw, const struct pool *p, const struct asker *a)
+{
+    bool is_scarce = is_on(gw->o.set.fair_admission) && common_free(&p->places) <= p->places.total / NEWCOMERS_ONE_IN;
+    return asker_fits(a, &p->places, 1) && (!is_scarce || a->held[p->places.kind] == 0);
+}
+
 static bool has_free_place(const struct request *r)
 {
-    return !queue_has_asker(&pool_of(r)->queue, r->asker) && asker_fits(r->asker, &pool_of(r)->places, 1);
+    return !queue_has_asker(&pool_of(r)->queue, r->asker) && fits_place(r->gw, pool_of(r), r->asker);
+}
+
+/* E-3103: the limits of share_has_room(), with the asker's queued calls counted. Those of all have half of the memory. */
+static const char *why_backlog_is_full(const struct request *r, size_t bytes)
+{
+    const struct gateway *gw = r->gw;
+    const struct session *who = request_session(r);
+    const struct queued_calls own = queued_of(gw, r->asker);
+    size_t entering = !list_linked(&r->in_channel);
+    size_t of_client = in_flight_of(r->asker, r->waiting) + (r->asker->is_user ? own.calls : 0) + entering;
+    if (gw->queued.calls == 0 || !who)
+        return NULL;
+    if (own.bytes + bytes + gw->queued.bytes > gw->kept.total / 2 && refuse_at(gw, LIMIT_KEPT_BYTES, who))
+        return "queued calls share half of requests.max_kept_bytes";
+    if (!asker_fits(r->asker, &gw->in_flight, own.calls + entering) && refuse_at(gw, LIMIT_IN_FLIGHT, who))
+        return "its client has its share of requests.max_in_flight";
+    if (gw->o.limits && of_client > gw->o.limits->value[LIMIT_CLIENT_IN_FLIGHT] && refuse_at(gw, LIMIT_CLIENT_IN_FLIGHT, who))
+        return "its client has reached requests.max_in_flight_per_client";
+    return NULL;
+}
+
+const char *share_why_no_room(struct request *r, bool may_wait_first, size_t bytes)
+{
+    r->share.pool = r->fc->response_type == RESPONSE_STREAM ? POOL_STREAM : POOL_ASYNC;
+    if (!may_wait_first && has_free_place(r))
+        return NULL;
+    if (!asker_fits(r->asker, &pool_of(r)->room, 1))
+        return "its client has its share of requests.async_queue";
+    return has_fair_queue(r) ? why_backlog_is_full(r, sizeof(*r) + 2 * bytes) : NULL; /* as JSON, and as terms */
 }
 
 bool share_reserve(struct request *r, bool may_wait_first)
 {
     struct asker *a = r->asker;
-    r->share.pool = r->fc->response_type == RESPONSE_STREAM ? POOL_STREAM : POOL_ASYNC;
     struct pool *p = pool_of(r);
     if (!may_wait_first && has_free_place(r)) {
         asker_take(a, &p->places, 1);
         r->share.place = PLACE_HELD;
-    } else if (asker_fits(a, &p->room, 1) && queue_reserve(&p->queue, r)) {
+    } else if (queue_reserve(&p->queue, r)) {
         asker_take(a, &p->room, 1);
         r->share.place = PLACE_AWAITED;
+        count_if_queued(r);
     }
     return r->share.place != PLACE_NONE;
 }
@@ -195,6 +282,7 @@ static void leave_queue(struct request *r)
     struct pool *p = pool_of(r);
     if (list_linked(&r->in_queue))
         p->counts.queued--;
+    uncount_queued(r);
     queue_leave(&p->queue, r);
     wait_end_if(r, AWAITS_POOL);
     asker_give(r->asker, &p->room, 1);
@@ -211,7 +299,7 @@ static void run_pool(struct pool *p)
 {
     for (unsigned passed = 0; passed < PASSED_OVER_MAX && common_free(&p->places) && !queue_is_empty(&p->queue); passed++) {
         struct request *r = queue_next(&p->queue);
-        if (!asker_fits(r->asker, &p->places, 1))
+        if (!fits_place(r->gw, p, r->asker))
             continue;
         take_awaited_place(r);
         start(r);
@@ -283,6 +371,7 @@ void share_step_back(struct request *r)
     asker_take(r->asker, &p->room, 1);
     asker_give(r->asker, &p->places, 1);
     r->share.place = PLACE_AWAITED;
+    count_if_queued(r);
     share_queue_run(r->gw);
 }
 

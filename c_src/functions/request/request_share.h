@@ -16,9 +16,11 @@ void share_leave(struct request *r);
 void share_abandon(struct request *r);
 /* After what it keeps has changed, while it is in flight. */
 void share_weigh(struct request *r);
-/* E-210: sees to it that it will have a place beside the channel, now or later. False: there is no room for more. One
- * that may have to wait for something else first gets no place now. */
+/* E-210: sees to it that it will have a place beside the channel, now or later. Returns false without memory. One
+ * that may have to wait for something else first gets no place now. share_why_no_room() must have returned NULL. */
 bool share_reserve(struct request *r, bool may_wait_first) MUST_CHECK;
+/* Returns the limit that leaves no room for that, in words, or NULL. bytes is the size of its payload. */
+const char *share_why_no_room(struct request *r, bool may_wait_first, size_t bytes);
 /* Gives its place to another and keeps room in the queue, for a later share_start(). Without room it keeps the place.
  */
 void share_step_back(struct request *r);

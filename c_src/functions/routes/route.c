@@ -47,6 +47,13 @@ void route_move(struct route *to, struct route *from)
     *from = (struct route){0};
 }
 
+void route_put_first(struct route *route, uint32_t position)
+{
+    uint16_t moved = route->candidate[position];
+    memmove(route->candidate + 1, route->candidate, position * sizeof(moved));
+    route->candidate[0] = moved;
+}
+
 void route_rotate(struct route *route)
 {
     if (route->count < 2)

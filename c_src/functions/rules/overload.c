@@ -15,6 +15,7 @@ enum {
     HALF_PERIOD_CALLS = 8,
     SINKING_RUN = 8,   /* lost calls in a row from which none is retried */
     COLLAPSE_RUN = 24, /* and those that a collapse needs, which chance does not bring while half succeed */
+    RUNNING_MIN = 32,  /* Fewer calls that hang are no load, so no limit begins. */
     CLIENTS_MIN = 3,
     CLIENTS_MANY = 48,    /* of the 64 that a set tells apart */
     PERIOD_SUCCESSES = 4, /* the least from which a period tells the usual time */
@@ -140,7 +141,7 @@ static void collapse(struct overload *o, uint64_t now_us)
 {
     if (o->phase == OVERLOAD_SOUND) {
         const struct overload_minute best = best_of(o, now_us);
-        o->usual_us = o->quickest_us = larger(best.usual_us, calm_mean_of(o, now_us));
+        o->usual_us = larger(best.usual_us, calm_mean_of(o, now_us));
         o->peak = best.peak;
         o->review = (struct overload_window){.start_us = now_us};
     }
@@ -176,7 +177,8 @@ static void end_half(struct overload *o, uint64_t now_us)
     if (o->earlier_half.start_us != 0) {
         const struct overload_period period = join_halves(&o->earlier_half, &o->half);
         remember_period(o, &period, now_us);
-        if (o->phase != OVERLOAD_COLLAPSED && has_collapsed(&period))
+        bool may_collapse = o->phase == OVERLOAD_SOUND ? o->running >= RUNNING_MIN : o->phase == OVERLOAD_CONTROLLED;
+        if (may_collapse && has_collapsed(&period))
             collapse(o, now_us);
     }
     begin_half(o, o->half, now_us);
@@ -192,7 +194,6 @@ static void start_control(struct overload *o, uint64_t took_us, uint64_t now_us)
     o->phase = OVERLOAD_CONTROLLED;
     o->target_us = larger(TARGET_MIN_US, 2 * larger(o->usual_us, took_us));
     o->limit = within(rate * in_seconds(o->target_us), LIMIT_MIN, LIMIT_MAX);
-    o->quickest_us = took_us < o->quickest_us ? larger(took_us, 1) : o->quickest_us;
     o->step = o->review = (struct overload_window){.start_us = now_us};
     begin_half(o, (struct overload_period){0}, now_us);
 }
@@ -243,8 +244,9 @@ void overload_look(struct overload *o, uint64_t now_us)
         end_review(o, now_us);
 }
 
-void overload_sent(struct overload *o, uint64_t now_us)
+void overload_sent(struct overload *o, uint32_t running, uint64_t now_us)
 {
+    o->running = running;
     overload_look(o, now_us);
     o->half.sent++;
 }
@@ -296,9 +298,4 @@ void overload_refused(struct overload *o, uint64_t now_us)
     o->step.refusals++;
     o->review.refusals += now_us / SECOND_US != o->refused_us / SECOND_US;
     o->refused_us = now_us;
-}
-
-uint32_t overload_proposal(const struct overload *o)
-{
-    return o->peak > 0 ? within(2 * o->peak * in_seconds(o->quickest_us) + 1, LIMIT_MIN, LIMIT_MAX) : 0;
 }

@@ -489,6 +489,33 @@ enum rate_verdict rate_limiter_check(struct rate_limiter *rl, uint64_t now_us, c
     return count_hits(rl, &p);
 }
 
+static uint32_t requests_of(struct rate_limiter *rl, struct limit *l, struct slice value)
+{
+    struct counter *c = find(rl, l, value, hash_value(l, value));
+    if (c)
+        drop_expired(rl, c);
+    uint32_t of_all = rate_shared_requests(rl, l, value);
+    return c && c->count > of_all ? c->count : of_all;
+}
+
+static bool is_any_exhausted(struct rate_limiter *rl, struct limit *const *at, size_t count, const struct rate_subject *s)
+{
+    for (size_t i = 0; i < count; i++) {
+        struct slice value = rate_subject_value(rl, s, &at[i]->set.key);
+        if (value.len > 0 && !at[i]->set.dry_run && requests_of(rl, at[i], value) >= at[i]->set.max_requests)
+            return true;
+    }
+    return false;
+}
+
+bool rate_limiter_would_refuse(struct rate_limiter *rl, uint64_t now_us, const struct rate_subject *s)
+{
+    size_t count = 0;
+    begin(rl, now_us);
+    struct limit *const *own = rate_limits_of(rl, &s->function, &count);
+    return is_any_exhausted(rl, rl->global.at, rl->global.count, s) || is_any_exhausted(rl, own, count, s);
+}
+
 /* -- one value, by name ---------------------------------------------------------------------------------- */
 
 enum rate_verdict rate_limiter_check_value(struct rate_limiter *rl, uint64_t now_us, struct rate_scope scope,
@@ -511,12 +538,7 @@ bool rate_limiter_next_status(struct rate_limiter *rl, uint64_t now_us, struct r
     if (!l)
         return false;
     begin(rl, now_us);
-    struct counter *c = find(rl, l, value, hash_value(l, value));
-    if (c)
-        drop_expired(rl, c);
-    uint32_t current = rate_shared_requests(rl, l, value), max = l->set.max_requests;
-    if (c && c->count > current)
-        current = c->count;
+    uint32_t current = requests_of(rl, l, value), max = l->set.max_requests;
     *st = (struct rate_status){&l->set, current, current < max ? max - current : 0};
     return true;
 }

@@ -443,8 +443,8 @@ const struct ctl_command ctl_commands[] = {
             "async requests and streams: running, waiting, ended", TABLE),
     COMMAND("running", "", FUNCTIONS, ROWS_BY_KEY(RUNNING, "running auto_limit waiting refused"),
             "calls that run on the nodes, their limits and refusals", TABLE,
-            .help = "A bound is an entry of `functions` with max_running. A function has an AUTO LIMIT after it has "
-                    "collapsed."),
+            .help = "A bound is an entry of `functions` with max_running, and a node_bound one with max_running_per_node. "
+                    "A function has an AUTO LIMIT after it has collapsed."),
     COMMAND("avoided", "", FUNCTIONS, ROWS_BY_KEY(RUNNING, "workers"),
             "nodes on which a function fails, and which its calls avoid", TABLE),
     COMMAND("types", "[SERVICE]", FUNCTIONS, ANY_WORKER,

@@ -514,7 +514,8 @@ static bool step_running(struct fact_walk *w)
         return false;
     w->pos.at = walk.part;
     w->pos.then = walk.at;
-    GIVE(w, running_columns, TEXT(v.name), WORD(v.is_bound ? "bound" : "function"), NUMBER(v.running),
+    const char *bound = v.is_per_node ? "node_bound" : "bound";
+    GIVE(w, running_columns, TEXT(v.name), WORD(v.is_bound ? bound : "function"), NUMBER(v.running),
          NUMBER(known_if(v.is_bound, v.limit)), NUMBER(known_if(!v.is_bound && v.limit > 0, v.limit)),
          NUMBER(known_if(v.limit > 0, v.waiting)), NUMBER(known_if(v.limit > 0 || v.refused > 0, v.refused)));
     return true;

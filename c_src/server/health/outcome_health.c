@@ -7,6 +7,7 @@
 
 #include "base/outcomes.h"
 #include "codec/json.h"
+#include "load_health.h"
 
 /* A row is called: what, its name, before_scope, its scope. */
 static const struct {
@@ -173,6 +174,8 @@ static void report(const struct server *s, struct health *h, enum outcome how, c
     if (v->node[0] && !is_of_node(v))
         buf_printf(&text, " Most of these are on the node %s.", v->node);
     put_clients(v->clients, &text);
+    if (v->kind == ATTEMPT_CALL && how != OUTCOME_REFUSED)
+        load_put_advice(s, v, &text);
     for (size_t at = 0; at < text.len && (at += utf8_valid_prefix(text.data + at, text.len - at)) < text.len;)
         text.data[at] = '?';
     (v->is_error ? health_error : health_warning)(h, subject, "%.*s %s", SLICE_ARGS(buf_slice(&text)),

@@ -99,6 +99,8 @@ void route_clear(struct route *route);
 struct route route_copy(const struct route *route) MUST_CHECK;
 /* Replaces *to by *from, which is all zero afterwards. */
 void route_move(struct route *to, struct route *from);
+/* Moves the candidate at this position to the front. */
+void route_put_first(struct route *route, uint32_t position);
 /* Moves the first candidate to the end. */
 void route_rotate(struct route *route);
 /* Sorts the candidates by their present rank, and keeps the order of equals. */

@@ -50,6 +50,7 @@ struct overload_window {
 struct overload {
     enum overload_phase phase;
     uint32_t limit;
+    uint32_t running;                    /* calls that ran when the last one was sent */
     uint32_t lost_run;                   /* lost calls since the last success */
     uint64_t run_clients;                /* set of their clients */
     struct overload_period half;         /* the half period that runs */
@@ -60,7 +61,6 @@ struct overload {
     uint64_t collapsed_us; /* time of the last collapse */
     uint64_t refused_us;   /* time of the last refusal */
     uint64_t usual_us;     /* usual time when the limit began; 0: not known */
-    uint64_t quickest_us;  /* the same, or less if a call since has been quicker */
     double peak;           /* peak when the limit began */
     uint64_t target_us;
     uint32_t probes;               /* successes of calls that were sent after the collapse */
@@ -81,8 +81,8 @@ struct overload_call {
 void overload_init(struct overload *o, uint64_t now_us);
 /* Lets time pass, which may change o->limit. All other functions do so too. */
 void overload_look(struct overload *o, uint64_t now_us);
-/* Counts a call that was sent to a node. */
-void overload_sent(struct overload *o, uint64_t now_us);
+/* Counts a call that was sent to a node, with which so many are running. */
+void overload_sent(struct overload *o, uint32_t running, uint64_t now_us);
 /* Counts the end of such a call. */
 void overload_ended(struct overload *o, const struct overload_call *call, uint64_t now_us);
 /* Returns whether the function loses the calls of all its clients at the moment, so that a retry would only add to
@@ -90,8 +90,5 @@ void overload_ended(struct overload *o, const struct overload_call *call, uint64
 bool overload_is_sinking(const struct overload *o);
 /* Counts a call that was refused for the limit. */
 void overload_refused(struct overload *o, uint64_t now_us);
-/* Returns a bound for the operator to set, under a limit: twice the calls that ran at a time when the function did
- * best. 0: it has not been seen to work. */
-uint32_t overload_proposal(const struct overload *o);
 
 #endif

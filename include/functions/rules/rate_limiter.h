@@ -120,6 +120,8 @@ bool rate_limiter_is_idle(const struct rate_limiter *rl);
  * monotonic clock. */
 enum rate_verdict rate_limiter_check(struct rate_limiter *rl, uint64_t now_us, const struct rate_subject *s,
                                      struct rate_result *res);
+/* Returns whether rate_limiter_check() would say RATE_LIMITED. It counts nothing. */
+bool rate_limiter_would_refuse(struct rate_limiter *rl, uint64_t now_us, const struct rate_subject *s);
 /* E-071: what a limit with this key counts of the request, as text. Valid until the next call. */
 struct slice rate_subject_value(struct rate_limiter *rl, const struct rate_subject *s, const struct rate_key *key);
 

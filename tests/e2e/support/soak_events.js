@@ -200,7 +200,7 @@ const FREQUENT = {
   "functions are pushed": (world) => world.push(),
   "the configuration is read again": ({ gateways }, r) => {
     const gateway = r.pick(gateways);
-    const text = fs.readFileSync(gateway.file, "utf8").replace(/max_running: \d+/, `max_running: ${4 * r.below(4)}`);
+    const text = fs.readFileSync(gateway.file, "utf8").replace(/(?<=max_running\w*: )\d+/g, () => 4 * r.below(4));
     fs.writeFileSync(`${gateway.file}.new`, text);
     fs.renameSync(`${gateway.file}.new`, gateway.file);
     return ctl(gateway, "reload").then(({ code }) => code === 0);

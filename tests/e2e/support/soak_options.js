@@ -63,6 +63,7 @@ const DRAWN = {
   "requests.async_limit": [40, DEFAULT],
   "requests.async_queue": [100, DEFAULT],
   "requests.queue_timeout_ms": [500, 600000],
+  "requests.fair_admission": SWITCH,
   "requests.auto_limit": SWITCH,
   "requests.avoid_bad_nodes": SWITCH,
   "requests.breaker_threshold": [2, DEFAULT],
@@ -89,6 +90,7 @@ const DRAWN = {
   "requests.allow_client_version": SWITCH,
   "requests.max_function_versions": [2, 0],
 
+  "functions[].max_running_per_node": [3, 8, 0],
   "functions[].max_running": [4, 16, 0],
   "functions[].read_only": SWITCH,
 

@@ -183,12 +183,13 @@ struct use {
     uint64_t (*patience_us)(void);
     bool asks_again;
     void (*each_second)(unsigned second);
-    bool is_cold;        /* whether the rush is the first that the gateway sees */
-    bool is_even;        /* whether the load is the same before the rush */
-    bool may_be_slow;    /* whether answers may take more than 1.5 s, since two calls of each function already do */
-    double slower;       /* factor by which the capacity has shrunk; 0: it has not */
-    uint32_t nodes;      /* 0: one */
-    double small_useful; /* share of useful answers at the small size, if that is less than usual */
+    bool is_cold;         /* whether the rush is the first that the gateway sees */
+    bool is_even;         /* whether the load is the same before the rush */
+    bool may_be_slow;     /* whether answers may take more than 1.5 s, since two calls of each function already do */
+    double slower;        /* factor by which the capacity has shrunk; 0: it has not */
+    uint32_t nodes;       /* 0: one */
+    bool has_few_running; /* whether too few calls of a function run for a limit, at the small size */
+    double small_useful;  /* share of useful answers at the small size, if that is less than usual */
 };
 
 #define RETRY ", timeout: 5000, retry: {:all_nodes, 2}"
@@ -199,13 +200,15 @@ static const struct use uses[] = {
     {"five times", 5, .work = pooled, .is_trouble = true},
     {"twice, with retries", 2, .work = pooled, .is_trouble = true, .fields = RETRY},
     {"five times, with retries", 5, .work = pooled, .is_trouble = true, .fields = RETRY},
-    {"twice, in three functions", 2, .work = pooled, .is_trouble = true, .functions = 3, .may_be_slow = true},
+    {"twice, in three functions", 2, .work = pooled, .is_trouble = true, .functions = 3, .has_few_running = true,
+     .may_be_slow = true},
     {"twice, and callers give up and ask again", 2, .work = pooled, .is_trouble = true,
      .patience_us = one_to_four_seconds, .asks_again = true, .small_useful = 0.55},
     {"twice, and GenServer.call exits first", 2, .work = exits_early, .is_trouble = true},
     {"twice, and one in a hundred is cached", 2, .work = seldom_cached, .is_trouble = true},
     {"a little more than twice, for a new gateway", 2.2, .work = pooled, .is_trouble = true, .is_cold = true},
-    {"the service becomes slower", 0.67, .work = becomes_slower, .is_trouble = true, .slower = 3, .may_be_slow = true},
+    {"the service becomes slower", 0.67, .work = becomes_slower, .is_trouble = true, .slower = 3,
+     .has_few_running = true, .may_be_slow = true},
 
     {"a burst", 0.1, .work = pooled, .each_second = burst},
     {"a third of the calls hang", 2, .work = third_hangs},
@@ -276,7 +279,7 @@ static const char *judge(const struct use *u)
                       u->name, size, ratio, (unsigned long long)last.slow, (unsigned long long)last.useful,
                       (unsigned long long)refused_by_limits(), (unsigned long long)after.slow,
                       (unsigned long long)after.failed + after.refused);
-    if (!u->is_trouble)
+    if (!u->is_trouble || (size == 1 && u->has_few_running))
         return refused_by_limits() > 0 ? "calls were refused" : NULL;
     if (sound_errors > 0)
         return "a sound function was refused";

@@ -1,0 +1,72 @@
+// The bound for each node with workers, through a reload and an upgrade, and health's advice to set one.
+// @sanitized
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const { after, before, beforeEach, it } = require("node:test");
+const { Run, ctl, eventually } = require("../harness");
+const { acknowledged, byHttp, connect, counts, settings, times, waitFor } = require("../support/jobs");
+
+const NAMES = ["svc@127.0.0.1", "svc2@127.0.0.1"];
+let run, nodes;
+
+const onBoth = (fn) => Promise.all(nodes.map(fn));
+const start = (name, more) => run.gateway(settings(more).replace("[svc@127.0.0.1]", `[${NAMES}]`), { name });
+const finding = (gateway, text) =>
+  eventually(async () => text.test((await ctl(gateway, "health")).out.replace(/\s+/g, " ")), `health says ${text}`);
+
+before(async () => {
+  run = await Run.start();
+  nodes = await Promise.all(["svc", "svc2"].map((name) => run.beam(name)));
+  await onBoth((node) => node.run(`{:ok, _} = Jobs.start(); Jobs.set(:nodes, [${NAMES.map((name) => `:"${name}"`)}])`));
+});
+beforeEach(() => onBoth((node) => node.run("Jobs.reset()")));
+after(() => run?.stop());
+
+async function eachRuns(count) {
+  await onBoth((node) => waitFor(node, "waiting", count));
+  for (const { most } of await onBoth(counts)) assert.equal(most, count);
+}
+
+it("workers keep each node's bound and the room for sync calls (E-3101, E-3103)", async () => {
+  const gateway = await start("bounded", 'functions: [{match: "jobs/*", max_running_per_node: 4}]\nworkers: 2');
+  await ctl(gateway, "pull");
+  const conns = await times(10, (i) => connect(gateway, `u${i}`, "api:lobby", { localAddress: `127.0.0.${i + 2}` }));
+  await times(10, (i) => acknowledged(conns[i], "none", [`a${i}`, `b${i}`, `c${i}`]));
+  await times(10, (i) => conns[i].close());
+  await eachRuns(3);
+  const answers = times(2, (i) => byHttp(gateway, "web", "sync", `s${i}`));
+  await eachRuns(4);
+  assert.equal((await byHttp(gateway, "web", "brief", "late")).status, 503);
+  const [row] = (await ctl(gateway, "running", "--json")).json;
+  assert.deepEqual([row.kind, row.running, row.max_running, row.waiting, row.refused], ["node_bound", 8, 4, 24, 1]);
+  await finding(gateway, /4 of them run on a node, which is their max_running_per_node/);
+
+  fs.writeFileSync(gateway.file, fs.readFileSync(gateway.file, "utf8").replace("per_node: 4", "per_node: 5"));
+  assert.equal((await ctl(gateway, "reload")).code, 0);
+  await eachRuns(5);
+  const upgraded = ctl(gateway, "upgrade");
+  await gateway.waitLine(/closing clients/);
+  assert.equal((await byHttp(gateway, "web", "brief", "late")).status, 503);
+  await eachRuns(5);
+
+  await nodes[0].run("Jobs.open()");
+  await waitFor(nodes[0], "runs", 32 - 5);
+  assert.equal((await counts(nodes[1])).runs, 5);
+  await nodes[1].run("Jobs.open()");
+  for (const [i, { json }] of (await answers).entries()) assert.equal(json, `s${i}`);
+  assert.equal((await upgraded).code, 0);
+  await gateway.stop();
+});
+
+it("with the defaults, health recommends a bound for timeouts, and no number after an outage (E-249)", async () => {
+  const gateway = await start("unbounded", "");
+  let isDone = false;
+  const callers = times(20, async (user) => {
+    while (!isDone) await byHttp(gateway, `u${user}`, "brief", "id");
+  });
+  const advice = /`jobs\/brief` fail.* set functions\[\]\.max_running_per_node to twice a node's pool\. The log/;
+  await finding(gateway, advice).finally(() => (isDone = true));
+  await callers;
+  await gateway.stop();
+});

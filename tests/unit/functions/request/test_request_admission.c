@@ -1,0 +1,385 @@
+/* test_request_admission.c: a bound never makes things worse (E-3101, E-3102, E-3103, E-3104, E-249). */
+#include "unit.h"
+
+#include "functions/rules/rate_limiter.h"
+#include "load_model.h"
+
+#define SYNC ", timeout: 5000"
+#define BY_USER ", choose_node_mode: {:hash, \"user\"}"
+#define GUARDED ", permission_callback: {M, :f3, [\"000\"]}"
+
+enum { QUICK, JOB, OTHER, CALLBACK }; /* the functions */
+
+static bool is_fair;
+static struct client_limits limits;
+static struct rate_limiter *limiter;
+static struct work on_first_node; /* us 0: as on the others */
+static uint32_t node_of_user[MODEL_USERS], moves;
+
+static struct work work_of(const struct model_call *c)
+{
+    moves += node_of_user[c->user] != 0 && node_of_user[c->user] != c->node + 1;
+    node_of_user[c->user] = c->node + 1;
+    if (c->node == 0 && on_first_node.us > 0)
+        return on_first_node;
+    if (c->function == JOB)
+        return (struct work){.us = 4 * SECOND};
+    return (struct work){.us = 40 * MS, .needs_pool = true, .permits = c->function == CALLBACK};
+}
+
+static void adjust(struct gateway_options *o)
+{
+    model_adjust(o);
+    limit_init(&limits, o->metrics);
+    o->limits = &limits;
+    o->limiter = limiter =
+        rate_limiter_new(&(struct rate_limiter_options){.max_bytes = 1 << 20, .metrics = o->metrics});
+    o->set.auto_limit = TOGGLE_OFF;
+    o->set.fair_admission = is_fair ? TOGGLE_ON : TOGGLE_OFF;
+    o->set.max_kept_bytes = 4 << 20;
+}
+
+static void bound(const char *match, uint32_t per_node)
+{
+    assert_true(gateway_set_bounds(model.world.gw, &(struct bound_settings){match, per_node, true}, per_node > 0));
+}
+
+/* A node can answer 50 calls a second. */
+static void begin(bool fair, uint32_t nodes, const char *fields)
+{
+    is_fair = fair;
+    on_first_node = (struct work){0};
+    memset(node_of_user, 0, sizeof(node_of_user));
+    moves = 0;
+    model_init(nodes, fields, adjust);
+    fake_function(&model.world, "f1", ", nodes: [:n00@host], response_type: :none, mfa: {M, :f1, [\"000\"]}" SYNC);
+    model.pool = 2;
+    model.work = work_of;
+    bound("svc/*", 4);
+}
+
+/* Returns what the callers of the quick function have got. */
+static struct tally finish(void)
+{
+    model_pass(10 * SECOND);
+    const struct tally t = model_tally(1, 0, MODEL_SECONDS);
+    model_fini();
+    rate_limiter_free(limiter);
+    return t;
+}
+
+static void ask(unsigned times, uint32_t function, uint32_t user)
+{
+    for (unsigned i = 0; i < times; i++)
+        model_ask(function, user);
+}
+
+static void crowd(uint32_t users)
+{
+    for (uint32_t user = 0; user < users; user++)
+        model_ask(QUICK, user);
+}
+
+static struct running_view view_of(const char *name)
+{
+    struct running_view v;
+    struct load_walk walk = {0};
+    do
+        assert_true(gateway_next_running(model.world.gw, &walk, &v));
+    while (!slice_is(v.name, name));
+    return v;
+}
+
+/* ---- a bound for each node ---- */
+
+static void a_rush_fills_each_node_and_none_beyond_its_bound(void **state)
+{
+    static const char *const modes[] = {SYNC, SYNC ", choose_node_mode: :round_robin", SYNC BY_USER};
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(modes); i++) {
+        begin(true, 3, modes[i]);
+        model_offer(450, 10, 1);
+        assert_in_range(model_tally(1, 1, 10).useful, 9 * 148, 9 * 151);
+        assert_int_equal(model_tally(1, 6, 10).slow, 0);
+        for (unsigned node = 0; node < 3; node++)
+            assert_int_equal(model.nodes[node].most_running, 4);
+        assert_int_equal(finish().failed, 0);
+    }
+    assert_int_equal(moves, 0);
+}
+
+static uint64_t useful_beside(struct work trouble, const char *fields, uint32_t per_node, double rate)
+{
+    begin(true, 3, fields);
+    bound("svc/*", per_node);
+    on_first_node = trouble;
+    for (uint32_t user = 0; user < 1500; user++) {
+        model_ask(QUICK, user % MODEL_USERS);
+        model_pass((uint64_t)(1e6 / rate));
+    }
+    crowd(150);
+    return finish().useful;
+}
+
+static void a_node_that_hangs_costs_only_its_own_calls(void **state)
+{
+    const struct work hangs = {.us = 500 * SECOND};
+    (void)state;
+    assert_int_equal(useful_beside(hangs, SYNC BY_USER, 4, 40), useful_beside(hangs, SYNC BY_USER, 0, 40));
+    assert_in_range(useful_beside(hangs, SYNC ", choose_node_mode: :round_robin", 4, 40), 1610, 1650);
+}
+
+static void a_node_that_raises_does_not_get_a_burst_for_its_room(void **state)
+{
+    (void)state;
+    assert_in_range(useful_beside((struct work){.us = MS, .raises = true}, SYNC, 4, 40), 1570, 1650);
+}
+
+static void the_turns_of_an_avoided_node_are_shared(void **state)
+{
+    (void)state;
+    begin(true, 3, SYNC ", choose_node_mode: :round_robin");
+    on_first_node = (struct work){.us = MS, .raises = true};
+    model_offer(30, 50, 1);
+    assert_in_range(100 * model.nodes[1].calls / model.nodes[2].calls, 80, 125);
+    finish();
+}
+
+static void a_backlog_reaches_a_node_that_comes(void **state)
+{
+    (void)state;
+    begin(true, 2, SYNC ", response_type: :none");
+    on_first_node = (struct work){.us = 4 * SECOND};
+    model_set_down(1, true);
+    ask(20, QUICK, 0);
+    model_set_down(1, false);
+    model_pass(2 * SECOND);
+    assert_int_equal(model.nodes[1].calls, 16);
+    finish();
+}
+
+static void calls_that_wait_for_a_lost_node_keep_the_bound_of_the_next(void **state)
+{
+    (void)state;
+    begin(true, 2, SYNC BY_USER ", retry: {:all_nodes, 2}");
+    crowd(80);
+    model_set_down(0, true);
+    model_pass(3 * SECOND);
+    assert_int_equal(model.nodes[1].most_running, 4);
+    assert_in_range(finish().useful, 76, 80);
+}
+
+/* ---- with the switch, and without ---- */
+
+static uint64_t refused_of_bursts(bool fair)
+{
+    begin(fair, 1, SYNC);
+    for (int i = 0; i < 3; i++) {
+        crowd(120);
+        model_pass(3 * SECOND);
+    }
+    return finish().refused;
+}
+
+static void a_burst_waits(void **state)
+{
+    (void)state;
+    assert_int_equal(refused_of_bursts(true), 0);
+    assert_true(refused_of_bursts(false) > 180);
+}
+
+static void patience_returns_half_a_timeout_after_the_last_refusal(void **state)
+{
+    (void)state;
+    begin(true, 1, SYNC);
+    model_offer(200, 6, 1);
+    model_pass(SECOND);
+    crowd(60);
+    model_pass(4 * SECOND);
+    crowd(60);
+    model_pass(3 * SECOND);
+    assert_in_range(model_tally(1, 7, 11).refused, 28, 34);
+    assert_int_equal(model_tally(1, 11, 14).useful, 60);
+    finish();
+}
+
+static uint64_t refused_beside_jobs(bool fair)
+{
+    begin(fair, 1, SYNC);
+    ask(12, JOB, 0);
+    assert_int_equal(model.nodes[0].running, fair ? 3 : 4);
+    model_offer(10, 10, 1);
+    model_pass(10 * SECOND);
+    assert_int_equal(model.nodes[0].calls, 12 + model_tally(1, 0, 20).useful);
+    return finish().refused;
+}
+
+static void jobs_leave_room_for_sync_calls(void **state)
+{
+    (void)state;
+    assert_int_equal(refused_beside_jobs(true), 0);
+    assert_true(refused_beside_jobs(false) > 40);
+}
+
+static void jobs_fill_a_bound_of_their_own_and_are_not_starved_by_a_rush(void **state)
+{
+    (void)state;
+    begin(true, 1, SYNC);
+    model_offer(200, 1, 1);
+    ask(3, JOB, 0);
+    model_offer(200, 1, 1);
+    assert_int_equal(view_of("svc/f1").running, 3);
+    model_pass(10 * SECOND);
+    bound("svc/f1", 4);
+    ask(9, JOB, 0);
+    assert_int_equal(model.nodes[0].running, 4);
+    finish();
+}
+
+static uint64_t refused_beside_a_backlog(bool fair, uint32_t users)
+{
+    begin(fair, 1, SYNC);
+    limits.value[LIMIT_CLIENT_IN_FLIGHT] = 300;
+    bound("svc/f1", 4);
+    for (uint32_t i = 0; i < 400 * users; i++)
+        model_ask(JOB, i % users);
+    assert_in_range(view_of("svc/f1").waiting, 296, 300 * users - 4);
+    if (fair)
+        assert_in_range(model.world.metrics.value[METRIC_REQUESTS_KEPT_BYTES], 1, 2 << 20);
+    crowd(users);
+    return finish().refused;
+}
+
+static void a_backlog_takes_nothing_from_its_users_other_calls(void **state)
+{
+    (void)state;
+    assert_int_equal(refused_beside_a_backlog(true, 1) + refused_beside_a_backlog(true, 30), 0);
+    assert_int_equal(refused_beside_a_backlog(false, 1), 1);
+    assert_true(refused_beside_a_backlog(false, 30) > 0);
+}
+
+static bool a_newcomer_runs(bool fair)
+{
+    begin(fair, 1, SYNC);
+    bound("", 0);
+    for (uint32_t user = 0; user < 16; user++)
+        ask(user == 0 ? 500 : 100, JOB, user);
+    uint32_t before = model.nodes[0].running;
+    model_ask(JOB, 16);
+    bool runs = model.nodes[0].running > before;
+    finish();
+    return runs;
+}
+
+static void the_last_places_of_async_limit_are_for_newcomers(void **state)
+{
+    (void)state;
+    assert_true(a_newcomer_runs(true));
+    assert_false(a_newcomer_runs(false));
+}
+
+static uint64_t useful_with_a_callback(bool fair)
+{
+    begin(fair, 2, SYNC GUARDED);
+    model_offer(250, 20, 1);
+    uint64_t useful = model_tally(1, 10, 20).useful;
+    if (fair)
+        assert_int_equal(model.nodes[0].running * model.nodes[1].running, 4 * 4);
+    finish();
+    return useful;
+}
+
+static void a_call_that_is_refused_for_room_has_cost_no_callback(void **state)
+{
+    (void)state;
+    assert_in_range(useful_with_a_callback(true), 490, 510);
+    assert_true(useful_with_a_callback(false) < 250);
+}
+
+static void limit_rate(uint32_t max)
+{
+    const struct rate_limit limit = {.key.kind = RATE_KEY_USER_ID, .max_requests = max, .window_ms = 60000};
+    assert_int_equal(rate_limiter_set_global(limiter, &limit, 1, NULL), BG_OK);
+}
+
+static uint64_t limited_after_refusals(bool fair)
+{
+    begin(fair, 1, SYNC);
+    limit_rate(200);
+    crowd(200);
+    model_pass(10 * SECOND);
+    crowd(10);
+    return finish().failed;
+}
+
+static void a_refusal_for_room_uses_up_no_rate_limit(void **state)
+{
+    (void)state;
+    assert_int_equal(limited_after_refusals(true), 0);
+    assert_int_equal(limited_after_refusals(false), 10);
+}
+
+static void what_the_gateway_refuses_by_itself_waits_for_no_place(void **state)
+{
+    static const char *const refused[] = {", check_permission: {:role, [\"admin\"]}",
+                                          ", arg_types: %{\"user\" => :num}, arg_orders: [\"user\"]", GUARDED, ""};
+    char fields[200];
+    (void)state;
+    begin(true, 1, SYNC);
+    limit_rate(5); /* The call with wrong arguments is the fifth. */
+    crowd(4);
+    for (size_t i = 0; i < ARRAY_SIZE(refused); i++) {
+        snprintf(fields, sizeof(fields), ", nodes: [:n00@host], mfa: {M, :f2, []}%s", refused[i]);
+        fake_function(&model.world, "f2", fields);
+        model_ask(OTHER, 9);
+        assert_int_equal(gateway_in_flight(model.world.gw), 4);
+    }
+    finish();
+}
+
+/* ---- health ---- */
+
+static uint32_t proposal_after(double rate, struct work trouble)
+{
+    uint32_t proposal;
+    begin(true, 1, SYNC);
+    bound("", 0);
+    model_offer(20, 30, 1);
+    on_first_node = trouble;
+    model_offer(rate, 20, 1);
+    assert_false(gateway_has_bound(model.world.gw, SLICE_LIT("svc"), SLICE_LIT("f0"), &proposal));
+    finish();
+    return proposal;
+}
+
+static void a_rush_gets_a_proposal_and_an_outage_none(void **state)
+{
+    (void)state;
+    assert_in_range(proposal_after(100, (struct work){0}), 4, 8);
+    assert_in_range(proposal_after(250, (struct work){0}), 4, 8);
+    assert_int_equal(proposal_after(20, (struct work){.us = 60 * SECOND}), 0);
+    assert_int_equal(proposal_after(60, (struct work){.us = 60 * SECOND}), 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_rush_fills_each_node_and_none_beyond_its_bound),
+        cmocka_unit_test(a_node_that_hangs_costs_only_its_own_calls),
+        cmocka_unit_test(a_node_that_raises_does_not_get_a_burst_for_its_room),
+        cmocka_unit_test(the_turns_of_an_avoided_node_are_shared),
+        cmocka_unit_test(a_backlog_reaches_a_node_that_comes),
+        cmocka_unit_test(calls_that_wait_for_a_lost_node_keep_the_bound_of_the_next),
+        cmocka_unit_test(a_burst_waits),
+        cmocka_unit_test(patience_returns_half_a_timeout_after_the_last_refusal),
+        cmocka_unit_test(jobs_leave_room_for_sync_calls),
+        cmocka_unit_test(jobs_fill_a_bound_of_their_own_and_are_not_starved_by_a_rush),
+        cmocka_unit_test(a_backlog_takes_nothing_from_its_users_other_calls),
+        cmocka_unit_test(the_last_places_of_async_limit_are_for_newcomers),
+        cmocka_unit_test(a_call_that_is_refused_for_room_has_cost_no_callback),
+        cmocka_unit_test(a_refusal_for_room_uses_up_no_rate_limit),
+        cmocka_unit_test(what_the_gateway_refuses_by_itself_waits_for_no_place),
+        cmocka_unit_test(a_rush_gets_a_proposal_and_an_outage_none),
+    };
+    return cmocka_run_group_tests_name("request_admission", tests, NULL, NULL);
+}
