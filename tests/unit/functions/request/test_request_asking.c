@@ -1,4 +1,5 @@
 /* test_request_asking.c: for which nodes functions a request waits while releases differ, and how long (E-160). */
+#include "functions/routes/route_decision.h"
 #include "route_rig.h"
 
 #define ASKED "timeout: 20000, nodes: {N, :nodes, []}"
@@ -189,6 +190,62 @@ static void the_releases_of_now_are_asked_if_they_change_meanwhile(void **state)
     called_are("a");
 }
 
+static void deploy_and_expire(const char *fields)
+{
+    deploy_and_ask(fields);
+    names('a', "[:a@h]");
+    names('c', "[]");
+    ends('a', "M:f", CALL_RETURN, "1");
+    pass_ms(60000);
+    ask_for(1);
+}
+
+static void old_answers_serve_only_once_some_release_has_answered_again(void **state)
+{
+    (void)state;
+    deploy_and_expire(KEYED);
+    pass_ms(2000);
+    called_are("");
+    names('c', "[]");
+    pass_ms(SLOW_MS);
+    called_are("a");
+}
+
+static void an_answer_that_is_outdated_when_it_comes_serves_those_who_waited(void **state)
+{
+    (void)state;
+    deploy_and_ask(ASKED);
+    gateway_offers_changed(world.gw, SLICE_LIT("svc"));
+    names('a', "[:a@h]");
+    names('c', "[]");
+    called_are("a");
+}
+
+static void a_better_node_is_not_worth_a_slow_answer(void **state)
+{
+    (void)state;
+    const struct release_facts slow = {.cached.question = QUESTION_PENDING, .has_sound_node = true, .was_asked = true};
+    struct route_facts facts = {.releases = &slow, .releases_count = 1, .has_lists = true, .need = NEED_BETTER_NODE};
+    facts.now_us = SLOW_MS * 1000ULL;
+    facts.search.deadline_us = 2 * facts.now_us;
+    assert_int_equal(route_decide(&facts).verdict, ROUTE_CALL);
+    facts.need = NEED_USABLE_NODE;
+    assert_int_equal(route_decide(&facts).verdict, ROUTE_AWAIT_ANSWER);
+}
+
+static void at_its_deadline_it_takes_the_answer_from_before_the_deploy(void **state)
+{
+    (void)state;
+    offers('a', 1, ASKED);
+    ask_for(1);
+    names('a', "[:a@h]");
+    deploy_and_ask("timeout: 1234, nodes: {N, :nodes, []}");
+    pass_ms(1233);
+    called_are("a");
+    pass_ms(1);
+    called_are("aa");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -205,6 +262,10 @@ int main(void)
         RIG_TEST(a_request_does_not_wait_for_what_later_ones_ask),
         RIG_TEST(only_who_renews_an_answer_waits_for_it),
         RIG_TEST(the_releases_of_now_are_asked_if_they_change_meanwhile),
+        RIG_TEST(old_answers_serve_only_once_some_release_has_answered_again),
+        RIG_TEST(an_answer_that_is_outdated_when_it_comes_serves_those_who_waited),
+        RIG_TEST(a_better_node_is_not_worth_a_slow_answer),
+        RIG_TEST(at_its_deadline_it_takes_the_answer_from_before_the_deploy),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
