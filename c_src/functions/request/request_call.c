@@ -614,7 +614,8 @@ static bool wait_for_any_node(struct request *r)
         return false;
     if (!r->tries.nodeless_until_us) {
         bool is_told_at_once = answer_is_heard(r) && !r->tries.was_queued;
-        if (is_told_at_once || round->lacking > 0)
+        bool would_crowd_others = !r->tries.was_queued && !share_is_ample(r);
+        if (is_told_at_once || would_crowd_others || round->lacking > 0)
             return false;
         r->tries.nodeless_until_us = now_us + NODELESS_US;
         request_log(r, &waits, NULL);

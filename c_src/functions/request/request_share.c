@@ -267,6 +267,16 @@ bool share_reserve(struct request *r, bool may_wait_first)
     return r->share.place != PLACE_NONE;
 }
 
+bool share_is_ample(const struct request *r)
+{
+    const struct gateway *gw = r->gw;
+    const struct common *const commons[] = {&pool_of(r)->room, &gw->in_flight, &gw->kept};
+    for (size_t i = 0; i < ARRAY_SIZE(commons); i++)
+        if (3 * commons[i]->used >= common_free(commons[i]))
+            return false;
+    return !gw->o.limits || in_flight_of(r->asker, r->waiting) <= gw->o.limits->value[LIMIT_CLIENT_IN_FLIGHT] / 4;
+}
+
 static void start(struct request *r)
 {
     bool is_first = !r->share.has_started;

@@ -21,6 +21,8 @@ void share_weigh(struct request *r);
 bool share_reserve(struct request *r, bool may_wait_first) MUST_CHECK;
 /* Returns the limit that leaves no room for that, in words, or NULL. bytes is the size of its payload. */
 const char *share_why_no_room(struct request *r, bool may_wait_first, size_t bytes);
+/* Returns whether three quarters are free of its queue, of all that requests share, and of its client's own limit. */
+bool share_is_ample(const struct request *r);
 /* Gives its place to another and keeps room in the queue, for a later share_start(). Without room it keeps the place.
  */
 void share_step_back(struct request *r);

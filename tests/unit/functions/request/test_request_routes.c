@@ -311,6 +311,21 @@ static void after_thirty_seconds_they_are_lost_and_health_is_told(void **state)
     assert_string_equal(gateway_last_lost_call(world.gw)->service, "svc");
 }
 
+static void calls_of_a_dead_service_leave_most_of_the_queue_to_others(void **state)
+{
+    struct gateway_options usual;
+    (void)state;
+    gateway_options_default(&usual);
+    both_offer(BOTH ", response_type: :none");
+    set_unlinked('a', false);
+    set_unlinked('b', false);
+    for (unsigned i = 0; i < usual.set.async_queue / 2; i++) {
+        ask_for(i);
+        free(world.frame[--world.frames]);
+    }
+    assert_in_range(gateway_in_flight(world.gw), 1, usual.set.async_queue / 4);
+}
+
 /* E-247: the draws are those of the nodes in turn, so only the comparison can give one node more than half. */
 static uint64_t in_turn(void *count)
 {
@@ -358,6 +373,7 @@ int main(void)
         RIG_TEST(an_added_node_gets_queued_calls),
         RIG_TEST(acknowledged_calls_outlast_the_restart_of_their_nodes),
         RIG_TEST(after_thirty_seconds_they_are_lost_and_health_is_told),
+        RIG_TEST(calls_of_a_dead_service_leave_most_of_the_queue_to_others),
         RIG_TEST(a_node_that_errs_at_once_gets_half_at_most),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
