@@ -355,10 +355,33 @@ static const struct json_members *id_alone(struct slice unread, struct json_memb
     return m;
 }
 
+/* L-053: a browser repeats a POST by itself when its connection is reset. Returns false if the request must not run. */
+static bool take_sequence(struct phoenix_socket *s, const struct channel_frame *f)
+{
+    if (f->binary || !f->payload.ptr || json_kind(f->payload) != JSON_OBJECT)
+        return true;
+    const struct slice given = json_member(f->payload, SLICE_LIT("sequence"));
+    const double sequence = json_kind(given) == JSON_NUMBER ? json_number_double(given) : 0;
+    if (sequence <= 0 || !slice_is(json_member(f->payload, SLICE_LIT("with_outcome")), "true"))
+        return true;
+    if (!client_extra_make(s)) {
+        transport_close(s->transport, CLOSE_SERVER_ERROR);
+        return false;
+    }
+    if (sequence <= s->extra->last_sequence) {
+        log_limited(LOG_INFO, "edge", "dropping the copy of a request", "conn=%u", s->transport->id);
+        return false;
+    }
+    s->extra->last_sequence = sequence;
+    return true;
+}
+
 static void request(struct channel *ch, const struct channel_frame *f)
 {
     struct phoenix *px = ch->socket->px;
     struct json_members id;
+    if (client_polls(ch->socket) && !take_sequence(ch->socket, f))
+        return;
     if (!px->gateway) {
         reply(ch, f->ref, "error", SLICE_LIT("\"Service temporarily unavailable\""));
         return;

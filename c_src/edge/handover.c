@@ -4,7 +4,8 @@
  *
  * A request that crosses a close frame cannot be answered. So the client is first told that its channels have failed,
  * which makes it keep new requests until it has joined again. Its pong shows that it has read this. A busy page
- * may send one even later, so a last message tells it that what has no reply has not run.
+ * may send one even later, so a last message tells it that what has no reply has not run. A client that polls
+ * is not told that, since its replies can get lost unnoticed (L-043).
  */
 #include <stdlib.h>
 
@@ -28,8 +29,8 @@ struct handover {
     uint64_t begun_us;
     uint64_t patience_us;
     bool announced;
-    bool told_channels; /* whether the gateway's channels have had their phx_error */
-    bool told_by_app;   /* whether the application's channels have had their phx_error */
+    bool owes_drained; /* whether the gateway's channels get that last message */
+    bool told_by_app;  /* whether the application's channels have had their phx_error */
     bool awaits_pong;
 };
 
@@ -75,12 +76,13 @@ static bool announce(struct handover *h)
 {
     struct phoenix_socket *s = h->socket;
     bool has_pings = !client_polls(s);
+    bool is_generated_client = s->extra->last_sequence > 0;
     bool told_by_app = announce_for_application(h);
     h->announced = true;
-    if (!told_by_app && !(s->channels && (has_pings || s->token_expired)))
+    if (!told_by_app && !(s->channels && (has_pings || is_generated_client || s->token_expired)))
         return false;
     uint64_t wait_us = has_pings ? PONG_US : FETCH_US;
-    h->told_channels = true;
+    h->owes_drained = has_pings;
     h->awaits_pong = has_pings;
     look_in(h, h->patience_us < wait_us ? h->patience_us : wait_us);
     for (struct channel *ch = s->channels; ch; ch = ch->next)
@@ -148,7 +150,7 @@ static void on_look(struct timer *t)
             leave_application(h, waited_us);
         look_in(h, pause_us < LOOK_MAX_US ? pause_us : LOOK_MAX_US);
     } else if (h->announced || !announce(h)) {
-        for (struct channel *ch = s->channels; ch && h->told_channels; ch = ch->next)
+        for (struct channel *ch = s->channels; ch && h->owes_drained; ch = ch->next)
             channel_announce_drained(ch);
         close_client(s);
     }

@@ -41,6 +41,7 @@ struct extra {
     struct expiry *expiry;     /* NULL: it outlasts its token */
     bool is_renewable;         /* whether a fresh token may move the expiry */
     struct liveness_probe probe;
+    double last_sequence; /* of the requests that it has sent by long polling (L-053); 0: none had one */
 };
 
 struct phoenix_socket {

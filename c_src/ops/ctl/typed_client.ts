@@ -152,7 +152,9 @@ class Exchange {
 
   send() {
     const { channel, event, timeoutMs } = this.dispatcher;
-    const payload = { ...this.request, request_id: this.id, with_outcome: true };
+    // By this number the gateway knows a copy, which a browser may send with long polling.
+    const sequence = Number(channel.socket.makeRef());
+    const payload = { ...this.request, request_id: this.id, with_outcome: true, sequence };
     clearTimeout(this.joinTimer);
     try {
       this.push = channel.push(event, payload, timeoutMs) as PhoenixPush;

@@ -5,7 +5,7 @@ const { randomUUID } = require("node:crypto");
 const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const { runInThisContext } = require("node:vm");
-const { Socket } = require("phoenix");
+const { LongPoll, Socket } = require("phoenix");
 const { WebSocket } = require("ws");
 const { ROOT, Run, atLast, eventually, within } = require("../harness");
 const { compileClient, jwt, startGateway, startLine, startTill } = require("../support/till");
@@ -21,11 +21,12 @@ const stopped = ({ id }) => eventually(async () => (await till.ids("stopped")).i
 const release = ({ id }) => till.run(`Till.release("${id}")`);
 const soon = (promise) => within(atLast(10000), promise, "the client");
 
-async function connect(t, { Phoenix = Socket, params, isDown = false, topic = "api:lobby", ...options } = {}) {
+async function connect(t, { Phoenix = Socket, transport = WebSocket, at = gateway, ...more } = {}) {
+  const { params, isDown = false, topic = "api:lobby", ...options } = more;
   const user = randomUUID();
-  const line = Object.assign(await startLine(gateway.port), { isDown });
+  const line = Object.assign(await startLine(at.port), { isDown });
   const timing = { reconnectAfterMs: () => 50, rejoinAfterMs: () => 50 };
-  const socket = new Phoenix(line.url, { transport: WebSocket, params: params ?? { token: jwt(user) }, ...timing });
+  const socket = new Phoenix(line.url, { transport, params: params ?? { token: jwt(user) }, ...timing });
   const channel = socket.channel(topic);
   const closes = [];
   socket.onClose(({ code }) => closes.push(code));
@@ -272,6 +273,54 @@ describe("the generated client", { concurrency: true }, () => {
       await eventually(() => fetches > 3 || closes.length > 0, "three renewals");
       return closes.length === 0;
     }));
+});
+
+// A browser repeats a request by itself when a connection that it has reused is reset.
+it("long polling: does not send a call again whose answer was lost before a handover", async (t) => {
+  const args = job();
+  let isLost = false;
+  class Lossy extends LongPoll {
+    ajax(method, headers, body, onTimeout, callback) {
+      super.ajax(method, headers, body, onTimeout, (answer) => {
+        if (isLost || !JSON.stringify(answer).includes(args.id)) return callback(answer);
+        isLost = true;
+        this.ajax(method, headers, body, onTimeout, callback);
+      });
+    }
+  }
+  const connection = await connect(t, { transport: Lossy });
+  const end = connection.client.attempt("till/sync", args);
+  await eventually(() => isLost, "the loss");
+  await expire(connection);
+  assert.deepEqual([(await end).error?.outcome, await runsOf(args)], ["unknown", 1]);
+});
+
+it("long polling: runs a call once whose POST is repeated, and does not refuse the copy", async (t) => {
+  class Repeating extends LongPoll {
+    ajax(method, headers, body, onTimeout, callback) {
+      const repeat = () => super.ajax(method, headers, body, onTimeout, callback);
+      super.ajax(method, headers, body, onTimeout, body?.includes("request_id") ? repeat : callback);
+    }
+  }
+  const { client, channel } = await connect(t, { transport: Repeating });
+  const [limited, plain] = [job("hold"), job()];
+  const end = client.attempt("till/limited", limited);
+  await client.call("till/sync", plain);
+  await createClient(channel, { event: "api" }).call("till/sync", job()); // It follows the copies.
+  await started(limited);
+  await release(limited);
+  assert.deepEqual([await end, await runsOf(limited), await runsOf(plain)], [{ data: limited.id }, 1, 1]);
+});
+
+it("long polling: is told of an upgrade, and keeps its next call for the new worker", async (t) => {
+  const at = await startGateway(run, "workers: 2", { name: "upgraded" });
+  const { client, channel } = await connect(t, { transport: LongPoll, at });
+  const args = job();
+  await client.call("till/sync", job());
+  const told = new Promise((resolve) => channel.onError(resolve));
+  const end = told.then(async (notice) => [notice?.reason, await client.attempt("till/sync", args)]);
+  await at.ctl("upgrade");
+  assert.deepEqual([...(await end), await runsOf(args)], ["restart", { data: args.id }, 1]);
 });
 
 it("knows no outcome on a node that is lost, and calls its streams interrupted", async (t) => {

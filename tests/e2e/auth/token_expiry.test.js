@@ -171,9 +171,7 @@ describe("a token's end", { concurrency: true }, () => {
       return fresh;
     });
     assert.match(await conn.inbox.take(60000), /"api:lobby","phx_error"/);
-    let last = await conn.inbox.take();
-    if (/"beamgate:handover","drained"/.test(last)) last = await conn.inbox.take(); // only if a poll was waiting
-    assert.match(last, /polls no more/);
+    assert.match(await conn.inbox.take(), /polls no more/);
   });
 
   it("ends streams and lets nothing new in or out, but the close waits for a running call", async () => {
