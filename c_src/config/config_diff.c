@@ -10,6 +10,7 @@
 struct diff {
     config_diff_fn *fn;
     void *ctx;
+    const struct server_config *now; /* NULL if only two sections are compared */
     struct buf path; /* of the option that is being compared */
 };
 
@@ -78,9 +79,9 @@ static void diff_items(struct diff *d, const struct option *o, const char *a, co
     }
 }
 
-static bool is_live_auth(const void *socket, const void *other)
+static bool is_live_auth(const struct diff *d, const void *socket)
 {
-    return config_auth_change(socket, other) == AUTH_CHANGE_LIVE;
+    return config_auth_change(socket, d->now) == AUTH_CHANGE_LIVE;
 }
 
 /* Depth is the table's, not the input's: three levels. */
@@ -89,7 +90,7 @@ static void diff_section(struct diff *d, const struct section *s, const char *a,
     for (uint32_t i = 0; i < s->count; i++) {
         const struct option *o = &s->options[i];
         size_t outer = d->path.len;
-        bool is_live = live || o->live || (config_is_auth_option(o) && is_live_auth(a, b));
+        bool is_live = live || o->live || (config_is_auth_option(o) && is_live_auth(d, a));
         buf_printf(&d->path, "%s%s", outer ? "." : "", o->key);
         if (o->kind == OPT_SECTION)
             diff_section(d, o->child, a + o->offset, b + o->offset, is_live);
@@ -103,7 +104,7 @@ static void diff_section(struct diff *d, const struct section *s, const char *a,
 
 static void run(const struct section *s, const void *a, const void *b, config_diff_fn *fn, void *ctx)
 {
-    struct diff d = {.fn = fn, .ctx = ctx};
+    struct diff d = {.fn = fn, .ctx = ctx, .now = s == &config_section ? b : NULL};
     buf_init(&d.path, 0);
     diff_section(&d, s, a, b, false);
     buf_fini(&d.path);
@@ -143,6 +144,13 @@ static void note_unless_live(void *ctx, const char *path, bool live)
         note_any(ctx, path, live);
 }
 
+bool config_needs_restart(const struct server_config *a, const struct server_config *b)
+{
+    bool needs = false;
+    config_diff(a, b, note_unless_live, &needs);
+    return needs;
+}
+
 /* The nodes of a function do not count: they change by themselves. */
 static bool same_auth(const struct auth_settings *a, const struct auth_settings *b)
 {
@@ -177,16 +185,18 @@ static bool same_lasting_auth(const struct socket_settings *a, const struct sock
     return !config_next_lasting_auth(b, &k);
 }
 
-enum auth_change config_auth_change(const struct socket_settings *a, const struct socket_settings *b)
+enum auth_change config_auth_change(const struct socket_settings *a, const struct server_config *now)
 {
-    if (!b || strcmp(a->path, b->path) != 0)
+    const struct socket_settings *b = config_socket_at(now, a->path);
+    if (!b)
         return AUTH_CHANGE_RESTART;
     bool is_same = a->auth_count == b->auth_count;
     for (uint32_t i = 0; is_same && i < a->auth_count; i++)
         is_same = same_auth(&a->auth[i], &b->auth[i]);
     if (is_same)
         return AUTH_CHANGE_NONE;
-    return a->auth_count && b->auth_count && same_lasting_auth(a, b) ? AUTH_CHANGE_LIVE : AUTH_CHANGE_RESTART;
+    bool can_be_live = a->auth_count && b->auth_count && same_lasting_auth(a, b);
+    return can_be_live && !now->auth_waits ? AUTH_CHANGE_LIVE : AUTH_CHANGE_RESTART;
 }
 
 const struct socket_settings *config_socket_at(const struct server_config *c, const char *path)

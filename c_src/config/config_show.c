@@ -91,7 +91,7 @@ static void show_item(struct show *s, const struct option *o, const char *list_o
 static const void *socket_with_auth_in_force(const struct show *s, const void *at_start)
 {
     const struct socket_settings *start = at_start, *live = config_socket_at(s->live, start->path);
-    return config_auth_change(start, live) == AUTH_CHANGE_LIVE ? live : start;
+    return config_auth_change(start, s->live) == AUTH_CHANGE_LIVE ? live : start;
 }
 
 /* Of an option that a reload can change the newest value is in force, of the others that of the start. */

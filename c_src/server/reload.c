@@ -126,7 +126,7 @@ static void take(struct server *s, const struct changes *c, struct server_config
     struct server_config *old = s->reloaded;
     s->live = s->reloaded = now;
     s->facts.live = now;
-    socket_auth_report_secrets(s, c->report);
+    socket_auth_report(s, before, c->report);
     for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
         if (c->affected[i])
             parts[i].apply(s, before, now);
@@ -183,6 +183,7 @@ static int reload(struct server *s, struct reload_report *r)
         return refused(r, BG_EINVAL);
     for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
         c.affected[i] = !parts[i].path;
+    socket_auth_decide(s, now);
     config_diff(s->live, now, note_live, &c);
     config_diff(s->config, now, note_restart, &c);
     if (reload_cookie_file_has_changed(s, now))

@@ -261,6 +261,28 @@ struct auth_method *socket_auth_methods(const struct server *s, uint32_t socket)
 
 /* ---- reload -------------------------------------------------------------------------------------------- */
 
+static bool is_decided_elsewhere(const struct server *s)
+{
+    return s->worker && s->worker->files_given > 0;
+}
+
+/* What waits for a restart may be the rule that is to hold the users of a new method. The decision depends on earlier
+ * reloads, so other workers get it with the files. */
+void socket_auth_decide(struct server *s, struct server_config *now)
+{
+    static const char mark[] = WORKER_OPTION "auth_waits";
+    bool changes = false;
+    if (is_decided_elsewhere(s)) {
+        now->auth_waits = file_set_find(buf_slice(&s->worker->files.files), mark).len > 0;
+        return;
+    }
+    for (uint32_t i = 0; i < s->config->sockets_count; i++)
+        changes = changes || config_auth_change(s->auth[i].in_use->settings, now) == AUTH_CHANGE_LIVE;
+    now->auth_waits = changes && config_needs_restart(s->config, now);
+    if (now->auth_waits && s->worker)
+        file_set_add(&s->worker->files, mark, SLICE_LIT("true"));
+}
+
 static bool has_new_secret(const struct socket_auth *auth)
 {
     for (uint32_t i = 0; auth->prepared_secrets && i < auth->prepared_secrets->count; i++)
@@ -272,17 +294,16 @@ static bool has_new_secret(const struct socket_auth *auth)
 static int prepare_socket(struct server *s, struct socket_auth *auth, const struct server_config *now, struct err *e)
 {
     const struct socket_settings *start = auth->first->settings, *wanted = config_socket_at(now, start->path);
-    enum auth_change change = config_auth_change(start, wanted);
+    enum auth_change change = config_auth_change(start, now);
     bool has_changed_before = auth->in_use->settings != start;
     if (change == AUTH_CHANGE_LIVE || (change == AUTH_CHANGE_NONE && has_changed_before))
         return make_list(s, change == AUTH_CHANGE_LIVE ? wanted : start, &auth->prepared, e);
     if (auth->in_use->secrets && !(auth->prepared_secrets = key_watch_prepare(auth->in_use->secrets, e)))
         log_error("config", "secret not reloaded, the old one stays", "reason=%s", log_text(slice_str(e->text)));
-    bool is_decided_elsewhere = s->worker && s->worker->files_given > 0;
-    bool would_be_half = has_changed_before || (has_new_secret(auth) && !is_decided_elsewhere);
+    bool would_be_half = has_changed_before || (has_new_secret(auth) && !is_decided_elsewhere(s));
     if (change == AUTH_CHANGE_RESTART && would_be_half)
         return err_set(e, BG_EINVAL, 0,
-                       "%s: a reload changes only entries with a secret or a key file, and would apply half of this "
+                       "%s: part of the file needs a restart, so a reload would apply half of this "
                        "change; restart, or run `beamgate ctl upgrade`",
                        start->path);
     return BG_OK;
@@ -311,9 +332,14 @@ static const struct auth_method *prepared_secret(const struct socket_auth *auth,
     return NULL;
 }
 
-void socket_auth_report_secrets(const struct server *s, struct reload_report *report)
+void socket_auth_report(const struct server *s, const struct server_config *before, struct reload_report *report)
 {
     for (uint32_t i = 0; i < s->config->sockets_count; i++) {
+        const struct socket_settings *waited = before->auth_waits ? config_socket_at(before, s->sockets[i].path) : NULL;
+        if (waited && s->auth[i].prepared && config_auth_change(waited, s->live) == AUTH_CHANGE_NONE) {
+            report->changed_count++;
+            buf_printf(&report->changed, "sockets[%u].auth\n", i);
+        }
         for (uint32_t k = 0; k < s->sockets[i].auth_count; k++) {
             const struct auth_method *next = prepared_secret(&s->auth[i], k);
             if (!next || next->secret_hash == s->sockets[i].auth[k].secret_hash)

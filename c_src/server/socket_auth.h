@@ -11,11 +11,14 @@ void socket_auth_end(struct server *s);
 /* Returns the methods that a socket uses now; s->sockets has their number. */
 struct auth_method *socket_auth_methods(const struct server *s, uint32_t socket);
 
+/* Sets now->auth_waits, before a reload compares the configurations. */
+void socket_auth_decide(struct server *s, struct server_config *now);
 /* The three steps of a struct reload_part. */
 int socket_auth_prepare(struct server *s, const struct server_config *now, struct config_report *report);
 void socket_auth_apply(struct server *s, const struct server_config *before, const struct server_config *now);
 void socket_auth_drop(struct server *s);
-/* Between the first two: reports each secret_file with a new content as changed. */
-void socket_auth_report_secrets(const struct server *s, struct reload_report *report);
+/* Between the first two: reports as changed what no comparison with `before` shows: each secret_file with a new
+ * content, and methods that have waited. */
+void socket_auth_report(const struct server *s, const struct server_config *before, struct reload_report *report);
 
 #endif

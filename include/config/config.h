@@ -20,6 +20,7 @@ enum { CONFIG_DOWN_PAGE_MAX = 1024 * 1024 }; /* bytes */
 
 /* struct server_config, and a struct for each of its sections */
 #define WITHOUT_REQUEST_OPTIONS
+#define WITH_RELOAD_STATE
 #define ROWS MEMBERS
 #define ROW MEMBER
 #define END_ROWS END_MEMBERS
@@ -27,6 +28,7 @@ enum { CONFIG_DOWN_PAGE_MAX = 1024 * 1024 }; /* bytes */
 #undef ROWS
 #undef ROW
 #undef END_ROWS
+#undef WITH_RELOAD_STATE
 #undef WITHOUT_REQUEST_OPTIONS
 
 /* Tells whether one of the applications has `pages`. */
@@ -174,8 +176,10 @@ bool config_auth_has_own_keys(const struct auth_settings *a);
 /* Moves *i forward to a method without own keys, unless it is at one. Returns false if none is left. */
 bool config_next_lasting_auth(const struct socket_settings *socket, uint32_t *i);
 enum auth_change { AUTH_CHANGE_NONE, AUTH_CHANGE_LIVE, AUTH_CHANGE_RESTART };
-/* Tells what it takes to go from the methods of socket a to those of b, which is NULL if the socket is gone. */
-enum auth_change config_auth_change(const struct socket_settings *a, const struct socket_settings *b);
+/* Tells what it takes to go from the methods of socket a to those that it has in `now`. */
+enum auth_change config_auth_change(const struct socket_settings *a, const struct server_config *now);
+/* Tells whether some difference between the two takes a restart. */
+bool config_needs_restart(const struct server_config *a, const struct server_config *b);
 
 /* Writes the atom a name in the file stands for: MyApp.Supporter gives Elixir.MyApp.Supporter, :my_mod and
  * my_mod give my_mod. BG_EINVAL when it names no atom or is too long. */

@@ -147,6 +147,28 @@ describe("files of keys", { concurrency: true }, () => {
     assert.deepEqual((await gateway.json("reload")).needs_restart, ["sockets[0].auth"]);
   });
 
+  for (const workers of [0, 2])
+    it(`a new method waits with the rule that is to hold its users (N-2803): ${workers} workers`, async () => {
+      const [own, partner] = [OLD, NEW].map((secret, i) => hs256(write(`held${workers}${i}`, secret)));
+      const gateway = await startAlone(run, socket(own), { workers });
+      const open = socket(own, partner);
+      const guarded = open.replace("topic: api", "$&, roles: [staff]");
+      for (const [text, status, waiting] of [
+        [guarded, 403, ["sockets[0].auth", "sockets[0].channels[0].roles"]],
+        [open, 101, []],
+        [guarded, 101, ["sockets[0].channels[0].roles"]],
+      ]) {
+        gateway.rewrite(text);
+        const report = await gateway.json("reload");
+        assert.deepEqual(await logins(gateway, jwt, OLD, NEW), [101, status]);
+        assert.deepEqual(report.needs_restart.sort(), waiting);
+        assert.deepEqual(report.changed, text === open ? ["sockets[0].auth"] : []);
+        if (workers && text === guarded) await gateway.replaceAll();
+        assert.deepEqual(await logins(gateway, jwt, OLD, NEW), [101, status]);
+        assert.equal((await gateway.ctl("config")).out.includes(`held${workers}1`), status === 101);
+      }
+    });
+
   it("earlier defaults follow only key files", async () => {
     const keys = (secret) => JSON.stringify({ keys: [{ kty: "oct", alg: "HS256", k: secret }] });
     const followed = `{type: jwt, audience: web, jwks_file: ${write("jwks", keys(OLD))}}`;
