@@ -55,7 +55,7 @@ LIBS = $(EI_LIBS) $(PKG_LIBS) -lm -lpthread
 LDFLAGS_ALL = -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 
 # The folders of c_src/, lowest first. A file includes only headers of its own folder and of lower ones.
-LAYERS := base codec auth acme cluster/dist cluster/otp cluster/discovery net functions/rules functions/offers \
+LAYERS := base codec auth acme loop cluster/dist cluster/otp cluster/discovery net functions/rules functions/offers \
           functions/routes functions/request functions/services edge api fleet messaging/pubsub messaging/presence messaging/relay \
           hosted pages config ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin ops/import ops/run \
           server server/workers server/fleet server/health

@@ -25,7 +25,7 @@
 #include "functions/services/function_docs.h"
 #include "offload.h"
 #include "cluster/otp/node_loader.h"
-#include "net/poller.h"
+#include "loop/poller.h"
 #include "ops/admin/admin.h"
 #include "ops/admin/otlp.h"
 #include "ops/ctl/ctl.h"
@@ -882,8 +882,11 @@ static void turn_until(struct server *s, const bool *until, uint64_t limit_us)
     while (!*until && (s->timers.now_us = clock_now_us()) < end) {
         timers_run(&s->timers, s->timers.now_us, TIMERS_A_TURN);
         cluster_flush(s->cluster);
-        if (!*until && uv_run(&s->loop, UV_RUN_NOWAIT) != 0)
-            uv_sleep(1);
+        if (*until)
+            return;
+        uv_update_time(&s->loop);
+        poller_wait(&s->loop, 1000);
+        poller_serve(&s->loop);
     }
 }
 

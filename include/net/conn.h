@@ -13,7 +13,7 @@
 #include "codec/tls.h"
 #include "net/deferred.h"
 #include "net/gate.h"
-#include "net/poller.h"
+#include "loop/poller.h"
 
 enum { CONN_READ_MAX = 64 * 1024, CONN_BULK_MAX = 256 * 1024, CONN_QUIET_US = 1000000 };
 

@@ -80,13 +80,13 @@ static uint64_t expect(const uint8_t *data, size_t size, unsigned *count)
 
 static void read_piece(struct dist_link *l, const uint8_t *data, size_t n)
 {
-    uv_buf_t b;
+    uint8_t *room;
     while (n > 0 && l->state == LINK_UP) {
-        on_alloc((uv_handle_t *)&l->tcp, 65536, &b);
-        assert_always(b.len > 0);
-        size_t take_now = n < b.len ? n : b.len;
-        memcpy(b.base, data, take_now);
-        on_read((uv_stream_t *)&l->tcp, (ssize_t)take_now, &b);
+        size_t size = room_for(l, &room);
+        assert_always(size > 0);
+        size_t take_now = n < size ? n : size;
+        memcpy(room, data, take_now);
+        received(l, room, take_now);
         data += take_now;
         n -= take_now;
     }

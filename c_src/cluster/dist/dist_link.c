@@ -18,14 +18,17 @@
 #include "dist_link_internal.h"
 
 #include <arpa/inet.h>
+#include <errno.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/blob.h"
 #include "cluster/dist/cluster.h"
 #include "cluster/dist/dist_message.h"
 #include "dist_tls.h"
+#include "loop/poller.h"
 
 enum {
     LARGE_HEAD = 16 * 1024, /* looked at of a packet that is too large: its control message says whom it is for */
@@ -395,46 +398,87 @@ static void received_sealed(struct dist_link *l, struct slice in)
         dist_link_close(l, why);
 }
 
-static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *b)
-{
-    struct dist_link *l = handle->data;
-    uint8_t *room = l->host->cipher;
-    (void)suggested;
-    size_t size = l->tls ? READ_CHUNK : room_for(l, &room);
-    *b = uv_buf_init((char *)room, (unsigned)size); /* 0: libuv reports UV_ENOBUFS */
-}
+/* The poller reads, since libuv would need a second epoll_wait() for each answer. It may keep its watch for longer than
+ * the link lives. */
+struct link_reader {
+    struct watch watch;
+    struct dist_link *link;
+};
 
-/* Without this libuv would read on as long as the peer fills what it is given: a few megabytes in one turn. */
+/* Without this a link would be read as long as the peer fills what it is given. */
 static void count_read(struct dist_link *l, size_t n)
 {
     bool first = l->turn != l->host->turn;
     l->turn = l->host->turn;
     l->turn_bytes = first ? n : l->turn_bytes + n;
-    if (l->turn_bytes < READ_A_TURN || list_linked(&l->resting))
+    if (l->turn_bytes < READ_A_TURN)
         return;
-    uv_read_stop((uv_stream_t *)&l->tcp);
+    watch_set(l->host->loop, &l->reader->watch, 0);
     list_append(&l->host->resting, &l->resting);
 }
 
-static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *b)
+/* Returns whether the read has filled its room, so that more may be waiting. */
+static bool read_once(struct dist_link *l)
 {
-    struct dist_link *l = stream->data;
-    link_host_wake(l->host);
-    if (n > 0)
-        count_read(l, (size_t)n);
-    if (n < 0)
-        dist_link_fail(l, (int)n);
-    else if (l->tls)
-        received_sealed(l, slice_make(b->base, (size_t)n));
+    uint8_t *room = l->host->cipher;
+    size_t size = l->tls ? READ_CHUNK : room_for(l, &room);
+    if (size == 0) {
+        dist_link_fail(l, UV_ENOBUFS);
+        return false;
+    }
+    ssize_t n = read(l->reader->watch.fd, room, size);
+    if (n < 0 && (errno == EAGAIN || errno == EINTR))
+        return false;
+    if (n <= 0) {
+        dist_link_fail(l, n == 0 ? UV_EOF : uv_translate_sys_error(errno));
+        return false;
+    }
+    count_read(l, (size_t)n);
+    if (l->tls)
+        received_sealed(l, slice_make(room, (size_t)n));
     else
-        received(l, (uint8_t *)b->base, (size_t)n);
+        received(l, room, (size_t)n);
+    return (size_t)n == size;
+}
+
+static void on_readable(struct watch *w, unsigned events)
+{
+    struct link_reader *reader = container_of(w, struct link_reader, watch);
+    if (events & WATCH_CLOSED) {
+        free(reader);
+        return;
+    }
+    link_host_wake(reader->link->host);
+    for (bool has_more = true; has_more && w->events;)
+        has_more = read_once(reader->link);
 }
 
 static void go_on_reading(struct dist_link *l)
 {
-    int rc = uv_read_start((uv_stream_t *)&l->tcp, on_alloc, on_read);
-    if (rc != 0)
-        dist_link_fail(l, rc);
+    watch_set(l->host->loop, &l->reader->watch, EPOLLIN);
+    if (!l->reader->watch.events)
+        dist_link_fail(l, UV_ENOMEM);
+}
+
+static int open_reader(struct dist_link *l)
+{
+    uv_os_fd_t fd = -1;
+    struct link_reader *reader = uv_fileno((uv_handle_t *)&l->tcp, &fd) == 0 ? malloc(sizeof(*reader)) : NULL;
+    if (!reader || !watch_open(l->host->loop, &reader->watch, fd, on_readable)) {
+        free(reader);
+        return UV_ENOMEM;
+    }
+    reader->link = l;
+    l->reader = reader;
+    watch_set(l->host->loop, &reader->watch, EPOLLIN);
+    return reader->watch.events ? 0 : UV_ENOMEM;
+}
+
+void dist_link_stop_reading(struct dist_link *l)
+{
+    if (l->reader)
+        watch_close(l->host->loop, &l->reader->watch);
+    l->reader = NULL;
 }
 
 const char *dist_link_hint(const struct dist_link *l)
@@ -531,7 +575,7 @@ static int start_reading(struct dist_link *l)
     l->state = LINK_HANDSHAKE;
     if (l->host->tls && (start_tls(l) != BG_OK || l->state == LINK_CLOSED))
         return UV_ENOMEM;
-    return uv_read_start((uv_stream_t *)&l->tcp, on_alloc, on_read);
+    return open_reader(l);
 }
 
 int dist_link_accept(struct dist_link *l, uv_stream_t *server)

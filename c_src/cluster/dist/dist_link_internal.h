@@ -101,6 +101,7 @@ struct dist_link {
     uint64_t wrote_us; /* when the kernel last took bytes */
     struct dist_link_stats stats;
 
+    struct link_reader *reader; /* NULL before it is connected, and once it is closed */
     uv_tcp_t tcp;
     uv_connect_t connect;
     uv_write_t write;
@@ -142,6 +143,8 @@ struct dist_link *dist_link_new(struct link_host *host, bool outgoing) MUST_CHEC
 int dist_link_accept(struct dist_link *l, uv_stream_t *server) MUST_CHECK;
 /* Connects to the node, which is at addr; owner.connected follows when this returned 0. */
 int dist_link_connect(struct dist_link *l, const char *node, const struct sockaddr *addr) MUST_CHECK;
+/* Ends reading for good. */
+void dist_link_stop_reading(struct dist_link *l);
 /* owner.late is called unless the link is up or closed by then. */
 void dist_link_deadline(struct dist_link *l, uint64_t delay_us);
 /* Packets from now on. Starts ticking. */

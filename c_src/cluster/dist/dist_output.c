@@ -24,7 +24,7 @@ void dist_link_close(struct dist_link *l, const char *reason)
         return;
     l->state = LINK_CLOSED;
     l->reason = reason;
-    uv_read_stop((uv_stream_t *)&l->tcp);
+    dist_link_stop_reading(l);
     list_remove(&l->resting);
     timer_disarm(l->host->timers, &l->timer);
     list_append(&l->host->doomed, &l->doomed);

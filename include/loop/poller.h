@@ -1,8 +1,8 @@
 /*
- * poller.h: watches the sockets of clients, in an epoll set beside that of libuv (W-045).
+ * poller.h: watches the sockets of clients and nodes, in an epoll set beside that of libuv (W-045).
  *
  * A loop has one poller, in its data, as long as anything uses it. libuv watches the set, so uv_run() serves it, unless
- * its first user has turned that around: then one system call waits for everything and brings the clients' events.
+ * its first user has turned that around: then one system call waits for everything and brings those sockets' events.
  */
 #ifndef BEAMGATE_POLLER_H
 #define BEAMGATE_POLLER_H
@@ -25,7 +25,8 @@ struct watch {
 
 /* Begins to use the poller, and wants no events yet. fd may be -1. Returns false without memory or a descriptor. */
 bool watch_open(uv_loop_t *loop, struct watch *w, int fd, void (*fn)(struct watch *w, unsigned events)) MUST_CHECK;
-/* Sets the events that are wanted. Only a change costs a system call. */
+/* Sets the events that are wanted. Only a change costs a system call. With EPOLLEXCLUSIVE, the change must be from or
+ * to no events. After a failure, which is logged, w->events is as before. */
 void watch_set(uv_loop_t *loop, struct watch *w, unsigned events);
 /* Ends the events, before the socket is closed. The last call comes after this turn of the loop. */
 void watch_close(uv_loop_t *loop, struct watch *w);

@@ -1,12 +1,14 @@
-/* poller.c: keeps the epoll set of clients' sockets, and hands out its events. */
+/* poller.c: keeps the epoll set of clients' and nodes' sockets, and hands out its events. */
 #define _GNU_SOURCE 1 /* ppoll */
-#include "net/poller.h"
+#include "loop/poller.h"
 
 #include <poll.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "base/log.h"
+
+enum { LONG_WAIT_US = 50 * 1000 };
 
 struct poller {
     int fd, count;
@@ -22,11 +24,14 @@ static void free_closed(struct poller *p)
         p->closed = w->next_closed;
 }
 
-/* epoll_wait() counts in milliseconds, so a timer's last fraction is waited for by ppoll(). */
+/* epoll_wait() counts in milliseconds, so a timer's last fraction is waited for by ppoll(). After a long wait
+ * that fraction is not worth a second wake-up. */
 void poller_wait(uv_loop_t *loop, uint64_t wait_us)
 {
     struct poller *p = loop->data;
     free_closed(p);
+    if (wait_us >= LONG_WAIT_US && wait_us < UINT64_MAX - 999)
+        wait_us += 999;
     if (wait_us > 0 && wait_us < 1000)
         ppoll(&(struct pollfd){.fd = p->fd, .events = POLLIN}, 1, &(struct timespec){0, (long)wait_us * 1000}, NULL);
     p->count =
@@ -114,7 +119,7 @@ void watch_set(uv_loop_t *loop, struct watch *w, unsigned events)
     if (epoll_ctl(p->fd, change, w->fd, &(struct epoll_event){.events = events, .data.ptr = w}) == 0 || !events)
         w->events = events;
     else
-        log_limited(LOG_ERROR, "edge", "a client cannot be watched and will time out",
+        log_limited(LOG_ERROR, "edge", "a socket cannot be watched and will time out",
                     "hint=fs.epoll.max_user_watches");
 }
 
