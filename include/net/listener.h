@@ -32,9 +32,13 @@ struct listener_sharing {
     int (*socket)(void *ctx, const struct listener_options *o, struct err *e);
     /* Tells whether the next connection on fd is for this process. If not, it is asked again a moment later. */
     bool (*may_accept)(void *ctx, int fd);
+    /* A connection waits that may_accept has just refused. The kernel has woken no other process for it. */
+    void (*pass_on)(void *ctx);
     void *ctx;
 };
 
+/* Accepts what waits on the shared sockets and is for this process, although the kernel has woken another. */
+void listener_look_for_clients(void);
 /* It holds for all listeners that this process makes from now on. *s is borrowed. */
 void listener_share(const struct listener_sharing *s);
 /* From now on this process only binds its sockets, but for that of this port, so clients are refused. The

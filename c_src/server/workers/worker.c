@@ -78,7 +78,7 @@ static int take_socket(void *ctx, const struct listener_options *o, struct err *
 void worker_prepare(struct server *s)
 {
     struct worker *w = s->worker;
-    w->sharing = (struct listener_sharing){take_socket, worker_may_accept, w};
+    w->sharing = (struct listener_sharing){take_socket, worker_may_accept, worker_pass_on, w};
     listener_share(&w->sharing);
     transports_share_ids(&w->board->last_client_id);
 }
@@ -193,6 +193,7 @@ static void on_beat(struct timer *t)
     w->entry->drain_delay_ms = s->live->drain.delay_ms;
     w->entry->drain_timeout_ms = s->live->drain.timeout_ms;
     worker_meet_siblings(w);
+    listener_look_for_clients(); /* The one worker that was woken for a client may have died or stopped since. */
     if (timer_arm_in(&s->timers, t, WORKER_BEAT_US) != BG_OK)
         server_finish(s, EXIT_FAILED);
 }
@@ -299,6 +300,7 @@ int worker_start(struct server *s, struct err *e)
     w->server = s;
     w->channel.data = w;
     uv_poll_start(&w->channel, UV_READABLE, on_channel);
+    worker_hear_wake_ups(w);
     if (s->admin)
         admin_share_metrics(s->admin, &(struct admin_sharing){want_metrics, send_metrics, w});
     fill_entry(s, w->entry);
@@ -358,4 +360,5 @@ void worker_end(struct server *s)
     send_last_stats(s);
     timer_disarm(&s->timers, &w->beat);
     uv_close((uv_handle_t *)&w->channel, NULL);
+    uv_close((uv_handle_t *)&w->wake_up, NULL);
 }

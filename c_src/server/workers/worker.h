@@ -28,6 +28,7 @@ struct worker {
     struct server *server;
     struct worker_changes *changes;
     uv_poll_t channel;
+    uv_signal_t wake_up;
     struct timer beat;
     struct listener_sharing sharing;
     bool taken[WORKER_SOCKETS];
@@ -94,7 +95,13 @@ void worker_meet_siblings(struct worker *w);
 bool worker_has_met_siblings(const struct worker *w);
 /* Tells whether the node is another worker of this gateway. w may be NULL. */
 bool worker_is_sibling(const struct worker *w, struct slice node);
+
+/* worker_accept.c */
 /* Tells whether the next connection is this worker's to accept, as struct listener_sharing asks. */
 bool worker_may_accept(void *worker, int fd);
+/* Wakes the worker that should take the connection instead, likewise. */
+void worker_pass_on(void *worker);
+/* Lets the others wake this worker, until w->wake_up is closed. w->server must be set. */
+void worker_hear_wake_ups(struct worker *w);
 
 #endif

@@ -1,24 +1,10 @@
-/*
- * worker_siblings.c: a worker among the others. It connects to them as to any gateway, and leaves a new connection to
- * the one that has the fewest.
- */
-#define _GNU_SOURCE /* struct tcp_info in musl */
-#include <netinet/tcp.h>
-#include <sys/socket.h>
-
+/* worker_siblings.c: a worker among the others. It connects to them as to any gateway. */
 #include "../server_state.h"
 #include "cluster/discovery/gateways.h"
 #include "cluster/discovery/siblings.h"
 #include "worker.h"
 
-enum {
-    SLACK = 32,      /* divisor of another worker's connections, by which this one may be ahead */
-    QUEUE_LONG = 512 /* waiting connections from which every ready worker accepts */
-};
-#define GET_READY_US UINT64_C(5000000)
-#define SILENT_US (WORKER_BEAT_US * UINT64_C(3)) /* silence after which no connection is left to a worker */
-
-/* ---- connecting ---------------------------------------------------------------------------------------- */
+#define SILENT_US UINT64_C(3000000) /* silence after which a worker is not waited for */
 
 /* Of two workers the younger dials. */
 static void meet(struct worker *w, struct sibling *known, const struct worker_entry *entry)
@@ -71,48 +57,13 @@ bool worker_has_met_siblings(const struct worker *w)
     const struct server *s = w->server;
     for (uint32_t i = 0; i <= w->board->count; i++) {
         const struct worker_entry *entry = &w->board->entries[i];
-        bool serves = entry->state < WORKER_CLOSING && worker_is_responsive(entry, s->timers.now_us, 10 * SILENT_US);
+        bool serves = entry->state < WORKER_CLOSING && worker_is_responsive(entry, s->timers.now_us, SILENT_US);
         bool awaited = serves || (!w->board->started && i < w->board->count);
         if (i != w->slot && awaited &&
             !(w->siblings[i].generation && gateways_has(s->gateways, slice_str(w->siblings[i].node), "edge")))
             return false;
     }
     return true;
-}
-
-/* ---- accepting ----------------------------------------------------------------------------------------- */
-
-/* For a listening socket, Linux reports the length of its queue in this field. */
-static uint32_t queue_length(int fd)
-{
-    struct tcp_info info = {0};
-    socklen_t size = sizeof(info);
-    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_unacked : 0;
-}
-
-/* While no worker is ready all accept, as a single process would, but a successor first has some time to get ready. A
- * worker may take its share of the queue ahead of the others. */
-bool worker_may_accept(void *worker, int fd)
-{
-    struct worker *w = worker;
-    const struct server *s = w->server;
-    if (!s || s->ending) /* The loop also turns while a server is taken apart. */
-        return false;
-    uint32_t own = edge_connections(s->edge), fewest = UINT32_MAX;
-    atomic_store_explicit(&w->entry->connections, own, memory_order_relaxed);
-    for (uint32_t i = 0; i <= w->board->count; i++) {
-        const struct worker_entry *entry = &w->board->entries[i];
-        uint32_t connections = entry->connections;
-        if (i != w->slot && entry->state == WORKER_READY && connections < fewest &&
-            worker_is_responsive(entry, s->timers.now_us, w->was_ready ? SILENT_US : 10 * SILENT_US))
-            fewest = connections;
-    }
-    if (fewest == UINT32_MAX)
-        return w->was_ready || !w->board->started || facts_uptime_us(&s->facts) > GET_READY_US;
-    if (!w->was_ready || s->facts.draining)
-        return false;
-    uint32_t allowed = fewest + fewest / SLACK, waiting = own > allowed ? queue_length(fd) : 0;
-    return own <= allowed + waiting / (w->board->count + 1) || waiting >= QUEUE_LONG;
 }
 
 bool worker_is_sibling(const struct worker *w, struct slice node)

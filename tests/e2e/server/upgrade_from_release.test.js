@@ -130,8 +130,16 @@ function upgradesFrom({ version, program: RELEASE, skip }) {
     await assertServes();
     issuer.down = false;
     const from = gateway.lines.length;
-    rig.install(RELEASE, program);
-    await gateway.json("upgrade");
+    const crowd = new rig.Crowd(gateway, version >= "0.7" ? 10 : 0, 100);
+    try {
+      await crowd.served();
+      rig.install(RELEASE, program);
+      await gateway.json("upgrade");
+      await crowd.served();
+    } finally {
+      await crowd.stop();
+    }
+    crowd.assertFaultless();
     assert.deepEqual(await versions(), [version, version]);
     await eventually(async () => (await rig.login(gateway, "url", issuer.token)) === 101, "it has its keys");
     for (const n of [1, 2]) await gateway.waitLine(new RegExp(`ready for clients.* worker=${n}$`), 0, from);

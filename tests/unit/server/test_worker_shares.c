@@ -1,8 +1,11 @@
 /* test_worker_shares.c: which worker accepts a connection, with a held clock. */
 #include "unit.h"
 
+#include <sys/wait.h>
+
 #include "c_src/server/server_state.h"
 #include "c_src/server/workers/worker.h"
+#include "loop/poller.h"
 
 enum { WORKERS = 3, NO_SOCKET = -1, SILENT_US = 300 * 1000 };
 
@@ -10,6 +13,7 @@ static struct worker_board board;
 static struct worker workers[WORKERS];
 static struct server server;
 static uint32_t asked;
+static FILE *counters;
 
 uint32_t __wrap_edge_connections(const struct edge *edge)
 {
@@ -21,12 +25,15 @@ static int setup(void **state)
 {
     (void)state;
     server.timers.now_us = UINT64_C(1000000000);
+    server.limits.value[LIMIT_CONNECTIONS] = UINT32_MAX;
+    counters = counters ? counters : tmpfile();
     board.count = WORKERS;
     board.started = 1;
     for (uint32_t i = 0; i < WORKERS; i++) {
         struct worker_entry *entry = &board.entries[i];
         *entry = (struct worker_entry){.state = WORKER_READY, .beat_us = server.timers.now_us};
         workers[i] = (struct worker){.slot = i, .board = &board, .entry = entry, .server = &server, .was_ready = true};
+        workers[i].counters_fd = fileno(counters);
     }
     return 0;
 }
@@ -93,51 +100,141 @@ static void a_worker_that_is_not_ready_gets_nobody(void **state)
     assert_shares(0, 10, 10);
 }
 
+static void a_full_worker_leaves_clients_to_those_with_room(void **state)
+{
+    (void)state;
+    server.limits.value[LIMIT_CONNECTIONS] = 1000;
+    connect_clients(3000);
+    assert_shares(1000, 1000, 1000);
+    connect_clients(1); /* Somebody has to refuse it. */
+}
+
+/* ---- with a real socket ---- */
+
+static struct sockaddr_in address;
+static struct timers timers;
+static struct listener *listener;
+static int shared;
+static int client;
+
 static void on_accepted(void *ctx, int fd, const struct sockaddr *peer)
 {
     (void)ctx, (void)peer;
-    board.entries[0].connections++;
+    board.entries[asked].connections++;
     close(fd);
+}
+
+static int open_port(void **state)
+{
+    socklen_t len = sizeof(address);
+    address = (struct sockaddr_in){.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    shared = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
+    client = socket(AF_INET, SOCK_STREAM, 0);
+    assert_true(bind(shared, (struct sockaddr *)&address, len) == 0 && listen(shared, 1) == 0);
+    assert_int_equal(getsockname(shared, (struct sockaddr *)&address, &len), 0);
+    board.sockets[0] = (struct worker_socket){.address = "127.0.0.1", .fd = shared};
+    board.sockets_count = 1;
+    return setup(state);
+}
+
+static void listen_as(uint32_t slot)
+{
+    struct err e;
+    asked = slot;
+    server.worker = &workers[slot];
+    worker_prepare(&server);
+    uv_loop_init(&server.loop);
+    timers_init(&timers, 1);
+    const struct listener_options o = {
+        .loop = &server.loop, .timers = &timers, .address = "127.0.0.1", .accepted = on_accepted};
+    listener = listener_new(&o, &e);
+    assert_non_null(listener);
+}
+
+static int close_port(void **state)
+{
+    (void)state;
+    listener_free(listener);
+    uv_run(&server.loop, UV_RUN_DEFAULT);
+    timers_fini(&timers);
+    close(client);
+    return uv_loop_close(&server.loop);
+}
+
+static void connect_client(void)
+{
+    assert_int_equal(connect(client, (struct sockaddr *)&address, sizeof(address)), 0);
 }
 
 static void a_listener_leaves_a_connection_to_a_worker_with_fewer(void **state)
 {
     (void)state;
-    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t len = sizeof(at);
-    int shared = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0), client = socket(AF_INET, SOCK_STREAM, 0);
-    assert_true(bind(shared, (struct sockaddr *)&at, len) == 0 && listen(shared, 1) == 0);
-    assert_int_equal(getsockname(shared, (struct sockaddr *)&at, &len), 0);
-    assert_int_equal(connect(client, (struct sockaddr *)&at, len), 0);
-    board.sockets[board.sockets_count++] = (struct worker_socket){.address = "127.0.0.1", .fd = shared};
-    asked = 0;
-    server.worker = &workers[0];
-    worker_prepare(&server);
-
-    uv_loop_t loop;
-    struct timers timers;
-    struct err e;
-    uv_loop_init(&loop);
-    timers_init(&timers, 1);
-    const struct listener_options o = {
-        .loop = &loop, .timers = &timers, .address = "127.0.0.1", .accepted = on_accepted};
-    struct listener *listener = listener_new(&o, &e);
-    assert_non_null(listener);
+    connect_client();
+    listen_as(0);
     board.entries[0].connections = 1;
     for (int turn = 0; turn < 50; turn++) {
-        uv_run(&loop, UV_RUN_ONCE);
+        uv_run(&server.loop, UV_RUN_ONCE);
         assert_shares(1, 0, 0);
         timers_run(&timers, timers_next(&timers), 0);
     }
     board.entries[1].connections = board.entries[2].connections = 1;
-    uv_run(&loop, UV_RUN_ONCE);
+    uv_run(&server.loop, UV_RUN_ONCE);
     assert_shares(2, 1, 1);
+}
 
-    listener_free(listener);
-    uv_run(&loop, UV_RUN_DEFAULT);
-    uv_loop_close(&loop);
-    timers_fini(&timers);
-    close(client);
+static bool is_asleep(pid_t pid)
+{
+    char text[128];
+    (void)snprintf(text, sizeof(text), "/proc/%d/stat", (int)pid);
+    FILE *file = fopen(text, "r");
+    assert_non_null(file);
+    bool sleeps = fgets(text, sizeof(text), file) && strstr(text, ") S ");
+    (void)fclose(file);
+    return sleeps;
+}
+
+/* This process is worker 0. Worker 1 is first in the line, and has one turn when the client comes. */
+static void let_another_be_woken(bool dies_at_once)
+{
+    int status = 0;
+    pid_t other = fork();
+    if (other == 0) {
+        listen_as(1);
+        (void)raise(SIGSTOP);
+        poller_wait(&server.loop, UINT64_MAX);
+        if (!dies_at_once)
+            poller_serve(&server.loop);
+        (void)raise(SIGKILL);
+    }
+    assert_int_equal(waitpid(other, &status, WUNTRACED), other);
+    assert_int_equal(kill(other, SIGCONT), 0);
+    while (!is_asleep(other))
+        uv_sleep(1);
+    listen_as(0);
+    worker_hear_wake_ups(&workers[0]);
+    connect_client();
+    assert_int_equal(waitpid(other, &status, 0), other);
+    uv_run(&server.loop, UV_RUN_NOWAIT);
+    uv_close((uv_handle_t *)&workers[0].wake_up, NULL);
+}
+
+/* W-0580 */
+static void a_client_wakes_one_worker_and_is_found_if_that_dies(void **state)
+{
+    (void)state;
+    let_another_be_woken(true);
+    assert_shares(0, 0, 0);
+    listener_look_for_clients();
+    assert_shares(1, 0, 0);
+}
+
+static void a_worker_that_is_ahead_wakes_the_one_with_the_fewest(void **state)
+{
+    (void)state;
+    board.entries[1].connections = 5;
+    board.entries[2].connections = 3;
+    let_another_be_woken(false);
+    assert_shares(1, 5, 3);
 }
 
 int main(void)
@@ -148,7 +245,10 @@ int main(void)
         cmocka_unit_test_setup(a_successor_catches_up, setup),
         cmocka_unit_test_setup(nobody_waits_for_a_silent_worker, setup),
         cmocka_unit_test_setup(a_worker_that_is_not_ready_gets_nobody, setup),
-        cmocka_unit_test_setup(a_listener_leaves_a_connection_to_a_worker_with_fewer, setup),
+        cmocka_unit_test_setup(a_full_worker_leaves_clients_to_those_with_room, setup),
+        cmocka_unit_test_setup_teardown(a_listener_leaves_a_connection_to_a_worker_with_fewer, open_port, close_port),
+        cmocka_unit_test_setup_teardown(a_client_wakes_one_worker_and_is_found_if_that_dies, open_port, close_port),
+        cmocka_unit_test_setup_teardown(a_worker_that_is_ahead_wakes_the_one_with_the_fewest, open_port, close_port),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,107 @@
+/*
+ * worker_accept.c: which worker takes a new connection (W-0580). The kernel wakes the workers in turn, one for each
+ * connection. One that has more than its share wakes the one that has the fewest.
+ */
+#define _GNU_SOURCE /* struct tcp_info in musl */
+#include <fcntl.h>
+#include <netinet/tcp.h>
+#include <signal.h>
+#include <sys/socket.h>
+
+#include "../server_state.h"
+#include "worker.h"
+
+enum {
+    SLACK = 32,      /* divisor of another worker's connections, by which this one may be ahead */
+    QUEUE_LONG = 512 /* waiting connections from which every ready worker accepts */
+};
+#define GET_READY_US UINT64_C(5000000)
+#define SILENT_US (WORKER_BEAT_US * UINT64_C(3)) /* silence after which no connection is left to a worker */
+
+/* ---- whose connection it is ---- */
+
+/* For a listening socket, Linux reports the length of its queue in this field. */
+static uint32_t queue_length(int fd)
+{
+    struct tcp_info info = {0};
+    socklen_t size = sizeof(info);
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_unacked : 0;
+}
+
+/* Returns the other ready worker that has the fewest connections, or NULL. */
+static const struct worker_entry *find_emptiest(const struct worker *w)
+{
+    const struct worker_entry *emptiest = NULL;
+    uint64_t silent_us = w->was_ready ? SILENT_US : 10 * SILENT_US;
+    for (uint32_t i = 1; i <= w->board->count; i++) {
+        const struct worker_entry *entry = &w->board->entries[(w->slot + i) % (w->board->count + 1)];
+        bool serves = entry->state == WORKER_READY && worker_is_responsive(entry, w->server->timers.now_us, silent_us);
+        if (serves && (!emptiest || entry->connections < emptiest->connections))
+            emptiest = entry;
+    }
+    return emptiest;
+}
+
+/* While no worker is ready all accept, as a single process would, but a successor first has some time to get ready. A
+ * worker may take its share of the queue ahead of the others, unless it is full and would refuse them. */
+bool worker_may_accept(void *worker, int fd)
+{
+    struct worker *w = worker;
+    const struct server *s = w->server;
+    if (!s || s->ending) /* The loop also turns while a server is taken apart. */
+        return false;
+    uint32_t own = edge_connections(s->edge);
+    atomic_store_explicit(&w->entry->connections, own, memory_order_relaxed);
+    const struct worker_entry *emptiest = find_emptiest(w);
+    if (!emptiest)
+        return w->was_ready || !w->board->started || facts_uptime_us(&s->facts) > GET_READY_US;
+    if (!w->was_ready || s->facts.draining)
+        return false;
+    uint32_t fewest = emptiest->connections;
+    uint32_t room = s->limits.value[LIMIT_CONNECTIONS];
+    if (own >= room && fewest < room)
+        return false;
+    uint32_t allowed = fewest + fewest / SLACK;
+    uint32_t waiting = own > allowed ? queue_length(fd) : 0;
+    return own <= allowed + waiting / (w->board->count + 1) || waiting >= QUEUE_LONG;
+}
+
+/* ---- waking another worker ---- */
+
+/* The board, which older parents make, has no pids. So a worker locks a byte of the shared file, beyond those of its
+ * members, and the kernel tells who holds it. A worker before 0.8.0 holds none, and wakes for every connection. */
+static struct flock lock_of(uint32_t slot)
+{
+    return (struct flock){.l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = (off_t)UINT32_MAX + 1 + slot, .l_len = 1};
+}
+
+/* SIGURG is ignored by default, so it cannot harm a process that is ending. */
+void worker_pass_on(void *worker)
+{
+    const struct worker *w = worker;
+    const struct worker_entry *emptiest = w->server ? find_emptiest(w) : NULL;
+    if (!emptiest)
+        return;
+    struct flock lock = lock_of((uint32_t)(emptiest - w->board->entries));
+    if (fcntl(w->counters_fd, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK && lock.l_pid > 0)
+        (void)kill(lock.l_pid, SIGURG);
+}
+
+static void on_woken(uv_signal_t *handle, int signum)
+{
+    (void)handle, (void)signum;
+    listener_look_for_clients();
+}
+
+void worker_hear_wake_ups(struct worker *w)
+{
+    struct flock lock = lock_of(w->slot);
+    sigset_t taken;
+    assert_always(uv_signal_init(&w->server->loop, &w->wake_up) == 0);
+    assert_always(uv_signal_start(&w->wake_up, on_woken, SIGURG) == 0);
+    sigemptyset(&taken);
+    sigaddset(&taken, SIGURG);
+    sigprocmask(SIG_UNBLOCK, &taken, NULL);
+    if (fcntl(w->counters_fd, F_SETLK, &lock) != 0)
+        log_warning("workers", "the other workers cannot wake this one, so connects may be slow", "");
+}
