@@ -339,7 +339,7 @@ bench: erl_src $(BUILD)/beamgate bench-build ## measure (QUICK=1: two minutes; S
 	$(Q)QUICK="$(QUICK)" WINDOW="$(SECONDS)" ONLY="$(ONLY)" REPEAT="$(or $(REPEAT),1)" ROUNDS="$(ROUNDS)" KEEP="$(KEEP)" \
 		sh tests/bench/run.sh $(BUILD)
 
-bench-scale: all erl_src ## hold CLIENTS=200000 idle clients on workers, and a tenth of them; compare what each costs
+bench-scale: all erl_src $(BUILD)/bench/loadgen ## hold CLIENTS=200000 idle clients on workers, and a tenth of them; compare what each costs
 	$(Q)CLIENTS="$(CLIENTS)" BEAMGATE=$(BUILD)/beamgate node tests/bench/scale.js
 
 observer-soak: all erl_src ## WATCHERS=20 Observers for MINUTES=60 must leave nothing behind

@@ -107,7 +107,7 @@ int answers_prepare(struct run *r)
         r->slots[i].number = FIRST_NUMBER + (uint32_t)(i % r->opt.inflight);
     if (r->opt.mode == MODE_ECHO)
         return prepare_echo(r);
-    if (r->opt.mode == MODE_HEARTBEAT)
+    if (r->opt.mode == MODE_HEARTBEAT || r->opt.mode == MODE_HOLD)
         return template_make(&r->request, "[null,\"$ID\",\"phoenix\",\"heartbeat\",{}]");
     return prepare_request(r);
 }
@@ -153,7 +153,7 @@ static int64_t first_push(struct run *r, const char *text, size_t len)
 /* What the reply's frame must begin with, up to its number. */
 static void reply_head(const struct run *r, char *dst, size_t size)
 {
-    if (r->opt.mode == MODE_HEARTBEAT)
+    if (r->opt.mode == MODE_HEARTBEAT || r->opt.mode == MODE_HOLD)
         snprintf(dst, size, "[null,\"");
     else
         snprintf(dst, size, "[\"1\",\"");
@@ -162,7 +162,7 @@ static void reply_head(const struct run *r, char *dst, size_t size)
 static int64_t first_reply(struct run *r, const char *text, size_t len)
 {
     char head[32], response[128], place[512];
-    bool beat = r->opt.mode == MODE_HEARTBEAT;
+    bool beat = r->opt.mode == MODE_HEARTBEAT || r->opt.mode == MODE_HOLD;
     reply_head(r, head, sizeof(head));
     snprintf(place, sizeof(place), "\"$ID\",\"%s\",\"phx_reply\",{", beat ? "phoenix" : r->opt.topic);
     if (beat)
@@ -236,6 +236,10 @@ bool answer_take(struct run *r, struct conn *c, const char *text, size_t len)
 {
     if (r->opt.mode == MODE_HEAR && starts(text, len, "[null,null,\"")) {
         r->count.completed++;
+        return true;
+    }
+    if (r->opt.mode == MODE_HOLD && starts(text, len, "[null,null,\"")) {
+        r->count.heard++;
         return true;
     }
     struct slot *s = slot_of(r, c, push_number(r, text, len), SLOT_WAIT_PUSH);

@@ -80,7 +80,7 @@ static void bind_source(struct run *r, struct conn *c)
         return;
     int one = 1;
     struct sockaddr_in src = {.sin_family = AF_INET};
-    src.sin_addr.s_addr = htonl(INADDR_LOOPBACK + 1 + c->index % r->opt.sources);
+    src.sin_addr.s_addr = htonl(INADDR_LOOPBACK + 1 + r->opt.first_source + c->index % r->opt.sources);
     setsockopt(c->fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &one, sizeof(one));
     if (bind(c->fd, (struct sockaddr *)&src, sizeof(src)) != 0)
         run_error(r, "bind", strerror(errno), strlen(strerror(errno)));

@@ -22,7 +22,7 @@ static const struct option OPTIONS[] = {
     {"--host", OPT_TEXT, AT(host), 0, 0, "IPv4 address of the gateway (127.0.0.1)"},
     {"--port", OPT_UINT, AT(port), 1, 65535, "its port (4000)"},
     {"--path", OPT_TEXT, AT(path), 0, 0, "path of the socket; %d is the connection's index"},
-    {"--mode", OPT_MODE, AT(mode), 0, 0, "request | reply | echo | heartbeat | idle | hear | join | http | start (request)"},
+    {"--mode", OPT_MODE, AT(mode), 0, 0, "request | reply | echo | heartbeat | idle | hear | hold | join | http | start (request)"},
     {"--connections", OPT_UINT, AT(connections), 1, 200000, "connections (64)"},
     {"--inflight", OPT_UINT, AT(inflight), 1, 1024, "outstanding requests per connection (1)"},
     {"--rate", OPT_UINT, AT(rate), 0, 10000000, "requests a second in all; 0: each when the last one is answered (0)"},
@@ -36,6 +36,8 @@ static const struct option OPTIONS[] = {
     {"--expect", OPT_EXPECT, 0, 0, 0, "text that the first answer must hold; may be repeated"},
     {"--pid", OPT_PROC, 0, 0, 0, "[NAME=]PID to account CPU and memory of; the first is the gateway; up to 4"},
     {"--sources", OPT_UINT, AT(sources), 0, 250, "spread over so many source addresses from 127.0.0.1 on (0: off)"},
+    {"--first-source", OPT_UINT, AT(first_source), 0, 1000000, "skip so many source addresses (0)"},
+    {"--window", OPT_UINT, AT(window), 1, 4096, "connections that are being opened at a time; a 16th with TLS (128)"},
     {"--label", OPT_TEXT, AT(label), 0, 0, "name of this run in the report"},
     {"--random", OPT_FLAG, AT(random), 0, 0, "with --rate: requests arrive at random, and are timed from when they were due"},
     {"--tls", OPT_FLAG, AT(tls), 0, 0, "speak TLS; any certificate is taken"},
@@ -48,7 +50,7 @@ enum { OPTION_COUNT = sizeof(OPTIONS) / sizeof(OPTIONS[0]) };
 static const char *const MODES[] = {
     [MODE_REQUEST] = "request", [MODE_REPLY] = "reply", [MODE_ECHO] = "echo", [MODE_HEARTBEAT] = "heartbeat",
     [MODE_IDLE] = "idle",       [MODE_HEAR] = "hear",   [MODE_JOIN] = "join", [MODE_START] = "start",
-    [MODE_HTTP] = "http",
+    [MODE_HTTP] = "http",       [MODE_HOLD] = "hold",
 };
 
 const char *mode_name(enum mode m)
@@ -171,7 +173,7 @@ int options_parse(struct options *o, int argc, char **argv)
 {
     *o = (struct options){.host = "127.0.0.1", .port = 4000, .connections = 64, .inflight = 1, .seconds = 3, .warmup = 1,
                           .path = "/socket/websocket?vsn=2.0.0&user_id=u%d", .topic = "api:lobby", .event = "api",
-                          .service = "user_service", .payload = "echo", .label = "", .setup_seconds = 30};
+                          .service = "user_service", .payload = "echo", .label = "", .setup_seconds = 30, .window = 128};
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "--") == 0) {
             o->command = argv + i + 1;

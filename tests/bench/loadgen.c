@@ -9,8 +9,8 @@
  * connections take turns instead: for servers of different speed, whose cost is compared. With --random as well, no request
  * is left out when the server is late, and the time that it waits for a free connection counts.
  *
- * It ends by itself: every phase has a time limit, and the exit status is 0 only when no answer was wrong, no
- * connection was lost and something was measured.
+ * Unless it holds clients, it ends by itself: every phase has a time limit. The exit status is 0 only when no answer was
+ * wrong, no connection was lost and something was measured.
  */
 #define _GNU_SOURCE /* ppoll() */
 #include <errno.h>
@@ -28,7 +28,7 @@
 
 #include "loadgen.h"
 
-enum { CONNECT_WINDOW = 128, EVENTS = 256, RETRY_NS = 1000000, NS_PER_MS = 1000000, NS_PER_S = 1000000000 };
+enum { EVENTS = 256, RETRY_NS = 1000000, NS_PER_MS = 1000000, NS_PER_S = 1000000000 };
 
 struct window {
     uint64_t begin_ns;
@@ -109,13 +109,19 @@ static void loop_until(struct run *r, uint64_t deadline_ns)
     }
 }
 
-/* Connects everybody, a window at a time so that no listen queue overflows. */
+/* Opens a window at a time, so that no listen queue overflows. */
+static void open_more(struct run *r)
+{
+    unsigned window = r->opt.tls ? (r->opt.window + 15) / 16 : r->opt.window; /* A handshake blocks. */
+    while (r->next < r->opt.connections && r->connecting < window)
+        conn_open(r, &r->conns[r->next++]);
+}
+
 static bool connect_all(struct run *r)
 {
     uint64_t deadline = after_seconds(r->opt.setup_seconds);
     while (r->ready < r->opt.connections && !broken(r) && now_ns() < deadline) {
-        while (r->next < r->opt.connections && r->connecting < (r->opt.tls ? CONNECT_WINDOW / 16 : CONNECT_WINDOW)) /* A handshake blocks. */
-            conn_open(r, &r->conns[r->next++]);
+        open_more(r);
         turn(r, deadline);
     }
     if (r->ready < r->opt.connections)
@@ -293,6 +299,44 @@ static bool run_idle(struct run *r, struct window *w)
     return r->ready == r->opt.connections;
 }
 
+/* Each second a thirtieth of the clients send a heartbeat. Like phoenix.js, they give up if the last has no answer. */
+static void send_heartbeats(struct run *r)
+{
+    enum { HEARTBEAT_S = 30 };
+    for (unsigned i = r->turn++ % HEARTBEAT_S; i < r->next; i += HEARTBEAT_S) {
+        struct conn *c = &r->conns[i];
+        if (c->slots[0].state != SLOT_FREE) {
+            r->count.wrong++;
+            run_error(r, "a heartbeat has no answer", "", 0);
+        } else if (c->state == CONN_READY) {
+            conn_start(r, c);
+        }
+    }
+    r->due_ns += NS_PER_S;
+}
+
+/* Returns only after a fault. Otherwise it ends with its parent. */
+static void run_hold(struct run *r)
+{
+    bool has_joined = false;
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    setlinebuf(stdout);
+    srand48(r->opt.first_source);
+    r->due_ns = after_seconds(drand48());
+    while (!broken(r)) {
+        open_more(r);
+        turn(r, r->due_ns);
+        if (now_ns() >= r->due_ns)
+            send_heartbeats(r);
+        if (!has_joined && r->ready == r->opt.connections) {
+            has_joined = true;
+            puts("joined");
+        }
+        for (; r->count.heard >= r->opt.connections; r->count.heard -= r->opt.connections)
+            puts("heard");
+    }
+}
+
 static pid_t spawn(char **command)
 {
     pid_t pid = fork();
@@ -426,7 +470,11 @@ int main(int argc, char **argv)
         fprintf(stderr, "loadgen: cannot prepare the run: %s\n", strerror(errno));
         return 2;
     }
-    bool ok = r.opt.mode == MODE_START ? run_start(&r) : r.opt.mode == MODE_IDLE ? run_idle(&r, &w) : run_load(&r, &w);
+    bool ok = false;
+    if (r.opt.mode == MODE_HOLD)
+        run_hold(&r);
+    else
+        ok = r.opt.mode == MODE_START ? run_start(&r) : r.opt.mode == MODE_IDLE ? run_idle(&r, &w) : run_load(&r, &w);
     if (!ok || broken(&r)) {
         fprintf(stderr, "loadgen: FAILED: %llu wrong answers, %llu connections lost. First: %s\n",
                 (unsigned long long)r.count.wrong, (unsigned long long)r.count.closed,

@@ -17,6 +17,7 @@ enum mode {
     MODE_HEARTBEAT, /* no channel: heartbeats, the gateway's cheapest answer */
     MODE_IDLE,      /* join and sit: memory per connection */
     MODE_HEAR,      /* join and count what somebody else broadcasts */
+    MODE_HOLD,      /* join, send heartbeats, and print a line when all have joined or heard a broadcast */
     MODE_JOIN,      /* connect, upgrade, join, drop, again: the cost of a connection */
     MODE_HTTP,      /* no WebSocket: POST {"msg": text} to the path on a kept connection; the text must come back */
     MODE_START      /* spawn a gateway, measure until its first right answer */
@@ -42,6 +43,8 @@ struct options {
     unsigned inflight;
     unsigned rate;    /* a second; 0: none */
     unsigned sources; /* 0: one source address; n: 127.0.0.2 and the n - 1 after it, in turn */
+    unsigned first_source; /* offset of those addresses */
+    unsigned window;       /* connections that are being opened at a time */
     unsigned setup_seconds;
     double seconds;
     double warmup;
@@ -156,6 +159,7 @@ struct conn {
 
 struct counters {
     uint64_t completed;
+    uint64_t heard;  /* broadcasts, in MODE_HOLD */
     uint64_t wrong;  /* answers that are not what they must be */
     uint64_t closed; /* connections lost or refused */
 };

@@ -9,7 +9,7 @@
 #   ROUNDS=5     of the cases budget and compare
 #   BASELINE=path/to/beamgate   another program, which the cases compare, edge, gen_api and overload measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
-#                start broadcast tls crowds edge large workers micro http batch specs fleet dashboard memory gen_api deploys releases phoenix pages
+#                start broadcast tls crowds edge large workers wake_ups micro http batch specs fleet dashboard memory gen_api deploys releases phoenix pages
 #   ONLY=overload   takes over an hour, and runs only when it is named; overload.js lists its settings
 #   PEER=program  with ONLY=peer: another server to compare with (docs/internals/benchmarks.md)
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
@@ -27,7 +27,7 @@ warmup=${warmup:-1}
 repeat=${REPEAT:-1}
 rounds=${quick:+1}
 rounds=${rounds:-${ROUNDS:-5}}
-only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers micro http batch specs fleet dashboard memory gen_api deploys phoenix pages}
+only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers wake_ups micro http batch specs fleet dashboard memory gen_api deploys phoenix pages}
 connections="1 16 64 256"
 service_nodes=bench_service@127.0.0.1
 idle_connections=10000
@@ -513,6 +513,10 @@ if wants peer; then
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/peer.js" || die "case peer failed"
 fi
 if wants workers; then echo && workers_case; fi
+if wants wake_ups; then
+    echo
+    BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/wake_ups.js" || die "case wake_ups failed"
+fi
 if wants micro; then echo && "$build/bench/micro"; fi
 if wants http; then
     echo

@@ -1,17 +1,22 @@
 // `make bench-scale`: holds CLIENTS idle clients with heartbeats, and first a tenth of them, on as many workers as the
 // limit of open files demands. It compares what a client costs in memory, to connect, and to reach with a broadcast.
 "use strict";
-const { fork } = require("node:child_process");
+const { spawn } = require("node:child_process");
 const { once } = require("node:events");
 const fs = require("node:fs");
-const { Run, eventually, sleep } = require("../e2e/harness");
+const path = require("node:path");
+const { BINARY, Run, eventually, sleep } = require("../e2e/harness");
 
 const CLIENTS = Number(process.env.CLIENTS || 200000);
 const HOLD_S = Number(process.env.HOLD_S || 35); // Each client sends a heartbeat every 30 seconds.
 const OPEN_FILES = Number(/open files +\d+ +(\d+)/.exec(fs.readFileSync("/proc/self/limits", "utf8"))[1]);
 const PER_PROCESS = Math.min(Math.floor((OPEN_FILES - 1024) * 0.9), 50000);
 const WORKERS = Math.max(2, Math.ceil(CLIENTS / PER_PROCESS));
-const AT_ONCE = 240;
+const RESERVE_MB = Number(process.env.RESERVE_MB || 2048);
+const MINUTES = Number(process.env.MINUTES || 30);
+const LOADGEN = path.join(path.dirname(BINARY), "bench", "loadgen");
+const AT_ONCE = 400;
+const PER_ADDRESS = 500;
 const SETTINGS = `workers: ${WORKERS}
 node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {address: 127.0.0.1, port: @PORT@}
@@ -35,44 +40,101 @@ async function timed(pids, clients, work) {
   return { seconds: (performance.now() - began) / 1000, us: (cpuUs(pids) - us) / clients };
 }
 
-function startClients(port, clients) {
-  const processes = Math.ceil(clients / PER_PROCESS);
-  const boundary = (i) => Math.floor((clients * i) / processes);
-  const argumentsOf = (i) => [port, boundary(i), boundary(i + 1) - boundary(i), Math.ceil(AT_ONCE / processes)];
-  return Array.from({ length: processes }, (_, i) => fork(require.resolve("./scale_clients"), argumentsOf(i)));
+// The kernel's memory for the sockets is most of it, and belongs to no process. A container may have less than its host.
+function availableMb() {
+  const ofMachine = /MemAvailable: +(\d+)/.exec(fs.readFileSync("/proc/meminfo", "utf8"))[1] / 1024;
+  const group = `/sys/fs/cgroup${/^0::(.*)/m.exec(read("self", "cgroup"))?.[1]}`;
+  if (!fs.existsSync(`${group}/memory.max`)) return ofMachine;
+  const [limit, used] = ["max", "current"].map((name) => fs.readFileSync(`${group}/memory.${name}`, "utf8") / 2 ** 20);
+  return limit ? Math.min(ofMachine, limit - used) : ofMachine;
+}
+
+// The load generators. All of them are killed when one fails, memory gets short, or the time is over.
+class Clients {
+  children = [];
+  leastMb = availableMb();
+
+  constructor() {
+    this.failure = new Promise((_, reject) => (this.reject = reject));
+    const deadline = Date.now() + MINUTES * 60000;
+    this.guard = setInterval(() => {
+      this.leastMb = Math.min(this.leastMb, availableMb());
+      if (this.leastMb < RESERVE_MB) this.fail(`less than RESERVE_MB=${RESERVE_MB} of memory is left`);
+      if (Date.now() > deadline) this.fail(`MINUTES=${MINUTES} are over`);
+    }, 200);
+  }
+
+  connect(port, clients) {
+    const processes = Math.ceil(clients / PER_PROCESS);
+    const boundary = (i) => Math.floor((clients * i) / processes);
+    const sources = Math.ceil(PER_PROCESS / PER_ADDRESS);
+    for (let i = 0; i < processes; i++) {
+      const options = {
+        mode: "hold",
+        port,
+        path: `/socket/websocket?vsn=2.0.0&user_id=u${i}_%d`,
+        topic: "news:1",
+        connections: boundary(i + 1) - boundary(i),
+        window: Math.ceil(AT_ONCE / processes),
+        sources,
+        "first-source": i * sources,
+      };
+      const args = Object.entries(options).flatMap(([name, value]) => [`--${name}`, `${value}`]);
+      const child = spawn(LOADGEN, args, { stdio: ["ignore", "pipe", "inherit"] });
+      this.children.push(child.on("exit", () => this.fail("a load generator has ended")));
+    }
+    return this.allTell();
+  }
+
+  unlessFailed(promise) {
+    return Promise.race([promise, this.failure]);
+  }
+
+  allTell() {
+    return this.unlessFailed(Promise.all(this.children.map((child) => once(child.stdout, "data"))));
+  }
+
+  fail(why) {
+    this.stop();
+    this.reject(new Error(why));
+  }
+
+  stop() {
+    clearInterval(this.guard);
+    for (const child of this.children) child.kill("SIGKILL");
+  }
 }
 
 async function measure(run, svc, clients) {
   const gateway = await run.gateway(SETTINGS);
-  const members = async () => (await svc.run("TestPubSub.members(MyApp.PubSub.Adapter)")).match(/beamgate/g).length;
+  const members = async () => (await svc.run("TestPubSub.members(MyApp.PubSub.Adapter)")).match(/beamgate/g)?.length;
   await eventually(async () => (await members()) === WORKERS, "all workers hear broadcasts");
   const pids = gateway.pids();
-  const children = startClients(gateway.port, clients);
-  const ended = Promise.race(children.map((child) => once(child, "exit")));
-  const unlessEnded = (promise) => Promise.race([promise, ended.then(() => Promise.reject(new Error(gateway.log())))]);
-  const allTell = () => unlessEnded(Promise.all(children.map((child) => once(child, "message"))));
+  const [crowd, freeMb] = [new Clients(), availableMb()];
   try {
-    await allTell();
     const empty = memoryBytes(pids);
-    const go = () => children.forEach((child) => child.send("go"));
-    const connect = await timed(pids, clients, () => Promise.all([allTell(), go()]));
-    const idle = await timed(pids, clients, () => unlessEnded(sleep(HOLD_S * 1000)));
+    const connect = await timed(pids, clients, () => crowd.connect(gateway.port, clients));
+    console.log(`${clients} clients have joined`);
+    const idle = await timed(pids, clients, () => crowd.unlessFailed(sleep(HOLD_S * 1000)));
     const bytes = (memoryBytes(pids) - empty) / clients;
     const files = pids.slice(1).map((pid) => fs.readdirSync(`/proc/${pid}/fd`).length);
     const uneven = 100 * Math.max(...files.map((n) => Math.abs((n * WORKERS) / sum(files) - 1)));
     const broadcasts = [];
-    const say = () => svc.run('TestPubSub.broadcast("news:1", "said", %{text: "The quick brown fox"})');
-    for (let i = 0; i < 5; i++) broadcasts.push(await timed(pids, clients, () => Promise.all([allTell(), say()])));
+    const say = () => svc.run('TestPubSub.broadcast("news:1", "said", %{text: "The quick brown fox"})', 300000);
+    for (let i = 0; i < 5; i++) broadcasts.push(await timed(pids, clients, () => Promise.all([crowd.allTell(), say()])));
     const broadcast = { seconds: median(broadcasts.map((b) => b.seconds)), us: median(broadcasts.map((b) => b.us)) };
     const shown = ({ seconds, us }) => `${seconds.toFixed(2)} s, ${us.toFixed(1)} us of the gateway for each`;
     console.log(`${clients} clients on ${WORKERS} workers, ${uneven.toFixed(1)} % from even (budget 10)
-  memory: ${bytes.toFixed(0)} bytes each (budget 4096)
+  memory: ${bytes.toFixed(0)} bytes each (budget 2662); the machine has used ${(freeMb - crowd.leastMb).toFixed(0)} MB
   connect and join: ${shown(connect)}
   one broadcast: ${shown(broadcast)}
   idle with heartbeats: ${((idle.us * clients) / idle.seconds / 10000).toFixed(1)} % of a core`);
     return { connect, broadcast };
+  } catch (error) {
+    console.error(gateway.log());
+    throw error;
   } finally {
-    for (const child of children) child.kill("SIGKILL");
+    crowd.stop();
     await gateway.stop(120000);
   }
 }
