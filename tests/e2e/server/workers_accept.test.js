@@ -28,7 +28,10 @@ afterEach(async () => {
 
 // One comes after the other, so that no later client wakes a worker for an earlier one.
 async function connect(count = 1) {
-  for (let i = 0; i < count; i++) conns.push(await (await Conn.open(gateway, `user_id=u${i}&vsn=2.0.0`)).join());
+  for (let i = 0; i < count; i++) {
+    const from = { localAddress: `127.0.0.${2 + (conns.length % 50)}` };
+    conns.push(await (await Conn.open(gateway, `user_id=u${conns.length}&vsn=2.0.0`, from)).join());
+  }
 }
 
 it("gives a client the last free place, whichever worker has it", async () => {
