@@ -297,7 +297,6 @@ static int start_configs(struct server *s, struct err *e)
     s->docs = s->db ? function_docs_new(&call, s->db, &s->timers, described) : NULL;
     s->offers = (struct offer_store){call, s->db, s->failed, &s->metrics, &s->access.rules, &s->telemetry,
                                      &s->timers, offer_mode_of(&c->requests), .changed = server_offers_changed, .ctx = s};
-    s->offers.borrows_loosely = s->offers.mode == OFFERS_BORROWED && !is_on(c->requests.strict_borrowing);
     struct config_puller_options o = {
         .self = slice_str(s->self.name),
         .store = &s->offers,

@@ -11,9 +11,9 @@
 #include "base/list.h"
 #include "base/timers.h"
 #include "codec/tls.h"
+#include "loop/poller.h"
 #include "net/deferred.h"
 #include "net/gate.h"
-#include "loop/poller.h"
 
 enum { CONN_READ_MAX = 64 * 1024, CONN_BULK_MAX = 256 * 1024, CONN_QUIET_US = 1000000 };
 

@@ -40,7 +40,7 @@ async function timed(pids, clients, work) {
   return { seconds: (performance.now() - began) / 1000, us: (cpuUs(pids) - us) / clients };
 }
 
-// The kernel's memory for the sockets is most of it, and belongs to no process. A container may have less than its host.
+// The kernel's memory for the sockets is most of it, and belongs to no process. A container may have a limit.
 function availableMb() {
   const ofMachine = /MemAvailable: +(\d+)/.exec(fs.readFileSync("/proc/meminfo", "utf8"))[1] / 1024;
   const group = `/sys/fs/cgroup${/^0::(.*)/m.exec(read("self", "cgroup"))?.[1]}`;
@@ -121,11 +121,13 @@ async function measure(run, svc, clients) {
     const uneven = 100 * Math.max(...files.map((n) => Math.abs((n * WORKERS) / sum(files) - 1)));
     const broadcasts = [];
     const say = () => svc.run('TestPubSub.broadcast("news:1", "said", %{text: "The quick brown fox"})', 300000);
-    for (let i = 0; i < 5; i++) broadcasts.push(await timed(pids, clients, () => Promise.all([crowd.allTell(), say()])));
+    for (let i = 0; i < 5; i++)
+      broadcasts.push(await timed(pids, clients, () => Promise.all([crowd.allTell(), say()])));
     const broadcast = { seconds: median(broadcasts.map((b) => b.seconds)), us: median(broadcasts.map((b) => b.us)) };
     const shown = ({ seconds, us }) => `${seconds.toFixed(2)} s, ${us.toFixed(1)} us of the gateway for each`;
     console.log(`${clients} clients on ${WORKERS} workers, ${uneven.toFixed(1)} % from even (budget 10)
-  memory: ${bytes.toFixed(0)} bytes each (budget 2662); the machine has used ${(freeMb - crowd.leastMb).toFixed(0)} MB
+  memory: ${bytes.toFixed(0)} bytes each (budget 2662)
+  memory of the whole machine: ${(freeMb - crowd.leastMb).toFixed(0)} MB
   connect and join: ${shown(connect)}
   one broadcast: ${shown(broadcast)}
   idle with heartbeats: ${((idle.us * clients) / idle.seconds / 10000).toFixed(1)} % of a core`);

@@ -161,15 +161,25 @@ void rules_note_match(struct play *p, uint32_t node)
 
 /* ---- calls ---- */
 
+static bool has_pulled_node(const struct play *p, uint32_t gateway)
+{
+    for (uint32_t node = 0; node < PLAY_NODES; node++) {
+        const struct delivery_note *offer = offer_of_start(p, gateway, node);
+        if (offer && offer->is_pulled && !offer->gone_us)
+            return true;
+    }
+    return false;
+}
+
 static bool names(const struct play *p, uint32_t gateway, const struct delivery_note *d, uint32_t node, uint32_t f)
 {
     if (p->setup.naming == A_FUNCTION)
         return node < PLAY_NODES;
     if (p->setup.naming != NODE_LIST)
         return d->content.has[f] && (play_listed_by(&p->setup, d->sender, f) & (1U << node));
-    /* S-209: with borrowing, a pusher may have been a script. */
-    bool may_be_of_script = mode_of(p, gateway) == OFFERS_BORROWED && !d->is_pulled;
-    return d->sender == node || mode_of(p, gateway) == OFFERS_NEWEST || may_be_of_script;
+    /* S-209: with borrowing, a pusher may have been a script, and other nodes stand in for a pulled one. */
+    bool may_borrow = mode_of(p, gateway) == OFFERS_BORROWED && (!d->is_pulled || !has_pulled_node(p, gateway));
+    return d->sender == node || mode_of(p, gateway) == OFFERS_NEWEST || may_borrow;
 }
 
 static bool is_named(const struct play *p, uint32_t gateway, uint32_t node, uint32_t function)

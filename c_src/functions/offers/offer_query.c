@@ -78,7 +78,7 @@ struct slice offer_item_sender(const struct offer_node *n, enum config_source so
  * so, which holds for all releases. */
 static bool is_disabled_by_its_node(const struct offer_service *s, const struct definition *d)
 {
-    if (!d->is_disabled || !offers_are_per_node(s->store) || s->store->borrows_loosely)
+    if (!d->is_disabled || !offers_are_per_node(s->store))
         return false;
     const struct fun_config *stored = config_db_get(s->store->db, s->name, d->type, d->version);
     const struct definition *its = stored && !stored->disabled ? offer_definition_find(s, stored->digest) : NULL;
@@ -296,13 +296,12 @@ uint32_t offer_distinct_configs(const struct offer_store *store, const struct fu
 /* ---- {Node, :list, []} ---- */
 
 /* A pusher that has gone may have been a script whose PushConfig listed only itself. */
-static bool shows_own_nodes(const struct offer_service *s, const struct offer_node *n)
+static bool shows_own_nodes(const struct offer_node *n)
 {
     const struct offer *pulled = offer_current(n, CONFIG_PULL);
     const struct offer *pushed = offer_current(n, CONFIG_PUSH);
-    bool is_operators_choice = pulled->list && s->pull_kind == PULL_KIND_SEPARATE && !s->store->borrows_loosely;
     bool has_pushed = offer_counts(pushed) && pushed->start != START_ANY && n->state.is_connected;
-    return is_operators_choice || offer_counts(pulled) || has_pushed;
+    return offer_counts(pulled) || has_pushed;
 }
 
 /* With borrowing, a service that only a script or an Elixir gateway has described may run on any node. */
@@ -314,7 +313,7 @@ bool offer_has_own_nodes(const struct offer_service *s, bool (*is_code_node)(con
     if (s->pull_kind == PULL_KIND_OLD_GATEWAY)
         return false;
     list_each (n, struct offer_node, link, &s->nodes)
-        if (shows_own_nodes(s, n) && !is_code_node(ctx, n->name))
+        if (shows_own_nodes(n) && !is_code_node(ctx, n->name))
             return true;
     return false;
 }

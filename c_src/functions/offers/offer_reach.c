@@ -118,29 +118,3 @@ uint32_t offer_put_borrowers(const struct offer_service *s, struct buf *slices)
             buf_add(slices, &n->name, sizeof(n->name));
     return buf_ok(slices) ? (uint32_t)(slices->len / sizeof(struct slice)) : 0;
 }
-
-/* ---- either way ---- */
-
-static bool runs_its_list(const struct offer_service *s, const struct offer_node *n)
-{
-    bool is_old_gateway = s->pull_kind == PULL_KIND_OLD_GATEWAY && !offer_counts(offer_current(n, CONFIG_PUSH));
-    return n->state.is_connected && offer_node_counts(n) && !is_old_gateway &&
-           offer_may_run_on(offer_of(s, n)->list, n->name);
-}
-
-static bool is_any_node_connected(const struct offer_store *store)
-{
-    struct buf names = {0};
-    uint32_t count = store->call.nodes(store->call.ctx, &names);
-    buf_fini(&names);
-    return count > 0;
-}
-
-/* With borrowing, a nodes function may name a node that has no record here. */
-bool offer_service_has_node(const struct offer_service *s)
-{
-    list_each (n, struct offer_node, link, &s->nodes)
-        if (runs_its_list(s, n) || is_borrower(s, n))
-            return true;
-    return offers_may_be_lent(s->store) && asks_for_nodes(s) && is_any_node_connected(s->store);
-}

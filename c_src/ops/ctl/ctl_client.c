@@ -8,6 +8,7 @@
 #include "base/map.h"
 #include "base/text.h"
 #include "ctl_path.h"
+#include "ctl_lost.h"
 #include "ctl_print.h"
 #include "ctl_table.h"
 #include "ops/ctl/ctl.h"
@@ -20,6 +21,7 @@
 #include <stdlib.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
+#include <sys/time.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -242,6 +244,7 @@ struct answer {
     unsigned responses;
     uint64_t told_error; /* hash of the last error that was printed */
     bool ended;
+    bool is_quiet; /* whether errors go untold, since the user has not asked */
     int exit_code;
 };
 
@@ -286,7 +289,7 @@ static void tell_error(struct answer *a, const char *error, const char *reason)
 {
     struct buf b;
     uint64_t hash = hash_bytes(error, strlen(error));
-    if (hash == a->told_error) /* Wrong arguments are in a call's response, and again in its reply. */
+    if (a->is_quiet || hash == a->told_error) /* Wrong arguments are in a call's response, and again in its reply. */
         return;
     a->told_error = hash;
     buf_init(&b, 0);
@@ -484,14 +487,55 @@ static int connect_to_default(void)
     return fd;
 }
 
-static int ask(const struct invocation *in)
+/* Returns a descriptor, or minus the exit code. */
+static int connect_to_gateway(const struct invocation *in)
 {
     const char *path = in->socket ? in->socket : getenv("BEAMGATE_SOCKET");
-    int fd = path && path[0] ? connect_to(path) : connect_to_default();
+    return path && path[0] ? connect_to(path) : connect_to_default();
+}
+
+static int ask(const struct invocation *in)
+{
+    int fd = connect_to_gateway(in);
     if (fd < 0)
         return -fd;
     int rc = converse(in, fd);
     close(fd);
+    return rc;
+}
+
+/* Appends the rows of `ctl services`, as far as they come. Returns an exit code, which tells only of the connection. */
+static int read_services(const struct invocation *upgrade, json_t *rows)
+{
+    struct invocation in = *upgrade;
+    struct answer a = {.in = &in, .rows = rows, .is_quiet = true};
+    struct buf bytes = {.limit = LINE_MAX_BYTES};
+    in.command = ctl_find(SLICE_LIT("services"));
+    int fd = connect_to_gateway(&in);
+    if (fd < 0)
+        return -fd;
+    /* An upgrade may be the remedy for workers that do not answer. */
+    (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &(struct timeval){.tv_sec = 10}, sizeof(struct timeval));
+    for (bool has_more = send_request(&in, fd); has_more;)
+        has_more = read_some(&a, fd, &bytes);
+    close(fd);
+    buf_fini(&bytes);
+    json_decref(a.value);
+    return CTL_EXIT_OK;
+}
+
+/* S-208. The comparison is made here, because the parent may be of any earlier release. */
+static int ask_for_upgrade(const struct invocation *in)
+{
+    json_t *before = json_array();
+    json_t *after = json_array();
+    int rc = read_services(in, before);
+    if (rc == CTL_EXIT_OK)
+        rc = ask(in);
+    if (rc == CTL_EXIT_OK && read_services(in, after) == CTL_EXIT_OK)
+        ctl_tell_lost_services(before, after);
+    json_decref(before);
+    json_decref(after);
     return rc;
 }
 
@@ -513,7 +557,9 @@ static int run(struct invocation *in, char **argv)
     if (in->help)
         return print_command_help(in->command);
     rc = take_args(in);
-    return rc ? rc : ask(in);
+    if (rc)
+        return rc;
+    return strcmp(in->command->name, "upgrade") == 0 ? ask_for_upgrade(in) : ask(in);
 }
 
 int ctl_main(int argc, char **argv)

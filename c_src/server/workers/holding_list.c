@@ -6,7 +6,6 @@
 #include "base/text.h"
 #include "config/key_fetch.h"
 #include "config/key_watch.h"
-#include "functions/offers/offer_report.h"
 #include "holdings.h"
 #include "worker.h"
 
@@ -193,7 +192,7 @@ static void restore_pushes(struct server *s, size_t index, struct slice saved, u
 /* The journal has only the last pushes, and does not tell which nodes have gone since. */
 static void list_pushes(const struct walk *w)
 {
-    static const struct holding_kind kind = {"the pushes of", save_pushes, restore_pushes, .guess = guess_lacked};
+    static const struct holding_kind kind = {"the pushes of", save_pushes, restore_pushes, guess_lacked};
     struct config_receiver_status status;
     for (size_t pos = 0, at = 0; config_receiver_next(w->s->receiver, &pos, &status); at = pos)
         w->fn(w->h,
@@ -204,10 +203,8 @@ static void list_pushes(const struct walk *w)
  * use without a node. */
 static void list_services(const struct walk *w)
 {
-    static const struct holding_kind pulled = {"the functions of", save_functions, restore_functions,
-                                               .guess = guess_functions};
-    static const struct holding_kind pushed = {"the functions of", save_functions, restore_functions,
-                                               .guess = guess_lacked};
+    static const struct holding_kind pulled = {"the functions of", save_functions, restore_functions, guess_functions};
+    static const struct holding_kind pushed = {"the functions of", save_functions, restore_functions, guess_lacked};
     static const struct holding_kind nodes = {.what = "a node of the service", .guess = guess_functions};
     struct config_puller_status status;
     for (size_t pos = 0; config_puller_next(w->s->puller, &pos, &status);) {
@@ -221,20 +218,6 @@ static void list_services(const struct walk *w)
         if (!is_pushed)
             w->fn(w->h, &(struct holding){.kind = &nodes, .name = name, .held = has_link(w->s, status.nodes)});
     }
-}
-
-/* An upgrade that turns borrowing off must end no service. With borrowing, a node may serve that only dials in. */
-static void list_offers(const struct walk *w)
-{
-    static const struct holding_kind kind = {.what = "a node's own FunConfigs (see BORROWERS in ctl services) of",
-                                             .guess = guess_lacked,
-                                             .is_for_spare = true};
-    const struct offer_service *service;
-    bool borrows = offers_may_be_lent(&w->s->offers);
-    if (borrows && !w->s->worker->was_ready)
-        return;
-    for (size_t pos = 0; (service = map_next(&w->s->offers.services, &pos, NULL)) != NULL;)
-        w->fn(w->h, &(struct holding){.kind = &kind, .name = service->name, .held = offer_service_has_node(service)});
 }
 
 /* ---- applications -------------------------------------------------------------------------------------- */
@@ -281,7 +264,6 @@ void holdings_each(struct server *s, holding_fn *fn, struct holdings *h)
     list_key_files(&w);
     list_pushes(&w);
     list_services(&w);
-    list_offers(&w);
     list_applications(&w);
     list_page_nodes(&w);
     if (s->pubsub_nodes && s->pubsub_nodes->count + s->pubsub_nodes->patterns_count > 0)

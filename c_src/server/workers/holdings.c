@@ -187,8 +187,7 @@ static bool is_needed(const struct holdings *h, const struct holding *it, const 
 static void check(struct holdings *h, const struct holding *it)
 {
     bool needed = true;
-    bool is_spare = h->s->worker->slot == h->s->worker->board->count;
-    if (it->held || h->missing[0] || (it->kind->is_for_spare && !is_spare))
+    if (it->held || h->missing[0])
         return;
     if (shared_table_lock(h->table)) {
         needed = is_needed(h, it, find(h, it));
@@ -241,7 +240,7 @@ static void report(struct holdings *h, const struct holding *it)
     const struct worker *w = h->s->worker;
     const uint64_t subject[] = {key_of(h, it), w->slot};
     bool others_have_it = false;
-    if (it->held || it->kind->is_for_spare || !shared_table_lock(h->table))
+    if (it->held || !shared_table_lock(h->table))
         return;
     const struct shared_record *r = find(h, it);
     for (uint32_t i = 0; i <= w->board->count; i++)

@@ -25,7 +25,6 @@ struct holding_kind {
     void (*restore)(struct server *s, size_t index, struct slice saved, uint64_t obtained_us);
     /* reason is what a worker of 0.2.0 says that it lacks. NULL stands for HOLDING_UNKNOWN. */
     enum holding_guess (*guess)(const struct server *s, struct slice name, const char *reason);
-    bool is_for_spare; /* whether only the spare of an upgrade needs it, to prove the new file */
 };
 
 struct holding {

@@ -34,7 +34,5 @@ uint32_t offer_put_borrowers(const struct offer_service *s, struct buf *slices);
 /* Returns the sender of the last push that was meant for the node, if the node is called by something older; or NULL.
  */
 const struct offer_node *offer_missed_sender(const struct offer_service *s, const struct offer_node *n);
-/* Returns whether a connected node may get calls of the service. */
-bool offer_service_has_node(const struct offer_service *s);
 
 #endif

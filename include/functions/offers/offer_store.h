@@ -40,7 +40,6 @@ struct offer_store {
     struct telemetry *telemetry;   /* NULL: no events */
     struct timers *timers;
     enum offer_mode mode;
-    bool borrows_loosely; /* OFFERS_BORROWED without requests.strict_borrowing */
     /* optional: hears that the config_db has caught up with a change of the service's offers or nodes */
     void (*changed)(void *ctx, struct slice service, bool has_other_functions);
     void *ctx;

@@ -65,14 +65,6 @@ it("calls another node for {Node, :list, []} when the pulled one has stopped, wi
   await settles(gateway, "any", "f", "a/1");
 });
 
-it("disables a function on all nodes by the push of one, unless borrowing is strict", async () => {
-  const strict = await rig.startGateway(run, "strict", { defaults: "0.7", more: "requests: {borrow_configs: true}" });
-  await bothPush([borrowing, strict], "off", BOTH);
-  await rig.push(b, [borrowing, strict], "off", "2", `[f: [${BOTH}, disabled: true]]`);
-  assert.doesNotMatch(await answers(borrowing, "off", "f"), /\/[12]/);
-  assert.equal(await answers(strict, "off", "f"), "a/1");
-});
-
 it("finds no trouble with a deploy script, and lists the nodes that depend on it", async () => {
   await bothPush([borrowing], "scripted", BOTH);
   const before = await rowOf(borrowing, "services", "scripted");

@@ -266,21 +266,21 @@ it("ends a node's offer on all members when all its FunConfigs are refused", asy
   await rig.shows(told[1], "health", /b@\S+ has FunConfigs of slip that were refused, and earlier ones still serve/);
 });
 
-it("sends {Node, :list, []} to no other node while the service has none, unless a script may have pushed", async () => {
+it("sends {Node, :list, []} to no other node while the service has none, unless nodes may borrow", async () => {
   const [a, c] = [await up("a"), await up("c")];
   const functions = "[f: [nodes: {Node, :list, []}]]";
   await rig.set(a, "pulled_all", "1", functions);
   const rows = [rig.pulled("pulled_all", "a")];
-  const more = "requests: {strict_borrowing: true}";
-  const [own, borrowing] = [await gateway("newest", { rows }), await gateway("0.6", { rows, more })];
+  const [own, borrowing] = [await gateway("newest", { rows }), await gateway("0.6", { rows })];
   await rig.push(a, [own, borrowing], "pushed_all", "1", functions);
   for (const { node } of [own, borrowing]) await c.run(`Node.connect(:"${node}")`);
   await allSettle([own, borrowing], "pulled_all", "f", "a/1");
   await stop("a");
   await sleep(GRACE_MS);
-  for (const one of [own, borrowing]) assert.equal(await answers(one, "pulled_all", "f"), UNAVAILABLE);
-  assert.equal(await answers(own, "pushed_all", "f"), UNAVAILABLE);
-  assert.equal(await answers(borrowing, "pushed_all", "f"), "c/1");
+  for (const service of ["pulled_all", "pushed_all"]) {
+    assert.equal(await answers(own, service, "f"), UNAVAILABLE);
+    assert.equal(await answers(borrowing, service, "f"), "c/1");
+  }
 });
 
 it("tells the callers of a function whose only node has stopped to try again", async () => {
@@ -367,7 +367,7 @@ it("leaves no unfinished snapshot behind when it cannot be written", async () =>
   assert.deepEqual(fs.readdirSync(run.dir).filter((name) => /pushed\.tmp/.test(name)), []);
 });
 
-it("refuses an upgrade that ends the borrowing on which a service depends, until its nodes have pushed", async () => {
+it("lists the nodes that borrow, and names the services that an upgrade without borrowing has lost", async () => {
   const one = await gateway("0.5", { more: "workers: 2" });
   const services = { listed: `[f: [${BOTH}]]`, alone: "[f: []]", any: "[f: [nodes: {Node, :list, []}]]" };
   async function pushAll(node, how) {
@@ -379,14 +379,13 @@ it("refuses an upgrade that ends the borrowing on which a service depends, until
   for (let starts = 0; starts < 2; starts++) await pushAll(await start("a"), "verify_then_push");
   for (const service of Object.keys(services)) await settles(one, service, "f", "a/1");
   const before = await borrowers();
+  await rig.push(running.a, [one], "sound", "1", "[f: []]");
   fs.writeFileSync(one.file, fs.readFileSync(one.file, "utf8").replace(/^defaults: .*/m, "defaults: 0.7"));
-  assert.notEqual((await ctl(one, "upgrade")).code, 0);
-  await one.waitLine(/upgrade failed.*old workers go on.*own FunConfigs \(see BORROWERS/);
-  await one.waitLine(/worker ended.*worker=3/);
+  const { code, err } = await ctl(one, "upgrade");
+  const named = [...err.matchAll(/the service (\w+) has no ready node after the upgrade.*push/g)].map((m) => m[1]);
+  assert.deepEqual([code, named.sort()], [0, ["alone", "any", "listed"]]);
   assert.deepEqual(before, Array(3).fill("a@127.0.0.1"));
-  for (const service of Object.keys(services)) assert.equal(await answers(one, service, "f"), "a/1");
+  assert.equal((await ctl(one, "upgrade")).err, "", "the next one loses nothing");
   await pushAll(running.a, "push");
-  assert.deepEqual(await borrowers(), ["", "", ""]);
-  assert.equal((await ctl(one, "upgrade")).code, 0);
-  for (const service of Object.keys(services)) assert.equal(await answers(one, service, "f"), "a/1");
+  for (const service of Object.keys(services)) await settles(one, service, "f", "a/1");
 });

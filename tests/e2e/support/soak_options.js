@@ -82,7 +82,6 @@ const DRAWN = {
   "requests.named_types": SWITCH,
   "requests.spec_arguments": SWITCH,
   "requests.per_node_configs": SWITCH,
-  "requests.strict_borrowing": SWITCH,
   "requests.borrow_configs": [false, true],
   "requests.request_info": [["roles", "assigns", "ip_address"], DEFAULT],
   "requests.claims": [["aud"], DEFAULT],
