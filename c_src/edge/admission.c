@@ -244,7 +244,7 @@ static bool may_need_application(const struct edge *ed, const struct upgrade *up
     return !up->host && !has_session && !is_ours_alone && app_ops->may_be_shared(app_ops->ctx);
 }
 
-/* Runs the checks and fills ed->upgrade, whose config stays NULL if the path is no known socket. Returns true to go on. */
+/* Runs the checks and fills ed->upgrade, whose config stays NULL without a known socket. Returns true to go on. */
 static bool judge_request(struct edge *ed, const struct http_head *h, const struct client_source *from,
                           enum origin_word origin, struct http_response *res)
 {

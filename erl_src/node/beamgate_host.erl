@@ -105,17 +105,21 @@ loop(#link{count = 0, known = Known} = L) ->
     receive Message ->
         _ = is_probe(Message) orelse erlang:yield(), % Lets processes that are about to send get into this batch.
         process_flag(priority, high),
-        loop(take(Message, L))
+        work(take(Message, L))
     after case map_size(Known) of 0 -> infinity; _ -> ?IDLE_MS end ->
         Next = forget(L),
         garbage_collect(),
         loop(Next)
     end;
-loop(#link{count = Count, bytes = Bytes} = L) when Count >= ?BATCH_ITEMS; Bytes >= ?BATCH_BYTES ->
-    loop(flush(L));
 loop(L) ->
-    receive Message -> loop(take(Message, L))
-    after 0 -> loop(flush(L))
+    work(L).
+
+%% It waits again only with an empty mailbox or a full batch, since each wait costs turns of the run queue.
+work(#link{count = Count, bytes = Bytes} = L) when Count >= ?BATCH_ITEMS; Bytes >= ?BATCH_BYTES ->
+    loop(flush(L));
+work(#link{count = Count} = L) ->
+    receive Message -> work(take(Message, L))
+    after 0 -> loop(case Count of 0 -> L; _ -> flush(L) end)
     end.
 
 is_probe({probe, _}) -> true;

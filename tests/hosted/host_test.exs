@@ -717,6 +717,25 @@ defmodule HostTest do
     end
   end
 
+  test "the collector gives way once for all messages that wait (A-084)", %{collector: collector} do
+    is_idle = fn ->
+      Process.info(collector, [:status, :message_queue_len]) == [status: :waiting, message_queue_len: 0]
+    end
+
+    eventually(is_idle)
+    :erlang.suspend_process(collector)
+    for _ <- 1..10, do: send(collector, {:EXIT, self(), :normal})
+    :erlang.trace_pattern({:erlang, :process_flag, 2}, [{[:priority, :high], [], []}])
+    :erlang.trace(collector, true, [:call])
+    :erlang.resume_process(collector)
+    assert_receive {:trace, ^collector, :call, _}
+    eventually(is_idle)
+    delivered = :erlang.trace_delivered(collector)
+    assert_receive {:trace_delivered, _, ^delivered}
+    :erlang.trace_pattern({:erlang, :process_flag, 2}, false)
+    refute_received {:trace, ^collector, :call, _}
+  end
+
   test "the collector waits at normal priority and works at high priority (A-084)", %{collector: collector} do
     pid = open(collector, 1)
     eventually(fn -> Process.info(collector, [:status, :priority]) == [status: :waiting, priority: :normal] end)
