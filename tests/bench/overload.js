@@ -1,7 +1,7 @@
 // `make bench ONLY=overload`: a service that is offered more than it can do, a bad node, and the shares of equal nodes,
 // behind beamgate and behind the Elixir gateway. The argument is the release's start script.
 //   CASE=regexp        only the cases whose names match; if none does, the names are listed
-//   AT_ONCE=1          cases that run side by side
+//   AT_ONCE=2          cases that run side by side
 //   BASELINE=program   a further beamgate, whose figures are only printed
 // Each case's latest result is kept beside the load generator. Once all of beamgate's cases have one, the tables
 // and the chart of docs/performance.md are rewritten.
@@ -11,7 +11,7 @@ const path = require("node:path");
 const { BINARY, ROOT } = require("../e2e/harness");
 const { median, publish } = require("./call_rig");
 const { timeChart } = require("./chart");
-const { runCase } = require("./overload_case");
+const { countBy, runCase } = require("./overload_case");
 
 const CAPACITY = 500; // calls a second, of one node
 const [BEFORE_S, RUSH_S, AFTER_S] = [10, 60, 25];
@@ -23,7 +23,7 @@ const CHART = path.join(ROOT, "docs", "images", "overload.svg");
 
 const BEAMGATE = { name: "beamgate" };
 const AUTOMATIC = { name: "auto_limit", isAutomatic: true };
-const BOUNDED = { name: "max_running", isBounded: true };
+const BOUNDED = { name: "max_running", bound: "match: pooled/work, max_running: 20" };
 const ELIXIR = { name: "Elixir", isElixir: true };
 const BASELINE = { name: "BASELINE", binary: process.env.BASELINE };
 
@@ -33,12 +33,6 @@ const answeredAtS = (call) => (call.dueMs + call.tookMs) / 1000;
 const answeredIn = (calls, fromS, toS) =>
   calls.filter((call) => call.isUseful && answeredAtS(call) >= fromS && answeredAtS(call) < toS);
 const usefulShare = (calls, fromS) => answeredIn(calls, fromS, END_S).length / (END_S - fromS) / CAPACITY;
-
-function countBy(items, keyOf) {
-  const counts = {};
-  for (const key of items.map(keyOf)) counts[key] = (counts[key] ?? 0) + 1;
-  return counts;
-}
 
 // Returns null if the run ended first.
 function secondsUntilQuick(calls) {
@@ -80,13 +74,12 @@ function shareFigures(calls, { nodes }) {
 
 // ---- loads ----
 
-function rush(times, { byHttp, retry, inOrder, oneAddress }) {
-  const phase = (seconds, rate) => ({ seconds, rates: { [retry ? "retried" : "work"]: rate, sound: 20 } });
-  const details = [retry && "`retry`", inOrder && "`in_order`", oneAddress && "one address"].filter(Boolean);
+function rush(times, byHttp = false) {
+  const phase = (seconds, rate) => ({ seconds, rates: { work: rate, sound: 20 } });
   return {
-    name: [`${times} ×`, byHttp ? "HTTP" : "sockets", ...details].join(", "),
+    name: `${times} ×, ${byHttp ? "HTTP" : "sockets"}`,
     phases: [phase(BEFORE_S, CAPACITY / 5), phase(RUSH_S, times * CAPACITY), phase(AFTER_S, CAPACITY / 5)],
-    ...{ nodes: 1, byHttp, inOrder, oneAddress, figures: rushFigures },
+    ...{ nodes: 1, byHttp, figures: rushFigures },
   };
 }
 
@@ -102,14 +95,9 @@ function badNode(spoil, byHttp) {
   };
 }
 
-const atBothRates = (ways) => [2, 5].flatMap((times) => ways.map((way) => rush(times, way)));
-const RUSHES = atBothRates([{}, { retry: true }, { byHttp: true }, { byHttp: true, retry: true }]);
-const BOUNDED_RUSHES = [
-  ...RUSHES,
-  ...atBothRates([{ inOrder: true }, { oneAddress: true }, { byHttp: true, oneAddress: true }]),
-];
-const CHARTED = atBothRates([{}]);
-const BAD_NODES = ["slow", "raises"].flatMap((trouble) => [badNode(trouble, false), badNode(trouble, true)]);
+const RUSHES = [rush(2), rush(5)];
+const BOUNDED_RUSHES = [...RUSHES, rush(5, true)];
+const BAD_NODES = [badNode("slow", true), badNode("raises", false)];
 const SHARES = {
   name: "the shares of 30 nodes",
   phases: ["work", "sound", "changed"].map((type) => ({ seconds: RUSH_S, rates: { [type]: 1000 } })),
@@ -124,7 +112,7 @@ const atMost = (key, bound) => ({ key, text: `${bound} or less`, isMet: (value) 
 const RUSH_BUDGETS = [atLeast("atEnd", 0.9), atMost("medianS", 1.5), atMost("quickS", 5), atMost("soundFailed", 0)];
 
 const casesOf = (front, loads, budgets = []) =>
-  loads.map((load) => ({ name: `${front.name}: ${load.name.replaceAll("`", "")}`, front, load, budgets }));
+  loads.map((load) => ({ name: `${front.name}: ${load.name}`, front, load, budgets }));
 const CASES = [
   ...casesOf(AUTOMATIC, RUSHES, RUSH_BUDGETS),
   ...casesOf(BEAMGATE, BAD_NODES, [atMost("failed", 0.02)]),
@@ -213,7 +201,7 @@ function publishNodes() {
 }
 
 function drawChart() {
-  const panels = CHARTED.map((load) => ({
+  const panels = RUSHES.map((load) => ({
     load: load.name,
     lines: [AUTOMATIC, BOUNDED, ELIXIR].map((front) => resultOf(front, load).useful),
   }));
@@ -227,14 +215,16 @@ async function main() {
   const waiting = all.filter(({ name }) => new RegExp(process.env.CASE ?? "").test(name));
   if (waiting.length === 0) console.log(all.map(({ name }) => name).join("\n"));
   fs.mkdirSync(RESULTS, { recursive: true });
-  async function takeCases() {
-    for (let next = waiting.shift(); next; next = waiting.shift()) {
+  async function takeCases(cases) {
+    for (let next = cases.shift(); next; next = cases.shift()) {
       const isValid = await measureCase(next).catch((error) => console.error(`${next.name}:`, error));
       if (!isValid) process.exitCode = 1;
     }
   }
-  await Promise.all(Array.from({ length: Number(process.env.AT_ONCE || 1) }, takeCases));
-  const isNeeded = ({ front, load }) => front !== ELIXIR || CHARTED.some(({ name }) => name === load.name);
+  const light = waiting.filter(({ load }) => load !== SHARES);
+  await Promise.all(Array.from({ length: Number(process.env.AT_ONCE || 2) }, () => takeCases(light)));
+  await takeCases(waiting.filter(({ load }) => load === SHARES));
+  const isNeeded = ({ front, load }) => front !== ELIXIR || RUSHES.some(({ name }) => name === load.name);
   const missing = CASES.filter((each) => isNeeded(each) && !hasResult(each.front, each.load));
   if (missing.length > 0) return console.log(`No tables yet: ${missing.length} cases have no result.`);
   publishRushes();

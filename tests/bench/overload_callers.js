@@ -11,7 +11,6 @@ const USERS = 500;
 const TIMEOUT_MS = 5000;
 const HANG_UP_MS = TIMEOUT_MS + 500; // An HTTP caller waits long enough to be told of the timeout.
 const TICK_MS = 10;
-const CONNECT_PAUSE_MS = 12; // keeps one address below limits.connects_per_s_per_address
 const OUT_OF_SOCKETS = ["EMFILE", "EADDRINUSE", "EADDRNOTAVAIL"];
 const READ_BUFFER = Buffer.alloc(65536);
 const UPGRADE = [
@@ -86,8 +85,9 @@ async function socketUser(user) {
   };
 }
 
-// Opens a connection whenever none is in idle.
-function httpUser(user, idle) {
+// Opens a connection whenever none is idle.
+function httpUser(user) {
+  const idle = [];
   function open() {
     const connection = { done: null };
     connection.socket = connect(user, (unread) => {
@@ -120,14 +120,13 @@ function httpUser(user, idle) {
   };
 }
 
-// Users of one address share their HTTP connections, as behind a backend or a reverse proxy.
-async function startUsers({ port, secret, byHttp, oneAddress, part, parts }) {
-  const [users, sharedIdle] = [[], []];
+async function startUsers({ port, secret, byHttp, part, parts }) {
+  const users = [];
   for (let n = part; n < USERS; n += parts) {
-    const localAddress = oneAddress ? "127.0.0.1" : `127.1.${Math.floor(n / 250)}.${(n % 250) + 1}`;
+    const localAddress = `127.1.${Math.floor(n / 250)}.${(n % 250) + 1}`;
     const user = { port, name: `u${n}`, bearer: token(secret, `u${n}`), localAddress };
-    users.push(byHttp ? httpUser(user, oneAddress ? sharedIdle : []) : socketUser(user));
-    if (!byHttp) await sleep(oneAddress ? parts * CONNECT_PAUSE_MS : 1);
+    users.push(byHttp ? httpUser(user) : socketUser(user));
+    if (!byHttp) await sleep(1);
   }
   return within(60000, Promise.all(users), "all users have joined");
 }
@@ -137,12 +136,13 @@ async function startUsers({ port, secret, byHttp, oneAddress, part, parts }) {
 // Returns the calls of all phases in the order in which they are due.
 function schedule(phases) {
   let startMs = 0;
-  const calls = phases.flatMap(({ seconds, rates, spoil }) => {
+  const calls = phases.flatMap(({ seconds, rates, spoil, burst }) => {
     const at = startMs;
     startMs += seconds * 1000;
     const steady = Object.entries(rates).flatMap(([type, rate]) =>
       Array.from({ length: seconds * rate }, (_, n) => ({ type, dueMs: at + (n * 1000) / rate })),
     );
+    for (let n = 0; n < (burst?.count ?? 0); n++) steady.push({ type: burst.type, user: burst.user, dueMs: at });
     return spoil ? [{ type: "spoil", text: spoil, dueMs: at }, ...steady] : steady;
   });
   return calls.sort((a, b) => a.dueMs - b.dueMs);
@@ -150,17 +150,18 @@ function schedule(phases) {
 
 // Gives each call its lagMs, by which it was sent late. One that is answered gets tookMs, counted from when it was due,
 // and its node or its error. It is useful if it has succeeded within the timeout.
-async function offer(users, calls) {
+async function offer(users, calls, part) {
   const began = performance.now();
   const now = () => performance.now() - began;
   for (const [n, call] of calls.entries()) {
     while (call.dueMs > now()) await sleep(TICK_MS);
     if (n % 50 === 0) await setImmediate(); // Callers that have fallen behind still read their answers.
-    const text = call.text ?? `call ${n} of ${process.pid}`;
+    const text = call.text ?? `call ${n} of part ${part}`;
     call.lagMs = now() - call.dueMs;
-    users[crypto.randomInt(users.length)](call.type, text, ({ result, error, isUnsent }) => {
+    users[call.user ?? crypto.randomInt(users.length)](call.type, text, ({ result, error, isUnsent }) => {
       if (result && result.text !== text) throw new Error(`"${text}" got the answer to "${result.text}"`);
       const tookMs = now() - call.dueMs;
+      call.speed = result?.speed;
       Object.assign(call, { tookMs, error, isUnsent, node: result?.node, isUseful: !!result && tookMs <= TIMEOUT_MS });
     });
   }
@@ -184,6 +185,6 @@ process.once("message", async (plan) => {
   const calls = schedule(plan.phases).filter((_, n) => n % plan.parts === plan.part);
   process.send("ready");
   await once(process, "message");
-  process.send(await offer(users, calls), () => process.exit(0));
+  process.send(await offer(users, calls, plan.part), () => process.exit(0));
 });
 process.once("disconnect", () => process.exit(1));

@@ -6,7 +6,6 @@ const path = require("node:path");
 const { Child, Run, freePort } = require("../e2e/harness");
 const { startRelease } = require("./call_rig");
 
-const MAX_RUNNING = 20; // twice the pool, so that a place never waits for the network
 const RATE_OF_A_PROCESS = 1000; // calls a second, which one process of callers offers with ease
 const FLAGS = "-start_epmd false -connect_all false +sbwt none +sbwtdcpu none +sbwtdio none";
 
@@ -16,8 +15,8 @@ async function startNode(run, name, env, ready) {
   await node.waitLine(ready, 300000);
 }
 
-function startService(run, { nodes }) {
-  const env = { POOLED_NODES: `${nodes}`, ERL_FLAGS: `${FLAGS} +S 1 +SDio 1` };
+function startService(run, { nodes, env: more }) {
+  const env = { ...more, POOLED_NODES: `${nodes}`, ERL_FLAGS: `${FLAGS} +S 1 +SDio 1` };
   const start = (_, i) => startNode(run, `pooled${i + 1}`, env, /the pool is ready/);
   return Promise.all(Array.from({ length: nodes }, start));
 }
@@ -31,19 +30,19 @@ async function startElixir(run, { nodes, byHttp }) {
   return ports[byHttp ? 1 : 0];
 }
 
-async function startBeamgate(run, { nodes, inOrder = false }, { isAutomatic, isBounded, binary }, secret) {
+async function startBeamgate(run, load, { isAutomatic, bound, binary }, secret) {
+  const { nodes, inOrder = false, module = "Pooled" } = load;
   const names = Array.from({ length: nodes }, (_, i) => `pooled${i + 1}@127.0.0.1`);
-  const bounds = ["work", "retried"].map((type) => `{match: pooled/${type}, max_running: ${MAX_RUNNING}}`);
   const settings = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
-services: [{service: pooled, nodes: [${names}], module: Pooled, function: configs}]
+services: [{service: pooled, nodes: [${names}], module: ${module}, function: configs}]
 sockets:
   - path: /socket
     auth: [{type: jwt, algorithm: HS256, secret: "${secret}"}]
     channels: [{topic: "api:*", event: api, in_order: ${inOrder}}]
 http_api: {path: /api, socket: /socket}
 ${isAutomatic ? "requests: {auto_limit: true}" : ""}
-${isBounded ? `functions: [${bounds}]` : ""}
+${bound ? `functions: [{${bound}}]` : ""}
 `;
   return (await run.gateway(settings, { binary })).port;
 }
@@ -91,4 +90,10 @@ async function runCase(load, front) {
   }
 }
 
-module.exports = { runCase };
+function countBy(items, keyOf) {
+  const counts = {};
+  for (const key of items.map(keyOf)) counts[key] = (counts[key] ?? 0) + 1;
+  return counts;
+}
+
+module.exports = { countBy, runCase };

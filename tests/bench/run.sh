@@ -10,7 +10,7 @@
 #   BASELINE=path/to/beamgate   another program, which the cases compare, edge, gen_api and overload measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
 #                start broadcast tls crowds edge large workers wake_ups micro http batch specs fleet dashboard memory gen_api deploys releases phoenix pages
-#   ONLY=overload   takes over an hour, and runs only when it is named; overload.js lists its settings
+#   ONLY=overload   needs PostgreSQL, and runs only when it is named; overload.js and database.js list its settings
 #   PEER=program  with ONLY=peer: another server to compare with (docs/internals/benchmarks.md)
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
@@ -560,6 +560,18 @@ for each in gen_api deploys releases overload; do
         tail -n 3 "$dir/release.txt"
     fi
 done
+shop_release() (
+    export MIX_ENV=prod MIX_BUILD_PATH="$shop/app" MIX_DEPS_PATH="$shop/deps" HOME="$home"
+    cd "$here/shop" || exit 1
+    { [ -n "${DEPS_DIR:-}" ] || mix deps.get </dev/null; } && mix release --overwrite --path "$shop/release"
+)
+if wants overload; then
+    shop=$(dirname "$build")/shop
+    shop_release > "$dir/release.txt" 2>&1 || die "tests/bench/shop cannot be built: $(tail -n 3 "$dir/release.txt")"
+    for each in database busy_node; do
+        BEAMGATE="$build/beamgate" node "$here/$each.js" "$shop/release/bin/shop" || die "case $each failed"
+    done
+fi
 if wants phoenix && [ -d "$MIX_BUILD_PATH" ]; then
     echo
     phoenix_case || die "case phoenix failed"

@@ -30,7 +30,6 @@ defmodule Pooled do
     {:ok,
      [
        config(:work, []),
-       config(:retried, mfa: {__MODULE__, :work, []}, retry: {:all_nodes, 2}),
        config(:sound, []),
        config(:changed, if(node() == last, do: [arg_orders: :map], else: [])),
        config(:spoil, nodes: [last])
