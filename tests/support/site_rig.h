@@ -145,7 +145,7 @@ static inline bool call(struct visit *v)
     struct slice node = slice_str(site.nodes[v->node].at.name);
     struct fun_config fc = {.service = SLICE_LIT("shop"), .nodes = &node, .nodes_count = 1};
     struct request_list channel = {0};
-    struct request r = {.gw = &site.gateway, .asker = &v->asker, .waiting = &channel, .candidate_count = 1};
+    struct request r = {.gw = &site.gateway, .asker = &v->asker, .waiting = &channel, .route.count = 1};
     r.tries.was_sent = f->how != OUTCOME_REFUSED;
     if (f->name) {
         fc.request_type = slice_str(f->name);
