@@ -198,6 +198,11 @@ uint32_t gateway_channel_left(struct gateway *gw, struct request_list *waiting, 
     return 0;
 }
 
+bool gateway_owes_answer(const struct request_list *waiting)
+{
+    return waiting->count > 0;
+}
+
 bool gateway_stream_stop(struct request_list *waiting, struct slice request_id)
 {
     (void)waiting;
