@@ -105,8 +105,11 @@ class Play {
     await Promise.all(Object.values(this.gateways).map((gateway) => ctl(gateway, "pull")));
   }
 
+  // The gateways stand still meanwhile, since on a busy machine their hundred failing pulls keep the node from booting.
   async startNode(name, flags) {
-    const node = await rig.startNode(this.run, name, flags);
+    const signal = (which) => Object.values(this.gateways).forEach((gateway) => gateway.process.kill(which));
+    signal("SIGSTOP");
+    const node = await rig.startNode(this.run, name, flags).finally(() => signal("SIGCONT"));
     await node.run(`Offering.set_nodes("all", ${rig.nodes("a b c")})`);
     return node;
   }
