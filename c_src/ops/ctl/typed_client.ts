@@ -1,6 +1,16 @@
 // This is a typed client for a channel of phoenix.js: `createClient<Functions>(channel)`.
 import type { Channel, Push, Socket } from "phoenix";
 
+// Browsers and Node.js have these, but a project need not have their types.
+interface AbortSignal {
+  readonly aborted: boolean;
+  addEventListener(type: "abort", listener: () => void): void;
+  removeEventListener(type: "abort", listener: () => void): void;
+}
+declare const AbortController: new () => { signal: AbortSignal; abort(): void };
+declare function setTimeout(callback: () => void, ms: number): number | object;
+declare function clearTimeout(timer: number | object | undefined): void;
+
 type Signatures<F> = { [Name in keyof F]: { kind: string; args: object; result: unknown } };
 type NamesOf<F extends Signatures<F>, Kind> = {
   [Name in keyof F]: F[Name]["kind"] extends Kind ? Name : never;
@@ -8,7 +18,7 @@ type NamesOf<F extends Signatures<F>, Kind> = {
 
 /**
  * What has become of a call that failed:
- * - `answered`: the function has run to its end.
+ * - `answered`: the function has returned or raised, or a linked process has raised.
  * - `not_run`: it has not run, and never will.
  * - `unknown`: it may have run, or may still run.
  */
@@ -65,8 +75,8 @@ export interface ClientOptions {
   /** How often a request is repeated that has not run and may succeed later. The default is 0. */
   retries?: number;
   /**
-   * Gives a fresh token, with which the open socket is renewed. It is also called when a connect fails and the token
-   * may have expired, so keep its result for the socket's `params`.
+   * Gives a fresh token, with which the open socket is renewed. It is also called when connects fail, so keep its result
+   * for the socket's `params`.
    */
   token?: () => string | Promise<string>;
 }
@@ -106,6 +116,7 @@ const FIRST_BACKOFF_MS = 200;
 const MAX_BACKOFF_MS = 10_000;
 const MIN_RENEWAL_PAUSE_MS = 100;
 const TOKEN_FETCH_PAUSE_MS = 2_000;
+const FAILED_CONNECTS_PER_FETCH = 5;
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
 /** One try of a request, from its wait for the join to its last response. */
@@ -374,15 +385,21 @@ function keepTokenFresh(socket: Socket, source: TokenSource) {
   let timer: ReturnType<typeof setTimeout> | undefined;
   let expiresAt = 0;
   let fetchedAt = 0;
+  let failedConnects = 0;
+
+  function logFailure(reason: unknown) {
+    if (socket.hasLogger()) socket.log("error", "the token is not renewed", reason);
+  }
 
   async function renew() {
     fetchedAt = Date.now();
+    failedConnects = 0;
     schedule();
     try {
       const token = await tokenSources.get(socket)?.();
-      if (channel.canPush()) channel.push("renew", { token }).receive("ok", onTimeLeft);
+      if (channel.canPush()) channel.push("renew", { token }).receive("ok", onTimeLeft).receive("error", logFailure);
     } catch (error) {
-      if (socket.hasLogger()) socket.log("error", "no fresh token", error);
+      logFailure(error);
     }
   }
 
@@ -394,16 +411,18 @@ function keepTokenFresh(socket: Socket, source: TokenSource) {
 
   function onTimeLeft({ expires_in_ms = 0 }: { expires_in_ms?: number }) {
     expiresAt = Date.now() + expires_in_ms;
+    failedConnects = 0;
     schedule();
   }
 
   // A browser does not tell why a connect has failed.
   socket.onError(() => {
-    const mayHaveExpired = Date.now() >= expiresAt;
-    if (mayHaveExpired && Date.now() - fetchedAt >= TOKEN_FETCH_PAUSE_MS) void renew();
+    const mayBeRefused = ++failedConnects >= FAILED_CONNECTS_PER_FETCH || Date.now() >= expiresAt;
+    if (mayBeRefused && Date.now() - fetchedAt >= TOKEN_FETCH_PAUSE_MS) void renew();
   });
   channel.onError(() => clearTimeout(timer));
-  channel.join().receive("ok", onTimeLeft);
+  channel.onClose(() => clearTimeout(timer));
+  channel.join().receive("ok", onTimeLeft).receive("error", logFailure);
 }
 
 /** Calls the listener when one of the signals is aborted, or at once if one is. Returns a function that ends this. */

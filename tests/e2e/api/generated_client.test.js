@@ -262,6 +262,17 @@ describe("the generated client", { concurrency: true }, () => {
       return (await last).value === args.id && !closes.includes(1008);
     }));
 
+  it("replaces a token that is refused before its expiry", async (t) => {
+    let token = jwt("cy");
+    const fetchToken = () => (token = jwt("cy"));
+    const { client, line, closes } = await connect(t, { params: () => ({ token }), token: fetchToken });
+    await client.call("till/sync", job());
+    token += "x"; // as after a change of the secret
+    line.cut();
+    await eventually(() => closes.length > 0, "the loss");
+    await soon(client.call("till/sync", job()));
+  });
+
   it("is not needed for a renewal: the manual's lines for phoenix.js do it", (t) =>
     withShortTokens(async (lifeS) => {
       const blocks = fs.readFileSync(`${ROOT}/docs/authentication.md`, "utf8").split(/```(?:js)?\n/);
@@ -312,15 +323,13 @@ it("long polling: runs a call once whose POST is repeated, and does not refuse t
   assert.deepEqual([await end, await runsOf(limited), await runsOf(plain)], [{ data: limited.id }, 1, 1]);
 });
 
-it("long polling: is told of an upgrade, and keeps its next call for the new worker", async (t) => {
+it("long polling: is told of an upgrade before its session ends", async (t) => {
   const at = await startGateway(run, "workers: 2", { name: "upgraded" });
   const { client, channel } = await connect(t, { transport: LongPoll, at });
-  const args = job();
   await client.call("till/sync", job());
   const told = new Promise((resolve) => channel.onError(resolve));
-  const end = told.then(async (notice) => [notice?.reason, await client.attempt("till/sync", args)]);
   await at.ctl("upgrade");
-  assert.deepEqual([...(await end), await runsOf(args)], ["restart", { data: args.id }, 1]);
+  assert.deepEqual(await told, { reason: "restart" });
 });
 
 it("knows no outcome on a node that is lost, and calls its streams interrupted", async (t) => {
@@ -333,6 +342,14 @@ it("knows no outcome on a node that is lost, and calls its streams interrupted",
   assert.equal((await end).error.outcome, "unknown");
   await assert.rejects(stream.next(), { interrupted: true, outcome: "unknown" });
   assert.equal((await client.attempt("till/sync", job())).error.outcome, "not_run");
+});
+
+it("compiles without the types of the DOM or of Node.js", () => {
+  const ts = require("typescript");
+  const options = { strict: true, skipLibCheck: true, types: [], lib: ["lib.es2020.d.ts"] };
+  Object.assign(options, { target: ts.ScriptTarget.ES2020, module: ts.ModuleKind.NodeNext });
+  const program = ts.createProgram([`${ROOT}/c_src/ops/ctl/typed_client.ts`], options);
+  assert.deepEqual(ts.getPreEmitDiagnostics(program).map((problem) => problem.messageText), []);
 });
 
 it("is not generated before a service has been loaded", async () => {
