@@ -52,7 +52,8 @@ running_spec(_, _) -> [].
 shapes(Module, Function) -> [beamgate_docs_args:shapes(Spec) || Spec <- running_spec(Module, Function)].
 
 errors(Module, Function) ->
-    lists:usort([Atom || Spec <- running_spec(Module, Function), #{reason := Atom} <- failures(Spec, plain)]).
+    lists:usort([Atom || Spec <- running_spec(Module, Function), #{reason := Atom} = Failure <- failures(Spec, plain),
+                         not is_map_key(hidden, Failure)]).
 
 key({Name, Arity}) -> <<(atom_to_binary(Name))/binary, "/", (integer_to_binary(Arity))/binary>>.
 
@@ -74,7 +75,19 @@ returned({Module, _, Clauses}, Detail, MayName) ->
     Scope = scope(Module, Detail),
     lists:append([choices(Type, bind(Constraints, Scope), MayName) || {_, Type, Constraints} <- Clauses]).
 
-failures(Spec, Detail) -> budgeted(fun() -> lists:flatmap(fun failure/1, returned(Spec, Detail, false)) end).
+failures({Module, _, _} = Spec, Detail) ->
+    Found = budgeted(fun() -> lists:flatmap(fun failure/1, returned(Spec, Detail, false)) end),
+    [case lists:any(fun(Type) -> hides_atoms(Type, Module) end, Within) of
+         true -> Failure#{hidden => true};
+         false -> Failure
+     end || {Failure, #{open := Within}} <- Found].
+
+%% The author of a spec has not written these atoms for clients, so they count only if they are known codes (E-3201).
+hides_atoms({Module, Name, Arity}, SpecModule) ->
+    IsOfErlang = Module =/= SpecModule andalso not lists:prefix("Elixir.", atom_to_list(Module)),
+    IsOfElixir = application:get_application(Module) =:= {ok, elixir},
+    Opaque = [{N, length(Variables)} || {opaque, {N, _, Variables}} <- beamgate_docs_code:types(Module)],
+    IsOfErlang orelse IsOfElixir orelse lists:member({Name, Arity}, Opaque).
 
 parts(Offered, {Module, Name, _} = Spec, Detail, MaxBytes) ->
     Results = budgeted(fun() -> lists:flatmap(fun success/1, returned(Spec, Detail, true)) end),
@@ -101,7 +114,7 @@ item(Functions, Results, Detail) ->
         [] -> #{}
     end.
 
-%% The forms of E-205. The gateway knows which reasons are codes.
+%% The forms of E-205, each with the scope of its atom. The gateway knows which reasons are codes.
 failure({{type, _, tuple, [{atom, _, error} | Parts]}, Scope}) ->
     lists:flatmap(fun reason/1, case Parts of
         [Reason] -> choices(Reason, Scope, false);
@@ -110,14 +123,14 @@ failure({{type, _, tuple, [{atom, _, error} | Parts]}, Scope}) ->
     end);
 failure(_) -> [].
 
-reason({{atom, _, Name}, _}) -> [#{reason => atom_to_binary(Name)}];
+reason({{atom, _, Name}, Scope}) -> [{#{reason => atom_to_binary(Name)}, Scope}];
 reason({{type, _, tuple, [Code, _Message, Details]}, Scope}) -> coded(Code, schema(Details, Scope), Scope);
 reason({{type, _, tuple, [Code, Second]}, Scope}) ->
     Details = schema(Second, Scope),
     coded(Code, if Details =:= #{type => <<"string">>} -> #{}; true -> Details end, Scope);
 reason({Type, Scope}) ->
     case {struct_of(Type), lists:keyfind(code, 1, fields(Type))} of
-        {'Elixir.Ecto.Changeset', _} -> [#{reason => <<"unprocessable_entity">>}];
+        {'Elixir.Ecto.Changeset', _} -> [{#{reason => <<"unprocessable_entity">>}, Scope}];
         {nil, {code, Code}} -> coded(Code, schema(proplists:get_value(details, fields(Type)), Scope), Scope);
         _ -> []
     end.
@@ -126,4 +139,4 @@ reason({Type, Scope}) ->
 coded(Code, Details, Scope) ->
     Vague = [#{}, #{type => <<"array">>, items => #{}}],
     More = maps:from_list([{details, Details} || Vague -- maps:get(anyOf, Details, [Details]) =:= Vague]),
-    [More#{reason => atom_to_binary(Name)} || {{atom, _, Name}, _} <- choices(Code, Scope, false)].
+    [{More#{reason => atom_to_binary(Name)}, Inner} || {{atom, _, Name}, Inner} <- choices(Code, Scope, false)].

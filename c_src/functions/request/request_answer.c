@@ -268,6 +268,8 @@ static void on_after_done(struct request *r, enum call_outcome outcome, struct s
         resp.failure = was_result ? (uint8_t)made.kind : r->held.failure;
         if (resp.error.ptr)
             resp.error_json = error_as_json(r, value, &json);
+        if (r->error.declared.len && !slice_eq(resp.error, held_response(r).error))
+            r->error = (struct error_type){0}; /* The code would tell what the hook has masked. */
         held_forget(r);
         finish_response(r, &resp);
         buf_fini(&json);
@@ -351,7 +353,10 @@ static void name_declared(struct request *r, struct slice atom, struct response 
     if (!buf_ok(&r->text))
         return;
     r->error = (struct error_type){.declared = name, .status = DECLARED_ERROR_STATUS, .code = API_PRECONDITION};
-    resp->error = atom;
+    const struct session *who = request_session(r);
+    const bool keeps_reason = is_on(r->gw->o.set.detail_error) || (who && who->is_operator);
+    if (!keeps_reason)
+        resp->error = atom;
 }
 
 static void finish_with_text(struct request *r, const struct failure *f, struct slice text)

@@ -212,7 +212,9 @@ static bool next_declared(struct json_iter *it, struct slice *name)
     struct slice key, error;
     while (json_iter_next(it, &key, &error)) {
         *name = json_kind(error) == JSON_OBJECT ? json_member(error, SLICE_LIT("reason")) : SLICE_NONE;
-        if (json_kind(*name) == JSON_STRING && api_code_is_free(json_unquoted(*name)))
+        if (json_kind(*name) != JSON_STRING || slice_is(json_member(error, SLICE_LIT("hidden")), "true"))
+            continue;
+        if (api_code_is_free(json_unquoted(*name)))
             return true;
     }
     return false;

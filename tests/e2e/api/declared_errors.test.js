@@ -55,6 +55,9 @@ for (const [value, status, code] of [
   ["{:error, :not_found}", 404, "not_found"],
   ["{:error, :timeout}", 504, "deadline_exceeded"],
   ["{:error, :secret}", 500, "internal"],
+  ["{:error, :enospc}", 500, "internal"],
+  ["{:error, :fraud_suspected}", 500, "internal"],
+  ["{:error, :already_exists}", 409, "already_exists"],
   ["{:error, :still_open}", 500, "internal"],
   ['{:error, "out_of_stock"}', 500, "internal"],
   ["{:error, nil}", 500, "internal"],
@@ -78,11 +81,29 @@ it("changes only the answer: retries and the log are those of earlier defaults",
   }
 });
 
+it("hides the atom if an after hook has replaced the error", async () => {
+  const args = { id: "1", how: "refuse" };
+  const [masked, earlier] = [await byHttp("hooked", args), await byHttp("hooked", args, hiding)];
+  assert.deepEqual([masked.status, masked.json.code], [earlier.status, earlier.json.code]);
+  assert.equal((await byHttp("watched", args)).json.code, "out_of_stock");
+});
+
+it("keeps the whole reason for an operator, and with detail_error", async () => {
+  const args = returning("{:error, {:too_few, 3}}");
+  const detailed = await startGateway(run, settings("detail_error: true"), { name: "detailed" });
+  const { json } = await byHttp("sync", args, detailed);
+  assert.equal(json.code, "too_few");
+  assert.match(JSON.stringify(json), /\{:too_few, 3\}/);
+  const said = await gateway.ctl("call", "till", "sync", JSON.stringify(args)).catch((e) => e.stdout + e.stderr);
+  assert.match(said, /Internal Server Error: \{:error, \{:too_few, 3\}\}/);
+});
+
 it("lists the names in OpenAPI and TypeScript", async () => {
   const { paths } = JSON.parse((await gateway.get("/api/openapi.json", { ms: 60000 })).body);
   const { schema } = paths["/api/till/sync"].post.responses[422].content["application/json"];
   const codes = schema.anyOf.flatMap((choice) => choice.properties.code.enum);
   assert.deepEqual(codes, ["invalid_argument", "out_of_stock", 'é "x"', "too_few", "step_failed"]);
+  assert.ok(paths["/api/till/sync"].post.responses[409]);
   assert.match(JSON.stringify(paths["/api/till/watch"].post.responses), /out_of_stock/);
   assert.match(await gateway.ctl("types"), /error: .*\| "still_open"/);
   assert.doesNotMatch(await hiding.ctl("types"), /still_open/);

@@ -17,6 +17,7 @@ defmodule Till do
             {"limited", :write, args, []},
             {"retried", :write, args, [retry: {:same_node, 1}]},
             {"hooked", :write, args, [after_execute: {Till, :invite_retry}]},
+            {"watched", :write, args, [after_execute: {Till, :pass}]},
             {"close", :close, [], []},
             {"watch", :watch, args, [response_type: :stream, request_info: true]},
             {"guarded", :watch, args, [response_type: :stream, request_info: true, before_execute: {Till, :admit}]}
@@ -29,8 +30,9 @@ defmodule Till do
   end
 
   @type refusal :: :out_of_stock | :"é \"x\"" | {:too_few, String.t()} | :not_found | :timeout | nil
+  @opaque verdict :: :fraud_suspected | :already_exists
   @spec write(String.t(), String.t()) ::
-          {:ok, String.t()} | {:error, refusal | atom} | {:error, atom, :step_failed, map}
+          {:ok, String.t()} | {:error, refusal | verdict | File.posix() | atom} | {:error, atom, :step_failed, map}
   def write(id, how) do
     :ets.insert(Till, {:ran, id})
     act(id, how)
@@ -54,6 +56,7 @@ defmodule Till do
 
   def admit(request, config), do: {:ok, request, config}
   def invite_retry(_request, _config, response), do: %{response | success: false, error: "again", can_retry: true}
+  def pass(_request, _config, response), do: response
   def release(id), do: :ets.insert(Till, {{:released, id}, true})
   def save(key, file), do: File.write!(file, Enum.map_join(:ets.lookup(Till, key), "\n", &elem(&1, 1)))
 
