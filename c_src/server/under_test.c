@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/log.h"
+#include "base/text.h"
 #include "cluster/otp/remote_call.h"
 #include "config/config_json.h"
 #include "functions/request/request_id.h"
@@ -11,7 +13,7 @@
 
 bool is_under_test(void)
 {
-    return getenv("BEAMGATE_UNDER_TEST") != NULL;
+    return slice_is(slice_optional(getenv("BEAMGATE_UNDER_TEST")), "1");
 }
 
 /* The calls of a request have the gateway as their owner, and the request as their tag. */
@@ -22,6 +24,7 @@ static struct slice request_id_of_call(void *gateway, const void *owner, uint64_
 
 void under_test_wrap_calls(struct remote_calls *calls, struct gateway *gateway)
 {
+    log_info("server", "all calls go through Beamgate.Test", "variable=%s", "BEAMGATE_UNDER_TEST");
     remote_calls_wrap(calls, (struct call_wrapper){"Elixir.Beamgate.Test.Callers", request_id_of_call, gateway});
 }
 

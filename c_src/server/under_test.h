@@ -1,5 +1,5 @@
 /*
- * under_test.h: what the program does only for Beamgate.Test, which starts it with the variable BEAMGATE_UNDER_TEST.
+ * under_test.h: what the program does only for Beamgate.Test, which starts it with BEAMGATE_UNDER_TEST=1.
  * That module and the program come in one package, so none of this is an interface for others.
  */
 #ifndef BEAMGATE_UNDER_TEST_H

@@ -113,8 +113,8 @@ defmodule Beamgate.Test do
   @doc """
   Calls a function, and waits for its result or its error. That includes an `:async` function.
 
-  A `:none` function gives `:ok` once it has begun. If it cannot, as with wrong arguments, the test gets an error that no
-  client would see. For a `:stream` function, use `stream/4`.
+  A `:none` function gives `:ok` once it has begun or is queued. Otherwise, as with wrong arguments, the test gets an error
+  that no client would see. For a `:stream` function, use `stream/4`.
 
   ## Options
 

@@ -791,13 +791,30 @@ static void on_admitted(struct request *r, const struct failure *f)
     }
 }
 
+/* Beamgate.Test looks for these words. Other waits are short, and the check of a @spec may follow them. */
+static void log_wait(const struct request *r)
+{
+    struct log_line line;
+    const bool awaits_place = request_awaits(r, AWAITS_BOUND) || request_awaits(r, AWAITS_POOL);
+    const bool awaits_node = request_awaits(r, AWAITS_ROOM) || request_awaits(r, AWAITS_ANY_NODE);
+    if (!(awaits_place || awaits_node) || !log_enabled(LOG_DEBUG))
+        return;
+    log_begin(&line, LOG_DEBUG, "request", "an acknowledged call waits");
+    request_log_facts(&line, r, SLICE_LIT(""));
+    log_end(&line, 0);
+}
+
 void call_begin(struct request *r)
 {
     struct gateway *gw = r->gw;
-    handle_t promised = request_is_promised(r) ? r->self : HANDLE_NONE;
+    const bool is_promised = request_is_promised(r);
+    const handle_t acknowledged = r->progress.is_acknowledged ? r->self : HANDLE_NONE;
     request_enter(r, REQUEST_QUEUED);
     admit_start(r, on_admitted);
-    if (promised != HANDLE_NONE && (r = request_find(gw, promised)) != NULL && request_is(r, REQUEST_QUEUED)) {
+    if (acknowledged == HANDLE_NONE || (r = request_find(gw, acknowledged)) == NULL)
+        return;
+    log_wait(r);
+    if (is_promised && request_is(r, REQUEST_QUEUED)) {
         r->tries.was_queued = true;
         note_wait(r);
     }

@@ -64,8 +64,8 @@ defmodule Beamgate.Test.Channel do
   end
 
   @doc """
-  Waits until an accepted `:none` function is called. Its arguments are checked after the client has had its reply, so
-  only the log tells of a call that never begins.
+  Waits until an accepted `:none` function is called or queued. Its arguments are checked after the client has had its
+  reply, so only the log tells of a call that never begins.
   """
   @spec await_begin(call()) :: :ok | {:error, Beamgate.Test.error()}
   def await_begin(call) do
@@ -74,6 +74,9 @@ defmodule Beamgate.Test.Channel do
 
     cond do
       Callers.begun?(call.request_id) or not Callers.in_use?() ->
+        :ok
+
+      Log.queued?(call.log, call.log_position, call.request_id) ->
         :ok
 
       class != nil ->

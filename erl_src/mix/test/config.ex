@@ -25,10 +25,10 @@ defmodule Beamgate.Test.Config do
   @spec build(facts(), ConfigFile.t(), keyword()) :: map()
   def build(facts, file, options) do
     channel = given!(options, :channel, @fixed_of_channel)
+    config = merge(file.config, given!(options, :config, @fixed))
 
     usual(facts)
-    |> merge(file.config)
-    |> merge(given!(options, :config, @fixed))
+    |> merge(with_defaults(config, options[:file]))
     |> merge(fixed(facts, merge(file.channel, channel)))
     |> serve_api("http_api", merge(file.http_api, channel))
     |> serve_api("mcp", merge(file.mcp, channel))
@@ -39,6 +39,15 @@ defmodule Beamgate.Test.Config do
   @doc "Returns the paths of the HTTP API and of MCP, where the configuration has them."
   @spec paths(map()) :: %{String.t() => String.t()}
   def paths(config), do: Map.take(@paths, Map.keys(config))
+
+  # The file does not tell how production starts the gateway.
+  @spec with_defaults(map(), Path.t() | nil) :: map()
+  defp with_defaults(config, path) when path == nil or is_map_key(config, "defaults"), do: config
+
+  defp with_defaults(config, path) do
+    IO.warn("#{path} has no defaults, so tests use 0.1, although `beamgate run` would use 0.4. Set `defaults`", [])
+    Map.put(config, "defaults", "0.1")
+  end
 
   # An HTTP request joins nothing, so it follows the rules of a channel without the join function.
   @spec serve_api(map(), String.t(), map()) :: map()

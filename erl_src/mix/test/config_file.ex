@@ -35,8 +35,7 @@ defmodule Beamgate.Test.ConfigFile do
   @spec take(map()) :: t()
   defp take(file) do
     parts = for {name, keys} <- @parts, is_map(file[name]), into: %{}, do: {name, Map.take(file[name], keys)}
-    # A file without the option has the defaults of the first release.
-    config = file |> Map.take(@whole) |> Map.merge(parts) |> Map.put_new("defaults", "0.1")
+    config = file |> Map.take(@whole) |> Map.merge(parts)
 
     %{
       config: without_nodes(config),

@@ -242,10 +242,12 @@ defmodule Beamgate.Test.Gateway do
     File.touch!(Path.join(folder, "beamgate.yml"))
     File.chmod!(Path.join(folder, "beamgate.yml"), 0o600)
     File.write!(Path.join(folder, "beamgate.yml"), config)
-    # These variables would override the file, or tie the gateway to the developer's own services.
+    # These variables would override the file, or tie the gateway to the developer's own services. Those that the team's
+    # options name must stay.
     unset =
       for {name, _} <- System.get_env(),
           name =~ ~r/^(BEAMGATE_|OTEL_|LISTEN_|NOTIFY_SOCKET|STATE_DIRECTORY)/,
+          not (name =~ ~r/^BEAMGATE_/ and String.contains?(config, ["${#{name}}", "${#{name}:"])),
           do: {~c"#{name}", false}
 
     arguments = ["-c", @supervisor, program, folder]

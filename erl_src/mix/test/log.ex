@@ -17,6 +17,12 @@ defmodule Beamgate.Test.Log do
     for "{" <> _ = line <- whole, String.contains?(line, texts), do: Json.decode!(line)
   end
 
+  @doc "Whether a call has had to wait for a place or a node."
+  @spec queued?(Path.t(), non_neg_integer(), String.t()) :: boolean()
+  def queued?(file, from, request_id) do
+    file |> lines(from, [request_id]) |> Enum.any?(&(&1["msg"] == "an acknowledged call waits"))
+  end
+
   @doc "Returns the line that says why a request or its join has failed. Of two, the later one has the values that the first hides."
   @spec failure(Path.t(), non_neg_integer(), String.t()) :: map() | nil
   def failure(file, from, request_id) do

@@ -2,6 +2,7 @@
 defmodule StartTest do
   use ExUnit.Case, async: false
   use Beamgate.Test
+  import ExUnit.CaptureIO
   import Shop, only: [fun: 3, fun: 4]
 
   @value [{"value", :any}]
@@ -105,9 +106,37 @@ defmodule StartTest do
     end
 
     File.write!(file, "\uFEFFlisten: {port: 4000}\r\nrequests:\r\nlimits: {max_connections: 5}\r\n")
-    start([fun("taken", :taken, [])], file: file)
+    warnings = &capture_io(:stderr, fn -> start([fun("taken", :taken, [])], file: file, config: &1) end)
+    refute warnings.(defaults: "0.4") =~ "has no defaults"
+    assert warnings.([]) =~ ~r/has no defaults.*beamgate run/
     assert {:error, %{code: nil}} = call("shop", "taken", %{}, user: "ada")
     assert_raise ArgumentError, ~r/has http_api/, fn -> call("shop", "taken", %{}, user: "ada", via: :http) end
+  end
+
+  @tag :tmp_dir
+  test "the file's options may name variables that begin with BEAMGATE", %{tmp_dir: dir} do
+    file = Path.join(dir, "beamgate.yml")
+    File.write!(file, "defaults: 0.8\nrequests:\n  typed_errors: ${BEAMGATE_TYPED}\n")
+    System.put_env("BEAMGATE_TYPED", "false")
+    on_exit(fn -> System.delete_env("BEAMGATE_TYPED") end)
+    start([fun("taken", :taken, [])], file: file)
+    assert {:error, %{code: nil}} = call("shop", "taken", %{}, user: "ada")
+  end
+
+  test "a none call that has to wait does not hold the test" do
+    bounds = for bound <- [:max_running, :max_running_per_node], do: [{:match, "shop/#{bound}"}, {bound, 1}]
+    names = ~w(max_running max_running_per_node)
+    start(for(name <- names, do: fun(name, :hold, [], response_type: :none)), config: [functions: bounds])
+
+    for name <- names do
+      for via <- [:channel, :channel, :http], do: assert(:ok = call("shop", name, %{}, user: "ada", via: via))
+
+      for _ <- 1..3 do
+        assert_receive {:holding, pid}, 60_000
+        assert Process.alive?(pid)
+        send(pid, :go)
+      end
+    end
   end
 
   test "an async call that waits too long is refused, as for a client that answers pings" do
