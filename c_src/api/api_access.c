@@ -160,7 +160,7 @@ static bool admit_to_channel(const struct api_visit *v)
     for (uint32_t i = 0; i < ch->roles_count; i++)
         if (api_has_role(v, slice_str(ch->roles[i])))
             return true;
-    if (ch->roles_count && v->endpoint->roles_are_scopes)
+    if (ch->roles_count && mcp_roles_are_scopes(v->endpoint))
         return mcp_refuse_scope(v, slice_str(ch->roles[0]));
     return ch->roles_count == 0 || api_refuse(v, API_DENIED, failure_rows[FAILURE_DENIED].text);
 }

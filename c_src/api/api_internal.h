@@ -23,9 +23,8 @@ struct api_endpoint {
     const struct channel_config *channel;
     struct channel_rules rules;
     struct token_policy tokens;
-    bool oauth_errors;     /* whether a challenge says what is wrong with the token; see mcp_oauth.c */
-    bool roles_are_scopes; /* whether a challenge names a missing role as a scope to ask for */
-    struct buf challenge;  /* header line of a 401 */
+    bool oauth_errors;    /* whether a challenge says what is wrong with the token; see mcp_oauth.c */
+    struct buf challenge; /* header line of a 401 */
     enum metric calls;
     /* Tells whether the request's path takes GET too. It may be NULL. */
     bool (*takes_get)(const struct api_endpoint *endpoint, const struct http_head *h);
@@ -266,6 +265,8 @@ bool mcp_answer_metadata(const struct mcp_settings *m, const struct http_head *h
 bool mcp_refuse_token(const struct api_visit *v, enum token_verdict verdict);
 /* Answers 403 and names the scopes to ask for, with this one unless it is empty. Always returns false. */
 bool mcp_refuse_scope(const struct api_visit *v, struct slice scope);
+/* Tells whether a challenge names a missing role as a scope to ask for. A reload may change that. */
+bool mcp_roles_are_scopes(const struct api_endpoint *endpoint);
 /* Returns a scope that would permit the function, or nothing if scopes do not decide about it. */
 struct slice mcp_scope_for(const struct api_endpoint *endpoint, const struct fun_config *fc);
 

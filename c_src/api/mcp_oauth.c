@@ -109,7 +109,7 @@ struct slice mcp_scope_for(const struct api_endpoint *endpoint, const struct fun
 {
     const struct mcp_settings *m = &endpoint->api->o.config->mcp;
     struct slice first = SLICE_NONE;
-    if (!endpoint->roles_are_scopes || fc->permission != PERMIT_ROLE || fc->permission_callback.present)
+    if (!mcp_roles_are_scopes(endpoint) || fc->permission != PERMIT_ROLE || fc->permission_callback.present)
         return SLICE_NONE;
     for (uint32_t i = 0; i < fc->roles_count; i++) {
         if (slice_among(fc->roles[i], (const char *const *)m->scopes, m->scopes_count))
@@ -121,10 +121,11 @@ struct slice mcp_scope_for(const struct api_endpoint *endpoint, const struct fun
 }
 
 /* If some method gives roles that are no scopes, a client may ask in vain for a role that it lacks. */
-static bool roles_are_scopes(const struct socket_config *socket)
+bool mcp_roles_are_scopes(const struct api_endpoint *endpoint)
 {
+    const struct socket_config *socket = endpoint->socket;
     bool any = false;
-    for (uint32_t i = 0; i < socket->auth_count; i++) {
+    for (uint32_t i = 0; endpoint->oauth_errors && i < socket->auth_count; i++) {
         const struct auth_method *method = &socket->auth[i];
         if (method->roles_path && (method->type != AUTH_JWT || !token_path_is_scope(method->roles_path)))
             return false;
@@ -141,7 +142,6 @@ void mcp_oauth_init(struct api_endpoint *endpoint)
     if (!m->resource)
         return;
     endpoint->oauth_errors = endpoint->tokens.ignores_query = m->scopes_count || is_on(m->strict);
-    endpoint->roles_are_scopes = endpoint->oauth_errors && roles_are_scopes(endpoint->socket);
     buf_reset(&endpoint->challenge);
     put_challenge(&endpoint->challenge, m, NULL, SLICE_NONE);
 }

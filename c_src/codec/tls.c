@@ -15,11 +15,11 @@
 #include <openssl/bio.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/sha.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <stdlib.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "base/file.h"
 #include "base/text.h"
@@ -39,6 +39,7 @@ struct tls_context {
     SSL_CTX *ctx;
     struct tls_context *alternative; /* the next one of the same port, or NULL */
     char first_name[HOST_BYTES];
+    unsigned char ca_digest[SHA256_DIGEST_LENGTH]; /* that of the CA file */
     int64_t tickets_since_s; /* when the keys of session tickets were made */
 };
 
@@ -129,8 +130,9 @@ static int choose_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_l
     return SSL_TLSEXT_ERR_OK;
 }
 
-static bool use_chain(SSL_CTX *ctx, BIO *pem)
+static bool use_chain(struct tls_context *t, BIO *pem)
 {
+    SSL_CTX *ctx = t->ctx;
     X509 *x = PEM_read_bio_X509_AUX(pem, NULL, no_pass_phrase, NULL);
     bool good = x && SSL_CTX_use_certificate(ctx, x) == 1;
     X509_free(x);
@@ -141,28 +143,27 @@ static bool use_chain(SSL_CTX *ctx, BIO *pem)
     return good && ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE; /* That is how the text ends. */
 }
 
-static bool use_key(SSL_CTX *ctx, BIO *pem)
+static bool use_key(struct tls_context *t, BIO *pem)
 {
     EVP_PKEY *key = PEM_read_bio_PrivateKey(pem, NULL, no_pass_phrase, NULL);
-    bool good = key && SSL_CTX_use_PrivateKey(ctx, key) == 1 && SSL_CTX_check_private_key(ctx) == 1;
+    bool good = key && SSL_CTX_use_PrivateKey(t->ctx, key) == 1 && SSL_CTX_check_private_key(t->ctx) == 1;
     EVP_PKEY_free(key);
     return good;
 }
 
 /* A ticket resumes a session only under the authorities that have let its client in. */
-static bool bind_tickets(SSL_CTX *ctx, BIO *authorities)
+static bool bind_tickets(struct tls_context *t, BIO *authorities)
 {
     char *text = NULL;
-    unsigned char digest[EVP_MAX_MD_SIZE];
-    unsigned size = 0;
     long len = BIO_get_mem_data(authorities, &text);
-    return EVP_Digest(text, (size_t)len, digest, &size, EVP_sha256(), NULL) == 1 &&
-           SSL_CTX_set_session_id_context(ctx, digest, size) == 1;
+    return EVP_Digest(text, (size_t)len, t->ca_digest, NULL, EVP_sha256(), NULL) == 1 &&
+           SSL_CTX_set_session_id_context(t->ctx, t->ca_digest, sizeof(t->ca_digest)) == 1;
 }
 
-static bool use_authorities(SSL_CTX *ctx, BIO *pem)
+static bool use_authorities(struct tls_context *t, BIO *pem)
 {
-    bool good = bind_tickets(ctx, pem), any = false;
+    SSL_CTX *ctx = t->ctx;
+    bool good = bind_tickets(t, pem), any = false;
     STACK_OF(X509_INFO) *all = PEM_X509_INFO_read_bio(pem, NULL, no_pass_phrase, NULL);
     X509_STORE *store = SSL_CTX_get_cert_store(ctx);
     for (int i = 0; good && i < sk_X509_INFO_num(all); i++) {
@@ -178,13 +179,14 @@ static bool use_authorities(SSL_CTX *ctx, BIO *pem)
 }
 
 /* OpenSSL is given no path, so that a worker can use the files that are in force (struct file_set). */
-static int load(SSL_CTX *ctx, const char *what, const char *path, bool (*use)(SSL_CTX *ctx, BIO *pem), struct err *e)
+static int load(struct tls_context *t, const char *what, const char *path, bool (*use)(struct tls_context *t, BIO *pem),
+                struct err *e)
 {
     struct buf text = {0};
     struct err reason;
     int rc = file_read(path, PEM_BYTES_MAX, &text, NULL, &reason);
     BIO *pem = rc == BG_OK ? BIO_new_mem_buf(text.data, (int)text.len) : NULL;
-    if (!pem || !use(ctx, pem))
+    if (!pem || !use(t, pem))
         rc = err_set(e, BG_EINVAL, 0, "%s %s: %s", what, path, rc == BG_OK ? why("not usable") : reason.text);
     ERR_clear_error();
     BIO_free(pem);
@@ -192,19 +194,25 @@ static int load(SSL_CTX *ctx, const char *what, const char *path, bool (*use)(SS
     return rc;
 }
 
-static int load_certificate(const struct tls_options *o, SSL_CTX *ctx, struct err *e)
+/* A managed file is only a copy, which the running gateway repairs. */
+static int load_certificate(struct tls_context *t, struct err *e)
 {
-    if (!o->certificate || (o->is_managed && file_access(o->certificate, F_OK) != 0))
+    const struct tls_options *o = &t->o;
+    if (!o->certificate)
         return BG_OK;
-    int rc = load(ctx, "certificate", o->certificate, use_chain, e);
-    return rc == BG_OK ? load(ctx, "key", o->key, use_key, e) : rc;
+    int rc = load(t, "certificate", o->certificate, use_chain, e);
+    if (rc == BG_OK)
+        rc = load(t, "key", o->key, use_key, e);
+    return o->is_managed ? BG_OK : rc;
 }
 
-static int load_ca(const struct tls_options *o, SSL_CTX *ctx, struct err *e)
+static int load_ca(struct tls_context *t, struct err *e)
 {
+    const struct tls_options *o = &t->o;
+    SSL_CTX *ctx = t->ctx;
     if (!o->ca)
         return BG_OK;
-    if (load(ctx, "CA file", o->ca, use_authorities, e) != BG_OK)
+    if (load(t, "CA file", o->ca, use_authorities, e) != BG_OK)
         return BG_EINVAL;
     SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER | (o->peer_optional ? 0 : SSL_VERIFY_FAIL_IF_NO_PEER_CERT), NULL);
     SSL_CTX_set_verify_depth(ctx, CHAIN_DEPTH);
@@ -234,19 +242,26 @@ static bool has_name(const struct tls_context *t, struct slice host, unsigned fl
     return x && host.len && host.ptr[0] != '.' && X509_check_host(x, host.ptr, host.len, flags, NULL) == 1;
 }
 
-static const struct tls_context *find_name(const struct tls_context *t, struct slice host, unsigned flags)
+static const struct tls_context *find_name(const struct tls_context *first, struct slice host)
 {
-    while (t && !has_name(t, host, flags))
-        t = t->alternative;
-    return t;
+    static const unsigned passes[] = {X509_CHECK_FLAG_NO_WILDCARDS, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS};
+    const struct tls_context *outdated = NULL;
+    for (size_t i = 0; i < ARRAY_SIZE(passes); i++) {
+        for (const struct tls_context *t = first; t; t = t->alternative) {
+            if (!has_name(t, host, passes[i]))
+                continue;
+            if (tls_context_is_current(t))
+                return t;
+            outdated = outdated ? outdated : t;
+        }
+    }
+    return outdated;
 }
 
 static int choose_certificate(SSL *ssl, int *alert, void *ctx)
 {
     struct slice host = slice_optional(SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name));
-    const struct tls_context *chosen = find_name(ctx, host, X509_CHECK_FLAG_NO_WILDCARDS);
-    if (!chosen)
-        chosen = find_name(ctx, host, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
+    const struct tls_context *chosen = find_name(ctx, host);
     if (!chosen)
         return SSL_TLSEXT_ERR_NOACK;
     if (SSL_set_SSL_CTX(ssl, chosen->ctx))
@@ -290,8 +305,8 @@ static int read_files(struct tls_context *t, struct err *e)
     t->ctx = SSL_CTX_new(TLS_method());
     if (!t->ctx || !set_policy(&t->o, t->ctx))
         rc = err_set(e, BG_ENOMEM, 0, "TLS cannot be set up: %s", why("no memory"));
-    else if ((rc = load_certificate(&t->o, t->ctx, e)) == BG_OK)
-        rc = load_ca(&t->o, t->ctx, e);
+    else if ((rc = load_certificate(t, e)) == BG_OK)
+        rc = load_ca(t, e);
     ERR_clear_error();
     return rc;
 }
@@ -326,10 +341,37 @@ void tls_context_free(struct tls_context *t)
     free(t);
 }
 
+/* This and the next fail only without memory, where going on would trust the wrong peers. */
+static void copy_certificate(const struct tls_context *from, const struct tls_context *to)
+{
+    X509 *x = SSL_CTX_get0_certificate(from->ctx);
+    EVP_PKEY *key = SSL_CTX_get0_privatekey(from->ctx);
+    STACK_OF(X509) *chain = NULL;
+    SSL_CTX_get0_chain_certs(from->ctx, &chain);
+    if (x && key)
+        assert_always(SSL_CTX_use_cert_and_key(to->ctx, x, key, chain, 1) == 1);
+}
+
+static void copy_ca(const struct tls_context *from, const struct tls_context *to)
+{
+    STACK_OF(X509_NAME) *names = SSL_dup_CA_list(SSL_CTX_get_client_CA_list(from->ctx));
+    assert_always(names && SSL_CTX_set_session_id_context(to->ctx, from->ca_digest, sizeof(from->ca_digest)) == 1);
+    SSL_CTX_set_client_CA_list(to->ctx, names);
+    SSL_CTX_set1_cert_store(to->ctx, SSL_CTX_get_cert_store(from->ctx));
+    SSL_CTX_set_verify(to->ctx, SSL_CTX_get_verify_mode(from->ctx), NULL);
+    SSL_CTX_set_verify_depth(to->ctx, CHAIN_DEPTH);
+}
+
 void tls_context_replace(struct tls_context *t, struct tls_context *next)
 {
     uint8_t keys[TLS_TICKET_KEYS_BYTES];
     SSL_CTX *old = t->ctx;
+    if (!next->o.certificate)
+        copy_certificate(t, next);
+    if (next->o.ca)
+        memcpy(t->ca_digest, next->ca_digest, sizeof(t->ca_digest));
+    else if (t->o.ca)
+        copy_ca(t, next);
     if (SSL_CTX_get_tlsext_ticket_keys(old, keys, sizeof(keys)) == 1)
         SSL_CTX_set_tlsext_ticket_keys(next->ctx, keys, sizeof(keys));
     OPENSSL_cleanse(keys, sizeof(keys));
@@ -397,6 +439,23 @@ struct slice tls_context_first_name(const struct tls_context *t)
 bool tls_context_is_self_signed(const struct tls_context *t)
 {
     return is_self_signed(SSL_CTX_get0_certificate(t->ctx));
+}
+
+bool tls_context_is_current(const struct tls_context *t)
+{
+    const struct tls_validity v = validity_of(SSL_CTX_get0_certificate(t->ctx), false);
+    int64_t now = time(NULL);
+    return v.expires_s - v.lifetime_s <= now && now <= v.expires_s;
+}
+
+bool tls_context_has_intermediate(const struct tls_context *t)
+{
+    STACK_OF(X509) *chain = NULL;
+    SSL_CTX_get0_chain_certs(t->ctx, &chain);
+    for (int i = 0; i < sk_X509_num(chain); i++)
+        if (!is_self_signed(sk_X509_value(chain, i)))
+            return true;
+    return false;
 }
 
 void tls_context_set_ticket_keys(struct tls_context *t, const uint8_t keys[TLS_TICKET_KEYS_BYTES])

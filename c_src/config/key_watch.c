@@ -24,7 +24,12 @@ struct job {
 
 enum job_state { JOB_NONE, JOB_RUNNING, JOB_OUTDATED /* Its result is older than what has happened since. */ };
 
-enum change_state { CHANGE_NONE, CHANGE_SEEN_ONCE, CHANGE_REJECTED };
+enum change_state {
+    CHANGE_NONE,
+    CHANGE_SEEN_ONCE,
+    CHANGE_UNUSABLE,
+    CHANGE_DECLINED /* by may_take(), which is asked again at each read, since time may change its answer */
+};
 
 struct key_watch {
     struct list node;
@@ -155,9 +160,12 @@ static void end_job(struct key_watch *w)
 
 static void reject(struct key_watch *w)
 {
+    bool is_told = w->change_state == CHANGE_DECLINED && strcmp(w->problem.text, w->job.why.text) == 0;
     move_files(&w->change, &w->job.read.files);
-    w->change_state = CHANGE_REJECTED;
+    w->change_state = w->job.keys ? CHANGE_DECLINED : CHANGE_UNUSABLE;
     w->problem = w->job.why;
+    if (is_told)
+        return;
     metric_inc(w->metrics, METRIC_KEY_FILE_FAILURES);
     log_error("server", w->kind->rejected, "reason=%s", log_long_text(slice_str(w->problem.text)));
 }
@@ -212,7 +220,7 @@ static bool is_confirmed_change(struct key_watch *w)
     if (w->trusts_next_read)
         return true;
     if (w->change_state != CHANGE_NONE && slice_eq(read, buf_slice(&w->change)))
-        return w->change_state == CHANGE_SEEN_ONCE;
+        return w->change_state != CHANGE_UNUSABLE;
     move_files(&w->change, &w->job.read.files);
     w->change_state = CHANGE_SEEN_ONCE;
     return false;

@@ -22,6 +22,7 @@ struct certificate {
     const struct listener_config *listener; /* NULL for the links to nodes */
     struct tls_context *tls;
     struct key_watch *watch;
+    struct key_watch *ca_watch; /* a watch of its own, so that a bad pair keeps no CA trusted; NULL without a CA */
 };
 
 /* ---- expiry -------------------------------------------------------------------------------------------- */
@@ -171,22 +172,45 @@ static bool keeps_a_host(const struct certificate *c, const struct tls_context *
 static void *load_context(const void *ctx, struct err *e)
 {
     const struct certificate *c = ctx;
-    return tls_context_new(&c->options, e);
+    struct tls_options o = c->options;
+    o.ca = NULL;
+    o.is_managed = false; /* Only the start goes on without a certificate. */
+    return tls_context_new(&o, e);
 }
 
-static bool has_expired(const struct tls_context *tls)
+static void *load_ca(const void *ctx, struct err *e)
 {
-    const struct tls_validity v = tls_context_validity(tls);
-    return v.expires_s < time(NULL) && !v.is_of_intermediate;
+    const struct certificate *c = ctx;
+    struct tls_options o = c->options;
+    o.certificate = o.key = NULL;
+    return tls_context_new(&o, e);
+}
+
+/* Returns why peers that accept c would refuse `next`, or NULL. The text may be that of e. */
+static const char *drawback(const struct certificate *c, const struct tls_context *next, struct err *e)
+{
+    bool is_lone = !tls_context_has_intermediate(next) && !tls_context_is_self_signed(next);
+    if (tls_context_is_current(c->tls) && !tls_context_is_current(next))
+        return "the new certificate has expired or is not valid yet";
+    if (is_lone && tls_context_has_intermediate(c->tls) && !c->options.is_managed)
+        return "the new certificate comes without an intermediate, unlike the old one";
+    return keeps_a_host(c, next, e) ? NULL : e->text;
 }
 
 static bool may_take_context(const void *ctx, const void *next, struct err *e)
 {
     const struct certificate *c = ctx;
-    if (!has_expired(next) || has_expired(c->tls))
-        return keeps_a_host(c, next, e);
-    err_set(e, BG_EINVAL, 0, "the new certificate has expired");
-    return false;
+    struct err room;
+    const char *why = drawback(c, next, &room);
+    if (why)
+        err_set(e, BG_EINVAL, 0, "%s%s", why, c->options.is_managed ? "" : "; `beamgate ctl reload` takes it anyway");
+    return !why;
+}
+
+static void take_ca(void *ctx, void *next)
+{
+    const struct certificate *c = ctx;
+    tls_context_replace(c->tls, next);
 }
 
 static void take_context(void *ctx, void *next)
@@ -211,6 +235,20 @@ void certificates_look_now(struct server *s)
 
 /* ---- life ---------------------------------------------------------------------------------------------- */
 
+/* Returns false without memory. */
+static bool watch_ca(struct certificate *c)
+{
+    static const struct key_kind kind = {.noun = "CA",
+                                         .taken = "CA file read again",
+                                         .rejected = "CA file not reloaded, the old one stays",
+                                         .load = load_ca,
+                                         .take = take_ca,
+                                         .free = free_context};
+    const struct key_watch_options o = {&kind, c, &c->options.ca, 1, server_watch_interval_ms(c->server)};
+    c->ca_watch = c->options.ca ? key_watch_new(&c->server->key_watches, &o) : NULL;
+    return c->ca_watch || !c->options.ca;
+}
+
 static struct tls_context *add(struct server *s, const struct tls_options *o, const struct listener_config *listener,
                                struct err *e)
 {
@@ -222,12 +260,12 @@ static struct tls_context *add(struct server *s, const struct tls_options *o, co
                                          .take = take_context,
                                          .free = free_context};
     struct certificate *c = &s->certificates[s->certificates_count++];
-    const char *paths[] = {o->certificate, strcmp(o->key, o->certificate) != 0 ? o->key : NULL, o->ca};
+    const char *paths[] = {o->certificate, strcmp(o->key, o->certificate) != 0 ? o->key : NULL};
     const struct key_watch_options watch = {&kind, c, paths, ARRAY_SIZE(paths),
                                             o->is_managed ? KEY_WATCH_INTERVAL_MS : server_watch_interval_ms(s)};
     *c = (struct certificate){.server = s, .options = *o, .listener = listener};
     c->watch = key_watch_new(&s->key_watches, &watch);
-    if (!c->watch)
+    if (!c->watch || !watch_ca(c))
         err_set(e, BG_ENOMEM, 0, "no memory for the listeners");
     else if ((c->tls = tls_context_new(o, e)) != NULL)
         warn(c, time(NULL));
@@ -296,8 +334,10 @@ int certificates_start(struct server *s, struct err *e)
 void certificates_stop_watching(struct server *s)
 {
     timer_disarm(&s->timers, &s->certificate_timer);
-    for (uint32_t i = 0; i < s->certificates_count; i++)
+    for (uint32_t i = 0; i < s->certificates_count; i++) {
         key_watch_free(s->certificates[i].watch);
+        key_watch_free(s->certificates[i].ca_watch);
+    }
 }
 
 void certificates_end(struct server *s)
@@ -315,6 +355,10 @@ int certificates_prepare(struct server *s, const struct server_config *now, stru
     (void)now;
     for (const struct certificate *c = s->certificates; c < s->certificates + s->certificates_count; c++) {
         struct err e;
+        if (c->ca_watch && !key_watch_prepare(c->ca_watch, &e)) {
+            config_note(report, true, "tls", e.text);
+            return BG_EINVAL;
+        }
         if (c->options.is_managed) /* No operator changes it, and its watch is always on. */
             continue;
         const struct tls_context *next = key_watch_prepare(c->watch, &e);
@@ -334,12 +378,17 @@ void certificates_apply(struct server *s, const struct server_config *before, co
     (void)now;
     for (uint32_t i = 0; i < s->certificates_count; i++) {
         key_watch_apply(s->certificates[i].watch);
+        if (s->certificates[i].ca_watch)
+            key_watch_apply(s->certificates[i].ca_watch);
         tls_context_renew_ticket_keys(s->certificates[i].tls);
     }
 }
 
 void certificates_drop(struct server *s)
 {
-    for (uint32_t i = 0; i < s->certificates_count; i++)
+    for (uint32_t i = 0; i < s->certificates_count; i++) {
         key_watch_drop(s->certificates[i].watch);
+        if (s->certificates[i].ca_watch)
+            key_watch_drop(s->certificates[i].ca_watch);
+    }
 }

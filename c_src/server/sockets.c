@@ -224,19 +224,6 @@ static void tell_open(const struct socket_settings *from)
                     from->path);
 }
 
-/* Cognito's access tokens name their application in client_id, and Keycloak's and Clerk's in azp. */
-static void tell_any_audience(const struct socket_settings *from)
-{
-    for (uint32_t i = 0; i < from->auth_count; i++) {
-        const struct auth_settings *a = &from->auth[i];
-        struct slice claims = buf_slice(&a->required_claims), value;
-        bool named = claims.len && (term_map_get(claims, "client_id", &value) || term_map_get(claims, "azp", &value));
-        if (strcmp(a->type, "jwt") == 0 && !a->audience_count && !named)
-            log_warning("server", "this socket accepts JWTs that are meant for other applications",
-                        "path=%s hint=\"set audience, or client_id or azp in required_claims\"", from->path);
-    }
-}
-
 /* config->sockets as the edge wants them. */
 int server_make_sockets(struct server *s, struct err *e)
 {
@@ -256,7 +243,6 @@ int server_make_sockets(struct server *s, struct err *e)
         const struct socket_settings *from = &c->sockets[i];
         rc = edge_channels(s, from, s->channels + used, e);
         tell_open(from);
-        tell_any_audience(from);
         s->sockets[i] = edge_socket(c, from);
         if (rc == BG_OK)
             rc = ask_origin(s, from, &s->sockets[i], e);

@@ -27,7 +27,7 @@ struct tls_options {
     bool http;  /* ALPN: http/1.1 or nothing */
     bool http2; /* with http: h2 is preferred */
     bool may_renegotiate; /* whether the peer may repeat the handshake of TLS 1.2, as nodes do */
-    bool is_managed;      /* whether the gateway writes the certificate itself; handshakes fail until it exists */
+    bool is_managed;      /* whether the gateway writes the certificate itself; handshakes fail until it is usable */
 };
 
 enum {
@@ -39,11 +39,12 @@ enum {
 struct tls_context *tls_context_new(const struct tls_options *o, struct err *e) MUST_CHECK;
 /* Its sessions must be gone. NULL is allowed. */
 void tls_context_free(struct tls_context *t);
-/* Sessions that begin from now on use what `next` has read, with the same options. It frees `next`. Session tickets stay
- * valid unless the CA file has changed. */
+/* Sessions that begin from now on use what `next` has read, with the same options. If `next` was made without
+ * a certificate or without a CA, t keeps its own. It frees `next`. Session tickets stay valid unless the CA file has
+ * changed. */
 void tls_context_replace(struct tls_context *t, struct tls_context *next);
 /* A client of t that asks for a name (SNI) gets the first context that has it, else the first with a wildcard for it,
- * else t. `other` differs only in certificate and key, and lives as long as t. */
+ * else t. Current certificates come first. `other` differs only in certificate and key, and lives as long as t. */
 void tls_context_add_alternative(struct tls_context *t, struct tls_context *other);
 enum { TLS_TICKET_KEYS_BYTES = 80, TLS_TICKET_KEYS_S = 6 * 3600 };
 /* Uses these keys for session tickets, for TLS_TICKET_KEYS_S. Contexts that have the same
@@ -64,6 +65,10 @@ bool tls_context_covers(const struct tls_context *t, struct slice host);
 /* Returns the certificate's first DNS name that is no wildcard; it is empty if there is none. */
 struct slice tls_context_first_name(const struct tls_context *t);
 bool tls_context_is_self_signed(const struct tls_context *t);
+/* Tells whether there is a certificate, and its own validity has begun and not ended. */
+bool tls_context_is_current(const struct tls_context *t);
+/* Tells whether its file has a further certificate that is no root. */
+bool tls_context_has_intermediate(const struct tls_context *t);
 
 /* A session before its handshake. Accepting: name is NULL. Connecting: name is whom the peer's certificate must be for
  * (a host name or an IP address; also told to it as SNI), NULL for anybody. NULL without memory. */

@@ -64,23 +64,64 @@ describe("files of keys", { concurrency: true }, () => {
       const [gateway, port] = await startSecure(live, { listen });
       await gateway.notices(/certificate not reloaded.*does not cover shop.test/, () => installPair(mail, live));
       assert.match((await visit(port)).name, /^shop/);
+      assert.match(gateway.log(), /ctl reload` takes it/);
       await gateway.json("reload");
       await gateway.waitLine(/reload.*warning: the new certificate does not cover shop.test/);
       assert.equal((await visit(port)).name, "mail");
       if (listen) await gateway.finds(/No certificate covers the host shop.test/);
     });
 
-  it("a changed CA file shuts its former clients out, also those with a ticket (N-2801)", async () => {
+  it("a changed CA file shuts its former clients out, also with a ticket or a lost pair (N-2801)", async () => {
     const other = certs.authority("other");
     const shown = ({ crt, key }) => ({ cert: fs.readFileSync(crt), key: fs.readFileSync(key) });
     const [former, later] = [shown(certs.leaf("former", ca)), shown(certs.leaf("later", other))];
     const more = `tls_client_ca: ${write("clients", ca.pem)}`;
-    const [gateway, port] = await startSecure(leaf("mutual", "shop.test"), { more });
+    const live = leaf("mutual", "shop.test");
+    const [gateway, port] = await startSecure(live, { more, workers: 2 });
     const { session } = await visit(port, former);
+    await gateway.notices(/certificate read again/, () => installPair(leaf("renewed", "shop.test"), live));
+    for (const stranger of [{}, later]) await assert.rejects(visit(port, stranger));
+    await visit(port, former);
     assert.equal((await visit(port, { session })).resumed, true);
-    await gateway.notices(/certificate read again/, () => write("clients", other.pem));
-    await visit(port, later);
-    await assert.rejects(visit(port, { ...former, session }));
+    await gateway.notices(/certificate not reloaded/, () => fs.unlinkSync(live.crt));
+    await gateway.notices(/CA file read again/, () => write("clients", other.pem));
+    for (const step of [() => {}, gateway.replaceAll]) {
+      await step();
+      assert.equal((await visit(port, later)).name, "renewed");
+      await assert.rejects(visit(port, { ...former, session }));
+    }
+  });
+
+  it("a certificate that clients would refuse replaces no working one (N-2801)", async () => {
+    const middle = leaf("issuer", "ca.test", { isAuthority: true });
+    const [live, lone] = ["chained", "lone"].map((name) => certs.leaf(name, middle));
+    const early = certs.leaf("early", middle, { age: -2 });
+    for (const { crt } of [live, early]) fs.appendFileSync(crt, fs.readFileSync(middle.crt));
+    const [gateway, port] = await startSecure(live);
+    for (const next of [early, lone]) {
+      await gateway.notices(/certificate (not reloaded|read again)/, () => installPair(next, live));
+      assert.equal((await visit(port, { ca: ca.pem, rejectUnauthorized: true })).name, "chained");
+    }
+  });
+
+  it("a refused reload says that the watch takes the secret all the same (N-2803)", async () => {
+    const file = write("refused", OLD);
+    const gateway = await startAlone(run, socket(phoenix(file)));
+    gateway.rewrite(socket(phoenix(file), "{type: param, param: user}"));
+    write("refused", NEW);
+    gateway.process.kill("SIGHUP");
+    await gateway.waitLine(/secret read again/);
+    const wasFirst = /would apply half/.test(gateway.log()); // On a busy machine the watch may be.
+    assert.equal(/taken within seconds/.test(gateway.log()), wasFirst);
+  });
+
+  it("a reload warns of a new method without an audience", async () => {
+    const method = hs256(write("audience", OLD));
+    const gateway = await startAlone(run, socket(method));
+    gateway.rewrite(socket(method.replace("audience: web,", "")));
+    await gateway.json("reload");
+    await gateway.waitLine(/configuration reloaded/);
+    assert.match(gateway.log(), /meant for other applications/);
   });
 
   it("health scales its warning by the lifetime, and sees an intermediate expire (N-2805)", async () => {

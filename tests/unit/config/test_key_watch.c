@@ -16,6 +16,7 @@ static struct metrics metrics;
 static struct key_watches watches = {.loop = &loop, .metrics = &metrics};
 static struct key_watch *watch;
 static char path[32], taken[256];
+static bool takes_odd;
 
 static void write_file(const char *text)
 {
@@ -39,7 +40,7 @@ static bool may_take(const void *ctx, const void *key, struct err *e)
 {
     (void)ctx;
     err_set(e, BG_EINVAL, 0, "doubtful");
-    return strcmp(key, "odd") != 0;
+    return takes_odd || strcmp(key, "odd") != 0;
 }
 
 static void take(void *ctx, void *key)
@@ -78,6 +79,7 @@ static int begin(void **state)
     close(mkstemp(path));
     write_file("first");
     taken[0] = '\0';
+    takes_odd = false;
     metrics.value[METRIC_KEY_FILE_FAILURES] = 0;
     log_set_level(LOG_ERROR);
     assert_int_equal(uv_loop_init(&loop), 0);
@@ -142,6 +144,17 @@ static void a_reload_takes_what_the_watch_doubts(void **state)
     assert_string_equal(taken, "odd;");
 }
 
+static void a_doubt_is_told_once_and_may_pass(void **state)
+{
+    (void)state;
+    write_file("odd");
+    look(5);
+    assert_int_equal(metrics.value[METRIC_KEY_FILE_FAILURES], 1);
+    takes_odd = true;
+    look(1);
+    assert_string_equal(taken, "odd;");
+}
+
 static void a_read_under_way_is_dropped_with_its_watch(void **state)
 {
     (void)state;
@@ -164,6 +177,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_change_counts_after_two_equal_reads, begin, end),
         cmocka_unit_test_setup_teardown(an_unusable_file_is_told_once_and_changes_nothing, begin, end),
         cmocka_unit_test_setup_teardown(a_reload_takes_what_the_watch_doubts, begin, end),
+        cmocka_unit_test_setup_teardown(a_doubt_is_told_once_and_may_pass, begin, end),
         cmocka_unit_test_setup_teardown(a_read_under_way_is_dropped_with_its_watch, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
