@@ -157,14 +157,19 @@ static void post(struct acme_attempt *a, enum phase phase, const char *url, json
     request(a, phase, url);
 }
 
+static uint32_t poll_pause_s(const struct acme_attempt *a, const struct acme_answer *answer)
+{
+    uint64_t pause = answer->retry_after_s ? answer->retry_after_s : a->polls;
+    return pause < POLL_PAUSE_MAX_S ? (uint32_t)pause : POLL_PAUSE_MAX_S;
+}
+
 static void poll_again(struct acme_attempt *a, enum phase phase, const char *url, const struct acme_answer *answer)
 {
     if (++a->polls > POLLS_MAX) {
         fail(a, KEEP_ORDER, "the authority has not finished %s in time", url);
         return;
     }
-    uint64_t pause = answer->retry_after_s ? answer->retry_after_s : a->polls;
-    a->step.wait_s = pause < POLL_PAUSE_MAX_S ? (uint32_t)pause : POLL_PAUSE_MAX_S;
+    a->step.wait_s = poll_pause_s(a, answer);
     fetch(a, phase, url);
 }
 
@@ -345,9 +350,14 @@ static void on_refusal(struct acme_attempt *a, const struct acme_answer *answer,
 {
     bool is_bad_nonce = is_signed(a->phase) && strcmp(text_of(problem, "type"), PROBLEM_PREFIX "badNonce") == 0;
     bool is_temporary = is_bad_nonce || answer->status == 429 || answer->status >= 500;
-    bool concerns_order = a->phase > ACCOUNT;
+    bool concerns_order = a->phase > ACCOUNT && a->phase != CHAIN;
+    /* What the authority has just named may not have reached all its servers. */
+    bool may_lag = answer->status == 404 && (a->phase == AUTHORIZATION || a->phase == ORDER || a->phase == CHAIN);
     if (is_bad_nonce && ++a->nonce_retries <= NONCE_RETRIES_MAX) {
         a->step.url = a->url;
+        sign(a);
+    } else if (may_lag && ++a->polls <= POLLS_MAX) {
+        a->step = (struct acme_step){.url = a->url, .wait_s = poll_pause_s(a, answer)};
         sign(a);
     } else if (a->phase == STORED_ORDER && !is_temporary) {
         place_order(a);

@@ -97,9 +97,15 @@ static bool is_for_challenges(const struct listener_settings *l)
 
 static void add_http_port(struct server_config *c)
 {
-    for (uint32_t i = 0; i < c->listeners_count; i++)
-        if (is_for_challenges(&c->listeners[i]))
-            return;
+    bool has_one = false;
+    for (uint32_t i = 0; i < c->listeners_count; i++) {
+        struct listener_settings *each = &c->listeners[i];
+        if (each->port == HTTP_PORT && !each->https_redirect && !config_certificate_count(each))
+            each->https_redirect = c->listen.port;
+        has_one = has_one || is_for_challenges(each);
+    }
+    if (has_one)
+        return;
     struct listener_settings *all = realloc(c->listeners, (c->listeners_count + 1) * sizeof(*all));
     assert_always(all);
     c->listeners = all;
@@ -110,9 +116,32 @@ static void add_http_port(struct server_config *c)
     config_replace_text(&l->tls_min_version, c->listen.tls_min_version);
 }
 
+static void warn_of_plain_twin(const struct server_config *c, const struct config_source *source)
+{
+    for (uint32_t i = 0; i < c->listeners_count; i++)
+        if (c->listeners[i].port == c->listen.port && !config_certificate_count(&c->listeners[i]))
+            config_warning(source->report, source->name, config_line_of(source, "listeners"),
+                           "listeners: port %u has no TLS on %s; remove that entry and listen.address", c->listen.port,
+                           c->listeners[i].address);
+}
+
+/* Each authority has its own folder, so that a trial with another one costs no certificate. */
+static void set_files(struct server_config *c)
+{
+    char path[2 * ACME_FOLDER_MAX], digest[ACME_DIGEST_SIZE];
+    const char *host = c->acme.url + strlen("https://");
+    size_t host_len = strcspn(host, ":/?#,");
+    acme_target_digest(&(struct acme_target){c->acme.url, c->acme.hosts, 0}, digest);
+    (void)snprintf(path, sizeof(path), "%s/%.*s-%.8s", c->acme.folder,
+                   host_len < LABEL_BYTES_MAX ? (int)host_len : LABEL_BYTES_MAX, host, digest);
+    config_replace_text(&c->listen.acme_webroot, path);
+    (void)snprintf(path, sizeof(path), "%s/" ACME_CERTIFICATE_FILE, c->listen.acme_webroot);
+    config_replace_text(&c->listen.tls_certificate, path);
+    config_replace_text(&c->listen.tls_key, path);
+}
+
 static void expand(struct server_config *c, const struct config_source *source)
 {
-    char file[ACME_FOLDER_MAX + sizeof("/" ACME_CERTIFICATE_FILE)];
     if (!c->acme.folder)
         set_default_folder(&c->acme);
     const char *problem = contradiction(c);
@@ -121,10 +150,8 @@ static void expand(struct server_config *c, const struct config_source *source)
         return;
     }
     normalize_hosts(&c->acme);
-    (void)snprintf(file, sizeof(file), "%s/" ACME_CERTIFICATE_FILE, c->acme.folder);
-    config_replace_text(&c->listen.tls_certificate, file);
-    config_replace_text(&c->listen.tls_key, file);
-    config_replace_text(&c->listen.acme_webroot, c->acme.folder);
+    set_files(c);
+    warn_of_plain_twin(c, source);
     add_http_port(c);
 }
 
@@ -144,6 +171,10 @@ static void warn_of_hidden_challenges(const struct server_config *c, const struc
         config_warning(source->report, source->name, config_line_of(source, "listeners"),
                        "listeners: port %u is open only on %s, so no certificate can be renewed; add address: \"%s\"",
                        hidden.port, hidden.address, c->listen.address);
+    else if (hidden.address && c->acme.hosts_count)
+        config_warning(source->report, source->name, config_line_of(source, "acme"),
+                       "acme: port %u is open only on %s, where no public authority reaches it; remove listen",
+                       hidden.port, hidden.address);
 }
 
 void config_expand_acme(struct server_config *c, const struct config_source *source)
@@ -164,6 +195,6 @@ void config_check_acme_files(const struct server_config *c, struct config_report
         config_note(report, true, "acme.ca_file", e.text);
     if (!http_client_proxy_valid())
         config_note(report, true, "acme", "HTTPS_PROXY names no usable proxy");
-    if (acme_store_check(c->acme.folder, &e) != BG_OK)
+    if (acme_store_check(c->listen.acme_webroot, &e) != BG_OK)
         config_note(report, false, "acme.folder", e.text);
 }

@@ -259,7 +259,7 @@ int acme_client_start(struct server *s, struct err *e)
     struct acme_client *c = calloc(1, sizeof(*c));
     if (!c)
         return err_set(e, BG_ENOMEM, 0, "no memory for ACME");
-    int rc = acme_store_open(&c->store, set->folder, e);
+    int rc = acme_store_open(&c->store, s->config->listen.acme_webroot, e); /* the authority's folder */
     if (rc != BG_OK || (s->worker && s->worker->slot != 0)) {
         free_client(c);
         return rc;
@@ -295,11 +295,11 @@ void check_acme(const struct server *s, struct health *h)
     const char *reason = failure(c);
     bool has_just_started = s->timers.now_us - s->facts.started_us < LOCK_OVERLAP_S * SECOND_US;
     bool awaits_predecessor = c->store_result.code == BG_EEXIST && has_just_started;
-    bool serves = c->state.certificate.not_after > time(NULL);
-    bool cannot_save = c->store_result.code != BG_OK && c->task == SAVE_STATE;
-    if (cannot_save && !serves)
+    bool serves = tls_context_is_current(s->listeners[0].tls);
+    bool store_fails = c->store_result.code != BG_OK && !awaits_predecessor;
+    if (store_fails && !serves)
         health_error(h, SLICE_LIT("folder"), "There is no valid certificate: %s.", c->store_result.text);
-    else if (c->store_result.code != BG_OK && !awaits_predecessor)
+    else if (store_fails)
         health_warning(h, SLICE_LIT("folder"), "No certificate can be ordered: %s.", c->store_result.text);
     else if (reason && serves)
         health_warning(h, SLICE_NONE, "The old certificate serves, since an order has failed (%s). Next attempt: %s.",

@@ -2,6 +2,7 @@
 // @slow needs pebble, and waits for renewals
 "use strict";
 const assert = require("node:assert/strict");
+const crypto = require("node:crypto");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
@@ -135,8 +136,12 @@ describe("ACME", { skip }, () => {
     assert.equal(pebble.issued(), 2);
 
     const other = await startPebble(run);
-    await start(t, other, folder, { hosts: `${HOST}, www.${HOST}` });
+    const trial = await start(t, other, folder, { hosts: `${HOST}, www.${HOST}` });
     await served(other);
+    await trial.stop();
+    await start(t, pebble, folder, { hosts: `${HOST}, www.${HOST}` });
+    await served(pebble);
+    assert.equal(pebble.issued(), 2);
   });
 
   it("recovers from a kill at each request, without a second certificate", async (t) => {
@@ -191,11 +196,13 @@ describe("ACME", { skip }, () => {
       assert.equal((await homeless.exited).code, 1);
       assert.match(homeless.log(), /cannot start.*cannot be written.*set acme.folder/);
     }
-    fs.mkdirSync(`${folder}/new.tmp`, { recursive: true });
+    const digest = crypto.createHash("sha256").update(pebble.url).digest("base64url");
+    const obstacle = `${folder}/${new URL(pebble.url).hostname}-${digest.slice(0, 8)}/new.tmp`;
+    fs.mkdirSync(obstacle, { recursive: true });
     const gateway = await start(t, pebble, folder);
     await finds(gateway, /no valid certificate.*state.json cannot be written/);
     assert.deepEqual(pebble.paths, []);
-    fs.rmdirSync(`${folder}/new.tmp`);
+    fs.rmdirSync(obstacle);
     await served(pebble);
   });
 

@@ -65,6 +65,32 @@ it("reloads and health cover each certificate, and name a host without one (N-28
   assert.deepEqual([...new Set((await gateway.health()).match(/(?<=covers the host )[a-z.]+/g))], ["bare.test"]);
 });
 
+it("a valid wildcard comes before an expired certificate with the name (W-2801)", async () => {
+  installPair(certs.leaf("expired", ca, { names: "DNS:www.blog.test", age: 90, days: -1 }), pairs[2]);
+  await gateway.json("reload");
+  const name = async (servername) => (await visit(secure, { servername })).name;
+  assert.equal(await name("www.blog.test"), await name("a.blog.test"));
+});
+
+// The authority's URL leads to a port without TLS, so each order fails.
+async function startAcme(folder) {
+  const text = `acme: {hosts: a.test, url: "https://127.0.0.1:${plain}/", folder: ${folder}}
+listeners: [{port: ${await freePort()}, https_redirect: 443}]`;
+  return startAlone(run, text, { listen: "address: 127.0.0.1", wait: false });
+}
+
+it("acme starts with damaged files, and health fails without a certificate", async () => {
+  const folder = `${run.dir}/damaged`;
+  const first = await startAcme(folder);
+  await first.waitLine(/certificate not obtained/);
+  await first.stop();
+  const state = execFileSync("find", [folder, "-name", "state.json"], { encoding: "utf8" }).trim();
+  for (const file of [state, state.replace("state.json", "certificate.pem")]) fs.writeFileSync(file, "");
+  const second = await startAcme(folder);
+  await second.waitLine(/cannot order certificates/);
+  await second.finds(/There is no valid certificate.*damaged/);
+});
+
 it("pages, posts and sockets are redirected, and never to an unknown host (W-2802)", async () => {
   assert.equal(await redirect("/a%20b//c?d=%0d%0a", "Shop.test:80"), "https://shop.test/a%20b//c?d=%0d%0a");
   assert.equal(await redirect("/login", "bare.test", { method: "POST", body: "a=b" }), "https://bare.test/login");

@@ -167,6 +167,8 @@ static void a_failure_keeps_the_certificate_and_gives_the_reason(void **state)
         {CA "order", 200, 1, "{\"status\":\"processing\"}", "in time"},
         {CA "order", 200, 2, "{\"status\":\"invalid\",\"error\":" PROBLEM("caa", "no") "}", "invalid: caa: no"},
         {CA "finalize", 400, 2, PROBLEM("badCSR", "weak"), "badCSR: weak"},
+        {CA "chain", 403, 1, "", "answers 403"},
+        {CA "chain", 404, 1, "", "answers 404"},
         {CA "chain", 503, 1, "", "answers 503"},
         {CA "chain", 200, 2, "text", "is empty"},
         {CA "chain", 200, 2, disk.certificate.chain, "for another key"},
@@ -201,6 +203,19 @@ static void refused_nonces_and_a_forgotten_order_fail_no_attempt(void **state)
     attempt(NO_KILL);
     assert_int_equal(disk.attempts.count, 0);
     assert_int_equal(ca.orders, 3);
+}
+
+static void an_authority_whose_replica_lags_fails_no_attempt(void **state)
+{
+    static const char *const urls[] = {CA "authorization", CA "order", CA "chain"};
+    for (size_t i = 0; i < ARRAY_SIZE(urls); i++) {
+        reset(state);
+        set_fault(urls[i], 404, "");
+        fault.times = 2;
+        attempt(NO_KILL);
+        assert_int_equal(disk.attempts.count, 0);
+        assert_int_equal(ca.issued, 1);
+    }
 }
 
 static void a_chain_with_a_key_or_other_names_is_refused(void **state)
@@ -297,6 +312,7 @@ int main(void)
         cmocka_unit_test_setup(retry_after_is_obeyed_up_to_a_day, reset),
         cmocka_unit_test_setup(a_failure_keeps_the_certificate_and_gives_the_reason, reset),
         cmocka_unit_test_setup(refused_nonces_and_a_forgotten_order_fail_no_attempt, reset),
+        cmocka_unit_test_setup(an_authority_whose_replica_lags_fails_no_attempt, reset),
         cmocka_unit_test_setup(a_chain_with_a_key_or_other_names_is_refused, reset),
         cmocka_unit_test_setup(the_store_keeps_format_1_for_one_process, reset),
     };

@@ -40,7 +40,7 @@ static void one_line_or_flag_gives_both_ports(void **state)
     struct server_config *c = parse("acme: {hosts: [A.test, b.test, a.TEST]}" SOCKETS, NULL);
     assert_int_equal(c->acme.hosts_count, 2);
     assert_string_equal(c->acme.hosts[0], "a.test");
-    assert_string_equal(c->listen.tls_key, "/one/acme/certificate.pem");
+    assert_string_equal(c->listen.tls_key, "/one/acme/acme-v02.api.letsencrypt.org-XnbTFRfs/certificate.pem");
     assert_ports(c, ":: 443, :: 80 to 443");
     config_report_init(&report);
     assert_ports(flags_config(&flags, false, &report), ":: 443, :: 80 to 443");
@@ -57,6 +57,13 @@ static void stated_ports_and_addresses_win(void **state)
     assert_ports(
         parse(ACME "listen: {port: 8443}\nlisteners: [{address: '::', port: 8080, https_redirect: 443}]" SOCKETS, NULL),
         ":: 8443, :: 8080 to 443");
+}
+
+static void no_port_serves_the_site_unencrypted_in_silence(void **state)
+{
+    (void)state;
+    assert_ports(parse(ACME "listeners: [{address: '::', port: 80}]" SOCKETS, NULL), ":: 443, :: 80 to 443");
+    config_free(parse(ACME "listen: {address: 0.0.0.0}\nlisteners: [{address: '::', port: 443}]" SOCKETS, "no TLS"));
 }
 
 static void what_cannot_work_is_refused_with_its_remedy(void **state)
@@ -84,6 +91,7 @@ static void what_cannot_work_is_refused_with_its_remedy(void **state)
 static void challenges_only_on_loopback_get_a_warning(void **state)
 {
     (void)state;
+    config_free(parse(ACME "listen: {address: 127.0.0.1, port: 4000}" SOCKETS, "port 80 is open only on 127"));
 #define PUBLIC "listen: {address: 0.0.0.0, port: 443, acme_webroot: a}\n"
     config_free(parse(PUBLIC "listeners: [{port: 80}]" SOCKETS, "warning: listeners: port 80 is open only on 127"));
     config_free(parse(PUBLIC "listeners: [{port: 80, address: 0.0.0.0}]" SOCKETS, NULL));
@@ -95,6 +103,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(one_line_or_flag_gives_both_ports),
         cmocka_unit_test(stated_ports_and_addresses_win),
+        cmocka_unit_test(no_port_serves_the_site_unencrypted_in_silence),
         cmocka_unit_test(what_cannot_work_is_refused_with_its_remedy),
         cmocka_unit_test(challenges_only_on_loopback_get_a_warning),
     };
