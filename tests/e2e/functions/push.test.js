@@ -270,6 +270,20 @@ describe("a gateway with a token and an allow-list", () => {
     assert.match((await result("add", "user1", { a: 1, b: 2 }, guarded)).error, /^unsupported function: add/);
   });
 
+  it("follows the token's file (N-2801)", async () => {
+    const [file, next] = [path.join(run.dir, "watched_token"), "n".repeat(32)];
+    fs.writeFileSync(file, TOKEN, { mode: 0o600 });
+    const text = bare(`push: {token_file: ${file}}\nsecurity: {watch_files: true}\n`);
+    const watching = await run.gateway(text, { name: "watching" });
+    fs.writeFileSync(file, next);
+    await watching.waitLine(/token read again/);
+    for (const [token, answer] of [[next, "{:ok, :accepted}"], [TOKEN, "{:error, :invalid_push_token}"]]) {
+      await svc.run(`Application.put_env(:phoenix_gen_api, :push_token, "${token}")`);
+      assert.equal(await pushed('"user1"', "1", [echo], { to: ":'watching@127.0.0.1'" }), answer);
+    }
+    await watching.stop();
+  });
+
   it("refuses other services and other nodes (S-084 want)", async () => {
     const refused = "{:error, :push_not_allowed}";
     assert.equal(await pushed('"mail"', "1", [fun("a", { service: '"mail"' })], { to }), refused);
