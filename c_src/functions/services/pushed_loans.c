@@ -121,7 +121,55 @@ static bool has_unlisted_node_verified(const struct decision *d)
     return false;
 }
 
-/* A listed node has pushed for the sender, which now pushes another version for that node. sender may be NULL. */
+static bool keeps_field(const struct fun_config *had, struct slice config, const char *key)
+{
+    struct slice before;
+    struct slice now;
+    return fun_config_field(had->term, key, &before) && fun_config_field(config, key, &now) && term_equal(before, now);
+}
+
+static bool keeps_permission(const struct fun_config *had, struct slice config)
+{
+    if (had->permission == PERMIT_ALL && !had->permission_callback.present)
+        return true;
+    bool has_callback = had->permission_callback.present;
+    struct slice callback;
+    if (!has_callback && fun_config_field(config, "permission_callback", &callback))
+        has_callback = term_kind(callback) == TERM_TUPLE;
+    return keeps_field(had, config, has_callback ? "permission_callback" : "check_permission");
+}
+
+static bool replaces_permission(const struct decision *d, const struct offer_list *list)
+{
+    struct term_reader r = term_reader(d->config->field[PUSH_FUN_CONFIGS]);
+    struct slice config;
+    uint32_t left = 0;
+    for (left = term_read_list(&r, &left) == BG_OK ? left : 0; left > 0 && term_skip(&r, &config) == BG_OK; left--) {
+        uint32_t count = 0;
+        const struct offer_item *items = offer_list_find(list, fun_config_field_text(config, "request_type"), &count);
+        for (uint32_t i = 0; i < count; i++)
+            if (items[i].definition->fc && !keeps_permission(items[i].definition->fc, config))
+                return true;
+    }
+    return false;
+}
+
+static bool keeps_all_permissions(const struct decision *d)
+{
+    list_each (n, struct offer_node, link, &d->service->offers->nodes) {
+        const struct offer_list *in_use = offer_current(n, CONFIG_PUSH)->list;
+        if (!in_use || slice_eq(n->name, d->event->node) || !replaces_permission(d, in_use))
+            continue;
+        log_limited(LOG_WARNING, "config", "a node's first push does not replace another node's permissions",
+                    "service=%s node=%s hint=\"if that is meant, push a new config_version\"",
+                    log_text(d->service->offers->name), log_text(n->name));
+        return false;
+    }
+    return true;
+}
+
+/* A listed node has pushed for the sender, which now pushes another version for that node. That may also be the start
+ * of an older release, so it can add permissions but replace none. sender may be NULL. */
 static bool answers_push_for_all(const struct decision *d, const struct offer_node *sender)
 {
     struct slice version;
@@ -132,7 +180,7 @@ static bool answers_push_for_all(const struct decision *d, const struct offer_no
         const struct offer_list *list = other->sources[CONFIG_PUSH].own.list;
         bool has_pushed_for_sender = list && lists_node(d, other->name) && offer_list_names(list, d->event->node);
         if (has_pushed_for_sender && !slice_eq(list->version, version))
-            return true;
+            return keeps_all_permissions(d);
     }
     return false;
 }

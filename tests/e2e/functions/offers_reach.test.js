@@ -55,6 +55,18 @@ it("keeps the permission that a node has pushed for the one that had pushed for 
   }
 });
 
+it("lets no node open a function by starting with an older release", async () => {
+  const e = await rig.startNode(run, "e");
+  const push = (node, label, more) =>
+    rig.push(node, [borrowing], "older", label, `[f: [nodes: ${nodes("a e")}, ${more}]]`, { listed: nodes("a") });
+  await push(a, "2", CLOSED);
+  await push(e, "1", "");
+  await e.kill("SIGTERM");
+  await eventually(async () => (await rowOf(borrowing, "services", "older")).ready_nodes.length === 1, "e has gone");
+  assert.equal(await answers(borrowing, "older", "f"), "denied");
+  await borrowing.waitLine(/first push does not replace another node's permissions.*service="older"/);
+});
+
 it("calls another node for {Node, :list, []} when the pulled one has stopped, with defaults 0.6", async () => {
   const d = await rig.startNode(run, "d");
   await rig.set(d, "any", "1", `[f: [${ANY}]]`);
