@@ -225,12 +225,21 @@ static bool lacks_offer(const struct offer_node *n)
     return !n || !(offer_node_counts(n) || n->refusal.kind != REFUSAL_NONE || pull_has_failed);
 }
 
+/* A snapshot or another worker tells all who have pushed, so a node that it lacks has had no keys. */
+static bool knows_earlier_pushes(const struct offer_service *s)
+{
+    list_each (n, const struct offer_node, link, &s->nodes)
+        if (offer_current(n, CONFIG_PUSH)->is_repeated)
+            return true;
+    return false;
+}
+
 /* With borrowing, a node from which no offer is expected is called without one. */
 static bool expects_first_offer(const struct offer_service *s, const struct offer_node *n)
 {
     if (n && n->listing == PULL_PENDING)
         return true;
-    if (!offers_are_per_node(s->store) || !s->last_release[CONFIG_PUSH])
+    if (!offers_are_per_node(s->store) || !s->last_release[CONFIG_PUSH] || knows_earlier_pushes(s))
         return false;
     return !offers_may_be_lent(s->store) || (n && n->wait != WAIT_NONE);
 }
