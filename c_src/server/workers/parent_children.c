@@ -266,7 +266,8 @@ static void on_ended(struct child *c, int status)
     if (p->board->stopping || retired || is_spare) {
         log_write(in_order ? LOG_INFO : LOG_ERROR, "workers", "worker ended", "worker=%u pid=%d %s=%d", c->slot + 1,
                   pid, how, number);
-        if (p->board->stopping && p->exit_code == EXIT_STOPPED)
+        bool is_worse = p->exit_code == EXIT_STOPPED || (p->exit_code == EXIT_FORCED && !in_order);
+        if (p->board->stopping && is_worse)
             p->exit_code = code;
     } else if (!p->started_told && !in_order) {
         log_error("workers", "a worker cannot start", "worker=%u %s=%d", c->slot + 1, how, number);
