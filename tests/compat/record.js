@@ -187,7 +187,8 @@ async function allProbes(subject, hasDefaults) {
   const ifConfigured = (section, probes) => (subject.config.includes(`\n${section}:`) ? probes : []);
   const withWorkers = [...others.filter((probe) => !/ --\w+=| upgrade/.test(probe)), ...routes, "ctl --json upgrade"];
   const portable = MCP_PROBES.map((probe) => probe.replace("user_service.", "user-service_"));
-  const withDefaults = [...HTTP_PROBES, ...portable, "route clients /http/openapi.json", "pushed open"];
+  // No "pushed" probe: without borrowing a snapshot serves only the start that pushed, and a replay has a new node.
+  const withDefaults = [...HTTP_PROBES, ...portable, "route clients /http/openapi.json"];
   return unique([
     "example", ...(await runProbes(subject)), "pushed open", "pushed guarded",
     ...others, ...routes, ...ifConfigured("http_api", HTTP_PROBES), ...ifConfigured("mcp", MCP_PROBES),
