@@ -55,7 +55,7 @@ static void each_is_served_and_by_the_listener_with_its_address(void **state)
     struct listener *listeners[2];
     unsigned accepted[2] = {0, 0};
     struct timers timers;
-    uv_loop_t loop;
+    uv_loop_t loop = {0};
     struct err e;
     (void)state;
     inherit();
