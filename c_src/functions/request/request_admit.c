@@ -62,6 +62,12 @@ static inline struct function_load *enter_function(struct request *r)
     return a->function;
 }
 
+/* A reload may have brought bounds while the request has waited. Without memory, a later call adds them. */
+static void follow_reload(const struct request *r)
+{
+    (void)!function_of(r->gw, r->fc);
+}
+
 /* ---- taking places ---- */
 
 static bool others_wait(const struct places *p, struct place_need need)
@@ -198,6 +204,7 @@ static bool on_turn(struct request *r)
 {
     struct request_admission *a = &r->admission;
     struct lack lack;
+    follow_reload(r);
     look_for_new_nodes(r);
     bool has_all = take_all(r, AFTER_NOBODY, &lack);
     if (!has_all && lack.index == a->awaited && places_find_lane(awaited(r), lack.need) == a->lane)
@@ -357,6 +364,7 @@ bool admit_holds_bound(const struct request *r)
 bool admit_retry(struct request *r)
 {
     struct lack lack;
+    follow_reload(r);
     return r->admission.function->counts_nodes || take_all(r, AFTER_ITS_LANE, &lack);
 }
 

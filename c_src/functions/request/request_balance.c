@@ -14,6 +14,7 @@ enum {
     STARVED_TIMEOUTS = 2,
     ALL_ANSWERS = 65536,
     RECENT_ANSWERS = 16,
+    CLEAR_LEAD = ALL_ANSWERS / 4, /* difference in errors that is no chance; five in a row make it */
     STALL_US = 20000,    /* time without an answer after which a quick function's calls pile up on a node */
     MARK_US = 100000,    /* interval in which the nodes' states are looked at, while calls fail */
     WATCH_US = 30000000, /* longer than outliers.c remembers a failure */
@@ -193,6 +194,15 @@ static bool errs_more(const struct node_load *n, const struct node_load *other)
     return n->has_erred && (!other->has_erred || n->errors > other->errors);
 }
 
+bool balance_errs_far_more(struct balance *b, struct slice name, struct slice other_name)
+{
+    const struct node_load *n = node_find(b, name);
+    if (!n || !n->has_erred)
+        return false;
+    const struct node_load *other = node_find(b, other_name);
+    return n->errors > (other ? other->errors : 0) + CLEAR_LEAD;
+}
+
 static void prefer_less_busy(const struct request *r, struct balance *b, const struct balance_choice *c)
 {
     struct node_load *first = node_find(b, candidate_name(c, 0));
@@ -236,7 +246,7 @@ void balance_note_sent(struct request *r)
 {
     uint64_t now_us = r->gw->o.timers->now_us;
     struct node_load *n =
-        r->balancing.applies ? node_of(&r->admission.function->balance, call_node_now(r), now_us) : NULL;
+        balance_watches(r) ? node_of(&r->admission.function->balance, call_node_now(r), now_us) : NULL;
     r->balancing.is_counted = n != NULL;
     if (n && n->running++ == 0)
         n->progress_us = now_us;
@@ -272,12 +282,10 @@ void balance_judge(const struct request *r, enum node_verdict verdict)
                                             [NODE_TIMED_OUT] = OUTLIER_TIMEOUT,
                                             [NODE_UNJUDGED] = OUTLIER_NEUTRAL};
     struct function_load *f = r->admission.function;
-    struct node_load *n = r->balancing.applies ? node_find(&f->balance, call_node_now(r)) : NULL;
+    struct node_load *n = balance_watches(r) ? node_find(&f->balance, call_node_now(r)) : NULL;
     if (!n)
         return;
     uint64_t now_us = r->gw->o.timers->now_us;
-    if (verdict == NODE_FAILED || verdict == NODE_TIMED_OUT)
-        f->balance.watch_until_us = now_us + WATCH_US;
     n->timeouts = verdict == NODE_TIMED_OUT ? n->timeouts + 1 : 0;
     if (verdict != NODE_TIMED_OUT) {
         n->progress_us = now_us;
@@ -287,6 +295,10 @@ void balance_judge(const struct request *r, enum node_verdict verdict)
         n->has_erred = verdict != NODE_SUCCEEDED;
         n->errors = (n->errors * (RECENT_ANSWERS - 1) + (n->has_erred ? ALL_ANSWERS : 0)) / RECENT_ANSWERS;
     }
+    if (!r->balancing.applies)
+        return;
+    if (verdict == NODE_FAILED || verdict == NODE_TIMED_OUT)
+        f->balance.watch_until_us = now_us + WATCH_US;
     const struct outlier_attempt attempt = {ends[verdict], asker_client(r->asker), r->tries.called_us};
     outlier_ended(&f->balance.outliers, &n->outlier, &attempt, now_us);
     if (n->outlier.avoided != n->was_avoided)

@@ -41,6 +41,14 @@ void balance_order(struct request *r, const struct balance_choice *choice);
 
 /* Returns whether the function's calls avoid the node (E-248). */
 bool balance_avoids(struct balance *b, struct slice name);
+/* Returns whether the function has lately given clearly more errors on the node than on the other. */
+bool balance_errs_far_more(struct balance *b, struct slice name, struct slice other_name);
+
+/* Returns whether the end of the request's call is noted: load has chosen its node, or a bound counts it there. */
+static inline bool balance_watches(const struct request *r)
+{
+    return r->balancing.applies || r->admission.need.nodes != 0;
+}
 
 /* What the end of a call says about its node. */
 enum node_verdict {
@@ -51,7 +59,7 @@ enum node_verdict {
     NODE_UNJUDGED
 };
 
-/* The following three do nothing for a request that balance_order() has not seen. They are for the node of its last
+/* The following three do nothing unless balance_watches() the request. They are for the node of its last
  * call: the call was sent, it runs no longer, and what its end was. */
 void balance_note_sent(struct request *r);
 void balance_note_stopped(struct request *r);

@@ -57,7 +57,7 @@ static bool tuple_element(struct slice value, struct slice tag, uint32_t *arity,
 
 static void finish_result(struct request *r, struct slice value)
 {
-    if (r->balancing.applies)
+    if (balance_watches(r))
         balance_judge(r, NODE_SUCCEEDED);
     admit_release(r);
     if (r->fc->response_type == RESPONSE_STREAM)
@@ -436,7 +436,7 @@ static enum sending call_node(struct request *r, struct slice node, bool *coming
     admit_note_sent(r);
     if (r->route.has_home)
         keyed_note_sent(r);
-    if (r->balancing.applies)
+    if (balance_watches(r))
         balance_note_sent(r);
     if (r->traced)
         trace_call(r, node);

@@ -60,10 +60,11 @@ void room_find_nodes(const struct request *r, struct room_nodes *out)
     }
     uint32_t best = first_best(r);
     enum node_rank rank = rank_at(r, best);
+    struct balance *balance = &r->admission.function->balance;
     for (uint32_t i = best; may_move(r) && i < r->route.count; i++) {
-        if (rank_at(r, i) != rank)
+        if (rank_at(r, i) != rank || balance_errs_far_more(balance, call_node_name(r, i), call_node_name(r, best)))
             continue;
-        if (!balance_avoids(&r->admission.function->balance, call_node_name(r, i)))
+        if (!balance_avoids(balance, call_node_name(r, i)))
             add(out, id_at(r, i));
         else if (i == 0)
             out->probed = id_at(r, i);

@@ -10,7 +10,7 @@
 
 enum { QUICK, JOB, OTHER, CALLBACK }; /* the functions */
 
-static bool is_fair;
+static bool is_fair, never_avoids;
 static struct client_limits limits;
 static struct rate_limiter *limiter;
 static struct work on_first_node; /* us 0: as on the others */
@@ -36,6 +36,8 @@ static void adjust(struct gateway_options *o)
         rate_limiter_new(&(struct rate_limiter_options){.max_bytes = 1 << 20, .metrics = o->metrics});
     o->set.auto_limit = TOGGLE_OFF;
     o->set.fair_admission = is_fair ? TOGGLE_ON : TOGGLE_OFF;
+    if (never_avoids)
+        o->set.avoid_bad_nodes = TOGGLE_OFF;
     o->set.max_kept_bytes = 4 << 20;
 }
 
@@ -133,6 +135,36 @@ static void a_node_that_raises_does_not_get_a_burst_for_its_room(void **state)
 {
     (void)state;
     assert_in_range(useful_beside((struct work){.us = MS, .raises = true}, SYNC, 4, 40), 1570, 1650);
+}
+
+/* The node is not avoided yet, or never will be. */
+static void a_node_that_fails_at_once_gets_only_its_share_of_a_first_burst(void **state)
+{
+    static const char *const modes[] = {SYNC, SYNC ", choose_node_mode: :round_robin, response_type: :none"};
+    (void)state;
+    for (size_t i = 0; i < 2 * ARRAY_SIZE(modes); i++) {
+        never_avoids = i % 2;
+        begin(true, 2, modes[i / 2]);
+        never_avoids = false;
+        on_first_node = (struct work){.us = MS, .raises = true};
+        crowd(100);
+        model_pass(5 * SECOND);
+        assert_in_range(model.nodes[0].calls, 1, 65);
+        assert_int_equal(finish().refused, 0);
+    }
+}
+
+static void a_backlog_obeys_the_bound_that_replaces_its_own(void **state)
+{
+    (void)state;
+    begin(true, 1, SYNC);
+    assert_true(gateway_set_bounds(model.world.gw, &(struct bound_settings){"svc/f1", 8, false}, 1));
+    ask(40, JOB, 0);
+    bound("svc/f1", 4);
+    model_pass(40 * SECOND);
+    assert_int_equal(model.nodes[0].most_running, 8 + 4);
+    assert_int_equal(model.nodes[0].calls, 40);
+    finish();
 }
 
 static void the_turns_of_an_avoided_node_are_shared(void **state)
@@ -367,6 +399,8 @@ int main(void)
         cmocka_unit_test(a_rush_fills_each_node_and_none_beyond_its_bound),
         cmocka_unit_test(a_node_that_hangs_costs_only_its_own_calls),
         cmocka_unit_test(a_node_that_raises_does_not_get_a_burst_for_its_room),
+        cmocka_unit_test(a_node_that_fails_at_once_gets_only_its_share_of_a_first_burst),
+        cmocka_unit_test(a_backlog_obeys_the_bound_that_replaces_its_own),
         cmocka_unit_test(the_turns_of_an_avoided_node_are_shared),
         cmocka_unit_test(a_backlog_reaches_a_node_that_comes),
         cmocka_unit_test(calls_that_wait_for_a_lost_node_keep_the_bound_of_the_next),
