@@ -140,6 +140,8 @@ void page_asset_end(struct page *p);
 /* Takes the header lines and the length of an answer for the cache or from it. The page may become ASSET_GZIP_AWAITED.
  */
 void page_gzip_consider(struct page *p, struct slice lines, size_t length);
+/* Returns the lines with which such an answer leaves uncompressed. They are in the part's text, before and after. */
+struct slice page_gzip_plain_lines(const struct page *p, size_t length);
 /* Answers such a page, which is PAGE_KEPT, as soon as its body is compressed. The page may be gone afterwards. */
 void page_gzip_respond(struct page *p);
 

@@ -81,7 +81,7 @@ static void answer_from(struct page *p, struct asset *a)
     if (p->asset.coding == ASSET_GZIP_AWAITED)
         page_gzip_respond(p);
     else
-        page_respond_kept(p, buf_slice(&all->text));
+        page_respond_kept(p, page_gzip_plain_lines(p, kept_bytes(p).len));
 }
 
 /* ---- checks ---- */

@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 
+#include "base/text.h"
 #include "codec/gzip.h"
 
 enum { RESUMED_MAX = 32 }; /* pages that go on in one turn */
@@ -61,6 +62,16 @@ void page_gzip_consider(struct page *p, struct slice lines, size_t length)
     buf_add_slice(&p->asset.withheld_lines, lines);
     if (buf_ok(&p->asset.withheld_lines))
         p->asset.coding = ASSET_GZIP_AWAITED;
+}
+
+/* Without Vary, a CDN would give the plain answer to all. */
+struct slice page_gzip_plain_lines(const struct page *p, size_t length)
+{
+    struct buf *lines = &part_of(p)->text;
+    bool has_variant = is_on(p->app->set->asset_gzip) && asset_is_compressible(buf_slice(lines), length);
+    if (has_variant && !slice_begins_nocase(http_line_value(buf_slice(lines), SLICE_LIT("vary")), "accept-encoding"))
+        buf_puts(lines, "vary: accept-encoding\r\n");
+    return buf_slice(lines);
 }
 
 /* Returns false if the page must wait. Otherwise it may be gone. */

@@ -201,7 +201,10 @@ static int pass_response(struct page *p, const struct http_exchange_head *head, 
         page_note_response(p, head->headers);
         page_count_response(p, head->headers, rc == BG_OK);
         if (p->asset.coding != ASSET_GZIP_AWAITED) {
-            p->paused = !http_exchange_respond(all->edge.http, p->exchange, head, data, is_last);
+            struct http_exchange_head sent = *head;
+            if (p->response == PAGE_COLLECTED)
+                sent.headers = page_gzip_plain_lines(p, (size_t)head->length);
+            p->paused = !http_exchange_respond(all->edge.http, p->exchange, &sent, data, is_last);
             p->bytes += data.len;
         }
     } else if (p->response == PAGE_BODY && (data.len || rc == BG_OK)) {

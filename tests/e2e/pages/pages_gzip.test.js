@@ -7,7 +7,9 @@ const crypto = require("node:crypto");
 const fs = require("node:fs");
 const { after, before, it } = require("node:test");
 const zlib = require("node:zlib");
-const { eventually } = require("../harness");
+const { Certs } = require("../certs");
+const { eventually, freePort, httpGet } = require("../harness");
+const { visit } = require("../support/keys_rig");
 const { startGateway, startNode, startRun } = require("../support/pages_rig");
 const { begin, bodyOf } = require("../../hosted/table/page_rows");
 
@@ -25,8 +27,8 @@ function offer(name, body, more = {}) {
   return node.run(`Pages.Routes.offer("${name}", [${list}], {:file, "${name}"})`);
 }
 
-async function get(name, headers = { "accept-encoding": "br, gzip" }, method = "GET") {
-  const response = await begin(gateway.port, `/assets/${name}`, { headers, method }).end().answered;
+async function get(name, headers = { "accept-encoding": "br, gzip" }, method = "GET", { port } = gateway) {
+  const response = await begin(port, `/assets/${name}`, { headers, method }).end().answered;
   const bytes = await bodyOf(response);
   const isPacked = response.headers["content-encoding"] === "gzip";
   const text = String(isPacked ? zlib.gunzipSync(bytes) : bytes);
@@ -83,6 +85,49 @@ it("each of many clients gets its own file in a coding that it accepts, while ot
   };
   await Promise.all(Array.from({ length: 24 }, client));
   await eventually(async () => (await gateway.gauge("pages_in_flight")) === 0, "no page is left");
+});
+
+it("the plain answer tells a CDN that there is another", async () => {
+  await offer("both", 1000);
+  for (const kind of ["miss", "hit"]) assert.equal((await get("both", {})).headers.vary, "accept-encoding", kind);
+});
+
+it("a file that breaks off before it is compressed gives 502", async () => {
+  const lines = `{"cache-control", "${IMMUTABLE}"}, {"content-type", "text/css"}, {"content-length", "5000"}`;
+  await node.run(`Pages.Routes.offer("cut", [${lines}], :broken)`);
+  assert.equal((await get("cut")).status, 502);
+});
+
+it("gzip, the down page, SNI and the redirect work with workers, and after an upgrade", async () => {
+  const [certs, secure, plain] = [new Certs(run), await freePort(), await freePort()];
+  const ca = certs.authority();
+  const pairs = ["shop", "down"].map((name) => certs.leaf(name, ca, { names: `DNS:${name}.test` }));
+  const shared = `endpoint: Pages.Endpoint, pages: true, down_page: ${run.dir}/down.html`;
+  const text = `workers: 2
+drain: {delay_ms: 0}
+listen: {port: @PORT@}
+listeners:
+  - {port: ${secure}, tls_certificates: [${pairs.map(({ crt, key }) => `{certificate: ${crt}, key: ${key}}`)}]}
+  - {port: ${plain}, https_redirect: 443}
+applications:
+  - {nodes: [${node.node}], ${shared}, asset_cache: true, hosts: [shop.test]}
+  - {nodes: [gone@127.0.0.1], ${shared}, wait_ms: 0, hosts: [down.test]}
+`;
+  const front = await startGateway(run, text, { name: "front" });
+  await offer("front", 1000);
+  await eventually(() => front.count(/ready for pages/) >= 2, "both workers have the node");
+  const client = async (name) => {
+    const host = `${name}.test`;
+    assert.equal((await visit(secure, { servername: host })).name, name);
+    assert.equal((await httpGet(plain, "/a", { headers: { host } })).headers.location, `https://${host}/a`);
+    const answer = await get("front", { Host: host, "accept-encoding": "gzip" }, "GET", front);
+    assert.ok(name === "down" ? answer.text === DOWN : answer.isPacked && answer.text === script("front", 1000), name);
+  };
+  const clients = () => Promise.all(Array.from({ length: 12 }, (_, i) => client(i % 2 ? "shop" : "down")));
+  await clients();
+  assert.equal((await front.ctl("upgrade")).code, 0);
+  await clients();
+  await front.stop();
 });
 
 it("leaves alone what is small, no text, coded, private, marked, or does not shrink", async () => {
