@@ -25,7 +25,7 @@ const tool = (name, args, id) =>
 // A case that counts calls this to get a gateway without a past.
 async function startAnew() {
   await gateway?.stop();
-  const expiring = await tlsListener(run, { days: 3 });
+  const expiring = await tlsListener(run, { days: 3, age: 87 });
   gateway = await rig.startWorkers(run, 2, { more: MORE + expiring.settings });
   conns = [];
   await eventually(async () => {

@@ -26,7 +26,7 @@ admin: {port: ${adminPort}}
 control: {socket: ${run.dir}/${name}.sock}
 push: {snapshot_file: ${path.join(run.dir, `${name}.pushed`)}${push}}
 http_api: {path: /api}
-applications: [{nodes: [svc@127.0.0.1], endpoint: App.Endpoint}]
+applications: [{nodes: [svc@127.0.0.1], endpoint: App.Endpoint, await_paths: false}]
 security: {admin_actions: [update_rate_limit_config]}
 rate_limiter:
   api_limits: [{service: user_service, request_type: add, key: user_id, max_requests: 10, window_ms: 600000}]\n`;
