@@ -185,18 +185,21 @@ static void on_waited_too_long(struct timer *t)
     r->go_on(r, f);
 }
 
-/* E-170: a backlog lasts long enough for nodes to be added. The wait begins anew, so that the nodes are put in order
- * once more when the call is sent. */
+/* The nodes are put in order once more when the call is sent. A key's unknown node is awaited then. */
+static void refresh_nodes(struct request *r)
+{
+    r->admission.refreshed_us = r->gw->o.timers->now_us;
+    r->admission.next_node = 0;
+    (void)!choice_refresh(r);
+    wait_count_again(r);
+}
+
+/* E-170: a queue may last long enough for nodes to be added. */
 static void look_for_new_nodes(struct request *r)
 {
-    struct request_admission *a = &r->admission;
-    uint64_t now_us = r->gw->o.timers->now_us;
-    if (!a->function->counts_nodes || !request_is_promised(r) || now_us - a->refreshed_us < REFRESH_US)
-        return;
-    a->refreshed_us = now_us;
-    a->next_node = 0;
-    (void)!choice_refresh(r); /* A key's unknown node is awaited then. */
-    wait_begin(r, AWAITS_BOUND, NULL);
+    const struct request_admission *a = &r->admission;
+    if (a->function->counts_nodes && r->gw->o.timers->now_us - a->refreshed_us >= REFRESH_US)
+        refresh_nodes(r);
 }
 
 /* Is gateway.on_turn. A request that lacks other places, or has other nodes by now, goes to their lane. */
@@ -212,6 +215,8 @@ static bool on_turn(struct request *r)
     places_note_turn(awaited(r), a->lane);
     leave_lane(r);
     a->awaited = lack.index;
+    if (has_all && request_is(r, REQUEST_CHECKING)) /* Its hook or callback is next. */
+        refresh_nodes(r);
     if (has_all || !join_lane(r, places_lane(awaited(r), lack.need))) {
         wait_end(r);
         r->go_on(r, has_all ? NULL : &no_memory);
@@ -366,6 +371,17 @@ bool admit_retry(struct request *r)
     struct lack lack;
     follow_reload(r);
     return r->admission.function->counts_nodes || take_all(r, AFTER_ITS_LANE, &lack);
+}
+
+bool admit_retry_may_wait(const struct request *r)
+{
+    const struct function_load *f = r->admission.function;
+    for (uint16_t i = 0; i < f->places_count; i++) {
+        const struct places *p = f->places[i];
+        if (p->refused > 0 && r->gw->o.timers->now_us - p->refused_us < timeout_us_of(r) / BURST_ONE_IN)
+            return false;
+    }
+    return is_fair(r);
 }
 
 void admit_release(struct request *r)

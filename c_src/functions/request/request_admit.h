@@ -42,6 +42,8 @@ bool admit_holds_bound(const struct request *r);
 /* Takes the places for a retry. Returns false unless they are free and no first try waits for them. With a bound for
  * each node, it leaves all that to admit_on_node(). */
 bool admit_retry(struct request *r) MUST_CHECK;
+/* E-241: returns whether a sync retry may wait for its full node, because no call has been refused lately. */
+bool admit_retry_may_wait(const struct request *r);
 /* Gives the places back, if it has them, since nothing of it runs any more. */
 void admit_release(struct request *r);
 /* E-3104: gives those of bounds back while the request waits for a node. */

@@ -656,11 +656,12 @@ static bool wait_for_link(struct request *r)
     return true;
 }
 
-/* E-241, E-3101: a call never passes a node over for lack of a place. It waits, unless it would only be repeated.
+/* E-241, E-3101: a call never passes a node over for lack of a place. It waits, but a sync retry only in a burst.
  * is_coming tells that a node which it has passed over will soon take calls. */
 static void go_on_without_place(struct request *r, const struct failure *last, bool is_coming)
 {
-    if (r->tries.this_round.has_run || (r->tries.may_have_run && !request_is_promised(r))) {
+    bool may_wait = !r->tries.may_have_run || request_is_promised(r) || admit_retry_may_wait(r);
+    if (r->tries.this_round.has_run || !may_wait) {
         round_failed(r, last ? last : &admit_no_room_for_retry);
         return;
     }

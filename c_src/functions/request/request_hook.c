@@ -15,6 +15,7 @@
 #include "hook_view.h"
 #include "request_choice.h"
 #include "request_code.h"
+#include "request_lifecycle.h"
 #include "request_link.h"
 #include "request_raised.h"
 #include "request_releases.h"
@@ -131,6 +132,16 @@ static bool ask_commit(struct request *r, struct buf *out, const struct mfa *mfa
     const struct call_ops *call = &r->gw->o.call;
     buf_add_slice(out, mfa->args);
     return wait_for_answer(r, call->commit(call->ctx, (uint64_t)timeout_ms * 1000, done, r->gw, r->self));
+}
+
+/* As wait_answered(). A request that has stayed only to keep its place ends here (E-3104). */
+static struct request *ask_answered(const struct gateway *gw, uint64_t tag)
+{
+    struct request *r = wait_answered(gw, tag);
+    if (!r || !request_is(r, REQUEST_ABANDONED))
+        return r;
+    request_end_abandoned(r);
+    return NULL;
 }
 
 /* The node that was asked has just come up and does not have the function yet: whether the others are still to be asked. Then
@@ -370,7 +381,7 @@ static void hook_exited(struct request *r, struct slice reason, bool may_be_refu
 
 static void on_hook_status(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = wait_answered(owner, tag);
+    struct request *r = ask_answered(owner, tag);
     if (!r)
         return;
     int rc = raised_read(r, outcome, value);
@@ -385,7 +396,7 @@ static void on_hook_status(void *owner, uint64_t tag, enum call_outcome outcome,
 
 static void on_before_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = wait_answered(owner, tag);
+    struct request *r = ask_answered(owner, tag);
     struct asked a;
     enum call_outcome why;
     if (!r)
@@ -478,7 +489,7 @@ static void on_callback_status(void *owner, uint64_t tag, enum call_outcome outc
 {
     static const struct failure denied = {.kind = FAILURE_DENIED, .ending = ENDING_DENIED,
                                           .words = "permission_callback raised an exception with a 4xx status"};
-    struct request *r = wait_answered(owner, tag);
+    struct request *r = ask_answered(owner, tag);
     if (!r)
         return;
     int rc = raised_read(r, outcome, value);
@@ -491,7 +502,7 @@ static void on_callback_status(void *owner, uint64_t tag, enum call_outcome outc
 /* E-055: only exactly true allows. */
 static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = wait_answered(owner, tag);
+    struct request *r = ask_answered(owner, tag);
     struct asked a;
     enum call_outcome why;
     if (!r)

@@ -187,12 +187,19 @@ static void abandon(struct request *r)
     share_abandon(r);
 }
 
+/* E-3104 */
+static bool runs_bounded_callback(const struct request *r)
+{
+    return request_is(r, REQUEST_CHECKING) && r->call != HANDLE_NONE && admit_holds_bound(r) &&
+           is_on(r->gw->o.set.fair_admission);
+}
+
 void request_finish(struct request *r)
 {
     struct gateway *gw = r->gw;
     struct line *line = line_of(r);
     end_for_client(r);
-    if (r->tries.is_running && gw->o.calls_run_on && !gw->is_ending) {
+    if ((r->tries.is_running || runs_bounded_callback(r)) && gw->o.calls_run_on && !gw->is_ending) {
         abandon(r);
     } else {
         request_cancel_call(r);

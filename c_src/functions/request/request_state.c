@@ -8,6 +8,7 @@
  *
  * A request passes over the states that it does not need. Any of them may fail, which leads to ANSWERING, or end at
  * once, as when the client leaves. One that ends while its function runs is ABANDONED until that has ended.
+ * So is one that ends while its before hook or permission callback holds the place of a bound.
  */
 #include "request_state.h"
 
@@ -17,7 +18,7 @@
 #define ENDS TO(ANSWERING), TO(FREE)
 
 const bool request_transitions[REQUEST_STATES][REQUEST_STATES] = {
-    [REQUEST_CHECKING] = {TO(IN_LINE), TO(HELD_BACK), TO(QUEUED), ENDS},
+    [REQUEST_CHECKING] = {TO(IN_LINE), TO(HELD_BACK), TO(QUEUED), TO(ABANDONED), ENDS},
     [REQUEST_IN_LINE] = {TO(CHECKING), ENDS},
     [REQUEST_HELD_BACK] = {TO(CHECKING), ENDS},
     [REQUEST_QUEUED] = {TO(CALLING), ENDS},

@@ -55,6 +55,12 @@ static inline bool wait_at_most(struct request *r, enum awaited what, uint64_t u
     return wait_until(r, what, NULL, r->gw->o.timers->now_us + us, fn);
 }
 
+/* Lets the rest of a wait count as a new one, with the same list and timer. */
+static inline void wait_count_again(struct request *r)
+{
+    r->wait.count++;
+}
+
 /* Moves the timer of a wait, which is armed or has just fired. That needs no memory. */
 static inline void wait_move_timer(struct request *r, uint64_t us)
 {

@@ -167,6 +167,17 @@ static void a_backlog_obeys_the_bound_that_replaces_its_own(void **state)
     finish();
 }
 
+static void a_burst_keeps_its_retries(void **state)
+{
+    (void)state;
+    begin(true, 2, SYNC ", choose_node_mode: :round_robin, retry: {:all_nodes, 2}");
+    on_first_node = (struct work){.us = MS, .raises = true};
+    crowd(100);
+    model_pass(5 * SECOND);
+    assert_int_equal(model.nodes[1].most_running, 4);
+    assert_int_equal(finish().useful, 100);
+}
+
 static void the_turns_of_an_avoided_node_are_shared(void **state)
 {
     (void)state;
@@ -401,6 +412,7 @@ int main(void)
         cmocka_unit_test(a_node_that_raises_does_not_get_a_burst_for_its_room),
         cmocka_unit_test(a_node_that_fails_at_once_gets_only_its_share_of_a_first_burst),
         cmocka_unit_test(a_backlog_obeys_the_bound_that_replaces_its_own),
+        cmocka_unit_test(a_burst_keeps_its_retries),
         cmocka_unit_test(the_turns_of_an_avoided_node_are_shared),
         cmocka_unit_test(a_backlog_reaches_a_node_that_comes),
         cmocka_unit_test(calls_that_wait_for_a_lost_node_keep_the_bound_of_the_next),
