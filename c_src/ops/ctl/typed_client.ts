@@ -75,8 +75,8 @@ export interface ClientOptions {
   /** How often a request is repeated that has not run and may succeed later. The default is 0. */
   retries?: number;
   /**
-   * Gives a fresh token, with which the open socket is renewed. It is also called when connects fail, so keep its result
-   * for the socket's `params`.
+   * Gives a fresh token, with which the open socket is renewed. It is also called when connects fail, so keep its
+   * result for the socket's `params`.
    */
   token?: () => string | Promise<string>;
 }
