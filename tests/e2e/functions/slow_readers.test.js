@@ -102,6 +102,7 @@ it("beyond the budget for unsent output, those who have read nothing for longest
   const response = await new Promise((resolve) => {
     const options = { method: "POST", headers: { "content-type": "application/json" } };
     const request = http.request(`http://127.0.0.1:${small.port}/api/jobs/text?user_id=web`, options, resolve);
+    request.on("error", () => {}); // Node.js 18 reports the reset here too, and the response is judged below.
     request.end(JSON.stringify({ id: "web", bytes: 12 * MB }));
   });
   const ended = new Promise((resolve) => response.on("error", resolve).on("end", resolve));
