@@ -52,8 +52,9 @@ const CHECK = [
   BUILD,
   BUILD_SAN,
   { name: "build-bench", what: "build the benchmarks", run: "make bench-build" },
+  // It fills the cores by itself, and beside a linter its nodes can take too long to start.
+  { name: "e2e-check", what: "recorded releases, and the other end-to-end tests", ...e2e("@check", E2E_JOBS) },
   [
-    { name: "e2e-check", what: "recorded releases, and the other end-to-end tests", ...e2e("@check", E2E_JOBS) },
     { name: "lint", what: "cppcheck and clang-tidy", run: "make lint", minutes: 60 },
     { name: "lint-new", what: "linters on new files", run: "make lint-new", read: linters },
     { name: "unit-san", what: "unit tests under ASan and UBSan", ...unit(`make unit ${SAN}`) },

@@ -165,8 +165,9 @@ async function runAgain(file, result) {
 
 async function main(names) {
   const files = names.length ? [...new Set(names.flatMap(filesNamed))] : allFiles();
-  // Large files tend to take long, and one that began last would leave the cores idle.
-  if (JOBS > 1) files.sort((a, b) => fs.statSync(b).size - fs.statSync(a).size);
+  // Large files tend to take long, and one that began last would leave the cores idle. compat takes longest.
+  const weight = (file) => (nameOf(file) === "compat" ? Infinity : fs.statSync(file).size);
+  if (JOBS > 1) files.sort((a, b) => weight(b) - weight(a));
   const queue = files.values();
   const sum = emptyResult();
   let finished = 0;
