@@ -130,6 +130,8 @@ static bool keeps_field(const struct fun_config *had, struct slice config, const
 
 static bool keeps_permission(const struct fun_config *had, struct slice config)
 {
+    if (had->before_execute.present && !keeps_field(had, config, "before_execute"))
+        return false;
     if (had->permission == PERMIT_ALL && !had->permission_callback.present)
         return true;
     bool has_callback = had->permission_callback.present;
@@ -139,6 +141,7 @@ static bool keeps_permission(const struct fun_config *had, struct slice config)
     return keeps_field(had, config, has_callback ? "permission_callback" : "check_permission");
 }
 
+/* A function or a version that the list lacks may have been removed to close it. */
 static bool replaces_permission(const struct decision *d, const struct offer_list *list)
 {
     struct term_reader r = term_reader(d->config->field[PUSH_FUN_CONFIGS]);
@@ -147,9 +150,18 @@ static bool replaces_permission(const struct decision *d, const struct offer_lis
     for (left = term_read_list(&r, &left) == BG_OK ? left : 0; left > 0 && term_skip(&r, &config) == BG_OK; left--) {
         uint32_t count = 0;
         const struct offer_item *items = offer_list_find(list, fun_config_field_text(config, "request_type"), &count);
-        for (uint32_t i = 0; i < count; i++)
-            if (items[i].definition->fc && !keeps_permission(items[i].definition->fc, config))
+        bool is_known = false;
+        for (uint32_t i = 0; i < count; i++) {
+            const struct definition *had = items[i].definition;
+            if (!had->fc || !keeps_permission(had->fc, config))
                 return true;
+            if (had->is_disabled && !keeps_field(had->fc, config, "disabled"))
+                return true;
+            struct slice version = fun_config_field_text(config, "version");
+            is_known = is_known || !had->version.ptr || slice_eq(had->version, version);
+        }
+        if (!is_known)
+            return true;
     }
     return false;
 }

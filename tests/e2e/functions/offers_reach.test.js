@@ -57,14 +57,25 @@ it("keeps the permission that a node has pushed for the one that had pushed for 
 
 it("lets no node open a function by starting with an older release", async () => {
   const e = await rig.startNode(run, "e");
-  const push = (node, label, more) =>
-    rig.push(node, [borrowing], "older", label, `[f: [nodes: ${nodes("a e")}, ${more}]]`, { listed: nodes("a") });
-  await push(a, "2", CLOSED);
-  await push(e, "1", "");
+  const both = `nodes: ${nodes("a e")}`;
+  const closedBy = {
+    permission: `f: [${both}, ${CLOSED}]`,
+    hook: `f: [${both}, before_execute: {Kernel, :max}]`,
+    disabling: `f: [${both}, disabled: true]`,
+    removal: `g: [${both}]`,
+  };
+  for (const [service, closed] of Object.entries(closedBy)) {
+    await rig.push(a, [borrowing], service, "2", `[${closed}]`, { listed: nodes("a") });
+    await rig.push(e, [borrowing], service, "1", `[f: [${both}]]`, { listed: nodes("a") });
+  }
   await e.kill("SIGTERM");
-  await eventually(async () => (await rowOf(borrowing, "services", "older")).ready_nodes.length === 1, "e has gone");
-  assert.equal(await answers(borrowing, "older", "f"), "denied");
-  await borrowing.waitLine(/first push does not replace another node's permissions.*service="older"/);
+  for (const service of Object.keys(closedBy)) {
+    const ready = async () => (await rowOf(borrowing, "services", service)).ready_nodes;
+    await eventually(async () => !(await ready()).includes(e.node), "e has gone");
+    assert.doesNotMatch(await answers(borrowing, service, "f"), /a\/1/, service);
+  }
+  assert.equal(await answers(borrowing, "permission", "f"), "denied");
+  await borrowing.waitLine(/first push does not replace another node's permissions.*service="permission"/);
 });
 
 it("calls another node for {Node, :list, []} when the pulled one has stopped, with defaults 0.6", async () => {
