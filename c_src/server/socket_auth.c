@@ -311,6 +311,8 @@ static int prepare_socket(struct server *s, struct socket_auth *auth, const stru
     const struct socket_settings *start = auth->first->settings, *wanted = config_socket_at(now, start->path);
     enum auth_change change = config_auth_change(start, now);
     bool has_changed_before = auth->in_use->settings != start;
+    if (now->auth_waits && has_changed_before) /* The way back to the start's methods is a change too. */
+        change = AUTH_CHANGE_RESTART;
     if (change == AUTH_CHANGE_LIVE || (change == AUTH_CHANGE_NONE && has_changed_before))
         return make_list(s, change == AUTH_CHANGE_LIVE ? wanted : start, &auth->prepared, e);
     if (auth->in_use->secrets && !(auth->prepared_secrets = key_watch_prepare(auth->in_use->secrets, e)))

@@ -210,6 +210,16 @@ describe("files of keys", { concurrency: true }, () => {
       }
     });
 
+  it("a method that was removed does not return before the rule that is to hold its users (N-2803)", async () => {
+    const [own, partner] = [OLD, NEW].map((secret, i) => hs256(write(`back${i}`, secret)));
+    const gateway = await startAlone(run, socket(own, partner));
+    gateway.rewrite(socket(own));
+    await gateway.json("reload");
+    gateway.rewrite(socket(own, partner).replace("topic: api", "$&, roles: [staff]"));
+    assert.equal((await gateway.ctl("reload")).code, 1);
+    assert.deepEqual(await logins(gateway, jwt, OLD, NEW), [101, 403]);
+  });
+
   it("earlier defaults follow only key files", async () => {
     const keys = (secret) => JSON.stringify({ keys: [{ kty: "oct", alg: "HS256", k: secret }] });
     const followed = `{type: jwt, audience: web, jwks_file: ${write("jwks", keys(OLD))}}`;
