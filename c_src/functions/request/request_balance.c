@@ -15,10 +15,10 @@ enum {
     ALL_ANSWERS = 65536,
     RECENT_ANSWERS = 16,
     CLEAR_LEAD = ALL_ANSWERS / 4, /* difference in errors that is no chance; five in a row make it */
-    STALL_US = 20000,    /* time without an answer after which a quick function's calls pile up on a node */
-    MARK_US = 100000,    /* interval in which the nodes' states are looked at, while calls fail */
-    WATCH_US = 30000000, /* longer than outliers.c remembers a failure */
-    FORGET_US = 60000000 /* time without a call after which a node's record may go */
+    STALL_US = 20000,             /* time without an answer after which a quick function's calls pile up on a node */
+    MARK_US = 100000,             /* interval in which the nodes' states are looked at, while calls fail */
+    WATCH_US = 30000000,          /* longer than outliers.c remembers a failure */
+    FORGET_US = 60000000          /* time without a call after which a node's record may go */
 };
 
 struct node_load {

@@ -134,10 +134,9 @@ static bool ask_commit(struct request *r, struct buf *out, const struct mfa *mfa
     return wait_for_answer(r, call->commit(call->ctx, (uint64_t)timeout_ms * 1000, done, r->gw, r->self));
 }
 
-/* As wait_answered(). A request that has stayed only to keep its place ends here (E-3104). */
-static struct request *ask_answered(const struct gateway *gw, uint64_t tag)
+/* Returns r, which may be NULL. A request that has stayed only to keep its place ends here instead (E-3104). */
+static struct request *unless_abandoned(struct request *r)
 {
-    struct request *r = wait_answered(gw, tag);
     if (!r || !request_is(r, REQUEST_ABANDONED))
         return r;
     request_end_abandoned(r);
@@ -381,7 +380,7 @@ static void hook_exited(struct request *r, struct slice reason, bool may_be_refu
 
 static void on_hook_status(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = ask_answered(owner, tag);
+    struct request *r = unless_abandoned(wait_answered(owner, tag));
     if (!r)
         return;
     int rc = raised_read(r, outcome, value);
@@ -396,13 +395,13 @@ static void on_hook_status(void *owner, uint64_t tag, enum call_outcome outcome,
 
 static void on_before_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = ask_answered(owner, tag);
+    struct request *r = wait_answered(owner, tag);
     struct asked a;
     enum call_outcome why;
-    if (!r)
-        return;
-    if (r->telemetry.is_on)
+    if (r && r->telemetry.is_on)
         tell_hook_end(r->gw->telemetry, r->fc, HOOK_BEFORE, r->telemetry.started_us, outcome, value);
+    if (!unless_abandoned(r))
+        return;
     if (outcome == CALL_EXIT) {
         hook_exited(r, value, true);
     } else if (outcome == CALL_RETURN) {
@@ -489,7 +488,7 @@ static void on_callback_status(void *owner, uint64_t tag, enum call_outcome outc
 {
     static const struct failure denied = {.kind = FAILURE_DENIED, .ending = ENDING_DENIED,
                                           .words = "permission_callback raised an exception with a 4xx status"};
-    struct request *r = ask_answered(owner, tag);
+    struct request *r = unless_abandoned(wait_answered(owner, tag));
     if (!r)
         return;
     int rc = raised_read(r, outcome, value);
@@ -502,7 +501,7 @@ static void on_callback_status(void *owner, uint64_t tag, enum call_outcome outc
 /* E-055: only exactly true allows. */
 static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = ask_answered(owner, tag);
+    struct request *r = unless_abandoned(wait_answered(owner, tag));
     struct asked a;
     enum call_outcome why;
     if (!r)
