@@ -18,7 +18,10 @@ static void check_section(const struct section *s, const char *object)
     for (const struct option *o = s->options; o < s->options + s->count; o++) {
         const void *member = object + o->offset;
         if (o->kind == OPT_SECTION) {
-            check_section(o->child, member);
+            /* acme may be left out, and requires its hosts only if it is written. */
+            bool is_left_out = strcmp(o->key, "acme") == 0 && ((const struct acme_settings *)member)->hosts_count == 0;
+            if (!is_left_out)
+                check_section(o->child, member);
         } else if (o->kind == OPT_NUMBER) {
             uint32_t v = o->size == sizeof(uint16_t) ? *(const uint16_t *)member : *(const uint32_t *)member;
             assert_always(v >= o->min && v <= o->max);
