@@ -121,58 +121,66 @@ static bool has_unlisted_node_verified(const struct decision *d)
     return false;
 }
 
-static bool keeps_field(const struct fun_config *had, struct slice config, const char *key)
+/* Compiled FunConfigs have their keys in one order. A definition has the nodes that it last served on. */
+static bool is_same_or_closed(const struct fun_config *had, const struct fun_config *now)
 {
-    struct slice before;
-    struct slice now;
-    return fun_config_field(had->term, key, &before) && fun_config_field(config, key, &now) && term_equal(before, now);
-}
-
-static bool keeps_permission(const struct fun_config *had, struct slice config)
-{
-    if (had->before_execute.present && !keeps_field(had, config, "before_execute"))
+    struct term_reader a = term_reader(had->term);
+    struct term_reader b = term_reader(now->term);
+    uint32_t count = 0;
+    uint32_t other_count = 0;
+    bool was_open = had->permission == PERMIT_ALL && !had->permission_callback.present;
+    if (term_read_map(&a, &count) != BG_OK || term_read_map(&b, &other_count) != BG_OK || count != other_count)
         return false;
-    if (had->permission == PERMIT_ALL && !had->permission_callback.present)
-        return true;
-    bool has_callback = had->permission_callback.present;
-    struct slice callback;
-    if (!has_callback && fun_config_field(config, "permission_callback", &callback))
-        has_callback = term_kind(callback) == TERM_TUPLE;
-    return keeps_field(had, config, has_callback ? "permission_callback" : "check_permission");
+    for (; count > 0; count--) {
+        struct slice key[2];
+        struct slice value[2];
+        struct slice name;
+        if (term_skip(&a, &key[0]) != BG_OK || term_skip(&a, &value[0]) != BG_OK || term_skip(&b, &key[1]) != BG_OK ||
+            term_skip(&b, &value[1]) != BG_OK || !term_equal(key[0], key[1]) || !term_text(key[0], &name))
+            return false;
+        bool is_permission = slice_is(name, "check_permission") || slice_is(name, "permission_callback");
+        bool may_differ = slice_is(name, "nodes") || (is_permission && was_open);
+        if (!may_differ && !term_equal(value[0], value[1]))
+            return false;
+    }
+    return true;
 }
 
-/* A function or a version that the list lacks may have been removed to close it. */
-static bool replaces_permission(const struct decision *d, const struct offer_list *list)
+static bool list_has_like(const struct offer_list *list, struct slice config)
+{
+    struct fun_config_reasons why = {0};
+    struct fun_config *now = fun_config_from_term(config, list->service->name, &why);
+    if (!now)
+        return false;
+    uint32_t count = 0;
+    bool has_it = false;
+    const struct offer_item *items = offer_list_find(list, now->request_type, &count);
+    for (uint32_t i = 0; i < count && !has_it; i++)
+        has_it = items[i].definition->fc && is_same_or_closed(items[i].definition->fc, now);
+    fun_config_unref(now);
+    return has_it;
+}
+
+static bool only_adds_permissions_to(const struct decision *d, const struct offer_list *list)
 {
     struct term_reader r = term_reader(d->config->field[PUSH_FUN_CONFIGS]);
     struct slice config;
     uint32_t left = 0;
-    for (left = term_read_list(&r, &left) == BG_OK ? left : 0; left > 0 && term_skip(&r, &config) == BG_OK; left--) {
-        uint32_t count = 0;
-        const struct offer_item *items = offer_list_find(list, fun_config_field_text(config, "request_type"), &count);
-        bool is_known = false;
-        for (uint32_t i = 0; i < count; i++) {
-            const struct definition *had = items[i].definition;
-            if (!had->fc || !keeps_permission(had->fc, config))
-                return true;
-            if (had->is_disabled && !keeps_field(had->fc, config, "disabled"))
-                return true;
-            struct slice version = fun_config_field_text(config, "version");
-            is_known = is_known || !had->version.ptr || slice_eq(had->version, version);
-        }
-        if (!is_known)
-            return true;
-    }
-    return false;
+    if (term_read_list(&r, &left) != BG_OK || left != list->count)
+        return false;
+    for (; left > 0; left--)
+        if (term_skip(&r, &config) != BG_OK || !list_has_like(list, config))
+            return false;
+    return true;
 }
 
-static bool keeps_all_permissions(const struct decision *d)
+static bool only_adds_permissions(const struct decision *d)
 {
     list_each (n, struct offer_node, link, &d->service->offers->nodes) {
         const struct offer_list *in_use = offer_current(n, CONFIG_PUSH)->list;
-        if (!in_use || slice_eq(n->name, d->event->node) || !replaces_permission(d, in_use))
+        if (!in_use || slice_eq(n->name, d->event->node) || only_adds_permissions_to(d, in_use))
             continue;
-        log_limited(LOG_WARNING, "config", "a node's first push does not replace another node's permissions",
+        log_limited(LOG_WARNING, "config", "a node's first push does not replace another node's FunConfigs",
                     "service=%s node=%s hint=\"if that is meant, push a new config_version\"",
                     log_text(d->service->offers->name), log_text(n->name));
         return false;
@@ -181,7 +189,7 @@ static bool keeps_all_permissions(const struct decision *d)
 }
 
 /* A listed node has pushed for the sender, which now pushes another version for that node. That may also be the start
- * of an older release, so it can add permissions but replace none. sender may be NULL. */
+ * of an older release, so it may only give permissions to open functions. sender may be NULL. */
 static bool answers_push_for_all(const struct decision *d, const struct offer_node *sender)
 {
     struct slice version;
@@ -192,7 +200,7 @@ static bool answers_push_for_all(const struct decision *d, const struct offer_no
         const struct offer_list *list = other->sources[CONFIG_PUSH].own.list;
         bool has_pushed_for_sender = list && lists_node(d, other->name) && offer_list_names(list, d->event->node);
         if (has_pushed_for_sender && !slice_eq(list->version, version))
-            return keeps_all_permissions(d);
+            return only_adds_permissions(d);
     }
     return false;
 }

@@ -41,8 +41,8 @@ async function assertUnreached(gateway, service, node, sender) {
 
 it("keeps the permission that a node has pushed for the one that had pushed for it", async () => {
   const [c, gateways] = [await rig.startNode(run, "c"), [oldest, borrowing]];
-  const push = (node, label, more) =>
-    rig.push(node, gateways, "role", label, `[f: [nodes: ${nodes("a c")}, ${more}]]`, { listed: nodes("a") });
+  const push = (node, version, more) =>
+    rig.push(node, gateways, "role", "1", `[f: [nodes: ${nodes("a c")}, ${more}]]`, { listed: nodes("a"), version });
   for (const round of ["1", "2"]) {
     await push(a, `open${round}`, "");
     await push(c, `closed${round}`, CLOSED);
@@ -60,12 +60,13 @@ it("lets no node open a function by starting with an older release", async () =>
   const both = `nodes: ${nodes("a e")}`;
   const closedBy = {
     permission: `f: [${both}, ${CLOSED}]`,
-    hook: `f: [${both}, before_execute: {Kernel, :max}]`,
+    hook: `f: [${both}, before_execute: {Map, :get}]`,
     disabling: `f: [${both}, disabled: true]`,
     removal: `g: [${both}]`,
+    wrapper: `f: [${both}, mfa: {String, :upcase, []}]`,
   };
   for (const [service, closed] of Object.entries(closedBy)) {
-    await rig.push(a, [borrowing], service, "2", `[${closed}]`, { listed: nodes("a") });
+    await rig.push(a, [borrowing], service, "1", `[${closed}]`, { listed: nodes("a"), version: "2" });
     await rig.push(e, [borrowing], service, "1", `[f: [${both}]]`, { listed: nodes("a") });
   }
   await e.kill("SIGTERM");
@@ -75,7 +76,7 @@ it("lets no node open a function by starting with an older release", async () =>
     assert.doesNotMatch(await answers(borrowing, service, "f"), /a\/1/, service);
   }
   assert.equal(await answers(borrowing, "permission", "f"), "denied");
-  await borrowing.waitLine(/first push does not replace another node's permissions.*service="permission"/);
+  await borrowing.waitLine(/first push does not replace another node's FunConfigs.*service="permission"/);
 });
 
 it("calls another node for {Node, :list, []} when the pulled one has stopped, with defaults 0.6", async () => {
