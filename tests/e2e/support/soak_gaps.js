@@ -59,7 +59,7 @@ class Reader {
       if (event === "n") {
         this.position = ref;
         this.hear(payload, text);
-      } else if (event === "phx_error" && payload.reason === "restart") {
+      } else if (event === "drained" || (event === "phx_error" && payload.reason === "restart")) {
         continue; // The close follows (P-085).
       } else if (event === "phx_error") {
         this.world.counts.told++;
