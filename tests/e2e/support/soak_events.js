@@ -96,13 +96,20 @@ async function stopInOrder(world, r, tries) {
   const node = world.nodes.deployed;
   const enlisted = 'length(for {{:env, app, _}, {_, _, _, _}} <- :ets.tab2list(:ac_tab), "#{app}" =~ "drain", do: app)';
   await eventually(async () => Number(await node.run(enlisted)) >= world.gateways.length, "the node is in use");
-  return visit(world, r, r.pick(world.gateways), {}, async (client) => {
-    const calls = times(16, () => client.send("deployed", { args: { ms: 2000 * tries } }));
-    await sleep(200 * tries);
+  // A node that has just started is enlisted before it is ready, and calls that come in between all go to the other.
+  const gateway = r.pick(world.gateways);
+  const isReady = (row) => row.service === "deployed" && row.ready_nodes.includes(node.node);
+  await eventually(async () => (await ctl(gateway, "--json", "services")).json?.some(isReady), "the node takes calls");
+  return visit(world, r, gateway, {}, async (client) => {
+    const calls = [];
+    for (let i = 0; i < tries; i++) {
+      calls.push(...times(16, () => client.send("deployed", { args: { ms: 2000 * tries } })));
+      await sleep(200);
+    }
     assert.equal((await node.kill("SIGTERM")).code, 0, node.log());
     await client.answers(calls);
     await world.startNode("deployed");
-    return /the shutdown waits/.test(node.log());
+    return /the shutdown waits/.test(node.log(Infinity));
   });
 }
 
