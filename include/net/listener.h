@@ -32,7 +32,7 @@ struct listener_sharing {
     int (*socket)(void *ctx, const struct listener_options *o, struct err *e);
     /* Tells whether the next connection on fd is for this process. If not, it is asked again a moment later. */
     bool (*may_accept)(void *ctx, int fd);
-    /* A connection waits that may_accept has just refused. The kernel has woken no other process for it. */
+    /* A connection may wait that this process will not take. The kernel has woken no other process for it. */
     void (*pass_on)(void *ctx);
     void *ctx;
 };

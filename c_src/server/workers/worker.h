@@ -29,6 +29,7 @@ struct worker {
     struct worker_changes *changes;
     uv_poll_t channel;
     uv_signal_t wake_up;
+    uint32_t last_woken; /* slot of the worker to which this one has last passed a connection on */
     struct timer beat;
     struct listener_sharing sharing;
     bool taken[WORKER_SOCKETS];
@@ -99,7 +100,7 @@ bool worker_is_sibling(const struct worker *w, struct slice node);
 /* worker_accept.c */
 /* Tells whether the next connection is this worker's to accept, as struct listener_sharing asks. */
 bool worker_may_accept(void *worker, int fd);
-/* Wakes the worker that should take the connection instead, likewise. */
+/* Wakes a worker that would take the connection instead, likewise. */
 void worker_pass_on(void *worker);
 /* Lets the others wake this worker, until w->wake_up is closed. w->server must be set. */
 void worker_hear_wake_ups(struct worker *w);

@@ -1,6 +1,6 @@
 /*
  * worker_accept.c: which worker takes a new connection (W-0580). The kernel wakes the workers in turn, one for each
- * connection. One that has more than its share wakes the one that has the fewest.
+ * connection. One that has more than its share wakes one that has not.
  */
 #define _GNU_SOURCE /* struct tcp_info in musl */
 #include <fcntl.h>
@@ -28,15 +28,31 @@ static uint32_t queue_length(int fd)
     return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_unacked : 0;
 }
 
+static bool is_serving(const struct worker *w, const struct worker_entry *other)
+{
+    uint64_t silent_us = w->was_ready ? SILENT_US : 10 * SILENT_US;
+    return other->state == WORKER_READY && worker_is_responsive(other, w->server->timers.now_us, silent_us);
+}
+
+/* Returns the most connections with which a worker takes a lone client. */
+static uint32_t share_beside(uint32_t fewest)
+{
+    return fewest + fewest / SLACK;
+}
+
+static bool is_full_beside(const struct worker *w, uint32_t connections, uint32_t fewest)
+{
+    uint32_t room = w->server->limits.value[LIMIT_CONNECTIONS];
+    return connections >= room && fewest < room;
+}
+
 /* Returns the other ready worker that has the fewest connections, or NULL. */
 static const struct worker_entry *find_emptiest(const struct worker *w)
 {
     const struct worker_entry *emptiest = NULL;
-    uint64_t silent_us = w->was_ready ? SILENT_US : 10 * SILENT_US;
     for (uint32_t i = 1; i <= w->board->count; i++) {
         const struct worker_entry *entry = &w->board->entries[(w->slot + i) % (w->board->count + 1)];
-        bool serves = entry->state == WORKER_READY && worker_is_responsive(entry, w->server->timers.now_us, silent_us);
-        if (serves && (!emptiest || entry->connections < emptiest->connections))
+        if (is_serving(w, entry) && (!emptiest || entry->connections < emptiest->connections))
             emptiest = entry;
     }
     return emptiest;
@@ -58,10 +74,9 @@ bool worker_may_accept(void *worker, int fd)
     if (!w->was_ready || s->facts.draining)
         return false;
     uint32_t fewest = emptiest->connections;
-    uint32_t room = s->limits.value[LIMIT_CONNECTIONS];
-    if (own >= room && fewest < room)
+    if (is_full_beside(w, own, fewest))
         return false;
-    uint32_t allowed = fewest + fewest / SLACK;
+    uint32_t allowed = share_beside(fewest);
     uint32_t waiting = own > allowed ? queue_length(fd) : 0;
     return own <= allowed + waiting / (w->board->count + 1) || waiting >= QUEUE_LONG;
 }
@@ -76,15 +91,33 @@ static struct flock lock_of(uint32_t slot)
 }
 
 /* SIGURG is ignored by default, so it cannot harm a process that is ending. */
+static void wake(const struct worker *w, uint32_t slot)
+{
+    struct flock lock = lock_of(slot);
+    if (fcntl(w->counters_fd, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK && lock.l_pid > 0)
+        (void)kill(lock.l_pid, SIGURG);
+}
+
+/* Those that would accept are woken in turn, since the last one may be busy. */
 void worker_pass_on(void *worker)
 {
-    const struct worker *w = worker;
+    struct worker *w = worker;
     const struct worker_entry *emptiest = w->server ? find_emptiest(w) : NULL;
     if (!emptiest)
         return;
-    struct flock lock = lock_of((uint32_t)(emptiest - w->board->entries));
-    if (fcntl(w->counters_fd, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK && lock.l_pid > 0)
-        (void)kill(lock.l_pid, SIGURG);
+    uint32_t fewest = emptiest->connections;
+    uint32_t slots = w->board->count + 1;
+    for (uint32_t i = 1; i <= slots; i++) {
+        uint32_t slot = (w->last_woken + i) % slots;
+        const struct worker_entry *entry = &w->board->entries[slot];
+        uint32_t connections = entry->connections;
+        bool would_accept = connections <= share_beside(fewest) && !is_full_beside(w, connections, fewest);
+        if (slot != w->slot && is_serving(w, entry) && would_accept) {
+            w->last_woken = slot;
+            wake(w, slot);
+            return;
+        }
+    }
 }
 
 static void on_woken(uv_signal_t *handle, int signum)

@@ -193,8 +193,30 @@ static bool is_asleep(pid_t pid)
     return sleeps;
 }
 
-/* This process is worker 0. Worker 1 is first in the line, and has one turn when the client comes. */
-static void let_another_be_woken(bool dies_at_once)
+static void do_nothing(void)
+{
+}
+
+static void serve_once(void)
+{
+    poller_serve(&server.loop);
+}
+
+static void serve_twice(void)
+{
+    serve_once();
+    timers_run(&timers, timers_next(&timers), 0);
+    poller_wait(&server.loop, UINT64_MAX);
+    serve_once();
+}
+
+static void stop_listening(void)
+{
+    listener_stop(listener);
+}
+
+/* This process is worker 0. Worker 1 is first in the line: when the client comes, it does its last deed and dies. */
+static void let_another_be_woken(void (*last_deed)(void))
 {
     int status = 0;
     pid_t other = fork();
@@ -202,8 +224,7 @@ static void let_another_be_woken(bool dies_at_once)
         listen_as(1);
         (void)raise(SIGSTOP);
         poller_wait(&server.loop, UINT64_MAX);
-        if (!dies_at_once)
-            poller_serve(&server.loop);
+        last_deed();
         (void)raise(SIGKILL);
     }
     assert_int_equal(waitpid(other, &status, WUNTRACED), other);
@@ -222,7 +243,7 @@ static void let_another_be_woken(bool dies_at_once)
 static void a_client_wakes_one_worker_and_is_found_if_that_dies(void **state)
 {
     (void)state;
-    let_another_be_woken(true);
+    let_another_be_woken(do_nothing);
     assert_shares(0, 0, 0);
     listener_look_for_clients();
     assert_shares(1, 0, 0);
@@ -233,8 +254,26 @@ static void a_worker_that_is_ahead_wakes_the_one_with_the_fewest(void **state)
     (void)state;
     board.entries[1].connections = 5;
     board.entries[2].connections = 3;
-    let_another_be_woken(false);
+    let_another_be_woken(serve_once);
     assert_shares(1, 5, 3);
+}
+
+static void a_stalled_worker_holds_up_no_client_that_another_may_take(void **state)
+{
+    (void)state;
+    board.entries[0].connections = 101;
+    board.entries[1].connections = 110;
+    board.entries[2].connections = 100;
+    let_another_be_woken(serve_twice);
+    assert_shares(102, 110, 100);
+}
+
+static void a_worker_that_stops_listening_passes_its_wake_up_on(void **state)
+{
+    (void)state;
+    board.entries[2].connections = 3;
+    let_another_be_woken(stop_listening);
+    assert_shares(1, 0, 3);
 }
 
 int main(void)
@@ -249,6 +288,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_listener_leaves_a_connection_to_a_worker_with_fewer, open_port, close_port),
         cmocka_unit_test_setup_teardown(a_client_wakes_one_worker_and_is_found_if_that_dies, open_port, close_port),
         cmocka_unit_test_setup_teardown(a_worker_that_is_ahead_wakes_the_one_with_the_fewest, open_port, close_port),
+        cmocka_unit_test_setup_teardown(a_stalled_worker_holds_up_no_client_that_another_may_take, open_port,
+                                        close_port),
+        cmocka_unit_test_setup_teardown(a_worker_that_stops_listening_passes_its_wake_up_on, open_port, close_port),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
