@@ -17,6 +17,8 @@ const ROOT = path.resolve(__dirname, "..");
 const LOGS = path.join(ROOT, "build", "test-logs");
 const SAN = "SANITIZE=address,undefined";
 const SANITIZED = { BEAMGATE: "build/gcc-san/beamgate", E2E_SLOW: "3" };
+// Compilers and linters are quicker with fewer page faults. Tests do without, since they count the program's memory.
+const HUGE_PAGES = { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" };
 const CORES = os.availableParallelism();
 const E2E_JOBS = Math.min(8, 2 * CORES + 1);
 const FRESH_SEED = process.env.SEED || `${1 + Math.floor(Math.random() * 1e6)}`;
@@ -27,7 +29,12 @@ const e2e = (names, jobs, env) => ({
   env: { E2E_JOBS: (jobs > 1 && process.env.E2E_JOBS) || `${jobs}`, ...env },
 });
 const unit = (command) => ({ run: command, read: cmocka(command), minutes: 60 });
-const build = (name, what, run) => ({ name, what, run, isVital: true, minutes: 60 });
+// For work that waits for nothing, and would slow the tests' nodes. Where Linux shares the cores among sessions, nice
+// counts only within one, so the step's session gets that priority too.
+const inIdleTime = (command) => ({
+  run: `echo 19 2>/dev/null >/proc/self/autogroup; nice -n 19 ${command}`, env: HUGE_PAGES, minutes: 90,
+});
+const build = (name, what, run) => ({ name, what, run, env: HUGE_PAGES, isVital: true, minutes: 60 });
 
 const BUILD = build("build-gcc", "build with gcc -Werror", "make CC=gcc WERROR=1 test-build");
 const BUILD_TESTS = build("build-tests", "build the unit tests", "make unit-build");
@@ -52,11 +59,10 @@ const CHECK = [
   BUILD,
   BUILD_SAN,
   { name: "build-bench", what: "build the benchmarks", run: "make bench-build" },
-  // It fills the cores by itself, and beside a linter its nodes can take too long to start.
-  { name: "e2e-check", what: "recorded releases, and the other end-to-end tests", ...e2e("@check", E2E_JOBS) },
   [
-    { name: "lint", what: "cppcheck and clang-tidy", run: "make lint", minutes: 60 },
-    { name: "lint-new", what: "linters on new files", run: "make lint-new", read: linters },
+    { name: "e2e-check", what: "recorded releases, and the other end-to-end tests", ...e2e("@check", E2E_JOBS) },
+    { name: "lint-new", what: "linters on new files", ...inIdleTime("make lint-new"), read: linters },
+    { name: "lint", what: "cppcheck and clang-tidy", ...inIdleTime("make lint") },
     { name: "unit-san", what: "unit tests under ASan and UBSan", ...unit(`make unit ${SAN}`) },
     { name: "sim", what: "the simulator", run: "make sim", read: simulator },
     { name: "plays", what: "a sample of all short deploys", run: "make plays", read: plays },

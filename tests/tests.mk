@@ -289,9 +289,13 @@ citations: ## check that numbers, metrics and the tests of promises are where th
 tidy: all $(PORTABLE_OBJ) ## find functions that nobody calls, headers that nobody includes, lines that are too long
 	$(Q)sh tests/tidy.sh $(BUILD)
 
+# With -j, only the build folder lets it follow calls between files. What it finds there does not set its exit code.
 cppcheck: ## cppcheck over the sources
-	$(Q)cppcheck --std=c11 --enable=warning,performance,portability -q -DCPPCHECK -Iinclude --library=tests/cppcheck.cfg \
-		--suppressions-list=tests/cppcheck.suppress --suppress=missingIncludeSystem --error-exitcode=1 c_src
+	$(Q)rm -rf build/cppcheck && mkdir -p build/cppcheck
+	$(Q)cppcheck -j$$(nproc) --cppcheck-build-dir=build/cppcheck \
+		--std=c11 --enable=warning,performance,portability -q -DCPPCHECK -Iinclude --library=tests/cppcheck.cfg \
+		--suppressions-list=tests/cppcheck.suppress --suppress=missingIncludeSystem --output-file=build/cppcheck/findings c_src
+	$(Q)! grep . build/cppcheck/findings
 
 lint: cppcheck ## cppcheck over the program, and clang-tidy over the sources that lint-new skips
 	$(Q)clang-tidy --quiet --warnings-as-errors='*' $(filter $(file <tests/lint/skipped.txt),$(SRC)) -- $(BASE_CFLAGS)

@@ -1,5 +1,5 @@
 // Probes of what a release offers. A probe is one line, such as "ctl --json flows" or "rpc erlang", and observing it
-// gives a list of results, such as "[].nodes: array". record.js keeps the results of a release; compat.test.js observes
+// gives a list of results, such as "[].nodes: array". record.js keeps the results of a release; replay.js observes
 // the same probes on today's program, which must give at least those results.
 "use strict";
 const { execFile } = require("node:child_process");

@@ -22,6 +22,8 @@ const END_AFTER_FAILURE_MS = 5000;
 // These variables change what a file does, so the command that repeats it has them too.
 const SETTINGS = ["E2E_WORKERS", "E2E_SLOW", "SOAK_SECONDS", "PHOENIX_APP", "PHOENIX_GEN_API", "SEED", "ROUNDS",
   "TIMED"];
+// These take minutes, although they are small.
+const LONG_FILES = ["compat", "compat_early", "soak"];
 const PLACES = ["@check", "@slow", "@timed", "@containers"];
 const TAGS = [...PLACES, "@partly-timed", "@again", "@sanitized", "@portable"];
 
@@ -165,9 +167,9 @@ async function runAgain(file, result) {
 
 async function main(names) {
   const files = names.length ? [...new Set(names.flatMap(filesNamed))] : allFiles();
-  // Large files tend to take long, and one that began last would leave the cores idle. compat takes longest.
-  const weight = (file) => (nameOf(file) === "compat" ? Infinity : fs.statSync(file).size);
-  if (JOBS > 1) files.sort((a, b) => weight(b) - weight(a));
+  // Large files tend to take long, and one that began last would leave the cores idle.
+  const isLong = (file) => LONG_FILES.includes(nameOf(file));
+  if (JOBS > 1) files.sort((a, b) => isLong(b) - isLong(a) || fs.statSync(b).size - fs.statSync(a).size);
   const queue = files.values();
   const sum = emptyResult();
   let finished = 0;
