@@ -344,7 +344,7 @@ bench: erl_src $(BUILD)/beamgate bench-build ## measure (QUICK=1: two minutes; S
 		sh tests/bench/run.sh $(BUILD)
 
 bench-scale: all erl_src $(BUILD)/bench/loadgen ## hold CLIENTS=200000 idle clients on workers, and a tenth of them; compare what each costs
-	$(Q)CLIENTS="$(CLIENTS)" BEAMGATE=$(BUILD)/beamgate node tests/bench/scale.js
+	$(Q)CLIENTS="$(CLIENTS)" BEAMGATE=$(BUILD)/beamgate sh tests/bench/scale.sh
 
 observer-soak: all erl_src ## WATCHERS=20 Observers for MINUTES=60 must leave nothing behind
 	$(Q)BEAMGATE=$(BUILD)/beamgate MINUTES=$(MINUTES) WATCHERS=$(WATCHERS) node tests/bench/observer_soak.js

@@ -5,7 +5,7 @@ const { spawn } = require("node:child_process");
 const { once } = require("node:events");
 const fs = require("node:fs");
 const path = require("node:path");
-const { BINARY, Run, eventually, sleep } = require("../e2e/harness");
+const { BINARY, Run, ctl, eventually, sleep } = require("../e2e/harness");
 
 const CLIENTS = Number(process.env.CLIENTS || 200000);
 const HOLD_S = Number(process.env.HOLD_S || 35); // Each client sends a heartbeat every 30 seconds.
@@ -105,6 +105,21 @@ class Clients {
   }
 }
 
+async function percentFromEven(gateway) {
+  const counts = (await ctl(gateway, "--json", "workers")).json.map((worker) => worker.connections);
+  return 100 * Math.max(...counts.map((count) => Math.abs((count * WORKERS) / sum(counts) - 1)));
+}
+
+// Measures five times, or as often as begins within half a minute.
+async function medianOfSome(measureOnce) {
+  const results = [];
+  const all = (name) => results.map((result) => result[name]);
+  while (results.length < 5 && sum(all("seconds")) < 30) results.push(await measureOnce());
+  return { count: results.length, seconds: median(all("seconds")), us: median(all("us")) };
+}
+
+const shown = ({ seconds, us }) => `${seconds.toFixed(2)} s, ${us.toFixed(1)} us of the gateway for each`;
+
 async function measure(run, svc, clients) {
   const gateway = await run.gateway(SETTINGS);
   const members = async () => (await svc.run("TestPubSub.members(MyApp.PubSub.Adapter)")).match(/beamgate/g)?.length;
@@ -112,25 +127,18 @@ async function measure(run, svc, clients) {
   const pids = gateway.pids();
   const [crowd, freeMb] = [new Clients(), availableMb()];
   try {
+    console.log(`${clients} clients on ${WORKERS} workers`);
     const empty = memoryBytes(pids);
     const connect = await timed(pids, clients, () => crowd.connect(gateway.port, clients));
-    console.log(`${clients} clients have joined`);
+    console.log(`  connect and join: ${shown(connect)}`);
     const idle = await timed(pids, clients, () => crowd.unlessFailed(sleep(HOLD_S * 1000)));
-    const bytes = (memoryBytes(pids) - empty) / clients;
-    const files = pids.slice(1).map((pid) => fs.readdirSync(`/proc/${pid}/fd`).length);
-    const uneven = 100 * Math.max(...files.map((n) => Math.abs((n * WORKERS) / sum(files) - 1)));
-    const broadcasts = [];
+    console.log(`  idle with heartbeats: ${((idle.us * clients) / idle.seconds / 10000).toFixed(1)} % of a core`);
+    console.log(`  memory: ${((memoryBytes(pids) - empty) / clients).toFixed(0)} bytes each (budget 2662)`);
+    console.log(`  memory of the whole machine: ${(freeMb - crowd.leastMb).toFixed(0)} MB`);
+    console.log(`  from even: ${(await percentFromEven(gateway)).toFixed(1)} % (budget 10)`);
     const say = () => svc.run('TestPubSub.broadcast("news:1", "said", %{text: "The quick brown fox"})', 300000);
-    for (let i = 0; i < 5; i++)
-      broadcasts.push(await timed(pids, clients, () => Promise.all([crowd.allTell(), say()])));
-    const broadcast = { seconds: median(broadcasts.map((b) => b.seconds)), us: median(broadcasts.map((b) => b.us)) };
-    const shown = ({ seconds, us }) => `${seconds.toFixed(2)} s, ${us.toFixed(1)} us of the gateway for each`;
-    console.log(`${clients} clients on ${WORKERS} workers, ${uneven.toFixed(1)} % from even (budget 10)
-  memory: ${bytes.toFixed(0)} bytes each (budget 2662)
-  memory of the whole machine: ${(freeMb - crowd.leastMb).toFixed(0)} MB
-  connect and join: ${shown(connect)}
-  one broadcast: ${shown(broadcast)}
-  idle with heartbeats: ${((idle.us * clients) / idle.seconds / 10000).toFixed(1)} % of a core`);
+    const broadcast = await medianOfSome(() => timed(pids, clients, () => Promise.all([crowd.allTell(), say()])));
+    console.log(`  one broadcast, the median of ${broadcast.count}: ${shown(broadcast)}`);
     return { connect, broadcast };
   } catch (error) {
     console.error(gateway.log());

@@ -13,9 +13,10 @@ const rig = require("./call_rig");
 
 const [WORKERS, CLIENTS, APART_MS, REST_MS, CALLS] = [16, 1500, 5, 3000, 1000];
 
-// `make released` builds without optimisation, which would flatter this program.
+// `make released` builds without optimisation, which would flatter this program. Returns null without git's history.
 function buildRelease() {
   const { commit } = RELEASES.find(({ version }) => version === "0.7.0");
+  if (spawnSync("git", ["cat-file", "-e", commit], { cwd: ROOT }).status !== 0) return null;
   const dir = `build/bench-${commit}`;
   const build = `mkdir -p ${dir} && git archive ${commit} | tar -x -C ${dir} && make -s -C ${dir} BUILD=out`;
   const program = path.join(ROOT, dir, "out/beamgate");
@@ -92,7 +93,9 @@ const ROWS = [
 ];
 
 rig.measure(async (run) => {
-  const programs = [process.env.BEFORE || buildRelease(), BINARY].map((binary) => ({ binary, rounds: [] }));
+  const before = process.env.BEFORE || buildRelease();
+  if (!before) return console.log("wake_ups: not measured; it needs a git clone, or release 0.7.0 in BEFORE");
+  const programs = [before, BINARY].map((binary) => ({ binary, rounds: [] }));
   const pair = rig.certificate(run);
   await rig.startService(run);
   let count = 0;
