@@ -24,6 +24,7 @@ function reachesHex() {
 
 // PhoenixGenApi needs Elixir 1.18. Returns the variables that give make such an Elixir, or null.
 function findElixir() {
+  if (process.env.ELIXIR_BIN) return {};
   const [major, minor] = `${run("elixir", ["--short-version"]).stdout}`.split(".").map(Number);
   if (major > 1 || minor >= 18) return {};
   const dir = path.join(ROOT, "build", `otp${OTP}`);
