@@ -70,6 +70,8 @@ describe("with a tested Bandit", BANDIT, () => {
   it("a node that computes starts many pages in one turn of its run queue, at normal priority (U-3100)", async () => {
     const PAGES = 400;
     const members = ':pg.get_local_members(:waiting, "busy")';
+    // The pages are counted by :pg, which would itself need many turns for their joins.
+    await node.run(":sys.replace_state(:waiting, &tap(&1, fn _ -> Process.flag(:priority, :high) end)); :ok");
     await node.run(`schedulers = :erlang.system_flag(:schedulers_online, 1)
       busy = for _ <- 1..300, do: spawn(fn -> Stream.run(Stream.cycle([1])) end)
       spawn(fn ->
