@@ -20,13 +20,14 @@ let run, svc, a, b, c;
 
 async function start(name, { fleet = "fleet: shop", push = "", node = "", svcName = "svc", ...options } = {}) {
   const adminPort = await freePort();
+  const paths = options.binary ? "" : ", await_paths: false"; // An earlier release lacks the option, and never waits.
   const text = `${config().replace("    user_id_param: user_id\n", '$&    id: "users:{user_id}"\n')}${fleet}
 ${name.startsWith("b") ? "workers: 2" : ""}
 admin: {port: ${adminPort}}
 control: {socket: ${run.dir}/${name}.sock}
 push: {snapshot_file: ${path.join(run.dir, `${name}.pushed`)}${push}}
 http_api: {path: /api}
-applications: [{nodes: [svc@127.0.0.1], endpoint: App.Endpoint, await_paths: false}]
+applications: [{nodes: [svc@127.0.0.1], endpoint: App.Endpoint${paths}}]
 security: {admin_actions: [update_rate_limit_config]}
 rate_limiter:
   api_limits: [{service: user_service, request_type: add, key: user_id, max_requests: 10, window_ms: 600000}]\n`;
