@@ -13,7 +13,7 @@ struct remote_calls;
 /* Returns whether Beamgate.Test has started this process. */
 bool is_under_test(void);
 
-/* Lets Beamgate.Test.Callers run every call, and tells it the request's id. Only the test VM has that module. */
+/* Lets Beamgate.Test.Callers run every call, and tells it the request's id. */
 void under_test_wrap_calls(struct remote_calls *calls, struct gateway *gateway);
 
 /* Prints a configuration file as JSON, since Elixir cannot read YAML. Returns the exit code. */

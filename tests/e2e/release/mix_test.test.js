@@ -6,7 +6,7 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { BINARY, ROOT, Run, TIMED, eventually, freePort } = require("../harness");
-const { fill, output, start, write } = require("../support/manual");
+const { output, start, write } = require("../support/manual");
 const { JSON_STAND_IN, dependency } = require("../support/mix_project");
 const { QUICK } = require("../support/run_rig");
 
@@ -87,9 +87,11 @@ it("serves several VMs at once, with and without names of their own", async () =
 it("runs all other tests on macOS, and says that it excludes those of the gateway", async () => {
   const onMac = path.join(run.dir, "mac");
   fs.cpSync(project, onMac, { recursive: true });
-  const source = path.join(onMac, "vendor/beamgate/erl_src/mix/test/gateway.ex");
-  const darwin = { ":os.type()": "Function.identity({:unix, :darwin})" };
-  fs.writeFileSync(source, fill(fs.readFileSync(source, "utf8"), darwin));
+  const sources = path.join(onMac, "vendor/beamgate/erl_src/mix");
+  for (const name of fs.readdirSync(sources, { recursive: true }).filter((file) => file.endsWith(".ex"))) {
+    const text = fs.readFileSync(path.join(sources, name), "utf8");
+    write(sources, name, text.replaceAll(":os.type()", "Function.identity({:unix, :darwin})"));
+  }
   fs.rmSync(path.join(onMac, "test/calls_test.exs"));
   write(onMac, "test/start_test.exs", `defmodule GatewayTest do
       use ExUnit.Case
