@@ -46,7 +46,7 @@ function settings() {
     config().replace(/console:\n( .*\n)+/, "").replace("level: info", "level: info\n  format: json\n  access: true").replace('["svc@127.0.0.1"]', '["svc@127.0.0.1", "away@127.0.0.1"]') +
     `\nlisteners: [{port: 0, tls_certificate: "${pair.crt}", tls_key: "${pair.key}"}]\n` +
     `${fromPage("admin: {", { "10.0.0.5": "127.0.0.1", 9568: admin, "/etc/beamgate/admin_token": token })}\n` +
-    "applications: [{nodes: [app@127.0.0.1], endpoint: App.Endpoint, pages: true, hosts: [shop.test]}]\n" +
+    "applications: [{nodes: [app@127.0.0.1], endpoint: Trouble.Endpoint, pages: true, hosts: [shop.test]}]\n" +
     "rate_limiter: {global_limits: [{key: user_id, max_requests: 1000000, window_ms: 1000}]}\n"
   );
 }
