@@ -20,6 +20,7 @@ class Lost extends Error {}
 
 class Visit {
   count = 0;
+  isSentAway = false;
 
   constructor(conn, kind, counts, wasKilled) {
     Object.assign(this, { conn, kind, counts, wasKilled });
@@ -51,6 +52,12 @@ class Visit {
     if (Number(ref ?? Infinity) < Number(this.joinRef) && payload.status === "error") return this.next();
     assert.deepEqual([joinRef, topic], [this.joinRef, this.kind.topic], text);
     if (event !== "phx_error") return { ref, event, payload };
+    // In a handover the channel goes on answering what has crossed this notice (P-085).
+    if (payload.reason === "restart") {
+      assert.ok(!topic.startsWith("lv:") && !this.isSentAway, text);
+      this.isSentAway = true;
+      return this.next();
+    }
     assert.ok(this.kind.stays, "a LiveView is closed when it loses its node");
     assert.ok(!this.kind.quick || this.moved, "`moved` comes before phx_error");
     this.moved = false;
@@ -86,7 +93,7 @@ class Visit {
   // Joins, and works until the channel is lost or the visit ends.
   async work(r, over) {
     await this.expectReply(this.send("phx_join", {}));
-    while (!over() && !r.chance(0.15)) {
+    while (!over() && !this.isSentAway && !r.chance(0.15)) {
       await (r.chance(0.5) ? this.upload(r) : this.download(r));
       await pause(r.below(2000));
     }
