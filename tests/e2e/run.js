@@ -158,8 +158,9 @@ function runFile(file) {
     }));
 }
 
-// The first run's result counts. The second only tells the reader whether to look for a race.
+// The first run's result counts. The second only tells the reader whether to look for a race, and may take long.
 async function runAgain(file, result) {
+  for (const { name, lines } of result.failures) console.log([`failed: ${name}`, ...lines].join("\n    "));
   const verdict = (await runFile(file)).failed ? "failed" : "flaky";
   for (const failure of result.failures) failure.name += ` (${verdict})`;
   return verdict;
