@@ -10,6 +10,7 @@ enum {
 
 /* The words of a record's state. */
 enum { STATE_NUMBER, STATE_MEMBER };
+#define SEVERAL_MEMBERS UINT64_MAX
 
 struct told {
     uint64_t service;
@@ -60,6 +61,13 @@ static struct shared_record *record_of(struct shared_table *t, struct slice told
     return r && (r->length > 0 || shared_table_append(t, r, told)) ? r : NULL;
 }
 
+static bool is_news(const struct sibling_news *n, const struct shared_record *r, uint64_t now_us)
+{
+    bool is_unread = r && r->length > 0 && r->state[STATE_NUMBER] > n->read;
+    return is_unread && r->state[STATE_MEMBER] != n->member && r->expires_us > now_us;
+}
+
+/* To repeat what a sibling has told must not hide that from this worker. */
 void sibling_news_tell(struct sibling_news *n, const struct node_news *news)
 {
     uint64_t *number = news->node.len <= NAME_BYTES ? lock(n) : NULL;
@@ -70,17 +78,11 @@ void sibling_news_tell(struct sibling_news *n, const struct node_news *news)
     struct slice bytes = slice_make(&told, offsetof(struct told, name) + news->node.len);
     struct shared_record *r = record_of(n->table, bytes, news->at_us);
     if (r) {
+        r->state[STATE_MEMBER] = is_news(n, r, news->at_us) ? SEVERAL_MEMBERS : n->member;
         r->state[STATE_NUMBER] = __atomic_add_fetch(number, 1, __ATOMIC_RELEASE);
-        r->state[STATE_MEMBER] = n->member;
         r->expires_us = news->at_us + NEWS_US;
     }
     shared_table_unlock(n->table);
-}
-
-static bool is_news(const struct sibling_news *n, const struct shared_record *r, uint64_t now_us)
-{
-    bool is_unread = r && r->length > 0 && r->state[STATE_NUMBER] > n->read;
-    return is_unread && r->state[STATE_MEMBER] != n->member && r->expires_us > now_us;
 }
 
 void sibling_news_read(struct sibling_news *n, uint64_t now_us, void (*fn)(void *ctx, const struct node_news *news),
