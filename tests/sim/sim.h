@@ -28,6 +28,8 @@
 #include "base/slots.h"
 #include "functions/rules/telemetry.h"
 
+enum { SIM_PATIENCE_S = 900 /* the alarm of unit.h, for one seed or play instead of the whole run */ };
+
 enum { SIM_NODES = 4, SIM_CLIENTS = 5, SIM_FUNS = 8, SIM_FIFO = 64, SIM_ROLES = 1, SIM_KEPT_PLENTY = 100000000 };
 
 /* The way calls take: the simulator's own, or remote_call.c with each of its four. */

@@ -3,6 +3,8 @@
 
 #include <stdio.h>
 
+#include "functions/routes/unknown_nodes.h"
+
 /* A turn of round robin over the longest list. */
 enum { PROBES = 4, TOLD_TO_RETRY_US = 30 * SECOND_US };
 
@@ -146,6 +148,7 @@ void rules_note_restart(struct play *p, bool has_snapshot)
             notes->deliveries[kept++] = notes->deliveries[i];
     notes->count = kept;
     notes->has_restarted = true;
+    notes->restarted_us = p->w.s->timers.now_us;
     notes->has_forgotten = notes->has_forgotten || !has_snapshot;
     if (!has_snapshot || mode_of(p, 0) == OFFERS_OWN)
         notes->binding_change = 0;
@@ -228,8 +231,18 @@ static bool is_linked(const struct play *p, uint32_t gateway, uint32_t node)
     return p->w.members[gateway].links[node].state.is_connected;
 }
 
+/* E-171: a new gateway waits for the other nodes of a function with [node()], for longer than the plays' timeout. */
+static bool may_await_nodes(const struct play *p, uint32_t gateway)
+{
+    const struct gateway_notes *notes = &p->notes[gateway];
+    bool may_name_sender = p->setup.naming == SENDER || p->setup.naming == ONE_EACH;
+    return may_name_sender && notes->has_restarted && p->w.s->timers.now_us < notes->restarted_us + UNKNOWN_US;
+}
+
 static bool must_be_served(const struct play *p, uint32_t gateway, uint32_t function)
 {
+    if (may_await_nodes(p, gateway))
+        return false;
     /* Where the newest list serves all nodes, only equal lists have a sure answer. */
     if (mode_of(p, gateway) == OFFERS_NEWEST && (!has_one_content(&p->notes[gateway]) || p->setup.naming == ALL_OTHERS))
         return false;
@@ -345,6 +358,10 @@ static void check_service(struct play *p, uint32_t times)
 
 void rules_check_end(struct play *p)
 {
+    if (may_await_nodes(p, 0)) {
+        check_service(p, 1);
+        play_wait(p, UNKNOWN_US);
+    }
     check_service(p, 1); /* The first request goes to whichever node first says that it has the module. */
     check_service(p, PROBES);
     if (!hold_the_same(p) || (have_chosen_alike(p) && !p->notes[0].has_restarted))

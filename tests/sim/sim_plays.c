@@ -12,6 +12,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 enum { SETUPS = PLAY_SOURCES * PLAY_NAMINGS * PLAY_LISTINGS * OFFER_MODES, KINDS_MAX = 256, BRANCHES = 25 };
 enum { EVENT_CODES = PLAY_ACTIONS * PLAY_NODES };
@@ -137,6 +138,7 @@ static void play(struct enumeration *all, const struct sequence *q)
 {
     static struct play p;
     const struct play_setup setup = setup_of(q->setup);
+    alarm(SIM_PATIENCE_S);
     buf_reset(&all->s->trace);
     all->s->random = 0;
     all->s->timers.now_us += SECOND_US - all->s->timers.now_us % SECOND_US;
@@ -213,6 +215,7 @@ static void play_known(struct enumeration *all)
     static const char *const known[] = {
         "41,15,27,33,30", /* A node returns while its supporter fails. */
         "409,5,10,20",    /* A loan hides a push that has replaced an answer. */
+        "131,42,6",       /* After a restart, only one node of [node()] pushes again. */
     };
     for (size_t i = 0; i < ARRAY_SIZE(known); i++)
         play_named(all, known[i]);

@@ -83,6 +83,7 @@ struct gateway_notes {
     uint32_t failures[PLAY_FUNCTIONS];
     uint32_t unknowns[PLAY_FUNCTIONS]; /* failures that say that there is no such function */
     uint32_t binding_change;           /* content of a change at run time that has to hold on all nodes, or 0 */
+    uint64_t restarted_us;             /* time of its last restart, or 0 */
     bool has_restarted;
     bool has_forgotten;
 };
