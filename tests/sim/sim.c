@@ -501,6 +501,14 @@ static void check_leaks(uint64_t from, uint64_t to)
 #endif
 }
 
+/* In these, a node of another release has started for one worker first, and so moves [node()]. Few seeds have that. */
+static void run_known_routes(void)
+{
+    static const uint64_t known[] = {930, 1063, 1341, 1551, 1582, 2357, 2538, 2925};
+    for (size_t i = 0; i < ARRAY_SIZE(known); i++)
+        run_other(known[i], false, "routes", sim_routes_run);
+}
+
 int main(int argc, char **argv)
 {
     bool one = argc == 3 && strcmp(argv[1], "-s") == 0;
@@ -523,7 +531,10 @@ int main(int argc, char **argv)
         run_other(1, false, "plays", sim_plays_run);
         return 0;
     }
+    if (!one)
+        run_known_routes();
     for (uint64_t i = 0; i < seeds; i++) {
+        alarm(SIM_PATIENCE_S);
         requests += run(first + i, one);
         if (one || (first + i) % 4 == 0)
             run_other(first + i, one, "relay groups", sim_groups_run);

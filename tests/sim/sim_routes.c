@@ -3,6 +3,7 @@
  *
  * The oracle judges what the client sees. A get finds the last put that was acknowledged, unless a node went or came
  * between them. A node goes from its announced stop to its end, and comes from its start until some worker can call it.
+ * A nodes function shows either to all workers only when their cached answers have expired (E-160).
  * With sticky records, a cart is found until its own node goes, within one life of the gateway. No call waits for its
  * route beyond its timeout, and none fails while its worker has a node and none comes or goes (E-170).
  */
@@ -20,6 +21,7 @@ enum {
     STEP_US = 20000,
     HANDSHAKE_US = 400000,
     BACKOFF_US = 4 * SECOND_US,
+    CACHE_US = 7 * SECOND_US, /* the default of requests.nodes_cache_ms */
     TIMEOUT_US = 5 * SECOND_US,
     CALL_US = 200000 /* the longest that a call takes once it has its route */
 };
@@ -29,6 +31,7 @@ struct cart {
     const struct shop *shop; /* that has the last put; NULL: none is known */
     uint32_t creation;
     uint64_t changes; /* value of store.changes when that put was sent */
+    uint64_t put_us;
     bool was_used;    /* in this life of the gateway */
     bool is_recorded; /* whether its record is sure to name that node */
 };
@@ -40,6 +43,7 @@ struct store {
     bool has_come[SHOPS];
     uint64_t push_us[SHOPS]; /* when each node pushes next; 0: never */
     uint64_t changes;        /* grows while a node comes or goes */
+    uint64_t stale_until_us; /* end of the cached answers from before a node's last start or end */
     struct cart carts[CARTS];
 };
 
@@ -177,12 +181,19 @@ static bool can_call(const struct shop_link *l)
 
 /* ---- time ---- */
 
+static void outdate_answers(struct store *st)
+{
+    if (st->w.naming == NAMES_BY_FUNCTION)
+        st->stale_until_us = now_us(st) + CACHE_US;
+}
+
 static void end_node(struct store *st, uint32_t node)
 {
     sim_trace(st->w.s, "%s ends", st->w.shops[node].name);
     st->w.shops[node].phase = DOWN;
     st->push_us[node] = 0;
     st->changes++;
+    outdate_answers(st);
     for (uint32_t worker = 0; worker < WORKERS; worker++)
         cut(st, &st->w.members[worker].links[node]);
 }
@@ -206,7 +217,10 @@ static void step_node(struct store *st, uint32_t node)
             shop_link_tick(l);
         if (is_due && l->is_unreachable)
             l->dial_us = now_us(st) + draw(st, BACKOFF_US);
-        st->has_come[node] = st->has_come[node] || can_call(l);
+        if (!st->has_come[node] && can_call(l)) {
+            sim_trace(st->w.s, "%s has come, for %s", shop->name, l->member->name);
+            st->has_come[node] = true;
+        }
     }
 }
 
@@ -246,7 +260,7 @@ static const struct shop *call(struct store *st, const char *type, uint32_t cart
     (void)snprintf(payload, sizeof(payload),
                    "{\"service\":\"shop\",\"request_type\":\"%s\",\"request_id\":\"k0\",\"args\":{\"k\":%u}}", type,
                    cart);
-    sim_trace(st->w.s, "%s gets a %s of cart %u", m->name, type, cart);
+    sim_trace(st->w.s, "%s gets a %s of cart %u at %.2f s", m->name, type, cart, (double)sent_us / SECOND_US);
     member_send(m, payload);
     do {
         sim_rule(st->w.s, now_us(st) <= sent_us + TIMEOUT_US + CALL_US, "a call waits beyond its timeout");
@@ -273,6 +287,7 @@ static void use_cart(struct store *st)
     uint32_t number = draw(st, CARTS);
     struct cart *cart = &st->carts[number];
     uint64_t changes = st->changes;
+    uint64_t sent_us = now_us(st);
     bool is_put = !cart->shop || sim_chance(st->w.s, 40);
     bool has_records = st->is_sticky && !st->w.has_no_records && st->w.naming != NAMES_ITSELF;
     if (!knows_service(&st->w.members[0]) || !knows_service(&st->w.members[1]))
@@ -282,13 +297,14 @@ static void use_cart(struct store *st)
     const struct shop *shop = call(st, is_put ? "put" : "get", number);
     bool is_calm = changes == st->changes;
     cart->is_recorded = cart->is_recorded && has_its_node(cart);
-    bool must_be_found = cart->shop && (cart->changes == st->changes || cart->is_recorded);
+    bool has_same_nodes = cart->changes == st->changes && cart->put_us >= st->stale_until_us;
+    bool must_be_found = cart->shop && (has_same_nodes || cart->is_recorded);
     if (shop && must_be_found)
         sim_rule(st->w.s, shop == cart->shop, "cart %u is on %s, and its call goes to %s", number, cart->shop->name,
                  shop->name);
     bool makes_record = has_records && !cart->was_used && is_calm && count_running(st) > 1;
     if (shop && is_put)
-        *cart = (struct cart){shop, shop->creation, changes, .is_recorded = cart->is_recorded || makes_record};
+        *cart = (struct cart){shop, shop->creation, changes, sent_us, .is_recorded = cart->is_recorded || makes_record};
     cart->was_used = true;
 }
 
@@ -306,6 +322,7 @@ static void start_node(struct store *st, uint32_t node, uint32_t release)
     st->has_come[node] = false;
     st->push_us[node] = st->w.delivery == PUSHED ? shop->phase_ends_us : 0;
     st->changes++;
+    outdate_answers(st);
 }
 
 static void join_memory(struct store *st, uint32_t worker, int fd)
@@ -329,6 +346,7 @@ static void delay_links(struct store *st, struct shop_member *m)
 
 static void restart_worker(struct store *st, uint32_t worker)
 {
+    sim_trace(st->w.s, "%s restarts", st->w.members[worker].name);
     join_memory(st, worker, st->memory[worker].fd);
     member_restart(&st->w.members[worker], &st->w.members[worker]);
     delay_links(st, &st->w.members[worker]);
@@ -369,6 +387,7 @@ static void cut_off(struct store *st, uint32_t node)
             cart->shop = NULL;
     st->has_come[node] = false;
     pass(st, OFFER_GRACE_US + SECOND_US);
+    sim_trace(st->w.s, "the outage of %s ends", st->w.shops[node].name);
     for (uint32_t worker = 0; worker < WORKERS; worker++)
         st->w.members[worker].links[node].is_cut = false;
 }
@@ -430,6 +449,10 @@ void sim_routes_run(struct sim *s)
     pass(&st, 2ULL * SECOND_US);
     for (uint32_t n = 0; n < EVENTS; n++) {
         use_carts(&st);
+        if (now_us(&st) < st.stale_until_us) {
+            pass(&st, st.stale_until_us - now_us(&st));
+            use_carts(&st);
+        }
         event(&st);
     }
     use_carts(&st);

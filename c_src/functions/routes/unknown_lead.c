@@ -10,9 +10,12 @@ static bool is_among(const struct node_list *nodes, struct slice node)
 
 static void take_for_ready(const struct offer_service *s, uint32_t count, const struct node_list *unknown)
 {
-    for (struct offer_candidate *c = s->candidates; c < s->candidates + count; c++)
-        if (is_among(unknown, c->node))
-            c->rank = NODE_RANK_READY;
+    for (struct offer_candidate *c = s->candidates; c < s->candidates + count; c++) {
+        if (!is_among(unknown, c->node))
+            continue;
+        c->rank = NODE_RANK_READY;
+        c->is_starting = false;
+    }
 }
 
 /* Of the nodes that an operator has listed, the first that is ready leads, whatever the others offer. */
@@ -37,12 +40,14 @@ static bool may_be_single(const struct offer_service *s, uint32_t count, const s
     bool is_only_node = count == 1 && unknown->count == 1 && is_among(unknown, s->candidates[0].node);
     if (is_only_node)
         return false;
+    const struct offer_candidate *without = offer_choose(s->candidates, count, offers_are_per_node(s->store)).serving;
     take_for_ready(s, count, unknown);
     const struct offer_candidate *lead = offer_choose(s->candidates, count, offers_are_per_node(s->store)).serving;
     for (uint32_t i = 0; i < unknown->count; i++)
         if (!can_be_ranked(s, unknown->name[i]) && !is_listed_behind(s, unknown->name[i], lead))
             return true;
-    return is_among(unknown, lead->node);
+    /* By making its release the newest, an unknown node can also give the lead to a third. */
+    return is_among(unknown, lead->node) || lead != without;
 }
 
 static const struct offer_candidate *longest_running(const struct offer_service *s, uint32_t count)
