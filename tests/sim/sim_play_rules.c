@@ -241,8 +241,6 @@ static bool may_await_nodes(const struct play *p, uint32_t gateway)
 
 static bool must_be_served(const struct play *p, uint32_t gateway, uint32_t function)
 {
-    if (may_await_nodes(p, gateway))
-        return false;
     /* Where the newest list serves all nodes, only equal lists have a sure answer. */
     if (mode_of(p, gateway) == OFFERS_NEWEST && (!has_one_content(&p->notes[gateway]) || p->setup.naming == ALL_OTHERS))
         return false;
@@ -340,6 +338,7 @@ static bool have_chosen_alike(const struct play *p)
 static void check_service(struct play *p, uint32_t times)
 {
     bool was_due[PLAY_GATEWAYS][PLAY_FUNCTIONS];
+    const bool may_time_out[PLAY_GATEWAYS] = {may_await_nodes(p, 0), may_await_nodes(p, 1)};
     for (uint32_t g = 0; g < PLAY_GATEWAYS; g++)
         for (uint32_t f = 0; f < PLAY_FUNCTIONS; f++) {
             was_due[g][f] = must_be_served(p, g, f);
@@ -350,7 +349,8 @@ static void check_service(struct play *p, uint32_t times)
         require(p, p->w.members[g].waiting.count == 0, "a request has no answer");
         for (uint32_t f = 0; f < PLAY_FUNCTIONS; f++) {
             bool is_due = was_due[g][f] && must_be_served(p, g, f);
-            require(p, !p->notes[g].failures[f] || !is_due, "invariant 4: f%u is not served", f);
+            uint32_t wrong = may_time_out[g] ? p->notes[g].unknowns[f] : p->notes[g].failures[f];
+            require(p, !wrong || !is_due, "invariant 4: f%u is not served", f);
             require(p, !p->notes[g].unknowns[f] || !has_just_lost(p, g, f), "invariant 4: f%u is unknown at once", f);
         }
     }

@@ -10,12 +10,9 @@ static bool is_among(const struct node_list *nodes, struct slice node)
 
 static void take_for_ready(const struct offer_service *s, uint32_t count, const struct node_list *unknown)
 {
-    for (struct offer_candidate *c = s->candidates; c < s->candidates + count; c++) {
-        if (!is_among(unknown, c->node))
-            continue;
-        c->rank = NODE_RANK_READY;
-        c->is_starting = false;
-    }
+    for (struct offer_candidate *c = s->candidates; c < s->candidates + count; c++)
+        if (is_among(unknown, c->node))
+            c->rank = NODE_RANK_READY;
 }
 
 /* Of the nodes that an operator has listed, the first that is ready leads, whatever the others offer. */
@@ -35,19 +32,28 @@ static bool can_be_ranked(const struct offer_service *s, struct slice node)
     return n && offer_node_counts(n) && n->state.started_us != 0;
 }
 
-static bool may_be_single(const struct offer_service *s, uint32_t count, const struct node_list *unknown)
+/* The end of a node's start can make its release the newest, and so give the lead to that node or to a third. */
+static const struct offer_candidate *lead_of_siblings(const struct unknown_nodes *u, const struct offer_service *s,
+                                                      uint32_t count, const struct node_list *unknown)
+{
+    for (struct offer_candidate *c = s->candidates; c < s->candidates + count; c++)
+        if (is_among(unknown, c->node) && unknown_nodes_is_ready_for_sibling(u, s, c->node))
+            c->is_starting = false;
+    return offer_choose(s->candidates, count, offers_are_per_node(s->store)).serving;
+}
+
+static bool may_be_single(const struct unknown_nodes *u, const struct offer_service *s, uint32_t count,
+                          const struct node_list *unknown)
 {
     bool is_only_node = count == 1 && unknown->count == 1 && is_among(unknown, s->candidates[0].node);
     if (is_only_node)
         return false;
-    const struct offer_candidate *without = offer_choose(s->candidates, count, offers_are_per_node(s->store)).serving;
     take_for_ready(s, count, unknown);
     const struct offer_candidate *lead = offer_choose(s->candidates, count, offers_are_per_node(s->store)).serving;
     for (uint32_t i = 0; i < unknown->count; i++)
         if (!can_be_ranked(s, unknown->name[i]) && !is_listed_behind(s, unknown->name[i], lead))
             return true;
-    /* By making its release the newest, an unknown node can also give the lead to a third. */
-    return is_among(unknown, lead->node) || lead != without;
+    return is_among(unknown, lead->node) || lead_of_siblings(u, s, count, unknown) != lead;
 }
 
 static const struct offer_candidate *longest_running(const struct offer_service *s, uint32_t count)
@@ -77,7 +83,7 @@ bool unknown_node_may_lead(struct unknown_nodes *u, const struct offer_service *
     uint32_t count = unknown ? offer_find_all(s, q) : 0;
     bool may_lead = false;
     if (count > 0 && offer_choose(s->candidates, count, offers_are_per_node(s->store)).is_single)
-        may_lead = may_be_single(s, count, unknown);
+        may_lead = may_be_single(u, s, count, unknown);
     else if (count > 0 && s->differs_since_us && offers_are_per_node(s->store))
         may_lead = may_keep_keys(s, count, unknown);
     node_list_unref(unknown);

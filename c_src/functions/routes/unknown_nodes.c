@@ -275,6 +275,12 @@ bool unknown_nodes_is_news(const struct unknown_nodes *u, const struct offer_ser
     return is_open(u, find(u, sibling_news_service(&u->siblings, s->name), node));
 }
 
+bool unknown_nodes_is_ready_for_sibling(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
+{
+    const struct record *told = find(u, sibling_news_service(&u->siblings, s->name), node);
+    return is_open(u, told) && told->sibling_rank == NODE_RANK_READY;
+}
+
 /* ---- the nodes of a service ---- */
 
 static void add_node(void *join, struct slice node)
