@@ -102,3 +102,25 @@ it("members of a fleet agree although one has seen the values without a node, an
   await stranger.waitLine(/another gateway may give a sticky value another node.*max_sticky/);
   assert.doesNotMatch(one.log(Infinity), /another gateway may give/);
 });
+
+it("waits for the node of the newest release, but not for a younger spare that still starts", async () => {
+  const [newest, spare] = [await rig.startNode(run, "newest"), await run.beam("spare")];
+  for (const [node, release] of [[a, 1], [newest, 2], [spare, 1]])
+    await rig.set(node, "back", release, `[f: [nodes: [node()], timeout: ${3000 + release}]]`);
+  const options = { rows: [rig.pulled("back", "a newest spare")], defaults: "0.5" };
+  const gateway = await rig.startGateway(run, "rollback", options);
+  await rig.settles(gateway, "back", "f", "newest/2");
+  async function holdLinkDown(node) {
+    const from = gateway.lines.length;
+    await node.run(`Node.disconnect(:"${gateway.node}"); :sys.suspend(:net_kernel)`);
+    await gateway.waitLine(new RegExp(`"link down" node="${node.node}"`), undefined, from);
+  }
+  await holdLinkDown(spare);
+  assert.equal(await rig.call(gateway, "back", "f"), "newest/2");
+  await holdLinkDown(newest);
+  const answer = rig.call(gateway, "back", "f");
+  await sleep(500);
+  for (const node of [newest, spare]) await node.run(":sys.resume(:net_kernel)");
+  assert.equal(await answer, "newest/2");
+  await gateway.stop();
+});
