@@ -36,9 +36,11 @@ static bool can_be_ranked(const struct offer_service *s, struct slice node)
 static const struct offer_candidate *lead_of_siblings(const struct unknown_nodes *u, const struct offer_service *s,
                                                       uint32_t count, const struct node_list *unknown)
 {
-    for (struct offer_candidate *c = s->candidates; c < s->candidates + count; c++)
-        if (is_among(unknown, c->node) && unknown_nodes_is_ready_for_sibling(u, s, c->node))
+    for (struct offer_candidate *c = s->candidates; c < s->candidates + count; c++) {
+        const struct offer_node *n = is_among(unknown, c->node) ? offer_node_find(s, c->node) : NULL;
+        if (n && unknown_nodes_is_ready_for_sibling(u, s->name, n->name, n->state.creation))
             c->is_starting = false;
+    }
     return offer_choose(s->candidates, count, offers_are_per_node(s->store)).serving;
 }
 

@@ -26,6 +26,7 @@ struct record {
     bool needs_dial;             /* whether it has yet to be dialled for its event */
     enum node_rank sibling_rank; /* of an offer: the best that a sibling has told */
     uint32_t sibling_creation;   /* the start of the node that it has told of */
+    uint64_t told_us;            /* the time of that news */
 };
 
 /* ---- records ---- */
@@ -189,8 +190,12 @@ static void on_news(void *unknown, const struct node_news *news)
     struct record *offer = find_or_add(u, news->service, news->node);
     if (!offer)
         return;
-    if (!is_open(u, offer) || news->rank < offer->sibling_rank)
+    bool is_of_other_start = news->creation != offer->sibling_creation;
+    if (is_of_other_start && news->at_us < offer->told_us)
+        return;
+    if (!is_open(u, offer) || is_of_other_start || news->rank < offer->sibling_rank)
         offer->sibling_rank = news->rank;
+    offer->told_us = news->at_us;
     offer->sibling_creation = news->creation;
     begin(u, offer);
 }
@@ -275,10 +280,11 @@ bool unknown_nodes_is_news(const struct unknown_nodes *u, const struct offer_ser
     return is_open(u, find(u, sibling_news_service(&u->siblings, s->name), node));
 }
 
-bool unknown_nodes_is_ready_for_sibling(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
+bool unknown_nodes_is_ready_for_sibling(const struct unknown_nodes *u, struct slice service, struct slice node,
+                                        uint32_t creation)
 {
-    const struct record *told = find(u, sibling_news_service(&u->siblings, s->name), node);
-    return is_open(u, told) && told->sibling_rank == NODE_RANK_READY;
+    const struct record *told = find(u, sibling_news_service(&u->siblings, service), node);
+    return is_open(u, told) && told->sibling_creation == creation && told->sibling_rank == NODE_RANK_READY;
 }
 
 /* ---- the nodes of a service ---- */

@@ -58,9 +58,9 @@ static inline bool unknown_nodes_may_exist(struct unknown_nodes *u)
 bool unknown_nodes_has(struct unknown_nodes *u, const struct offer_service *s, struct slice node);
 /* Returns whether a sibling has told of the node's offer a moment ago. */
 bool unknown_nodes_is_news(const struct unknown_nodes *u, const struct offer_service *s, struct slice node);
-/* Returns whether one has done so after the node had finished its start. */
-bool unknown_nodes_is_ready_for_sibling(const struct unknown_nodes *u, const struct offer_service *s,
-                                        struct slice node);
+/* Returns whether a sibling has told a moment ago that this start of the node is ready, and offers the service. */
+bool unknown_nodes_is_ready_for_sibling(const struct unknown_nodes *u, struct slice service, struct slice node,
+                                        uint32_t creation);
 /* Returns a new list of the unknown nodes that are named for the service, or NULL if there are none. */
 struct node_list *unknown_nodes_of(struct unknown_nodes *u, const struct offer_service *s) MUST_CHECK;
 
