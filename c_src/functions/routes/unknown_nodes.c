@@ -230,6 +230,12 @@ static bool lacks_offer(const struct offer_node *n)
     return !n || !(offer_node_counts(n) || n->refusal.kind != REFUSAL_NONE || pull_has_failed);
 }
 
+/* A pull may have come too early in the node's start. If a sibling's has succeeded, the next one is worth the wait. */
+static bool retries_first_pull(const struct offer_node *n)
+{
+    return n && n->listing == PULL_RETRYING && !offer_node_counts(n);
+}
+
 /* A snapshot or another worker tells all who have pushed, so a node that it lacks has had no keys. */
 static bool knows_earlier_pushes(const struct offer_service *s)
 {
@@ -255,7 +261,7 @@ static bool awaits_offer(const struct unknown_nodes *u, const struct offer_servi
     const struct offer_node *n = offer_node_find(s, node);
     const struct record *told = find(u, sibling_news_service(&u->siblings, s->name), node);
     if (is_open(u, told) && told->sibling_creation == state->creation)
-        return lacks_offer(n) || state->rank > told->sibling_rank;
+        return lacks_offer(n) || retries_first_pull(n) || state->rank > told->sibling_rank;
     uint64_t since_us = state->since_us < s->first_offer_us ? state->since_us : s->first_offer_us;
     bool is_first_meeting = u->timers->now_us < since_us + UNKNOWN_US && state->rank != NODE_RANK_BOOTING;
     return is_first_meeting && lacks_offer(n) && expects_first_offer(s, n);
