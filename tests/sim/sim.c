@@ -501,10 +501,17 @@ static void check_leaks(uint64_t from, uint64_t to)
 #endif
 }
 
-/* In these, a node of another release has started for one worker first, and so moves [node()]. Few seeds have that. */
+/* Seeds with an order of events that few others have. */
 static void run_known_routes(void)
 {
-    static const uint64_t known[] = {930, 1063, 1341, 1551, 1582, 2357, 2538, 2925};
+    static const uint64_t known[] = {
+        930, 1063, 1341, 1551, 1582, 2357, 2538, 2925, /* A node of another release starts for one worker first. */
+        4049,                                          /* So does one whose last start still has an offer. */
+        4209,                                          /* Its first link to the other worker breaks. */
+        579, 1011,                                     /* A worker starts before all nodes have pushed. */
+        1309,                                          /* A sticky value comes while each node is dead or unknown. */
+        1869, 9592, 12290,                             /* The youngest node dies beside two releases. */
+    };
     for (size_t i = 0; i < ARRAY_SIZE(known); i++)
         run_other(known[i], false, "routes", sim_routes_run);
 }

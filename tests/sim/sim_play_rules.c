@@ -105,6 +105,10 @@ void rules_note_delivery(struct play *p, uint32_t gateway, struct delivery_note 
         notes->binding_change = 0;
     if (note.is_pulled && last && last->is_pulled && last->content.number == note.content.number)
         return;
+    if (!note.is_pulled)
+        notes->pushed_us = p->w.s->timers.now_us;
+    if (!notes->first_offer_us && !is_refused_whole(&note.content))
+        notes->first_offer_us = p->w.s->timers.now_us;
     assert_always(notes->count < DELIVERIES_MAX);
     notes->deliveries[notes->count++] = note;
 }
@@ -148,7 +152,10 @@ void rules_note_restart(struct play *p, bool has_snapshot)
             notes->deliveries[kept++] = notes->deliveries[i];
     notes->count = kept;
     notes->has_restarted = true;
-    notes->restarted_us = p->w.s->timers.now_us;
+    notes->first_offer_us = 0;
+    for (uint32_t i = 0; i < kept; i++)
+        if (!is_refused_whole(&notes->deliveries[i].content))
+            notes->first_offer_us = p->w.s->timers.now_us;
     notes->has_forgotten = notes->has_forgotten || !has_snapshot;
     if (!has_snapshot || mode_of(p, 0) == OFFERS_OWN)
         notes->binding_change = 0;
@@ -231,12 +238,22 @@ static bool is_linked(const struct play *p, uint32_t gateway, uint32_t node)
     return p->w.members[gateway].links[node].state.is_connected;
 }
 
-/* E-171: a new gateway waits for the other nodes of a function with [node()], for longer than the plays' timeout. */
+static bool lacks_an_offer(const struct play *p, uint32_t gateway)
+{
+    for (uint32_t node = 0; node < PLAY_NODES; node++)
+        if (is_linked(p, gateway, node) && !offer_of_start(p, gateway, node))
+            return true;
+    return false;
+}
+
+/* E-171: after a gateway's first offer, [node()] waits for the other pushes, and for longer than the plays' timeout. */
 static bool may_await_nodes(const struct play *p, uint32_t gateway)
 {
     const struct gateway_notes *notes = &p->notes[gateway];
     bool may_name_sender = p->setup.naming == SENDER || p->setup.naming == ONE_EACH;
-    return may_name_sender && notes->has_restarted && p->w.s->timers.now_us < notes->restarted_us + UNKNOWN_US;
+    uint64_t now_us = p->w.s->timers.now_us;
+    bool pushes_are_due = now_us < notes->first_offer_us + UNKNOWN_US && now_us < notes->pushed_us + UNKNOWN_US;
+    return may_name_sender && mode_of(p, gateway) != OFFERS_NEWEST && pushes_are_due && lacks_an_offer(p, gateway);
 }
 
 static bool must_be_served(const struct play *p, uint32_t gateway, uint32_t function)

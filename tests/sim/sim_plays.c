@@ -216,6 +216,7 @@ static void play_known(struct enumeration *all)
         "41,15,27,33,30", /* A node returns while its supporter fails. */
         "409,5,10,20",    /* A loan hides a push that has replaced an answer. */
         "131,42,6",       /* After a restart, only one node of [node()] pushes again. */
+        "131,42,33,6,4",  /* Its first push comes late, and another node starts after it. */
     };
     for (size_t i = 0; i < ARRAY_SIZE(known); i++)
         play_named(all, known[i]);

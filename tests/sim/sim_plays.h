@@ -83,7 +83,8 @@ struct gateway_notes {
     uint32_t failures[PLAY_FUNCTIONS];
     uint32_t unknowns[PLAY_FUNCTIONS]; /* failures that say that there is no such function */
     uint32_t binding_change;           /* content of a change at run time that has to hold on all nodes, or 0 */
-    uint64_t restarted_us;             /* time of its last restart, or 0 */
+    uint64_t first_offer_us;           /* time of its first offer since it has started, or 0 */
+    uint64_t pushed_us;                /* time of the last push, or 0 */
     bool has_restarted;
     bool has_forgotten;
 };

@@ -54,6 +54,8 @@ static struct node_order sort(struct sorter *s, const struct slice *nodes, uint3
     s->lowest = s->o->highest;
     for (uint32_t i = 0; i < count && s->lowest > 0; i++) {
         unsigned cost = cost_of(s, nodes[i]);
+        if (cost > 0 && key.keeps_state && is_unknown(s, nodes[i]))
+            cost = 0; /* It may be ready, and then a node that is away must not get the key. */
         s->lowest = cost < s->lowest ? cost : s->lowest;
     }
     const struct node_choice choice = {.key = &key,

@@ -26,10 +26,11 @@ static bool is_listed_behind(const struct offer_service *s, struct slice node, c
 }
 
 /* Returns whether its offer and its age are known from an earlier link, a snapshot or a sibling. */
-static bool can_be_ranked(const struct offer_service *s, struct slice node)
+static bool can_be_ranked(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
 {
     const struct offer_node *n = offer_node_find(s, node);
-    return n && offer_node_counts(n) && n->state.started_us != 0;
+    bool has_offer_and_age = n && offer_node_counts(n) && n->state.started_us != 0;
+    return has_offer_and_age && !unknown_nodes_has_other_start(u, s->name, node, n->state.creation);
 }
 
 /* The end of a node's start can make its release the newest, and so give the lead to that node or to a third. */
@@ -50,12 +51,13 @@ static bool may_be_single(const struct unknown_nodes *u, const struct offer_serv
     bool is_only_node = count == 1 && unknown->count == 1 && is_among(unknown, s->candidates[0].node);
     if (is_only_node)
         return false;
+    const struct offer_candidate *without = offer_choose(s->candidates, count, offers_are_per_node(s->store)).serving;
     take_for_ready(s, count, unknown);
     const struct offer_candidate *lead = offer_choose(s->candidates, count, offers_are_per_node(s->store)).serving;
     for (uint32_t i = 0; i < unknown->count; i++)
-        if (!can_be_ranked(s, unknown->name[i]) && !is_listed_behind(s, unknown->name[i], lead))
+        if (!can_be_ranked(u, s, unknown->name[i]) && !is_listed_behind(s, unknown->name[i], lead))
             return true;
-    return is_among(unknown, lead->node) || lead_of_siblings(u, s, count, unknown) != lead;
+    return is_among(unknown, lead->node) || lead != without || lead_of_siblings(u, s, count, unknown) != lead;
 }
 
 static const struct offer_candidate *longest_running(const struct offer_service *s, uint32_t count)

@@ -175,19 +175,20 @@ void unknown_nodes_offers_changed(struct unknown_nodes *u, struct slice service)
     }
 }
 
-/* News are read when a call needs them, so the node has its time from now. */
+/* News are read when a call needs them, so the node has its time from now. A link that has ended since then says
+ * more about the node, but nothing about its offer. */
 static void on_news(void *unknown, const struct node_news *news)
 {
     struct unknown_nodes *u = unknown;
     struct record *link = find_or_add(u, ITS_LINK, news->node);
-    if (!link || link->lost_us >= news->at_us)
-        return;
-    begin(u, link);
-    link->needs_dial = true;
-    if (news->service == ITS_LINK)
-        return;
-    dial(u, link);
-    struct record *offer = find_or_add(u, news->service, news->node);
+    bool is_of_offer = news->service != ITS_LINK;
+    if (link && link->lost_us < news->at_us) {
+        begin(u, link);
+        link->needs_dial = true;
+        if (is_of_offer)
+            dial(u, link);
+    }
+    struct record *offer = is_of_offer && is_open(u, link) ? find_or_add(u, news->service, news->node) : NULL;
     if (!offer)
         return;
     bool is_of_other_start = news->creation != offer->sibling_creation;
@@ -236,12 +237,15 @@ static bool retries_first_pull(const struct offer_node *n)
     return n && n->listing == PULL_RETRYING && !offer_node_counts(n);
 }
 
-/* A snapshot or another worker tells all who have pushed, so a node that it lacks has had no keys. */
+/* A snapshot or another worker tells all who have pushed, so a node that it lacks has had no keys. But if all its
+ * pushes are new, it may itself have been waiting for the others. */
 static bool knows_earlier_pushes(const struct offer_service *s)
 {
-    list_each (n, const struct offer_node, link, &s->nodes)
-        if (offer_current(n, CONFIG_PUSH)->is_repeated)
+    list_each (n, const struct offer_node, link, &s->nodes) {
+        const struct offer *pushed = offer_current(n, CONFIG_PUSH);
+        if (pushed->is_repeated && pushed->stamp + UNKNOWN_US <= (uint64_t)clock_wall_us())
             return true;
+    }
     return false;
 }
 
@@ -284,6 +288,13 @@ bool unknown_nodes_has(struct unknown_nodes *u, const struct offer_service *s, s
 bool unknown_nodes_is_news(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
 {
     return is_open(u, find(u, sibling_news_service(&u->siblings, s->name), node));
+}
+
+bool unknown_nodes_has_other_start(const struct unknown_nodes *u, struct slice service, struct slice node,
+                                   uint32_t creation)
+{
+    const struct record *told = find(u, sibling_news_service(&u->siblings, service), node);
+    return is_open(u, told) && told->sibling_creation != creation;
 }
 
 bool unknown_nodes_is_ready_for_sibling(const struct unknown_nodes *u, struct slice service, struct slice node,
