@@ -52,6 +52,7 @@ function availableMb() {
 // The load generators. All of them are killed when one fails, memory gets short, or the time is over.
 class Clients {
   children = [];
+  exits = [];
   leastMb = availableMb();
 
   constructor() {
@@ -81,7 +82,8 @@ class Clients {
       };
       const args = Object.entries(options).flatMap(([name, value]) => [`--${name}`, `${value}`]);
       const child = spawn(LOADGEN, args, { stdio: ["ignore", "pipe", "inherit"] });
-      this.children.push(child.on("exit", () => this.fail("a load generator has ended")));
+      this.children.push(child);
+      this.exits.push(once(child, "exit").then(() => this.fail("a load generator has ended")));
     }
     return this.allTell();
   }
@@ -99,9 +101,11 @@ class Clients {
     this.reject(new Error(why));
   }
 
+  // Resolves when the kernel has closed all their connections, which may take longer than the gateway's drain.
   stop() {
     clearInterval(this.guard);
     for (const child of this.children) child.kill("SIGKILL");
+    return Promise.all(this.exits);
   }
 }
 
@@ -144,7 +148,7 @@ async function measure(run, svc, clients) {
     console.error(gateway.log());
     throw error;
   } finally {
-    crowd.stop();
+    await crowd.stop();
     await gateway.stop(120000);
   }
 }
