@@ -505,12 +505,13 @@ static void check_leaks(uint64_t from, uint64_t to)
 static void run_known_routes(void)
 {
     static const uint64_t known[] = {
-        930, 1063, 1341, 1551, 1582, 2357, 2538, 2925, /* A node of another release starts for one worker first. */
-        4049,                                          /* So does one whose last start still has an offer. */
-        4209,                                          /* Its first link to the other worker breaks. */
-        579, 1011,                                     /* A worker starts before all nodes have pushed. */
-        1309,                                          /* A sticky value comes while each node is dead or unknown. */
-        1869, 9592, 12290,                             /* The youngest node dies beside two releases. */
+        930, 1063, 1341, 1582, 2357, 2538, 2925, /* A node of another release starts for one worker first. */
+        4049,                                    /* So does one whose last start still has an offer. */
+        4209,                                    /* Its first link to the other worker breaks. */
+        2668, 2749,                              /* Its release has an old answer of the nodes function. */
+        1011,                                    /* A worker starts before all nodes have pushed. */
+        1309,                                    /* A sticky value comes while each node is dead or unknown. */
+        1551, 1869, 9592, 12290,                 /* The youngest node dies beside two releases. */
     };
     for (size_t i = 0; i < ARRAY_SIZE(known); i++)
         run_other(known[i], false, "routes", sim_routes_run);

@@ -3,7 +3,7 @@
  *
  * The oracle judges what the client sees. A get finds the last put that was acknowledged, unless a node went or came
  * between them. A node goes from its announced stop to its end, and comes from its start until some worker can call it.
- * A nodes function shows either to all workers only when their cached answers have expired (E-160).
+ * A worker that has cached an earlier answer of a nodes function may use that until it expires (E-160).
  * With sticky records, a cart is found until its own node goes, within one life of the gateway. No call waits for its
  * route beyond its timeout, and none fails while its worker has a node and none comes or goes (E-170).
  */
@@ -31,7 +31,7 @@ struct cart {
     const struct shop *shop; /* that has the last put; NULL: none is known */
     uint32_t creation;
     uint64_t changes; /* value of store.changes when that put was sent */
-    uint64_t put_us;
+    bool was_stale;   /* whether its worker had an outdated answer of the nodes function */
     bool was_used;    /* in this life of the gateway */
     bool is_recorded; /* whether its record is sure to name that node */
 };
@@ -41,9 +41,10 @@ struct store {
     struct shared_memory memory[WORKERS];
     bool is_sticky;
     bool has_come[SHOPS];
-    uint64_t push_us[SHOPS]; /* when each node pushes next; 0: never */
-    uint64_t changes;        /* grows while a node comes or goes */
-    uint64_t stale_until_us; /* end of the cached answers from before a node's last start or end */
+    uint64_t push_us[SHOPS];               /* when each node pushes next; 0: never */
+    uint64_t changes;                      /* grows while a node comes or goes */
+    uint64_t stale_until_us;               /* end of the cached answers from before a node's last start or end */
+    uint32_t answers[WORKERS][CANARY + 1]; /* each release's last answer of the nodes function, as a set; 0: none */
     struct cart carts[CARTS];
 };
 
@@ -86,15 +87,25 @@ static struct slice take_term(struct buf *text, struct buf *out)
     return term;
 }
 
+static uint32_t live_nodes(const struct store *st)
+{
+    uint32_t set = 0;
+    for (uint32_t node = 0; node < SHOPS; node++)
+        if (st->w.shops[node].phase != DOWN)
+            set |= 1U << node;
+    return set;
+}
+
 static enum call_outcome answer(struct shop_link *l, const char *function, struct slice args, struct buf *out)
 {
-    const struct store *st = container_of(l->member->w, struct store, w);
+    struct store *st = container_of(l->member->w, struct store, w);
     struct buf text = {0};
     (void)args;
     if (strcmp(function, "configs") == 0) {
         buf_puts(&text, "{:ok, ");
         put_functions(st, l->shop, &text);
     } else if (strcmp(function, "nodes") == 0) {
+        st->answers[l->member - st->w.members][l->shop->release] = live_nodes(st);
         buf_putc(&text, '[');
         for (const struct shop *each = st->w.shops; each < st->w.shops + SHOPS; each++)
             if (each->phase != DOWN)
@@ -247,10 +258,18 @@ static uint32_t count_running(const struct store *st)
     return count;
 }
 
-/* Returns the node that has answered, or NULL. */
-static const struct shop *call(struct store *st, const char *type, uint32_t cart)
+static bool has_stale_answer(const struct store *st, uint32_t worker, uint64_t sent_us)
 {
-    struct shop_member *m = &st->w.members[draw(st, WORKERS)];
+    for (uint32_t release = 1; release <= CANARY; release++)
+        if (st->answers[worker][release] && st->answers[worker][release] != live_nodes(st))
+            return sent_us < st->stale_until_us;
+    return false;
+}
+
+/* Returns the node that has answered, or NULL. */
+static const struct shop *call(struct store *st, uint32_t worker, const char *type, uint32_t cart)
+{
+    struct shop_member *m = &st->w.members[worker];
     uint64_t sent_us = now_us(st);
     uint64_t changes = st->changes;
     bool has_node = false;
@@ -293,18 +312,21 @@ static void use_cart(struct store *st)
     if (!knows_service(&st->w.members[0]) || !knows_service(&st->w.members[1]))
         return;
     if (cart->was_used && sim_chance(st->w.s, 20))
-        (void)call(st, "further", number);
-    const struct shop *shop = call(st, is_put ? "put" : "get", number);
+        (void)call(st, draw(st, WORKERS), "further", number);
+    uint32_t worker = draw(st, WORKERS);
+    const struct shop *shop = call(st, worker, is_put ? "put" : "get", number);
+    bool is_stale = has_stale_answer(st, worker, sent_us);
     bool is_calm = changes == st->changes;
     cart->is_recorded = cart->is_recorded && has_its_node(cart);
-    bool has_same_nodes = cart->changes == st->changes && cart->put_us >= st->stale_until_us;
+    bool has_same_nodes = cart->changes == st->changes && !cart->was_stale && !is_stale;
     bool must_be_found = cart->shop && (has_same_nodes || cart->is_recorded);
     if (shop && must_be_found)
         sim_rule(st->w.s, shop == cart->shop, "cart %u is on %s, and its call goes to %s", number, cart->shop->name,
                  shop->name);
     bool makes_record = has_records && !cart->was_used && is_calm && count_running(st) > 1;
     if (shop && is_put)
-        *cart = (struct cart){shop, shop->creation, changes, sent_us, .is_recorded = cart->is_recorded || makes_record};
+        *cart =
+            (struct cart){shop, shop->creation, changes, is_stale, .is_recorded = cart->is_recorded || makes_record};
     cart->was_used = true;
 }
 
@@ -449,7 +471,7 @@ void sim_routes_run(struct sim *s)
     pass(&st, 2ULL * SECOND_US);
     for (uint32_t n = 0; n < EVENTS; n++) {
         use_carts(&st);
-        if (now_us(&st) < st.stale_until_us) {
+        if (now_us(&st) < st.stale_until_us && sim_chance(s, 50)) {
             pass(&st, st.stale_until_us - now_us(&st));
             use_carts(&st);
         }

@@ -39,12 +39,17 @@ struct node_list *keyed_with_unlisted(const struct request *r, const struct fun_
     for (uint32_t i = 0; i < count; i++)
         node_join_add(&join, nodes[i]);
     size_t listed = join.seen.count;
-    for (uint32_t i = 0; i < unknown->count; i++)
-        if (may_join(r, fc, unknown->name[i]))
-            node_join_add(&join, unknown->name[i]);
+    bool asks_each_release = s->differs_since_us && fc->nodes_kind != NODES_LIST && !nodes_are_listed_here(fc);
+    bool may_bring_answer = false;
+    for (uint32_t i = 0; i < unknown->count; i++) {
+        if (!may_join(r, fc, unknown->name[i]))
+            continue;
+        node_join_add(&join, unknown->name[i]);
+        may_bring_answer = asks_each_release;
+    }
     struct node_list *all = node_join_end(&join);
     node_list_unref(unknown);
-    if (all && all->count > listed)
+    if (all && (all->count > listed || may_bring_answer))
         return all;
     node_list_unref(all);
     return NULL;

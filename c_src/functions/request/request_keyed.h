@@ -6,8 +6,8 @@
 
 /* Returns whether a node of the request's list is unknown. */
 bool keyed_is_unknown(const struct request *r, struct slice node);
-/* If the FunConfig's list follows the nodes that are there, and lacks unknown ones, returns a new list of the request's
- * nodes and those. Otherwise it returns NULL. */
+/* If unknown nodes may join the FunConfig's list, or bring their release's answer of its nodes function, returns a new
+ * list of the request's nodes and those. Otherwise it returns NULL. */
 struct node_list *keyed_with_unlisted(const struct request *r, const struct fun_config *fc) MUST_CHECK;
 
 /* Is the slow part of the next function. */
