@@ -23,7 +23,10 @@ void heap_watch_sample(struct heap_watch *w, struct timers *timers, uint32_t con
     w->last = connections;
     if (connections > w->peak)
         w->peak = connections;
-    if (is_falling || connections > w->peak / 2 || w->peak - connections < CROWD_MIN || timer_armed(&w->timer))
+    /* A browser keeps its socket when the connection of its page ends, so a crowd of them never halves the count. */
+    const uint32_t gone = w->peak - connections;
+    const bool crowd_has_left = gone >= CROWD_MIN && gone >= w->peak / 3;
+    if (is_falling || !crowd_has_left || timer_armed(&w->timer))
         return;
     w->timers = timers;
     w->timer.fn = on_piece;

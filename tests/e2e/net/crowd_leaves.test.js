@@ -105,3 +105,20 @@ it("the memory of a crowd returns to the system, although a later client stays (
   }
   await fresh.stop();
 });
+
+// Each browser keeps its socket when the connection of its page ends, so the count falls by less than half.
+it("the memory of a crowd's pages returns, although its sockets stay (W-014)", { skip }, async () => {
+  const target = { ...secure, port: await freePort() };
+  const fresh = await run.gateway(settings("", `listeners: [${listenerAt(target.port)}]`), { name: "browsed" });
+  const atRest = fresh.rss();
+  const pages = await connectMany(target, TLS_CROWD);
+  const ofPages = fresh.rss() - atRest;
+  const sockets = await connectMany({ port: fresh.port }, TLS_CROWD + 100);
+  const atPeak = fresh.rss();
+  await sleep(1100); // The gateway counts its clients once a second.
+  await fresh.state();
+  for (const page of pages) page.destroy();
+  await eventually(() => atPeak - fresh.rss() > ofPages / 2, "half of the pages' memory has returned");
+  for (const socket of sockets) socket.destroy();
+  await fresh.stop();
+});
