@@ -14,7 +14,7 @@ struct heap_watch {
     uint32_t last; /* the connections at the last sample */
 };
 
-/* Takes the number of client connections, once a second. A pass begins when that has lost a third, and falls no more. */
+/* Takes the number of client connections, once a second. A pass begins when a third has left and no more leave. */
 void heap_watch_sample(struct heap_watch *w, struct timers *timers, uint32_t connections);
 /* Finishes a pass that is under way. */
 void heap_watch_stop(struct heap_watch *w);

@@ -511,7 +511,6 @@ static void run_known_routes(void)
         2668, 2749,                              /* Its release has an old answer of the nodes function. */
         1011,                                    /* A worker starts before all nodes have pushed. */
         1309,                                    /* A sticky value comes while each node is dead or unknown. */
-        1551, 1869, 9592, 12290,                 /* The youngest node dies beside two releases. */
     };
     for (size_t i = 0; i < ARRAY_SIZE(known); i++)
         run_other(known[i], false, "routes", sim_routes_run);

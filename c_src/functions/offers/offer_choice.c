@@ -125,16 +125,6 @@ static const struct offer_candidate *find_original(const struct offer_candidate 
     return NULL;
 }
 
-/* An offer outlasts its node for a time that differs among workers, so its end must not move a service's state. */
-static const struct offer_candidate *newest_present(const struct offer_candidate *all, uint32_t count)
-{
-    const struct offer_candidate *newest = NULL;
-    for (uint32_t i = 0; i < count; i++)
-        if (all[i].rank != NODE_RANK_AWAY && (!newest || is_newer(&all[i], newest)))
-            newest = &all[i];
-    return newest;
-}
-
 struct offer_choice offer_choose(const struct offer_candidate *all, uint32_t count, bool per_node)
 {
     const struct offer_candidate *newest = NULL;
@@ -146,8 +136,6 @@ struct offer_choice offer_choose(const struct offer_candidate *all, uint32_t cou
     bool is_single = count > 0;
     for (uint32_t i = 0; i < count; i++)
         is_single = is_single && (all[i].names_itself || is_mere_copy(&all[i], original));
-    const struct offer_candidate *present = is_single ? newest_present(all, count) : NULL;
-    newest = present ? present : newest;
     for (uint32_t i = 0; i < count; i++) {
         bool competes = is_single ? all[i].names_itself : all[i].definition == newest->definition;
         if (competes && (!soundest || is_sounder(&all[i], soundest, newest, is_single && per_node)))

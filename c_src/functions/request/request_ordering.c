@@ -9,7 +9,8 @@
 struct sorter {
     struct request *r;
     const struct ordering *o;
-    unsigned lowest; /* cost of a first choice */
+    unsigned lowest;  /* cost of a first choice */
+    bool has_unknown; /* whether the call has a key, and a node that may be better than the known ones */
 };
 
 void ordering_read_key(struct request *r, const struct asked *a, struct fun_config *fc, struct slice args)
@@ -35,9 +36,12 @@ static unsigned cost_of(const struct sorter *s, struct slice node)
     return s->o->cost ? s->o->cost(s->o->ctx, node) : call_node_rank(&s->r->gw->o.call, node);
 }
 
+/* A node that is away would keep a sticky value, so it is no choice while an unknown one may be there. */
 static bool is_first_choice(void *sorter, struct slice node)
 {
     const struct sorter *s = sorter;
+    if (s->has_unknown && call_node_rank(&s->r->gw->o.call, node) == NODE_RANK_AWAY)
+        return false;
     return cost_of(s, node) <= s->lowest;
 }
 
@@ -54,10 +58,11 @@ static struct node_order sort(struct sorter *s, const struct slice *nodes, uint3
     s->lowest = s->o->highest;
     for (uint32_t i = 0; i < count && s->lowest > 0; i++) {
         unsigned cost = cost_of(s, nodes[i]);
-        if (cost > 0 && key.keeps_state && is_unknown(s, nodes[i]))
-            cost = 0; /* It may be ready, and then a node that is away must not get the key. */
         s->lowest = cost < s->lowest ? cost : s->lowest;
     }
+    s->has_unknown = false;
+    for (uint32_t i = 0; key.keeps_state && s->lowest > 0 && i < count; i++)
+        s->has_unknown = s->has_unknown || is_unknown(s, nodes[i]);
     const struct node_choice choice = {.key = &key,
                                        .nodes = nodes,
                                        .nodes_count = count,
@@ -89,7 +94,7 @@ static bool awaits_unlisted_node(struct sorter *s)
 
 enum choice_doubt ordering_apply(struct request *r, const struct ordering *o)
 {
-    struct sorter s = {r, o, 0};
+    struct sorter s = {.r = r, .o = o};
     uint16_t order[CANDIDATES_MAX] = {0};
     uint32_t count = 0;
     const struct slice *nodes = request_nodes(r, &count);

@@ -51,13 +51,12 @@ static bool may_be_single(const struct unknown_nodes *u, const struct offer_serv
     bool is_only_node = count == 1 && unknown->count == 1 && is_among(unknown, s->candidates[0].node);
     if (is_only_node)
         return false;
-    const struct offer_candidate *without = offer_choose(s->candidates, count, offers_are_per_node(s->store)).serving;
     take_for_ready(s, count, unknown);
     const struct offer_candidate *lead = offer_choose(s->candidates, count, offers_are_per_node(s->store)).serving;
     for (uint32_t i = 0; i < unknown->count; i++)
         if (!can_be_ranked(u, s, unknown->name[i]) && !is_listed_behind(s, unknown->name[i], lead))
             return true;
-    return is_among(unknown, lead->node) || lead != without || lead_of_siblings(u, s, count, unknown) != lead;
+    return is_among(unknown, lead->node) || lead_of_siblings(u, s, count, unknown) != lead;
 }
 
 static const struct offer_candidate *longest_running(const struct offer_service *s, uint32_t count)

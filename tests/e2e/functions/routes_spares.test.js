@@ -1,0 +1,60 @@
+// A node that cannot be reached neither holds up nor moves the keys of other nodes (E-171, S-201, S-205).
+// @slow a node is unknown for five seconds, in which the test must have made its calls
+"use strict";
+const assert = require("node:assert/strict");
+const { afterEach, beforeEach, it } = require("node:test");
+const { Run, eventually } = require("../harness");
+const rig = require("../support/offering");
+
+const KEYS = [..."abcdefghijkl"];
+const ALL = rig.nodes("a b c");
+const HASH = 'choose_node_mode: {:hash, "k"}';
+const HAS_STARTED = "System.no_halt(true); spawn(&TestNode.main/0)";
+const STILL_STARTS = "TestNode.main()";
+
+let run;
+beforeEach(async () => (run = await Run.start()));
+afterEach(() => run?.stop());
+
+// Starts a, b and c in that order, each with its release. The function `probe` shows when all are called.
+async function start(releases, fields, { defaults = "0.8", main = HAS_STARTED } = {}) {
+  const nodes = {};
+  const functions = `[f: [${fields}, timeout: 2000], probe: [nodes: ${ALL}]]`;
+  for (const [name, release] of Object.entries(releases)) {
+    const offer = `Offering.set_nodes("shop", ${ALL}); Offering.set("shop", "${release}", ${functions})`;
+    nodes[name] = await run.beam(name, { main: `${offer}; ${main}` });
+  }
+  const rows = [rig.pulled("shop", "a b c")];
+  const gateway = await rig.startGateway(run, "gw", { rows, defaults, more: "workers: 2" });
+  await eventually(async () => /^a.* b.* c/.test(await rig.answers(gateway, "shop", "probe")), "all nodes serve");
+  return { gateway, ...nodes };
+}
+
+const homes = (gateway) => Promise.all(KEYS.map((k) => rig.call(gateway, "shop", "f", { k })));
+
+// The node ends its links and answers no dial. Its own keys may fail, and all others must stay where they were.
+async function othersKeepKeys(gateway, node) {
+  const before = await homes(gateway);
+  const ofOthers = (answers) => answers.filter((_, i) => !before[i].startsWith(`${node.name}/`));
+  const ended = () => gateway.lines.filter((line) => line.includes(`"link down" node="${node.node}"`)).length;
+  assert.match(ofOthers(before).join(" "), /^(\w\/\d ?)+$/);
+  await node.run("Enum.each(Node.list(:hidden), &Node.disconnect/1); :sys.suspend(:net_kernel)");
+  await eventually(() => ended() >= 2, "both links are down");
+  assert.deepEqual(ofOthers(await homes(gateway)), ofOthers(before));
+}
+
+it("with older defaults, [node()] stays when the node that has rolled its release back hangs", async () => {
+  const { gateway, c } = await start({ a: 1, b: 2, c: 1 }, "nodes: [node()]", { defaults: "0.5" });
+  await rig.settles(gateway, "shop", "f", "a/1");
+  await othersKeepKeys(gateway, c);
+});
+
+it("a hash over a nodes function goes on when an old node hangs beside a canary", async () => {
+  const { gateway, b } = await start({ a: 1, b: 1, c: 2 }, `nodes: {Offering, :nodes, ["shop"]}, ${HASH}`);
+  await othersKeepKeys(gateway, b);
+});
+
+it("nodes that still start keep their keys when another hangs", async () => {
+  const { gateway, c } = await start({ a: 1, b: 1, c: 1 }, `nodes: ${ALL}, ${HASH}`, { main: STILL_STARTS });
+  await othersKeepKeys(gateway, c);
+});
