@@ -35,6 +35,7 @@ const NODES = ["a", "b", "c"];
 const TYPES = ["f", "keyed", "g"];
 const KEYS = ["w", "x", "y", "z"];
 const SETTLE_MS = 7500;
+const MISSED_MS = 30000; // For so long after a stop, callers of a function that has gone are told to try again (S-200).
 
 // Each gives a FunConfig's nodes in Elixir, for a request type.
 const NAMINGS = {
@@ -60,6 +61,7 @@ class Play {
   labels = {}; // of each running node's present FunConfigs
   gateways = {};
   count = 2;
+  missedUntil = 0;
 
   constructor(run) {
     this.run = run;
@@ -118,10 +120,12 @@ class Play {
     await this.stop(name, "SIGKILL");
     this.nodes[name] = Object.assign(await this.startNode(name), { release });
     await this.offer(name, `${release}`, release);
+    if (release === 2) await sleep(Math.max(0, this.missedUntil - Date.now()));
   }
 
   async stop(name, signal) {
     await this.nodes[name]?.kill(signal);
+    if (this.nodes[name]) this.missedUntil = Date.now() + MISSED_MS;
     delete this.nodes[name];
     delete this.labels[name];
   }
