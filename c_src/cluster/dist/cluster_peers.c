@@ -361,9 +361,11 @@ static void dial_now(struct peer *p)
 {
     uint64_t now = cluster_now_us(p->c);
     p->is_urgent = false;
-    if (p->dial || p->opening || p->clashes > 0 || p->c->stopping)
+    if (p->clashes > 0 || p->c->stopping)
         return;
     p->unreachable = false;
+    if (p->dial || p->opening)
+        return;
     if (p->urgent_us <= now) /* Otherwise one is due already. */
         p->urgent_us = p->urgent_us && p->urgent_us + URGENT_PAUSE_US > now ? p->urgent_us + URGENT_PAUSE_US : now;
     if (!timer_armed(&p->timer) || p->timer.deadline_us > p->urgent_us)

@@ -27,15 +27,10 @@ static bool may_join(const struct request *r, const struct fun_config *fc, struc
     return fun_config_names_connected(fc) || unknown_nodes_is_news(&r->gw->unknown, service_of(r), node);
 }
 
-/* While releases differ, each is asked for its nodes, but a node that has pushed to a sibling needs a link for that. */
-static bool may_bring_answer(const struct offer_service *s, const struct fun_config *fc, struct slice node)
+static bool asks_each_release(const struct offer_service *s, const struct fun_config *fc)
 {
-    const struct offer_node *n = offer_node_find(s, node);
     bool has_function = fc->nodes_kind != NODES_LIST && !nodes_are_listed_here(fc);
-    bool asks_each_release = has_function && s->differs_since_us && offers_are_per_node(s->store);
-    const struct offer *pushed = n ? offer_current(n, CONFIG_PUSH) : NULL;
-    bool is_new_start = pushed && pushed->list && pushed->creation != n->state.creation;
-    return asks_each_release && is_new_start;
+    return has_function && s->differs_since_us && offers_are_per_node(s->store);
 }
 
 struct node_list *keyed_with_unlisted(const struct request *r, const struct fun_config *fc)
@@ -55,7 +50,7 @@ struct node_list *keyed_with_unlisted(const struct request *r, const struct fun_
         if (!may_join(r, fc, unknown->name[i]))
             continue;
         node_join_add(&join, unknown->name[i]);
-        awaits_answer = awaits_answer || may_bring_answer(s, fc, unknown->name[i]);
+        awaits_answer = asks_each_release(s, fc);
     }
     struct node_list *all = node_join_end(&join);
     node_list_unref(unknown);

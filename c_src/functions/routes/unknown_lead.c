@@ -30,7 +30,7 @@ static bool can_be_ranked(const struct unknown_nodes *u, const struct offer_serv
 {
     const struct offer_node *n = offer_node_find(s, node);
     bool has_offer_and_age = n && offer_node_counts(n) && n->state.started_us != 0;
-    return has_offer_and_age && !unknown_nodes_has_other_start(u, s->name, node, n->state.creation);
+    return has_offer_and_age && !unknown_nodes_is_news(u, s, node);
 }
 
 /* The end of a node's start can make its release the newest, and so give the lead to that node or to a third. */

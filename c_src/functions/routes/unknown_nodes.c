@@ -287,14 +287,12 @@ bool unknown_nodes_has(struct unknown_nodes *u, const struct offer_service *s, s
 
 bool unknown_nodes_is_news(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
 {
-    return is_open(u, find(u, sibling_news_service(&u->siblings, s->name), node));
-}
-
-bool unknown_nodes_has_other_start(const struct unknown_nodes *u, struct slice service, struct slice node,
-                                   uint32_t creation)
-{
-    const struct record *told = find(u, sibling_news_service(&u->siblings, service), node);
-    return is_open(u, told) && told->sibling_creation != creation;
+    const struct record *told = find(u, sibling_news_service(&u->siblings, s->name), node);
+    if (!is_open(u, told))
+        return false;
+    const struct offer_node *n = offer_node_find(s, node);
+    bool has_met_start = n && n->state.creation == told->sibling_creation && n->state.started_us != 0;
+    return !has_met_start || !offer_node_counts(n);
 }
 
 bool unknown_nodes_is_ready_for_sibling(const struct unknown_nodes *u, struct slice service, struct slice node,

@@ -56,11 +56,9 @@ static inline bool unknown_nodes_may_exist(struct unknown_nodes *u)
 
 /* Returns whether a node that a function of the service lists is unknown. s is NULL for a FunConfig of no offer. */
 bool unknown_nodes_has(struct unknown_nodes *u, const struct offer_service *s, struct slice node);
-/* Returns whether a sibling has told of the node's offer a moment ago. */
+/* Returns whether a sibling has told of the node's offer a moment ago, and this process lacks that offer, or has not
+ * had the status of that start of the node. */
 bool unknown_nodes_is_news(const struct unknown_nodes *u, const struct offer_service *s, struct slice node);
-/* Returns whether a sibling has told a moment ago that another start of the node offers the service. */
-bool unknown_nodes_has_other_start(const struct unknown_nodes *u, struct slice service, struct slice node,
-                                   uint32_t creation);
 /* Returns whether a sibling has told a moment ago that this start of the node is ready, and offers the service. */
 bool unknown_nodes_is_ready_for_sibling(const struct unknown_nodes *u, struct slice service, struct slice node,
                                         uint32_t creation);

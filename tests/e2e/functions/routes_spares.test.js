@@ -58,3 +58,33 @@ it("nodes that still start keep their keys when another hangs", async () => {
   const { gateway, c } = await start({ a: 1, b: 1, c: 1 }, `nodes: ${ALL}, ${HASH}`, { main: STILL_STARTS });
   await othersKeepKeys(gateway, c);
 });
+
+it("a spare that no list has holds up no hash", async () => {
+  const { gateway, c } = await start({ a: 1, b: 1, c: 1 }, `nodes: ${rig.nodes("a b")}, ${HASH}`);
+  await othersKeepKeys(gateway, c);
+});
+
+it("a node that has returned for one worker keeps its keys while the other's dial is under way", async () => {
+  const { gateway, c } = await start({ a: 1, b: 1, c: 1 }, `nodes: ${ALL}, ${HASH}`);
+  const before = await homes(gateway);
+  const failed = () => gateway.lines.filter((line) => line.includes(`"cannot connect" node="${c.node}"`)).length;
+  const workers = await c.run("Node.list(:hidden)");
+  await c.run(`for worker <- ${workers}, do: {Node.set_cookie(worker, :wrong), Node.disconnect(worker)}`);
+  await eventually(() => failed() >= 2, "both workers have dialled in vain");
+
+  const late = gateway.pids()[2];
+  process.kill(late, "SIGSTOP");
+  try {
+    await c.run(`for worker <- ${workers}, do: Node.set_cookie(worker, Node.get_cookie())`);
+    await eventually(async () => (await c.run("length(Node.list(:hidden))")) === "1", "one worker is linked");
+    await c.run(":sys.suspend(:net_kernel)");
+  } finally {
+    process.kill(late, "SIGCONT");
+  }
+  const messages = () => c.run("Process.info(Process.whereis(:net_kernel), :messages)");
+  await eventually(async () => (await messages()).includes(":accept"), "the other worker dials");
+
+  const after = await Promise.all([homes(gateway), homes(gateway), homes(gateway)]);
+  const moved = after.flatMap((answers) => answers.filter((one, i) => one !== before[i] && one !== rig.UNAVAILABLE));
+  assert.deepEqual(moved, []);
+});
