@@ -174,10 +174,17 @@ it("exceptions do not queue at the code server of a node that lacks Plug.Excepti
     :erlang.suspend_process(:erlang.whereis(:code_server))
     :timer.sleep(30_000)
   end))`);
-  const calls = Array.from({ length: 20 }, () => sleep(200).then(post)); // A call waits for each missing library.
-  await Promise.race(calls);
-  const queue = await a.run(
+  const waiting = () => a.run(
     ":erlang.element(2, :erlang.process_info(:erlang.whereis(:code_server), :message_queue_len))");
+  // A call waits for each missing library. So do all that come before its search is noted, and so they come in turn.
+  const calls = [];
+  let answered = 0;
+  await sleep(200);
+  while (calls.length < 20) {
+    calls.push(post().then(() => answered++));
+    await eventually(async () => answered + Number(await waiting()) >= calls.length, "it is answered, or waits");
+  }
+  const queue = await waiting();
   await a.run("if pid = :erlang.whereis(:holder), do: :erlang.exit(pid, :kill)");
   await Promise.all(calls);
   await set([a], "raises", "nil");
