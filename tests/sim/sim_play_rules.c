@@ -238,11 +238,14 @@ static bool is_linked(const struct play *p, uint32_t gateway, uint32_t node)
     return p->w.members[gateway].links[node].state.is_connected;
 }
 
+/* A push that is refused whole makes no offer, so a snapshot may know nothing of its node. */
 static bool lacks_an_offer(const struct play *p, uint32_t gateway)
 {
-    for (uint32_t node = 0; node < PLAY_NODES; node++)
-        if (is_linked(p, gateway, node) && !offer_of_start(p, gateway, node))
+    for (uint32_t node = 0; node < PLAY_NODES; node++) {
+        const struct delivery_note *offer = offer_of_start(p, gateway, node);
+        if (is_linked(p, gateway, node) && (!offer || is_refused_whole(&offer->content)))
             return true;
+    }
     return false;
 }
 
