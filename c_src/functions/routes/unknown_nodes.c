@@ -175,20 +175,9 @@ void unknown_nodes_offers_changed(struct unknown_nodes *u, struct slice service)
     }
 }
 
-/* News are read when a call needs them, so the node has its time from now. A link that has ended since then says
- * more about the node, but nothing about its offer. */
-static void on_news(void *unknown, const struct node_news *news)
+static void note_offer(struct unknown_nodes *u, const struct node_news *news)
 {
-    struct unknown_nodes *u = unknown;
-    struct record *link = find_or_add(u, ITS_LINK, news->node);
-    bool is_of_offer = news->service != ITS_LINK;
-    if (link && link->lost_us < news->at_us) {
-        begin(u, link);
-        link->needs_dial = true;
-        if (is_of_offer)
-            dial(u, link);
-    }
-    struct record *offer = is_of_offer && is_open(u, link) ? find_or_add(u, news->service, news->node) : NULL;
+    struct record *offer = find_or_add(u, news->service, news->node);
     if (!offer)
         return;
     bool is_of_other_start = news->creation != offer->sibling_creation;
@@ -199,6 +188,28 @@ static void on_news(void *unknown, const struct node_news *news)
     offer->told_us = news->at_us;
     offer->sibling_creation = news->creation;
     begin(u, offer);
+}
+
+/* News are read when a call needs them, so the node has its time from now. A link that has ended since then says
+ * more about the node, but nothing about its offer. A sibling repeats all offers whenever one changes. */
+static void on_news(void *unknown, const struct node_news *news)
+{
+    struct unknown_nodes *u = unknown;
+    struct record *link = find_or_add(u, ITS_LINK, news->node);
+    if (!link)
+        return;
+    bool is_of_offer = news->service != ITS_LINK;
+    const struct record *told = is_of_offer ? find(u, news->service, news->node) : NULL;
+    bool is_repeated = told && told->sibling_creation == news->creation;
+    bool is_after_loss = link->lost_us < news->at_us;
+    if (is_after_loss && !is_repeated) {
+        begin(u, link);
+        link->needs_dial = true;
+        if (is_of_offer)
+            dial(u, link);
+    }
+    if (is_of_offer && (is_after_loss || is_open(u, link)))
+        note_offer(u, news);
 }
 
 void unknown_nodes_read_news(struct unknown_nodes *u)

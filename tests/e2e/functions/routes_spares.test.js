@@ -3,10 +3,11 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { afterEach, beforeEach, it } = require("node:test");
-const { Run, eventually } = require("../harness");
+const { Run, eventually, sleep } = require("../harness");
 const rig = require("../support/offering");
 
 const KEYS = [..."abcdefghijkl"];
+const GRACE_MS = 5000; // An offer outlasts its link for so long.
 const ALL = rig.nodes("a b c");
 const HASH = 'choose_node_mode: {:hash, "k"}';
 const HAS_STARTED = "System.no_halt(true); spawn(&TestNode.main/0)";
@@ -30,15 +31,21 @@ async function start(releases, fields, { defaults = "0.8", main = HAS_STARTED } 
   return { gateway, ...nodes };
 }
 
+const messagesOfKernel = (node) => node.run("Process.info(Process.whereis(:net_kernel), :messages)");
 const homes = (gateway) => Promise.all(KEYS.map((k) => rig.call(gateway, "shop", "f", { k })));
 
-// The node ends its links and answers no dial. Its own keys may fail, and all others must stay where they were.
+// The node answers no more dials, and ends so many of its links.
+const hang = (node, links) =>
+  node.run(`:sys.suspend(:net_kernel)
+    for {_, port} <- Enum.take(:erlang.system_info(:dist_ctrl), ${links}), do: Process.exit(port, :kill)`);
+
+// The node hangs. Its own keys may fail, and all others must stay where they were.
 async function othersKeepKeys(gateway, node) {
   const before = await homes(gateway);
   const ofOthers = (answers) => answers.filter((_, i) => !before[i].startsWith(`${node.name}/`));
   const ended = () => gateway.lines.filter((line) => line.includes(`"link down" node="${node.node}"`)).length;
   assert.match(ofOthers(before).join(" "), /^(\w\/\d ?)+$/);
-  await node.run("Enum.each(Node.list(:hidden), &Node.disconnect/1); :sys.suspend(:net_kernel)");
+  await hang(node, 2);
   await eventually(() => ended() >= 2, "both links are down");
   assert.deepEqual(ofOthers(await homes(gateway)), ofOthers(before));
 }
@@ -81,10 +88,21 @@ it("a node that has returned for one worker keeps its keys while the other's dia
   } finally {
     process.kill(late, "SIGCONT");
   }
-  const messages = () => c.run("Process.info(Process.whereis(:net_kernel), :messages)");
-  await eventually(async () => (await messages()).includes(":accept"), "the other worker dials");
+  await eventually(async () => (await messagesOfKernel(c)).includes(":accept"), "the other worker dials");
 
   const after = await Promise.all([homes(gateway), homes(gateway), homes(gateway)]);
   const moved = after.flatMap((answers) => answers.filter((one, i) => one !== before[i] && one !== rig.UNAVAILABLE));
   assert.deepEqual(moved, []);
+});
+
+it("a spare that one worker has given up is not awaited again when another node reconnects", async () => {
+  const { gateway, b, c } = await start({ a: 1, b: 1, c: 1 }, `nodes: ${rig.nodes("a b")}, ${HASH}`);
+  const before = await homes(gateway);
+  const links = () => gateway.lines.filter((line) => line.includes(`"link up" node="${b.node}"`)).length;
+  await hang(c, 1);
+  await gateway.waitLine(/"cannot connect" node="c@/);
+  await sleep(GRACE_MS);
+  await b.run("Enum.each(Node.list(:hidden), &Node.disconnect/1)");
+  await eventually(() => links() >= 4, "both workers have the other node again");
+  for (let round = 0; round < 3; round++) assert.deepEqual(await homes(gateway), before);
 });
