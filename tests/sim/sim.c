@@ -501,16 +501,16 @@ static void check_leaks(uint64_t from, uint64_t to)
 #endif
 }
 
-/* Seeds with an order of events that few others have. */
+/* Seeds with an order of events that few others have. Each dial draws a number, so after a change to when nodes are
+ * dialled, take each remedy out and find its seed again with ONLY_ROUTES=1. */
 static void run_known_routes(void)
 {
     static const uint64_t known[] = {
-        930, 1063, 1341, 1582, 2357, 2538, 2925, /* A node of another release starts for one worker first. */
-        4049,                                    /* So does one whose last start still has an offer. */
-        4209,                                    /* Its first link to the other worker breaks. */
-        2668, 2749,                              /* Its release has an old answer of the nodes function. */
-        1011,                                    /* A worker starts before all nodes have pushed. */
-        1309,                                    /* A sticky value comes while each node is dead or unknown. */
+        2694, /* A node of another release starts for one worker first. */
+        1551, /* So does one whose last start still has an offer. */
+        8394, /* Its release has an old answer of the nodes function. */
+        512,  /* A worker starts before all nodes have pushed. */
+        47,   /* A sticky value comes while each node is dead or unknown. */
     };
     for (size_t i = 0; i < ARRAY_SIZE(known); i++)
         run_other(known[i], false, "routes", sim_routes_run);

@@ -93,6 +93,21 @@ static void news_of_one_start_say_nothing_of_another(void **state)
     unknown_nodes_fini(&u);
 }
 
+static void an_offer_stays_news_when_the_link_breaks_before_it_is_read(void **state)
+{
+    const struct timers timers = {.now_us = NOW_US + 1};
+    struct unknown_nodes u = {.timers = &timers};
+    const struct node_news offer = {SLICE_LIT("a@h"), sibling_news_service(&workers[0], SLICE_LIT("shop")),
+                                    NODE_RANK_READY, .creation = 1, .at_us = NOW_US};
+    (void)state;
+    assert_int_equal(sibling_news_open(&u.siblings, &memories[1], NULL), BG_OK);
+    sibling_news_tell(&workers[0], &offer);
+    unknown_nodes_link_lost(&u, offer.node);
+    unknown_nodes_read_news(&u);
+    assert_true(is_ready(&u, 1));
+    unknown_nodes_fini(&u);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -100,6 +115,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_worker_that_tells_the_same_still_reads_what_its_sibling_has_told, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(news_of_one_start_say_nothing_of_another, setup, teardown),
+        cmocka_unit_test_setup_teardown(an_offer_stays_news_when_the_link_breaks_before_it_is_read, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
