@@ -309,7 +309,10 @@ static void settle(struct shop_world *w)
             m->is_split = link_to(m, shop)->is_cut = false;
     }
     pass_time(w, SECOND_US, 20);
+    bool had_loan = has_lent_first_push(w);
     pass_time(w, SETTLE_US, 0);
+    if (had_loan && !has_lent_first_push(w)) /* A pull has ended it, and its functions await the second look (S-058). */
+        pass_time(w, SETTLE_US, 0);
     const struct shop *newest = newest_shop(w);
     if (newest && !has_lent_first_push(w))
         check_members(w, newest);
