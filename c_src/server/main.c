@@ -41,7 +41,7 @@ static const char usage[] =
     "\n"
     "  [-c, --config] FILE      the configuration (" DEFAULT_FILE ")\n"
     "      --check              check FILE and the files that it names, then exit\n"
-    "      --defaults RELEASE   use the defaults of that release, as in 0.8\n"
+    "      --defaults RELEASE   use the defaults of that release, as in 0.9\n"
     "      --cookie-file FILE   the file that holds the cluster's cookie\n"
     "      --name NAME          the node's name, as in beamgate@127.0.0.1\n"
     "      --log-level LEVEL    debug, info, warning or error\n"

@@ -8,6 +8,7 @@ const COMMITS = {
   f8d4e60: "0.1.0", "8d92644": "0.1.0", db14daa: "0.2.0", fbce4b81: "0.3.0", c27ffc74: "0.4.0", "76be770b": "0.5.0",
   "8c6521c8": "0.6.0",
   "6ce210b1": "0.7.0",
+  "0c8fe466": "0.8.0",
 };
 
 // skip is the reason to skip a test that needs the program, or false.
