@@ -58,7 +58,7 @@ LDFLAGS_ALL = -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
 LAYERS := base codec auth acme loop cluster/dist cluster/otp cluster/discovery net functions/rules functions/offers \
           functions/routes functions/request functions/services edge api fleet messaging/pubsub messaging/presence messaging/relay \
           hosted pages config ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin ops/import ops/run \
-          server server/workers server/fleet server/health
+          server server/workers server/fleet server/credentials server/health
 PORTABLE_SRC := c_src/net/libcurl_on_demand.c
 PORTABLE_OBJ := $(PORTABLE_SRC:c_src/%.c=$(BUILD)/%.o)
 SRC := $(filter-out $(PORTABLE_SRC),$(sort $(foreach l,$(LAYERS),$(wildcard c_src/$(l)/*.c))))

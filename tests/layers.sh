@@ -23,7 +23,7 @@ FNR == 1 {
     header = part[2]
     from[++edges] = FILENAME
     # The server and its sub-folders are one layer, and include each other.
-    if (own ~ /^server/ && header ~ /^(\.\.\/)?(workers|fleet|health)\/[^\/]*$/ || own ~ /^server\// && header ~ /^\.\.\/[^\/]*$/) next
+    if (own ~ /^server/ && header ~ /^(\.\.\/)?(workers|fleet|credentials|health)\/[^\/]*$/ || own ~ /^server\// && header ~ /^\.\.\/[^\/]*$/) next
     to[edges] = (header ~ /\// ? "include" : folder(FILENAME)) "/" header
     # The settings in config.h are plain data, which every layer may read.
     if (header !~ /\// || header == "config/config.h") next

@@ -15,8 +15,8 @@
 #include "certificates.h"
 #include "codec/log_json.h"
 #include "ops/ctl/ctl.h"
-#include "socket_auth.h"
-#include "token_files.h"
+#include "credentials/socket_auth.h"
+#include "credentials/token_files.h"
 #include "workers/worker.h"
 
 /* ---- parts that need a line only ----------------------------------------------------------------------- */

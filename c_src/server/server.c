@@ -14,7 +14,7 @@
 
 #include "api/openapi.h"
 #include "base/text.h"
-#include "acme_client.h"
+#include "credentials/acme_client.h"
 #include "certificates.h"
 #include "fleet/cut_off.h"
 #include "health/health_checks.h"
@@ -36,7 +36,7 @@
 #include "ports.h"
 #include "route_setup.h"
 #include "served_hosts.h"
-#include "token_files.h"
+#include "credentials/token_files.h"
 #include "under_test.h"
 #include "workers/worker.h"
 #include "workers/worker_changes.h"

@@ -11,7 +11,7 @@
 #include "codec/term.h"
 #include "ops/facts/health.h"
 #include "reload.h"
-#include "socket_auth.h"
+#include "credentials/socket_auth.h"
 
 /* ---- functions that are asked -------------------------------------------------------------------------- */
 

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "../acme_client.h"
+#include "../credentials/acme_client.h"
 #include "../certificates.h"
 #include "../fleet/cut_off.h"
 #include "../fleet/fleet_health.h"

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "../server_state.h"
-#include "../socket_auth.h"
+#include "../credentials/socket_auth.h"
 #include "base/text.h"
 #include "config/key_fetch.h"
 #include "config/key_watch.h"

@@ -9,10 +9,10 @@
 
 #include <stdlib.h>
 
+#include "../workers/worker.h"
 #include "codec/term.h"
 #include "config/auth_setup.h"
 #include "config/key_fetch.h"
-#include "workers/worker.h"
 
 /* The key_file or jwks_file of a method. */
 struct key_file {

@@ -11,13 +11,13 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "../certificates.h"
+#include "../workers/worker.h"
 #include "acme/acme_attempt.h"
 #include "acme/acme_store.h"
 #include "base/log.h"
-#include "certificates.h"
 #include "net/http_client.h"
 #include "net/listener.h"
-#include "workers/worker.h"
 
 #define SECOND_US UINT64_C(1000000)
 enum {

@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_SOCKET_AUTH_H
 #define BEAMGATE_SOCKET_AUTH_H
 
-#include "server_state.h"
+#include "../server_state.h"
 
 /* Gives each of s->sockets its methods, and starts to follow their keys. On failure e says why, and socket_auth_end()
  * is called all the same. */

@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_TOKEN_FILES_H
 #define BEAMGATE_TOKEN_FILES_H
 
-#include "server_state.h"
+#include "../server_state.h"
 
 /* The parts that check the tokens have read them already. BG_OK, or BG_ENOMEM with a text. */
 int token_files_start(struct server *s, struct err *e) MUST_CHECK;

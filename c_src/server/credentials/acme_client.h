@@ -2,8 +2,8 @@
 #ifndef BEAMGATE_ACME_CLIENT_H
 #define BEAMGATE_ACME_CLIENT_H
 
+#include "../server_state.h"
 #include "ops/facts/health.h"
-#include "server_state.h"
 
 /* Sets s->acme, if this process is to order. Returns BG_OK, or a code with a text if the folder is not writable. */
 int acme_client_start(struct server *s, struct err *e) MUST_CHECK;
