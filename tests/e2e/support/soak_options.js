@@ -79,6 +79,7 @@ const DRAWN = {
   "requests.pass_error_reason": SWITCH,
   "requests.typed_errors": SWITCH,
   "requests.declared_errors": SWITCH,
+  "requests.declared_details": SWITCH,
   "requests.named_types": SWITCH,
   "requests.spec_arguments": SWITCH,
   "requests.per_node_configs": SWITCH,
@@ -105,6 +106,7 @@ const DRAWN = {
   "http_api.openapi.public": SWITCH,
   "mcp.tool_names": ["portable", "dotted"],
   "mcp.strict": SWITCH,
+  "mcp.stream_slow_calls": SWITCH,
   "console.enabled": SWITCH,
 
   "opentelemetry.endpoint": [({ collector }) => collector, DEFAULT],
