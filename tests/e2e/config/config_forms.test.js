@@ -112,7 +112,8 @@ sockets:
     for (const word of ["-h", "help"]) {
       const { status, stdout } = spawnSync(BINARY, [word], { cwd: dir, encoding: "utf8" });
       assert.equal(status, 0);
-      assert.match(stdout, /^Examples:\n {2}beamgate run .*\n {2}beamgate --application/m);
+      const defaults = `--defaults ${newestDefaults()}`;
+      assert.match(stdout, new RegExp(`^Examples:\n  beamgate run ${defaults} .*\n.*\n  beamgate --application .*${defaults}$`, "m"));
     }
   });
 });
