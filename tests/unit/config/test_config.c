@@ -807,13 +807,27 @@ static void put_value(struct buf *out, const char *value)
         buf_printf(out, "none");
 }
 
+/* Returns the value in force without the option. In some rows of the schema, 0 only marks that it is not set. */
+static const char *effective_fallback(const struct config_option *o)
+{
+    static const char *const values[][2] = {
+        {"sockets[].auth[].key_iterations", "1000"},
+        {"sockets[].auth[].key_length", "32"},
+        {"sockets[].auth[].jwks_refresh_s", "300"},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(values); i++)
+        if (strcmp(o->path, values[i][0]) == 0 && strcmp(o->fallback, "0") == 0)
+            return values[i][1];
+    return o->fallback;
+}
+
 /* The newest default, and the earlier ones: `7000` (before 0.6: `15000`; before 0.5: `0`) */
 static void put_defaults(struct buf *out, const struct config_option *o)
 {
     size_t end = 0;
     while (o->since && o->since[end])
         end += 2;
-    put_value(out, end ? o->since[end - 1] : o->fallback);
+    put_value(out, end ? o->since[end - 1] : effective_fallback(o));
     for (size_t i = end; i > 0; i -= 2) {
         buf_printf(out, "%sbefore %s: ", i == end ? " (" : "; ", o->since[i - 2]);
         put_value(out, i > 2 ? o->since[i - 3] : o->fallback);
