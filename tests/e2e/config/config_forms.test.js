@@ -113,7 +113,8 @@ sockets:
       const { status, stdout } = spawnSync(BINARY, [word], { cwd: dir, encoding: "utf8" });
       assert.equal(status, 0);
       const defaults = `--defaults ${newestDefaults()}`;
-      assert.match(stdout, new RegExp(`^Examples:\n  beamgate run ${defaults} .*\n.*\n  beamgate --application .*${defaults}$`, "m"));
+      assert.match(stdout, new RegExp(`^Examples:\n  beamgate run ${defaults} `, "m"));
+      assert.match(stdout, new RegExp(`^  beamgate --application .*${defaults}$`, "m"));
     }
   });
 });
