@@ -58,6 +58,42 @@ async function allSettle(gateways, ...what) {
   for (const one of gateways) await settles(one, ...what);
 }
 
+it("follows the specification's timeline of offers", async () => {
+  const [a, b] = [await up("a"), await up("b")];
+  const one = await gateway("newest");
+  const push = (node, version, more = "") => rig.push(node, [one], "story", version, `[f: [${BOTH}, ${more}]]`);
+  const gets = (expected) => settles(one, "story", "f", expected);
+  await push(a, "1");
+  await gets("a/1");
+  assert.match(await push(b, "1"), /skipped/);
+  await gets("a/1 b/1");
+  await start("b");
+  await gets("a/1");
+  await push(running.b, "2", CLOSED);
+  await gets("a/1 denied");
+  assert.match(await push(running.b, "3", rig.INVALID), /error/);
+  await gets("a/1");
+  await push(running.b, "4", CLOSED);
+  await stop("a");
+  await gets("denied");
+});
+
+it("follows the specification's timeline of loans", async () => {
+  const [a, b] = [await up("a"), await up("b")];
+  const one = await gateway("newest", { more: "requests: {borrow_configs: true}" });
+  const push = (node, version) => rig.push(node, [one], "lent", version, `[f: [${BOTH}]]`, { listed: nodes("a b") });
+  const gets = (expected) => settles(one, "lent", "f", expected);
+  for (const node of [a, b]) await push(node, "1");
+  await gets("a/1 b/1");
+  await push(a, "2");
+  await gets("a/2 b/2");
+  await push(await start("b"), "3");
+  await gets("a/2 b/3");
+  await push(await start("script", "-hidden"), "4");
+  await stop("script");
+  await gets("a/4 b/4");
+});
+
 it("keeps a function that names one node on that node, through a change at run time", async () => {
   const [a, b] = [await up("a"), await up("b")];
   const rows = [rig.pulled("pulled", "a b")];
