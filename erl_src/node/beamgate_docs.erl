@@ -15,9 +15,9 @@
 %% types with references. Each schema that they lead to is a member under its name. `$lack` says why the module has no
 %% specs. With Arguments, `arguments` has the shapes of a function's parameters.
 %%
-%% For request_spec.c, the kind `arguments` has those shapes as its members, and `$errors` has the error atoms of each
-%% function. Each wrong argument leads to that question, so its answer is kept until one of the files changes from which
-%% it was made.
+%% For request_spec.c, the kind `arguments` has those shapes as its members. `$errors` has the error atoms of each
+%% function, and `$payloads` says for an atom whether its `message` is told, and which shape its `details` have. Each
+%% wrong argument leads to that question, so its answer is kept until one of the files changes from which it was made.
 %%
 %% The process must be a new one, since its dictionary is used.
 -spec encode(docs, {module(), Named :: boolean(), Arguments :: boolean()}) -> binary();
@@ -38,8 +38,9 @@ encode(arguments, Module) ->
         false ->
             Functions = maps:to_list(beamgate_docs_code:functions(Module)),
             Shapes = [{Name, Found} || {Name, Function} <- Functions, Found <- shapes(Module, Function)],
-            Errors = [{key(Name), Atoms} || {Name, Function} <- Functions, [_ | _] = Atoms <- [errors(Module, Function)]],
-            Json = json(Module, Shapes, #{<<"$errors">> => maps:from_list(Errors)}),
+            Errors = [{key(Name), Found} || {Name, Function} <- Functions, [_ | _] = Found <- [errors(Module, Function)]],
+            Json = json(Module, Shapes, #{<<"$errors">> => maps:from_list([{K, atoms(Found)} || {K, Found} <- Errors]),
+                                          <<"$payloads">> => maps:from_list([{K, payloads(Found)} || {K, Found} <- Errors])}),
             persistent_term:put(Key, {beamgate_docs_code:stamps(), Json}),
             Json
     end.
@@ -52,8 +53,17 @@ running_spec(_, _) -> [].
 shapes(Module, Function) -> [beamgate_docs_args:shapes(Spec) || Spec <- running_spec(Module, Function)].
 
 errors(Module, Function) ->
-    lists:usort([Atom || Spec <- running_spec(Module, Function), #{reason := Atom} = Failure <- failures(Spec, plain),
-                         not is_map_key(hidden, Failure)]).
+    [Failure || Spec <- running_spec(Module, Function), Failure <- failures(Spec, plain), not is_map_key(hidden, Failure)].
+
+atoms(Failures) -> lists:usort([Atom || #{reason := Atom} <- Failures]).
+
+payloads(Failures) ->
+    Payload = fun(Atom) ->
+        {Texts, Details} = lists:unzip([Told || #{reason := Reason, told := Told} <- Failures, Reason =:= Atom]),
+        maps:from_list([{message, true} || lists:append(Texts) =/= []]
+                       ++ [{details, beamgate_docs_args:shape(Choices)} || [_ | _] = Choices <- [lists:append(Details)]])
+    end,
+    maps:from_list([{Atom, Found} || Atom <- atoms(Failures), Found <- [Payload(Atom)], Found =/= #{}]).
 
 key({Name, Arity}) -> <<(atom_to_binary(Name))/binary, "/", (integer_to_binary(Arity))/binary>>.
 
@@ -75,23 +85,29 @@ returned({Module, _, Clauses}, Detail, MayName) ->
     Scope = scope(Module, Detail),
     lists:append([choices(Type, bind(Constraints, Scope), MayName) || {_, Type, Constraints} <- Clauses]).
 
+%% Each failure has its `reason`, and perhaps the `details` that it has if that is a known code. Otherwise it is either
+%% `hidden`, or `told` has the alternatives of its message and of its details.
 failures({Module, _, _} = Spec, Detail) ->
     Found = budgeted(fun() -> lists:flatmap(fun failure/1, returned(Spec, Detail, false)) end),
-    [case lists:any(fun(Type) -> hides_atoms(Type, Module) end, Within) of
+    [case beamgate_docs_payload:hides_atoms(Scope, Module) of
          true -> Failure#{hidden => true};
-         false -> Failure
-     end || {Failure, #{open := Within}} <- Found].
+         false -> Failure#{told => budgeted(fun() -> told(Payload, Module) end)}
+     end || {Failure, Scope, Payload} <- Found].
 
-%% The author of a spec has not written these atoms for clients, so they count only if they are known codes (E-3201).
-hides_atoms({Module, Name, Arity}, SpecModule) ->
-    IsOfErlang = Module =/= SpecModule andalso not lists:prefix("Elixir.", atom_to_list(Module)),
-    IsOfElixir = application:get_application(Module) =:= {ok, elixir},
-    Opaque = [{N, length(Variables)} || {opaque, {N, _, Variables}} <- beamgate_docs_code:types(Module)],
-    IsOfErlang orelse IsOfElixir orelse lists:member({Name, Arity}, Opaque).
+told(none, _) -> {[], []};
+told({[Either], Scope}, Module) -> beamgate_docs_payload:told(Either, Scope, Module);
+told({[Message, Details], Scope}, Module) ->
+    {Texts, _} = beamgate_docs_payload:told(Message, Scope, Module),
+    {Words, Others} = beamgate_docs_payload:told(Details, Scope, Module),
+    {Texts, Words ++ Others}.
+
+described(#{told := {_, [_ | _] = Details}} = Failure) ->
+    (maps:remove(told, Failure))#{payload => budgeted(fun() -> beamgate_docs_payload:schema(Details) end)};
+described(Failure) -> maps:remove(told, Failure).
 
 parts(Offered, {Module, Name, _} = Spec, Detail, MaxBytes) ->
     Results = budgeted(fun() -> lists:flatmap(fun success/1, returned(Spec, Detail, true)) end),
-    Errors = failures(Spec, Detail),
+    Errors = lists:map(fun described/1, failures(Spec, Detail)),
     Item = budgeted(fun() -> item([Offered, {Module, Name}], Results, Detail) end),
     maps:filter(fun(_, Part) ->
                     Part =/= #{} andalso Part =/= [] andalso iolist_size(beamgate_json_plain:encode(Part)) =< MaxBytes
@@ -114,7 +130,7 @@ item(Functions, Results, Detail) ->
         [] -> #{}
     end.
 
-%% The forms of E-205, each with the scope of its atom. The gateway knows which reasons are codes.
+%% The forms of E-205, each with the scope of its atom and the types of its payload. The gateway knows which reasons are codes.
 failure({{type, _, tuple, [{atom, _, error} | Parts]}, Scope}) ->
     lists:flatmap(fun reason/1, case Parts of
         [Reason] -> choices(Reason, Scope, false);
@@ -123,20 +139,23 @@ failure({{type, _, tuple, [{atom, _, error} | Parts]}, Scope}) ->
     end);
 failure(_) -> [].
 
-reason({{atom, _, Name}, Scope}) -> [{#{reason => atom_to_binary(Name)}, Scope}];
-reason({{type, _, tuple, [Code, _Message, Details]}, Scope}) -> coded(Code, schema(Details, Scope), Scope);
+reason({{atom, _, Name}, Scope}) -> [{#{reason => atom_to_binary(Name)}, Scope, none}];
+reason({{type, _, tuple, [Code, Message, Details]}, Scope}) ->
+    coded(Code, schema(Details, Scope), [Message, Details], Scope);
 reason({{type, _, tuple, [Code, Second]}, Scope}) ->
     Details = schema(Second, Scope),
-    coded(Code, if Details =:= #{type => <<"string">>} -> #{}; true -> Details end, Scope);
+    coded(Code, if Details =:= #{type => <<"string">>} -> #{}; true -> Details end, [Second], Scope);
 reason({Type, Scope}) ->
+    [Message, Details] = [proplists:get_value(Key, fields(Type)) || Key <- [message, details]],
     case {struct_of(Type), lists:keyfind(code, 1, fields(Type))} of
-        {'Elixir.Ecto.Changeset', _} -> [{#{reason => <<"unprocessable_entity">>}, Scope}];
-        {nil, {code, Code}} -> coded(Code, schema(proplists:get_value(details, fields(Type)), Scope), Scope);
+        {'Elixir.Ecto.Changeset', _} -> [{#{reason => <<"unprocessable_entity">>}, Scope, none}];
+        {nil, {code, Code}} -> coded(Code, schema(Details, Scope), [Message, Details], Scope);
         _ -> []
     end.
 
 %% A list of anything may be a keyword list, which is sent as an object.
-coded(Code, Details, Scope) ->
+coded(Code, Details, Payload, Scope) ->
     Vague = [#{}, #{type => <<"array">>, items => #{}}],
     More = maps:from_list([{details, Details} || Vague -- maps:get(anyOf, Details, [Details]) =:= Vague]),
-    [{More#{reason => atom_to_binary(Name)}, Inner} || {{atom, _, Name}, Inner} <- choices(Code, Scope, false)].
+    [{More#{reason => atom_to_binary(Name)}, Inner, {Payload, Scope}}
+     || {{atom, _, Name}, Inner} <- choices(Code, Scope, false)].

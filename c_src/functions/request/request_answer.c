@@ -80,8 +80,8 @@ static int push(const struct request *r, const struct response *resp, struct err
         rc = err_set(e, BG_ELIMIT, 0, "%s", too_large);
     if (r->traced && rc == BG_OK)
         trace_send(r, resp, out->len - before);
-    /* What has no result of a service is as small as it gets: without room for it the client must not be left waiting, and is
-     * closed by whoever ends a frame that failed. */
+    /* What has no result of a service is as small as it gets: without room for it the client must not be left waiting,
+     * and is closed by whoever ends a frame that failed. */
     bool hopeless = !buf_ok(out) && resp->result_term.len == 0;
     client->push_end(client->ctx, r->channel, rc == BG_OK || hopeless);
     return rc;
@@ -186,7 +186,8 @@ static bool hears_error(const struct request *r)
     return (!r->tries.was_sent && r->waiting->withholds_ack) || (who && who->is_operator);
 }
 
-/* Ends the request and returns true, unless the result waits for its client, its conversion or the texts of its structs. */
+/* Ends the request and returns true, unless the result waits for its client, its conversion or the texts of its
+ * structs. */
 static bool send_last(struct request *r, const struct response *resp)
 {
     struct response failed;
@@ -250,8 +251,11 @@ static struct slice error_as_json(const struct request *r, struct slice response
         return SLICE_NONE;
     if (term_to_json(error, json, NULL, &e) == BG_OK && buf_ok(json))
         return buf_slice(json);
-    request_log(r, &(struct failure){.what = "the error of after_execute cannot be sent", .words = "it is no plain JSON, "
-                                     "or larger than 64 KiB"}, NULL);
+    request_log(r,
+                &(struct failure){.what = "the error of after_execute cannot be sent",
+                                  .words = "it is no plain JSON, "
+                                           "or larger than 64 KiB"},
+                NULL);
     return SLICE_NONE;
 }
 
@@ -268,8 +272,10 @@ static void on_after_done(struct request *r, enum call_outcome outcome, struct s
         resp.failure = was_result ? (uint8_t)made.kind : r->held.failure;
         if (resp.error.ptr)
             resp.error_json = error_as_json(r, value, &json);
-        if (r->error.declared.len && !slice_eq(resp.error, held_response(r).error))
+        if (r->error.declared.len && !slice_eq(resp.error, held_response(r).error)) {
             r->error = (struct error_type){0}; /* The code would tell what the hook has masked. */
+            resp.failure = FAILURE_INTERNAL;
+        }
         held_forget(r);
         finish_response(r, &resp);
         buf_fini(&json);
@@ -303,8 +309,8 @@ void finish_response(struct request *r, const struct response *resp)
 static struct response response_of(const struct failure *f, struct slice text)
 {
     const struct failure_row *row = &failure_rows[f->kind];
-    return (struct response){.error = text.len ? text : slice_str(row->text), .can_retry = row->can_retry,
-                             .failure = (uint8_t)f->kind};
+    return (struct response){
+        .error = text.len ? text : slice_str(row->text), .can_retry = row->can_retry, .failure = (uint8_t)f->kind};
 }
 
 /* The checks of a request that has begun again must not invite a retry of what may have run (E-182). */
@@ -346,19 +352,6 @@ void finish_not_run(struct request *r, struct failure f)
     buf_fini(&text);
 }
 
-/* E-3201: this comes last, so that all which counts or decides has seen the error as an undeclared one. */
-static void name_declared(struct request *r, struct slice atom, struct response *resp)
-{
-    const struct span name = request_keep(r, atom);
-    if (!buf_ok(&r->text))
-        return;
-    r->error = (struct error_type){.declared = name, .status = DECLARED_ERROR_STATUS, .code = API_PRECONDITION};
-    const struct session *who = request_session(r);
-    const bool keeps_reason = is_on(r->gw->o.set.detail_error) || (who && who->is_operator);
-    if (!keeps_reason)
-        resp->error = atom;
-}
-
 static void finish_with_text(struct request *r, const struct failure *f, struct slice text)
 {
     struct response resp = response_to(r, f, text);
@@ -367,8 +360,6 @@ static void finish_with_text(struct request *r, const struct failure *f, struct 
     log_failed(r, f);
     if (r->telemetry.is_on && request_has_stream(r))
         tell_stream_end(r, resp.error, f->kind);
-    if (f->declared.len)
-        name_declared(r, f->declared, &resp);
     finish_response(r, &resp);
 }
 
@@ -409,7 +400,8 @@ void finish_failure(struct request *r, const struct failure *f)
     } else if (f->ending == ENDING_REFUSED) {
         struct failure refused = *f;
         bool has_begun_again = r->tries.may_have_run && !request_is(r, REQUEST_CALLING);
-        refused.kind = has_begun_again ? FAILURE_INTERNAL : FAILURE_UNAVAILABLE; /* What may have run has no can_retry. */
+        refused.kind =
+            has_begun_again ? FAILURE_INTERNAL : FAILURE_UNAVAILABLE; /* What may have run has no can_retry. */
         metric_inc(r->gw->o.metrics, METRIC_REQUESTS_REFUSED);
         finish_with_text(r, &refused, SLICE_NONE);
     } else if (f->ending == ENDING_OPAQUE) {
@@ -425,8 +417,9 @@ void finish_detailed(struct request *r, const struct failure *f, struct slice re
 {
     bool from_service = from == DETAIL_RETURNED || from == DETAIL_STREAM;
     bool as_tuple = from == DETAIL_RETURNED || from == DETAIL_CALL;
-    /* Of retries the last reason is told, not that there were more. */
-    enum failure_kind said = f->kind == FAILURE_RETRIES ? FAILURE_INTERNAL : f->kind;
+    /* Of retries the last reason is told, not that there were more. Clients of detail_error read the library's text
+     * for a declared error too. */
+    enum failure_kind said = f->kind == FAILURE_RETRIES || f->declared.len ? FAILURE_INTERNAL : f->kind;
     const struct session *who = request_session(r);
     bool is_operator = who && who->is_operator;
     struct slice given;

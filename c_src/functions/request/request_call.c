@@ -37,7 +37,7 @@ enum {
     BACKOFF_FIRST_MS = 100, /* E-192 with its want: the pause grows from round to round */
     BACKOFF_MAX_MS = 5000,
     NODELESS_US = 30 * 1000 * 1000, /* E-216 */
-    STARTING_US = 60 * 1000 * 1000 /* what a node that comes up may take to have its functions */
+    STARTING_US = 60 * 1000 * 1000  /* what a node that comes up may take to have its functions */
 };
 
 static void call_next(struct request *r, const struct failure *last);
@@ -159,11 +159,8 @@ static void round_failed(struct request *r, const struct failure *last)
 /* E-190 want: an error that the function itself returned is retried only where the operator opted in. */
 static void returned_error(struct request *r, struct slice value, struct slice reason)
 {
-    const struct failure f = {.kind = FAILURE_INTERNAL,
-                              .answer = error_answer(value),
-                              .what = "function returned an error",
-                              .reason = value,
-                              .declared = error_declared(r, value)};
+    const struct failure f = {
+        .kind = FAILURE_INTERNAL, .answer = error_answer(value), .what = "function returned an error", .reason = value};
     balance_judge(r, f.answer == ANSWER_NONE ? NODE_FAILED : NODE_REFUSED);
     if (!is_on(r->gw->o.set.retry_on_error))
         finish_detailed(r, &f, reason, DETAIL_RETURNED);
@@ -194,7 +191,6 @@ static void returned(struct request *r, struct slice value)
         balance_judge(r, NODE_FAILED);
         f.kind = FAILURE_RESULT;
         f.what = "function returned a tuple that is neither ok nor error";
-        f.declared = error_declared(r, value); /* of an Ecto.Multi */
         finish_failure(r, &f);
     }
 }
@@ -288,26 +284,35 @@ static void call_failed(struct request *r, enum call_outcome outcome, struct sli
 
 static go_on_fn on_error_known;
 
-/* A refusal is the function's answer, so it is neither retried nor tried on another node (E-206). */
+/* A refusal with a known code is the function's answer, so it is neither retried nor tried on another node (E-206). */
+static void typed_error_came(struct request *r, const struct typed_error *error, struct slice value)
+{
+    const bool is_retried = error->may_be_retried && is_on(r->gw->o.set.retry_on_error);
+    balance_judge(r, error->blames_node ? NODE_FAILED : NODE_REFUSED);
+    if (is_retried && retry_later(r)) {
+        const struct failure f = error_failure(error, value);
+        request_log(r, &f, NULL);
+        return;
+    }
+    if (is_retried && error->declared.len && r->telemetry.is_on)
+        tell_exhausted(r, error->reason);
+    error_finish(r, error, value);
+}
+
 static void call_ended(struct request *r, enum error_origin origin, struct slice value)
 {
-    const struct failure retried = {.what = "function returned an error", .reason = value};
     struct typed_error error;
     enum error_form form = error_read(r, origin, value, on_error_known, &error);
     if (origin == ERROR_RAISED && form != ERROR_WAITS && form != ERROR_UNTYPED && !error_is_refusal(&error.type))
         exception_report(r, value);
-    if (form == ERROR_TYPED)
-        balance_judge(r, error_is_refusal(&error.type) ? NODE_REFUSED : NODE_FAILED);
     if (form == ERROR_WAITS)
         answer_hold(r, origin == ERROR_RETURNED ? HELD_RETURNED : HELD_RAISED, value);
     else if (form == ERROR_UNTYPED && origin == ERROR_RETURNED)
         returned(r, value);
     else if (form == ERROR_UNTYPED)
         call_failed(r, CALL_EXIT, value);
-    else if (!error_is_refusal(&error.type) && is_on(r->gw->o.set.retry_on_error) && retry_later(r))
-        request_log(r, &retried, NULL);
     else
-        error_finish(r, &error, value);
+        typed_error_came(r, &error, value);
 }
 
 /* The value is copied, because the answer may have to be held in its place. */
@@ -620,7 +625,8 @@ static bool wait_for_any_node(struct request *r)
         r->tries.nodeless_until_us = now_us + NODELESS_US;
         request_log(r, &waits, NULL);
     }
-    if (now_us >= r->tries.nodeless_until_us || !wait_at_most(r, AWAITS_ANY_NODE, REQUEST_LOOK_AGAIN_US, wait_resume_by_timer))
+    if (now_us >= r->tries.nodeless_until_us ||
+        !wait_at_most(r, AWAITS_ANY_NODE, REQUEST_LOOK_AGAIN_US, wait_resume_by_timer))
         return false;
     r->link_until_us = 0;
     step_aside(r);

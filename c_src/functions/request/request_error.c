@@ -5,6 +5,7 @@
  */
 #include "request_error.h"
 
+#include "functions/rules/arg_shape.h"
 #include "request_answer.h"
 #include "request_report.h"
 #include "request_spec.h"
@@ -19,6 +20,10 @@ struct reason {
     struct slice details; /* a term, or empty */
     bool is_exception;    /* whether the details are an exception, of which only the status counts */
     struct slice atom;    /* its first part, if that is an atom which a @spec may declare; or empty */
+    struct slice term;    /* the term behind `error`, or the reason of an Ecto.Multi */
+    bool is_of_multi;
+    bool is_declared;
+    struct slice shape; /* what the details of a declared one must fit */
 };
 
 static const char invalid_fields[] = "Validation failed";
@@ -131,12 +136,33 @@ static struct reason reason_of(enum error_origin origin, struct slice value)
         return raised ? reason_of_term(parts[0]) : (struct reason){0};
     }
     count = term_read_tagged(&t, "error", &count) == BG_OK ? read_parts(&t, count - 1, parts) : 0;
-    if (count == 1)
-        return reason_of_term(parts[0]);
+    if (count == 0)
+        return (struct reason){0};
     /* A failed Ecto.Multi gives {:error, step, reason, changes}, and its changes are nobody's business. */
-    if (count == PARTS_MAX)
-        return reason_of_term(parts[1]);
-    return reason_of_parts(parts, count);
+    const bool is_of_multi = count == PARTS_MAX;
+    const struct slice term = parts[is_of_multi ? 1 : 0];
+    struct reason reason = count == 2 ? reason_of_parts(parts, count) : reason_of_term(term);
+    reason.term = term;
+    reason.is_of_multi = is_of_multi;
+    return reason;
+}
+
+/* Gives a reason the code of declared errors if the function's @spec has its atom, and takes from it what the client
+ * is not told (E-3201, E-3202). */
+static void consult_spec(struct request *r, struct reason *reason)
+{
+    struct spec_payload payload;
+    if (!spec_declares_error(r, reason->atom, &payload))
+        return;
+    if (!is_on(r->gw->o.set.declared_details))
+        payload = (struct spec_payload){0};
+    reason->is_declared = true;
+    reason->code = API_PRECONDITION;
+    reason->shape = payload.details;
+    if (!payload.has_message)
+        reason->message = reason->atom;
+    if (!payload.details.len)
+        reason->details = SLICE_NONE;
 }
 
 /* Appends what beamgate_json.erl says about an exception or a changeset. It returns as term_to_json() does. */
@@ -184,7 +210,11 @@ static int put_details(struct request *r, const struct reason *reason, struct bu
                  : term_to_json(keywords_as_map(reason->details, &room), out, &options, e);
     buf_fini(&room);
     structs->known = false;
-    return buf_ok(out) ? rc : err_set(e, BG_ELIMIT, 0, "they are larger than 64 KiB as JSON");
+    if (!buf_ok(out))
+        return err_set(e, BG_ELIMIT, 0, "they are larger than 64 KiB as JSON");
+    if (rc == BG_OK && reason->is_declared && !arg_shape_allows(r->fc, reason->shape, buf_slice(out)))
+        return err_set(e, BG_EINVAL, 0, "they differ from their type in the @spec");
+    return rc;
 }
 
 static struct error_type type_of(enum api_code code, unsigned status)
@@ -200,7 +230,7 @@ static struct typed_error error_of_status(struct slice json)
     if (status < 400 || status > 499)
         return (struct typed_error){0};
     enum api_code code = api_code_of_status(status);
-    return (struct typed_error){type_of(code, status), slice_str(api_code_name(code))};
+    return (struct typed_error){.type = type_of(code, status), .message = slice_str(api_code_name(code))};
 }
 
 static struct slice shortened(struct slice text)
@@ -208,16 +238,36 @@ static struct slice shortened(struct slice text)
     return text.len > ERROR_MESSAGE_MAX ? slice_make(text.ptr, utf8_valid_prefix(text.ptr, ERROR_MESSAGE_MAX)) : text;
 }
 
+/* A name changes neither retries nor the choice of nodes: for those, a declared error is one without a code. */
+static struct typed_error error_of_reason(const struct reason *reason)
+{
+    struct typed_error error = {.type = type_of(reason->code, api_status(reason->code)),
+                                .message = shortened(reason->message)};
+    if (!reason->is_declared) {
+        error.blames_node = error.may_be_retried = !error_is_refusal(&error.type);
+        return error;
+    }
+    error.type.status = DECLARED_ERROR_STATUS;
+    error.declared = reason->atom;
+    error.reason = reason->term;
+    error.blames_node = reason->is_of_multi;
+    error.may_be_retried = !reason->is_of_multi;
+    return error;
+}
+
 enum error_form error_read(struct request *r, enum error_origin origin, struct slice value, go_on_fn *go_on,
                            struct typed_error *error)
 {
     if (!is_on(r->gw->o.set.typed_errors))
         return ERROR_UNTYPED;
-    const struct reason reason = reason_of(origin, value);
+    struct reason reason = reason_of(origin, value);
     struct buf json = {.limit = ERROR_DETAILS_MAX};
     struct err e = {.text = ""};
-    if (reason.atom.len && is_on(r->gw->o.set.declared_errors) && spec_await_errors(r, go_on))
-        return ERROR_WAITS;
+    if (reason.atom.len && is_on(r->gw->o.set.declared_errors)) {
+        if (spec_await_errors(r, go_on))
+            return ERROR_WAITS;
+        consult_spec(r, &reason);
+    }
     if (reason.code == API_OK && !reason.is_exception)
         return ERROR_UNTYPED;
     int rc = reason.details.len ? put_details(r, &reason, &json, &e) : BG_OK;
@@ -225,7 +275,7 @@ enum error_form error_read(struct request *r, enum error_origin origin, struct s
         buf_fini(&json);
         return ERROR_WAITS;
     }
-    *error = (struct typed_error){type_of(reason.code, api_status(reason.code)), shortened(reason.message)};
+    *error = error_of_reason(&reason);
     if (reason.is_exception)
         *error = error_of_status(rc == BG_OK ? buf_slice(&json) : SLICE_NONE);
     else if (rc == BG_OK)
@@ -244,14 +294,6 @@ enum answer error_answer(struct slice value)
     return api_status(reason.code) < 500 ? ANSWER_EXPECTED : ANSWER_NONE;
 }
 
-struct slice error_declared(struct request *r, struct slice value)
-{
-    if (!is_on(r->gw->o.set.typed_errors) || !is_on(r->gw->o.set.declared_errors))
-        return SLICE_NONE;
-    const struct slice atom = reason_of(ERROR_RETURNED, value).atom;
-    return atom.len && spec_declares_error(r, atom) ? atom : SLICE_NONE;
-}
-
 /* The function has run, so none of these kinds tells the client that it can retry. */
 static enum failure_kind kind_of(const struct error_type *type)
 {
@@ -264,13 +306,30 @@ static enum failure_kind kind_of(const struct error_type *type)
     return type->code == API_INTERNAL ? FAILURE_INTERNAL : FAILURE_ARGUMENTS;
 }
 
+/* A declared error may stand for an outage, as :db_down does, so health does not take it for a success. */
+struct failure error_failure(const struct typed_error *error, struct slice value)
+{
+    const bool is_refusal = error_is_refusal(&error->type);
+    const enum answer answer = error->declared.len ? ANSWER_UNKNOWN : ANSWER_EXPECTED;
+    return (struct failure){.kind = kind_of(&error->type),
+                            .answer = is_refusal ? answer : ANSWER_NONE,
+                            .text = error->message,
+                            .what = is_refusal ? NULL : "function returned an error",
+                            .reason = value,
+                            .declared = error->declared};
+}
+
 void error_finish(struct request *r, const struct typed_error *error, struct slice value)
 {
-    const struct failure f = {.kind = kind_of(&error->type),
-                              .answer = error_is_refusal(&error->type) ? ANSWER_EXPECTED : ANSWER_NONE,
-                              .text = error->message,
-                              .what = error_is_refusal(&error->type) ? NULL : "function returned an error",
-                              .reason = value};
+    const struct failure f = error_failure(error, value);
     r->error = error->type;
-    finish_failure(r, &f);
+    if (error->declared.len) {
+        const struct span name = request_keep(r, error->declared);
+        r->error.declared = buf_ok(&r->text) ? name : (struct span){0, 0};
+        function_times_error(r->gw->times, r->fc, error->declared);
+    }
+    if (error->declared.len && is_on(r->gw->o.set.detail_error))
+        finish_detailed(r, &f, error->reason, request_is(r, REQUEST_STREAMING) ? DETAIL_STREAM : DETAIL_RETURNED);
+    else
+        finish_failure(r, &f);
 }

@@ -1,4 +1,4 @@
-/* request_error.h: typed errors, by which a function says what went wrong (E-205..E-207). */
+/* request_error.h: typed errors, by which a function says what went wrong (E-205..E-207, E-3201). */
 #ifndef BEAMGATE_REQUEST_ERROR_H
 #define BEAMGATE_REQUEST_ERROR_H
 
@@ -14,9 +14,14 @@ enum error_form {
     ERROR_WAITS /* a question to the node; the caller holds the value, and reads it again at go_on */
 };
 
+/* The slices are parts of the value, or constants. */
 struct typed_error {
     struct error_type type;
-    struct slice message; /* part of the value, or a constant */
+    struct slice message;
+    struct slice declared; /* the atom that takes the place of the code's name, or empty */
+    struct slice reason;   /* the term behind `error`, if the error is a declared one */
+    bool blames_node;      /* whether it counts towards the avoidance of its node */
+    bool may_be_retried;   /* whether retry_on_error applies */
 };
 
 /* Reads an error. Without typed_errors every error is untyped. *error is filled for ERROR_TYPED. */
@@ -24,9 +29,8 @@ enum error_form error_read(struct request *r, enum error_origin origin, struct s
                            struct typed_error *error) MUST_CHECK;
 /* Tells what an untyped {:error, Reason} would mean as a typed one. */
 enum answer error_answer(struct slice value);
-/* Returns the atom of an untyped error, as a part of the value, if the function's @spec declares it and clients are
- * told such atoms (E-3201). Otherwise the result is empty. */
-struct slice error_declared(struct request *r, struct slice value);
+/* Returns what the log and health are told of an error that was read from this value. */
+struct failure error_failure(const struct typed_error *error, struct slice value);
 /* Ends the request with an error that was read from this value. */
 void error_finish(struct request *r, const struct typed_error *error, struct slice value);
 

@@ -1,9 +1,9 @@
 /*
- * request_log.c: log lines about one request. From the request_id that a client names one search leads to them: they say
- * whose request it was, for which function, on which node, how long it took and what was wrong.
+ * request_log.c: log lines about one request. From the request_id that a client names one search leads to them: they
+ * say whose request it was, for which function, on which node, how long it took and what was wrong.
  *
- * What services and clients sent stands in no line at info and above, since it may be a secret: of a reason they show the
- * shape. At debug a second line has all of it.
+ * What services and clients sent stands in no line at info and above, since it may be a secret: of a reason they show
+ * the shape. At debug a second line has all of it.
  */
 #include "request_report.h"
 
@@ -34,7 +34,7 @@ static struct slice node_of(const struct request *r, const struct failure *f)
 /* A refusal that the function has chosen needs no operator, so it has no `what`. */
 static const char *headline_of(const struct failure *f)
 {
-    return f->what ? f->what : f->answer == ANSWER_EXPECTED ? "function returned an error" : failure_rows[f->kind].text;
+    return f->what ? f->what : f->answer != ANSWER_NONE ? "function returned an error" : failure_rows[f->kind].text;
 }
 
 /* Returns what the gateway has found wrong with a request, without the client's values. */
@@ -42,7 +42,9 @@ static struct slice complaint_of(const struct failure *f)
 {
     if (f->reason.len || f->words)
         return SLICE_NONE;
-    return f->kind == FAILURE_ARGUMENTS ? args_message_head(f->text) : f->kind == FAILURE_UNDECODED ? f->text : SLICE_NONE;
+    return f->kind == FAILURE_ARGUMENTS   ? args_message_head(f->text)
+           : f->kind == FAILURE_UNDECODED ? f->text
+                                          : SLICE_NONE;
 }
 
 /* asked_service stands for that of the FunConfig, if none was found. */
@@ -80,6 +82,8 @@ static void write_line(const struct request *r, const struct failure *f, enum lo
     struct log_line line;
     log_begin(&line, level, "request", headline_of(f));
     log_add(&line, "class=%s", class);
+    if (f->declared.len)
+        log_add(&line, "code=%s", log_text(f->declared));
     add_facts(&line, r, node_of(r, f), f->service);
     if (f->argument.len)
         log_add(&line, "argument=%s", log_text(f->argument));
@@ -132,7 +136,7 @@ void request_keep_failure(const struct request *r, const struct failure *f)
     request_put_cause(f, false, &text);
     bool is_typed = f->answer == ANSWER_EXPECTED && r->error.code != API_OK;
     const char *name = is_typed ? api_code_name(r->error.code) : request_result_name[class];
-    const struct failure_texts texts = {.class = slice_str(name),
+    const struct failure_texts texts = {.class = f->declared.len ? f->declared : slice_str(name),
                                         .service = r->fc ? r->fc->service : f->service,
                                         .function = json_unquoted(request_text(r, r->request_type)),
                                         .node = node_of(r, f),

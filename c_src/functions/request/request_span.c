@@ -1,9 +1,9 @@
 /*
- * request_span.c: see request_span.h. What a sampled request needs beside its record is in a table with a bound of its own: a
- * request that finds no place there is not sampled.
+ * request_span.c: see request_span.h. What a sampled request needs beside its record is in a table with a bound of its
+ * own: a request that finds no place there is not sampled.
  *
- * A trace goes on in the called function: the call bears its traceparent as the label of a seq_trace token, which the BEAM
- * passes on with every message that follows from it.
+ * A trace goes on in the called function: the call bears its traceparent as the label of a seq_trace token, which the
+ * BEAM passes on with every message that follows from it.
  */
 #include "request_report.h"
 
@@ -60,7 +60,8 @@ static bool find_own_parent(struct slice payload, struct trace_context *c)
     json_iter_init(&it, payload);
     while (json_iter_next(&it, &key, &value))
         if (slice_is(key, "\"traceparent\""))
-            return json_kind(value) == JSON_STRING && json_string_plain(value, &text) && traceparent_parse(text, c) == BG_OK;
+            return json_kind(value) == JSON_STRING && json_string_plain(value, &text) &&
+                   traceparent_parse(text, c) == BG_OK;
     return false;
 }
 
@@ -174,8 +175,14 @@ void span_returned(const struct request *r, const char *error)
     if (!o->calling)
         return;
     o->calling = false;
-    struct trace_span s = {.context = o->call, .parent = o->context.span_id, .start_us = o->call_start_us, .is_call = true,
-                     .module = r->fc->mfa.module, .function = r->fc->mfa.function, .node = call_node_now(r), .error = error};
+    struct trace_span s = {.context = o->call,
+                           .parent = o->context.span_id,
+                           .start_us = o->call_start_us,
+                           .is_call = true,
+                           .module = r->fc->mfa.module,
+                           .function = r->fc->mfa.function,
+                           .node = call_node_now(r),
+                           .error = error};
     tell(r, &s);
 }
 
@@ -184,9 +191,15 @@ void span_end(const struct request *r)
     struct open_spans *all = r->gw->spans;
     struct open_span *o = span_of(r);
     bool failed = r->result != RESULT_OK && r->result != RESULT_DROPPED;
+    char declared[4 * 255 + 1];
+    slice_cstr(request_text(r, r->error.declared), declared, sizeof(declared));
+    const char *error = declared[0] ? declared : request_result_name[r->result];
     span_returned(r, "dropped");
-    struct trace_span s = {.context = o->context, .parent = o->has_parent ? o->parent : NULL, .start_us = o->start_us,
-                     .error = failed ? request_result_name[r->result] : NULL, .by_http = o->by_http};
+    struct trace_span s = {.context = o->context,
+                           .parent = o->has_parent ? o->parent : NULL,
+                           .start_us = o->start_us,
+                           .error = failed ? error : NULL,
+                           .by_http = o->by_http};
     tell(r, &s);
     o->next_free = all->free;
     all->free = r->span;

@@ -51,6 +51,7 @@ struct module_specs {
     uint64_t as_of_us; /* when its question was sent */
     enum lack lack;
     struct slice errors;   /* the part of json with the error atoms of each function, or empty */
+    struct slice payloads; /* the same with the payloads of those atoms */
     struct list waiters;   /* requests whose error waits for the first answer */
     bool checks_arguments; /* whether it was ever wanted for that, and not only for errors */
     bool is_passed_over;   /* whether calls go out without waiting for an answer, since one was awaited in vain */
@@ -187,6 +188,7 @@ static void take_answer(struct module_specs *m, struct slice json)
     gw->specs_bytes += m->json.len;
     m->digest = buf_ok(&m->json) ? hash_bytes(json.ptr, json.len) | 1 : 0;
     m->errors = m->json.len ? json_member(buf_slice(&m->json), SLICE_LIT("$errors")) : SLICE_NONE;
+    m->payloads = m->json.len ? json_member(buf_slice(&m->json), SLICE_LIT("$payloads")) : SLICE_NONE;
     enum lack lack = lack_of(json);
     if (lack != m->lack && lacks[lack].reason)
         warn_unchecked(m, lacks[lack].reason);
@@ -408,16 +410,29 @@ static const char *why_unread(const struct module_specs *m)
     return m->json.len ? lacks[m->lack].reason : "the node cannot describe it, or its types are too large";
 }
 
-bool spec_declares_error(struct request *r, struct slice atom)
+static struct spec_payload payload_of(const struct module_specs *m, const struct fun_config *fc, struct slice atom)
+{
+    const struct slice of_function = member_for(m->payloads, fc);
+    const struct slice found = json_kind(of_function) == JSON_OBJECT ? json_member(of_function, atom) : SLICE_NONE;
+    if (json_kind(found) != JSON_OBJECT)
+        return (struct spec_payload){0};
+    return (struct spec_payload){.has_message = json_member(found, SLICE_LIT("message")).len > 0,
+                                 .details = json_member(found, SLICE_LIT("details"))};
+}
+
+bool spec_declares_error(struct request *r, struct slice atom, struct spec_payload *payload)
 {
     const struct module_specs *m = specs_of_call(r);
     const struct slice atoms = m ? member_for(m->errors, r->fc) : SLICE_NONE;
     struct json_iter it;
     struct slice key, name;
     if (atoms.len && json_kind(atoms) == JSON_ARRAY) {
-        for (json_iter_init(&it, atoms); json_iter_next(&it, &key, &name);)
-            if (json_kind(name) == JSON_STRING && json_string_is(name, atom))
+        for (json_iter_init(&it, atoms); json_iter_next(&it, &key, &name);) {
+            if (json_kind(name) == JSON_STRING && json_string_is(name, atom)) {
+                *payload = payload_of(m, r->fc, atom);
                 return true;
+            }
+        }
     } else if (m && why_unread(m)) {
         log_limited(LOG_INFO, "request", "an error stays hidden, since its function's @spec cannot be read",
                     "node=%s module=%s reason=%s", log_text(m->node), log_text(m->module),

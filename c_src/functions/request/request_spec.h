@@ -29,8 +29,15 @@ enum spec_verdict spec_check(struct request *r, struct slice node, struct failur
 /* Is for a request whose function has returned an error. Returns true if the node's first answer about the module is
  * still to come: go_on is then called after it, or when the question has failed. */
 bool spec_await_errors(struct request *r, go_on_fn *go_on) MUST_CHECK;
-/* Tells whether the function's @spec on the node of its last call declares this error atom (E-3201). */
-bool spec_declares_error(struct request *r, struct slice atom);
+/* What a @spec spells out of an error's payload (E-3202). */
+struct spec_payload {
+    bool has_message;
+    struct slice details; /* their shape as for arg_shape_allows(), borrowed until the loop turns; or empty */
+};
+
+/* Tells whether the function's @spec on the node of its last call declares this error atom (E-3201). Only then is
+ * *payload filled. */
+bool spec_declares_error(struct request *r, struct slice atom, struct spec_payload *payload);
 /* Forgets the specs of a node, whose next link may lead to other code, or with an empty name those of all nodes. */
 void specs_forget(struct gateway *gw, struct slice node);
 

@@ -1,6 +1,6 @@
 /*
- * request_stream.c: requests that are answered in pieces (E-145..E-155). The service sends plain messages to the stream's
- * pid, a process that stands for the request; each becomes a push, in the order they came.
+ * request_stream.c: requests that are answered in pieces (E-145..E-155). The service sends plain messages to the
+ * stream's pid, a process that stands for the request; each becomes a push, in the order they came.
  *
  * A stream ends with exactly one frame whose has_more is false: the producer's last word, its error, the timeout of the
  * config, or the loss of its node. A client that leaves ends it in silence, and the producer's messages are
@@ -8,8 +8,8 @@
  */
 #include "request_stream.h"
 
-#include "functions/rules/breaker.h"
 #include "cluster/discovery/node_exports.h"
+#include "functions/rules/breaker.h"
 #include "request_answer.h"
 #include "request_backlog.h"
 #include "request_error.h"
@@ -115,12 +115,11 @@ static enum delivery push_message(struct request *r, struct slice msg)
     case STREAM_LAST_RESULT:
         return finish_stream(r, value);
     case STREAM_ERROR: {
-        struct failure f = {.kind = FAILURE_INTERNAL, .what = "stream ended with an error", .reason = value};
+        const struct failure f = {.kind = FAILURE_INTERNAL, .what = "stream ended with an error", .reason = value};
         struct typed_error error;
         enum error_form form = error_read(r, ERROR_RETURNED, msg, pass_held, &error);
         if (form == ERROR_WAITS)
             return DELIVERY_WAITS;
-        f.declared = error_declared(r, msg);
         if (form == ERROR_TYPED)
             error_finish(r, &error, value);
         else
@@ -185,7 +184,8 @@ static bool hold_large(struct request *r, enum held_kind kind, struct slice byte
            held_keep_large(r, kind, bytes);
 }
 
-/* Passes on the piece and then the backlog, or holds it while it is converted or its node is asked. The request may end. */
+/* Passes on the piece and then the backlog, or holds it while it is converted or its node is asked. The request may
+ * end. */
 static void pass_on(struct request *r, enum held_kind kind, struct slice bytes)
 {
     if (!answer_is_held(r) && large_is(r->gw, bytes) && hold_large(r, kind, bytes))
@@ -257,7 +257,8 @@ void gateway_stream_message(struct gateway *gw, uint64_t tag, struct slice msg)
         pass_message(r, msg);
         return;
     }
-    const struct failure f = {.kind = FAILURE_INTERNAL, .what = "a stream sent too much before it could be passed on",
+    const struct failure f = {.kind = FAILURE_INTERNAL,
+                              .what = "a stream sent too much before it could be passed on",
                               .words = backlog_add(r, msg, is_last_word(msg), &ops)};
     if (f.words)
         request_interrupt(gw, tag, &f);

@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "codec/transcode.h"
+
 enum { SHAPES_MAX = 2000, SCALAR = SHAPE_STRING | SHAPE_NUMBER | SHAPE_BOOLEAN };
 
 /* What args.c lets into one place. */
@@ -211,6 +213,22 @@ static struct narrowed_arg narrow(struct arena *memory, const struct fun_config 
     if (n.source != ARG_NARROWED)
         return (struct narrowed_arg){.source = n.source};
     return (struct narrowed_arg){ARG_NARROWED, shape};
+}
+
+bool arg_shape_allows(const struct fun_config *fc, struct slice shape, struct slice value)
+{
+    static const struct arg_spec any = {.type = ARG_ANY};
+    struct arena memory = {0};
+    struct buf term = {0}, converted = {0}, message = {0};
+    const struct narrowed_arg narrowed = narrow(&memory, fc, &any, shape);
+    bool fits = narrowed.source == ARG_ADDS_NOTHING;
+    if (narrowed.shape && !memory.failed && json_to_term(value, &term, &json_limits_checked, NULL) == BG_OK)
+        fits = arg_shape_check(narrowed.shape, fc, SLICE_LIT(""), buf_slice(&term), &converted, &message) == BG_OK;
+    buf_fini(&term);
+    buf_fini(&converted);
+    buf_fini(&message);
+    arena_fini(&memory);
+    return fits;
 }
 
 static struct slice nth(struct slice json_array, uint32_t place)

@@ -2,7 +2,8 @@
  * function_times.c: see function_times.h. A function remembers its place here, so that a request costs a few
  * instructions; a node is found in a map.
  *
- * Invariant: the places of functions are given out once and stay. What a place says of a function that has gone is still true.
+ * Invariant: the places of functions are given out once and stay. What a place says of a function that has gone is
+ * still true.
  */
 #include "functions/rules/function_times.h"
 
@@ -38,6 +39,8 @@ static void forget_times(struct timed_function *f)
 {
     for (unsigned i = 0; i < REQUEST_RESULT_COUNT; i++)
         free(f->ended[i]);
+    for (struct counted_error *e; (e = f->errors) != NULL; free(e))
+        f->errors = e->next;
 }
 
 void function_times_free(struct function_times *t)
@@ -79,11 +82,32 @@ static uint16_t find_place(struct function_times *t, const struct fun_config *fc
     return add_function(t, fc);
 }
 
-void function_times_request(struct function_times *t, struct fun_config *fc, enum request_result how, uint64_t us)
+static struct timed_function *function_of(struct function_times *t, struct fun_config *fc)
 {
     if (fc && (fc->timed_at == 0 || fc->timed_at >= t->functions))
         fc->timed_at = find_place(t, fc);
-    struct timed_function *f = t->function[fc ? fc->timed_at : OTHERS];
+    return t->function[fc ? fc->timed_at : OTHERS];
+}
+
+void function_times_error(struct function_times *t, struct fun_config *fc, struct slice name)
+{
+    struct counted_error **at = &function_of(t, fc)->errors;
+    unsigned passed = 0;
+    for (; *at && passed < TIMED_ERRORS_MAX && !slice_eq((*at)->name, name); passed++)
+        at = &(*at)->next;
+    if (passed == TIMED_ERRORS_MAX)
+        name = SLICE_LIT(TIMED_OTHERS);
+    if (!*at && (*at = calloc(1, sizeof(**at) + name.len)) != NULL) {
+        char *text = (char *)(*at + 1);
+        (*at)->name = slice_keep(&text, name);
+    }
+    if (*at)
+        (*at)->count++;
+}
+
+void function_times_request(struct function_times *t, struct fun_config *fc, enum request_result how, uint64_t us)
+{
+    struct timed_function *f = function_of(t, fc);
     if (!f->ended[how])
         f->ended[how] = calloc(1, sizeof(struct histogram));
     if (f->ended[how])
@@ -132,7 +156,8 @@ static struct timed_node *add_node(struct function_times *t, struct slice servic
 }
 
 /* Between service and node stands a zero byte, which no name of a node has. */
-struct timed_node *function_times_call(struct function_times *t, const struct fun_config *fc, struct slice node, uint64_t us)
+struct timed_node *function_times_call(struct function_times *t, const struct fun_config *fc, struct slice node,
+                                       uint64_t us)
 {
     enum { NODE_MAX = 512 };
     char text[FUN_CONFIG_NAME_MAX + 1 + NODE_MAX];

@@ -206,15 +206,24 @@ static bool next_error(struct json_iter *it, enum api_code *code, struct slice *
     return false;
 }
 
-/* Steps to the next error that has a code of its own, which it gives as raw JSON. */
-static bool next_declared(struct json_iter *it, struct slice *name)
+/* An error that has a code of its own. Both parts are raw JSON. */
+struct declared_error {
+    struct slice name;
+    struct slice details; /* their schema, or empty if a client gets none */
+};
+
+/* Steps to the next such error that clients are told of. */
+static bool next_declared(struct spec_errors errors, struct json_iter *it, struct declared_error *found)
 {
     struct slice key, error;
-    while (json_iter_next(it, &key, &error)) {
-        *name = json_kind(error) == JSON_OBJECT ? json_member(error, SLICE_LIT("reason")) : SLICE_NONE;
-        if (json_kind(*name) != JSON_STRING || slice_is(json_member(error, SLICE_LIT("hidden")), "true"))
+    while (errors.are_all_named && json_iter_next(it, &key, &error)) {
+        struct slice name = json_kind(error) == JSON_OBJECT ? json_member(error, SLICE_LIT("reason")) : SLICE_NONE;
+        if (json_kind(name) != JSON_STRING || slice_is(json_member(error, SLICE_LIT("hidden")), "true"))
             continue;
-        if (api_code_is_free(json_unquoted(*name)))
+        *found = (struct declared_error){name, SLICE_NONE};
+        if (errors.have_payloads)
+            found->details = json_member(error, SLICE_LIT("payload"));
+        if (api_code_is_free(json_unquoted(name)))
             return true;
     }
     return false;
@@ -223,27 +232,9 @@ static bool next_declared(struct json_iter *it, struct slice *name)
 bool json_schema_has_declared(struct spec_errors errors)
 {
     struct json_iter it;
-    struct slice name;
+    struct declared_error error;
     json_iter_init(&it, errors.json);
-    return errors.are_all_named && next_declared(&it, &name);
-}
-
-/* Appends those codes to a list with commas. A spec may have one atom in several forms. */
-static void add_declared(struct buf *names, struct spec_errors errors)
-{
-    struct json_iter it;
-    struct slice name;
-    struct map seen;
-    map_init(&seen);
-    json_iter_init(&it, errors.json);
-    while (errors.are_all_named && next_declared(&it, &name)) {
-        if (map_get(&seen, name))
-            continue;
-        names->failed |= map_put(&seen, name, names) != BG_OK;
-        buf_puts(names, names->len ? "," : "");
-        buf_add_slice(names, name);
-    }
-    map_fini(&seen);
+    return next_declared(errors, &it, &error);
 }
 
 unsigned json_schema_next_status(struct spec_errors errors, unsigned after)
@@ -267,6 +258,10 @@ bool json_schema_has_details(struct spec_errors errors)
     json_iter_init(&it, errors.json);
     while (next_error(&it, &code, &details))
         if (details.len)
+            return true;
+    json_iter_init(&it, errors.json);
+    for (struct declared_error error; next_declared(errors, &it, &error);)
+        if (error.details.len)
             return true;
     return false;
 }
@@ -312,37 +307,82 @@ static void put_error(struct buf *out, struct slice names, struct slice details,
     buf_puts(out, details_count > 1 ? "]}}}" : "}}");
 }
 
-/* Each code whose details are known is an alternative by itself, and the other codes share one. */
+/* A union of errors that is being made. Each code whose details are known is an alternative by itself, and the other
+ * codes share one. */
+struct error_union {
+    struct buf alternatives;
+    unsigned count;
+    struct buf others;  /* the names of those other codes, with commas */
+    struct buf details; /* the schemas for the code at hand, with commas */
+    bool for_http;
+};
+
+static void add_code(struct error_union *u, struct slice name, unsigned details_count)
+{
+    if (details_count) {
+        buf_puts(&u->alternatives, u->count++ ? "," : "");
+        put_error(&u->alternatives, name, buf_slice(&u->details), details_count, u->for_http);
+    } else {
+        buf_puts(&u->others, u->others.len ? "," : "");
+        buf_add_slice(&u->others, name);
+    }
+    u->alternatives.failed |= !buf_ok(&u->details);
+    buf_reset(&u->details);
+}
+
+/* As put_details(), for a code that the spec has declared. */
+static unsigned put_declared_details(struct buf *out, struct spec_errors errors, struct slice name)
+{
+    struct json_iter it;
+    unsigned count = 0;
+    json_iter_init(&it, errors.json);
+    for (struct declared_error error; next_declared(errors, &it, &error);) {
+        if (!error.details.len || !slice_eq(error.name, name))
+            continue;
+        buf_puts(out, count++ ? "," : "");
+        buf_add_slice(out, error.details);
+    }
+    return count;
+}
+
+/* A spec may have one atom in several forms. */
+static void add_declared(struct error_union *u, struct spec_errors errors)
+{
+    const bool has_details = json_schema_has_details(errors);
+    struct json_iter it;
+    struct map seen;
+    map_init(&seen);
+    json_iter_init(&it, errors.json);
+    for (struct declared_error error; next_declared(errors, &it, &error);) {
+        if (map_get(&seen, error.name))
+            continue;
+        u->alternatives.failed |= map_put(&seen, error.name, u) != BG_OK;
+        add_code(u, error.name, has_details ? put_declared_details(&u->details, errors, error.name) : 0);
+    }
+    map_fini(&seen);
+}
+
 void json_schema_put_errors(struct buf *out, struct spec_errors errors, unsigned status, bool for_http)
 {
-    struct buf union_of = {0}, others = {0}, details = {0};
-    unsigned count = 0;
+    struct error_union u = {.for_http = for_http};
     char name[64];
     for (size_t i = 0; i < ARRAY_SIZE(all_codes); i++) {
         if (!is_wanted(all_codes[i], status))
             continue;
         (void)snprintf(name, sizeof(name), "\"%s\"", api_code_name(all_codes[i]));
-        unsigned known = put_details(&details, errors, all_codes[i], for_http);
-        if (known) {
-            buf_puts(&union_of, count++ ? "," : "");
-            put_error(&union_of, slice_str(name), buf_slice(&details), known, for_http);
-        } else {
-            buf_printf(&others, "%s%s", others.len ? "," : "", name);
-        }
-        out->failed |= !buf_ok(&details);
-        buf_reset(&details);
+        add_code(&u, slice_str(name), put_details(&u.details, errors, all_codes[i], for_http));
     }
     if (!status || status == DECLARED_ERROR_STATUS)
-        add_declared(&others, errors);
-    if (others.len) {
-        buf_puts(&union_of, count++ ? "," : "");
-        put_error(&union_of, buf_slice(&others), SLICE_NONE, 0, for_http);
+        add_declared(&u, errors);
+    if (u.others.len) {
+        buf_puts(&u.alternatives, u.count++ ? "," : "");
+        put_error(&u.alternatives, buf_slice(&u.others), SLICE_NONE, 0, for_http);
     }
-    buf_puts(out, count > 1 ? "{\"anyOf\":[" : "");
-    buf_add_slice(out, buf_slice(&union_of));
-    buf_puts(out, count > 1 ? "]}" : "");
-    out->failed |= !buf_ok(&union_of) || !buf_ok(&others);
-    buf_fini(&union_of);
-    buf_fini(&others);
-    buf_fini(&details);
+    buf_puts(out, u.count > 1 ? "{\"anyOf\":[" : "");
+    buf_add_slice(out, buf_slice(&u.alternatives));
+    buf_puts(out, u.count > 1 ? "]}" : "");
+    out->failed |= !buf_ok(&u.alternatives) || !buf_ok(&u.others);
+    buf_fini(&u.alternatives);
+    buf_fini(&u.others);
+    buf_fini(&u.details);
 }

@@ -45,8 +45,8 @@ static bool put_refusal(const struct ctl_job *job, struct buf *out)
     struct slice version = config_db_client_version(f->db, ctl_request_option(&job->request, "version"));
     struct config_failed_entry e;
     for (size_t pos = 0; config_failed_next(f->failed, &pos, &e);) {
-        bool is_asked_for =
-            slice_eq(e.service, service) && slice_eq(e.request_type, type) && (!version.ptr || slice_eq(e.version, version));
+        bool is_asked_for = slice_eq(e.service, service) && slice_eq(e.request_type, type) &&
+                            (!version.ptr || slice_eq(e.version, version));
         if (is_asked_for && is_refused_now(f, service, &(struct offer_query){.type = type, .version = e.version})) {
             buf_puts(out, "its FunConfig was refused: ");
             ctl_put_reasons(&e, out);
@@ -122,7 +122,7 @@ static void put_reason(const struct ctl_job *job, const struct response *resp, s
     bool is_bare = slice_is(resp->error, row->text) || slice_is(resp->error, "Call timed out");
     bool is_of_hook = resp->failure == FAILURE_HOOK_CRASHED || resp->failure == FAILURE_HOOK_LOST;
     bool is_unknown = resp->failure == FAILURE_UNSUPPORTED;
-    if (resp->reason && (is_bare || is_of_hook)) {
+    if (resp->reason && (is_bare || is_of_hook || resp->declared.len)) {
         buf_puts(out, resp->reason);
     } else if (is_unknown || (is_bare && resp->failure == FAILURE_UNAVAILABLE)) {
         bool is_told = put_refusal(job, out) || put_refused_push(job, out) || put_pull_error(f, service, out);

@@ -38,8 +38,13 @@ static const struct {
     [ATTEMPT_CHANNEL_IN_USE] = {"channels of ", " on ", "The application's log has the exceptions.", true},
 };
 
-static const char *verb_of(enum outcome how, enum attempt_kind kind)
+/* A function's own errors have no client. The console shows them as refused or as failed, by their code. */
+static const char *verb_of(enum outcome how, const struct outcome_verdict *v)
 {
+    const enum attempt_kind kind = v->kind;
+    const bool is_of_calls = kind == ATTEMPT_CALL || kind == ATTEMPT_CALL_ON_NODE;
+    if (is_of_calls && how == OUTCOME_REFUSED && v->clients == 0)
+        return "end with an error";
     if (kind == ATTEMPT_CHANNEL_IN_USE)
         return "that get events end with a crash";
     if (kind == ATTEMPT_CHANNEL || (kind == ATTEMPT_SOCKET && how == OUTCOME_FAILED))
@@ -167,8 +172,8 @@ static void report(const struct server *s, struct health *h, enum outcome how, c
         (void)strftime(since, sizeof(since), "%H:%M:%S", &tm);
     buf_printf(&text, "%u %% of the ", percent_of(v));
     put_subject(s, v, &text);
-    buf_printf(&text, " %s (%" PRIu64 " of the last %" PRIu64 "), %ssince %s UTC.", verb_of(how, v->kind), v->bad,
-               v->total, v->is_lasting ? "" : "in bursts ", since);
+    buf_printf(&text, " %s (%" PRIu64 " of the last %" PRIu64 "), %ssince %s UTC.", verb_of(how, v), v->bad, v->total,
+               v->is_lasting ? "" : "in bursts ", since);
     if (v->reason[0])
         buf_printf(&text, " Most often: %s.", v->reason);
     if (v->node[0] && !is_of_node(v))

@@ -15,10 +15,11 @@
 struct function_docs;
 
 struct docs_options {
-    bool named_types;     /* requests.named_types */
-    bool typed_errors;    /* requests.typed_errors */
-    bool declared_errors; /* requests.declared_errors, if typed_errors is on too */
-    bool spec_arguments;  /* requests.spec_arguments */
+    bool named_types;      /* requests.named_types */
+    bool typed_errors;     /* requests.typed_errors */
+    bool declared_errors;  /* requests.declared_errors, if typed_errors is on too */
+    bool declared_details; /* requests.declared_details */
+    bool spec_arguments;   /* requests.spec_arguments */
     bool ahead; /* whether nodes are asked after each change of the store, before anybody wants a description */
 };
 

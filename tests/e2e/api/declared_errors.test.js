@@ -3,7 +3,7 @@
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
 const { Conn } = require("../client");
-const { Run } = require("../harness");
+const { Run, freePort, httpGet } = require("../harness");
 const { post } = require("../support/http_client");
 const { jwt, startGateway, startTill } = require("../support/till");
 
@@ -50,7 +50,7 @@ it("names the errors of the first calls, before which nobody has read the specs"
 for (const [value, status, code] of [
   ["{:error, :out_of_stock}", 422, "out_of_stock"],
   ['{:error, :"é \\"x\\""}', 422, 'é "x"'],
-  ['{:error, {:too_few, "secret"}}', 422, "too_few"],
+  ['{:error, {:too_few, ["secret"]}}', 422, "too_few"],
   ["{:error, :secret, :step_failed, %{secret: 1}}", 422, "step_failed"],
   ["{:error, :not_found}", 404, "not_found"],
   ["{:error, :timeout}", 504, "deadline_exceeded"],
@@ -71,14 +71,47 @@ for (const [value, status, code] of [
   });
 }
 
-it("changes only the answer: retries and the log are those of earlier defaults", async () => {
-  for (const [at, code] of [[gateway, "out_of_stock"], [hiding, "internal"]]) {
-    const { json } = await byHttp("retried", { id: code, how: "refuse" }, at);
-    assert.equal(json.code, at === gateway ? code : "unavailable");
+for (const [reason, code, message, details] of [
+  ["{:too_many, %{max: 3}}", "too_many", "too_many", { max: 3 }],
+  ['{:declined, "No funds"}', "declined", "No funds"],
+  ['{:late, "Too late", since: ~D[2026-01-02]}', "late", "Too late", { since: "2026-01-02" }],
+  ["{:too_many, %{max: 3, secret: 1}}", "too_many", "too_many"],
+  ['{:too_many, "secret"}', "too_many", "too_many"],
+  ["{:declined, %{secret: 1}}", "declined", "declined"],
+  ['{:failed, "secret"}', "failed", "failed"],
+  ["{:failed, %{secret: 1}}", "failed", "failed"],
+  ["{:partly, %{id: 1, cause: :secret}}", "partly", "partly"],
+  ["{:unreadable, :enospc}", "unreadable", "unreadable"],
+  ['{:raised, %ArgumentError{message: "secret"}}', "raised", "raised"],
+]) {
+  it(`tells of ${reason} what the @spec spells out (E-3202)`, async () => {
+    const args = returning(`{:error, ${reason}}`);
+    const answers = [(await byHttp("order", args)).json, await byChannel("order", args), await byMcp("order", args)];
+    for (const answer of answers)
+      assert.deepEqual([answer.code, answer.message ?? answer.error, answer.details], [code, message, details]);
+  });
+}
+
+it("counts one as a refusal, under its name", async () => {
+  const admin = await freePort();
+  const fresh = await startGateway(run, `admin: {port: ${admin}}\n${settings("")}`, { name: "counting" });
+  await byHttp("close", {}, fresh);
+  await fresh.waitLine(/level=info.*function returned an error.*class=invalid_request code="?still_open/);
+  const { body } = await httpGet(admin, "/metrics");
+  assert.match(body, /^beamgate_requests_total\{result="internal"\} 0$/m);
+  assert.match(body, /^beamgate_requests_total\{result="invalid_request"\} 1$/m);
+  assert.match(body, /^beamgate_declared_errors_total\{service="till",request_type="close",code="still_open"\} 1$/m);
+  const { failed, refused } = JSON.parse((await httpGet(admin, "/failures.json")).body);
+  assert.deepEqual([failed, refused.map((row) => row.class)], [[], ["still_open"]]);
+});
+
+it("is retried as with earlier defaults", async () => {
+  for (const [at, code] of [[gateway, "out_of_stock"], [hiding, "unavailable"]]) {
+    assert.equal((await byHttp("retried", { id: code, how: "refuse" }, at)).json.code, code);
     assert.equal((await till.ids("ran")).filter((id) => id === code).length, 2);
-    await at.waitLine(/warning.*function returned an error.*class=unavailable.*request_type="?retried/);
-    assert.equal((await byHttp("sync", { id: "1", how: "refuse" }, at)).json.code, code);
   }
+  await byHttp("retried", { id: "multi", how: "return {:error, :step, :step_failed, %{}}" });
+  assert.equal((await till.ids("ran")).filter((id) => id === "multi").length, 1);
 });
 
 it("hides the atom if an after hook has replaced the error", async () => {
@@ -93,9 +126,9 @@ it("keeps the whole reason for an operator, and with detail_error", async () => 
   const detailed = await startGateway(run, settings("detail_error: true"), { name: "detailed" });
   const { json } = await byHttp("sync", args, detailed);
   assert.equal(json.code, "too_few");
-  assert.match(JSON.stringify(json), /\{:too_few, 3\}/);
+  assert.equal(json.message, "Internal Server Error: {:error, {:too_few, 3}}");
   const said = await gateway.ctl("call", "till", "sync", JSON.stringify(args)).catch((e) => e.stdout + e.stderr);
-  assert.match(said, /Internal Server Error: \{:error, \{:too_few, 3\}\}/);
+  assert.match(said, /ctl: too_few: \{:error, \{:too_few, 3\}\}/);
 });
 
 it("lists the names in OpenAPI and TypeScript", async () => {

@@ -19,6 +19,7 @@ defmodule Till do
             {"hooked", :write, args, [after_execute: {Till, :invite_retry}]},
             {"watched", :write, args, [after_execute: {Till, :pass}]},
             {"close", :close, [], []},
+            {"order", :order, args, []},
             {"watch", :watch, args, [response_type: :stream, request_info: true]},
             {"guarded", :watch, args, [response_type: :stream, request_info: true, before_execute: {Till, :admit}]}
           ] do
@@ -37,6 +38,17 @@ defmodule Till do
     :ets.insert(Till, {:ran, id})
     act(id, how)
   end
+
+  @type explained ::
+          {:too_many, %{max: pos_integer}}
+          | {:declined, String.t()}
+          | {:late, String.t(), [since: Date.t()]}
+          | {:failed, term}
+          | {:partly, %{id: integer, cause: term}}
+          | {:unreadable, File.posix()}
+          | {:raised, %ArgumentError{}}
+  @spec order(String.t(), String.t()) :: {:error, explained | term}
+  def order(id, how), do: act(id, how)
 
   @spec close() :: :ok | {:error, :still_open}
   def close, do: {:error, :still_open}

@@ -18,7 +18,7 @@ static struct fake_world world;
 static struct told told[MOST];
 static unsigned count;
 static uint32_t one_in, max_per_s;
-static bool ignores_parent;
+static bool ignores_parent, is_declared;
 
 static void on_span(void *ctx, const struct trace_span *s)
 {
@@ -45,6 +45,7 @@ static void on_span(void *ctx, const struct trace_span *s)
 static void adjust(struct gateway_options *o)
 {
     o->span = (struct span_ops){NULL, on_span, one_in, max_per_s, ignores_parent};
+    o->set.typed_errors = o->set.declared_errors = is_declared ? TOGGLE_ON : TOGGLE_OFF;
 }
 
 static void begin(uint32_t one_of, uint32_t most)
@@ -129,8 +130,9 @@ static void request_info_has_the_trace(void **state)
     fake_request(&world, "1", ASK("info", OF_TRACE(PARENT)));
     fake_request(&world, "2", ASK("info", ""));
     fake_answer(&world, 0, CALL_RETURN, "{:ok, 1}");
-    snprintf(want, sizeof(want), "[%%{request_id: \"r\", user_id: \"u1\", device_id: nil, traceparent: \"00-%s-%s-01\"}]",
-             told[1].trace, told[1].id);
+    snprintf(want, sizeof(want),
+             "[%%{request_id: \"r\", user_id: \"u1\", device_id: nil, traceparent: \"00-%s-%s-01\"}]", told[1].trace,
+             told[1].id);
     assert_call_args(&world, 0, want);
     assert_call_args(&world, 1, "[%{request_id: \"r\", user_id: \"u1\", device_id: nil}]");
     fake_world_fini(&world);
@@ -154,6 +156,25 @@ static void failures_and_clients_that_leave_end_their_spans(void **state)
 }
 
 /* Clients may ask for it as often as they like. */
+/* E-3201 */
+static void a_declared_error_gives_its_span_its_name(void **state)
+{
+    (void)state;
+    is_declared = true;
+    begin(1, 100);
+    is_declared = false;
+    fake_request(&world, "1", ASK("f", ""));
+    fake_answer(&world, 0, CALL_RETURN, "{:error, :out_of_stock}");
+    struct fake_call *question = &world.call[1];
+    struct buf specs = {0};
+    term_put_binary(&specs, SLICE_LIT("{\"$errors\":{\"f/0\":[\"out_of_stock\"]}}"));
+    question->open = false;
+    question->done(question->owner, question->tag, CALL_RETURN, buf_slice(&specs));
+    buf_fini(&specs);
+    assert_string_equal(told[count - 1].what, "svc/f out_of_stock");
+    fake_world_fini(&world);
+}
+
 static void so_many_a_second_and_no_more(void **state)
 {
     (void)state;
@@ -177,6 +198,7 @@ int main(void)
         cmocka_unit_test(a_client_may_name_a_trace_for_all_its_requests),
         cmocka_unit_test(request_info_has_the_trace),
         cmocka_unit_test(failures_and_clients_that_leave_end_their_spans),
+        cmocka_unit_test(a_declared_error_gives_its_span_its_name),
         cmocka_unit_test(so_many_a_second_and_no_more),
     };
     return cmocka_run_group_tests_name("request_span", tests, NULL, NULL);
