@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "codec/baggage.h"
+#include "codec/host_name.h"
 #include "codec/ip_address.h"
 #include "codec/http_head.h"
 #include "auth/jwt.h"
@@ -104,6 +105,15 @@ static const char *check_host(const char *text)
     struct origin o;
     bool ok = origin_parse_host(slice_str(text), &o) == BG_OK && !o.port;
     return ok ? NULL : "is not a host name; write it as in the address bar, without scheme and port";
+}
+
+static const char *check_host_or_wildcard(const char *text)
+{
+    const char *parent = host_name_is_wildcard(slice_str(text)) ? text + strlen("*.") : text;
+    bool is_below_no_name = parent != text && (parent[0] == '.' || parent[0] == '[');
+    if (is_below_no_name || strchr(parent, '*'))
+        return "is not a wildcard; a star stands for the whole first label, as in *.example.com";
+    return check_host(parent);
 }
 
 static const char *check_auth_type(const char *text)
@@ -391,6 +401,12 @@ const char *config_release_default(const struct option *o, unsigned rank)
             value = pair[1];
     }
     return value;
+}
+
+uint32_t config_http2_idle_ms(const struct server_config *c)
+{
+    bool follows_keep_alive = !c->listen.http2_idle_ms && config_release_rank(c->defaults) >= config_release_rank("0.9");
+    return follows_keep_alive ? c->listen.keep_alive_ms : c->listen.http2_idle_ms;
 }
 
 const char *config_check_defaults(const char *text)

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "codec/host_name.h"
 #include "edge/connect_info.h"
 #include "edge/http_routes.h"
 
@@ -149,21 +150,26 @@ static bool takes_other_paths(const struct hosted_path *host, const struct http_
            !app_has_route(host->app, NULL, h->path);
 }
 
-static bool is_name(struct slice name, const char *wanted)
-{
-    return name.len && name.len == strlen(wanted) && strncasecmp(name.ptr, wanted, name.len) == 0;
-}
-
 /* Returns 0 if the application does not serve that name and port, and more the better it fits (H-011). */
 static unsigned host_fit(const struct app *app, struct slice name, uint16_t port)
 {
+    enum { SERVES = 1, BY_WILDCARD = 1, BY_URL = 2, BY_PORT = 4, BY_NAME = 8 };
     const struct application_settings *set = app->set;
-    bool named = false;
-    for (uint32_t i = 0; i < set->hosts_count; i++)
-        named = named || is_name(name, set->hosts[i]);
-    if ((set->hosts_count && !named) || (set->port && set->port != port))
+    bool is_named = false, fits_wildcard = false;
+    for (uint32_t i = 0; i < set->hosts_count; i++) {
+        is_named = is_named || host_name_same(name, slice_str(set->hosts[i]));
+        fits_wildcard = fits_wildcard || host_name_fits_wildcard(name, slice_str(set->hosts[i]));
+    }
+    if ((set->hosts_count && !is_named && !fits_wildcard) || (set->port && set->port != port))
         return 0;
-    return 1 + (named ? 4u : 0) + (set->port ? 2u : 0) + is_name(name, app->url_host);
+    unsigned fit = SERVES;
+    if (set->hosts_count)
+        fit += is_named ? BY_NAME : BY_WILDCARD;
+    if (set->port)
+        fit += BY_PORT;
+    if (host_name_same(name, slice_str(app->url_host)))
+        fit += BY_URL;
+    return fit;
 }
 
 /* The same for a request. Of two applications on one host, the one without a sub-path gets what is below none. */

@@ -2,6 +2,7 @@
 #include "served_hosts.h"
 
 #include "certificates.h"
+#include "codec/host_name.h"
 
 /* Phoenix says localhost where nobody has named a host. */
 static const char *endpoint_host(const struct server *s, uint32_t application)
@@ -10,11 +11,11 @@ static const char *endpoint_host(const struct server *s, uint32_t application)
     return host[0] && strcmp(host, "localhost") != 0 ? host : NULL;
 }
 
-/* An IPv6 address loses its brackets. */
+/* An IPv6 address loses its brackets, and a name its final dot. */
 static struct slice bare_host(const char *host)
 {
     size_t len = strlen(host);
-    return host[0] == '[' && len > 2 ? slice_make(host + 1, len - 2) : slice_make(host, len);
+    return host[0] == '[' && len > 2 ? slice_make(host + 1, len - 2) : host_name_relative(slice_make(host, len));
 }
 
 bool served_host_at(const struct server *s, uint32_t n, struct served_host *host)
@@ -46,10 +47,16 @@ struct slice served_host_for_redirect(void *server, struct slice asked)
 {
     const struct server *s = server;
     struct served_host host;
-    for (uint32_t n = 0; served_host_at(s, n, &host); n++)
-        if (slice_eq_nocase(host.name, asked))
+    struct slice first = SLICE_NONE;
+    bool fits_wildcard = false;
+    for (uint32_t n = 0; served_host_at(s, n, &host); n++) {
+        if (host_name_same(host.name, asked))
             return host.name;
-    if (certificates_cover(s, asked, 0))
-        return asked;
-    return served_host_at(s, 0, &host) ? host.name : certificates_first_name(s);
+        fits_wildcard = fits_wildcard || host_name_fits_wildcard(asked, host.name);
+        if (!first.len && !host_name_is_wildcard(host.name))
+            first = host.name;
+    }
+    if (fits_wildcard || certificates_cover(s, host_name_relative(asked), 0))
+        return host_name_relative(asked);
+    return first.len ? first : certificates_first_name(s);
 }

@@ -5,14 +5,14 @@
 #include "server_state.h"
 
 struct served_host {
-    struct slice name; /* valid until the loop turns */
+    struct slice name; /* a name or a wildcard, valid until the loop turns */
     uint32_t port;     /* the only port on which it is served, or 0 */
 };
 
 /* Gives host number n, of listen.host, acme.hosts and each application's hosts or URL. Returns false after the last. */
 bool served_host_at(const struct server *s, uint32_t n, struct served_host *host);
-/* Returns the host for a redirect: `asked` if it is served or on a certificate, else the first such name. It is empty
- * if the gateway knows none. */
+/* Returns the host for a redirect: `asked` if it is served or on a certificate, else the first such name that is no
+ * wildcard. It is empty if the gateway knows none. */
 struct slice served_host_for_redirect(void *server, struct slice asked);
 
 #endif

@@ -100,6 +100,24 @@ describe("two endpoints with one path", () => {
     await to.stop();
   });
 
+  it("are told apart by a wildcard for one label, and by any spelling of a host (H-011)", async () => {
+    const entries = [entry("App", ', hosts: ["*.shop.test"]'), entry("Admin", ", hosts: [staff.shop.test, b.test.]")];
+    const to = await start("wildcard", entries);
+    const at = (host) => userAt(to, { headers: { host } });
+    for (const host of ["acme.shop.test", "A-1.Shop.test.:443"]) assert.equal(await at(host), "anonymous", host);
+    for (const host of ["staff.shop.test", "Staff.shop.test.", "b.test"]) assert.equal(await at(host), "admin", host);
+    for (const host of ["shop.test", ".shop.test", "a.b.shop.test", "ashop.test", "a.shop.test..", "a.shop.test.org"])
+      await assert.rejects(at(host), { status: 404 }, host);
+    await to.stop();
+  });
+
+  it("prefer the host of their url to a wildcard, also with a final dot (H-011)", async () => {
+    const to = await start("url", [entry("App", ', hosts: ["*.test"]'), entry("Admin")]);
+    const at = (host) => userAt(to, { headers: { host } });
+    assert.deepEqual([await at("else.test"), await at("admin.test.")], ["anonymous", "admin"]);
+    await to.stop();
+  });
+
   it("are told apart by `port`", async () => {
     const port = await freePort();
     const entries = [entry("App"), entry("Admin", `, port: ${port}`)];

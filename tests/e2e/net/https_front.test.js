@@ -100,6 +100,17 @@ it("pages, posts and sockets are redirected, and never to an unknown host (W-280
     assert.equal(await redirect("//x", host), "https://shop.test//x", host);
 });
 
+it("a redirect keeps a subdomain that a wildcard names, and never leads to the wildcard (W-2802)", async () => {
+  const text = 'applications: [{nodes: [app@127.0.0.1], endpoint: App.Endpoint, hosts: ["*.shop.test", shop.test]}]';
+  const started = await startAlone(run, text, { listen: "https_redirect: 443", wait: false });
+  await started.waitLine(/listening for operators/);
+  const { port } = started;
+  for (const host of ["acme.shop.test", "acme.shop.test.:80"])
+    assert.equal(await redirect("/x", host, { port }), "https://acme.shop.test/x", host);
+  for (const host of ["a.b.shop.test", "else.test/.shop.test", "*.shop.test", "shop.test."])
+    assert.equal(await redirect("/x", host, { port }), "https://shop.test/x", host);
+});
+
 it("challenges, probes and a trusted proxy's HTTPS pass (W-2802)", async () => {
   assert.equal(await redirect("/.well-known/acme-challenge/abc", "shop.test"), 200);
   assert.match(await redirect("/.well-known/acme-challenge/../../login", "shop.test"), /^https:/);
@@ -131,6 +142,7 @@ it("--check explains mistakes", () => {
   const pair = `{certificate: ${pairs[0].crt}, key: ${pairs[0].key}}`;
   for (const [text, message] of [
     ["listen: {port: 1, hsts: true}", /such as max-age=/],
+    ['listen: {port: 1}\napplications: [{nodes: [a@h], hosts: ["a*.shop.test"]}]', /whole first label/],
     [`listen: {port: 1, https_redirect: 443, tls_certificates: [${pair}]}`, /for a port without TLS/],
     [`listen: {port: 1, tls_certificates: [${pair}, ${pair.replace("shop.key", "www.key")}]}`, /www.key.*mismatch/],
     ["listen: {port: 1}\nlisteners: [{address: 0.0.0.0, port: 1}]", /overlap on port 1/],

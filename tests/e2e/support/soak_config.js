@@ -100,7 +100,7 @@ const clusterSettings = (place) => ({
     {
       nodes: nodesNamed("pages"),
       endpoint: "Pages.Endpoint",
-      hosts: ["shop.test"],
+      hosts: ["*.test"],
       paths: ["/live"],
       pages: true,
       wait_ms: MINUTE_MS,
