@@ -5,6 +5,8 @@
 %% Plug calls these.
 -export([send_resp/4, send_file/6, send_chunked/3, chunk/2, read_req_body/2, inform/3, push/3, upgrade/3,
          get_peer_data/1, get_sock_data/1, get_ssl_data/1, get_http_protocol/1]).
+%% WebSockAdapter calls this.
+-export(['websock_upgrade?'/0]).
 -import(beamgate_host_endpoint, [option/3, segments/1]).
 -include("beamgate_host.hrl").
 
@@ -14,11 +16,12 @@
 
 -include("beamgate_lock.hrl").
 
-%% WebSockAdapter accepts adapters by name. This module borrows the name that Bandit gave up in 1.4 (A-079). Beside an
-%% older Bandit it takes Plug's test adapter, or Cowboy's name where WebSockAdapter is too old for that one (A-005).
+%% Up to 0.6, WebSockAdapter accepts adapters only by name. There this module borrows the name that Bandit gave up in
+%% 1.4 (A-079). Beside an older Bandit it takes Plug's test adapter, or Cowboy's name where WebSockAdapter is too old
+%% for that one (A-005).
 -spec adapter() -> atom().
 adapter() ->
-    Names = ['Elixir.Bandit.HTTP2.Adapter', test, 'Elixir.Plug.Cowboy.Conn'],
+    Names = [?MODULE, 'Elixir.Bandit.HTTP2.Adapter', test, 'Elixir.Plug.Cowboy.Conn'],
     case code:ensure_loaded('Elixir.WebSockAdapter') of
         {module, _} -> hd(lists:dropwhile(fun(Name) -> not accepted(Name) end, Names) ++ [none]);
         {error, _} -> ?MODULE
@@ -30,7 +33,8 @@ default_options() ->
     try trial(adapter()) catch _:_ -> [] end.
 
 accepted(Name) ->
-    try (Name =:= test orelse borrow(Name)) andalso is_list(trial(Name)) catch _:_ -> false end.
+    Exists = lists:member(Name, [?MODULE, test]),
+    try (Exists orelse borrow(Name)) andalso is_list(trial(Name)) catch _:_ -> false end.
 
 trial(Name) ->
     Headers = [{<<"host">>, <<"trial">>}, {<<"connection">>, <<"upgrade">>}, {<<"upgrade">>, <<"websocket">>},
@@ -126,6 +130,9 @@ read_req_body(#{body := Body} = Payload, Options) ->
 -spec upgrade(map(), atom(), term()) -> {ok, map()} | {error, not_supported}.
 upgrade(Payload, websocket, Upgrade) -> {ok, Payload#{upgrade => Upgrade}};
 upgrade(_, _, _) -> {error, not_supported}.
+
+-spec 'websock_upgrade?'() -> true.
+'websock_upgrade?'() -> true.
 
 -spec inform(map(), 100..199, headers()) -> {error, not_supported}.
 inform(_, _, _) -> {error, not_supported}.

@@ -539,7 +539,7 @@ defmodule HostTest do
         {Plug.Cowboy.Conn, [Bandit.HTTP2.Adapter], ~c"0.5.6"}
       ],
       # Only the stand-in can play an older WebSockAdapter.
-      version == ~c"0.5.9" or not real do
+      not real or (version == ~c"0.5.9" and not Code.ensure_loaded?(WebSockAdapter.ConnAdapter)) do
     test "#{inspect(adapter)} carries the request as it came (A-005, A-071, A-079)", %{collector: collector} do
       unload = fn -> for name <- @borrowed, do: {:code.purge(name), :code.delete(name), :code.purge(name)} end
       unload.()
@@ -566,6 +566,19 @@ defmodule HostTest do
       assert Enum.any?(warnings, &(&1 =~ "validate_header_keys_during_test")) == testing
       assert Application.get_env(:plug, :validate_header_keys_during_test, true) != testing
       assert function_exported?(unquote(adapter), :beamgate, 0) != testing
+    end
+  end
+
+  if not real or Code.ensure_loaded?(WebSockAdapter.ConnAdapter) do
+    test "a WebSockAdapter with the public hook needs no borrowed name (A-079)", %{collector: collector} do
+      for name <- @borrowed, do: {:code.purge(name), :code.delete(name), :code.purge(name)}
+      set_version(:websock_adapter, ~c"0.7.2")
+
+      request(collector, 1, "/raw/websocket")
+      assert_receive {1, {:upgraded, pid, _, %{timeout: 5000, max_frame_size: 99, compress: true}}}
+      push(pid, {:text, "first"})
+      assert_receive {1, :text, "first"}
+      assert Enum.filter(@borrowed, &function_exported?(&1, :beamgate, 0)) == []
     end
   end
 

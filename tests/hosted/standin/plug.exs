@@ -166,9 +166,11 @@ defmodule WebSockAdapter do
     {WebSockAdapter.CowboyAdapter, {handler, flags, state}, Map.put(cowboy, :idle_timeout, options[:timeout] || 60_000)}
   end
 
-  # Versions before 0.5.7 refuse the test adapter.
+  # Versions before 0.5.7 refuse the test adapter. Those after 0.6 take any adapter that says that it can upgrade.
   defp arguments(adapter, handler, state, options) do
     testing = adapter == Plug.Adapters.Test.Conn and Application.spec(:websock_adapter, :vsn) >= ~c"0.5.7"
-    if adapter in @bandit or testing, do: {handler, state, options}, else: raise(ArgumentError, "unknown adapter")
+    offers = Application.spec(:websock_adapter, :vsn) >= ~c"0.7" and function_exported?(adapter, :websock_upgrade?, 0)
+    if not (adapter in @bandit or testing or offers), do: raise(ArgumentError, "unknown adapter")
+    {handler, state, options}
   end
 end
