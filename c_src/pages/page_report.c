@@ -264,8 +264,20 @@ void page_note_status(struct page *p, unsigned status)
     histogram_add(&o->metrics->time[TIME_PAGE], p->head_us);
 }
 
+/* A trusted proxy may be an nginx that follows the header. */
+static void warn_of_accel_redirect(const struct page *p, struct slice headers)
+{
+    if (!http_line_value(headers, SLICE_LIT("x-accel-redirect")).ptr)
+        return;
+    const struct client_source *from = http_exchange_source(part_of(p)->edge.http, p->exchange);
+    if (from && !from->forwarded)
+        log_limited(LOG_WARNING, "pages", "a response has X-Accel-Redirect, which only nginx follows",
+                    "path=%s hint=\"send the file with Plug.Conn.send_file\"", log_text(page_head_path(&p->head)));
+}
+
 void page_note_response(struct page *p, struct slice headers)
 {
+    warn_of_accel_redirect(p, headers);
     if (!is_on(p->app->set->access_log))
         return;
     struct slice id = http_line_value(headers, SLICE_LIT("x-request-id"));

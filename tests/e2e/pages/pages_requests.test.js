@@ -52,6 +52,13 @@ after(() => {
   return run?.stop();
 });
 
+it("the log names X-Accel-Redirect, unless a trusted proxy may follow it", async () => {
+  await ask(port, "/accel/proxied", { localAddress: "127.0.0.3" });
+  await ask(port, "/accel/direct");
+  await gateway.waitLine(/X-Accel-Redirect.*path="\/accel\/direct".*send_file/);
+  assert.equal(gateway.count(/X-Accel-Redirect/), 1);
+});
+
 it("the node listens on the link's address and pages_ports, only to the secret (U-002, U-007)", BANDIT, async () => {
   const listening = `for p <- Port.list(), {:ok, {a, ${pagesPort}}} <- [:inet.sockname(p)], uniq: true, do: a`;
   assert.equal(await node.run(listening), "[{127, 0, 0, 1}]");

@@ -31,6 +31,9 @@ defmodule Pages.Routes do
   def call(%{path_info: ["header", bytes]} = conn),
     do: conn |> put_resp_header("x-large", String.duplicate("x", String.to_integer(bytes))) |> send_resp(200, "")
 
+  def call(%{path_info: ["accel", _]} = conn),
+    do: conn |> put_resp_header("x-accel-redirect", "/internal/file") |> send_resp(200, "")
+
   def call(%{path_info: ["cookies"]} = conn),
     do: conn |> put_resp_cookie("a", "1") |> put_resp_cookie("b", "2") |> send_resp(200, "")
 
