@@ -157,7 +157,8 @@ void facts_add_cause(const struct facts *f, char *reason, size_t size)
         }
     }
     if (f->seen && f->seen->dns_fails)
-        add(reason, size, "; ", SLICE_LIT("likely cause: a name of discovery.dns cannot be looked up"));
+        add(reason, size, "; ",
+            SLICE_LIT("likely cause: a name of discovery.dns cannot be looked up, or has only SRV records"));
     else if (f->seen && f->seen->dns_answers && list_empty(&f->seen->all))
         add(reason, size, "; ", SLICE_LIT("likely cause: no node answers at the addresses of discovery.dns"));
 }
