@@ -285,7 +285,8 @@ describe("by rpc", () => {
     await say("second");
     await eventually(() => got.length === 1, "on the channel of the group");
     await dan.quiet();
-    await settled(channel.leave());
+    channel.leave(); // phoenix.js confirms that by itself, before the gateway has seen it.
+    await dan.quiet();
     await say("third");
     assert.equal((await dan.message()).message, "third");
     assert.deepEqual(got, ["second"]);
