@@ -34,8 +34,14 @@ struct http2 {
     uint32_t live;             /* streams that are not abandoned */
     uint32_t resets;           /* RST_STREAM frames of the client */
     size_t decoded;            /* bytes of heads in this read */
-    enum { HTTP2_SERVING, HTTP2_WARNED, HTTP2_CLOSING } phase;
-    bool serving; /* within a turn, which ends with a flush */
+    enum {
+        HTTP2_SERVING,
+        HTTP2_WARNED,      /* after the first GOAWAY */
+        HTTP2_WARNED_IDLE, /* the same if it had no streams then: new ones wait until the client shows that it stays */
+        HTTP2_CLOSING      /* after the GOAWAY that names the last stream */
+    } phase;
+    int32_t last_before_warning; /* the id of the last stream that came before the first GOAWAY */
+    bool serving;                /* within a turn, which ends with a flush */
     bool failed;
 };
 

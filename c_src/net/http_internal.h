@@ -118,7 +118,8 @@ struct http_server {
     struct http_options o;
     struct conn_queue reading;
     struct list busy;
-    struct list idle; /* between two requests, for longest first */
+    struct list idle;       /* HTTP/1 connections between two requests, for longest first */
+    struct list idle_http2; /* the same of HTTP/2 */
     uint32_t count;
     struct slots handles;
     struct http_exchange *asking; /* the exchange whose handler is running */

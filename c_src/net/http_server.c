@@ -1,13 +1,13 @@
 /*
  * http_server.c: keeps the connections, and follows the life of an exchange from its handler to its end.
  *
- * Invariants: a connection is on `idle` between two requests, else on `busy`. A client has a deadline, except while it is
+ * Invariants: a connection is on an idle list between two requests, else on `busy`. A client has a deadline, except while it is
  * parked or proxied, or keeps up with its response. It counts at the gate until it ends or becomes a WebSocket, which takes
  * the entry over. An exchange is never freed while its handler runs.
  */
 #include "http_wire.h"
 
-enum { HANDLES_MAX = 1 << 20 };
+enum { HANDLES_MAX = 1 << 20, ROOM_CANDIDATES = 8 };
 
 /* --- what a client holds ------------------------------------------------------------------------------------------ */
 
@@ -217,7 +217,8 @@ void http_connection_enter(struct http_connection *c, enum connection_state stat
     c->state = state;
     c->since_us = s->o.timers->now_us;
     list_remove(&c->node);
-    list_append(state == CONNECTION_IDLE ? &s->idle : &s->busy, &c->node);
+    struct list *idle = c->http2 ? &s->idle_http2 : &s->idle;
+    list_append(state == CONNECTION_IDLE ? idle : &s->busy, &c->node);
 }
 
 void http_connection_remove(struct http_connection *c)
@@ -271,6 +272,7 @@ struct http_server *http_server_new(const struct http_options *o)
     conn_queue_init(&s->reading);
     list_init(&s->busy);
     list_init(&s->idle);
+    list_init(&s->idle_http2);
     slots_init(&s->handles, HANDLES_MAX);
     return s;
 }
@@ -282,8 +284,10 @@ void http_server_free(struct http_server *s)
     s->keep_none = true;
     while (!list_empty(&s->busy))
         end_first(&s->busy);
-    while (http_server_make_room(s))
-        ;
+    while (!list_empty(&s->idle))
+        end_first(&s->idle);
+    while (!list_empty(&s->idle_http2))
+        end_first(&s->idle_http2);
     slots_fini(&s->handles);
     deferred_fini(&s->compressing);
     deferred_fini(&s->multiplexing);
@@ -314,16 +318,37 @@ void http_server_keep_none(struct http_server *s)
         list_each_safe (at, next, &s->busy)
             http_connection_send_away(container_of(at, struct http_connection, node));
     s->keep_none = true;
+    list_each_safe (at, next, &s->idle_http2)
+        http_connection_send_away(container_of(at, struct http_connection, node));
     list_each_safe (at, next, &s->idle) {
         struct http_connection *c = container_of(at, struct http_connection, node);
-        if (!http_connection_send_away(c) && conn_is_quiet(c->own.conn, c->since_us))
+        if (conn_is_quiet(c->own.conn, c->since_us))
             http_end(&c->own);
     }
     conn_queue_drop_quiet(&s->reading);
 }
 
+/* A client that still receives a response sends window updates. A closed socket would answer them with a reset, and
+ * lose the rest of that response. */
+static bool end_idle_http2(struct http_server *s)
+{
+    for (int i = 0; i < ROOM_CANDIDATES && !list_empty(&s->idle_http2); i++) {
+        struct http_connection *c = container_of(s->idle_http2.next, struct http_connection, node);
+        if (!conn_unsent(c->own.conn) && tcp_delivery(c->own.conn->fd) != TCP_UNDER_WAY) {
+            http_end(&c->own);
+            return true;
+        }
+        list_remove(&c->node);
+        list_append(&s->idle_http2, &c->node);
+    }
+    return false;
+}
+
+/* HTTP/2 goes first: it takes more memory, and its GOAWAY tells the client what it may repeat. */
 bool http_server_make_room(struct http_server *s)
 {
+    if (end_idle_http2(s))
+        return true;
     if (list_empty(&s->idle))
         return false;
     end_first(&s->idle);

@@ -26,12 +26,11 @@ static inline void http_connection_changed(struct http_connection *c)
         http1_changed(&c->own);
 }
 
-/* Asks the client to use another connection. Returns false if only the head of a response could say that. */
-static inline bool http_connection_send_away(struct http_connection *c)
+/* Asks the client to use another connection. With HTTP/1 only the head of a response could say that. */
+static inline void http_connection_send_away(struct http_connection *c)
 {
     if (c->http2)
         http2_go_away(c->http2);
-    return c->http2 != NULL;
 }
 
 /* ---- input ---- */

@@ -208,7 +208,7 @@ static struct upstream *take_idle(struct page_node *n, bool verify)
     return NULL;
 }
 
-/* An idle connection to any listener gives way to a request (U-035). */
+/* An idle connection, to any listener or else of a client, gives way to a request (U-035). */
 static bool find_descriptor(struct pages *all)
 {
     if (entrance_has_descriptor(all->edge.entrance))
@@ -221,6 +221,8 @@ static bool find_descriptor(struct pages *all)
             return true;
         }
     }
+    if (http_server_make_room(all->edge.http))
+        return true;
     metric_inc(all->o.metrics, METRIC_LIMIT_CONNECTIONS);
     limit_report(all->o.limits, LIMIT_OPEN_FILES, &(struct limit_hit){0});
     errno = EMFILE;

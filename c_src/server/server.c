@@ -455,7 +455,7 @@ static int start_edge(struct server *s, struct err *e)
     o.tell_ctx = s;
     o.max_unread_ms = c->limits.max_unread_ms;
     o.keep_alive_ms = c->listen.keep_alive_ms;
-    o.http2_idle_ms = c->listen.http2_idle_ms;
+    o.http2_idle_ms = config_http2_idle_ms(c);
     o.acme_webroot = c->listen.acme_webroot;
     o.ready_path = c->listen.ready_path;
     o.redirect_host = served_host_for_redirect;

@@ -75,7 +75,7 @@ struct slice http_server_body(const struct http_server *s);
 /* Whether the body of the request that request() is called for is too long, and has not been read. This happens only with
  * `strict`, and only to requests for which explains() is true. */
 bool http_server_body_is_too_long(const struct http_server *s);
-/* Closes the connection that has waited longest for another request. False: there is none. */
+/* Closes the connection that has waited longest for another request, one of HTTP/2 if possible. False: there is none. */
 bool http_server_make_room(struct http_server *s);
 /* Says whether the gateway drains. Meanwhile the response to a proxied request is the last of its connection, and one
  * without `keep` sends an HTTP/2 client away. */

@@ -11,7 +11,8 @@ function delay(from, to, ms) {
   from.on("error", () => {});
 }
 
-// Each new connection goes to the port that target() returns. Resolves with {port, close}.
+// Each new connection goes to the port that target() returns. Resolves with {port, close, connections}, of
+// which the last counts all that there have been.
 async function slowLink(target, roundTripMs) {
   const clients = new Set();
   const server = net.createServer({ noDelay: true, pauseOnConnect: true }, (client) => {
@@ -27,7 +28,7 @@ async function slowLink(target, roundTripMs) {
     server.close();
     for (const client of clients) client.destroy();
   };
-  return { port: server.address().port, close };
+  return { port: server.address().port, close, connections: () => clients.size };
 }
 
 module.exports = { slowLink };

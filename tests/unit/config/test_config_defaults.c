@@ -130,6 +130,28 @@ static void an_unknown_number_is_refused_once_with_the_known_ones(void **state)
     expect(BASE, "9.9", "--defaults: \"9.9\"" KNOWN);
 }
 
+static uint32_t http2_idle_ms_of(const char *yaml)
+{
+    struct config_report report;
+    config_report_init(&report);
+    struct server_config *c = config_parse("f.yml", slice_str(yaml), &report);
+    assert_non_null(c);
+    uint32_t ms = config_http2_idle_ms(c);
+    config_free(c);
+    config_report_fini(&report);
+    return ms;
+}
+
+static void an_idle_http2_connection_follows_keep_alive_from_0_9_on(void **state)
+{
+    (void)state;
+#define LISTEN(more) "applications: [{nodes: [a@h], endpoint: E}]\nlisten: {port: 4000" more "}\n"
+    assert_int_equal(http2_idle_ms_of("defaults: 0.8\n" LISTEN("")), 0);
+    assert_int_equal(http2_idle_ms_of("defaults: 0.9\n" LISTEN("")), 75000);
+    assert_int_equal(http2_idle_ms_of("defaults: 0.9\n" LISTEN(", keep_alive_ms: 620000")), 620000);
+    assert_int_equal(http2_idle_ms_of("defaults: 0.9\n" LISTEN(", http2_idle_ms: 10000")), 10000);
+}
+
 static void the_manual_says_how_each_older_default_behaves(void **state)
 {
     (void)state;
@@ -160,6 +182,7 @@ int main(void)
         cmocka_unit_test(the_values_of_the_release_are_shown_as_defaults),
         cmocka_unit_test(the_flag_wins_over_the_file),
         cmocka_unit_test(an_unknown_number_is_refused_once_with_the_known_ones),
+        cmocka_unit_test(an_idle_http2_connection_follows_keep_alive_from_0_9_on),
         cmocka_unit_test(the_manual_says_how_each_older_default_behaves),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -3,6 +3,8 @@
 
 #include <nghttp2/nghttp2.h>
 
+#include "net/tcp_bytes.h"
+
 enum { END = NGHTTP2_FLAG_END_STREAM, WHOLE = NGHTTP2_FLAG_END_HEADERS, FRAME_MAX = 16384 };
 
 static struct buf out; /* frames that flush() sends in one piece */
@@ -342,6 +344,87 @@ static void a_request_that_crosses_the_first_goaway_is_served(void **state)
     assert_true(heard(NGHTTP2_DATA, 1).bytes == 2 && heard(NGHTTP2_DATA, 1).flags == END);
 }
 
+static void cross_the_end_of_an_idle_connection(void)
+{
+    pass(11ULL * SECOND);
+    WAIT_FOR(heard(NGHTTP2_PING, 0).count);
+    request(1, END | WHOLE, "POST", "/", "");
+    flush();
+    assert_int_equal(w.count, 0);
+}
+
+static void a_request_that_crosses_the_idle_time_runs_once_its_client_has_answered(void **state)
+{
+    (void)state;
+    cross_the_end_of_an_idle_connection();
+    frame(NGHTTP2_PING, NGHTTP2_FLAG_ACK, 0, heard(NGHTTP2_PING, 0).last, 8);
+    flush();
+    WAIT_FOR(heard(NGHTTP2_GOAWAY, 0).count == 2);
+    assert_int_equal(get_be32(heard(NGHTTP2_GOAWAY, 0).last), 1);
+    assert_int_equal(w.count, 1);
+}
+
+/* So do undici 7 and Java 17.0.15, which report the request as failed. */
+static void it_never_runs_if_its_client_leaves_at_the_first_goaway(void **state)
+{
+    (void)state;
+    cross_the_end_of_an_idle_connection();
+    shutdown(w.client, SHUT_WR);
+    WAIT_FOR(w.closed);
+    assert_int_equal(w.count, 0);
+}
+
+static void it_is_refused_if_its_client_does_not_answer(void **state)
+{
+    (void)state;
+    cross_the_end_of_an_idle_connection();
+    pass(3ULL * SECOND);
+    WAIT_FOR(w.closed);
+    assert_int_equal(get_be32(heard(NGHTTP2_GOAWAY, 0).last), 0);
+    assert_int_equal(w.count, 0);
+}
+
+static void an_idle_connection_gives_way_before_an_older_one_of_http_1(void **state)
+{
+    int http2 = w.client, served = w.served;
+    (void)state;
+    connect_client();
+    send_all(SLICE_LIT("GET /own HTTP/1.1\r\nhost: x\r\n\r\n"));
+    WAIT_FOR(w.got.len);
+    int http1 = w.client;
+    w.client = http2;
+    buf_reset(&w.got);
+    request(1, END | WHOLE, "GET", "/own", "");
+    flush();
+    WAIT_FOR(heard(NGHTTP2_HEADERS, 1).count && tcp_delivery(served) == TCP_DELIVERED);
+    assert_true(http_server_make_room(w.http));
+    WAIT_FOR(w.closed);
+    assert_int_equal(get_be32(heard(NGHTTP2_GOAWAY, 0).last), 1);
+    assert_int_equal(http_server_count(w.http), 1);
+    close(http1);
+}
+
+static void a_connection_whose_response_is_under_way_does_not_give_way(void **state)
+{
+    static const char download[128 * 1024];
+    static const int small = 4096, large = 2 * sizeof(download);
+    (void)state;
+    setsockopt(w.client, SOL_SOCKET, SO_RCVBUF, &small, sizeof(small));
+    setsockopt(w.served, SOL_SOCKET, SO_SNDBUF, &large, sizeof(large));
+    get(1);
+    number_frame(NGHTTP2_WINDOW_UPDATE, 0, ROOM);
+    number_frame(NGHTTP2_WINDOW_UPDATE, 1, ROOM);
+    flush();
+    w.reads = false;
+    respond(0, 200, -1, "", false);
+    http_exchange_write(w.http, w.pages[0].exchange, slice_make(download, sizeof(download)), true);
+    pass(0);
+    assert_false(http_server_make_room(w.http));
+    w.reads = true;
+    WAIT_FOR(heard(NGHTTP2_DATA, 1).flags == END);
+    WAIT_FOR(http_server_count(w.http) == 0 || http_server_make_room(w.http));
+}
+
 /* The client is told that it may repeat such a request elsewhere. */
 static void a_request_that_the_last_goaway_refuses_never_starts(void **state)
 {
@@ -404,6 +487,11 @@ int main(void)
         CASE(requests_go_on_beside_a_download_that_keeps_the_socket_full),
         CASE(a_response_that_breaks_off_is_reset_behind_its_data),
         CASE(a_request_that_crosses_the_first_goaway_is_served),
+        CASE(a_request_that_crosses_the_idle_time_runs_once_its_client_has_answered),
+        CASE(it_never_runs_if_its_client_leaves_at_the_first_goaway),
+        CASE(it_is_refused_if_its_client_does_not_answer),
+        CASE(an_idle_connection_gives_way_before_an_older_one_of_http_1),
+        CASE(a_connection_whose_response_is_under_way_does_not_give_way),
         CASE(a_request_that_the_last_goaway_refuses_never_starts),
         CASE(an_idle_connection_is_closed_early_in_spite_of_pings),
         cmocka_unit_test_setup_teardown(the_idle_time_can_be_raised, greet_patiently, stop),
