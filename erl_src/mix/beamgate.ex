@@ -3,13 +3,15 @@ defmodule Mix.Tasks.Beamgate do
   @moduledoc """
   Runs the gateway with the given arguments, and exits with its exit code.
 
-      mix beamgate run -- mix phx.server
-      mix beamgate run -- iex -S mix phx.server
-      mix beamgate --application myapp@127.0.0.1 --pages
+      mix beamgate run --defaults 0.9 -- mix phx.server
+      mix beamgate run --defaults 0.9 -- iex -S mix phx.server
+      mix beamgate --defaults 0.9 --application myapp@127.0.0.1 --endpoint MyappWeb.Endpoint --pages
       mix beamgate ctl health
       mix beamgate --help
 
   The gateway stops gracefully when Mix ends. At SIGTERM, Mix waits for that. In a terminal, `run` takes the place of Mix.
+
+  To develop functions, see `mix beamgate.dev` and `mix beamgate.types`.
   """
   use Mix.Task
 

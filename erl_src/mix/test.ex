@@ -2,9 +2,9 @@ defmodule Beamgate.Test do
   @moduledoc """
   Calls your functions in ExUnit tests through the real gateway, as a client does.
 
-  Start the gateway in the last line of `test/test_helper.exs`, with each service and its supporter:
+  Start the gateway in the last line of `test/test_helper.exs`, with the modules that use `Beamgate.Service`:
 
-      Beamgate.Test.start!(services: [users: MyApp.Supporter])
+      Beamgate.Test.start!(services: [MyApp.Users])
 
   A test then calls a function as a user with roles, or as nobody:
 
@@ -13,9 +13,9 @@ defmodule Beamgate.Test do
         use Beamgate.Test
 
         test "only an admin deletes a user" do
-          assert {:ok, _} = call("users", "delete_user", %{id: "1"}, user: "ada", roles: ["admin"])
-          assert {:error, %{code: "permission_denied"}} = call("users", "delete_user", %{id: "1"}, user: "bob")
-          assert {:error, %{code: "unauthenticated"}} = call("users", "delete_user", %{id: "1"})
+          assert {:ok, _} = call("users", "delete", %{id: 1}, user: "ada", roles: ["admin"])
+          assert {:error, %{code: "permission_denied"}} = call("users", "delete", %{id: 1}, user: "bob")
+          assert {:error, %{code: "unauthenticated"}} = call("users", "delete", %{id: 1})
         end
       end
 
@@ -46,7 +46,7 @@ defmodule Beamgate.Test do
   @type supporter :: module() | {module(), atom(), [term()]}
 
   @type start_option ::
-          {:services, [{atom() | String.t(), supporter()}]}
+          {:services, [module() | {atom() | String.t(), supporter()}]}
           | {:file, Path.t()}
           | {:config, keyword()}
           | {:channel, keyword()}
@@ -93,8 +93,9 @@ defmodule Beamgate.Test do
 
   ## Options
 
-    * `:services` - the name of each service, with its `t:supporter/0`. Each supporter is called once. A list in a
-      FunConfig's `nodes` is replaced by this node; a function there must return this node itself.
+    * `:services` - modules that use `Beamgate.Service`, and the name of each other service with its `t:supporter/0`,
+      as in `[MyApp.Users, shop: MyApp.Supporter]`. Each supporter is called once. A list in a FunConfig's `nodes` is
+      replaced by this node; a function there must return this node itself.
     * `:file` - your `beamgate.yml`. Only the options that change answers are taken; docs/testing.md lists them.
     * `:config` - options as keyword lists, such as `[requests: [request_info: [:roles]]]`, which win over the file's.
       Without a file and `defaults`, the newest defaults apply.
@@ -171,10 +172,11 @@ defmodule Beamgate.Test do
   Returns the chunks of a `:stream` function as a lazy enumerable, which calls the function when it is read. It takes the
   options of `call/4`, except `:via`.
 
-  Each item is `{:ok, chunk}`, and the first is what the function has returned. If the call is refused or the stream
-  fails, the last is `{:error, error}`. A stream that is not read to its end, as with `Enum.take/2`, is stopped.
+  Each item is `{:ok, chunk}`, and with a hand-written FunConfig the first is what the function has returned. If the call
+  is refused or the stream fails, the last is `{:error, error}`. A stream that is not read to its end, as with
+  `Enum.take/2`, is stopped.
 
-      assert Enum.to_list(stream("users", "countdown", %{n: 2}, user: "ada")) == [ok: "started", ok: 2, ok: 1]
+      assert Enum.to_list(stream("users", "countdown", %{n: 2}, user: "ada")) == [ok: 2, ok: 1]
   """
   @spec stream(String.t() | atom(), String.t() | atom(), map(), [call_option()]) :: Enumerable.t()
   def stream(service, request_type, args \\ %{}, options \\ []) do

@@ -134,6 +134,8 @@ static enum delivery push_message(struct request *r, struct slice msg)
 /* The first chunk has a nested Response, success with the value of the initial call as its result (E-146). */
 static enum delivery push_first(struct request *r, struct slice value)
 {
+    if (term_is_atom(value, "$no_chunk")) /* E-1461 */
+        return DELIVERED;
     const struct response nested = {.result_term = value};
     struct err e = {.text = ""};
     struct buf json;

@@ -38,7 +38,7 @@ defmodule Beamgate.Test.Config do
 
   @doc "Returns the paths of the HTTP API and of MCP, where the configuration has them."
   @spec paths(map()) :: %{String.t() => String.t()}
-  def paths(config), do: Map.take(@paths, Map.keys(config))
+  def paths(config), do: for({name, _} <- @paths, config[name], into: %{}, do: {name, config[name]["path"]})
 
   # The file does not tell how production starts the gateway.
   @spec with_defaults(map(), Path.t() | nil) :: map()
@@ -52,8 +52,10 @@ defmodule Beamgate.Test.Config do
   # An HTTP request joins nothing, so it follows the rules of a channel without the join function.
   @spec serve_api(map(), String.t(), map()) :: map()
   defp serve_api(%{"sockets" => [socket]} = config, section, channel) when is_map_key(config, section) do
+    path = config[section]["path"] || @paths[section]
+
     merge(config, %{
-      section => %{"path" => @paths[section], "socket" => socket["path"], "channel" => section},
+      section => %{"path" => path, "socket" => socket["path"], "channel" => section},
       "sockets" => [
         %{socket | "channels" => socket["channels"] ++ [Map.put(ConfigFile.rules(channel), "topic", section)]}
       ]

@@ -17,14 +17,18 @@ defmodule Beamgate.Test.ConfigFile do
   @typedoc "The options, and those of the channel whose rules apply to each way of calling."
   @type t :: %{config: map(), channel: map(), http_api: map(), mcp: map()}
 
-  @doc "Lets the program read the file. Variables stay as they are, so only those of the options taken must be set."
+  @doc "Returns the options taken. Variables stay as they are, so only those of these options must be set."
   @spec read!(Path.t(), Path.t() | nil) :: t()
   def read!(_, nil), do: %{config: %{"http_api" => %{}}, channel: %{}, http_api: %{}, mcp: %{}}
 
-  def read!(program, path) do
+  def read!(program, path), do: take(whole!(program, path))
+
+  @doc "Lets the program read the file."
+  @spec whole!(Path.t(), Path.t()) :: map()
+  def whole!(program, path) do
     case System.cmd(program, ["--json", path], env: [{"BEAMGATE_UNDER_TEST", "1"}], stderr_to_stdout: true) do
-      {json, 0} -> take(Json.decode!(json))
-      {said, _} -> raise ArgumentError, "Beamgate.Test cannot use the file:\n\n#{said}"
+      {json, 0} -> Json.decode!(json)
+      {said, _} -> raise ArgumentError, "beamgate cannot use the file:\n\n#{said}"
     end
   end
 

@@ -12,18 +12,18 @@ defmodule Beamgate.Test.Distribution do
   # Another test VM may take a port first, or end its answering while this one registers.
   @attempts 5
 
-  @doc "Names the VM if it has no name. Returns the port of the node, or `:epmd` if somebody else has named it."
-  @spec ensure!() :: :inet.port_number() | :epmd
-  def ensure! do
+  @doc "Names the VM, after `prefix`. Returns the port of the node, or `:epmd` if somebody else has named it."
+  @spec ensure!(String.t()) :: :inet.port_number() | :epmd
+  def ensure!(prefix) do
     case :persistent_term.get(__MODULE__, nil) do
       {name, port} when name == node() -> port
-      _ -> if Node.alive?(), do: :epmd, else: start!(@attempts)
+      _ -> if Node.alive?(), do: :epmd, else: start!(prefix, @attempts)
     end
   end
 
-  @spec start!(pos_integer()) :: :inet.port_number()
-  defp start!(attempts) do
-    name = :"test_#{Base.encode16(:crypto.strong_rand_bytes(4), case: :lower)}@127.0.0.1"
+  @spec start!(String.t(), pos_integer()) :: :inet.port_number()
+  defp start!(prefix, attempts) do
+    name = :"#{prefix}_#{Base.encode16(:crypto.strong_rand_bytes(4), case: :lower)}@127.0.0.1"
     port = free_port()
     settings = [inet_dist_use_interface: @loopback, inet_dist_listen_min: port, inet_dist_listen_max: port]
 
@@ -33,10 +33,10 @@ defmodule Beamgate.Test.Distribution do
         port
 
       {:error, _} when attempts > 1 ->
-        start!(attempts - 1)
+        start!(prefix, attempts - 1)
 
       {:error, reason} ->
-        raise "Beamgate.Test cannot name this VM. Erlang needs a HOME for its cookie. The reason: #{inspect(reason)}"
+        raise "beamgate cannot name this VM. Erlang needs a HOME for its cookie. The reason: #{inspect(reason)}"
     end
   end
 

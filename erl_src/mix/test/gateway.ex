@@ -28,15 +28,34 @@ defmodule Beamgate.Test.Gateway do
   # The path of a Unix socket has about a hundred bytes.
   @tmp_dir_bytes_max 60
 
-  @type info :: %{port: :inet.port_number(), secret: String.t(), log: Path.t(), name: node(), paths: map()}
+  @type info :: %{
+          port: :inet.port_number(),
+          secret: String.t(),
+          log: Path.t(),
+          name: node(),
+          paths: map(),
+          program: Path.t(),
+          control: Path.t()
+        }
 
   @doc "Takes the options of `Beamgate.Test.start!/1`."
   @spec start!(keyword()) :: :ok
   def start!(options) do
     if options[:services] in [nil, []],
-      do: raise(ArgumentError, "name the services, as in [services: [users: MyApp.Supporter]]")
+      do: raise(ArgumentError, "name the services, as in [services: [MyApp.Users, shop: MyApp.Supporter]]")
 
+    options = Keyword.update!(options, :services, fn services -> Enum.map(services, &named!/1) end)
     if can_run?(), do: launch!(options), else: exclude_tests()
+  end
+
+  @spec named!(term()) :: {atom() | String.t(), Beamgate.Test.supporter()}
+  defp named!({_name, _supporter} = service), do: service
+
+  defp named!(module) do
+    unless is_atom(module) and Code.ensure_loaded?(module) and function_exported?(module, :__exposed__, 1),
+      do: raise(ArgumentError, "#{inspect(module)} does not use Beamgate.Service. Name its service, as in [shop: Shop]")
+
+    {module.__exposed__(:description).name, module}
   end
 
   @spec can_run?() :: boolean()
@@ -49,12 +68,13 @@ defmodule Beamgate.Test.Gateway do
     IO.puts("beamgate runs on Linux only, so the tests with the tag :beamgate are excluded.")
   end
 
+  @doc "Starts the gateway or raises. Each service has its name."
   @spec launch!(keyword()) :: :ok
-  defp launch!(options) do
+  def launch!(options) do
     if function_exported?(Mix, :ensure_application!, 1), do: apply(Mix, :ensure_application!, [:crypto])
     stop()
     program = program(options[:program])
-    node_port = Distribution.ensure!()
+    node_port = Distribution.ensure!("test")
     offers = for {_, supporter} <- options[:services], do: ask(supporter)
     folder = Path.join(tmp_dir(), "beamgate-test-#{random()}")
     facts = facts(program, folder, node_port, options[:services])
@@ -69,7 +89,7 @@ defmodule Beamgate.Test.Gateway do
       warn_of_other_services(log)
       unless Callers.in_use?(), do: IO.warn("#{program} is too old to give functions their test in $callers", [])
       info = %{port: port, secret: facts.secret, log: log, name: facts.name, paths: Config.paths(config)}
-      GenServer.call(__MODULE__, {:serves, info})
+      GenServer.call(__MODULE__, {:serves, Map.merge(info, %{program: program, control: facts.control})})
     rescue
       error ->
         stop()
@@ -136,17 +156,18 @@ defmodule Beamgate.Test.Gateway do
   end
 
   # It runs in the caller, so that an exception has its stack trace. The gateway judges whatever it returns.
+  @doc "Calls a supporter, and gives its functions to this node."
   @spec ask(Beamgate.Test.supporter()) :: term()
-  defp ask({module, function, args}) do
+  def ask({module, function, args}) do
     case apply(module, function, args) do
       {:ok, configs} when is_list(configs) -> {:ok, Enum.map(configs, &on_this_node/1)}
       other -> other
     end
   end
 
-  defp ask(module) when is_atom(module), do: ask({module, :get_config, []})
+  def ask(module) when is_atom(module), do: ask({module, :get_config, []})
 
-  defp ask(other),
+  def ask(other),
     do: raise(ArgumentError, "a supporter is a module or {module, function, args}, not #{inspect(other)}")
 
   @spec on_this_node(term()) :: term()

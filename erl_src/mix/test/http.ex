@@ -37,6 +37,17 @@ defmodule Beamgate.Test.Http do
     end
   end
 
+  @doc "Returns the text of the OpenAPI document, which the configuration must make public."
+  @spec openapi!() :: binary()
+  def openapi! do
+    gateway = Gateway.info!()
+
+    case request!(gateway, "GET #{path!(gateway, "http_api")}/openapi.json", [], "") do
+      {200, text} -> text
+      {status, text} -> raise "the gateway has not described its functions (#{status}): #{text}"
+    end
+  end
+
   @spec path!(Gateway.info(), String.t()) :: String.t()
   defp path!(gateway, section) do
     gateway.paths[section] || raise ArgumentError, "neither :file nor :config of Beamgate.Test.start!/1 has #{section}"
@@ -51,16 +62,20 @@ defmodule Beamgate.Test.Http do
   @spec post!(Gateway.info(), String.t(), [{String.t(), String.t()}], map(), keyword()) :: {pos_integer(), term()}
   defp post!(gateway, path, headers, value, options) do
     body = Json.encode!(value)
-    usual = [{"host", "127.0.0.1"}, {"content-type", "application/json"}, {"content-length", byte_size(body)}]
+    usual = [{"content-type", "application/json"}, {"content-length", byte_size(body)}]
+    headers = usual ++ headers ++ Channel.credentials(options, gateway.secret)
+    {status, json} = request!(gateway, "POST #{path}", headers, body)
+    {status, json && Json.decode!(json)}
+  end
 
-    lines =
-      for {name, text} <- usual ++ headers ++ Channel.credentials(options, gateway.secret), do: "#{name}: #{text}\r\n"
-
+  @spec request!(Gateway.info(), String.t(), [{String.t(), term()}], binary()) :: {pos_integer(), binary() | nil}
+  defp request!(gateway, method_and_path, headers, body) do
+    lines = for {name, text} <- [{"host", "127.0.0.1"} | headers], do: "#{name}: #{text}\r\n"
     socket = ok!(:gen_tcp.connect({127, 0, 0, 1}, gateway.port, [:binary, active: false, packet: :http_bin]))
 
     try do
       # A body that is too large is refused before it has been sent.
-      _ = :gen_tcp.send(socket, ["POST #{path} HTTP/1.1\r\n", lines, "\r\n", body])
+      _ = :gen_tcp.send(socket, ["#{method_and_path} HTTP/1.1\r\n", lines, "\r\n", body])
       {:http_response, _, status, _} = ok!(:gen_tcp.recv(socket, 0))
       {status, read_body!(socket, read_headers!(socket, %{}))}
     after
@@ -77,10 +92,10 @@ defmodule Beamgate.Test.Http do
   end
 
   # Returns nil for a body that is no JSON.
-  @spec read_body!(:gen_tcp.socket(), map()) :: term()
+  @spec read_body!(:gen_tcp.socket(), map()) :: binary() | nil
   defp read_body!(socket, %{"Content-Type": "application/json" <> _, "Content-Length": length}) when length != "0" do
     :ok = :inet.setopts(socket, packet: :raw)
-    Json.decode!(ok!(:gen_tcp.recv(socket, String.to_integer(length))))
+    ok!(:gen_tcp.recv(socket, String.to_integer(length)))
   end
 
   defp read_body!(_, %{"Content-Length": _}), do: nil

@@ -11,6 +11,6 @@ defmodule Beamgate.Test.Json do
   @spec library() :: module()
   defp library do
     Enum.find([Application.get_env(:phoenix, :json_library), Jason, JSON], &(&1 && Code.ensure_loaded?(&1))) ||
-      raise "Beamgate.Test needs a JSON library. Use Elixir 1.18 or later, or add :jason to the dependencies"
+      raise "beamgate's tests and tasks need a JSON library. Use Elixir 1.18 or later, or add :jason to the dependencies"
   end
 end

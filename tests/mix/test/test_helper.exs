@@ -1,6 +1,6 @@
 ExUnit.start(capture_log: true, max_cases: 8)
 
 Beamgate.Test.start!(
-  services: [shop: Shop],
+  services: [Notes, shop: Shop],
   config: [requests: [request_info: [:roles, :assigns], claims: ["tenant"]]]
 )

@@ -1,0 +1,101 @@
+defmodule Mix.Tasks.Beamgate.Types do
+  @shortdoc "Writes the TypeScript client or the OpenAPI document"
+  @moduledoc """
+  Writes the TypeScript client or the OpenAPI document of the project's functions to a file.
+
+      mix beamgate.types --output assets/js/beamgate.ts
+      mix beamgate.types --output openapi.json --config beamgate.yml
+      mix beamgate.types --output assets/js/beamgate.ts --check
+
+  It compiles the project, and asks a gateway of its own. It does not start the application. The file is replaced only
+  on success.
+
+  ## Options
+
+    * `--output FILE` - a `.ts` file gets the client, a `.json` file the document. May be repeated.
+    * `--check` - writes nothing, and fails if a file is not up to date.
+    * `--service NAME=MODULE` - a hand-written supporter, with `get_config/0` or as `MODULE.FUNCTION`. May be repeated.
+      Modules that use `Beamgate.Service` are found without it.
+    * `--config FILE` - your `beamgate.yml`, of which the same options are taken as by `Beamgate.Test`, and
+      `http_api.path` and `http_api.openapi`.
+  """
+  use Mix.Task
+
+  alias Beamgate.Test.{ConfigFile, Gateway, Http}
+
+  @switches [output: :keep, check: :boolean, service: :keep, config: :string]
+
+  @impl true
+  @spec run([String.t()]) :: :ok
+  def run(args) do
+    {options, rest} = OptionParser.parse!(args, strict: @switches)
+    files = Keyword.get_values(options, :output)
+
+    if rest != [] or files == [] or Enum.any?(files, &(Path.extname(&1) not in [".ts", ".json"])) do
+      Mix.raise("Name the file by --output: a .ts file for the client, or a .json file for the OpenAPI document")
+    end
+
+    Mix.Task.run("app.config")
+    texts = generate(files, options)
+    if options[:check], do: check!(texts, args -- ["--check"]), else: Enum.each(texts, &write!/1)
+  end
+
+  @spec generate([Path.t()], keyword()) :: [{Path.t(), binary()}]
+  defp generate(files, options) do
+    services = Beamgate.Project.services!(Keyword.get_values(options, :service))
+    config = [http_api: http_api(options[:config])]
+    Gateway.launch!(services: services, file: options[:config], config: config, channel: [])
+    for file <- files, do: {file, if(Path.extname(file) == ".ts", do: client!(), else: Http.openapi!())}
+  rescue
+    error in [RuntimeError, ArgumentError] -> Mix.raise(Exception.message(error))
+  after
+    Gateway.stop()
+  end
+
+  # The document is fetched from the clients' port, so it must be public there.
+  @spec http_api(Path.t() | nil) :: map()
+  defp http_api(nil), do: %{"openapi" => %{"public" => true}}
+
+  defp http_api(file) do
+    given = ConfigFile.whole!(Mix.Tasks.Compile.Beamgate.program(), file)["http_api"] || %{}
+    given |> Map.take(["path"]) |> Map.put("openapi", Map.put(given["openapi"] || %{}, "public", true))
+  end
+
+  @spec client!() :: binary()
+  defp client! do
+    gateway = Gateway.info!()
+
+    case System.cmd(gateway.program, ["ctl", "-s", gateway.control, "types", "--client"]) do
+      {text, 0} -> String.replace(text, "`beamgate ctl types`", "`mix beamgate.types`", global: false)
+      {_, _} -> Mix.raise("The gateway has not described the functions; its reason stands above")
+    end
+  end
+
+  # Git may have changed the line ends.
+  @spec current?({Path.t(), binary()}) :: boolean()
+  defp current?({file, text}) do
+    with({:ok, old} <- File.read(file), do: String.replace(old, "\r\n", "\n") == text, else: (_ -> false))
+  end
+
+  @spec check!([{Path.t(), binary()}], [String.t()]) :: :ok
+  defp check!(texts, args) do
+    case for({file, _} = text <- texts, not current?(text), do: file) do
+      [] -> :ok
+      files -> Mix.raise("Not up to date: #{Enum.join(files, ", ")}. Run mix beamgate.types #{Enum.join(args, " ")}")
+    end
+  end
+
+  # A watcher of the front end must see neither half a file nor a change that is none.
+  @spec write!({Path.t(), binary()}) :: :ok
+  defp write!({file, text}) do
+    if current?({file, text}) do
+      Mix.shell().info("#{file} is up to date")
+    else
+      new = "#{file}.#{System.pid()}"
+      File.mkdir_p!(Path.dirname(file))
+      File.write!(new, text)
+      File.rename!(new, file)
+      Mix.shell().info([:green, "* writing ", :reset, file])
+    end
+  end
+end

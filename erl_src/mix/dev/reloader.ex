@@ -1,0 +1,186 @@
+defmodule Beamgate.Dev.Reloader do
+  @moduledoc false
+  # Compiles the project again when a source has changed, before each pull and each call of `mix beamgate.dev` (F-206).
+  #
+  # Each FunConfig gets a before hook, which answers with the FunConfig of the present code. So even the first call
+  # after an edit has the new arguments and permission.
+
+  use GenServer
+
+  alias Beamgate.Project
+  alias Beamgate.Test.Gateway
+
+  @compile_timeout_ms 300_000
+  @does_not_compile "the project does not compile; see the terminal of mix beamgate.dev"
+
+  # `offers` has the last FunConfigs that each service has given. `sources` is what was found at the time `checked_s`.
+  @typep state :: %{
+           services: [Project.service()],
+           endpoint: module() | nil,
+           folders: [Path.t()],
+           sources: sources(),
+           checked_s: integer(),
+           compiles: boolean(),
+           offers: %{non_neg_integer() => [map()]}
+         }
+  @typep sources :: [{Path.t(), modified_s :: integer(), size :: non_neg_integer()}]
+
+  @doc "The time that the gateway must allow for a pull or a hook."
+  @spec compile_timeout_ms() :: pos_integer()
+  def compile_timeout_ms, do: @compile_timeout_ms
+
+  @doc "Starts the server. It raises if a supporter fails."
+  @spec start!([Project.service()], module() | nil) :: :ok
+  def start!(services, endpoint) do
+    {:ok, _} = GenServer.start(__MODULE__, {services, endpoint, folders()}, name: __MODULE__)
+
+    for index <- 0..(length(services) - 1), {{:error, text}, _} <- [current(index)], do: Mix.raise(text)
+    :ok
+  end
+
+  @doc "The supporter that the gateway pulls. It never fails, since the gateway would then pull less often."
+  @spec offer(non_neg_integer()) :: {:ok, [map()]}
+  def offer(index) do
+    {_, configs} = current(index)
+    hook = %{before_execute: {__MODULE__, :before_execute, [index]}, hook_timeout: @compile_timeout_ms}
+    {:ok, Enum.map(configs, &Map.merge(&1, hook))}
+  end
+
+  @doc "The hook of each offered FunConfig. It ends with the function's own hook. A refusal would read as a denial."
+  @spec before_execute(map(), map(), non_neg_integer()) :: term()
+  def before_execute(request, pulled, index) do
+    with {:ok, configs} <- current(index),
+         %{} = config <- Enum.find(configs, &(name(&1) == name(pulled))) do
+      case Map.get(config, :before_execute) do
+        nil -> {:ok, request, config}
+        {module, function} -> apply(module, function, [request, config])
+        {module, function, args} -> apply(module, function, [request, config | args])
+      end
+    else
+      {{:error, text}, _} -> raise text
+      nil -> raise "the function is no longer offered"
+    end
+  end
+
+  # The gateway has made nil of what means no version (F-046).
+  @spec name(map()) :: {term(), term()}
+  defp name(config),
+    do: {config.request_type, with(none when none in ["", "0.0.0"] <- Map.get(config, :version), do: nil)}
+
+  @spec current(non_neg_integer()) :: {:ok | {:error, String.t()}, [map()]}
+  defp current(index), do: GenServer.call(__MODULE__, {:current, index}, :infinity)
+
+  @spec folders() :: [Path.t()]
+  defp folders do
+    own = fn _ ->
+      Enum.map(Mix.Project.config()[:elixirc_paths] ++ Mix.Project.config()[:erlc_paths], &Path.expand/1)
+    end
+
+    case Mix.Project.apps_paths() do
+      nil -> own.(nil)
+      apps -> Enum.flat_map(apps, fn {app, path} -> Mix.Project.in_project(app, path, own) end)
+    end
+  end
+
+  ## The server
+
+  @impl true
+  @spec init({[Project.service()], module() | nil, [Path.t()]}) :: {:ok, state()}
+  def init({services, endpoint, folders}) do
+    state = %{services: services, endpoint: endpoint, folders: folders, compiles: true, offers: %{}}
+    {:ok, Map.merge(state, %{sources: sources(folders), checked_s: System.os_time(:second)})}
+  end
+
+  @impl true
+  @spec handle_call({:current, non_neg_integer()}, GenServer.from(), state()) :: {:reply, term(), state()}
+  def handle_call({:current, index}, _, state) do
+    state = refresh(state)
+
+    case if(state.compiles, do: ask(Enum.at(state.services, index)), else: {:error, @does_not_compile}) do
+      {:ok, configs} -> {:reply, {:ok, configs}, put_in(state.offers[index], configs)}
+      error -> {:reply, {error, Map.get(state.offers, index, [])}, state}
+    end
+  end
+
+  # The compiler leaves messages behind.
+  @impl true
+  @spec handle_info(term(), state()) :: {:noreply, state()}
+  def handle_info(_, state), do: {:noreply, state}
+
+  @spec ask(Project.service()) :: {:ok, [map()]} | {:error, String.t()}
+  defp ask({name, supporter}) do
+    case Gateway.ask(supporter) do
+      {:ok, configs} when is_list(configs) -> {:ok, configs}
+      other -> {:error, "the supporter of #{name} has returned #{inspect(other)}"}
+    end
+  catch
+    kind, reason -> {:error, "the supporter of #{name} has failed: #{Exception.format_banner(kind, reason)}"}
+  end
+
+  # A file's time has whole seconds, so one that was written in the second of the last check may have changed again.
+  @spec refresh(state()) :: state()
+  defp refresh(state) do
+    now_s = System.os_time(:second)
+    sources = sources(state.folders)
+
+    if sources != state.sources or Enum.any?(sources, &(elem(&1, 1) in state.checked_s..now_s//1)),
+      do: %{state | sources: sources, checked_s: now_s, compiles: compile(state)},
+      else: state
+  end
+
+  @spec sources([Path.t()]) :: sources()
+  defp sources(folders) do
+    for file <- Mix.Utils.extract_files(folders, [:ex, :erl]),
+        {:ok, stat} <- [File.stat(file, time: :posix)],
+        do: {file, stat.mtime, stat.size}
+  end
+
+  @spec compile(state()) :: boolean()
+  defp compile(state) do
+    before = Project.service_modules()
+    compiles = recompile(state.endpoint)
+
+    if compiles do
+      unload_replaced()
+      warn_of_new_services(Project.service_modules() -- before, state.services)
+    end
+
+    compiles
+  catch
+    kind, reason ->
+      Mix.shell().error(Exception.format_banner(kind, reason))
+      false
+  end
+
+  # Phoenix's reloader must be the only one, since a request for a page starts it too.
+  @spec recompile(module() | nil) :: boolean()
+  defp recompile(endpoint) do
+    if endpoint && endpoint.config(:code_reloader) do
+      apply(Phoenix.CodeReloader, :reload, [endpoint]) == :ok
+    else
+      if function_exported?(Mix, :ensure_application!, 1), do: apply(Mix, :ensure_application!, [:iex])
+      {:ok, _} = Application.ensure_all_started(:iex)
+      apply(IEx.Helpers, :recompile, []) != :error
+    end
+  end
+
+  # Another Mix task may have compiled the change first, and this VM then has the old modules.
+  @spec unload_replaced() :: :ok
+  defp unload_replaced do
+    for module <- Project.modules(), :code.module_status(module) == :modified do
+      :code.purge(module)
+      :code.delete(module)
+    end
+
+    :ok
+  end
+
+  @spec warn_of_new_services([module()], [Project.service()]) :: :ok
+  defp warn_of_new_services(modules, services) do
+    for module <- modules, name <- [module.__exposed__(:description).name], not List.keymember?(services, name, 0) do
+      Mix.shell().error("Start mix beamgate.dev again to offer the new service #{name}")
+    end
+
+    :ok
+  end
+end

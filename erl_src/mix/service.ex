@@ -1,0 +1,100 @@
+defmodule Beamgate.Service do
+  @moduledoc """
+  Offers the functions of a module that are marked with `@expose`.
+
+      defmodule MyApp.Users do
+        use Beamgate.Service, name: "users"
+
+        @doc "Deletes a user."
+        @spec delete(pos_integer, :spam | :request) :: {:ok, User.t()} | {:error, :not_found}
+        @expose allow: {:role, ["admin"]}
+        def delete(id, reason \\\\ :request), do: ...
+      end
+
+  The module becomes a supporter: its `get_config/0` returns an ordinary FunConfig for each such function. The mfa is a
+  generated function, here `exposed_delete/2`, which turns the client's JSON into what the `@spec` says. The generated
+  code calls no module of this package. A release must keep the specs, by `strip_beams: [keep: ["Docs", "Dbgi"]]`.
+
+  ## Options of `use`
+
+    * `:name` - the service's name. Required.
+    * `:include` - further supporters of this service: modules with `get_config/0`, or `{module, function, args}`.
+
+  ## Options of `@expose`
+
+    * `:allow` - who may call: `:anyone`, `:any_authenticated`, `{:role, roles}`, `{:arg, name}` for the user whose id
+      is in that argument, or `{:callback, {module, function, args}}`. Required.
+    * `:request_type` - the name that clients use, in place of the function's.
+
+  ## Options of both
+
+  These are the FunConfig's fields of the same name, and a function's own win: `:nodes`, `:choose_node_mode`, `:timeout`,
+  `:response_type`, `:version`, `:disabled`, `:retry`, `:before_execute`, `:after_execute`, `:result_encoder` and
+  `:hook_timeout`.
+
+  ## Callers and streams
+
+  An argument of the type `t:caller/0` gets the caller, and does not exist for clients. A function that returns
+  `Enumerable.t(item)` or `{:ok, Enumerable.t(item)}` is a stream.
+  """
+
+  alias Beamgate.Service.{Definition, Generator, Options}
+  alias Beamgate.Service.Runtime.Supporter
+
+  @typedoc """
+  Who calls, as the gateway has authenticated it. The optional keys need `requests.request_info` or `requests.claims` in
+  the gateway's configuration.
+  """
+  @type caller :: %{
+          required(:user_id) => String.t() | nil,
+          optional(:roles) => [String.t()],
+          optional(:assigns) => map(),
+          optional(:claims) => map(),
+          optional(:ip_address) => String.t() | nil
+        }
+
+  @doc false
+  @spec __using__(Macro.t()) :: Macro.t()
+  defmacro __using__(options) do
+    quote do
+      Module.register_attribute(__MODULE__, :expose, accumulate: true)
+      Module.register_attribute(__MODULE__, :beamgate_clauses, accumulate: true)
+      @beamgate_service Options.of_module!(unquote(options), __ENV__)
+      @on_definition Beamgate.Service
+      @before_compile Beamgate.Service
+      @after_compile Beamgate.Service
+      @after_verify Beamgate.Service
+    end
+  end
+
+  @doc false
+  @spec __on_definition__(Macro.Env.t(), atom(), atom(), [Macro.t()], [Macro.t()], keyword() | nil) :: :ok
+  def __on_definition__(env, kind, name, parameters, _guards, body) do
+    marks = Module.delete_attribute(env.module, :expose)
+    Module.put_attribute(env.module, :beamgate_clauses, Definition.clause(env, kind, name, parameters, body, marks))
+  end
+
+  @doc false
+  @spec __before_compile__(Macro.Env.t()) :: Macro.t()
+  defmacro __before_compile__(env) do
+    service = Module.get_attribute(env.module, :beamgate_service)
+    clauses = env.module |> Module.get_attribute(:beamgate_clauses) |> Enum.reverse()
+    Generator.generate(env, service, Definition.all!(env, service, clauses))
+  end
+
+  @doc false
+  @spec __after_compile__(Macro.Env.t(), binary()) :: :ok
+  def __after_compile__(env, beam) do
+    check!(Supporter.read_rules(env.module, Module.get_attribute(env.module, :beamgate_description), beam))
+  end
+
+  # Newer versions of Elixir have written all files by now, so the types of the project's other modules are known too.
+  @doc false
+  @spec __after_verify__(module()) :: :ok
+  def __after_verify__(module), do: check!(Supporter.exposed_configs(module))
+
+  # What depends on an absent file is left to the supporter.
+  @spec check!({:ok, term()} | {:error, Supporter.problem()}) :: :ok
+  defp check!({:error, %{kind: :unsupported} = problem}), do: Options.fail!(problem, problem.text)
+  defp check!(_), do: :ok
+end

@@ -1,0 +1,232 @@
+defmodule Beamgate.Service.Definition do
+  @moduledoc false
+  # Reads an exposed function from its clauses and its `@spec`, while its module is being compiled.
+
+  import Beamgate.Service.Options, only: [fail!: 2]
+
+  alias Beamgate.Service.Options
+
+  @typedoc "One `def` or the like. `marks` has the options of each `@expose` before it."
+  @type clause :: %{
+          kind: atom(),
+          function: {atom(), arity()},
+          parameters: [Macro.t()],
+          is_head: boolean(),
+          marks: [term()],
+          file: String.t(),
+          line: integer()
+        }
+  @type argument :: %{name: String.t(), type: Macro.t(), default: :none | {:ok, Macro.t()}}
+  @typedoc "`result` has the alternatives of the result, for a stream only those that are no stream."
+  @type t :: %{
+          function: {atom(), arity()},
+          parameters: [argument() | :caller],
+          result: [Macro.t()],
+          item: :none | {:ok, Macro.t()},
+          fields: map(),
+          line: integer()
+        }
+
+  @doc "Notes a clause."
+  @spec clause(Macro.Env.t(), atom(), atom(), [Macro.t()], keyword() | nil, [term()]) :: clause()
+  def clause(env, kind, name, parameters, body, marks) do
+    %{
+      kind: kind,
+      function: {name, length(parameters)},
+      parameters: if(marks == [], do: parameters, else: Enum.map(parameters, &with_fixed_default(&1, env))),
+      is_head: body == nil,
+      marks: marks,
+      file: env.file,
+      line: env.line
+    }
+  end
+
+  # A default is compiled again at the module's end, where an attribute or alias may have another value.
+  @spec with_fixed_default(Macro.t(), Macro.Env.t()) :: Macro.t()
+  defp with_fixed_default({:\\, meta, [pattern, default]}, env) do
+    fixed =
+      Macro.prewalk(default, fn
+        {:@, _, [{name, _, context}]} when is_atom(context) -> Macro.escape(Module.get_attribute(env.module, name))
+        {:__aliases__, _, _} = name -> Macro.expand(name, env)
+        other -> other
+      end)
+
+    {:\\, meta, [pattern, fixed]}
+  end
+
+  defp with_fixed_default(parameter, _), do: parameter
+
+  @doc "Returns the exposed functions among all clauses of a module, or raises a `CompileError`."
+  @spec all!(Macro.Env.t(), Options.service(), [clause()]) :: [t()]
+  def all!(env, service, clauses) do
+    if Module.get_attribute(env.module, :expose) != [] do
+      fail!(List.last(clauses, env), "the module's last @expose has no function after it. Put it before a def")
+    end
+
+    for %{function: {:get_config, 0}} = clause <- clauses do
+      fail!(clause, "Beamgate.Service defines get_config/0. Rename yours, and name it in include:")
+    end
+
+    by_function = Enum.group_by(clauses, & &1.function)
+    all = for %{marks: [_ | _]} = marked <- clauses, do: read!(marked, by_function[marked.function], service, env)
+    check_names!(all, env)
+    all
+  end
+
+  @spec check_names!([t()], Macro.Env.t()) :: :ok
+  defp check_names!(all, env) do
+    for again <- all -- Enum.uniq_by(all, &Map.take(&1.fields, [:request_type, :version])) do
+      text = "#{again.fields.request_type} is exposed twice. Give one of them another request_type: or version:"
+      fail!(%{env | line: again.line}, text)
+    end
+
+    :ok
+  end
+
+  @spec read!(clause(), [clause()], Options.service(), Macro.Env.t()) :: t()
+  defp read!(%{function: {name, _}} = marked, clauses, service, env) do
+    own = Options.of_function!(only_mark!(marked, clauses), name, marked)
+    {types, result} = spec!(marked, env)
+    parameters = for {type, index} <- Enum.with_index(types), do: parameter!(type, index, clauses, env)
+    {items, others} = result |> alternatives() |> Enum.split_with(&(item(&1, env) != :none))
+    fields = service.fields |> Map.merge(if items == [], do: %{}, else: %{response_type: :stream}) |> Map.merge(own)
+    check_arguments!(Enum.reject(parameters, &(&1 == :caller)), fields, marked)
+    read = %{function: marked.function, parameters: parameters, fields: fields, line: marked.line}
+
+    case {fields[:response_type], items} do
+      {:stream, [stream]} ->
+        Map.merge(read, %{result: others, item: item(stream, env)})
+
+      {:stream, _} ->
+        fail!(marked, "the @spec of a stream returns one Enumerable.t(item), or {:ok, Enumerable.t(item)}")
+
+      _ ->
+        Map.merge(read, %{result: [result], item: :none})
+    end
+  end
+
+  @spec only_mark!(clause(), [clause()]) :: term()
+  defp only_mark!(marked, [first | _]) do
+    cond do
+      marked.kind != :def ->
+        fail!(marked, "@expose stands before a #{marked.kind}. Only a def can be exposed")
+
+      marked != first ->
+        fail!(marked, "@expose covers all clauses of #{label(marked)}. Write it once, before the first")
+
+      length(marked.marks) > 1 ->
+        fail!(marked, "#{label(marked)} has several @expose. Write one, with its one permission")
+
+      true ->
+        hd(marked.marks)
+    end
+  end
+
+  @spec label(clause()) :: String.t()
+  defp label(%{function: {name, arity}}), do: "#{name}/#{arity}"
+
+  ## The spec
+
+  @spec spec!(clause(), Macro.Env.t()) :: {[Macro.t()], Macro.t()}
+  defp spec!(%{function: {name, arity}} = marked, env) do
+    specs =
+      for {:spec, spec, _} <- Module.get_attribute(env.module, :spec),
+          {:"::", _, [call, result]} <- [without_variables(spec)],
+          {^name, types} when length(types) == arity <- [Macro.decompose_call(call)],
+          do: {types, result}
+
+    case specs do
+      [spec] -> spec
+      [] -> fail!(marked, "#{label(marked)} is exposed, and needs a @spec with all its #{arity} arguments")
+      _ -> fail!(marked, "#{label(marked)} is exposed, and has several @spec. Write one, with unions")
+    end
+  end
+
+  # A variable's type may use other variables, so there is a round for each.
+  @spec without_variables(Macro.t()) :: Macro.t()
+  defp without_variables({:when, _, [{:"::", meta, [{name, call_meta, types}, result]}, bounds]}) when is_list(types) do
+    replace = fn
+      {variable, _, context} = type when is_atom(context) -> bound(Keyword.get(bounds, variable, type))
+      other -> other
+    end
+
+    [result | types] = Enum.reduce(bounds, [result | types], fn _, all -> Macro.postwalk(all, replace) end)
+    {:"::", meta, [{name, call_meta, types}, result]}
+  end
+
+  defp without_variables({:when, _, [spec, _]}), do: spec
+  defp without_variables(spec), do: spec
+
+  @spec bound(Macro.t()) :: Macro.t()
+  defp bound({:var, _, context}) when is_atom(context), do: quote(do: term())
+  defp bound(type), do: type
+
+  @spec alternatives(Macro.t()) :: [Macro.t()]
+  defp alternatives({:|, _, both}), do: Enum.flat_map(both, &alternatives/1)
+  defp alternatives(type), do: [type]
+
+  # Returns the module, name and arguments of a type of another module.
+  @spec remote(Macro.t(), Macro.Env.t()) :: {module(), atom(), [Macro.t()]} | nil
+  defp remote({:"::", _, [_label, type]}, env), do: remote(type, env)
+
+  # In a function, an alias is no dependency at compile time.
+  defp remote({{:., _, [module, name]}, _, args}, env),
+    do: {Macro.expand(module, %{env | function: {:get_config, 0}}), name, args}
+
+  defp remote(_, _), do: nil
+
+  @spec item(Macro.t(), Macro.Env.t()) :: :none | {:ok, Macro.t()}
+  defp item({:ok, type}, env), do: item(type, env)
+
+  defp item(type, env) do
+    case remote(type, env) do
+      {Enumerable, :t, [item]} -> {:ok, item}
+      {Enumerable, :t, []} -> {:ok, quote(do: term())}
+      _ -> :none
+    end
+  end
+
+  ## The arguments
+
+  @spec parameter!(Macro.t(), non_neg_integer(), [clause()], Macro.Env.t()) :: argument() | :caller
+  defp parameter!(type, index, [first | _] = clauses, env) do
+    if remote(type, env) == {Beamgate.Service, :caller, []} do
+      :caller
+    else
+      default = with({:\\, _, [_, default]} <- Enum.at(first.parameters, index), do: {:ok, default}, else: (_ -> :none))
+      %{name: name!(index, if(first.is_head, do: [first], else: clauses)), type: type, default: default}
+    end
+  end
+
+  @spec name!(non_neg_integer(), [clause()]) :: String.t()
+  defp name!(index, [%{function: {function, _}} = first | _] = clauses) do
+    case clauses |> Enum.flat_map(&names(Enum.at(&1.parameters, index))) |> Enum.uniq() do
+      [name] ->
+        name
+
+      names ->
+        has = if names == [], do: "no name", else: "the names #{Enum.join(names, ", ")}"
+        remedy = "Clients need one: write a head without a body, def #{function}(...), with a plain name for each"
+        fail!(first, "argument #{index + 1} of #{label(first)} has #{has}. #{remedy}")
+    end
+  end
+
+  @spec names(Macro.t()) :: [String.t()]
+  defp names({:\\, _, [pattern, _]}), do: names(pattern)
+  defp names({:=, _, both}), do: Enum.flat_map(both, &names/1)
+  defp names({name, _, context}) when is_atom(context), do: Enum.reject(["#{name}"], &String.starts_with?(&1, "_"))
+  defp names(_), do: []
+
+  @spec check_arguments!([argument()], map(), clause()) :: :ok
+  defp check_arguments!(arguments, fields, marked) do
+    names = Enum.map(arguments, & &1.name)
+    for name <- names -- Enum.uniq(names), do: fail!(marked, "#{label(marked)} has two arguments #{name}. Rename one")
+
+    with {:arg, name} <- fields[:check_permission],
+         false <- Enum.any?(arguments, &(&1.name == name and &1.default == :none)) do
+      fail!(marked, "allow: {:arg, #{inspect(name)}} must name an argument of #{label(marked)} that has no default")
+    end
+
+    :ok
+  end
+end

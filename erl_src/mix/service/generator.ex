@@ -1,0 +1,148 @@
+defmodule Beamgate.Service.Generator do
+  @moduledoc false
+  # Writes the code of a module that uses Beamgate.Service. A release lacks this package, so the module gets copies of
+  # the modules in runtime/, as MODULE.Exposed.NAME.
+
+  alias Beamgate.Service.{Definition, Options}
+  alias Beamgate.Service.Runtime.Cast
+
+  @runtime_files Path.wildcard(Path.join(__DIR__, "runtime/*.ex"))
+  for file <- @runtime_files, do: @external_resource(file)
+  @runtime_sources Enum.map(@runtime_files, &File.read!/1)
+
+  @doc "Defines the copies, and returns the module's own further code."
+  @spec generate(Macro.Env.t(), Options.service(), [Definition.t()]) :: Macro.t()
+  def generate(env, service, definitions) do
+    home = Module.concat(env.module, Exposed)
+    Enum.each(@runtime_sources, &copy(&1, home, env))
+    digest = digest(env.module)
+
+    description = %{
+      name: service.name,
+      include: service.include,
+      functions: Enum.map(definitions, &describe/1),
+      digest: digest,
+      file: Path.relative_to_cwd(env.file),
+      line: service.line
+    }
+
+    quote do
+      @beamgate_description unquote(Macro.escape(description))
+
+      @doc false
+      def get_config, do: unquote(Module.concat(home, "Supporter")).get_config(__MODULE__)
+
+      @doc false
+      def __exposed__(:description), do: @beamgate_description
+      def __exposed__(:configs), do: unquote(Module.concat(home, "Supporter")).own_configs(__MODULE__)
+
+      unquote_splicing(Enum.map(definitions, &wrapper(&1, home, digest)))
+    end
+  end
+
+  # The digest is part of the code, so that a module's checksum changes with its types.
+  @spec digest(module()) :: non_neg_integer()
+  defp digest(module) do
+    types = for kind <- [:spec, :type, :typep, :opaque], {_, type, _} <- Module.get_attribute(module, kind), do: type
+    :erlang.phash2(Enum.map(types, &Macro.to_string/1), 4_294_967_296)
+  end
+
+  # Line 0 keeps a copy out of the project's test coverage.
+  @spec copy(String.t(), module(), Macro.Env.t()) :: term()
+  defp copy(source, home, env) do
+    {:defmodule, _, [{:__aliases__, _, name}, [do: body]]} = Code.string_to_quoted!(source)
+
+    body =
+      Macro.prewalk(body, fn
+        {:__aliases__, _, [:Beamgate, :Service, :Runtime | rest]} -> Module.concat([home | rest])
+        {:@, _, [{kind, _, _}]} when kind in [:doc, :spec, :type, :typep, :typedoc] -> nil
+        other -> Macro.update_meta(other, &Keyword.put(&1, :line, 0))
+      end)
+
+    Module.create(Module.concat(home, List.last(name)), body, file: env.file, line: 0)
+  end
+
+  @spec describe(Definition.t()) :: Beamgate.Service.Runtime.Supporter.exposed()
+  defp describe(definition) do
+    %{
+      function: definition.function,
+      wrapper: wrapper_name(definition),
+      arguments: for(%{} = argument <- definition.parameters, do: {argument.name, default(argument.default)}),
+      request_info: request_info?(definition),
+      fields: definition.fields,
+      line: definition.line
+    }
+  end
+
+  @spec default(:none | {:ok, Macro.t()}) :: :none | :computed | {:literal, term()}
+  defp default(:none), do: :none
+
+  defp default({:ok, value}) when is_atom(value) or is_number(value) or is_binary(value) or value == [],
+    do: {:literal, value}
+
+  defp default({:ok, _}), do: :computed
+
+  @spec request_info?(Definition.t()) :: boolean()
+  defp request_info?(definition), do: :caller in definition.parameters or definition.item != :none
+
+  @spec wrapper_name(Definition.t()) :: atom()
+  defp wrapper_name(%{fields: fields}) do
+    :"exposed_#{Enum.join([fields.request_type | List.wrap(fields[:version])], "@")}"
+  end
+
+  # The gateway reads the wrapper's spec, and the doc of its delegate. That spec has the types after the conversion, so
+  # Dialyzer must not judge it.
+  @spec wrapper(Definition.t(), module(), non_neg_integer()) :: Macro.t()
+  defp wrapper(%{function: {function, arity}} = definition, home, digest) do
+    name = wrapper_name(definition)
+    parameters = Enum.zip(definition.parameters, Macro.generate_arguments(arity, __MODULE__))
+    given = for {%{}, variable} <- parameters, do: variable
+    info = if request_info?(definition), do: [quote(do: info)], else: []
+    types = for(%{type: type} <- definition.parameters, do: type) ++ for(_ <- info, do: quote(do: map()))
+    call = quote(do: __MODULE__.unquote(function)(unquote_splicing(Enum.map(parameters, &value/1))))
+
+    quote line: definition.line, generated: true do
+      unquote(item_type(definition.item, name))
+      @dialyzer {:nowarn_function, [{unquote(name), unquote(length(types))}]}
+      @doc false
+      @doc delegate_to: {__MODULE__, unquote(function), unquote(arity)}
+      @spec unquote(name)(unquote_splicing(types)) :: unquote(union(definition.result))
+      def unquote(name)(unquote_splicing(given ++ info)) do
+        rules = unquote(Module.concat(home, "Supporter")).rules(__MODULE__, unquote(digest), unquote(name))
+
+        with {:ok, unquote(given)} <- unquote(Module.concat(home, "Cast")).arguments(rules, unquote(given)) do
+          unquote(run(call, definition.item, home))
+        end
+      end
+    end
+  end
+
+  # A client chooses the request's id, and may choose its device, so the caller has neither.
+  @spec value({Definition.argument() | :caller, Macro.t()}) :: Macro.t()
+  defp value({:caller, _}), do: quote(do: Map.take(info, [:user_id, :roles, :assigns, :claims, :ip_address]))
+  defp value({%{default: :none}, variable}), do: variable
+
+  defp value({%{default: {:ok, default}}, variable}) do
+    quote(
+      do: if(unquote(variable) === unquote(Macro.escape(Cast.absent())), do: unquote(default), else: unquote(variable))
+    )
+  end
+
+  @spec run(Macro.t(), :none | {:ok, Macro.t()}, module()) :: Macro.t()
+  defp run(call, :none, _), do: call
+  defp run(call, _, home), do: quote(do: unquote(Module.concat(home, "Producer")).start(info, fn -> unquote(call) end))
+
+  @spec item_type(:none | {:ok, Macro.t()}, atom()) :: Macro.t()
+  defp item_type(:none, _), do: nil
+
+  defp item_type({:ok, item}, name) do
+    quote do
+      @typedoc false
+      @type unquote(:"#{name}_item")() :: unquote(item)
+    end
+  end
+
+  @spec union([Macro.t()]) :: Macro.t()
+  defp union([]), do: quote(do: no_return())
+  defp union(types), do: Enum.reduce(types, &quote(do: unquote(&2) | unquote(&1)))
+end

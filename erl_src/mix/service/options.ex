@@ -1,0 +1,103 @@
+defmodule Beamgate.Service.Options do
+  @moduledoc false
+  # Checks the options of `use Beamgate.Service` and `@expose`, and turns them into fields of a FunConfig. The gateway
+  # judges the values of those that are passed on.
+
+  @fields ~w(nodes choose_node_mode timeout response_type version disabled retry before_execute after_execute
+             result_encoder hook_timeout)a
+  @of_macro ~w(mfa arg_types arg_orders request_info service)a
+  @of_permission ~w(allow check_permission permission_callback)a
+  @permissions ":anyone, :any_authenticated, {:role, [\"admin\"]}, {:arg, :user_id} or " <>
+                 "{:callback, {module, function, args}}"
+
+  @type service :: %{
+          name: String.t(),
+          include: [module() | {module(), atom(), [term()]}],
+          fields: map(),
+          line: integer()
+        }
+  @typedoc "What has a file and a line, such as a `Macro.Env`."
+  @type place :: %{:file => String.t(), :line => integer(), optional(atom()) => term()}
+
+  @doc "Takes the options of `use`."
+  @spec of_module!(term(), Macro.Env.t()) :: service()
+  def of_module!(options, env) do
+    check_keys!(options, [:name, :include | @fields], "use Beamgate.Service", env)
+    include = List.wrap(options[:include])
+
+    for supporter <- include, not supporter?(supporter) do
+      fail!(env, "include: takes modules with get_config/0, or {module, function, args}, not #{inspect(supporter)}")
+    end
+
+    name = name!(options[:name], ~s(name the service, as in: use Beamgate.Service, name: "users"), env)
+    %{name: name, include: include, fields: fields!(options, env), line: env.line}
+  end
+
+  @doc "Takes the options of `@expose` before the function `name`."
+  @spec of_function!(term(), atom(), place()) :: map()
+  def of_function!(options, name, place) do
+    check_keys!(options, [:allow, :request_type | @fields], "@expose", place)
+    request_type = name!(Keyword.get(options, :request_type, name), "request_type: must be a string", place)
+
+    options
+    |> fields!(place)
+    |> Map.merge(permission!(options[:allow], place))
+    |> Map.put(:request_type, request_type)
+  end
+
+  @doc "Stops the compilation. The stack trace would show only this package."
+  @spec fail!(place(), String.t()) :: no_return()
+  def fail!(place, text), do: reraise(CompileError, [file: place.file, line: place.line, description: text], [])
+
+  @spec check_keys!(term(), [atom()], String.t(), place()) :: :ok
+  defp check_keys!(options, known, what, place) do
+    unless Keyword.keyword?(options), do: fail!(place, "#{what} takes a keyword list, not #{inspect(options)}")
+    keys = Keyword.keys(options)
+    for key <- keys, key not in known, do: fail!(place, "#{what} does not take #{key}:. #{remedy(key, known)}")
+    for key <- keys -- Enum.uniq(keys), do: fail!(place, "#{what} has #{key}: twice. Remove one")
+    :ok
+  end
+
+  @spec remedy(atom(), [atom()]) :: String.t()
+  defp remedy(key, _) when key in @of_macro,
+    do: "That field is generated. To choose it, include: a hand-written FunConfig"
+
+  defp remedy(key, _) when key in @of_permission, do: "Each function states its own permission, by @expose allow: ..."
+  defp remedy(_, known), do: "Its options are #{Enum.join(known, ", ")}"
+
+  @spec supporter?(term()) :: boolean()
+  defp supporter?({module, function, args}), do: is_atom(module) and is_atom(function) and is_list(args)
+  defp supporter?(module), do: is_atom(module)
+
+  @spec name?(term()) :: boolean()
+  defp name?(name), do: (is_binary(name) or is_atom(name)) and name not in ["", nil, true, false]
+
+  @spec name!(term(), String.t(), place()) :: String.t()
+  defp name!(name, remedy, place), do: if(name?(name), do: "#{name}", else: fail!(place, remedy))
+
+  @spec fields!(keyword(), place()) :: map()
+  defp fields!(options, place) do
+    if is_list(options[:nodes]) and node() in options[:nodes] and not Node.alive?() do
+      fail!(place, "node() is the compiler's node here. Leave out nodes:, or give it {module, function, args}")
+    end
+
+    Map.new(Keyword.take(options, @fields))
+  end
+
+  @spec permission!(term(), place()) :: map()
+  defp permission!(allow, place) do
+    permission(allow) || fail!(place, "@expose must say who may call, by allow: with #{@permissions}")
+  end
+
+  @spec permission(term()) :: map() | nil
+  defp permission(:anyone), do: %{check_permission: false}
+  defp permission(:any_authenticated), do: %{check_permission: :any_authenticated}
+  defp permission({:arg, name}), do: if(name?(name), do: %{check_permission: {:arg, "#{name}"}})
+
+  defp permission({:role, [_ | _] = roles}) do
+    if Enum.all?(roles, &name?/1), do: %{check_permission: {:role, Enum.map(roles, &to_string/1)}}
+  end
+
+  defp permission({:callback, {_, _, _} = callback}), do: if(supporter?(callback), do: %{permission_callback: callback})
+  defp permission(_), do: nil
+end

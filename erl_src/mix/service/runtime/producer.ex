@@ -1,0 +1,108 @@
+defmodule Beamgate.Service.Runtime.Producer do
+  @moduledoc false
+  # Sends the items of an Enumerable as the chunks of a stream (F-204).
+  #
+  # The gateway holds chunks back until the call has returned, so a process of its own, the producer, calls the function
+  # and reads the Enumerable. A subscription that the function makes thus belongs to the reader. A second process, the
+  # relay, watches the client, since the producer's mailbox is the application's.
+
+  # The time for the next item after the client has left. Only an Enumerable that yields one can run its cleanup.
+  @halt_timeout_ms 1000
+
+  @doc "Calls `function`. Returns its error, raises its exception, or returns once its items are about to be sent."
+  @spec start(%{:stream_pid => pid(), optional(atom()) => term()}, (() -> term())) :: tuple()
+  def start(%{stream_pid: client}, function) do
+    call = self()
+    callers = [call | Process.get(:"$callers", [])]
+
+    {producer, monitor} =
+      spawn_monitor(fn ->
+        Process.put(:"$callers", callers)
+        produce(function, call, client)
+      end)
+
+    receive do
+      {^producer, outcome} ->
+        Process.demonitor(monitor, [:flush])
+        answer(outcome)
+
+      {:DOWN, ^monitor, _, _, reason} ->
+        exit(reason)
+    end
+  end
+
+  @typep outcome :: :streams | {:returned, tuple()} | {:raised, :error | :exit | :throw, term(), Exception.stacktrace()}
+
+  @spec answer(outcome()) :: tuple()
+  defp answer(:streams), do: {:ok, :"$no_chunk"}
+  defp answer({:returned, error}), do: error
+  defp answer({:raised, :throw, value, stack}), do: :erlang.raise(:error, {:nocatch, value}, stack)
+  defp answer({:raised, kind, reason, stack}), do: :erlang.raise(kind, reason, stack)
+
+  @spec produce((() -> term()), pid(), pid()) :: term()
+  defp produce(function, call, client) do
+    function.()
+  catch
+    kind, reason -> send(call, {self(), {:raised, kind, reason, __STACKTRACE__}})
+  else
+    {:ok, items} -> send_items(items, call, client)
+    error when is_tuple(error) -> send(call, {self(), {:returned, error}})
+    items -> send_items(items, call, client)
+  end
+
+  @spec send_items(Enumerable.t(), pid(), pid()) :: term()
+  defp send_items(items, call, client) do
+    producer = self()
+    relay = spawn(fn -> begin_relay(producer, client) end)
+    receive do: ({^relay, :cont} -> send(call, {producer, :streams}))
+
+    Enumerable.reduce(items, {:cont, nil}, fn item, _ ->
+      send(relay, {:result, item})
+      receive do: ({^relay, next} -> {next, nil})
+    end)
+
+    send(relay, :complete)
+    # A process that the function has linked must not outlive the stream.
+    exit(:shutdown)
+  end
+
+  @spec begin_relay(pid(), pid()) :: term()
+  defp begin_relay(producer, client) do
+    Process.monitor(producer)
+    Process.monitor(client)
+    send(producer, {self(), :cont})
+    relay(producer, client)
+  end
+
+  @spec relay(pid(), pid()) :: term()
+  defp relay(producer, client) do
+    receive do
+      {:result, _} = chunk ->
+        send(client, chunk)
+        send(producer, {self(), :cont})
+        relay(producer, client)
+
+      :complete ->
+        send(client, :complete)
+
+      {:DOWN, _, _, ^producer, {%{__exception__: true} = exception, _stack}} ->
+        send(client, {:error, exception})
+
+      {:DOWN, _, _, ^producer, reason} ->
+        send(client, {:error, {:exit, reason}})
+
+      {:DOWN, _, _, ^client, _} ->
+        halt(producer)
+    end
+  end
+
+  @spec halt(pid()) :: term()
+  defp halt(producer) do
+    receive do
+      {:result, _} -> send(producer, {self(), :halt})
+      _ended -> :ok
+    after
+      @halt_timeout_ms -> Process.exit(producer, :kill)
+    end
+  end
+end

@@ -1,0 +1,256 @@
+defmodule Beamgate.Service.Runtime.Supporter do
+  @moduledoc false
+  # Makes the FunConfigs of a module that uses Beamgate.Service, and keeps the rules for its arguments (F-200). Each
+  # pull reads the types again, since another module's may have changed.
+
+  alias Beamgate.Service.Runtime.{Cast, Types}
+
+  @typedoc "An exposed function, as the macro has described it."
+  @type exposed :: %{
+          function: {atom(), arity()},
+          wrapper: atom(),
+          arguments: [{String.t(), :none | :computed | {:literal, term()}}],
+          request_info: boolean(),
+          fields: map(),
+          line: integer()
+        }
+  @type problem :: %{kind: :unsupported | :absent, file: String.t(), line: integer(), text: String.t()}
+  @typep rules :: [{String.t(), Cast.rule()}]
+  @typep member :: module() | {module(), atom(), [term()]}
+
+  # The project may lack the struct's module.
+  @fun_config %{
+    __struct__: PhoenixGenApi.Structs.FunConfig,
+    nodes: {Node, :list, []},
+    choose_node_mode: :random,
+    timeout: 5000,
+    response_type: :sync,
+    check_permission: false,
+    permission_callback: nil,
+    version: nil,
+    disabled: false,
+    retry: nil,
+    before_execute: nil,
+    after_execute: nil,
+    hook_timeout: 5000
+  }
+  @lists %{string: :list_string, uuid: :list_uuid, num: :list_num, map: :list_map, boolean: :list}
+
+  @doc "Returns the FunConfigs of a module and of all that it includes, or none at all."
+  @spec get_config(module()) :: {:ok, [map()]} | {:error, String.t()}
+  def get_config(module) do
+    with {:error, problem} <- collect(module, members([module], [])), do: {:error, sentence(problem)}
+  end
+
+  @doc "Does the same without hand-written supporters, which may need the running application."
+  @spec exposed_configs(module()) :: {:ok, [map()]} | {:error, problem()}
+  def exposed_configs(module), do: collect(module, Enum.filter(members([module], []), &uses_service?/1))
+
+  @doc "Returns the FunConfigs of the module's own functions."
+  @spec own_configs(module()) :: {:ok, [map()]} | {:error, problem()}
+  def own_configs(module) do
+    description = module.__exposed__(:description)
+
+    with {:ok, rules} <- keep_rules(module, description) do
+      {:ok, Enum.map(description.functions, &fun_config(&1, rules[&1.wrapper], module, description.name))}
+    end
+  end
+
+  @doc "Returns the rules for the arguments of a wrapper. `digest` tells whether the kept ones are of the running code."
+  @spec rules(module(), non_neg_integer(), atom()) :: rules()
+  def rules(module, digest, wrapper) do
+    with {^digest, %{^wrapper => rules}} <- :persistent_term.get(__MODULE__, nil) do
+      rules
+    else
+      _ ->
+        case keep_rules(module, module.__exposed__(:description)) do
+          {:ok, rules} -> Map.fetch!(rules, wrapper)
+          {:error, problem} -> raise sentence(problem)
+        end
+    end
+  end
+
+  @spec sentence(problem()) :: String.t()
+  defp sentence(problem), do: "#{problem.text} (#{problem.file}:#{problem.line})"
+
+  @spec problem(map(), integer(), Types.fault()) :: {:error, problem()}
+  defp problem(description, line, {kind, text}),
+    do: {:error, %{kind: kind, file: description.file, line: line, text: text}}
+
+  @spec problem(map(), String.t()) :: {:error, problem()}
+  defp problem(description, text), do: problem(description, description.line, {:unsupported, text})
+
+  # Maps until the first error.
+  @spec map_all([item], (item -> {:ok, value} | error)) :: {:ok, [value]} | error when item: var, value: var, error: var
+  defp map_all([], _), do: {:ok, []}
+
+  defp map_all([item | items], fun) do
+    with {:ok, value} <- fun.(item), {:ok, values} <- map_all(items, fun), do: {:ok, [value | values]}
+  end
+
+  ## The modules of a service
+
+  @spec uses_service?(member()) :: boolean()
+  defp uses_service?(member),
+    do: is_atom(member) and Code.ensure_loaded?(member) and function_exported?(member, :__exposed__, 1)
+
+  @spec members([member()], [member()]) :: [member()]
+  defp members([], found), do: Enum.reverse(found)
+
+  defp members([member | rest], found) do
+    cond do
+      member in found -> members(rest, found)
+      uses_service?(member) -> members(member.__exposed__(:description).include ++ rest, [member | found])
+      true -> members(rest, [member | found])
+    end
+  end
+
+  @spec collect(module(), [member()]) :: {:ok, [map()]} | {:error, problem()}
+  defp collect(module, members) do
+    service = module.__exposed__(:description)
+
+    with {:ok, lists} <- map_all(members, &member_configs(&1, service)) do
+      configs = Enum.concat(lists)
+      names = for config <- configs, do: {Map.get(config, :request_type), Map.get(config, :version)}
+
+      case names -- Enum.uniq(names) do
+        [] ->
+          {:ok, configs}
+
+        [{name, _} | _] ->
+          problem(service, "#{service.name} has #{name} twice. Give one another request_type:")
+      end
+    end
+  end
+
+  @spec member_configs(member(), map()) :: {:ok, [map()]} | {:error, problem()}
+  defp member_configs({module, function, args}, service) do
+    case apply(module, function, args) do
+      {:ok, configs} when is_list(configs) -> {:ok, configs}
+      other -> problem(service, "#{inspect(module)}.#{function} has returned #{inspect(other)}")
+    end
+  end
+
+  defp member_configs(module, service) do
+    cond do
+      not uses_service?(module) ->
+        member_configs({module, :get_config, []}, service)
+
+      module.__exposed__(:description).name == service.name ->
+        module.__exposed__(:configs)
+
+      true ->
+        problem(service, "#{inspect(module)} is included, and must have name: #{inspect(service.name)}")
+    end
+  end
+
+  ## Rules
+
+  @spec keep_rules(module(), map()) :: {:ok, %{atom() => rules()}} | {:error, problem()}
+  defp keep_rules(module, description) do
+    with {:ok, beam} <- Types.running_beam(module),
+         {:ok, rules} <- read_rules(module, description, beam) do
+      :persistent_term.put(__MODULE__, {description.digest, rules})
+      {:ok, rules}
+    else
+      {:absent, _} = fault -> problem(description, description.line, fault)
+      error -> error
+    end
+  end
+
+  @doc "Returns the rules of each wrapper, from the module's file `beam`. An absent file hides no other problem."
+  @spec read_rules(module(), map(), binary()) :: {:ok, %{atom() => rules()}} | {:error, problem()}
+  def read_rules(module, description, beam) do
+    with {:ok, outcomes} <- Types.rules(module, beam, Enum.map(description.functions, & &1.wrapper)) do
+      all = for exposed <- description.functions, do: {exposed, arguments(exposed, outcomes[exposed.wrapper])}
+
+      problems =
+        for kind <- [:unsupported, :absent],
+            {%{function: {function, arity}} = exposed, arguments} <- all,
+            {name, {^kind, text}} <- arguments,
+            do: problem(description, exposed.line, {kind, "the argument #{name} of #{function}/#{arity}: #{text}"})
+
+      rules =
+        for {exposed, arguments} <- all, do: {exposed.wrapper, for({name, {:ok, rule}} <- arguments, do: {name, rule})}
+
+      List.first(problems, {:ok, Map.new(rules)})
+    else
+      fault -> problem(description, description.line, fault)
+    end
+  end
+
+  @spec arguments(exposed(), [outcome]) :: [{String.t(), outcome}] when outcome: {:ok, Cast.rule()} | Types.fault()
+  defp arguments(exposed, outcomes) do
+    for {{name, _}, outcome} <- Enum.zip(exposed.arguments, outcomes) do
+      {name, if(exposed.fields[:check_permission] == {:arg, name}, do: as_user_id(outcome), else: outcome)}
+    end
+  end
+
+  # The gateway compares the client's text with the user's id (E-052), so the function must get that very text.
+  @spec as_user_id(outcome) :: outcome when outcome: {:ok, Cast.rule()} | Types.fault()
+  defp as_user_id({:ok, rule}) do
+    if Enum.all?(Cast.alternatives(rule), &(&1 == :uuid or match?({:string, _}, &1))),
+      do: {:ok, rule},
+      else: {:unsupported, "allow: {:arg, ...} needs String.t() or Ecto.UUID.t(), without nil. Or ask for the caller"}
+  end
+
+  defp as_user_id(fault), do: fault
+
+  ## FunConfigs
+
+  @spec fun_config(exposed(), rules(), module(), String.t()) :: map()
+  defp fun_config(exposed, rules, module, service) do
+    types = for {{name, default}, {_, rule}} <- Enum.zip(exposed.arguments, rules), do: {name, arg_spec(rule, default)}
+
+    @fun_config
+    |> Map.merge(if exposed.fields[:response_type] == :stream, do: %{timeout: :infinity}, else: %{})
+    |> Map.merge(exposed.fields)
+    |> Map.merge(%{
+      service: service,
+      mfa: {module, exposed.wrapper, []},
+      arg_types: if(types != [], do: Map.new(types)),
+      arg_orders: if(types != [], do: Enum.map(types, &elem(&1, 0))),
+      request_info: exposed.request_info
+    })
+  end
+
+  @spec arg_spec(Cast.rule(), :none | :computed | {:literal, term()}) :: atom() | keyword()
+  defp arg_spec(rule, default) do
+    type = arg_type(List.delete(Cast.alternatives(rule), {:atom, nil, nil}))
+    allow_nil = if Cast.cast(rule, nil) == {:ok, nil}, do: [allow_nil?: true], else: []
+
+    case allow_nil ++ default_value(rule, default) do
+      [] -> type
+      options -> [{:type, type} | options]
+    end
+  end
+
+  # A literal stands in the FunConfig, so that OpenAPI and assistants show it. The wrapper evaluates any other default.
+  @spec default_value(Cast.rule(), :none | :computed | {:literal, term()}) :: keyword()
+  defp default_value(_, :none), do: []
+  defp default_value(_, :computed), do: [default_value: Cast.absent()]
+
+  defp default_value(rule, {:literal, value}),
+    do: [default_value: if(Cast.cast(rule, value) === {:ok, value}, do: value, else: Cast.absent())]
+
+  # Returns the narrowest of the gateway's types that lets all of these through.
+  @spec arg_type([Cast.rule()]) :: atom()
+  defp arg_type([:uuid]), do: :uuid
+  defp arg_type([{:calendar, DateTime}]), do: :datetime
+  defp arg_type([{:calendar, NaiveDateTime}]), do: :naive_datetime
+  defp arg_type([{:list, _, :uuid}]), do: @lists.uuid
+  defp arg_type([{:list, _, item}]), do: Map.get(@lists, json_kind(Cast.alternatives(item)), :any)
+  defp arg_type(rules), do: json_kind(rules)
+
+  @spec json_kind([Cast.rule()] | Cast.rule()) :: :string | :num | :boolean | :map | :any
+  defp json_kind(rules) when is_list(rules) do
+    with([kind] <- rules |> Enum.map(&json_kind/1) |> Enum.uniq(), do: kind, else: (_ -> :any))
+  end
+
+  defp json_kind({:atom, _, json}) when is_boolean(json), do: :boolean
+  defp json_kind({:atom, _, json}) when is_binary(json), do: :string
+  defp json_kind(rule) when rule in [:uuid, :decimal] or elem(rule, 0) in [:string, :calendar], do: :string
+  defp json_kind(rule) when rule == :float or elem(rule, 0) == :integer, do: :num
+  defp json_kind(rule) when elem(rule, 0) in [:map, :keyword], do: :map
+  defp json_kind(_), do: :any
+end

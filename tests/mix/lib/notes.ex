@@ -1,0 +1,67 @@
+# A service of exposed functions, in two modules and beside a hand-written FunConfig.
+defmodule Notes.Types do
+  @moduledoc false
+  @type order :: :asc | :desc
+  @type page(item) :: %{required(:items) => [item], optional(:after) => Date.t() | nil}
+end
+
+defmodule Notes.Admin do
+  @moduledoc false
+  use Beamgate.Service, name: "notes", timeout: 50_000
+
+  @spec purge() :: :purged
+  @expose allow: {:role, [:admin]}, request_type: "purge_all"
+  def purge, do: :purged
+end
+
+defmodule Notes do
+  @moduledoc false
+  use Beamgate.Service, name: "notes", timeout: 60_000, include: [Notes.Admin, {__MODULE__, :by_hand, []}]
+
+  alias Notes.Types
+
+  @typep title :: nonempty_binary()
+  @limit 20
+
+  def by_hand, do: Shop.offer([Shop.fun("echo", :echo, [{"value", :any}], service: "notes")])
+
+  @doc "Lists the notes."
+  @spec list(Types.order(), 1..100, integer(), String.t() | nil) :: String.t()
+  @expose allow: :any_authenticated
+  def list(order \\ :asc, limit \\ @limit, stamp \\ System.unique_integer(), tag \\ "all"),
+    do: inspect({order, limit, stamp, tag})
+
+  @limit 0
+  def no_limit, do: @limit
+
+  @spec import(Types.page(%{title: title, price: price})) :: {:ok, String.t()} | {:error, :duplicate}
+        when price: Decimal.t()
+  @expose allow: :any_authenticated
+  def import(%{items: [same, same]}), do: {:error, :duplicate}
+  def import(%{} = page), do: {:ok, inspect(page, structs: false)}
+
+  @spec of(Ecto.UUID.t()) :: String.t()
+  @expose allow: {:arg, :owner}
+  def of(owner), do: owner
+
+  @spec whoami(Beamgate.Service.caller(), String.t()) :: [term()]
+  @expose allow: {:callback, {__MODULE__, :allowed?, []}}
+  def whoami(caller, greeting \\ "hello"), do: [greeting, caller]
+
+  def allowed?(request), do: request.user_id != "mallory"
+
+  @spec count(integer()) :: {:ok, Enumerable.t(%{n: pos_integer()})} | {:error, :negative}
+  @expose allow: :any_authenticated
+  def count(to) when to < 0, do: {:error, :negative}
+  def count(13), do: raise("unlucky")
+  def count(to), do: {:ok, Stream.map(1..to//1, &if(&1 == 3, do: raise("three"), else: %{n: &1}))}
+
+  # It tells its test who reads it, and when it has been cleaned up.
+  @spec ticks(timeout()) :: Enumerable.t(String.t())
+  @expose allow: :any_authenticated
+  def ticks(pause) do
+    Shop.report({:producer, self()})
+    next = fn wait -> Process.sleep(wait) && {["tick"], pause} end
+    Stream.resource(fn -> 0 end, next, fn _ -> Shop.report(:cleaned_up) end)
+  end
+end

@@ -1,0 +1,137 @@
+defmodule ServiceErrorsTest do
+  use ExUnit.Case
+
+  alias Beamgate.Service.Runtime.Types
+
+  @spec1 "@spec f(integer) :: :ok"
+  @open "@expose allow: :anyone"
+
+  # The line with the mistake has the comment.
+  @mistakes [
+    {"#{@spec1}\n@expose timeout: 100\ndef f(a), do: a #", "must say who may call"},
+    {"#{@spec1}\n@expose allow: {:role, \"admin\"}\ndef f(a), do: a #", "must say who may call"},
+    {"#{@spec1}\n@expose true\ndef f(a), do: a #", "takes a keyword list"},
+    {"#{@spec1}\n#{@open}, allow: :any_authenticated\ndef f(a), do: a #", "has allow: twice"},
+    {"#{@spec1}\n#{@open}, permission_callback: {M, :f}\ndef f(a), do: a #", "states its own permission"},
+    {"#{@spec1}\n#{@open}, arg_types: %{}\ndef f(a), do: a #", "That field is generated"},
+    {"#{@spec1}\n#{@open}, timeuot: 1\ndef f(a), do: a #", "Its options are allow, request_type, nodes"},
+    {"#{@spec1}\n#{@open}\n#{@open}\ndef f(a), do: a #", "has several @expose"},
+    {"#{@spec1}\n#{@open}\ndefp f(a), do: a #", "Only a def"},
+    {"#{@spec1}\ndef f(1), do: 1\n#{@open}\ndef f(a), do: a #", "before the first"},
+    {"def f(a), do: a #\n#{@open}", "has no function after it"},
+    {"#{@spec1}\n#{@open}\ndef f(a, b \\\\ 1), do: a + b #", "needs a @spec with all its 2 arguments"},
+    {"#{@spec1}\n@spec f(float) :: :ok\n#{@open}\ndef f(a), do: a #", "has several @spec"},
+    {"#{@spec1}\n#{@open}\ndef f(_a), do: 1 #", "argument 1 of f/1 has no name"},
+    {"#{@spec1}\n#{@open}\ndef f(a) when a > 0, do: a #\ndef f(b), do: b", "has the names a, b"},
+    {"@spec f(integer, integer) :: :ok\n#{@open}\ndef f(a, a), do: a #", "has two arguments a"},
+    {"#{@spec1}\n@expose allow: {:arg, :b}\ndef f(a), do: a #", "must name an argument"},
+    {"#{@spec1}\n@expose allow: {:arg, :a}\ndef f(a \\\\ 1), do: a #", "that has no default"},
+    {"#{@spec1}\n#{@open}, response_type: :stream\ndef f(a), do: a #", "returns one Enumerable.t"},
+    {"#{@spec1}\n#{@open}\ndef f(a), do: a\n@spec f() :: 1\n#{@open}\ndef f, do: 1 #", "f is exposed twice"},
+    {"@spec f(atom) :: :ok\n#{@open}\ndef f(a), do: a #", "the argument a of f/1: no atom"},
+    {"@spec f(String.t() | nil) :: :ok\n@expose allow: {:arg, :a}\ndef f(a), do: a #", "without nil"},
+    {"def get_config, do: [] #", "Rename yours"}
+  ]
+
+  setup do
+    folder = Path.join(System.tmp_dir!(), "service#{System.unique_integer([:positive])}")
+    File.mkdir_p!(folder)
+    Code.prepend_path(folder)
+    Code.put_compiler_option(:debug_info, true)
+    on_exit(fn -> Code.delete_path(folder) && File.rm_rf!(folder) end)
+    {:ok, folder: folder}
+  end
+
+  defp source(options, body),
+    do: "defmodule M#{System.unique_integer([:positive])} do\nuse Beamgate.Service, #{options}\n#{body}\nend"
+
+  defp compile_to(folder, source) do
+    for {module, beam} <- Code.compile_string(source, "lib/m.ex") do
+      File.write!(Path.join(folder, "#{module}.beam"), beam)
+      module
+    end
+  end
+
+  test "a mistake is a compile error with its line and remedy" do
+    for {body, remedy} <- @mistakes do
+      source = source(~s(name: "m"), body)
+      error = assert_raise CompileError, fn -> Code.compile_string(source, "lib/m.ex") end
+      assert error.description =~ remedy
+      assert error.line == 1 + Enum.find_index(String.split(source, "\n"), &String.ends_with?(&1, "#")), body
+    end
+  end
+
+  test "a module has a name, and no permission" do
+    for {options, remedy} <- [
+          {"[]", "name the service"},
+          {~s(name: "m", allow: :anyone), "states its own permission"},
+          {~s(name: "m", permission_callback: {M, :f, []}), "states its own permission"},
+          {~s(name: "m", include: ["M"]), "include: takes modules"}
+        ] do
+      assert %{line: 2, description: text} = catch_error(Code.compile_string(source(options, "")))
+      assert text =~ remedy
+    end
+  end
+
+  test "F-201: a type that cannot be honoured has a remedy", %{folder: folder} do
+    types = [
+      {"atom", "List the atoms"},
+      {"%{optional(atom) => integer}", "List the atoms"},
+      {"keyword", "Name the keys"},
+      {"{integer, integer}", "no tuples"},
+      {"[{:a, integer} | integer]", "no tuples"},
+      {"[%{at: %Shop{}}]", "could forge %Shop{}"},
+      {"URI.t()", "could forge %URI{}"},
+      {"struct", "could forge a struct"},
+      {"%{optional(:__struct__ | :a) => :b}", "could forge a struct"},
+      {"Hidden.t()", "is opaque"},
+      {"tree", "is recursive"},
+      {"pid", "has no JSON"},
+      {"<<_::8>>", "has no JSON"},
+      {"%{}", "Write map()"},
+      {"%{optional(integer) => integer}", "keys of a map"},
+      {"[Beamgate.Service.caller()]", "no client can send a caller"},
+      {"Nowhere.t()", "no module Nowhere"},
+      {"Notes.Types.none()", "no type Notes.Types.none/0"},
+      {"Stripped.t()", ~s(Add strip_beams: [keep: ["Docs", "Dbgi"]])}
+    ]
+
+    compile_to(folder, """
+    defmodule Hidden, do: @opaque(t :: integer)
+    defmodule Stripped, do: @type(t :: integer)
+    defmodule Refused do
+      @type tree :: [tree]
+      @spec f(#{Enum.map_join(types, ", ", &elem(&1, 0))}) :: :ok
+      def f(#{Enum.map_join(types, ", ", fn _ -> "_" end)}), do: :ok
+    end
+    """)
+
+    {:ok, _} = :beam_lib.strip(~c"#{folder}/Elixir.Stripped.beam")
+    {:ok, %{f: outcomes}} = Types.rules(Refused, File.read!("#{folder}/Elixir.Refused.beam"), [:f])
+
+    for {{written, remedy}, outcome} <- Enum.zip(types, outcomes) do
+      assert {kind, text} = outcome
+      assert kind != :ok and text =~ remedy, "#{written}: #{inspect(text)}"
+    end
+  end
+
+  test "F-200: a service with a fault offers nothing, and says where", %{folder: folder} do
+    body = "@spec f(Later.t()) :: :ok\n#{@open}\ndef f(id), do: id"
+    module = List.last(compile_to(folder, source(~s(name: "m"), body)))
+    assert module.get_config() == {:error, "the argument id of f/1: there is no module Later (lib/m.ex:5)"}
+    compile_to(folder, "defmodule Later, do: @type(t :: atom)")
+    assert %CompileError{line: 5} = catch_error(Beamgate.Service.__after_verify__(module))
+
+    {:ok, _} = :beam_lib.strip(~c"#{folder}/#{module}.beam")
+    assert {:error, text} = module.get_config()
+    assert text =~ ~s(Add strip_beams: [keep: ["Docs", "Dbgi"]])
+  end
+
+  test "F-200: the modules of a service share no function's name", %{folder: folder} do
+    body = "@spec purge_all() :: :ok\n#{@open}\ndef purge_all, do: :ok"
+    module = List.last(compile_to(folder, source(~s(name: "notes", include: [Notes]), body)))
+
+    assert %CompileError{description: "notes has purge_all twice" <> _} =
+             catch_error(Beamgate.Service.__after_verify__(module))
+  end
+end
