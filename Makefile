@@ -2,18 +2,29 @@
 #
 # Variables: CC=gcc|clang  V=1 (show commands)  SANITIZE=address,undefined (own build directory)  WERROR=1
 #            OPTIMIZE=1 (also for the demo and the tests)  DEBUG_INFO=-g1 (compiles faster than -g)
+#            SYSTEM=posix (the portable forms that macOS uses, on Linux; own build directory)
 #            ERL_INTERFACE=FOLDER (with include/ei.h; default: that of the erl on the PATH)
 #            ESCRIPT=PROGRAM (its OTP compiles the code for nodes; default: the escript on the PATH)
 
 VERSION := 0.9.0
 # All cores are used unless the command line has -j. A make that another one has started shares that one's jobs.
 ifeq ($(MAKELEVEL)$(filter clean,$(MAKECMDGOALS)),0)
-MAKEFLAGS += -j$(shell nproc 2>/dev/null || echo 1)
+MAKEFLAGS += -j$(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 endif
 MAKEFLAGS += --no-builtin-rules
 ifeq ($(origin CC),default)
 CC := gcc
 endif
+
+# The system chooses among the files of c_src/system/. A variable of that name in the environment is somebody else's.
+SYSTEM := $(if $(filter Darwin,$(shell uname -s)),macos,linux)
+SYSTEM_SRC_linux := $(wildcard c_src/system/linux*.c)
+SYSTEM_SRC_posix := $(wildcard c_src/system/posix*.c) c_src/system/linux_peer.c c_src/system/stand_in.c
+SYSTEM_SRC_macos := $(wildcard c_src/system/posix*.c) c_src/system/macos.c
+ifndef SYSTEM_SRC_$(SYSTEM)
+$(error SYSTEM is linux, macos or posix, not $(SYSTEM))
+endif
+SYSTEM_SUFFIX := $(if $(filter posix,$(SYSTEM)),-posix)
 
 # Most of a build's time is the optimiser's. So the demo and the everyday tests use an unoptimised program, unless the
 # optimised one exists, or another goal or a variable asks for more.
@@ -23,11 +34,11 @@ CHOICES := $(OPTIMIZE)$(TIMED)$(SANITIZE)$(CFLAGS)$(BUILD)$(filter-out gcc,$(CC)
 UNOPTIMIZED := $(if $(wildcard build/gcc/beamgate)$(OTHER_GOALS)$(CHOICES),,1)
 DEBUG_INFO ?= -g
 ifdef UNOPTIMIZED
-BUILD := build/gcc-O0
+BUILD := build/gcc-O0$(SYSTEM_SUFFIX)
 CFLAGS := -O0 $(DEBUG_INFO) -U_FORTIFY_SOURCE
 unexport BUILD CFLAGS
 endif
-BUILD ?= build/$(CC)$(if $(SANITIZE),-san)
+BUILD ?= build/$(CC)$(if $(SANITIZE),-san)$(SYSTEM_SUFFIX)
 PREFIX ?= /usr/local
 ESCRIPT ?= escript
 PKGS := libwebsockets libuv jansson libssl libcrypto yaml-0.1 libcurl zlib libnghttp2
@@ -45,23 +56,31 @@ Q := $(if $(V),,@)
 CFLAGS ?= $(if $(SANITIZE),-O1,-O2) $(DEBUG_INFO)
 WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith -Wwrite-strings \
         -Wformat=2 -Wno-format-zero-length -Wvla -Wimplicit-fallthrough -Wconversion -Wno-sign-conversion $(if $(WERROR),-Werror)
-HARDEN := $(if $(SANITIZE),,-D_FORTIFY_SOURCE=2) -fstack-protector-strong -fstack-clash-protection -fPIE
+ifeq ($(SYSTEM),macos)
+SYSTEM_CFLAGS := -include c_src/system/macos.h
+else
+SYSTEM_CFLAGS := -fstack-clash-protection -fPIE
+SYSTEM_LDFLAGS := -pie -Wl,-z,relro,-z,now
+# GNU ld 2.40 turns a push into a call in a libei.a from a newer assembler, such as conda-forge's.
+EI_LDFLAGS := -Wl,--no-relax
+endif
+HARDEN := $(if $(SANITIZE),,-D_FORTIFY_SOURCE=2) -fstack-protector-strong
 SAN := $(if $(SANITIZE),-fsanitize=$(SANITIZE) -fno-sanitize-recover=undefined)
 BASE_CFLAGS = -std=gnu11 -D_REENTRANT -DBEAMGATE_VERSION='"$(VERSION)"' -Iinclude -isystem $(ERL_INTERFACE)/include $(PKG_CFLAGS)
-ALL_CFLAGS = $(BASE_CFLAGS) -pthread -fno-omit-frame-pointer $(WARN) $(HARDEN) $(SAN) $(CFLAGS)
-# --no-relax: GNU ld 2.40 turns a push into a call in a libei.a from a newer assembler, such as conda-forge's.
-EI_LIBS = -Wl,--no-relax -L$(ERL_INTERFACE)/lib -lei
+ALL_CFLAGS = $(BASE_CFLAGS) -pthread -fno-omit-frame-pointer $(WARN) $(HARDEN) $(SYSTEM_CFLAGS) $(SAN) $(CFLAGS)
+EI_LIBS = $(EI_LDFLAGS) -L$(ERL_INTERFACE)/lib -lei
 LIBS = $(EI_LIBS) $(PKG_LIBS) -lm -lpthread
-LDFLAGS_ALL = -pie -Wl,-z,relro,-z,now $(SAN) $(LDFLAGS)
+LDFLAGS_ALL = $(SYSTEM_LDFLAGS) $(SAN) $(LDFLAGS)
 
 # The folders of c_src/, lowest first. A file includes only headers of its own folder and of lower ones.
-LAYERS := base codec auth acme loop cluster/dist cluster/otp cluster/discovery net functions/rules functions/offers \
+LAYERS := system base codec auth acme loop cluster/dist cluster/otp cluster/discovery net functions/rules functions/offers \
           functions/routes functions/request functions/services edge api fleet messaging/pubsub messaging/presence messaging/relay \
           hosted pages config ops/facts ops/observer ops/diagnostics ops/rpc ops/ctl ops/admin ops/import ops/run \
           server server/workers server/fleet server/credentials server/health
 PORTABLE_SRC := c_src/net/libcurl_on_demand.c
 PORTABLE_OBJ := $(PORTABLE_SRC:c_src/%.c=$(BUILD)/%.o)
-SRC := $(filter-out $(PORTABLE_SRC),$(sort $(foreach l,$(LAYERS),$(wildcard c_src/$(l)/*.c))))
+SRC := $(filter-out $(PORTABLE_SRC) c_src/system/%,$(sort $(foreach l,$(LAYERS),$(wildcard c_src/$(l)/*.c)))) \
+       $(SYSTEM_SRC_$(SYSTEM))
 
 .PHONY: all requirements released install uninstall clean help
 all: $(BUILD)/beamgate ## build the gateway

@@ -6,6 +6,8 @@ PURE := $(wildcard $(foreach l,base codec auth functions/rules functions/offers 
         $(addprefix c_src/messaging/presence/presence_,hear.c replica.c store.c tell.c text.c) \
         $(addprefix c_src/messaging/relay/relay,.c _records.c _store.c)
 LIB_OBJ := $(patsubst c_src/%.c,$(BUILD)/%.o,$(filter-out c_src/server/main.c,$(SRC))) $(BUILD)/node_code.o
+# The gate also compiles the sources that this program lacks, such as those for other systems.
+OTHER_OBJ := $(PORTABLE_OBJ) $(patsubst c_src/%.c,$(BUILD)/%.o,$(filter-out $(SRC),$(wildcard c_src/system/*.c)))
 UNIT := $(patsubst tests/unit/%.c,%,$(sort $(shell find tests/unit -name 'test_*.c' 2>/dev/null)))
 TEST_CFLAGS := -I. -Itests/support
 
@@ -27,7 +29,7 @@ test-more: ## the check of a release: slow and timed tests, valgrind, fuzzers, s
 	$(Q)sh tests/setup.sh test
 	$(Q)$(RUN_ALL) more
 
-test-build: all erl_src $(BUILD)/short_memory.so $(PORTABLE_OBJ)
+test-build: all erl_src $(BUILD)/short_memory.so $(OTHER_OBJ)
 
 deps: ## install from Debian and npm what building and all tests need
 	$(Q)sh tests/setup.sh more
@@ -64,7 +66,7 @@ $(BUILD)/unit/%: $(BUILD)/unit/%.o $(BUILD)/libbeamgate.a
 
 # These tests count calls, or lead the clock.
 $(BUILD)/unit/edge/test_edge_http: LDFLAGS_ALL += -Wl,--wrap=http_head_parse
-$(BUILD)/unit/net/test_http_server: LDFLAGS_ALL += -Wl,--wrap=recv,--wrap=send,--wrap=epoll_ctl
+$(BUILD)/unit/net/test_http_server: LDFLAGS_ALL += -Wl,--wrap=recv,--wrap=send,--wrap=watches_change
 $(BUILD)/unit/cluster/dist/test_cluster $(BUILD)/unit/cluster/dist/test_dist_link: LDFLAGS_ALL += -Wl,--wrap=clock_now_us
 $(BUILD)/unit/server/test_worker_shares: LDFLAGS_ALL += -Wl,--wrap=edge_connections
 # These have their random numbers from SEED.
@@ -145,7 +147,7 @@ sim-run: $(BUILD)/sim/sim
 	$(Q)$< $(if $(SEED),-s $(SEED),$(SEEDS) $(FIRST_SEED))
 
 # The lower layers with their allocations led to the test's own: it fails them one by one.
-TORTURE_OBJ := $(PURE:c_src/%.c=$(BUILD)/%.o) $(BUILD)/node_code.o
+TORTURE_OBJ := $(patsubst c_src/%.c,$(BUILD)/%.o,$(PURE) $(SYSTEM_SRC_$(SYSTEM))) $(BUILD)/node_code.o
 
 $(BUILD)/torture/layers.a: $(TORTURE_OBJ)
 	@mkdir -p $(@D)
@@ -277,7 +279,7 @@ debian13: ## build, package and test the last commit in a Debian 13 tree (root; 
 
 .PHONY: layers arg-types citations tidy cppcheck lint lint-new format
 
-layers: all $(PORTABLE_OBJ) ## check that a file includes and calls only its own or lower layers, and that pure code needs no event loop
+layers: all $(OTHER_OBJ) ## check that a file includes and calls only its own or lower layers, and that pure code needs no event loop
 	$(Q)sh tests/layers.sh "$(LAYERS)" "$(PURE)" $(BUILD)
 
 arg-types: ## check that an incomplete argument type does not compile
@@ -286,7 +288,7 @@ arg-types: ## check that an incomplete argument type does not compile
 citations: ## check that numbers, metrics and the tests of promises are where the documents say
 	$(Q)sh tests/citations.sh
 
-tidy: all $(PORTABLE_OBJ) ## find functions that nobody calls, headers that nobody includes, lines that are too long
+tidy: all $(OTHER_OBJ) ## find functions that nobody calls, headers that nobody includes, lines that are too long
 	$(Q)sh tests/tidy.sh $(BUILD)
 
 # With -j, only the build folder lets it follow calls between files. What it finds there does not set its exit code.

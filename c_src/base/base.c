@@ -8,10 +8,10 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/random.h>
 #include <time.h>
 
 #include "base/log.h"
+#include "system/system.h"
 
 int err_set(struct err *e, int code, size_t pos, const char *fmt, ...)
 {
@@ -114,7 +114,7 @@ void random_bytes(void *dst, size_t n)
 {
     char *p = dst;
     while (n > 0) {
-        ssize_t got = getrandom(p, n, 0);
+        ssize_t got = system_random(p, n);
         if (got < 0 && errno == EINTR) /* a signal, while a young system still gathers entropy */
             continue;
         assert_always(got > 0);

@@ -8,16 +8,16 @@
 #include "base/log.h"
 
 #include <fcntl.h>
-#include <poll.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <termios.h>
 #include <time.h>
 #include <unistd.h>
+
+#include "system/system.h"
 
 enum {
     LOG_BURST = 5,
@@ -105,11 +105,7 @@ static size_t put_time(char *dst, size_t size)
  * several write, the room that poll() saw may be gone. Sockets cannot be opened a second time, and files need not. */
 static int open_again(int fd, const struct stat *st)
 {
-    char path[32];
-    if (!S_ISFIFO(st->st_mode) && !S_ISCHR(st->st_mode))
-        return -1;
-    snprintf(path, sizeof(path), "/proc/self/fd/%d", fd);
-    return open(path, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    return S_ISFIFO(st->st_mode) || S_ISCHR(st->st_mode) ? system_open_again(fd) : -1;
 }
 
 /* systemd.exec(5): device and inode of the journal's socket, so that nobody who inherits the variable is misled. */
@@ -261,10 +257,7 @@ static bool send_line(struct log_line *l)
     } else {
         line[n++] = '\n';
     }
-    if (to_socket) /* poll() would call a Unix socket full at a quarter of its buffer. */
-        return send(log_fd, line, n, MSG_DONTWAIT | MSG_NOSIGNAL) == (ssize_t)n;
-    struct pollfd out = {.fd = log_fd, .events = POLLOUT};
-    return poll(&out, 1, 0) == 1 && (out.revents & POLLOUT) && write(log_fd, line, n) == (ssize_t)n;
+    return system_write_now(log_fd, to_socket, line, n);
 }
 
 /* Before the next line that finds room: how many did not. */

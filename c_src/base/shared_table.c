@@ -18,6 +18,7 @@
 #include <time.h>
 
 #include "base/log.h"
+#include "system/system.h"
 
 enum {
     BLOCK_BYTES = 64,
@@ -121,7 +122,7 @@ static int wait_for_lock(pthread_mutex_t *lock)
     clock_gettime(CLOCK_REALTIME, &until);
     until.tv_sec += (until.tv_nsec + WAIT_NS) / NS_PER_S;
     until.tv_nsec = (until.tv_nsec + WAIT_NS) % NS_PER_S;
-    return pthread_mutex_timedlock(lock, &until);
+    return system_lock_wait(lock, &until);
 }
 
 bool shared_table_lock(struct shared_table *t)
@@ -129,7 +130,7 @@ bool shared_table_lock(struct shared_table *t)
     int rc = t->stalled ? pthread_mutex_trylock(&t->h->lock) : wait_for_lock(&t->h->lock);
     if (rc == EOWNERDEAD) {
         recover(t);
-        rc = pthread_mutex_consistent(&t->h->lock);
+        rc = system_lock_mend(&t->h->lock);
     }
     if (rc != 0)
         metric_inc(t->memory->metrics, METRIC_SHARED_LOCK_FAILURES);
@@ -352,13 +353,8 @@ unsigned shared_table_make_room(struct shared_table *t, size_t bytes, uint64_t n
 static void init_region(void *region, size_t size)
 {
     struct header *h = region;
-    pthread_mutexattr_t attributes;
     (void)size;
-    assert_always(pthread_mutexattr_init(&attributes) == 0);
-    assert_always(pthread_mutexattr_setpshared(&attributes, PTHREAD_PROCESS_SHARED) == 0);
-    assert_always(pthread_mutexattr_setrobust(&attributes, PTHREAD_MUTEX_ROBUST) == 0);
-    assert_always(pthread_mutex_init(&h->lock, &attributes) == 0);
-    pthread_mutexattr_destroy(&attributes);
+    assert_always(system_lock_init(&h->lock));
 }
 
 struct shared_table *shared_table_open(const struct shared_memory *m, enum shared_region which, size_t bytes,

@@ -5,8 +5,6 @@
 #ifndef BEAMGATE_TEXT_SCAN_H
 #define BEAMGATE_TEXT_SCAN_H
 
-#include <endian.h>
-
 #include "base/base.h"
 
 #ifdef __SSE2__
@@ -21,6 +19,14 @@ static inline uint64_t text_load8(const char *p)
     uint64_t w;
     memcpy(&w, p, sizeof(w));
     return w;
+}
+
+/* Eight bytes, the first one lowest. */
+static inline uint64_t text_load8_in_order(const void *p)
+{
+    uint64_t w;
+    memcpy(&w, p, sizeof(w));
+    return __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__ ? __builtin_bswap64(w) : w;
 }
 
 /* Sets the high bit of each byte of w that text_stop[] marks. Bytes after the first marked one may

@@ -237,9 +237,7 @@ static int put_number(struct encoder *c)
  * head stands before it, so they lie in the output; what precedes the key's own head is shifted out. */
 static uint64_t key_print(const uint8_t *text, uint32_t len)
 {
-    uint64_t w;
-    memcpy(&w, text + len - 8, sizeof(w));
-    w = le64toh(w);
+    uint64_t w = text_load8_in_order(text + len - 8);
     return len < 3 ? w >> (3 - len) * 8 : w;
 }
 

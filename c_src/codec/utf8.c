@@ -42,7 +42,7 @@ size_t utf8_valid_prefix(const void *data, size_t len)
 const char *text_run_rest(const char *p, const char *end)
 {
     for (; end - p >= 8; p += 8) {
-        uint64_t stop = text_stop_word(le64toh(text_load8(p)));
+        uint64_t stop = text_stop_word(text_load8_in_order(p));
         if (stop)
             return p + ((unsigned)__builtin_ctzll(stop) >> 3);
     }
@@ -62,7 +62,7 @@ static inline uint64_t text_quote_word(uint64_t w)
 const char *text_quote_rest(const char *p, const char *end)
 {
     for (; end - p >= 8; p += 8) {
-        uint64_t stop = text_quote_word(le64toh(text_load8(p)));
+        uint64_t stop = text_quote_word(text_load8_in_order(p));
         if (stop)
             return p + ((unsigned)__builtin_ctzll(stop) >> 3);
     }

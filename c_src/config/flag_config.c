@@ -9,6 +9,7 @@
 
 #include "cluster/dist/node_identity.h"
 #include "config_acme.h"
+#include "system/system.h"
 
 static const struct {
     const char *name;
@@ -465,7 +466,7 @@ int flags_check_run(const struct flags *f, struct err *e)
 
 static const char *any_address(void)
 {
-    int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int fd = system_socket(AF_INET6, SOCK_STREAM, SOCKET_BLOCKING);
     if (fd < 0)
         return "0.0.0.0";
     close(fd);

@@ -1,21 +1,19 @@
-/* poller.c: keeps the epoll set of clients' and nodes' sockets, and hands out its events. */
-#define _GNU_SOURCE 1 /* ppoll */
+/* poller.c: keeps the set of clients' and nodes' sockets, and joins it with the loop of libuv. */
 #include "loop/poller.h"
 
-#include <poll.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "base/log.h"
 
-enum { LONG_WAIT_US = 50 * 1000 };
-
 struct poller {
-    int fd, count;
+    struct watches *set;
     uint32_t users;
     struct watch *closed;
-    uv_poll_t nested;
-    struct epoll_event ready[1024]; /* the event of libuv's own descriptor has no watch */
+    union {
+        uv_handle_t handle;
+        uv_poll_t poll;
+        uv_idle_t idle; /* for a set without a descriptor */
+    } nested;           /* what makes uv_run() serve the set */
 };
 
 static void free_closed(struct poller *p)
@@ -24,74 +22,80 @@ static void free_closed(struct poller *p)
         p->closed = w->next_closed;
 }
 
-/* epoll_wait() counts in milliseconds, so a timer's last fraction is waited for by ppoll(). After a long wait
- * that fraction is not worth a second wake-up. */
 void poller_wait(uv_loop_t *loop, uint64_t wait_us)
 {
     struct poller *p = loop->data;
     free_closed(p);
-    if (wait_us >= LONG_WAIT_US && wait_us < UINT64_MAX - 999)
-        wait_us += 999;
-    if (wait_us > 0 && wait_us < 1000)
-        ppoll(&(struct pollfd){.fd = p->fd, .events = POLLIN}, 1, &(struct timespec){0, (long)wait_us * 1000}, NULL);
-    p->count =
-        epoll_wait(p->fd, p->ready, ARRAY_SIZE(p->ready), wait_us / 1000 > INT32_MAX ? -1 : (int)(wait_us / 1000));
-}
-
-/* Returns whether libuv has events too. */
-static bool call_watches(const struct poller *p)
-{
-    bool has_others = false;
-    for (int i = 0; i < p->count; i++) {
-        struct watch *w = p->ready[i].data.ptr;
-        unsigned events = p->ready[i].events;
-        has_others = has_others || !w;
-        if (w && w->events && events & (w->events | EPOLLERR | EPOLLHUP))
-            w->fn(w, events & EPOLLERR ? EPOLLERR : events & EPOLLHUP ? w->events : events & w->events);
-    }
-    return has_others;
+    watches_wait(p->set, wait_us);
 }
 
 void poller_serve(uv_loop_t *loop)
 {
-    if (call_watches(loop->data) || uv_backend_timeout(loop) == 0)
+    const struct poller *p = loop->data;
+    if (watches_call(p->set) || uv_backend_timeout(loop) == 0)
         uv_run(loop, UV_RUN_NOWAIT);
 }
 
 static void on_nested(uv_poll_t *nested, int status, int events)
 {
     (void)status, (void)events;
-    struct poller *p = nested->data;
+    const struct poller *p = nested->data;
     poller_wait(nested->loop, 0);
-    call_watches(p);
+    watches_call(p->set);
+}
+
+/* libuv does not wait while it has an idle handle, so this short wait takes the place of its own. */
+static void on_idle(uv_idle_t *nested)
+{
+    enum { TURN_US = 1000 };
+    const struct poller *p = nested->data;
+    poller_wait(nested->loop, TURN_US);
+    watches_call(p->set);
+}
+
+static bool nest(uv_loop_t *loop, struct poller *p, bool leads)
+{
+    int fd = watches_fd(p->set);
+    if ((fd < 0 ? uv_idle_init(loop, &p->nested.idle) : uv_poll_init(loop, &p->nested.poll, fd)) != 0)
+        return false;
+    p->nested.handle.data = p;
+    if (!leads && fd < 0)
+        uv_idle_start(&p->nested.idle, on_idle);
+    else if (!leads)
+        uv_poll_start(&p->nested.poll, UV_READABLE, on_nested);
+    return true;
+}
+
+static struct poller *poller_new(uv_loop_t *loop, bool leads)
+{
+    struct poller *p = calloc(1, sizeof(*p));
+    if (!p)
+        return NULL;
+    p->set = watches_new();
+    if (p->set && nest(loop, p, leads))
+        return p;
+    if (p->set)
+        watches_free(p->set);
+    free(p);
+    return NULL;
 }
 
 bool poller_use(uv_loop_t *loop, bool leads)
 {
+    if (!loop->data)
+        loop->data = poller_new(loop, leads);
     struct poller *p = loop->data;
-    if (!p) {
-        if (!(p = calloc(1, sizeof(*p))))
-            return false;
-        p->fd = epoll_create1(EPOLL_CLOEXEC);
-        if (p->fd < 0 || uv_poll_init(loop, &p->nested, p->fd) != 0) {
-            close(p->fd);
-            free(p);
-            return false;
-        }
-        loop->data = p->nested.data = p;
-        if (!leads)
-            uv_poll_start(&p->nested, UV_READABLE, on_nested);
-    }
+    if (!p)
+        return false;
     p->users++;
-    return !leads ||
-           epoll_ctl(p->fd, EPOLL_CTL_ADD, uv_backend_fd(loop), &(struct epoll_event){.events = EPOLLIN}) == 0;
+    return !leads || watches_add_other(p->set, uv_backend_fd(loop));
 }
 
 static void on_unused(uv_handle_t *nested)
 {
     struct poller *p = nested->data;
     free_closed(p);
-    close(p->fd);
+    watches_free(p->set);
     free(p);
 }
 
@@ -101,7 +105,7 @@ void poller_resign(uv_loop_t *loop)
     if (!p || --p->users)
         return;
     loop->data = NULL;
-    uv_close((uv_handle_t *)&p->nested, on_unused);
+    uv_close(&p->nested.handle, on_unused);
 }
 
 bool watch_open(uv_loop_t *loop, struct watch *w, int fd, void (*fn)(struct watch *w, unsigned events))
@@ -113,10 +117,9 @@ bool watch_open(uv_loop_t *loop, struct watch *w, int fd, void (*fn)(struct watc
 void watch_set(uv_loop_t *loop, struct watch *w, unsigned events)
 {
     const struct poller *p = loop->data;
-    int change = !events ? EPOLL_CTL_DEL : w->events ? EPOLL_CTL_MOD : EPOLL_CTL_ADD;
     if (events == w->events)
         return;
-    if (epoll_ctl(p->fd, change, w->fd, &(struct epoll_event){.events = events, .data.ptr = w}) == 0 || !events)
+    if (watches_change(p->set, w, events) || !events)
         w->events = events;
     else
         log_limited(LOG_ERROR, "edge", "a socket cannot be watched and will time out",

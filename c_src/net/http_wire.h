@@ -13,7 +13,7 @@
 #include "base/text.h"
 #include "http1.h"
 #include "http2.h"
-#include "net/tcp_bytes.h"
+#include "system/tcp_bytes.h"
 
 /* ---- connections ---- */
 

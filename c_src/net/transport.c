@@ -7,7 +7,7 @@
 
 #include "base/gather.h"
 #include "base/log.h"
-#include "net/tcp_bytes.h"
+#include "system/tcp_bytes.h"
 
 enum { FRAME_CEILING = 1 << 30 }; /* the largest limits.max_buffered_bytes that can be configured */
 

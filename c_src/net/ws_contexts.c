@@ -3,13 +3,13 @@
  */
 #include "ws_contexts.h"
 
-#include <fcntl.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "system/system.h"
 #include "ws_internal.h"
 
 enum {
@@ -88,30 +88,14 @@ static void *reallocate(void *p, size_t size, const char *reason)
     return size && size <= SLOT ? p : NULL;
 }
 
-/* Untouched pages count against these limits, and where the kernel does not overcommit. */
-static bool is_space_free(void)
-{
-    struct rlimit space, data;
-    char mode = '2';
-    int fd = open("/proc/sys/vm/overcommit_memory", O_RDONLY | O_CLOEXEC);
-    if (fd >= 0) {
-        (void)!read(fd, &mode, 1);
-        close(fd);
-    }
-    return mode != '2' && !getrlimit(RLIMIT_AS, &space) && !getrlimit(RLIMIT_DATA, &data) &&
-           space.rlim_cur == RLIM_INFINITY && data.rlim_cur == RLIM_INFINITY;
-}
-
 static void map_slots(rlim_t files)
 {
     size_t page = (size_t)sysconf(_SC_PAGESIZE), stride = (SLOT + page - 1) / page * page;
-    if (lazy.base || files > SIZE_MAX / stride / 1024 || !is_space_free())
+    if (lazy.base || files > SIZE_MAX / stride / 1024)
         return;
-    void *base = mmap(NULL, files * stride, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-    if (base == MAP_FAILED)
+    void *base = system_reserve(files * stride);
+    if (!base)
         return;
-    madvise(base, files * stride, MADV_NOHUGEPAGE);
-    madvise(base, files * stride, MADV_DONTDUMP);
     lazy.base = base;
     lazy.slots = files;
     lazy.stride = stride;
@@ -134,7 +118,7 @@ static rlim_t limit_with_room(void)
 {
     int fds[SPARE_FDS];
     size_t n = 0;
-    while (n < SPARE_FDS && (fds[n] = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)) >= 0)
+    while (n < SPARE_FDS && (fds[n] = system_socket(AF_UNIX, SOCK_DGRAM, SOCKET_BLOCKING)) >= 0)
         n++;
     rlim_t limit = n == SPARE_FDS ? (rlim_t)fds[n - 1] + 1 : 0;
     while (n)

@@ -10,7 +10,8 @@
 #include <unistd.h>
 
 #include "edge/entrance.h"
-#include "net/tcp_bytes.h"
+#include "system/system.h"
+#include "system/tcp_bytes.h"
 
 enum {
     IDLE_MAX = 256,
@@ -71,7 +72,7 @@ static int connect_to(const struct page_node *n)
     errno = EINVAL;
     if (!v4 && uv_ip6_addr(n->address, n->port, &to.v6) != 0)
         return -1;
-    int fd = socket(to.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int fd = system_socket(to.any.sa_family, SOCK_STREAM, SOCKET_NONBLOCKING);
     if (fd < 0)
         return -1;
     set_options(fd);

@@ -2,8 +2,8 @@
 #ifndef BEAMGATE_HEAP_WATCH_H
 #define BEAMGATE_HEAP_WATCH_H
 
-#include "base/heap.h"
 #include "base/timers.h"
+#include "system/heap.h"
 
 /* All zero is a valid start. */
 struct heap_watch {

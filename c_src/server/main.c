@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #include "base/conditions.h"
-#include "base/heap.h"
 #include "cluster/dist/node_identity.h"
 #include "config/config_files.h"
 #include "config/flag_config.h"
@@ -24,6 +23,8 @@
 #include "ops/run/run.h"
 #include "workers/parent.h"
 #include "process_setup.h"
+#include "system/heap.h"
+#include "system/system.h"
 #include "under_test.h"
 #include "workers/worker.h"
 
@@ -301,7 +302,7 @@ static void take_environment(struct command *cmd, struct environment *e)
 static void find_release_cookie(char *path, size_t size)
 {
     char program[PATH_MAX] = "", found[PATH_MAX + 32];
-    char *slash = readlink("/proc/self/exe", program, sizeof(program) - 1) > 0 ? strrchr(program, '/') : NULL;
+    char *slash = uv_exepath(program, &(size_t){sizeof(program)}) == 0 ? strrchr(program, '/') : NULL;
     if (!slash || slash - program < 4 || strncmp(slash - 4, "/bin", 4) != 0)
         return;
     int len = snprintf(found, sizeof(found), "%.*s/releases/COOKIE", (int)(slash - 4 - program), program);
@@ -434,7 +435,9 @@ static int serve(const struct server_config *c, const struct command *cmd, char 
         log_info("server", "using the default cookie file", "path=%s", log_text(slice_str(cmd->with.default_cookie_file)));
     if (cmd->run)
         run_defer_ports(c, !cmd->worker || cmd->worker->slot == 0);
-    if (c->workers && !cmd->worker)
+    if (c->workers && !this_system.has_workers)
+        log_warning("server", "workers need Linux, so one process serves", "option=workers");
+    else if (c->workers && !cmd->worker)
         return parent_run(c, cmd->files, cmd->argv);
     struct server *s = process_start_threads(&e) == BG_OK ? server_new_process(c, cookie, cmd->worker, &e) : NULL;
     file_use_set(NULL);

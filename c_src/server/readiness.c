@@ -14,6 +14,7 @@
 
 #include "base/log.h"
 #include "net/listener.h"
+#include "system/system.h"
 
 enum { REASON_MAX = 160 };
 #define STATUS_US UINT64_C(1000000)
@@ -32,10 +33,10 @@ bool server_notify(const char *text)
     memcpy(to.sun_path, path, n);
     if (path[0] == '@')
         to.sun_path[0] = '\0';
-    int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    int fd = system_socket(AF_UNIX, SOCK_DGRAM, SOCKET_NONBLOCKING);
     if (fd < 0)
         return false;
-    ssize_t sent = sendto(fd, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT, (const struct sockaddr *)&to,
+    ssize_t sent = sendto(fd, text, strlen(text), MSG_NOSIGNAL, (const struct sockaddr *)&to,
                           (socklen_t)(offsetof(struct sockaddr_un, sun_path) + n));
     bool later = sent < 0 && errno == EAGAIN; /* systemd is busy, or stands still */
     if (sent < 0 && !later)

@@ -37,6 +37,7 @@
 #include "route_setup.h"
 #include "served_hosts.h"
 #include "credentials/token_files.h"
+#include "system/system.h"
 #include "under_test.h"
 #include "workers/worker.h"
 #include "workers/worker_changes.h"
@@ -124,6 +125,8 @@ static uint32_t limit_files(const struct server_config *c)
     rlim_t for_pages = config_has_pages(c) ? clients : 0;               /* a connection to a node for each page */
     if (getrlimit(RLIMIT_NOFILE, &r) < 0)
         return (uint32_t)files;
+    if (r.rlim_max > this_system.open_files_max)
+        r.rlim_max = (rlim_t)this_system.open_files_max;
     if (r.rlim_max != RLIM_INFINITY && r.rlim_max < want) {
         files = r.rlim_max > 2 * FILES_BESIDE_CLIENTS ? r.rlim_max - FILES_BESIDE_CLIENTS : r.rlim_max / 2;
         want = r.rlim_max;

@@ -1,13 +1,12 @@
 /* shared_counters.c: connects the limits of a worker to the memory in which all workers count together. */
-#define _GNU_SOURCE /* memfd_create */
 #include "server_state.h"
 
-#include <sys/mman.h>
 #include <unistd.h>
 
 #include "base/log.h"
 #include "base/shared_clients.h"
 #include "base/shared_table.h"
+#include "system/system.h"
 
 enum { RETRY_US = 1000000 };
 
@@ -17,8 +16,7 @@ const struct shared_memory *server_shared_memory(struct server *s, struct err *e
     if (c->memory.member != 0)
         return &c->memory;
     c->is_private = true;
-    return shared_memory_open(&c->memory, memfd_create("beamgate", MFD_CLOEXEC), &s->metrics, e) == BG_OK ? &c->memory
-                                                                                                          : NULL;
+    return shared_memory_open(&c->memory, system_memory_file("beamgate"), &s->metrics, e) == BG_OK ? &c->memory : NULL;
 }
 
 static void on_retry(struct timer *t)

@@ -15,6 +15,7 @@
 
 -define(LOOK_MS, 25).
 -define(LOOK_AGAIN_MS, 500).
+-define(FILE_INFO_INODE, 12). % A script has no records.
 
 -include("beamgate_endpoints.hrl").
 -include("beamgate_run_node.hrl").
@@ -25,7 +26,7 @@
 -spec boot() -> term().
 boot() ->
     [Fd, Socket | Words] = string:lexemes(os:getenv("BEAMGATE_RUN"), " "),
-    {ok, Socket} = file:read_link("/proc/self/fd/" ++ Fd),
+    true = is_inherited(Fd, string:lexemes(Socket, ":")),
     Command = os:getenv("RELEASE_COMMAND"),
     false = lists:member(Command, ["eval", "rpc", "remote", "restart", "stop", "pid"]),
     undefined = whereis(beamgate_run),
@@ -36,6 +37,13 @@ boot() ->
     ok = sys:install(application_controller, {Debug, none}, infinity),
     [Agent ! {tell, Message} || not is_alive(), Command =:= false, Message <- name_node(map_get(public, Run))],
     spawn(fun() -> watch(Agent, Run, wait) end).
+
+%% system_name_socket() chooses the form: Linux has /proc, and the portable one does without.
+is_inherited(Fd, ["socket", Inode]) ->
+    file:read_link("/proc/self/fd/" ++ Fd) =:= {ok, "socket:" ++ Inode};
+is_inherited(Fd, ["inode", Inode, _]) ->
+    {ok, Info} = file:read_file_info("/dev/fd/" ++ Fd, [raw]),
+    element(?FILE_INFO_INODE, Info) band 16#ffffffff =:= list_to_integer(Inode).
 
 %% A start script may have set PORT again.
 settings([Port, Reserved, Links, Scheme, Address, Sigterm, DelayMs | Named]) ->
@@ -151,12 +159,25 @@ unless_shared(Other, _) ->
 %% The supervisor cannot tell, since a release's agent is silent until its boot has ended.
 has_siblings() ->
     [Fd, Socket | _] = string:lexemes(os:getenv("BEAMGATE_RUN"), " "),
+    has_siblings(Fd, string:lexemes(Socket, ":")).
+
+has_siblings(_, ["inode", _, Supervisor]) ->
+    Rows = [string:lexemes(Line, " ") || Line <- string:lexemes(os:cmd("ps -A -o ppid= -o pid= -o comm="), "\n")],
+    vms_below(Supervisor, Rows) -- [os:getpid()] =/= [];
+has_siblings(Fd, ["socket", Inode]) ->
     {ok, Self} = file:read_link("/proc/self"),
     Pids = case file:list_dir("/proc") of {ok, Names} -> Names -- [Self]; _ -> [] end,
     [] =/= [Pid || [Digit | _] = Pid <- Pids, Digit =< $9,
-                   file:read_link("/proc/" ++ Pid ++ "/fd/" ++ Fd) =:= {ok, Socket},
+                   file:read_link("/proc/" ++ Pid ++ "/fd/" ++ Fd) =:= {ok, "socket:" ++ Inode},
                    {ok, Program} <- [file:read_link("/proc/" ++ Pid ++ "/exe")],
                    lists:prefix("beam.", filename:basename(Program))].
+
+%% What a VM starts does not inherit the descriptor, and so is no sibling. On macOS a program is named by its path.
+vms_below(Parent, Rows) ->
+    lists:append([case lists:prefix("beam.", filename:basename(lists:last(Program))) of
+                      true -> [Pid];
+                      false -> vms_below(Pid, Rows)
+                  end || [Above, Pid | [_ | _] = Program] <- Rows, Above =:= Parent]).
 
 %% A script that sets PORT again may do so for the VM that is not the site.
 -spec rank(endpoint(), map()) -> rank().

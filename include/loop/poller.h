@@ -1,5 +1,5 @@
 /*
- * poller.h: watches the sockets of clients and nodes, in an epoll set beside that of libuv (W-045).
+ * poller.h: watches the sockets of clients and nodes, in a set beside that of libuv (W-045).
  *
  * A loop has one poller, in its data, as long as anything uses it. libuv watches the set, so uv_run() serves it, unless
  * its first user has turned that around: then one system call waits for everything and brings those sockets' events.
@@ -7,25 +7,14 @@
 #ifndef BEAMGATE_POLLER_H
 #define BEAMGATE_POLLER_H
 
-#include <sys/epoll.h>
 #include <uv.h>
 
 #include "base/base.h"
-
-enum { WATCH_CLOSED = 1 << 20 };
-
-/* Embedded in the record of a connection. fn gets EPOLLIN, EPOLLOUT and EPOLLRDHUP as far as they are wanted, or
- * EPOLLERR alone. Its last call, with WATCH_CLOSED, frees the record. */
-struct watch {
-    void (*fn)(struct watch *w, unsigned events);
-    struct watch *next_closed;
-    int fd;
-    unsigned events;
-};
+#include "system/watches.h"
 
 /* Begins to use the poller, and wants no events yet. fd may be -1. Returns false without memory or a descriptor. */
 bool watch_open(uv_loop_t *loop, struct watch *w, int fd, void (*fn)(struct watch *w, unsigned events)) MUST_CHECK;
-/* Sets the events that are wanted. Only a change costs a system call. With EPOLLEXCLUSIVE, the change must be from or
+/* Sets the events that are wanted. Only a change costs a system call. With WATCH_EXCLUSIVE, the change must be from or
  * to no events. After a failure, which is logged, w->events is as before. */
 void watch_set(uv_loop_t *loop, struct watch *w, unsigned events);
 /* Ends the events, before the socket is closed. The last call comes after this turn of the loop. */

@@ -20,6 +20,7 @@
 
 #include "base/log.h"
 #include "dist_tls.h"
+#include "system/system.h"
 
 enum {
     LINKS_MAX = 4096,
@@ -387,7 +388,7 @@ static int open_listener(const char *address, uint16_t port)
         uv_ip4_addr(address, port, (struct sockaddr_in *)&a) != 0)
         return -EINVAL;
     socklen_t len = a.ss_family == AF_INET6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in);
-    int fd = socket(a.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int fd = system_socket(a.ss_family, SOCK_STREAM, SOCKET_NONBLOCKING);
     if (fd < 0)
         return -errno;
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));

@@ -19,7 +19,6 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -29,6 +28,7 @@
 #include "cluster/dist/dist_message.h"
 #include "dist_tls.h"
 #include "loop/poller.h"
+#include "system/system.h"
 
 enum {
     LARGE_HEAD = 16 * 1024, /* looked at of a packet that is too large: its control message says whom it is for */
@@ -455,7 +455,7 @@ static void on_readable(struct watch *w, unsigned events)
 
 static void go_on_reading(struct dist_link *l)
 {
-    watch_set(l->host->loop, &l->reader->watch, EPOLLIN);
+    watch_set(l->host->loop, &l->reader->watch, WATCH_READ);
     if (!l->reader->watch.events)
         dist_link_fail(l, UV_ENOMEM);
 }
@@ -470,7 +470,7 @@ static int open_reader(struct dist_link *l)
     }
     reader->link = l;
     l->reader = reader;
-    watch_set(l->host->loop, &reader->watch, EPOLLIN);
+    watch_set(l->host->loop, &reader->watch, WATCH_READ);
     return reader->watch.events ? 0 : UV_ENOMEM;
 }
 
@@ -550,20 +550,13 @@ static int start_tls(struct dist_link *l)
     return BG_OK;
 }
 
-#ifndef TCP_RTO_MAX_MS
-#define TCP_RTO_MAX_MS 44 /* Linux 6.15 */
-#endif
-
 /* TCP doubles its pause before each retransmission, so four seconds of loss would silence a node for more than six
- * (D-3000). Linux derives the time after which it gives up from the longest pause, so that is set to its usual value.
- * An older kernel refuses the first option. */
+ * (D-3000). */
 static void retransmit_each_second(struct dist_link *l)
 {
-    static const int longest_pause_ms = 1000, give_up_ms = 15 * 60 * 1000;
     uv_os_fd_t fd = -1;
-    if (uv_fileno((uv_handle_t *)&l->tcp, &fd) == 0 &&
-        setsockopt(fd, IPPROTO_TCP, TCP_RTO_MAX_MS, &longest_pause_ms, sizeof(longest_pause_ms)) == 0)
-        setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &give_up_ms, sizeof(give_up_ms));
+    if (uv_fileno((uv_handle_t *)&l->tcp, &fd) == 0)
+        system_retransmit_each_second(fd);
 }
 
 /* From here to the end of the link reading never stops (D-09). Small packets must not wait for Nagle's timer. */

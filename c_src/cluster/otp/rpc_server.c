@@ -5,12 +5,12 @@
  * Invariant: a caller always gets one outcome, whatever it sent; nothing it names is ever made into an atom or
  * looked up anywhere but in the const table.
  */
-#define _GNU_SOURCE /* qsort_r */
 #include "cluster/otp/rpc_server.h"
 
 #include <stdlib.h>
 
 #include "base/gather.h"
+#include "system/system.h"
 
 enum { SMALL_INTEGER_EXT = 97, EXPORT_EXT = 113, INT_TERM_BYTES = 2 };
 
@@ -46,8 +46,8 @@ int rpc_table_index(struct rpc_table *t)
         return BG_ENOMEM;
     for (size_t i = 0; i < t->count; i++)
         t->order[i] = (uint16_t)i;
-    void *entries = (void *)(uintptr_t)t->entries; /* qsort_r takes no const; the comparison reads only */
-    qsort_r(t->order, t->count, sizeof(*t->order), compare_positions, entries);
+    void *entries = (void *)(uintptr_t)t->entries; /* system_sort takes no const; the comparison reads only */
+    system_sort(t->order, t->count, sizeof(*t->order), compare_positions, entries);
     for (size_t i = 1; i < t->count; i++)
         assert_always(compare_positions(&t->order[i - 1], &t->order[i], entries) < 0);
     return BG_OK;

@@ -14,6 +14,7 @@
 #include "functions/rules/function_times.h"
 #include "ops/facts/health.h"
 #include "ops/facts/usage.h"
+#include "system/system.h"
 
 enum { NAME_MAX_BYTES = 96, ROWS_A_STEP = 50, ROWS_MAX = 1000, FILES_A_STEP = 500 };
 
@@ -365,7 +366,7 @@ static bool put_process(struct metrics_page *p)
 static bool put_files(struct metrics_page *p)
 {
     if (!p->files)
-        p->files = opendir("/proc/self/fd");
+        p->files = opendir(this_system.descriptor_folder);
     if (!p->files)
         return false;
     for (int i = 0; i < FILES_A_STEP; i++) {

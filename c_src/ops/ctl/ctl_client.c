@@ -25,6 +25,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "system/system.h"
+
 enum { LINE_MAX_BYTES = 64 * 1024 * 1024, READ_CHUNK = 64 * 1024, WIDTH_MAX = 10000 };
 
 /* docs/cli.md and rel/beamgate-ctl.1 list them. */
@@ -191,7 +193,7 @@ static int connect_to(const char *path)
     if (strlen(path) >= sizeof(to.sun_path))
         return -usage_error("too long a path:", path);
     memcpy(to.sun_path, path, strlen(path) + 1);
-    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int fd = system_socket(AF_UNIX, SOCK_STREAM, SOCKET_BLOCKING);
     if (fd >= 0 && connect(fd, (struct sockaddr *)&to, sizeof(to)) == 0)
         return fd;
     int why = errno;

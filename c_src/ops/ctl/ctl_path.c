@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "config/config.h"
 #include "ops/ctl/ctl.h"
+#include "system/system.h"
 
 enum { NAME_SHOWN = 24 };
 
@@ -52,7 +53,7 @@ static bool make_address(struct sockaddr_un *at, const char *directory, const ch
 
 static bool has_listener(const struct sockaddr_un *at)
 {
-    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    int fd = system_socket(AF_UNIX, SOCK_STREAM, SOCKET_NONBLOCKING);
     if (fd < 0)
         return true;
     bool listens =

@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <wchar.h>
 
+#include "system/system.h"
+
 enum { GAP = 2 };
 static const struct slice ellipsis = SLICE_LIT("\xe2\x80\xa6");
 
@@ -221,12 +223,12 @@ static json_t **list_of(const struct fact_table *t, json_t *rows, bool by_key)
 {
     size_t n = json_array_size(rows);
     json_t **list = calloc(n + 1, sizeof(*list));
-    void *table = (void *)(uintptr_t)t; /* qsort_r takes no const; the comparison reads only */
+    void *table = (void *)(uintptr_t)t; /* system_sort takes no const; the comparison reads only */
     assert_always(list); /* a command line: nobody is served by it */
     for (size_t i = 0; i < n; i++)
         list[i] = json_array_get(rows, i);
     if (by_key && !is_number(&t->columns[0]))
-        qsort_r(list, n, sizeof(*list), compare_rows, table);
+        system_sort(list, n, sizeof(*list), compare_rows, table);
     return list;
 }
 

@@ -3,12 +3,11 @@
  * answer is made piece by piece, the next piece only when the one before has been written, so that a slow reader holds
  * memory for one piece and the loop is never held for long.
  *
- * Invariants: only the gateway's own user and root get past the accept (SO_PEERCRED, besides the file's mode); a job's
+ * Invariants: only the gateway's own user and root get past the accept (by their ids, besides the file's mode); a job's
  * end() runs exactly once, and nothing calls back after it.
  *
  * What commands mean is in ctl_commands.c.
  */
-#define _GNU_SOURCE /* struct ucred */
 #include "ctl_job.h"
 
 #include <errno.h>
@@ -22,6 +21,7 @@
 
 #include "codec/json.h"
 #include "config/config.h"
+#include "system/system.h"
 
 enum {
     CLIENTS_DEFAULT = 8,
@@ -282,32 +282,20 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *b)
 
 static bool is_member(const struct ctl_server *server, int fd, gid_t own)
 {
-    enum { GROUPS_MAX = 1024 };
-    gid_t groups[GROUPS_MAX];
-    socklen_t size = sizeof(groups);
-    if (!server->o.group || own == server->gid)
-        return server->o.group != NULL;
-    if (getsockopt(fd, SOL_SOCKET, SO_PEERGROUPS, groups, &size) < 0)
-        return false;
-    for (size_t i = 0; i < size / sizeof(gid_t); i++)
-        if (groups[i] == server->gid)
-            return true;
-    return false;
+    return server->o.group && (own == server->gid || system_peer_has_group(fd, server->gid));
 }
 
 /* The file's mode keeps others out already; a descriptor that was handed on, or a mode that was changed, does not get
  * past this. */
 static bool is_welcome(struct ctl_conn *c, uid_t *uid)
 {
-    struct ucred peer = {.uid = (uid_t)-1};
-    socklen_t size = sizeof(peer);
     uv_os_fd_t fd;
+    gid_t gid;
     *uid = (uid_t)-1;
-    if (uv_fileno((uv_handle_t *)&c->pipe, &fd) != 0 || getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) < 0)
+    if (uv_fileno((uv_handle_t *)&c->pipe, &fd) != 0 || !system_peer(fd, uid, &gid))
         return false;
-    *uid = peer.uid;
-    c->looks = peer.uid != geteuid() && peer.uid != 0;
-    return !c->looks || is_member(c->server, fd, peer.gid);
+    c->looks = *uid != geteuid() && *uid != 0;
+    return !c->looks || is_member(c->server, fd, gid);
 }
 
 static void admit(struct ctl_server *server, struct ctl_conn *c)
@@ -386,7 +374,7 @@ static int clear_path(const char *path, struct err *e)
     if (!S_ISSOCK(st.st_mode))
         return err_set(e, BG_EEXIST, 0, "control.socket %s is there and is no socket", path);
     memcpy(to.sun_path, path, strlen(path) + 1);
-    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    int fd = system_socket(AF_UNIX, SOCK_STREAM, SOCKET_NONBLOCKING);
     int rc = fd < 0 ? -1 : connect(fd, (struct sockaddr *)&to, sizeof(to));
     int why = rc < 0 ? errno : 0;
     if (fd >= 0)

@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <sys/resource.h>
 
-#include "base/heap.h"
 #include "functions/rules/breaker.h"
 #include "functions/rules/telemetry.h"
+#include "system/heap.h"
 
 #define LIBRARY "Elixir.PhoenixGenApi."
 

@@ -1,11 +1,10 @@
 /* usage.c: see usage.h. Nothing is kept: two who ask at the same time read the same. */
 #include "ops/facts/usage.h"
 
-#include <stdio.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "ops/facts/fact_tables.h"
+#include "system/system.h"
 
 /* process_table.h: 56 bytes plus its slot of 16, in malloc's 64-byte class; a relation about 250. Of channels and
  * sockets the sum takes a round number for each: asking every one would take too long. */
@@ -59,24 +58,9 @@ void usage_put_scheduler(const struct facts *f, struct buf *b)
 
 /* ---- memory -------------------------------------------------------------------------------------------- */
 
-/* Resident and text, in bytes; both 0 where they cannot be read. */
-static void read_statm(uint64_t *resident, uint64_t *text)
-{
-    unsigned long long pages[2] = {0};
-    FILE *f = fopen("/proc/self/statm", "re");
-    if (f && fscanf(f, "%*u %llu %*u %llu", &pages[0], &pages[1]) != 2)
-        pages[0] = pages[1] = 0;
-    if (f)
-        fclose(f);
-    *resident = pages[0] * (uint64_t)sysconf(_SC_PAGESIZE);
-    *text = pages[1] * (uint64_t)sysconf(_SC_PAGESIZE);
-}
-
 uint64_t usage_resident_bytes(void)
 {
-    uint64_t resident, text;
-    read_statm(&resident, &text);
-    return resident;
+    return system_memory().resident_bytes;
 }
 
 static uint64_t processes_bytes(const struct facts *f)
@@ -108,7 +92,9 @@ struct memory_usage usage_memory(const struct facts *f)
 {
     struct memory_usage m = {0};
     uint64_t processes = processes_bytes(f);
-    read_statm(&m.bytes[MEMORY_TOTAL], &m.bytes[MEMORY_CODE]);
+    const struct process_memory own = system_memory();
+    m.bytes[MEMORY_TOTAL] = own.resident_bytes;
+    m.bytes[MEMORY_CODE] = own.text_bytes;
     m.bytes[MEMORY_PROCESSES] = m.bytes[MEMORY_PROCESSES_USED] = processes;
     m.bytes[MEMORY_SYSTEM] = m.bytes[MEMORY_TOTAL] > processes ? m.bytes[MEMORY_TOTAL] - processes : 0;
     m.bytes[MEMORY_BINARY] = unsent_bytes(f);

@@ -5,10 +5,11 @@
  * Invariant: only the first list of the queue is worked on, so neither the length of a turn nor the memory for rows
  * grows with the number of open dashboards.
  */
-#define _GNU_SOURCE /* qsort_r */
 #include "dashboard_internal.h"
 
 #include <stdlib.h>
+
+#include "system/system.h"
 
 enum { WORK_US = 1000, PAUSE_US = 1000 };
 
@@ -132,7 +133,7 @@ static bool has_lacked_memory(const struct dashboard_list *l)
 static void list_answer(struct dashboard_list *l)
 {
     struct buf value = {0};
-    qsort_r(l->rows, l->rows_count, sizeof(*l->rows), compare_rows, l);
+    system_sort(l->rows, l->rows_count, sizeof(*l->rows), compare_rows, l);
     if (l->kind->put_answer) {
         l->kind->put_answer(l, &value);
     } else {

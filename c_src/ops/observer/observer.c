@@ -15,7 +15,8 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#include "base/heap.h"
+#include "system/heap.h"
+
 struct observer *observer_new(const struct facts *facts, struct process_table *pt, struct cluster *c,
                               struct timers *timers)
 {

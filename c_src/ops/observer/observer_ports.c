@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 
-#include "net/tcp_bytes.h"
+#include "system/tcp_bytes.h"
 
 /* 28 bits make a port's number. A client's is what the log calls it (conn=N) and 100000. */
 enum { NEW_PORT_EXT = 89, LINK_PORT_BASE = 0x10, CLIENT_PORT_BASE = 100000 };

@@ -7,11 +7,8 @@
 #include "ops/run/run.h"
 
 #include <errno.h>
-#include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
-#include <sys/prctl.h>
-#include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -22,6 +19,7 @@
 #include "codec/term.h"
 #include "net/listener.h"
 #include "run_child.h"
+#include "system/children.h"
 
 enum { TICK_MS = 100, SIGNAL_EXIT_BASE = 128 };
 #define SILENCE_US UINT64_C(30000000)   /* until a warning that no endpoint serves */
@@ -90,12 +88,12 @@ static void hang_up(struct supervisor *s)
 
 /* The gateway decides whether a further SIGTERM is a repeat of the first. The VM gets a terminal's Ctrl-C itself, and
  * asks its user what to do. */
-static void take_signal(struct supervisor *s, const struct signalfd_siginfo *info)
+static void take_signal(struct supervisor *s, const struct taken_signal *taken)
 {
-    int signum = (int)info->ssi_signo;
-    if (signum == SIGCHLD || (signum == SIGINT && info->ssi_code == SI_KERNEL && s->vm))
+    int signum = taken->number;
+    if (signum == SIGCHLD || (signum == SIGINT && taken->is_from_terminal && s->vm))
         return;
-    if (signum == SIGHUP && info->ssi_code == SI_KERNEL) { /* The terminal has gone; a reload comes from a process. */
+    if (signum == SIGHUP && taken->is_from_terminal) { /* The terminal has gone; a reload comes from a process. */
         hang_up(s);
         return;
     }
@@ -107,15 +105,15 @@ static void take_signal(struct supervisor *s, const struct signalfd_siginfo *inf
     if (signum != SIGTERM && signum != SIGINT)
         return;
     if (s->vm && s->gateway && !s->stopping) /* The agent tells the node's other gateways (E-2255). */
-        (void)send(s->child.channel, "!", 1, MSG_DONTWAIT | MSG_NOSIGNAL);
+        (void)send(s->child.channel, "!", 1, MSG_NOSIGNAL);
     s->stopping = true;
 }
 
 static void read_signals(struct supervisor *s)
 {
-    struct signalfd_siginfo info;
-    while (read(s->signals, &info, sizeof(info)) == sizeof(info))
-        take_signal(s, &info);
+    struct taken_signal taken;
+    while (system_signals_read(s->signals, &taken))
+        take_signal(s, &taken);
 }
 
 /* A second report comes from a node that has restarted or has taken another name, or from another VM. */
@@ -276,7 +274,7 @@ static void export_variables(struct slice list)
 static bool fork_gateway(struct supervisor *s)
 {
     pid_t parent = getpid(), pid = fork();
-    if (pid == 0 && (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent))
+    if (pid == 0 && !system_end_with_parent(parent))
         _exit(EXIT_FAILED);
     if (pid == 0)
         export_variables(buf_slice(&s->variables));
@@ -310,8 +308,8 @@ static int tell_end(const struct supervisor *s)
 static int supervise(struct supervisor *s)
 {
     while (s->child.pid || s->vm || s->gateway || awaits_orphan(s)) {
-        struct pollfd fds[] = {{s->signals, POLLIN, 0}, {s->channel_closed ? -1 : s->child.channel, POLLIN, 0}};
-        (void)poll(fds, ARRAY_SIZE(fds), s->stopping || s->silence_deadline_us ? TICK_MS : -1);
+        system_signals_wait(s->signals, s->channel_closed ? -1 : s->child.channel,
+                            s->stopping || s->silence_deadline_us ? TICK_MS : -1);
         read_signals(s);
         s->channel_closed = !run_child_read(&s->child, on_message, s);
         reap(s);
@@ -336,7 +334,7 @@ static int open_signals(struct supervisor *s, struct err *e)
         sigaddset(&taken, signals[i]);
     (void)signal(SIGCHLD, SIG_DFL);
     sigprocmask(SIG_BLOCK, &taken, NULL);
-    s->signals = signalfd(-1, &taken, SFD_NONBLOCK | SFD_CLOEXEC);
+    s->signals = system_signals_open(&taken);
     return s->signals >= 0 ? BG_OK : err_set(e, BG_ESYS, 0, "cannot receive signals: %s", strerror(errno));
 }
 
@@ -344,7 +342,7 @@ int run_supervise(const struct run_options *o)
 {
     struct supervisor s = {.silence_deadline_us = clock_now_us() + SILENCE_US};
     struct err e = {0};
-    (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
+    system_adopt_orphans();
     if (open_signals(&s, &e) != BG_OK || run_child_start(&s.child, o, &e) != BG_OK) {
         log_error("run", "cannot start", "reason=\"%s\"", e.text);
         return EXIT_FAILED;

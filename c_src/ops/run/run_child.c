@@ -12,21 +12,20 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 #include <unistd.h>
 #include <zlib.h>
 
 #include "base/node_code.h"
 #include "codec/term.h"
+#include "system/children.h"
+#include "system/system.h"
 
 extern const struct node_script beamgate_run_boot;
 
 enum {
     CHANNEL_FD_MIN = 100, /* above the descriptors that shell scripts use by number */
     SCRIPT_MAX = 16384,   /* bytes of the compressed script */
-    MESSAGE_MAX = 8192,
     TERM_VERSION_BYTE = 131,
     TERM_COMPRESSED_BYTE = 80,
     EXIT_NOT_EXECUTABLE = 126,
@@ -35,16 +34,21 @@ enum {
 
 #define EVALUATE "-eval 'catch erl_eval:exprs(binary_to_term(base64:decode(os:getenv(\"BEAMGATE_RUN_SCRIPT\"))),[])'"
 
-/* Sockets with SO_REUSEADDR share a port as long as only one of them listens. Returns the port, or 0. */
+/* On Linux, sockets with SO_REUSEADDR share a port as long as only one of them listens. Elsewhere the port cannot be
+ * kept. Returns the port, or 0. */
 static uint16_t reserve_port(struct run_child *child)
 {
     struct sockaddr_in at = {.sin_family = AF_INET};
     socklen_t len = sizeof(at);
-    child->port_fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    child->port_fd = system_socket(AF_INET, SOCK_STREAM, SOCKET_BLOCKING);
     if (child->port_fd < 0 || bind(child->port_fd, (struct sockaddr *)&at, len) != 0 ||
         setsockopt(child->port_fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) != 0 ||
         getsockname(child->port_fd, (struct sockaddr *)&at, &len) != 0)
         return 0;
+    if (!this_system.shares_bound_ports) {
+        close(child->port_fd);
+        child->port_fd = -1;
+    }
     return ntohs(at.sin_port);
 }
 
@@ -88,15 +92,14 @@ static bool export_agent(int channel, const struct run_options *o, uint16_t port
 {
     const struct server_config *c = o->config;
     const char *address = is_on(c->listen.endpoint_address) ? "endpoint" : "any";
-    char text[512];
-    struct stat st;
+    char text[512], name[48];
     int fd = fcntl(channel, F_DUPFD, CHANNEL_FD_MIN);
-    if (fd < 0 || fstat(fd, &st) != 0)
+    if (fd < 0 || !system_name_socket(fd, name, sizeof(name)))
         return false;
-    snprintf(text, sizeof(text), "%d socket:[%llu] %u %u %s %s %s %s %u %s", fd, (unsigned long long)st.st_ino,
-             c->listen.port, port, c->node.tls_certificate ? "tls" : "plain",
-             config_listens_with_tls(c) ? "https" : "http", o->states_address ? "stated" : address,
-             is_on(c->drain.forward_sigterm) ? "forward" : "hold", c->drain.delay_ms, named_endpoint(c));
+    snprintf(text, sizeof(text), "%d %s %u %u %s %s %s %s %u %s", fd, name, c->listen.port, port,
+             c->node.tls_certificate ? "tls" : "plain", config_listens_with_tls(c) ? "https" : "http",
+             o->states_address ? "stated" : address, is_on(c->drain.forward_sigterm) ? "forward" : "hold",
+             c->drain.delay_ms, named_endpoint(c));
     return setenv("BEAMGATE_RUN", text, 1) == 0 && export_script() && add_evaluation("ERL_AFLAGS") &&
            add_evaluation("ERL_ZFLAGS");
 }
@@ -126,11 +129,12 @@ int run_child_start(struct run_child *child, const struct run_options *o, struct
     pid_t parent = getpid();
     *child = (struct run_child){.channel = -1};
     uint16_t port = reserve_port(child);
-    if (!port || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0)
+    int type = this_system.has_packet_sockets ? SOCK_SEQPACKET : SOCK_STREAM;
+    if (!port || !system_socket_pair(type, SOCKET_BLOCKING, pair) || fcntl(pair[0], F_SETFL, O_NONBLOCK) != 0)
         return err_set(e, BG_ESYS, 0, "no sockets for the child: %s", strerror(errno));
     child->channel = pair[0];
     child->pid = fork();
-    if (child->pid == 0 && (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent))
+    if (child->pid == 0 && !system_end_with_parent(parent))
         _exit(EXIT_FAILURE);
     if (child->pid == 0)
         become_child(o, pair[1], port);
@@ -147,20 +151,41 @@ void run_child_close(struct run_child *child)
     close(child->channel);
     close(child->port_fd);
     child->channel = child->port_fd = -1;
+    explicit_bzero(child->received, sizeof(child->received));
 }
 
-/* The VM may write several messages at once. */
-bool run_child_read(const struct run_child *child, void (*fn)(void *ctx, struct slice message), void *ctx)
+/* The VM may write several messages at once. Returns how many of the received bytes they have taken. */
+static size_t hand_over(const struct run_child *child, run_message_fn *fn, void *ctx)
 {
-    char data[MESSAGE_MAX];
     struct err e;
+    size_t at = 0, used = 0;
+    while (at + 1 < child->received_len &&
+           term_check(child->received + at + 1, child->received_len - at - 1, TERM_DEPTH_DEFAULT, &used, &e) == BG_OK) {
+        fn(ctx, slice_make(child->received + at + 1, used));
+        at += 1 + used;
+    }
+    return at;
+}
+
+/* A stream may cut a message anywhere. Other bytes than those of a message are dropped. */
+static void keep_rest(struct run_child *child, size_t from)
+{
+    size_t rest = child->received_len - from;
+    bool begins_term = rest > 0 && child->received[from] == TERM_VERSION_BYTE;
+    bool may_go_on = !this_system.has_packet_sockets && rest < sizeof(child->received);
+    size_t kept = begins_term && may_go_on ? rest : 0;
+    memmove(child->received, child->received + from, kept);
+    explicit_bzero(child->received + kept, child->received_len - kept);
+    child->received_len = kept;
+}
+
+bool run_child_read(struct run_child *child, run_message_fn *fn, void *ctx)
+{
     ssize_t got;
-    while ((got = recv(child->channel, data, sizeof(data), MSG_DONTWAIT)) > 0) {
-        size_t len = (size_t)got, used = 0;
-        for (size_t at = 1; at < len && term_check(data + at, len - at, TERM_DEPTH_DEFAULT, &used, &e) == BG_OK;
-             at += used + 1)
-            fn(ctx, slice_make(data + at, used));
-        explicit_bzero(data, len);
+    while ((got = recv(child->channel, child->received + child->received_len,
+                       sizeof(child->received) - child->received_len, 0)) > 0) {
+        child->received_len += (size_t)got;
+        keep_rest(child, hand_over(child, fn, ctx));
     }
     return got < 0 && errno == EAGAIN;
 }

@@ -1,13 +1,12 @@
 /* cpu_count.c: counts the cores that the process may use, under either version of control groups. */
-#define _GNU_SOURCE /* sched_getaffinity */
 #include "cpu_count.h"
 
 #include <limits.h>
-#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
+
+#include "system/workers.h"
 
 /* Reads the first two numbers of a file. What is missing or no number, such as "max", is 0. */
 static void read_numbers(const char *directory, const char *name, long long numbers[2])
@@ -76,8 +75,7 @@ uint32_t cpu_quota(const char *membership, const char *root)
 
 uint32_t cpu_count(void)
 {
-    cpu_set_t set;
-    long cores = sched_getaffinity(0, sizeof(set), &set) == 0 ? CPU_COUNT(&set) : sysconf(_SC_NPROCESSORS_ONLN);
+    long cores = system_cores();
     uint32_t quota = cpu_quota("/proc/self/cgroup", "/sys/fs/cgroup");
     return cores < 1 ? 1 : cores < quota ? (uint32_t)cores : quota;
 }

@@ -2,7 +2,6 @@
  * parent.c: the parent's start, loop and end, and what it tells systemd. It is no node and reads nothing from clients.
  * Each turn of the loop compares the board with what should be, so no event has to be remembered.
  */
-#define _GNU_SOURCE /* memfd_create */
 #include "parent.h"
 
 #include <errno.h>
@@ -10,7 +9,6 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/auxv.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -22,6 +20,8 @@
 #include "net/listener.h"
 #include "ops/run/run.h"
 #include "parent_state.h"
+#include "system/system.h"
+#include "system/workers.h"
 #include "worker.h"
 
 /* A worker makes keys of its own after TLS_TICKET_KEYS_S, so the parent is a minute ahead of that. */
@@ -217,7 +217,7 @@ static int keep_files(struct parent *p, struct file_set *files, struct err *e)
 static int make_board(struct parent *p, struct err *e)
 {
     void *at = MAP_FAILED;
-    p->board_fd = memfd_create("beamgate-workers", 0);
+    p->board_fd = system_memory_file("beamgate-workers");
     if (p->board_fd >= 0 && ftruncate(p->board_fd, sizeof(*p->board)) == 0)
         at = mmap(NULL, sizeof(*p->board), PROT_READ | PROT_WRITE, MAP_SHARED, p->board_fd, 0);
     if (at == MAP_FAILED)
@@ -226,7 +226,7 @@ static int make_board(struct parent *p, struct err *e)
     p->board->count = worker_count(p->config);
     p->board->log_level = log_level_now();
     p->board->log_json = strcmp(p->config->log.format, "json") == 0;
-    p->board->counters_fd = memfd_create("beamgate-counters", 0);
+    p->board->counters_fd = system_memory_file("beamgate-counters");
     if (p->board->counters_fd < 0)
         return err_set(e, BG_ESYS, 0, "no shared memory for the counters: %s", strerror(errno));
     if (p->config->node.listen_port && p->config->node.listen_port + p->board->count > UINT16_MAX)
@@ -312,8 +312,7 @@ int parent_run(const struct server_config *c, struct file_set *files, char **arg
 {
     struct parent p = {.config = c, .argv = argv, .started_wall_ms = (uint64_t)clock_wall_ms()};
     struct err e = {0};
-    unsigned long path = getauxval(AT_EXECFN); /* Links are not resolved, so an upgrade may repoint one. */
-    memcpy((void *)&p.program, &path, sizeof(p.program));
+    p.program = system_program_path(); /* Links are not resolved, so an upgrade may repoint one. */
     start_loop(&p);
     if (start(&p, files, &e) == BG_OK) {
         log_info("workers", "starting the workers", "workers=%u", p.board->count);

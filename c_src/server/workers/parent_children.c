@@ -1,16 +1,17 @@
 /* parent_children.c: starts workers, hears them, and replaces those that end or hang. */
-#define _GNU_SOURCE /* O_PATH, environ */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "parent_state.h"
 #include "server/server.h"
+#include "system/children.h"
+#include "system/system.h"
+#include "system/workers.h"
 
 /* Silence is counted in ticks of the parent, so a machine that was suspended does not make every worker look dead. */
 enum { HANG_TICKS = 10000000 / WORKER_BEAT_US, START_TICKS = 6 * HANG_TICKS };
@@ -23,7 +24,7 @@ enum { HANG_TICKS = 10000000 / WORKER_BEAT_US, START_TICKS = 6 * HANG_TICKS };
 int release_open(struct parent *p, struct release *r, const char *path, struct err *e)
 {
     *r = (struct release){.number = ++p->releases, .start_config_fd = -1, .live_config_fd = -1};
-    r->program_fd = open(path, O_PATH | O_CLOEXEC);
+    r->program_fd = system_open_program(path);
     return r->program_fd >= 0 ? BG_OK : err_set(e, BG_ESYS, 0, "cannot open %s: %s", path, strerror(errno));
 }
 
@@ -141,10 +142,12 @@ static _Noreturn void become_worker(const struct child *c, const struct release 
     const struct parent *p = c->parent;
     char value[48];
     char files[16];
-    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent)
+    if (!system_end_with_parent(parent))
         _exit(EXIT_FAILED);
     pass_on(child_entry(c)->channel_fd);
     pass_on(r->program_fd); /* An emulator of another processor reads the program from it. */
+    pass_on(p->board_fd);
+    pass_on(p->board->counters_fd);
     pass_on(p->files_fd);
     pass_on(r->start_config_fd);
     pass_on(r->live_config_fd);
@@ -154,7 +157,7 @@ static _Noreturn void become_worker(const struct child *c, const struct release 
     snprintf(files, sizeof(files), "%d", p->files_fd);
     unsetenv("NOTIFY_SOCKET");
     if (setenv(WORKER_VARIABLE, value, 1) == 0 && setenv(WORKER_FILES_VARIABLE, files, 1) == 0)
-        fexecve(r->program_fd, p->argv, environ);
+        system_run_program(r->program_fd, p->argv);
     log_error("workers", "cannot run the program", "path=%s reason=\"%s\"", log_text(slice_str(p->program)),
               strerror(errno));
     _exit(EXIT_FAILED);
@@ -196,7 +199,7 @@ bool child_start(struct child *c, const struct release *r)
     struct parent *p = c->parent;
     struct worker_entry *entry = child_entry(c);
     int pair[2];
-    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair) != 0)
+    if (!system_socket_pair(SOCK_SEQPACKET, SOCKET_NONBLOCKING, pair))
         return false;
     c->poll = malloc(sizeof(*c->poll));
     if (!c->poll || uv_poll_init(&p->loop, c->poll, pair[0]) != 0) {

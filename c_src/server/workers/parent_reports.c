@@ -6,6 +6,7 @@
 #include "ops/admin/metrics_sum.h"
 #include "ops/facts/usage.h"
 #include "parent_state.h"
+#include "system/system.h"
 
 #define SILENT_US UINT64_C(2000000) /* silence after which a worker is not waited for */
 
@@ -141,7 +142,7 @@ static int connect_worker(void *ctx, uint32_t slot)
 {
     const struct parent *p = ctx;
     int pair[2];
-    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, pair) != 0)
+    if (!system_socket_pair(SOCK_STREAM, SOCKET_NONBLOCKING, pair))
         return -1;
     bool sent = worker_send(p->children[slot].channel, WORKER_COMMAND, pair[1]);
     close(pair[1]);

@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -18,6 +17,7 @@
 #include "net/transport.h"
 #include "ops/admin/admin.h"
 #include "ops/ctl/ctl.h"
+#include "system/workers.h"
 #include "worker_changes.h"
 
 #define SILENT_US UINT64_C(2000000)
@@ -57,7 +57,7 @@ int worker_attach(struct worker *w, struct err *e)
         return err_set(e, BG_EINVAL, 0, "the configuration that the parent keeps cannot be read");
     if (has_files)
         close((int)fd);
-    (void)prctl(PR_SET_NAME, "beamgate"); /* Older kernels name it after the descriptor of the program. */
+    system_set_name("beamgate"); /* Older kernels name it after the descriptor of the program. */
     log_set_worker(slot + 1);
     return 1;
 }

@@ -2,13 +2,12 @@
  * worker_accept.c: which worker takes a new connection (W-0580). The kernel wakes the workers in turn, one for each
  * connection. One that has more than its share wakes one that has not.
  */
-#define _GNU_SOURCE /* struct tcp_info in musl */
 #include <fcntl.h>
-#include <netinet/tcp.h>
 #include <signal.h>
 #include <sys/socket.h>
 
 #include "../server_state.h"
+#include "system/workers.h"
 #include "worker.h"
 
 enum {
@@ -19,14 +18,6 @@ enum {
 #define SILENT_US (WORKER_BEAT_US * UINT64_C(3)) /* silence after which no connection is left to a worker */
 
 /* ---- whose connection it is ---- */
-
-/* For a listening socket, Linux reports the length of its queue in this field. */
-static uint32_t queue_length(int fd)
-{
-    struct tcp_info info = {0};
-    socklen_t size = sizeof(info);
-    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 ? info.tcpi_unacked : 0;
-}
 
 static bool is_serving(const struct worker *w, const struct worker_entry *other)
 {
@@ -77,7 +68,7 @@ bool worker_may_accept(void *worker, int fd)
     if (is_full_beside(w, own, fewest))
         return false;
     uint32_t allowed = share_beside(fewest);
-    uint32_t waiting = own > allowed ? queue_length(fd) : 0;
+    uint32_t waiting = own > allowed ? system_queue_length(fd) : 0;
     return own <= allowed + waiting / (w->board->count + 1) || waiting >= QUEUE_LONG;
 }
 

@@ -1,13 +1,14 @@
 /* worker_board.c: the messages between the parent and a worker. Long texts travel as files in memory, so that neither
  * side ever waits for the other. */
-#define _GNU_SOURCE /* memfd_create */
 #include "worker_board.h"
 
 #include <errno.h>
-#include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include "system/system.h"
+#include "system/workers.h"
 
 union one_descriptor {
     struct cmsghdr header;
@@ -34,7 +35,7 @@ bool worker_send(int channel, enum worker_message message, int fd)
 
 int worker_text_file(struct slice text)
 {
-    int fd = memfd_create("beamgate-text", MFD_CLOEXEC);
+    int fd = system_memory_file("beamgate-text");
     if (fd < 0 || text.len == 0 || write(fd, text.ptr, text.len) == (ssize_t)text.len)
         return fd;
     close(fd);
@@ -58,9 +59,9 @@ int worker_receive(int channel, int *fd)
     union one_descriptor control;
     struct msghdr m = {.msg_iov = &part, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof(control)};
     *fd = -1;
-    ssize_t n = recvmsg(channel, &m, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+    ssize_t n = system_receive(channel, &m);
     if (n < 0 && errno == ECONNRESET) /* The other side left messages unread; what it has sent is still there. */
-        n = recvmsg(channel, &m, MSG_DONTWAIT | MSG_CMSG_CLOEXEC);
+        n = system_receive(channel, &m);
     if (n <= 0)
         return n < 0 && (errno == EAGAIN || errno == EINTR) ? BG_EMORE : BG_EGONE;
     if (m.msg_controllen >= CMSG_LEN(sizeof(int)) && control.header.cmsg_type == SCM_RIGHTS)

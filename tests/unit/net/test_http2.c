@@ -3,7 +3,7 @@
 
 #include <nghttp2/nghttp2.h>
 
-#include "net/tcp_bytes.h"
+#include "system/tcp_bytes.h"
 
 enum { END = NGHTTP2_FLAG_END_STREAM, WHOLE = NGHTTP2_FLAG_END_HEADERS, FRAME_MAX = 16384 };
 

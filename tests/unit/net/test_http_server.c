@@ -37,10 +37,10 @@ static struct world {
 /* The linker sends the server's system calls through these. */
 ssize_t real_recv(int fd, void *p, size_t n, int flags) __asm__("__real_recv");
 ssize_t real_send(int fd, const void *p, size_t n, int flags) __asm__("__real_send");
-int real_epoll_ctl(int set, int change, int fd, struct epoll_event *event) __asm__("__real_epoll_ctl");
+bool real_change(struct watches *set, struct watch *watch, unsigned events) __asm__("__real_watches_change");
 ssize_t counted_recv(int fd, void *p, size_t n, int flags) __asm__("__wrap_recv");
 ssize_t counted_send(int fd, const void *p, size_t n, int flags) __asm__("__wrap_send");
-int counted_epoll_ctl(int set, int change, int fd, struct epoll_event *event) __asm__("__wrap_epoll_ctl");
+bool counted_change(struct watches *set, struct watch *watch, unsigned events) __asm__("__wrap_watches_change");
 
 ssize_t counted_recv(int fd, void *p, size_t n, int flags)
 {
@@ -54,10 +54,10 @@ ssize_t counted_send(int fd, const void *p, size_t n, int flags)
     return real_send(fd, p, n, flags);
 }
 
-int counted_epoll_ctl(int set, int change, int fd, struct epoll_event *event)
+bool counted_change(struct watches *set, struct watch *watch, unsigned events)
 {
     w.calls++;
-    return real_epoll_ctl(set, change, fd, event);
+    return real_change(set, watch, events);
 }
 
 static unsigned on_identify(void *ctx, const struct http_head *h, struct client_source *from, bool proxied)

@@ -5,8 +5,8 @@
 #include <sys/socket.h>
 
 #include "base/log.h"
-#include "net/tcp_bytes.h"
 #include "net/ws_server.h"
+#include "system/tcp_bytes.h"
 
 enum { SEEDS = 150, MESSAGE_MAX = 70000, CUT_EVERYWHERE = 400, UNREAD_US = 5000000, FIN = 0x80 };
 enum flaw { NO_FLAW, UNMASKED, LONG_LENGTH };

@@ -1,5 +1,5 @@
-/* heap.c: tunes and queries glibc's allocator. */
-#include "base/heap.h"
+/* linux_heap.c: tunes and queries glibc's allocator. */
+#include "system/heap.h"
 
 #include <malloc.h>
 #include <stdlib.h>

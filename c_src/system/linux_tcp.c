@@ -1,7 +1,5 @@
-/*
- * tcp_bytes.c: see tcp_bytes.h. A getsockopt() each; knows nothing of who owns the socket.
- */
-#include "net/tcp_bytes.h"
+/* linux_tcp.c: tcp_bytes.h on Linux. */
+#include "system/tcp_bytes.h"
 
 #include <asm/socket.h>
 #include <linux/sock_diag.h>
