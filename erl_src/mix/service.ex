@@ -25,6 +25,7 @@ defmodule Beamgate.Service do
     * `:allow` - who may call: `:anyone`, `:any_authenticated`, `{:role, roles}`, `{:arg, name}` for the user whose id
       is in that argument, or `{:callback, {module, function, args}}`. Required.
     * `:request_type` - the name that clients use, in place of the function's.
+    * `:max_bytes` - the size of string arguments, as in `[body: 100_000]`, in place of `requests.string_max_bytes`.
 
   ## Options of both
 
@@ -85,16 +86,41 @@ defmodule Beamgate.Service do
   @doc false
   @spec __after_compile__(Macro.Env.t(), binary()) :: :ok
   def __after_compile__(env, beam) do
-    check!(Supporter.read_rules(env.module, Module.get_attribute(env.module, :beamgate_description), beam))
+    description = Module.get_attribute(env.module, :beamgate_description)
+    check_included!(description, env)
+
+    # What depends on an absent file is left to the next step.
+    case Supporter.read_rules(env.module, description, beam) do
+      {:error, %{kind: :unsupported} = problem} -> Options.fail!(problem, problem.text)
+      _ -> :ok
+    end
   end
 
   # Newer versions of Elixir have written all files by now, so the types of the project's other modules are known too.
+  # An exception would end the process that has started the compiler, which may be Phoenix's code reloader.
   @doc false
   @spec __after_verify__(module()) :: :ok
-  def __after_verify__(module), do: check!(Supporter.exposed_configs(module))
+  def __after_verify__(module) do
+    case Supporter.exposed_configs(module) do
+      {:error, %{kind: :unsupported} = problem} ->
+        place = [file: String.to_charlist(problem.file), line: problem.line]
+        IO.warn("the service offers nothing: #{problem.text}", [{module, :get_config, 0, place}])
 
-  # What depends on an absent file is left to the supporter.
-  @spec check!({:ok, term()} | {:error, Supporter.problem()}) :: :ok
-  defp check!({:error, %{kind: :unsupported} = problem}), do: Options.fail!(problem, problem.text)
-  defp check!(_), do: :ok
+      _ ->
+        :ok
+    end
+  end
+
+  @spec check_included!(map(), Macro.Env.t()) :: :ok
+  defp check_included!(description, env) do
+    included =
+      for module <- Enum.uniq(description.include),
+          is_atom(module) and module != env.module and Code.ensure_compiled(module) == {:module, module},
+          function_exported?(module, :__exposed__, 1),
+          do: module.__exposed__(:description)
+
+    Definition.check_names!(
+      for one <- included ++ [description], exposed <- one.functions, do: Map.put(exposed, :file, one.file)
+    )
+  end
 end

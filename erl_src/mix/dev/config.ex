@@ -16,6 +16,7 @@ defmodule Beamgate.Dev.Config do
 
   # The other sections of the team's file would lead to production's nodes and ports.
   @taken ~w(defaults functions http_api mcp rate_limiter requests sockets)
+  @of_production ~w(code_nodes hook_node check_origin origin_module origin_function origin_args origin_nodes)
   @loopback "127.0.0.1"
 
   @doc "Returns the configuration. `file` is the team's, or empty."
@@ -23,7 +24,8 @@ defmodule Beamgate.Dev.Config do
   def build(facts, file) do
     nodes = [if(facts.node_port == :epmd, do: "#{node()}", else: "#{node()}:#{facts.node_port}")]
     taken = file |> Map.take(@taken) |> on_nodes(nodes)
-    facts |> usual(nodes) |> Map.merge(taken) |> Map.merge(fixed(facts, nodes))
+    config = facts |> usual(nodes) |> Map.merge(taken) |> Map.merge(fixed(facts, nodes))
+    %{config | "sockets" => Enum.map(config["sockets"], &Map.put(&1, "origins", ["//localhost", "//#{@loopback}"]))}
   end
 
   @doc "Says where clients find what."
@@ -55,7 +57,6 @@ defmodule Beamgate.Dev.Config do
     socket = %{
       "path" => "/socket",
       "auth" => [Map.put(with_roles, "nodes", nodes), %{"type" => "param", "param" => "user_id"}],
-      "origins" => ["//localhost", "//#{@loopback}"],
       "channels" => [%{"topic" => "api:*"}]
     }
 
@@ -89,11 +90,11 @@ defmodule Beamgate.Dev.Config do
     })
   end
 
-  # Connect, join and Origin functions run here, and so do hooks.
+  # Connect and join functions run here, and so do hooks. The websites that may call are local ones.
   @spec on_nodes(term(), [String.t()]) :: term()
   defp on_nodes(%{} = section, nodes) do
-    for {key, value} <- Map.drop(section, ~w(code_nodes hook_node)), into: %{} do
-      {key, if(key in ~w(nodes join_nodes origin_nodes), do: nodes, else: on_nodes(value, nodes))}
+    for {key, value} <- Map.drop(section, @of_production), into: %{} do
+      {key, if(key in ~w(nodes join_nodes), do: nodes, else: on_nodes(value, nodes))}
     end
   end
 

@@ -111,6 +111,7 @@ defmodule Beamgate.Dev.Reloader do
   defp ask({name, supporter}) do
     case Gateway.ask(supporter) do
       {:ok, configs} when is_list(configs) -> {:ok, configs}
+      {:error, text} when is_binary(text) -> {:error, "the service #{name} offers nothing: #{text}"}
       other -> {:error, "the supporter of #{name} has returned #{inspect(other)}"}
     end
   catch
@@ -142,11 +143,16 @@ defmodule Beamgate.Dev.Reloader do
 
     if compiles do
       unload_replaced()
+      for service <- state.services, {:error, text} <- [ask(service)], do: Mix.shell().error(text)
       warn_of_new_services(Project.service_modules() -- before, state.services)
     end
 
     compiles
   catch
+    # The compiler has printed why.
+    :exit, {:shutdown, _} ->
+      false
+
     kind, reason ->
       Mix.shell().error(Exception.format_banner(kind, reason))
       false

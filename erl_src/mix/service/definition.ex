@@ -69,15 +69,16 @@ defmodule Beamgate.Service.Definition do
 
     by_function = Enum.group_by(clauses, & &1.function)
     all = for %{marks: [_ | _]} = marked <- clauses, do: read!(marked, by_function[marked.function], service, env)
-    check_names!(all, env)
+    check_names!(Enum.map(all, &Map.put(&1, :file, env.file)))
     all
   end
 
-  @spec check_names!([t()], Macro.Env.t()) :: :ok
-  defp check_names!(all, env) do
+  @doc "Raises if two of these functions have one name. Each has `:fields`, `:file` and `:line`."
+  @spec check_names!([map()]) :: :ok
+  def check_names!(all) do
     for again <- all -- Enum.uniq_by(all, &Map.take(&1.fields, [:request_type, :version])) do
       text = "#{again.fields.request_type} is exposed twice. Give one of them another request_type: or version:"
-      fail!(%{env | line: again.line}, text)
+      fail!(again, text)
     end
 
     :ok
@@ -221,6 +222,10 @@ defmodule Beamgate.Service.Definition do
   defp check_arguments!(arguments, fields, marked) do
     names = Enum.map(arguments, & &1.name)
     for name <- names -- Enum.uniq(names), do: fail!(marked, "#{label(marked)} has two arguments #{name}. Rename one")
+
+    for name <- Map.keys(fields.max_bytes) -- names do
+      fail!(marked, "max_bytes: must name arguments of #{label(marked)}, and #{name} is none")
+    end
 
     with {:arg, name} <- fields[:check_permission],
          false <- Enum.any?(arguments, &(&1.name == name and &1.default == :none)) do

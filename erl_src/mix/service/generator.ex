@@ -74,7 +74,7 @@ defmodule Beamgate.Service.Generator do
     }
   end
 
-  @spec default(:none | {:ok, Macro.t()}) :: :none | :computed | {:literal, term()}
+  @spec default(:none | {:ok, Macro.t()}) :: Beamgate.Service.Runtime.Supporter.default()
   defp default(:none), do: :none
 
   defp default({:ok, value}) when is_atom(value) or is_number(value) or is_binary(value) or value == [],

@@ -33,16 +33,16 @@ defmodule Beamgate.Service.Options do
     %{name: name, include: include, fields: fields!(options, env), line: env.line}
   end
 
-  @doc "Takes the options of `@expose` before the function `name`."
+  @doc "Takes the options of `@expose` before the function `name`. Only `:max_bytes` is no field of a FunConfig."
   @spec of_function!(term(), atom(), place()) :: map()
   def of_function!(options, name, place) do
-    check_keys!(options, [:allow, :request_type | @fields], "@expose", place)
+    check_keys!(options, [:allow, :request_type, :max_bytes | @fields], "@expose", place)
     request_type = name!(Keyword.get(options, :request_type, name), "request_type: must be a string", place)
 
     options
     |> fields!(place)
     |> Map.merge(permission!(options[:allow], place))
-    |> Map.put(:request_type, request_type)
+    |> Map.merge(%{request_type: request_type, max_bytes: max_bytes!(Keyword.get(options, :max_bytes, []), place)})
   end
 
   @doc "Stops the compilation. The stack trace would show only this package."
@@ -82,6 +82,15 @@ defmodule Beamgate.Service.Options do
     end
 
     Map.new(Keyword.take(options, @fields))
+  end
+
+  @spec max_bytes!(term(), place()) :: %{String.t() => pos_integer()}
+  defp max_bytes!(limits, place) do
+    unless Keyword.keyword?(limits) and Enum.all?(Keyword.values(limits), &(is_integer(&1) and &1 > 0)) do
+      fail!(place, "max_bytes: takes a size for each long string, as in max_bytes: [body: 100_000]")
+    end
+
+    Map.new(limits, fn {name, bytes} -> {"#{name}", bytes} end)
   end
 
   @spec permission!(term(), place()) :: map()

@@ -45,14 +45,15 @@ defmodule Notes do
   def of(owner), do: owner
 
   @spec whoami(Beamgate.Service.caller(), String.t()) :: [term()]
-  @expose allow: {:callback, {__MODULE__, :allowed?, []}}
+  @expose allow: {:callback, {__MODULE__, :allowed?, []}}, max_bytes: [greeting: 5000]
   def whoami(caller, greeting \\ "hello"), do: [greeting, caller]
 
   def allowed?(request), do: request.user_id != "mallory"
 
   @spec count(integer()) :: {:ok, Enumerable.t(%{n: pos_integer()})} | {:error, :negative}
   @expose allow: :any_authenticated
-  def count(to) when to < 0, do: {:error, :negative}
+  def count(to)
+  def count(n) when n < 0, do: {:error, :negative}
   def count(13), do: raise("unlucky")
   def count(to), do: {:ok, Stream.map(1..to//1, &if(&1 == 3, do: raise("three"), else: %{n: &1}))}
 

@@ -14,7 +14,7 @@ defmodule ServiceErrorsTest do
     {"#{@spec1}\n#{@open}, allow: :any_authenticated\ndef f(a), do: a #", "has allow: twice"},
     {"#{@spec1}\n#{@open}, permission_callback: {M, :f}\ndef f(a), do: a #", "states its own permission"},
     {"#{@spec1}\n#{@open}, arg_types: %{}\ndef f(a), do: a #", "That field is generated"},
-    {"#{@spec1}\n#{@open}, timeuot: 1\ndef f(a), do: a #", "Its options are allow, request_type, nodes"},
+    {"#{@spec1}\n#{@open}, timeuot: 1\ndef f(a), do: a #", "Its options are allow, request_type"},
     {"#{@spec1}\n#{@open}\n#{@open}\ndef f(a), do: a #", "has several @expose"},
     {"#{@spec1}\n#{@open}\ndefp f(a), do: a #", "Only a def"},
     {"#{@spec1}\ndef f(1), do: 1\n#{@open}\ndef f(a), do: a #", "before the first"},
@@ -30,6 +30,8 @@ defmodule ServiceErrorsTest do
     {"#{@spec1}\n#{@open}\ndef f(a), do: a\n@spec f() :: 1\n#{@open}\ndef f, do: 1 #", "f is exposed twice"},
     {"@spec f(atom) :: :ok\n#{@open}\ndef f(a), do: a #", "the argument a of f/1: no atom"},
     {"@spec f(String.t() | nil) :: :ok\n@expose allow: {:arg, :a}\ndef f(a), do: a #", "without nil"},
+    {"#{@spec1}\n#{@open}, max_bytes: [b: 9]\ndef f(a), do: a #", "b is none"},
+    {"#{@spec1}\n#{@open}, max_bytes: 9\ndef f(a), do: a #", "as in max_bytes: [body"},
     {"def get_config, do: [] #", "Rename yours"}
   ]
 
@@ -120,7 +122,9 @@ defmodule ServiceErrorsTest do
     module = List.last(compile_to(folder, source(~s(name: "m"), body)))
     assert module.get_config() == {:error, "the argument id of f/1: there is no module Later (lib/m.ex:5)"}
     compile_to(folder, "defmodule Later, do: @type(t :: atom)")
-    assert %CompileError{line: 5} = catch_error(Beamgate.Service.__after_verify__(module))
+    assert {:error, "the argument id of f/1: no atom" <> _} = module.get_config()
+    warning = ExUnit.CaptureIO.capture_io(:stderr, fn -> Beamgate.Service.__after_verify__(module) end)
+    assert warning =~ ~r"offers nothing.*no atom.*lib/m.ex:5"s
 
     {:ok, _} = :beam_lib.strip(~c"#{folder}/#{module}.beam")
     assert {:error, text} = module.get_config()
@@ -128,10 +132,12 @@ defmodule ServiceErrorsTest do
   end
 
   test "F-200: the modules of a service share no function's name", %{folder: folder} do
-    body = "@spec purge_all() :: :ok\n#{@open}\ndef purge_all, do: :ok"
-    module = List.last(compile_to(folder, source(~s(name: "notes", include: [Notes]), body)))
+    body = "@spec echo() :: :ok\n#{@open}, request_type: :purge_all\ndef echo, do: :ok"
+    error = catch_error(compile_to(folder, source(~s(name: "notes", include: [Notes.Admin]), body)))
+    assert %CompileError{line: 5, description: "purge_all is exposed twice" <> _} = error
 
-    assert %CompileError{description: "notes has purge_all twice" <> _} =
-             catch_error(Beamgate.Service.__after_verify__(module))
+    by_hand = ~s(name: "notes", include: [{Notes, :by_hand, []}])
+    module = List.last(compile_to(folder, source(by_hand, String.replace(body, "purge_all", "echo"))))
+    assert {:error, "notes has echo twice" <> _} = module.get_config()
   end
 end

@@ -53,6 +53,11 @@ defmodule ServiceTest do
     assert_raise ArgumentError, fn -> String.to_existing_atom(word) end
   end
 
+  test "max_bytes allows a long string" do
+    assert {:ok, _} = call("notes", "whoami", %{greeting: String.duplicate("x", 5000)}, @ada)
+    assert {:error, _} = call("notes", "whoami", %{greeting: String.duplicate("x", 5001)}, @ada)
+  end
+
   test "the gateway has the function's declared errors" do
     item = %{title: "a", price: "1"}
     assert {:error, %{code: "duplicate"}} = call("notes", "import", %{page: %{items: [item, item]}}, @ada)

@@ -9,11 +9,12 @@ defmodule Beamgate.Service.Runtime.Supporter do
   @type exposed :: %{
           function: {atom(), arity()},
           wrapper: atom(),
-          arguments: [{String.t(), :none | :computed | {:literal, term()}}],
+          arguments: [{String.t(), default()}],
           request_info: boolean(),
           fields: map(),
           line: integer()
         }
+  @type default :: :none | :computed | {:literal, term()}
   @type problem :: %{kind: :unsupported | :absent, file: String.t(), line: integer(), text: String.t()}
   @typep rules :: [{String.t(), Cast.rule()}]
   @typep member :: module() | {module(), atom(), [term()]}
@@ -34,7 +35,7 @@ defmodule Beamgate.Service.Runtime.Supporter do
     after_execute: nil,
     hook_timeout: 5000
   }
-  @lists %{string: :list_string, uuid: :list_uuid, num: :list_num, map: :list_map, boolean: :list}
+  @lists %{string: :list_string, num: :list_num, map: :list_map, boolean: :list}
 
   @doc "Returns the FunConfigs of a module and of all that it includes, or none at all."
   @spec get_config(module()) :: {:ok, [map()]} | {:error, String.t()}
@@ -182,29 +183,40 @@ defmodule Beamgate.Service.Runtime.Supporter do
   @spec arguments(exposed(), [outcome]) :: [{String.t(), outcome}] when outcome: {:ok, Cast.rule()} | Types.fault()
   defp arguments(exposed, outcomes) do
     for {{name, _}, outcome} <- Enum.zip(exposed.arguments, outcomes) do
-      {name, if(exposed.fields[:check_permission] == {:arg, name}, do: as_user_id(outcome), else: outcome)}
+      {name, with({:ok, rule} <- outcome, do: check_options(name, rule, exposed.fields))}
     end
   end
 
   # The gateway compares the client's text with the user's id (E-052), so the function must get that very text.
-  @spec as_user_id(outcome) :: outcome when outcome: {:ok, Cast.rule()} | Types.fault()
-  defp as_user_id({:ok, rule}) do
-    if Enum.all?(Cast.alternatives(rule), &(&1 == :uuid or match?({:string, _}, &1))),
-      do: {:ok, rule},
-      else: {:unsupported, "allow: {:arg, ...} needs String.t() or Ecto.UUID.t(), without nil. Or ask for the caller"}
-  end
+  @spec check_options(String.t(), Cast.rule(), map()) :: {:ok, Cast.rule()} | Types.fault()
+  defp check_options(name, rule, fields) do
+    is_text = Enum.all?(Cast.alternatives(rule), &(&1 == :uuid or match?({:string, _}, &1)))
 
-  defp as_user_id(fault), do: fault
+    cond do
+      fields[:check_permission] == {:arg, name} and not is_text ->
+        {:unsupported, "allow: {:arg, ...} needs String.t() or Ecto.UUID.t(), without nil. Or ask for the caller"}
+
+      is_map_key(fields.max_bytes, name) and gateway_type(rule) != :string ->
+        {:unsupported, "max_bytes: is only for strings. Leave this argument out of it"}
+
+      true ->
+        {:ok, rule}
+    end
+  end
 
   ## FunConfigs
 
   @spec fun_config(exposed(), rules(), module(), String.t()) :: map()
   defp fun_config(exposed, rules, module, service) do
-    types = for {{name, default}, {_, rule}} <- Enum.zip(exposed.arguments, rules), do: {name, arg_spec(rule, default)}
+    {max_bytes, fields} = Map.pop!(exposed.fields, :max_bytes)
+
+    types =
+      for {{name, default}, {_, rule}} <- Enum.zip(exposed.arguments, rules),
+          do: {name, arg_spec(rule, default, max_bytes[name])}
 
     @fun_config
-    |> Map.merge(if exposed.fields[:response_type] == :stream, do: %{timeout: :infinity}, else: %{})
-    |> Map.merge(exposed.fields)
+    |> Map.merge(if fields[:response_type] == :stream, do: %{timeout: :infinity}, else: %{})
+    |> Map.merge(fields)
     |> Map.merge(%{
       service: service,
       mfa: {module, exposed.wrapper, []},
@@ -214,31 +226,34 @@ defmodule Beamgate.Service.Runtime.Supporter do
     })
   end
 
-  @spec arg_spec(Cast.rule(), :none | :computed | {:literal, term()}) :: atom() | keyword()
-  defp arg_spec(rule, default) do
-    type = arg_type(List.delete(Cast.alternatives(rule), {:atom, nil, nil}))
+  @spec arg_spec(Cast.rule(), default(), pos_integer() | nil) :: atom() | keyword()
+  defp arg_spec(rule, default, max_bytes) do
     allow_nil = if Cast.cast(rule, nil) == {:ok, nil}, do: [allow_nil?: true], else: []
+    limit = if max_bytes, do: [max_bytes: max_bytes], else: []
 
-    case allow_nil ++ default_value(rule, default) do
-      [] -> type
-      options -> [{:type, type} | options]
+    case allow_nil ++ limit ++ default_value(rule, default) do
+      [] -> gateway_type(rule)
+      options -> [{:type, gateway_type(rule)} | options]
     end
   end
 
   # A literal stands in the FunConfig, so that OpenAPI and assistants show it. The wrapper evaluates any other default.
-  @spec default_value(Cast.rule(), :none | :computed | {:literal, term()}) :: keyword()
+  @spec default_value(Cast.rule(), default()) :: keyword()
   defp default_value(_, :none), do: []
   defp default_value(_, :computed), do: [default_value: Cast.absent()]
 
   defp default_value(rule, {:literal, value}),
     do: [default_value: if(Cast.cast(rule, value) === {:ok, value}, do: value, else: Cast.absent())]
 
-  # Returns the narrowest of the gateway's types that lets all of these through.
+  # Returns the narrowest of the gateway's types that lets all values but nil through.
+  @spec gateway_type(Cast.rule()) :: atom()
+  defp gateway_type(rule), do: arg_type(List.delete(Cast.alternatives(rule), {:atom, nil, nil}))
+
   @spec arg_type([Cast.rule()]) :: atom()
   defp arg_type([:uuid]), do: :uuid
   defp arg_type([{:calendar, DateTime}]), do: :datetime
   defp arg_type([{:calendar, NaiveDateTime}]), do: :naive_datetime
-  defp arg_type([{:list, _, :uuid}]), do: @lists.uuid
+  defp arg_type([{:list, _, :uuid}]), do: :list_uuid
   defp arg_type([{:list, _, item}]), do: Map.get(@lists, json_kind(Cast.alternatives(item)), :any)
   defp arg_type(rules), do: json_kind(rules)
 
