@@ -80,8 +80,8 @@ static int push(const struct request *r, const struct response *resp, struct err
         rc = err_set(e, BG_ELIMIT, 0, "%s", too_large);
     if (r->traced && rc == BG_OK)
         trace_send(r, resp, out->len - before);
-    /* What has no result of a service is as small as it gets: without room for it the client must not be left waiting,
-     * and is closed by whoever ends a frame that failed. */
+    /* What has no result of a service is as small as it gets: without room for it the client must not be left waiting, and is
+     * closed by whoever ends a frame that failed. */
     bool hopeless = !buf_ok(out) && resp->result_term.len == 0;
     client->push_end(client->ctx, r->channel, rc == BG_OK || hopeless);
     return rc;
@@ -186,8 +186,7 @@ static bool hears_error(const struct request *r)
     return (!r->tries.was_sent && r->waiting->withholds_ack) || (who && who->is_operator);
 }
 
-/* Ends the request and returns true, unless the result waits for its client, its conversion or the texts of its
- * structs. */
+/* Ends the request and returns true, unless the result waits for its client, its conversion or the texts of its structs. */
 static bool send_last(struct request *r, const struct response *resp)
 {
     struct response failed;
@@ -251,11 +250,8 @@ static struct slice error_as_json(const struct request *r, struct slice response
         return SLICE_NONE;
     if (term_to_json(error, json, NULL, &e) == BG_OK && buf_ok(json))
         return buf_slice(json);
-    request_log(r,
-                &(struct failure){.what = "the error of after_execute cannot be sent",
-                                  .words = "it is no plain JSON, "
-                                           "or larger than 64 KiB"},
-                NULL);
+    request_log(r, &(struct failure){.what = "the error of after_execute cannot be sent", .words = "it is no plain JSON, "
+                                     "or larger than 64 KiB"}, NULL);
     return SLICE_NONE;
 }
 
@@ -309,8 +305,8 @@ void finish_response(struct request *r, const struct response *resp)
 static struct response response_of(const struct failure *f, struct slice text)
 {
     const struct failure_row *row = &failure_rows[f->kind];
-    return (struct response){
-        .error = text.len ? text : slice_str(row->text), .can_retry = row->can_retry, .failure = (uint8_t)f->kind};
+    return (struct response){.error = text.len ? text : slice_str(row->text), .can_retry = row->can_retry,
+                             .failure = (uint8_t)f->kind};
 }
 
 /* The checks of a request that has begun again must not invite a retry of what may have run (E-182). */
@@ -400,8 +396,7 @@ void finish_failure(struct request *r, const struct failure *f)
     } else if (f->ending == ENDING_REFUSED) {
         struct failure refused = *f;
         bool has_begun_again = r->tries.may_have_run && !request_is(r, REQUEST_CALLING);
-        refused.kind =
-            has_begun_again ? FAILURE_INTERNAL : FAILURE_UNAVAILABLE; /* What may have run has no can_retry. */
+        refused.kind = has_begun_again ? FAILURE_INTERNAL : FAILURE_UNAVAILABLE; /* What may have run has no can_retry. */
         metric_inc(r->gw->o.metrics, METRIC_REQUESTS_REFUSED);
         finish_with_text(r, &refused, SLICE_NONE);
     } else if (f->ending == ENDING_OPAQUE) {

@@ -37,7 +37,7 @@ enum {
     BACKOFF_FIRST_MS = 100, /* E-192 with its want: the pause grows from round to round */
     BACKOFF_MAX_MS = 5000,
     NODELESS_US = 30 * 1000 * 1000, /* E-216 */
-    STARTING_US = 60 * 1000 * 1000  /* what a node that comes up may take to have its functions */
+    STARTING_US = 60 * 1000 * 1000 /* what a node that comes up may take to have its functions */
 };
 
 static void call_next(struct request *r, const struct failure *last);
@@ -625,8 +625,7 @@ static bool wait_for_any_node(struct request *r)
         r->tries.nodeless_until_us = now_us + NODELESS_US;
         request_log(r, &waits, NULL);
     }
-    if (now_us >= r->tries.nodeless_until_us ||
-        !wait_at_most(r, AWAITS_ANY_NODE, REQUEST_LOOK_AGAIN_US, wait_resume_by_timer))
+    if (now_us >= r->tries.nodeless_until_us || !wait_at_most(r, AWAITS_ANY_NODE, REQUEST_LOOK_AGAIN_US, wait_resume_by_timer))
         return false;
     r->link_until_us = 0;
     step_aside(r);

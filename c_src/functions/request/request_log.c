@@ -1,9 +1,9 @@
 /*
- * request_log.c: log lines about one request. From the request_id that a client names one search leads to them: they
- * say whose request it was, for which function, on which node, how long it took and what was wrong.
+ * request_log.c: log lines about one request. From the request_id that a client names one search leads to them: they say
+ * whose request it was, for which function, on which node, how long it took and what was wrong.
  *
- * What services and clients sent stands in no line at info and above, since it may be a secret: of a reason they show
- * the shape. At debug a second line has all of it.
+ * What services and clients sent stands in no line at info and above, since it may be a secret: of a reason they show the
+ * shape. At debug a second line has all of it.
  */
 #include "request_report.h"
 
@@ -42,9 +42,7 @@ static struct slice complaint_of(const struct failure *f)
 {
     if (f->reason.len || f->words)
         return SLICE_NONE;
-    return f->kind == FAILURE_ARGUMENTS   ? args_message_head(f->text)
-           : f->kind == FAILURE_UNDECODED ? f->text
-                                          : SLICE_NONE;
+    return f->kind == FAILURE_ARGUMENTS ? args_message_head(f->text) : f->kind == FAILURE_UNDECODED ? f->text : SLICE_NONE;
 }
 
 /* asked_service stands for that of the FunConfig, if none was found. */

@@ -1,9 +1,9 @@
 /*
- * request_span.c: see request_span.h. What a sampled request needs beside its record is in a table with a bound of its
- * own: a request that finds no place there is not sampled.
+ * request_span.c: see request_span.h. What a sampled request needs beside its record is in a table with a bound of its own: a
+ * request that finds no place there is not sampled.
  *
- * A trace goes on in the called function: the call bears its traceparent as the label of a seq_trace token, which the
- * BEAM passes on with every message that follows from it.
+ * A trace goes on in the called function: the call bears its traceparent as the label of a seq_trace token, which the BEAM
+ * passes on with every message that follows from it.
  */
 #include "request_report.h"
 
@@ -60,8 +60,7 @@ static bool find_own_parent(struct slice payload, struct trace_context *c)
     json_iter_init(&it, payload);
     while (json_iter_next(&it, &key, &value))
         if (slice_is(key, "\"traceparent\""))
-            return json_kind(value) == JSON_STRING && json_string_plain(value, &text) &&
-                   traceparent_parse(text, c) == BG_OK;
+            return json_kind(value) == JSON_STRING && json_string_plain(value, &text) && traceparent_parse(text, c) == BG_OK;
     return false;
 }
 
@@ -175,14 +174,8 @@ void span_returned(const struct request *r, const char *error)
     if (!o->calling)
         return;
     o->calling = false;
-    struct trace_span s = {.context = o->call,
-                           .parent = o->context.span_id,
-                           .start_us = o->call_start_us,
-                           .is_call = true,
-                           .module = r->fc->mfa.module,
-                           .function = r->fc->mfa.function,
-                           .node = call_node_now(r),
-                           .error = error};
+    struct trace_span s = {.context = o->call, .parent = o->context.span_id, .start_us = o->call_start_us, .is_call = true,
+                     .module = r->fc->mfa.module, .function = r->fc->mfa.function, .node = call_node_now(r), .error = error};
     tell(r, &s);
 }
 

@@ -1,6 +1,6 @@
 /*
- * request_stream.c: requests that are answered in pieces (E-145..E-155). The service sends plain messages to the
- * stream's pid, a process that stands for the request; each becomes a push, in the order they came.
+ * request_stream.c: requests that are answered in pieces (E-145..E-155). The service sends plain messages to the stream's
+ * pid, a process that stands for the request; each becomes a push, in the order they came.
  *
  * A stream ends with exactly one frame whose has_more is false: the producer's last word, its error, the timeout of the
  * config, or the loss of its node. A client that leaves ends it in silence, and the producer's messages are
@@ -8,8 +8,8 @@
  */
 #include "request_stream.h"
 
-#include "cluster/discovery/node_exports.h"
 #include "functions/rules/breaker.h"
+#include "cluster/discovery/node_exports.h"
 #include "request_answer.h"
 #include "request_backlog.h"
 #include "request_error.h"
@@ -186,8 +186,7 @@ static bool hold_large(struct request *r, enum held_kind kind, struct slice byte
            held_keep_large(r, kind, bytes);
 }
 
-/* Passes on the piece and then the backlog, or holds it while it is converted or its node is asked. The request may
- * end. */
+/* Passes on the piece and then the backlog, or holds it while it is converted or its node is asked. The request may end. */
 static void pass_on(struct request *r, enum held_kind kind, struct slice bytes)
 {
     if (!answer_is_held(r) && large_is(r->gw, bytes) && hold_large(r, kind, bytes))
@@ -259,8 +258,7 @@ void gateway_stream_message(struct gateway *gw, uint64_t tag, struct slice msg)
         pass_message(r, msg);
         return;
     }
-    const struct failure f = {.kind = FAILURE_INTERNAL,
-                              .what = "a stream sent too much before it could be passed on",
+    const struct failure f = {.kind = FAILURE_INTERNAL, .what = "a stream sent too much before it could be passed on",
                               .words = backlog_add(r, msg, is_last_word(msg), &ops)};
     if (f.words)
         request_interrupt(gw, tag, &f);

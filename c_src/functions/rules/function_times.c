@@ -2,8 +2,7 @@
  * function_times.c: see function_times.h. A function remembers its place here, so that a request costs a few
  * instructions; a node is found in a map.
  *
- * Invariant: the places of functions are given out once and stay. What a place says of a function that has gone is
- * still true.
+ * Invariant: the places of functions are given out once and stay. What a place says of a function that has gone is still true.
  */
 #include "functions/rules/function_times.h"
 
@@ -156,8 +155,7 @@ static struct timed_node *add_node(struct function_times *t, struct slice servic
 }
 
 /* Between service and node stands a zero byte, which no name of a node has. */
-struct timed_node *function_times_call(struct function_times *t, const struct fun_config *fc, struct slice node,
-                                       uint64_t us)
+struct timed_node *function_times_call(struct function_times *t, const struct fun_config *fc, struct slice node, uint64_t us)
 {
     enum { NODE_MAX = 512 };
     char text[FUN_CONFIG_NAME_MAX + 1 + NODE_MAX];

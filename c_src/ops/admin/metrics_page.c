@@ -2,8 +2,7 @@
  * metrics_page.c: see metrics_page.h. Nothing is counted here: all comes from the tables in metrics.h, function_times.h
  * and fact_tables.h. This file says only under which names Prometheus gets it.
  *
- * All samples of a family must stand together: so a table of facts is walked once for each of its columns that is
- * shown.
+ * All samples of a family must stand together: so a table of facts is walked once for each of its columns that is shown.
  */
 #include "metrics_page.h"
 
@@ -44,8 +43,7 @@ static bool expose(unsigned metric, struct exposed *e)
     if (other[0])
         snprintf(e->text, sizeof(e->text), "%s", other);
     else if (strncmp(own, "limit_", 6) == 0)
-        snprintf(e->text, sizeof(e->text), "limit_hits_total{limit=\"%.*s\"}", (int)(n - strlen("limit__total")),
-                 own + 6);
+        snprintf(e->text, sizeof(e->text), "limit_hits_total{limit=\"%.*s\"}", (int)(n - strlen("limit__total")), own + 6);
     else
         snprintf(e->text, sizeof(e->text), "%s", own);
     const char *brace = strchr(e->text, '{');
@@ -218,36 +216,17 @@ static const struct table_family {
     {"links", "bytes_out", "link_transmit_bytes_total", "bytes sent to a node", {"node"}},
     {"links", "unsent_bytes", "link_unsent_bytes", "bytes that wait to be sent to a node", {"node"}},
     {"services", "functions", "service_functions", "functions of a service that are known now", {"service"}},
-    {"services",
-     "refused",
-     "service_functions_refused",
-     "FunConfigs in its last answer that were refused",
-     {"service"}},
+    {"services", "refused", "service_functions_refused", "FunConfigs in its last answer that were refused", {"service"}},
     {"services", "pulled_ms_ago", "service_pull_age_seconds", "time since a service was last pulled", {"service"}},
     {"pools", "running", "pool_running", "requests that run beside their channel", {"pool"}},
     {"pools", "waiting", "pool_waiting", "requests that wait for a place beside their channel", {"pool"}},
-    {"running",
-     "running",
-     "load_running",
-     "calls that run on the nodes, of a function or under a bound",
-     {"kind", "name"}},
+    {"running", "running", "load_running", "calls that run on the nodes, of a function or under a bound", {"kind", "name"}},
     {"running", "max_running", "load_max_running", "functions[].max_running of a bound", {"kind", "name"}},
-    {"running",
-     "auto_limit",
-     "load_auto_limit",
-     "calls that may run of a function that has collapsed",
-     {"kind", "name"}},
+    {"running", "auto_limit", "load_auto_limit", "calls that may run of a function that has collapsed", {"kind", "name"}},
     {"running", "waiting", "load_waiting", "calls that wait for a place under such a limit", {"kind", "name"}},
     {"running", "refused", "load_refused_total", "calls that such a limit has refused", {"kind", "name"}},
-    {"avoided",
-     "workers",
-     "load_node_avoided",
-     "workers in which a function's calls avoid a node",
-     {"function", "node"}},
-    {"limits",
-     "refused",
-     "rate_limit_refused_total",
-     "requests that a rate limit has refused, or would have in a dry run",
+    {"avoided", "workers", "load_node_avoided", "workers in which a function's calls avoid a node", {"function", "node"}},
+    {"limits", "refused", "rate_limit_refused_total", "requests that a rate limit has refused, or would have in a dry run",
      {"service", "request_type", "key", "window_ms"}},
 };
 
@@ -333,8 +312,8 @@ static void put_gauge(struct metrics_page *p, const char *name, const char *help
 
 static bool put_process(struct metrics_page *p)
 {
-    static const struct slice cpu = SLICE_LIT("process_cpu_seconds_total"),
-                              start = SLICE_LIT("process_start_time_seconds"), info = SLICE_LIT("build_info");
+    static const struct slice cpu = SLICE_LIT("process_cpu_seconds_total"), start = SLICE_LIT("process_start_time_seconds"),
+                              info = SLICE_LIT("build_info");
     struct rlimit files = {0};
     char flags[24];
     getrlimit(RLIMIT_NOFILE, &files);
@@ -342,14 +321,12 @@ static bool put_process(struct metrics_page *p)
     buf_reset(&p->labels);
     exposition_label(&p->labels, "version", SLICE_LIT(BEAMGATE_VERSION));
     exposition_label(&p->labels, "erlang_flags", slice_str(flags));
-    exposition_family(&p->x, EXPOSED_GAUGE, info,
-                      "the program's version, and the distribution flags that it offers to nodes");
+    exposition_family(&p->x, EXPOSED_GAUGE, info, "the program's version, and the distribution flags that it offers to nodes");
     exposition_number(&p->x, info, buf_slice(&p->labels), 1);
     if (p->f->self) {
         buf_reset(&p->labels);
         exposition_label(&p->labels, "node", slice_str(p->f->self->name));
-        exposition_family(&p->x, EXPOSED_GAUGE, SLICE_LIT("node_info"),
-                          "the node name of the gateway, or of each worker");
+        exposition_family(&p->x, EXPOSED_GAUGE, SLICE_LIT("node_info"), "the node name of the gateway, or of each worker");
         exposition_number(&p->x, SLICE_LIT("node_info"), buf_slice(&p->labels), 1);
     }
     exposition_family(&p->x, EXPOSED_COUNTER, cpu, "processor time of all threads");
@@ -397,8 +374,8 @@ static bool put_findings(struct metrics_page *p)
 }
 
 static bool (*const parts[])(struct metrics_page *p) = {
-    put_process, put_files,         put_counters, put_times,           put_tables,    metrics_put_application_nodes,
-    put_nodes,   put_node_failures, put_findings, put_declared_errors, put_functions,
+    put_process, put_files, put_counters, put_times, put_tables, metrics_put_application_nodes, put_nodes,
+    put_node_failures, put_findings, put_declared_errors, put_functions,
 };
 
 void metrics_page_init(struct metrics_page *p, const struct facts *f, bool open_metrics, struct slice chosen,

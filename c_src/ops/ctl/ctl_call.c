@@ -45,8 +45,8 @@ static bool put_refusal(const struct ctl_job *job, struct buf *out)
     struct slice version = config_db_client_version(f->db, ctl_request_option(&job->request, "version"));
     struct config_failed_entry e;
     for (size_t pos = 0; config_failed_next(f->failed, &pos, &e);) {
-        bool is_asked_for = slice_eq(e.service, service) && slice_eq(e.request_type, type) &&
-                            (!version.ptr || slice_eq(e.version, version));
+        bool is_asked_for =
+            slice_eq(e.service, service) && slice_eq(e.request_type, type) && (!version.ptr || slice_eq(e.version, version));
         if (is_asked_for && is_refused_now(f, service, &(struct offer_query){.type = type, .version = e.version})) {
             buf_puts(out, "its FunConfig was refused: ");
             ctl_put_reasons(&e, out);

@@ -1,7 +1,7 @@
 /*
  * function_times.h: how long requests of each function take, by how they end, and the calls for each service on each
- * node: what an operator looks at first. Only so many functions and nodes are counted by name, those that are called
- * first; the rest is counted together, so that neither memory nor a page of metrics grows with the cluster.
+ * node: what an operator looks at first. Only so many functions and nodes are counted by name, those that are called first;
+ * the rest is counted together, so that neither memory nor a page of metrics grows with the cluster.
  */
 #ifndef BEAMGATE_FUNCTION_TIMES_H
 #define BEAMGATE_FUNCTION_TIMES_H
@@ -46,8 +46,7 @@ void function_times_request(struct function_times *t, struct fun_config *fc, enu
 /* Counts a request that ends with a declared error (E-3201). The name is copied. */
 void function_times_error(struct function_times *t, struct fun_config *fc, struct slice name);
 /* A node has answered a call of that function, or it was given up. Returns where it is counted. */
-struct timed_node *function_times_call(struct function_times *t, const struct fun_config *fc, struct slice node,
-                                       uint64_t us);
+struct timed_node *function_times_call(struct function_times *t, const struct fun_config *fc, struct slice node, uint64_t us);
 /* Drops the times of the nodes for which keep says false. */
 void function_times_keep_nodes(struct function_times *t, bool (*keep)(void *ctx, struct slice node), void *ctx);
 /* All of them: start with *pos = 0; NULL at the end. A function is valid as long as t, a node until the loop turns. */

@@ -130,9 +130,8 @@ static void request_info_has_the_trace(void **state)
     fake_request(&world, "1", ASK("info", OF_TRACE(PARENT)));
     fake_request(&world, "2", ASK("info", ""));
     fake_answer(&world, 0, CALL_RETURN, "{:ok, 1}");
-    snprintf(want, sizeof(want),
-             "[%%{request_id: \"r\", user_id: \"u1\", device_id: nil, traceparent: \"00-%s-%s-01\"}]", told[1].trace,
-             told[1].id);
+    snprintf(want, sizeof(want), "[%%{request_id: \"r\", user_id: \"u1\", device_id: nil, traceparent: \"00-%s-%s-01\"}]",
+             told[1].trace, told[1].id);
     assert_call_args(&world, 0, want);
     assert_call_args(&world, 1, "[%{request_id: \"r\", user_id: \"u1\", device_id: nil}]");
     fake_world_fini(&world);
