@@ -317,10 +317,17 @@ static void send_items(struct api_call *c)
     buf_shrink(&c->out, 0);
 }
 
+/* Whether the response is written in parts, unless the call fails early. */
+static bool is_streamed(const struct api_call *c)
+{
+    return c->has_become_stream || (c->is_stream && c->format->item);
+}
+
 /* A stream that fails before its first item has a status of its own. */
 bool api_call_ends_stream(const struct api_call *c, const struct api_outcome *outcome)
 {
-    return c->is_open || c->out.len || !buf_ok(&c->out) || (c->is_stream && c->format->item && outcome->code == API_OK);
+    const bool has_begun = c->is_open || c->has_become_stream || c->out.len || !buf_ok(&c->out);
+    return has_begun || (is_streamed(c) && outcome->code == API_OK);
 }
 
 static void send_outcome(struct api_call *c, const struct api_outcome *outcome)
@@ -365,7 +372,8 @@ static void on_timer(struct timer *t)
     if (is_late && !has_had_items)
         executor_note_unanswered(api_of(c)->o.executor, c->run, UNANSWERED_DEADLINE);
     if (!is_late) {
-        if (c->is_stream)
+        c->has_become_stream = c->may_become_stream;
+        if (c->is_stream || c->has_become_stream)
             buf_puts(&c->out, ":\n\n");
         arm_timer(c);
     } else if (c->is_stream) { /* An item may be half sent. */
@@ -471,7 +479,7 @@ static bool take_step(struct api_call *c)
 {
     struct api *api = api_of(c);
     bool connecting = c->state == CALL_DETACHED && executor_awaits_link(api->o.executor, c->run);
-    bool sends = c->text && c->is_stream && c->format->item;
+    bool sends = c->text && is_streamed(c);
     if (sends) {
         send_piece(c);
     } else if (c->state == CALL_REPLAYING) {
@@ -539,6 +547,7 @@ static struct api_call *call_new(const struct api_visit *v, const struct api_ord
                            .format = order->format,
                            .context = order->context,
                            .may_detach = order->may_detach,
+                           .may_become_stream = order->may_become_stream,
                            .timer.fn = on_timer,
                            .step.fn = on_step};
     c->who.user_id = slice_keep(&at, who->user_id);

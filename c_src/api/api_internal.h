@@ -23,6 +23,8 @@ struct api_endpoint {
     const struct channel_config *channel;
     struct channel_rules rules;
     struct token_policy tokens;
+    const char *audiences[2]; /* mcp.resource, and if that is an origin, its other spelling */
+    char other_spelling[257];
     bool oauth_errors;    /* whether a challenge says what is wrong with the token; see mcp_oauth.c */
     struct buf challenge; /* header line of a 401 */
     enum metric calls;
@@ -144,6 +146,7 @@ struct api_order {
     void *context;                     /* NULL or from malloc(); passes to the call */
     uint32_t timeout_ms;               /* 0: only the function's own timeout */
     bool may_detach;                   /* whether an async function is answered with 202 */
+    bool may_become_stream;            /* whether any slow answer is sent as an event; the format has events */
     const struct idempotency_key *key; /* a key that is entered as running, or NULL */
 };
 
@@ -184,6 +187,7 @@ struct api_call {
     uint64_t hash;
     uint32_t items;
     bool may_detach, is_stream;
+    bool may_become_stream, has_become_stream;
     bool token_expired;
     bool is_final;              /* whether its error would come again, so that a reconnect is of no use */
     bool is_open;               /* whether the head of a streamed response has been sent */

@@ -1,7 +1,7 @@
 /*
- * api_payload.c: see api_payload.h. A query, MCP's nulls and the user's own argument mean something only by a
- * FunConfig, and that is the one of the node which gets the call (S-206). So while releases differ, the request is read
- * by each.
+ * api_payload.c: see api_payload.h. A query, MCP's nulls and names, and the user's own argument mean something only by
+ * a FunConfig, and that is the one of the node which gets the call (S-206). So while releases differ, the request is
+ * read by each.
  */
 #include "api_payload.h"
 
@@ -9,20 +9,29 @@
 #include "base/text.h"
 #include "functions/offers/offer_query.h"
 #include "functions/rules/json_schema.h"
+#include "functions/rules/tool_arg.h"
 
-/* E-2302: returns the arguments, in room, without each null that only a default can make sense of. */
-static struct slice without_nulls(const struct fun_config *fc, struct slice args, struct buf *room)
+/* Returns a tool's arguments, in room, as the function knows them: under their own names, and without each null that
+ * only a default can make sense of (E-2302). */
+static struct slice as_declared(const struct api_endpoint *endpoint, const struct fun_config *fc, struct slice args,
+                                struct buf *room)
 {
+    const bool has_aliases = is_on(endpoint->api->o.config->mcp.strict) && tool_arg_any_unportable(fc);
     struct json_iter it;
     struct slice key, value;
     json_iter_init(&it, args);
     buf_putc(room, '{');
     while (json_iter_next(&it, &key, &value)) {
-        const struct arg_spec *arg = json_kind(value) == JSON_NULL ? fun_config_arg_of_key(fc, key, NULL) : NULL;
-        if (arg && arg->default_term.ptr && !arg->allow_nil)
+        const struct arg_spec *aliased = has_aliases ? tool_arg_of_alias(fc, key) : NULL;
+        const bool is_null = json_kind(value) == JSON_NULL;
+        const struct arg_spec *arg = is_null && !aliased ? fun_config_arg_of_key(fc, key, NULL) : aliased;
+        if (is_null && arg && arg->default_term.ptr && !arg->allow_nil)
             continue;
         buf_puts(room, room->len > 1 ? "," : "");
-        buf_add_slice(room, key);
+        if (aliased)
+            json_put_text(room, aliased->name);
+        else
+            buf_add_slice(room, key);
         buf_putc(room, ':');
         buf_add_slice(room, value);
     }
@@ -31,13 +40,14 @@ static struct slice without_nulls(const struct fun_config *fc, struct slice args
 }
 
 /* An argument that must equal the user (E-052) is filled in when the caller leaves it out. */
-static void put_args(struct buf *out, const struct api_order *order, struct slice user, bool null_is_absent)
+static void put_args(struct buf *out, const struct api_visit *v, const struct api_order *order)
 {
+    const struct slice user = v->who.user_id;
     const struct arg_spec *own = order->fc && user.len ? json_schema_user_arg(order->fc) : NULL;
     struct slice args = order->args.len ? order->args : SLICE_LIT("{}");
     struct buf room = {0};
-    if (null_is_absent && order->fc)
-        args = without_nulls(order->fc, args, &room);
+    if (v->endpoint == &v->endpoint->api->mcp && order->fc)
+        args = as_declared(v->endpoint, order->fc, args, &room);
     if (own && !json_member(args, own->name).ptr) {
         buf_putc(out, '{');
         json_put_text(out, own->name);
@@ -64,7 +74,7 @@ void api_payload_put(struct buf *out, const struct api_visit *v, const struct ap
     buf_puts(out, ",\"request_id\":\"");
     buf_add_slice(out, v->id);
     buf_puts(out, "\",\"args\":");
-    put_args(out, order, v->who.user_id, v->endpoint->rules.null_is_absent);
+    put_args(out, v, order);
     buf_putc(out, '}');
 }
 

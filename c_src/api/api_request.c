@@ -119,9 +119,14 @@ static bool read_version(struct slice text, struct api_request *r, struct buf *v
     return api_is_id(text, KEY_MAX) && buf_ok(version);
 }
 
+bool api_accepts_events(const struct http_head *h)
+{
+    return lists(api_header(h, "accept"), "text/event-stream");
+}
+
 bool api_gets_events(const struct http_head *h)
 {
-    return slice_is(h->method, "GET") && lists(api_header(h, "accept"), "text/event-stream");
+    return slice_is(h->method, "GET") && api_accepts_events(h);
 }
 
 const char *api_request_read(const struct http_head *h, struct api_request *r, struct buf *version)

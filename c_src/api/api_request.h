@@ -20,6 +20,8 @@ struct slice api_header(const struct http_head *h, const char *name);
 bool api_is_id(struct slice text, size_t max);
 /* Tells whether the Content-Type is application/json, whatever its parameters are. */
 bool api_is_json(const struct http_head *h);
+/* Tells whether Accept names text/event-stream. */
+bool api_accepts_events(const struct http_head *h);
 /* Tells whether the request is a GET with text/event-stream in Accept. */
 bool api_gets_events(const struct http_head *h);
 /* Checks that body is one JSON value within the limits, and returns it without outer blanks. e has a message for the

@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "api_request.h"
 #include "codec/toon.h"
 #include "mcp_request.h"
 #include "net/gate.h"
@@ -213,6 +214,8 @@ static struct slice lacking_scope(const struct api_visit *v, const struct fun_co
 static void call_tool(struct api_visit *v, const struct mcp_request *r)
 {
     static const struct api_format plain = {.answer = answer_call, .result = put_result, .collects = true};
+    static const struct api_format plain_or_event = {
+        .answer = answer_call, .end = put_result_event, .result = put_result, .events = true, .collects = true};
     static const struct api_format with_progress = {.answer = answer_call,
                                                     .item = put_progress,
                                                     .end = put_result_event,
@@ -236,7 +239,11 @@ static void call_tool(struct api_visit *v, const struct mcp_request *r)
     }
     if (r->traceparent.len == TRACEPARENT_LEN && traceparent_parse(r->traceparent, &trace) == BG_OK && trace.sampled)
         v->who.traceparent = r->traceparent;
-    const struct api_order order = {.format = r->progress_token.len ? &with_progress : &plain,
+    const bool may_become_stream =
+        is_on(v->endpoint->api->o.config->mcp.stream_slow_calls) && api_accepts_events(v->req->head);
+    const struct api_format *without_progress = may_become_stream ? &plain_or_event : &plain;
+    const struct api_order order = {.format = r->progress_token.len ? &with_progress : without_progress,
+                                    .may_become_stream = may_become_stream,
                                     .service = fc->service,
                                     .function = fc->request_type,
                                     .fc = fc,

@@ -1,6 +1,8 @@
 /* mcp_oauth.c: MCP's endpoint as an OAuth resource server: its metadata (RFC 9728) and its challenges (RFC 6750). */
 #include "api_internal.h"
 
+#include <stdio.h>
+
 #include "base/text.h"
 
 static const char well_known[] = "/.well-known/oauth-protected-resource";
@@ -134,13 +136,28 @@ bool mcp_roles_are_scopes(const struct api_endpoint *endpoint)
     return any;
 }
 
+/* An origin means the same with a slash and without, and assistants ask for either. */
+static void expect_resource(struct api_endpoint *endpoint, const char *resource)
+{
+    const char *path = resource_path(resource);
+    const bool is_origin = !path[0] || strcmp(path, "/") == 0;
+    (void)snprintf(endpoint->other_spelling, sizeof(endpoint->other_spelling), "%.*s%s", (int)(path - resource),
+                   resource, path[0] ? "" : "/");
+    endpoint->audiences[0] = resource;
+    endpoint->audiences[1] = endpoint->other_spelling;
+    endpoint->tokens.audiences = endpoint->audiences;
+    endpoint->tokens.audiences_count = is_origin ? 2 : 1;
+}
+
 void mcp_oauth_init(struct api_endpoint *endpoint)
 {
     const struct mcp_settings *m = &endpoint->api->o.config->mcp;
-    endpoint->tokens.audiences = (const char *const *)(m->audience_count ? m->audience : &m->resource);
-    endpoint->tokens.audiences_count = m->audience_count ? m->audience_count : m->resource != NULL;
+    endpoint->tokens.audiences = (const char *const *)m->audience;
+    endpoint->tokens.audiences_count = m->audience_count;
     if (!m->resource)
         return;
+    if (!m->audience_count)
+        expect_resource(endpoint, m->resource);
     endpoint->oauth_errors = endpoint->tokens.ignores_query = m->scopes_count || is_on(m->strict);
     buf_reset(&endpoint->challenge);
     put_challenge(&endpoint->challenge, m, NULL, SLICE_NONE);

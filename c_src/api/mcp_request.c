@@ -10,7 +10,7 @@
 
 enum { ID_MAX = 1024 };
 
-static const char *const older[] = {MCP_NEWEST_OLDER, "2025-06-18", "2025-03-26"};
+static const char *const older[] = {MCP_NEWEST_OLDER, "2025-06-18", "2025-03-26", "2024-11-05"};
 
 bool mcp_is_older(struct slice version)
 {
@@ -73,7 +73,7 @@ static bool header_says(const struct http_head *h, const char *name, struct slic
     return same;
 }
 
-/* An older client names its revision in the header alone, and not at all before it has initialized. */
+/* An older client names its revision in the header alone. In `initialize` the body says which it asks for. */
 static enum mcp_error read_revision(const struct http_head *h, struct slice method, struct slice meta, bool strict,
                                     struct mcp_request *r)
 {
@@ -87,7 +87,8 @@ static enum mcp_error read_revision(const struct http_head *h, struct slice meth
         return fail(r, MCP_INVALID_PARAMS, "_meta must have protocolVersion and clientCapabilities");
     if ((claimed.len || r->modern) && !header_says(h, "mcp-protocol-version", claimed))
         return fail(r, MCP_HEADER_MISMATCH, "MCP-Protocol-Version and the protocolVersion in _meta must agree");
-    if (r->version.ptr && !r->modern && !mcp_is_older(r->version))
+    const bool negotiates = json_string_is(method, SLICE_LIT("initialize"));
+    if (r->version.ptr && !r->modern && !negotiates && !mcp_is_older(r->version))
         return fail(r, MCP_UNSUPPORTED_VERSION, "Unsupported protocol version");
     if ((r->modern || api_header(h, "mcp-method").ptr) && !header_says(h, "mcp-method", method))
         return fail(r, MCP_HEADER_MISMATCH, "Mcp-Method must be the method");

@@ -6,6 +6,7 @@
 #include "functions/offers/offer_query.h"
 #include "functions/rules/json_schema.h"
 #include "functions/rules/permission.h"
+#include "functions/rules/tool_arg.h"
 #include "functions/services/config_puller.h"
 #include "mcp_name.h"
 
@@ -227,6 +228,24 @@ static void put_default_description(struct api *api, const struct fun_config *fc
     buf_fini(&text);
 }
 
+static void put_strict_args(const struct fun_config *fc, struct slice parameters, struct buf *out)
+{
+    struct buf colliding = {0};
+    json_schema_put_tool_args(out, fc, parameters);
+    if (!tool_arg_any_unportable(fc))
+        return;
+    for (uint32_t i = 0; i < fc->args_count; i++) {
+        const struct arg_spec *arg = &fc->args[i];
+        if (tool_arg_collides(fc, arg))
+            buf_printf(&colliding, "%s%.*s", colliding.len ? ", " : "", (int)arg->name.len, arg->name.ptr);
+    }
+    if (colliding.len)
+        log_limited(LOG_WARNING, "api", "arguments keep names that some assistants refuse, since portable ones collide",
+                    "service=%s request_type=%s arguments=%s hint=\"rename one\"", log_text(fc->service),
+                    log_text(fc->request_type), log_long_text(buf_slice(&colliding)));
+    buf_fini(&colliding);
+}
+
 static void put_tool(const struct api_call *c, const struct tool *t, struct buf *out)
 {
     const struct api_options *o = &c->endpoint->api->o;
@@ -249,7 +268,7 @@ static void put_tool(const struct api_call *c, const struct tool *t, struct buf 
         buf_puts(out, ",\"annotations\":{\"readOnlyHint\":true}");
     buf_puts(out, ",\"inputSchema\":");
     if (is_on(o->config->mcp.strict))
-        json_schema_put_tool_args(out, t->fc, doc.parameters, &limits);
+        put_strict_args(t->fc, doc.parameters, out);
     else
         json_schema_put_args(out, t->fc, doc.parameters, &limits, true);
     if (has_output_schema(c, t->fc, doc.result)) {

@@ -83,6 +83,7 @@ static struct slice refusal_of(struct phoenix_socket *s, const struct channel_fr
     if (refusal.ptr)
         return refusal;
     if (!config) {
+        token_renewal_note_unmatched(s, f->topic);
         *join_ref = json_null; /* P-049 */
         return unmatched_topic;
     }

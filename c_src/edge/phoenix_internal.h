@@ -259,6 +259,8 @@ bool handover_is_announced(const struct handover *h);
 
 /* Tells whether the socket takes renewals on this topic, which is raw JSON. */
 bool token_renewal_has_topic(const struct phoenix_socket *s, struct slice topic);
+/* Is for the join of a topic that the socket lacks. Logs the remedy if it is that one. */
+void token_renewal_note_unmatched(const struct phoenix_socket *s, struct slice topic);
 /* Replies to a message on that topic. event: its text. */
 void token_renewal_event(struct phoenix_socket *s, const struct channel_frame *f, struct slice event);
 

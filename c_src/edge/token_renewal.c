@@ -10,16 +10,24 @@
 #include "base/text.h"
 #include "phoenix_internal.h"
 
+static const char token_topic[] = "\"beamgate:token\"";
 static const struct slice json_empty = SLICE_LIT("{}");
 
 bool token_renewal_has_topic(const struct phoenix_socket *s, struct slice topic)
 {
-    if (!slice_is(topic, "\"beamgate:token\""))
+    if (!slice_is(topic, token_topic))
         return false;
     for (uint32_t i = 0; i < s->config->auth_count; i++)
         if (s->config->auth[i].is_renewable)
             return true;
     return false;
+}
+
+void token_renewal_note_unmatched(const struct phoenix_socket *s, struct slice topic)
+{
+    if (slice_is(topic, token_topic))
+        log_limited(LOG_INFO, "edge", "a client wants to renew its token, but no method of the socket is renewable",
+                    "conn=%u path=%s hint=\"set sockets[].auth[].renewable\"", s->transport->id, s->config->path);
 }
 
 static bool may_renew(const struct phoenix_socket *s)

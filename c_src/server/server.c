@@ -295,6 +295,7 @@ static int start_configs(struct server *s, struct err *e)
                                            .typed_errors = is_on(c->requests.typed_errors),
                                            .declared_errors =
                                                is_on(c->requests.typed_errors) && is_on(c->requests.declared_errors),
+                                           .declared_details = is_on(c->requests.declared_details),
                                            .spec_arguments = is_on(c->requests.spec_arguments),
                                            .ahead = c->http_api.path || c->mcp.path};
     s->docs = s->db ? function_docs_new(&call, s->db, &s->timers, described) : NULL;

@@ -11,9 +11,10 @@
 -define(MAX_INLINE_BYTES, 8000).
 
 %% Returns a JSON object with a member `name/arity` for each function that has a `doc` or a `spec`, from which come
-%% `result` and `errors`. With Named, structs and the `item` of a stream are described too, and `named` has the same
-%% types with references. Each schema that they lead to is a member under its name. `$lack` says why the module has no
-%% specs. With Arguments, `arguments` has the shapes of a function's parameters.
+%% `result` and `errors`. With Named, structs are described too, and the `chunk` of a stream, and its `item`, which is
+%% a chunk or the result; `named` has the same types with references. Each schema that they lead to is a member under
+%% its name. `$lack` says why the module has no specs. With Arguments, `arguments` has the shapes of a function's
+%% parameters.
 %%
 %% For request_spec.c, the kind `arguments` has those shapes as its members. `$errors` has the error atoms of each
 %% function, and `$payloads` says for an atom whether its `message` is told, and which shape its `details` have. Each
@@ -108,10 +109,11 @@ described(Failure) -> maps:remove(told, Failure).
 parts(Offered, {Module, Name, _} = Spec, Detail, MaxBytes) ->
     Results = budgeted(fun() -> lists:flatmap(fun success/1, returned(Spec, Detail, true)) end),
     Errors = lists:map(fun described/1, failures(Spec, Detail)),
-    Item = budgeted(fun() -> item([Offered, {Module, Name}], Results, Detail) end),
+    Chunks = budgeted(fun() -> chunks([Offered, {Module, Name}], Detail) end),
+    Item = union([Schema || Chunks =/= [], Schema <- Results ++ Chunks]),
     maps:filter(fun(_, Part) ->
                     Part =/= #{} andalso Part =/= [] andalso iolist_size(beamgate_json_plain:encode(Part)) =< MaxBytes
-                end, #{result => union(Results), item => Item, errors => lists:uniq(Errors)}).
+                end, #{result => union(Results), item => Item, chunk => union(Chunks), errors => lists:uniq(Errors)}).
 
 %% The result is X of {:ok, X}, or a value that is no tuple. Every other tuple is a failure.
 success({{type, _, tuple, [Tag, Type]}, Scope}) ->
@@ -122,12 +124,12 @@ success({{type, _, Name, []}, _}) when Name =:= no_return; Name =:= none -> [];
 success({Type, Scope}) -> [beamgate_docs_schema:leaf(Type, Scope)].
 
 %% The first item of a stream is what its function returns. The type FUNCTION_item describes the others.
-item(_, _, plain) -> #{};
-item(Functions, Results, Detail) ->
+chunks(_, plain) -> [];
+chunks(Functions, Detail) ->
     case [{Module, Name} || {Module, Function} <- Functions, {_, {Name, _, []}} <- beamgate_docs_code:types(Module),
                             atom_to_list(Name) =:= atom_to_list(Function) ++ "_item"] of
-        [{Module, Name} | _] -> union(Results ++ [schema({user_type, 0, Name, []}, scope(Module, Detail))]);
-        [] -> #{}
+        [{Module, Name} | _] -> [schema({user_type, 0, Name, []}, scope(Module, Detail))];
+        [] -> []
     end.
 
 %% The forms of E-205, each with the scope of its atom and the types of its payload. The gateway knows which reasons are codes.

@@ -23,24 +23,36 @@ shape(Types) -> budgeted(fun() -> shape(Types, 0) end).
 
 %% No client can send an atom, a tuple or a struct, so a function that names one casts what it gets. Such an alternative
 %% is {cast, Form} for each form that a client would send for it. If there are no others, any value is allowed.
+%%
+%% A cast may take other spellings, so the `words` of literal atoms are only for descriptions. Where they are all that
+%% a place has, `described` is its shape for those.
 shape(_, Depth) when Depth > ?MAX_DEPTH -> #{};
 shape(Types, Depth) ->
     All = [Form || {Type, Outer} <- Types, {Choice, Scope} <- choices(Type, Outer, false), Form <- forms(Choice, Scope)],
     Forms = [case Form of {cast, Sent} -> Sent; _ -> Form end || Form <- All],
     Kinds = lists:usort([atom_to_binary(element(1, Form)) || Form <- Forms]),
+    Words = words([Form || Form <- Forms, element(1, Form) =:= string]),
     case lists:member(<<"any">>, Kinds) orelse lists:usort([element(1, Form) || Form <- All]) -- [null, cast] =:= [] of
+        true when Words =/= #{} ->
+            maps:from_list([{described, Words#{kinds => Kinds}} || Kinds -- [<<"null">>] =:= [<<"string">>]]);
         true -> #{};
         false ->
             Parts = [integers([{Min, Max} || {integer, Min, Max} <- Forms, not lists:member({float}, Forms)]),
-                     strings([Min || {string, Min} <- Forms]),
+                     strings([Min || {string, Min} <- Forms] ++ [0 || {string, _, _} <- Forms]), Words,
                      arrays([{Min, Items} || {array, Min, Items} <- Forms], Depth + 1),
                      objects([{Fields, Others} || {object, Fields, Others} <- Forms], Depth + 1)],
             lists:foldl(fun maps:merge/2, #{kinds => Kinds}, Parts)
     end.
 
+words(Strings) ->
+    case [Word || {string, word, Word} <- Strings] of
+        [_ | _] = Words when length(Words) =:= length(Strings) -> #{words => lists:uniq(Words)};
+        _ -> #{}
+    end.
+
 forms({atom, _, nil}, _) -> [{null}];
 forms({atom, _, Value}, _) when is_boolean(Value) -> [{boolean}];
-forms({atom, _, _}, _) -> [{cast, {string, 0}}];
+forms({atom, _, Name}, _) -> [{cast, {string, word, atom_to_binary(Name)}}];
 forms({form, Module}, _) when Module =:= 'Elixir.String'; Module =:= 'Elixir.Ecto.UUID' -> [{string, 0}];
 forms({form, 'Elixir.Decimal'}, _) -> [{cast, {string, 0}} | [{cast, Form} || Form <- builtin(number)]];
 %% Ecto casts dates and times from maps of their parts too.

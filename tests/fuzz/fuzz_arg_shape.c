@@ -33,7 +33,7 @@ static void check(const struct fun_config *fc, struct slice parameters, struct s
     json_schema_put_args(&schema, fc, parameters, &limits, false);
     assert_always(is_json(buf_slice(&schema)));
     buf_reset(&schema);
-    json_schema_put_tool_args(&schema, fc, parameters, &limits);
+    json_schema_put_tool_args(&schema, fc, parameters);
     assert_always(is_json(buf_slice(&schema)));
     assert_always(!shapes->of[0].shape || arg_shape_each_place(shapes->of[0].shape, SLICE_LIT("a"), on_place, NULL));
     if (args_build(fc, args, &limits, &terms, &count, &message) == BG_OK) {

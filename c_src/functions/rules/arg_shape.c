@@ -43,6 +43,7 @@ struct narrowing {
     struct draft *newest;
     uint32_t count;
     bool narrower;
+    bool describes;
     enum arg_source source; /* ARG_NARROWED until something fails */
 };
 
@@ -79,6 +80,12 @@ static int64_t integer_or(struct slice json, int64_t otherwise)
     return value > -1e17 && value < 1e17 ? (int64_t)value : otherwise;
 }
 
+static struct slice variant_of(const struct narrowing *n, struct slice json)
+{
+    const struct slice described = n->describes ? member(json, "described") : SLICE_NONE;
+    return described.len ? described : json;
+}
+
 static struct arg_shape *add(struct narrowing *n, struct slice json, const struct declared *declared, unsigned depth)
 {
     bool has_room = n->count++ < SHAPES_MAX && depth < SHAPE_DEPTH_MAX;
@@ -87,7 +94,7 @@ static struct arg_shape *add(struct narrowing *n, struct slice json, const struc
         n->source = ARG_TOO_LARGE;
         return NULL;
     }
-    *d = (struct draft){.json = json, .declared = declared, .depth = depth};
+    *d = (struct draft){.json = variant_of(n, json), .declared = declared, .depth = depth};
     if (n->newest)
         n->newest->newer = d;
     n->newest = d;
@@ -177,7 +184,9 @@ static void fill(struct narrowing *n, struct draft *d)
     }
     s->nonempty_string = (s->kinds & SHAPE_STRING) && member(d->json, "nonempty_string").len;
     s->nonempty_list = (s->kinds & SHAPE_ARRAY) && member(d->json, "nonempty_list").len;
-    n->narrower |= s->kinds != allowed || s->nonempty_string || s->nonempty_list;
+    if (n->describes && (s->kinds & SHAPE_STRING) && member(d->json, "words").len)
+        s->words = arena_copy(n->memory, member(d->json, "words"));
+    n->narrower |= s->kinds != allowed || s->nonempty_string || s->nonempty_list || s->words.len;
     s->kinds |= n->arg->allow_nil ? ignored : 0;
     fill_integers(n, s, (s->kinds & SHAPE_NUMBER) == SHAPE_INTEGER ? d->json : SLICE_NONE);
     if (s->kinds & SHAPE_ARRAY)
@@ -195,13 +204,12 @@ static bool default_fits(const struct arg_shape *shape, const struct fun_config 
     return rc == BG_OK;
 }
 
-static struct narrowed_arg narrow(struct arena *memory, const struct fun_config *fc, const struct arg_spec *arg,
-                                  struct slice json)
+static struct narrowed_arg narrow(struct narrowing n, const struct fun_config *fc, struct slice json)
 {
-    struct narrowing n = {.memory = memory, .arg = arg};
+    const struct arg_spec *arg = n.arg;
     const struct declared *declared =
         arg->type == ARG_MAP && arg->checked_map ? &checked_map : declared_types[arg->type];
-    if (!declared->kinds || !member(json, "kinds").len)
+    if (!declared->kinds || !member(variant_of(&n, json), "kinds").len)
         return (struct narrowed_arg){.source = ARG_ADDS_NOTHING};
     const struct arg_shape *shape = add(&n, json, declared, 0);
     for (struct draft *d = n.newest; d && n.source == ARG_NARROWED; d = d->newer)
@@ -220,7 +228,7 @@ bool arg_shape_allows(const struct fun_config *fc, struct slice shape, struct sl
     static const struct arg_spec any = {.type = ARG_ANY};
     struct arena memory = {0};
     struct buf term = {0}, converted = {0}, message = {0};
-    const struct narrowed_arg narrowed = narrow(&memory, fc, &any, shape);
+    const struct narrowed_arg narrowed = narrow((struct narrowing){.memory = &memory, .arg = &any}, fc, shape);
     bool fits = narrowed.source == ARG_ADDS_NOTHING;
     if (narrowed.shape && !memory.failed && json_to_term(value, &term, &json_limits_checked, NULL) == BG_OK)
         fits = arg_shape_check(narrowed.shape, fc, SLICE_LIT(""), buf_slice(&term), &converted, &message) == BG_OK;
@@ -259,20 +267,31 @@ static struct slice shape_of(const struct fun_config *fc, uint32_t index, struct
     return SLICE_NONE;
 }
 
-struct arg_shapes *arg_shapes_new(const struct fun_config *fc, struct slice parameters)
+static struct arg_shapes *narrow_all(const struct fun_config *fc, struct slice parameters, bool describes)
 {
     struct arg_shapes *shapes = calloc(1, sizeof(*shapes) + fc->args_count * sizeof(shapes->of[0]));
     if (!shapes)
         return NULL;
     for (uint32_t i = 0; i < fc->args_count; i++) {
-        shapes->of[i] = parameters.len ? narrow(&shapes->memory, fc, &fc->args[i], shape_of(fc, i, parameters))
-                                       : (struct narrowed_arg){.source = ARG_NO_SPEC};
+        const struct narrowing n = {.memory = &shapes->memory, .arg = &fc->args[i], .describes = describes};
+        shapes->of[i] =
+            parameters.len ? narrow(n, fc, shape_of(fc, i, parameters)) : (struct narrowed_arg){.source = ARG_NO_SPEC};
         shapes->narrow |= shapes->of[i].shape != NULL;
     }
     if (!shapes->memory.failed)
         return shapes;
     arg_shapes_free(shapes);
     return NULL;
+}
+
+struct arg_shapes *arg_shapes_new(const struct fun_config *fc, struct slice parameters)
+{
+    return narrow_all(fc, parameters, false);
+}
+
+struct arg_shapes *arg_shapes_describe(const struct fun_config *fc, struct slice parameters)
+{
+    return narrow_all(fc, parameters, true);
 }
 
 void arg_shapes_free(struct arg_shapes *shapes)

@@ -148,7 +148,8 @@ static bool has_alternatives(const struct arg_shape *s)
 
 static void put_limit(struct buf *out, const char *keyword, uint64_t own, uint32_t otherwise)
 {
-    buf_printf(out, ",\"%s\":%" PRIu64, keyword, own == ARG_LIMIT_NOTHING ? 0 : own ? own : otherwise);
+    if (own || otherwise)
+        buf_printf(out, ",\"%s\":%" PRIu64, keyword, own == ARG_LIMIT_NOTHING ? 0 : own ? own : otherwise);
 }
 
 /* Only the declared type has sizes and formats. */
@@ -212,6 +213,11 @@ static void open_alternative(struct writer *w, struct open_shape *o)
 {
     const struct arg_shape *s = o->shape;
     buf_printf(w->out, "\"type\":\"%s\"", type_name(o->kind));
+    if (o->kind == SHAPE_STRING && s->words.len) {
+        buf_puts(w->out, ",\"enum\":");
+        buf_add_slice(w->out, s->words);
+        return;
+    }
     put_declared(w, o->kind);
     if (o->kind == SHAPE_STRING && s->nonempty_string) {
         buf_puts(w->out, ",\"minLength\":1");

@@ -11,6 +11,7 @@
 #include "codec/transcode.h"
 #include "functions/rules/api_code.h"
 #include "functions/rules/arg_shape.h"
+#include "functions/rules/tool_arg.h"
 
 /* An untyped list holds only these (E-116), and a map with options holds these and lists of them (E-127). */
 #define SCALARS "{\"type\":[\"string\",\"number\",\"boolean\"]}"
@@ -38,7 +39,8 @@ static void put_piece(struct buf *out, const char *text, bool single_types)
 static void put_limit(struct buf *out, const char *keyword, uint64_t own, uint32_t otherwise)
 {
     uint64_t limit = own ? own : otherwise;
-    buf_printf(out, ",\"%s\":%" PRIu64, keyword, own == ARG_LIMIT_NOTHING ? 0 : limit);
+    if (limit)
+        buf_printf(out, ",\"%s\":%" PRIu64, keyword, own == ARG_LIMIT_NOTHING ? 0 : limit);
 }
 
 /* Writes the names as the elements of an array, or as keys with this value. A repeated name is written once. */
@@ -133,11 +135,17 @@ const struct arg_spec *json_schema_user_arg(const struct fun_config *fc)
     return fun_config_arg(fc, fc->permission_arg, NULL);
 }
 
+static void put_name(struct buf *out, const struct fun_config *fc, const struct arg_spec *arg, bool for_tool)
+{
+    char room[TOOL_ARG_MAX];
+    json_put_text(out, for_tool ? tool_arg_name(fc, arg, room) : arg->name);
+}
+
 static void put_args(struct buf *out, const struct fun_config *fc, struct slice parameters,
-                     const struct args_limits *limits, bool without_user, bool single_types)
+                     const struct args_limits *limits, bool without_user, bool for_tool)
 {
     const struct arg_spec *left_out = without_user ? json_schema_user_arg(fc) : NULL;
-    struct arg_shapes *shapes = parameters.len ? arg_shapes_new(fc, parameters) : NULL;
+    struct arg_shapes *shapes = parameters.len ? arg_shapes_describe(fc, parameters) : NULL;
     uint32_t written = 0;
     out->failed |= parameters.len && !shapes;
     buf_puts(out, "{\"type\":\"object\",\"properties\":{");
@@ -145,12 +153,12 @@ static void put_args(struct buf *out, const struct fun_config *fc, struct slice 
         if (arg == left_out)
             continue;
         buf_puts(out, written++ ? "," : "");
-        json_put_text(out, arg->name);
+        put_name(out, fc, arg, for_tool);
         buf_putc(out, ':');
         if (shapes && shapes->of[arg - fc->args].shape)
-            put_narrowed(out, arg, shapes->of[arg - fc->args].shape, limits, single_types);
+            put_narrowed(out, arg, shapes->of[arg - fc->args].shape, limits, for_tool);
         else
-            put_arg(out, arg, limits, single_types);
+            put_arg(out, arg, limits, for_tool);
     }
     arg_shapes_free(shapes);
     buf_putc(out, '}');
@@ -159,7 +167,7 @@ static void put_args(struct buf *out, const struct fun_config *fc, struct slice 
         if (arg == left_out || !json_schema_is_required(arg))
             continue;
         buf_puts(out, written++ ? "," : ",\"required\":[");
-        json_put_text(out, arg->name);
+        put_name(out, fc, arg, for_tool);
     }
     buf_puts(out, written ? "]" : "");
     buf_puts(out, ",\"additionalProperties\":false}");
@@ -171,10 +179,10 @@ void json_schema_put_args(struct buf *out, const struct fun_config *fc, struct s
     put_args(out, fc, parameters, limits, without_user, false);
 }
 
-void json_schema_put_tool_args(struct buf *out, const struct fun_config *fc, struct slice parameters,
-                               const struct args_limits *limits)
+void json_schema_put_tool_args(struct buf *out, const struct fun_config *fc, struct slice parameters)
 {
-    put_args(out, fc, parameters, limits, true, true);
+    static const struct args_limits none = {0};
+    put_args(out, fc, parameters, &none, true, true);
 }
 
 /* ---- typed errors (E-205) ---- */

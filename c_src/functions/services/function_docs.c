@@ -425,6 +425,8 @@ static struct function_types types_in(struct slice member, const struct fun_conf
         types.result = member_of_kind(member, SLICE_LIT("item"), JSON_OBJECT);
     else if (!fc->result_encoder.present && !fc->after_execute.present)
         types.result = member_of_kind(member, SLICE_LIT("result"), JSON_OBJECT);
+    if (fc->response_type == RESPONSE_STREAM && types.result.len)
+        types.chunk = member_of_kind(member, SLICE_LIT("chunk"), JSON_OBJECT);
     types.errors.json = member_of_kind(member, SLICE_LIT("errors"), JSON_ARRAY);
     return types;
 }

@@ -75,6 +75,10 @@ static void put_member(struct ctl_types *t, const struct fun_config *fc, bool wi
         buf_puts(out, "undefined");
     else
         typescript_put_type(out, types.result);
+    if (types.chunk.len) {
+        buf_puts(out, ";\n    chunk: ");
+        typescript_put_type(out, types.chunk);
+    }
     if (function_docs_options(t->job->o->docs).typed_errors)
         put_errors(out, types.errors);
     buf_puts(out, ";\n  };\n");

@@ -4,6 +4,7 @@ import type { Channel, Push, Socket } from "phoenix";
 // Browsers and Node.js have these, but a project need not have their types.
 interface AbortSignal {
   readonly aborted: boolean;
+  readonly reason?: unknown;
   addEventListener(type: "abort", listener: () => void): void;
   removeEventListener(type: "abort", listener: () => void): void;
 }
@@ -15,6 +16,11 @@ type Signatures<F> = { [Name in keyof F]: { kind: string; args: object; result: 
 type NamesOf<F extends Signatures<F>, Kind> = {
   [Name in keyof F]: F[Name]["kind"] extends Kind ? Name : never;
 }[keyof F];
+type NamesWithoutArgs<F extends Signatures<F>, Kind> = NamesOf<F, Kind> &
+  { [Name in keyof F]: Record<never, never> extends F[Name]["args"] ? Name : never }[keyof F];
+type CallKind = "sync" | "async" | "none";
+type Stream<Item> = AsyncGenerator<Awaited<Item>, void, unknown>;
+type Chunk<Signature extends { result: unknown }> = Signature extends { chunk: infer Own } ? Own : Signature["result"];
 
 /**
  * What has become of a call that failed:
@@ -31,13 +37,17 @@ interface ErrorFacts {
   requestId?: string;
   interrupted?: boolean;
   retryAfterMs?: number | undefined;
+  cause?: unknown;
 }
 
-/** A call or a stream has failed. */
-export class CallError extends Error {
+// Error has `cause` only in the types of ES2022.
+const ErrorWithCause: new (message: string) => Error & { cause?: unknown } = Error;
+
+/** A call or a stream has failed. Its `cause` is the reason of an abort, or what `token` has thrown. */
+export class CallError extends ErrorWithCause {
   /** Whether the same request may succeed later. Only `outcome` tells whether it has run. */
   readonly canRetry: boolean;
-  /** The error's code, if the gateway has answered and has `requests.typed_errors`. */
+  /** The error's code, if the gateway has answered and has `requests.typed_errors`. An abort has `canceled`. */
   readonly code: string | undefined;
   readonly details: unknown;
   readonly outcome: Outcome;
@@ -58,12 +68,19 @@ export class CallError extends Error {
     this.requestId = facts.requestId;
     this.interrupted = facts.interrupted ?? false;
     this.retryAfterMs = facts.retryAfterMs;
+    if (facts.cause !== undefined) this.cause = facts.cause;
   }
 }
 
 /** This is what `attempt` gives for an error. Its `code` tells the type of `details`; a lost channel has none. */
 export type Failure<Signature> = Omit<CallError, "code" | "details"> &
-  (Signature extends { error: infer Typed } ? Typed | { code: undefined; details?: undefined } : unknown);
+  (Signature extends { error: infer Typed }
+    ? Typed | { code: "canceled"; details?: undefined } | { code: undefined; details?: undefined }
+    : unknown);
+
+type Attempt<Signature extends { result: unknown }> =
+  | { data: Signature["result"]; error?: undefined }
+  | { data?: undefined; error: Failure<Signature> };
 
 export interface ClientOptions {
   /** The channel's `event` in the gateway's configuration. */
@@ -76,7 +93,8 @@ export interface ClientOptions {
   retries?: number;
   /**
    * Gives a fresh token, with which the open socket is renewed. It is also called when connects fail, so keep its
-   * result for the socket's `params`.
+   * result for the socket's `params`. If it throws while the last token has expired, waiting calls fail as
+   * `unauthenticated`. They outlast a TypeError, which `fetch` throws without a network.
    */
   token?: () => string | Promise<string>;
 }
@@ -106,6 +124,7 @@ interface GatewayResponse {
 type PhoenixPush = Push & { ref: string; cancelTimeout(): void; cancelRefEvent(): void };
 type PhoenixChannel = Channel & {
   socket: Socket;
+  rejoinTimer: { reset(): void };
   canPush(): boolean;
   joinRef(): string | null;
   trigger(event: string, payload: unknown, ref: string | null): void;
@@ -118,6 +137,15 @@ const MIN_RENEWAL_PAUSE_MS = 100;
 const TOKEN_FETCH_PAUSE_MS = 2_000;
 const FAILED_CONNECTS_PER_FETCH = 5;
 const MAX_TIMER_MS = 2 ** 31 - 1;
+
+/** Tells whether a string in the value was cut inside a character. The gateway would close the socket for it. */
+function hasLoneSurrogate(value: object) {
+  try {
+    return /\\ud[89a-f]/.test(JSON.stringify(value).replace(/\\\\/g, ""));
+  } catch {
+    return false; // The socket's own encoder decides.
+  }
+}
 
 /** One try of a request, from its wait for the join to its last response. */
 class Exchange {
@@ -146,7 +174,10 @@ class Exchange {
   awaitJoin() {
     this.cancelWaits();
     this.state = "unsent";
-    this.joinTimer = setTimeout(() => this.giveUp(this.dispatcher.whyUnsent(), "timeout"), this.dispatcher.timeoutMs);
+    this.joinTimer = setTimeout(() => {
+      const { message, cause } = this.dispatcher.whyUnsent();
+      this.giveUp(message, "timeout", { cause });
+    }, this.dispatcher.timeoutMs);
   }
 
   hasHeardNothing() {
@@ -167,6 +198,11 @@ class Exchange {
     const sequence = Number(channel.socket.makeRef());
     const payload = { ...this.request, request_id: this.id, with_outcome: true, sequence };
     clearTimeout(this.joinTimer);
+    if (hasLoneSurrogate(this.request)) {
+      const message = "the request has a string that is cut inside a character; toWellFormed() mends it";
+      this.giveUp(message, "final", { code: "invalid_argument" });
+      return;
+    }
     try {
       this.push = channel.push(event, payload, timeoutMs) as PhoenixPush;
     } catch (error) {
@@ -197,26 +233,27 @@ class Exchange {
   }
 
   /** Ends the wait for the gateway. An answer that has already come still counts. */
-  giveUp(message: string, cause: "timeout" | "loss" | "final") {
+  giveUp(message: string, why: "timeout" | "loss" | "final", facts: ErrorFacts = {}) {
     if (this.state === "ended") return;
     if (this.state === "unsent") {
-      this.end(new CallError(message, cause !== "final", { outcome: "not_run", requestId: this.id }));
+      this.end(new CallError(message, why !== "final", { ...facts, outcome: "not_run", requestId: this.id }));
     } else if (this.lastResponse?.success === false) {
       this.end(this.errorOf(this.lastResponse));
     } else {
-      if (this.isStream && cause !== "loss") this.dispatcher.stopStream(this.id);
-      const interrupted = this.isStream && cause === "loss";
-      this.end(new CallError(message, false, { outcome: "unknown", requestId: this.id, interrupted }));
+      if (this.isStream && why !== "loss") this.dispatcher.stopStream(this.id);
+      const interrupted = this.isStream && why === "loss";
+      this.end(new CallError(message, false, { ...facts, outcome: "unknown", requestId: this.id, interrupted }));
     }
   }
 
   /** Gives up for good, and drops the chunks that have not been read. */
-  abort() {
+  abort(reason?: unknown) {
     const message = "the request was aborted";
-    this.giveUp(message, "final");
+    const facts = { code: "canceled", cause: reason };
+    this.giveUp(message, "final", facts);
     if (!this.isStream || this.unread.length === 0) return;
     this.unread = [];
-    this.failure ??= new CallError(message, false, { outcome: "answered", requestId: this.id });
+    this.failure ??= new CallError(message, false, { ...facts, outcome: "answered", requestId: this.id });
   }
 
   // A function of the kind `none` has no response.
@@ -311,9 +348,21 @@ class Dispatcher {
     this.sent.delete(exchange.id);
   }
 
-  whyUnsent() {
-    if (!this.channel.socket.isConnected()) return "the socket has not connected in time";
-    return this.joinRefusal ? `the join was refused: ${this.joinRefusal}` : "the channel has not joined in time";
+  whyUnsent(): { message: string; cause?: unknown } {
+    const { socket } = this.channel;
+    const cause = renewals.get(socket)?.failure;
+    if (socket.isConnected())
+      return {
+        message: this.joinRefusal ? `the join was refused: ${this.joinRefusal}` : "the channel has not joined in time",
+      };
+    const more = cause === undefined ? "" : `, and there is no token: ${String(cause)}`;
+    return { message: `the socket has not connected in time${more}`, cause };
+  }
+
+  /** Fails the requests that wait for a socket which cannot connect, since `token` has thrown this. */
+  refuseUnsent(cause: unknown) {
+    const facts = { code: "unauthenticated", cause };
+    this.unsent.forEach((exchange) => exchange.giveUp(`there is no token: ${String(cause)}`, "final", facts));
   }
 
   // This goes past the channel, which would hold it back during a handover.
@@ -364,23 +413,37 @@ class Dispatcher {
     this.unsent = new Set(unread.concat(Array.from(this.unsent)));
   }
 
-  private loseSent(cause: "loss" | "final") {
+  private loseSent(why: "loss" | "final") {
     if (this.handoverListeners.length > 0) this.channel.socket.off(this.handoverListeners.splice(0));
-    this.sent.forEach((exchange) => exchange.giveUp("the channel was lost", cause));
+    this.sent.forEach((exchange) => exchange.giveUp("the channel was lost", why));
   }
 }
 
 type TokenSource = NonNullable<ClientOptions["token"]>;
 
 /** The clients of a socket share its renewal, and the newest gives the tokens. */
-const tokenSources = new WeakMap<Socket, TokenSource>();
+interface Renewal {
+  source: TokenSource;
+  /** What the source has thrown at its last call. */
+  failure?: unknown;
+  readonly dispatchers: Set<Dispatcher>;
+}
+
+const renewals = new WeakMap<Socket, Renewal>();
+
+function shareRenewal(dispatcher: Dispatcher, source: TokenSource) {
+  const { socket } = dispatcher.channel;
+  const running = renewals.get(socket);
+  const renewal = running ?? { source, dispatchers: new Set<Dispatcher>() };
+  renewal.source = source;
+  renewal.dispatchers.add(dispatcher);
+  dispatcher.channel.onClose(() => void renewal.dispatchers.delete(dispatcher));
+  renewals.set(socket, renewal);
+  if (!running) keepTokenFresh(socket, renewal);
+}
 
 /** Renews the socket's token whenever half of the time that is left has passed. That also repeats a failed renewal. */
-function keepTokenFresh(socket: Socket, source: TokenSource) {
-  const isRunning = tokenSources.has(socket);
-  tokenSources.set(socket, source);
-  if (isRunning) return;
-
+function keepTokenFresh(socket: Socket, renewal: Renewal) {
   const channel = socket.channel("beamgate:token") as PhoenixChannel;
   let timer: ReturnType<typeof setTimeout> | undefined;
   let expiresAt = 0;
@@ -396,11 +459,26 @@ function keepTokenFresh(socket: Socket, source: TokenSource) {
     failedConnects = 0;
     schedule();
     try {
-      const token = await tokenSources.get(socket)?.();
+      const token = await renewal.source();
+      renewal.failure = undefined;
       if (channel.canPush()) channel.push("renew", { token }).receive("ok", onTimeLeft).receive("error", logFailure);
     } catch (error) {
-      logFailure(error);
+      onNoToken(error);
     }
+  }
+
+  function onNoToken(error: unknown) {
+    const isOffline = error instanceof TypeError;
+    const isLockedOut = !socket.isConnected() && Date.now() >= expiresAt;
+    renewal.failure = error;
+    logFailure(error);
+    if (isLockedOut && !isOffline) renewal.dispatchers.forEach((dispatcher) => dispatcher.refuseUnsent(error));
+  }
+
+  // A socket without a renewable method lacks the topic. phoenix.js still tries it once on each new connection.
+  function onJoinRefused(response: { reason?: string }) {
+    logFailure(response);
+    if (response.reason === "unmatched topic") channel.rejoinTimer.reset();
   }
 
   function schedule() {
@@ -411,6 +489,7 @@ function keepTokenFresh(socket: Socket, source: TokenSource) {
 
   function onTimeLeft({ expires_in_ms = 0 }: { expires_in_ms?: number }) {
     expiresAt = Date.now() + expires_in_ms;
+    renewal.failure = undefined;
     failedConnects = 0;
     schedule();
   }
@@ -422,7 +501,7 @@ function keepTokenFresh(socket: Socket, source: TokenSource) {
   });
   channel.onError(() => clearTimeout(timer));
   channel.onClose(() => clearTimeout(timer));
-  channel.join().receive("ok", onTimeLeft).receive("error", logFailure);
+  channel.join().receive("ok", onTimeLeft).receive("error", onJoinRefused);
 }
 
 /** Calls the listener when one of the signals is aborted, or at once if one is. Returns a function that ends this. */
@@ -444,23 +523,67 @@ async function backOff(tries: number, error: CallError, signals: AbortSignal[]) 
   unlisten();
 }
 
+interface StreamOptions {
+  /** Ends the stream without an error. */
+  stop: AbortSignal;
+  /** Whether what its function returns is yielded too. */
+  withReturned: boolean;
+}
+
+/** Each method may be given the name alone, if the function requires no argument. */
+export interface Client<F extends Signatures<F>> {
+  call<Name extends NamesWithoutArgs<F, CallKind>>(name: Name): Promise<F[Name]["result"]>;
+  /** Calls a function. The promise is rejected with a CallError. A `none` function is only acknowledged. */
+  call<Name extends NamesOf<F, CallKind>>(
+    name: Name,
+    args: F[Name]["args"],
+    options?: CallOptions,
+  ): Promise<F[Name]["result"]>;
+
+  attempt<Name extends NamesWithoutArgs<F, CallKind>>(name: Name): Promise<Attempt<F[Name]>>;
+  /** Calls a function, and returns its error with a type instead of throwing it. */
+  attempt<Name extends NamesOf<F, CallKind>>(
+    name: Name,
+    args: F[Name]["args"],
+    options?: CallOptions,
+  ): Promise<Attempt<F[Name]>>;
+
+  stream<Name extends NamesWithoutArgs<F, "stream">>(name: Name): Stream<F[Name]["result"]>;
+  /** Yields what a stream's function returns, and then each chunk. Leaving the loop, or `return()`, stops it. */
+  stream<Name extends NamesOf<F, "stream">>(
+    name: Name,
+    args: F[Name]["args"],
+    options?: CallOptions,
+  ): Stream<F[Name]["result"]>;
+
+  chunks<Name extends NamesWithoutArgs<F, "stream">>(name: Name): Stream<Chunk<F[Name]>>;
+  /** Is like `stream`, but yields only the chunks. */
+  chunks<Name extends NamesOf<F, "stream">>(
+    name: Name,
+    args: F[Name]["args"],
+    options?: CallOptions,
+  ): Stream<Chunk<F[Name]>>;
+}
+
 export function createClient<F extends Signatures<F>>(channel: Channel, options: ClientOptions = {}) {
   const dispatcher = new Dispatcher(channel, options);
-  if (options.token) keepTokenFresh(dispatcher.channel.socket, options.token);
+  if (options.token) shareRenewal(dispatcher, options.token);
 
   // Tries a request once, and yields its result or its chunks.
-  async function* tryOnce(request: object, isStream: boolean, signals: AbortSignal[]) {
-    const exchange = dispatcher.add(request, isStream);
-    const unlisten = onAbort(signals, () => exchange.abort());
+  async function* tryOnce(request: object, signals: AbortSignal[], stream?: StreamOptions) {
+    const exchange = dispatcher.add(request, stream !== undefined);
+    const unlisten = onAbort(signals, () => exchange.abort(signals.find((signal) => signal.aborted)?.reason));
     try {
       dispatcher.flush();
       for (let index = 0, response; (response = await exchange.next()); index++) {
         const { result, has_more } = response;
         const isAcknowledgement = index === 0 && response.async;
-        const isEmptyEnd = isStream && !has_more && result === null;
+        const isEmptyEnd = stream && !has_more && result === null;
         if (isAcknowledgement || isEmptyEnd) continue;
-        // What a stream's function returns comes inside a response of its own.
-        yield isStream && index === 1 ? (result as GatewayResponse).result : result;
+        // What a stream's function returns comes first, if at all, inside a response of its own.
+        const inner = result as GatewayResponse | null;
+        if (!stream || index !== 1 || inner?.request_id !== exchange.id) yield result;
+        else if (stream.withReturned) yield inner.result;
       }
     } finally {
       unlisten();
@@ -468,16 +591,15 @@ export function createClient<F extends Signatures<F>>(channel: Channel, options:
     }
   }
 
-  // Only a stream has `stop`, which ends it without an error.
-  async function* results(name: PropertyKey, args: object, callOptions: CallOptions, stop?: AbortSignal) {
+  async function* results(name: PropertyKey, args: object, callOptions: CallOptions, stream?: StreamOptions) {
     const [service, request_type, version] = String(name).split(/[/@]/).map(decodeURIComponent);
-    const signals = [callOptions.signal, stop].filter((signal): signal is AbortSignal => Boolean(signal));
+    const signals = [callOptions.signal, stream?.stop].filter((signal): signal is AbortSignal => Boolean(signal));
     const retries = callOptions.retries ?? options.retries ?? 0;
     for (let tries = 0; ; tries++) {
       try {
-        return yield* tryOnce({ service, request_type, version, args }, stop !== undefined, signals);
+        return yield* tryOnce({ service, request_type, version, args }, signals, stream);
       } catch (error) {
-        if (stop?.aborted) return;
+        if (stream?.stop.aborted) return;
         if (!(error instanceof CallError)) throw error;
         const isSafeToRepeat = error.outcome === "not_run";
         if (!isSafeToRepeat || !error.canRetry || tries >= retries) throw error;
@@ -486,44 +608,36 @@ export function createClient<F extends Signatures<F>>(channel: Channel, options:
     }
   }
 
-  async function call<Name extends NamesOf<F, "sync" | "async" | "none">>(
-    name: Name,
-    args: F[Name]["args"],
-    callOptions: CallOptions = {},
-  ) {
+  async function lastResult(name: PropertyKey, args: object = {}, callOptions: CallOptions = {}) {
     let last: unknown;
     for await (const result of results(name, args, callOptions)) last = result;
-    return last as F[Name]["result"];
+    return last;
+  }
+
+  async function resultOrError(name: PropertyKey, args?: object, callOptions?: CallOptions) {
+    try {
+      return { data: await lastResult(name, args, callOptions) };
+    } catch (error) {
+      return { error }; // It is always a CallError.
+    }
+  }
+
+  function openStream(withReturned: boolean, name: PropertyKey, args: object = {}, callOptions: CallOptions = {}) {
+    const stop = new AbortController();
+    const chunks = results(name, args, callOptions, { stop: stop.signal, withReturned });
+    // A generator's own return() would wait for the next chunk.
+    const finish = chunks.return.bind(chunks);
+    chunks.return = (value) => {
+      stop.abort();
+      return finish(value);
+    };
+    return chunks;
   }
 
   return {
-    /** Calls a function. The promise is rejected with a CallError. A `none` function is only acknowledged. */
-    call,
-
-    /** Calls a function, and returns its error with a type instead of throwing it. */
-    async attempt<Name extends NamesOf<F, "sync" | "async" | "none">>(
-      name: Name,
-      args: F[Name]["args"],
-      callOptions: CallOptions = {},
-    ): Promise<{ data: F[Name]["result"]; error?: undefined } | { data?: undefined; error: Failure<F[Name]> }> {
-      try {
-        return { data: await call(name, args, callOptions) };
-      } catch (error) {
-        return { error: error as Failure<F[Name]> }; // `call` throws nothing else.
-      }
-    },
-
-    /** Yields what a stream's function returns, and then each chunk. Leaving the loop, or `return()`, stops it. */
-    stream<Name extends NamesOf<F, "stream">>(name: Name, args: F[Name]["args"], callOptions: CallOptions = {}) {
-      const stop = new AbortController();
-      const chunks = results(name, args, callOptions, stop.signal);
-      // A generator's own return() would wait for the next chunk.
-      const finish = chunks.return.bind(chunks);
-      chunks.return = (value) => {
-        stop.abort();
-        return finish(value);
-      };
-      return chunks as AsyncGenerator<Awaited<F[Name]["result"]>, void, unknown>;
-    },
-  };
+    call: lastResult,
+    attempt: resultOrError,
+    stream: openStream.bind(undefined, true),
+    chunks: openStream.bind(undefined, false),
+  } as Client<F>;
 }

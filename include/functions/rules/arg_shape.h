@@ -1,6 +1,6 @@
 /*
  * arg_shape.h: what a function's `@spec` adds to the types that its FunConfig declares (E-1291). The checks and all
- * descriptions read the same shapes, so they cannot disagree.
+ * descriptions read the same shapes, so a description allows nothing that a check refuses.
  *
  * Invariant: a shape allows nothing that the declared type refuses.
  */
@@ -31,6 +31,7 @@ struct arg_shape {
     int64_t min, max; /* bounds of an integer; INT64_MIN and INT64_MAX: none */
     int64_t *values;  /* the only integers allowed, unless values_count is 0 */
     uint32_t values_count;
+    struct slice words; /* JSON array of the strings that a description lists, or empty; no check reads it */
     struct arg_shape *items;
     struct arg_shape *fields; /* the first named field of an object */
     struct arg_shape *others; /* the values of its other keys; NULL: no other keys */
@@ -71,6 +72,8 @@ struct arg_shapes {
 /* Narrows the arguments of fc. parameters is the checked JSON that beamgate_docs_args.erl has made of its spec, or
  * empty. Neither is borrowed. Returns NULL without memory. */
 struct arg_shapes *arg_shapes_new(const struct fun_config *fc, struct slice parameters) MUST_CHECK;
+/* Does the same for a description, which also lists the atoms of a literal union as the only strings. */
+struct arg_shapes *arg_shapes_describe(const struct fun_config *fc, struct slice parameters) MUST_CHECK;
 /* NULL is allowed. */
 void arg_shapes_free(struct arg_shapes *shapes);
 
@@ -91,7 +94,8 @@ int arg_shapes_check(const struct arg_shapes *shapes, const struct fun_config *f
                      struct buf *terms, struct buf *message, struct slice *wrong, struct buf *details) MUST_CHECK;
 
 /* Appends the members of the JSON Schema of a narrowed argument, without braces and without its default. limits may be
- * NULL for ARG_ANY, which has no sizes. With for_tool, a choice of integers is given by its bounds and in words. */
+ * NULL for ARG_ANY, which has no sizes. A limit of 0 is left out. With for_tool, a choice of integers is given by its
+ * bounds and in words. */
 void arg_shape_put_schema(struct buf *out, const struct arg_shape *shape, const struct arg_spec *arg,
                           const struct args_limits *limits, bool for_tool);
 

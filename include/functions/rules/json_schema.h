@@ -15,14 +15,15 @@ static inline bool json_schema_is_required(const struct arg_spec *arg)
     return !arg->allow_nil && !arg->default_term.ptr;
 }
 
-/* Appends the schema of the `args` object. parameters, which may be empty, narrows it as for arg_shapes_new(). limits
- * supplies the bounds that an argument does not set itself. With without_user, the argument that json_schema_user_arg()
- * returns is left out. The text is valid JSON whatever the names are, unless out has failed. */
+/* Appends the schema of the `args` object. parameters, which may be empty, narrows it as for arg_shapes_describe().
+ * limits supplies the bounds that an argument does not set itself, unless they are 0. With without_user, the argument
+ * that json_schema_user_arg() returns is left out. The text is valid JSON whatever the names are, unless out has
+ * failed. */
 void json_schema_put_args(struct buf *out, const struct fun_config *fc, struct slice parameters,
                           const struct args_limits *limits, bool without_user);
-/* Does the same without the user, and with anyOf in place of each array of types, which some models refuse. */
-void json_schema_put_tool_args(struct buf *out, const struct fun_config *fc, struct slice parameters,
-                               const struct args_limits *limits);
+/* Does the same without the user, and without what some assistants refuse: it has anyOf in place of each array of
+ * types, the names of tool_arg.h, and only the limits that the function has set. */
+void json_schema_put_tool_args(struct buf *out, const struct fun_config *fc, struct slice parameters);
 
 /* The schema of the details of invalid_argument: messages by field, nested as a changeset is. */
 extern const char json_schema_field_errors[];

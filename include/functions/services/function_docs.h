@@ -33,6 +33,7 @@ enum docs_state {
 /* The slices are checked JSON, or empty. */
 struct function_types {
     struct slice result; /* schema of a successful result, or of each item of a stream */
+    struct slice chunk;  /* schema of a stream's items after the first, which its function has returned */
     struct spec_errors errors;
 };
 

@@ -5,13 +5,18 @@ const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const mcp = require("@modelcontextprotocol/client");
 const { Child, ROOT, Run, eventually, httpGet } = require("../harness");
-const { bearer, jwt, post, settings } = require("../support/http_client");
+const { bearer, jwt, open, post, read, settings } = require("../support/http_client");
 const manual = require("../support/manual");
 
 const MODERN = "2026-07-28";
 const LONG = "f".repeat(200);
 const SHOP = `defmodule Shop do
   def say(text), do: {:ok, text}
+  def slow(size) do
+    Enum.find(Stream.interval(50), fn _ -> :persistent_term.get(:released, false) end)
+    if size > 0, do: String.duplicate("x", size), else: {:error, :not_found}
+  end
+  def pair(a, b), do: %{a: a, b: b}
   def get_config do
     fun = &HttpService.fun(&2, :say, [], [service: &1, mfa: {Shop, :say, [&1 <> "/" <> &2 <> "\\n"]}] ++ &3)
     names = [{"shop", "get_user"}, {"shop", "valid?"}, {"shop", "valid!"}, {"shop", "${LONG}"}]
@@ -19,7 +24,13 @@ const SHOP = `defmodule Shop do
     types = %{"a" => [type: :list, allow_nil?: true], "b" => [type: :map, required: ["k"]]}
     buy = [check_permission: {:role, ["shop:write"]}]
     typed = HttpService.fun("typed", :count, [a: :any, b: :any], service: "shop", arg_types: types)
-    [fun.("shop", "buy", buy), typed | plain]
+    pair = &HttpService.fun(&1, :pair, &2, service: "shop", mfa: {Shop, :pair, []})
+    more = [
+      HttpService.fun("typed_slow", :slow, [size: :num], service: "shop", mfa: {Shop, :slow, []}, timeout: 120_000),
+      pair.("typed_named", [archived?: [type: :boolean, default_value: false], "my q": [type: :string, max_bytes: 9]]),
+      pair.("typed_twins", [ok?: :string, ok!: :list_string])
+    ]
+    [fun.("shop", "buy", buy), typed | plain] ++ more
   end
 end
 :ok`;
@@ -29,7 +40,7 @@ const early = {};
 const clients = [];
 const request = (method, params = {}) => ({ jsonrpc: "2.0", id: 1, method, params });
 const list = (to, headers) => post(to, "/mcp", request("tools/list"), headers);
-const call = (to, name, headers) => post(to, "/mcp", request("tools/call", { name }), headers);
+const call = (to, name, headers, args) => post(to, "/mcp", request("tools/call", { name, arguments: args }), headers);
 
 async function connect(revision) {
   const options = revision === MODERN ? { versionNegotiation: { mode: "auto" } } : {};
@@ -112,6 +123,71 @@ for (const revision of [MODERN, "2025-11-25"])
     await gateway.waitLine(/MCP tools have no description.*strip_beams/);
     assert.doesNotMatch(gateway.log(1000), /have a dot/);
   });
+
+const schemaOf = async (name) =>
+  (await eventually(async () => (await list(gateway)).json.result, "the list")).tools.find((tool) => tool.name === name)
+    .inputSchema;
+
+it("shows arguments under portable names, and takes either name", async () => {
+  const { properties, required } = await schemaOf("shop_typed_named");
+  assert.deepEqual([Object.keys(properties).sort(), required], [["archived", "my_q"], ["my_q"]]);
+  for (const [args, a] of [
+    [{ archived: true, my_q: "q" }, true],
+    [{ "archived?": true, "my q": "q" }, true],
+    [{ archived: null, my_q: "q" }, false],
+  ])
+    assert.deepEqual((await call(gateway, "shop_typed_named", {}, args)).json.result.structuredContent, { a, b: "q" });
+});
+
+it("leaves and logs names whose portable forms would collide", async () => {
+  assert.deepEqual(Object.keys((await schemaOf("shop_typed_twins")).properties).sort(), ["ok!", "ok?"]);
+  await gateway.waitLine(/portable ones collide.*typed_twins.*arguments="(ok\?, ok!|ok!, ok\?)"/);
+  assert.equal((await call(gateway, "shop_typed_twins", {}, { ok: "a", "ok!": [] })).json.result.isError, true);
+});
+
+it("names only the limits that a function has set", async () => {
+  assert.doesNotMatch(JSON.stringify([await schemaOf("shop_typed_twins"), await schemaOf("shop_typed")]), /"max/);
+  assert.equal((await schemaOf("shop_typed_named")).properties.my_q.maxLength, 9);
+});
+
+it("makes an event stream of a slow answer, for a client that accepts one", async () => {
+  const accept = { accept: "application/json, text/event-stream" };
+  const params = (size) => ({ name: "shop_typed_slow", arguments: { size } });
+  const slow = (size, headers, to = gateway) => open(to, "/mcp", request("tools/call", params(size)), headers);
+  const section = 'mcp: {path: /mcp, functions: ["shop/*"]}';
+  const earlier = await run.gateway(settings(section), { name: "earlier", defaults: "0.8" });
+  await svc.run(`{:ok, _} = TestPusher.push(:"${earlier.node}", TestPusher.config("shop", "1", Shop.get_config()))`);
+  const client = await connect("2025-11-25");
+  const answer = client.callTool(params(2));
+  const silent = [slow(1, { accept: "application/json" }), slow(1, accept, earlier)];
+  const quick = await call(gateway, "shop_get_user", accept);
+  const begun = await Promise.all([1, 600_000, 0].map((size) => slow(size, accept)));
+  await svc.run(":persistent_term.put(:released, true)");
+  const [small, large, failed] = await Promise.all(begun.map(read));
+  const plain = [quick, ...(await Promise.all((await Promise.all(silent)).map(read)))];
+  const official = await answer;
+  const resultOf = ({ text }) => JSON.parse(/^(?::\n\n)+data: (.*)\n\n$/.exec(text)[1]).result;
+  assert.match(small.headers["content-type"], /^text\/event-stream/);
+  assert.deepEqual([official.content[0].text, resultOf(small).content[0].text], ["xx", "x"]);
+  assert.equal(resultOf(large).content[0].text.length, 600_000);
+  assert.equal(JSON.parse(resultOf(failed).content[0].text).code, "not_found");
+  for (const { json } of plain) assert.equal(json.result.isError, false);
+});
+
+it("takes an origin as its resource with a slash and without", async () => {
+  const origin = "https://mcp.example.test";
+  for (const [name, resource, statuses] of [
+    ["bare", origin, [200, 200, 401]],
+    ["slash", `${origin}/`, [200, 200, 401]],
+    ["path", `${origin}/mcp`, [401, 401, 200]],
+  ]) {
+    const section = `mcp: {path: /mcp, functions: [a/b], resource: "${resource}",
+      authorization_servers: ["${origin}"]}`;
+    const own = await run.gateway(settings(section), { name });
+    const ping = (end) => post(own, "/mcp", request("ping"), bearer(jwt("u1", { aud: origin + end })));
+    assert.deepEqual((await Promise.all(["", "/", "/mcp"].map(ping))).map(({ status }) => status), statuses);
+  }
+});
 
 it("holds requests of the modern revision to its rules", async () => {
   const version = { "io.modelcontextprotocol/protocolVersion": MODERN };

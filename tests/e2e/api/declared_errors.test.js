@@ -92,6 +92,19 @@ for (const [reason, code, message, details] of [
   });
 }
 
+it("types those details, and has none with defaults 0.8", async () => {
+  const earlier = await startGateway(run, settings(""), { name: "earlier", defaults: "0.8" });
+  for (const reason of ["{:too_many, %{max: 3}}", '{:declined, "No funds"}']) {
+    const { json } = await byHttp("order", returning(`{:error, ${reason}}`), earlier);
+    assert.deepEqual([json.message, json.details], [json.code, undefined]);
+  }
+  const types = await gateway.ctl("types");
+  assert.match(types, /\{ "code": "too_many"; "details"\?: \{ "max": number \} \}/);
+  assert.match(types, /\{ "code": "late"; "details"\?: \{ "since"\?: string \} \}/);
+  assert.doesNotMatch(types, /"cause"/);
+  assert.doesNotMatch(await earlier.ctl("types"), /"max"/);
+});
+
 it("counts one as a refusal, under its name", async () => {
   const admin = await freePort();
   const fresh = await startGateway(run, `admin: {port: ${admin}}\n${settings("")}`, { name: "counting" });

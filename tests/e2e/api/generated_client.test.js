@@ -273,6 +273,48 @@ describe("the generated client", { concurrency: true }, () => {
     await soon(client.call("till/sync", job()));
   });
 
+  it("fails waiting calls with the cause when `token` throws, unless the network is down", async (t) => {
+    const params = { token: jwt("ann", -1) };
+    const [logout, offline] = [new Error("signed out"), new TypeError("Failed to fetch")];
+    const { client } = await connect(t, { params, token: () => Promise.reject(logout), retries: 3 });
+    const { error } = await soon(client.attempt("till/sync", job()));
+    assert.deepEqual([error.code, error.outcome, error.canRetry], ["unauthenticated", "not_run", false]);
+    assert.equal(error.cause, logout);
+    const waiting = await connect(t, { params, token: () => Promise.reject(offline), timeoutMs: 100 });
+    const late = () => waiting.client.attempt("till/sync", job()).then((end) => end.error.cause && end.error);
+    const { message, canRetry } = await eventually(late, "the cause");
+    assert.deepEqual([/in time.*Failed to fetch/.test(message), canRetry], [true, true]);
+  });
+
+  it("joins the topic of renewals once if the socket has none, and the log names the option", async (t) => {
+    const at = await startGateway(run, "", { name: "fixed", renewable: false });
+    const { client, socket } = await connect(t, { at, token: () => jwt("ann") });
+    let refusals = 0;
+    socket.onMessage(({ topic }) => (refusals += topic === "beamgate:token"));
+    for (let i = 0; i < 5; i++) await client.call("till/sync", job()); // Each takes longer than a rejoin waits.
+    assert.equal(refusals, 1);
+    await at.waitLine(/level=info.*no method of the socket is renewable.*auth\[\]\.renewable/);
+  });
+
+  it("gives an abort a code, and the signal's reason", async (t) => {
+    const { client } = await connect(t);
+    const [args, controller, reason] = [job("hold"), new AbortController(), new Error("a newer search")];
+    const end = client.attempt("till/sync", args, { signal: controller.signal });
+    await started(args);
+    controller.abort(reason);
+    for (const { error } of [await end, await client.attempt("till/sync", job(), { signal: controller.signal })])
+      assert.deepEqual([error.code, error.cause === reason], ["canceled", true]);
+    await release(args);
+  });
+
+  it("refuses a string that is cut inside an emoji, and the call beside it is answered", async (t) => {
+    const { client, closes } = await connect(t);
+    const ids = ["\u{1f600}".slice(0, 1), "a\u{1f600}".slice(2), "\u{1f600} \\ud83d"];
+    const [high, low, whole] = await Promise.all(ids.map((id) => client.attempt("till/sync", { id, how: "ok" })));
+    for (const { error } of [high, low]) assert.deepEqual([error.code, error.outcome], ["invalid_argument", "not_run"]);
+    assert.deepEqual([whole, closes], [{ data: ids[2] }, []]);
+  });
+
   it("is not needed for a renewal: the manual's lines for phoenix.js do it", (t) =>
     withShortTokens(async (lifeS) => {
       const blocks = fs.readFileSync(`${ROOT}/docs/authentication.md`, "utf8").split(/```(?:js)?\n/);

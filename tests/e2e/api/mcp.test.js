@@ -159,9 +159,11 @@ describe("requests by hand", () => {
   });
 
   it("agrees on the revision that an older client asks for", async () => {
-    for (const [asked, given] of [["2025-03-26", "2025-03-26"], ["1999-01-01", "2025-11-25"]]) {
-      const answer = await post(gateway, "/mcp", request("initialize", { protocolVersion: asked, _meta: {} }));
-      assert.equal(answer.json.result.protocolVersion, given);
+    for (const [asked, given] of [["2025-03-26"], ["2024-11-05"], ["1999-01-01", "2025-11-25"]]) {
+      for (const headers of [{}, { "mcp-protocol-version": asked }]) {
+        const body = request("initialize", { protocolVersion: asked, _meta: {} });
+        assert.equal((await post(gateway, "/mcp", body, headers)).json.result?.protocolVersion, given ?? asked);
+      }
     }
   });
 });

@@ -86,7 +86,7 @@ it("lets generated clients handle errors and items with types, by HTTP and on a 
   await tool("openapi-typescript", "api.json", "-o", "api.ts");
   await tool("tsc", ..."--strict --skipLibCheck --module nodenext --target es2022 --types phoenix typed.ts".split(" "));
 
-  const { byChannel, byHttp, orders } = await import(path.join(cwd, "typed.js"));
+  const { byChannel, byHttp, orders, sorted } = await import(path.join(cwd, "typed.js"));
   const socket = new Socket(gateway.url, { transport: WebSocket, params: { user_id: "ann" } });
   socket.connect();
   t.after(() => socket.disconnect());
@@ -102,5 +102,6 @@ it("lets generated clients handle errors and items with types, by HTTP and on a 
     assert.equal(await byHttp(`http://127.0.0.1:${gateway.port}`, id), expected);
     assert.equal(await byChannel(channel, id), expected);
   }
-  assert.deepEqual(await orders(channel), [7]);
+  assert.deepEqual(await orders(channel), [7, 7]);
+  assert.equal(await sorted(channel), "DESC");
 });

@@ -184,7 +184,8 @@ describe("descriptions", () => {
     const lines = { type: "array", minItems: 1, maxItems: 1000, items };
     assert.deepEqual(argsOf("order").properties, { lines });
     const { tools } = await mcp("tools/list");
-    assert.deepEqual(tools.find((tool) => tool.name === "strict_order").inputSchema, argsOf("order"));
+    const forTool = { ...argsOf("order"), properties: { lines: { type: "array", minItems: 1, items } } };
+    assert.deepEqual(tools.find((tool) => tool.name === "strict_order").inputSchema, forTool);
     const size = { type: "integer", minimum: 10, maximum: 50, description: "one of 10, 20, 50", default: 20 };
     assert.deepEqual(tools.find((tool) => tool.name === "strict_page").inputSchema.properties.size, size);
     const types = await ctl("beamgate", "types");

@@ -62,6 +62,9 @@ defmodule Shop do
   @spec all() :: %{product: Product.t(), rows: [%Row{}], unwritten: %Unwritten{}, json: json}
   def all, do: %{}
 
+  @spec sort(:asc | :desc, [:name | :price], %{optional(:limit) => pos_integer | :all}) :: String.t()
+  def sort(order, _by, _page), do: order
+
   @spec feed(map) :: {:ok, :started}
   def feed(%{stream_pid: pid}) do
     send(pid, {:last_result, %Order{id: 7, day: ~D[2026-01-05]}})
@@ -71,8 +74,10 @@ defmodule Shop do
   def get_config do
     stream = [response_type: :stream, request_info: true]
 
+    sort = [{"order", :string}, {"by", :list_string}, {"page", :map}]
+
     {:ok,
-     for {name, args, more} <- [{:user, [{"id", :num}], []}, {:all, [], []}, {:feed, [], stream}] do
+     for {name, args, more} <- [{:user, [{"id", :num}], []}, {:all, [], []}, {:feed, [], stream}, {:sort, sort, []}] do
        TestPusher.fun("shop", "#{name}", name, args, [mfa: {__MODULE__, name, []}, timeout: 60_000] ++ more)
      end}
   end

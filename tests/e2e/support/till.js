@@ -31,7 +31,7 @@ async function startTill(run) {
   return node;
 }
 
-async function startGateway(run, more = "", { node = "svc", ...options } = {}) {
+async function startGateway(run, more = "", { node = "svc", renewable = true, ...options } = {}) {
   const control = `${run.dir}/${options.name ?? "gateway"}.sock`;
   const text = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
@@ -40,7 +40,9 @@ services: [{service: till, nodes: [${node}@127.0.0.1], module: Till, function: g
 sockets:
   - path: /socket
     channels: [{topic: "api:*", event: api}]
-    auth: [{type: jwt, algorithm: HS256, secret: "${SECRET}", audience: web, close_on_expiry: true, renewable: true}]
+    auth:
+      - {type: jwt, algorithm: HS256, secret: "${SECRET}", audience: web, close_on_expiry: true,
+         renewable: ${renewable}}
 ${more}
 `;
   const gateway = await run.gateway(text, options);
