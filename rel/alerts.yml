@@ -92,4 +92,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
-          description: "Put a new one in its place, and run systemctl reload beamgate."
+          description: "beamgate ctl health says why it is not renewed. Without acme, put a new one in its place, and run systemctl reload beamgate."

@@ -3,6 +3,9 @@
  *
  *   directory, nonce, account, [the stored order], new order, (authorization, challenge)..., order, finalize, chain
  *
+ * A name that fails does not end the attempt before the other names have been validated, so one order finds all that
+ * fail. A trial ends after the validations.
+ *
  * Invariants: an attempt places at most one order. Its URL and key are stored before it is finalized, so a certificate
  * that was issued is never lost. The certificate in the state is replaced only by one that has been checked.
  */
@@ -12,6 +15,7 @@
 #include <stdlib.h>
 
 #include "acme_crypto.h"
+#include "acme_problem.h"
 #include "base/text.h"
 
 enum {
@@ -21,23 +25,26 @@ enum {
     RETRY_AFTER_MAX_S = 86400
 };
 
-#define PROBLEM_PREFIX "urn:ietf:params:acme:error:"
-
 /* The request whose answer is awaited. */
 enum phase { DIRECTORY, NONCE, ACCOUNT, STORED_ORDER, NEW_ORDER, AUTHORIZATION, CHALLENGE, ORDER, FINALIZE, CHAIN };
 
 struct acme_attempt {
     struct acme_state *state;
-    const struct acme_target *target;
+    struct acme_target target;               /* the authority, and the hosts of this attempt */
+    char *hosts[ACME_HOSTS_MAX];             /* those of the target */
+    struct acme_name *names[ACME_HOSTS_MAX]; /* their records in the state */
+    bool has_failed[ACME_HOSTS_MAX];         /* whether the authority has refused each in this attempt */
+    bool is_trial;
     int64_t now; /* the time of the last answer */
     enum phase phase;
     json_t *directory;
     char account[ACME_URL_SIZE];
     char nonce[ACME_URL_SIZE];
     json_t *authorizations; /* the URLs of the order's authorizations */
-    size_t authorized;      /* the number of those that are valid */
+    size_t authorized;      /* the number of those that are settled */
     bool challenge_sent;    /* whether the current one's validation has been asked for */
-    bool csr_sent;
+    bool is_counted;        /* whether that validation has been counted as failed */
+    bool csr_sent, has_certificate;
     unsigned polls, nonce_retries;
     struct acme_step step;
     char url[ACME_URL_SIZE];
@@ -46,16 +53,9 @@ struct acme_attempt {
 
 /* ---- reading ---- */
 
-/* Returns "" for anything but a string. */
-static const char *text_of(const json_t *object, const char *key)
-{
-    const char *text = json_string_value(json_object_get(object, key));
-    return text ? text : "";
-}
-
 static bool has_status(const json_t *object, const char *status)
 {
-    return strcmp(text_of(object, "status"), status) == 0;
+    return strcmp(acme_text_of(object, "status"), status) == 0;
 }
 
 static bool is_url(struct slice text)
@@ -70,15 +70,59 @@ static const json_t *http_challenge(const json_t *authorization)
 {
     const json_t *all = json_object_get(authorization, "challenges");
     for (size_t i = 0; i < json_array_size(all); i++)
-        if (strcmp(text_of(json_array_get(all, i), "type"), "http-01") == 0)
+        if (strcmp(acme_text_of(json_array_get(all, i), "type"), "http-01") == 0)
             return json_array_get(all, i);
     return NULL;
 }
 
-/* ---- failing ---- */
+/* Returns the place of the name that an identifier stands for, or -1. */
+static int place_of(const struct acme_attempt *a, const json_t *identifier)
+{
+    for (uint32_t i = 0; i < a->target.hosts_count; i++)
+        if (strcasecmp(a->hosts[i], acme_text_of(identifier, "value")) == 0)
+            return (int)i;
+    return -1;
+}
+
+static bool is_for_our_names(const struct acme_attempt *a, const json_t *order)
+{
+    const json_t *identifiers = json_object_get(order, "identifiers");
+    for (size_t i = 0; i < json_array_size(identifiers); i++)
+        if (place_of(a, json_array_get(identifiers, i)) < 0)
+            return false;
+    return json_array_size(identifiers) == a->target.hosts_count;
+}
+
+/* ---- ending ---- */
 
 /* What a failure means for the open order. */
 enum order_fate { KEEP_ORDER, DROP_ORDER };
+
+static bool has_failed_names(const struct acme_attempt *a)
+{
+    for (uint32_t i = 0; i < a->target.hosts_count; i++)
+        if (a->has_failed[i])
+            return true;
+    return false;
+}
+
+/* Names that have failed together get the same time, so that they are tried together. */
+static void end(struct acme_attempt *a, enum order_fate fate)
+{
+    for (uint32_t i = 0; i < a->target.hosts_count; i++)
+        if (a->has_failed[i])
+            a->names[i]->failed_at[0] = a->now;
+    if (fate == DROP_ORDER)
+        a->state->order = (struct acme_order){0};
+    a->step = (struct acme_step){.save = true};
+}
+
+/* The authority has done its part, whatever it has said of the names. */
+static void finish(struct acme_attempt *a)
+{
+    a->state->attempts = (struct acme_attempts){0};
+    end(a, DROP_ORDER);
+}
 
 static void PRINTF_LIKE(3, 4) fail(struct acme_attempt *a, enum order_fate fate, const char *format, ...)
 {
@@ -87,24 +131,44 @@ static void PRINTF_LIKE(3, 4) fail(struct acme_attempt *a, enum order_fate fate,
     va_start(args, format);
     (void)vsnprintf(attempts->reason, sizeof(attempts->reason), format, args);
     va_end(args);
-    for (char *c = attempts->reason; *c; c++)
-        if (*c < ' ' || *c > '~')
-            *c = '?';
+    acme_make_printable(attempts->reason);
     attempts->last_at = a->now;
-    if (fate == DROP_ORDER)
-        a->state->order = (struct acme_order){0};
-    a->step = (struct acme_step){.save = true};
+    end(a, fate);
 }
 
-/* problem is a document of RFC 7807, or anything else. */
 static void fail_with(struct acme_attempt *a, enum order_fate fate, const char *what, const json_t *problem)
 {
-    struct slice type = slice_str(text_of(problem, "type"));
-    const char *detail = text_of(problem, "detail");
-    const char *more = text_of(json_array_get(json_object_get(problem, "subproblems"), 0), "detail");
-    slice_take(&type, SLICE_LIT(PROBLEM_PREFIX));
-    fail(a, fate, "%s%s%s%s%s%s%s", what, type.len ? ": " : "", type.ptr, detail[0] ? ": " : "", detail,
-         more[0] ? ": " : "", more);
+    char reason[ACME_REASON_SIZE];
+    acme_problem_describe(problem, what, NULL, reason, sizeof(reason));
+    fail(a, fate, "%s", reason);
+}
+
+static void fail_name(struct acme_attempt *a, uint32_t place, const char *what, const json_t *problem)
+{
+    struct acme_name *name = a->names[place];
+    if (!a->is_counted)
+        acme_name_count(name, a->now);
+    acme_problem_describe(problem, what, name->host, name->reason, sizeof(name->reason));
+    a->has_failed[place] = true;
+}
+
+/* A refusal that concerns some names is theirs alone. */
+static void refuse_order(struct acme_attempt *a, enum order_fate fate, const char *what, const json_t *problem)
+{
+    for (uint32_t i = 0; i < a->target.hosts_count; i++)
+        if (acme_problem_concerns(problem, a->hosts[i]))
+            fail_name(a, i, what, problem);
+    if (has_failed_names(a))
+        finish(a);
+    else
+        fail_with(a, fate, what, problem);
+}
+
+static void pass_trial(struct acme_attempt *a)
+{
+    for (uint32_t i = 0; i < a->target.hosts_count; i++)
+        a->names[i]->reason[0] = '\0';
+    finish(a);
 }
 
 /* ---- requests ---- */
@@ -176,10 +240,10 @@ static void poll_again(struct acme_attempt *a, enum phase phase, const char *url
 static void place_order(struct acme_attempt *a)
 {
     json_t *names = json_array();
-    for (uint32_t i = 0; i < a->target->hosts_count; i++)
-        json_array_append_new(names, json_pack("{ss ss}", "type", "dns", "value", a->target->hosts[i]));
+    for (uint32_t i = 0; i < a->target.hosts_count; i++)
+        json_array_append_new(names, json_pack("{ss ss}", "type", "dns", "value", a->target.hosts[i]));
     a->state->order = (struct acme_order){0};
-    post(a, NEW_ORDER, text_of(a->directory, "newOrder"), json_pack("{so}", "identifiers", names));
+    post(a, NEW_ORDER, acme_text_of(a->directory, "newOrder"), json_pack("{so}", "identifiers", names));
 }
 
 static const char *authorization_url(const struct acme_attempt *a)
@@ -191,8 +255,11 @@ static void authorize_next(struct acme_attempt *a)
 {
     a->polls = 0;
     a->challenge_sent = false;
+    a->is_counted = false;
     if (a->authorized < json_array_size(a->authorizations))
         fetch(a, AUTHORIZATION, authorization_url(a));
+    else if (has_failed_names(a))
+        finish(a);
     else
         fetch(a, ORDER, a->state->order.url);
 }
@@ -202,13 +269,13 @@ static void authorize_next(struct acme_attempt *a)
 static void on_directory(struct acme_attempt *a, json_t *directory)
 {
     a->directory = json_incref(directory);
-    fetch(a, NONCE, text_of(directory, "newNonce"));
+    fetch(a, NONCE, acme_text_of(directory, "newNonce"));
 }
 
 /* For a key that it knows, the authority names the account that exists. */
 static void on_nonce(struct acme_attempt *a)
 {
-    post(a, ACCOUNT, text_of(a->directory, "newAccount"), json_pack("{sb}", "termsOfServiceAgreed", 1));
+    post(a, ACCOUNT, acme_text_of(a->directory, "newAccount"), json_pack("{sb}", "termsOfServiceAgreed", 1));
 }
 
 static void on_account(struct acme_attempt *a, const struct acme_answer *answer)
@@ -226,19 +293,23 @@ static void on_order(struct acme_attempt *a, const struct acme_answer *answer, c
 {
     json_t *authorizations = json_object_get(order, "authorizations");
     bool is_open = has_status(order, "pending") || has_status(order, "ready") || has_status(order, "processing");
-    if (has_status(order, "valid")) {
-        fetch(a, CHAIN, text_of(order, "certificate"));
-    } else if (!is_open && a->phase == STORED_ORDER) {
+    bool is_issued = has_status(order, "valid");
+    bool is_usable = is_open || is_issued;
+    if (a->phase == STORED_ORDER && !(is_usable && is_for_our_names(a, order))) {
         place_order(a);
-    } else if (!is_open || json_array_size(authorizations) > ACME_HOSTS_MAX) {
-        fail_with(a, DROP_ORDER, "the order is invalid", json_object_get(order, "error"));
+    } else if (!is_usable || json_array_size(authorizations) > ACME_HOSTS_MAX) {
+        refuse_order(a, DROP_ORDER, "the order is invalid", json_object_get(order, "error"));
+    } else if (a->is_trial && !has_status(order, "pending")) {
+        pass_trial(a);
+    } else if (is_issued) {
+        fetch(a, CHAIN, acme_text_of(order, "certificate"));
     } else if (has_status(order, "pending") && authorizations && !a->authorizations) {
         a->authorizations = json_incref(authorizations);
         authorize_next(a);
     } else if (has_status(order, "ready") && !a->csr_sent) {
         a->csr_sent = true;
-        post(a, FINALIZE, text_of(order, "finalize"),
-             json_pack("{so}", "csr", acme_csr(a->state->order.key, a->target)));
+        post(a, FINALIZE, acme_text_of(order, "finalize"),
+             json_pack("{so}", "csr", acme_csr(a->state->order.key, &a->target)));
     } else {
         poll_again(a, ORDER, a->state->order.url, answer);
     }
@@ -259,10 +330,11 @@ static void on_new_order(struct acme_attempt *a, const struct acme_answer *answe
     }
 }
 
-static void accept_challenge(struct acme_attempt *a, const struct acme_answer *answer, const json_t *challenge)
+static void accept_challenge(struct acme_attempt *a, const struct acme_answer *answer, const json_t *challenge,
+                             struct acme_name *name)
 {
     struct acme_order *order = &a->state->order;
-    const char *token = text_of(challenge, "token");
+    const char *token = acme_text_of(challenge, "token");
     char thumbprint[ACME_DIGEST_SIZE];
     if (!acme_is_token(token) || !acme_key_thumbprint(a->state->account_key, thumbprint)) {
         fail(a, DROP_ORDER, "the authority offers no usable http-01 challenge");
@@ -272,28 +344,38 @@ static void accept_challenge(struct acme_attempt *a, const struct acme_answer *a
     (void)snprintf(order->proof, sizeof(order->proof), "%.*s.%s", ACME_TOKEN_SIZE - 1, token, thumbprint);
     a->step.save = true;
     a->challenge_sent = true;
-    if (has_status(challenge, "pending"))
-        post(a, CHALLENGE, text_of(challenge, "url"), json_object());
-    else
+    if (!has_status(challenge, "pending")) {
         poll_again(a, AUTHORIZATION, authorization_url(a), answer);
+        return;
+    }
+    acme_name_count(name, a->now);
+    a->is_counted = true;
+    post(a, CHALLENGE, acme_text_of(challenge, "url"), json_object());
 }
 
 static void on_authorization(struct acme_attempt *a, const struct acme_answer *answer, const json_t *authorization)
 {
     const json_t *challenge = http_challenge(authorization), *problem = json_object_get(challenge, "error");
     bool has_failed_to_the_end = problem && a->polls == POLLS_MAX; /* Some authorities keep trying. */
-    if (has_status(authorization, "valid")) {
+    int place = place_of(a, json_object_get(authorization, "identifier"));
+    if (place < 0 || a->has_failed[place]) {
+        fail(a, DROP_ORDER, "the authority asks to validate a name that was not ordered, or one name twice");
+    } else if (has_status(authorization, "valid")) {
+        if (a->is_counted)
+            acme_name_uncount(a->names[place]);
+        a->names[place]->reason[0] = '\0';
         a->authorized++;
         authorize_next(a);
     } else if (!has_status(authorization, "pending") || has_failed_to_the_end) {
-        char what[ACME_REASON_SIZE];
-        (void)snprintf(what, sizeof(what), "the authority cannot validate %.253s",
-                       text_of(json_object_get(authorization, "identifier"), "value"));
-        fail_with(a, DROP_ORDER, what, problem);
+        char what[sizeof(ACME_NOT_VALIDATED) + ACME_HOST_SIZE];
+        (void)snprintf(what, sizeof(what), ACME_NOT_VALIDATED "%s", a->hosts[place]);
+        fail_name(a, (uint32_t)place, what, problem);
+        a->authorized++;
+        authorize_next(a);
     } else if (a->challenge_sent) {
         poll_again(a, AUTHORIZATION, authorization_url(a), answer);
     } else {
-        accept_challenge(a, answer, challenge);
+        accept_challenge(a, answer, challenge, a->names[place]);
     }
 }
 
@@ -302,16 +384,21 @@ static void on_chain(struct acme_attempt *a, const struct acme_answer *answer)
     struct acme_state *s = a->state;
     struct acme_certificate issued = {.ordered_at = s->order.ordered_at};
     memcpy(issued.key, s->order.key, sizeof(issued.key));
-    memcpy(issued.target, s->attempts.target, sizeof(issued.target));
-    const char *problem = acme_chain_read(answer->body, a->target, &issued);
+    acme_target_digest(&a->target, issued.target);
+    const char *problem = acme_chain_read(answer->body, &a->target, &issued);
     if (problem) {
         fail(a, DROP_ORDER, "the authority's certificate %s", problem);
         return;
     }
     s->certificate = issued;
-    s->attempts = (struct acme_attempts){0};
-    s->order = (struct acme_order){0};
-    a->step.save = true;
+    a->has_certificate = true;
+    for (uint32_t i = 0; i < s->names_count; i++)
+        s->names[i].is_certified = false;
+    for (uint32_t i = 0; i < a->target.hosts_count; i++) {
+        a->names[i]->is_certified = true;
+        a->names[i]->failures = 0;
+    }
+    finish(a);
 }
 
 static void on_success(struct acme_attempt *a, const struct acme_answer *answer, json_t *body)
@@ -346,9 +433,24 @@ static void on_success(struct acme_attempt *a, const struct acme_answer *answer,
     }
 }
 
+/* A limit with Retry-After holds for all names, although its text may name a domain. */
+static void give_up(struct acme_attempt *a, const struct acme_answer *answer, const json_t *problem,
+                    enum order_fate fate)
+{
+    char what[48];
+    bool sends_names = a->phase == NEW_ORDER || a->phase == FINALIZE;
+    (void)snprintf(what, sizeof(what), "the authority answers %u", answer->status);
+    a->state->attempts.retry_after_s =
+        answer->retry_after_s < RETRY_AFTER_MAX_S ? (int64_t)answer->retry_after_s : RETRY_AFTER_MAX_S;
+    if (sends_names && answer->status / 100 == 4 && !answer->retry_after_s)
+        refuse_order(a, fate, what, problem);
+    else
+        fail_with(a, fate, what, problem);
+}
+
 static void on_refusal(struct acme_attempt *a, const struct acme_answer *answer, const json_t *problem)
 {
-    bool is_bad_nonce = is_signed(a->phase) && strcmp(text_of(problem, "type"), PROBLEM_PREFIX "badNonce") == 0;
+    bool is_bad_nonce = is_signed(a->phase) && acme_problem_is(problem, "badNonce");
     bool is_temporary = is_bad_nonce || answer->status == 429 || answer->status >= 500;
     bool concerns_order = a->phase > ACCOUNT && a->phase != CHAIN;
     /* What the authority has just named may not have reached all its servers. */
@@ -362,11 +464,7 @@ static void on_refusal(struct acme_attempt *a, const struct acme_answer *answer,
     } else if (a->phase == STORED_ORDER && !is_temporary) {
         place_order(a);
     } else {
-        char what[48];
-        (void)snprintf(what, sizeof(what), "the authority answers %u", answer->status);
-        a->state->attempts.retry_after_s =
-            answer->retry_after_s < RETRY_AFTER_MAX_S ? (int64_t)answer->retry_after_s : RETRY_AFTER_MAX_S;
-        fail_with(a, concerns_order && !is_temporary ? DROP_ORDER : KEEP_ORDER, what, problem);
+        give_up(a, answer, problem, concerns_order && !is_temporary ? DROP_ORDER : KEEP_ORDER);
     }
 }
 
@@ -389,22 +487,19 @@ void acme_attempt_answer(struct acme_attempt *a, const struct acme_answer *answe
 
 /* ---- the attempt ---- */
 
-static void count_attempt(struct acme_state *s, const struct acme_target *t, int64_t now)
+static void count_attempt(struct acme_state *s, int64_t now)
 {
     enum { ORDER_KEPT_S = 2 * RETRY_AFTER_MAX_S }; /* An order that is stuck must not block all later ones. */
-    struct acme_attempts first = {0};
-    acme_target_digest(t, first.target);
-    bool is_new_target = strcmp(s->attempts.target, first.target) != 0;
-    if (is_new_target)
-        s->attempts = first;
-    if (is_new_target || now - s->order.ordered_at > ORDER_KEPT_S)
+    if (now - s->order.ordered_at > ORDER_KEPT_S)
         s->order = (struct acme_order){0};
+    memcpy(s->attempts.target, s->target, sizeof(s->target));
     s->attempts.count++;
     s->attempts.last_at = now;
     s->attempts.retry_after_s = 0;
+    s->attempts.is_hurried = false;
 }
 
-struct acme_attempt *acme_attempt_new(struct acme_state *s, const struct acme_target *t, int64_t now)
+struct acme_attempt *acme_attempt_new(struct acme_state *s, const char *url, const struct acme_plan *plan, int64_t now)
 {
     struct acme_attempt *a = calloc(1, sizeof(*a));
     if (!a || (!s->account_key[0] && !acme_key_generate(s->account_key))) {
@@ -412,17 +507,28 @@ struct acme_attempt *acme_attempt_new(struct acme_state *s, const struct acme_ta
         return NULL;
     }
     a->state = s;
-    a->target = t;
+    a->target = (struct acme_target){url, a->hosts, plan->names_count};
+    for (uint32_t i = 0; i < plan->names_count; i++) {
+        a->names[i] = &s->names[plan->names[i]];
+        a->names[i]->is_hurried = false;
+        a->hosts[i] = a->names[i]->host;
+    }
+    a->is_trial = plan->is_trial;
     a->now = now;
-    count_attempt(s, t, now);
+    count_attempt(s, now);
     a->step.save = true;
-    fetch(a, DIRECTORY, t->url);
+    fetch(a, DIRECTORY, url);
     return a;
 }
 
 const struct acme_step *acme_attempt_step(const struct acme_attempt *a)
 {
     return &a->step;
+}
+
+bool acme_attempt_has_certificate(const struct acme_attempt *a)
+{
+    return a->has_certificate;
 }
 
 void acme_attempt_free(struct acme_attempt *a)

@@ -203,6 +203,11 @@ static int64_t seconds_of(const ASN1_TIME *time)
     return ASN1_TIME_to_tm(time, &tm) == 1 ? (int64_t)timegm(&tm) : -1;
 }
 
+static bool has_host(X509 *leaf, const char *host)
+{
+    return X509_check_host(leaf, host, 0, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT, NULL) == 1;
+}
+
 static const char *read_leaf(X509 *leaf, const struct acme_target *t, struct acme_certificate *c)
 {
     EVP_PKEY *pair = read_key(c->key);
@@ -211,7 +216,7 @@ static const char *read_leaf(X509 *leaf, const struct acme_target *t, struct acm
     if (!has_our_key)
         return "is for another key";
     for (uint32_t i = 0; i < t->hosts_count; i++)
-        if (X509_check_host(leaf, t->hosts[i], 0, X509_CHECK_FLAG_NEVER_CHECK_SUBJECT, NULL) != 1)
+        if (!has_host(leaf, t->hosts[i]))
             return "lacks one of the hosts";
     c->not_before = seconds_of(X509_get0_notBefore(leaf));
     c->not_after = seconds_of(X509_get0_notAfter(leaf));
@@ -255,4 +260,15 @@ const char *acme_chain_read(struct slice pem, const struct acme_target *t, struc
     BIO_free(out);
     ERR_clear_error();
     return problem;
+}
+
+bool acme_chain_has_host(const char *chain, const char *host)
+{
+    BIO *in = BIO_new_mem_buf(chain, -1);
+    X509 *leaf = NULL;
+    bool has = in && next_block(in, &leaf) && leaf && has_host(leaf, host);
+    X509_free(leaf);
+    BIO_free(in);
+    ERR_clear_error();
+    return has;
 }

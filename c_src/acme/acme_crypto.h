@@ -26,5 +26,7 @@ json_t *acme_csr(const char *key, const struct acme_target *t) MUST_CHECK;
 /* Fills in the chain and the validity of c, if pem has only certificates, and the first is for c->key and all hosts.
  * Returns NULL, or what is wrong with it. */
 const char *acme_chain_read(struct slice pem, const struct acme_target *t, struct acme_certificate *c) MUST_CHECK;
+/* Tells whether the first certificate of a chain is for the host. */
+bool acme_chain_has_host(const char *chain, const char *host);
 
 #endif

@@ -1,4 +1,4 @@
-/* acme_state.c: the schedule of orders, and the stored form of the state. */
+/* acme_state.c: see acme_state.h. */
 #include "acme/acme_state.h"
 
 #include <jansson.h>
@@ -6,7 +6,7 @@
 
 #include "acme_crypto.h"
 
-enum { FORMAT_VERSION = 1, MINUTE_S = 60, HOUR_S = 3600, DAY_S = 86400 };
+enum { FORMAT_VERSION = 1 };
 #define NUMBER_MAX (INT64_C(1) << 40) /* beyond the year 9999, and far from an overflow */
 
 static int compare_names(const void *a, const void *b)
@@ -28,52 +28,18 @@ void acme_target_digest(const struct acme_target *t, char digest[ACME_DIGEST_SIZ
     buf_fini(&text);
 }
 
-/* ---- the schedule ---- */
-
-/* Let's Encrypt advises to renew with a third of the lifetime left, or half of a short one. If our clock is far ahead,
- * each new certificate looks due, so a tenth of the lifetime must also have passed since its order. */
-static int64_t renewal_at(const struct acme_certificate *c, int64_t now)
-{
-    int64_t lifetime = c->not_after - c->not_before;
-    int64_t advised = c->not_after - lifetime / (lifetime < 10 * DAY_S ? 2 : 3);
-    int64_t earliest = c->ordered_at + lifetime / 10;
-    bool clock_went_back = c->ordered_at > now;
-    return clock_went_back || advised > earliest ? advised : earliest;
-}
-
-/* Let's Encrypt allows five failed validations an hour. */
-static int64_t backoff_s(int64_t attempts)
-{
-    static const int64_t first[] = {0, 5, MINUTE_S, 10 * MINUTE_S};
-    if (attempts < (int64_t)ARRAY_SIZE(first))
-        return first[attempts];
-    return attempts < 24 ? HOUR_S : 6 * HOUR_S;
-}
-
-static int64_t retry_at(const struct acme_attempts *a, int64_t now)
-{
-    int64_t pause = backoff_s(a->count) > a->retry_after_s ? backoff_s(a->count) : a->retry_after_s;
-    bool clock_went_far_back = a->last_at > now + pause;
-    return clock_went_far_back ? now : a->last_at + pause;
-}
-
-int64_t acme_state_due_at(const struct acme_state *s, const char *target, int64_t now)
-{
-    int64_t renewal = strcmp(s->certificate.target, target) == 0 ? renewal_at(&s->certificate, now) : now;
-    int64_t retry = strcmp(s->attempts.target, target) == 0 ? retry_at(&s->attempts, now) : now;
-    return renewal > retry ? renewal : retry;
-}
-
 /* ---- the stored form ---- */
+
+struct field {
+    const char *name;
+    size_t offset;
+    size_t text_size; /* 0 for a number */
+};
 
 #define TEXT(member) offsetof(struct acme_state, member), sizeof(((struct acme_state *)0)->member)
 #define NUMBER(member) offsetof(struct acme_state, member), 0
 
-static const struct field {
-    const char *name;
-    size_t offset;
-    size_t text_size; /* 0 for a number */
-} fields[] = {
+static const struct field state_fields[] = {
     {"account_key", TEXT(account_key)},
     {"certificate_target", TEXT(certificate.target)},
     {"certificate_key", TEXT(certificate.key)},
@@ -93,23 +59,61 @@ static const struct field {
     {"order_proof", TEXT(order.proof)},
 };
 
+#define NAME_TEXT(member) offsetof(struct acme_name, member), sizeof(((struct acme_name *)0)->member)
+#define NAME_NUMBER(member) offsetof(struct acme_name, member), 0
+
+static const struct field name_fields[] = {
+    {"host", NAME_TEXT(host)},
+    {"reason", NAME_TEXT(reason)},
+    {"failures", NAME_NUMBER(failures)},
+    {"failed_at_1", NAME_NUMBER(failed_at[0])},
+    {"failed_at_2", NAME_NUMBER(failed_at[1])},
+    {"failed_at_3", NAME_NUMBER(failed_at[2])},
+    {"failed_at_4", NAME_NUMBER(failed_at[3])},
+    {"failed_at_5", NAME_NUMBER(failed_at[4])},
+};
+
+/* Returns false without memory. */
+static bool encode_fields(const struct field *fields, size_t count, const void *from, json_t *object)
+{
+    bool ok = true;
+    for (const struct field *f = fields; ok && f < fields + count; f++) {
+        const void *member = (const char *)from + f->offset;
+        json_t *value = f->text_size ? json_string(member) : json_integer(*(const int64_t *)member);
+        ok = json_object_set_new(object, f->name, value) == 0;
+    }
+    return ok;
+}
+
+/* Takes the reference to the document. */
+static void put_document(struct buf *out, json_t *document, bool is_whole)
+{
+    acme_put_json(out, is_whole ? document : NULL, JSON_INDENT(2));
+    buf_putc(out, '\n');
+    json_decref(document);
+}
+
 void acme_state_encode(const struct acme_state *s, struct buf *out)
 {
     json_t *all = json_pack("{si}", "version", FORMAT_VERSION);
-    for (const struct field *f = fields; f < fields + ARRAY_SIZE(fields); f++) {
-        const void *member = (const char *)s + f->offset;
-        json_t *value = f->text_size ? json_string(member) : json_integer(*(const int64_t *)member);
-        if (json_object_set_new(all, f->name, value) != 0)
-            out->failed = true;
-    }
-    acme_put_json(out, all, JSON_INDENT(2));
-    buf_putc(out, '\n');
-    json_decref(all);
+    put_document(out, all, encode_fields(state_fields, ARRAY_SIZE(state_fields), s, all));
 }
 
-static bool decode_field(const struct field *f, const json_t *value, struct acme_state *s)
+void acme_names_encode(const struct acme_state *s, struct buf *out)
 {
-    void *member = (char *)s + f->offset;
+    json_t *all = json_pack("{si s[]}", "version", FORMAT_VERSION, "names");
+    bool ok = true;
+    for (uint32_t i = 0; ok && i < s->names_count; i++) {
+        json_t *name = json_object();
+        ok = json_array_append_new(json_object_get(all, "names"), name) == 0 &&
+             encode_fields(name_fields, ARRAY_SIZE(name_fields), &s->names[i], name);
+    }
+    put_document(out, all, ok);
+}
+
+static bool decode_field(const struct field *f, const json_t *value, void *to)
+{
+    void *member = (char *)to + f->offset;
     if (f->text_size) {
         bool fits = json_is_string(value) && json_string_length(value) < f->text_size;
         if (fits)
@@ -121,27 +125,51 @@ static bool decode_field(const struct field *f, const json_t *value, struct acme
     return json_is_integer(value) && number >= 0 && number < NUMBER_MAX;
 }
 
-static int decode_fields(const json_t *all, struct acme_state *s, struct err *e)
+static int decode_fields(const struct field *fields, size_t count, const json_t *object, void *to, struct err *e)
+{
+    for (const struct field *f = fields; f < fields + count; f++)
+        if (!decode_field(f, json_object_get(object, f->name), to))
+            return err_set(e, BG_EINVAL, 0, "%s is damaged", f->name);
+    return BG_OK;
+}
+
+static int check_version(const json_t *all, struct err *e)
 {
     const json_t *version = json_object_get(all, "version");
     if (!json_is_integer(version))
         return err_set(e, BG_EINVAL, 0, "it is damaged");
     if (json_integer_value(version) != FORMAT_VERSION)
         return err_set(e, BG_EINVAL, 0, "it has format %lld, of a later release", json_integer_value(version));
-    for (const struct field *f = fields; f < fields + ARRAY_SIZE(fields); f++)
-        if (!decode_field(f, json_object_get(all, f->name), s))
-            return err_set(e, BG_EINVAL, 0, "%s is damaged", f->name);
-    if (s->order.token[0] && !acme_is_token(s->order.token))
-        return err_set(e, BG_EINVAL, 0, "order_token is damaged");
     return BG_OK;
 }
 
 int acme_state_decode(struct slice text, struct acme_state *s, struct err *e)
 {
     json_t *all = json_loadb(text.ptr, text.len, 0, NULL);
-    int rc = decode_fields(all, s, e);
+    memset(s, 0, sizeof(*s));
+    int rc = check_version(all, e);
+    if (rc == BG_OK)
+        rc = decode_fields(state_fields, ARRAY_SIZE(state_fields), all, s, e);
+    if (rc == BG_OK && s->order.token[0] && !acme_is_token(s->order.token))
+        rc = err_set(e, BG_EINVAL, 0, "order_token is damaged");
     if (rc != BG_OK)
         memset(s, 0, sizeof(*s));
+    json_decref(all);
+    return rc;
+}
+
+int acme_names_decode(struct slice text, struct acme_state *s, struct err *e)
+{
+    json_t *all = json_loadb(text.ptr, text.len, 0, NULL);
+    const json_t *names = json_object_get(all, "names");
+    size_t count = json_array_size(names);
+    memset(s->names, 0, sizeof(s->names));
+    int rc = check_version(all, e);
+    if (rc == BG_OK && (!json_is_array(names) || count > ACME_HOSTS_MAX))
+        rc = err_set(e, BG_EINVAL, 0, "names is damaged");
+    for (size_t i = 0; rc == BG_OK && i < count; i++)
+        rc = decode_fields(name_fields, ARRAY_SIZE(name_fields), json_array_get(names, i), &s->names[i], e);
+    s->names_count = rc == BG_OK ? (uint32_t)count : 0;
     json_decref(all);
     return rc;
 }

@@ -1,4 +1,4 @@
-/* acme_store.c: see acme_store.h. state.json is written first, so one rename commits each change. */
+/* acme_store.c: see acme_store.h. The rename of state.json commits a certificate or an order. */
 #include "acme/acme_store.h"
 
 #include <dirent.h>
@@ -7,13 +7,17 @@
 #include <libgen.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "acme_crypto.h"
 #include "base/file.h"
 #include "base/file_replace.h"
 
 #define STATE_FILE "state.json"
+#define NAMES_FILE "names.json"
+#define ISSUED "issued/"
 #define CHALLENGES ".well-known/acme-challenge/"
 enum { FILE_MAX = 1024 * 1024 };
 
@@ -41,10 +45,10 @@ int acme_store_check(const char *folder, struct err *e)
     return BG_OK;
 }
 
-static int make_folders(const struct acme_store *store, struct err *e)
+static int make_folder(const struct acme_store *store, const char *name, struct err *e)
 {
     char path[PATH_MAX];
-    path_of(store, CHALLENGES, path);
+    path_of(store, name, path);
     for (char *slash = strchr(path + 1, '/'); slash; slash = strchr(slash + 1, '/')) {
         *slash = '\0';
         if (mkdir(path, 0700) != 0 && errno != EEXIST)
@@ -53,6 +57,12 @@ static int make_folders(const struct acme_store *store, struct err *e)
     }
     int rc = acme_store_check(store->folder, e);
     return rc == BG_OK ? acme_store_check(path, e) : rc;
+}
+
+static int make_folders(const struct acme_store *store, struct err *e)
+{
+    int rc = make_folder(store, CHALLENGES, e);
+    return rc == BG_OK ? make_folder(store, ISSUED, e) : rc;
 }
 
 int acme_store_open(struct acme_store *store, const char *folder, struct err *e)
@@ -106,14 +116,43 @@ static void remove_other_challenges(const struct acme_store *store, const char *
     closedir(folder);
 }
 
+/* The authority's time decides, since our clock may be ahead. */
+static void remove_expired_copies(const struct acme_store *store, int64_t authority_time)
+{
+    char path[PATH_MAX];
+    DIR *folder = opendir(path_of(store, ISSUED, path));
+    if (!folder)
+        return;
+    for (const struct dirent *each = readdir(folder); each; each = readdir(folder)) {
+        char *rest = NULL;
+        long long not_after = strtoll(each->d_name, &rest, 10);
+        if (rest != each->d_name && *rest == '-' && not_after < authority_time)
+            (void)unlinkat(dirfd(folder), each->d_name, 0);
+    }
+    closedir(folder);
+}
+
+static int write_pair(const struct acme_store *store, const char *name, const struct acme_certificate *c, struct err *e)
+{
+    struct buf content = {0};
+    buf_printf(&content, "%s%s", c->chain, c->key);
+    return write_file(store, name, &content, e);
+}
+
+static int publish_certificate(const struct acme_store *store, const struct acme_certificate *c, struct err *e)
+{
+    char copy[64], digest[ACME_DIGEST_SIZE];
+    acme_digest(slice_str(c->chain), digest);
+    (void)snprintf(copy, sizeof(copy), ISSUED "%lld-%.8s.pem", (long long)c->not_after, digest);
+    remove_expired_copies(store, c->not_before);
+    int rc = write_pair(store, copy, c, e);
+    return rc == BG_OK ? write_pair(store, ACME_CERTIFICATE_FILE, c, e) : rc;
+}
+
 static int publish(const struct acme_store *store, const struct acme_state *s, struct err *e)
 {
     struct buf content = {0};
-    int rc = BG_OK;
-    if (s->certificate.chain[0]) {
-        buf_printf(&content, "%s%s", s->certificate.chain, s->certificate.key);
-        rc = write_file(store, ACME_CERTIFICATE_FILE, &content, e);
-    }
+    int rc = s->certificate.chain[0] ? publish_certificate(store, &s->certificate, e) : BG_OK;
     remove_other_challenges(store, s->order.token);
     if (rc == BG_OK && s->order.token[0]) {
         char name[sizeof(CHALLENGES) + ACME_TOKEN_SIZE];
@@ -124,22 +163,33 @@ static int publish(const struct acme_store *store, const struct acme_state *s, s
     return rc;
 }
 
-int acme_store_acquire(const struct acme_store *store, struct acme_state *s, struct err *e)
+/* Returns BG_EGONE if there is no such file. */
+static int read_file(const struct acme_store *store, const char *name,
+                     int (*decode)(struct slice text, struct acme_state *s, struct err *e), struct acme_state *s,
+                     struct err *e)
 {
     char path[PATH_MAX];
     struct buf text = {0};
     struct err why;
+    int rc = file_read_disk(path_of(store, name, path), FILE_MAX, &text, NULL, &why);
+    if (rc == BG_OK)
+        rc = decode(buf_slice(&text), s, &why);
+    file_wipe(&text);
+    if (rc == BG_OK || rc == BG_EGONE)
+        return rc;
+    return err_set(e, rc, 0, "%s cannot be read: %s; restore it, or remove it to begin anew", path, why.text);
+}
+
+int acme_store_acquire(const struct acme_store *store, struct acme_state *s, struct err *e)
+{
     if (flock(store->lock_fd, LOCK_EX | LOCK_NB) != 0)
         return errno == EWOULDBLOCK ? err_set(e, BG_EEXIST, 0, "another process has locked %s", store->folder)
                                     : err_set(e, BG_ESYS, 0, "%s cannot be locked: %s", store->folder, strerror(errno));
     memset(s, 0, sizeof(*s));
-    int rc = file_read_disk(path_of(store, STATE_FILE, path), FILE_MAX, &text, NULL, &why);
-    if (rc == BG_OK)
-        rc = acme_state_decode(buf_slice(&text), s, &why);
-    file_wipe(&text);
-    if (rc != BG_OK && rc != BG_EGONE)
-        return err_set(e, rc, 0, "%s cannot be read: %s; restore it, or remove it to begin anew", path, why.text);
-    return publish(store, s, e);
+    int rc = read_file(store, STATE_FILE, acme_state_decode, s, e);
+    if (rc == BG_OK) /* The failures of names are those of an account. */
+        rc = read_file(store, NAMES_FILE, acme_names_decode, s, e);
+    return rc == BG_OK || rc == BG_EGONE ? publish(store, s, e) : rc;
 }
 
 int acme_store_save(const struct acme_store *store, const struct acme_state *s, struct err *e)
@@ -147,7 +197,68 @@ int acme_store_save(const struct acme_store *store, const struct acme_state *s, 
     struct buf text = {0};
     if (make_folders(store, e) != BG_OK)
         return BG_ESYS;
+    acme_names_encode(s, &text);
+    int rc = write_file(store, NAMES_FILE, &text, e);
+    if (rc != BG_OK)
+        return rc;
     acme_state_encode(s, &text);
-    int rc = write_file(store, STATE_FILE, &text, e);
+    rc = write_file(store, STATE_FILE, &text, e);
     return rc == BG_OK ? publish(store, s, e) : rc;
+}
+
+/* ---- the certificates of all authorities ---- */
+
+struct certificate_walk {
+    const char *own_folder;
+    void (*fn)(void *ctx, const char *path);
+    void *ctx;
+};
+
+static int is_visible(const struct dirent *entry)
+{
+    return entry->d_name[0] != '.';
+}
+
+/* Visits the entries in falling order of their names. */
+static void each_entry(const struct certificate_walk *w, const char *folder,
+                       void (*visit)(const struct certificate_walk *w, const char *path))
+{
+    struct dirent **entries = NULL;
+    for (int i = scandir(folder, &entries, is_visible, alphasort); i-- > 0;) {
+        char path[PATH_MAX];
+        if (snprintf(path, sizeof(path), "%s%s", folder, entries[i]->d_name) < (int)sizeof(path))
+            visit(w, path);
+        free(entries[i]);
+    }
+    free((void *)entries);
+}
+
+static void visit_file(const struct certificate_walk *w, const char *path)
+{
+    w->fn(w->ctx, path);
+}
+
+static void visit_authority(const struct certificate_walk *w, const char *folder)
+{
+    char path[PATH_MAX];
+    const struct acme_store store = {.folder = folder};
+    visit_file(w, path_of(&store, ACME_CERTIFICATE_FILE, path));
+    each_entry(w, path_of(&store, ISSUED, path), visit_file);
+}
+
+static void visit_other_authority(const struct certificate_walk *w, const char *folder)
+{
+    if (strcmp(folder, w->own_folder) != 0)
+        visit_authority(w, folder);
+}
+
+void acme_store_each_certificate(const char *folder, void (*fn)(void *ctx, const char *path), void *ctx)
+{
+    char parent[PATH_MAX];
+    const struct certificate_walk w = {folder, fn, ctx};
+    const char *slash = strrchr(folder, '/');
+    visit_authority(&w, folder);
+    if (slash)
+        each_entry(&w, slice_cstr(slice_make(folder, (size_t)(slash - folder) + 1), parent, sizeof(parent)),
+                   visit_other_authority);
 }

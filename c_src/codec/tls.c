@@ -24,9 +24,10 @@
 #include "base/file.h"
 #include "base/text.h"
 #include "codec/ip_address.h"
-#include "codec/origin.h"
+#include "pem_form.h"
+#include "tls_pair.h"
 
-enum { TICKET_LIFE_S = 2 * 3600, CHAIN_DEPTH = 8, HOST_BYTES = 256, PEM_BYTES_MAX = 16 * 1024 * 1024 };
+enum { TICKET_LIFE_S = 2 * 3600, CHAIN_DEPTH = 8, PEM_BYTES_MAX = 16 * 1024 * 1024 };
 
 /* 1.2 only: what Mozilla's "intermediate" has, without finite-field Diffie-Hellman. 1.3 has no bad ones. */
 static const char ciphers_1_2[] =
@@ -37,15 +38,18 @@ struct tls_context {
     struct tls_options o;
     BIO_METHOD *method;
     SSL_CTX *ctx;
-    struct tls_context *alternative; /* the next one of the same port, or NULL */
-    char first_name[HOST_BYTES];
+    struct tls_context *alternative;               /* the next one of the same port, or NULL */
+    struct tls_pair *pairs;                        /* its own certificate if it has one, and then the stored ones */
+    bool reads_disk;                               /* whether it passes by the files that are in force */
+    bool has_own;                                  /* whether the first pair is the certificate of ctx */
     unsigned char ca_digest[SHA256_DIGEST_LENGTH]; /* that of the CA file */
-    int64_t tickets_since_s; /* when the keys of session tickets were made */
+    int64_t tickets_since_s;                       /* when the keys of session tickets were made */
 };
 
 struct tls_session {
     SSL *ssl;
     bool broken;
+    bool serves_http;
     struct slice *in; /* during a call only */
     struct buf *out;
 };
@@ -143,6 +147,32 @@ static bool use_chain(struct tls_context *t, BIO *pem)
     return good && ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE; /* That is how the text ends. */
 }
 
+static bool is_key_of_issuer(const struct tls_context *t, const EVP_PKEY *key)
+{
+    STACK_OF(X509) *chain = NULL;
+    SSL_CTX_get0_chain_certs(t->ctx, &chain);
+    for (int i = 0; i < sk_X509_num(chain); i++)
+        if (X509_check_private_key(sk_X509_value(chain, i), key) == 1)
+            return true;
+    return false;
+}
+
+/* Returns NULL if the text is no key, or that of the certificate. */
+static const char *mismatch(const struct tls_context *t, struct slice text)
+{
+    BIO *pem = BIO_new_mem_buf(text.ptr, (int)text.len);
+    EVP_PKEY *key = pem ? PEM_read_bio_PrivateKey(pem, NULL, no_pass_phrase, NULL) : NULL;
+    X509 *leaf = SSL_CTX_get0_certificate(t->ctx);
+    const char *problem = NULL;
+    if (key && is_key_of_issuer(t, key))
+        problem = "the certificate's chain is in the wrong order; put this key's certificate first, then its issuers";
+    else if (key && (!leaf || X509_check_private_key(leaf, key) != 1))
+        problem = "key values mismatch; give the key for which the certificate was issued";
+    EVP_PKEY_free(key);
+    BIO_free(pem);
+    return problem;
+}
+
 static bool use_key(struct tls_context *t, BIO *pem)
 {
     EVP_PKEY *key = PEM_read_bio_PrivateKey(pem, NULL, no_pass_phrase, NULL);
@@ -178,20 +208,44 @@ static bool use_authorities(struct tls_context *t, BIO *pem)
     return good && any;
 }
 
+static const char *explain(const struct tls_context *t, struct slice text, enum pem_wanted wanted)
+{
+    const char *of_openssl = why("not usable");
+    const char *problem = wanted == PEM_KEY && text.len ? mismatch(t, text) : NULL;
+    problem = problem ? problem : pem_form_problem(text, wanted);
+    return problem ? problem : of_openssl;
+}
+
 /* OpenSSL is given no path, so that a worker can use the files that are in force (struct file_set). */
 static int load(struct tls_context *t, const char *what, const char *path, bool (*use)(struct tls_context *t, BIO *pem),
                 struct err *e)
 {
     struct buf text = {0};
     struct err reason;
-    int rc = file_read(path, PEM_BYTES_MAX, &text, NULL, &reason);
+    int rc = t->reads_disk ? file_read_disk(path, PEM_BYTES_MAX, &text, NULL, &reason)
+                           : file_read(path, PEM_BYTES_MAX, &text, NULL, &reason);
     BIO *pem = rc == BG_OK ? BIO_new_mem_buf(text.data, (int)text.len) : NULL;
     if (!pem || !use(t, pem))
-        rc = err_set(e, BG_EINVAL, 0, "%s %s: %s", what, path, rc == BG_OK ? why("not usable") : reason.text);
+        rc = err_set(e, BG_EINVAL, 0, "%s %s: %s", what, path,
+                     rc == BG_OK ? explain(t, buf_slice(&text), use == use_key ? PEM_KEY : PEM_CERTIFICATE)
+                                 : reason.text);
     ERR_clear_error();
     BIO_free(pem);
     file_wipe(&text);
     return rc;
+}
+
+static int note_own_pair(struct tls_context *t, struct err *e)
+{
+    STACK_OF(X509) *chain = NULL;
+    X509 *leaf = SSL_CTX_get0_certificate(t->ctx);
+    SSL_CTX_get0_chain_certs(t->ctx, &chain);
+    t->pairs = tls_pair_new(leaf, chain, SSL_CTX_get0_privatekey(t->ctx), t->o.certificate);
+    if (!t->pairs)
+        return err_set(e, BG_ENOMEM, 0, "no memory for TLS");
+    t->has_own = true;
+    t->pairs->is_trusted = t->o.prefers_trusted && tls_chain_is_trusted(leaf, chain);
+    return BG_OK;
 }
 
 /* A managed file is only a copy, which the running gateway repairs. */
@@ -203,6 +257,8 @@ static int load_certificate(struct tls_context *t, struct err *e)
     int rc = load(t, "certificate", o->certificate, use_chain, e);
     if (rc == BG_OK)
         rc = load(t, "key", o->key, use_key, e);
+    if (rc == BG_OK)
+        return note_own_pair(t, e);
     return o->is_managed ? BG_OK : rc;
 }
 
@@ -231,71 +287,59 @@ static bool set_policy(const struct tls_options *o, SSL_CTX *ctx)
     SSL_CTX_set_timeout(ctx, TICKET_LIFE_S);
     SSL_CTX_set_default_passwd_cb(ctx, no_pass_phrase);
     return SSL_CTX_set_min_proto_version(ctx, o->min_version == TLS_1_3 ? TLS1_3_VERSION : TLS1_2_VERSION) == 1 &&
-           SSL_CTX_set_cipher_list(ctx, ciphers_1_2) == 1 &&
-           SSL_CTX_set_num_tickets(ctx, 1) == 1 && SSL_CTX_set_session_id_context(ctx, id, sizeof(id) - 1) == 1;
+           SSL_CTX_set_cipher_list(ctx, ciphers_1_2) == 1 && SSL_CTX_set_num_tickets(ctx, 1) == 1 &&
+           SSL_CTX_set_session_id_context(ctx, id, sizeof(id) - 1) == 1;
 }
 
-/* OpenSSL takes a name with a leading dot for all names below it. */
-static bool has_name(const struct tls_context *t, struct slice host, unsigned flags)
+static struct tls_choice choose(const struct tls_context *port, struct slice host)
 {
-    X509 *x = SSL_CTX_get0_certificate(t->ctx);
-    return x && host.len && host.ptr[0] != '.' && X509_check_host(x, host.ptr, host.len, flags, NULL) == 1;
+    struct tls_choice choice = {.host = host};
+    for (const struct tls_context *t = port; t; t = t->alternative)
+        tls_choice_consider(&choice, t->pairs);
+    return choice;
 }
 
-static const struct tls_context *find_name(const struct tls_context *first, struct slice host)
+/* An operator has chosen which certificate comes first, but a managed one may be a staging server's. */
+static struct tls_choice choose_without_name(const struct tls_context *port)
 {
-    static const unsigned passes[] = {X509_CHECK_FLAG_NO_WILDCARDS, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS};
-    const struct tls_context *outdated = NULL;
-    for (size_t i = 0; i < ARRAY_SIZE(passes); i++) {
-        for (const struct tls_context *t = first; t; t = t->alternative) {
-            if (!has_name(t, host, passes[i]))
-                continue;
-            if (tls_context_is_current(t))
-                return t;
-            outdated = outdated ? outdated : t;
-        }
-    }
-    return outdated;
+    const struct tls_context *t = port;
+    while (!t->pairs && t->alternative)
+        t = t->alternative;
+    if (!t->pairs)
+        return (struct tls_choice){0};
+    const struct tls_choice choice = choose(port, slice_str(t->pairs->first_name));
+    bool may_replace_first = choice.best && port->o.is_managed;
+    return choice.best == t->pairs || may_replace_first ? choice : (struct tls_choice){.best = t->pairs};
+}
+
+static bool offer(SSL *ssl, const struct tls_pair *pair)
+{
+    return !pair || SSL_use_cert_and_key(ssl, pair->leaf, pair->key, pair->chain, 1) == 1;
 }
 
 static int choose_certificate(SSL *ssl, int *alert, void *ctx)
 {
-    struct slice host = slice_optional(SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name));
-    const struct tls_context *chosen = find_name(ctx, host);
-    if (!chosen)
-        return SSL_TLSEXT_ERR_NOACK;
-    if (SSL_set_SSL_CTX(ssl, chosen->ctx))
-        return SSL_TLSEXT_ERR_OK;
+    const struct tls_context *port = ctx;
+    struct tls_choice choice = choose(port, slice_optional(SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name)));
+    int answer = choice.best ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_NOACK;
+    if (!choice.best)
+        choice = choose_without_name(port);
+    SSL_certs_clear(ssl);
+    if (offer(ssl, tls_choice_second(&choice)) && offer(ssl, choice.best))
+        return answer;
     *alert = SSL_AD_INTERNAL_ERROR;
     return SSL_TLSEXT_ERR_ALERT_FATAL;
 }
 
 static void set_callbacks(struct tls_context *t)
 {
+    bool has_stored = t->pairs && (t->pairs->next || !t->has_own);
     if (t->o.http)
         SSL_CTX_set_alpn_select_cb(t->ctx, choose_alpn, &t->o);
-    if (t->alternative) {
+    if (t->alternative || has_stored) {
         SSL_CTX_set_tlsext_servername_callback(t->ctx, choose_certificate);
         SSL_CTX_set_tlsext_servername_arg(t->ctx, t);
     }
-}
-
-static void note_first_name(struct tls_context *t)
-{
-    const X509 *x = SSL_CTX_get0_certificate(t->ctx);
-    GENERAL_NAMES *names = x ? X509_get_ext_d2i(x, NID_subject_alt_name, NULL, NULL) : NULL;
-    t->first_name[0] = '\0';
-    for (int i = 0; !t->first_name[0] && i < sk_GENERAL_NAME_num(names); i++) {
-        const GENERAL_NAME *each = sk_GENERAL_NAME_value(names, i);
-        struct origin parsed;
-        if (each->type != GEN_DNS)
-            continue;
-        struct slice name =
-            slice_make(ASN1_STRING_get0_data(each->d.dNSName), (size_t)ASN1_STRING_length(each->d.dNSName));
-        if (origin_parse_host(name, &parsed) == BG_OK && !memchr(name.ptr, '*', name.len))
-            slice_cstr(parsed.host, t->first_name, sizeof(t->first_name));
-    }
-    GENERAL_NAMES_free(names);
 }
 
 static int read_files(struct tls_context *t, struct err *e)
@@ -327,7 +371,6 @@ struct tls_context *tls_context_new(const struct tls_options *o, struct err *e)
         return NULL;
     }
     set_callbacks(t);
-    note_first_name(t);
     t->tickets_since_s = time(NULL);
     return t;
 }
@@ -338,6 +381,7 @@ void tls_context_free(struct tls_context *t)
         return;
     SSL_CTX_free(t->ctx); /* Its sessions hold on to it. */
     BIO_meth_free(t->method);
+    tls_pairs_free(t->pairs);
     free(t);
 }
 
@@ -362,11 +406,21 @@ static void copy_ca(const struct tls_context *from, const struct tls_context *to
     SSL_CTX_set_verify_depth(to->ctx, CHAIN_DEPTH);
 }
 
+static void swap_pairs(struct tls_context *t, struct tls_context *next)
+{
+    struct tls_pair *old = t->pairs;
+    t->pairs = next->pairs;
+    t->has_own = next->has_own;
+    next->pairs = old;
+}
+
 void tls_context_replace(struct tls_context *t, struct tls_context *next)
 {
     uint8_t keys[TLS_TICKET_KEYS_BYTES];
     SSL_CTX *old = t->ctx;
-    if (!next->o.certificate)
+    if (next->o.certificate)
+        swap_pairs(t, next);
+    else
         copy_certificate(t, next);
     if (next->o.ca)
         memcpy(t->ca_digest, next->ca_digest, sizeof(t->ca_digest));
@@ -379,7 +433,6 @@ void tls_context_replace(struct tls_context *t, struct tls_context *next)
     next->ctx = old;
     tls_context_free(next);
     set_callbacks(t);
-    note_first_name(t);
 }
 
 void tls_context_add_alternative(struct tls_context *t, struct tls_context *other)
@@ -391,13 +444,70 @@ void tls_context_add_alternative(struct tls_context *t, struct tls_context *othe
     set_callbacks(t);
 }
 
-static struct tls_validity validity_of(const X509 *x, bool is_intermediate)
+static const struct tls_pair *find_same(const struct tls_context *port, const X509 *leaf)
 {
-    struct tm begin, end;
-    if (!x || ASN1_TIME_to_tm(X509_get0_notBefore(x), &begin) != 1 || ASN1_TIME_to_tm(X509_get0_notAfter(x), &end) != 1)
-        return (struct tls_validity){.expires_s = INT64_MAX};
-    int64_t expires_s = timegm(&end);
-    return (struct tls_validity){expires_s, expires_s - timegm(&begin), is_intermediate};
+    for (const struct tls_context *t = port; t; t = t->alternative)
+        for (const struct tls_pair *pair = t->pairs; pair; pair = pair->next)
+            if (X509_cmp(pair->leaf, leaf) == 0)
+                return pair;
+    return NULL;
+}
+
+static bool improves(const struct tls_context *t, const struct tls_pair *pair, char *const *hosts, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (tls_pair_improves_on(pair, t->pairs, slice_str(hosts[i])))
+            return true;
+    return false;
+}
+
+/* Reading the roots takes time, so that is done only for a pair that would be of use if it were trusted. */
+static bool is_worth_keeping(const struct tls_context *t, struct tls_pair *pair, char *const *hosts, uint32_t count)
+{
+    pair->is_trusted = true;
+    if (find_same(t, pair->leaf) || !improves(t, pair, hosts, count))
+        return false;
+    pair->is_trusted = t->o.prefers_trusted && tls_chain_is_trusted(pair->leaf, pair->chain);
+    return improves(t, pair, hosts, count);
+}
+
+void tls_context_add_stored(struct tls_context *t, const char *path, char *const *hosts, uint32_t hosts_count)
+{
+    struct tls_context stored = {.o = {.certificate = path, .key = path}, .reads_disk = true};
+    struct tls_pair **end = &t->pairs;
+    while (*end)
+        end = &(*end)->next;
+    if (read_files(&stored, NULL) == BG_OK && is_worth_keeping(t, stored.pairs, hosts, hosts_count))
+        *end = stored.pairs;
+    else
+        tls_pairs_free(stored.pairs);
+    SSL_CTX_free(stored.ctx);
+    set_callbacks(t);
+}
+
+struct tls_shown tls_context_shows(const struct tls_context *port, struct slice host)
+{
+    const struct tls_pair *best = choose(port, host).best;
+    return best ? (struct tls_shown){best->file, best->validity, tls_pair_standing(best, host)} : (struct tls_shown){0};
+}
+
+struct own_pair {
+    const struct tls_context *port;
+    const struct tls_pair *pair;
+};
+
+static bool is_offered(const void *ctx, struct slice name)
+{
+    const struct own_pair *own = ctx;
+    const struct tls_choice choice = choose(own->port, name);
+    bool is_for_rsa_clients =
+        tls_choice_second(&choice) == own->pair && tls_pair_standing(own->pair, name) != TLS_UNUSABLE;
+    return !choice.best || choice.best == own->pair || is_for_rsa_clients;
+}
+
+bool tls_context_is_superseded(const struct tls_context *port, const struct tls_context *t)
+{
+    return t->has_own && !tls_pair_any_name(t->pairs, is_offered, &(struct own_pair){port, t->pairs});
 }
 
 static bool is_self_signed(X509 *x)
@@ -408,12 +518,12 @@ static bool is_self_signed(X509 *x)
 /* A root in the file does not count, since peers use their own copy. */
 struct tls_validity tls_context_validity(const struct tls_context *t)
 {
-    struct tls_validity first = validity_of(SSL_CTX_get0_certificate(t->ctx), false);
+    struct tls_validity first = tls_validity_of(SSL_CTX_get0_certificate(t->ctx), false);
     STACK_OF(X509) *chain = NULL;
     SSL_CTX_get0_chain_certs(t->ctx, &chain);
     for (int i = 0; i < sk_X509_num(chain); i++) {
         X509 *x = sk_X509_value(chain, i);
-        const struct tls_validity each = validity_of(x, true);
+        const struct tls_validity each = tls_validity_of(x, true);
         bool hides_expired_leaf = !first.is_of_intermediate && first.expires_s < time(NULL);
         if (each.expires_s < first.expires_s && !is_self_signed(x) && !hides_expired_leaf)
             first = each;
@@ -423,17 +533,20 @@ struct tls_validity tls_context_validity(const struct tls_context *t)
 
 bool tls_context_covers(const struct tls_context *t, struct slice host)
 {
-    char text[HOST_BYTES];
+    char text[TLS_HOST_BYTES];
     X509 *x = SSL_CTX_get0_certificate(t->ctx);
     struct ip_address unused;
     if (x && ip_parse(host, &unused) == BG_OK)
         return X509_check_ip_asc(x, slice_cstr(host, text, sizeof(text)), 0) == 1;
-    return has_name(t, host, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
+    for (const struct tls_pair *pair = t->pairs; pair; pair = pair->next)
+        if (tls_pair_has_host(pair, host))
+            return true;
+    return false;
 }
 
 struct slice tls_context_first_name(const struct tls_context *t)
 {
-    return slice_str(t->first_name);
+    return slice_str(t->pairs ? t->pairs->first_name : "");
 }
 
 bool tls_context_is_self_signed(const struct tls_context *t)
@@ -443,7 +556,7 @@ bool tls_context_is_self_signed(const struct tls_context *t)
 
 bool tls_context_is_current(const struct tls_context *t)
 {
-    const struct tls_validity v = validity_of(SSL_CTX_get0_certificate(t->ctx), false);
+    const struct tls_validity v = tls_validity_of(SSL_CTX_get0_certificate(t->ctx), false);
     int64_t now = time(NULL);
     return v.expires_s - v.lifetime_s <= now && now <= v.expires_s;
 }
@@ -521,6 +634,7 @@ static bool session_start(struct tls_session *s, struct tls_context *t, enum tls
     BIO_set_init(bio, 1);
     SSL_set_bio(s->ssl, bio, bio);
     if (side == TLS_ACCEPTING) {
+        s->serves_http = t->o.http;
         SSL_set_accept_state(s->ssl);
         return true;
     }
@@ -582,6 +696,14 @@ static int broken(struct tls_session *s, struct err *e)
     return err_set(e, BG_EINVAL, 0, "TLS: %s", why("broken off"));
 }
 
+/* OpenSSL recognises such a request, and sends no alert. */
+static void answer_plain_http(const struct tls_session *s, struct buf *out)
+{
+    if (s->serves_http && ERR_GET_REASON(ERR_peek_error()) == SSL_R_HTTP_REQUEST)
+        buf_puts(out, "HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\ncontent-length: 31\r\n"
+                      "connection: close\r\n\r\nThis port speaks only https://\n");
+}
+
 int tls_handshake(struct tls_session *s, struct slice *in, struct buf *out, struct err *e)
 {
     if (s->broken)
@@ -590,6 +712,8 @@ int tls_handshake(struct tls_session *s, struct slice *in, struct buf *out, stru
     int n = SSL_do_handshake(s->ssl), rc = BG_OK;
     if (n != 1)
         rc = SSL_get_error(s->ssl, n) == SSL_ERROR_WANT_READ ? BG_EMORE : broken(s, e);
+    if (s->broken)
+        answer_plain_http(s, out);
     leave(s);
     return rc;
 }
@@ -653,6 +777,19 @@ int tls_peer_certificate(const struct tls_session *s, struct buf *out)
         return BG_ENOMEM;
     out->len += (size_t)len;
     return BG_OK;
+}
+
+enum tls_standing tls_peer_standing(const struct tls_session *s, struct slice host, const struct tls_context *known)
+{
+    STACK_OF(X509) *chain = SSL_get_peer_cert_chain(s->ssl); /* For a client it begins with the leaf. */
+    X509 *leaf = sk_X509_value(chain, 0);
+    const struct tls_pair *same = leaf ? find_same(known, leaf) : NULL;
+    if (same)
+        return tls_pair_standing(same, host);
+    struct tls_pair *shown = leaf ? tls_pair_new(leaf, NULL, NULL, "") : NULL;
+    enum tls_standing standing = shown ? tls_pair_standing(shown, host) : TLS_UNUSABLE;
+    tls_pairs_free(shown);
+    return standing != TLS_UNUSABLE && tls_chain_is_trusted(leaf, chain) ? TLS_TRUSTED : standing;
 }
 
 const char *tls_version(const struct tls_session *s)

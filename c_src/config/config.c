@@ -17,7 +17,12 @@
 #include "cluster/dist/node_identity.h"
 #include "config_acme.h"
 
-enum { FILE_MAX_BYTES = 4 * 1024 * 1024, REPORT_MAX_BYTES = 64 * 1024, SECRET_FILE_MAX_BYTES = 4096, LISTENERS_MAX = 8 };
+enum {
+    FILE_MAX_BYTES = 4 * 1024 * 1024,
+    REPORT_MAX_BYTES = 64 * 1024,
+    SECRET_FILE_MAX_BYTES = 4096,
+    LISTENERS_MAX = 8
+};
 enum { PROBLEMS_MAX = 20 };
 
 void config_report_init(struct config_report *r)
@@ -33,8 +38,8 @@ void config_report_fini(struct config_report *r)
     buf_fini(&r->advice);
 }
 
-static void PRINTF_LIKE(5, 0) add_line(struct config_report *r, const char *name, size_t line, const char *word,
-                                       const char *fmt, va_list ap)
+static void PRINTF_LIKE(5, 0)
+    add_line(struct config_report *r, const char *name, size_t line, const char *word, const char *fmt, va_list ap)
 {
     /* Flags become a text that the user never sees. */
     if (line && strncmp(name, "--", 2) != 0 && strcmp(name, CONFIG_RUN_NAME) != 0)
@@ -185,7 +190,8 @@ void config_check_secret(const struct config_source *source, const char *path, c
                        "%s: this text itself is the secret; a variable is written ${NAME}", path);
     else if (!place->from_variable)
         config_warning(source->report, source->name, place->line,
-                       "%s: whoever reads this file can %s; %s_file keeps it apart", path, risk, strrchr(path, '.') + 1);
+                       "%s: whoever reads this file can %s; %s_file keeps it apart", path, risk,
+                       strrchr(path, '.') + 1);
     if (has_outer_space(slice_str(secret)))
         config_warning(source->report, source->name, place->line, "%s: begins or ends with white space", path);
 }
@@ -203,8 +209,7 @@ static void check_service(const struct whole *w, uint32_t i, struct map *seen)
     const struct service_settings *s = &w->c->services[i];
     if (!s->version_module != !s->version_function) {
         const char *has = s->version_module ? "version_module" : "version_function";
-        config_error(w->report, w->name, line_at(w, "services", i, has),
-                     "services[%u]: %s needs %s beside it", i, has,
+        config_error(w->report, w->name, line_at(w, "services", i, has), "services[%u]: %s needs %s beside it", i, has,
                      s->version_module ? "version_function" : "version_module");
     }
     if (!s->nodes_module != !s->nodes_function || (s->nodes_args.len && !s->nodes_module))
@@ -236,7 +241,8 @@ static void check_socket(const struct whole *w, uint32_t i)
     for (uint32_t k = 0; k < i; k++)
         if (strcmp(s->path, w->c->sockets[k].path) == 0)
             config_error(w->report, w->name, line, "sockets[%u]: the path %s is listed twice", i, s->path);
-    config_check_origin(w->c, i, w->name, line_at(w, "sockets", i, s->origins_count ? "origins" : "check_origin"), w->report);
+    config_check_origin(w->c, i, w->name, line_at(w, "sockets", i, s->origins_count ? "origins" : "check_origin"),
+                        w->report);
     for (uint32_t k = 0; k < s->auth_count; k++)
         config_check_auth(w->c, i, k, w->source, line_at(w, "sockets", i, "auth"));
     config_check_refusals(w->c, i, w->name, line_at(w, "sockets", i, "refusals"), w->report);
@@ -310,15 +316,21 @@ static void check_listener(const struct whole *w, uint32_t i)
         config_error(w->report, w->name, line, "%s: tls_client_ca needs tls_certificate and tls_key", name);
     if (l.https_redirect && config_certificate_count(&l))
         config_error(w->report, w->name, line, "%s: https_redirect is for a port without TLS", name);
+    else if (l.https_redirect && l.https_redirect == l.port && !w->c->listen.trusted_proxies_count)
+        config_warning(w->report, w->name, line,
+                       "%s: port %u redirects to itself; give https_redirect the port with TLS", name, l.port);
     if (is_on(l.proxy_protocol) && !w->c->listen.trusted_proxies_count)
-        config_error(w->report, w->name, line, "%s: proxy_protocol needs listen.trusted_proxies: whom to believe", name);
+        config_error(w->report, w->name, line, "%s: proxy_protocol needs listen.trusted_proxies: whom to believe",
+                     name);
     for (uint32_t k = 0; k < i; k++) {
         const struct listener_settings other = config_listener(w->c, k);
         if (l.port && l.port == other.port && strcmp(l.address, other.address) == 0)
             config_error(w->report, w->name, line, "%s: %s port %u is listed twice", name, l.address, l.port);
-        else if (l.port && l.port == other.port && (includes(l.address, other.address) || includes(other.address, l.address)))
-            config_warning(w->report, w->name, line, "%s: %s and %s overlap on port %u, so only one of them can be opened",
-                           name, other.address, l.address, l.port);
+        else if (l.port && l.port == other.port &&
+                 (includes(l.address, other.address) || includes(other.address, l.address)))
+            config_warning(w->report, w->name, line,
+                           "%s: %s and %s overlap on port %u, so only one of them can be opened", name, other.address,
+                           l.address, l.port);
     }
 }
 
@@ -349,7 +361,8 @@ static void check_admin(const struct whole *w)
     if (a->port && !a->token_file && !config_is_loopback(a->address))
         config_warning(w->report, w->name, line,
                        "admin: whoever reaches %s port %u can read the metrics and the list of functions; "
-                       "admin.token_file keeps others out", a->address, a->port);
+                       "admin.token_file keeps others out",
+                       a->address, a->port);
 }
 
 static void check_presence(const struct whole *w, uint32_t i)
@@ -357,8 +370,8 @@ static void check_presence(const struct whole *w, uint32_t i)
     const struct presence_settings *p = &w->c->presence[i];
     struct slice ref;
     if (p->meta.len && term_map_get(buf_slice(&p->meta), "phx_ref", &ref))
-        config_error(w->report, w->name, line_at(w, "presence", i, "meta"), "presence[%u].meta: phx_ref is set by the gateway",
-                     i);
+        config_error(w->report, w->name, line_at(w, "presence", i, "meta"),
+                     "presence[%u].meta: phx_ref is set by the gateway", i);
     for (uint32_t k = 0; k < i; k++)
         if (strcmp(p->module, w->c->presence[k].module) == 0)
             config_error(w->report, w->name, line_at(w, "presence", i, "module"), "presence[%u]: %s is listed twice", i,
@@ -373,9 +386,11 @@ static void advise_order(const struct whole *w, uint32_t i)
         snprintf(order, sizeof(order), "channels[%u].in_order", k);
         snprintf(topic, sizeof(topic), "channels[%u].topic", k);
         if (!line_at(w, "sockets", i, order))
-            buf_printf(&w->report->advice,
-                       "%s:%zu: note: sockets[%u].%s is not set, so sync calls may overtake each other; true runs them in "
-                       "order, as PhoenixGenApi does\n", w->name, line_at(w, "sockets", i, topic), i, order);
+            buf_printf(
+                &w->report->advice,
+                "%s:%zu: note: sockets[%u].%s is not set, so sync calls may overtake each other; true runs them in "
+                "order, as PhoenixGenApi does\n",
+                w->name, line_at(w, "sockets", i, topic), i, order);
     }
 }
 
@@ -387,7 +402,8 @@ struct node_lists {
     size_t pattern_line;
 };
 
-static void check_node_list(struct node_lists *all, const char *owner, const char *key, char *const *nodes, uint32_t count)
+static void check_node_list(struct node_lists *all, const char *owner, const char *key, char *const *nodes,
+                            uint32_t count)
 {
     const struct whole *w = all->w;
     char path[96];
@@ -399,8 +415,10 @@ static void check_node_list(struct node_lists *all, const char *owner, const cha
         bool is_name = node_address_parse(slice_str(nodes[i]), &at) == BG_OK;
         all->has_name = all->has_name || is_name;
         if (is_name && needs_port && !at.port && !(w->c->node.name && strcmp(at.name, w->c->node.name) == 0))
-            config_error(w->report, w->name, line, "%s: with node.epmd false the node %s needs its port, as in %s:9100, or "
-                         "discovery.port", owner, nodes[i], nodes[i]);
+            config_error(w->report, w->name, line,
+                         "%s: with node.epmd false the node %s needs its port, as in %s:9100, or "
+                         "discovery.port",
+                         owner, nodes[i], nodes[i]);
         if (!is_name && !all->pattern) {
             all->pattern = nodes[i];
             all->pattern_line = line;
@@ -447,7 +465,8 @@ static void check_node_lists(const struct whole *w)
     if (all.pattern && !all.has_name && !c->discovery.dns_count)
         config_warning(w->report, w->name, all.pattern_line,
                        "nothing looks for nodes that fit %s; set discovery.dns or discovery.nodes (with flags alone, "
-                       "DNS_CLUSTER_QUERY)", all.pattern);
+                       "DNS_CLUSTER_QUERY)",
+                       all.pattern);
     if (c->fleet && !all.pattern && !all.has_name && !c->requests.code_nodes_count)
         config_warning(w->report, w->name, config_line_of(w->source, "fleet"),
                        "fleet: no node is listed through which this member could find the others; set node.gateways");
@@ -465,7 +484,8 @@ static void check_whole(const struct whole *w)
     check_services(w);
     check_node_lists(w);
     if (w->c->listeners_count > LISTENERS_MAX)
-        config_error(w->report, w->name, config_line_of(w->source, "listeners"), "listeners: more than %d", LISTENERS_MAX);
+        config_error(w->report, w->name, config_line_of(w->source, "listeners"), "listeners: more than %d",
+                     LISTENERS_MAX);
     for (uint32_t i = 0; i <= w->c->listeners_count && i <= LISTENERS_MAX; i++)
         check_listener(w, i);
     check_admin(w);
@@ -486,6 +506,7 @@ struct listener_settings config_listener(const struct server_config *c, uint32_t
     return (struct listener_settings){
         .address = l->address,
         .port = l->port,
+        .has_acme = c->acme.hosts_count > 0,
         .tls_certificate = l->tls_certificate,
         .tls_key = l->tls_key,
         .tls_certificates = l->tls_certificates,
@@ -499,7 +520,7 @@ struct listener_settings config_listener(const struct server_config *c, uint32_t
 
 uint32_t config_certificate_count(const struct listener_settings *l)
 {
-    return (l->tls_certificate ? 1 : 0) + l->tls_certificates_count;
+    return (l->has_acme ? 1 : 0) + (l->tls_certificate ? 1 : 0) + l->tls_certificates_count;
 }
 
 bool config_listens_with_tls(const struct server_config *c)
@@ -519,8 +540,8 @@ bool config_has_ipv4_port(const struct server_config *c, uint16_t port)
 /* ---- deprecated options -------------------------------------------------------------------------------- */
 
 static const char client_limit[] = "requests.max_in_flight_per_client";
-static const char *const deprecated_limits[] = {"requests.max_in_flight_per_channel", "requests.max_in_flight_per_socket",
-                                                "requests.max_in_flight_per_user"};
+static const char *const deprecated_limits[] = {"requests.max_in_flight_per_channel",
+                                                "requests.max_in_flight_per_socket", "requests.max_in_flight_per_user"};
 
 bool config_is_deprecated_limit(const char *text)
 {
@@ -550,7 +571,8 @@ static void apply_deprecated_limits(struct server_config *c, const struct whole 
         if (!config_is_deprecated_limit(c->limits.dry_run[i]))
             continue;
         config_warning(w->report, w->name, config_line_of(w->source, "limits.dry_run"),
-                       "limits.dry_run: %s is deprecated; %s runs dry in its place", c->limits.dry_run[i], client_limit);
+                       "limits.dry_run: %s is deprecated; %s runs dry in its place", c->limits.dry_run[i],
+                       client_limit);
         config_replace_text(&c->limits.dry_run[i], client_limit);
     }
 }
@@ -609,6 +631,16 @@ static void warn_of_open_pushes(const struct whole *w)
                        "false to refuse them, or push.token to guard them");
 }
 
+static void warn_of_tiny_budget(const struct whole *w)
+{
+    enum { ONE_ANSWER_BYTES = 1024 };
+    uint32_t bytes = w->c->limits.max_unsent_bytes;
+    if (bytes && bytes < ONE_ANSWER_BYTES)
+        config_warning(w->report, w->name, config_line_of(w->source, "limits.max_unsent_bytes"),
+                       "limits.max_unsent_bytes: all clients share these %u bytes; for %u MiB write %u", bytes, bytes,
+                       bytes << 20);
+}
+
 /* ---- parse, read, free --------------------------------------------------------------------------------- */
 
 /* Replaces the word among the trusted proxies by the ranges that are not routed on the internet. */
@@ -653,6 +685,7 @@ static struct server_config *parse(struct config_source source, struct slice tex
         check_endpoints(&whole);
         check_pages(&whole);
         warn_of_open_pushes(&whole);
+        warn_of_tiny_budget(&whole);
         check_whole(&whole);
     }
     if (report->errors > PROBLEMS_MAX)
@@ -683,8 +716,8 @@ struct server_config *config_load_with(const char *path, const char *defaults, s
     return config_load_between(path, SLICE_NONE, SLICE_NONE, defaults, report);
 }
 
-struct server_config *config_load_between(const char *path, struct slice below, struct slice above, const char *defaults,
-                                          struct config_report *report)
+struct server_config *config_load_between(const char *path, struct slice below, struct slice above,
+                                          const char *defaults, struct config_report *report)
 {
     const struct config_source source = {
         .name = path ? path : CONFIG_RUN_NAME, .below = below, .above = above, .defaults = defaults, .report = report};
@@ -727,8 +760,11 @@ static void free_section(const struct section *s, char *object)
 
 void config_free(struct server_config *c)
 {
-    if (c)
-        free_section(&config_section, (char *)c);
+    if (!c)
+        return;
+    free_section(&config_section, (char *)c);
+    free(c->acme.authority_folder);
+    free(c->acme.certificate_file);
     free(c);
 }
 
@@ -810,8 +846,8 @@ static bool in_group(gid_t gid)
     return gid == getegid();
 }
 
-/* Keys that belong to root and are read by way of our group are as they should be; root cannot tell whose group it is. What
- * is advised must leave the file readable for us. */
+/* Keys that belong to root and are read by way of our group are as they should be; root cannot tell whose group it is.
+ * What is advised must leave the file readable for us. */
 static void check_mode(const char *name, const char *path, const struct stat *st, struct config_report *report)
 {
     bool group_is_ours = geteuid() == 0 || in_group(st->st_gid);
@@ -900,6 +936,21 @@ static void drop_trailing_space(struct buf *secret)
         secret->len--;
 }
 
+/* A line of a shell or of a .env file. No name of a variable without `_` is looked for, since base64 may begin so. */
+static void warn_of_shell_syntax(const char *path, struct slice secret, struct config_report *report)
+{
+    size_t name_len = 0;
+    bool is_quoted = secret.len > 2 && (secret.ptr[0] == '"' || secret.ptr[0] == '\'') &&
+                     secret.ptr[secret.len - 1] == secret.ptr[0];
+    slice_take(&secret, SLICE_LIT("export "));
+    while (name_len < secret.len && (isupper((unsigned char)secret.ptr[name_len]) || secret.ptr[name_len] == '_'))
+        name_len++;
+    bool is_assigned = name_len + 1 < secret.len && secret.ptr[name_len] == '=' && memchr(secret.ptr, '_', name_len);
+    if (is_quoted || is_assigned)
+        config_warning(report, path, 0, "the secret %s, which counts as a part of it; write only the value",
+                       is_quoted ? "stands in quotes" : "begins with NAME=");
+}
+
 static int load_secret(const char *path, bool trims, struct buf *secret, struct config_report *report)
 {
     struct stat st;
@@ -908,6 +959,7 @@ static int load_secret(const char *path, bool trims, struct buf *secret, struct 
     if (trims)
         drop_trailing_space(secret);
     secret->len = trim_secret(path, buf_slice(secret), report).len;
+    warn_of_shell_syntax(path, buf_slice(secret), report);
     if (secret->len == 0)
         config_error(report, path, 0, "is no secret file: it is empty");
     else
@@ -944,7 +996,8 @@ int config_push_token(struct server_config *c, const struct config_overrides *o,
 
 /* ---- the table, for its tests -------------------------------------------------------------------------- */
 
-static const char *const kind_name[] = {"string", "number", "true or false", "one of", "section", "list of sections",
+static const char *const kind_name[] = {"string",          "number",         "true or false",
+                                        "one of",          "section",        "list of sections",
                                         "list of strings", "list of values", "names with values"};
 
 static void describe(const struct option *o, struct config_option *out)
@@ -960,7 +1013,9 @@ static void describe(const struct option *o, struct config_option *out)
         snprintf(out->fallback, sizeof(out->fallback), "%llu", (unsigned long long)o->fallback);
     else if (o->kind == OPT_SWITCH)
         snprintf(out->fallback, sizeof(out->fallback), "%s",
-                 o->fallback == TOGGLE_ON ? "true" : o->fallback == TOGGLE_OFF ? "false" : "");
+                 o->fallback == TOGGLE_ON    ? "true"
+                 : o->fallback == TOGGLE_OFF ? "false"
+                                             : "");
     else if (o->kind == OPT_WORD)
         snprintf(out->fallback, sizeof(out->fallback), "%s", o->words[0]);
     else

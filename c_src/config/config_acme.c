@@ -10,7 +10,7 @@
 #include "codec/ip_address.h"
 #include "net/http_client.h"
 
-enum { HTTP_PORT = 80, NAME_BYTES_MAX = 253, LABEL_BYTES_MAX = 63 };
+enum { HTTP_PORT = 80, HTTPS_PORT = 443, NAME_BYTES_MAX = 253, LABEL_BYTES_MAX = 63 };
 
 static bool is_label(struct slice label)
 {
@@ -49,8 +49,6 @@ static const char *contradiction(const struct server_config *c)
     if (c->fleet)
         return "does not go with fleet, since a challenge may reach any gateway; end TLS at the load balancer, or give "
                "each gateway listen.tls_certificate";
-    if (c->listen.tls_certificate || c->listen.tls_key)
-        return "replaces listen.tls_certificate and tls_key; remove them, or move them to listen.tls_certificates";
     if (c->listen.acme_webroot)
         return "answers the challenges itself; remove listen.acme_webroot";
     if (c->listen.port == HTTP_PORT)
@@ -134,10 +132,31 @@ static void set_files(struct server_config *c)
     acme_target_digest(&(struct acme_target){c->acme.url, c->acme.hosts, 0}, digest);
     (void)snprintf(path, sizeof(path), "%s/%.*s-%.8s", c->acme.folder,
                    host_len < LABEL_BYTES_MAX ? (int)host_len : LABEL_BYTES_MAX, host, digest);
-    config_replace_text(&c->listen.acme_webroot, path);
-    (void)snprintf(path, sizeof(path), "%s/" ACME_CERTIFICATE_FILE, c->listen.acme_webroot);
-    config_replace_text(&c->listen.tls_certificate, path);
-    config_replace_text(&c->listen.tls_key, path);
+    config_replace_text(&c->acme.authority_folder, path);
+    (void)snprintf(path, sizeof(path), "%s/" ACME_CERTIFICATE_FILE, c->acme.authority_folder);
+    config_replace_text(&c->acme.certificate_file, path);
+}
+
+/* Where ports are forwarded, the file says so by a port with https_redirect. */
+static void warn_of_unusual_port(const struct server_config *c, const struct config_source *source)
+{
+    for (uint32_t i = 0; i < c->listeners_count; i++)
+        if (c->listeners[i].https_redirect)
+            return;
+    if (c->listen.port != HTTPS_PORT)
+        config_warning(source->report, source->name, config_line_of(source, "listen.port"),
+                       "listen.port: with acme, port %u serves HTTPS and 443 stays closed; remove listen.port",
+                       c->listen.port);
+}
+
+/* An authority of one's own may issue for any name. */
+static void warn_of_private_names(const struct server_config *c, const struct config_source *source)
+{
+    for (uint32_t i = 0; strstr(c->acme.url, ".letsencrypt.org/") && i < c->acme.hosts_count; i++)
+        if (!strchr(c->acme.hosts[i], '.'))
+            config_warning(source->report, source->name, config_line_of(source, "acme.hosts"),
+                           "acme.hosts: Let's Encrypt issues no certificate for %s; give a public name",
+                           c->acme.hosts[i]);
 }
 
 static void expand(struct server_config *c, const struct config_source *source)
@@ -152,6 +171,8 @@ static void expand(struct server_config *c, const struct config_source *source)
     normalize_hosts(&c->acme);
     set_files(c);
     warn_of_plain_twin(c, source);
+    warn_of_unusual_port(c, source);
+    warn_of_private_names(c, source);
     add_http_port(c);
 }
 
@@ -181,7 +202,7 @@ void config_expand_acme(struct server_config *c, const struct config_source *sou
 {
     if (c->acme.hosts_count)
         expand(c, source);
-    if (c->listen.acme_webroot)
+    if (c->listen.acme_webroot || c->acme.authority_folder)
         warn_of_hidden_challenges(c, source);
 }
 
@@ -195,6 +216,6 @@ void config_check_acme_files(const struct server_config *c, struct config_report
         config_note(report, true, "acme.ca_file", e.text);
     if (!http_client_proxy_valid())
         config_note(report, true, "acme", "HTTPS_PROXY names no usable proxy");
-    if (acme_store_check(c->listen.acme_webroot, &e) != BG_OK)
+    if (acme_store_check(c->acme.authority_folder, &e) != BG_OK)
         config_note(report, false, "acme.folder", e.text);
 }

@@ -328,6 +328,13 @@ static const struct option *option_named(const struct section *s, struct slice k
     return NULL;
 }
 
+/* As tls_key does for key. */
+static bool adds_a_prefix(const char *text, const char *key)
+{
+    const char *underscore = strchr(text, '_');
+    return underscore && strcmp(underscore + 1, key) == 0;
+}
+
 /* Names the nearest key, or else the section that has this key, or else all keys. The import's marker is no typo
  * (N-075). */
 static void report_unknown(struct reader *r, const struct section *s, const struct config_node *key)
@@ -344,11 +351,15 @@ static void report_unknown(struct reader *r, const struct section *s, const stru
     unsigned best = (unsigned)(key->text.len < 6 ? 2 : strlen(text) / 3);
     for (uint32_t i = 0; i < s->count; i++)
         snprintf(advice + strlen(advice), sizeof(advice) - strlen(advice), "%s%s", i ? ", " : "", s->options[i].key);
-    for (uint32_t i = config_section.count; i-- > 0;)
-        if (option_named(config_section.options[i].child, key->text))
-            snprintf(advice, sizeof(advice), "it belongs in \"%s\"", config_section.options[i].key);
+    for (uint32_t i = config_section.count; i-- > 0;) {
+        if (!option_named(config_section.options[i].child, key->text))
+            continue;
+        snprintf(advice, sizeof(advice), "it belongs in \"%s\"", config_section.options[i].key);
+        best = 1; /* A real key is more likely misplaced than mistyped twice. */
+    }
     for (uint32_t i = s->count; i-- > 0;) {
-        unsigned distance = word_distance(text, s->options[i].key);
+        bool is_short_form = s != &config_section && adds_a_prefix(text, s->options[i].key);
+        unsigned distance = is_short_form ? 1 : word_distance(text, s->options[i].key);
         if (distance <= best) {
             best = distance;
             snprintf(advice, sizeof(advice), "did you mean \"%s\"?", s->options[i].key);

@@ -8,23 +8,23 @@
 #include <ctype.h>
 #include <stdlib.h>
 
-#include "codec/baggage.h"
-#include "codec/host_name.h"
-#include "codec/ip_address.h"
-#include "codec/http_head.h"
 #include "auth/jwt.h"
+#include "auth/phoenix_token.h"
 #include "base/limit.h"
 #include "base/text.h"
 #include "cluster/discovery/node_pattern.h"
 #include "cluster/dist/node_identity.h"
-#include "functions/routes/node_selector.h"
+#include "codec/baggage.h"
+#include "codec/host_name.h"
+#include "codec/http_head.h"
+#include "codec/ip_address.h"
 #include "codec/origin.h"
-#include "auth/phoenix_token.h"
-#include "functions/rules/rate_limiter.h"
-#include "messaging/relay/relay.h"
-#include "functions/request/request.h"
 #include "codec/topic.h"
 #include "config_acme.h"
+#include "functions/request/request.h"
+#include "functions/routes/node_selector.h"
+#include "functions/rules/rate_limiter.h"
+#include "messaging/relay/relay.h"
 #include "net/http_client.h"
 
 /* ---- checks -------------------------------------------------------------------------------------------- */
@@ -130,8 +130,9 @@ static const char *check_digest(const char *text)
 
 static const char *check_algorithm(const char *text)
 {
-    return jwt_algorithm_known(text) ? NULL : "is not known; use HS256, HS384, HS512, RS256, RS384, RS512, PS256, PS384, "
-                                              "PS512, ES256, ES384, ES512 or EdDSA";
+    return jwt_algorithm_known(text) ? NULL
+                                     : "is not known; use HS256, HS384, HS512, RS256, RS384, RS512, PS256, PS384, "
+                                       "PS512, ES256, ES384, ES512 or EdDSA";
 }
 
 static const char *check_origin(const char *text)
@@ -142,9 +143,17 @@ static const char *check_origin(const char *text)
     return "is neither true, false, conn nor remote; a list of origins goes into origins";
 }
 
+static const char *check_redirect_host(const char *text)
+{
+    return config_check_acme_host(text) ? "is not one host name; write it as www.example.com" : NULL;
+}
+
 static const char *check_origin_pattern(const char *text)
 {
     struct origin o;
+    size_t len = strlen(text);
+    if (len > 1 && text[len - 1] == '/' && origin_parse_pattern(slice_make(text, len - 1), &o) == BG_OK)
+        return "is not an origin; remove the slash at its end";
     return origin_parse_pattern(slice_str(text), &o) == BG_OK
                ? NULL
                : "is not an origin; write //example.com, //*.example.com or https://example.com:888";
@@ -158,8 +167,9 @@ static const char *check_topic(const char *text)
         return "may hold one * only, at its end";
     if (user && strstr(user + 1, TOPIC_USER_ID))
         return "may hold {user_id} only once";
-    return user && user + strlen(TOPIC_USER_ID) == star ? "must have something between {user_id} and *, as in user:{user_id}:*"
-                                                        : NULL;
+    return user && user + strlen(TOPIC_USER_ID) == star
+               ? "must have something between {user_id} and *, as in user:{user_id}:*"
+               : NULL;
 }
 
 static const char *check_socket_id(const char *text)
@@ -219,7 +229,7 @@ static const char *check_mfa_rule(const char *text)
 static const char *check_admin_action(const char *text)
 {
     static const char *const actions[] = {"change_detail_error", "update_rate_limit_config", "push_config",
-                                          "enable_tracing", "disable_tracing", "relay"};
+                                          "enable_tracing",      "disable_tracing",          "relay"};
     if (slice_among(slice_str(text), actions, ARRAY_SIZE(actions)))
         return NULL;
     return "is no admin action; use change_detail_error, update_rate_limit_config, push_config, enable_tracing, "
@@ -230,7 +240,7 @@ const char *config_check_level(const char *text)
 {
     enum log_level level;
     return log_level_parse(slice_str(text), &level) == BG_OK ? NULL
-                                                            : "is not a level; use debug, info, warning or error";
+                                                             : "is not a level; use debug, info, warning or error";
 }
 
 const char *config_check_endpoint(const char *text)
@@ -287,7 +297,8 @@ static const char *check_log_format(const char *text)
     return strcmp(text, "logfmt") == 0 || strcmp(text, "json") == 0 ? NULL : "is not a format; use logfmt or json";
 }
 
-/* Their state is not in the join alone: a client that did not join itself again would go on with a wrong one (H-092). */
+/* Their state is not in the join alone: a client that did not join itself again would go on with a wrong one (H-092).
+ */
 static const char *check_rejoin_topic(const char *text)
 {
     static const char *const never[] = {"lv:", "lvu:", "__absinthe__"};
@@ -332,8 +343,9 @@ static const char *check_fleet(const char *text)
 static const char *check_rate_key(const char *text)
 {
     struct rate_key key;
-    return rate_key_parse(slice_str(text), &key) == BG_OK ? NULL
-                                                         : "is not a key; use user_id, device_id, ip_address or args.NAME";
+    return rate_key_parse(slice_str(text), &key) == BG_OK
+               ? NULL
+               : "is not a key; use user_id, device_id, ip_address or args.NAME";
 }
 
 static const char *check_limit(const char *text)
@@ -360,7 +372,8 @@ static const char *check_relay_function(const char *text)
 {
     return relay_function_of(slice_str(text)) != RELAY_FUNCTIONS
                ? NULL
-               : "is not known; use relay_msg, create_group, delete_group, group_info, join_group, leave_group, accept_member, "
+               : "is not known; use relay_msg, create_group, delete_group, group_info, join_group, leave_group, "
+                 "accept_member, "
                  "mute_member or unmute_member";
 }
 
@@ -405,7 +418,8 @@ const char *config_release_default(const struct option *o, unsigned rank)
 
 uint32_t config_http2_idle_ms(const struct server_config *c)
 {
-    bool follows_keep_alive = !c->listen.http2_idle_ms && config_release_rank(c->defaults) >= config_release_rank("0.9");
+    bool follows_keep_alive =
+        !c->listen.http2_idle_ms && config_release_rank(c->defaults) >= config_release_rank("0.9");
     return follows_keep_alive ? c->listen.keep_alive_ms : c->listen.http2_idle_ms;
 }
 
@@ -426,12 +440,13 @@ enum { MiB = 1024 * 1024, TEXT_MAX = 1024, ITEMS_MAX = 10000 };
 #define WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})
 
 #define AT(k, s, m) .kind = (k), .key = #m, .offset = offsetof(struct s, m), .size = sizeof(((struct s *)0)->m)
-#define LIST_AT(k, s, m) \
-    .kind = (k), .key = #m, .offset = offsetof(struct s, m), .size = sizeof(*((struct s *)0)->m), \
+#define LIST_AT(k, s, m)                                                                                               \
+    .kind = (k), .key = #m, .offset = offsetof(struct s, m), .size = sizeof(*((struct s *)0)->m),                      \
     .count_offset = offsetof(struct s, m##_count), .min = 1, .max = ITEMS_MAX
-#define RULE_TEXT(s, m, most, def, chk, ...) \
+#define RULE_TEXT(s, m, most, def, chk, ...)                                                                           \
     AT(OPT_TEXT, s, m), .min = 1, .max = (most), .text_fallback = (def), .check = (chk), __VA_ARGS__
-#define RULE_NUMBER(s, m, lo, hi, def, ...) AT(OPT_NUMBER, s, m), .min = (lo), .max = (hi), .fallback = (def), __VA_ARGS__
+#define RULE_NUMBER(s, m, lo, hi, def, ...)                                                                            \
+    AT(OPT_NUMBER, s, m), .min = (lo), .max = (hi), .fallback = (def), __VA_ARGS__
 #define RULE_PORT(s, m, ...) AT(OPT_NUMBER, s, m), .max = UINT16_MAX, __VA_ARGS__
 #define RULE_SWITCH(s, m, def, ...) AT(OPT_SWITCH, s, m), .fallback = (def), __VA_ARGS__
 #define RULE_WORD(s, m, type, list, ...) AT(OPT_WORD, s, m), .words = (list), __VA_ARGS__
@@ -443,8 +458,9 @@ enum { MiB = 1024 * 1024, TEXT_MAX = 1024, ITEMS_MAX = 10000 };
 
 #define ROWS(s) static const struct option s##_options[] = {
 #define ROW(kind, ...) {RULE_##kind(__VA_ARGS__, )},
-#define END_ROWS(s) \
-    }; \
+#define END_ROWS(s)                                                                                                    \
+    }                                                                                                                  \
+    ;                                                                                                                  \
     __attribute__((unused)) static const struct section s##_section = {s##_options, ARRAY_SIZE(s##_options)};
 #include "config/options.def"
 

@@ -35,12 +35,13 @@ struct option {
     const char *text_fallback;
     option_check_fn *check;
     const char *const *words; /* of OPT_WORD, up to NULL */
-    const char *const *since; /* the arguments of SINCE in options.def, up to NULL; NULL: `defaults` does not change it */
+    const char *const
+        *since; /* the arguments of SINCE in options.def, up to NULL; NULL: `defaults` does not change it */
     const struct section *child;
     bool guard; /* an empty value is an error, not the default */
     bool required;
     bool single; /* One text may stand for a list of one. */
-    bool live; /* a reload can change it; for a list: and everything inside */
+    bool live;   /* a reload can change it; for a list: and everything inside */
 };
 
 /* One mapping of the file. */
@@ -51,9 +52,11 @@ struct section {
 
 extern const struct section config_section; /* the whole file */
 
-/* Returns the position of a release among those that `defaults` knows, from 1. Returns 0 for NULL and any other text. */
+/* Returns the position of a release among those that `defaults` knows, from 1. Returns 0 for NULL and any other text.
+ */
 unsigned config_release_rank(const char *release);
-/* Returns the default that the release of this rank gives the option, written as in a file, or NULL for the row's own. */
+/* Returns the default that the release of this rank gives the option, written as in a file, or NULL for the row's own.
+ */
 const char *config_release_default(const struct option *o, unsigned rank);
 
 /* Where the file states an option. */
@@ -64,9 +67,9 @@ struct config_place {
 
 /* A file that is being read. */
 struct config_source {
-    const char *name; /* for messages */
+    const char *name;          /* for messages */
     struct slice below, above; /* texts for config_document_lay_between(), or none */
-    const char *defaults; /* a known release, which wins over the file's `defaults`; may be NULL */
+    const char *defaults;      /* a known release, which wins over the file's `defaults`; may be NULL */
     struct config_report *report;
     struct map places; /* from a path such as sockets[0].path to its struct config_place, which the map owns */
 };
@@ -76,7 +79,8 @@ struct config_source {
 void config_read(struct config_source *source, struct slice text, struct server_config *c);
 /* Returns the line of the option with that path, or 0 if the file does not state it. */
 size_t config_line_of(const struct config_source *source, const char *path);
-/* Warns about a secret that stands in the file itself, or that looks like a mistake. risk says what its reader can do. */
+/* Warns about a secret that stands in the file itself, or that looks like a mistake. risk says what its reader can do.
+ */
 void config_check_secret(const struct config_source *source, const char *path, const char *secret, const char *risk);
 
 /* Adds one line to the report: "NAME:LINE: TEXT", or "NAME: TEXT" for line 0; warning adds the word. */
@@ -90,9 +94,6 @@ const char *config_check_level(const char *text);
 const char *config_check_endpoint(const char *text);
 const char *config_check_name(const char *text);
 const char *config_check_attributes(const char *text);
-
-/* Tells whether only this machine can reach the IP address. */
-bool config_is_loopback(const char *address);
 
 /* Whether text names one of the deprecated limits that requests.max_in_flight_per_client replaces. */
 bool config_is_deprecated_limit(const char *text);
@@ -108,13 +109,14 @@ void config_check_api(const struct server_config *c, const struct config_source 
 
 /* config_otel.c */
 bool config_is_header_name(struct slice name);
-void config_take_otel(struct opentelemetry_settings *t, const struct otel_environment *env, struct config_report *report);
+void config_take_otel(struct opentelemetry_settings *t, const struct otel_environment *env,
+                      struct config_report *report);
 
 /* config_auth.c */
 bool config_auth_type_known(const char *text);
 /* What only the whole entry can tell: reports what is missing and what does not belong. */
-void config_check_auth(const struct server_config *c, uint32_t socket, uint32_t method, const struct config_source *source,
-                       size_t line);
+void config_check_auth(const struct server_config *c, uint32_t socket, uint32_t method,
+                       const struct config_source *source, size_t line);
 void config_check_join(const struct server_config *c, uint32_t socket, uint32_t channel, const char *name, size_t line,
                        struct config_report *r);
 void config_check_refusals(const struct server_config *c, uint32_t socket, const char *name, size_t line,

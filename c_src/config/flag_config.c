@@ -30,6 +30,8 @@ static const struct {
     [FLAG_ADDRESS] = {"address", "listen.address", false},
     [FLAG_PORT] = {"port", "listen.port", false},
     [FLAG_HTTPS] = {"https", "acme.hosts", false},
+    [FLAG_CA_URL] = {"ca-url", "acme.url", false},
+    [FLAG_REDIRECT_HOST] = {"redirect-host", "listen.redirect_hosts", false},
     [FLAG_TRUSTED_PROXY] = {"trusted-proxy", "listen.trusted_proxies", false},
     [FLAG_CLIENT_ADDRESS_HEADER] = {"client-address-header", "listen.client_address_header", false},
     [FLAG_DRAIN_TIMEOUT_MS] = {"drain-timeout-ms", "drain.timeout_ms", false},
@@ -138,6 +140,8 @@ int flags_check(const struct flags *f, bool has_file, struct err *e)
         return err_set(e, BG_EINVAL, 0, "--service needs --service-node, as in --service-node 'myapp*@*'");
     if (service_seen && !has(f, FLAG_AUTH))
         return err_set(e, BG_EINVAL, 0, "--service needs --auth: token:SALT, remote:MODULE.FUNCTION or param:NAME");
+    if (has(f, FLAG_CA_URL) && !has(f, FLAG_HTTPS))
+        return err_set(e, BG_EINVAL, 0, "--ca-url goes with --https; in a file it is acme.url");
     if (has(f, FLAG_ADMIN_ADDRESS) && !has(f, FLAG_ADMIN_PORT))
         return err_set(e, BG_EINVAL, 0, "--admin-address needs --admin-port");
     return BG_OK;
@@ -304,6 +308,8 @@ static void put_common(struct buf *yaml, const struct flags *f, const char *defa
     if (has(f, FLAG_HTTPS)) {
         buf_puts(yaml, "acme: {");
         put_list(yaml, "hosts", f, FLAG_HTTPS);
+        put_pair(yaml, "url", value_of(f, FLAG_CA_URL, NULL));
+        buf_puts(yaml, has(f, FLAG_ADDRESS) ? "publish_development: true, " : "");
         buf_puts(yaml, "}\n");
     }
     buf_puts(yaml, "drain: {");
@@ -316,6 +322,8 @@ static void put_common(struct buf *yaml, const struct flags *f, const char *defa
     put_pair(yaml, "port", value_of(f, FLAG_PORT, default_port));
     put_pair(yaml, "address", value_of(f, FLAG_ADDRESS, NULL));
     put_pair(yaml, "client_address_header", value_of(f, FLAG_CLIENT_ADDRESS_HEADER, NULL));
+    if (has(f, FLAG_REDIRECT_HOST))
+        put_list(yaml, "redirect_hosts", f, FLAG_REDIRECT_HOST);
     put_list(yaml, "trusted_proxies", f, FLAG_TRUSTED_PROXY);
     buf_puts(yaml, "}\nadmin: {");
     put_pair(yaml, "port", value_of(f, FLAG_ADMIN_PORT, NULL));

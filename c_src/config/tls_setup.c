@@ -26,6 +26,8 @@ struct tls_options tls_node_options(const struct node_settings *n)
 
 struct tls_options tls_listener_options(const struct server_config *c, const struct listener_settings *l)
 {
+    bool names_managed_file =
+        c->acme.hosts_count && slice_is(slice_optional(l->tls_certificate), c->acme.certificate_file);
     bool offers_http2 = config_has_pages(c) && (config_certificate_count(l) || is_on(c->listen.h2c));
     return (struct tls_options){
         .certificate = l->tls_certificate,
@@ -33,7 +35,8 @@ struct tls_options tls_listener_options(const struct server_config *c, const str
         .ca = l->tls_client_ca,
         .min_version = version_of(l->tls_min_version),
         .http = true,
-        .is_managed = c->acme.hosts_count && slice_is(slice_optional(l->tls_certificate), c->listen.tls_certificate),
+        .is_managed = names_managed_file,
+        .prefers_trusted = l->has_acme || names_managed_file,
         .http2 = c->listen.http2 == TOGGLE_UNSET ? offers_http2 : is_on(c->listen.http2),
     };
 }
@@ -41,6 +44,11 @@ struct tls_options tls_listener_options(const struct server_config *c, const str
 struct tls_options tls_certificate_options(const struct server_config *c, const struct listener_settings *l, uint32_t i)
 {
     struct tls_options o = tls_listener_options(c, l);
+    if (l->has_acme && i-- == 0) {
+        o.certificate = o.key = c->acme.certificate_file;
+        o.is_managed = true;
+        return o;
+    }
     if (l->tls_certificate && i == 0)
         return o;
     const struct certificate_settings *listed = &l->tls_certificates[l->tls_certificate ? i - 1 : i];

@@ -33,6 +33,7 @@ struct challenge {
 struct acme {
     uv_loop_t *loop;
     const char *webroot;
+    const char *hint; /* for the log line of a challenge that cannot be read */
     struct http_server *server;
     struct list waiting;
     uint32_t count; /* of those */
@@ -80,8 +81,8 @@ static void on_read(uv_work_t *work, int status)
         buf_add(&res.body, a->answer, (size_t)a->len);
     } else {
         log_limited(a->len == -ENOENT ? LOG_INFO : LOG_WARNING, "edge", "an ACME challenge cannot be read",
-                    "path=%s reason=\"%s\" hint=\"listen.acme_webroot must be the ACME client's webroot\"",
-                    log_long_text(slice_str(a->path)), strerror((int)-a->len));
+                    "path=%s reason=\"%s\" hint=\"%s\"", log_long_text(slice_str(a->path)), strerror((int)-a->len),
+                    a->hint);
     }
     if (buf_ok(&res.body))
         http_exchange_answer(a->server, a->reader, &res);
@@ -155,13 +156,15 @@ static enum route_result on_request(void *ctx, const struct http_request *req, s
     return ROUTE_ANSWERED;
 }
 
-struct acme *acme_new(uv_loop_t *loop, const char *webroot, struct http_routes *routes)
+struct acme *acme_new(uv_loop_t *loop, const char *webroot, bool is_own, struct http_routes *routes)
 {
     struct acme *a = calloc(1, sizeof(*a));
     if (!a)
         return NULL;
     a->loop = loop;
     a->webroot = webroot;
+    a->hint = is_own ? "another ACME client may order for this name, such as a certbot that still runs"
+                     : "listen.acme_webroot must be the ACME client's webroot";
     list_init(&a->waiting);
     http_routes_add(routes, (struct http_route){.handle = on_request, .keeps = is_challenge}, a, false);
     return a;

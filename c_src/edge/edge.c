@@ -1,7 +1,7 @@
 /*
  * edge.c: see edge.h. Puts the parts together: entrance lets clients in, http_server reads requests, http_routes finds
- * who answers, admission lets clients have a socket, ws_server holds the WebSockets and long_poll the clients that poll,
- * phoenix_socket speaks the channel protocol with both.
+ * who answers, admission lets clients have a socket, ws_server holds the WebSockets and long_poll the clients that
+ * poll, phoenix_socket speaks the channel protocol with both.
  *
  * It holds no client itself; what it owns is the order in which the parts come up and go down.
  */
@@ -91,13 +91,17 @@ static int start_ws(struct edge *ed, struct err *e)
 
 static int start_http(struct edge *ed, struct err *e)
 {
-    struct long_poll_options o = {
-        .transports = &ed->transports, .http = &ed->http, .key = ed->o.cookie, .node = ed->o.node,
-        .tell = ed->o.tell_gateway, .tell_ctx = ed->o.tell_ctx};
+    struct long_poll_options o = {.transports = &ed->transports,
+                                  .http = &ed->http,
+                                  .key = ed->o.cookie,
+                                  .node = ed->o.node,
+                                  .tell = ed->o.tell_gateway,
+                                  .tell_ctx = ed->o.tell_ctx};
     for (uint32_t i = 0; i < ed->o.sockets_count; i++)
         if (ed->o.sockets[i].poll_ms > o.wait_ms)
             o.wait_ms = ed->o.sockets[i].poll_ms;
-    if (ed->o.acme_webroot && !(ed->acme = acme_new(ed->o.loop, ed->o.acme_webroot, &ed->routes)))
+    if (ed->o.acme_webroot &&
+        !(ed->acme = acme_new(ed->o.loop, ed->o.acme_webroot, ed->o.orders_certificates, &ed->routes)))
         return err_set(e, BG_ENOMEM, 0, "no memory");
     ed->polls = long_polls_new(&o);
     return ed->polls && admission_start(ed) ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory");

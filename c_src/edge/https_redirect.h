@@ -1,4 +1,4 @@
-/* https_redirect.h: the answer of a port that sends its clients to HTTPS. */
+/* https_redirect.h: sends clients to HTTPS, and those of listen.redirect_hosts to the site's own host. */
 #ifndef BEAMGATE_HTTPS_REDIRECT_H
 #define BEAMGATE_HTTPS_REDIRECT_H
 

@@ -1,6 +1,7 @@
 /*
  * certificates.c: see certificates.h. Which files there are is settled at the start, as renewing a certificate is
- * putting a new one in the place of the old. Each has its own watch, so one site's bad file holds up no other's renewal.
+ * putting a new one in the place of the old. Each has its own watch, so one site's bad file holds up no other's
+ * renewal.
  *
  * Invariant: either all contexts have what the last reload read, or none.
  */
@@ -9,6 +10,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "acme/acme_store.h"
 #include "base/log.h"
 #include "config/tls_setup.h"
 #include "ops/facts/health.h"
@@ -28,11 +30,16 @@ struct certificate {
 /* ---- expiry -------------------------------------------------------------------------------------------- */
 
 /* Clients of ACME renew with a third of the lifetime left, so with a sixth left something is wrong. */
-static int64_t overdue_at(const struct certificate *c)
+static int64_t overdue_at(struct tls_validity v)
 {
-    const struct tls_validity v = tls_context_validity(c->tls);
     const int64_t longest_s = (int64_t)CERTIFICATE_SOON_DAYS * DAY_S, sixth_s = v.lifetime_s / 6;
     return v.expires_s - (sixth_s < longest_s ? sixth_s : longest_s);
+}
+
+/* Beside acme, the files that it has replaced may stay, and so may a staging server's. */
+static bool is_superseded(const struct certificate *c)
+{
+    return c->options.prefers_trusted && tls_context_is_superseded(c->listener->tls, c->tls);
 }
 
 static const char *remedy(const struct certificate *c)
@@ -47,21 +54,32 @@ static void warn(const struct certificate *c, int64_t now)
 {
     int64_t left = tls_context_validity(c->tls).expires_s - now;
     struct slice file = slice_str(c->options.certificate);
+    if (is_superseded(c))
+        return;
     if (left < 0)
         log_error("server", "certificate has expired", "file=%s hint=\"%s\"", log_text(file), remedy(c));
-    else if (now > overdue_at(c) && !c->options.is_managed)
+    else if (now > overdue_at(tls_context_validity(c->tls)) && !c->options.is_managed)
         log_warning("server", "certificate expires soon", "file=%s days=%lld hint=\"%s\"", log_text(file),
                     (long long)(left / DAY_S), remedy(c));
+}
+
+static void note_earliest(struct tls_validity v, int64_t *end, int64_t *overdue)
+{
+    *end = v.expires_s < *end ? v.expires_s : *end;
+    *overdue = overdue_at(v) < *overdue ? overdue_at(v) : *overdue;
 }
 
 /* Returns whether the number of days has changed. */
 static bool update_metrics(struct server *s, int64_t now)
 {
     int64_t end = INT64_MAX, overdue = INT64_MAX;
-    for (const struct certificate *c = s->certificates; c < s->certificates + s->certificates_count; c++) {
-        int64_t expires = tls_context_validity(c->tls).expires_s;
-        end = expires < end ? expires : end;
-        overdue = overdue_at(c) < overdue ? overdue_at(c) : overdue;
+    for (const struct certificate *c = s->certificates; c < s->certificates + s->certificates_count; c++)
+        if (!is_superseded(c))
+            note_earliest(tls_context_validity(c->tls), &end, &overdue);
+    for (uint32_t i = 0; i < s->config->acme.hosts_count; i++) {
+        const struct tls_shown shown = tls_context_shows(s->listeners[0].tls, slice_str(s->config->acme.hosts[i]));
+        if (shown.standing != TLS_UNUSABLE)
+            note_earliest(shown.validity, &end, &overdue);
     }
     uint64_t days = end == INT64_MAX || end < now ? 0 : (uint64_t)(end - now) / DAY_S;
     bool has_changed = s->metrics.value[METRIC_TLS_CERTIFICATE_DAYS] != days;
@@ -89,11 +107,13 @@ void check_certificates(const struct server *s, struct health *h)
         const char *file = c->options.certificate;
         const char *what = v.is_of_intermediate ? "An intermediate certificate in" : "The certificate";
         long long left_s = v.expires_s - time(NULL), days = left_s / DAY_S;
+        if (left_s > (long long)CERTIFICATE_SOON_DAYS * DAY_S || is_superseded(c))
+            continue;
         if (left_s < 0 && v.is_of_intermediate) /* Clients may have another path to a root. */
             health_warning(h, slice_str(file), "%s %s has expired. %s", what, file, remedy(c));
         else if (left_s < 0)
             health_error(h, slice_str(file), "%s %s has expired. %s", what, file, remedy(c));
-        else if (time(NULL) > overdue_at(c) && !c->options.is_managed)
+        else if (time(NULL) > overdue_at(v) && !c->options.is_managed)
             health_warning(h, slice_str(file), "%s %s expires within %lld day%s. %s", what, file, days + 1,
                            days ? "s" : "", remedy(c));
     }
@@ -134,14 +154,19 @@ static bool shows_clients_a_certificate(const struct server *s, uint32_t port)
     return false;
 }
 
+/* The finding `acme` speaks for the names that it orders. */
 void check_certificate_names(const struct server *s, struct health *h)
 {
+    const struct acme_settings *acme = &s->config->acme;
     struct served_host host;
-    for (uint32_t n = 0; served_host_at(s, n, &host); n++)
-        if (shows_clients_a_certificate(s, host.port) && !certificates_cover(s, host.name, host.port))
-            health_warning(h, host.name,
-                           "No certificate covers the host %.*s, so its clients refuse HTTPS. Get one with that name.",
-                           SLICE_ARGS(host.name));
+    for (uint32_t n = 0; served_host_at(s, n, &host); n++) {
+        bool is_ordered = slice_among(host.name, (const char *const *)acme->hosts, acme->hosts_count);
+        if (!is_ordered && shows_clients_a_certificate(s, host.port) && !certificates_cover(s, host.name, host.port))
+            health_warning(
+                h, host.name,
+                "No certificate covers the host %.*s, so its clients refuse HTTPS. Get one with that name%s.",
+                SLICE_ARGS(host.name), host.is_learned ? ", or correct the endpoint's url (PHX_HOST)" : "");
+    }
 }
 
 /* Tells whether `next` covers one of the served hosts that c covers. If c covers none, its own first name stands for
@@ -169,13 +194,33 @@ static bool keeps_a_host(const struct certificate *c, const struct tls_context *
 
 /* ---- following the files ------------------------------------------------------------------------------- */
 
+struct stored_search {
+    struct tls_context *tls;
+    const struct acme_settings *acme;
+};
+
+static void add_stored(void *ctx, const char *path)
+{
+    const struct stored_search *search = ctx;
+    tls_context_add_stored(search->tls, path, search->acme->hosts, search->acme->hosts_count);
+}
+
+/* A managed certificate brings those of the ACME folder that serve a listed name better or longer. */
+static struct tls_context *new_context(const struct certificate *c, const struct tls_options *o, struct err *e)
+{
+    struct stored_search search = {tls_context_new(o, e), &c->server->config->acme};
+    if (search.tls && c->options.is_managed)
+        acme_store_each_certificate(search.acme->authority_folder, add_stored, &search);
+    return search.tls;
+}
+
 static void *load_context(const void *ctx, struct err *e)
 {
     const struct certificate *c = ctx;
     struct tls_options o = c->options;
     o.ca = NULL;
     o.is_managed = false; /* Only the start goes on without a certificate. */
-    return tls_context_new(&o, e);
+    return new_context(c, &o, e);
 }
 
 static void *load_ca(const void *ctx, struct err *e)
@@ -267,8 +312,8 @@ static struct tls_context *add(struct server *s, const struct tls_options *o, co
     c->watch = key_watch_new(&s->key_watches, &watch);
     if (!c->watch || !watch_ca(c))
         err_set(e, BG_ENOMEM, 0, "no memory for the listeners");
-    else if ((c->tls = tls_context_new(o, e)) != NULL)
-        warn(c, time(NULL));
+    else
+        c->tls = new_context(c, o, e);
     return c->tls;
 }
 
@@ -307,7 +352,8 @@ static void add_admin(struct server *s)
 {
     const struct admin_settings *a = &s->config->admin;
     if (a->port)
-        s->listeners[s->listeners_count++] = (struct listener_config){.address = a->address, .port = a->port, .admin = true};
+        s->listeners[s->listeners_count++] =
+            (struct listener_config){.address = a->address, .port = a->port, .admin = true};
 }
 
 int certificates_start(struct server *s, struct err *e)
@@ -315,7 +361,7 @@ int certificates_start(struct server *s, struct err *e)
     size_t most = 1; /* that of the node */
     s->listeners_count = s->config->listeners_count + 1;
     for (uint32_t i = 0; i < s->listeners_count; i++)
-        most += 1 + config_listener(s->config, i).tls_certificates_count;
+        most += 2 + config_listener(s->config, i).tls_certificates_count;
     s->listeners = calloc(s->listeners_count + 1, sizeof(*s->listeners));
     s->certificates = calloc(most, sizeof(*s->certificates));
     if (!s->listeners || !s->certificates)
@@ -326,6 +372,8 @@ int certificates_start(struct server *s, struct err *e)
     add_admin(s);
     if (rc != BG_OK || s->certificates_count == 0)
         return rc;
+    for (uint32_t i = 0; i < s->certificates_count; i++)
+        warn(&s->certificates[i], time(NULL));
     update_metrics(s, time(NULL));
     s->certificate_timer.fn = on_look;
     return timer_arm_in(&s->timers, &s->certificate_timer, LOOK_US);

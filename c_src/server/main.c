@@ -18,14 +18,14 @@
 #include "cluster/dist/node_identity.h"
 #include "config/config_files.h"
 #include "config/flag_config.h"
-#include "ops/import/import.h"
 #include "ops/ctl/ctl.h"
+#include "ops/import/import.h"
 #include "ops/run/run.h"
-#include "workers/parent.h"
 #include "process_setup.h"
 #include "system/heap.h"
 #include "system/system.h"
 #include "under_test.h"
+#include "workers/parent.h"
 #include "workers/worker.h"
 
 #define DEFAULT_FILE "/etc/beamgate/beamgate.yml"
@@ -65,6 +65,8 @@ static const char usage[] =
     "      --address IP         the address for clients (127.0.0.1)\n"
     "      --port N             the port for clients (4001)\n"
     "    + --https HOST         serve ports 443 and 80 with a certificate from Let's Encrypt, accepting its terms\n"
+    "      --ca-url URL         another authority for --https, such as a staging server\n"
+    "    + --redirect-host HOST a name such as www.example.com, whose visitors are sent to the site's own\n"
     "    + --trusted-proxy IP   the address or range of a proxy in front, or private for all private ranges\n"
     "      --client-address-header NAME\n"
     "                           the header in which that proxy names the client (X-Forwarded-For)\n"
@@ -75,7 +77,8 @@ static const char usage[] =
     "      --admin-address IP   its address (127.0.0.1)\n"
     "      --workers N          the number of worker processes, or auto for one on each core (a single process)\n"
     "NODE may be a pattern such as 'myapp*@*'; such nodes are found at the addresses of DNS_CLUSTER_QUERY. The cookie\n"
-    "may also come from RELEASE_COOKIE, else from ~/.erlang.cookie. token: checks a Phoenix.Token with SECRET_KEY_BASE.\n"
+    "may also come from RELEASE_COOKIE, else from ~/.erlang.cookie. token: checks a Phoenix.Token with "
+    "SECRET_KEY_BASE.\n"
     "\n"
     "Examples:\n"
     "  beamgate run --defaults 0.9 -- /app/bin/server\n"
@@ -91,18 +94,20 @@ static const char usage[] =
     "${NAME:-default}.\n"
     "\n"
     "Signals: SIGTERM and SIGINT close all clients with 1012 and leave the cluster (another, a second later, stops\n"
-    "at once), SIGHUP reads the configuration again, SIGUSR1 writes the state to the log, SIGUSR2 upgrades the workers.\n"
+    "at once), SIGHUP reads the configuration again, SIGUSR1 writes the state to the log, SIGUSR2 upgrades the "
+    "workers.\n"
     "\n"
     "Exit codes: 0 stopped as asked, or the checked file is good; 1 cannot start or go on; 2 wrong usage; 4 stopped\n"
     "before everything was closed; 78 the configuration or the cookie is not usable. run ends with COMMAND's code.\n"
     "\n"
-    "The manual, whose pages messages name as docs/NAME.md, is installed in /usr/share/doc/beamgate, or under /usr/local.\n";
+    "The manual, whose pages messages name as docs/NAME.md, is installed in /usr/share/doc/beamgate, or under "
+    "/usr/local.\n";
 
 struct command {
     const char *file; /* NULL: not named yet */
     bool check;
-    const char *import; /* This is the node of --import, or NULL. */
-    char **run;         /* the command of `beamgate run`, or NULL */
+    const char *import;   /* This is the node of --import, or NULL. */
+    char **run;           /* the command of `beamgate run`, or NULL */
     const char *run_file; /* its configuration file, or NULL */
     struct flags flags;
     bool without_file; /* the flags are the configuration, and file is their name in messages */
@@ -181,15 +186,31 @@ static int take_option(struct command *cmd, int opt)
         return take_flag(&cmd->flags, (enum flag)(opt - OPT_FLAG));
     cmd->check = cmd->check || opt == OPT_CHECK;
     switch (opt) {
-    case OPT_CHECK: cmd->file = optarg ? optarg : cmd->file; return -1;
-    case 'c': cmd->file = optarg; return -1;
-    case OPT_IMPORT: cmd->import = optarg; return -1;
-    case OPT_COOKIE_FILE: cmd->with.cookie_file = optarg; return -1;
-    case OPT_NAME: cmd->with.name = optarg; return -1;
-    case OPT_LOG_LEVEL: cmd->with.log_level = optarg; return -1;
-    case OPT_VERSION: return print("beamgate " BEAMGATE_VERSION "\n");
-    case 'h': return print(usage);
-    default: fputs("Try beamgate --help\n", stderr); return EXIT_USAGE;
+    case OPT_CHECK:
+        cmd->file = optarg ? optarg : cmd->file;
+        return -1;
+    case 'c':
+        cmd->file = optarg;
+        return -1;
+    case OPT_IMPORT:
+        cmd->import = optarg;
+        return -1;
+    case OPT_COOKIE_FILE:
+        cmd->with.cookie_file = optarg;
+        return -1;
+    case OPT_NAME:
+        cmd->with.name = optarg;
+        return -1;
+    case OPT_LOG_LEVEL:
+        cmd->with.log_level = optarg;
+        return -1;
+    case OPT_VERSION:
+        return print("beamgate " BEAMGATE_VERSION "\n");
+    case 'h':
+        return print(usage);
+    default:
+        fputs("Try beamgate --help\n", stderr);
+        return EXIT_USAGE;
     }
 }
 
@@ -246,8 +267,7 @@ static int take_options(struct command *cmd, int argc, char **argv)
     if (optind < argc && !cmd->file)
         cmd->file = argv[optind++];
     if (optind < argc) {
-        fprintf(stderr, "beamgate: unexpected argument %s\nTry beamgate --help\n",
-                log_text(slice_str(argv[optind])));
+        fprintf(stderr, "beamgate: unexpected argument %s\nTry beamgate --help\n", log_text(slice_str(argv[optind])));
         return EXIT_USAGE;
     }
     if (cmd->run)
@@ -271,8 +291,8 @@ struct environment {
     char push_token[CONFIG_TOKEN_MAX + 2];
 };
 
-/* Copied, then wiped, so that /proc does not show it. It is set again on the heap, for a ${NAME} in the file. NULL when it
- * is not set. */
+/* Copied, then wiped, so that /proc does not show it. It is set again on the heap, for a ${NAME} in the file. NULL when
+ * it is not set. */
 static const char *take_variable(const char *name, char *copy, size_t size)
 {
     char *value = getenv(name);
@@ -337,7 +357,8 @@ static int take_cookie(const struct server_config *c, const struct command *cmd,
 {
     int rc = config_cookie(c, &cmd->with, cmd->file, cookie, size, r);
     if (rc != BG_OK && cmd->without_file && !names_cookie(c, cmd))
-        config_note(r, true, cmd->file, "needs the cookie: set RELEASE_COOKIE or BEAMGATE_COOKIE, or give --cookie-file");
+        config_note(r, true, cmd->file,
+                    "needs the cookie: set RELEASE_COOKIE or BEAMGATE_COOKIE, or give --cookie-file");
     return rc;
 }
 
@@ -432,7 +453,8 @@ static int serve(const struct server_config *c, const struct command *cmd, char 
     heap_return_large_blocks();
     server_apply_log(NULL, &c->log);
     if (!names_cookie(c, cmd) && !cmd->worker)
-        log_info("server", "using the default cookie file", "path=%s", log_text(slice_str(cmd->with.default_cookie_file)));
+        log_info("server", "using the default cookie file", "path=%s",
+                 log_text(slice_str(cmd->with.default_cookie_file)));
     if (cmd->run)
         run_defer_ports(c, !cmd->worker || cmd->worker->slot == 0);
     if (c->workers && !this_system.has_workers)

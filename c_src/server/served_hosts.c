@@ -35,12 +35,15 @@ bool served_host_at(const struct server *s, uint32_t n, struct served_host *host
         const char *learned = a->hosts_count ? NULL : endpoint_host(s, i);
         uint32_t count = learned ? 1 : a->hosts_count;
         if (n < count) {
-            *host = (struct served_host){bare_host(learned ? learned : a->hosts[n]), a->port};
+            *host = (struct served_host){bare_host(learned ? learned : a->hosts[n]), a->port, learned != NULL};
             return true;
         }
         n -= count;
     }
-    return false;
+    if (n >= c->listen.redirect_hosts_count)
+        return false;
+    *host = (struct served_host){.name = slice_str(c->listen.redirect_hosts[n])};
+    return true;
 }
 
 struct slice served_host_for_redirect(void *server, struct slice asked)
@@ -59,4 +62,35 @@ struct slice served_host_for_redirect(void *server, struct slice asked)
     if (fits_wildcard || certificates_cover(s, host_name_relative(asked), 0))
         return host_name_relative(asked);
     return first.len ? first : certificates_first_name(s);
+}
+
+bool served_host_is_redirected(const struct server *s, struct slice host)
+{
+    const struct listen_settings *l = &s->config->listen;
+    for (uint32_t i = 0; i < l->redirect_hosts_count; i++)
+        if (host_name_same(slice_str(l->redirect_hosts[i]), host))
+            return true;
+    return false;
+}
+
+static bool is_www_of(struct slice name, struct slice domain)
+{
+    return slice_begins_nocase(name, "www.") && host_name_same(slice_drop(name, strlen("www.")), domain);
+}
+
+struct slice served_host_moved_to(void *server, struct slice asked)
+{
+    const struct server *s = server;
+    struct served_host host;
+    struct slice first = SLICE_NONE;
+    if (!served_host_is_redirected(s, asked))
+        return SLICE_NONE;
+    for (uint32_t n = 0; served_host_at(s, n, &host); n++) {
+        if (served_host_is_redirected(s, host.name) || host_name_is_wildcard(host.name))
+            continue;
+        if (is_www_of(asked, host.name) || is_www_of(host.name, asked))
+            return host.name;
+        first = first.len ? first : host.name;
+    }
+    return first;
 }

@@ -4,8 +4,8 @@
  * Invariant: after server_new() every member exists until server_free(). What the parts mean to each other is in their
  * headers; nothing is decided here but order.
  */
-#include "server_state.h"
 #include "functions/services/snapshot_file.h"
+#include "server_state.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -14,18 +14,20 @@
 
 #include "api/openapi.h"
 #include "base/text.h"
-#include "credentials/acme_client.h"
 #include "certificates.h"
-#include "fleet/cut_off.h"
-#include "health/health_checks.h"
 #include "cluster/dist/host_lookup.h"
+#include "cluster/otp/node_loader.h"
+#include "credentials/acme_client.h"
+#include "credentials/acme_report.h"
+#include "credentials/token_files.h"
+#include "fleet/cut_off.h"
 #include "functions/request/request_decode.h"
 #include "functions/services/executor.h"
 #include "functions/services/function_check.h"
 #include "functions/services/function_docs.h"
-#include "offload.h"
-#include "cluster/otp/node_loader.h"
+#include "health/health_checks.h"
 #include "loop/poller.h"
+#include "offload.h"
 #include "ops/admin/admin.h"
 #include "ops/admin/otlp.h"
 #include "ops/ctl/ctl.h"
@@ -36,7 +38,6 @@
 #include "ports.h"
 #include "route_setup.h"
 #include "served_hosts.h"
-#include "credentials/token_files.h"
 #include "system/system.h"
 #include "under_test.h"
 #include "workers/worker.h"
@@ -122,7 +123,7 @@ static uint32_t limit_files(const struct server_config *c)
     struct rlimit r;
     rlim_t clients = c->limits.max_connections, files = clients, want = files + FILES_BESIDE_CLIENTS;
     rlim_t for_discovery = c->discovery.dns_count ? HOST_EACH_MAX : 0; /* a connection to each address */
-    rlim_t for_pages = config_has_pages(c) ? clients : 0;               /* a connection to a node for each page */
+    rlim_t for_pages = config_has_pages(c) ? clients : 0;              /* a connection to a node for each page */
     if (getrlimit(RLIMIT_NOFILE, &r) < 0)
         return (uint32_t)files;
     if (r.rlim_max > this_system.open_files_max)
@@ -189,12 +190,15 @@ static int start_cluster(struct server *s, const char *cookie, struct err *e)
 
 static enum call_way call_way(const struct server *s)
 {
-    static const enum call_way ways[] = {
-        [CALL_WAY_ERPC] = CALL_ERPC, [CALL_WAY_REX] = CALL_REX, [CALL_WAY_SPAWN] = CALL_SPAWN, [CALL_WAY_BATCH] = CALL_ERPC};
+    static const enum call_way ways[] = {[CALL_WAY_ERPC] = CALL_ERPC,
+                                         [CALL_WAY_REX] = CALL_REX,
+                                         [CALL_WAY_SPAWN] = CALL_SPAWN,
+                                         [CALL_WAY_BATCH] = CALL_ERPC};
     return ways[s->config->node.call_way];
 }
 
-/* Only calls for clients are many enough for batches, so a node that is merely asked for its functions gets no runner. */
+/* Only calls for clients are many enough for batches, so a node that is merely asked for its functions gets no runner.
+ */
 static enum call_way client_call_way(const struct server *s)
 {
     return s->config->node.call_way == CALL_WAY_BATCH ? CALL_BATCH : call_way(s);
@@ -299,8 +303,16 @@ static int start_configs(struct server *s, struct err *e)
                                            .spec_arguments = is_on(c->requests.spec_arguments),
                                            .ahead = c->http_api.path || c->mcp.path};
     s->docs = s->db ? function_docs_new(&call, s->db, &s->timers, described) : NULL;
-    s->offers = (struct offer_store){call, s->db, s->failed, &s->metrics, &s->access.rules, &s->telemetry,
-                                     &s->timers, offer_mode_of(&c->requests), .changed = server_offers_changed, .ctx = s};
+    s->offers = (struct offer_store){call,
+                                     s->db,
+                                     s->failed,
+                                     &s->metrics,
+                                     &s->access.rules,
+                                     &s->telemetry,
+                                     &s->timers,
+                                     offer_mode_of(&c->requests),
+                                     .changed = server_offers_changed,
+                                     .ctx = s};
     struct config_puller_options o = {
         .self = slice_str(s->self.name),
         .store = &s->offers,
@@ -334,7 +346,8 @@ static int make_trusted(struct server *s, struct err *e)
     if (!s->trusted)
         return err_set(e, BG_ENOMEM, 0, "no memory for the trusted proxies");
     for (uint32_t i = 0; i < l->trusted_proxies_count; i++)
-        if (ip_range_parse(slice_str(l->trusted_proxies[i]), &s->trusted[i]) != BG_OK) /* checked by config_load_with() */
+        if (ip_range_parse(slice_str(l->trusted_proxies[i]), &s->trusted[i]) !=
+            BG_OK) /* checked by config_load_with() */
             return err_set(e, BG_EINVAL, 0, "%s is no range of addresses", l->trusted_proxies[i]);
     return BG_OK;
 }
@@ -392,15 +405,25 @@ static int start_openapi(struct server *s, struct http_routes *routes, struct er
     const struct socket_config *socket = s->sockets;
     while (c->http_api.socket && strcmp(socket->path, c->http_api.socket) != 0)
         socket++;
-    const struct openapi_options o = {.path = c->http_api.path, .db = s->db, .socket = socket,
-                                      .admin_only = s->console.admin_only && !is_on(c->http_api.openapi.public),
-                                      .is_public = is_on(c->http_api.openapi.public), .compressed = is_on(c->listen.gzip),
-                                      .is_loading = functions_are_loading, .ctx = s,
-                                      .docs = s->docs, .timers = &s->timers, .live = &s->live,
-                                      .limits = {r->string_max_bytes, r->list_max_items, r->map_max_items, json_limits(s)}};
+    const struct openapi_options o = {
+        .path = c->http_api.path,
+        .db = s->db,
+        .socket = socket,
+        .admin_only = s->console.admin_only && !is_on(c->http_api.openapi.public),
+        .is_public = is_on(c->http_api.openapi.public),
+        .compressed = is_on(c->listen.gzip),
+        .is_loading = functions_are_loading,
+        .ctx = s,
+        .docs = s->docs,
+        .timers = &s->timers,
+        .live = &s->live,
+        .limits = {r->string_max_bytes, r->list_max_items, r->map_max_items, json_limits(s)}};
     s->openapi = openapi_new(&o, routes);
-    s->console.http_api = (struct console_http_api){.path = o.path, .socket = c->http_api.socket, .port = c->listen.port,
-                                                    .tls = config_listens_with_tls(c), .offers = openapi_offers,
+    s->console.http_api = (struct console_http_api){.path = o.path,
+                                                    .socket = c->http_api.socket,
+                                                    .port = c->listen.port,
+                                                    .tls = config_listens_with_tls(c),
+                                                    .offers = openapi_offers,
                                                     .ctx = s->openapi};
     return s->openapi ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory for the OpenAPI document");
 }
@@ -416,12 +439,15 @@ static int start_routes(struct server *s, struct err *e)
     struct http_routes *routes = edge_routes(s->edge);
     if (c->admin.port && !(s->admin = admin_new(&c->admin, &s->facts, &s->timers, &s->metrics, routes, e)))
         return BG_EINVAL;
-    s->probes = (struct probes){s->worker ? worker_gateway_ready : server_is_ready, s, explain_readiness,
-                                c->listen.ready_path};
+    s->probes =
+        (struct probes){s->worker ? worker_gateway_ready : server_is_ready, s, explain_readiness, c->listen.ready_path};
     probes_add_routes(&s->probes, routes);
-    s->console = (struct console){.admin_only = !is_on(c->console.enabled), .phoenix_js = c->console.phoenix_js,
+    s->console = (struct console){.admin_only = !is_on(c->console.enabled),
+                                  .phoenix_js = c->console.phoenix_js,
                                   .docs = s->docs,
-                                  .db = s->db, .sockets = s->sockets, .sockets_count = c->sockets_count};
+                                  .db = s->db,
+                                  .sockets = s->sockets,
+                                  .sockets_count = c->sockets_count};
     if (c->http_api.path && start_openapi(s, routes, e) != BG_OK)
         return BG_ENOMEM;
     return s->admin || !s->console.admin_only ? console_start(&s->console, routes, e) : BG_OK;
@@ -460,9 +486,11 @@ static int start_edge(struct server *s, struct err *e)
     o.max_unread_ms = c->limits.max_unread_ms;
     o.keep_alive_ms = c->listen.keep_alive_ms;
     o.http2_idle_ms = config_http2_idle_ms(c);
-    o.acme_webroot = c->listen.acme_webroot;
+    o.orders_certificates = c->acme.hosts_count > 0;
+    o.acme_webroot = o.orders_certificates ? c->acme.authority_folder : c->listen.acme_webroot;
     o.ready_path = c->listen.ready_path;
     o.redirect_host = served_host_for_redirect;
+    o.moved_host = c->listen.redirect_hosts_count ? served_host_moved_to : NULL;
     o.redirect_ctx = s;
     o.hsts = c->listen.hsts;
     o.gzip = is_on(c->listen.gzip);
@@ -482,10 +510,16 @@ static bool service_awaited(void *ctx, struct slice service)
 static int start_spans(struct server *s, struct span_ops *ops, struct err *e)
 {
     const struct opentelemetry_settings *t = &s->config->opentelemetry;
-    const struct otlp_options o = {.loop = &s->loop, .timers = &s->timers, .metrics = &s->metrics, .endpoint = t->endpoint,
-                                   .service_name = t->service_name, .instance = s->self.name,
-                                   .attributes = t->resource_attributes, .traces_endpoint = t->traces_endpoint,
-                                   .headers = t->headers, .ca_file = t->ca_file};
+    const struct otlp_options o = {.loop = &s->loop,
+                                   .timers = &s->timers,
+                                   .metrics = &s->metrics,
+                                   .endpoint = t->endpoint,
+                                   .service_name = t->service_name,
+                                   .instance = s->self.name,
+                                   .attributes = t->resource_attributes,
+                                   .traces_endpoint = t->traces_endpoint,
+                                   .headers = t->headers,
+                                   .ca_file = t->ca_file};
     if (!t->endpoint && !t->traces_endpoint)
         return BG_OK;
     s->otlp = otlp_new(&o);
@@ -619,10 +653,15 @@ static void on_gateway_met(void *ctx, struct slice node, bool up)
 
 static int start_gateways(struct server *s, struct err *e)
 {
-    const struct gateways_options o = {
-        .self = &s->self, .cluster = s->cluster, .processes = s->processes, .timers = &s->timers, .calls = s->calls,
-        .own_port = cluster_unlisted_port, .set_port = cluster_set_port, .expect_down = cluster_expect_down,
-        .lacks_epmd = !is_on(s->config->node.epmd)};
+    const struct gateways_options o = {.self = &s->self,
+                                       .cluster = s->cluster,
+                                       .processes = s->processes,
+                                       .timers = &s->timers,
+                                       .calls = s->calls,
+                                       .own_port = cluster_unlisted_port,
+                                       .set_port = cluster_set_port,
+                                       .expect_down = cluster_expect_down,
+                                       .lacks_epmd = !is_on(s->config->node.epmd)};
     s->gateways = gateways_new(&o, e);
     int rc = s->gateways ? server_start_discovery(s, e) : BG_EINVAL;
     if (rc == BG_OK && gateways_listen(s->gateways, edge_part, on_gateway_message, on_gateway_met, s) != BG_OK)
@@ -744,12 +783,29 @@ static void fill_facts(struct server *s)
 
 /* After the cluster, in the order in which they need each other. */
 static int (*const parts[])(struct server *s, struct err *e) = {
-    server_prepare_fleet, acme_client_start,
-    start_processes, start_configs,      start_edge,          server_start_limiter,
-    start_gateway,   start_gateways,     start_pubsub,        start_broadcasts,
-    start_relay,     start_presences,    server_start_applications, server_add_services,
-    start_snapshot, server_start_deploys, server_start_status, start_api, token_files_start, start_functions,
-    server_start_cut_off, server_start_monitoring, server_start_fleet,
+    server_prepare_fleet,
+    acme_client_start,
+    start_processes,
+    start_configs,
+    start_edge,
+    server_start_limiter,
+    start_gateway,
+    start_gateways,
+    start_pubsub,
+    start_broadcasts,
+    start_relay,
+    start_presences,
+    server_start_applications,
+    server_add_services,
+    start_snapshot,
+    server_start_deploys,
+    server_start_status,
+    start_api,
+    token_files_start,
+    start_functions,
+    server_start_cut_off,
+    server_start_monitoring,
+    server_start_fleet,
 };
 
 static int start(struct server *s, const char *cookie, struct err *e)
@@ -777,7 +833,8 @@ static uint32_t disconnect_for_ctl(void *server, struct slice id)
 
 static void disconnect_in_fleet(void *server, struct slice id, struct slice user)
 {
-    worker_changes_tell_call(((struct server *)server)->changes, id.len ? "disconnect" : "disconnect_user", id.len ? id : user);
+    worker_changes_tell_call(((struct server *)server)->changes, id.len ? "disconnect" : "disconnect_user",
+                             id.len ? id : user);
 }
 
 static void stop_for_ctl(void *server)
@@ -805,6 +862,8 @@ static int start_ctl(struct server *s, struct err *e)
         .reload = reload_for_ctl,
         .disconnect = disconnect_for_ctl,
         .disconnect_in_fleet = disconnect_in_fleet,
+        .certificate_at = acme_report_name,
+        .retry_certificates = acme_client_retry,
         .stop = stop_for_ctl,
         .stay = server_stay,
         .puller = s->puller,

@@ -10,7 +10,8 @@
 
 %% The variables of `serves` become the gateway's environment. `sigterm` begins the drain.
 -type to_supervisor() :: {started, OsPid :: integer()} | {serves, {rank(), [{binary(), binary()}]}}
-                         | {own_handler, boolean()} | {warning | shared | notice | bypass | error, binary()} | sigterm.
+                         | {own_handler, boolean()} | sigterm
+                         | {warning | shared | notice | development | bypass | error, binary()}.
 -type rank() :: private | other | certain.
 
 -define(LOOK_MS, 25).
@@ -207,6 +208,7 @@ report(Agent, #{address := Address} = Run, #{name := Name, ip := Ip} = E, Variab
     Notice = io_lib:format("its endpoint listens only on ~0tp, but the gateway on all addresses: give --address, or "
                            "--defaults 0.9", [Ip]),
     [Agent ! {tell, {notice, text(Notice)}} || IsOpened],
+    [Agent ! {tell, {development, Text}} || Address =:= "published", Text <- development(E)],
     Warnings = case port_warnings(E, Run) of [] -> guess_warnings(E, Run); OfPorts -> OfPorts end,
     [Agent ! {tell, Warning} || Warning <- Warnings],
     Agent ! {endpoint, Name},
@@ -272,7 +274,20 @@ look_at(Name, Config, HasBooted, #{wish := Wish, links := Links} = Run) ->
             offer(Listener, endpoint(Name, Config(otp_app), true, Config), Run)
     end.
 
-offer(Listener, E, #{public := Public} = Run) ->
+%% Certificate logs announce a new name, so strangers come at once.
+development(#{config := Config} = E) ->
+    [text([names([E]), " has code_reloader or debug_errors, which anybody can use by HTTPS: run a release"])
+     || Config(code_reloader) =:= true orelse Config(debug_errors) =:= true].
+
+offer(Listener, E, #{address := Address} = Run) ->
+    case development(E) of
+        [Text] when Address =:= "production" ->
+            {error, text([Text, ", or allow this by --address :: or acme.publish_development"])};
+        _ ->
+            offer_if_port_is_free(Listener, E, Run)
+    end.
+
+offer_if_port_is_free(Listener, E, #{public := Public} = Run) ->
     case [Other || #{server := true, runs := true, port := Port} = Other <- endpoints(), Port =:= Public, Port > 0] of
         [] ->
             {serves, E, variables(Listener, E, Run)};

@@ -5,7 +5,10 @@
 #ifndef BEAMGATE_ACME_ATTEMPT_H
 #define BEAMGATE_ACME_ATTEMPT_H
 
-#include "acme/acme_state.h"
+#include "acme/acme_schedule.h"
+
+/* The beginning of a name's reason if the authority could not fetch its challenge. */
+#define ACME_NOT_VALIDATED "the authority cannot validate "
 
 struct acme_attempt;
 
@@ -25,13 +28,17 @@ struct acme_answer {
     struct slice body;
 };
 
-/* Counts an attempt in the state. The state and the target are borrowed. Returns NULL without memory. */
-struct acme_attempt *acme_attempt_new(struct acme_state *s, const struct acme_target *t, int64_t now) MUST_CHECK;
+/* Begins the attempt of a plan that is due, and counts it. The state and the authority's URL are borrowed. Returns NULL
+ * without memory. */
+struct acme_attempt *acme_attempt_new(struct acme_state *s, const char *url, const struct acme_plan *plan,
+                                      int64_t now) MUST_CHECK;
 /* Returns the current step, which is valid until the next answer. */
 const struct acme_step *acme_attempt_step(const struct acme_attempt *a);
 /* Takes the answer to the current step's request. The number of steps is bounded, whatever the answers are. After the
- * last one, the state has either a new certificate and no attempts, or the reason of the failure. */
+ * last one, the state has a new certificate, a verdict on each name, or the reason why the attempt has failed. */
 void acme_attempt_answer(struct acme_attempt *a, const struct acme_answer *answer, int64_t now);
+/* Tells whether the attempt has ended with a new certificate. */
+bool acme_attempt_has_certificate(const struct acme_attempt *a);
 /* NULL is allowed. */
 void acme_attempt_free(struct acme_attempt *a);
 

@@ -1,4 +1,4 @@
-/* acme_state.h: all that the ACME client remembers, and when it orders next. Times are seconds since 1970. */
+/* acme_state.h: all that the ACME client remembers, and its stored form. Times are seconds since 1970. */
 #ifndef BEAMGATE_ACME_STATE_H
 #define BEAMGATE_ACME_STATE_H
 
@@ -11,7 +11,10 @@ enum {
     ACME_TOKEN_SIZE = 256,
     ACME_DIGEST_SIZE = 44,
     ACME_CHAIN_SIZE = 32 * 1024,
-    ACME_REASON_SIZE = 400
+    ACME_HOST_SIZE = 254,
+    ACME_REASON_SIZE = 400, /* part of the stored form */
+    ACME_NAME_REASON_SIZE = 1024,
+    ACME_HOURLY_FAILURES = 5 /* the failed validations of a name that Let's Encrypt allows in an hour */
 };
 
 /* Which certificate is wanted, and from whom. */
@@ -29,13 +32,24 @@ struct acme_certificate {
     int64_t ordered_at, not_before, not_after;
 };
 
-/* The attempts since the last success. */
+/* The attempts in a row that have failed for a reason that concerns no single name. */
 struct acme_attempts {
     char target[ACME_DIGEST_SIZE];
     int64_t count;
     int64_t last_at;               /* the last one's start, and then its end */
     int64_t retry_after_s;         /* the pause that the authority has asked for */
     char reason[ACME_REASON_SIZE]; /* the cause of the last failure, in printable ASCII */
+    bool is_hurried;               /* whether the operator has asked for the next one; not stored */
+};
+
+/* A listed name. */
+struct acme_name {
+    char host[ACME_HOST_SIZE];
+    int64_t failures;                        /* the failed validations since its last certificate */
+    int64_t failed_at[ACME_HOURLY_FAILURES]; /* the times of the last ones, newest first */
+    char reason[ACME_NAME_REASON_SIZE];      /* why the authority has refused it; empty for a sound name */
+    bool is_certified;                       /* whether the state's certificate has it; not stored */
+    bool is_hurried;                         /* whether the operator has asked for its next trial; not stored */
 };
 
 /* The order that is open. A later attempt finishes it, since authorities ration certificates. */
@@ -53,15 +67,20 @@ struct acme_state {
     struct acme_certificate certificate;
     struct acme_attempts attempts;
     struct acme_order order;
+    struct acme_name names[ACME_HOSTS_MAX];
+    uint32_t names_count;
+    char target[ACME_DIGEST_SIZE]; /* acme_target_digest() of all listed names; not stored */
 };
 
 /* Writes a text that identifies the authority and the hosts, in whatever order they are listed. */
 void acme_target_digest(const struct acme_target *t, char digest[ACME_DIGEST_SIZE]);
-/* Returns when the next attempt for the target of that digest may begin; not after now if one is due. */
-int64_t acme_state_due_at(const struct acme_state *s, const char *target, int64_t now);
-/* Appends the state as JSON. Without memory, out fails. */
+/* Appends the state without its names as JSON, in the form of release 0.8.0. Without memory, out fails. */
 void acme_state_encode(const struct acme_state *s, struct buf *out);
 /* Returns BG_OK, or BG_EINVAL with a reason if the text is damaged or of another version. *s is then all zero. */
 int acme_state_decode(struct slice text, struct acme_state *s, struct err *e) MUST_CHECK;
+/* Appends the names as JSON. Without memory, out fails. */
+void acme_names_encode(const struct acme_state *s, struct buf *out);
+/* Replaces the names of s. Returns BG_OK, or BG_EINVAL with a reason; s then has no names. */
+int acme_names_decode(struct slice text, struct acme_state *s, struct err *e) MUST_CHECK;
 
 #endif

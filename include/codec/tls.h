@@ -24,10 +24,11 @@ struct tls_options {
     const char *ca;          /* who may sign the peer's certificate; NULL: the peer's is not looked at */
     bool peer_optional;      /* accepting, with ca: a peer without certificate comes in all the same */
     enum tls_version min_version;
-    bool http;  /* ALPN: http/1.1 or nothing */
-    bool http2; /* with http: h2 is preferred */
+    bool http;            /* ALPN: http/1.1 or nothing */
+    bool http2;           /* with http: h2 is preferred */
     bool may_renegotiate; /* whether the peer may repeat the handshake of TLS 1.2, as nodes do */
     bool is_managed;      /* whether the gateway writes the certificate itself; handshakes fail until it is usable */
+    bool prefers_trusted; /* whether a certificate that leads to a root of the system comes before others */
 };
 
 enum {
@@ -43,9 +44,12 @@ void tls_context_free(struct tls_context *t);
  * a certificate or without a CA, t keeps its own. It frees `next`. Session tickets stay valid unless the CA file has
  * changed. */
 void tls_context_replace(struct tls_context *t, struct tls_context *next);
-/* A client of t that asks for a name (SNI) gets the first context that has it, else the first with a wildcard for it,
- * else t. Current certificates come first. `other` differs only in certificate and key, and lives as long as t. */
+/* A client of t that asks for a name (SNI) gets the best certificate for it (W-2801), else t's own. `other` differs
+ * only in certificate and key, and lives as long as t. */
 void tls_context_add_alternative(struct tls_context *t, struct tls_context *other);
+/* Gives t the certificate and key of a file on disk, if they serve one of the hosts better or longer than what t has.
+ * They go with t's own certificate when that is replaced. A file that is no good is passed over. */
+void tls_context_add_stored(struct tls_context *t, const char *path, char *const *hosts, uint32_t hosts_count);
 enum { TLS_TICKET_KEYS_BYTES = 80, TLS_TICKET_KEYS_S = 6 * 3600 };
 /* Uses these keys for session tickets, for TLS_TICKET_KEYS_S. Contexts that have the same
  * keys resume each other's sessions. */
@@ -60,7 +64,7 @@ struct tls_validity {
     bool is_of_intermediate;
 };
 struct tls_validity tls_context_validity(const struct tls_context *t);
-/* Tells whether the certificate is for this host name or IP address. */
+/* Tells whether one of its certificates is for this host name or IP address. */
 bool tls_context_covers(const struct tls_context *t, struct slice host);
 /* Returns the certificate's first DNS name that is no wildcard; it is empty if there is none. */
 struct slice tls_context_first_name(const struct tls_context *t);
@@ -69,6 +73,18 @@ bool tls_context_is_self_signed(const struct tls_context *t);
 bool tls_context_is_current(const struct tls_context *t);
 /* Tells whether its file has a further certificate that is no root. */
 bool tls_context_has_intermediate(const struct tls_context *t);
+
+/* What a certificate is worth to the clients of a host, in rising order. Without prefers_trusted none is trusted. */
+enum tls_standing { TLS_UNUSABLE, TLS_UNTRUSTED, TLS_TRUSTED };
+struct tls_shown {
+    const char *file; /* NULL if no certificate has the host; valid until the context is replaced */
+    struct tls_validity validity;
+    enum tls_standing standing;
+};
+/* Returns what a client of the host gets from a context and its alternatives. */
+struct tls_shown tls_context_shows(const struct tls_context *port, struct slice host);
+/* Tells whether t, which is the port or an alternative, has a certificate, and each of its names has a better one. */
+bool tls_context_is_superseded(const struct tls_context *port, const struct tls_context *t);
 
 /* A session before its handshake. Accepting: name is NULL. Connecting: name is whom the peer's certificate must be for
  * (a host name or an IP address; also told to it as SNI), NULL for anybody. NULL without memory. */
@@ -92,6 +108,9 @@ int tls_write(struct tls_session *s, struct slice plain, struct buf *out) MUST_C
 void tls_close(struct tls_session *s, struct buf *out);
 /* After the handshake: appends the peer's certificate as DER, if it has shown one. BG_OK or BG_ENOMEM. */
 int tls_peer_certificate(const struct tls_session *s, struct buf *out) MUST_CHECK;
+/* Connecting: returns what the certificate that the peer has shown is worth. It may read the system's roots, unless
+ * `known` or an alternative has the same certificate. */
+enum tls_standing tls_peer_standing(const struct tls_session *s, struct slice host, const struct tls_context *known);
 /* "TLSv1.3", and the name of the cipher suite, for logs; constants. */
 const char *tls_version(const struct tls_session *s);
 const char *tls_cipher(const struct tls_session *s);

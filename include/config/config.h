@@ -9,8 +9,8 @@
 #define BEAMGATE_CONFIG_H
 
 #include "base/buf.h"
-#include "base/text.h"
 #include "base/log.h"
+#include "base/text.h"
 #include "functions/request/request_settings.h"
 
 enum call_way_setting { CALL_WAY_ERPC, CALL_WAY_REX, CALL_WAY_SPAWN, CALL_WAY_BATCH };
@@ -54,6 +54,8 @@ struct listener_settings config_listener(const struct server_config *c, uint32_t
 uint32_t config_certificate_count(const struct listener_settings *l);
 /* Tells whether the port of `listen` has TLS. */
 bool config_listens_with_tls(const struct server_config *c);
+/* Tells whether only this machine reaches an address. */
+bool config_is_loopback(const char *address);
 /* Tells whether a listener has this port on an IPv4 address, so that one on :: must leave IPv4 to it. */
 bool config_has_ipv4_port(const struct server_config *c, uint16_t port);
 
@@ -81,29 +83,30 @@ struct server_config *config_parse_with(const char *name, struct slice text, con
 struct server_config *config_parse(const char *name, struct slice text, struct config_report *report) MUST_CHECK;
 /* The same for a file whose values win over the YAML below and lose to that above. Without a path there are only
  * those two, and messages name CONFIG_RUN_NAME. */
-struct server_config *config_load_between(const char *path, struct slice below, struct slice above, const char *defaults,
-                                          struct config_report *report) MUST_CHECK;
+struct server_config *config_load_between(const char *path, struct slice below, struct slice above,
+                                          const char *defaults, struct config_report *report) MUST_CHECK;
 #define CONFIG_RUN_NAME "beamgate run"
 void config_free(struct server_config *c);
 
-/* OpenTelemetry's variables OTEL_...; NULL or empty: not set. They count where the file leaves an option at its default. */
+/* OpenTelemetry's variables OTEL_...; NULL or empty: not set. They count where the file leaves an option at its
+ * default. */
 struct otel_environment {
     const char *(*get)(const char *name); /* It returns a variable, as getenv() does. With NULL none is set. */
 };
 
 /* What the command line and the environment say; NULL where they say nothing. */
 struct config_overrides {
-    const char *name;        /* --name */
-    const char *cookie_file; /* --cookie-file */
-    const char *cookie;      /* the environment's BEAMGATE_COOKIE */
-    const char *push_token;  /* the environment's BEAMGATE_PUSH_TOKEN */
-    const char *log_level;   /* --log-level */
+    const char *name;                /* --name */
+    const char *cookie_file;         /* --cookie-file */
+    const char *cookie;              /* the environment's BEAMGATE_COOKIE */
+    const char *push_token;          /* the environment's BEAMGATE_PUSH_TOKEN */
+    const char *log_level;           /* --log-level */
     const char *default_cookie_file; /* read when nothing else names a cookie */
     struct otel_environment otel;
 };
 
-/* Puts them in place of what the file says. BG_OK, or BG_EINVAL with every problem reported. Of otel what is of no use is
- * only a warning. */
+/* Puts them in place of what the file says. BG_OK, or BG_EINVAL with every problem reported. Of otel what is of no use
+ * is only a warning. */
 int config_override(struct server_config *c, const struct config_overrides *o, struct config_report *report) MUST_CHECK;
 
 /* The cookie, in this order: --cookie-file, the environment, node.cookie_file, node.cookie, the default file. Never
@@ -130,10 +133,10 @@ int config_push_token(struct server_config *c, const struct config_overrides *o,
 
 /* One option of the table, for the tests that hold the documentation against it. */
 struct config_option {
-    char path[96]; /* sockets[].timeout_ms */
-    const char *kind; /* "string", "number", "true or false", "one of", "list of strings", "list of values" */
-    uint64_t min, max; /* numbers: value; texts: bytes; lists: items */
-    char fallback[64]; /* the default as it would be written; empty: none */
+    char path[96];            /* sockets[].timeout_ms */
+    const char *kind;         /* "string", "number", "true or false", "one of", "list of strings", "list of values" */
+    uint64_t min, max;        /* numbers: value; texts: bytes; lists: items */
+    char fallback[64];        /* the default as it would be written; empty: none */
     const char *const *words; /* of "one of", up to NULL */
     const char *const *since; /* pairs of a release and the value that its `defaults` give, up to NULL; or NULL */
     bool required;
@@ -148,11 +151,11 @@ bool config_next_option(size_t *pos, struct config_option *o);
 typedef void config_diff_fn(void *ctx, const char *path, bool live);
 void config_diff(const struct server_config *a, const struct server_config *b, config_diff_fn *fn, void *ctx);
 
-/* The value of one option as text: empty where there is none, "[hidden]" of a secret. is_default: it is what holds when the
- * file says nothing. Valid during the call. */
+/* The value of one option as text: empty where there is none, "[hidden]" of a secret. is_default: it is what holds when
+ * the file says nothing. Valid during the call. */
 typedef void config_value_fn(void *ctx, struct slice path, struct slice value, bool is_default);
-/* Calls fn for the next options that are in force: a section, or an item of a list. start is the configuration of the start,
- * live the newest, whose live options count. Start with both positions 0; false at the end. */
+/* Calls fn for the next options that are in force: a section, or an item of a list. start is the configuration of the
+ * start, live the newest, whose live options count. Start with both positions 0; false at the end. */
 bool config_next_values(const struct server_config *start, const struct server_config *live, size_t *at, size_t *item,
                         config_value_fn *fn, void *ctx);
 
@@ -194,8 +197,8 @@ int config_mfa_rule(struct slice text, char module[CONFIG_ATOM_SIZE], char funct
  * machine needs no such leave: the command line does not ask. */
 bool config_allows(const struct server_config *c, const char *action);
 
-/* Returns listen.http2_idle_ms. From `defaults: 0.9` on, 0 stands for keep_alive_ms, which no constant of SINCE can say.
- * With older defaults it stays 0, for which the server takes at most 10 s. */
+/* Returns listen.http2_idle_ms. From `defaults: 0.9` on, 0 stands for keep_alive_ms, which no constant of SINCE can
+ * say. With older defaults it stays 0, for which the server takes at most 10 s. */
 uint32_t config_http2_idle_ms(const struct server_config *c);
 
 #endif

@@ -7,12 +7,12 @@
 
 #include <uv.h>
 
-#include "codec/channel_frame.h"
 #include "base/limit.h"
 #include "cluster/otp/process_table.h"
-#include "edge/socket_config.h"
+#include "codec/channel_frame.h"
 #include "codec/ip_address.h"
 #include "codec/tls.h"
+#include "edge/socket_config.h"
 
 struct edge;
 struct gather;
@@ -21,15 +21,15 @@ struct guest_ops;
 /* One port that clients can reach. */
 struct listener_config {
     const char *address;
-    uint16_t port;   /* 0: the kernel chooses */
-    bool reuse_port; /* SO_REUSEPORT: several workers share the port */
-    bool ipv6_only;  /* whether another listener has the port for IPv4 */
+    uint16_t port;           /* 0: the kernel chooses */
+    bool reuse_port;         /* SO_REUSEPORT: several workers share the port */
+    bool ipv6_only;          /* whether another listener has the port for IPv4 */
     uint16_t https_redirect; /* the port to which its clients are sent; 0: none */
     struct tls_context *tls; /* borrowed; NULL: no TLS */
     bool proxy_protocol;     /* only for trusted proxies, which say who the client is before anything else */
     bool http2;              /* Clients may speak HTTP/2: by ALPN with TLS, else by prior knowledge. */
-    bool admin;              /* for operators: the console and admin pages; there is room when clients have taken theirs, and
-                              * it stays open while clients are drained */
+    bool admin; /* for operators: the console and admin pages; there is room when clients have taken theirs, and
+                 * it stays open while clients are drained */
 };
 
 struct edge_options {
@@ -37,7 +37,7 @@ struct edge_options {
     struct call_ops call; /* for remote functions; not needed where there are none */
     struct timers *timers;
     struct metrics *metrics;
-    struct gather *gather; /* is told of clients' messages; NULL: nobody is */
+    struct gather *gather;   /* is told of clients' messages; NULL: nobody is */
     struct gateway *gateway; /* may be set later with edge_set_gateway() */
     struct process_table *processes;
     const struct listener_config *listeners; /* default: one, 127.0.0.1 and a port that the kernel chooses */
@@ -47,27 +47,30 @@ struct edge_options {
     const char *client_address_header; /* They name the client in this header; NULL stands for X-Forwarded-For. */
     const struct socket_config *sockets;
     uint32_t sockets_count;
-    struct client_limits *limits;          /* may change while the edge runs */
-    size_t max_buffered_bytes;      /* unsent bytes of one client before it is closed as too slow */
-    size_t max_result_bytes;        /* of one frame, which may be unsent besides */
-    struct slice cookie, node;      /* this gateway's, by which others know its long-polling sessions; borrowed */
-    /* Sends a term to the gateway on that node, for its edge_hear_gateway(). False: it does not reach it. NULL: there are no
-     * others. */
+    struct client_limits *limits; /* may change while the edge runs */
+    size_t max_buffered_bytes;    /* unsent bytes of one client before it is closed as too slow */
+    size_t max_result_bytes;      /* of one frame, which may be unsent besides */
+    struct slice cookie, node;    /* this gateway's, by which others know its long-polling sessions; borrowed */
+    /* Sends a term to the gateway on that node, for its edge_hear_gateway(). False: it does not reach it. NULL: there
+     * are no others. */
     bool (*tell_gateway)(void *ctx, struct slice node, struct slice msg);
     void *tell_ctx;
-    uint32_t max_unread_ms;         /* time for it to take 64 KiB of them: 30000 */
-    uint32_t keep_alive_ms;         /* between two HTTP requests of a connection; 0: 75000 */
-    uint32_t http2_idle_ms;         /* the same for HTTP/2; 0: as in http_options */
-    const char *acme_webroot;       /* NULL: ACME challenges are not answered */
-    const char *ready_path;         /* the path of a further probe, which is not redirected; or NULL */
+    uint32_t max_unread_ms;   /* time for it to take 64 KiB of them: 30000 */
+    uint32_t keep_alive_ms;   /* between two HTTP requests of a connection; 0: 75000 */
+    uint32_t http2_idle_ms;   /* the same for HTTP/2; 0: as in http_options */
+    const char *acme_webroot; /* NULL: ACME challenges are not answered */
+    bool orders_certificates; /* whether the gateway itself writes those challenges */
+    const char *ready_path;   /* the path of a further probe, which is not redirected; or NULL */
     /* Returns the host to which a client that asked for this one is redirected; it is empty if there is none. */
     struct slice (*redirect_host)(void *ctx, struct slice asked);
+    /* Returns the host to which all requests for a host are sent, or an empty text. NULL if there is no such host. */
+    struct slice (*moved_host)(void *ctx, struct slice asked);
     void *redirect_ctx;
-    const char *hsts; /* the value of Strict-Transport-Security, or NULL */
-    bool gzip, strict_http;         /* as in http_options */
-    struct json_limits json;        /* of a client's message; beyond them the socket closes with 1011 */
-    size_t max_held_bytes;          /* the same of all clients, and of messages that are still coming in */
-    size_t max_history_bytes;       /* of all messages that are kept for clients that come back */
+    const char *hsts;         /* the value of Strict-Transport-Security, or NULL */
+    bool gzip, strict_http;   /* as in http_options */
+    struct json_limits json;  /* of a client's message; beyond them the socket closes with 1011 */
+    size_t max_held_bytes;    /* the same of all clients, and of messages that are still coming in */
+    size_t max_history_bytes; /* of all messages that are kept for clients that come back */
 };
 
 /* Fills the defaults; loop, timers, metrics, limits, processes and sockets stay for the caller. */
@@ -83,8 +86,8 @@ void edge_set_gateway(struct edge *ed, struct gateway *gw);
 struct client_ops edge_client_ops(struct edge *ed);
 /* Whom other paths belong to, and what no channel of ours has: see guest.h. ops is borrowed until edge_free(). */
 void edge_set_guests(struct edge *ed, const struct guest_ops *ops);
-/* Long polling works whichever gateway a request comes to (L-024): there is another gateway on that node, or no longer; and
- * what it says. */
+/* Long polling works whichever gateway a request comes to (L-024): there is another gateway on that node, or no longer;
+ * and what it says. */
 void edge_meet_gateway(struct edge *ed, struct slice node, bool up);
 void edge_hear_gateway(struct edge *ed, struct slice node, struct slice msg);
 /* Writes out what the sockets hold; called once per loop turn by the server, before it waits. */
@@ -96,8 +99,8 @@ void edge_refuse_clients(struct edge *ed, bool on);
 /* Has up to batch more clients closed with 1012, each when its requests are answered. */
 void edge_shed(struct edge *ed, uint32_t batch);
 /* Refuses new clients, closes the others with 1012 in batches of batch every interval_ms (P-083, P-074 want), each when
- * its requests are answered, then calls done(ctx). With a patience_ms above 0 the clients are handed over to other workers,
- * and a busy one is served for so long (P-085). */
+ * its requests are answered, then calls done(ctx). With a patience_ms above 0 the clients are handed over to other
+ * workers, and a busy one is served for so long (P-085). */
 void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t patience_ms, void (*done)(void *ctx),
                 void *ctx);
 /* Lets a drain that hands clients over go on as one with a patience_ms of 0. */
@@ -106,15 +109,15 @@ void edge_end_handover(struct edge *ed);
 uint32_t edge_drain_rest(struct edge *ed);
 /* One WebSocket, for showing it. Slices and path are valid during the call. */
 struct edge_client {
-    uint32_t id; /* as in the log's conn=N */
+    uint32_t id;      /* as in the log's conn=N */
     handle_t process; /* stands for it */
     int fd;           /* its TCP socket, only for asking the kernel about it */
     size_t unsent_bytes;
-    const char *transport; /* websocket or longpoll */
-    struct slice user_id;  /* empty: none */
+    const char *transport;  /* websocket or longpoll */
+    struct slice user_id;   /* empty: none */
     struct slice socket_id; /* empty: none. An application may have put a secret into it, so it is never shown */
     struct slice ip_address;
-    const char *path; /* of its socket in the configuration */
+    const char *path;  /* of its socket in the configuration */
     struct slice node; /* where its channels are, if an application has them; else empty */
     uint32_t channels;
 };
@@ -137,8 +140,8 @@ void edge_forget_known(struct edge *ed);
 /* What parts above the edge hear of channels. Each may be NULL. They end no channel before they return. */
 struct channel_watch {
     void *ctx;
-    /* The client may join, as far as the edge knows; nothing has been said to it yet. False: it may not, and reason is a
-     * JSON string for the answer; ended() is called, too. */
+    /* The client may join, as far as the edge knows; nothing has been said to it yet. False: it may not, and reason is
+     * a JSON string for the answer; ended() is called, too. */
     bool (*joining)(void *ctx, handle_t channel, const struct channel_config *config, const struct session *who,
                     struct slice topic, struct buf *reason);
     /* It has joined: the reply is written. topic: its text. */

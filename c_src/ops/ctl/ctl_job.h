@@ -10,9 +10,10 @@
 #include "ops/facts/fact_tables.h"
 
 enum {
-    CTL_REQUEST_MAX = 2 * 1024 * 1024, /* bytes of a request: a payload of requests.max_payload_bytes and what is around */
-    CTL_LATER_MAX = 8 * 1024 * 1024,   /* of what is kept for a reader that is slow */
-    CTL_ROWS_A_STEP = 200 /* what is looked at in one turn of the loop: well under a millisecond */
+    CTL_REQUEST_MAX =
+        2 * 1024 * 1024, /* bytes of a request: a payload of requests.max_payload_bytes and what is around */
+    CTL_LATER_MAX = 8 * 1024 * 1024, /* of what is kept for a reader that is slow */
+    CTL_ROWS_A_STEP = 200            /* what is looked at in one turn of the loop: well under a millisecond */
 };
 
 struct ctl_option {
@@ -79,6 +80,8 @@ ctl_step_fn ctl_step_trace; /* ctl_trace.c */
 ctl_step_fn ctl_step_types; /* ctl_types.c */
 ctl_step_fn ctl_step_specs; /* ctl_specs.c, whose rows are those of: */
 extern const struct fact_table ctl_specs_table;
+ctl_step_fn ctl_step_certificates; /* ctl_certificates.c, likewise: */
+extern const struct fact_table ctl_certificates_table;
 ctl_step_fn ctl_step_workers; /* ctl_workers.c; in the parent of workers it answers every command */
 /* The commands that the parent answers itself. */
 ctl_step_fn ctl_parent_workers, ctl_parent_upgrade, ctl_parent_drain, ctl_parent_undrain;

@@ -238,10 +238,16 @@ static int read_request(struct ctl_job *job, struct slice line)
     return BG_OK;
 }
 
+static bool changes_something(const struct ctl_job *job)
+{
+    const char *option = job->command->changing_option;
+    return job->command->changes || (option && ctl_request_option(&job->request, option).ptr);
+}
+
 static void start(struct ctl_conn *c, struct slice line)
 {
     int rc = read_request(&c->job, line);
-    if (rc == BG_OK && c->looks && c->job.command->changes)
+    if (rc == BG_OK && c->looks && changes_something(&c->job))
         rc = err_set(&c->job.error, BG_EINVAL, 0, "only the gateway's own user and root may do this");
     buf_shrink(&c->in, 0);
     if (rc != BG_OK) {
@@ -305,7 +311,8 @@ static void admit(struct ctl_server *server, struct ctl_conn *c)
         log_limited(LOG_WARNING, "ctl", "command refused: this user may not use the socket", "uid=%u", (unsigned)uid);
         turn_away(c, "only the gateway's own user, root and control.group may use this socket");
     } else if (server->count > server->o.max_clients) {
-        log_limited(LOG_WARNING, "ctl", "refused: too many command lines at a time", "clients=%u", server->o.max_clients);
+        log_limited(LOG_WARNING, "ctl", "refused: too many command lines at a time", "clients=%u",
+                    server->o.max_clients);
         turn_away(c, "too many command lines at a time");
     } else {
         arm(c, false, REQUEST_TIMEOUT_US);
@@ -404,7 +411,8 @@ static int let_group_in(struct ctl_server *c, struct err *e)
         return err_set(e, BG_EINVAL, 0, "control.group: there is no group %s", c->o.group);
     c->gid = g->gr_gid;
     if (chown(c->o.path, (uid_t)-1, c->gid) != 0 || chmod(c->o.path, 0660) != 0)
-        return err_set(e, BG_ESYS, 0, "control.group: %s cannot be given to the group %s: %s (is the gateway's user a member?)",
+        return err_set(e, BG_ESYS, 0,
+                       "control.group: %s cannot be given to the group %s: %s (is the gateway's user a member?)",
                        c->o.path, c->o.group, strerror(errno));
     return BG_OK;
 }

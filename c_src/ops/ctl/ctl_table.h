@@ -63,9 +63,9 @@ struct ctl_way {
 
 struct ctl_command {
     const char *name;
-    const char *usage;   /* arguments, as in "SERVICE TYPE" */
-    const char *summary; /* one line */
-    const char *help;    /* more, or NULL */
+    const char *usage;    /* arguments, as in "SERVICE TYPE" */
+    const char *summary;  /* one line */
+    const char *help;     /* more, or NULL */
     enum ctl_group group; /* heading in --help */
     struct ctl_way workers;
     unsigned min_args, max_args;
@@ -73,8 +73,9 @@ struct ctl_command {
     enum ctl_view view;
     const struct fact_table *table; /* the columns of VIEW_TABLE; NULL: those of the facts with this name */
     ctl_step_fn *step;
-    const char *function; /* of PhoenixGenApi.Diagnostics, which answers it; NULL: it is made here */
-    bool changes; /* something: not for the members of control.group */
+    const char *function;        /* of PhoenixGenApi.Diagnostics, which answers it; NULL: it is made here */
+    bool changes;                /* something: not for the members of control.group */
+    const char *changing_option; /* an option with which it changes something, or NULL */
 };
 
 extern const struct ctl_command ctl_commands[];

@@ -175,6 +175,8 @@ static void on_message(void *ctx, struct slice message)
         (s->has_reported && s->rank == RANK_PRIVATE ? refuse : warn)(s, value);
     } else if (term_as_pair(message, "notice", &value) && term_as_binary(value, &value)) {
         log_warning("run", "this differs from a start without the gateway", "reason=%s", log_long_text(value));
+    } else if (term_as_pair(message, "development", &value) && term_as_binary(value, &value)) {
+        log_warning("run", "a development server is public", "reason=%s", log_long_text(value));
     } else if (term_as_pair(message, "bypass", &value) && term_as_binary(value, &value)) {
         log_warning("run", "clients of another port bypass the gateway", "reason=%s", log_long_text(value));
     } else if (term_as_pair(message, "error", &value) && term_as_binary(value, &value)) {

@@ -87,19 +87,29 @@ static const char *named_endpoint(const struct server_config *c)
     return c->applications_count ? c->applications[0].endpoint : "";
 }
 
+/* Returns the agent's word for who has chosen the gateway's address. With acme it also says what becomes of an endpoint
+ * in development. */
+static const char *address_word(const struct run_options *o)
+{
+    const struct server_config *c = o->config;
+    if (c->acme.hosts_count && !config_is_loopback(c->listen.address))
+        return is_on(c->acme.publish_development) ? "published" : "production";
+    if (o->states_address)
+        return "stated";
+    return is_on(c->listen.endpoint_address) ? "endpoint" : "any";
+}
+
 /* Mix never gets to ERL_ZFLAGS, and a release's env.sh often replaces ERL_AFLAGS. The script runs only once. */
 static bool export_agent(int channel, const struct run_options *o, uint16_t port)
 {
     const struct server_config *c = o->config;
-    const char *address = is_on(c->listen.endpoint_address) ? "endpoint" : "any";
     char text[512], name[48];
     int fd = fcntl(channel, F_DUPFD, CHANNEL_FD_MIN);
     if (fd < 0 || !system_name_socket(fd, name, sizeof(name)))
         return false;
     snprintf(text, sizeof(text), "%d %s %u %u %s %s %s %s %u %s", fd, name, c->listen.port, port,
-             c->node.tls_certificate ? "tls" : "plain", config_listens_with_tls(c) ? "https" : "http",
-             o->states_address ? "stated" : address, is_on(c->drain.forward_sigterm) ? "forward" : "hold",
-             c->drain.delay_ms, named_endpoint(c));
+             c->node.tls_certificate ? "tls" : "plain", config_listens_with_tls(c) ? "https" : "http", address_word(o),
+             is_on(c->drain.forward_sigterm) ? "forward" : "hold", c->drain.delay_ms, named_endpoint(c));
     return setenv("BEAMGATE_RUN", text, 1) == 0 && export_script() && add_evaluation("ERL_AFLAGS") &&
            add_evaluation("ERL_ZFLAGS");
 }

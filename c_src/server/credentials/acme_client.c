@@ -8,6 +8,7 @@
  */
 #include "acme_client.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 
@@ -18,14 +19,10 @@
 #include "base/log.h"
 #include "net/http_client.h"
 #include "net/listener.h"
+#include "upgrade_guard.h"
 
 #define SECOND_US UINT64_C(1000000)
-enum {
-    ANSWER_MAX = 256 * 1024,
-    REQUEST_TIMEOUT_S = 60,
-    LOCK_OVERLAP_S = 60, /* the time for which a deploy may run two gateways without a finding */
-    TIME_TEXT_SIZE = 32
-};
+enum { ANSWER_MAX = 256 * 1024, REQUEST_TIMEOUT_S = 60 };
 
 /* What happens when the timer fires. */
 enum task { ACQUIRE_STORE, CHECK_SCHEDULE, SAVE_STATE, SEND_REQUEST };
@@ -40,11 +37,11 @@ struct store_job {
 struct acme_client {
     struct server *server; /* NULL after the stop */
     struct acme_target target;
-    char digest[ACME_DIGEST_SIZE]; /* that of the target */
     struct acme_store store;
     struct acme_state state;
     struct acme_attempt *attempt; /* NULL between attempts */
     struct http_client *http;     /* likewise */
+    int64_t attempt_began_at;     /* 0 before the first */
     enum task task;
     struct timer timer;
     struct store_job job;
@@ -60,32 +57,32 @@ static void schedule(struct acme_client *c, enum task task, uint32_t delay_s)
         log_error("acme", "no memory for a timer: the certificate will not be renewed", "");
 }
 
-static const char *time_text(int64_t at, char text[TIME_TEXT_SIZE])
+const char *acme_time_text(int64_t at, char text[ACME_TIME_SIZE])
 {
     struct tm tm;
     const time_t seconds = (time_t)at;
-    return gmtime_r(&seconds, &tm) && strftime(text, TIME_TEXT_SIZE, "%Y-%m-%dT%H:%M:%SZ", &tm) ? text : "?";
+    if (!gmtime_r(&seconds, &tm) || !strftime(text, ACME_TIME_SIZE, "%Y-%m-%dT%H:%M:%SZ", &tm))
+        (void)snprintf(text, ACME_TIME_SIZE, "?");
+    return text;
 }
 
-static int64_t due_at(const struct acme_client *c)
+const char *acme_next_attempt(const struct acme_state *state, const struct acme_name *name, char text[ACME_TIME_SIZE])
 {
-    return acme_state_due_at(&c->state, c->digest, time(NULL));
+    int64_t now = time(NULL), at = acme_schedule_due_at(state, name, now);
+    return at > now ? acme_time_text(at, text) : slice_cstr(SLICE_LIT("now"), text, ACME_TIME_SIZE);
 }
 
-/* Returns why the last attempt for these hosts has failed, or NULL. */
 static const char *failure(const struct acme_client *c)
 {
     const struct acme_attempts *a = &c->state.attempts;
-    if (strcmp(a->target, c->digest) != 0)
-        return NULL;
     if (a->reason[0])
         return a->reason;
-    return c->attempt ? NULL : "the gateway ended during the last attempt";
+    return a->count && !c->attempt ? "the gateway ended during the last attempt" : NULL;
 }
 
-static bool has_certificate(const struct acme_client *c)
+struct acme_status acme_client_status(const struct acme_client *c)
 {
-    return strcmp(c->state.certificate.target, c->digest) == 0;
+    return (struct acme_status){&c->state, &c->store_result, failure(c)};
 }
 
 /* ---- an attempt ---- */
@@ -98,19 +95,44 @@ static void end_attempt(struct acme_client *c)
     c->attempt = NULL;
 }
 
+static void log_failures(const struct acme_client *c)
+{
+    char next[ACME_TIME_SIZE];
+    const struct acme_state *s = &c->state;
+    if (failure(c))
+        log_error("acme", "certificate not obtained", "reason=%s attempts=%lld next_attempt=%s",
+                  log_long_text(slice_str(failure(c))), (long long)s->attempts.count,
+                  acme_time_text(acme_schedule_next(s, time(NULL)).at, next));
+    for (const struct acme_name *name = s->names; name < s->names + s->names_count; name++)
+        if (acme_name_is_failing(name) && name->failed_at[0] >= c->attempt_began_at)
+            log_error("acme", "certificate not obtained", "host=%s reason=%s attempts=%lld next_attempt=%s", name->host,
+                      log_long_text(slice_str(name->reason)), (long long)name->failures,
+                      acme_next_attempt(s, name, next));
+}
+
+static void log_certificate(const struct acme_state *s, const char *message)
+{
+    char renewal[ACME_TIME_SIZE], expires[ACME_TIME_SIZE];
+    const struct acme_name *last = NULL;
+    unsigned count = 0;
+    for (const struct acme_name *name = s->names; name < s->names + s->names_count; name++) {
+        last = name->is_certified ? name : last;
+        count += name->is_certified;
+    }
+    if (last)
+        log_info("acme", message, "expires=%s renewal=%s hosts=%u", acme_time_text(s->certificate.not_after, expires),
+                 acme_next_attempt(s, last, renewal), count);
+}
+
 static void rest(struct acme_client *c)
 {
-    char next[TIME_TEXT_SIZE], expires[TIME_TEXT_SIZE];
-    const char *success = c->attempt ? "certificate obtained" : "using the stored certificate";
+    if (!c->attempt)
+        log_certificate(&c->state, "using the stored certificate");
+    else if (acme_attempt_has_certificate(c->attempt))
+        log_certificate(&c->state, "certificate obtained");
     end_attempt(c);
     certificates_look_now(c->server);
-    const char *reason = failure(c);
-    if (reason)
-        log_error("acme", "certificate not obtained", "reason=%s attempts=%lld next_attempt=%s",
-                  log_long_text(slice_str(reason)), (long long)c->state.attempts.count, time_text(due_at(c), next));
-    else if (has_certificate(c))
-        log_info("acme", success, "expires=%s renewal=%s", time_text(c->state.certificate.not_after, expires),
-                 time_text(due_at(c), next));
+    log_failures(c);
     schedule(c, CHECK_SCHEDULE, 0);
 }
 
@@ -147,7 +169,7 @@ static void send_request(struct acme_client *c)
         on_answer(c, &(struct http_client_answer){.error = "no memory"});
 }
 
-static void begin_attempt(struct acme_client *c)
+static void begin_attempt(struct acme_client *c, const struct acme_plan *plan, int64_t now)
 {
     const struct http_client_options o = {.loop = &c->server->loop,
                                           .timers = &c->server->timers,
@@ -161,27 +183,51 @@ static void begin_attempt(struct acme_client *c)
     c->http = http_client_new(&o);
     if (c->http &&
         http_client_add_header(c->http, SLICE_LIT("Content-Type"), SLICE_LIT("application/jose+json")) == BG_OK)
-        c->attempt = acme_attempt_new(&c->state, &c->target, time(NULL));
+        c->attempt = acme_attempt_new(&c->state, c->target.url, plan, now);
     if (!c->attempt) {
         log_limited(LOG_ERROR, "acme", "no memory to order a certificate", "");
         end_attempt(c);
         schedule(c, CHECK_SCHEDULE, 1);
         return;
     }
-    log_info("acme", "ordering a certificate", "first_host=%s hosts=%u url=%s", c->target.hosts[0],
-             c->target.hosts_count, log_text(slice_str(c->target.url)));
+    c->attempt_began_at = now;
+    log_info("acme", plan->is_trial ? "trying failed names again" : "ordering a certificate",
+             "first_host=%s hosts=%u url=%s", c->state.names[plan->names[0]].host, plan->names_count,
+             log_text(slice_str(c->target.url)));
     take_step(c);
+}
+
+/* Until the spare leaves, old workers may take a challenge, and look for it in another folder. */
+static bool is_being_upgraded(const struct server *s)
+{
+    uint32_t spare = s->worker ? s->worker->board->entries[s->worker->board->count].state : WORKER_ABSENT;
+    return spare != WORKER_ABSENT && spare < WORKER_DRAINING;
 }
 
 /* The wall clock may jump, so it is read each second. */
 static void check_schedule(struct acme_client *c)
 {
-    bool answers_challenges = !listener_is_deferring() && !c->server->facts.draining;
+    bool answers_challenges = !listener_is_deferring() && !c->server->facts.draining && !is_being_upgraded(c->server);
     int64_t now = time(NULL);
-    if (answers_challenges && acme_state_due_at(&c->state, c->digest, now) <= now)
-        begin_attempt(c);
+    const struct acme_plan plan = acme_schedule_next(&c->state, now);
+    if (answers_challenges && plan.at <= now && plan.names_count)
+        begin_attempt(c, &plan, now);
     else
         schedule(c, CHECK_SCHEDULE, 1);
+}
+
+int acme_client_retry(void *server, struct err *e)
+{
+    const struct server *s = server;
+    if (!s->config->acme.hosts_count)
+        return err_set(e, BG_EINVAL, 0, "this gateway orders no certificates; see acme.hosts");
+    if (!s->acme)
+        return BG_OK;
+    if (s->acme->store_result.code != BG_OK)
+        return err_set(e, BG_EINVAL, 0, "%s", s->acme->store_result.text);
+    log_info("acme", "pauses shortened by the command line", "");
+    acme_schedule_hurry(&s->acme->state);
+    return BG_OK;
 }
 
 /* ---- the store ---- */
@@ -211,7 +257,10 @@ static void on_job_done(uv_work_t *work, int status)
         return;
     }
     c->store_result = c->job.result;
-    c->state = c->job.state;
+    if (c->task == ACQUIRE_STORE && c->store_result.code == BG_OK) {
+        c->state = c->job.state;
+        acme_schedule_set_target(&c->state, &c->target);
+    }
     if (c->store_result.code != BG_OK) {
         if (log_repeat_pass(&c->store_log, c->store_result.text))
             log_write(c->store_result.code == BG_EEXIST ? LOG_INFO : LOG_ERROR, "acme", "cannot order certificates",
@@ -259,14 +308,15 @@ int acme_client_start(struct server *s, struct err *e)
     struct acme_client *c = calloc(1, sizeof(*c));
     if (!c)
         return err_set(e, BG_ENOMEM, 0, "no memory for ACME");
-    int rc = acme_store_open(&c->store, s->config->listen.acme_webroot, e); /* the authority's folder */
+    int rc = acme_store_open(&c->store, set->authority_folder, e);
+    if (rc == BG_OK && s->worker && s->worker->slot == s->worker->board->count)
+        rc = upgrade_guard_check(s, e);
     if (rc != BG_OK || (s->worker && s->worker->slot != 0)) {
         free_client(c);
         return rc;
     }
     c->server = s;
     c->target = (struct acme_target){set->url, set->hosts, set->hosts_count};
-    acme_target_digest(&c->target, c->digest);
     c->timer.fn = on_timer;
     s->acme = c;
     schedule(c, ACQUIRE_STORE, 0);
@@ -284,29 +334,4 @@ void acme_client_stop(struct server *s)
     c->server = NULL;
     if (!c->job_runs)
         free_client(c);
-}
-
-void check_acme(const struct server *s, struct health *h)
-{
-    const struct acme_client *c = s->acme;
-    char next[TIME_TEXT_SIZE];
-    if (!c)
-        return;
-    const char *reason = failure(c);
-    bool has_just_started = s->timers.now_us - s->facts.started_us < LOCK_OVERLAP_S * SECOND_US;
-    bool awaits_predecessor = c->store_result.code == BG_EEXIST && has_just_started;
-    bool serves = tls_context_is_current(s->listeners[0].tls);
-    bool store_fails = c->store_result.code != BG_OK && !awaits_predecessor;
-    if (store_fails && !serves)
-        health_error(h, SLICE_LIT("folder"), "There is no valid certificate: %s.", c->store_result.text);
-    else if (store_fails)
-        health_warning(h, SLICE_LIT("folder"), "No certificate can be ordered: %s.", c->store_result.text);
-    else if (reason && serves)
-        health_warning(h, SLICE_NONE, "The old certificate serves, since an order has failed (%s). Next attempt: %s.",
-                       reason, c->attempt ? "now" : time_text(due_at(c), next));
-    else if (reason)
-        health_error(h, SLICE_NONE,
-                     "There is no valid certificate (%s). Each of acme.hosts must lead to port 80 of this gateway. "
-                     "Next attempt: %s.",
-                     reason, c->attempt ? "now" : time_text(due_at(c), next));
 }

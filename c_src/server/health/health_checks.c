@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "../credentials/acme_client.h"
 #include "../certificates.h"
+#include "../credentials/acme_report.h"
 #include "../fleet/cut_off.h"
 #include "../fleet/fleet_health.h"
 #include "../reload.h"
@@ -66,6 +66,23 @@ static void add_waiting_option(void *list, const char *path, bool live)
         buf_printf(b, "%s%s", b->len ? ", " : "", path);
 }
 
+static bool has_port(const struct server_config *c, struct listener_settings wanted)
+{
+    for (uint32_t i = 0; i <= c->listeners_count; i++)
+        if (config_listener(c, i).port == wanted.port && strcmp(config_listener(c, i).address, wanted.address) == 0)
+            return true;
+    return false;
+}
+
+/* Only the parent opens ports, at its start. */
+static bool upgrade_applies_file(const struct server *s)
+{
+    for (uint32_t i = 0; s->reloaded && i <= s->reloaded->listeners_count; i++)
+        if (!has_port(s->config, config_listener(s->reloaded, i)))
+            return false;
+    return s->worker && s->reloaded;
+}
+
 static void check_restart(const struct server *s, struct health *h)
 {
     struct buf list = {0};
@@ -77,7 +94,7 @@ static void check_restart(const struct server *s, struct health *h)
         add_waiting_option(&list, "node.cookie_file", false);
     if (list.len)
         health_warning(h, SLICE_NONE, "Changed options wait for a restart: %.*s. %s", SLICE_ARGS(buf_slice(&list)),
-                       s->worker && s->reloaded ? "Run `beamgate ctl upgrade`." : "Restart the gateway.");
+                       upgrade_applies_file(s) ? "Run `beamgate ctl upgrade`." : "Restart the gateway.");
     buf_fini(&list);
 }
 
@@ -544,6 +561,7 @@ static const struct {
     {"certificate", AT_ONCE, check_certificates},
     {"certificate_names", AT_ONCE, check_certificate_names},
     {"acme", AT_ONCE, check_acme},
+    {"acme", SETTLED, check_acme_trust},
     {"restart", AT_ONCE, check_restart},
     {"reload", AT_ONCE, check_reload},
     {"upgrade", AT_ONCE, check_upgrade},
@@ -574,6 +592,7 @@ static const struct {
     {"nodes_function", AT_ONCE, check_nodes_functions},
     {"lost_calls", AT_ONCE, check_lost_calls},
     {"origin", AT_ONCE, check_origins},
+    {"origin", AT_ONCE, check_acme_origins},
     {"version", AT_ONCE, check_versions},
     {"cordon", AT_ONCE, check_cordons},
     {"pages", AT_ONCE, check_pages},

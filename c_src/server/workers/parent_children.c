@@ -84,6 +84,8 @@ static void read_messages(struct child *c)
             take_config(c, message, &fd);
         else if (message == WORKER_NEEDS_RESTART)
             upgrade_take_needs_restart(c->parent, fd);
+        else if (message == WORKER_OBJECTS)
+            upgrade_take_objection(c->parent, fd);
         else if (message == WORKER_CHANGED)
             catch_up(c);
         else if (message == WORKER_WANT_METRICS)

@@ -123,6 +123,8 @@ int upgrade_begin(struct parent *p, struct err *e);
 void upgrade_go_on(struct parent *p);
 /* Keeps the text of WORKER_NEEDS_RESTART for `ctl upgrade`. */
 void upgrade_take_needs_restart(struct parent *p, int fd);
+/* Takes the file of WORKER_OBJECTS, and fails the upgrade with its text. */
+void upgrade_take_objection(struct parent *p, int fd);
 /* Gives up an upgrade that is under way. */
 void upgrade_fail(struct parent *p, const char *reason);
 /* Tells a worker why the last upgrade has failed, if it has (O-163). */

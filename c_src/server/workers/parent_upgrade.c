@@ -103,6 +103,15 @@ void upgrade_fail(struct parent *p, const char *reason)
     log_error("workers", "upgrade failed", "reason=\"%s\"", reason);
 }
 
+void upgrade_take_objection(struct parent *p, int fd)
+{
+    struct buf text = {0};
+    char reason[sizeof(p->upgrade.outcome.text)];
+    if (worker_read_text(fd, &text))
+        upgrade_fail(p, slice_cstr(buf_slice(&text), reason, sizeof(reason)));
+    buf_fini(&text);
+}
+
 static void wait_for_spare(struct parent *p)
 {
     struct upgrade *u = &p->upgrade;

@@ -103,6 +103,7 @@ enum worker_message {
     WORKER_START_CONFIG = 'S',  /* with a file */
     WORKER_LIVE_CONFIG = 'L',   /* with a file */
     WORKER_NEEDS_RESTART = 'R', /* with a file that names the options which an upgrade has not applied */
+    WORKER_OBJECTS = 'O',       /* with a file in which the spare says why the upgrade must not go on */
     WORKER_WANT_METRICS = 'W',  /* request for WORKER_ALL_METRICS */
     WORKER_METRICS = 'M',       /* with a file */
     WORKER_LAST_STATS = 'F'     /* with a file that holds the metrics of `ctl stats` as a JSON object */

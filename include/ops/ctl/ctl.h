@@ -38,7 +38,8 @@ struct ctl_worker {
 /* What the commands work with in the parent of workers. Slots are numbered from 0 to count, which is the spare's. */
 struct ctl_workers {
     uint32_t count;
-    bool (*show)(void *ctx, uint32_t slot, struct ctl_worker *w); /* It fills *w, and tells whether there is a process. */
+    bool (*show)(void *ctx, uint32_t slot,
+                 struct ctl_worker *w);       /* It fills *w, and tells whether there is a process. */
     int (*connect)(void *ctx, uint32_t slot); /* It returns a socket on which that worker takes a command, or -1. */
     void (*stop)(void *ctx);
     /* These return BG_OK, or a negative code with a text. upgraded returns BG_EMORE while the upgrade is under way,
@@ -54,6 +55,16 @@ struct ctl_workers {
 void ctl_workers_keep_metrics(struct ctl_workers *all, uint32_t slot, uint32_t generation, struct slice metrics);
 /* Frees the private members. */
 void ctl_workers_fini(struct ctl_workers *all);
+
+/* A name of acme.hosts. The pointers are valid until the loop turns. */
+struct ctl_certificate {
+    const char *host;
+    const char *file;                   /* the certificate that its clients get, or NULL */
+    const char *reason;                 /* why its last attempt has failed, or NULL */
+    char expires[32], next_attempt[32]; /* times as text; empty if there is none */
+    bool is_trusted;
+    uint64_t failures;
+};
 
 /* What the commands work with; all is borrowed, the path for the start only. */
 struct ctl_options {
@@ -76,6 +87,8 @@ struct ctl_options {
     uint32_t (*disconnect)(void *ctx, struct slice id); /* how many sockets it has closed */
     /* Has the other members close the sockets with this id, or else of this user. It may be NULL. */
     void (*disconnect_in_fleet)(void *ctx, struct slice id, struct slice user);
+    bool (*certificate_at)(void *ctx, uint32_t n, struct ctl_certificate *to); /* false after the last; may be NULL */
+    int (*retry_certificates)(void *ctx, struct err *e);                       /* BG_OK, or a code with a text */
     void (*stop)(void *ctx);
     bool (*stay)(void *ctx); /* takes stop() back; false: it is too late, or there was none */
     void *ctx;
@@ -89,8 +102,8 @@ void ctl_server_restore(struct ctl_server *c);
 void ctl_server_adopt(struct ctl_server *server, int fd);
 /* Ends every command; the memory is freed once the loop has closed the handles. NULL is fine. */
 void ctl_server_free(struct ctl_server *c);
-/* The path to listen on: of the configuration, ctl.sock in the directory that systemd gives, or one in the user's private
- * directory, which this makes (N-070). NULL, with a warning in the log: none. */
+/* The path to listen on: of the configuration, ctl.sock in the directory that systemd gives, or one in the user's
+ * private directory, which this makes (N-070). NULL, with a warning in the log: none. */
 const char *ctl_socket_path(const struct server_config *c, char *dst, size_t size);
 
 /* The command line; argv[0] is "ctl". Returns the exit code. */

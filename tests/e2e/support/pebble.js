@@ -8,7 +8,7 @@ const https = require("node:https");
 const os = require("node:os");
 const { buffer } = require("node:stream/consumers");
 const { Certs } = require("../certs");
-const { Child, Run, eventually, freePort } = require("../harness");
+const { Child, Run, eventually, freePort, httpGet } = require("../harness");
 const { write } = require("./manual");
 const { shell } = require("./platform");
 const { connects } = require("./run_rig");
@@ -16,6 +16,7 @@ const { server, startServer } = require("./servers");
 
 const ADDRESS = "127.0.0.7"; // A port that is bound to 127.0.0.1 does not answer there.
 const DNS_PORT = 8053;
+const DNS_CONTROL_PORT = 8055;
 
 // Resolves with the answer on a new connection, and with the serial number of the server's certificate.
 async function request(options, body) {
@@ -36,9 +37,15 @@ async function startIsolatedRun() {
   return run;
 }
 
-// Clients reach pebble through a relay. It lists the `paths`, answers 503 while `down` is set, and holds each answer
-// back until `beforeAnswer()` has resolved.
-async function startPebble(run, { lifetimeS = 90 * 86400, refusedNonces = 0, httpPort = 80 } = {}) {
+// Has the name server lead a name to the gateway, or fail for it.
+async function setDns(host, leadsHere) {
+  const request = { method: "POST", body: JSON.stringify({ host }) };
+  assert.equal((await httpGet(DNS_CONTROL_PORT, leadsHere ? "/clear-servfail" : "/set-servfail", request)).status, 200);
+}
+
+// Clients reach pebble through a relay. It lists the `paths`, answers 503 while `down` is set, with any
+// `retryAfterS`, and holds each answer back until `beforeAnswer()` has resolved.
+async function startPebble(run, { lifetimeS = 90 * 86400, refusedNonces = 0, httpPort = 80, relayPort = 0 } = {}) {
   const certs = new Certs(run);
   const ca = certs.authority();
   const leaf = certs.leaf("pebble", ca);
@@ -62,7 +69,8 @@ async function startPebble(run, { lifetimeS = 90 * 86400, refusedNonces = 0, htt
   async function pass(from, to) {
     const { url: path, method, headers } = from;
     pebble.paths.push(path);
-    const outage = { status: 503, body: '{"detail": "Down for maintenance"}' };
+    const pause = pebble.retryAfterS ? { "retry-after": pebble.retryAfterS } : {};
+    const outage = { status: 503, headers: pause, body: '{"detail": "Down for maintenance"}' };
     const answer = pebble.down ? outage : await request({ ...local, port, path, method, headers }, await buffer(from));
     if (answer.body.includes(":badNonce")) pebble.badNonces++;
     await pebble.beforeAnswer?.(path);
@@ -70,7 +78,7 @@ async function startPebble(run, { lifetimeS = 90 * 86400, refusedNonces = 0, htt
   }
   const pair = { cert: fs.readFileSync(leaf.crt), key: fs.readFileSync(leaf.key) };
   const relay = https.createServer(pair, (from, to) => pass(from, to).catch(() => to.destroy()));
-  await once(relay.unref().listen(0, "127.0.0.1"), "listening");
+  await once(relay.unref().listen(relayPort, "127.0.0.1"), "listening");
   return Object.assign(pebble, {
     url: `https://127.0.0.1:${relay.address().port}/dir`,
     caFile: ca.crt,
@@ -84,4 +92,4 @@ async function startPebble(run, { lifetimeS = 90 * 86400, refusedNonces = 0, htt
   });
 }
 
-module.exports = { startIsolatedRun, startPebble };
+module.exports = { setDns, startIsolatedRun, startPebble };

@@ -25,6 +25,7 @@ const DRAWN = {
   "listen.h2c": SWITCH,
   "listen.acme_webroot": [({ dir }) => dir, DEFAULT],
   "listeners[].tls_min_version": ["1.3", "1.2"],
+  "listen.redirect_hosts": [["www.soak.test"], DEFAULT],
   "listen.hsts": ["max-age=60", DEFAULT],
   "security.watch_files": SWITCH,
 
@@ -129,7 +130,7 @@ const DRAWN = {
 const EXCUSED = {
   "It only chooses the values of other options, which are drawn.": ["defaults"],
   "It needs an authority and a network namespace; acme.test.js renews under calls.": [
-    "acme.{hosts url ca_file folder}",
+    "acme.{hosts url ca_file folder publish_development}",
   ],
   "It is deprecated, and has no effect of its own.": [
     "requests.{max_in_flight_per_channel max_in_flight_per_socket max_in_flight_per_user}",

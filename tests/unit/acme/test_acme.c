@@ -13,6 +13,7 @@ enum { START = 1800000000, HOUR = 3600, DAY = 86400, REQUESTS = 10, NO_KILL = 10
 
 static struct fake_authority ca;
 static struct acme_state disk;
+static struct acme_target target;
 static int64_t clock_ahead_s;
 /* The answer that the authority gives to a URL in place of the right one. */
 static struct {
@@ -21,11 +22,23 @@ static struct {
     struct acme_answer answer;
 } fault;
 
+/* The fake authority checks no signature, and two years of real ones would take half a minute. */
+void __wrap_acme_sign(const char *key, const json_t *header, struct slice payload, struct buf *out);
+void __wrap_acme_sign(const char *key, const json_t *header, struct slice payload, struct buf *out)
+{
+    uint8_t text[sizeof(ca.body)];
+    assert_true(key[0] && header && payload.len < sizeof(text) / 2);
+    EVP_EncodeBlock(text, (const uint8_t *)payload.ptr, (int)payload.len);
+    buf_printf(out, "{\"payload\":\"%s\"}", text);
+}
+
 static int reset(void **state)
 {
     (void)state;
     ca = (struct fake_authority){.now = START, .lifetime_s = 90 * DAY};
     memset(&disk, 0, sizeof(disk));
+    target = fake_target;
+    acme_schedule_set_target(&disk, &target);
     fault.times = 0;
     clock_ahead_s = 0;
     return 0;
@@ -38,11 +51,17 @@ static void set_fault(const char *url, unsigned status, const char *body)
     fault.answer = (struct acme_answer){.status = status, .body = slice_str(body)};
 }
 
-/* Runs an attempt from what is on disk. The process dies when the authority has got so many requests. */
+/* Runs the next attempt from what is on disk, also before its time. The process dies when the authority has got so many
+ * requests. */
 static void attempt(unsigned kill_after)
 {
-    struct acme_state memory = disk;
-    struct acme_attempt *a = acme_attempt_new(&memory, &fake_target, ca.now + clock_ahead_s);
+    static struct acme_state memory;
+    int64_t now = ca.now + clock_ahead_s;
+    memory = disk;
+    struct acme_plan plan = acme_schedule_next(&memory, now);
+    if (!plan.names_count)
+        plan = acme_schedule_next(&memory, plan.at);
+    struct acme_attempt *a = acme_attempt_new(&memory, target.url, &plan, now);
     for (unsigned sent = 0; sent < kill_after; sent++) {
         const struct acme_step *step = acme_attempt_step(a);
         if (step->save)
@@ -51,18 +70,20 @@ static void attempt(unsigned kill_after)
             break;
         bool fails = fault.times && strcmp(step->url, fault.url) == 0;
         fault.times -= fails;
-        const struct acme_answer answer = fails ? fault.answer : fake_answer(&ca, step->url, &disk);
-        acme_attempt_answer(a, &answer, ca.now + clock_ahead_s);
+        const struct acme_answer answer = fails ? fault.answer : fake_answer(&ca, step, &disk);
+        acme_attempt_answer(a, &answer, now);
     }
     acme_attempt_free(a);
 }
 
 static int64_t due_in(const struct acme_target *t)
 {
-    char digest[ACME_DIGEST_SIZE];
+    static struct acme_state started;
     int64_t now = ca.now + clock_ahead_s;
-    acme_target_digest(t, digest);
-    return acme_state_due_at(&disk, digest, now) - now;
+    started = disk;
+    acme_schedule_set_target(&started, t);
+    int64_t at = acme_schedule_next(&started, now).at;
+    return at > now ? at - now : 0;
 }
 
 static void assert_has(const char *text, const char *part)
@@ -88,7 +109,7 @@ static void renewal_follows_the_lifetime_with_a_new_key(void **state)
     }
 }
 
-static void only_other_names_or_another_authority_are_due_at_once(void **state)
+static void only_a_new_name_is_due_at_once(void **state)
 {
     char www[] = "www.example.test", one[ACME_DIGEST_SIZE], other[ACME_DIGEST_SIZE];
     char *const names[] = {www, fake_host, www};
@@ -96,7 +117,6 @@ static void only_other_names_or_another_authority_are_due_at_once(void **state)
     attempt(NO_KILL);
     attempt(1);
     assert_int_equal(due_in(&(struct acme_target){fake_target.url, names, 2}), 0);
-    assert_int_equal(due_in(&(struct acme_target){CA "staging", fake_hosts, 1}), 0);
     acme_target_digest(&(struct acme_target){CA, names, 2}, one);
     acme_target_digest(&(struct acme_target){CA, names + 1, 2}, other);
     assert_string_equal(one, other);
@@ -118,13 +138,16 @@ static void a_crash_loop_keeps_the_backoff(void **state)
 {
     static const int64_t pauses[] = {5, 60, 600, HOUR, HOUR};
     (void)state;
-    for (size_t i = 0; i < 30; i++) {
+    for (size_t i = 0; ca.now + due_in(&fake_target) < START + 7 * DAY; i++) {
         ca.now += due_in(&fake_target);
         attempt(1);
         if (i < ARRAY_SIZE(pauses))
             assert_int_equal(due_in(&fake_target), pauses[i]);
     }
     assert_int_equal(due_in(&fake_target), 6 * HOUR);
+    ca.now += due_in(&fake_target);
+    attempt(1);
+    assert_int_equal(due_in(&fake_target), DAY);
 }
 
 static void a_wrong_clock_neither_floods_nor_stops_orders(void **state)
@@ -144,6 +167,7 @@ static void retry_after_is_obeyed_up_to_a_day(void **state)
     set_fault(CA "new-order", 429, PROBLEM("rateLimited", "too many"));
     fault.answer.retry_after_s = 3 * HOUR;
     attempt(NO_KILL);
+    acme_schedule_hurry(&disk);
     assert_int_equal(due_in(&fake_target), 3 * HOUR);
     fault.answer.retry_after_s = UINT64_MAX;
     attempt(NO_KILL);
@@ -162,8 +186,10 @@ static void a_failure_keeps_the_certificate_and_gives_the_reason(void **state)
         {CA "account", 400, 1, PROBLEM("badNonce", "stale"), "400: badNonce: stale"},
         {CA "account", 201, 1, "{}", "named no account"},
         {CA "new-order", 400, 1, "{\"detail\":\"a\\nb\",\"subproblems\":[{\"detail\":\"c\"}]}", "400: a?b: c"},
-        {CA "authorization", 200, 2,
-         "{\"status\":\"pending\",\"challenges\":[{\"type\":\"http-01\",\"token\":\"../x\"}]}", "no usable http-01"},
+        {CA "authorization/0", 200, 2,
+         "{\"status\":\"pending\",\"identifier\":{\"value\":\"example.test\"},"
+         "\"challenges\":[{\"type\":\"http-01\",\"token\":\"../x\"}]}",
+         "no usable http-01"},
         {CA "order", 200, 1, "{\"status\":\"processing\"}", "in time"},
         {CA "order", 200, 2, "{\"status\":\"invalid\",\"error\":" PROBLEM("caa", "no") "}", "invalid: caa: no"},
         {CA "finalize", 400, 2, PROBLEM("badCSR", "weak"), "badCSR: weak"},
@@ -207,7 +233,7 @@ static void refused_nonces_and_a_forgotten_order_fail_no_attempt(void **state)
 
 static void an_authority_whose_replica_lags_fails_no_attempt(void **state)
 {
-    static const char *const urls[] = {CA "authorization", CA "order", CA "chain"};
+    static const char *const urls[] = {CA "authorization/0", CA "order", CA "chain"};
     for (size_t i = 0; i < ARRAY_SIZE(urls); i++) {
         reset(state);
         set_fault(urls[i], 404, "");
@@ -230,6 +256,166 @@ static void a_chain_with_a_key_or_other_names_is_refused(void **state)
     attempt(NO_KILL);
     assert_has(disk.attempts.reason, "lacks one of the hosts");
     assert_string_equal(disk.certificate.chain, "");
+}
+
+/* ---- names that fail ---- */
+
+enum { VALIDATIONS_MAX = 4000 };
+
+static char hosts[ACME_HOSTS_MAX][16];
+static uint32_t dead_from; /* the place of the first name that does not lead to the gateway */
+/* The failed validations of the last name. */
+static int64_t failed_at[VALIDATIONS_MAX];
+static size_t failed_count;
+
+static bool is_alive(const char *host)
+{
+    if (dead_from < target.hosts_count && strcmp(host, hosts[target.hosts_count - 1]) == 0) {
+        assert_in_range(failed_count, 0, VALIDATIONS_MAX - 1);
+        failed_at[failed_count++] = ca.now;
+    }
+    return strtoul(host + 1, NULL, 10) < dead_from;
+}
+
+static void list_names(uint32_t count, uint32_t alive)
+{
+    static char *listed[ACME_HOSTS_MAX];
+    for (uint32_t i = 0; i < count; i++) {
+        (void)snprintf(hosts[i], sizeof(hosts[i]), "n%u.test", i);
+        listed[i] = hosts[i];
+    }
+    target = (struct acme_target){fake_target.url, listed, count};
+    acme_schedule_set_target(&disk, &target);
+    ca.validates = is_alive;
+    dead_from = alive;
+    failed_count = 0;
+}
+
+/* Runs each attempt that becomes due within that time. */
+static void pass(int64_t seconds, unsigned kill_after)
+{
+    const int64_t end = ca.now + seconds;
+    for (int64_t at; (at = acme_schedule_next(&disk, ca.now).at) <= end; attempt(kill_after))
+        ca.now = at > ca.now ? at : ca.now;
+    ca.now = end;
+}
+
+/* Let's Encrypt allows five an hour, and 1,152 in a row, of which it forgives one a day. */
+static void assert_within_limits(void)
+{
+    for (size_t i = 0; i < failed_count; i++) {
+        assert_true(i < 5 || failed_at[i] - failed_at[i - 5] >= HOUR);
+        assert_true((int64_t)i < 1152 + (failed_at[i] - failed_at[0]) / DAY);
+    }
+}
+
+static void a_dead_name_keeps_no_other_from_its_certificate(void **state)
+{
+    (void)state;
+    list_names(3, 2);
+    pass(0, NO_KILL);
+    assert_true(disk.names[0].is_certified && disk.names[1].is_certified && !disk.names[2].is_certified);
+    assert_has(disk.names[2].reason, "cannot validate n2.test");
+    pass(30 * DAY, NO_KILL);
+    assert_int_equal(ca.issued, 1);
+
+    dead_from = 3;
+    acme_schedule_hurry(&disk);
+    pass(0, NO_KILL);
+    assert_true(disk.names[0].is_certified && disk.names[2].is_certified);
+    assert_string_equal(disk.certificate.target, disk.target); /* Release 0.8.0 then orders nothing. */
+    list_names(4, 3);
+    acme_schedule_hurry(&disk);
+    pass(DAY, NO_KILL);
+    assert_int_equal(ca.issued, 2);
+}
+
+static void two_years_of_a_dead_name_stay_within_the_limits(void **state)
+{
+    (void)state;
+    list_names(2, 2);
+    pass(0, NO_KILL);
+    dead_from = 1;
+    for (unsigned renewals = 1; renewals <= 13; renewals++) {
+        pass(60 * DAY, NO_KILL);
+        assert_int_equal(ca.issued, 1 + renewals);
+        assert_int_equal(disk.certificate.not_before, ca.now);
+    }
+    assert_within_limits();
+    assert_in_range(failed_count, 720, 720 + 49);
+    assert_int_equal(failed_at[failed_count - 1] - failed_at[failed_count - 2], DAY);
+}
+
+static void neither_an_operator_nor_crashes_exceed_the_limits(void **state)
+{
+    enum { AFTER_THE_CHALLENGE = 6 };
+    static const unsigned kills[] = {NO_KILL, AFTER_THE_CHALLENGE};
+    for (size_t i = 0; i < ARRAY_SIZE(kills); i++) {
+        reset(state);
+        list_names(1, 0);
+        while (ca.now < START + 12 * DAY) {
+            acme_schedule_hurry(&disk);
+            pass(ca.now < START + HOUR ? 1 : HOUR / 6, kills[i]);
+        }
+        assert_within_limits();
+        assert_in_range(failed_count, 200, 520);
+    }
+}
+
+static void a_hundred_names_that_fail_share_their_orders(void **state)
+{
+    (void)state;
+    list_names(ACME_HOSTS_MAX, 0);
+    pass(60, NO_KILL);
+    assert_int_equal(ca.orders, 2);
+    dead_from = ACME_HOSTS_MAX;
+    pass(60, NO_KILL);
+    assert_int_equal(ca.orders, 4);
+    assert_int_equal(ca.issued, 1);
+    assert_string_equal(disk.certificate.target, disk.target);
+}
+
+static void a_refused_order_fails_the_names_that_it_concerns(void **state)
+{
+    static const struct {
+        unsigned status, retry_after_s;
+        const char *body;
+        bool is_failing[2];
+    } cases[] = {
+        {400, 0, PROBLEM("rejectedIdentifier", "Cannot issue for \\\"n1.test\\\""), {false, true}},
+        {429, 0, PROBLEM("rateLimited", "prevented from requesting certificates for n1.test."), {false, true}},
+        {400, 0, "{\"detail\":\"n0.test\",\"subproblems\":[{\"identifier\":{\"value\":\"n1.test\"}}]}", {false, true}},
+        {400, 0, PROBLEM("malformed", "www.n1.test, n1.test.org and an1.test"), {false, false}},
+        {429, 60, PROBLEM("rateLimited", "too many certificates for n1.test"), {false, false}},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+        reset(state);
+        list_names(2, 2);
+        set_fault(CA "new-order", cases[i].status, cases[i].body);
+        fault.answer.retry_after_s = cases[i].retry_after_s;
+        fault.times = 1;
+        pass(0, NO_KILL);
+        assert_int_equal(acme_name_is_failing(&disk.names[0]), cases[i].is_failing[0]);
+        assert_int_equal(acme_name_is_failing(&disk.names[1]), cases[i].is_failing[1]);
+        assert_int_equal(disk.names[0].is_certified, cases[i].is_failing[1]);
+    }
+}
+
+static void the_pause_of_release_0_8_holds_and_its_failures_count(void **state)
+{
+    (void)state;
+    list_names(2, 1);
+    disk.names_count = 0;
+    disk.attempts = (struct acme_attempts){.count = 4, .last_at = ca.now};
+    acme_target_digest(&target, disk.attempts.target);
+    acme_schedule_set_target(&disk, &target);
+    assert_int_equal(due_in(&target), HOUR);
+    for (int i = 0; i < 10; i++) {
+        acme_schedule_hurry(&disk);
+        pass(60, NO_KILL);
+    }
+    assert_int_equal(failed_count, 1);
+    assert_int_equal(ca.issued, 1);
 }
 
 /* ---- the store ---- */
@@ -280,6 +466,7 @@ static void the_store_keeps_format_1_for_one_process(void **state)
     assert_int_equal(acme_store_acquire(&second, &disk, NULL), BG_EEXIST);
 
     assert_int_equal(acme_state_decode(buf_slice(&sample), &disk, NULL), BG_OK);
+    disk.names[disk.names_count++] = (struct acme_name){.host = "example.test", .failed_at = {START + 1}};
     assert_int_equal(acme_store_save(&first, &disk, NULL), BG_OK);
     assert_private_file("a/b/state.json", buf_slice(&sample));
     assert_private_file("a/b/.well-known/acme-challenge/t0ken", SLICE_LIT("t0ken.proof"));
@@ -288,6 +475,7 @@ static void the_store_keeps_format_1_for_one_process(void **state)
     acme_store_close(&first);
     assert_int_equal(acme_store_acquire(&second, &disk, NULL), BG_OK);
     assert_int_equal(due_in(&fake_target), 60 * DAY);
+    assert_int_equal(disk.names[0].failed_at[0], START + 1);
     disk.order = (struct acme_order){0};
     assert_private_file("a/b/certificate.pem", SLICE_LIT("chain\nkey\n"));
     assert_int_equal(acme_store_save(&second, &disk, NULL), BG_OK);
@@ -305,7 +493,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(renewal_follows_the_lifetime_with_a_new_key, reset),
-        cmocka_unit_test_setup(only_other_names_or_another_authority_are_due_at_once, reset),
+        cmocka_unit_test_setup(only_a_new_name_is_due_at_once, reset),
         cmocka_unit_test_setup(a_kill_at_any_step_costs_no_second_certificate, reset),
         cmocka_unit_test_setup(a_crash_loop_keeps_the_backoff, reset),
         cmocka_unit_test_setup(a_wrong_clock_neither_floods_nor_stops_orders, reset),
@@ -314,6 +502,12 @@ int main(void)
         cmocka_unit_test_setup(refused_nonces_and_a_forgotten_order_fail_no_attempt, reset),
         cmocka_unit_test_setup(an_authority_whose_replica_lags_fails_no_attempt, reset),
         cmocka_unit_test_setup(a_chain_with_a_key_or_other_names_is_refused, reset),
+        cmocka_unit_test_setup(a_dead_name_keeps_no_other_from_its_certificate, reset),
+        cmocka_unit_test_setup(two_years_of_a_dead_name_stay_within_the_limits, reset),
+        cmocka_unit_test_setup(neither_an_operator_nor_crashes_exceed_the_limits, reset),
+        cmocka_unit_test_setup(a_hundred_names_that_fail_share_their_orders, reset),
+        cmocka_unit_test_setup(a_refused_order_fails_the_names_that_it_concerns, reset),
+        cmocka_unit_test_setup(the_pause_of_release_0_8_holds_and_its_failures_count, reset),
         cmocka_unit_test_setup(the_store_keeps_format_1_for_one_process, reset),
     };
     return cmocka_run_group_tests_name("acme", tests, NULL, NULL);

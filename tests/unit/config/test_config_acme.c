@@ -40,13 +40,21 @@ static void one_line_or_flag_gives_both_ports(void **state)
     struct server_config *c = parse("acme: {hosts: [A.test, b.test, a.TEST]}" SOCKETS, NULL);
     assert_int_equal(c->acme.hosts_count, 2);
     assert_string_equal(c->acme.hosts[0], "a.test");
-    assert_string_equal(c->listen.tls_key, "/one/acme/acme-v02.api.letsencrypt.org-XnbTFRfs/certificate.pem");
+    assert_string_equal(c->acme.certificate_file, "/one/acme/acme-v02.api.letsencrypt.org-XnbTFRfs/certificate.pem");
     assert_ports(c, ":: 443, :: 80 to 443");
     config_report_init(&report);
     assert_ports(flags_config(&flags, false, &report), ":: 443, :: 80 to 443");
     flags.count = 1;
     setenv("PORT", "4000", 1);
     assert_ports(flags_run_config(&flags, NULL, &report), ":: 443, :: 80 to 443");
+    flags.given[flags.count].kind = FLAG_CA_URL;
+    flags.given[flags.count++].value = "https://staging.test/";
+    flags.given[flags.count].kind = FLAG_REDIRECT_HOST;
+    flags.given[flags.count++].value = "www.a.test";
+    c = flags_run_config(&flags, NULL, &report);
+    assert_string_equal(c->acme.url, "https://staging.test/");
+    assert_string_equal(c->listen.redirect_hosts[0], "www.a.test");
+    config_free(c);
     config_report_fini(&report);
 }
 
@@ -79,7 +87,7 @@ static void what_cannot_work_is_refused_with_its_remedy(void **state)
         {"acme:" SOCKETS, "has no value"},
         {"acme: {hosts: a.test, url: 'http://ca.test'}" SOCKETS, "not an https:// URL"},
         {"fleet: one\n" ACME SOCKETS, "f:2: acme: does not go with fleet"},
-        {ACME "listen: {tls_certificate: a, tls_key: b}" SOCKETS, "move them to listen.tls_certificates"},
+        {ACME "listen: {tls_certificate: a}" SOCKETS, "tls_key is missing"},
         {ACME "listen: {acme_webroot: a}" SOCKETS, "remove listen.acme_webroot"},
         {ACME "listen: {port: 80}" SOCKETS, "remove listen.port"},
     };

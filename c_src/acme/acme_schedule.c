@@ -1,0 +1,205 @@
+/* acme_schedule.c: see acme_schedule.h. The limits are those of Let's Encrypt. */
+#include "acme/acme_schedule.h"
+
+#include "acme_crypto.h"
+#include "base/text.h"
+
+enum {
+    MINUTE_S = 60,
+    HOUR_S = 3600,
+    DAY_S = 86400,
+    FAILURES_IN_A_DAY = 24,  /* by the pauses of backoff_s() */
+    FAILURES_IN_A_WEEK = 49, /* likewise */
+    /* A name is blocked after 1,152 failures in a row, of which one a day is forgiven. */
+    HURRIED_FAILURES_MAX = 500
+};
+
+#define NEVER INT64_MAX
+
+static int64_t later(int64_t a, int64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* ---- names ---- */
+
+bool acme_name_is_failing(const struct acme_name *name)
+{
+    return name->reason[0] != '\0';
+}
+
+void acme_name_count(struct acme_name *name, int64_t now)
+{
+    memmove(name->failed_at + 1, name->failed_at, sizeof(name->failed_at) - sizeof(name->failed_at[0]));
+    name->failed_at[0] = now;
+    name->failures++;
+}
+
+void acme_name_uncount(struct acme_name *name)
+{
+    memmove(name->failed_at, name->failed_at + 1, sizeof(name->failed_at) - sizeof(name->failed_at[0]));
+    name->failed_at[ACME_HOURLY_FAILURES - 1] = 0;
+    name->failures--;
+}
+
+static struct acme_name *find_name(struct acme_state *s, const char *host)
+{
+    for (uint32_t i = 0; i < s->names_count; i++)
+        if (strcmp(s->names[i].host, host) == 0)
+            return &s->names[i];
+    return NULL;
+}
+
+static void drop_unlisted_names(struct acme_state *s, const struct acme_target *t)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < s->names_count; i++) {
+        bool is_listed = slice_among(slice_str(s->names[i].host), (const char *const *)t->hosts, t->hosts_count);
+        if (is_listed && find_name(s, s->names[i].host) == &s->names[i])
+            s->names[kept++] = s->names[i];
+    }
+    s->names_count = kept;
+}
+
+/* Release 0.8.0 counted only attempts, in each of which any name may have failed. Its fifth came after an hour. */
+static void assume_failures(struct acme_name *name, const struct acme_attempts *attempts)
+{
+    int64_t in_last_hour = attempts->count < ACME_HOURLY_FAILURES ? attempts->count : 1;
+    for (int64_t i = 0; i < in_last_hour; i++)
+        name->failed_at[i] = attempts->last_at;
+}
+
+void acme_schedule_set_target(struct acme_state *s, const struct acme_target *t)
+{
+    bool has_no_records = s->names_count == 0;
+    acme_target_digest(t, s->target);
+    drop_unlisted_names(s, t);
+    for (uint32_t i = 0; i < t->hosts_count; i++) {
+        struct acme_name *name = find_name(s, t->hosts[i]);
+        if (!name) {
+            name = &s->names[s->names_count++];
+            memset(name, 0, sizeof(*name));
+            slice_cstr(slice_str(t->hosts[i]), name->host, sizeof(name->host));
+        }
+        if (has_no_records)
+            assume_failures(name, &s->attempts);
+        name->is_certified =
+            strcmp(s->certificate.target, s->target) == 0 || acme_chain_has_host(s->certificate.chain, name->host);
+        /* Release 0.8.0 may have got a certificate since, and leaves the records of names alone. */
+        if (name->is_certified && s->certificate.ordered_at > name->failed_at[0]) {
+            name->failures = 0;
+            name->reason[0] = '\0';
+        }
+    }
+    if (strcmp(s->attempts.target, s->target) != 0) {
+        s->attempts = (struct acme_attempts){0};
+        s->order = (struct acme_order){0};
+    }
+}
+
+/* ---- pauses ---- */
+
+static int64_t backoff_s(int64_t failures)
+{
+    static const int64_t first[] = {0, 5, MINUTE_S, 10 * MINUTE_S};
+    if (failures < (int64_t)ARRAY_SIZE(first))
+        return first[failures];
+    if (failures < FAILURES_IN_A_DAY)
+        return HOUR_S;
+    return failures < FAILURES_IN_A_WEEK ? 6 * HOUR_S : DAY_S;
+}
+
+static int64_t pause_end(int64_t start, int64_t pause_s, int64_t now)
+{
+    bool clock_went_far_back = start > now + pause_s;
+    return clock_went_far_back ? now : start + pause_s;
+}
+
+/* An account may place 300 orders in three hours. */
+static int64_t hurried_backoff_s(int64_t attempts)
+{
+    if (attempts < ACME_HOURLY_FAILURES)
+        return 0;
+    return attempts < HURRIED_FAILURES_MAX ? MINUTE_S : DAY_S;
+}
+
+/* The end of the pause that holds for all names. */
+static int64_t authority_free_at(const struct acme_attempts *a, int64_t now)
+{
+    int64_t pause_s = a->is_hurried ? hurried_backoff_s(a->count) : backoff_s(a->count);
+    return pause_end(a->last_at, later(pause_s, a->retry_after_s), now);
+}
+
+static int64_t within_hourly_limit_at(const struct acme_name *name, int64_t now)
+{
+    return pause_end(name->failed_at[ACME_HOURLY_FAILURES - 1], HOUR_S, now);
+}
+
+static int64_t trial_at(const struct acme_name *name, int64_t now)
+{
+    bool skips_pause = name->is_hurried && name->failures < HURRIED_FAILURES_MAX;
+    int64_t pause_s = skips_pause ? 0 : backoff_s(name->failures);
+    return later(pause_end(name->failed_at[0], pause_s, now), within_hourly_limit_at(name, now));
+}
+
+void acme_schedule_hurry(struct acme_state *s)
+{
+    s->attempts.is_hurried = true;
+    for (uint32_t i = 0; i < s->names_count; i++)
+        s->names[i].is_hurried = acme_name_is_failing(&s->names[i]);
+}
+
+/* ---- the next attempt ---- */
+
+/* Let's Encrypt advises to renew with a third of the lifetime left, or half of a short one. If our clock is far ahead,
+ * each new certificate looks due, so a tenth of the lifetime must also have passed since its order. */
+static int64_t renewal_at(const struct acme_certificate *c, int64_t now)
+{
+    int64_t lifetime = c->not_after - c->not_before;
+    int64_t advised = c->not_after - lifetime / (lifetime < 10 * DAY_S ? 2 : 3);
+    int64_t earliest = c->ordered_at + lifetime / 10;
+    bool clock_went_back = c->ordered_at > now;
+    return clock_went_back || advised > earliest ? advised : earliest;
+}
+
+static struct acme_plan plan_order(const struct acme_state *s, int64_t now)
+{
+    struct acme_plan plan = {0};
+    bool lacks_a_name = false;
+    for (uint32_t i = 0; i < s->names_count; i++) {
+        if (acme_name_is_failing(&s->names[i]))
+            continue;
+        plan.names[plan.names_count++] = i;
+        plan.at = later(plan.at, within_hourly_limit_at(&s->names[i], now));
+        lacks_a_name = lacks_a_name || !s->names[i].is_certified;
+    }
+    plan.at = plan.names_count ? later(plan.at, lacks_a_name ? now : renewal_at(&s->certificate, now)) : NEVER;
+    return plan;
+}
+
+/* All names that are due share one order, so that a hundred dead names cost no more orders than one. */
+static struct acme_plan plan_trial(const struct acme_state *s, int64_t now)
+{
+    struct acme_plan plan = {.at = NEVER, .is_trial = true};
+    for (uint32_t i = 0; i < s->names_count; i++) {
+        int64_t at = acme_name_is_failing(&s->names[i]) ? trial_at(&s->names[i], now) : NEVER;
+        plan.at = at < plan.at ? at : plan.at;
+        if (at <= now)
+            plan.names[plan.names_count++] = i;
+    }
+    return plan;
+}
+
+struct acme_plan acme_schedule_next(const struct acme_state *s, int64_t now)
+{
+    const struct acme_plan order = plan_order(s, now), trial = plan_trial(s, now);
+    struct acme_plan next = order.at <= later(now, trial.at) ? order : trial;
+    next.at = later(next.at, authority_free_at(&s->attempts, now));
+    return next;
+}
+
+int64_t acme_schedule_due_at(const struct acme_state *s, const struct acme_name *name, int64_t now)
+{
+    int64_t at = acme_name_is_failing(name) ? trial_at(name, now) : plan_order(s, now).at;
+    return later(at, authority_free_at(&s->attempts, now));
+}

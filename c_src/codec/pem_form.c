@@ -1,0 +1,82 @@
+/* pem_form.c: see pem_form.h. */
+#define _GNU_SOURCE /* memmem */
+#include "pem_form.h"
+
+#include <openssl/pkcs12.h>
+#include <openssl/x509.h>
+
+#include "base/text.h"
+
+static bool has(struct slice text, const char *part)
+{
+    return text.len && memmem(text.ptr, text.len, part, strlen(part));
+}
+
+static bool is_pkcs12(struct slice text)
+{
+    const unsigned char *at = (const unsigned char *)text.ptr;
+    PKCS12 *bundle = d2i_PKCS12(NULL, &at, (long)text.len);
+    bool is_one = bundle != NULL;
+    PKCS12_free(bundle);
+    return is_one;
+}
+
+/* The tag of a sequence, and the first byte of its length. */
+static bool is_der(struct slice text)
+{
+    enum { SEQUENCE = 0x30 };
+    return text.len > 2 && text.ptr[0] == SEQUENCE && (text.ptr[1] & 0x80 || memchr(text.ptr, '\x02', 3));
+}
+
+static bool is_utf16(struct slice text)
+{
+    return text.len && memmem(text.ptr, text.len, "B\0E\0G\0I\0N", strlen("BEGIN") * 2 - 1);
+}
+
+static const char *binary_problem(struct slice text, enum pem_wanted wanted)
+{
+    if (is_utf16(text))
+        return "it is UTF-16; convert it by `iconv -f UTF-16 -t UTF-8`";
+    if (is_pkcs12(text))
+        return "it is PKCS#12; convert it by `openssl pkcs12 -nodes -in FILE`";
+    if (is_der(text) && wanted == PEM_KEY)
+        return "it is DER; convert it by `openssl pkey -inform DER -in FILE`";
+    if (is_der(text))
+        return "it is DER; convert it by `openssl x509 -inform DER -in FILE`";
+    return text.len ? "it is not PEM, which has a line that begins with -----BEGIN" : "it is empty";
+}
+
+static const char *certificate_problem(struct slice text)
+{
+    if (has(text, "CERTIFICATE-----"))
+        return NULL;
+    if (has(text, "CERTIFICATE REQUEST-----"))
+        return "it is a signing request; give the certificate that the authority has issued for it";
+    if (has(text, "PKCS7-----"))
+        return "it is PKCS#7; convert it by `openssl pkcs7 -print_certs -in FILE`";
+    return has(text, "PRIVATE KEY-----") ? "it has a key but no certificate; the two files may be swapped" : NULL;
+}
+
+static const char *key_problem(struct slice text)
+{
+    if (has(text, "ENCRYPTED"))
+        return "it has a passphrase; remove that by `openssl pkey -in FILE`";
+    if (has(text, "PRIVATE KEY-----"))
+        return NULL;
+    if (has(text, "CERTIFICATE REQUEST-----"))
+        return "it is a signing request; give the private key with which it was made";
+    if (has(text, "CERTIFICATE-----"))
+        return "it has a certificate but no key; give the file with the private key";
+    return has(text, "PUBLIC KEY-----") ? "it is a public key; give the private one" : NULL;
+}
+
+const char *pem_form_problem(struct slice text, enum pem_wanted wanted)
+{
+    if (!has(text, "-----BEGIN "))
+        return binary_problem(text, wanted);
+    if (has(text, " -----BEGIN ") || has(text, "\t-----BEGIN "))
+        return "its lines are indented; remove the blanks before each";
+    if (has(text, "-----\\n"))
+        return "it has \\n in place of line ends; write real ones";
+    return wanted == PEM_KEY ? key_problem(text) : certificate_problem(text);
+}
