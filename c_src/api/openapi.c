@@ -12,6 +12,7 @@
 #include "base/text.h"
 #include "functions/rules/config_walk.h"
 #include "openapi_document.h"
+#include "openapi_types.h"
 
 enum {
     DOCUMENT_BYTES_MAX = 128 * 1024 * 1024,
@@ -51,6 +52,7 @@ struct openapi {
     struct document next;
     struct config_walk walk;
     struct named_schemas named; /* for the next document */
+    struct buf named_text;      /* their members, written with the function that first uses each */
     struct docs_waiter docs_waiter;
     bool docs_asked;
     struct list waiting; /* readers that wait for a current document */
@@ -190,10 +192,19 @@ static void add_function(void *ctx, const struct fun_config *fc, bool latest)
     d->is_late |= function_docs_state(api->o.docs, fc) == DOCS_LATE;
     if (d->is_late || is_left_out)
         return;
+    const struct named_schema *last_named = api->named.last;
     size_t start = d->text.len;
     buf_puts(&d->text, d->paths++ ? ",\n" : "\n");
     openapi_put_path(&d->text, &api->o, fc, &api->named);
+    openapi_put_named(&api->named_text, &api->named, last_named);
     d->hash = hash_keyed((const uint64_t[]){d->hash, 0}, d->text.data + start, d->text.len - start);
+}
+
+static void forget_named(struct openapi *api)
+{
+    named_schemas_fini(&api->named);
+    buf_fini(&api->named_text);
+    api->named_text = (struct buf){0};
 }
 
 static void begin_document(struct openapi *api)
@@ -217,8 +228,9 @@ static void end_document(struct openapi *api)
     d->hash = hash_info(d->hash, info);
     (void)snprintf(d->version, sizeof(d->version), "%016" PRIx64, d->hash);
     openapi_put_info(&d->text, info, d->version);
-    openapi_put_tail(&d->text, &api->o, &api->named);
-    named_schemas_fini(&api->named);
+    openapi_put_tail(&d->text, &api->o, buf_slice(&api->named_text));
+    d->text.failed |= !buf_ok(&api->named_text);
+    forget_named(api);
     if (d->hash != api->current.hash || !buf_ok(&d->text)) {
         drop_readers(&api->ready, true);
         drop_readers(&api->blocked, true);
@@ -236,7 +248,7 @@ static bool is_being_made(const struct openapi *api)
 static void abandon_document(struct openapi *api)
 {
     config_walk_end(&api->walk);
-    named_schemas_fini(&api->named);
+    forget_named(api);
     buf_fini(&api->next.text);
     api->next = (struct document){0};
 }

@@ -22,7 +22,8 @@ static const struct {
     const char *description;
 } headers[] = {
     {"Api-Version", STRING, "Calls this version instead of the latest, which is the one described here."},
-    {"Connect-Timeout-Ms", "{\"type\":\"integer\",\"minimum\":1}", "Shortens the function's timeout."},
+    {"Connect-Timeout-Ms", "{\"type\":\"integer\",\"format\":\"int32\",\"minimum\":1}",
+     "Shortens the function's timeout."},
     {"Idempotency-Key", STRING, "A repeated request with this key gets the first one's answer."},
     {"Prefer", "{\"type\":\"string\",\"enum\":[\"respond-async\"]}", "Answers with 202 instead of the result."},
 };
@@ -74,13 +75,14 @@ static bool needs_body(const struct fun_config *fc)
     return false;
 }
 
-static void put_success(struct buf *out, const struct fun_config *fc, const struct function_types *types)
+static void put_success(struct buf *out, const struct fun_config *fc, const struct function_types *types,
+                        const struct named_schemas *named)
 {
     const struct slice result = types->result;
     if (fc->response_type == RESPONSE_NONE) {
         buf_puts(out, ACCEPTED);
     } else if (fc->response_type == RESPONSE_STREAM && result.len) {
-        openapi_put_items(out, result, types->errors);
+        openapi_put_items(out, types, named);
     } else if (fc->response_type == RESPONSE_STREAM) {
         buf_puts(
             out,
@@ -89,7 +91,7 @@ static void put_success(struct buf *out, const struct fun_config *fc, const stru
             "},\"text/event-stream\":{\"schema\":" STRING "}}}");
     } else {
         buf_puts(out, "\"200\":{\"description\":\"The result.\",\"content\":{\"application/json\":{\"schema\":");
-        buf_add_slice(out, result.len ? result : SLICE_LIT("{}"));
+        openapi_put_type(out, result, named);
         buf_puts(out, fc->response_type == RESPONSE_ASYNC ? "}}}," ACCEPTED : "}}}");
     }
 }
@@ -142,7 +144,7 @@ static void put_query_parameter(struct buf *out, const struct openapi_options *o
     json_put_text(out, buf_slice(&name));
     buf_printf(out, ",\"in\":\"query\",\"required\":%s,\"schema\":%s", json_schema_is_required(arg) ? "true" : "false",
                form == QUERY_JSON ? JSON_TEXT : "");
-    buf_add_slice(out, schema);
+    openapi_put_type(out, schema, &(struct named_schemas){0});
     buf_puts(out, form == QUERY_JSON ? "}}" : "}");
     out->failed |= !buf_ok(&name);
     buf_fini(&name);
@@ -167,7 +169,8 @@ static void put_query(struct buf *out, const struct openapi_options *o, const st
 }
 
 static void put_operation(struct buf *out, const struct openapi_options *o, const struct fun_config *fc,
-                          const struct api_marks *marks, const struct function_types *types, bool get)
+                          const struct api_marks *marks, const struct function_types *types,
+                          const struct named_schemas *named, bool get)
 {
     bool typed_errors = function_docs_options(o->docs).typed_errors;
     struct function_doc doc = function_docs_find(o->docs, fc);
@@ -184,14 +187,17 @@ static void put_operation(struct buf *out, const struct openapi_options *o, cons
     } else {
         buf_printf(out, "%s],\"requestBody\":{\"required\":%s,\"content\":{\"application/json\":{\"schema\":",
                    parameters[fc->response_type], needs_body(fc) ? "true" : "false");
-        json_schema_put_args(out, fc, doc.parameters, &o->limits, true);
+        struct buf args = {0};
+        json_schema_put_args(&args, fc, doc.parameters, &o->limits, true);
+        openapi_put_schema(out, &args, named);
+        buf_fini(&args);
         buf_puts(out, "}}}");
     }
     buf_puts(out, ",\"responses\":{");
-    put_success(out, fc, types);
+    put_success(out, fc, types, named);
     if (is_published(o) && !typed_errors)
         buf_puts(out, ",\"4XX\":{\"$ref\":\"#/components/responses/Error\"}");
-    openapi_put_errors(out, typed_errors, types->errors);
+    openapi_put_errors(out, typed_errors, types->errors, named);
     buf_puts(out, "}}");
 }
 
@@ -208,15 +214,15 @@ void openapi_put_path(struct buf *out, const struct openapi_options *o, const st
     buf_putc(out, '/');
     url_encode(fc->request_type, out);
     buf_puts(out, "\":{");
-    put_operation(out, o, fc, &marks, &types, false);
+    put_operation(out, o, fc, &marks, &types, named, false);
     if (marks.read_only) {
         buf_putc(out, ',');
-        put_operation(out, o, fc, &marks, &types, true);
+        put_operation(out, o, fc, &marks, &types, named, true);
     }
     buf_putc(out, '}');
 }
 
-void openapi_put_tail(struct buf *out, const struct openapi_options *o, const struct named_schemas *named)
+void openapi_put_tail(struct buf *out, const struct openapi_options *o, struct slice named)
 {
     buf_puts(out, ",\"components\":{\"parameters\":{");
     for (size_t i = 0; i < ARRAY_SIZE(headers); i++)

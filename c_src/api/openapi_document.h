@@ -12,7 +12,7 @@ void openapi_put_path(struct buf *out, const struct openapi_options *o, const st
                       struct named_schemas *named);
 /* Ends `paths`, and appends `info`. version is the document's own, for settings that name none. */
 void openapi_put_info(struct buf *out, const struct openapi_settings *s, const char *version);
-/* Appends everything after that. */
-void openapi_put_tail(struct buf *out, const struct openapi_options *o, const struct named_schemas *named);
+/* Appends everything after that. named is the text of openapi_put_named(). */
+void openapi_put_tail(struct buf *out, const struct openapi_options *o, struct slice named);
 
 #endif

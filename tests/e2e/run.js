@@ -24,7 +24,7 @@ const SETTINGS = ["E2E_WORKERS", "E2E_SLOW", "SOAK_SECONDS", "PHOENIX_APP", "PHO
   "TIMED"];
 // These take minutes, although they are small.
 const LONG_FILES = ["compat", "compat_early", "soak"];
-const PLACES = ["@check", "@slow", "@timed", "@containers"];
+const PLACES = ["@check", "@slow", "@timed", "@containers", "@clients"];
 const TAGS = [...PLACES, "@partly-timed", "@again", "@sanitized", "@portable"];
 
 const nameOf = (file) => path.basename(file, ".test.js");

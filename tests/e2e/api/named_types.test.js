@@ -12,8 +12,9 @@ const { BINARY, ROOT, Run, eventually } = require("../harness");
 
 const exec = promisify(execFile);
 const ref = (name) => ({ $ref: `#/components/schemas/${name}` });
-const orNull = (schema) => ({ anyOf: [schema, { type: "null" }] });
-const INTEGER = { type: "integer" };
+const orNull = (schema) =>
+  (schema.type ? { ...schema, type: [schema.type, "null"] } : { oneOf: [schema, { type: "null" }] });
+const INTEGER = { type: "integer", format: "int64" };
 const STRING = { type: "string" };
 let run, gateway, document;
 
@@ -64,12 +65,14 @@ it("describes each struct as its encoder writes it, and no hidden field", async 
 });
 
 it("describes the items of a stream, and the errors of a spec", () => {
-  const item = { anyOf: [{ type: "string", enum: ["started"] }, ref("Shop.feed_item")] };
+  const item = { oneOf: [ref("Shop.feed_item"), { type: "string", enum: ["started"] }] };
   assert.deepEqual(schemaOf(responses("shop/feed")[200], "text/event-stream"), item);
   assert.deepEqual(schemaOf(responses("shop/feed")[200], "application/x-ndjson").properties.result, item);
   assert.deepEqual(Object.keys(responses("shop/user")), ["200", "400", "404", "409", "422", "default"]);
   assert.deepEqual(schemaOf(responses("shop/user")[404]).properties.code.enum, ["not_found"]);
-  const [invalid, declared] = schemaOf(responses("shop/user")[422]).anyOf;
+  const { properties, anyOf } = schemaOf(responses("shop/user")[422]);
+  assert.deepEqual([properties.code.enum, properties.details], [["invalid_argument", "banned"], {}]);
+  const [invalid, declared] = anyOf;
   assert.deepEqual([invalid.properties.details, declared.properties.code.enum], [ref("FieldErrors"), ["banned"]]);
 });
 

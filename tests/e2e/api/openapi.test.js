@@ -63,7 +63,7 @@ describe("the OpenAPI document", () => {
       active: { type: "boolean" },
       extra: {},
       id: { type: "string", format: "uuid" },
-      limit: { type: "number", default: 10 },
+      limit: { type: "number", format: "double", default: 10 },
       name: { type: "string", maxLength: 20 },
       note: { type: ["string", "null"], maxLength: 3000 },
       since: { type: "string", format: "date-time" },
@@ -82,10 +82,10 @@ describe("the OpenAPI document", () => {
     const item = { type: "object", properties: { born: { type: "string", format: "date" }, role }, required: ["role"] };
     assert.deepEqual(resultOf(find).properties, {
       items: { type: "array", items: item },
-      next: { anyOf: [{ type: "integer" }, { type: "null" }] },
+      next: { type: ["integer", "null"], format: "int64" },
     });
     assert.equal((await operation("docs/counts")).description, "Has a default.");
-    assert.deepEqual(resultOf(await operation("docs/mine")).additionalProperties, { type: "number" });
+    assert.deepEqual(resultOf(await operation("docs/mine")).additionalProperties, { type: "number", format: "double" });
   });
 
   it("promises nothing about structs, recursion and what a hook may change", async () => {

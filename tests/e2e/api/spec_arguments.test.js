@@ -181,7 +181,9 @@ describe("descriptions", () => {
       sku: { type: "string", minLength: 1 },
     };
     const items = { type: "object", required: ["count", "sku"], properties, additionalProperties: false };
-    const lines = { type: "array", minItems: 1, maxItems: 1000, items };
+    const count = { ...properties.count, format: "int32" };
+    const plain = { ...items, properties: { ...properties, count, note: { type: ["string", "null"] } } };
+    const lines = { type: "array", minItems: 1, maxItems: 1000, items: plain };
     assert.deepEqual(argsOf("order").properties, { lines });
     const { tools } = await mcp("tools/list");
     const forTool = { ...argsOf("order"), properties: { lines: { type: "array", minItems: 1, items } } };

@@ -23,8 +23,9 @@ function sample(schema, random, spoil) {
   const { below, pick } = random;
   const part = (inner) => sample(inner === true ? {} : inner, random, spoil);
   const number = (n) => (Number.isInteger(n) && below(2) ? `${n}.0` : `${n}`);
-  if (spoil() || !(schema.type || schema.anyOf)) return JSON.stringify(pick(ANYTHING));
-  if (schema.anyOf) return part(pick(schema.anyOf));
+  const alternatives = schema.anyOf ?? schema.oneOf;
+  if (spoil() || !(schema.type || alternatives)) return JSON.stringify(pick(ANYTHING));
+  if (alternatives) return part(pick(alternatives));
   switch (pick([schema.type].flat())) {
     case "null":
       return "null";
