@@ -94,7 +94,7 @@ describe("what is spoken on a TLS port", () => {
     const from = gateway.lines.length;
     const refused = await gateway.metric("tls_refused_total");
     const answer = await within(atLast(1000), dial("GET / HTTP/1.1\r\nHost: a\r\n\r\n"), "refusal");
-    assert.equal(answer.includes("HTTP"), false);
+    assert.match(String(answer), /^HTTP\/1.1 400 [^]*only https:/);
     await gateway.waitLine(/TLS handshake failed.*http request/, 5000, from);
     assert.equal(await gateway.metric("tls_refused_total"), refused + 1);
   });
