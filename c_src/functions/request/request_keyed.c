@@ -5,7 +5,7 @@
 #include "request_releases.h"
 #include "request_wait.h"
 
-enum { PEERS_LOOK_US = 1000000 };
+enum { PEERS_LOOK_US = 1000000, LOOK_US = 100000 };
 
 static const struct offer_service *service_of(const struct request *r)
 {
@@ -15,7 +15,7 @@ static const struct offer_service *service_of(const struct request *r)
 
 bool keyed_is_unknown(const struct request *r, struct slice node)
 {
-    struct gateway *gw = r->gw;
+    const struct gateway *gw = r->gw;
     if (!unknown_nodes_may_exist(&gw->unknown) && call_node_ready(&gw->o.call, node))
         return false;
     return unknown_nodes_has(&gw->unknown, service_of(r), node);
@@ -60,12 +60,38 @@ struct node_list *keyed_with_unlisted(const struct request *r, const struct fun_
     return NULL;
 }
 
-bool keyed_may_have_unknown_lead(const struct request *r)
+/* Only the one node of [node()], or a mixture of releases, has a lead that another node could take. */
+static const struct offer_service *service_with_lead(const struct request *r)
 {
     const struct offer_service *s = service_of(r);
-    const struct offer_query q = request_query(r);
     bool has_one_node = r->fc->nodes_kind == NODES_LIST && r->fc->nodes_count == 1;
-    return s && (has_one_node || s->is_mixed) && unknown_node_may_lead(&r->gw->unknown, s, &q);
+    return s && (has_one_node || s->is_mixed) ? s : NULL;
+}
+
+bool keyed_may_have_unknown_lead(const struct request *r)
+{
+    const struct offer_service *s = service_with_lead(r);
+    const struct offer_query q = request_query(r);
+    return s && unknown_node_may_lead(&r->gw->unknown, s, &q);
+}
+
+void keyed_look_for_lead_slowly(const struct request *r)
+{
+    const struct offer_service *s = service_with_lead(r);
+    if (s)
+        unknown_nodes_look_for_service(&r->gw->unknown, s);
+}
+
+void keyed_look_for_nodes(const struct request *r, const struct fun_config *fc)
+{
+    struct unknown_nodes *u = &r->gw->unknown;
+    const struct offer_service *s = service_of(r);
+    uint32_t count = 0;
+    const struct slice *nodes = request_nodes(r, &count);
+    if (s && fc->nodes_kind != NODES_LOCAL && unknown_nodes_may_exist(u))
+        unknown_nodes_look_for_service(u, s);
+    if (count > 1)
+        unknown_nodes_look_for(u, s, nodes, count);
 }
 
 /* No node is unknown for long, so an acknowledged call needs no deadline here. */
@@ -77,14 +103,13 @@ const struct failure *keyed_wait(struct request *r)
                                            .words = "its link or its offer has not come within the call's timeout"};
     struct gateway *gw = r->gw;
     route_limit_wait(&r->route, nodes_deadline_us(r));
-    struct route_facts facts = {.has_unknown_node = true, .search = r->route.search, .now_us = gw->o.timers->now_us};
-    if (request_is_promised(r))
-        facts.search.deadline_us = UINT64_MAX;
-    const struct route_decision d = route_decide(&facts);
+    uint64_t now_us = gw->o.timers->now_us;
+    uint64_t deadline_us = request_is_promised(r) ? UINT64_MAX : r->route.search.deadline_us;
+    uint64_t until_us = now_us + LOOK_US < deadline_us ? now_us + LOOK_US : deadline_us;
     route_look_at(&r->route, 0, 0); /* Its answers may be outdated afterwards. */
     r->link_until_us = 0;           /* The node will be asked for the function's module first. */
-    bool waits = d.verdict == ROUTE_AWAIT_NODE &&
-                 wait_until(r, AWAITS_UNKNOWN_NODE, &gw->for_link, d.until_us, wait_resume_by_timer);
+    bool waits =
+        now_us < deadline_us && wait_until(r, AWAITS_UNKNOWN_NODE, &gw->for_link, until_us, wait_resume_by_timer);
     return waits ? NULL : &unheard;
 }
 

@@ -10,7 +10,20 @@ bool keyed_is_unknown(const struct request *r, struct slice node);
  * list of the request's nodes and those. Otherwise it returns NULL. */
 struct node_list *keyed_with_unlisted(const struct request *r, const struct fun_config *fc) MUST_CHECK;
 
-/* Is the slow part of the next function. */
+/* Begins the waits and dials that the request's nodes need before they are ordered by the FunConfig's mode. */
+void keyed_look_for_nodes(const struct request *r, const struct fun_config *fc);
+/* Does the work of keyed_look_for_lead(). */
+void keyed_look_for_lead_slowly(const struct request *r);
+
+/* Begins the waits and dials that keyed_awaits_lead() relies on. */
+static inline void keyed_look_for_lead(const struct request *r)
+{
+    unknown_nodes_read_news(&r->gw->unknown);
+    if (unknown_nodes_may_exist(&r->gw->unknown))
+        keyed_look_for_lead_slowly(r);
+}
+
+/* Does the work of keyed_awaits_lead(). */
 bool keyed_may_have_unknown_lead(const struct request *r);
 
 /* Returns whether the one node of [node()], or the release that keeps the keys, may be that of an unknown node. */

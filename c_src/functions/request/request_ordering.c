@@ -98,8 +98,13 @@ enum choice_doubt ordering_apply(struct request *r, const struct ordering *o)
     uint16_t order[CANDIDATES_MAX] = {0};
     uint32_t count = 0;
     const struct slice *nodes = request_nodes(r, &count);
-    if (r->route.key.keeps_state && unknown_nodes_may_exist(&r->gw->unknown) && awaits_unlisted_node(&s))
-        return CHOICE_AWAITS_NODE;
+    if (r->route.key.keeps_state)
+        unknown_nodes_read_news(&r->gw->unknown);
+    if (r->route.key.keeps_state && unknown_nodes_may_exist(&r->gw->unknown)) {
+        keyed_look_for_nodes(r, o->fc);
+        if (awaits_unlisted_node(&s))
+            return CHOICE_AWAITS_NODE;
+    }
     if (count <= 1) { /* nothing to choose, and no turn of anybody's (E-166) */
         route_set_candidates(&r->route, order, count);
         return CHOICE_SURE;
@@ -110,5 +115,7 @@ enum choice_doubt ordering_apply(struct request *r, const struct ordering *o)
     route_set_candidates(&r->route, order, result.count);
     if (r->route.key.keeps_state)
         route_set_home(&r->route, result.home);
+    if (result.doubt == CHOICE_AWAITS_NODE) /* A node that is named for the first time has had no event. */
+        keyed_look_for_nodes(r, o->fc);
     return result.doubt;
 }

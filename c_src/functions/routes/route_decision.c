@@ -4,10 +4,7 @@
  */
 #include "functions/routes/route_decision.h"
 
-enum {
-    SLOW_US = 500000, /* patience with one release, if another has answered */
-    LOOK_US = 100000  /* No event tells that the time of an unknown node is over. */
-};
+enum { SLOW_US = 500000 /* patience with one release, if another has answered */ };
 
 static bool has_joined_question(const struct route_facts *f, const struct release_facts *r)
 {
@@ -72,19 +69,13 @@ static bool is_awaited_although_slow(const struct route_facts *f, const struct r
     return is_only_hope || !can_do_without_slow_releases(f);
 }
 
-static struct route_decision wait_until(const struct route_facts *f, enum route_verdict verdict, uint32_t release,
-                                        uint64_t until_us)
-{
-    return (struct route_decision){verdict, release,
-                                   until_us < f->search.deadline_us ? until_us : f->search.deadline_us};
-}
-
 /* A request waits for one question, so beside a slow one it looks at the others from time to time. */
 static struct route_decision await_answer(const struct route_facts *f, uint32_t release)
 {
     const struct release_facts *r = &f->releases[release];
     uint64_t from_us = is_slow(f, r) ? f->now_us : r->cached.question_us;
-    return wait_until(f, ROUTE_AWAIT_ANSWER, release, from_us + SLOW_US);
+    uint64_t until_us = from_us + SLOW_US < f->search.deadline_us ? from_us + SLOW_US : f->search.deadline_us;
+    return (struct route_decision){ROUTE_AWAIT_ANSWER, release, until_us};
 }
 
 static bool knows_nodes(const struct route_facts *f)
@@ -107,7 +98,5 @@ struct route_decision route_decide(const struct route_facts *f)
     for (uint32_t i = 0; has_time && i < f->releases_count; i++)
         if (is_awaited_although_slow(f, &f->releases[i]))
             return await_answer(f, i);
-    if (f->has_unknown_node && has_time)
-        return wait_until(f, ROUTE_AWAIT_NODE, 0, f->now_us + LOOK_US);
-    return (struct route_decision){.verdict = knows_nodes(f) && !f->has_unknown_node ? ROUTE_CALL : ROUTE_REFUSE};
+    return (struct route_decision){.verdict = knows_nodes(f) ? ROUTE_CALL : ROUTE_REFUSE};
 }

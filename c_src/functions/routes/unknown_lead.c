@@ -80,7 +80,7 @@ static bool may_keep_keys(const struct offer_service *s, uint32_t count, const s
     return is_among(unknown, lead->node) && (lead->names_itself || (nodes_are_chosen_by_key(with) && !chooses_alike));
 }
 
-bool unknown_node_may_lead(struct unknown_nodes *u, const struct offer_service *s, const struct offer_query *q)
+bool unknown_node_may_lead(const struct unknown_nodes *u, const struct offer_service *s, const struct offer_query *q)
 {
     struct node_list *unknown = unknown_nodes_of(u, s);
     uint32_t count = unknown ? offer_find_all(s, q) : 0;

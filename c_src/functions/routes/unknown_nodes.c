@@ -212,29 +212,12 @@ static void on_news(void *unknown, const struct node_news *news)
         note_offer(u, news);
 }
 
-void unknown_nodes_read_news(struct unknown_nodes *u)
+void unknown_nodes_read_due_news(struct unknown_nodes *u)
 {
     sibling_news_read(&u->siblings, u->timers->now_us, on_news, u);
 }
 
-/* ---- one node ---- */
-
-static bool awaits_link(struct unknown_nodes *u, struct slice node)
-{
-    struct record *link = find(u, ITS_LINK, node);
-    if (!link && (link = find_or_add(u, ITS_LINK, node)) != NULL) {
-        begin(u, link);
-        (void)call_node_rank(u->call, node); /* To name it is to dial it. */
-    }
-    if (!is_open(u, link))
-        return false;
-    if (link->needs_dial)
-        dial(u, link);
-    const struct node_state state = call_node_state(u->call, node);
-    if (!state.is_connected && !state.is_dialled)
-        link->until_us = 0;
-    return is_open(u, link);
-}
+/* ---- gathering the facts of one node ---- */
 
 static bool lacks_offer(const struct offer_node *n)
 {
@@ -270,31 +253,78 @@ static bool expects_first_offer(const struct offer_service *s, const struct offe
     return !offers_may_be_lent(s->store) || (n && n->wait != WAIT_NONE);
 }
 
-static bool awaits_offer(const struct unknown_nodes *u, const struct offer_service *s, struct slice node,
-                         const struct node_state *state)
+static enum link_wait link_wait_of(const struct unknown_nodes *u, struct slice node)
+{
+    const struct record *link = find(u, ITS_LINK, node);
+    if (!link)
+        return LINK_WAIT_NOT_BEGUN;
+    if (!is_open(u, link))
+        return LINK_WAIT_OVER;
+    return link->needs_dial ? LINK_WAIT_NEEDS_DIAL : LINK_WAIT_RUNS;
+}
+
+static void add_offer_facts(struct node_facts *f, const struct unknown_nodes *u, const struct offer_service *s,
+                            struct slice node)
 {
     const struct offer_node *n = offer_node_find(s, node);
     const struct record *told = find(u, sibling_news_service(&u->siblings, s->name), node);
-    if (is_open(u, told) && told->sibling_creation == state->creation)
-        return lacks_offer(n) || retries_first_pull(n) || state->rank > told->sibling_rank;
-    uint64_t since_us = state->since_us < s->first_offer_us ? state->since_us : s->first_offer_us;
-    bool is_first_meeting = u->timers->now_us < since_us + UNKNOWN_US && state->rank != NODE_RANK_BOOTING;
-    return is_first_meeting && lacks_offer(n) && expects_first_offer(s, n);
+    uint64_t met_us = f->state.since_us < s->first_offer_us ? f->state.since_us : s->first_offer_us;
+    bool has_just_met = u->timers->now_us < met_us + UNKNOWN_US && f->state.rank != NODE_RANK_BOOTING;
+    f->has_told_status = f->has_told_status && (!n || n->state.is_known);
+    f->is_chosen_by_store = n && n->state.is_dialled && n->state.rank == NODE_RANK_READY;
+    f->lacks_offer = lacks_offer(n);
+    f->retries_first_pull = retries_first_pull(n);
+    f->expects_first_offer = has_just_met && f->lacks_offer && expects_first_offer(s, n);
+    f->sibling_has_offer = is_open(u, told) && told->sibling_creation == f->state.creation;
+    f->sibling_rank = f->sibling_has_offer ? told->sibling_rank : NODE_RANK_AWAY;
 }
 
-bool unknown_nodes_has(struct unknown_nodes *u, const struct offer_service *s, struct slice node)
+static struct key_wait decide(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
 {
-    const struct node_state state = call_node_state(u->call, node);
-    const struct offer_node *n = s ? offer_node_find(s, node) : NULL;
-    if (state.is_stopping || state.rank == NODE_RANK_AVOIDED)
-        return false;
-    bool has_told_status = state.is_known && (!n || n->state.is_known);
-    if (!has_told_status && awaits_link(u, node))
-        return true;
-    if (!state.is_connected) /* The store learns of a failed dial at its next review, and chooses the node till then. */
-        return n && n->state.is_dialled && n->state.rank == NODE_RANK_READY;
-    return s && awaits_offer(u, s, node, &state);
+    struct node_facts facts = {.state = call_node_state(u->call, node), .link_wait = link_wait_of(u, node)};
+    facts.has_told_status = facts.state.is_known;
+    if (s)
+        add_offer_facts(&facts, u, s, node);
+    return key_wait_decide(&facts);
 }
+
+enum key_wait_reason unknown_nodes_reason(const struct unknown_nodes *u, const struct offer_service *s,
+                                          struct slice node)
+{
+    return decide(u, s, node).reason;
+}
+
+/* ---- acting on the decision ---- */
+
+/* Returns false if there is no room for the node's record. */
+static bool act(struct unknown_nodes *u, struct slice node, enum link_action action)
+{
+    struct record *link = find_or_add(u, ITS_LINK, node);
+    if (!link)
+        return false;
+    if (action == LINK_ACTION_BEGIN) {
+        begin(u, link);
+        (void)call_node_rank(u->call, node); /* Asking for a node's rank dials the node. */
+    } else if (action == LINK_ACTION_DIAL) {
+        dial(u, link);
+    } else {
+        link->until_us = 0;
+    }
+    return true;
+}
+
+/* Each action leads to a later state of the wait, so the loop ends. */
+void unknown_nodes_look_for(struct unknown_nodes *u, const struct offer_service *s, const struct slice *nodes,
+                            uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        enum link_action action = decide(u, s, nodes[i]).action;
+        while (action != LINK_ACTION_NONE && act(u, nodes[i], action))
+            action = decide(u, s, nodes[i]).action;
+    }
+}
+
+/* ---- what siblings have told ---- */
 
 bool unknown_nodes_is_news(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
 {
@@ -338,7 +368,15 @@ static struct node_list *named_for(const struct unknown_nodes *u, const struct o
     return node_join_end(&named);
 }
 
-struct node_list *unknown_nodes_of(struct unknown_nodes *u, const struct offer_service *s)
+void unknown_nodes_look_for_service(struct unknown_nodes *u, const struct offer_service *s)
+{
+    struct node_list *nodes = named_for(u, s);
+    if (nodes)
+        unknown_nodes_look_for(u, s, nodes->name, nodes->count);
+    node_list_unref(nodes);
+}
+
+struct node_list *unknown_nodes_of(const struct unknown_nodes *u, const struct offer_service *s)
 {
     struct node_list *nodes = named_for(u, s);
     uint32_t count = 0;

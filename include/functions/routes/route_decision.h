@@ -1,6 +1,6 @@
 /*
- * route_decision.h: whether a request has its route, must wait for it, or is refused (E-160). The decision is a pure
- * function, and is made again after each wait.
+ * route_decision.h: whether a request knows its nodes, must wait for a nodes function, or is refused (E-160). The
+ * decision is a pure function, and is made again after each wait.
  */
 #ifndef BEAMGATE_ROUTE_DECISION_H
 #define BEAMGATE_ROUTE_DECISION_H
@@ -30,7 +30,6 @@ struct route_facts {
     uint32_t releases_count;
     bool has_lists;         /* whether it has nodes beside those of the nodes functions */
     bool oldest_keeps_keys; /* whether the first of the releases chooses by a key */
-    bool has_unknown_node; /* whether a node that has not been heard from could change the choice for its key (E-171) */
     enum route_need need;
     struct route_search search;
     uint64_t now_us;
@@ -40,7 +39,6 @@ enum route_verdict {
     ROUTE_CALL,         /* Take the nodes that are known. */
     ROUTE_ASK,          /* Ask the release's nodes function, and decide again. */
     ROUTE_AWAIT_ANSWER, /* Wait for that function. */
-    ROUTE_AWAIT_NODE,   /* Wait for news of the unknown nodes. */
     ROUTE_REFUSE
 };
 

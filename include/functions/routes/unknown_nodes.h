@@ -6,6 +6,7 @@
 #define BEAMGATE_UNKNOWN_NODES_H
 
 #include "functions/offers/offer_query.h"
+#include "functions/routes/key_wait.h"
 #include "functions/routes/node_list.h"
 #include "functions/routes/sibling_news.h"
 
@@ -43,19 +44,43 @@ void unknown_nodes_stops(struct unknown_nodes *u, struct slice node);
 void unknown_nodes_link_lost(struct unknown_nodes *u, struct slice node);
 void unknown_nodes_offers_changed(struct unknown_nodes *u, struct slice service);
 
-/* Is the slow part of the next function. */
-void unknown_nodes_read_news(struct unknown_nodes *u);
+/* ---- acting: these functions add records, end waits and dial ---- */
 
-/* Returns false if no event has made any node unknown of late. A node that was never named may still be. */
-static inline bool unknown_nodes_may_exist(struct unknown_nodes *u)
+/* Does the work of unknown_nodes_read_news(). */
+void unknown_nodes_read_due_news(struct unknown_nodes *u);
+
+/* Takes in what other workers have told since the last call. Call it before any of the questions below. */
+static inline void unknown_nodes_read_news(struct unknown_nodes *u)
 {
     if (sibling_news_are_due(&u->siblings))
-        unknown_nodes_read_news(u);
+        unknown_nodes_read_due_news(u);
+}
+
+/* Does for each node what key_wait_decide() asks. s is the service that lists the nodes, or NULL for a FunConfig of no
+ * offer. */
+void unknown_nodes_look_for(struct unknown_nodes *u, const struct offer_service *s, const struct slice *nodes,
+                            uint32_t count);
+/* Does that for all nodes that are named for the service. */
+void unknown_nodes_look_for_service(struct unknown_nodes *u, const struct offer_service *s);
+
+/* ---- asking: these functions only read ---- */
+
+/* Returns false if no event has made any node unknown of late. A node that was never named may still be. */
+static inline bool unknown_nodes_may_exist(const struct unknown_nodes *u)
+{
     return u->timers->now_us < u->until_us;
 }
 
-/* Returns whether a node that a function of the service lists is unknown. s is NULL for a FunConfig of no offer. */
-bool unknown_nodes_has(struct unknown_nodes *u, const struct offer_service *s, struct slice node);
+/* Returns why a keyed call waits for the node, or KEY_WAIT_NONE. s is as for unknown_nodes_look_for(). */
+enum key_wait_reason unknown_nodes_reason(const struct unknown_nodes *u, const struct offer_service *s,
+                                          struct slice node);
+
+/* Returns whether there is such a reason. */
+static inline bool unknown_nodes_has(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
+{
+    return unknown_nodes_reason(u, s, node) != KEY_WAIT_NONE;
+}
+
 /* Returns whether a sibling has told of the node's offer a moment ago, and this process lacks that offer, or has not
  * had the status of that start of the node. */
 bool unknown_nodes_is_news(const struct unknown_nodes *u, const struct offer_service *s, struct slice node);
@@ -63,12 +88,12 @@ bool unknown_nodes_is_news(const struct unknown_nodes *u, const struct offer_ser
 bool unknown_nodes_is_ready_for_sibling(const struct unknown_nodes *u, struct slice service, struct slice node,
                                         uint32_t creation);
 /* Returns a new list of the unknown nodes that are named for the service, or NULL if there are none. */
-struct node_list *unknown_nodes_of(struct unknown_nodes *u, const struct offer_service *s) MUST_CHECK;
+struct node_list *unknown_nodes_of(const struct unknown_nodes *u, const struct offer_service *s) MUST_CHECK;
 
 /* ---- unknown_lead.c ---- */
 
 /* Returns whether an unknown node might be the one node of a function with [node()], or the one whose release keeps
  * the function's keys (S-205). It uses s->candidates. */
-bool unknown_node_may_lead(struct unknown_nodes *u, const struct offer_service *s, const struct offer_query *q);
+bool unknown_node_may_lead(const struct unknown_nodes *u, const struct offer_service *s, const struct offer_query *q);
 
 #endif

@@ -1,5 +1,4 @@
 /* test_request_asking.c: for which nodes functions a request waits while releases differ, and how long (E-160). */
-#include "functions/routes/route_decision.h"
 #include "route_rig.h"
 
 #define ASKED "timeout: 20000, nodes: {N, :nodes, []}"
@@ -246,13 +245,6 @@ static void at_its_deadline_it_takes_the_answer_from_before_the_deploy(void **st
     called_are("aa");
 }
 
-static void other_nodes_do_not_get_the_key_of_an_unknown_one_at_the_deadline(void **state)
-{
-    (void)state;
-    const struct route_facts facts = {.has_lists = true, .has_unknown_node = true};
-    assert_int_equal(route_decide(&facts).verdict, ROUTE_REFUSE);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -273,7 +265,6 @@ int main(void)
         RIG_TEST(an_answer_that_is_outdated_when_it_comes_serves_those_who_waited),
         RIG_TEST(a_better_node_is_not_worth_a_slow_answer),
         RIG_TEST(at_its_deadline_it_takes_the_answer_from_before_the_deploy),
-        RIG_TEST(other_nodes_do_not_get_the_key_of_an_unknown_one_at_the_deadline),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
