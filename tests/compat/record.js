@@ -31,6 +31,7 @@ const COMMAND_LINES = [
   "--application app@127.0.0.1 --port @PORT@ --trusted-proxy private --client-address-header Fly-Client-IP",
   "--application app@127.0.0.1 --port @PORT@ --drain-delay-ms 10 --log-format json",
   "--service a=A.f --service-arg b --service-node svc@127.0.0.1 --auth param:u --topic a:* --port @PORT@",
+  "--check --application app@127.0.0.1 --endpoint DemoWeb.Endpoint --pages --https shop.test --https www.shop.test",
   "ctl -s @DIR@/ctl.sock stats",
   "ctl --help",
   "BEAMGATE_SOCKET=@DIR@/ctl.sock ctl stats",

@@ -5,6 +5,7 @@ const { SERVICE, merged } = require("./probes");
 
 const nodes = [SERVICE];
 const tls = { tls_certificate: "@DIR@/crt", tls_key: "@DIR@/key" };
+const further = { certificate: "@DIR@/crt", key: "@DIR@/key" };
 const limit = { key: "user_id", max_requests: 1, window_ms: 1000 };
 const service = { service: "a", nodes, module: "A", function: "f" };
 const socket = (options) => ({ sockets: [options] });
@@ -17,9 +18,11 @@ const SURROUNDINGS = [
   { node: { ...tls, tls_ca: "@DIR@/crt" } },
   { node: { reconnect_min_ms: 1, reconnect_max_ms: 3600000 } },
   { listen: tls },
+  { listen: { ...tls, tls_certificates: [further] } },
   { listen: { trusted_proxies: ["127.0.0.1"] } },
   { listeners: [{ port: 4001 }] },
   { listeners: [{ port: 4001, ...tls }], listen: { trusted_proxies: ["127.0.0.1"] } },
+  { listeners: [{ port: 4001, ...tls, tls_certificates: [further] }] },
   socket({ user_id_param: "u" }),
   socket({ check_origin: "remote", origin_module: "A", origin_function: "f", origin_nodes: nodes }),
   socket({ auth: [remote], refusals: [{ reason: "a", status: 429 }] }),
@@ -40,6 +43,7 @@ const SURROUNDINGS = [
   { functions: [{ match: "a/*", read_only: true }] },
   { push: { allow: [{ service: "a", nodes }] } },
   { applications: [{ nodes }] },
+  { applications: [{ nodes, endpoint: "A", pages: true }] },
   { pubsub: { names: ["A"] } },
   { pubsub: { names: ["A"] }, presence: [{ module: "A", pubsub: "A", topics: ["a"] }] },
   { rate_limiter: { global_limits: [limit] } },
@@ -60,10 +64,10 @@ const SURROUNDINGS = [
 const FILES = {
   tls_certificate: "crt", tls_ca: "crt", tls_client_ca: "crt", tls_key: "key", key_file: "public", jwks_file: "jwks",
   secret_file: "secret", token_file: "secret", cookie_file: "cookie", phoenix_js: "secret", snapshot_file: "new",
-  jwks_ca_file: "crt", ca_file: "crt",
+  jwks_ca_file: "crt", ca_file: "crt", certificate: "crt", down_page: "secret",
 };
 const TEXTS = ["A", "f", SERVICE, "127.0.0.1", "//a", "s".repeat(64), "http://127.0.0.1:4318", "a=b", "root",
-  "/h", "/s", "a", "a/*", "https://127.0.0.1:1/m", "2"];
+  "/h", "/s", "a", "a/*", "https://127.0.0.1:1/m", "2", "max-age=60"];
 
 // {a: {b: [{c: value}]}} for the path a.b[].c
 const placed = (option, value) =>
@@ -86,7 +90,7 @@ async function accepted(subject, option, value) {
 // The values to try: each of `all`, or else the first of `any` that is accepted, or else each of `words`.
 function valuesOf({ option, kind, fallback, meaning }, limitNames) {
   const words = [...`${kind} ${fallback} ${meaning}`.matchAll(/`([^`]+)`/g)].map((match) => match[1]);
-  const file = FILES[option.split(".").at(-1)];
+  const file = option.endsWith("certificates[].key") ? "key" : FILES[option.split(".").at(-1)];
   if (file) return { all: [`@DIR@/${file}`] };
   if (option.endsWith(".key_iterations")) return { all: [1, 1000] }; // the largest value takes seconds to check
   const numbers = (text) => text.match(/\d+/g)?.map(Number);
