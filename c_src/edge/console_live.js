@@ -97,8 +97,8 @@ const tables = {
   routes: table("routes", "Routes", ["last 20 s", "#pages/s", "#refused", "#failed", "#mean"], orders.routes),
   views: table("views", "LiveViews and channels", ["last 20 s", "#joins/s", "#failed", "#mean", "#events/s", "#mean",
     "#crashes"], orders.views),
-  functions: table("functions", "Functions", ["by time spent", "#calls/s", "#refused", "#failed", "#mean", "#all calls",
-    "#all refused", "#all failed", "permission"]),
+  functions: table("functions", "Functions", ["by time spent", "#calls/s", "#refused", "#failed", "#waiting",
+    "#running", "#all calls", "#all refused", "#all failed", "permission"]),
   load: table("load", "Limits on running calls", ["name", "set by", "#running", "#limit", "#waiting", "#refused/s",
     "#all refused"]),
   avoided: table("avoided", "Avoided nodes", ["node", "function"]),
@@ -149,21 +149,23 @@ const share = (part, all, tone) =>
 
 function showFunctions() {
   const byName = new Map(), name = "request_duration_seconds";
-  const parts = { count: rates(`${name}_count`), sum: rates(`${name}_sum`), total: looks.at(-1)[`${name}_count`] };
+  const parts = { count: rates(`${name}_count`), sum: rates(`${name}_sum`), total: looks.at(-1)[`${name}_count`],
+    waited: rates("request_wait_seconds_total") };
   for (const [part, samples = []] of Object.entries(parts)) {
     for (const sample of samples) {
       const key = JSON.stringify([sample.labels.service, sample.labels.request_type]);
-      if (!byName.has(key)) byName.set(key, { ...sample.labels, count: [], sum: [], total: [] });
+      if (!byName.has(key)) byName.set(key, { ...sample.labels, count: [], sum: [], total: [], waited: [] });
       byName.get(key)[part].push(sample);
     }
   }
   const called = [...byName.values()].sort((a, b) => sum(b.sum) - sum(a.sum) || sum(b.total) - sum(a.total));
   const ended = (samples, results) => sum(samples, (labels) => results.includes(labels.result));
   const total = (n, tone) => make("span", { className: n ? tone : "soft" }, n.toLocaleString());
+  const perCall = (f, seconds) => (sum(f.count) ? duration((seconds / sum(f.count)) * 1000) : null);
   const rows = called.slice(0, FUNCTIONS_SHOWN).map((f) => [
     f.service === "_OTHER" ? "unknown or other" : named(f.service, f.request_type), round(sum(f.count)),
     share(ended(f.count, REFUSED), sum(f.count), "warn"), share(ended(f.count, FAILED), sum(f.count), "bad"),
-    sum(f.count) ? duration((sum(f.sum) / sum(f.count)) * 1000) : null,
+    perCall(f, sum(f.waited)), perCall(f, Math.max(0, sum(f.sum) - sum(f.waited))),
     total(sum(f.total), ""), total(ended(f.total, REFUSED), "warn"), total(ended(f.total, FAILED), "bad"),
     page.permissionOf(f.service, f.request_type) || null]);
   const rest = called.length - rows.length;

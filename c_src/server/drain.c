@@ -146,6 +146,13 @@ static void begin_application_stop(struct server *s)
     (void)timer_arm_in(&s->timers, &s->streams_timer, (uint64_t)s->live->drain.node_stream_timeout_ms * 1000);
 }
 
+/* No worker goes on, so each second that a call waits for a node is a second without a gateway (E-176). */
+static void begin_stop(struct server *s)
+{
+    gateway_begin_stop(s->gateway, (uint64_t)s->live->drain.timeout_ms * 1000 / 2);
+    begin_application_stop(s);
+}
+
 static void close_clients(struct timer *t)
 {
     struct server *s = container_of(t, struct server, drain_timer);
@@ -166,7 +173,7 @@ static void close_clients(struct timer *t)
         listener_stop_for_all();
     }
     if (!s->retiring)
-        begin_application_stop(s);
+        begin_stop(s);
     api_drain(s->api);
     pages_drain(s->pages, d->timeout_ms / 2);
     relay_groups_leave(s->relay_groups);
@@ -222,7 +229,7 @@ void server_stop(struct server *s)
         s->retiring = false;
         executor_close(s->executor);
         edge_end_handover(s->edge);
-        begin_application_stop(s);
+        begin_stop(s);
     } else if (!s->done && !s->worker) {
         log_warning("server", "stopping at once: asked a second time", "connections=%u", edge_connections(s->edge));
         server_finish(s, EXIT_FORCED);

@@ -82,11 +82,18 @@ static void on_link_up(void *ctx, struct dist_link *l)
 }
 
 /* Requests that wait for a connection go on: to a node that is there, or to their answer. */
-static void on_unreachable(void *ctx)
+static void on_unreachable(void *ctx, struct slice node, uint64_t began_us)
 {
     struct server *s = ctx;
     if (s->gateway)
-        gateway_links_changed(s->gateway);
+        gateway_dial_failed(s->gateway, node, began_us);
+}
+
+static void on_link_closed(void *ctx, struct dist_link *l, bool was_silent)
+{
+    struct server *s = ctx;
+    if (s->gateway && !s->ending && !dist_link_is_gateway(l))
+        gateway_link_closed(s->gateway, dist_link_node(l), was_silent);
 }
 
 static bool is_gateway(void *ctx, struct slice node)
@@ -168,7 +175,8 @@ static int start_cluster(struct server *s, const char *cookie, struct err *e)
     o.metrics = &s->metrics;
     o.self = &s->self;
     o.events =
-        (struct cluster_events){on_packet, on_packet_head, on_link_up, on_link_down, s, on_unreachable, is_gateway};
+        (struct cluster_events){on_packet, on_packet_head, on_link_up, on_link_down, s, on_unreachable, is_gateway,
+                                on_link_closed};
     o.listen_address = n->listen_address;
     o.listen_port = n->listen_port;
     o.epmd = is_on(n->epmd);

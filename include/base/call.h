@@ -47,6 +47,7 @@ struct node_state {
     bool was_starting;
     bool has_started;
     bool is_stopping;
+    bool is_booting; /* in its first minute, and not known to be beyond its boot script (E-175) */
 };
 
 struct node_module;

@@ -25,7 +25,8 @@ enum shared_region {
     SHARED_OUTCOMES_0_5, /* the same for 0.5 */
     SHARED_OUTCOMES,
     SHARED_STICKY,
-    SHARED_NODE_NEWS,
+    SHARED_NODE_REPORTS,
+    SHARED_DIAL_FAILURES, /* apart from those, since 0.8 takes each record there for a node that has come up */
     SHARED_REGIONS
 };
 

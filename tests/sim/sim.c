@@ -7,7 +7,7 @@
  * Usage: sim [SEEDS [FIRST]] | sim -s SEED, which runs one seed and prints its events. The same seed is the same run.
  * `sim plays` runs the enumeration of sim_plays.h instead.
  * With ALL_OFFERS in the environment, every seed has the world of sim_offers.h, which takes the longest. With ONLY_ROUTES,
- * each has that of sim_routes.c, and no other.
+ * each has those of sim_routes.c and sim_writes.c and no other; ONLY_ROUTES=known draws as the known seeds below do.
  */
 #include "sim.h"
 
@@ -502,7 +502,7 @@ static void check_leaks(uint64_t from, uint64_t to)
 }
 
 /* Seeds with an order of events that few others have. Each dial draws a number, so after a change to when nodes are
- * dialled, take each remedy out and find its seed again with ONLY_ROUTES=1. */
+ * dialled, take each remedy out and find its seed again with ONLY_ROUTES=known. */
 static void run_known_routes(void)
 {
     static const uint64_t known[] = {
@@ -513,7 +513,19 @@ static void run_known_routes(void)
         47,   /* A sticky value comes while each node is dead or unknown. */
     };
     for (size_t i = 0; i < ARRAY_SIZE(known); i++)
-        run_other(known[i], false, "routes", sim_routes_run);
+        run_other(known[i], false, "routes", sim_known_routes_run);
+}
+
+static void run_routes(uint64_t first, uint64_t seeds, bool tell)
+{
+    bool is_known = strcmp(getenv("ONLY_ROUTES"), "known") == 0;
+    for (uint64_t i = 0; i < seeds; i++)
+        run_other(first + i, tell, "routes", is_known ? sim_known_routes_run : sim_routes_run);
+    sim_routes_print_price("routes");
+    for (uint64_t i = 0; i < seeds && !is_known; i++)
+        run_other(first + i, tell, "writes", sim_writes_run);
+    sim_routes_print_price("writes");
+    printf("sim: %llu seeds of routes, 0 violations\n", (unsigned long long)seeds);
 }
 
 int main(int argc, char **argv)
@@ -529,9 +541,7 @@ int main(int argc, char **argv)
 #endif
     signal(SIGABRT, on_abort);
     if (getenv("ONLY_ROUTES")) {
-        for (uint64_t i = 0; i < seeds; i++)
-            run_other(first + i, one, "routes", sim_routes_run);
-        printf("sim: %llu seeds of routes, 0 violations\n", (unsigned long long)seeds);
+        run_routes(first, seeds, one);
         return 0;
     }
     if (argc == 2 && strcmp(argv[1], "plays") == 0) {
@@ -553,6 +563,8 @@ int main(int argc, char **argv)
             run_other(first + i, one, "offers", sim_offers_run);
         if (one || (first + i) % 32 == 5)
             run_other(first + i, one, "routes", sim_routes_run);
+        if (one || (first + i) % 32 == 7)
+            run_other(first + i, one, "writes", sim_writes_run);
         if (i % SEEDS_PER_CHECK == SEEDS_PER_CHECK - 1 || i == seeds - 1)
             check_leaks(first + i - i % SEEDS_PER_CHECK, first + i);
     }

@@ -367,6 +367,12 @@ void sim_fleet_run(struct sim *s);
 void sim_offers_run(struct sim *s);
 /* sim_routes.c: a store with put and get by a key, behind two workers. */
 void sim_routes_run(struct sim *s);
+/* The same without links that end in the middle of a turn or by silence. */
+void sim_known_routes_run(struct sim *s);
+/* Prints how many calls of that world and the next have waited or failed since it was last called. */
+void sim_routes_print_price(const char *world);
+/* A client that writes by acknowledged calls while its service restarts. */
+void sim_writes_run(struct sim *s);
 /* sim_plays.c: the enumeration of short deploys, as the environment says. */
 void sim_plays_run(struct sim *s);
 /* What its gateways take for the time. */

@@ -40,7 +40,8 @@ static int take_response(void *member, handle_t channel, struct slice id, const 
 
 static void reply(void *member, handle_t channel, struct slice ref, const char *status, struct slice response)
 {
-    (void)member, (void)channel, (void)ref, (void)status, (void)response;
+    (void)channel, (void)ref, (void)status, (void)response;
+    ((struct shop_member *)member)->replies++;
 }
 
 void member_send(struct shop_member *m, const char *payload)

@@ -218,6 +218,7 @@ static struct node_state op_state(void *member, struct slice node)
     if (state.rank != NODE_RANK_AWAY && w->s->timers.now_us > l->heard_us + SILENT_US)
         state.rank = NODE_RANK_AVOIDED;
     state.is_dialled = !state.is_connected && !l->is_unreachable && is_dialled(l);
+    state.is_booting = state.is_connected && !state.has_started;
     return state;
 }
 
@@ -250,6 +251,8 @@ static handle_t op_commit(void *member, uint64_t timeout_us, call_done_fn *done,
     c->tag = tag;
     if (calls(c, "nodes") && w->nodes_delay_us)
         c->due_us = w->s->timers.now_us + sim_random(w->s, (uint32_t)w->nodes_delay_us);
+    if (calls(c, "work") && w->work_us)
+        c->due_us = w->s->timers.now_us + sim_random(w->s, w->work_us);
     if (w->script)
         w->script->on_call(c->link, c->function, buf_slice(&c->args));
     else
@@ -394,7 +397,7 @@ void shop_link_tick(struct shop_link *l)
         shop_link_set(l, true);
     } else if (is_dialled(l) && !l->is_unreachable) {
         l->is_unreachable = true;
-        gateway_links_changed(l->member->gw);
+        gateway_dial_failed(l->member->gw, slice_str(l->shop->name), l->member->w->s->timers.now_us);
     }
 }
 

@@ -30,6 +30,7 @@ struct shop {
     uint64_t phase_ends_us;
     uint64_t push; /* the bit of this start's push, or 0 */
     bool hangs;
+    bool is_silent; /* whether its machine is gone, so that a dial fails only by its timeout */
     bool is_cordoned;
 };
 
@@ -40,7 +41,8 @@ struct shop_link {
     struct list calls;
     struct timer answers;
     uint64_t heard_us;
-    uint64_t dial_us; /* time at which its next dial ends, in a world that has a backoff */
+    uint64_t dial_us;       /* time at which its next dial ends, in a world that has a backoff */
+    uint64_t dial_began_us; /* of a silent node: the start of that dial; 0: none is under way */
     bool is_cut;
     bool is_wanted;      /* by a call */
     bool is_unreachable; /* at the last attempt */
@@ -69,6 +71,7 @@ struct shop_member {
     uint32_t answer_shop;
     uint32_t answer_release; /* of the FunConfig; 0: an error */
     char error[64];
+    uint32_t replies;
 };
 
 struct shared_push {
@@ -97,6 +100,7 @@ struct shop_world {
     bool has_version;
     bool retries;
     uint64_t nodes_delay_us; /* the longest that the nodes function takes */
+    uint32_t work_us;        /* the longest that a function takes, beside its way */
     uint64_t nodes_lag_us;   /* the time after its boot in which only a node itself knows that it is there */
     bool is_calm;            /* whether no link, node or gateway fails, so that no call may */
     bool must_answer;
@@ -118,6 +122,11 @@ void shops_begin(struct shop_world *w, uint32_t gateways, enum offer_mode mode);
 void shops_end(struct shop_world *w, uint32_t gateways);
 /* Runs each timer of the next microseconds at its time. */
 void shops_run_timers(struct shop_world *w, uint64_t us);
+
+/* sim_routes.c */
+
+/* Counts a call that was sent so long ago and has its answer now, for sim_routes_print_price(). */
+void routes_count_call(uint64_t took_us, bool is_refused);
 
 /* sim_offer_nodes.c */
 

@@ -486,7 +486,8 @@ static void check_record(struct sim *s, const struct request *r, bool gone)
     if (!gone)
         rule_frame(s, q, !q->over || q->type == RESPONSE_NONE, "in flight after its last frame");
     bool queued = list_linked(&r->in_queue);
-    bool link = list_linked(&r->wait.link);
+    bool is_behind_others = r->wait.what == AWAITS_EARLIER_CALLS && timer_armed(&s->gw->node_queues.timer);
+    bool link = list_linked(&r->wait.link) || (is_behind_others && r->ticket.queue);
     bool pause = timer_armed(&r->wait.timer) && !link && !queued; /* there it is the end of the wait */
     bool streaming = request_is(r, REQUEST_STREAMING);
     q->in_line = r->progress.stage <= STAGE_CONFIG;

@@ -5,7 +5,8 @@
  * between them. A node goes from its announced stop to its end, and comes from its start until some worker can call it.
  * A worker that has cached an earlier answer of a nodes function may use that until it expires (E-160).
  * With sticky records, a cart is found until its own node goes, within one life of the gateway. No call waits for its
- * route beyond its timeout, and none fails while its worker has a node and none comes or goes (E-170).
+ * route beyond its timeout, and none fails while its worker has a node and none comes or goes (E-170). None waits for a
+ * node that is silent for good, except after a restart of the gateway (E-171). sim_writes.c has acknowledged calls.
  */
 #include "sim_offers.h"
 
@@ -22,6 +23,9 @@ enum {
     HANDSHAKE_US = 400000,
     BACKOFF_US = 4 * SECOND_US,
     CACHE_US = 7 * SECOND_US, /* the default of requests.nodes_cache_ms */
+    SILENT_DIAL_US = 3500000,
+    BRIEF_WAIT_US = 2500000,     /* the longest that a new worker waits for nodes that run */
+    RESTART_US = 10 * SECOND_US, /* the time after a start in which nodes may be met for the first time */
     TIMEOUT_US = 5 * SECOND_US,
     CALL_US = 200000 /* the longest that a call takes once it has its route */
 };
@@ -46,7 +50,31 @@ struct store {
     uint64_t stale_until_us;               /* end of the cached answers from before a node's last start or end */
     uint32_t answers[WORKERS][CANARY + 1]; /* each release's last answer of the nodes function, as a set; 0: none */
     struct cart carts[CARTS];
+    bool has_rare_links;           /* whether links end in the middle of a turn, and by silence */
+    struct shop_link *closing;     /* the link that ends in the turn of its worker's next call; NULL: none */
+    uint64_t restarted_us;         /* the gateway's last start */
+    uint64_t offer_ends_us[SHOPS]; /* end of each dead node's offer; 0: none */
 };
+
+static struct {
+    uint64_t calls;
+    uint64_t waited;
+    uint64_t refused;
+} price;
+
+void routes_count_call(uint64_t took_us, bool is_refused)
+{
+    price.calls++;
+    price.waited += took_us > CALL_US;
+    price.refused += is_refused;
+}
+
+void sim_routes_print_price(const char *world)
+{
+    printf("sim: %s: of %llu calls, %llu have waited and %llu have failed\n", world, (unsigned long long)price.calls,
+           (unsigned long long)price.waited, (unsigned long long)price.refused);
+    price.calls = price.waited = price.refused = 0;
+}
 
 static uint64_t now_us(const struct store *st)
 {
@@ -203,17 +231,43 @@ static void end_node(struct store *st, uint32_t node)
     sim_trace(st->w.s, "%s ends", st->w.shops[node].name);
     st->w.shops[node].phase = DOWN;
     st->push_us[node] = 0;
+    st->offer_ends_us[node] = now_us(st) + OFFER_GRACE_US;
     st->changes++;
     outdate_answers(st);
     for (uint32_t worker = 0; worker < WORKERS; worker++)
         cut(st, &st->w.members[worker].links[node]);
 }
 
+/* S-205: before `defaults: 0.6` one release serves on all nodes. While releases differ, a dead node's offer can keep
+ * its release in the lead, and [node()] moves when that offer ends. Each worker sees that at its next review. */
+static bool moves_the_one_node(const struct store *st, uint32_t node)
+{
+    bool releases_differ = false;
+    for (const struct shop *other = st->w.shops; other < st->w.shops + SHOPS; other++)
+        releases_differ = releases_differ || (other->phase != DOWN && other->release != st->w.shops[node].release);
+    bool offer_ends =
+        now_us(st) >= st->offer_ends_us[node] && now_us(st) <= st->offer_ends_us[node] + TICK_US + STEP_US;
+    return st->w.mode == OFFERS_NEWEST && st->w.naming == NAMES_ITSELF && releases_differ && offer_ends;
+}
+
+/* A worker dials a node that somebody has named again and again. */
+static void step_silent_link(struct store *st, struct shop_link *l)
+{
+    if (!l->dial_began_us && l->is_wanted && now_us(st) >= l->dial_us)
+        l->dial_began_us = now_us(st);
+    if (!l->dial_began_us || now_us(st) < l->dial_began_us + SILENT_DIAL_US)
+        return;
+    l->is_unreachable = true;
+    l->dial_us = now_us(st) + draw(st, BACKOFF_US);
+    gateway_dial_failed(l->member->gw, slice_str(l->shop->name), l->dial_began_us);
+    l->dial_began_us = 0;
+}
+
 /* Each worker hears of a node's status at its own time. */
 static void step_node(struct store *st, uint32_t node)
 {
     struct shop *shop = &st->w.shops[node];
-    if (shop->phase == STOPPING || (shop->phase != DOWN && !st->has_come[node]))
+    if (shop->phase == STOPPING || (shop->phase != DOWN && !st->has_come[node]) || moves_the_one_node(st, node))
         st->changes++;
     if (shop->phase == STOPPING && now_us(st) >= shop->phase_ends_us)
         end_node(st, node);
@@ -223,6 +277,10 @@ static void step_node(struct store *st, uint32_t node)
         push(st, node);
     for (uint32_t worker = 0; worker < WORKERS; worker++) {
         struct shop_link *l = &st->w.members[worker].links[node];
+        if (shop->is_silent) {
+            step_silent_link(st, l);
+            continue;
+        }
         bool is_due = l->state.is_connected ? sim_chance(st->w.s, 20) : now_us(st) >= l->dial_us;
         if (is_due)
             shop_link_tick(l);
@@ -266,6 +324,32 @@ static bool has_stale_answer(const struct store *st, uint32_t worker, uint64_t s
     return false;
 }
 
+/* A link that is closed takes no call at once, but the parts hear of its end only when the turn is over. */
+static void send_in_turn(struct store *st, struct shop_member *m, const char *payload)
+{
+    struct shop_link *l = st->closing;
+    if (!l || l->member != m || !l->state.is_connected) {
+        member_send(m, payload);
+        return;
+    }
+    const struct node_state state = l->state;
+    sim_trace(st->w.s, "the link of %s and %s is closed", m->name, l->shop->name);
+    l->state = (struct node_state){0};
+    gateway_link_closed(m->gw, slice_str(l->shop->name), false);
+    member_send(m, payload);
+    l->state = state;
+    cut(st, l);
+    st->closing = NULL;
+}
+
+static bool has_silent_node(const struct store *st)
+{
+    for (const struct shop *shop = st->w.shops; shop < st->w.shops + SHOPS; shop++)
+        if (shop->is_silent)
+            return true;
+    return false;
+}
+
 /* Returns the node that has answered, or NULL. */
 static const struct shop *call(struct store *st, uint32_t worker, const char *type, uint32_t cart)
 {
@@ -280,13 +364,16 @@ static const struct shop *call(struct store *st, uint32_t worker, const char *ty
                    "{\"service\":\"shop\",\"request_type\":\"%s\",\"request_id\":\"k0\",\"args\":{\"k\":%u}}", type,
                    cart);
     sim_trace(st->w.s, "%s gets a %s of cart %u at %.2f s", m->name, type, cart, (double)sent_us / SECOND_US);
-    member_send(m, payload);
+    send_in_turn(st, m, payload);
     do {
         sim_rule(st->w.s, now_us(st) <= sent_us + TIMEOUT_US + CALL_US, "a call waits beyond its timeout");
         step(st);
     } while (m->waiting.count > 0);
     bool must_succeed = has_node && changes == st->changes && strcmp(type, "further") != 0;
     sim_rule(st->w.s, m->answer_release || !must_succeed, "a call fails although no node comes or goes");
+    bool may_wait_long = changes != st->changes || sent_us < st->restarted_us + RESTART_US || !has_silent_node(st);
+    sim_rule(st->w.s, may_wait_long || now_us(st) <= sent_us + BRIEF_WAIT_US, "a call waits for a silent node");
+    routes_count_call(now_us(st) - sent_us, !m->answer_release && strcmp(type, "further") != 0);
     return m->answer_release ? &st->w.shops[m->answer_shop] : NULL;
 }
 
@@ -323,7 +410,7 @@ static void use_cart(struct store *st)
     if (shop && must_be_found)
         sim_rule(st->w.s, shop == cart->shop, "cart %u is on %s, and its call goes to %s", number, cart->shop->name,
                  shop->name);
-    bool makes_record = has_records && !cart->was_used && is_calm && count_running(st) > 1;
+    bool makes_record = has_records && !cart->was_used && is_calm;
     if (shop && is_put)
         *cart =
             (struct cart){shop, shop->creation, changes, is_stale, .is_recorded = cart->is_recorded || makes_record};
@@ -379,6 +466,7 @@ static void restart_gateway(struct store *st)
 {
     bool loses_records = st->is_sticky && !st->w.has_no_records && st->w.naming != NAMES_ITSELF;
     sim_trace(st->w.s, "the gateway restarts");
+    st->restarted_us = now_us(st);
     for (uint32_t worker = 0; worker < WORKERS; worker++)
         member_stop(&st->w.members[worker]);
     close(st->memory[0].fd);
@@ -414,6 +502,30 @@ static void cut_off(struct store *st, uint32_t node)
         st->w.members[worker].links[node].is_cut = false;
 }
 
+/* Its links end by their ticks. Later each worker is replaced, as by an upgrade or after a kill. */
+static void fall_silent(struct store *st, uint32_t node)
+{
+    sim_trace(st->w.s, "%s falls silent", st->w.shops[node].name);
+    st->w.shops[node].is_silent = true;
+    for (uint32_t worker = 0; worker < WORKERS; worker++) {
+        struct shop_link *l = &st->w.members[worker].links[node];
+        l->is_wanted = true;
+        gateway_link_closed(l->member->gw, slice_str(l->shop->name), true);
+    }
+    end_node(st, node);
+    for (uint32_t worker = 0; worker < WORKERS; worker++) {
+        use_cart(st);
+        pass(st, BACKOFF_US + SILENT_DIAL_US + SECOND_US);
+        restart_worker(st, worker);
+        pass(st, SECOND_US);
+    }
+}
+
+static bool is_linked_to_all(const struct store *st, uint32_t node)
+{
+    return st->w.members[0].links[node].state.is_connected && st->w.members[1].links[node].state.is_connected;
+}
+
 static void event(struct store *st)
 {
     enum { RESET, OUTAGE, NODE_STOPS, NODE_IS_KILLED, WORKER_STARTS, GATEWAY_STARTS, KINDS };
@@ -421,6 +533,9 @@ static void event(struct store *st)
     uint32_t kind = draw(st, KINDS);
     struct shop *shop = &st->w.shops[node];
     bool may_go = shop->phase == RUNNING && count_running(st) > 1;
+    bool is_rare = st->has_rare_links && sim_chance(st->w.s, 50);
+    if (shop->is_silent)
+        return;
     if (shop->phase == DOWN) {
         start_node(st, node, sim_chance(st->w.s, 25) ? CANARY : 1);
     } else if (kind == WORKER_STARTS) {
@@ -429,6 +544,8 @@ static void event(struct store *st)
         restart_gateway(st);
     } else if (kind == OUTAGE && may_go) {
         cut_off(st, node);
+    } else if (kind == NODE_IS_KILLED && may_go && is_rare && is_linked_to_all(st, node)) {
+        fall_silent(st, node);
     } else if (kind == NODE_IS_KILLED && may_go) {
         end_node(st, node);
     } else if (kind == NODE_STOPS && may_go) {
@@ -437,7 +554,9 @@ static void event(struct store *st)
         shop->phase_ends_us = now_us(st) + draw(st, SECOND_US);
     } else {
         struct shop_link *l = &st->w.members[draw(st, WORKERS)].links[node];
-        if (l->state.is_connected)
+        if (is_rare)
+            st->closing = l;
+        else if (l->state.is_connected)
             cut(st, l);
     }
 }
@@ -450,11 +569,11 @@ static void use_carts(struct store *st)
     }
 }
 
-void sim_routes_run(struct sim *s)
+static void run(struct sim *s, bool has_rare_links)
 {
     static const struct shop_script script = {answer, on_call, on_failure};
     static const struct dial_ops dials = {dial, hasten, add_missing};
-    struct store st = {.w = {.s = s, .script = &script, .dials = &dials}};
+    struct store st = {.w = {.s = s, .script = &script, .dials = &dials}, .has_rare_links = has_rare_links};
     struct shop_world *w = &st.w;
     w->delivery = sim_chance(s, 50) ? PULLED : PUSHED;
     w->naming = (enum naming)draw(&st, NAMINGS);
@@ -464,6 +583,7 @@ void sim_routes_run(struct sim *s)
     st.is_sticky = sim_chance(s, 60);
     sim_trace(s, "routes: mode=%d delivery=%d naming=%d by_pattern=%d sticky=%d no_records=%d", w->mode, w->delivery,
               w->naming, w->by_pattern, st.is_sticky, w->has_no_records);
+    st.restarted_us = now_us(&st);
     new_memory(&st);
     shops_begin(w, WORKERS, w->mode);
     for (uint32_t node = 1; node < SHOPS; node++)
@@ -480,4 +600,14 @@ void sim_routes_run(struct sim *s)
     use_carts(&st);
     shops_end(w, WORKERS);
     close(st.memory[0].fd);
+}
+
+void sim_routes_run(struct sim *s)
+{
+    run(s, true);
+}
+
+void sim_known_routes_run(struct sim *s)
+{
+    run(s, false);
 }

@@ -109,7 +109,7 @@ static inline struct cluster_options rig_options(struct rig *r, struct rig_node 
     if (node_identity_init(&n->id, slice_str(name), slice_str(cookie), &e) != BG_OK)
         fail_msg("%s", e.text);
     cluster_options_default(&o);
-    o.events = (struct cluster_events){rig_packet, rig_packet, rig_up, rig_down, n, NULL, NULL};
+    o.events = (struct cluster_events){rig_packet, rig_packet, rig_up, rig_down, n, NULL, NULL, NULL};
     o.listen_address = "127.0.0.1";
     o.epmd = false;
     o.reconnect_min_ms = 20;

@@ -316,6 +316,17 @@ static inline void fake_answer(struct fake_world *w, uint32_t n, enum call_outco
     buf_fini(&b);
 }
 
+/* Returns the time that all requests have spent in the wait of that name, which must exist (O-170). */
+static inline uint64_t fake_waited_us(const struct fake_world *w, const char *name)
+{
+    struct waited waited;
+    for (size_t pos = 0; gateway_next_wait(w->gw, &pos, &waited);)
+        if (strcmp(waited.name, name) == 0)
+            return waited.us;
+    fail_msg("no wait is called %s", name);
+    return 0;
+}
+
 /* The arguments of call n in Elixir's notation. */
 static inline void assert_call_args(struct fake_world *w, uint32_t n, const char *want)
 {

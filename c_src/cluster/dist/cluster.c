@@ -288,6 +288,13 @@ static void on_lost(void *ctx, struct dist_link *l, const char *reason)
         peer_attempt_failed(l->peer, reason, "");
 }
 
+static void on_link_closed(void *ctx, struct dist_link *l)
+{
+    const struct cluster_events *events = &((struct cluster *)ctx)->o.events;
+    if (l->listed && events->link_closed)
+        events->link_closed(events->ctx, l, l->went_silent);
+}
+
 static void on_freed(void *ctx)
 {
     check_stopped(ctx);
@@ -444,6 +451,7 @@ static void host_setup(struct cluster *c)
         .handshake = on_handshake,
         .packet = on_packet,
         .packet_head = on_packet_head,
+        .closed = on_link_closed,
         .late = on_late,
         .lost = on_lost,
         .freed = on_freed,

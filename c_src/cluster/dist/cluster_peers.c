@@ -74,6 +74,7 @@ void peer_attempt_failed(struct peer *p, const char *why, const char *hint)
     peer_attempt_abandon(p);
     if (p->is_up || p->c->stopping)
         return;
+    uint64_t began_us = p->due_us < cluster_now_us(p->c) ? p->due_us : cluster_now_us(p->c);
     schedule_with_backoff(p);
     if (!why)
         return;
@@ -81,7 +82,7 @@ void peer_attempt_failed(struct peer *p, const char *why, const char *hint)
     report_failure(p, why, hint);
     p->unreachable = true;
     if (p->c->o.events.unreachable)
-        p->c->o.events.unreachable(p->c->o.events.ctx);
+        p->c->o.events.unreachable(p->c->o.events.ctx, slice_str(p->name), began_us);
 }
 
 /* From dist_dial: an address to try, or none is left. */
@@ -465,7 +466,7 @@ static int add_peer(struct cluster *c, struct slice node, bool on_demand)
     }
     c->on_demand += on_demand;
     check_hosts(c, p);
-    p->is_up = cluster_find_link(c, slice_str(p->name)) != NULL;
+    p->is_up = map_get(&c->by_node, slice_str(p->name)) != NULL; /* A closed link counts until its burial. */
     if (!p->is_up)
         schedule(p, 0);
     return BG_OK;

@@ -188,6 +188,7 @@ static void on_tick(struct dist_link *l)
 {
     l->silent = l->stats.bytes_in == l->ticked_in ? l->silent + 1 : 0;
     if (l->silent >= TICKS_TO_DEATH) {
+        l->went_silent = true;
         dist_link_close(l, "net_tick_timeout");
         return;
     }

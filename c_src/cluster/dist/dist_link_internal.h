@@ -40,6 +40,8 @@ struct link_owner {
     /* A link was freed: host->open counts those that are left. Neither link nor host is touched afterwards. */
     void (*freed)(void *ctx);
     void *ctx;
+    /* NULL, or hears at once that a link which was up has been closed. It must not use any link. */
+    void (*closed)(void *ctx, struct dist_link *l);
 };
 
 /* What all links of a cluster share. */
@@ -76,6 +78,7 @@ struct dist_link {
     size_t packet_at;   /* where the open packet begins in out */
     uint64_t handed_on; /* bytes that have left out */
     const char *reason; /* why it was closed */
+    bool went_silent;    /* whether that was a timeout, of the ticks or of TCP */
     bool closed_by_peer; /* whether that was the peer's close or reset */
 
     struct buf in;      /* an incomplete packet */

@@ -22,18 +22,23 @@ void dist_link_close(struct dist_link *l, const char *reason)
 {
     if (l->state == LINK_CLOSED)
         return;
+    bool was_up = l->state == LINK_UP;
     l->state = LINK_CLOSED;
     l->reason = reason;
     dist_link_stop_reading(l);
     list_remove(&l->resting);
     timer_disarm(l->host->timers, &l->timer);
     list_append(&l->host->doomed, &l->doomed);
+    if (was_up && l->host->owner.closed)
+        l->host->owner.closed(l->host->owner.ctx, l);
 }
 
 void dist_link_fail(struct dist_link *l, int status)
 {
-    if (l->state != LINK_CLOSED)
+    if (l->state != LINK_CLOSED) {
         l->closed_by_peer = status == UV_EOF || status == UV_ECONNRESET || status == UV_EPIPE;
+        l->went_silent = status == UV_ETIMEDOUT || status == UV_EHOSTUNREACH;
+    }
     dist_link_close(l, status == UV_EOF ? "closed by peer" : uv_strerror(status));
 }
 

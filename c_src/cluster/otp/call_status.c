@@ -61,7 +61,8 @@ static void on_status(void *owner, uint64_t tag, enum call_outcome outcome, stru
     uint32_t arity;
     (void)tag;
     enum node_rank rank = rank_by_status(callee, value);
-    bool is_news = callee->started != (rank == NODE_RANK_READY) || (!callee->started && !callee->starting_us);
+    bool is_news = callee->started != (rank == NODE_RANK_READY) || (!callee->started && !callee->starting_us) ||
+                   callee->booting != (rank == NODE_RANK_BOOTING);
     callee->asked_us = 0;
     callee->starting_us = rank == NODE_RANK_READY ? callee->starting_us : rc->timers->now_us;
     callee->started = rank == NODE_RANK_READY;
@@ -224,6 +225,12 @@ static bool is_silent(struct callee *callee, const struct dist_link *l)
     return callee->asked_us && now_us > callee->asked_us + SILENT_US && now_us > callee->heard_us + SILENT_US;
 }
 
+static bool is_booting(const struct callee *callee)
+{
+    bool has_told_status = callee->started || callee->starting_us;
+    return (callee->booting || !has_told_status) && !callee->stopping && is_young(callee);
+}
+
 struct node_state call_status_state(struct remote_calls *rc, struct slice node)
 {
     const struct dist_link *l = rc->watcher.stops ? cluster_link(rc->cluster, node) : NULL;
@@ -244,7 +251,8 @@ struct node_state call_status_state(struct remote_calls *rc, struct slice node)
                                            rank != NODE_RANK_UNSURE,
                                .was_starting = callee->starting_us != 0,
                                .has_started = callee->started,
-                               .is_stopping = callee->stopping};
+                               .is_stopping = callee->stopping,
+                               .is_booting = is_booting(callee)};
 }
 
 void remote_calls_watch(struct remote_calls *rc, const struct node_watcher *watcher)

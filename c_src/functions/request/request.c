@@ -38,6 +38,8 @@
 #include "request_limit.h"
 #include "request_link.h"
 #include "request_native.h"
+#include "request_node_queue.h"
+#include "request_nodeless.h"
 #include "request_nodes.h"
 #include "request_order.h"
 #include "request_pace.h"
@@ -119,6 +121,7 @@ struct gateway *gateway_new(const struct gateway_options *o)
     admit_init(gw);
     list_init(&gw->for_link);
     gw->link_timer.fn = on_link_late;
+    node_queues_init(gw);
     backlogs_init(gw);
     list_init(&gw->conversions);
     gw->resume = resume;
@@ -132,6 +135,7 @@ void gateway_free(struct gateway *gw)
         return;
     (void)gateway_lines_end(gw);
     requests_free(gw);
+    node_queues_fini(gw);
     large_fini(gw);
     pace_fini(gw);
     functions_fini(gw);
@@ -317,6 +321,8 @@ static enum step stage_room(struct request *r, struct asked *a, struct failure *
 {
     if (r->fc->response_type == RESPONSE_SYNC || r->progress.is_acknowledged || r->share.place != PLACE_NONE)
         return STEP_NEXT;
+    if (nodeless_lacks_room(r))
+        return step_failed(f, nodeless_node_boots);
     bool waits_for_bound = admit_would_wait(r);
     const char *why = share_why_no_room(r, waits_for_bound, a->payload.len);
     if (!why)
@@ -714,6 +720,7 @@ uint32_t gateway_calls_to_stay_for(const struct gateway *gw)
 static void report_acknowledged(struct gateway *gw)
 {
     uint32_t lost = count_promised(gw, false), running = count_promised(gw, true);
+    node_queues_report_stop(gw);
     metric_add(gw->o.metrics, METRIC_REQUESTS_ACKNOWLEDGED_LOST, lost);
     if (lost + running > 0)
         log_warning("request", "the gateway stops before acknowledged calls have ended",

@@ -15,6 +15,7 @@
 #include "request_answer.h"
 #include "request_balance.h"
 #include "request_choice.h"
+#include "request_client_queue.h"
 #include "request_error.h"
 #include "request_fate.h"
 #include "request_held.h"
@@ -22,6 +23,7 @@
 #include "request_keyed.h"
 #include "request_lifecycle.h"
 #include "request_link.h"
+#include "request_nodeless.h"
 #include "request_nodes.h"
 #include "request_refresh.h"
 #include "request_renewal.h"
@@ -36,7 +38,6 @@
 enum {
     BACKOFF_FIRST_MS = 100, /* E-192 with its want: the pause grows from round to round */
     BACKOFF_MAX_MS = 5000,
-    NODELESS_US = 30 * 1000 * 1000, /* E-216 */
     STARTING_US = 60 * 1000 * 1000 /* what a node that comes up may take to have its functions */
 };
 
@@ -439,6 +440,8 @@ static enum sending call_node(struct request *r, struct slice node, bool *coming
         span_called(r);
     r->tries.called_us = r->gw->o.timers->now_us;
     admit_note_sent(r);
+    if (r->ticket.queue)
+        client_queue_note_sent(r);
     if (r->route.has_home)
         keyed_note_sent(r);
     if (balance_watches(r))
@@ -476,11 +479,11 @@ static bool begin_round(struct request *r)
     r->tries.this_round = (struct round_state){0};
     if (choice_refresh(r))
         return true;
-    const struct failure *refusal = keyed_wait(r);
-    if (refusal)
-        finish_last_round(r, refusal);
-    else
+    struct failure refusal;
+    if (keyed_wait(r, &refusal))
         step_aside(r);
+    else
+        finish_last_round(r, &refusal);
     return false;
 }
 
@@ -598,38 +601,28 @@ static enum spec_verdict check_arguments(struct request *r, struct slice node)
     return verdict;
 }
 
-static bool has_become_stream(const struct request *r)
-{
-    struct fun_config *fc = NULL;
-    struct slice version = r->is_latest ? SLICE_NONE : r->fc->version;
-    return request_is_promised(r) &&
-           config_db_find(r->gw->o.db, r->fc->service, r->fc->request_type, version, &fc) == CONFIG_FOUND &&
-           fc->response_type == RESPONSE_STREAM;
-}
-
-/* E-216: lets an acknowledged call outlast the restart of its nodes. A client that has only just asked, and hears the
- * answer, is refused at once. A node that is there and lacks the function is no reason to begin the wait. */
+/* E-216: lets an acknowledged call outlast the restart of its nodes. */
 static bool wait_for_any_node(struct request *r)
 {
-    static const struct failure waits = {.what = "an acknowledged call waits for a node",
-                                         .words = "none of its nodes is in service; it is dropped after 30 s"};
-    const struct round_state *round = &r->tries.this_round;
-    uint64_t now_us = r->gw->o.timers->now_us;
-    if (!request_is_promised(r) || round->has_run || round->is_crowded || r->has_dropped_args || has_become_stream(r))
+    if (!nodeless_wait(r))
         return false;
-    if (!r->tries.nodeless_until_us) {
-        bool is_told_at_once = answer_is_heard(r) && !r->tries.was_queued;
-        bool would_crowd_others = !r->tries.was_queued && !share_is_ample(r);
-        if (is_told_at_once || would_crowd_others || round->lacking > 0)
-            return false;
-        r->tries.nodeless_until_us = now_us + NODELESS_US;
-        request_log(r, &waits, NULL);
-    }
-    if (now_us >= r->tries.nodeless_until_us || !wait_at_most(r, AWAITS_ANY_NODE, REQUEST_LOOK_AGAIN_US, wait_resume_by_timer))
-        return false;
-    r->link_until_us = 0;
     step_aside(r);
     return true;
+}
+
+/* E-174, E-175: returns false if the call waits or has ended, since the node boots or earlier calls go first. */
+static bool may_go_now(struct request *r, struct slice node, const struct failure *last)
+{
+    enum clearance clearance = nodeless_clear(r, node);
+    if (clearance == CLEARANCE_GIVEN)
+        return true;
+    if (last)
+        report_repeated(r, last);
+    if (clearance == CLEARANCE_WAITS)
+        step_aside(r);
+    else
+        finish_last_round(r, &nodeless_node_boots);
+    return false;
 }
 
 static const struct failure *why_nobody_took_it(const struct request *r)
@@ -645,7 +638,7 @@ static const struct failure *why_nobody_took_it(const struct request *r)
         .words = "its function is a stream by now, which cannot take a call that was acknowledged as async or none"};
     if (r->tries.this_round.lacking)
         return &outcomes[CALL_ABSENT];
-    if (!lacks_room(r) && has_become_stream(r))
+    if (!lacks_room(r) && nodeless_has_become_stream(r))
         return &retyped;
     const struct failure *why = r->tries.may_have_run ? NULL : choice_why_no_node(r);
     if (why)
@@ -692,6 +685,8 @@ static void call_next(struct request *r, const struct failure *last)
         struct slice node = route_take_next(&r->route, r->fc);
         if ((coming && is_worse_than_waiting(r, node)) || (choice_is_in_doubt(r) && !choice_allows(r, node, &coming)))
             continue;
+        if (!may_go_now(r, node, last))
+            return;
         enum spec_verdict spec = specs_are_wanted(r->gw) ? check_arguments(r, node) : SPEC_FITS;
         if (spec == SPEC_WRONG || spec == SPEC_WAITS)
             return;
@@ -717,8 +712,10 @@ static void call_next(struct request *r, const struct failure *last)
     if (begin_again(r, 0))
         return;
     bool awaits_link = coming && !r->tries.may_have_run && wait_for_link(r);
-    if (awaits_link)
+    if (awaits_link) {
         note_wait(r);
+        nodeless_note_link_wait(r);
+    }
     if (awaits_link || wait_for_room(r)) {
         if (last)
             report_repeated(r, last);
@@ -802,7 +799,8 @@ static void log_wait(const struct request *r)
 {
     struct log_line line;
     const bool awaits_place = request_awaits(r, AWAITS_BOUND) || request_awaits(r, AWAITS_POOL);
-    const bool awaits_node = request_awaits(r, AWAITS_ROOM) || request_awaits(r, AWAITS_ANY_NODE);
+    const bool awaits_node = request_awaits(r, AWAITS_ROOM) || request_awaits(r, AWAITS_ANY_NODE) ||
+                             request_awaits(r, AWAITS_BOOT) || request_awaits(r, AWAITS_EARLIER_CALLS);
     if (!(awaits_place || awaits_node) || !log_enabled(LOG_DEBUG))
         return;
     log_begin(&line, LOG_DEBUG, "request", "an acknowledged call waits");

@@ -43,9 +43,9 @@ static void take_config(struct request *r, struct fun_config *fc)
 /* E-171: the stage runs again afterwards, from `from`. */
 static enum step await_unknown_node(struct request *r, enum step from, struct failure *f)
 {
+    bool waits = keyed_wait(r, f);
     route_clear(&r->route);
-    const struct failure *refusal = keyed_wait(r);
-    return refusal ? step_failed(f, *refusal) : from;
+    return waits ? from : STEP_FAILED;
 }
 
 /* Orders the nodes of the request's own FunConfig, by their ranks if cost is NULL. */

@@ -1,11 +1,11 @@
 /* request_keyed.c: see request_keyed.h. */
 #include "request_keyed.h"
 
+#include "request_node_queue.h"
 #include "request_nodes.h"
 #include "request_releases.h"
-#include "request_wait.h"
 
-enum { PEERS_LOOK_US = 1000000, LOOK_US = 100000 };
+enum { PEERS_LOOK_US = 1000000 };
 
 static const struct offer_service *service_of(const struct request *r)
 {
@@ -24,7 +24,7 @@ bool keyed_is_unknown(const struct request *r, struct slice node)
 /* A node's offer may lengthen a list, and has a nodes function asked again. For a sibling it may have done so. */
 static bool may_join(const struct request *r, const struct fun_config *fc, struct slice node)
 {
-    return fun_config_names_connected(fc) || unknown_nodes_is_news(&r->gw->unknown, service_of(r), node);
+    return fun_config_names_connected(fc) || offer_seen_only_by_sibling(&r->gw->unknown, service_of(r), node);
 }
 
 static bool asks_each_release(const struct offer_service *s, const struct fun_config *fc)
@@ -94,23 +94,49 @@ void keyed_look_for_nodes(const struct request *r, const struct fun_config *fc)
         unknown_nodes_look_for(u, s, nodes, count);
 }
 
-/* No node is unknown for long, so an acknowledged call needs no deadline here. */
-const struct failure *keyed_wait(struct request *r)
+/* Returns a new list of the unknown nodes that the request or its service names, or NULL without memory. */
+static struct node_list *awaited_nodes(const struct request *r)
 {
-    static const struct failure unheard = {.kind = FAILURE_NODE_LOST,
-                                           .ending = ENDING_REFUSED,
-                                           .what = "the node that may have the call's state has not been heard from",
-                                           .words = "its link or its offer has not come within the call's timeout"};
-    struct gateway *gw = r->gw;
+    const struct offer_service *s = service_of(r);
+    struct node_list *of_service = s ? unknown_nodes_of(&r->gw->unknown, s) : NULL;
+    struct node_join join = {0};
+    uint32_t count = 0;
+    const struct slice *nodes = request_nodes(r, &count);
+    for (uint32_t i = 0; i < count; i++)
+        if (keyed_is_unknown(r, nodes[i]))
+            node_join_add(&join, nodes[i]);
+    for (uint32_t i = 0; of_service && i < of_service->count; i++)
+        node_join_add(&join, of_service->name[i]);
+    struct node_list *all = node_join_end(&join);
+    node_list_unref(of_service);
+    return all;
+}
+
+static struct failure refusal_for(const struct request *r, const struct node_list *awaited)
+{
+    enum key_wait_reason reason = KEY_WAIT_NONE;
+    if (awaited && awaited->count > 0)
+        reason = unknown_nodes_reason(&r->gw->unknown, service_of(r), awaited->name[0]);
+    return (struct failure){.kind = FAILURE_NODE_LOST,
+                            .ending = ENDING_REFUSED,
+                            .what = "the node that may have the call's state has not been heard from",
+                            .words = key_wait_words(reason)};
+}
+
+/* No node is unknown for long, so an acknowledged call needs no deadline: it only looks again. */
+bool keyed_wait(struct request *r, struct failure *refusal)
+{
+    uint64_t now_us = r->gw->o.timers->now_us;
+    struct node_list *awaited = awaited_nodes(r);
     route_limit_wait(&r->route, nodes_deadline_us(r));
-    uint64_t now_us = gw->o.timers->now_us;
-    uint64_t deadline_us = request_is_promised(r) ? UINT64_MAX : r->route.search.deadline_us;
-    uint64_t until_us = now_us + LOOK_US < deadline_us ? now_us + LOOK_US : deadline_us;
+    uint64_t until_us = request_is_promised(r) ? now_us + UNKNOWN_US : r->route.search.deadline_us;
     route_look_at(&r->route, 0, 0); /* Its answers may be outdated afterwards. */
     r->link_until_us = 0;           /* The node will be asked for the function's module first. */
-    bool waits =
-        now_us < deadline_us && wait_until(r, AWAITS_UNKNOWN_NODE, &gw->for_link, until_us, wait_resume_by_timer);
-    return waits ? NULL : &unheard;
+    bool waits = now_us < until_us && node_queue_wait_for_key(r, awaited, until_us);
+    if (!waits)
+        *refusal = refusal_for(r, awaited);
+    node_list_unref(awaited);
+    return waits;
 }
 
 /* ---- for the operator ---- */

@@ -18,7 +18,7 @@ void keyed_look_for_lead_slowly(const struct request *r);
 /* Begins the waits and dials that keyed_awaits_lead() relies on. */
 static inline void keyed_look_for_lead(const struct request *r)
 {
-    unknown_nodes_read_news(&r->gw->unknown);
+    unknown_nodes_read_reports(&r->gw->unknown);
     if (unknown_nodes_may_exist(&r->gw->unknown))
         keyed_look_for_lead_slowly(r);
 }
@@ -32,9 +32,9 @@ static inline bool keyed_awaits_lead(const struct request *r)
     return unknown_nodes_may_exist(&r->gw->unknown) && keyed_may_have_unknown_lead(r);
 }
 
-/* Lets the request wait for news of unknown nodes, and returns NULL; request.go_on follows. After its deadline, returns
- * the refusal. */
-const struct failure *keyed_wait(struct request *r) MUST_CHECK;
+/* Lets the request wait for its unknown nodes, and returns true; request.go_on follows. After its deadline, sets the
+ * refusal and returns false. */
+bool keyed_wait(struct request *r, struct failure *refusal) MUST_CHECK;
 /* If the call that was just sent has not gone to the route's home, tells the operator and looks for that node. */
 void keyed_note_sent(const struct request *r);
 

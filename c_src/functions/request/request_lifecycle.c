@@ -13,6 +13,7 @@
 #include "request_after.h"
 #include "request_backlog.h"
 #include "request_balance.h"
+#include "request_client_queue.h"
 #include "request_held.h"
 #include "request_large.h"
 #include "request_order.h"
@@ -92,6 +93,7 @@ struct request *request_take(struct gateway *gw, handle_t channel, struct reques
     r->channel = channel;
     request_begin(r);
     r->since_us = gw->o.timers->now_us;
+    r->ticket.arrival = ++gw->arrivals;
     r->result = RESULT_DROPPED;
     return r;
 }
@@ -140,6 +142,10 @@ static void end_for_client(struct request *r)
     if (r->traced)
         trace_end(r);
     wait_end(r);
+    if (r->wait.times.total_us > 0)
+        function_times_wait(gw->times, r->fc, r->wait.times.total_us);
+    if (r->ticket.queue)
+        client_queue_leave(r);
     if (r->order != ORDER_NONE)
         order_leave(r);
     if (request_has_stream(r)) {

@@ -4,6 +4,8 @@
  */
 #include "cluster/discovery/node_exports.h"
 #include "request_link.h"
+#include "request_node_queue.h"
+#include "request_node_timer.h"
 #include "request_wait.h"
 
 enum { LINK_WAIT_US = 2 * 1000 * 1000 };
@@ -49,6 +51,7 @@ void gateway_links_changed(struct gateway *gw)
     list_append_all(&go, &gw->for_link);
     while ((it = list_pop(&go)))
         go_on(waiter_of_link(it));
+    node_queues_note_event(gw);
 }
 
 bool gateway_awaits_link(const struct request_list *waiting)
@@ -65,6 +68,17 @@ void gateway_node_stops(struct gateway *gw, struct slice node)
     unknown_nodes_stops(&gw->unknown, node);
 }
 
+void gateway_link_closed(struct gateway *gw, struct slice node, bool was_silent)
+{
+    unknown_nodes_link_closed(&gw->unknown, node, was_silent);
+}
+
+void gateway_dial_failed(struct gateway *gw, struct slice node, uint64_t began_us)
+{
+    unknown_nodes_dial_failed(&gw->unknown, node, began_us);
+    gateway_links_changed(gw);
+}
+
 void gateway_link_lost(struct gateway *gw, struct slice node)
 {
     unknown_nodes_link_lost(&gw->unknown, node);
@@ -79,7 +93,7 @@ void gateway_offers_changed(struct gateway *gw, struct slice service)
 {
     nodes_cache_expire(&gw->nodes, service);
     unknown_nodes_offers_changed(&gw->unknown, service);
-    if (!list_empty(&gw->for_link))
+    if (!list_empty(&gw->for_link) || node_timer_runs(gw))
         timer_arm_in(gw->o.timers, &gw->link_timer, 0);
 }
 

@@ -12,6 +12,7 @@
 #include "base/recent_failures.h"
 #include "functions/rules/api_code.h"
 #include "functions/rules/args.h"
+#include "request_wait.h"
 
 enum { SHAPE_MAX = 600 };
 
@@ -55,6 +56,9 @@ static void add_facts(struct log_line *line, const struct request *r, struct sli
             who ? who->conn : 0, log_text(r->fc ? r->fc->service : asked_service),
             log_text(json_unquoted(request_text(r, r->request_type))), log_text(node),
             (double)(r->gw->o.timers->now_us - r->since_us) / 1000);
+    const struct waited waited = request_waited(r);
+    if (waited.name)
+        log_add(line, "waited_ms=%.1f waited_for=%s", (double)waited.us / 1000, waited.name);
 }
 
 void request_log_facts(struct log_line *line, const struct request *r, struct slice node)

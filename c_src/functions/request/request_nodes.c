@@ -42,7 +42,7 @@ bool nodes_init(struct gateway *gw)
                                      .ctx = gw};
     gw->unknown = (struct unknown_nodes){&o->call, o->timers, o->offers, o->dials, .ctx = o->service_ctx};
     gw->sticky = sticky_records_open(o->workers, o->db, o->metrics, o->set.max_sticky, &e);
-    if (!gw->sticky || (o->workers && sibling_news_open(&gw->unknown.siblings, o->workers, &e) != BG_OK)) {
+    if (!gw->sticky || (o->workers && unknown_nodes_share(&gw->unknown, o->workers, &e) != BG_OK)) {
         log_error("request", "the tables for routes cannot be opened", "reason=\"%s\"", e.text);
         return false;
     }

@@ -99,15 +99,17 @@ enum choice_doubt ordering_apply(struct request *r, const struct ordering *o)
     uint32_t count = 0;
     const struct slice *nodes = request_nodes(r, &count);
     if (r->route.key.keeps_state)
-        unknown_nodes_read_news(&r->gw->unknown);
+        unknown_nodes_read_reports(&r->gw->unknown);
     if (r->route.key.keeps_state && unknown_nodes_may_exist(&r->gw->unknown)) {
         keyed_look_for_nodes(r, o->fc);
         if (awaits_unlisted_node(&s))
             return CHOICE_AWAITS_NODE;
     }
     if (count <= 1) { /* nothing to choose, and no turn of anybody's (E-166) */
+        bool is_recorded = count == 1 && r->route.key.keeps_state && r->route.key.mode == CHOOSE_STICKY;
+        enum choice_doubt doubt = is_recorded ? sort(&s, nodes, count, order).doubt : CHOICE_SURE;
         route_set_candidates(&r->route, order, count);
-        return CHOICE_SURE;
+        return doubt;
     }
     const struct node_order result = sort(&s, nodes, count, order);
     if (balance_applies(r->gw, o->fc))

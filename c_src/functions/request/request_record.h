@@ -8,6 +8,7 @@
  *   answer                            the frames to the client
  *   lifecycle                         the one exit, which releases what the files below hold for a request
  *   renewal                           an acknowledged call that chooses its nodes again
+ *   nodeless                          calls whose nodes are away or boot
  *   refresh                           a call that orders its nodes again when it is sent
  *   state                             the transitions between a request's states, and its restart
  *   order, line, pace, backlog        what waits for earlier requests, or for the client
@@ -16,6 +17,7 @@
  *   held, share, queue                what is kept, places, and the wait for one
  *   large                             results that are converted on another thread
  *   after, structs, hook, raised, limit, native, choice, ordering, keyed, nodes, spec, link    questions and checks
+ *   node_queue, client_queue          the order of the calls that wait for a node
  * Any of them may report (request_report.h). What waited goes back up only through a callback, mostly request.go_on.
  */
 #ifndef BEAMGATE_REQUEST_RECORD_H
@@ -28,6 +30,7 @@
 #include "functions/request/request.h"
 #include "functions/request/request_decode.h"
 #include "functions/request/response.h"
+#include "functions/request/waited.h"
 #include "functions/routes/node_selector.h"
 #include "functions/routes/route_decision.h"
 #include "functions/routes/unknown_nodes.h"
@@ -203,6 +206,8 @@ enum __attribute__((packed)) awaited {
     AWAITS_NODES_FUNCTION, /* E-160 */
     AWAITS_UNKNOWN_NODE,   /* which may have the state of its key (E-171) */
     AWAITS_ANY_NODE,       /* for an acknowledged call that has none (E-216) */
+    AWAITS_BOOT,           /* of the only nodes of such a call (E-175) */
+    AWAITS_EARLIER_CALLS,  /* which have waited for a node (E-174) */
     AWAITS_LINK,           /* or a new node's word about a module (E-181) */
     AWAITS_OFFER,          /* of a node that has just come (S-206) */
     AWAITS_SPEC,           /* E-1292 */
@@ -212,7 +217,17 @@ enum __attribute__((packed)) awaited {
     AWAITS_RETRY,
     AWAITS_ANSWER,     /* of request.call: its function, a hook, a callback or an encoder */
     AWAITS_ERROR_SPEC, /* which tells whether its error is a declared one */
-    AWAITS_CONVERSION  /* of a large result, on another thread */
+    AWAITS_CONVERSION, /* of a large result, on another thread */
+    AWAITED_KINDS
+};
+
+/* The waits that a request has ended. */
+struct wait_times {
+    uint64_t total_us;
+    uint32_t longest_us;
+    uint32_t latest_us;
+    enum awaited longest;
+    enum awaited latest; /* the last one of another kind than the longest */
 };
 
 /* request_wait.h */
@@ -221,6 +236,17 @@ struct request_wait {
     uint32_t count;   /* waits so far */
     struct list link; /* entry in the list of those that wait for the same */
     struct timer timer;
+    uint64_t since_us; /* start of the present wait */
+    struct wait_times times;
+};
+
+/* request_client_queue.c */
+struct request_ticket {
+    uint64_t arrival;           /* the request's number among all that this worker has taken */
+    struct client_queue *queue; /* NULL: it is in none */
+    struct list link;           /* entry in that queue */
+    bool found_no_node;         /* whether it is an acknowledged call that has to catch up (E-175) */
+    bool has_had_turn;          /* whether it has left the queue, and need not wait for earlier calls again */
 };
 
 /* request_share.c */
@@ -265,7 +291,7 @@ struct round_state {
     bool has_run;     /* whether the function may have run */
 };
 
-/* request_call.c */
+/* request_call.c and request_nodeless.c */
 struct request_tries {
     uint64_t called_us;         /* time of the last call */
     uint64_t nodeless_until_us; /* end of its wait for any node; 0: it has not begun */
@@ -398,6 +424,7 @@ struct request {
     uint32_t traced;      /* a bit for each trace that wants to see it */
     struct error_type error;
 
+    struct request_ticket ticket;
     struct request_share share;
     struct request_admission admission;
     struct request_tries tries;
@@ -410,7 +437,7 @@ struct request {
     struct request_telemetry telemetry;
 };
 
-_Static_assert(sizeof(struct request) <= 808, "100,000 in flight take 81 MB, texts and terms not counted");
+_Static_assert(sizeof(struct request) <= 880, "100,000 in flight take 88 MB, texts and terms not counted");
 
 /* The requests that outlive their channel, with a copy of its session. */
 struct line {
@@ -430,6 +457,19 @@ struct keyed_log {
     uint64_t passed_over[64]; /* hashes of the nodes, each with a service, whose keys go to a stand-in */
     uint32_t count;
     uint64_t next_look_us; /* for another gateway; UINT64_MAX once one has been named */
+};
+
+/* request_node_queue.c and request_client_queue.c: the calls that wait for a node. */
+struct node_queues {
+    struct list services;    /* a queue for each service with keyed calls that wait */
+    struct map clients;      /* struct client_queue, by service and client */
+    struct list due_clients; /* those of them that have a step to take */
+    struct timer timer;      /* armed while there is any queue */
+    uint64_t next_look_us;
+    uint64_t stop_us;      /* end of the waits for any node, since the gateway stops; 0: it does not */
+    uint64_t boot_stop_us; /* the same for the waits for a boot */
+    uint64_t lost_at_stop; /* acknowledged calls that had been lost when the stop began */
+    bool is_being_served;
 };
 
 struct gateway {
@@ -479,7 +519,10 @@ struct gateway {
     struct map newest_lines; /* by socket and topic, while they have requests that owe their reply */
     struct list for_link;    /* requests, see request_link.c */
     struct timer link_timer;
-    struct list backlogs; /* that wait for their client or for the next turn, see request_backlog.c */
+    struct node_queues node_queues;
+    uint64_t arrivals;                 /* requests so far */
+    uint64_t waited_us[AWAITED_KINDS]; /* time in each kind of wait, of all requests */
+    struct list backlogs;              /* that wait for their client or for the next turn, see request_backlog.c */
     struct timer backlog_timer;
     struct blob *backlog_blob;     /* has the large message that a backlog is passing on; else NULL */
     struct list conversions;       /* that wait for their turn, see request_large.c */

@@ -250,8 +250,8 @@ enum step releases_join_nodes(const struct releases *all, const struct offer_ser
                               struct failure *f)
 {
     struct node_join join = {0};
-    bool only_own_nodes =
-        all->keeps_requests && fun_config_names_connected(all->senior) && connected_nodes_are_own(&r->gw->nodes, s);
+    bool only_own_nodes = all->keeps_requests && fun_config_names_connected(all->senior) &&
+                          node_list_means_offering_nodes(&r->gw->nodes, s);
     if (all->count == 0 || has_joined_lists(all, s, r->fc))
         return r->fc->nodes_kind == NODES_LIST ? STEP_NEXT : nodes_resolve(r, f);
     if (only_own_nodes) {

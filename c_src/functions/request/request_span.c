@@ -10,6 +10,8 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "request_wait.h"
+
 enum { OPEN_MAX = 1024 };
 
 struct open_span {
@@ -192,7 +194,8 @@ void span_end(const struct request *r)
                            .parent = o->has_parent ? o->parent : NULL,
                            .start_us = o->start_us,
                            .error = failed ? error : NULL,
-                           .by_http = o->by_http};
+                           .by_http = o->by_http,
+                     .waited = request_waited(r)};
     tell(r, &s);
     o->next_free = all->free;
     all->free = r->span;

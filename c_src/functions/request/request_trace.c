@@ -4,6 +4,7 @@
  * to tell tests that word.
  */
 #include "request_report.h"
+#include "request_wait.h"
 
 static bool holds(struct slice wanted, struct slice got)
 {
@@ -95,6 +96,7 @@ void trace_call(const struct request *r, struct slice node)
     struct trace_event e = event_of(r, TRACE_CALL);
     e.node = node;
     e.bytes = r->args.len;
+    e.waited = request_waited(r);
     tell(r, r->traced, &e);
 }
 
@@ -128,6 +130,7 @@ void trace_send(const struct request *r, const struct response *resp, size_t byt
 void trace_end(const struct request *r)
 {
     struct trace_event e = event_of(r, TRACE_END);
+    e.waited = request_waited(r);
     tell(r, r->traced, &e);
 }
 

@@ -12,11 +12,17 @@ static inline bool request_awaits(const struct request *r, enum awaited what)
     return r->wait.what == what;
 }
 
+/* Adds the present wait to the request's times and the gateway's. */
+void wait_count_time(struct request *r);
+/* Returns the request's time outside its function so far, the present wait included (O-170). */
+struct waited request_waited(const struct request *r);
+
 /* Ends the request's wait, if it has one. A call or question that is under way goes on. */
 static inline void wait_end(struct request *r)
 {
     if (request_awaits(r, AWAITS_NOTHING))
         return;
+    wait_count_time(r);
     r->wait.what = AWAITS_NOTHING;
     list_remove(&r->wait.link);
     timer_disarm(r->gw->o.timers, &r->wait.timer);
@@ -35,6 +41,7 @@ static inline void wait_begin(struct request *r, enum awaited what, struct list 
     wait_end(r);
     r->wait.what = what;
     r->wait.count++;
+    r->wait.since_us = r->gw->o.timers->now_us;
     if (list)
         list_append(list, &r->wait.link);
 }
@@ -108,8 +115,11 @@ static inline struct request *wait_answered(const struct gateway *gw, uint64_t t
     if (!r)
         return NULL;
     r->call = HANDLE_NONE;
-    if (request_awaits(r, AWAITS_ANSWER))
-        r->wait.what = AWAITS_NOTHING;
+    if (!request_awaits(r, AWAITS_ANSWER))
+        return r;
+    if (!r->tries.is_running)
+        wait_count_time(r);
+    r->wait.what = AWAITS_NOTHING;
     return r;
 }
 

@@ -12,7 +12,7 @@ static bool is_code_node(const void *cache, struct slice node)
     return code && node_list_index(code->nodes, code->count, node) < code->count;
 }
 
-bool connected_nodes_are_own(const struct nodes_cache *c, const struct offer_service *s)
+bool node_list_means_offering_nodes(const struct nodes_cache *c, const struct offer_service *s)
 {
     return offer_has_own_nodes(s, is_code_node, c);
 }
@@ -37,7 +37,7 @@ struct node_list *connected_nodes_list(const struct nodes_cache *c, const struct
     if (fc->nodes_kind == NODES_LOCAL)
         return c->code_nodes ? node_list_new(c->code_nodes->nodes, c->code_nodes->count) : node_list_new(NULL, 0);
     const struct offer_service *s = c->offers && fc->digest ? map_get(&c->offers->services, fc->service) : NULL;
-    bool only_own = s && connected_nodes_are_own(c, s);
+    bool only_own = s && node_list_means_offering_nodes(c, s);
     struct buf atoms = {0};
     struct node_join join = {0};
     uint32_t left = c->call->nodes(c->call->ctx, &atoms);

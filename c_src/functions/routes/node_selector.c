@@ -342,9 +342,11 @@ struct node_order node_selector_choose(struct node_selector *s, struct fun_confi
         ch.n = FUN_CONFIG_LIST_MAX;
     if (ch.n == 0 || max == 0)
         return ch.result;
-    if (ch.n == 1) { /* E-166: does not count */
+    if (ch.n == 1) { /* E-166: takes no turn. A sticky value must stay when a second node comes (E-167). */
+        if (choice->key->mode == CHOOSE_STICKY && choice->key->keeps_state)
+            order_sticky(&ch);
         order[0] = 0;
-        return (struct node_order){.count = 1};
+        return (struct node_order){.count = 1, .doubt = ch.result.doubt};
     }
     order_by_mode(&ch);
     ch.result.count = write_up_first(&ch, order, max);

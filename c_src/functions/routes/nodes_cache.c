@@ -3,7 +3,7 @@
  * then on the others of its service. An answer is fresh for its lifetime, or until none of its nodes is usable. When
  * nobody answers, the last answer goes on holding.
  *
- * Over the bound, all entries without a question are forgotten, which costs questions and nothing else.
+ * A full cache drops all entries without a pending question. That only causes further questions.
  */
 #include "functions/routes/nodes_cache.h"
 
@@ -19,7 +19,7 @@ enum {
     UNUSABLE_US = 100000,        /* time for which an answer is fresh although none of its nodes is usable */
     TIMEOUT_INFINITY_MS = 25000, /* E-181 */
     HANGING_US = 3000000,
-    TIMEOUT_TOLD_US = 60000000 /* time for which a timeout is reported */
+    TIMEOUT_SHOWN_US = 60000000 /* time for which a timeout is reported */
 };
 
 struct entry {
@@ -34,7 +34,7 @@ struct entry {
     uint64_t unusable_until_us;
     uint64_t timed_out_us; /* time of its last timeout, unless a first node has answered since; or 0 */
     /* the last question */
-    struct fun_config *fc; /* of the request that has caused it; NULL: none was asked */
+    struct fun_config *fc; /* the FunConfig of the request that has caused it; NULL: none was asked */
     handle_t call;
     struct buf asked; /* hashes of the nodes that have been asked */
     bool is_outdated; /* whether the service's offers have changed since it began */
@@ -144,7 +144,7 @@ struct node_list *nodes_cache_fresh(struct nodes_cache *c, const struct fun_conf
     return e && is_fresh(e) ? e->state.list : NULL;
 }
 
-/* Making a list of our own asks no node, so it follows the links closely. */
+/* The gateway lists the connected nodes without asking anybody, so that list is cached only for a moment. */
 struct nodes_state nodes_cache_state(struct nodes_cache *c, const struct fun_config *fc, uint64_t release)
 {
     bool is_own = nodes_are_listed_here(fc);
@@ -187,7 +187,7 @@ bool nodes_cache_next_hanging(const struct nodes_cache *c, size_t *pos, struct h
     uint64_t now_us = c->timers->now_us;
     for (const struct entry *e; (e = map_next(&c->entries, pos, NULL)) != NULL;) {
         bool runs_long = e->state.question != QUESTION_NONE && now_us - e->state.question_us >= HANGING_US;
-        bool has_timed_out = e->timed_out_us && now_us - e->timed_out_us < TIMEOUT_TOLD_US;
+        bool has_timed_out = e->timed_out_us && now_us - e->timed_out_us < TIMEOUT_SHOWN_US;
         if (runs_long || has_timed_out) {
             *out = (struct hanging_function){e->fc->service, e->fc->nodes_mfa.module, e->fc->nodes_mfa.function};
             return true;
@@ -238,7 +238,7 @@ static struct slice next_offering(const struct entry *e)
     return best.node;
 }
 
-/* Returns an empty slice if none is left. */
+/* Returns the next node to ask, or an empty slice if none is left. */
 static struct slice node_to_ask(const struct entry *e)
 {
     const struct nodes_cache *c = e->cache;
@@ -275,7 +275,7 @@ static handle_t ask_node(struct entry *e, struct slice node, bool *is_connecting
     return call->commit(call->ctx, (uint64_t)timeout_ms * 1000, on_answer, e, 0);
 }
 
-/* Returns false if no node that is left takes the question. */
+/* Asks the next node that takes the question. Returns false if there is none. */
 static bool ask_next(struct entry *e, bool *is_connecting)
 {
     e->call = HANDLE_NONE;
@@ -287,8 +287,8 @@ static bool ask_next(struct entry *e, bool *is_connecting)
     return e->call != HANDLE_NONE;
 }
 
-/* Better an old answer than none. It holds for a moment, so that not every request asks in vain. */
-static void prolong(struct entry *e)
+/* An old answer is better than none. It stays fresh for a moment, so that not every request asks in vain. */
+static void keep_old_answer(struct entry *e)
 {
     uint64_t now_us = e->cache->timers->now_us;
     if (e->expires_us <= now_us)
@@ -301,14 +301,14 @@ static void note_failure(struct entry *e, enum call_outcome outcome, struct slic
 {
     e->state.failure = outcome == CALL_RETURN ? NODES_NO_LIST : NODES_NO_ANSWER;
     buf_add_slice(&e->reason, reason);
-    prolong(e);
+    keep_old_answer(e);
     if (outcome == CALL_TIMEOUT) {
         e->timed_out_us = e->cache->timers->now_us;
         e->state.has_failed_keys = e->state.has_failed_keys || e->is_for_key;
     }
 }
 
-/* Those who have waited for a timeout do not wait for another node, but that is asked for those who come next. */
+/* After a timeout the waiting requests go on, and the next node is asked for the sake of later requests. */
 static void on_answer(void *entry, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct entry *e = entry;
@@ -361,5 +361,5 @@ void nodes_cache_ask(struct nodes_cache *c, struct fun_config *fc, uint64_t rele
     if (e->state.question == QUESTION_NONE)
         begin_question(e, fc, is_connecting);
     e->is_for_key = e->is_for_key || nodes_are_chosen_by_key(fc);
-    prolong(e);
+    keep_old_answer(e);
 }

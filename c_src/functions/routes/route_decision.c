@@ -19,7 +19,7 @@ static bool has_sound_release(const struct route_facts *f)
     return f->has_lists;
 }
 
-/* A release whose nodes are all silent or away is asked only for want of another. */
+/* A release whose nodes are all silent or away is asked only if no other release has a sound node. */
 static bool wants_answer(const struct route_facts *f, const struct release_facts *r)
 {
     if (r->cached.is_own || (!r->has_sound_node && has_sound_release(f)))
@@ -37,8 +37,8 @@ static bool expects_answer(const struct route_facts *f, const struct release_fac
     return r->cached.question != QUESTION_NONE && wants_answer(f, r);
 }
 
-/* If the oldest release keeps state by a key, no request goes on without some answer of it. After one timeout the wait
- * protects nothing, since the requests that waited have gone on too. */
+/* If the oldest release keeps state by a key, no request goes on without an answer of that release. After one timeout
+ * the wait protects nothing, since the requests that waited have gone on too. */
 static bool lacks_oldest(const struct route_facts *f)
 {
     const struct release_facts *oldest = &f->releases[0];
@@ -69,7 +69,7 @@ static bool is_awaited_although_slow(const struct route_facts *f, const struct r
     return is_only_hope || !can_do_without_slow_releases(f);
 }
 
-/* A request waits for one question, so beside a slow one it looks at the others from time to time. */
+/* A request can wait for only one answer. While that one is slow, it checks the other releases from time to time. */
 static struct route_decision await_answer(const struct route_facts *f, uint32_t release)
 {
     const struct release_facts *r = &f->releases[release];

@@ -19,7 +19,7 @@ enum {
     TABLE_MIN_BYTES = 65536,
     SWEEP_STEPS = 8,  /* blocks that each new record looks at */
     EVICT_STEPS = 64, /* blocks among which the value used longest ago makes room */
-    ALL_VALUES = 0    /* key of their counter */
+    ALL_VALUES = 0    /* key of the counter of all values */
 };
 #define AGE_US ((uint64_t)STICKY_AGE_MS * 1000)
 
@@ -44,7 +44,8 @@ static bool open_table(struct sticky_records *s, struct err *e)
     return s->table != NULL;
 }
 
-/* Opening the workers' table may wait for one of them, so that is done now. A lone process does it at first use. */
+/* Opening the workers' table may wait for another worker, so it is done at the start. A lone process does it at first
+ * use. */
 struct sticky_records *sticky_records_open(const struct shared_memory *workers, const struct config_db *db,
                                            struct metrics *metrics, size_t max, struct err *e)
 {
@@ -157,7 +158,7 @@ static bool evict(struct sticky_records *s)
     return oldest != NULL;
 }
 
-/* An asker holds at most as many as are free. When many hold little, one who has none gets one. */
+/* An asker holds at most as many records as are free. In a full table, an asker without any evicts an old one. */
 static bool make_room(struct sticky_records *s, uint64_t asker, uint64_t now_us)
 {
     sweep(s, now_us);
@@ -168,7 +169,7 @@ static bool make_room(struct sticky_records *s, uint64_t asker, uint64_t now_us)
     return held == 0 && evict(s);
 }
 
-/* Sets *key to one of the value's that has no record, or returns false. */
+/* Sets *key to a key of the value that has no record, or returns false. */
 static bool find_free_key(struct sticky_records *s, const struct sticky_question *q, uint64_t *key)
 {
     for (uint64_t i = 0; i < GROUPS_MAX; i++) {
@@ -183,7 +184,7 @@ static bool find_free_key(struct sticky_records *s, const struct sticky_question
     return false;
 }
 
-/* Returns a record that is still expired, or NULL. Other records may be forgotten for it. */
+/* Returns a new record, which counts as expired until note_use(), or NULL. Other records may be evicted. */
 static struct shared_record *add(struct sticky_records *s, const struct sticky_question *q)
 {
     const struct sticky_identity *id = &q->fc->sticky;
@@ -206,11 +207,11 @@ static struct shared_record *add(struct sticky_records *s, const struct sticky_q
 
 /* ---- a choice ---- */
 
-/* What a record of the value is to a group, the closest last. */
-enum kinship {
-    KIN_NONE,
-    KIN_ORPHAN,   /* of a function and a group that have both gone, as with a canary */
-    KIN_FOLLOWER, /* of a function that has come into the group */
+/* How well another group's record of the value suits a group that has none, the best last. */
+enum inheritance_rank {
+    INHERIT_NEVER,
+    INHERIT_ORPHAN, /* The record's function and group have both gone, as a canary's do. */
+    INHERIT_MEMBER, /* The record's function has joined the group. */
 };
 
 static uint64_t group_of(const struct sticky_question *q)
@@ -218,37 +219,38 @@ static uint64_t group_of(const struct sticky_question *q)
     return q->names_version ? q->fc->sticky.version_group : q->fc->sticky.group;
 }
 
-static enum kinship kinship_of(struct sticky_records *s, const struct shared_record *r, const struct sticky_question *q)
+static enum inheritance_rank inheritance_rank_of(struct sticky_records *s, const struct shared_record *r,
+                                                 const struct sticky_question *q)
 {
     uint64_t function = *word(s, r, WORD_FUNCTION);
     if (function == q->fc->sticky.function || sticky_is_member(&s->groups, function, group_of(q)))
-        return KIN_FOLLOWER;
+        return INHERIT_MEMBER;
     bool is_in_use = sticky_is_member(&s->groups, function, 0) || sticky_member_of(&s->groups, r->state[STATE_GROUP]);
-    return is_in_use ? KIN_NONE : KIN_ORPHAN;
+    return is_in_use ? INHERIT_NEVER : INHERIT_ORPHAN;
 }
 
 /* Returns the record of the function's group, or else the one that the group inherits, or NULL. */
 static struct shared_record *find(struct sticky_records *s, const struct sticky_question *q)
 {
-    struct shared_record *closest = NULL;
-    enum kinship its_kinship = KIN_NONE;
+    struct shared_record *best = NULL;
+    enum inheritance_rank best_rank = INHERIT_NEVER;
     for (uint64_t i = 0; i < GROUPS_MAX; i++) {
         struct shared_record *r = shared_table_find(s->table, q->value + i);
         if (!is_value(r) || r->expires_us <= q->now_us)
             continue;
         if (r->state[STATE_GROUP] == group_of(q))
             return r;
-        enum kinship kinship = kinship_of(s, r, q);
-        bool is_later_equal = closest && kinship == its_kinship && r->expires_us > closest->expires_us;
-        if (kinship > its_kinship || is_later_equal) {
-            closest = r;
-            its_kinship = kinship;
+        enum inheritance_rank rank = inheritance_rank_of(s, r, q);
+        bool is_newer_tie = best && rank == best_rank && r->expires_us > best->expires_us;
+        if (rank > best_rank || is_newer_tie) {
+            best = r;
+            best_rank = rank;
         }
     }
-    return closest;
+    return best;
 }
 
-/* Returns the index of the record's node, or nodes_count. It has rarely moved. */
+/* Returns the index of the record's node, or nodes_count. The last index is tried first, since lists rarely change. */
 static uint32_t position_of(const struct sticky_records *s, const struct shared_record *r,
                             const struct sticky_question *q)
 {

@@ -8,7 +8,7 @@ static bool is_among(const struct node_list *nodes, struct slice node)
     return node_list_index(nodes->name, nodes->count, node) < nodes->count;
 }
 
-static void take_for_ready(const struct offer_service *s, uint32_t count, const struct node_list *unknown)
+static void assume_ready(const struct offer_service *s, uint32_t count, const struct node_list *unknown)
 {
     for (struct offer_candidate *c = s->candidates; c < s->candidates + count; c++)
         if (is_among(unknown, c->node))
@@ -25,38 +25,39 @@ static bool is_listed_behind(const struct offer_service *s, struct slice node, c
     return position > lead->position;
 }
 
-/* Returns whether its offer and its age are known from an earlier link, a snapshot or a sibling. */
+/* Returns whether the node's offer and age are known from an earlier link, a snapshot or a sibling. */
 static bool can_be_ranked(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
 {
     const struct offer_node *n = offer_node_find(s, node);
     bool has_offer_and_age = n && offer_node_counts(n) && n->state.started_us != 0;
-    return has_offer_and_age && !unknown_nodes_is_news(u, s, node);
+    return has_offer_and_age && !offer_seen_only_by_sibling(u, s, node);
 }
 
 /* The end of a node's start can make its release the newest, and so give the lead to that node or to a third. */
-static const struct offer_candidate *lead_of_siblings(const struct unknown_nodes *u, const struct offer_service *s,
-                                                      uint32_t count, const struct node_list *unknown)
+static const struct offer_candidate *lead_as_siblings_see_it(const struct unknown_nodes *u,
+                                                             const struct offer_service *s, uint32_t count,
+                                                             const struct node_list *unknown)
 {
     for (struct offer_candidate *c = s->candidates; c < s->candidates + count; c++) {
         const struct offer_node *n = is_among(unknown, c->node) ? offer_node_find(s, c->node) : NULL;
-        if (n && unknown_nodes_is_ready_for_sibling(u, s->name, n->name, n->state.creation))
+        if (n && node_is_ready_for_sibling(u, s->name, n->name, n->state.creation))
             c->is_starting = false;
     }
     return offer_choose(s->candidates, count, offers_are_per_node(s->store)).serving;
 }
 
-static bool may_be_single(const struct unknown_nodes *u, const struct offer_service *s, uint32_t count,
-                          const struct node_list *unknown)
+static bool may_take_over_single_node(const struct unknown_nodes *u, const struct offer_service *s, uint32_t count,
+                                      const struct node_list *unknown)
 {
     bool is_only_node = count == 1 && unknown->count == 1 && is_among(unknown, s->candidates[0].node);
     if (is_only_node)
         return false;
-    take_for_ready(s, count, unknown);
+    assume_ready(s, count, unknown);
     const struct offer_candidate *lead = offer_choose(s->candidates, count, offers_are_per_node(s->store)).serving;
     for (uint32_t i = 0; i < unknown->count; i++)
         if (!can_be_ranked(u, s, unknown->name[i]) && !is_listed_behind(s, unknown->name[i], lead))
             return true;
-    return is_among(unknown, lead->node) || lead_of_siblings(u, s, count, unknown) != lead;
+    return is_among(unknown, lead->node) || lead_as_siblings_see_it(u, s, count, unknown) != lead;
 }
 
 static const struct offer_candidate *longest_running(const struct offer_service *s, uint32_t count)
@@ -72,7 +73,7 @@ static const struct offer_candidate *longest_running(const struct offer_service 
 static bool may_keep_keys(const struct offer_service *s, uint32_t count, const struct node_list *unknown)
 {
     const struct fun_config *without = longest_running(s, count)->definition->fc;
-    take_for_ready(s, count, unknown);
+    assume_ready(s, count, unknown);
     const struct offer_candidate *lead = longest_running(s, count);
     const struct fun_config *with = lead->definition->fc;
     bool chooses_alike =
@@ -86,7 +87,7 @@ bool unknown_node_may_lead(const struct unknown_nodes *u, const struct offer_ser
     uint32_t count = unknown ? offer_find_all(s, q) : 0;
     bool may_lead = false;
     if (count > 0 && offer_choose(s->candidates, count, offers_are_per_node(s->store)).is_single)
-        may_lead = may_be_single(u, s, count, unknown);
+        may_lead = may_take_over_single_node(u, s, count, unknown);
     else if (count > 0 && s->differs_since_us && offers_are_per_node(s->store))
         may_lead = may_keep_keys(s, count, unknown);
     node_list_unref(unknown);

@@ -15,18 +15,21 @@ struct key {
     char name[NAME_BYTES];
 };
 
-/* Of a node's link, or of its offer of one service. */
+/* The wait for a node's link, or for its offer of one service. */
 struct record {
     struct key key;
     size_t name_len;
     struct list ended; /* entry in the list of forget_ended() */
     uint64_t until_us;
     uint64_t lost_us;            /* when the link has last ended; 0: never */
-    bool stops;                  /* whether the node has announced its stop on the present link */
+    uint64_t stop_us;            /* when the node has announced its stop on the present link; 0: it has not */
+    uint64_t reached_us;         /* the time of the newest report that a sibling has reached the node */
+    uint64_t missed_us;          /* the time of the newest report that a sibling could not */
+    bool was_silent;             /* whether the present link has been closed for silence */
     bool needs_dial;             /* whether it has yet to be dialled for its event */
-    enum node_rank sibling_rank; /* of an offer: the best that a sibling has told */
+    enum node_rank sibling_rank; /* of an offer: the best that a sibling has reported */
     uint32_t sibling_creation;   /* the start of the node that it has told of */
-    uint64_t told_us;            /* the time of that news */
+    uint64_t reported_us;        /* the time of that report */
 };
 
 /* ---- records ---- */
@@ -61,7 +64,7 @@ static void forget_ended(struct unknown_nodes *u, uint64_t now_us)
     }
 }
 
-/* Returns NULL without room. Records whose time is over may be freed. */
+/* Returns NULL if the table is full. Expired records may be freed. */
 static struct record *find_or_add(struct unknown_nodes *u, uint64_t service, struct slice node)
 {
     struct record *r = find(u, service, node);
@@ -80,26 +83,33 @@ static struct record *find_or_add(struct unknown_nodes *u, uint64_t service, str
     return NULL;
 }
 
+int unknown_nodes_share(struct unknown_nodes *u, const struct shared_memory *workers, struct err *e)
+{
+    int rc = node_reports_open(&u->siblings, workers, SHARED_NODE_REPORTS, e);
+    return rc == BG_OK ? node_reports_open(&u->failures, workers, SHARED_DIAL_FAILURES, e) : rc;
+}
+
 void unknown_nodes_fini(struct unknown_nodes *u)
 {
     forget_ended(u, UINT64_MAX);
     map_fini(&u->records);
-    sibling_news_close(&u->siblings);
+    node_reports_close(&u->siblings);
+    node_reports_close(&u->failures);
 }
 
-static void stay_alert(struct unknown_nodes *u, uint64_t since_us)
+static void extend_unknown_time(struct unknown_nodes *u, uint64_t since_us)
 {
     if (since_us + UNKNOWN_US > u->until_us)
         u->until_us = since_us + UNKNOWN_US;
 }
 
-static void begin(struct unknown_nodes *u, struct record *r)
+static void begin_wait(struct unknown_nodes *u, struct record *r)
 {
     r->until_us = u->timers->now_us + UNKNOWN_US;
-    stay_alert(u, u->timers->now_us);
+    extend_unknown_time(u, u->timers->now_us);
 }
 
-static bool is_open(const struct unknown_nodes *u, const struct record *r)
+static bool is_running(const struct unknown_nodes *u, const struct record *r)
 {
     return r && u->timers->now_us < r->until_us;
 }
@@ -115,14 +125,39 @@ static void dial(const struct unknown_nodes *u, struct record *link)
 
 void unknown_nodes_link_up(struct unknown_nodes *u, struct slice node)
 {
-    sibling_news_tell(&u->siblings, &(struct node_news){node, ITS_LINK, .at_us = u->timers->now_us});
+    node_reports_publish(&u->siblings, &(struct node_report){node, ITS_LINK, .at_us = u->timers->now_us});
 }
 
 void unknown_nodes_stops(struct unknown_nodes *u, struct slice node)
 {
     struct record *link = find_or_add(u, ITS_LINK, node);
     if (link)
-        link->stops = true;
+        link->stop_us = u->timers->now_us;
+}
+
+/* The node's keys have moved already, so its link is not awaited. */
+static bool is_out_of_service(const struct record *link)
+{
+    return link->stop_us || link->was_silent;
+}
+
+/* A closed link takes no call, but is buried only at the end of the turn. */
+void unknown_nodes_link_closed(struct unknown_nodes *u, struct slice node, bool was_silent)
+{
+    struct record *link = find_or_add(u, ITS_LINK, node);
+    if (!link)
+        return;
+    link->was_silent = was_silent;
+    link->lost_us = u->timers->now_us;
+    if (is_out_of_service(link))
+        return;
+    begin_wait(u, link);
+    link->needs_dial = true;
+}
+
+void unknown_nodes_dial_failed(struct unknown_nodes *u, struct slice node, uint64_t began_us)
+{
+    node_reports_publish(&u->failures, &(struct node_report){node, ITS_LINK, .at_us = began_us});
 }
 
 static bool has_offer(const struct offer_service *s, struct slice node)
@@ -140,19 +175,21 @@ static bool offers_any_service(const struct unknown_nodes *u, struct slice node)
     return false;
 }
 
-/* Any other node may be a shell, and is dialled only if a call names it. */
+/* A node without an offer may be a shell, so it is dialled only if a call names it. */
 void unknown_nodes_link_lost(struct unknown_nodes *u, struct slice node)
 {
     struct record *link = find_or_add(u, ITS_LINK, node);
     if (!link)
         return;
-    bool was_announced = link->stops;
+    bool is_awaited = !is_out_of_service(link);
+    if (link->stop_us) /* Nobody may dial its name again, and a new worker would read only that it had come up. */
+        unknown_nodes_dial_failed(u, node, link->stop_us);
     link->lost_us = u->timers->now_us;
-    link->until_us = 0;
-    link->stops = false;
-    if (was_announced)
+    link->until_us = link->stop_us = 0;
+    link->was_silent = false;
+    if (!is_awaited)
         return;
-    begin(u, link);
+    begin_wait(u, link);
     link->needs_dial = true;
     if (offers_any_service(u, node))
         dial(u, link);
@@ -162,59 +199,75 @@ void unknown_nodes_offers_changed(struct unknown_nodes *u, struct slice service)
 {
     const struct offer_service *s = u->offers ? map_get(&u->offers->services, service) : NULL;
     if (s && s->first_offer_us)
-        stay_alert(u, s->first_offer_us);
+        extend_unknown_time(u, s->first_offer_us);
     if (!s || !u->siblings.table)
         return;
     list_each (n, const struct offer_node, link, &s->nodes) {
         if (!n->state.is_connected || !offer_node_counts(n))
             continue;
-        const struct node_news news = {n->name, sibling_news_service(&u->siblings, service),
-                                       call_node_state(u->call, n->name).rank, n->state.creation, u->timers->now_us};
-        if (news.rank <= NODE_RANK_BOOTING && !n->state.is_stopping)
-            sibling_news_tell(&u->siblings, &news);
+        const struct node_report report = {n->name, node_reports_service_id(&u->siblings, service),
+                                           call_node_state(u->call, n->name).rank, n->state.creation,
+                                           u->timers->now_us};
+        if (report.rank <= NODE_RANK_BOOTING && !n->state.is_stopping)
+            node_reports_publish(&u->siblings, &report);
     }
 }
 
-static void note_offer(struct unknown_nodes *u, const struct node_news *news)
+static void note_offer(struct unknown_nodes *u, const struct node_report *report)
 {
-    struct record *offer = find_or_add(u, news->service, news->node);
+    struct record *offer = find_or_add(u, report->service, report->node);
     if (!offer)
         return;
-    bool is_of_other_start = news->creation != offer->sibling_creation;
-    if (is_of_other_start && news->at_us < offer->told_us)
+    bool is_of_other_start = report->creation != offer->sibling_creation;
+    if (is_of_other_start && report->at_us < offer->reported_us)
         return;
-    if (!is_open(u, offer) || is_of_other_start || news->rank < offer->sibling_rank)
-        offer->sibling_rank = news->rank;
-    offer->told_us = news->at_us;
-    offer->sibling_creation = news->creation;
-    begin(u, offer);
+    if (!is_running(u, offer) || is_of_other_start || report->rank < offer->sibling_rank)
+        offer->sibling_rank = report->rank;
+    offer->reported_us = report->at_us;
+    offer->sibling_creation = report->creation;
+    begin_wait(u, offer);
 }
 
-/* News are read when a call needs them, so the node has its time from now. A link that has ended since then says
- * more about the node, but nothing about its offer. A sibling repeats all offers whenever one changes. */
-static void on_news(void *unknown, const struct node_news *news)
+/* Reports are read only when a call needs them, so the node's five seconds begin now. A later end of the link, or a
+ * later failed dial, outdates a report about the link. A sibling repeats all offers whenever one changes, and such a
+ * repetition must not begin the wait again. */
+static void on_report(void *unknown, const struct node_report *report)
 {
     struct unknown_nodes *u = unknown;
-    struct record *link = find_or_add(u, ITS_LINK, news->node);
+    struct record *link = find_or_add(u, ITS_LINK, report->node);
     if (!link)
         return;
-    bool is_of_offer = news->service != ITS_LINK;
-    const struct record *told = is_of_offer ? find(u, news->service, news->node) : NULL;
-    bool is_repeated = told && told->sibling_creation == news->creation;
-    bool is_after_loss = link->lost_us < news->at_us;
+    bool is_of_offer = report->service != ITS_LINK;
+    const struct record *reported = is_of_offer ? find(u, report->service, report->node) : NULL;
+    bool is_repeated = reported && reported->sibling_creation == report->creation;
+    bool is_after_loss = link->lost_us < report->at_us && link->missed_us <= report->at_us;
+    link->reached_us = report->at_us > link->reached_us ? report->at_us : link->reached_us;
     if (is_after_loss && !is_repeated) {
-        begin(u, link);
+        begin_wait(u, link);
         link->needs_dial = true;
         if (is_of_offer)
             dial(u, link);
     }
-    if (is_of_offer && (is_after_loss || is_open(u, link)))
-        note_offer(u, news);
+    if (is_of_offer && (is_after_loss || is_running(u, link)))
+        note_offer(u, report);
 }
 
-void unknown_nodes_read_due_news(struct unknown_nodes *u)
+/* A report counts only if this worker has no link, and has had no later sign of the node's life. */
+static void on_failure(void *unknown, const struct node_report *report)
 {
-    sibling_news_read(&u->siblings, u->timers->now_us, on_news, u);
+    struct unknown_nodes *u = unknown;
+    struct record *link = find_or_add(u, ITS_LINK, report->node);
+    if (!link || report->at_us <= link->reached_us || report->at_us <= link->lost_us)
+        return;
+    link->missed_us = report->at_us;
+    if (!call_node_state(u->call, report->node).is_connected)
+        link->until_us = 0;
+}
+
+void unknown_nodes_read_new_reports(struct unknown_nodes *u)
+{
+    node_reports_read(&u->siblings, u->timers->now_us, on_report, u);
+    node_reports_read(&u->failures, u->timers->now_us, on_failure, u);
 }
 
 /* ---- gathering the facts of one node ---- */
@@ -225,14 +278,14 @@ static bool lacks_offer(const struct offer_node *n)
     return !n || !(offer_node_counts(n) || n->refusal.kind != REFUSAL_NONE || pull_has_failed);
 }
 
-/* A pull may have come too early in the node's start. If a sibling's has succeeded, the next one is worth the wait. */
+/* A pull may have come too early in the node's start. If a sibling's pull has succeeded, the retry will too. */
 static bool retries_first_pull(const struct offer_node *n)
 {
     return n && n->listing == PULL_RETRYING && !offer_node_counts(n);
 }
 
-/* A snapshot or another worker tells all who have pushed, so a node that it lacks has had no keys. But if all its
- * pushes are new, it may itself have been waiting for the others. */
+/* A snapshot or another worker lists all nodes that have pushed, so a node that is not listed has had no keys. That
+ * list may still be incomplete while all its pushes are less than five seconds old. */
 static bool knows_earlier_pushes(const struct offer_service *s)
 {
     list_each (n, const struct offer_node, link, &s->nodes) {
@@ -258,7 +311,7 @@ static enum link_wait link_wait_of(const struct unknown_nodes *u, struct slice n
     const struct record *link = find(u, ITS_LINK, node);
     if (!link)
         return LINK_WAIT_NOT_BEGUN;
-    if (!is_open(u, link))
+    if (!is_running(u, link))
         return LINK_WAIT_OVER;
     return link->needs_dial ? LINK_WAIT_NEEDS_DIAL : LINK_WAIT_RUNS;
 }
@@ -267,7 +320,7 @@ static void add_offer_facts(struct node_facts *f, const struct unknown_nodes *u,
                             struct slice node)
 {
     const struct offer_node *n = offer_node_find(s, node);
-    const struct record *told = find(u, sibling_news_service(&u->siblings, s->name), node);
+    const struct record *reported = find(u, node_reports_service_id(&u->siblings, s->name), node);
     uint64_t met_us = f->state.since_us < s->first_offer_us ? f->state.since_us : s->first_offer_us;
     bool has_just_met = u->timers->now_us < met_us + UNKNOWN_US && f->state.rank != NODE_RANK_BOOTING;
     f->has_told_status = f->has_told_status && (!n || n->state.is_known);
@@ -275,8 +328,8 @@ static void add_offer_facts(struct node_facts *f, const struct unknown_nodes *u,
     f->lacks_offer = lacks_offer(n);
     f->retries_first_pull = retries_first_pull(n);
     f->expects_first_offer = has_just_met && f->lacks_offer && expects_first_offer(s, n);
-    f->sibling_has_offer = is_open(u, told) && told->sibling_creation == f->state.creation;
-    f->sibling_rank = f->sibling_has_offer ? told->sibling_rank : NODE_RANK_AWAY;
+    f->sibling_has_offer = is_running(u, reported) && reported->sibling_creation == f->state.creation;
+    f->sibling_rank = f->sibling_has_offer ? reported->sibling_rank : NODE_RANK_AWAY;
 }
 
 static struct key_wait decide(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
@@ -303,7 +356,7 @@ static bool act(struct unknown_nodes *u, struct slice node, enum link_action act
     if (!link)
         return false;
     if (action == LINK_ACTION_BEGIN) {
-        begin(u, link);
+        begin_wait(u, link);
         (void)call_node_rank(u->call, node); /* Asking for a node's rank dials the node. */
     } else if (action == LINK_ACTION_DIAL) {
         dial(u, link);
@@ -324,23 +377,24 @@ void unknown_nodes_look_for(struct unknown_nodes *u, const struct offer_service 
     }
 }
 
-/* ---- what siblings have told ---- */
+/* ---- what siblings have reported ---- */
 
-bool unknown_nodes_is_news(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
+bool offer_seen_only_by_sibling(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
 {
-    const struct record *told = find(u, sibling_news_service(&u->siblings, s->name), node);
-    if (!is_open(u, told))
+    const struct record *reported = find(u, node_reports_service_id(&u->siblings, s->name), node);
+    if (!is_running(u, reported))
         return false;
     const struct offer_node *n = offer_node_find(s, node);
-    bool has_met_start = n && n->state.creation == told->sibling_creation && n->state.started_us != 0;
+    bool has_met_start = n && n->state.creation == reported->sibling_creation && n->state.started_us != 0;
     return !has_met_start || !offer_node_counts(n);
 }
 
-bool unknown_nodes_is_ready_for_sibling(const struct unknown_nodes *u, struct slice service, struct slice node,
-                                        uint32_t creation)
+bool node_is_ready_for_sibling(const struct unknown_nodes *u, struct slice service, struct slice node,
+                               uint32_t creation)
 {
-    const struct record *told = find(u, sibling_news_service(&u->siblings, service), node);
-    return is_open(u, told) && told->sibling_creation == creation && told->sibling_rank == NODE_RANK_READY;
+    const struct record *reported = find(u, node_reports_service_id(&u->siblings, service), node);
+    return is_running(u, reported) && reported->sibling_creation == creation &&
+           reported->sibling_rank == NODE_RANK_READY;
 }
 
 /* ---- the nodes of a service ---- */
@@ -355,7 +409,7 @@ static struct node_list *named_for(const struct unknown_nodes *u, const struct o
 {
     struct node_join named = {0};
     const struct record *r;
-    uint64_t service = sibling_news_service(&u->siblings, s->name);
+    uint64_t service = node_reports_service_id(&u->siblings, s->name);
     list_each (n, const struct offer_node, link, &s->nodes)
         if (offer_node_counts(n) || (n->state.is_connected && n->listing != PULL_UNLISTED))
             node_join_add(&named, n->name);
@@ -363,7 +417,7 @@ static struct node_list *named_for(const struct unknown_nodes *u, const struct o
     if (u->ops)
         u->ops->add_missing(u->ctx, s->name, &named);
     for (size_t pos = 0; u->siblings.table && (r = map_next(&u->records, &pos, NULL)) != NULL;)
-        if (r->key.service == service && is_open(u, r))
+        if (r->key.service == service && is_running(u, r))
             node_join_add(&named, slice_make(r->key.name, r->name_len));
     return node_join_end(&named);
 }

@@ -113,6 +113,11 @@ void function_times_request(struct function_times *t, struct fun_config *fc, enu
         histogram_add(f->ended[how], us);
 }
 
+void function_times_wait(struct function_times *t, const struct fun_config *fc, uint64_t us)
+{
+    t->function[fc ? fc->timed_at : OTHERS]->waited_us += us;
+}
+
 const struct timed_function *function_times_next(const struct function_times *t, size_t *pos)
 {
     size_t i = *pos + OTHERS;

@@ -166,6 +166,39 @@ static bool put_declared_errors(struct metrics_page *p)
     return f != NULL;
 }
 
+static bool put_function_waits(struct metrics_page *p)
+{
+    static const struct slice name = SLICE_LIT("request_wait_seconds_total");
+    if (!p->f->gateway)
+        return false;
+    if (p->at == 0)
+        exposition_family(&p->x, EXPOSED_COUNTER, name, "the part of request_duration_seconds outside the function");
+    const struct timed_function *f = function_times_next(gateway_times(p->f->gateway), &p->at);
+    if (!f || f->waited_us == 0)
+        return f != NULL;
+    buf_reset(&p->labels);
+    exposition_label(&p->labels, "service", f->service);
+    exposition_label(&p->labels, "request_type", f->request_type);
+    exposition_time(&p->x, name, buf_slice(&p->labels), f->waited_us);
+    return true;
+}
+
+static bool put_waits(struct metrics_page *p)
+{
+    static const struct slice name = SLICE_LIT("wait_seconds_total");
+    struct waited waited;
+    if (!p->f->gateway)
+        return false;
+    if (p->at == 0)
+        exposition_family(&p->x, EXPOSED_COUNTER, name, "time that requests have waited, by what they waited for");
+    if (!gateway_next_wait(p->f->gateway, &p->at, &waited))
+        return false;
+    buf_reset(&p->labels);
+    exposition_label(&p->labels, "waited_for", slice_str(waited.name));
+    exposition_time(&p->x, name, buf_slice(&p->labels), waited.us);
+    return true;
+}
+
 static const struct timed_node *next_node(struct metrics_page *p, enum exposed_as type, struct slice name,
                                           const char *help)
 {
@@ -375,7 +408,7 @@ static bool put_findings(struct metrics_page *p)
 
 static bool (*const parts[])(struct metrics_page *p) = {
     put_process, put_files, put_counters, put_times, put_tables, metrics_put_application_nodes, put_nodes,
-    put_node_failures, put_findings, put_declared_errors, put_functions,
+    put_node_failures, put_findings, put_declared_errors, put_waits, put_function_waits, put_functions,
 };
 
 void metrics_page_init(struct metrics_page *p, const struct facts *f, bool open_metrics, struct slice chosen,

@@ -96,6 +96,10 @@ void otlp_put_span(struct buf *out, const struct trace_span *s)
         put_attribute(out, "server.address", s->node, false);
     if (s->error)
         put_attribute(out, "error.type", slice_str(s->error), false);
+    if (s->waited.name) {
+        put_attribute(out, "beamgate.waited_for", slice_str(s->waited.name), false);
+        buf_printf(out, ",{\"key\":\"beamgate.waited_ms\",\"value\":{\"doubleValue\":%.1f}}", (double)s->waited.us / 1000);
+    }
     buf_printf(out, "],\"kind\":%d,\"startTimeUnixNano\":\"%llu000\",\"endTimeUnixNano\":\"%llu000\"",
                s->is_call ? KIND_CLIENT : KIND_SERVER, (unsigned long long)s->start_us, (unsigned long long)s->end_us);
     if (is_ours(s->error))

@@ -562,8 +562,9 @@ static bool step_sticky(struct fact_walk *w)
     struct sticky_view v;
     if (!sticky_records_next(gateway_sticky_records(w->f->gateway), &w->pos.at, &v))
         return false;
-    GIVE(w, sticky_columns, NUMBER(v.service), NUMBER(v.request_type), NUMBER(v.value), TEXT(node_of_hash(w->f, v.node)),
-         NUMBER(age_ms(w->f, v.used_us)));
+    enum { HIDDEN_BITS = 11 }; /* Readers of JSON refuse or round larger numbers. */
+    GIVE(w, sticky_columns, NUMBER(v.service >> HIDDEN_BITS), NUMBER(v.request_type >> HIDDEN_BITS),
+         NUMBER(v.value >> HIDDEN_BITS), TEXT(node_of_hash(w->f, v.node)), NUMBER(age_ms(w->f, v.used_us)));
     return true;
 }
 

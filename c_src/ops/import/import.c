@@ -156,7 +156,7 @@ static int start(struct import *im, const char *node, const struct server_config
     o.timers = &im->timers;
     o.metrics = &im->metrics;
     o.self = &im->self;
-    o.events = (struct cluster_events){on_packet, on_packet_head, on_link_up, on_link_down, im, NULL, NULL};
+    o.events = (struct cluster_events){on_packet, on_packet_head, on_link_up, on_link_down, im, NULL, NULL, NULL};
     o.listen_address = "127.0.0.1";
     o.tls = im->tls;
     o.tls_check_host = c->node.tls_check_host != TOGGLE_OFF;

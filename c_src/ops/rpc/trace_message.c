@@ -39,7 +39,7 @@ struct fact {
     uint64_t number;
 };
 
-enum { FACTS_MAX = 15, FACTS_MFA = 3 /* the last of a call; a term has them in {M, F, A} */ };
+enum { FACTS_MAX = 17, FACTS_MFA = 3 /* the last of a call; a term has them in {M, F, A} */ };
 
 static bool is_call(const struct trace_event *e)
 {
@@ -50,7 +50,7 @@ static bool is_call(const struct trace_event *e)
 static uint32_t read_facts(const struct trace_event *e, struct fact facts[FACTS_MAX])
 {
     const bool comes = e->kind == TRACE_RECEIVE, call = is_call(e), back = call && e->kind != TRACE_CALL;
-    const bool goes = e->kind == TRACE_SEND;
+    const bool goes = e->kind == TRACE_SEND, waited = e->waited.name != NULL;
     const struct fact all[FACTS_MAX] = {
         {"request_id", FACT_JSON, true, e->request_id, 0},
         {"service", FACT_TEXT, true, e->service, 0},
@@ -64,6 +64,8 @@ static uint32_t read_facts(const struct trace_event *e, struct fact facts[FACTS_
         {"error", FACT_TEXT, goes, e->error, 0},
         {"more", FACT_FLAG, goes, SLICE_NONE, e->more},
         {"bytes", FACT_NUMBER, comes || call || goes, SLICE_NONE, e->bytes},
+        {"waited_ms", FACT_NUMBER, waited, SLICE_NONE, e->waited.us / 1000},
+        {"waited_for", FACT_WORD, waited, slice_str(waited ? e->waited.name : ""), 0},
         {"module", FACT_TEXT, call, e->module, 0},
         {"function", FACT_TEXT, call, e->function, 0},
         {"arity", FACT_NUMBER, call, SLICE_NONE, e->arity},

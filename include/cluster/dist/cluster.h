@@ -27,10 +27,12 @@ struct cluster_events {
      * cluster_stop(), or right before the link_up of the same node's newer connection. */
     void (*link_down)(void *ctx, struct dist_link *l, const char *reason);
     void *ctx;
-    /* NULL, or hears that an attempt to connect to a node has failed. */
-    void (*unreachable)(void *ctx);
+    /* NULL, or hears that an attempt to connect to a node has failed, and when it began. */
+    void (*unreachable)(void *ctx, struct slice node, uint64_t began_us);
     /* NULL, or returns whether the node is known to be a gateway. A handshake shows that too late for D-2901. */
     bool (*is_gateway)(void *ctx, struct slice node);
+    /* NULL, or hears at once that a link takes no more calls; link_down follows in the same turn. It must send nothing. */
+    void (*link_closed)(void *ctx, struct dist_link *l, bool was_silent);
 };
 
 struct cluster_options {

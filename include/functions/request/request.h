@@ -269,6 +269,9 @@ uint32_t gateway_channel_left(struct gateway *gw, struct request_list *waiting, 
 /* The gateway ends: starts no further call, and keeps nothing for clients that have left. Logs and counts the acknowledged
  * calls that this cuts off. Returns how many requests had outlived their channel. */
 uint32_t gateway_lines_end(struct gateway *gw);
+/* The gateway stops, and no other worker goes on: ends the catching up, and gives calls without a node two seconds.
+ * Those whose nodes boot are sent there after boot_us (E-176). */
+void gateway_begin_stop(struct gateway *gw, uint64_t boot_us);
 /* Cancels the calls for which nobody waits, and gives their places back. */
 void gateway_cancel_abandoned(struct gateway *gw);
 /* Returns how many calls need this process while other workers go on: acknowledged ones that wait or have a retry left
@@ -290,6 +293,11 @@ void gateway_links_changed(struct gateway *gw);
 void gateway_node_up(struct gateway *gw, struct slice node);
 /* A node has announced its stop. */
 void gateway_node_stops(struct gateway *gw, struct slice node);
+/* A link has just been closed, perhaps because its node was silent. gateway_link_lost() follows in the same turn of the
+ * loop. A call may be open. */
+void gateway_link_closed(struct gateway *gw, struct slice node, bool was_silent);
+/* A dial that began at that time has failed. This includes gateway_links_changed(). */
+void gateway_dial_failed(struct gateway *gw, struct slice node, uint64_t began_us);
 /* A link has ended. This comes first, before its calls end and look for another node. */
 void gateway_link_lost(struct gateway *gw, struct slice node);
 /* A node is no longer connected: streams that it feeds end. */

@@ -8,6 +8,7 @@
 #define BEAMGATE_REQUEST_SPAN_H
 
 #include "codec/traceparent.h"
+#include "functions/request/waited.h"
 #include "functions/rules/failure.h"
 
 /* Valid during the call; no value of a client or service is in it. */
@@ -20,6 +21,7 @@ struct trace_span {
     struct slice service, request_type;   /* empty where the function does not exist */
     struct slice module, function, node;  /* of a call */
     const char *error; /* what the log calls the class of the failure; NULL: none */
+    struct waited waited; /* of a request */
 };
 
 struct span_ops {

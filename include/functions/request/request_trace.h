@@ -10,6 +10,7 @@
 #define BEAMGATE_REQUEST_TRACE_H
 
 #include "base/call.h"
+#include "functions/request/waited.h"
 #include "functions/rules/fun_config.h"
 
 struct gateway;
@@ -55,6 +56,7 @@ struct trace_event {
     size_t bytes;       /* of the payload, of the result as a term, of the Response's JSON */
     struct slice error; /* TRACE_SEND: the error as the client reads it; ptr NULL: success */
     bool more;          /* TRACE_SEND: more frames of this request follow */
+    struct waited waited; /* TRACE_CALL, TRACE_END: so far */
 };
 
 struct trace_ops {

@@ -4,9 +4,9 @@
 
 #include "functions/routes/nodes_cache.h"
 
-/* Returns a new list for a FunConfig of nodes_are_listed_here(), or NULL without memory. */
+/* Returns a new list for a FunConfig for which nodes_are_listed_here() holds, or NULL without memory. */
 struct node_list *connected_nodes_list(const struct nodes_cache *c, const struct fun_config *fc) MUST_CHECK;
 /* Returns whether {Node, :list, []} means only the nodes that offer the service (S-206). */
-bool connected_nodes_are_own(const struct nodes_cache *c, const struct offer_service *s);
+bool node_list_means_offering_nodes(const struct nodes_cache *c, const struct offer_service *s);
 
 #endif

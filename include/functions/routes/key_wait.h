@@ -19,12 +19,12 @@ enum link_wait {
 struct node_facts {
     struct node_state state;
     enum link_wait link_wait;
-    bool has_told_status;     /* whether the link and the store of offers both have the node's status */
-    bool is_chosen_by_store;  /* whether the store still takes the node for ready, since it expects a link */
-    bool lacks_offer;         /* whether the node has not offered the service, and neither failed nor was refused */
-    bool retries_first_pull;  /* whether its first pull has failed, and will soon be repeated */
-    bool expects_first_offer; /* whether node and service have just met, and a pull or a push is due */
-    bool sibling_has_offer;   /* whether another worker has just got an offer from this start of the node */
+    bool has_told_status;        /* whether the link and the store of offers both have the node's status */
+    bool is_chosen_by_store;     /* whether the store still takes the node for ready, since it expects a link */
+    bool lacks_offer;            /* whether the node has not offered the service, and neither failed nor was refused */
+    bool retries_first_pull;     /* whether its first pull has failed, and will soon be repeated */
+    bool expects_first_offer;    /* whether node and service have just met, and a pull or a push is due */
+    bool sibling_has_offer;      /* whether another worker has just got an offer from this start of the node */
     enum node_rank sibling_rank; /* the node's rank in that worker */
 };
 

@@ -16,18 +16,18 @@ struct node_list {
     uint32_t checked_epoch; /* the epoch of the offers in which its nodes were found to offer the function */
 };
 
-/* Each of these returns a list with one reference, or NULL without memory. The first copies the names. */
+/* The next three functions return a list with one reference, or NULL without memory. This one copies the names. */
 struct node_list *node_list_new(const struct slice *names, uint32_t count) MUST_CHECK;
 struct node_list *node_list_of_config(struct fun_config *fc) MUST_CHECK;
-/* Reads a checked term (E-161). Also returns NULL if that is no list, or too long. */
+/* Reads a checked term (E-161). Also returns NULL if the term is no list, or too long. */
 struct node_list *node_list_of_term(struct slice term) MUST_CHECK;
-/* Returns the list with one more reference. NULL is allowed in both. */
+/* Add a reference to the list, and drop one. l may be NULL. */
 struct node_list *node_list_ref(struct node_list *l);
 void node_list_unref(struct node_list *l);
 /* Returns the index of the node among the names, or count. */
 uint32_t node_list_index(const struct slice *names, uint32_t count, struct slice node);
 
-/* A list in the making, which has each node once, in the order in which they are added. It begins all zero. */
+/* A builder of a list that has each node once, in the order of adding. It begins all zero. */
 struct node_join {
     struct map seen;
     struct buf names; /* slices, which are borrowed until the end */

@@ -17,12 +17,12 @@ struct nodes_cache {
     struct timers *timers;
     const struct offer_store *offers;  /* NULL: none */
     const struct node_set *code_nodes; /* NULL: none */
-    uint64_t lifetime_us;              /* of an answer */
+    uint64_t lifetime_us;              /* the time for which an answer is fresh */
     /* Returns a code node that has the function, or an empty slice. */
     struct slice (*code_node)(void *ctx, const struct mfa *function);
-    /* Sets node i of those that are known to serve a service. Returns false if there are no more. */
+    /* Sets *node to the i-th node that is known to serve the service. Returns false if there are no more. */
     bool (*service_node)(void *ctx, struct slice service, uint32_t i, struct slice *node);
-    /* Hears that the question has ended for which this entry of nodes_state.waiters has waited. */
+    /* Is called for each entry of nodes_state.waiters when their question has ended. */
     void (*wake)(struct list *waiter);
     void *ctx;
 
@@ -44,12 +44,12 @@ struct nodes_state {
     struct node_list *list; /* the last answer, however old; NULL: none */
     bool is_fresh;
     bool is_own;          /* whether the gateway makes the list itself, and asks nobody */
-    bool has_failed_keys; /* whether it has timed out for a function that chooses by a key */
+    bool has_failed_keys; /* whether the question has timed out for a function that chooses by a key */
     /* the question that has ended last */
     uint64_t asked_tick;
     uint64_t ended_tick;
     enum nodes_failure failure;
-    struct slice reason; /* of that failure, as a term; may be empty */
+    struct slice reason; /* the failure's reason as a term; may be empty */
     /* the question under way */
     enum nodes_question question;
     uint64_t question_tick;
@@ -63,12 +63,12 @@ void nodes_cache_fini(struct nodes_cache *c);
 struct node_list *nodes_cache_fresh(struct nodes_cache *c, const struct fun_config *fc);
 /* Returns the state of the FunConfig's nodes function in one release. */
 struct nodes_state nodes_cache_state(struct nodes_cache *c, const struct fun_config *fc, uint64_t release);
-/* Asks it, unless a question is under way. An old answer is fresh for a second meanwhile, so that others need not
- * wait. Sets *is_connecting if a node that could answer is being connected. */
+/* Asks the nodes function, unless a question is under way. An old answer stays fresh for a second meanwhile, so that
+ * other requests need not wait. Sets *is_connecting if a node that could answer is being connected. */
 void nodes_cache_ask(struct nodes_cache *c, struct fun_config *fc, uint64_t release, bool *is_connecting);
-/* Ends the freshness of the service's answers, also of those that are on their way. */
+/* Expires the service's cached answers, and those that are on their way. */
 void nodes_cache_expire(struct nodes_cache *c, struct slice service);
-/* Ends that of the answers that name no usable node, and of the lists of connected nodes. */
+/* Call when a link opens or closes. Expires cached lists of connected nodes, and answers without a usable node. */
 void nodes_cache_links_changed(struct nodes_cache *c);
 
 /* A nodes function that has timed out and not answered since, or has been running for seconds. The slices are
@@ -79,7 +79,7 @@ struct hanging_function {
     struct slice function;
 };
 
-/* Walks them: start with *pos = 0. Returns false at the end. */
+/* Walks the hanging functions: start with *pos = 0. Returns false at the end. */
 bool nodes_cache_next_hanging(const struct nodes_cache *c, size_t *pos, struct hanging_function *out);
 
 /* Returns whether the gateway makes the FunConfig's list itself, from its code nodes or its links. */

@@ -8,30 +8,30 @@
 
 enum { CANDIDATES_MAX = 32 /* nodes tried for one request */ };
 
-/* How far a request is in finding its nodes. Ticks are those of the nodes_cache. */
+/* The state of a request's search for its nodes. Ticks are those of the nodes_cache. */
 struct route_search {
     uint64_t deadline_us; /* end of all its waits for a route; 0: it has not needed one */
     uint64_t subject;     /* digest of the nodes functions and releases that it looks at; 0: none */
-    uint64_t began_tick;  /* when it began with those */
-    uint64_t asked_tick;  /* when it last asked one of them; 0: never */
+    uint64_t began_tick;  /* when the search for this subject began */
+    uint64_t asked_tick;  /* when the request last asked a nodes function; 0: never */
 };
 
-/* It begins all zero. fc, below, is the request's FunConfig. */
+/* A route begins all zero. In the functions below, fc is the request's FunConfig. */
 struct route {
     struct node_list *nodes;            /* NULL: the FunConfig's own list */
     uint16_t candidate[CANDIDATES_MAX]; /* indices into the nodes, in the order to try */
-    uint8_t count;                      /* of the candidates */
-    uint8_t next;                       /* position of the one to try next */
-    bool is_mixed;                      /* whether they were chosen among different offers */
+    uint8_t count;                      /* number of the candidates */
+    uint8_t next;                       /* position of the candidate to try next */
+    bool is_mixed;                      /* whether the candidates were chosen among different offers */
     uint32_t epoch;                     /* epoch of the offers, when the FunConfig was looked up */
     struct node_key key;
-    uint32_t ordered_at_wait; /* number of the request's waits when they were last put in order */
+    uint32_t ordered_at_wait; /* number of the request's waits when the candidates were last ordered */
     uint16_t home;            /* index of the node that has the key's state */
     bool has_home;
     struct route_search search;
 };
 
-/* Returns the nodes among which it chooses, and sets *count. */
+/* Returns the nodes among which the route chooses, and sets *count. */
 static inline const struct slice *route_nodes(const struct route *route, const struct fun_config *fc, uint32_t *count)
 {
     *count = route->nodes ? route->nodes->count : fc->nodes_count;
@@ -44,13 +44,13 @@ static inline struct slice route_node(const struct route *route, const struct fu
     return (route->nodes ? route->nodes->name : fc->nodes)[route->candidate[position]];
 }
 
-/* Returns the next candidate, which must exist, and takes it for tried. */
+/* Returns the next candidate, which must exist, and marks it as tried. */
 static inline struct slice route_take_next(struct route *route, const struct fun_config *fc)
 {
     return route_node(route, fc, route->next++);
 }
 
-/* Takes all candidates for untried. */
+/* Marks all candidates as untried. */
 static inline void route_rewind(struct route *route)
 {
     route->next = 0;
@@ -66,7 +66,7 @@ static inline void route_set_mixed(struct route *route)
     route->is_mixed = true;
 }
 
-/* Sets what orders its nodes, which are about to be ordered after so many waits of the request. */
+/* Sets the key by which the nodes are ordered, and notes how many waits the request has had by then. */
 static inline void route_set_key(struct route *route, const struct node_key *key, uint32_t waits)
 {
     route->key = *key;
@@ -79,7 +79,7 @@ static inline void route_set_home(struct route *route, uint32_t index)
     route->has_home = true;
 }
 
-/* Makes the first so many indices the candidates, all untried. */
+/* Makes the first `count` indices the candidates, all untried. */
 static inline void route_set_candidates(struct route *route, const uint16_t order[CANDIDATES_MAX], uint32_t count)
 {
     memcpy(route->candidate, order, sizeof(route->candidate));
@@ -87,13 +87,14 @@ static inline void route_set_candidates(struct route *route, const uint16_t orde
     route->next = 0;
 }
 
-/* Replaces its nodes, and leaves it without candidates. It takes over the reference, which may be NULL. */
+/* Replaces the route's nodes, and drops its candidates. Takes over the reference, which may be NULL. */
 void route_set_nodes(struct route *route, struct node_list *nodes);
-/* Makes this its only node and candidate. Returns false without memory, and then changes nothing. */
+/* Makes the node the route's only node and candidate. Returns false without memory, and then changes nothing. */
 bool route_set_only(struct route *route, struct slice node) MUST_CHECK;
-/* Lets it keep its nodes when the request gets another FunConfig. Returns false without memory. */
+/* Holds on to the FunConfig's list, so that the route outlasts a change of the FunConfig.
+ * Returns false without memory. */
 bool route_keep_nodes(struct route *route, struct fun_config *fc) MUST_CHECK;
-/* Takes back the choice, and frees what it holds. The search stays. */
+/* Frees the node list and the candidates. Keeps the search with its deadline. */
 void route_clear(struct route *route);
 /* Returns a copy, which has a reference of its own. */
 struct route route_copy(const struct route *route) MUST_CHECK;
@@ -106,11 +107,11 @@ void route_rotate(struct route *route);
 /* Sorts the candidates by their present rank, and keeps the order of equals. */
 void route_prefer_ready(struct route *route, const struct fun_config *fc, const struct call_ops *call);
 
-/* Sets the deadline, unless it has one. */
+/* Sets the search's deadline, unless it has one. */
 void route_limit_wait(struct route *route, uint64_t deadline_us);
 /* Begins the search anew if its subject has changed. With 0, the next search is a new one. The deadline stays. */
 void route_look_at(struct route *route, uint64_t subject, uint64_t tick);
-/* Notes that it has asked a nodes function, or joined a question. */
+/* Notes that the request has asked a nodes function, or joined a question. */
 void route_note_asked(struct route *route, uint64_t tick);
 
 #endif

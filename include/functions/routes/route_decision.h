@@ -14,21 +14,21 @@ enum { ROUTE_RELEASES_MAX = 8 };
 struct release_facts {
     struct nodes_state cached;
     bool has_sound_node;
-    bool has_common_answer; /* from the time in which all nodes agreed */
-    bool was_asked;         /* whether ROUTE_ASK has just been followed for it */
+    bool has_common_answer; /* whether an answer is cached from the time when all nodes ran one release */
+    bool was_asked;         /* whether the request has just asked this release */
 };
 
-/* What the nodes that the request has found so far leave to be desired. */
+/* Why the request needs an answer of a nodes function. */
 enum route_need {
-    NEED_NODES,       /* It has not looked at any. */
-    NEED_BETTER_NODE, /* A node that they lack would suit it better. */
-    NEED_USABLE_NODE  /* Only such a node can take it. */
+    NEED_NODES,       /* The request has no nodes yet. */
+    NEED_BETTER_NODE, /* A node that its list lacks would suit the request better. */
+    NEED_USABLE_NODE  /* No node of its list can take the request. */
 };
 
 struct route_facts {
     const struct release_facts *releases; /* the longest running first */
     uint32_t releases_count;
-    bool has_lists;         /* whether it has nodes beside those of the nodes functions */
+    bool has_lists;         /* whether the request has nodes beside those of the nodes functions */
     bool oldest_keeps_keys; /* whether the first of the releases chooses by a key */
     enum route_need need;
     struct route_search search;
@@ -38,13 +38,13 @@ struct route_facts {
 enum route_verdict {
     ROUTE_CALL,         /* Take the nodes that are known. */
     ROUTE_ASK,          /* Ask the release's nodes function, and decide again. */
-    ROUTE_AWAIT_ANSWER, /* Wait for that function. */
+    ROUTE_AWAIT_ANSWER, /* Wait for the release's nodes function. */
     ROUTE_REFUSE
 };
 
 struct route_decision {
     enum route_verdict verdict;
-    uint32_t release;  /* index of the one to ask or to wait for */
+    uint32_t release;  /* index of the release to ask or to wait for */
     uint64_t until_us; /* the latest end of a wait, never after the deadline */
 };
 

@@ -10,13 +10,13 @@ struct sticky_groups {
     const struct config_db *db;
     const struct shared_memory *memory; /* for hashes on which all workers agree */
 
-    uint64_t generation; /* of the db when the members were listed, plus one */
+    uint64_t generation; /* the db's generation when the members were listed, plus one */
     struct buf members;  /* a struct sticky_identity for each sticky function */
 };
 
-/* Frees the list. */
+/* Frees the list of members. */
 void sticky_groups_fini(struct sticky_groups *g);
-/* Returns what the function is at present. That is kept in the FunConfig. */
+/* Returns the function's present group and ids, which are cached in the FunConfig. */
 const struct sticky_identity *sticky_identity_of(const struct sticky_groups *g, struct fun_config *fc);
 /* Returns whether a version of the sticky function is in the group at present, or with a group of 0 in any. */
 bool sticky_is_member(struct sticky_groups *g, uint64_t function, uint64_t group);

@@ -16,7 +16,7 @@ struct sticky_records;
  * remembered. All arguments are borrowed. Returns NULL and sets e on failure. */
 struct sticky_records *sticky_records_open(const struct shared_memory *workers, const struct config_db *db,
                                            struct metrics *metrics, size_t max, struct err *e) MUST_CHECK;
-/* NULL is allowed. */
+/* Closes the table and frees s, which may be NULL. */
 void sticky_records_close(struct sticky_records *s);
 
 /* Returns the id of a value of the function's key. Values of different kinds, such as 5 and "5", have different ids.
@@ -26,12 +26,12 @@ uint64_t sticky_value_id(struct sticky_records *s, struct fun_config *fc, bool i
 
 struct sticky_question {
     struct fun_config *fc;
-    uint64_t value;     /* its id */
-    bool names_version; /* whether the request has asked for that of fc */
+    uint64_t value;     /* the value's id */
+    bool names_version; /* whether the request has named the version of fc */
     const struct slice *nodes;
     uint32_t nodes_count;
-    uint64_t listed_us; /* when a nodes function was asked for them; 0: they are the present ones */
-    bool is_partial;    /* whether other functions with the same `nodes` may have more of them */
+    uint64_t listed_us; /* when a nodes function was asked for the nodes; 0: they are the present ones */
+    bool is_partial;    /* whether other functions with the same `nodes` may run on further nodes */
     uint64_t asker;     /* whose share a new record takes */
     uint64_t now_us;
     /* Returns the index of the node for a value without one, and sets whether that may be remembered. */
@@ -48,7 +48,7 @@ struct sticky_answer {
 /* Returns the value's node, and remembers it. Without room or the lock, pick alone decides. */
 struct sticky_answer sticky_choose(struct sticky_records *s, const struct sticky_question *q);
 
-/* A record, for people. It has only hashes. */
+/* A record as operators see it. Names and values are stored only as hashes. */
 struct sticky_view {
     uint64_t service;
     uint64_t request_type; /* of the function that it follows */
@@ -61,9 +61,9 @@ struct sticky_view {
 uint64_t sticky_node_id(const struct sticky_records *s, struct slice node);
 /* Returns the number of records. */
 size_t sticky_records_count(struct sticky_records *s);
-/* Walks them: start with *pos = 0. Returns false at the end. */
+/* Walks the records: start with *pos = 0. Returns false at the end. */
 bool sticky_records_next(struct sticky_records *s, size_t *pos, struct sticky_view *v);
-/* Forgets those that are too old (S-062), and returns how many. New records do that too, a few each. */
+/* Removes the expired records (S-062), and returns how many. Each new record also removes a few. */
 size_t sticky_records_clean(struct sticky_records *s, uint64_t now_us);
 
 #endif

@@ -1,6 +1,6 @@
 /*
- * unknown_nodes.h: the nodes that this process has not heard from, and that need not be gone (E-171). A call with a
- * key waits for such a node, where another would take the next.
+ * unknown_nodes.h: the nodes that this process has not heard from, and that need not be gone (E-171). A keyed call
+ * waits for such a node, whereas a free call takes the next one.
  */
 #ifndef BEAMGATE_UNKNOWN_NODES_H
 #define BEAMGATE_UNKNOWN_NODES_H
@@ -8,7 +8,7 @@
 #include "functions/offers/offer_query.h"
 #include "functions/routes/key_wait.h"
 #include "functions/routes/node_list.h"
-#include "functions/routes/sibling_news.h"
+#include "functions/routes/node_reports.h"
 
 enum { UNKNOWN_US = 5000000 /* the longest that a node is unknown for one reason */ };
 
@@ -29,38 +29,45 @@ struct unknown_nodes {
     const struct offer_store *offers; /* NULL: none */
     const struct dial_ops *ops;       /* NULL: none */
     void *ctx;
-    struct sibling_news siblings;
+    struct node_reports siblings; /* the nodes that other workers have reached */
+    struct node_reports failures; /* those that they could not */
 
     struct map records;
     uint64_t until_us; /* end of the last reason for which any node may be unknown */
 };
 
-/* Frees all, and closes the news. */
+/* Opens the tables in which the workers report to each other. workers is borrowed. Returns BG_OK, or BG_ESYS and sets
+ * e. */
+int unknown_nodes_share(struct unknown_nodes *u, const struct shared_memory *workers, struct err *e) MUST_CHECK;
+/* Frees the records, and closes those tables. */
 void unknown_nodes_fini(struct unknown_nodes *u);
 
-/* The events: a link has come up, its node has announced its stop, it has ended, and a service has other offers. */
+/* ---- events, as their namesakes in request.h describe them ---- */
+
 void unknown_nodes_link_up(struct unknown_nodes *u, struct slice node);
 void unknown_nodes_stops(struct unknown_nodes *u, struct slice node);
+void unknown_nodes_link_closed(struct unknown_nodes *u, struct slice node, bool was_silent);
 void unknown_nodes_link_lost(struct unknown_nodes *u, struct slice node);
+void unknown_nodes_dial_failed(struct unknown_nodes *u, struct slice node, uint64_t began_us);
 void unknown_nodes_offers_changed(struct unknown_nodes *u, struct slice service);
 
 /* ---- acting: these functions add records, end waits and dial ---- */
 
-/* Does the work of unknown_nodes_read_news(). */
-void unknown_nodes_read_due_news(struct unknown_nodes *u);
+/* Does the work of unknown_nodes_read_reports(). */
+void unknown_nodes_read_new_reports(struct unknown_nodes *u);
 
-/* Takes in what other workers have told since the last call. Call it before any of the questions below. */
-static inline void unknown_nodes_read_news(struct unknown_nodes *u)
+/* Takes in what other workers have reported since the last call. Call it before any of the questions below. */
+static inline void unknown_nodes_read_reports(struct unknown_nodes *u)
 {
-    if (sibling_news_are_due(&u->siblings))
-        unknown_nodes_read_due_news(u);
+    if (node_reports_have_unread(&u->siblings) || node_reports_have_unread(&u->failures))
+        unknown_nodes_read_new_reports(u);
 }
 
 /* Does for each node what key_wait_decide() asks. s is the service that lists the nodes, or NULL for a FunConfig of no
  * offer. */
 void unknown_nodes_look_for(struct unknown_nodes *u, const struct offer_service *s, const struct slice *nodes,
                             uint32_t count);
-/* Does that for all nodes that are named for the service. */
+/* Does what key_wait_decide() asks for each node that is named for the service. */
 void unknown_nodes_look_for_service(struct unknown_nodes *u, const struct offer_service *s);
 
 /* ---- asking: these functions only read ---- */
@@ -75,25 +82,25 @@ static inline bool unknown_nodes_may_exist(const struct unknown_nodes *u)
 enum key_wait_reason unknown_nodes_reason(const struct unknown_nodes *u, const struct offer_service *s,
                                           struct slice node);
 
-/* Returns whether there is such a reason. */
+/* Returns whether a keyed call waits for the node. */
 static inline bool unknown_nodes_has(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
 {
     return unknown_nodes_reason(u, s, node) != KEY_WAIT_NONE;
 }
 
-/* Returns whether a sibling has told of the node's offer a moment ago, and this process lacks that offer, or has not
- * had the status of that start of the node. */
-bool unknown_nodes_is_news(const struct unknown_nodes *u, const struct offer_service *s, struct slice node);
-/* Returns whether a sibling has told a moment ago that this start of the node is ready, and offers the service. */
-bool unknown_nodes_is_ready_for_sibling(const struct unknown_nodes *u, struct slice service, struct slice node,
-                                        uint32_t creation);
+/* Returns whether a sibling has just reported the node's offer, while this worker lacks that offer, or the status of
+ * that start of the node. */
+bool offer_seen_only_by_sibling(const struct unknown_nodes *u, const struct offer_service *s, struct slice node);
+/* Returns whether a sibling has just reported that this start of the node is ready, and offers the service. */
+bool node_is_ready_for_sibling(const struct unknown_nodes *u, struct slice service, struct slice node,
+                               uint32_t creation);
 /* Returns a new list of the unknown nodes that are named for the service, or NULL if there are none. */
 struct node_list *unknown_nodes_of(const struct unknown_nodes *u, const struct offer_service *s) MUST_CHECK;
 
 /* ---- unknown_lead.c ---- */
 
 /* Returns whether an unknown node might be the one node of a function with [node()], or the one whose release keeps
- * the function's keys (S-205). It uses s->candidates. */
+ * the function's keys (S-205). s->candidates serves as its scratch space. */
 bool unknown_node_may_lead(const struct unknown_nodes *u, const struct offer_service *s, const struct offer_query *q);
 
 #endif

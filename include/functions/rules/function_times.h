@@ -26,6 +26,7 @@ struct timed_function {
     struct slice service;
     struct slice request_type;
     struct histogram *ended[REQUEST_RESULT_COUNT]; /* NULL: none has ended so */
+    uint64_t waited_us;                            /* the part of their time outside the function (O-170) */
     struct counted_error *errors;                  /* at most TIMED_ERRORS_MAX, and one for the rest */
 };
 
@@ -45,6 +46,8 @@ void function_times_free(struct function_times *t);
 void function_times_request(struct function_times *t, struct fun_config *fc, enum request_result how, uint64_t us);
 /* Counts a request that ends with a declared error (E-3201). The name is copied. */
 void function_times_error(struct function_times *t, struct fun_config *fc, struct slice name);
+/* A request that function_times_request() has counted had waited for so long. */
+void function_times_wait(struct function_times *t, const struct fun_config *fc, uint64_t us);
 /* A node has answered a call of that function, or it was given up. Returns where it is counted. */
 struct timed_node *function_times_call(struct function_times *t, const struct fun_config *fc, struct slice node, uint64_t us);
 /* Drops the times of the nodes for which keep says false. */

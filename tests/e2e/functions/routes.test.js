@@ -35,6 +35,11 @@ it("waits for a link that was reset, by HTTP, MCP and channel", async () => {
   assert.doesNotMatch(gateway.log(Infinity), /stand-in/);
 });
 
+it("lists all sticky values, whatever their hashes", async () => {
+  const { json } = await ctl(gateway, "--json", "sticky");
+  assert.equal(new Set(json.map((row) => row.value)).size, 20);
+});
+
 it("gives a sticky value one node in all functions after its node's restart, and tells of stand-ins", async () => {
   await homes("put");
   await c.kill();

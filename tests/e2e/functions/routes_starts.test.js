@@ -11,7 +11,7 @@ const rig = require("../support/offering");
 const { RELEASES } = require("../support/releases");
 const { byHttp } = require("../support/two_releases");
 
-const LAST = RELEASES.find(({ version }) => version === "0.7.0");
+const LAST = RELEASES.find(({ version }) => version === "0.8.0");
 const rows = carts.ROWS;
 let run, a, b, c, put;
 const homes = (gateway, type = "get") => carts.homes(byHttp(gateway, false), type);
@@ -68,7 +68,7 @@ it("waits for the pushers that its snapshot names", async () => {
   await gateway.stop();
 });
 
-it("misses no cart through an upgrade from 0.7.0, nor after the way back", { skip: LAST.skip }, async () => {
+it("misses no cart through an upgrade from 0.8.0, nor after the way back", { skip: LAST.skip }, async () => {
   const binary = path.join(run.dir, "beamgate");
   function install(program) {
     fs.rmSync(binary, { force: true });

@@ -560,9 +560,9 @@ static void a_node_that_is_no_peer_any_more_is_not_looked_for(void **state)
 
 static unsigned attempts_failed;
 
-static void count_failed(void *ctx)
+static void count_failed(void *ctx, struct slice node, uint64_t began_us)
 {
-    (void)ctx;
+    (void)ctx, (void)node, (void)began_us;
     attempts_failed++;
 }
 

@@ -203,7 +203,7 @@ static int start_all(void **state)
     gw = rig_new_node(&rig);
     struct cluster_options o = rig_options(&rig, gw, "dgw@127.0.0.1", "secret");
     o.epmd = true;
-    o.events = (struct cluster_events){on_packet, on_head, on_up, on_down, gw, NULL, NULL};
+    o.events = (struct cluster_events){on_packet, on_head, on_up, on_down, gw, NULL, NULL, NULL};
     rig_start_with(gw, &o);
     rig_until(&rig, 5000, cluster_registered(gw->cluster));
     pt = process_table_new(&gw->id, gw->cluster, &gw->metrics, 1000);

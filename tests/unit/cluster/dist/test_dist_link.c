@@ -153,7 +153,7 @@ static void bench_loop(struct bench *b, uint64_t tick_us)
     b->host = (struct link_host){.loop = &b->loop, .timers = &b->timers, .metrics = &b->metrics, .tick_us = tick_us};
     b->host.max_packet_bytes = 16 << 20;
     b->host.max_output_bytes = 1 << 20;
-    b->host.owner = (struct link_owner){on_connected, on_handshake, on_packet, on_head, on_late, on_lost, on_freed, b};
+    b->host.owner = (struct link_owner){on_connected, on_handshake, on_packet, on_head, on_late, on_lost, on_freed, b, NULL};
     assert_int_equal(link_host_init(&b->host), BG_OK);
 }
 

@@ -1,6 +1,8 @@
 /* test_request_asking.c: for which nodes functions a request waits while releases differ, and how long (E-160). */
 #include "route_rig.h"
 
+#include "functions/routes/route_decision.h"
+
 #define ASKED "timeout: 20000, nodes: {N, :nodes, []}"
 #define KEYED ASKED ", choose_node_mode: {:hash, \"k\"}"
 #define LISTS_A_GONE_NODE "timeout: 20000, nodes: [:gone@h]"

@@ -213,22 +213,23 @@ static const struct situation {
     void (*reach)(void);
     const char *fields;
     unsigned failed_runs;
+    const char *wait; /* the name of the wait of a sync or a none call; NULL: it runs */
 } situations[] = {
-    {"in line", waits_in_line, "", 0},
-    {"held back", is_held_back, "", 0},
-    {"asking for nodes", asks, ", nodes: {N, :nodes, []}", 0},
-    {"in its before hook", asks, ", before_execute: {H, :before}", 0},
-    {"in its callback", asks, ", permission_callback: {M, :may, []}", 0},
-    {"waiting for a link", waits_for_link, "", 0},
-    {"waiting for a bound", waits_for_bound, "", 0},
-    {"waiting for its pool", waits_for_pool, "", 0},
-    {"waiting for room on its node", waits_for_room, ", retry: 2", 0},
-    {"running", asks, "", 0},
-    {"waiting for a retry", waits_for_retry, ", retry: 2", 1},
-    {"in its encoder", has_returned, ", result_encoder: {M, :encode, []}", 0},
-    {"in its after hook, or streaming", has_returned, "", 0},
-    {"being converted", is_converted, "", 0},
-    {"waiting for its client", waits_for_client, "", 0},
+    {"in line", waits_in_line, "", 0, "in_order"},
+    {"held back", is_held_back, "", 0, "slow_client"},
+    {"asking for nodes", asks, ", nodes: {N, :nodes, []}", 0, "nodes_function"},
+    {"in its before hook", asks, ", before_execute: {H, :before}", 0, "hook"},
+    {"in its callback", asks, ", permission_callback: {M, :may, []}", 0, "hook"},
+    {"waiting for a link", waits_for_link, "", 0, "link"},
+    {"waiting for a bound", waits_for_bound, "", 0, "bound"},
+    {"waiting for its pool", waits_for_pool, "", 0, "async_limit"},
+    {"waiting for room on its node", waits_for_room, ", retry: 2", 0, "busy_node"},
+    {"running", asks, "", 0, NULL},
+    {"waiting for a retry", waits_for_retry, ", retry: 2", 1, "retry"},
+    {"in its encoder", has_returned, ", result_encoder: {M, :encode, []}", 0, "hook"},
+    {"in its after hook, or streaming", has_returned, "", 0, "hook"},
+    {"being converted", is_converted, "", 0, "conversion"},
+    {"waiting for its client", waits_for_client, "", 0, "slow_client"},
 };
 
 /* ---- the events ---- */
@@ -377,12 +378,30 @@ static void expiry_and_stop_end_a_stream_whose_function_still_runs(void **state)
     }
 }
 
+/* O-170. The waits for nodes and specs are in test_request_node_queue.c and test_request_spec.c. */
+static void each_wait_counts_under_its_name(void **state)
+{
+    (void)state;
+    for (const struct situation *s = situations; s < situations + ARRAY_SIZE(situations); s++) {
+        (void)snprintf(play_name, sizeof(play_name), "%s", s->name);
+        begin(s, s->reach == waits_for_pool || s->reach == waits_for_room ? NONE : SYNC);
+        s->reach();
+        pass_ms(10);
+        if (!s->wait)
+            expect(answer("M:f", CALL_RETURN, "1") == 1 && fake_waited_us(&world, "hook") == 0);
+        let_everything_end();
+        expect(!s->wait || fake_waited_us(&world, s->wait) >= 10000);
+        fake_world_fini(&world);
+    }
+}
+
 int main(void)
 {
-    struct CMUnitTest tests[1 + ARRAY_SIZE(events)] = {
+    struct CMUnitTest tests[2 + ARRAY_SIZE(events)] = {
+        cmocka_unit_test(each_wait_counts_under_its_name),
         cmocka_unit_test(expiry_and_stop_end_a_stream_whose_function_still_runs)};
     for (size_t i = 0; i < ARRAY_SIZE(events); i++)
-        tests[1 + i] =
+        tests[2 + i] =
             (struct CMUnitTest){events[i].name, plays_against_every_call, .initial_state = (void *)&events[i]};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -43,7 +43,7 @@ static void adjust(struct gateway_options *o)
     o->calls_run_on = true;
     o->set.async_limit = PLACES;
     o->set.max_in_flight = 20;
-    o->set.max_kept_bytes = 20000;
+    o->set.max_kept_bytes = 21000;
     o->client.is_full = client_is_full;
     o->client.liveness = client_liveness;
     o->client.hold = hold;

@@ -119,6 +119,7 @@ static void a_client_that_leaves_waits_no_more(void **state)
         fake_request(w, "1", ASK("f"));
     }
     gateway_channel_closed(w->gw, &w->waiting);
+    timers_run(&w->timers, w->timers.now_us, 0); /* The empty queue is freed in the next turn. */
     assert_int_equal(timers_next(&w->timers), UINT64_MAX);
     connected(w);
     assert_int_equal(w->calls, 0);

@@ -297,7 +297,11 @@ static void acknowledged_calls_outlast_the_restart_of_their_nodes(void **state)
     link_returns('a');
     offers('a', 1, BOTH ", response_type: :async");
     pass_ms(500);
-    called_are("aaa");
+    for (int i = 0; i < 3; i++) { /* E-175 */
+        called_are("a");
+        (void)answer_one();
+        pass_ms(2);
+    }
     assert_int_equal(world.metrics.value[METRIC_REQUESTS_ACKNOWLEDGED_LOST], 0);
 }
 

@@ -86,11 +86,32 @@ static void a_refusal_needs_a_question_sent_after_the_request(void **state)
     request("6");
     say(0, SPEC(5));
     assert_int_equal(world.frames, 0);
+    pass(1000);
     say(2, SPEC(9));
+    assert_int_equal(fake_waited_us(&world, "spec"), 1000); /* O-170 */
     assert_call_args(&world, 3, "[6]");
     request("10");
     say(4, SPEC(9));
     assert_answered("expected integer up to 9, got 10");
+}
+
+static void with_declared_errors(struct gateway_options *o)
+{
+    o->set.typed_errors = o->set.declared_errors = TOGGLE_ON;
+}
+
+/* O-170 */
+static void the_wait_for_the_spec_of_an_error_has_its_name(void **state)
+{
+    (void)state;
+    fake_world_fini(&world);
+    fake_world_init(&world, with_declared_errors);
+    fake_function(&world, "f", N);
+    request("1");
+    fake_answer(&world, 0, CALL_RETURN, "{:error, :sold_out}");
+    pass(1000);
+    fake_answer(&world, 1, CALL_TIMEOUT, NULL);
+    assert_int_equal(fake_waited_us(&world, "error_spec"), 1000);
 }
 
 static void the_last_answer_of_a_silent_node_holds(void **state)
@@ -186,6 +207,7 @@ int main(void)
         CASE(first_calls_share_one_question),
         CASE(a_refusal_needs_a_question_sent_after_the_request),
         CASE(the_last_answer_of_a_silent_node_holds),
+        CASE(the_wait_for_the_spec_of_an_error_has_its_name),
         CASE(a_node_that_does_not_answer_is_called_as_declared),
         CASE(a_request_with_a_short_timeout_does_not_wait_the_question_out),
         CASE(a_node_that_cannot_load_the_module_is_called_as_declared),

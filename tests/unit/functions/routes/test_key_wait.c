@@ -14,8 +14,12 @@ static const struct {
     struct key_wait wait;
 } cases[] = {
     {"first named", {DIALLED, .link_wait = LINK_WAIT_NOT_BEGUN}, {KEY_WAIT_LINK, LINK_ACTION_BEGIN}},
-    {"first named, after a failed dial", {UNREACHABLE, .link_wait = LINK_WAIT_NOT_BEGUN}, {KEY_WAIT_NONE, LINK_ACTION_BEGIN}},
-    {"an event after a failed dial", {UNREACHABLE, .link_wait = LINK_WAIT_NEEDS_DIAL}, {KEY_WAIT_LINK, LINK_ACTION_DIAL}},
+    {"first named, after a failed dial",
+     {UNREACHABLE, .link_wait = LINK_WAIT_NOT_BEGUN},
+     {KEY_WAIT_NONE, LINK_ACTION_BEGIN}},
+    {"an event after a failed dial",
+     {UNREACHABLE, .link_wait = LINK_WAIT_NEEDS_DIAL},
+     {KEY_WAIT_LINK, LINK_ACTION_DIAL}},
     {"being dialled", {DIALLED, .link_wait = LINK_WAIT_RUNS}, {KEY_WAIT_LINK, LINK_ACTION_NONE}},
     {"the dial has failed", {UNREACHABLE, .link_wait = LINK_WAIT_RUNS}, {KEY_WAIT_NONE, LINK_ACTION_END}},
     {"failed, before the review",

@@ -356,27 +356,25 @@ static void see_answer(struct fixture *f, const char *type, uint32_t nodes_count
     see_function(f, type, "{:m, :nodes, []}", out, users);
 }
 
-/* A gateway that has restarted hears of one node first. */
-static void a_list_of_one_is_not_remembered(void **state)
+/* E-167 */
+static void a_list_of_one_is_remembered(void **state)
 {
     enum { USERS = 60 };
     struct fixture *f = *state;
     char put[USERS + 1], got[USERS + 1];
-    see_answer(f, "put", 2, put, USERS);
-    sticky_records_clean(f->records, (uint64_t)STICKY_AGE_MS * 1000);
-    see_answer(f, "get", 1, got, USERS);
+    see_answer(f, "put", 1, put, USERS);
     see_answer(f, "get", 2, got, USERS);
     assert_string_equal(got, put);
 }
 
-static void sticky_returns_when_one_of_two_nodes_was_away(void **state)
+static void sticky_values_stay_on_the_node_that_was_left_when_the_other_returns(void **state)
 {
     enum { USERS = 60 };
     struct fixture *f = *state;
     char put[USERS + 1], got[USERS + 1];
     see_answer(f, "put", 2, put, USERS);
-    see_answer(f, "put", 1, got, USERS);
-    see_answer(f, "get", 1, got, USERS);
+    assert_non_null(strchr(put, 'b'));
+    see_answer(f, "put", 1, put, USERS);
     see_answer(f, "get", 2, got, USERS);
     assert_string_equal(got, put);
 }
@@ -748,8 +746,8 @@ int main(void)
         TEST(sticky_is_shared_by_functions_with_the_same_key_and_nodes),
         TEST(sticky_stays_when_its_list_grows_whatever_other_functions_list),
         TEST(sticky_is_taken_over_by_a_function_that_is_first_called_after_the_list_grew),
-        TEST(a_list_of_one_is_not_remembered),
-        TEST(sticky_returns_when_one_of_two_nodes_was_away),
+        TEST(a_list_of_one_is_remembered),
+        TEST(sticky_values_stay_on_the_node_that_was_left_when_the_other_returns),
         TEST(a_value_has_one_node_in_all_functions_while_that_is_listed),
         TEST(without_records_each_choice_is_the_hash),
         TEST(an_older_or_partial_list_replaces_no_node),

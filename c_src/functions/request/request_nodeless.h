@@ -1,0 +1,34 @@
+/* request_nodeless.h: which calls wait while their nodes are away or boot, and for how long (E-175, E-216). */
+#ifndef BEAMGATE_REQUEST_NODELESS_H
+#define BEAMGATE_REQUEST_NODELESS_H
+
+#include "request_node_timer.h"
+
+enum clearance {
+    CLEARANCE_GIVEN,
+    CLEARANCE_WAITS,  /* request.go_on follows. */
+    CLEARANCE_REFUSED /* The call ends with nodeless_node_boots. */
+};
+
+extern const struct failure nodeless_node_boots;
+
+/* Does the work of nodeless_clear(). */
+enum clearance nodeless_clear_slowly(struct request *r, struct slice node);
+
+/* Decides whether the call is sent to this node now, and lets it wait otherwise. */
+static inline enum clearance nodeless_clear(struct request *r, struct slice node)
+{
+    bool may_wait = r->progress.is_acknowledged || node_timer_runs(r->gw);
+    return may_wait ? nodeless_clear_slowly(r, node) : CLEARANCE_GIVEN;
+}
+
+/* Lets an acknowledged call wait that no node has taken, and returns whether it does. request.go_on follows. */
+bool nodeless_wait(struct request *r) MUST_CHECK;
+/* Notes that a call has begun to wait for a link or an offer, since no node has taken it. */
+void nodeless_note_link_wait(struct request *r);
+/* Returns whether a call that is not acknowledged yet would have to wait for a boot, and finds no room for that. */
+bool nodeless_lacks_room(const struct request *r);
+/* Returns whether the function of an acknowledged call is a stream by now, which cannot take it. */
+bool nodeless_has_become_stream(const struct request *r);
+
+#endif

@@ -1,0 +1,47 @@
+/*
+ * node_reports.h: what the workers of a gateway report to each other about nodes (E-171). One table has the nodes that
+ * they have reached, and another those that they could not. The tables lie in shared memory, so that a worker has a
+ * report before its sibling calls the node.
+ */
+#ifndef BEAMGATE_NODE_REPORTS_H
+#define BEAMGATE_NODE_REPORTS_H
+
+#include "base/call.h"
+#include "base/shared_table.h"
+
+struct node_report {
+    struct slice node;
+    uint64_t service; /* the id of the service that the node offers; 0: the report is about its link */
+    enum node_rank rank;
+    uint32_t creation;
+    uint64_t at_us;
+};
+
+/* One worker's view of a table. It is all zero in a gateway without workers, and the functions then do nothing. */
+struct node_reports {
+    struct shared_table *table;
+    const uint64_t *published; /* number of all reports so far, in the table */
+    uint64_t read;             /* that number at this worker's last reading */
+    uint32_t member;
+};
+
+/* Opens the table in that region. workers is borrowed. Returns BG_OK, or BG_ESYS and sets e. */
+int node_reports_open(struct node_reports *n, const struct shared_memory *workers, enum shared_region region,
+                      struct err *e) MUST_CHECK;
+void node_reports_close(struct node_reports *n);
+/* Returns the id by which reports name a service. It is never 0. */
+uint64_t node_reports_service_id(const struct node_reports *n, struct slice service);
+/* Publishes the report to the other workers, unless the table is full. */
+void node_reports_publish(struct node_reports *n, const struct node_report *report);
+
+/* Returns whether there may be unread reports. Takes no lock. */
+static inline bool node_reports_have_unread(const struct node_reports *n)
+{
+    return n->table && (!n->published || __atomic_load_n(n->published, __ATOMIC_ACQUIRE) != n->read);
+}
+
+/* Calls fn for each unread report of another worker that is less than a minute old. fn must publish nothing. */
+void node_reports_read(struct node_reports *n, uint64_t now_us, void (*fn)(void *ctx, const struct node_report *report),
+                       void *ctx);
+
+#endif

@@ -1,0 +1,153 @@
+// Acknowledged calls wait for a node that restarts and boots, keep their order, and say what they waited for (E-174 to
+// E-176, O-170).
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const path = require("node:path");
+const { after, before, it } = require("node:test");
+const { BeamNode, ROOT, Run, ctl, eventually, httpGet, freePort } = require("../harness");
+const { Conn } = require("../client");
+
+const settings = (adminPort, more) => `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1,
+  reconnect_max_ms: 200}
+listen: {address: 127.0.0.1, port: @PORT@}
+admin: {port: ${adminPort}}
+log: {access: true}
+sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
+http_api: {path: /api}
+mcp: {path: /mcp, functions: ["notes/*"]}
+services: [{service: notes, nodes: [notes@127.0.0.1], module: SlowBoot.Notes, function: configs}]
+${more}
+`;
+const SLOW_MS = 60; // of each user's first write, which would end last if the writes ran together
+
+let run, node, gateway, withWorkers;
+const file = (name) => path.join(run.dir, name);
+
+function startInBootScript() {
+  const args = ["--name", "notes@127.0.0.1", "--boot", file("held")];
+  const flags = ["--erl", `-start_epmd false +S 2 +sbwt none -pa ${ROOT}/build/erl`, "-e", "TestNode.main()"];
+  node = run.add(new BeamNode("notes", "elixir", [...args, ...flags], { env: run.env, cwd: run.dir }));
+}
+
+async function startGateway(name, more = "") {
+  const adminPort = await freePort();
+  return Object.assign(await run.gateway(settings(adminPort, more), { name }), { adminPort });
+}
+
+function notesOf(user) {
+  const lines = fs.readFileSync(file("notes"), "utf8").split("\n");
+  return lines.filter((line) => line.startsWith(`${user} `)).map((line) => Number(line.split(" ")[1]));
+}
+
+const argsOf = (user, value) => ({ user, value, ms: value === 1 ? SLOW_MS : 0 });
+
+async function post(to, route, body, headers = {}) {
+  const init = { method: "POST", headers: { "content-type": "application/json", ...headers } };
+  const response = await fetch(`http://127.0.0.1:${to.port}${route}`, { ...init, body: JSON.stringify(body) });
+  return { status: response.status, body: await response.text() };
+}
+
+// Each of these resolves with write(type, value), which resolves with whether the call was accepted or has succeeded.
+async function byChannel(to, user) {
+  const conn = await (await Conn.open(to, `user_id=${user}&vsn=2.0.0`)).join();
+  let ref = 100;
+  return async (type, value) => {
+    const request = { service: "notes", request_type: type, request_id: `${user}${value}`, args: argsOf(user, value) };
+    conn.send(["1", `${++ref}`, "api:lobby", "api", request]);
+    for (let isRefused = false; ; ) {
+      const [, its, , event, payload] = await conn.recvJson(60000, "a reply");
+      if (payload.success === false) assert.equal((isRefused = payload.can_retry), true, JSON.stringify(payload));
+      if (event === "phx_reply" && its === `${ref}`) return !isRefused;
+    }
+  };
+}
+
+const byHttp = (to, user) => async (type, value) =>
+  (await post(to, `/api/notes/${type}?user_id=${user}`, argsOf(user, value))).status < 300;
+
+const byMcp = (to, user) => async (type, value) => {
+  const params = { name: `notes_${type}`, arguments: argsOf(user, value) };
+  const { body } = await post(to, `/mcp?user_id=${user}`, { jsonrpc: "2.0", id: 1, method: "tools/call", params });
+  return !JSON.parse(body).result.isError;
+};
+
+async function loseNode(...gateways) {
+  const from = gateways.map((each) => each.lines.length);
+  await node.kill();
+  for (const [i, each] of gateways.entries()) {
+    const failures = () => each.lines.slice(from[i]).filter((line) => line.includes("cannot connect")).length;
+    await eventually(() => failures() >= (each === withWorkers ? 2 : 1), "the node is known to be gone");
+  }
+}
+
+before(async () => {
+  run = await Run.start();
+  node = await run.beam("notes");
+  await node.run(`SlowBoot.write_script("${file("held")}", :await, ["${file("gate")}"])`);
+  fs.writeFileSync(file("notes"), "");
+  [gateway, withWorkers] = await Promise.all([startGateway("alone"), startGateway("many", "workers: 2")]);
+});
+after(() => run?.stop());
+
+it("writes outlast a restart and its boot, and each user's last write wins", async () => {
+  const writers = {
+    ann: await byChannel(gateway, "ann"),
+    bob: byHttp(gateway, "bob"),
+    cy: byMcp(gateway, "cy"),
+    di: await byChannel(withWorkers, "di"),
+  };
+  const each = (act) => Promise.all(Object.entries(writers).map(([user, write]) => act(write, user)));
+  await each((write) => eventually(() => write("sync", 0), "the service answers"));
+  await loseNode(gateway, withWorkers);
+  // Only a channel acknowledges a call that has no node. The others are told to try again.
+  const hasChannel = (user) => user === "ann" || user === "di";
+  await each(async (write, user) => {
+    for (const value of [1, 2]) assert.equal(await write("none", value), hasChannel(user), user);
+  });
+
+  startInBootScript();
+  const waited = async (kind) => {
+    const { body } = await httpGet(gateway.adminPort, "/metrics");
+    return Number(new RegExp(`^beamgate_wait_seconds_total{waited_for="${kind}"} (.+)`, "m").exec(body)[1]);
+  };
+  await eventually(async () => (await waited("boot")) > 0.5, "the calls wait for the boot");
+  await each(async (write, user) => {
+    for (const value of hasChannel(user) ? [3] : [1, 2, 3]) assert.ok(await write("none", value), user);
+    assert.equal(await write("sync", 4), false, user);
+    assert.deepEqual(notesOf(user), [0]);
+  });
+
+  fs.writeFileSync(file("gate"), "");
+  await each(async (write, user) => {
+    await eventually(() => write("sync", 4), "the confirmed write succeeds");
+    assert.deepEqual(notesOf(user), [0, 1, 2, 3, 4], user);
+  });
+  assert.ok((await waited("any_node")) > 0);
+  await gateway.waitLine(/msg="request".* waited_ms=\d+\.\d waited_for=(boot|earlier_calls)/);
+  assert.match(
+    (await httpGet(withWorkers.adminPort, "/metrics")).body,
+    /^beamgate_request_wait_seconds_total{service="notes",request_type="none"} \d/m,
+  );
+});
+
+it("a stop does not wait long for a service that is down, and counts the call as lost", async () => {
+  const write = await byChannel(gateway, "ed");
+  await loseNode(gateway);
+  assert.ok(await write("none", 1));
+  await gateway.stop();
+  assert.equal(gateway.exit.code, 0, gateway.log());
+  assert.match(gateway.log(), /acknowledged calls have found no node before the stop" lost=1 service="notes"/);
+});
+
+it("a worker that an upgrade replaces waits on", async () => {
+  const write = await byChannel(withWorkers, "flo");
+  for (const value of [1, 2]) assert.ok(await write("none", value));
+  const from = withWorkers.lines.length;
+  const upgrade = ctl(withWorkers, "upgrade");
+  await withWorkers.waitLine(/upgrade/, 60000, from);
+  node = await run.beam("notes");
+  await eventually(() => notesOf("flo").length === 2, "both writes have run");
+  assert.deepEqual(notesOf("flo"), [1, 2]);
+  assert.equal((await upgrade).code, 0);
+});
