@@ -11,7 +11,7 @@ function frame(type, flags, stream, payload = Buffer.alloc(0)) {
   return Buffer.concat([head, payload]);
 }
 
-// Gets the page by HTTP/2, and like a browser keeps the connection until the server ends it. It is written by hand,
+// Gets the page by HTTP/2, and like a browser keeps the connection. It is written by hand,
 // since 10,000 sessions of node:http2 would take a gigabyte.
 function visit(secureContext, port, target) {
   const socket = tls.connect({ host: "127.0.0.1", port, secureContext, ALPNProtocols: ["h2"] });
@@ -79,8 +79,17 @@ class Browsers {
   }
 
   // Opens more pages, and returns how many HTTP connections of the group are still open.
-  async open(count) {
-    this.child.send(count, () => {});
+  open(count) {
+    return this.ask({ count });
+  }
+
+  // Ends the HTTP connections, and keeps the sockets.
+  endConnections() {
+    return this.ask({ count: 0, ends: true });
+  }
+
+  async ask(message) {
+    this.child.send(message, () => {});
     const failed = this.ended.then(() => assert.fail("the browsers have failed"));
     return (await Promise.race([once(this.child, "message"), failed]))[0];
   }
@@ -92,7 +101,8 @@ class Browsers {
 
 if (require.main === module) {
   const [browse, connections] = [browser(JSON.parse(process.argv[2])), []];
-  process.on("message", async (count) => {
+  process.on("message", async ({ count, ends }) => {
+    if (ends) for (const connection of connections) connection.end();
     connections.push(...(await many(count, browse)));
     process.send(connections.filter(({ destroyed }) => !destroyed).length);
   });

@@ -1,7 +1,7 @@
 // `make bench ONLY=pages` measures the pages of a real Phoenix application behind beamgate, behind nginx and, if it is
 // installed, behind Caddy. `make phoenix` builds the application, and h2load makes the load. ROUNDS=5 sets the rounds,
 // BROWSERS=10000 the open pages, and PART=page runs only the parts that match. BEAMGATE_RELEASE names the program
-// of an earlier release, with which a page is compared too.
+// of an earlier release, which is measured too.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile, spawn } = require("node:child_process");
@@ -28,6 +28,8 @@ const QUIET = "+sbwt none +sbwtdcpu none +sbwtdio none"; // Busy waiting would c
 const PAGE = "/about?as=ann";
 const FILE_MB = 20;
 const HIBERNATED_MS = 17000; // A LiveView hibernates after 15 s.
+const IDLE_MS = 3000; // The gateway gives some memory back after 2 s.
+const KEEP_S = 3600; // Each front keeps an idle connection until its client ends it.
 const RELEASE = process.env.BEAMGATE_RELEASE;
 const OTHERS = ["nginx", "caddy"].filter(server);
 
@@ -43,22 +45,22 @@ function cpuUs(child) {
 
 // ---- the application and its fronts ----
 
-const startBeamgate = ({ run, pair }, port, secure, more, binary) =>
+const startBeamgate = ({ run, pair }, port, secure, binary) =>
   run.gateway(
     `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
-listen: {port: ${port}}
+listen: {port: ${port}, http2_idle_ms: ${KEEP_S * 1000}}
 listeners: [{port: ${secure}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}]
-applications: [{nodes: [app@127.0.0.1], pages: true${more}}]
+applications: [{nodes: [app@127.0.0.1], endpoint: DemoWeb.Endpoint, pages: true, asset_cache: true}]
 limits: {connects_per_s_per_address: 1000000, max_connections_per_address: 100000, max_connections_per_user: 100000}
 `,
-    { wait: false, name: `beamgate${port}`, binary },
+    { wait: false, name: `beamgate${port}`, binary, defaults: "newest" },
   );
 
 // Each front has a plain port, and one with TLS and HTTP/2. None buffers a body or writes an access log. nginx serves
 // assets from disk.
 const FRONTS = {
-  beamgate: (world, port, secure) => startBeamgate(world, port, secure, ", asset_cache: true"),
-  release: (world, port, secure) => startBeamgate(world, port, secure, "", RELEASE),
+  beamgate: startBeamgate,
+  release: (world, port, secure) => startBeamgate(world, port, secure, RELEASE),
   nginx: ({ run, pair, own }, port, secure) =>
     startNginx(
       run,
@@ -70,7 +72,7 @@ http { upstream app { server 127.0.0.1:${own.port}; keepalive 64; keepalive_requ
     proxy_http_version 1.1; proxy_set_header Host $host; proxy_set_header X-Forwarded-For $remote_addr;
     proxy_set_header X-Forwarded-Proto $scheme; proxy_set_header Upgrade $http_upgrade;
     proxy_set_header Connection $connection_upgrade; proxy_buffering off; proxy_request_buffering off;
-    proxy_read_timeout 600s;
+    proxy_read_timeout 600s; keepalive_timeout ${KEEP_S}s;
     location /assets { root ${run.dir}; gzip_static on; sendfile on; expires 1y; }
     location /live { proxy_pass http://app; }
     location / { proxy_pass http://app; proxy_buffer_size 64k; proxy_buffers 4 64k; client_body_buffer_size 64k; } } }`,
@@ -193,13 +195,13 @@ async function cpu(world) {
 
 const VISITS = [
   { what: "a first visit", budgets: { nginx: 0.9, own: 0.9 } },
-  { what: "a first visit, TLS", secure: true, budgets: { nginx: 0.95, own: 0.7 } },
+  { what: "a first visit, TLS", secure: true, budgets: { nginx: 0.65, own: 0.7 } },
 ];
 
 // Ten visitors come at a time. Front and node count together.
 async function visits(world) {
   const context = tls.createSecureContext({ ca: world.ca });
-  const fronts = world.fronts.filter(({ name }) => ["beamgate", "nginx"].includes(name));
+  const fronts = world.fronts.filter(({ name }) => ["beamgate", "nginx", "release"].includes(name));
   const targets = [...fronts, { name: "own", ...world.own }];
   for (const { what, secure, budgets } of VISITS.filter((each) => PART.test(each.what))) {
     const of = await inTurns(targets, async (to, share) => {
@@ -213,7 +215,7 @@ async function visits(world) {
     const ms = (name, part) => (of((r) => r[name][part]) / 1000).toFixed(1);
     const ratio = (name) => of((r) => both(r.beamgate) / both(r[name]));
     const times = targets.map(({ name }) => `${name} ${ms(name, "front")} + ${ms(name, "node")} ms`);
-    const verdicts = targets.slice(1).map(({ name }) => `to ${name} ${verdict(ratio(name), budgets[name])}`);
+    const verdicts = targets.slice(1).map(({ name }) => `to ${name} ${verdict(ratio(name), budgets[name] ?? 1)}`);
     console.log(`  ${what}, front + node: ${times.join(", ")}\n    ${verdicts.join(", ")}`);
   }
 }
@@ -251,44 +253,64 @@ async function roundTrip({ own, fronts: [gateway] }) {
 
 // ---- memory ----
 
+const kb = (bytes) => `${(bytes / 1000).toFixed(1)} KB`;
+const within = (bytes, budget) => `${kb(bytes)} (budget ${kb(budget)}${bytes > budget ? ": MISSED" : ""})`;
+
 async function idleConnections({ ca, fronts }) {
   const context = tls.createSecureContext({ ca });
   const count = 1000 * SHARE;
   const bytes = {};
   for (const { name, child, secure } of fronts) {
     const first = await many(25, () => visit(context, secure, PAGE));
+    await sleep(IDLE_MS);
     const before = resident(child);
     const sockets = await many(count, () => visit(context, secure, PAGE));
+    await sleep(IDLE_MS);
     bytes[name] = (resident(child) - before) / count;
     for (const socket of [...first, ...sockets]) socket.destroy();
   }
-  const sizes = fronts.map(({ name }) => `${name} ${(bytes[name] / 1000).toFixed(1)} KB`);
-  console.log(`  an idle HTTP/2 connection: ${sizes.join(", ")}`);
+  const others = fronts.slice(1).map(({ name }) => `${name} ${kb(bytes[name])}`);
+  console.log(`  an idle HTTP/2 connection: beamgate ${within(bytes.beamgate, 28000)}, ${others.join(", ")}`);
   if (bytes.caddy) console.log(`    to caddy ${verdict(bytes.beamgate / bytes.caddy, 1)}`);
 }
 
-// Returns what the open pages add to the node's memory in use and to the fronts' resident memory. The groups of
-// browsers take the fronts in turn.
+// Returns what an open page adds to the node's memory in use and to the fronts' resident memory: while its HTTP/2
+// connection is kept, and when that has ended. The groups of browsers take the fronts in turn.
 async function openPages({ ca, call, fronts }) {
   const page = await httpGet(fronts[0].port, PAGE);
   const ports = Array.from({ length: GROUPS }, (_, i) => fronts[i % fronts.length].secure);
   const groups = ports.map((port) => new Browsers(ca, port, PAGE, page));
   const inFronts = () => fronts.reduce((sum, { child }) => sum + resident(child), 0);
   const memory = async () => [Number(await call(":erlang, :memory, [:total]")), inFronts()];
+  const each = Math.floor(BROWSERS / GROUPS);
   try {
     for (const group of groups) await group.open(1); // The first makes the node load code.
     const before = await memory();
-    for (const group of groups) await group.open(BROWSERS / GROUPS);
-    await sleep(HIBERNATED_MS);
-    const [node, own] = (await memory()).map((bytes, i) => (bytes - before[i]) / 1e6);
-    let idle = 0;
-    for (const group of groups) idle += await group.open(0);
-    const sizes = `node ${node.toFixed(0)} MB, ${fronts[0].name} ${own.toFixed(0)} MB`;
-    console.log(`    ${sizes}, ${(((node + own) * 1000) / BROWSERS).toFixed(1)} KB each; ${idle} idle connections`);
-    return node + own;
+    const atRest = async (when, connections) => {
+      await sleep(HIBERNATED_MS);
+      const [node, front] = (await memory()).map((bytes, i) => (bytes - before[i]) / (each * GROUPS));
+      for (const group of groups) assert.equal(await group.open(0), connections, "HTTP/2 connections are open");
+      console.log(`    ${fronts[0].name}, HTTP/2 ${when}: node ${kb(node)} + ${kb(front)} = ${kb(node + front)}`);
+      return { node, front };
+    };
+    for (const group of groups) await group.open(each);
+    const kept = await atRest("kept", each + 1);
+    for (const group of groups) await group.endConnections();
+    return { kept, ended: await atRest("ended", 0) };
   } finally {
     for (const group of groups) group.close();
   }
+}
+
+async function liveViews() {
+  const behind = (names) => withWorld(names, openPages, { HIBERNATE_AFTER: "5000" });
+  console.log(`  each of ${BROWSERS} idle LiveViews with TLS, with a Bandit that hibernates:`);
+  const ours = await behind(["beamgate"]);
+  if (RELEASE) await behind(["release"]);
+  const theirs = await behind(Array(GROUPS).fill("nginx"));
+  const ratio = (when) => both(ours[when]) / both(theirs[when]);
+  console.log(`    beamgate alone, HTTP/2 ended: ${within(ours.ended.front, 20000)}`);
+  console.log(`    together, to nginx: ended ${verdict(ratio("ended"), 0.4)}, kept ${verdict(ratio("kept"), 0.75)}`);
 }
 
 async function main() {
@@ -299,13 +321,7 @@ async function main() {
     await visits(world);
     if (PART.test("a round trip")) await roundTrip(world);
   });
-  if (!PART.test("LiveViews")) return;
-  console.log(`  ${BROWSERS} open LiveView pages with TLS, ${HIBERNATED_MS / 1000} s after the last has opened:`);
-  const ours = await withWorld(["beamgate"], openPages);
-  const theirs = await withWorld(Array(GROUPS).fill("nginx"), openPages);
-  console.log(`    together, to the node behind nginx ${verdict(ours / theirs, 0.5)}`);
-  const tuned = await withWorld(Array(GROUPS).fill("nginx"), openPages, { HIBERNATE_AFTER: "5000" });
-  console.log(`    together, to a node behind nginx whose Bandit hibernates ${(ours / tuned).toFixed(2)}`);
+  if (PART.test("LiveViews")) await liveViews();
 }
 
 main().catch((e) => {

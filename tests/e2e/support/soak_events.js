@@ -271,6 +271,11 @@ class Events {
     return Promise.all([...rare, ...times(2, () => this.lane(FREQUENT, newRandom(), true))]);
   }
 
+  // These leave each gateway's processes alive.
+  runFrequent(newRandom) {
+    return Promise.all(times(2, () => this.lane(FREQUENT, newRandom(), true)));
+  }
+
   toString() {
     const lines = this.log.slice(-8).map(({ at, name }) => `  ${at} ${name}`);
     const list = (names) => [...names].join("; ");
