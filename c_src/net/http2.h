@@ -9,6 +9,7 @@
 #ifndef BEAMGATE_HTTP2_H
 #define BEAMGATE_HTTP2_H
 
+#include "http2_memory.h"
 #include "http_internal.h"
 
 enum {
@@ -18,11 +19,9 @@ enum {
     HTTP2_BATCH = 5 * TLS_RECORD_MAX /* size of one write: a whole read from a node, with the heads of its frames */
 };
 
-struct nghttp2_session;
-struct nghttp2_session_callbacks;
-
 struct http2 {
     struct nghttp2_session *session;
+    struct http2_memory memory;
     struct http_exchange *own; /* of the connection */
     struct list streams;       /* all of them */
     struct list waiting;       /* streams whose head is complete, until they may start */

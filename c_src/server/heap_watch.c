@@ -6,13 +6,15 @@
  */
 #include "heap_watch.h"
 
+#include "base/side_heap.h"
+
 enum { CROWD_MIN = 100, PIECE_US = 1000 };
 
 static void on_piece(struct timer *t)
 {
     struct heap_watch *w = container_of(t, struct heap_watch, timer);
     const uint64_t until_us = clock_now_us() + PIECE_US;
-    while (heap_trim_step(&w->trim))
+    while (side_heap_trim_step() || heap_trim_step(&w->trim))
         if (clock_now_us() >= until_us && timer_arm_in(w->timers, t, 0) == BG_OK)
             return;
 }

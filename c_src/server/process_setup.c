@@ -9,6 +9,7 @@
 #include <uv.h>
 
 #include "base/text.h"
+#include "codec/tls_memory.h"
 
 enum { POOL_THREADS = 4, POOL_THREADS_MAX = 1024, POOL_STACK_BYTES = 8 << 20, FIXED_STACKS_SINCE = 0x012d00 };
 
@@ -19,6 +20,7 @@ void process_prepare(void)
         if (fcntl(fd, F_GETFD) < 0 && open("/dev/null", fd == STDERR_FILENO ? O_WRONLY : O_RDONLY) < 0)
             break;
     (void)signal(SIGXFSZ, SIG_IGN);
+    tls_memory_start();
 }
 
 bool process_signal_repeats(void)

@@ -5,7 +5,7 @@
 #include "base/base.h"
 
 /* Opens /dev/null for missing standard descriptors, and makes a write beyond the limit on file sizes an error instead
- * of a signal. It is called before anything is opened. */
+ * of a signal. It also gives OpenSSL its allocator, so it is called before anything is opened or OpenSSL is used. */
 void process_prepare(void);
 /* Under a limit on address space, starts libuv's pool of threads, which would abort the process if it found no room
  * later. Returns BG_OK, or BG_ESYS with a text. */

@@ -61,7 +61,7 @@ struct conn {
     int fd;
     enum conn_failure failure; /* unless it is CONN_FINE, the owner has to close */
     uint64_t sent, received;   /* bytes that the kernel has taken, and given */
-    struct tls_session *tls;   /* NULL without TLS */
+    struct tls_session *tls;   /* NULL without TLS, and before the client's first bytes */
     bool shaking;              /* the TLS handshake is not done */
     bool eof;                  /* nothing follows what `in` holds */
     bool hung_up;              /* the client has ended its side, though not all may have been read */
@@ -69,9 +69,11 @@ struct conn {
     /* private from here on */
     bool ending, woken, calling, extended, has_borrowed;
     bool has_decrypted;
+    bool is_aside;        /* whether the TLS session lies in the side heap */
     bool end_seen, reset; /* what the poll has said of the client's end */
     struct list leaving;  /* while it waits for its turn among a crowd that leaves */
     enum limit deadline_limit;
+    struct tls_context *tls_context; /* NULL without TLS */
     size_t want;
     struct buf out; /* plaintext that waits, from out_at on */
     size_t out_at;

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <sys/resource.h>
 
+#include "base/side_heap.h"
 #include "functions/rules/breaker.h"
 #include "functions/rules/telemetry.h"
 #include "system/heap.h"
@@ -153,9 +154,10 @@ static void put_library(const struct diagnostics *d, struct buf *out)
 static void put_malloc(struct buf *out)
 {
     const struct heap_usage m = heap_usage();
+    const uint64_t used_bytes = m.used_bytes + side_heap_used_bytes();
     term_put_map(out, 6);
-    pair_uint(out, "heap_bytes", m.used_bytes + m.free_bytes);
-    pair_uint(out, "heap_used_bytes", m.used_bytes);
+    pair_uint(out, "heap_bytes", used_bytes + m.free_bytes);
+    pair_uint(out, "heap_used_bytes", used_bytes);
     pair_uint(out, "heap_free_bytes", m.free_bytes);
     pair_uint(out, "heap_free_blocks", m.free_blocks);
     pair_uint(out, "mapped_bytes", m.mapped_bytes);

@@ -15,6 +15,7 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
+#include "base/side_heap.h"
 #include "system/heap.h"
 
 struct observer *observer_new(const struct facts *facts, struct process_table *pt, struct cluster *c,
@@ -91,7 +92,7 @@ static void put_size(struct buf *b, const char *key, uint64_t bytes)
 struct observer_heap observer_heap(void)
 {
     struct heap_usage m = heap_usage();
-    uint64_t used = m.used_bytes + m.mapped_bytes, held = m.used_bytes + m.free_bytes + m.mapped_bytes;
+    uint64_t used = m.used_bytes + m.mapped_bytes + side_heap_used_bytes(), held = used + m.free_bytes;
     return (struct observer_heap){.used_bytes = used, .held_bytes = held > used ? held : used + 1};
 }
 

@@ -452,6 +452,18 @@ static void an_idle_connection_is_closed_early_in_spite_of_pings(void **state)
     assert_int_equal(heard(NGHTTP2_GOAWAY, 0).count, 2);
 }
 
+static void a_request_that_is_answered_at_once_begins_the_idle_time_anew(void **state)
+{
+    (void)state;
+    for (uint32_t id = 1; id < 7; id += 2) {
+        pass(6ULL * SECOND);
+        request(id, END | WHOLE, "GET", "/own", "");
+        flush();
+        assert_int_equal(heard(NGHTTP2_GOAWAY, 0).count, 0);
+        WAIT_FOR(heard(NGHTTP2_HEADERS, id).count);
+    }
+}
+
 static void the_idle_time_can_be_raised(void **state)
 {
     (void)state;
@@ -494,6 +506,7 @@ int main(void)
         CASE(a_connection_whose_response_is_under_way_does_not_give_way),
         CASE(a_request_that_the_last_goaway_refuses_never_starts),
         CASE(an_idle_connection_is_closed_early_in_spite_of_pings),
+        CASE(a_request_that_is_answered_at_once_begins_the_idle_time_anew),
         cmocka_unit_test_setup_teardown(the_idle_time_can_be_raised, greet_patiently, stop),
     };
     return cmocka_run_group_tests_name("http2", tests, NULL, NULL);
