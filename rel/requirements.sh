@@ -4,25 +4,26 @@
 set -u
 compiler=$1 erl_interface=$2 escript=$3
 
-if [ "$(uname -s)" != Linux ]; then
-    echo "beamgate builds on Linux only. Elsewhere, use the container: see docs/install.md." >&2
+system=$(uname -s)
+if [ "$system" != Linux ] && [ "$system" != Darwin ]; then
+    echo "beamgate builds on Linux and macOS only. Elsewhere, use the container: see docs/install.md." >&2
     exit 1
 fi
 
-# The columns are what is needed, and its package for apt-get, dnf, apk and pacman.
+# The columns are what is needed, and its package for apt-get, dnf, apk, pacman and brew. Apple has the compiler.
 packages='
-compiler      gcc,libc6-dev            gcc                  build-base,linux-headers gcc
-pkg-config    pkg-config               pkgconf              pkgconf                  pkgconf
-ei.h          erlang-dev               erlang-erl_interface erlang-dev               erlang
-escript       erlang-base              erlang-compiler      erlang                   erlang
-libwebsockets libwebsockets-dev        libwebsockets-devel  libwebsockets-dev        libwebsockets
-libuv         libuv1-dev               libuv-devel          libuv-dev                libuv
-jansson       libjansson-dev           jansson-devel        jansson-dev              jansson
-libcurl       libcurl4-openssl-dev     libcurl-devel        curl-dev                 curl
-libnghttp2    libnghttp2-dev           libnghttp2-devel     nghttp2-dev              libnghttp2
-libssl        libssl-dev               openssl-devel        openssl-dev              openssl
-zlib          zlib1g-dev               zlib-devel           zlib-dev                 zlib
-yaml-0.1      libyaml-dev              libyaml-devel        yaml-dev                 libyaml'
+compiler      gcc,libc6-dev        gcc                  build-base,linux-headers gcc           -
+pkg-config    pkg-config           pkgconf              pkgconf                  pkgconf       pkgconf
+ei.h          erlang-dev           erlang-erl_interface erlang-dev               erlang        erlang
+escript       erlang-base          erlang-compiler      erlang                   erlang        erlang
+libwebsockets libwebsockets-dev    libwebsockets-devel  libwebsockets-dev        libwebsockets libwebsockets
+libuv         libuv1-dev           libuv-devel          libuv-dev                libuv         libuv
+jansson       libjansson-dev       jansson-devel        jansson-dev              jansson       jansson
+libcurl       libcurl4-openssl-dev libcurl-devel        curl-dev                 curl          curl
+libnghttp2    libnghttp2-dev       libnghttp2-devel     nghttp2-dev              libnghttp2    libnghttp2
+libssl        libssl-dev           openssl-devel        openssl-dev              openssl       openssl@3
+zlib          zlib1g-dev           zlib-devel           zlib-dev                 zlib          zlib
+yaml-0.1      libyaml-dev          libyaml-devel        yaml-dev                 libyaml       libyaml'
 
 missing=
 command -v "${compiler%% *}" >/dev/null || missing="$missing compiler"
@@ -50,20 +51,28 @@ if nghttp2=$(pkg-config --variable=includedir libnghttp2 2>/dev/null) && [ -e "$
 fi
 [ -n "$missing" ] || exit 0
 
-# Prints the command $2 with the missing packages of column $1.
+# Prints the command $2 with the missing packages of column $1, if there are any.
 suggest() {
-    echo "$packages" | awk -v column="$1" -v line="    $2" -v missing="$missing " '
-        NF && index(missing, " " $1 " ") && !seen[$column]++ { gsub(",", " ", $column); line = line " " $column }
-        END { print line }'
+    echo "$packages" | awk -v column="$1" -v command="$2" -v missing="$missing " '
+        NF && $column != "-" && index(missing, " " $1 " ") && !seen[$column]++ { gsub(",", " ", $column); line = line " " $column }
+        END { if (line) print "    " command line }'
 }
 
 {
     echo "beamgate cannot be built without:$missing"
     echo "Install them with the line for your system:"
-    suggest 2 "apt-get install"
-    suggest 3 "dnf install"
-    suggest 4 "apk add"
-    suggest 5 "pacman -S"
+    if [ "$system" = Darwin ]; then
+        case $missing in *compiler*) echo "    xcode-select --install" ;; esac
+        suggest 6 "brew install"
+        case $missing in
+        *libcurl* | *zlib*) echo "If curl or zlib is still missing then, set PKG_CONFIG_PATH as brew says." ;;
+        esac
+    else
+        suggest 2 "apt-get install"
+        suggest 3 "dnf install"
+        suggest 4 "apk add"
+        suggest 5 "pacman -S"
+    fi
     case $missing in
     *ei.h*) echo "ei.h belongs to the Erlang whose erl is on the PATH. ERL_INTERFACE=FOLDER names another." ;;
     esac

@@ -64,11 +64,13 @@ defmodule Mix.Tasks.Beamgate do
   @spec exec([binary()], [binary()]) :: :error
   def exec(_arguments, _environment), do: :erlang.nif_error(:not_loaded)
 
+  # A port's program inherits the VM's standard input.
   @spec terminal?() :: boolean()
   defp terminal? do
-    case File.read_link("/proc/self/fd/0") do
-      {:ok, device} -> String.starts_with?(device, ["/dev/pts/", "/dev/tty", "/dev/console"])
-      {:error, _} -> false
+    port = Port.open({:spawn_executable, "/bin/sh"}, [:nouse_stdio, :exit_status, args: ["-c", "test -t 0"]])
+
+    receive do
+      {^port, {:exit_status, status}} -> status == 0
     end
   end
 
@@ -103,7 +105,7 @@ defmodule Mix.Tasks.Beamgate do
   defp compile_and_load(base) do
     compiler = System.find_executable("cc")
     headers = Path.join(:code.root_dir(), "usr/include")
-    options = ["-shared", "-fPIC", "-I", headers, "-o", base <> ".so", base <> ".c"]
+    options = Beamgate.Platform.nif_options() ++ ["-I", headers, "-o", base <> ".so", base <> ".c"]
 
     compiler != nil and File.write(base <> ".c", @exec_code) == :ok and
       match?({_, 0}, System.cmd(compiler, options, stderr_to_stdout: true)) and load(base)

@@ -2,6 +2,8 @@ defmodule Beamgate.Build do
   @moduledoc false
   # Builds the program from its sources. It does not depend on the Mix environment, so all of them share one folder.
 
+  alias Beamgate.Platform
+
   @sources ~w(Makefile c_src erl_src include rel)
   @toolchain_variables ~w(CC CFLAGS LDFLAGS ERL_INTERFACE ESCRIPT)
 
@@ -15,7 +17,7 @@ defmodule Beamgate.Build do
 
   @doc """
   Builds the program and copies it to `program`. `app` is the dependency's folder in the build path. An error says what
-  this machine lacks. It raises if the compiler fails.
+  this machine lacks. A failure of the compiler raises, but on macOS it is such an error too.
   """
   @spec run(Path.t(), Path.t(), Path.t()) :: :ok | {:error, String.t()}
   def run(sources, app, program) do
@@ -28,10 +30,20 @@ defmodule Beamgate.Build do
       File.mkdir_p!(Path.dirname(program))
       script = ~s(make -s -j#{System.schedulers_online()} BUILD=build all && cp build/beamgate "$0")
       {_, status} = locked(["/bin/sh", "-c", script, new], [into: IO.stream(:stdio, :line)] ++ make_options(folder))
-      if status != 0, do: Mix.raise("beamgate could not be built; the compiler's messages stand above.")
-      File.chmod!(new, 0o755)
-      File.rename!(new, program)
+      if status == 0, do: install(new, program), else: failure()
     end
+  end
+
+  @spec install(Path.t(), Path.t()) :: :ok
+  defp install(new, program) do
+    File.chmod!(new, 0o755)
+    File.rename!(new, program)
+  end
+
+  @spec failure() :: {:error, String.t()}
+  defp failure do
+    text = "beamgate could not be built; the compiler's messages stand above."
+    if Platform.experimental?(), do: {:error, text <> " On macOS it is experimental."}, else: Mix.raise(text)
   end
 
   @doc """
@@ -64,18 +76,13 @@ defmodule Beamgate.Build do
   # The linker strips the program, since a cross build's strip has an unknown name.
   @spec make_options(Path.t()) :: keyword()
   defp make_options(folder) do
-    env = [{"CFLAGS", System.get_env("CFLAGS", "-O2")}, {"LDFLAGS", "-s " <> System.get_env("LDFLAGS", "")}]
+    ldflags = Platform.strip_flags() <> System.get_env("LDFLAGS", "")
+    env = [{"CFLAGS", System.get_env("CFLAGS", "-O2")}, {"LDFLAGS", ldflags}]
     [cd: folder, env: env, stderr_to_stdout: true]
   end
 
   @spec check_system() :: :ok | {:error, String.t()}
-  defp check_system do
-    cond do
-      :os.type() != {:unix, :linux} -> {:error, "beamgate builds on Linux only. Elsewhere, use its container."}
-      !System.find_executable("make") -> {:error, "beamgate is built with make. Install the packages make and gcc."}
-      true -> :ok
-    end
-  end
+  defp check_system, do: if(obstacle = Platform.build_obstacle(), do: {:error, obstacle}, else: :ok)
 
   # make runs in a folder of links, because it cannot handle paths with spaces and the sources may be read-only. Another
   # build may be using a link, so it is replaced in one step.

@@ -9,7 +9,7 @@ defmodule Mix.Tasks.Compile.Beamgate do
   If `BEAMGATE_PROGRAM` names a ready program, by its path or a name on the PATH, nothing is built.
 
   A machine that lacks what the build needs gets one warning, so that the application still compiles there. On such a
-  machine, `mix beamgate` and `mix release` fail.
+  machine, `mix beamgate` and `mix release` fail. On macOS, any failure of the build is treated so.
   """
   use Mix.Task.Compiler
 

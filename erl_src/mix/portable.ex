@@ -2,6 +2,8 @@ defmodule Beamgate.Portable do
   @moduledoc false
   # The built programs of the Hex package. The sources from git have none.
 
+  alias Beamgate.Platform
+
   @folders %{"x86_64" => "amd64", "aarch64" => "arm64"}
   @elf_machines %{62 => "x86_64", 183 => "aarch64"}
 
@@ -14,7 +16,7 @@ defmodule Beamgate.Portable do
     cond do
       not File.dir?(Path.join(sources, "programs")) -> :none
       Mix.target() != :host -> {:error, "They are not for the Mix target #{Mix.target()}."}
-      :os.type() != {:unix, :linux} or system =~ "musl" -> {:error, "They are for Linux with glibc, not #{system}."}
+      Platform.current() != :linux or system =~ "musl" -> {:error, "They are for Linux with glibc, not #{system}."}
       program == nil -> {:error, "They are for amd64 and arm64, not #{system}."}
       true -> {:ok, program}
     end
@@ -45,7 +47,7 @@ defmodule Beamgate.Portable do
          {:ok, <<"\dELF", 2, 1, _::binary-size(12), code::little-16, rest::binary>>} <-
            File.open(Path.join(erts, "bin/beam.smp"), [:read], &IO.binread(&1, 4096)),
          machine = @elf_machines[code],
-         true <- machine != own_machine() or :os.type() != {:unix, :linux} do
+         true <- machine != own_machine() or Platform.current() != :linux do
       program = if String.contains?(rest, "/ld-linux"), do: path(sources, machine)
       program || Mix.shell().error("warning: bin/beamgate is for this machine, and will not run beside #{erts}")
       program

@@ -29,7 +29,8 @@ defmodule Beamgate.Test do
 
   ## macOS and Windows
 
-  The gateway runs on Linux. Elsewhere, `start!/1` excludes the tests that have the tag `:beamgate`, and says so.
+  On macOS the gateway is experimental, and runs only with `macos: true`. Without that, and on Windows, `start!/1`
+  excludes the tests that have the tag `:beamgate`, and says so.
 
   ## The test VM
 
@@ -51,6 +52,7 @@ defmodule Beamgate.Test do
           | {:config, keyword()}
           | {:channel, keyword()}
           | {:program, Path.t()}
+          | {:macos, boolean()}
 
   @type call_option ::
           {:user, String.t() | integer() | nil}
@@ -101,10 +103,11 @@ defmodule Beamgate.Test do
       Without a file and `defaults`, the newest defaults apply.
     * `:channel` - options of the channel, such as `[require_verified_user_id: false]`.
     * `:program` - the path of a `beamgate` program, in place of the one that Mix has built.
+    * `:macos` - `true` runs the gateway on macOS too. If it does not start there, this function raises, as on Linux.
   """
   @spec start!([start_option()]) :: :ok
   def start!(options) do
-    options |> Keyword.validate!([:services, :program, :file, config: [], channel: []]) |> Gateway.start!()
+    options |> Keyword.validate!([:services, :program, :file, :macos, config: [], channel: []]) |> Gateway.start!()
   end
 
   @doc "Stops the gateway before the VM ends. The VM keeps its name."

@@ -4,6 +4,7 @@ defmodule Beamgate.Test.Gateway do
 
   use GenServer
 
+  alias Beamgate.Platform
   alias Beamgate.Test.{Callers, Config, ConfigFile, Distribution, Json, Log}
   alias Mix.Tasks.Compile.Beamgate, as: Compiler
 
@@ -45,7 +46,7 @@ defmodule Beamgate.Test.Gateway do
       do: raise(ArgumentError, "name the services, as in [services: [MyApp.Users, shop: MyApp.Supporter]]")
 
     options = Keyword.update!(options, :services, fn services -> Enum.map(services, &named!/1) end)
-    if can_run?(), do: launch!(options), else: exclude_tests()
+    if obstacle = Platform.test_obstacle(options), do: exclude_tests(obstacle), else: launch!(options)
   end
 
   @spec named!(term()) :: {atom() | String.t(), Beamgate.Test.supporter()}
@@ -58,14 +59,11 @@ defmodule Beamgate.Test.Gateway do
     {module.__exposed__(:description).name, module}
   end
 
-  @spec can_run?() :: boolean()
-  defp can_run?, do: :os.type() == {:unix, :linux}
-
-  @spec exclude_tests() :: :ok
-  defp exclude_tests do
+  @spec exclude_tests(String.t()) :: :ok
+  defp exclude_tests(obstacle) do
     excluded = Enum.uniq([:beamgate | List.wrap(Application.get_env(:ex_unit, :exclude))])
     Application.put_env(:ex_unit, :exclude, excluded, persistent: true)
-    IO.puts("beamgate runs on Linux only, so the tests with the tag :beamgate are excluded.")
+    IO.puts("#{obstacle}, so the tests with the tag :beamgate are excluded.")
   end
 
   @doc "Starts the gateway or raises. Each service has its name."
@@ -105,11 +103,15 @@ defmodule Beamgate.Test.Gateway do
   @doc "Returns what a client needs. It raises unless the gateway serves."
   @spec info!() :: info()
   def info! do
-    unless can_run?(),
-      do: raise("beamgate runs on Linux only. Exclude this test here, by `use Beamgate.Test` or `@tag :beamgate`")
+    (Process.whereis(__MODULE__) && GenServer.call(__MODULE__, :info, :infinity)) || raise why_none()
+  end
 
-    (Process.whereis(__MODULE__) && GenServer.call(__MODULE__, :info, :infinity)) ||
-      raise "no gateway runs. Start it in test/test_helper.exs, with Beamgate.Test.start!/1"
+  @spec why_none() :: String.t()
+  defp why_none do
+    case Platform.test_obstacle([]) do
+      nil -> "no gateway runs. Start it in test/test_helper.exs, with Beamgate.Test.start!/1"
+      obstacle -> "no gateway runs. #{obstacle}. Exclude this test here, by `use Beamgate.Test` or `@tag :beamgate`"
+    end
   end
 
   @doc "The supporter that the gateway pulls."

@@ -84,15 +84,20 @@ it("serves several VMs at once, with and without names of their own", async () =
   await leavesNothing();
 });
 
-it("runs all other tests on macOS, and says that it excludes those of the gateway", async () => {
-  const onMac = path.join(run.dir, "mac");
+// Returns a copy of the project, whose dependency takes the system for macOS.
+function copyForMac(name) {
+  const onMac = path.join(run.dir, name), file = "vendor/beamgate/erl_src/mix/platform.ex";
   fs.cpSync(project, onMac, { recursive: true });
-  const sources = path.join(onMac, "vendor/beamgate/erl_src/mix");
-  for (const name of fs.readdirSync(sources, { recursive: true }).filter((file) => file.endsWith(".ex"))) {
-    const text = fs.readFileSync(path.join(sources, name), "utf8");
-    write(sources, name, text.replaceAll(":os.type()", "Function.identity({:unix, :darwin})"));
-  }
-  fs.rmSync(path.join(onMac, "test/calls_test.exs"));
+  const text = fs.readFileSync(path.join(onMac, file), "utf8");
+  write(onMac, file, text.replace(":os.type()", "Function.identity({:unix, :darwin})"));
+  return onMac;
+}
+
+it("on macOS runs all other tests after a failed build, and the gateway's only when the project asks", async () => {
+  const onMac = copyForMac("mac");
+  write(onMac, "vendor/beamgate/Makefile", "VERSION := 0.0.0\nrequirements:\nall:\n\tfalse\n");
+  fs.rmSync(path.join(onMac, "test"), { recursive: true });
+  write(onMac, "test/test_helper.exs", `ExUnit.start()\n${START}\n`);
   write(onMac, "test/start_test.exs", `defmodule GatewayTest do
       use ExUnit.Case
       use Beamgate.Test
@@ -105,8 +110,24 @@ it("runs all other tests on macOS, and says that it excludes those of the gatewa
       test "stays excluded", do: flunk()
     end`);
   const printed = await output(start(run, "mix test --exclude slow", { cwd: onMac, env }), 300000);
-  assert.equal(printed.match(/runs on Linux only/g).length, 1);
+  assert.match(printed, /could not be built.*experimental.\nThe application is compiled without the gateway/);
+  assert.equal(printed.match(/runs only with macos: true/g).length, 1);
   assert.match(printed, /^[13] tests?, 0 failures.* \(?2 excluded/m);
+
+  write(onMac, "test/test_helper.exs", `ExUnit.start()\n${START.replace(")", ", macos: true)")}\n${CALL}\n`);
+  fs.rmSync(path.join(onMac, "test/start_test.exs"));
+  write(onMac, "test/no_test.exs", "");
+  const failing = start(run, "mix test", { cwd: onMac, env });
+  assert.equal((await failing.exited).code, 1);
+  assert.match(failing.log(), /\(Mix\) beamgate could not be built/);
+  const ready = start(run, "mix test", { cwd: onMac, env: { ...env, BEAMGATE_PROGRAM: BINARY } });
+  assert.match(await output(ready, 300000), /^\{:ok, 1\}$/m);
+});
+
+it("passes the self-test", async () => {
+  const task = start(run, "mix beamgate.self_test", { cwd: project, env: { ...env, ERL_EPMD_PORT: run.epmdPort } });
+  assert.match(await output(task, 300000), /^result +passed$/m);
+  await leavesNothing();
 });
 
 it("takes the program that BEAMGATE_PROGRAM names, and fails on Linux without one", async () => {
