@@ -56,8 +56,9 @@ Q := $(if $(V),,@)
 CFLAGS ?= $(if $(SANITIZE),-O1,-O2) $(DEBUG_INFO)
 WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith -Wwrite-strings \
         -Wformat=2 -Wno-format-zero-length -Wvla -Wimplicit-fallthrough -Wconversion -Wno-sign-conversion $(if $(WERROR),-Werror)
+MACOS_CFLAGS := -include c_src/system/macos.h
 ifeq ($(SYSTEM),macos)
-SYSTEM_CFLAGS := -include c_src/system/macos.h
+SYSTEM_CFLAGS := $(MACOS_CFLAGS)
 else
 SYSTEM_CFLAGS := -fstack-clash-protection -fPIE
 SYSTEM_LDFLAGS := -pie -Wl,-z,relro,-z,now
@@ -136,6 +137,7 @@ UNITDIR ?= $(PREFIX)/lib/systemd/system
 DOCDIR := $(DESTDIR)$(PREFIX)/share/doc/beamgate
 EXAMPLES := beamgate.yml kubernetes.yml kubernetes-app.yml fly.toml fly-separate.toml compose.yml alerts.yml grafana.json
 install: $(BUILD)/beamgate ## install program, manual, completion, unit and example (PREFIX=/usr/local DESTDIR=)
+	$(if $(filter macos,$(SYSTEM)),$(error make install is for Linux. On macOS, copy $< to a folder of your PATH))
 	install -D -m 755 $(BUILD)/beamgate $(DESTDIR)$(BINDIR)/beamgate
 	install -D -m 644 rel/beamgate.1 $(DESTDIR)$(MANDIR)/beamgate.1
 	install -D -m 644 rel/beamgate-ctl.1 $(DESTDIR)$(MANDIR)/beamgate-ctl.1
@@ -167,7 +169,7 @@ define HELP_GROUPS
 Every day: all demo test unit e2e format clean help
 Before a commit: check lint-new layers tidy citations
 Single checks: cli valgrind sim torture fuzz fuzz-seeds fuzz-e2e soak lint cppcheck
-Real peers and long runs: test-more phoenix phoenix-gen-api phoenix-record workers deploys page-ports interop observer observer-clicks systemd debian13 arm64 musl
+Real peers and long runs: test-more phoenix phoenix-gen-api phoenix-record workers deploys page-ports interop observer observer-clicks systemd debian13 arm64 musl posix macos
 Measuring: bench bench-codec bench-scale observer-load observer-soak
 Installing and releasing: install uninstall portable deb package release record-release
 endef

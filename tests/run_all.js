@@ -101,7 +101,13 @@ const MORE = [
       run: `make fuzz FUZZ_SECONDS=${process.env.FUZZ_SECONDS || 3}`, read: fuzzers("make fuzz"),
     },
     { name: "musl", what: "the sources against musl's headers", run: "make musl" },
+    { name: "macos", what: "the sources against the headers of macOS", run: "make macos", read: checks },
   ],
+  { name: "posix-unit", what: "unit tests of the portable forms, which macOS uses", ...unit("make unit SYSTEM=posix") },
+  {
+    name: "posix-e2e", what: "the end-to-end files that need no workers, and the soak, on the portable forms",
+    prepare: "make SYSTEM=posix WERROR=1 test-build", ...e2e("@posix", 3, { BEAMGATE: "build/gcc-posix/beamgate" }),
+  },
   {
     name: "e2e-more", what: "slow files, and cases that need root, servers or earlier releases",
     prepare: "make released && make package", ...e2e("@slow @again", 3, { E2E_TIMEOUT: "900", SEED: FRESH_SEED }),

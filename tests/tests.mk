@@ -59,7 +59,7 @@ $(BUILD)/unit/%.o: tests/unit/%.c $(BUILD)/toolchain
 	$(Q)$(CC) $(ALL_CFLAGS) -O0 -U_FORTIFY_SOURCE -Wno-missing-prototypes $(TEST_CFLAGS) -MMD -MP -c -o $@ $<
 
 # A hundred programs are linked here, by LLVM's linker in a fifth of the time.
-UNIT_LD := $(if $(shell command -v ld.lld),-fuse-ld=lld)
+UNIT_LD := $(if $(shell command -v ld.lld 2>/dev/null),-fuse-ld=lld)
 
 $(BUILD)/unit/%: $(BUILD)/unit/%.o $(BUILD)/libbeamgate.a
 	$(Q)$(CC) $(LDFLAGS_ALL) $(UNIT_LD) -o $@ $< $(BUILD)/libbeamgate.a $(LIBS) -lcmocka
@@ -261,7 +261,7 @@ observer-clicks: all erl_src ## clicks through the real Observer for MINUTES=10,
 
 # ---- Other systems and machines
 
-.PHONY: systemd arm64 musl debian13
+.PHONY: systemd arm64 musl posix macos debian13
 
 systemd: deb erl_src ## the Debian package in a booted systemd, from installation to purge (root)
 	$(Q)sh tests/systemd/run.sh $(DEB)
@@ -272,6 +272,14 @@ arm64: erl_src ## cross-build the portable program for arm64; run the unit tests
 musl: ## check that the sources compile against musl's headers
 	$(Q)sh tests/machines/musl.sh $(BASE_CFLAGS) $(WARN) -- $(SRC)
 
+posix: ## the unit tests, the end-to-end files that need no workers, and the soak, with SYSTEM=posix
+	$(Q)$(MAKE) --no-print-directory SYSTEM=posix unit
+	$(Q)$(MAKE) --no-print-directory SYSTEM=posix e2e T=@posix
+
+macos: $(BUILD)/node_code.c ## check that the sources compile for Apple silicon, with zig from conda-forge
+	$(Q)sh tests/machines/macos.sh $(BASE_CFLAGS) $(WARN) $(HARDEN) $(MACOS_CFLAGS) -- \
+		$(filter-out c_src/system/%,$(SRC)) $(SYSTEM_SRC_macos) $<
+
 debian13: ## build, package and test the last commit in a Debian 13 tree (root; ONLY="unit e2e", or T=auth for e2e files)
 	$(Q)T="$(T)" sh tests/interop/debian13_test.sh $(VERSION)
 
@@ -279,8 +287,9 @@ debian13: ## build, package and test the last commit in a Debian 13 tree (root; 
 
 .PHONY: layers arg-types citations tidy cppcheck lint lint-new format
 
-layers: all $(OTHER_OBJ) ## check that a file includes and calls only its own or lower layers, and that pure code needs no event loop
+layers: all $(OTHER_OBJ) ## check that a file includes and calls only its own or lower layers, that pure code needs no event loop, and that only c_src/system needs Linux
 	$(Q)sh tests/layers.sh "$(LAYERS)" "$(PURE)" $(BUILD)
+	$(Q)sh tests/system_calls.sh $(BUILD)
 
 arg-types: ## check that an incomplete argument type does not compile
 	$(Q)sh tests/arg_types.sh $(CC) $(ALL_CFLAGS)

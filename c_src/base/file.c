@@ -111,7 +111,7 @@ struct slice file_set_find(struct slice files, const char *name)
 static int copy_out(struct slice content, const struct head *h, size_t max, struct buf *out, struct stat *st,
                     struct err *e)
 {
-    *st = (struct stat){.st_mode = h->mode, .st_uid = h->uid, .st_gid = h->gid, .st_size = (off_t)content.len};
+    *st = (struct stat){.st_mode = (mode_t)h->mode, .st_uid = h->uid, .st_gid = h->gid, .st_size = (off_t)content.len};
     if (content.len > max)
         return err_set(e, BG_ELIMIT, 0, "it is larger than %zu bytes", max);
     if (!buf_reserve(out, content.len + 1))

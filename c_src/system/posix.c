@@ -147,9 +147,10 @@ struct process_memory system_memory(void)
     return (struct process_memory){.resident_bytes = uv_resident_set_memory(&resident) == 0 ? resident : 0};
 }
 
+/* Observer divides by the used bytes. */
 struct heap_usage heap_usage(void)
 {
-    return (struct heap_usage){0};
+    return (struct heap_usage){.used_bytes = system_memory().resident_bytes};
 }
 
 void heap_return_large_blocks(void)

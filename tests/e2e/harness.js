@@ -22,6 +22,10 @@ const atLast = (ms) => Math.max(patience(ms), 60000);
 // With E2E_WORKERS=3 every gateway has so many workers, unless its configuration says otherwise.
 const WORKERS = Number(process.env.E2E_WORKERS || 0);
 
+// Whether the program was built with SYSTEM=posix. A case that needs more, such as workers, has `skip: LINUX_ONLY`.
+const POSIX = path.dirname(BINARY).endsWith("-posix");
+const LINUX_ONLY = POSIX && "the portable forms lack this: run it without SYSTEM=posix";
+
 // Upper bounds on time are checked only with TIMED=1, which says that the test has the machine to itself.
 const TIMED = Boolean(process.env.TIMED);
 
@@ -467,4 +471,4 @@ function withRequests(text, setting) {
 // Returns the configuration with the errors of PhoenixGenApi, for tests that compare with that library's frames.
 const untypedErrors = (text) => withRequests(text, "typed_errors: false");
 
-module.exports = { BINARY, BeamNode, Child, ROOT, Run, TIMED, WORKERS, atLast, config, ctl, eventually, freePort, httpGet, linesOf, newestDefaults, patience, promptly, sleep, untypedErrors, within };
+module.exports = { BINARY, BeamNode, Child, LINUX_ONLY, POSIX, ROOT, Run, TIMED, WORKERS, atLast, config, ctl, eventually, freePort, httpGet, linesOf, newestDefaults, patience, promptly, sleep, untypedErrors, within };

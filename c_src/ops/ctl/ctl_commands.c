@@ -23,6 +23,7 @@
 #include "ops/diagnostics/diagnostics.h"
 #include "ops/facts/fact_json.h"
 #include "ops/facts/facts.h"
+#include "system/system.h"
 
 static struct slice option(const struct ctl_job *job, const char *name)
 {
@@ -274,7 +275,8 @@ static enum ctl_step step_drain(struct ctl_job *job, struct buf *out)
 static enum ctl_step step_needs_workers(struct ctl_job *job, struct buf *out)
 {
     (void)out;
-    err_set(&job->error, BG_EINVAL, 0, "this gateway is one process; set `workers` and restart it");
+    err_set(&job->error, BG_EINVAL, 0, "this gateway is one process; %s",
+            this_system.has_workers ? "set `workers` and restart it" : "workers need Linux");
     return CTL_FAILED;
 }
 

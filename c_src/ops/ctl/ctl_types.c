@@ -10,13 +10,9 @@
 #include "functions/services/config_puller.h"
 #include "functions/services/named_schemas.h"
 #include "ops/facts/facts.h"
+#include "system/embed.h"
 
-__asm__(".pushsection .rodata\n"
-        ".global typed_client_source\n"
-        "typed_client_source:\n"
-        ".incbin \"c_src/ops/ctl/typed_client.ts\"\n"
-        ".byte 0\n"
-        ".popsection\n");
+EMBED("typed_client_source", "c_src/ops/ctl/typed_client.ts");
 extern const char typed_client_source[];
 
 struct ctl_types {

@@ -12,7 +12,7 @@ const path = require("node:path");
 const tls = require("node:tls");
 const { after, before, it } = require("node:test");
 const { Certs } = require("../certs");
-const { atLast, eventually, freePort } = require("../harness");
+const { LINUX_ONLY, atLast, eventually, freePort } = require("../harness");
 const { launchBrowser, needsBrowser } = require("../support/browser");
 const { Http2Poster } = require("../support/http2_poster");
 const { release, startGateway, startNode, startRun, waiting } = require("../support/pages_rig");
@@ -192,7 +192,7 @@ it("Chromium gets pages by HTTP/2 beside eight that wait, and opens its WebSocke
   }
 });
 
-it("an upgrade sends GOAWAY and loses no POST", async (t) => {
+it("an upgrade sends GOAWAY and loses no POST", { skip: LINUX_ONLY }, async (t) => {
   const statuses = new Set();
   let [poster, going, goaways] = [null, true, 0];
   t.after(() => poster.socket.destroy());

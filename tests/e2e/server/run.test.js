@@ -8,7 +8,7 @@ const net = require("node:net");
 const path = require("node:path");
 const { promisify } = require("node:util");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, Child, Run, eventually, freePort, httpGet, sleep } = require("../harness");
+const { BINARY, Child, LINUX_ONLY, Run, eventually, freePort, httpGet, sleep } = require("../harness");
 const { QUICK, buildRelease, connects, descendants } = require("../support/run_rig");
 
 let run, project, release;
@@ -94,7 +94,7 @@ describe("beamgate run", () => {
     });
   }
 
-  it("upgrades its workers beside a running request, and keeps the application", async () => {
+  it("upgrades its workers beside a running request, and keeps the application", { skip: LINUX_ONLY }, async () => {
     const app = await (await start({ flags: ["--workers", "2"] })).open();
     const workers = async () => JSON.parse(await app.ctl("workers", "--json")).map(({ pid }) => pid);
     const [old, vm] = [await workers(), await app.vm()];

@@ -4,7 +4,7 @@ const assert = require("node:assert/strict");
 const { once } = require("node:events");
 const http = require("node:http");
 const { Certs } = require("../certs");
-const { ROOT, WORKERS, eventually, freePort, httpGet } = require("../harness");
+const { POSIX, ROOT, WORKERS, eventually, freePort, httpGet } = require("../harness");
 const { killTree } = require("../../process_tree");
 const pages = require("./pages_rig");
 const { clusterSettings, draw, ownSettings, textOf } = require("./soak_config");
@@ -91,7 +91,8 @@ class World {
   async startGateway(settings, { name, adminPort, tlsPort }, options) {
     const gateway = await this.run.gateway(textOf(settings), { name, ...options });
     const tls = { port: tlsPort, ca: this.authority.pem };
-    return Object.assign(gateway, { settings, adminPort, tls, hasWorkers: Boolean(settings.workers ?? WORKERS) });
+    const hasWorkers = !POSIX && Boolean(settings.workers ?? WORKERS);
+    return Object.assign(gateway, { settings, adminPort, tls, hasWorkers });
   }
 
   // Starts an application under `beamgate run`. Its node has the service `steady`, and no link to the cluster.
