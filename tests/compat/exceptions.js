@@ -45,4 +45,18 @@ module.exports = [
     result: /^defaults: 0\.\d$/,
     why: "no break: a new file gets the newest defaults, and a file that was written earlier keeps its own",
   })),
+  ...["0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"].flatMap((release) => [
+    {
+      release,
+      probe: /^defaults \S+ mcp \S+ listTools/,
+      result: /\.maxLength = 3000$/,
+      why: "no break: the limit holds as before, and llama.cpp could not compile a strict schema that stated it",
+    },
+    {
+      release,
+      probe: /\/openapi\.json$/,
+      result: /^\.components\.schemas\.FieldErrors\.additionalProperties\.anyOf/,
+      why: "no break: an array of types allows the same values, and C# clients could not read the anyOf",
+    },
+  ]),
 ];
