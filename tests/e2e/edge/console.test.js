@@ -237,6 +237,7 @@ services: [{service: desk, nodes: [desk@127.0.0.1], module: Desk, function: conf
   it("says why a connection is refused", async () => {
     await choose("clear");
     await at("socket").selectOption("/tokens");
+    assert.equal((await at("param-token").locator("..").innerText()).trim(), "Token");
     await at("send").click();
     await at("cards").getByText("not sent: connection refused: no token").waitFor();
     await page.goto(`http://127.0.0.1:${gateway.port}/`);
