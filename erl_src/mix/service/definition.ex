@@ -63,7 +63,7 @@ defmodule Beamgate.Service.Definition do
       fail!(List.last(clauses, env), "the module's last @expose has no function after it. Put it before a def")
     end
 
-    for %{function: {:get_config, 0}} = clause <- clauses do
+    with %{} = clause <- Enum.find(clauses, &(&1.function == {:get_config, 0})) do
       fail!(clause, "Beamgate.Service defines get_config/0. Rename yours, and name it in include:")
     end
 
@@ -76,7 +76,7 @@ defmodule Beamgate.Service.Definition do
   @doc "Raises if two of these functions have one name. Each has `:fields`, `:file` and `:line`."
   @spec check_names!([map()]) :: :ok
   def check_names!(all) do
-    for again <- all -- Enum.uniq_by(all, &Map.take(&1.fields, [:request_type, :version])) do
+    with [again | _] <- all -- Enum.uniq_by(all, &Map.take(&1.fields, [:request_type, :version])) do
       text = "#{again.fields.request_type} is exposed twice. Give one of them another request_type: or version:"
       fail!(again, text)
     end
@@ -221,9 +221,11 @@ defmodule Beamgate.Service.Definition do
   @spec check_arguments!([argument()], map(), clause()) :: :ok
   defp check_arguments!(arguments, fields, marked) do
     names = Enum.map(arguments, & &1.name)
-    for name <- names -- Enum.uniq(names), do: fail!(marked, "#{label(marked)} has two arguments #{name}. Rename one")
 
-    for name <- Map.keys(fields.max_bytes) -- names do
+    with [name | _] <- names -- Enum.uniq(names),
+         do: fail!(marked, "#{label(marked)} has two arguments #{name}. Rename one")
+
+    with [name | _] <- Map.keys(fields.max_bytes) -- names do
       fail!(marked, "max_bytes: must name arguments of #{label(marked)}, and #{name} is none")
     end
 

@@ -67,6 +67,7 @@ defmodule Beamgate.Service.Generator do
     %{
       function: definition.function,
       wrapper: wrapper_name(definition),
+      types: types_name(definition),
       arguments: for(%{} = argument <- definition.parameters, do: {argument.name, default(argument.default)}),
       request_info: request_info?(definition),
       fields: definition.fields,
@@ -90,6 +91,9 @@ defmodule Beamgate.Service.Generator do
     :"exposed_#{Enum.join([fields.request_type | List.wrap(fields[:version])], "@")}"
   end
 
+  @spec types_name(Definition.t()) :: atom()
+  defp types_name(definition), do: :"#{wrapper_name(definition)}_arguments"
+
   # The gateway reads the wrapper's spec, and the doc of its delegate. That spec has the types after the conversion, so
   # Dialyzer must not judge it.
   @spec wrapper(Definition.t(), module(), non_neg_integer()) :: Macro.t()
@@ -98,11 +102,14 @@ defmodule Beamgate.Service.Generator do
     parameters = Enum.zip(definition.parameters, Macro.generate_arguments(arity, __MODULE__))
     given = for {%{}, variable} <- parameters, do: variable
     info = if request_info?(definition), do: [quote(do: info)], else: []
-    types = for(%{type: type} <- definition.parameters, do: type) ++ for(_ <- info, do: quote(do: map()))
+    given_types = for %{type: type} <- definition.parameters, do: type
+    types = given_types ++ for(_ <- info, do: quote(do: map()))
     call = quote(do: __MODULE__.unquote(function)(unquote_splicing(Enum.map(parameters, &value/1))))
 
     quote line: definition.line, generated: true do
       unquote(item_type(definition.item, name))
+      @typedoc false
+      @type unquote(types_name(definition))() :: {unquote_splicing(given_types)}
       @dialyzer {:nowarn_function, [{unquote(name), unquote(length(types))}]}
       @doc false
       @doc delegate_to: {__MODULE__, unquote(function), unquote(arity)}

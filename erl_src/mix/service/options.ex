@@ -54,7 +54,7 @@ defmodule Beamgate.Service.Options do
     unless Keyword.keyword?(options), do: fail!(place, "#{what} takes a keyword list, not #{inspect(options)}")
     keys = Keyword.keys(options)
     for key <- keys, key not in known, do: fail!(place, "#{what} does not take #{key}:. #{remedy(key, known)}")
-    for key <- keys -- Enum.uniq(keys), do: fail!(place, "#{what} has #{key}: twice. Remove one")
+    with [key | _] <- keys -- Enum.uniq(keys), do: fail!(place, "#{what} has #{key}: twice. Remove one")
     :ok
   end
 

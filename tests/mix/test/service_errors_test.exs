@@ -103,8 +103,7 @@ defmodule ServiceErrorsTest do
     defmodule Stripped, do: @type(t :: integer)
     defmodule Refused do
       @type tree :: [tree]
-      @spec f(#{Enum.map_join(types, ", ", &elem(&1, 0))}) :: :ok
-      def f(#{Enum.map_join(types, ", ", fn _ -> "_" end)}), do: :ok
+      @type f :: {#{Enum.map_join(types, ", ", &elem(&1, 0))}}
     end
     """)
 

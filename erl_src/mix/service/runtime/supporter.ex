@@ -5,10 +5,11 @@ defmodule Beamgate.Service.Runtime.Supporter do
 
   alias Beamgate.Service.Runtime.{Cast, Types}
 
-  @typedoc "An exposed function, as the macro has described it."
+  @typedoc "An exposed function, as the macro has described it. `types` names a tuple type with its arguments' types."
   @type exposed :: %{
           function: {atom(), arity()},
           wrapper: atom(),
+          types: atom(),
           arguments: [{String.t(), default()}],
           request_info: boolean(),
           fields: map(),
@@ -162,8 +163,8 @@ defmodule Beamgate.Service.Runtime.Supporter do
   @doc "Returns the rules of each wrapper, from the module's file `beam`. An absent file hides no other problem."
   @spec read_rules(module(), map(), binary()) :: {:ok, %{atom() => rules()}} | {:error, problem()}
   def read_rules(module, description, beam) do
-    with {:ok, outcomes} <- Types.rules(module, beam, Enum.map(description.functions, & &1.wrapper)) do
-      all = for exposed <- description.functions, do: {exposed, arguments(exposed, outcomes[exposed.wrapper])}
+    with {:ok, outcomes} <- Types.rules(module, beam, Enum.map(description.functions, & &1.types)) do
+      all = for exposed <- description.functions, do: {exposed, arguments(exposed, outcomes[exposed.types])}
 
       problems =
         for kind <- [:unsupported, :absent],

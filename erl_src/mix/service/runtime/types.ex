@@ -38,24 +38,25 @@ defmodule Beamgate.Service.Runtime.Types do
     end
   end
 
-  @doc "Returns the outcome for each parameter of these functions, whose module has the file `beam`."
+  @doc "Returns the outcome for each element of these tuple types, whose module has the file `beam`."
   @spec rules(module(), binary(), [atom()]) :: {:ok, %{atom() => [{:ok, Cast.rule()} | fault()]}} | fault()
   def rules(module, beam, names) do
     scope = %{module: module, variables: %{}, open: [], cache: :ets.new(__MODULE__, [:private])}
 
     try do
       :ets.insert(scope.cache, {module, fetch_types(module, beam)})
-      {:ok, specs} = Code.Typespec.fetch_specs(beam)
-
-      {:ok,
-       for {{name, _}, [{:type, _, :fun, [{:type, _, :product, types}, _]}]} <- specs, name in names, into: %{} do
-         {name, Enum.map(types, &outcome(&1, scope))}
-       end}
+      {:ok, Map.new(names, &{&1, outcomes(&1, scope)})}
     catch
       fault -> fault
     after
       :ets.delete(scope.cache)
     end
+  end
+
+  @spec outcomes(atom(), scope()) :: [{:ok, Cast.rule()} | fault()]
+  defp outcomes(name, scope) do
+    {{:type, _, :tuple, types}, []} = definition({scope.module, name, 0}, scope)
+    Enum.map(types, &outcome(&1, scope))
   end
 
   @spec outcome(type(), scope()) :: {:ok, Cast.rule()} | fault()
