@@ -69,7 +69,7 @@ function checkDefaults(file) {
 }
 
 function checkCommandsOfGuides() {
-  const rows = [...read("README.md").matchAll(/\| `(beamgate .*)` \| \[.*\]\((.*)\) \|/g)];
+  const rows = [...read("README.md").matchAll(/\| `((?:mix )?beamgate[ .].*)` \| \[.*\]\((.*)\) \|/g)];
   if (!rows.length) problem("README.md", "it has no table of commands and guides");
   for (const [, command, guide] of rows)
     if (!read(guide).includes(`${command}\n`)) problem("README.md", `${guide} does not have the command ${command}`);

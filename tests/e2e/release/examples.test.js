@@ -145,7 +145,7 @@ describe("the examples for containers", { skip }, () => {
     const secrets = { RELEASE_COOKIE: platform.run.cookie, SECRET_KEY_BASE: crypto.randomBytes(48).toString("base64") };
     const interpolate = ([name, value]) => [name, value.replace(/\$\{(\w+):\?\}/, (_, secret) => secrets[secret])];
     const node = await platform.node("container", { listed: false });
-    await node.run(`Code.compile_string(~S'''\n${block("functions.md", "elixir", "defmodule MyApp.Supporter")}''')`);
+    await node.run(`Code.compile_string(~S'''\n${block("services.md", "elixir", "defmodule MyApp.Supporter")}''')`);
     platform.dns.add(Object.keys(services)[1], node.address);
     const host = await platform.host({ epmd: false });
     const env = Object.fromEntries(Object.entries(environment).map(interpolate));

@@ -74,7 +74,7 @@ async function answerOf(host, port, route) {
 }
 
 const offerUsers = (node) =>
-  node.run(`Code.compile_string(~S'''\n${block("functions.md", "elixir", "defmodule MyApp.Supporter")}''')`);
+  node.run(`Code.compile_string(~S'''\n${block("services.md", "elixir", "defmodule MyApp.Supporter")}''')`);
 
 async function getsAda(gateway, host, published, params) {
   await gateway.waitLine(/functions pulled/);

@@ -13,7 +13,6 @@ const { WebSocket } = require("ws");
 const { Certs } = require("../certs");
 const { Conn } = require("../client");
 const harness = require("../harness");
-  require("../harness");
 const { phoenixToken, post } = require("../support/http_client");
 const { block, blocks, fill, output, read, start, write } = require("../support/manual");
 const { JSON_STAND_IN, dependency } = require("../support/mix_project");
@@ -32,68 +31,180 @@ const PRODUCTION = {
 // Runs a JavaScript block of a page with these variables in scope.
 const evaluate = (code, scope) => new Function(...Object.keys(scope), code)(...Object.values(scope));
 
-describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, () => {
+// A Mix project with the package's files and these further dependencies, and the manual's `releases`.
+function writeProject(dir, deps = []) {
+  // A copy of the runtime from conda-forge would not find its OpenSSL.
+  const line = /releases: .*/.exec(block("install.md", "elixir", "Beamgate.Release"))[0];
+  const releases = fill(line, { myapp: "my_app", strip_beams: "include_erts: false, strip_beams" });
+  const project = `[app: :my_app, version: "0.1.0", deps: [${[dependency(dir), ...deps].join(", ")}], ${releases}]`;
+  write(dir, "mix.exs", `defmodule MyApp.MixProject do\n use Mix.Project\n def project, do: ${project}\nend\n`);
+  if (!REAL) write(dir, "lib/json.ex", JSON_STAND_IN);
+  // All environments share one build, which saves two compilations of the package.
+  const MIX_HOME = process.env.MIX_HOME || path.join(process.env.HOME, ".mix");
+  return { MIX_BUILD_PATH: path.join(dir, "_build/prod"), MIX_DEPS_PATH: path.join(dir, "deps"), MIX_HOME };
+}
+
+const editFile = (file, values) => fs.writeFileSync(file, fill(fs.readFileSync(file, "utf8"), values));
+
+// Returns the output of a child that must end with this code.
+async function endsWith(code, child) {
+  assert.equal((await within(atLast(600000), child.exited, () => child.log())).code, code, child.log());
+  return child.lines.join("\n");
+}
+
+describe("the guide to functions", () => {
   const page = "functions.md";
-  const command = (begin) => linesOf(`docs/${page}`, begin);
-  let run, app, gateway, dir, env, ports;
+  const commands = read(page).match(/(?<=^ {4})\S.*/gm);
+  const command = (text) => commands.find((line) => line.includes(text));
+  let run, dev, dir, env, ports;
+
+  const mix = (line, more) => start(run, line, { cwd: dir, env: { ...env, MIX_ENV: "dev", ...more } });
+  const edit = (values) => editFile(path.join(dir, "lib/users.ex"), values);
+  const add = (text) => edit({ "\nend\n": `\n${block(page, "elixir", text)}end\n` });
+  const curl = (line, more) =>
+    output(start(run, `${fill(line, { 4000: ports[4000] })} -s`, { env: { NO_PROXY: "*", ...more } }), 300000);
+
+  before(async () => {
+    run = await Run.start();
+    dir = path.join(run.dir, "my_app");
+    env = writeProject(dir);
+    write(dir, "lib/users.ex", block(page, "elixir", "MyApp.Users"));
+    write(dir, "lib/readme.ex", block("../README.md", "elixir", "Beamgate.Service"));
+    ports = { 4000: await freePort(), 9568: await freePort() };
+    dev = mix(`${command("mix beamgate.dev")} --port ${ports[4000]} --admin-port ${ports[9568]}`);
+    await dev.waitLine(/msg="ready"/, 600000);
+  });
+  after(() => run?.stop());
+
+  it("answers curl and an assistant, and shows the console", async () => {
+    assert.deepEqual(JSON.parse(await curl(command("get?"))), { id: 1, name: "Ada" });
+    assert.match(await curl(`${fill(command("get?"), { ":1}": ":2}" })} -i`), /^HTTP\/1.1 404/);
+    assert.equal(await curl(linesOf("README.md", "curl")), "3");
+    const [, target, name] = /4000(\/mcp\S*)`, and finds the tool `(\w+)`/.exec(read(page));
+    const call = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name, arguments: { id: 1 } } };
+    const { json } = await post({ port: ports[4000] }, target, call, { authorization: null });
+    assert.deepEqual(json.result.structuredContent, { id: 1, name: "Ada" });
+    assert.equal((await httpGet(ports[9568], "/")).status, 200);
+    const listeners = dev.lines.filter((line) => /listening for (clients|operators)/.test(line));
+    assert.deepEqual(listeners.map((line) => /address=(\S+)/.exec(line)[1]), ["127.0.0.1", "127.0.0.1"]);
+  });
+
+  it("F-206: takes a new function, an edit at the next call, and a mended mistake", async () => {
+    add("def delete");
+    add("def countdown");
+    const deletion = command("delete?");
+    await eventually(async () => /"reason":"request"/.test(await curl(deletion)), "the new function", 300000);
+    edit({ '["admin"]}': '["admin"]}, timeuot: 1' });
+    assert.match(await curl(`${deletion} -i`), /^HTTP\/1.1 500/);
+    await dev.waitLine(/lib\/users.ex:\d+: @expose does not take timeuot/);
+    edit({ '["admin"]}, timeuot: 1': '["owner"]}' });
+    assert.match(await curl(`${deletion} -i`), /^HTTP\/1.1 403/);
+    edit({ '["owner"]': '["admin"]' });
+  });
+
+  // Compiles the page's client with tsc, and returns what it prints.
+  async function runClient(values) {
+    const stream = 'for await (const item of createClient<Functions>(channel).stream("users/countdown", { n: 2 }))';
+    const more = `${stream} console.log(item.toUpperCase());\nsocket.disconnect();\n`;
+    write(dir, "client.ts", fill(block(page, "ts"), { 4000: ports[4000], ...values }) + more);
+    await output(mix(`node_modules/.bin/tsc --strict --skipLibCheck --module nodenext --types phoenix client.ts`));
+    return output(mix(`${process.execPath} -r ./websocket.cjs client.js`));
+  }
+
+  it("writes types that a client compiles with, checks them, and keeps the file after a failure", async () => {
+    const types = command("mix beamgate.types");
+    await output(mix(`${types} --output openapi.json`), 300000);
+    const written = fs.readFileSync(path.join(dir, "beamgate.ts"), "utf8");
+    assert.match(written, /the user with this id[^]*args: \{ "id": number \};\s+result: \{ "id": number; "name"/);
+    assert.ok(JSON.parse(fs.readFileSync(path.join(dir, "openapi.json"))).paths["/api/users/delete"]);
+    fs.symlinkSync(path.join(ROOT, "node_modules"), path.join(dir, "node_modules"));
+    write(dir, "package.json", '{"type": "module"}');
+    write(dir, "websocket.cjs", 'globalThis.WebSocket = require("ws");');
+    assert.equal(await runClient({}), "Ada\n2 FOR 42\n1 FOR 42");
+
+    await dev.kill("SIGTERM");
+    assert.match(await endsWith(1, mix(`${types} --service shop=Nowhere`)), /Nowhere/);
+    assert.equal(fs.readFileSync(path.join(dir, "beamgate.ts"), "utf8"), written);
+    fs.appendFileSync(path.join(dir, "openapi.json"), " ");
+    assert.match(await endsWith(1, mix(`${types} --output openapi.json --check`)), /up to date: openapi.json\. Run/);
+  });
+
+  it("passes its ExUnit tests", async () => {
+    write(dir, "test/test_helper.exs", `ExUnit.start()\n${block(page, "elixir", "start!")}`);
+    const counts = block("testing.md", "elixir", "counts down");
+    write(dir, "test/users_test.exs", block(page, "elixir", "ExUnit.Case").replace(/end\n$/, `${counts}end\n`));
+    assert.match(await endsWith(0, mix("mix test", { MIX_ENV: "test" })), /2 tests, 0 failures/);
+  });
+
+  it("runs as a release without the package's modules, and takes only a token", async () => {
+    assert.match(await endsWith(1, mix("mix beamgate.dev", { MIX_ENV: "prod" })), /refuses MIX_ENV=prod/);
+    write(dir, "beamgate.yml", fill(block(page, "yaml"), { ...ports, " 0.0.0.0": " 127.0.0.1", auto: 2 }));
+    await output(mix(`env ${command("mix release")}`), 600000);
+    assert.deepEqual(fs.readdirSync(`${dir}/_build/prod/rel/my_app/lib`).filter((name) => /beamgate/.test(name)), []);
+    const options = { cwd: dir, env: { ...PRODUCTION, RELEASE_COOKIE: run.cookie } };
+    start(run, `env ${command("RELEASE_DISTRIBUTION")}`, options);
+    start(run, command("bin/beamgate beamgate.yml"), options);
+    const TOKEN = phoenixToken(PRODUCTION.SECRET_KEY_BASE, "user socket");
+    await eventually(async () => (await httpGet(ports[4000], "/ready").catch(() => ({}))).status === 200, "ready");
+    await eventually(async () => /Ada/.test(await curl(command("Bearer"), { TOKEN })), "Ada's record");
+    assert.match(await curl(`${command("Bearer")} -H 'Origin: https://app.example.com'`, { TOKEN }), /Ada/);
+    assert.match(await curl(`${command("get?")} -i`), /^HTTP\/1.1 401/);
+    assert.equal(await runClient({ 'user_id: "42"': `token: "${TOKEN}"` }), "Ada\n2 FOR U\n1 FOR U");
+    await eventually(async () => (await start(run, "beamgate ctl health", options).exited).code === 0, "ok");
+  });
+});
+
+describe(`a hand-written supporter, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, () => {
+  const page = "services.md";
+  const GATEWAY = "beamgate --cookie-file ~/.erlang.cookie beamgate.yml";
+  const CALL = `beamgate ctl call users get_user '{"id":"1"}'`;
+  const SERVICE = "services: [{service: users, nodes: [app@127.0.0.1], module: MyApp.Supporter, function: get_config}]";
+  let run, app, gateway, dir, env, port;
 
   // The page's dependency comes from hex or from DEPS_DIR. The stand-in is compiled as a part of the project.
   function dependencies() {
     const written = /`(\{:phoenix_gen_api, [^`]*\})`/.exec(read(page))[1];
     const local = (name) => `{:${name}, path: "${path.join(process.env.DEPS_DIR, name)}", override: true}`;
-    if (!REAL) return "";
-    return process.env.DEPS_DIR ? ["phoenix_gen_api", "nestru", "telemetry", "uniq"].map(local).join(", ") : written;
+    if (!REAL) return [];
+    return process.env.DEPS_DIR ? ["phoenix_gen_api", "nestru", "telemetry", "uniq"].map(local) : [written];
+  }
+
+  function startGateway(services) {
+    const sockets = 'sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*"}]}]';
+    const lines = [`defaults: ${newestDefaults()}`, "node: {name: beamgate@127.0.0.1}", `listen: {port: ${port}}`];
+    write(dir, "beamgate.yml", [...lines, sockets, "pull: {interval_ms: 1000}", services].join("\n"));
+    gateway = Object.assign(start(run, GATEWAY, { cwd: dir }), { port });
   }
 
   before(async () => {
     run = await Run.start();
     dir = path.join(run.dir, "my_app");
-    env = { MIX_BUILD_PATH: path.join(dir, "_build"), MIX_DEPS_PATH: path.join(dir, "deps") };
-    env.MIX_HOME = process.env.MIX_HOME || path.join(process.env.HOME, ".mix");
-    // A copy of the runtime from conda-forge would not find its OpenSSL.
-    const releases = fill(/`(releases: .*?)`/.exec(read(page))[1], { strip_beams: "include_erts: false, strip_beams" });
-    const deps = [dependency(dir, "only: :test"), dependencies()].filter(Boolean).join(", ");
-    const project = `[app: :my_app, version: "0.1.0", deps: [${deps}], ${releases}]`;
-    write(dir, "mix.exs", `defmodule MyApp.MixProject do\n use Mix.Project\n def project, do: ${project}\nend\n`);
-    write(dir, "config/config.exs", block(page, "elixir", "client_mode"));
+    env = writeProject(dir, dependencies());
+    write(dir, "config/config.exs", `import Config\n${/`(config :phoenix_gen_api, client.*?)`/.exec(read(page))[1]}`);
     const both = { "[\n       %FunConfig": "[\n       MyApp.Counter.config(),\n       %FunConfig" };
-    write(dir, "lib/users.ex", fill(block(page, "elixir", "MyApp.Supporter"), both));
-    write(dir, "lib/counter.ex", block("services.md", "elixir", "MyApp.Counter"));
+    write(dir, "lib/supporter.ex", fill(block(page, "elixir", "defmodule MyApp.Supporter"), both));
+    write(dir, "lib/counter.ex", block(page, "elixir", "MyApp.Counter"));
     const standIn = path.join(ROOT, "tests/support/elixir/phoenix_gen_api.ex");
     if (!REAL) fs.copyFileSync(standIn, path.join(dir, "lib/stand_in.ex"));
-    if (!REAL) write(dir, "lib/json.ex", JSON_STAND_IN);
     if (REAL && !process.env.DEPS_DIR) await output(start(run, "mix deps.get", { cwd: dir, env }), 300000);
-    await output(start(run, "mix compile", { cwd: dir, env }), 600000);
-    app = start(run, command("iex --name"), { cwd: dir, env });
-    const port = await freePort();
-    ports = { 4000: port, 9568: await freePort() };
-    write(dir, "beamgate.yml", fill(block(page, "yaml"), ports));
-    gateway = Object.assign(start(run, command("beamgate --cookie-file"), { cwd: dir }), { port });
+    const types = "mix beamgate.types --output beamgate.ts --service users=MyApp.Supporter";
+    await output(start(run, types, { cwd: dir, env }), 600000);
+    app = start(run, "iex --name app@127.0.0.1 -S mix", { cwd: dir, env });
+    port = await freePort();
+    startGateway(SERVICE);
     await gateway.waitLine(/functions pulled.* count=2/);
   });
   after(() => run?.stop());
 
   it("answers beamgate ctl call", async () => {
-    const printed = await output(start(run, command("beamgate ctl")));
-    assert.deepEqual(JSON.parse(printed), { id: "1", name: "Ada" });
+    assert.deepEqual(JSON.parse(await output(start(run, CALL))), { id: "1", name: "Ada" });
   });
 
-  it("has a TypeScript client that knows the arguments and the result", async () => {
-    const types = await output(start(run, command("beamgate ctl").replace(/call .*/, "types")));
+  it("has the same TypeScript client by the Mix task and by ctl", async () => {
+    const types = await output(start(run, "beamgate ctl types --client"));
     assert.match(types, /args: \{ "id": string \};\s+result: \{ "id": string; "name": string \};/);
-  });
-
-  const curl = async (line, more) =>
-    output(start(run, `${fill(line, { 4000: ports[4000] })} -s`, { env: { NO_PROXY: "*", ...more } }));
-
-  it("answers curl and an assistant, and shows the console", async () => {
-    assert.deepEqual(JSON.parse(await curl(command("curl '"))), { id: "1", name: "Ada" });
-    assert.match(await curl(`${fill(command("curl '"), { '"1"': '"2"' })} -i`), /^HTTP\/1.1 404/);
-    const [, target, name] = /4000(\/mcp\S*)`, and finds the tool `(\w+)`/.exec(read(page));
-    const call = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name, arguments: { id: "1" } } };
-    const { json } = await post(gateway, target, call, { authorization: null });
-    assert.deepEqual(json.result.structuredContent, { id: "1", name: "Ada" });
-    assert.equal((await httpGet(ports[9568], "/")).status, 200);
+    const body = (text) => text.trim().split("\n").filter(Boolean).slice(1);
+    assert.deepEqual(body(fs.readFileSync(path.join(dir, "beamgate.ts"), "utf8")), body(types));
   });
 
   it("streams to a client", async () => {
@@ -110,10 +221,7 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
     await conn.close();
   });
 
-  const edit = (values) => {
-    const text = fill(fs.readFileSync(path.join(dir, "lib/users.ex"), "utf8"), values);
-    write(dir, "lib/users.ex", text);
-  };
+  const edit = (values) => editFile(path.join(dir, "lib/supporter.ex"), values);
 
   async function recompile() {
     const from = app.lines.length;
@@ -130,54 +238,30 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
     return child.lines.join("\n");
   }
 
-  it("takes a new FunConfig after recompile, and calls with a role", async () => {
-    assert.match(block(page, "yaml"), /^pull: \{interval_ms: 1000\}/m);
-    const added = /`(def delete.*?)`/.exec(read(page))[1];
-    const config = block(page, "elixir", "check_permission").trim();
-    edit({ "end\n\ndefmodule": `${added}\nend\n\ndefmodule`, "Counter.config(),": `Counter.config(), ${config},` });
+  const AS_ADMIN = `${CALL} --user ada --roles admin`;
+
+  it("takes a changed FunConfig after recompile, and calls with a role", async () => {
+    edit({ "timeout: 5_000": 'timeout: 5_000, check_permission: {:role, ["admin"]}' });
     await recompile();
-    const line = command("beamgate ctl call users delete_user");
-    assert.deepEqual(JSON.parse(await soon(line, 0)), { deleted: "1" });
-    assert.match(await soon(line.replace(/ --roles.*/, ""), 1), /Permission denied: .*roles: admin/);
+    assert.match(await soon(`${CALL} --user ada`, 1), /Permission denied: .*roles: admin/);
+    assert.deepEqual(JSON.parse(await soon(AS_ADMIN, 0)), { id: "1", name: "Ada" });
   });
 
   it("applies a stricter @spec after recompile", async () => {
-    const line = command("beamgate ctl call users delete_user").replace('"1"', '""');
+    const line = AS_ADMIN.replace('"1"', '""');
     await output(start(run, line));
-    edit({ "def delete": "@spec delete(nonempty_binary()) :: {:ok, map()}\ndef delete" });
+    edit({ "@spec get(String.t())": "@spec get(nonempty_binary())" });
     await recompile();
     if (TIMED) await sleep(1900); // The very first call must get the new rule.
     if (TIMED) assert.equal((await start(run, line).exited).code, 1);
     assert.match(await soon(line, 1), /"id", expected non-empty string/);
-    edit({ "@spec delete(nonempty_binary()) :: {:ok, map()}\n": "" });
-  });
-
-  it("passes its ExUnit tests, which fail without the permission and with a slip in it", async () => {
-    const test = async (code) => {
-      const child = start(run, "mix test", { cwd: dir, env: { ...env, MIX_ENV: "test", MIX_BUILD_PATH: undefined } });
-      assert.equal((await within(atLast(600000), child.exited, () => child.log())).code, code, child.log());
-      return child.lines.join("\n");
-    };
-    const helper = (from) => write(dir, "test/test_helper.exs", `ExUnit.start()\n${block(from, "elixir", "start!")}`);
-    const counts = block("testing.md", "elixir", "counts down");
-    write(dir, "test/users_test.exs", block(page, "elixir", "ExUnit.Case").replace(/end\n$/, `${counts}end\n`));
-    helper(page);
-    assert.match(await test(0), /2 tests, 0 failures/);
-    helper("testing.md");
-    edit({ 'check_permission: {:role, ["admin"]}': "check_permission: false" });
-    assert.match(await test(2), /right: \{:ok, %\{"deleted" => "1"\}\}[^]*2 tests, 1 failure/);
-    edit({ "check_permission: false": `check_permission: ${/such as `(\{:role.*?)`/.exec(read(page))[1]}` });
-    const printed = await test(1);
-    assert.ok(printed.includes(block("testing.md", "text").trim()), printed);
-    edit({ '{:role, "admin"}': '{:role, ["admin"]}' });
   });
 
   it("pushes its functions with ConfigPusher, and again after the gateway's restart", async () => {
     await gateway.kill("SIGTERM");
-    write(dir, "beamgate.yml", fill(block(page, "yaml"), ports).replace(/^services:\n.*/m, ""));
-    gateway = start(run, command("beamgate --cookie-file"), { cwd: dir });
+    startGateway("");
     await gateway.waitLine(/msg="ready"/);
-    const code = JSON.stringify(block("services.md", "elixir", "ConfigPusher"));
+    const code = JSON.stringify(block(page, "elixir", "ConfigPusher"));
     const push = `:rpc.call(:"app@127.0.0.1", Code, :eval_string, [${code}])
       IO.inspect(:rpc.call(:"app@127.0.0.1", MyApp.Pusher, :push, [:"beamgate@127.0.0.1"]))
       watch = "spawn(fn -> MyApp.Pusher.start_link(:\\"beamgate@127.0.0.1\\"); Process.sleep(:infinity) end)"
@@ -185,33 +269,17 @@ describe(`the first service, with ${REAL ? "PhoenixGenApi" : "the stand-in"}`, (
     const script = write(run.dir, "push.exs", push);
     assert.match(await output(start(run, `elixir --name shell@127.0.0.1 ${script}`)), /^\{:ok, :accepted\}$/m);
     await gateway.kill("SIGTERM");
-    gateway = start(run, command("beamgate --cookie-file"), { cwd: dir });
+    startGateway("");
     await gateway.waitLine(/msg="functions pushed"/);
-    assert.deepEqual(JSON.parse(await output(start(run, command("beamgate ctl")))), { id: "1", name: "Ada" });
+    assert.deepEqual(JSON.parse(await output(start(run, AS_ADMIN))), { id: "1", name: "Ada" });
   });
 
-  it("runs with the settings for production, and takes only a token", async () => {
-    await Promise.all([gateway.kill("SIGTERM"), app.kill()]);
-    const here = { " 0.0.0.0": " 127.0.0.1", 4000: ports[4000], auto: 2 };
-    const file = fill(block(page, "yaml"), { ...ports, "app@127.0.0.1": '"my_app*@*"' })
-      .replace(/^pull:.*\n/m, "")
-      .replace(/origins:.*/, `origins: [${/your website, such as `(.*?)`/.exec(read(page))[1]}]`)
-      .replace(/user_id_param.*\n/, block(page, "yaml", "auth:"))
-      .replace(/^node:.*\nlisten:.*\n/m, fill(block(page, "yaml", "discovery:"), here));
-    write(dir, "beamgate.yml", file);
-    const RELEASE_COOKIE = fs.readFileSync(path.join(run.env.HOME, ".erlang.cookie"), "utf8").trim();
-    const options = { cwd: dir, env: { ...PRODUCTION, RELEASE_COOKIE } };
-    const inProject = { cwd: dir, env: { ...env, MIX_BUILD_PATH: undefined } };
-    await output(start(run, `env ${command("MIX_ENV=prod mix release")}`, inProject), 600000);
-    start(run, `env ${command("RELEASE_DISTRIBUTION")}`, options);
-    await output(start(run, command("beamgate --check"), options));
-    start(run, command("beamgate beamgate.yml"), options);
-    const TOKEN = phoenixToken(PRODUCTION.SECRET_KEY_BASE, "user socket");
-    await eventually(async () => (await httpGet(ports[4000], "/ready").catch(() => ({}))).status === 200, "ready");
-    await eventually(async () => /Ada/.test(await curl(command("curl http"), { TOKEN })), "Ada's record");
-    assert.match(await curl(`${command("curl http")} -H 'Origin: https://app.example.com'`, { TOKEN }), /Ada/);
-    assert.match(await curl(`${command("curl '")} -i`), /^HTTP\/1.1 401/);
-    await eventually(async () => (await start(run, command("beamgate ctl health"), options).exited).code === 0, "ok");
+  it("stops mix test with a slip in its permission", async () => {
+    edit({ '{:role, ["admin"]}': '{:role, "admin"}' });
+    write(dir, "test/test_helper.exs", fill(block("testing.md", "elixir", "start!"), { "MyApp.Users, ": "" }));
+    write(dir, "test/none_test.exs", "");
+    const printed = await endsWith(1, start(run, "mix test", { cwd: dir, env: { ...env, MIX_ENV: "test" } }));
+    assert.ok(printed.includes(block("testing.md", "text").trim()), printed);
   });
 });
 

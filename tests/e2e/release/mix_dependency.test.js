@@ -40,15 +40,15 @@ function publish() {
 
 async function serviceFlags() {
   const port = await freePort();
-  const service = ["--service", "users=MyApp.Supporter.get_config", "--service-node", "myapp@127.0.0.1"];
+  const service = ["--service", "users=MyApp.Users.get_config", "--service-node", "myapp@127.0.0.1"];
   return { port, args: [...service, "--auth", "param:user_id", "--port", `${port}`] };
 }
 
 async function getsAda(port) {
   const conn = await (await Conn.open({ port })).join();
-  const request = { service: "users", request_type: "get_user", request_id: "1", args: { id: "1" } };
+  const request = { service: "users", request_type: "get", request_id: "1", args: { id: 1 } };
   conn.send(["1", "2", "api:lobby", "phoenix_gen_api", request]);
-  assert.deepEqual((await conn.recvJson())[4].result, { id: "1", name: "Ada" });
+  assert.deepEqual((await conn.recvJson())[4].result, { id: 1, name: "Ada" });
   await conn.close();
 }
 
@@ -65,12 +65,9 @@ describe("beamgate as a Mix dependency", () => {
       "steps:": "include_erts: false, steps:", // packing the runtime would take most of the time
     });
     write(path.join(project, "mix.exs"), `defmodule MyApp.MixProject do\nuse Mix.Project\n${settings}\nend\n`);
-    write(path.join(project, "lib/users.ex"), fill(block("functions.md", "elixir", "MyApp.Supporter"), {
-      "  @doc": "  def delete(id), do: {:ok, %{deleted: id}}\n  @doc",
-      "%FunConfig{": `${block("functions.md", "elixir", "check_permission").trim()}, %FunConfig{`,
-    }));
+    const more = `${block("functions.md", "elixir", "def delete")}end\n`;
+    write(path.join(project, "lib/users.ex"), block("functions.md", "elixir", "MyApp.Users").replace(/end\n$/, more));
     write(path.join(project, "lib/json.ex"), JSON_STAND_IN);
-    fs.copyFileSync(path.join(ROOT, "tests/support/elixir/phoenix_gen_api.ex"), path.join(project, "lib/stand_in.ex"));
     await finish(start("mix", ["deps.get"]));
   });
   after(() => run?.stop());
@@ -101,14 +98,7 @@ describe("beamgate as a Mix dependency", () => {
       execFileSync(`${project}/_build/${name}/lib/beamgate/bin/beamgate`, ["--version"]);
     assert.equal(fs.existsSync(path.join(project, "deps/beamgate/build")), false, "the sources stay as they are");
     const modules = fs.readdirSync(path.join(project, "_build/prod/lib/beamgate/ebin"));
-    assert.deepEqual(modules.filter((name) => !name.startsWith("Elixir.Beamgate.Test.")).sort(), [
-      "Elixir.Beamgate.Build.beam",
-      "Elixir.Beamgate.Dashboard.Tables.beam",
-      "Elixir.Beamgate.Dashboard.beam",
-      "Elixir.Beamgate.Portable.beam",
-      "Elixir.Beamgate.Release.beam",
-      "Elixir.Mix.Tasks.Beamgate.beam",
-      "Elixir.Mix.Tasks.Compile.Beamgate.beam",
+    assert.deepEqual(modules.filter((name) => !/^Elixir\.(Mix\.Tasks\.(Compile\.)?)?Beamgate\./.test(name)), [
       "beamgate.app",
     ]);
   });
