@@ -25,7 +25,7 @@ const SETTINGS = ["E2E_WORKERS", "E2E_SLOW", "SOAK_SECONDS", "PHOENIX_APP", "PHO
 // These take minutes, although they are small.
 const LONG_FILES = ["compat", "compat_early", "soak"];
 const PLACES = ["@check", "@slow", "@timed", "@containers", "@clients"];
-const TAGS = [...PLACES, "@partly-timed", "@again", "@sanitized", "@portable"];
+const TAGS = [...PLACES, "@partly-timed", "@again", "@sanitized", "@portable", "@posix"];
 
 const nameOf = (file) => path.basename(file, ".test.js");
 const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
@@ -52,7 +52,15 @@ function tagsOf(file) {
   return tags.some((tag) => PLACES.includes(tag)) ? tags : [...tags, QUICK_FILES.includes(file) ? "@test" : "@check"];
 }
 
+// The portable forms have no workers. A file that speaks of them needs the tag, and skips those cases itself.
+function runsOnPosix(file) {
+  const tags = tagsOf(file);
+  const isOfGate = tags.includes("@test") || tags.includes("@check");
+  return tags.includes("@posix") || (isOfGate && !/workers|Workers/.test(fs.readFileSync(file, "utf8")));
+}
+
 function filesNamed(name) {
+  if (name === "@posix") return allFiles().filter(runsOnPosix);
   if (["@test", ...TAGS].includes(name)) return allFiles().filter((file) => tagsOf(file).includes(name));
   if (name.endsWith(".test.js")) return [path.resolve(name)];
   const named = allFiles().filter((file) => nameOf(file) === name);
@@ -64,7 +72,9 @@ function filesNamed(name) {
 function repeatCommand(file, testCase) {
   const settings = SETTINGS.filter((name) => process.env[name]).map((name) => `${name}=${process.env[name]} `);
   const build = /-san\//.test(process.env.BEAMGATE ?? "") ? " SANITIZE=address,undefined" : "";
-  return `${testCase ? `CASE=${quoted(testCase)} ` : ""}${settings.join("")}make e2e T=${nameOf(file)}${build}`;
+  const system = /-posix\//.test(process.env.BEAMGATE ?? "") ? " SYSTEM=posix" : "";
+  const command = `${settings.join("")}make e2e T=${nameOf(file)}${build}${system}`;
+  return `${testCase ? `CASE=${quoted(testCase)} ` : ""}${command}`;
 }
 
 // Collects the result of one file from its events.

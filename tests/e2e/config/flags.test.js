@@ -1,5 +1,6 @@
 // The gateway without a file, and `beamgate ctl` without options (N-068 to N-070).
 // @portable
+// @posix
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");

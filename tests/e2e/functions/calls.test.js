@@ -1,6 +1,7 @@
 // What one call may do to others: a function that kills its node, that is slow, that returns too much, that is missing on some
 // nodes, or whose stream has two producers. Each harms its own request and nothing else.
 // @portable
+// @posix
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");

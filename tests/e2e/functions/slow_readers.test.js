@@ -1,5 +1,6 @@
 // A client that asks for more than it can read at once (E-013).
 // @sanitized
+// @posix
 "use strict";
 const assert = require("node:assert/strict");
 const http = require("node:http");

@@ -1,4 +1,5 @@
 // The ordinary jobs of a front: several certificates on a port, the redirect to HTTPS, HSTS and both address families.
+// @posix
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync, spawnSync } = require("node:child_process");

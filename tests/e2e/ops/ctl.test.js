@@ -1,6 +1,7 @@
 // `beamgate ctl` against a running gateway: every command for people, for programs and on a real terminal (script(1) makes
 // one), and who is not let in. What the socket itself refuses: tests/unit/ops/ctl/test_ctl_request.c.
 // @again some cases need root or nginx
+// @posix
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync, spawn, spawnSync } = require("node:child_process");

@@ -1,5 +1,6 @@
 // PhoenixGenApi.Diagnostics as an Elixir node asks it (O-040..O-098): the library's keys, the kinds of their values as Elixir sees
 // them, and traces of requests that go to a process of the asking node.
+// @posix
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");

@@ -1,5 +1,6 @@
 // `beamgate run` with a real release of a stand-in application. examples.test.js has it in containers.
 // @check
+// @posix
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile, spawnSync } = require("node:child_process");

@@ -2,6 +2,7 @@
 // function, and around them all that an operator and a cluster do. A round lasts until each kind of event has happened.
 // SOAK_SECONDS=600 makes ten rounds of a minute, from SEED on. tests/README.md says how to add to it.
 // @check
+// @posix
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -5,7 +5,7 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
-const { ctl, eventually, httpGet, sleep } = require("../harness");
+const { POSIX, ctl, eventually, httpGet, sleep } = require("../harness");
 const { runnersOf } = require("./runners");
 const { CLUB, Client, live } = require("./soak");
 const { describe } = require("./soak_ledger");
@@ -145,7 +145,7 @@ async function callByRpc({ gateways, ledger, nodes }, r) {
 
 // These cost much CPU, so each happens once in a round of the gate.
 const RARE = {
-  "a worker is killed, and all are upgraded": replaceWorkers,
+  ...(!POSIX && { "a worker is killed, and all are upgraded": replaceWorkers }),
   "an application under `beamgate run` stops while calls run": stopUnderRun,
   "a node stops in order, and waits for its calls": stopInOrder,
   "a token expires while calls run": (world, r, tries) => {
