@@ -132,6 +132,10 @@ const MORE = [
   },
   { name: "phoenix-gen-api", what: "the real PhoenixGenApi", run: "make phoenix-gen-api", needs: realPeers },
   { name: "phoenix-dashboard", what: "the real LiveDashboard", run: "make phoenix-dashboard", needs: realPeers },
+  {
+    name: "clients", what: "clients from OpenAPI generators, and the official MCP SDKs",
+    ...e2e("@clients", 1, { E2E_TIMEOUT: "3600" }),
+  },
   { name: "systemd", what: "the Debian package in a booted systemd", run: "make systemd", read: checks },
   {
     name: "containers", what: "the examples in the Dockerfile's image, and before Compose and kube-apiserver",
