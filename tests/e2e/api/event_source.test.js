@@ -6,7 +6,7 @@ const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
 const { after, before, it } = require("node:test");
 const { promisify } = require("node:util");
-const { BINARY, ROOT, Run, atLast, eventually } = require("../harness");
+const { BINARY, LINUX_ONLY, ROOT, Run, atLast, eventually } = require("../harness");
 const { launchBrowser } = require("../support/browser");
 
 const TICKER = `defmodule Ticker do
@@ -97,7 +97,7 @@ it("stops an EventSource after an error that the producer has sent", async () =>
   assert.deepEqual(await state("fail"), { source: 2, starts: 1, errors: 1 });
 });
 
-it("goes on after an upgrade", () =>
+it("goes on after an upgrade", { skip: LINUX_ONLY }, () =>
   outlives(() => promisify(execFile)(BINARY, ["ctl", "-s", `${run.dir}/ctl.sock`, "upgrade"])));
 
 it("goes on after a restart of the service, although it has reconnected meanwhile", () =>

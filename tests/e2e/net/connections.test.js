@@ -10,7 +10,7 @@ const path = require("node:path");
 const tls = require("node:tls");
 const { after, before, describe, it } = require("node:test");
 const { WebSocket } = require("ws");
-const { BINARY, ROOT, Run, atLast, eventually, freePort, within } = require("../harness");
+const { BINARY, LINUX_ONLY, ROOT, Run, atLast, eventually, freePort, within } = require("../harness");
 const { Certs } = require("../certs");
 const { Conn } = require("../client");
 const { Poller } = require("../support/poller");
@@ -115,7 +115,7 @@ describe("HTTP", () => {
 describe("large reads (W-044)", () => {
   const skip = /-san\b/.test(BINARY) && "sanitizers need unlimited address space: make e2e T=connections";
 
-  it("reserve address space only where that is not limited", { skip }, async () => {
+  it("reserve address space only where that is not limited", { skip: skip || LINUX_ONLY }, async () => {
     const settings = `${NODE}listen: {port: @PORT@}\nsockets: [{path: /socket, channels: [{topic: a}]}]\n`;
     const files = ["prlimit", "--nofile=4000:4000"];
     const free = await run.gateway(settings, { name: "free", via: files });
