@@ -99,7 +99,7 @@ static enum tls_standing standing_now(const struct tls_pair *pair)
 {
     const struct tls_validity v = pair->validity;
     int64_t now = time(NULL);
-    if (now < v.expires_s - v.lifetime_s || now > v.expires_s)
+    if (now < v.expires_s - v.lifetime_s || now >= v.expires_s)
         return TLS_UNUSABLE;
     return pair->is_trusted ? TLS_TRUSTED : TLS_UNTRUSTED;
 }
@@ -159,13 +159,21 @@ bool tls_chain_is_trusted(X509 *leaf, STACK_OF(X509) * chain)
 
 /* ---- the choice ---- */
 
+/* A client's clock may be ahead of ours, and a handshake takes time. */
+static bool is_about_to_expire(const struct tls_pair *pair)
+{
+    enum { MARGIN_MAX_S = 3600 };
+    int64_t margin_s = pair->validity.lifetime_s / 10 < MARGIN_MAX_S ? pair->validity.lifetime_s / 10 : MARGIN_MAX_S;
+    return pair->validity.expires_s - time(NULL) <= margin_s;
+}
+
 /* Returns 0 for a pair without the host. */
 static unsigned rank_of(const struct tls_pair *pair, struct slice host)
 {
     bool is_exact = has_name(pair, host, X509_CHECK_FLAG_NO_WILDCARDS);
     if (!is_exact && !tls_pair_has_host(pair, host))
         return 0;
-    return 1 + 2 * (unsigned)standing_now(pair) + is_exact;
+    return 1 + 4 * (unsigned)standing_now(pair) + (is_about_to_expire(pair) ? 0 : 2) + is_exact;
 }
 
 void tls_choice_consider(struct tls_choice *choice, const struct tls_pair *list)

@@ -45,8 +45,8 @@ struct tls_choice {
     unsigned rsa_rank, other_rank;
 };
 
-/* Considers a list of pairs. Current ones come first, then trusted ones, then those with the name itself rather than a
- * wildcard, then earlier ones. */
+/* Considers a list of pairs. Current ones come first, then trusted ones, then those that are not about to expire,
+ * then those with the name itself rather than a wildcard, then earlier ones. */
 void tls_choice_consider(struct tls_choice *choice, const struct tls_pair *list);
 /* Returns the pair that is offered beside the best, for clients that cannot use that one's key, or NULL. */
 const struct tls_pair *tls_choice_second(const struct tls_choice *choice);

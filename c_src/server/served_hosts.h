@@ -18,7 +18,7 @@ bool served_host_at(const struct server *s, uint32_t n, struct served_host *host
 struct slice served_host_for_redirect(void *server, struct slice asked);
 /* Tells whether listen.redirect_hosts has the host. */
 bool served_host_is_redirected(const struct server *s, struct slice host);
-/* Returns the host to which a name of listen.redirect_hosts leads. It is empty for any other name, and while
+/* Returns the host to which a name of listen.redirect_hosts leads (W-2805). It is empty for any other name, and while
  * the gateway knows no other host. */
 struct slice served_host_moved_to(void *server, struct slice asked);
 
