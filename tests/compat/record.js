@@ -1,6 +1,7 @@
 // Records what a release offers in tests/compat/releases/NAME: `make record-release`.
 // Usage: node record.js NAME TREE PROGRAM, where TREE has the sources from which PROGRAM was built.
 "use strict";
+const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const { Subject, printRecord } = require("./probes");
@@ -32,6 +33,7 @@ const COMMAND_LINES = [
   "--application app@127.0.0.1 --port @PORT@ --drain-delay-ms 10 --log-format json",
   "--service a=A.f --service-arg b --service-node svc@127.0.0.1 --auth param:u --topic a:* --port @PORT@",
   "--check --application app@127.0.0.1 --endpoint DemoWeb.Endpoint --pages --https shop.test --https www.shop.test",
+  "--check --application app@127.0.0.1 --https a.test --ca-url https://127.0.0.1:1/ --redirect-host www.a.test",
   "ctl -s @DIR@/ctl.sock stats",
   "ctl --help",
   "BEAMGATE_SOCKET=@DIR@/ctl.sock ctl stats",
@@ -211,6 +213,8 @@ async function main() {
     fs.writeFileSync(path.join(dir, "example.yml"), read("rel", "beamgate.yml"));
     fs.writeFileSync(path.join(dir, "beamgate.service"), read("rel", "beamgate.service"));
     fs.writeFileSync(path.join(dir, "gateway.yml"), gatewayConfig(rows.map((row) => row.option)));
+    if (rows.some((row) => row.option === "acme.hosts"))
+      execFileSync(process.execPath, [path.join(__dirname, "record_acme.js"), path.join(dir, "acme"), binary]);
     const options = optionProbes(subject, rows, header("limit.h"));
     options.catch(() => {}); // it is awaited below
     await writeSnapshot(subject, false);
