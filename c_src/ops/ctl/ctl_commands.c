@@ -105,7 +105,8 @@ static enum ctl_step step_nodes(struct ctl_job *job, struct buf *out)
     const struct facts *f = job->o->facts;
     const struct dist_link *l;
     for (uint32_t pos = 0; !job->end && f->calls && f->cluster && (l = cluster_next_link(f->cluster, &pos));)
-        job->asked += !dist_link_is_gateway(l) && node_code_ask(f->calls, l, ANSWER_US, on_node_code, job) != HANDLE_NONE;
+        job->asked +=
+            !dist_link_is_gateway(l) && node_code_ask(f->calls, l, ANSWER_US, on_node_code, job) != HANDLE_NONE;
     job->end = end_nodes;
     return job->asked > 0 ? CTL_WAIT : step_table(job, out);
 }
@@ -189,7 +190,8 @@ static enum ctl_step run_function(struct ctl_job *job, const char *module, struc
     buf_init(&value, 0);
     put_args(&args, job);
     enum ctl_step how = CTL_FAILED;
-    enum rpc_outcome outcome = buf_ok(&args) ? rpc_run(job->o->rpc, &call, buf_slice(&args), &value, &known) : RPC_ERROR;
+    enum rpc_outcome outcome =
+        buf_ok(&args) ? rpc_run(job->o->rpc, &call, buf_slice(&args), &value, &known) : RPC_ERROR;
     if (buf_ok(&args) && buf_ok(&value))
         how = put_value(job, outcome, buf_slice(&value), out);
     else
@@ -285,8 +287,8 @@ static enum ctl_step step_undrain(struct ctl_job *job, struct buf *out)
     (void)out;
     if (job->o->stay(job->o->ctx))
         return CTL_DONE;
-    err_set(&job->error, BG_EINVAL, 0, "%s", job->o->facts->draining ? "too late: clients are being closed already"
-                                                                    : "the gateway is not stopping");
+    err_set(&job->error, BG_EINVAL, 0, "%s",
+            job->o->facts->draining ? "too late: clients are being closed already" : "the gateway is not stopping");
     return CTL_FAILED;
 }
 
@@ -306,8 +308,8 @@ static enum ctl_step step_disconnect(struct ctl_job *job, struct buf *out)
         closed = edge_disconnect_clients(job->o->edge, user, (uint32_t)conn);
     if (conn == 0 && job->o->disconnect_in_fleet)
         job->o->disconnect_in_fleet(job->o->ctx, id, user);
-    log_info("ctl", "sockets closed by the command line", "id=%s user=%s conn=%u closed=%u", log_text(id), log_text(user),
-             (uint32_t)conn, closed);
+    log_info("ctl", "sockets closed by the command line", "id=%s user=%s conn=%u closed=%u", log_text(id),
+             log_text(user), (uint32_t)conn, closed);
     buf_printf(out, "{\"value\":{\"closed\":%u}}\n", closed);
     return CTL_DONE;
 }
@@ -359,83 +361,92 @@ static enum ctl_step step_log_level(struct ctl_job *job, struct buf *out)
 /* ---- the table ----------------------------------------------------------------------------------------- */
 
 static const char *const user_option[] = {"user=ID", "only the sockets of this user", NULL};
-static const char *const channel_options[] = {
-    "client=N",  "only of this one, by its number in clients",
-    "topic=T",   "only this topic",
-    "node=NODE", "only on this node",
-    NULL};
+static const char *const channel_options[] = {"client=N",  "only of this one, by its number in clients",
+                                              "topic=T",   "only this topic",
+                                              "node=NODE", "only on this node",
+                                              NULL};
 static const char *const value_option[] = {"value=V", "only of this user, address or whatever is counted", NULL};
 static const char *const version_option[] = {"version=V", "this version instead of the latest", NULL};
-static const char *const call_options[] = {
-    "user=ID", "who asks; none: nobody in particular", "roles=A,B", "his roles",
-    "version=V", "this version instead of the latest", "timeout=MS", "give up after so long; none: as the function says",
-    NULL};
-static const char *const trace_options[] = {
-    "user=ID", "requests of this user", "service=S", "of this service", "type=T", "of this request type",
-    "topic=T", "of this topic", "request-id=ID", "this request", NULL};
-static const char *const top_options[] = {
-    "by=ORDER", "time, requests or errors", "seconds=N", "what happens in so long: 2", NULL};
-static const char *const whom_options[] = {"user=ID", "all sockets of this user", "conn=N", "the one with this number", NULL};
-static const char *const health_options[] = {
-    "all", "every part, with its process and its memory", "strict", "any finding makes the status degraded", NULL};
+static const char *const call_options[] = {"user=ID",    "who asks; none: nobody in particular",
+                                           "roles=A,B",  "his roles",
+                                           "version=V",  "this version instead of the latest",
+                                           "timeout=MS", "give up after so long; none: as the function says",
+                                           NULL};
+static const char *const trace_options[] = {"user=ID",       "requests of this user", "service=S", "of this service",
+                                            "type=T",        "of this request type",  "topic=T",   "of this topic",
+                                            "request-id=ID", "this request",          NULL};
+static const char *const top_options[] = {"by=ORDER", "time, requests or errors", "seconds=N",
+                                          "what happens in so long: 2", NULL};
+static const char *const whom_options[] = {"user=ID", "all sockets of this user", "conn=N", "the one with this number",
+                                           NULL};
+static const char *const health_options[] = {"all", "every part, with its process and its memory", "strict",
+                                             "any finding makes the status degraded", NULL};
 static const char *const client_option[] = {"client", "also print a typed client for phoenix.js", NULL};
+static const char *const retry_option[] = {"retry", "end the pauses, as far as the authority's limits allow", NULL};
 static const char *const wait_option[] = {"wait", "until the gateway has ended", NULL};
 
 /* The ways in which a gateway with workers answers. The argument whom is the end of a name of enum ctl_whom. */
-#define WAY_ANY_WORKER .whom = CTL_ASK_ONE /* only for what all workers know alike */
+#define WAY_ANY_WORKER .whom = CTL_ASK_ONE      /* only for what all workers know alike */
 #define WAY_EACH(whom_) .whom = CTL_ASK_##whom_ /* the rows of all, or the worst of their values */
 #define WAY_ROWS_BY_KEY(whom_, sums_) .whom = CTL_ASK_##whom_, .by_key = true, .sums = (sums_)
 #define WAY_SUMS(whom_, sums_, object_) .whom = CTL_ASK_##whom_, .sums = (sums_), .object = (object_)
 #define WAY_PARENT(step_) .parent = (step_)
 
 /* A row without a group or a way does not compile. */
-#define COMMAND(name_, usage_, group_, way, summary_, ...) \
-    {.name = (name_), .usage = (usage_), .group = CTL_GROUP_##group_, .workers = {WAY_##way}, .summary = (summary_), \
-     __VA_ARGS__}
+#define COMMAND(name_, usage_, group_, way, summary_, ...)                                                             \
+    {                                                                                                                  \
+        .name = (name_), .usage = (usage_), .group = CTL_GROUP_##group_, .workers = {WAY_##way},                       \
+        .summary = (summary_), __VA_ARGS__                                                                             \
+    }
 #define TABLE .view = VIEW_TABLE, .step = step_table
 
 /* In the order of --help. */
 const struct ctl_command ctl_commands[] = {
-    COMMAND("health", "", STATUS, EACH(STAYING),
-            "what is wrong, and what to do about it", .view = VIEW_TREE, .step = step_rpc, .function = "health_check",
-            .options = health_options,
-            .help = "Exit code 6 when the gateway is not ready or lacks nodes or workers; with --strict also for any "
-                    "finding.\n"
-                    "Keys are those of PhoenixGenApi.Diagnostics.health_check/0; docs/internals/diagnostics.md explains "
-                    "them."),
+    COMMAND("health", "", STATUS, EACH(STAYING), "what is wrong, and what to do about it", .view = VIEW_TREE,
+            .step = step_rpc, .function = "health_check", .options = health_options,
+            .help =
+                "Exit code 6 when the gateway is not ready or lacks nodes or workers; with --strict also for any "
+                "finding.\n"
+                "Keys are those of PhoenixGenApi.Diagnostics.health_check/0; docs/internals/diagnostics.md explains "
+                "them."),
     COMMAND("top", "", STATUS, ROWS_BY_KEY(RUNNING, "requests errors time_ms"),
             "the busiest functions: requests, errors, time", .view = VIEW_RANKING, .step = ctl_step_top,
             .options = top_options,
-            .help = "Counts for some seconds, then shows what has come meanwhile. MEAN and P99 are in microseconds, the "
-                    "latter as the bound\n"
-                    "that 99 of 100 requests did not exceed. The rest behind the first 200 functions is _OTHER."),
+            .help =
+                "Counts for some seconds, then shows what has come meanwhile. MEAN and P99 are in microseconds, the "
+                "latter as the bound\n"
+                "that 99 of 100 requests did not exceed. The rest behind the first 200 functions is _OTHER."),
     COMMAND("stats", "", STATUS, SUMS(RUNNING, "connections requests_in_flight calls_in_flight", "beamgate"),
             "counts and sizes of all parts", .view = VIEW_TREE, .step = step_rpc, .function = "statistics"),
-    COMMAND("config", "", STATUS, ANY_WORKER,
-            "the effective configuration, without secrets", TABLE,
+    COMMAND("config", "", STATUS, ANY_WORKER, "the effective configuration, without secrets", TABLE,
             .help = "DEFAULT says whether that is what holds when the file does not name the option."),
-    COMMAND("workers", "", STATUS, PARENT(ctl_parent_workers),
-            "the worker processes, their states and connections", .view = VIEW_WORKERS, .step = step_needs_workers),
-    COMMAND("flows", "[SERVICE]", FUNCTIONS, ANY_WORKER,
-            "the functions that clients may call", TABLE, .max_args = 1),
+    COMMAND("workers", "", STATUS, PARENT(ctl_parent_workers), "the worker processes, their states and connections",
+            .view = VIEW_WORKERS, .step = step_needs_workers),
+    COMMAND(
+        "certificates", "", STATUS, EACH(STAYING), "each name of acme.hosts, with its certificate and next attempt",
+        .view = VIEW_TABLE, .table = &ctl_certificates_table, .step = ctl_step_certificates, .options = retry_option,
+        .changing_option = "retry",
+        .help =
+            "TRUSTED says whether the certificate leads to a root of this system. Under a name stands why it fails."),
+    COMMAND("flows", "[SERVICE]", FUNCTIONS, ANY_WORKER, "the functions that clients may call", TABLE, .max_args = 1),
     COMMAND("call-flow", "SERVICE TYPE", FUNCTIONS, ANY_WORKER,
             "what happens to a request of this function, step by step", .view = VIEW_TREE, .step = step_rpc,
             .function = "call_flow", .min_args = 2, .max_args = 2, .options = version_option),
-    COMMAND("call", "SERVICE TYPE [JSON]", FUNCTIONS, ANY_WORKER,
-            "run a request as a client would, and print the answer", .view = VIEW_RESPONSES, .step = ctl_step_call,
-            .min_args = 2, .max_args = 3, .options = call_options, .changes = true,
-            .help = "JSON is the object of arguments. The request goes through the whole pipeline: permission, rate "
-                    "limits, arguments,\n"
-                    "node, hooks. Results are printed as they come; an error goes to standard error and gives exit code 1."),
-    COMMAND("trace", "", FUNCTIONS, EACH(RUNNING),
-            "requests as they happen, until Ctrl-C", .view = VIEW_LINES, .step = ctl_step_trace, .options = trace_options,
+    COMMAND(
+        "call", "SERVICE TYPE [JSON]", FUNCTIONS, ANY_WORKER, "run a request as a client would, and print the answer",
+        .view = VIEW_RESPONSES, .step = ctl_step_call, .min_args = 2, .max_args = 3, .options = call_options,
+        .changes = true,
+        .help =
+            "JSON is the object of arguments. The request goes through the whole pipeline: permission, rate "
+            "limits, arguments,\n"
+            "node, hooks. Results are printed as they come; an error goes to standard error and gives exit code 1."),
+    COMMAND("trace", "", FUNCTIONS, EACH(RUNNING), "requests as they happen, until Ctrl-C", .view = VIEW_LINES,
+            .step = ctl_step_trace, .options = trace_options,
             .help = "Without options all requests are shown, at most a thousand messages a second: who asks for what, "
                     "where it goes and\n"
                     "how it ends, without arguments and results."),
-    COMMAND("services", "", FUNCTIONS, ANY_WORKER,
-            "where functions come from: services pulled and pushed", TABLE),
-    COMMAND("failed", "[SERVICE]", FUNCTIONS, ANY_WORKER,
-            "FunConfigs that were refused, and why", TABLE, .max_args = 1,
+    COMMAND("services", "", FUNCTIONS, ANY_WORKER, "where functions come from: services pulled and pushed", TABLE),
+    COMMAND("failed", "[SERVICE]", FUNCTIONS, ANY_WORKER, "FunConfigs that were refused, and why", TABLE, .max_args = 1,
             .help = "The newest first. They are kept for 24 hours."),
     COMMAND("missing", "[SERVICE]", FUNCTIONS, ANY_WORKER,
             "functions and hooks that FunConfigs name and their nodes lack", .view = VIEW_TABLE, .step = step_missing,
@@ -445,99 +456,94 @@ const struct ctl_command ctl_commands[] = {
             "async requests and streams: running, waiting, ended", TABLE),
     COMMAND("running", "", FUNCTIONS, ROWS_BY_KEY(RUNNING, "running auto_limit waiting refused"),
             "calls that run on the nodes, their limits and refusals", TABLE,
-            .help = "A bound is an entry of `functions` with max_running, and a node_bound one with max_running_per_node. "
-                    "A function has an AUTO LIMIT after it has collapsed."),
+            .help =
+                "A bound is an entry of `functions` with max_running, and a node_bound one with max_running_per_node. "
+                "A function has an AUTO LIMIT after it has collapsed."),
     COMMAND("avoided", "", FUNCTIONS, ROWS_BY_KEY(RUNNING, "workers"),
             "nodes on which a function fails, and which its calls avoid", TABLE),
-    COMMAND("types", "[SERVICE]", FUNCTIONS, ANY_WORKER,
-            "the functions as TypeScript types", .view = VIEW_TEXT, .step = ctl_step_types, .max_args = 1,
-            .options = client_option,
+    COMMAND("types", "[SERVICE]", FUNCTIONS, ANY_WORKER, "the functions as TypeScript types", .view = VIEW_TEXT,
+            .step = ctl_step_types, .max_args = 1, .options = client_option,
             .help = "Descriptions and result types come from @doc and @spec, where the nodes have them."),
-    COMMAND("specs", "[SERVICE]", FUNCTIONS, ANY_WORKER,
-            "where each type of a function comes from, or why it has none", .view = VIEW_TABLE, .table = &ctl_specs_table,
-            .step = ctl_step_specs, .max_args = 1),
-    COMMAND("clients", "", CLIENTS, EACH(RUNNING),
-            "connected clients", TABLE, .options = user_option,
-            .help = "NODE is where a client's channels of a Phoenix application run; `channels` shows them one by one."),
-    COMMAND("groups", "", CLIENTS, ANY_WORKER,
-            "relay groups, with members on all gateways", TABLE),
+    COMMAND("specs", "[SERVICE]", FUNCTIONS, ANY_WORKER, "where each type of a function comes from, or why it has none",
+            .view = VIEW_TABLE, .table = &ctl_specs_table, .step = ctl_step_specs, .max_args = 1),
+    COMMAND("clients", "", CLIENTS, EACH(RUNNING), "connected clients", TABLE, .options = user_option,
+            .help =
+                "NODE is where a client's channels of a Phoenix application run; `channels` shows them one by one."),
+    COMMAND("groups", "", CLIENTS, ANY_WORKER, "relay groups, with members on all gateways", TABLE),
     COMMAND("applications", "", APPLICATIONS, ROWS_BY_KEY(RUNNING, "clients asked pages page_failures pages_in_flight"),
             "nodes of the Phoenix applications that are served here", TABLE),
     COMMAND("sockets", "", APPLICATIONS, ANY_WORKER,
             "sockets of these applications, as their nodes have described them", TABLE),
-    COMMAND("channels", "", APPLICATIONS, EACH(RUNNING),
-            "topics that clients have joined in these applications", TABLE, .options = channel_options,
+    COMMAND("channels", "", APPLICATIONS, EACH(RUNNING), "topics that clients have joined in these applications", TABLE,
+            .options = channel_options,
             .help = "CLIENT is its number in `clients` and the log. Channels of functions run in the gateway itself; "
                     "`clients` counts them."),
-    COMMAND("assets", "", APPLICATIONS, EACH(RUNNING),
-            "answers in the cache of assets", TABLE,
+    COMMAND("assets", "", APPLICATIONS, EACH(RUNNING), "answers in the cache of assets", TABLE,
             .help = "A URL has a row for each worker, and for each variant that Vary names."),
-    COMMAND("clear-assets", "", APPLICATIONS, SUMS(EVERYBODY, "removed", NULL),
-            "empty that cache", .view = VIEW_TREE, .step = step_clear_assets, .changes = true),
-    COMMAND("cordon", "NODE", CLUSTER, EACH(RUNNING),
-            "take a node out of service", .view = VIEW_TREE, .step = step_cordon, .function = "cordon",
-            .min_args = 1, .max_args = 1, .changes = true,
-            .help = "It keeps its clients and finishes its requests, but gets no new clients or pages, and only the\n"
-                    "calls that no other node can take. That holds for its name until `uncordon`, or until the gateway is\n"
-                    "restarted. In a fleet it holds for all members."),
-    COMMAND("uncordon", "NODE", CLUSTER, EACH(RUNNING),
-            "put a node back into service", .view = VIEW_TREE, .step = step_cordon, .function = "uncordon", .min_args = 1,
-            .max_args = 1, .changes = true),
-    COMMAND("nodes", "", CLUSTER, ROWS_BY_KEY(STAYING, "calls"),
-            "which nodes are up or down, and why", .view = VIEW_TABLE, .step = step_nodes,
-            .help = "OPENED BY says which side has connected, IN FLIGHT how many calls wait for an answer, and FOUND BY\n"
-                    "whether a list, DNS or a seed has named the node. Names that fit no pattern come last.\n"
-                    "Under a node stand this gateway's processes there, and the modules of all gateways."),
-    COMMAND("fleet", "", CLUSTER, ANY_WORKER,
-            "the members of the fleet, with their load and findings", TABLE,
+    COMMAND("clear-assets", "", APPLICATIONS, SUMS(EVERYBODY, "removed", NULL), "empty that cache", .view = VIEW_TREE,
+            .step = step_clear_assets, .changes = true),
+    COMMAND("cordon", "NODE", CLUSTER, EACH(RUNNING), "take a node out of service", .view = VIEW_TREE,
+            .step = step_cordon, .function = "cordon", .min_args = 1, .max_args = 1, .changes = true,
+            .help =
+                "It keeps its clients and finishes its requests, but gets no new clients or pages, and only the\n"
+                "calls that no other node can take. That holds for its name until `uncordon`, or until the gateway is\n"
+                "restarted. In a fleet it holds for all members."),
+    COMMAND("uncordon", "NODE", CLUSTER, EACH(RUNNING), "put a node back into service", .view = VIEW_TREE,
+            .step = step_cordon, .function = "uncordon", .min_args = 1, .max_args = 1, .changes = true),
+    COMMAND("nodes", "", CLUSTER, ROWS_BY_KEY(STAYING, "calls"), "which nodes are up or down, and why",
+            .view = VIEW_TABLE, .step = step_nodes,
+            .help =
+                "OPENED BY says which side has connected, IN FLIGHT how many calls wait for an answer, and FOUND BY\n"
+                "whether a list, DNS or a seed has named the node. Names that fit no pattern come last.\n"
+                "Under a node stand this gateway's processes there, and the modules of all gateways."),
+    COMMAND("fleet", "", CLUSTER, ANY_WORKER, "the members of the fleet, with their load and findings", TABLE,
             .help = "The option `fleet` joins gateways. Under a member stand the first five of its findings."),
     COMMAND("links", "", CLUSTER, ROWS_BY_KEY(RUNNING, "bytes_in bytes_out unsent_bytes"),
             "traffic on the connections to other nodes", TABLE),
-    COMMAND("cluster", "", CLUSTER, ANY_WORKER,
-            "asks each connected node for its services and registered processes", .view = VIEW_TREE, .step = step_cluster,
-            .function = "cluster_view",
+    COMMAND("cluster", "", CLUSTER, ANY_WORKER, "asks each connected node for its services and registered processes",
+            .view = VIEW_TREE, .step = step_cluster, .function = "cluster_view",
             .help = "Each node is asked for its processes and services; one that does not answer in two seconds is "
                     "listed without them."),
     COMMAND("breakers", "", CLUSTER, ROWS_BY_KEY(RUNNING, "failures"),
             "circuit breakers of nodes that have not answered", TABLE),
-    COMMAND("sticky", "", CLUSTER, EACH(RUNNING),
-            "the nodes that sticky functions have chosen", TABLE,
+    COMMAND("sticky", "", CLUSTER, EACH(RUNNING), "the nodes that sticky functions have chosen", TABLE,
             .help = "Services, types and values are kept as hashes only."),
     COMMAND("limits", "[SERVICE]", LIMITS, ROWS_BY_KEY(RUNNING, "values refused"),
             "rate limits, and what each has refused", TABLE, .max_args = 1),
     COMMAND("counters", "[SERVICE]", LIMITS, ROWS_BY_KEY(RUNNING, "requests"),
             "counters of the rate limits of functions", TABLE, .max_args = 1, .options = value_option),
-    COMMAND("global-counters", "", LIMITS, ROWS_BY_KEY(RUNNING, "requests"),
-            "counters of the global rate limits", TABLE, .options = value_option),
-    COMMAND("reload", "", CONTROL, EACH(EVERYBODY),
-            "read the configuration again, as SIGHUP does", .view = VIEW_TREE, .step = step_reload, .changes = true,
+    COMMAND("global-counters", "", LIMITS, ROWS_BY_KEY(RUNNING, "requests"), "counters of the global rate limits",
+            TABLE, .options = value_option),
+    COMMAND("reload", "", CONTROL, EACH(EVERYBODY), "read the configuration again, as SIGHUP does", .view = VIEW_TREE,
+            .step = step_reload, .changes = true,
             .help = "Says which options were changed, which need a restart, and what is wrong with the file; a file "
                     "that is wrong\n"
                     "changes nothing (exit code 1)."),
-    COMMAND("upgrade", "", CONTROL, PARENT(ctl_parent_upgrade),
-            "replace the workers one at a time, as SIGUSR2 does", .view = VIEW_WORKERS, .step = step_needs_workers,
-            .changes = true,
-            .help = "The new workers run the program and the configuration that are on disk. No connection is refused "
-                    "meanwhile. The\n"
-                    "command waits for the end; if the first new worker cannot start, the old ones go on (exit code 1)."),
-    COMMAND("pull", "[SERVICE]", CONTROL, EACH(EVERYBODY),
-            "ask services for their functions now, and wait for the answer", .view = VIEW_TREE, .step = ctl_step_pull,
-            .max_args = 1, .changes = true,
-            .help = "Exit code 1 when a service cannot be pulled, or, with control.strict_pull, a FunConfig is refused."),
+    COMMAND("upgrade", "", CONTROL, PARENT(ctl_parent_upgrade), "replace the workers one at a time, as SIGUSR2 does",
+            .view = VIEW_WORKERS, .step = step_needs_workers, .changes = true,
+            .help =
+                "The new workers run the program and the configuration that are on disk. No connection is refused "
+                "meanwhile. The\n"
+                "command waits for the end; if the first new worker cannot start, the old ones go on (exit code 1)."),
+    COMMAND(
+        "pull", "[SERVICE]", CONTROL, EACH(EVERYBODY), "ask services for their functions now, and wait for the answer",
+        .view = VIEW_TREE, .step = ctl_step_pull, .max_args = 1, .changes = true,
+        .help = "Exit code 1 when a service cannot be pulled, or, with control.strict_pull, a FunConfig is refused."),
     COMMAND("disconnect", "[ID]", CONTROL, SUMS(EVERYBODY, "closed", NULL),
             "close the sockets with this id, as a broadcast of \"disconnect\" does, or of this user", .view = VIEW_TREE,
             .step = step_disconnect, .max_args = 1, .options = whom_options, .changes = true,
-            .help = "ID is what sockets[].id of the configuration makes of the user, as in users_socket:42. Clients may "
-                    "connect again."),
-    COMMAND("drain", "", CONTROL, PARENT(ctl_parent_drain),
-            "close all clients with 1012 and stop, as SIGTERM does", .view = VIEW_LINES, .step = step_drain,
-            .options = wait_option, .changes = true),
-    COMMAND("undrain", "", CONTROL, PARENT(ctl_parent_undrain),
-            "cancel a drain that still waits for drain.delay_ms", .view = VIEW_LINES, .step = step_undrain, .changes = true),
-    COMMAND("log-level", "[LEVEL]", CONTROL, EACH(EVERYBODY),
-            "show or change the log level until the next start", .view = VIEW_TREE, .step = step_log_level, .max_args = 1,
-            .changes = true,
-            .help = "LEVEL is debug, info, warning or error. A reload of a file whose log.level has changed sets it again."),
+            .help =
+                "ID is what sockets[].id of the configuration makes of the user, as in users_socket:42. Clients may "
+                "connect again."),
+    COMMAND("drain", "", CONTROL, PARENT(ctl_parent_drain), "close all clients with 1012 and stop, as SIGTERM does",
+            .view = VIEW_LINES, .step = step_drain, .options = wait_option, .changes = true),
+    COMMAND("undrain", "", CONTROL, PARENT(ctl_parent_undrain), "cancel a drain that still waits for drain.delay_ms",
+            .view = VIEW_LINES, .step = step_undrain, .changes = true),
+    COMMAND(
+        "log-level", "[LEVEL]", CONTROL, EACH(EVERYBODY), "show or change the log level until the next start",
+        .view = VIEW_TREE, .step = step_log_level, .max_args = 1, .changes = true,
+        .help =
+            "LEVEL is debug, info, warning or error. A reload of a file whose log.level has changed sets it again."),
 };
 const size_t ctl_commands_count = ARRAY_SIZE(ctl_commands);
 

@@ -200,7 +200,7 @@ describe("ACME", { skip }, () => {
     const obstacle = `${folder}/${new URL(pebble.url).hostname}-${digest.slice(0, 8)}/new.tmp`;
     fs.mkdirSync(obstacle, { recursive: true });
     const gateway = await start(t, pebble, folder);
-    await finds(gateway, /no valid certificate.*state.json cannot be written/);
+    await finds(gateway, /no valid certificate.*names.json cannot be written/);
     assert.deepEqual(pebble.paths, []);
     fs.rmdirSync(obstacle);
     await served(pebble);

@@ -203,6 +203,26 @@ describe("beamgate run", () => {
     await stops(app);
   });
 
+  it("refuses to publish development by --https, and warns of it with older defaults or --address", async () => {
+    const env = { MIX_ENV: "prod", PHX_SERVER: "true", MIX_BUILD_PATH: undefined, MIX_DEPS_PATH: undefined };
+    const startDevelopment = async (...more) => {
+      const file = path.join(run.dir, "acme.yml");
+      const redirect = `listeners: [{port: ${await freePort()}, https_redirect: 443}]`;
+      fs.writeFileSync(file, `acme: {folder: ${run.dir}/acme}\n${redirect}\n`);
+      const https = ["--https", "shop.test", "--ca-url", "https://127.0.0.1:1/", "--port", `${await freePort()}`];
+      return start({ command: ["mix", "phx.server"], cwd: project, env, flags: ["--config", file, ...https, ...more] });
+    };
+    const refused = await startDevelopment("--defaults", "0.9");
+    assert.equal((await refused.exited).code, 78);
+    assert.match(refused.log(), /has code_reloader.*run a release.*--address/);
+    assert.doesNotMatch(refused.log(), /ordering/);
+    for (const flags of [["--defaults", "0.8"], ["--defaults", "0.9", "--address", "0.0.0.0"]]) {
+      const app = await (await startDevelopment(...flags)).open();
+      assert.match(app.log(), /a development server is public/);
+      await stops(app);
+    }
+  });
+
   it("says what to change in an application that it cannot serve", async () => {
     const port = `${await freePort()}`;
     const cases = [

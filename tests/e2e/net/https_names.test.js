@@ -1,0 +1,203 @@
+// What each name of a site gets: its certificate, a redirect, or a finding. No order succeeds here; see acme_move.
+"use strict";
+const assert = require("node:assert/strict");
+const { execFileSync, spawnSync } = require("node:child_process");
+const fs = require("node:fs");
+const https = require("node:https");
+const { once } = require("node:events");
+const { after, before, it } = require("node:test");
+const { Certs } = require("../certs");
+const { BINARY, ROOT, Run, eventually, freePort, httpGet } = require("../harness");
+const { ANY_SOCKET, startAlone, visit } = require("../support/keys_rig");
+const { write } = require("../support/manual");
+
+let run, certs, ca, shop;
+
+const openssl = (...args) => execFileSync("openssl", args, { stdio: "pipe" });
+const listed = (...pairs) => `tls_certificates: [${pairs.map(({ crt, key }) => `{certificate: ${crt}, key: ${key}}`)}]`;
+const ownFiles = ({ crt, key }) => `tls_certificate: ${crt}, tls_key: ${key}`;
+const whole = ({ crt, key }) => fs.readFileSync(crt, "utf8") + fs.readFileSync(key, "utf8");
+
+async function acme(hosts, folder = fs.mkdtempSync(`${run.dir}/acme-`)) {
+  return `acme: {hosts: [${hosts}], url: "https://127.0.0.1:1/directory", folder: ${folder}}
+listeners: [{port: ${await freePort()}, https_redirect: 443}]`;
+}
+
+function check(text) {
+  const node = `node: {name: a@127.0.0.1, cookie_file: ${run.cookieFile}}`;
+  const sockets = /^sockets:/m.test(text) ? "" : ANY_SOCKET;
+  const file = write(run.dir, "checked.yml", `${node}\n${text}\n${sockets}\n`);
+  const { stdout, stderr } = spawnSync(BINARY, ["--check", file], { encoding: "utf8" });
+  return stdout + stderr;
+}
+
+before(async () => {
+  run = await Run.start();
+  certs = new Certs(run);
+  ca = certs.authority();
+  shop = certs.leaf("shop", ca, { names: "DNS:shop.test,DNS:www.shop.test" });
+});
+after(() => run?.stop());
+
+it("of two certificates for a name, each client gets one that it can use (W-2801)", async () => {
+  const rsa = certs.files("rsa");
+  const names = ["-subj", "/CN=rsa", "-addext", "subjectAltName=DNS:shop.test"];
+  openssl("req", "-x509", "-newkey", "rsa:2048", "-nodes", ...names, "-keyout", rsa.key, "-out", rsa.crt);
+  const clients = [
+    ["shop", {}],
+    ["shop", { maxVersion: "TLSv1.2" }],
+    ["rsa", { sigalgs: "rsa_pss_rsae_sha256" }],
+    ["rsa", { maxVersion: "TLSv1.2", ciphers: "ECDHE-RSA-AES128-GCM-SHA256" }],
+    ["shop", { maxVersion: "TLSv1.2", ciphers: "ECDHE-ECDSA-AES128-GCM-SHA256" }],
+  ];
+  for (const listen of [listed(shop, rsa), listed(rsa, shop)]) {
+    const gateway = await startAlone(run, "", { listen, wait: false });
+    await gateway.waitLine(/listening for operators/);
+    for (const [name, client] of clients)
+      for (const servername of ["shop.test", ""])
+        assert.equal((await visit(gateway.port, { servername, ...client })).name, name, JSON.stringify(client));
+    const plain = await httpGet(gateway.port, "/");
+    assert.deepEqual([plain.status, plain.body], [400, "This port speaks only https://\n"]);
+    await gateway.stop();
+  }
+});
+
+it("beside acme, a name gets the best certificate at hand, and no upgrade takes it away", async () => {
+  const folder = fs.mkdtempSync(`${run.dir}/acme-`);
+  const staging = certs.authority("staging");
+  const names = "DNS:shop.test,DNS:trial.test,DNS:old.test";
+  write(folder, "staging/certificate.pem", whole(certs.leaf("trial", staging, { names, days: 90 })));
+  write(folder, "earlier/issued/1-a.pem", whole(certs.leaf("earlier", ca, { names: "DNS:old.test" })));
+  write(folder, "earlier/certificate.pem", "damaged");
+  const lapsed = certs.leaf("lapsed", ca, { names: "DNS:trial.test", age: 90, days: -1 });
+  const text = await acme("shop.test, trial.test, old.test, none.test", folder);
+  const listen = `address: 127.0.0.1, ${listed(lapsed)}, ${ownFiles(shop)}`;
+  const gateway = await startAlone(run, text, { listen, workers: 2, env: { SSL_CERT_FILE: ca.crt }, wait: false });
+  const wanted = { "shop.test": "shop", "trial.test": "trial", "old.test": "earlier", "": "shop" };
+  const isServedAsWanted = async () => {
+    for (const [servername, name] of Object.entries(wanted))
+      assert.equal((await visit(gateway.port, { servername })).name, name, servername);
+  };
+  await isServedAsWanted();
+  await gateway.waitLine(/not obtained.* attempts=2/);
+  const health = (await gateway.health()).replace(/\s+/g, " ");
+  assert.match(health, /no valid certificate for none.test.*ctl certificates --retry/);
+  assert.doesNotMatch(health + gateway.log(), /port 80|has expired/);
+
+  const rows = await gateway.json("certificates");
+  const trusted = Object.fromEntries(rows.map((row) => [row.host, row.file && row.trusted]));
+  assert.deepEqual(trusted, { "shop.test": true, "trial.test": false, "old.test": true, "none.test": null });
+  await gateway.json("certificates", "--retry");
+  const again = await gateway.waitLine(/not obtained.* attempts=3/);
+  assert.ok(Date.parse(/\d{4}-\S+/.exec(again)[0]) < Date.parse(rows[0].next_attempt), again);
+
+  const file = fs.readFileSync(gateway.file, "utf8");
+  fs.writeFileSync(gateway.file, file.replace(`, ${ownFiles(shop)}`, ""));
+  const refused = await gateway.ctl("upgrade");
+  assert.equal(refused.code, 1);
+  assert.match(refused.err, /shop.test would lose its trusted certificate.*listen.tls_certificate/);
+  await isServedAsWanted();
+  await gateway.stop();
+});
+
+it("adding acme names what the user wrote, and a restart for its new port", async () => {
+  const gateway = await startAlone(run, "# acme", { listen: "address: 127.0.0.1", workers: 1 });
+  gateway.rewrite(await acme("shop.test"));
+  await gateway.json("reload");
+  await gateway.finds(/acme.hosts[^]*Restart\s+the\s+gateway/);
+  assert.doesNotMatch(await gateway.health(), /acme_webroot|tls_certificate/);
+  await gateway.stop();
+});
+
+it("a listed name redirects to the site's own, except for challenges and probes (W-2805)", async () => {
+  const [plain, other] = [await freePort(), await freePort()];
+  const text = `listeners: [{port: ${plain}, https_redirect: 443}, {port: ${other}}]
+applications:
+  - {nodes: app@127.0.0.1, endpoint: A, pages: true, wait_ms: 0, hosts: [www.shop.test, blog.test, shop.test]}`;
+  const listen = `${ownFiles(shop)}, redirect_hosts: [www.shop.test, old.test]`;
+  const gateway = await startAlone(run, text, { listen, wait: false });
+  await gateway.waitLine(/listening for operators/);
+  const get = async (port, host, target = "/a?b") => {
+    const { status, headers } = await httpGet(port, target, { headers: { host } });
+    return status === 308 ? headers.location : status;
+  };
+  assert.equal(await get(plain, "WWW.shop.test."), "https://shop.test/a?b");
+  assert.equal(await get(plain, "old.test"), "https://blog.test/a?b");
+  assert.equal(await get(other, "www.shop.test:8080"), "http://shop.test:8080/a?b");
+  assert.equal(await get(other, "shop.test"), 503);
+  assert.equal(typeof (await get(plain, "www.shop.test", "/health")), "number");
+  assert.equal(typeof (await get(plain, "www.shop.test", "/.well-known/acme-challenge/a")), "number");
+  const request = { host: "127.0.0.1", port: gateway.port, ca: ca.pem, headers: { host: "www.shop.test" } };
+  const [answer] = await once(https.get({ ...request, path: "/a?b", agent: false }), "response");
+  assert.deepEqual([answer.resume().statusCode, answer.headers.location], [308, "https://shop.test/a?b"]);
+  await gateway.stop();
+});
+
+it("health names a listed name on which LiveViews would be refused, before any visitor", async () => {
+  const script = write(
+    run.dir,
+    "live.exs",
+    `Code.require_file("${ROOT}/tests/hosted/standin/load.exs")
+    StandIn.load([])
+    defmodule Phoenix.LiveView.Socket do
+      use Phoenix.Socket
+      def connect(_params, socket, _info), do: {:ok, socket}
+      def id(_socket), do: nil
+    end
+    defmodule Live.Endpoint do
+      use Phoenix.Endpoint, otp_app: :live
+      socket("/live", Phoenix.LiveView.Socket, [])
+    end
+    Application.put_env(:live, Live.Endpoint, server: true, url: [host: "shop.test"], check_origin: true)
+    {:ok, top} = Supervisor.start_link([Live.Endpoint], strategy: :one_for_one)
+    Process.unlink(top)`,
+  );
+  await run.beam("live", { main: `Code.eval_file("${script}"); TestNode.main()` });
+  const text = `${await acme("shop.test, www.shop.test, old.test")}
+applications: [{nodes: [live@127.0.0.1], endpoint: Live.Endpoint}]`;
+  const gateway = await startAlone(run, text, { listen: "address: 127.0.0.1, redirect_hosts: old.test", wait: false });
+  const named = async () => (await gateway.health()).replace(/\s+/g, " ").match(/(?<=will not work on )[a-z.]+/g);
+  assert.deepEqual([...new Set(await eventually(named, "the finding"))], ["www.shop.test"]);
+  await gateway.stop();
+});
+
+it("--check names the form of a wrong certificate or key, and the remedy", () => {
+  const [crt, key] = [shop.crt, shop.key].map((file) => fs.readFileSync(file, "utf8"));
+  const pkcs12 = openssl("pkcs12", "-export", "-in", shop.crt, "-inkey", shop.key, "-passout", "pass:a");
+  for (const [certificate, itsKey, message] of [
+    [openssl("x509", "-in", shop.crt, "-outform", "DER"), key, /it is DER.*openssl x509 -inform DER/],
+    [crt, openssl("pkey", "-in", shop.key, "-outform", "DER"), /it is DER.*openssl pkey -inform DER/],
+    [pkcs12, pkcs12, /it is PKCS#12.*openssl pkcs12/],
+    [Buffer.from(`\ufeff${crt}`, "utf16le"), key, /it is UTF-16.*iconv/],
+    [fs.readFileSync(`${certs.dir}/shop.csr`), key, /it is a signing request/],
+    [crt.replace(/^/gm, "  "), key, /its lines are indented/],
+    [crt.replaceAll("\n", "\\n"), key, /in place of line ends/],
+    [key, crt, /may be swapped/],
+    [crt, crt, /a certificate but no key/],
+    [ca.pem + crt, key, /chain is in the wrong order/],
+    [crt, openssl("pkey", "-in", shop.key, "-aes128", "-passout", "pass:abcd"), /it has a passphrase.*openssl pkey/],
+    [crt, fs.readFileSync(ca.key), /mismatch; give the key for which/],
+    ["", key, /it is empty/],
+  ]) {
+    const pair = { crt: write(run.dir, "wrong.crt", certificate), key: write(run.dir, "wrong.key", itsKey) };
+    assert.match(check(`listen: {port: 1, ${ownFiles(pair)}}`), message);
+  }
+});
+
+it("--check explains small mistakes", () => {
+  const socket = (more) => `listen: {port: 1}\nsockets: [{path: /s, channels: [{topic: a}], ${more}}]`;
+  const secret = (name, text) =>
+    socket(`auth: [{type: phoenix_token, salt: s, secret_file: ${write(run.dir, name, text)}}]`);
+  for (const [text, message] of [
+    ["listen: {port: 1}\nauth: []", /it belongs in "sockets"/],
+    ["listen: {port: 1, tls_certificates: [{certificate: a, tls_key: b}]}", /did you mean "key"/],
+    [socket('origins: ["http://localhost:5173/"]'), /remove the slash/],
+    ["listen: {port: 80, https_redirect: 80}", /port 80 redirects to itself/],
+    ["listen: {port: 1}\nlimits: {max_unsent_bytes: 32}", /for 32 MiB write 33554432/],
+    [secret("quoted", `"${"s".repeat(64)}"\n`), /stands in quotes/],
+    [secret("assigned", `SECRET_KEY_BASE=${"s".repeat(64)}\n`), /begins with NAME=/],
+    ["listen: {address: '::', port: 4000}\nacme: {hosts: a.test}", /port 4000 serves HTTPS and 443 stays closed/],
+    ["acme: {hosts: localhost}", /no certificate for localhost/],
+  ])
+    assert.match(check(text), message);
+});
