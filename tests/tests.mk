@@ -35,7 +35,11 @@ deps: ## install from Debian and npm what building and all tests need
 	$(Q)sh tests/setup.sh more
 
 erl_src: build/erl/.made ## compile the Elixir nodes of the demo and the tests
-build/erl/.made: $(wildcard erl_src/*.ex tests/support/elixir/*.ex)
+build/erl/.made: $(wildcard erl_src/*.ex tests/support/elixir/*.ex) build/service/.made
+	$(Q)rm -rf $(@D) && mkdir -p $(@D) && elixirc -pa build/service -o $(@D) $(filter %.ex,$^) && touch $@
+
+# Beamgate.Service has a folder of its own, since a node must do without it.
+build/service/.made: $(wildcard $(addprefix erl_src/mix/,service.ex service/*.ex service/runtime/*.ex))
 	$(Q)rm -rf $(@D) && mkdir -p $(@D) && elixirc -o $(@D) $^ && touch $@
 
 cli: $(BUILD)/beamgate ## the command line, exit codes, start and stop
@@ -190,7 +194,7 @@ phoenix: phoenix-app ## a real Phoenix application, PHOENIX=1.5 to 1.8, behind t
 phoenix-app: all erl_src
 	$(Q)$(PEER_PATH) cd tests/hosted/phoenix_app && $(GET_DEPS) && mix compile
 	$(Q)$(PEER_PATH) PHOENIX_APP=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js endpoint_table pages/ application_stop code_reloader outages hosted_bridge lost_packets \
-		host_module phoenix_app hosted_sockets hosted_nodes presence gaps presence_options manual mix_test phoenix_guide
+		host_module phoenix_app hosted_sockets hosted_nodes presence gaps presence_options manual mix_test phoenix_guide phoenix_functions
 
 # DASHBOARD_MAIN: a checkout of LiveDashboard's main branch, which is driven after the release. RECORD=1 writes the calls
 # for `make test` into tests/dashboard/recorded.json.

@@ -216,8 +216,10 @@ class Client {
   // "init", the first call's own answer, then [v, 1], [v, 2] ...
   piece(q, p, text) {
     const at = q.pieces++;
-    const right = at === 0 ? p.result === "init" : at === 1 ? p.result?.result === q.v : p.result?.[0] === q.v && p.result[1] === at - 1;
-    if (!right && !(q.stopped && !p.has_more)) this.wrong(`piece ${at} of a stream`, text);
+    const first = q.kind.isBare ? p.result : p.result?.result;
+    const right = at === 0 ? p.result === "init" : at === 1 ? first === q.v : p.result?.[0] === q.v && p.result[1] === at - 1;
+    const isEmptyEnd = q.kind.isBare && !p.has_more && p.result === null;
+    if (!right && !isEmptyEnd && !(q.stopped && !p.has_more)) this.wrong(`piece ${at} of a stream`, text);
     if (at === q.stopsAt) this.stop(q);
     if (p.has_more) return;
     if (q.kind.last && at !== q.kind.last(q) + 1) this.wrong("a stream that ended early", text);

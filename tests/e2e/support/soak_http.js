@@ -9,7 +9,8 @@ const { KINDS } = require("./soak_kinds");
 const { describe } = require("./soak_ledger");
 const { pause } = require("./soak_pace");
 
-const NAMES = ["echo", "echo_async", "echo_none", "slow", "slow_async", "fails", "large", "who", "before", "stream"];
+const NAMES = ["echo", "echo_async", "echo_none", "slow", "slow_async", "fails", "large", "who", "before", "stream",
+  "exposed", "exposed_stream"];
 const RUNNING = 409;
 
 const agent = new http.Agent({ keepAlive: true, timeout: 10000 });

@@ -9,6 +9,7 @@
 //   meanwhile  judges what else is right while nodes come and go
 //   repeats    whether its FunConfig lets it run again
 //   fields     replaces fields of its payload
+//   isBare     whether its stream's first chunk has no Response around it (E-1461), and its last one is empty
 //   isSpecial  whether only events send it
 "use strict";
 const { TIMED } = require("../harness");
@@ -19,6 +20,9 @@ const padded = (q, result) => result?.[0] === q.v && result[1].length === q.args
 const lasting = (most) => (r) => ({ ms: r.below(most) });
 const pieces = (r) => ({ n: 3 + r.below(10), ms: r.below(3) * 5, bytes: 0 });
 const oneOf = (count) => (r) => ({ n: r.below(count) });
+const onDay = (day) => () => ({ lines: [{ day, order: "desc" }] });
+const few = (r) => ({ n: r.below(10), ms: r.below(3) });
+const endless = () => ({ n: "endless", ms: 50 });
 const last = (q) => q.args.n + 1;
 
 // Which of these texts a client gets depends on the drawn options.
@@ -85,6 +89,11 @@ const KINDS = {
   broken_stream: { type: "stream", ok: own, error: NOT_FOUND },
   raising_stream: { type: "stream", error: /^(Internal Server Error|Stream producer is gone)/ },
   late_stream: { service: "soak", type: "stream", ok: own, error: /^Stream timed out/ },
+
+  exposed: { ok: (q, result) => `${result}` === `${[q.v, q.client.user, 31]}`, args: onDay("2024-02-01") },
+  exposed_wrong: { name: "exposed", error: /"lines\[0\]\.day"|^Internal Server Error/, args: onDay("2024-02-30") },
+  exposed_stream: { type: "stream", isBare: true, args: few, last: (q) => last(q) + 1 },
+  exposed_endless: { name: "exposed_stream", type: "stream", isBare: true, args: endless, stop: true },
 
   // These wait until the test lets them go.
   held: { service: "steady", isSpecial: true, ok: hooked },

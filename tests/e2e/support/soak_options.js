@@ -55,7 +55,7 @@ const DRAWN = {
   "pull.node_allowlist": [["*@127.0.0.1"], DEFAULT],
   "push.reject_downgrades": SWITCH,
   "push.snapshot_file": [({ dir, name }) => `${dir}/${name}.pushed`, DEFAULT],
-  "security.mfa_allowlist": [["SoakService"], DEFAULT],
+  "security.mfa_allowlist": [["SoakService", "SoakService.Marked"], DEFAULT],
   "presence[].fetch": SWITCH,
 
   "requests.max_in_flight": [600, DEFAULT],

@@ -125,6 +125,28 @@ defmodule SoakService do
   def after_slowly(request, config, result), do: with(:ok <- Process.sleep(50), do: after_changing(request, config, result))
 end
 
+defmodule SoakService.Marked do
+  @moduledoc false
+  use Beamgate.Service, name: "soak"
+
+  @spec exposed(Beamgate.Service.caller(), String.t(), [%{day: Date.t(), order: :asc | :desc}], Date.t()) ::
+          {:ok, [String.t()]}
+  @expose allow: :any_authenticated, max_bytes: [v: 10_000]
+  def exposed(caller, v, lines, since \\ ~D[2024-01-01]) do
+    days = for %{day: day, order: :desc} <- lines, do: "#{Date.diff(day, since)}"
+    with {:ok, v} <- SoakService.echo(v), do: {:ok, [v, caller.user_id | days]}
+  end
+
+  # Its items are what the hand-written streams return and send.
+  @spec exposed_stream(String.t(), non_neg_integer() | :endless, non_neg_integer()) :: Enumerable.t()
+  @expose allow: :any_authenticated, max_bytes: [v: 10_000]
+  def exposed_stream(v, n, ms) do
+    {:ok, v} = SoakService.echo(v)
+    numbers = if n == :endless, do: Stream.iterate(1, &(&1 + 1)), else: 1..(n + 1)
+    Stream.concat([v], Stream.map(numbers, &(Process.sleep(ms * &1) && [v, &1, ""])))
+  end
+end
+
 defmodule SoakService.Supporter do
   @moduledoc false
   alias PhoenixGenApi.Structs.FunConfig
@@ -199,7 +221,13 @@ defmodule SoakService.Supporter do
       fun.("held", :held, gated, hooks),
       fun.("held_async", :held, gated, response_type: :async),
       fun.("held_stream", :held, gated, stream)
-    ]
+    ] ++ exposed(service, nodes)
+  end
+
+  defp exposed(service, nodes) do
+    {:ok, configs} = SoakService.Marked.get_config()
+    own = Map.take(fun(service, nodes, nil, nil, [], []), [:service, :nodes, :timeout])
+    Enum.map(configs, &Map.merge(&1, own))
   end
 
   # No timeout is excused for the service `steady`, so a slow machine must not reach one.
