@@ -85,11 +85,11 @@ enum tcp_delivery tcp_delivery(int fd)
 
 /* ---- output that others have open too ---- */
 
-/* An entry of /dev/fd would share its flags with the original. */
+/* Only a terminal has a name. An entry of /dev/fd would share its flags with the original. */
 int system_open_again(int fd)
 {
-    (void)fd;
-    return -1;
+    char path[128];
+    return ttyname_r(fd, path, sizeof(path)) == 0 ? open(path, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC) : -1;
 }
 
 /* On macOS, poll() does not work for devices. */

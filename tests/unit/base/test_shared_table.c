@@ -5,6 +5,7 @@
 #include <sys/ptrace.h>
 
 #include "base/shared_table.h"
+#include "system/system.h"
 
 enum { KEYS = 40, TABLE_BYTES = 65536, APPEND_MAX = 30 };
 
@@ -129,7 +130,7 @@ static void a_full_table_gives_up_expired_records_and_evicts_only_when_asked(voi
 
 static void needs_robust_locks(void)
 {
-    if (getenv("UNDER_EMULATOR"))
+    if (getenv("UNDER_EMULATOR") || !this_system.has_workers)
         skip(); /* qemu-user does not release the locks of a killed process */
 }
 
