@@ -1,0 +1,152 @@
+// A live site moves to ACME by the manual's steps, and loses no visitor when its authority or its names change.
+// @slow needs pebble, and waits for renewals
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const { after, before, describe, it } = require("node:test");
+const { Certs } = require("../certs");
+const { BINARY, ctl, eventually, linesOf, sleep } = require("../harness");
+const { ANY_SOCKET } = require("../support/keys_rig");
+const manual = require("../support/manual");
+const { setDns, startIsolatedRun, startPebble } = require("../support/pebble");
+const { enterNamespaces } = require("../support/platform");
+const { RELEASES } = require("../support/releases");
+const { lacking } = require("../support/servers");
+
+const skip = lacking("pebble") || enterNamespaces();
+const [SITE, WWW, OLD] = ["example.com", "www.example.com", "old.example.com"];
+const STAGING = "https://acme-staging-v02.api.letsencrypt.org/directory";
+const LAST_RELEASE = RELEASES.find(({ version }) => version === "0.8.0");
+const RENEWAL_MS = 180000;
+const REST = `defaults: 0.8
+node: {name: move@127.0.0.1, cookie_file: "@COOKIE_FILE@"}
+control: {socket: "@SOCKET@"}
+drain: {delay_ms: 0}
+workers: 2
+${ANY_SOCKET}
+`;
+let run, certbot, roots;
+
+// A gateway with certbot's files, on a system that trusts them and these authorities.
+async function startSite(t, authorities, options) {
+  const dir = fs.mkdtempSync(`${run.dir}/site-`);
+  roots = [certbot.root, ...authorities.map(({ root }) => root)].join("");
+  const env = { SSL_CERT_FILE: manual.write(dir, "roots.pem", roots), STATE_DIRECTORY: dir };
+  const rest = REST.replace("@COOKIE_FILE@", run.cookieFile).replace("@SOCKET@", `${dir}/ctl.sock`);
+  const filled = (text) =>
+    rest + text.replace("/etc/beamgate/fullchain.pem", certbot.crt).replace("/etc/beamgate/privkey.pem", certbot.key);
+  const text = filled(manual.block("https.md", "yaml", "https_redirect"));
+  const site = await run.gateway(text, { env, wait: false, ...options });
+  t.after(() => site.exit ?? site.stop());
+  await site.waitLine(/msg="ready".* worker=1/);
+  await site.waitLine(/msg="ready".* worker=2/);
+  site.ctl = (...args) => ctl(site, ...args);
+  site.tryUpgrade = (next) => (fs.writeFileSync(site.file, filled(next)), site.ctl("upgrade"));
+  site.upgrade = async (next) => assert.equal((await site.tryUpgrade(next)).code, 0, site.log());
+  site.health = async () => (await site.ctl("health")).out.replace(/\s+/g, " ");
+  site.finds = (pattern) => eventually(async () => pattern.test(await site.health()), `finding ${pattern}`);
+  site.name = async (host) => (await site.ctl("certificates", "--json")).json.find((row) => row.host === host);
+  site.type = (line) => manual.output(manual.start(run, line, { env: { BEAMGATE_SOCKET: `${dir}/ctl.sock` } }));
+  return site;
+}
+
+// Each visitor trusts the system's roots, and opens a new connection for each request.
+function keepVisiting(t, pebble, hosts) {
+  const visits = { count: 0, failures: [], serials: new Set(), running: true };
+  async function visitAs(host) {
+    for (; visits.running; await sleep(250)) {
+      const answer = await pebble.visit(host, { ca: roots }).catch((error) => ({ status: error.message }));
+      if (answer.status !== 200) visits.failures.push(`${host}: ${answer.status}`);
+      if (host === SITE) visits.serials.add(answer.serial);
+      visits.count++;
+    }
+  }
+  const loops = hosts.map(visitAs);
+  t.after(() => (visits.running = false));
+  visits.see = (count) => eventually(() => visits.serials.size >= count, `certificate ${count}`, RENEWAL_MS);
+  visits.finish = async () => {
+    visits.running = false;
+    await Promise.all(loops);
+    assert.deepEqual(visits.failures, []);
+    t.diagnostic(`${visits.count} requests under ${visits.serials.size} certificates`);
+  };
+  return visits;
+}
+
+const authority = (pebble) => `url: "${pebble.url}"\n  ca_file: ${pebble.caFile}`;
+const acme = (pebble, hosts) => `acme:\n  hosts: [${hosts}]\n  ${authority(pebble)}\n`;
+const besideFiles = (pebble) =>
+  manual.fill(manual.block("https.md", "yaml", STAGING), {
+    [`url: ${STAGING}`]: authority(pebble),
+    [`${SITE}, ${WWW}`]: `${SITE}, ${WWW}, ${OLD}`,
+  });
+
+describe("a live site", { skip }, () => {
+  before(async () => {
+    run = await startIsolatedRun();
+    const certs = new Certs(run);
+    const ca = certs.authority();
+    certbot = { ...certs.leaf("certbot", ca, { names: `DNS:${SITE},DNS:${WWW},DNS:${OLD}` }), root: ca.pem };
+  });
+  after(() => run?.stop());
+
+  it("keeps its visitors through a move from certbot, with a trial of an untrusted authority", async (t) => {
+    const [staging, first] = [await startPebble(run), await startPebble(run)];
+    const site = await startSite(t, [first]);
+    const visits = keepVisiting(t, first, [SITE, WWW, OLD]);
+    const refuses = async (text) => {
+      const { code, err } = await site.tryUpgrade(text);
+      assert.equal(code, 1);
+      assert.match(err, /example.com would lose its .*listen.tls_certificate/);
+      await eventually(async () => (await site.ctl("workers", "--json")).json.length === 2, "the spare has gone");
+    };
+    await refuses(acme(first, [SITE, WWW]));
+
+    // The names still lead to the old server.
+    for (const host of [SITE, WWW, OLD]) await setDns(host, false);
+    await site.upgrade(besideFiles(staging));
+    await site.waitLine(/not obtained.* attempts=2/);
+    await site.finds(/old one serves until.*ctl certificates --retry.*cannot validate example.com/);
+    for (const host of [SITE, WWW, OLD]) await setDns(host, true);
+    const { next_attempt: pauseEnd } = await site.name(SITE);
+    assert.match(await site.type(linesOf("docs/https.md", "beamgate ctl certificates")), /www.example.com/);
+    const obtained = await site.waitLine(/certificate obtained/);
+    assert.ok(Date.parse(/\d{4}-\S+/.exec(obtained)[0]) < Date.parse(pauseEnd), obtained);
+    await site.finds(/this system does not trust it/);
+    await refuses(acme(staging, [SITE, WWW]));
+    assert.equal(visits.serials.size, 1);
+
+    await site.upgrade(besideFiles(first));
+    await visits.see(2);
+    await site.upgrade(acme(first, [SITE, WWW, OLD]));
+    await site.upgrade(acme(staging, [SITE, WWW, OLD]));
+    await visits.finish();
+    assert.deepEqual([staging.issued(), first.issued(), visits.serials.size], [1, 1, 2]);
+  });
+
+  it("moves by an upgrade from 0.8.0, which serves and renews again", { skip: LAST_RELEASE.skip }, async (t) => {
+    const pebble = await startPebble(run, { lifetimeS: 60 });
+    const program = `${run.dir}/program`;
+    const install = (from) => (fs.rmSync(program, { force: true }), fs.copyFileSync(from, program));
+    await setDns(OLD, true);
+    install(LAST_RELEASE.program);
+    const site = await startSite(t, [pebble], { binary: program });
+    const visits = keepVisiting(t, pebble, [SITE, WWW]);
+    install(BINARY);
+    assert.equal((await site.tryUpgrade(acme(pebble, [SITE, WWW]))).code, 1);
+    assert.match(site.log(), /would lose its certificate.*listen.tls_certificate/);
+    await site.upgrade(besideFiles(pebble));
+    await visits.see(2);
+
+    install(LAST_RELEASE.program);
+    const from = site.lines.length;
+    await site.upgrade(acme(pebble, [SITE, WWW, OLD]));
+    await site.waitLine(/using the stored certificate/, 0, from);
+    await visits.see(3);
+    install(BINARY);
+    await site.upgrade(acme(pebble, [SITE, WWW, OLD]));
+    await visits.see(4);
+    await visits.finish();
+    assert.equal(pebble.issued(), 3);
+  });
+});
