@@ -316,7 +316,7 @@ struct api_marks api_marks_of(const struct server_config *c, struct slice servic
     bool excepted = false;
     for (uint32_t i = 0; i < c->functions_count; i++) {
         const struct function_settings *f = &c->functions[i];
-        if (!api_is_listed(&f->match, 1, service, function))
+        if (!function_filter_fits(&(struct function_filter){f->match, f->except, f->except_count}, service, function))
             continue;
         excepted = excepted || f->read_only == TOGGLE_OFF;
         marks.read_only = !excepted && (marks.read_only || f->read_only == TOGGLE_ON);
@@ -333,8 +333,11 @@ uint64_t api_hash_text(uint64_t hash, const char *text)
 uint64_t api_marks_hash(const struct server_config *c)
 {
     uint64_t hash = 0;
-    for (uint32_t i = 0; i < c->functions_count; i++)
-        hash = api_hash_text(api_hash_text(hash + c->functions[i].read_only, c->functions[i].match),
-                             c->functions[i].description);
+    for (uint32_t i = 0; i < c->functions_count; i++) {
+        const struct function_settings *f = &c->functions[i];
+        hash = api_hash_text(api_hash_text(hash + f->read_only, f->match), f->description);
+        for (uint32_t k = 0; k < f->except_count; k++)
+            hash = api_hash_text(hash, f->except[k]);
+    }
     return hash;
 }

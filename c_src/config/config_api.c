@@ -1,10 +1,11 @@
-/* config_api.c: the checks of the sections http_api and mcp. */
+/* config_api.c: the checks of the sections http_api, mcp and functions. */
 #include "config_schema.h"
 
 #include <stdio.h>
 
 #include "auth/token.h"
 #include "base/text.h"
+#include "cluster/discovery/node_pattern.h"
 
 const char *config_check_function_pattern(const char *text)
 {
@@ -90,8 +91,43 @@ static void check_mcp(const struct server_config *c, const struct config_source 
         report(source, "mcp", "path", "is http_api.path too");
 }
 
+/* Returns the first entry whose bound holds for all functions of the pattern, or NULL. */
+static const struct function_settings *bound_over(const struct server_config *c, const char *match)
+{
+    struct slice function = slice_str(match);
+    struct slice service = slice_split(&function, '/');
+    for (const struct function_settings *f = c->functions; f < c->functions + c->functions_count; f++) {
+        const struct function_filter filter = {f->match, f->except, f->except_count};
+        bool has_bound = f->max_running > 0 || f->max_running_per_node > 0;
+        if (f->match && has_bound && function_filter_fits(&filter, service, function))
+            return f;
+    }
+    return NULL;
+}
+
+/* A 0 reads like an exception from another entry's bound, but only says that its own entry has none. */
+static void check_zero_bounds(const struct server_config *c, const struct config_source *source)
+{
+    static const char *const keys[] = {"max_running", "max_running_per_node"};
+    char path[64];
+    for (uint32_t i = 0; i < c->functions_count; i++) {
+        const struct function_settings *f = &c->functions[i];
+        bool has_bound = f->max_running > 0 || f->max_running_per_node > 0;
+        const struct function_settings *other = f->match && !has_bound ? bound_over(c, f->match) : NULL;
+        for (size_t k = 0; other && k < ARRAY_SIZE(keys); k++) {
+            snprintf(path, sizeof(path), "functions[%u].%s", i, keys[k]);
+            if (config_line_of(source, path))
+                config_warning(source->report, source->name, config_line_of(source, path),
+                               "%s: 0 has no effect, since the bound of %s still holds; add `except: [\"%s\"]` to that "
+                               "entry",
+                               path, other->match, f->match);
+        }
+    }
+}
+
 void config_check_api(const struct server_config *c, const struct config_source *source)
 {
+    check_zero_bounds(c, source);
     if (c->http_api.path)
         check_socket(c, source, "http_api", c->http_api.socket, c->http_api.channel);
     else if (config_line_of(source, "http_api"))

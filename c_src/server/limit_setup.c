@@ -53,10 +53,11 @@ bool server_apply_bounds(struct server *s, const struct server_config *c)
     uint32_t count = 0;
     for (uint32_t i = 0; bounds && i < c->functions_count; i++) {
         const struct function_settings *f = &c->functions[i];
+        const struct function_filter filter = {f->match, f->except, f->except_count};
         if (f->max_running > 0)
-            bounds[count++] = (struct bound_settings){f->match, f->max_running, .is_per_node = false};
+            bounds[count++] = (struct bound_settings){filter, f->max_running, .is_per_node = false};
         if (f->max_running_per_node > 0)
-            bounds[count++] = (struct bound_settings){f->match, f->max_running_per_node, .is_per_node = true};
+            bounds[count++] = (struct bound_settings){filter, f->max_running_per_node, .is_per_node = true};
     }
     bool is_applied = bounds && gateway_set_bounds(s->gateway, bounds, count);
     free(bounds);

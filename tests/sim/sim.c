@@ -248,7 +248,7 @@ static void world_init(struct sim *s, uint64_t seed)
     s->gw = gateway_new(&s->o);
     s->bound = sim_chance(s, 25) ? 1 + sim_random(s, 8) : 0;
     s->node_bound = sim_chance(s, 30) ? 1 + sim_random(s, 4) : 0;
-    const struct bound_settings bounds[] = {{"*/*", s->bound, false}, {"*/*", s->node_bound, true}};
+    const struct bound_settings bounds[] = {{{.match = "*/*"}, s->bound, false}, {{.match = "*/*"}, s->node_bound, true}};
     assert_always(gateway_set_bounds(s->gw, s->bound > 0 ? bounds : bounds + 1, (s->bound > 0) + (s->node_bound > 0)));
     sim_trace(s, "in_flight=%u async=%u queue=%u retry_on_error=%d fallback_on_exit=%d", s->o.set.max_in_flight,
               s->o.set.async_limit, s->o.set.async_queue, is_on(s->o.set.retry_on_error), is_on(s->o.set.fallback_on_exit));

@@ -96,3 +96,13 @@ bool function_glob(const char *pattern, struct slice service, struct slice funct
     struct slice first = slice_split(&rest, '/');
     return node_glob(first, service) && node_glob(rest, function);
 }
+
+bool function_filter_fits(const struct function_filter *filter, struct slice service, struct slice function)
+{
+    if (!function_glob(filter->match, service, function))
+        return false;
+    for (uint32_t i = 0; i < filter->except_count; i++)
+        if (function_glob(filter->except[i], service, function))
+            return false;
+    return true;
+}

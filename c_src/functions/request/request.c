@@ -181,7 +181,7 @@ uint32_t gateway_in_flight(const struct gateway *gw)
 
 /* -- stages ------------------------------------------------------------------------------------- */
 
-static const struct failure refused = {.ending = ENDING_REFUSED};
+static const struct failure no_memory = {.ending = ENDING_REFUSED, .words = "no memory"};
 static const char token_expired[] = "the token has expired";
 static const struct failure locked_out = {.kind = FAILURE_UNAVAILABLE,
                                           .ending = ENDING_MORE,
@@ -258,6 +258,8 @@ static bool may_begin_again(const struct request *r)
 /* E-030..E-034. */
 static enum step stage_config(struct request *r, struct asked *a, struct failure *f)
 {
+    static const struct failure withdrawn = {.ending = ENDING_REFUSED, .words = "no node offers its function any more"};
+    static const char to_come[] = "its service has not been loaded yet, or the function's last node has just gone";
     struct gateway *gw = r->gw;
     struct slice service = raw_text(a->f.service, &gw->service);
     struct slice type = raw_text(a->f.request_type, &gw->type);
@@ -268,7 +270,7 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
     if (found == CONFIG_NOT_FOUND && named && (fc = native_find(gw, service, type)) != NULL)
         found = CONFIG_FOUND;
     if (r->progress.is_acknowledged && (found != CONFIG_FOUND || !request_may_take(r, fc)))
-        return r->renewal ? STEP_NEXT : step_failed(f, refused); /* Its own nodes function may still know a node. */
+        return r->renewal ? STEP_NEXT : step_failed(f, withdrawn); /* Its own nodes function may still know a node. */
     if (found == CONFIG_FOUND && has_code_nodes(gw) && code_nodes_pending(gw, fc) && link_wait(r, AWAITS_LINK))
         return STEP_AGAIN;
     if (found == CONFIG_FOUND && r->fc)
@@ -278,7 +280,7 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
     if (gw->traces_on && r->fc && r->progress.restarts == 0 && !r->renewal)
         r->traced |= trace_match(r, a);
     if (found == CONFIG_NOT_FOUND && is_to_come(gw, service, type, version))
-        return step_failed(f, refused);
+        return step_failed(f, (struct failure){.ending = ENDING_REFUSED, .words = to_come, .service = service});
     if (found != CONFIG_FOUND) {
         *f = no_function(found, type, version, &gw->message);
         f->service = service;
@@ -326,7 +328,7 @@ static enum step stage_room(struct request *r, struct asked *a, struct failure *
     bool waits_for_bound = admit_would_wait(r);
     const char *why = share_why_no_room(r, waits_for_bound, a->payload.len);
     if (!why)
-        return share_reserve(r, waits_for_bound) ? STEP_NEXT : step_failed(f, refused);
+        return share_reserve(r, waits_for_bound) ? STEP_NEXT : step_failed(f, no_memory);
     admit_note_overflow(r);
     return step_failed(f, (struct failure){.ending = ENDING_REFUSED, .what = "the queue of calls is full", .words = why});
 }
@@ -351,7 +353,7 @@ static enum step stage_dispatch(struct request *r, struct asked *a, struct failu
     if (r->progress.is_acknowledged)
         return STEP_NEXT;
     if (type == RESPONSE_STREAM && !stream_open(r))
-        return step_failed(f, refused);
+        return step_failed(f, (struct failure){.ending = ENDING_REFUSED, .words = "no room for the process of a stream"});
     share_enter(r); /* before the after hook, which is one more in flight; weighed when the call begins */
     if (ack) {
         request_push(r, ack, NULL);
@@ -628,12 +630,14 @@ static enum step enter_line(struct request *r, const struct session *who, struct
     return step;
 }
 
-static void refuse_without_record(struct request *r)
+static void refuse_without_record(struct request *r, const struct asked *a)
 {
     const bool is_locked_out = r->waiting->closing && r->waiting->token_expired;
     if (is_locked_out)
         metric_inc(r->gw->o.metrics, METRIC_REQUESTS_REFUSED);
-    finish_failure(r, is_locked_out ? &locked_out : &refused);
+    struct failure f = is_locked_out ? locked_out : (struct failure){.ending = ENDING_REFUSED, .words = r->gw->spare_reason};
+    f.service = json_unquoted(a->f.service);
+    finish_failure(r, &f);
 }
 
 void gateway_request(struct gateway *gw, handle_t channel, struct request_list *waiting, const struct session *who,
@@ -677,7 +681,7 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
     if (gw->telemetry->wanted)
         tell_start(r, &a);
     if (r->self == HANDLE_NONE)
-        refuse_without_record(r);
+        refuse_without_record(r, &a);
     else
         advance(r, &a, rules->in_order ? enter_line(r, who, &f) : STEP_NEXT, &f);
 }

@@ -12,15 +12,15 @@
 #include "request_share.h"
 #include "request_wait.h"
 
-/* The part of its timeout for which a call waits. */
+/* The part of its timeout for which a call waits: in a lasting queue, and in a burst. */
 enum { LASTING_ONE_IN = 10, BURST_ONE_IN = 2 };
 enum { REFRESH_US = 1000000 };
 
-/* Whom a request lets go first. */
-enum courtesy {
-    AFTER_NOBODY,   /* It has its turn. */
-    AFTER_ITS_LANE, /* those who wait for the same */
-    AFTER_ALL       /* also those who have yet to look at a place that has just come free */
+/* The waiting requests that a request lets go first. */
+enum precedence {
+    AFTER_NOBODY,   /* The request has its turn. */
+    AFTER_ITS_LANE, /* the requests in its lane */
+    AFTER_ALL       /* also those of other lanes, while a place that has just come free is offered to them */
 };
 
 /* What a request has found no room for. */
@@ -31,19 +31,19 @@ struct lack {
 
 static const struct failure no_memory = {.ending = ENDING_REFUSED, .what = "no memory to count a call"};
 
-static bool is_fair(const struct request *r)
+static bool has_fair_admission(const struct request *r)
 {
     return is_on(r->gw->o.set.fair_admission);
 }
 
-static bool is_ruled(const struct request *r)
+static bool has_auto_limit(const struct request *r)
 {
     return is_on(r->gw->o.set.auto_limit) && request_response_type(r) == RESPONSE_SYNC;
 }
 
-static bool is_job(const struct request *r)
+static bool yields_to_sync_calls(const struct request *r)
 {
-    return is_fair(r) && request_response_type(r) != RESPONSE_SYNC;
+    return has_fair_admission(r) && request_response_type(r) != RESPONSE_SYNC;
 }
 
 static uint64_t timeout_us_of(const struct request *r)
@@ -51,7 +51,7 @@ static uint64_t timeout_us_of(const struct request *r)
     return (uint64_t)(r->fc->timeout_ms ? r->fc->timeout_ms : TIMEOUT_INFINITY_MS) * 1000;
 }
 
-/* Returns the record of its function, or NULL without memory. */
+/* Returns the record of the request's function, and counts the request there. Returns NULL without memory. */
 static inline struct function_load *enter_function(struct request *r)
 {
     struct request_admission *a = &r->admission;
@@ -62,7 +62,7 @@ static inline struct function_load *enter_function(struct request *r)
     return a->function;
 }
 
-/* A reload may have brought bounds while the request has waited. Without memory, a later call adds them. */
+/* A reload may have brought bounds while the request has waited. Without memory, the next request adds them. */
 static void follow_reload(const struct request *r)
 {
     (void)!function_of(r->gw, r->fc);
@@ -76,19 +76,19 @@ static bool others_wait(const struct places *p, struct place_need need)
     return lane && !queue_is_empty(&lane->queue);
 }
 
-static bool must_yield(const struct places *p, struct place_need need, enum courtesy courtesy)
+static bool must_yield(const struct places *p, struct place_need need, enum precedence precedence)
 {
-    return courtesy != AFTER_NOBODY && ((courtesy == AFTER_ALL && p->has_new_room) || others_wait(p, need));
+    return precedence != AFTER_NOBODY && ((precedence == AFTER_ALL && p->has_new_room) || others_wait(p, need));
 }
 
-/* Takes all places on that node and returns true, or else sets lack->index. lack->need names its lanes. */
-static bool take_on(struct request *r, uint64_t node, enum courtesy courtesy, struct lack *lack)
+/* Takes all places on that node and returns true, or else sets lack->index. lack->need names the request's lane. */
+static bool take_on(struct request *r, uint64_t node, enum precedence precedence, struct lack *lack)
 {
     struct request_admission *a = &r->admission;
-    const struct place_need need = {node, lack->need.is_job};
+    const struct place_need need = {node, lack->need.yields_to_sync_calls};
     for (uint16_t i = 0; i < a->function->places_count; i++) {
         struct places *p = a->function->places[i];
-        if (must_yield(p, lack->need, courtesy) || !places_take(p, need)) {
+        if (must_yield(p, lack->need, precedence) || !places_take(p, need)) {
             lack->index = i;
             while (i > 0)
                 places_undo(a->function->places[--i], need);
@@ -101,25 +101,28 @@ static bool take_on(struct request *r, uint64_t node, enum courtesy courtesy, st
     return true;
 }
 
-/* The same on any node that suits the request. It sets all of *lack. */
-static bool take_all(struct request *r, enum courtesy courtesy, struct lack *lack)
+/* Returns whether another node would meet the same lack: a limit over all nodes, or calls that go first. */
+static bool lacks_on_all_nodes(const struct request *r, const struct lack *lack, enum precedence precedence)
 {
-    const struct function_load *f = r->admission.function;
-    struct room_nodes nodes;
-    *lack = (struct lack){.need.is_job = is_job(r)};
-    if (!f->counts_nodes)
-        return take_on(r, 0, courtesy, lack);
-    room_find_nodes(r, &nodes);
-    lack->need.nodes = nodes.probed;
-    if (nodes.probed != 0 && courtesy != AFTER_NOBODY && take_on(r, nodes.probed, courtesy, lack))
+    const struct places *p = r->admission.function->places[lack->index];
+    return !p->is_per_node || must_yield(p, lack->need, precedence);
+}
+
+/* Takes all places on any node that suits the request and returns true, or else sets all of *lack. */
+static bool take_all(struct request *r, enum precedence precedence, struct lack *lack)
+{
+    *lack = (struct lack){.need.yields_to_sync_calls = yields_to_sync_calls(r)};
+    if (!r->admission.function->counts_nodes)
+        return take_on(r, 0, precedence, lack);
+    struct room_walk walk = room_begin(r);
+    lack->need.nodes = walk.probed;
+    if (walk.probed != 0 && precedence != AFTER_NOBODY && take_on(r, walk.probed, precedence, lack))
         return true;
-    lack->need.nodes = nodes.set;
-    for (uint32_t i = 0; i < nodes.count; i++) {
-        if (take_on(r, nodes.id[i], courtesy, lack))
+    lack->need.nodes = walk.lane;
+    do {
+        if (take_on(r, walk.node, precedence, lack))
             return true;
-        if (!f->places[lack->index]->is_per_node)
-            break;
-    }
+    } while (!lacks_on_all_nodes(r, lack, precedence) && room_next(r, &walk, lack->need.yields_to_sync_calls));
     return false;
 }
 
@@ -136,13 +139,15 @@ static bool join_lane(struct request *r, struct lane *lane)
     return r->admission.lane != NULL;
 }
 
-static void leave_lane(struct request *r)
+/* E-3102: a lane whose last call gets a place has caught up. One whose calls were refused or have left has not, so it
+ * stays as it is for a moment. */
+static void leave_lane(struct request *r, bool has_place)
 {
-    places_leave(awaited(r), r->admission.lane, r);
+    places_leave(awaited(r), r->admission.lane, r, has_place ? 0 : timeout_us_of(r) / LASTING_ONE_IN);
     r->admission.lane = NULL;
 }
 
-static const struct failure *count_refusal(const struct request *r, struct lane *lane)
+static const struct failure *count_refusal(const struct request *r)
 {
     static const struct failure overloaded = {.ending = ENDING_REFUSED,
                                               .what = "the function is overloaded",
@@ -155,7 +160,7 @@ static const struct failure *count_refusal(const struct request *r, struct lane 
                                                 .words =
                                                     "as many calls run as functions[].max_running_per_node allows"};
     struct function_load *f = r->admission.function;
-    places_refuse(awaited(r), lane, timeout_us_of(r) / BURST_ONE_IN);
+    places_count_refusal(awaited(r));
     if (awaited(r) != &f->own)
         return awaited(r)->is_per_node ? &node_bounded : &bounded;
     overload_refused(&f->overload, r->gw->o.timers->now_us);
@@ -164,28 +169,28 @@ static const struct failure *count_refusal(const struct request *r, struct lane 
 }
 
 /* A call that has begun again after a failure must not be told that nothing has run. */
-static const struct failure *refusal_of(const struct request *r, struct lane *lane)
+static const struct failure *refusal_of(const struct request *r)
 {
-    const struct failure *f = count_refusal(r, lane);
+    const struct failure *f = count_refusal(r);
     return r->tries.may_have_run ? &admit_no_room_for_retry : f;
 }
 
 const struct failure admit_no_room_for_retry = {.kind = FAILURE_INTERNAL,
                                                 .what = "the call has failed, and there is no room for its retry"};
 
-/* By now an HTTP caller may have had its 202. */
+/* An HTTP caller may have had its 202 during the wait, and an acknowledged call is not refused. */
 static void on_waited_too_long(struct timer *t)
 {
     struct request *r = waiter_of_timer(t);
     if (request_is_promised(r))
         return;
-    const struct failure *f = refusal_of(r, r->admission.lane);
-    leave_lane(r);
+    const struct failure *f = refusal_of(r);
+    leave_lane(r, false);
     wait_end(r);
     r->go_on(r, f);
 }
 
-/* The nodes are put in order once more when the call is sent. A key's unknown node is awaited then. */
+/* The result is ignored: the nodes are ordered once more when the call is sent, and an unknown node is awaited then. */
 static void refresh_nodes(struct request *r)
 {
     r->admission.refreshed_us = r->gw->o.timers->now_us;
@@ -202,7 +207,7 @@ static void look_for_new_nodes(struct request *r)
         refresh_nodes(r);
 }
 
-/* Is gateway.on_turn. A request that lacks other places, or has other nodes by now, goes to their lane. */
+/* Implements gateway.on_turn. A request that lacks another bound by now, or has other nodes, moves to that lane. */
 static bool on_turn(struct request *r)
 {
     struct request_admission *a = &r->admission;
@@ -213,7 +218,7 @@ static bool on_turn(struct request *r)
     if (!has_all && lack.index == a->awaited && places_find_lane(awaited(r), lack.need) == a->lane)
         return false;
     places_note_turn(awaited(r), a->lane);
-    leave_lane(r);
+    leave_lane(r, has_all);
     a->awaited = lack.index;
     if (has_all && request_is(r, REQUEST_CHECKING)) /* Its hook or callback is next. */
         refresh_nodes(r);
@@ -235,7 +240,7 @@ static uint64_t lasting_until_us(const struct request *r)
     return r->since_us + timeout_us_of(r) / LASTING_ONE_IN;
 }
 
-/* Returns why the request cannot wait, or NULL if it does. */
+/* Lets the request wait for what it lacks, and returns NULL. Returns the refusal if it cannot wait. */
 static const struct failure *begin_wait(struct request *r, const struct lack *lack)
 {
     uint64_t now_us = r->gw->o.timers->now_us, patience_us = timeout_us_of(r) / BURST_ONE_IN;
@@ -244,22 +249,22 @@ static const struct failure *begin_wait(struct request *r, const struct lack *la
     struct lane *lane = places_lane(awaited(r), lack->need);
     if (!lane)
         return &no_memory;
-    bool is_burst = is_fair(r) && awaited(r)->match && lane_is_burst(lane, patience_us, now_us);
+    bool is_burst = has_fair_admission(r) && awaited(r)->functions && !lane_is_lasting(lane, patience_us, now_us);
     uint64_t until_us = is_burst ? now_us + patience_us : lasting_until_us(r);
     if (until_us <= now_us && !request_is_promised(r))
-        return refusal_of(r, lane);
+        return refusal_of(r);
     return wait_until(r, AWAITS_BOUND, NULL, until_us, on_waited_too_long) && join_lane(r, lane) ? NULL : &no_memory;
 }
 
 /* ---- admission ---- */
 
-/* Gives up what the request has for a function that a hook or a restart has replaced. */
+/* Gives up the request's places if a hook or a restart has changed its function, or its kind of call. */
 static void drop_outdated(struct request *r)
 {
     const struct request_admission *a = &r->admission;
     if (a->function && a->function != function_of(r->gw, r->fc))
         admit_forget(r);
-    else if (a->held > 1 && a->need.is_job != is_job(r))
+    else if (a->held > 1 && a->need.yields_to_sync_calls != yields_to_sync_calls(r))
         admit_release(r);
 }
 
@@ -267,17 +272,17 @@ bool admit_is_bounded(struct request *r)
 {
     drop_outdated(r);
     const struct function_load *f = enter_function(r);
-    for (uint16_t i = 1; f && i < f->places_count; i++) /* The first are the function's own. */
+    for (uint16_t i = 1; f && i < f->places_count; i++) /* Index 0 is the function's own limit. */
         if (f->places[i]->max != PLACES_UNLIMITED)
             return true;
     return false;
 }
 
-static bool lacks_room_on_all(struct places *p, const struct room_nodes *nodes, bool as_job)
+static bool has_room_on(const struct function_load *f, struct place_need need)
 {
-    for (uint32_t i = 0; i < nodes->count; i++)
-        if (!places_are_full(p, (struct place_need){nodes->id[i], as_job}))
-            return others_wait(p, (struct place_need){nodes->set, as_job});
+    for (uint16_t i = 0; i < f->places_count; i++)
+        if (places_are_full(f->places[i], need))
+            return false;
     return true;
 }
 
@@ -286,11 +291,13 @@ bool admit_would_wait(struct request *r)
     if (r->gw->bounds_count == 0 || !admit_is_bounded(r) || r->admission.held > 0)
         return false;
     const struct function_load *f = r->admission.function;
-    struct room_nodes nodes = {.count = 1};
-    if (f->counts_nodes)
-        room_find_nodes(r, &nodes);
+    const bool yields = yields_to_sync_calls(r);
+    struct room_walk walk = f->counts_nodes ? room_begin(r) : (struct room_walk){.next = r->route.count};
     for (uint16_t i = 0; i < f->places_count; i++)
-        if (lacks_room_on_all(f->places[i], &nodes, is_job(r)))
+        if (others_wait(f->places[i], (struct place_need){walk.lane, yields}))
+            return true;
+    while (!has_room_on(f, (struct place_need){walk.node, yields}))
+        if (!room_next(r, &walk, yields))
             return true;
     return false;
 }
@@ -341,7 +348,7 @@ bool admit_on_node_slowly(struct request *r, struct slice node)
 {
     struct request_admission *a = &r->admission;
     uint64_t id = a->function->counts_nodes ? places_node_id(r->gw, node) : 0;
-    struct lack lack = {.need = {id, is_job(r)}};
+    struct lack lack = {.need = {id, yields_to_sync_calls(r)}};
     if (a->held > 0 && a->need.nodes == id)
         return true;
     if (a->held > 0) /* The node of its place has not taken it, and would only be chosen again. */
@@ -358,7 +365,7 @@ bool admit_is_crowded(const struct request *r)
         if (!p->is_per_node && (others_wait(p, r->admission.need) || p->taken.calls > p->max))
             return true;
     }
-    return is_ruled(r) && overload_is_sinking(&f->overload);
+    return has_auto_limit(r) && overload_is_sinking(&f->overload);
 }
 
 bool admit_holds_bound(const struct request *r)
@@ -381,7 +388,7 @@ bool admit_retry_may_wait(const struct request *r)
         if (p->refused > 0 && r->gw->o.timers->now_us - p->refused_us < timeout_us_of(r) / BURST_ONE_IN)
             return false;
     }
-    return is_fair(r);
+    return has_fair_admission(r);
 }
 
 void admit_release(struct request *r)
@@ -395,14 +402,14 @@ void admit_release(struct request *r)
 void admit_pause(struct request *r)
 {
     r->admission.next_node = 0;
-    if (is_fair(r) && admit_holds_bound(r))
+    if (has_fair_admission(r) && admit_holds_bound(r))
         admit_release(r);
 }
 
 void admit_forget(struct request *r)
 {
     if (r->admission.lane) {
-        leave_lane(r);
+        leave_lane(r, false);
         wait_end_if(r, AWAITS_BOUND);
     }
     if (r->admission.held > 0)
@@ -423,7 +430,7 @@ void admit_note_overflow(struct request *r)
 void admit_note_sent(struct request *r)
 {
     struct function_load *f = r->admission.function;
-    r->admission.is_watched = is_ruled(r);
+    r->admission.is_watched = has_auto_limit(r);
     if (!r->admission.is_watched)
         return;
     overload_sent(&f->overload, f->own.taken.calls, r->gw->o.timers->now_us);

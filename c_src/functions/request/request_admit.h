@@ -10,14 +10,15 @@ extern const struct failure admit_no_room_for_retry;
 void admit_init(struct gateway *gw);
 /* Returns whether a bound of the operator's fits the request's function. */
 bool admit_is_bounded(struct request *r);
-/* Returns whether one would keep the request waiting now, as far as this worker knows. */
+/* Returns whether a bound would keep the request waiting now, as far as this worker knows. */
 bool admit_would_wait(struct request *r);
 /* Calls go_on when the request has its places, which may be at once, or with a failure if it is refused. */
 void admit_start(struct request *r, go_on_fn *go_on);
-/* The same within a stage, after admit_is_bounded() has said yes. Returns STEP_NEXT, STEP_AGAIN or STEP_FAILED. */
+/* Takes the places from within a stage, after admit_is_bounded() has said yes.
+ * Returns STEP_NEXT, STEP_AGAIN or STEP_FAILED. */
 enum step admit_step(struct request *r, struct failure *f);
 
-/* The rest of the next two. */
+/* These do the work of the next two functions, for a request with a bound. */
 void admit_prefer_held_node_slowly(struct request *r);
 bool admit_on_node_slowly(struct request *r, struct slice node);
 
@@ -28,8 +29,8 @@ static inline void admit_prefer_held_node(struct request *r)
         admit_prefer_held_node_slowly(r);
 }
 
-/* Returns whether the call may be sent to this node, after an exchange of its places if need be. Otherwise it has none
- * afterwards, and admit_start() waits for them. */
+/* Returns whether the call may be sent to this node, after an exchange of its places if need be. Otherwise the call
+ * holds no places afterwards, and admit_start() waits for them. */
 static inline bool admit_on_node(struct request *r, struct slice node)
 {
     return r->admission.held == 1 || admit_on_node_slowly(r, node);
@@ -40,15 +41,15 @@ bool admit_is_crowded(const struct request *r);
 /* Returns whether the request has a place of a bound, which all workers share. */
 bool admit_holds_bound(const struct request *r);
 /* Takes the places for a retry. Returns false unless they are free and no first try waits for them. With a bound for
- * each node, it leaves all that to admit_on_node(). */
+ * each node it takes nothing, since admit_on_node() does. */
 bool admit_retry(struct request *r) MUST_CHECK;
 /* E-241: returns whether a sync retry may wait for its full node, because no call has been refused lately. */
 bool admit_retry_may_wait(const struct request *r);
-/* Gives the places back, if it has them, since nothing of it runs any more. */
+/* Gives back the request's places, if it has any. Nothing of the request may run. */
 void admit_release(struct request *r);
-/* E-3104: gives those of bounds back while the request waits for a node. */
+/* E-3104: gives back the places of bounds while the request waits for a node. */
 void admit_pause(struct request *r);
-/* Ends all that the others have begun. It is harmless without them. */
+/* Ends the request's wait, gives back its places and forgets its function. Harmless if it has none of these. */
 void admit_forget(struct request *r);
 
 /* Tells health that the request has found no room in the queue of its pool. */

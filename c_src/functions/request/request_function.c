@@ -16,7 +16,8 @@ enum { FUNCTIONS_KEPT = 16384, FUNCTIONS_MAX = 1 << 24 };
 struct bound {
     struct places places;
     bool is_configured;
-    char match[];
+    struct function_filter functions; /* with texts of its own */
+    struct buf name;                  /* the pattern and its exceptions, as operators see them */
 };
 
 void functions_init(struct gateway *gw)
@@ -31,8 +32,15 @@ static void function_free(struct gateway *gw, struct function_load *f)
     slots_remove(&gw->function_slots, f->self);
     places_fini(&f->own);
     balance_fini(&f->balance);
+    node_list_unref(f->listed_nodes);
     free((void *)f->places);
     free(f);
+}
+
+static void bound_free(struct bound *b)
+{
+    buf_fini(&b->name);
+    free(b);
 }
 
 void functions_fini(struct gateway *gw)
@@ -44,7 +52,7 @@ void functions_fini(struct gateway *gw)
     slots_fini(&gw->function_slots);
     for (uint32_t i = 0; i < gw->bounds_count; i++) {
         places_fini(&gw->bounds[i]->places);
-        free(gw->bounds[i]);
+        bound_free(gw->bounds[i]);
     }
     free((void *)gw->bounds);
 }
@@ -113,7 +121,7 @@ static bool add_new_bounds(const struct gateway *gw, struct function_load *f, co
 {
     for (; f->bounds_seen < gw->bounds_count; f->bounds_seen++) {
         struct bound *b = gw->bounds[f->bounds_seen];
-        if (function_glob(b->match, fc->service, fc->request_type) && !add_places(f, &b->places))
+        if (function_filter_fits(&b->functions, fc->service, fc->request_type) && !add_places(f, &b->places))
             return false;
     }
     return true;
@@ -146,24 +154,67 @@ void function_change_limit(struct function_load *f)
 
 /* ---- bounds ---- */
 
-static struct bound *bound_for(struct gateway *gw, const char *match, bool is_per_node)
+static char *copy_text(char **at, const char *text)
 {
-    for (uint32_t i = 0; i < gw->bounds_count; i++)
-        if (strcmp(gw->bounds[i]->match, match) == 0 && gw->bounds[i]->places.is_per_node == is_per_node)
-            return gw->bounds[i];
-    size_t size = strlen(match) + 1;
-    struct bound **all = (struct bound **)realloc((void *)gw->bounds, (gw->bounds_count + 1U) * sizeof(struct bound *));
-    if (!all)
-        return NULL;
-    gw->bounds = all;
-    struct bound *b = calloc(1, sizeof(*b) + size);
+    char *copy = *at;
+    (void)slice_keep(at, slice_make(text, strlen(text) + 1));
+    return copy;
+}
+
+/* The filter's list and texts lie behind the struct. Returns NULL without memory. */
+static struct bound *bound_new(const struct function_filter *filter)
+{
+    size_t size = sizeof(struct bound) + strlen(filter->match) + 1;
+    for (uint32_t i = 0; i < filter->except_count; i++)
+        size += sizeof(char *) + strlen(filter->except[i]) + 1;
+    struct bound *b = calloc(1, size);
     if (!b)
         return NULL;
-    memcpy(b->match, match, size);
-    places_init(&b->places, gw);
-    places_bind(&b->places, b->match, is_per_node);
+    char **except = (char **)(b + 1);
+    char *text = (char *)(except + filter->except_count);
+    b->functions = (struct function_filter){copy_text(&text, filter->match), except, filter->except_count};
+    buf_puts(&b->name, filter->match);
+    for (uint32_t i = 0; i < filter->except_count; i++) {
+        except[i] = copy_text(&text, filter->except[i]);
+        buf_printf(&b->name, "%s%s", i == 0 ? " except " : ", ", except[i]);
+    }
+    if (buf_ok(&b->name))
+        return b;
+    bound_free(b);
+    return NULL;
+}
+
+static struct bound *find_bound(const struct gateway *gw, struct slice name, bool is_per_node)
+{
+    for (uint32_t i = 0; i < gw->bounds_count; i++)
+        if (slice_eq(buf_slice(&gw->bounds[i]->name), name) && gw->bounds[i]->places.is_per_node == is_per_node)
+            return gw->bounds[i];
+    return NULL;
+}
+
+static bool add_bound(struct gateway *gw, struct bound *b, bool is_per_node)
+{
+    struct bound **all = (struct bound **)realloc((void *)gw->bounds, (gw->bounds_count + 1U) * sizeof(struct bound *));
+    if (!all)
+        return false;
+    gw->bounds = all;
     gw->bounds[gw->bounds_count++] = b;
-    return b;
+    places_init(&b->places, gw);
+    places_bind(&b->places, &b->functions, buf_slice(&b->name), is_per_node);
+    return true;
+}
+
+/* Returns NULL without memory. */
+static struct bound *bound_for(struct gateway *gw, const struct bound_settings *set)
+{
+    struct bound *b = bound_new(&set->functions);
+    if (!b)
+        return NULL;
+    struct bound *known = find_bound(gw, buf_slice(&b->name), set->is_per_node);
+    if (!known && add_bound(gw, b, set->is_per_node))
+        return b;
+    bound_free(b);
+    return known;
 }
 
 bool gateway_set_bounds(struct gateway *gw, const struct bound_settings *bounds, uint32_t count)
@@ -174,7 +225,7 @@ bool gateway_set_bounds(struct gateway *gw, const struct bound_settings *bounds,
         places_set_max(&gw->bounds[i]->places, PLACES_UNLIMITED);
     }
     for (const struct bound_settings *set = bounds; set < bounds + count; set++) {
-        struct bound *b = bound_for(gw, set->match, set->is_per_node);
+        struct bound *b = bound_for(gw, set);
         has_all = has_all && b;
         if (b && set->max < b->places.max) {
             b->is_configured = true;
@@ -202,7 +253,7 @@ static bool next_bound(const struct gateway *gw, struct load_walk *walk, struct 
     while (walk->at < gw->bounds_count) {
         const struct bound *b = gw->bounds[walk->at++];
         if (b->is_configured) {
-            *v = view_of(&b->places, slice_str(b->match));
+            *v = view_of(&b->places, buf_slice(&b->name));
             v->is_bound = true;
             return true;
         }
@@ -259,7 +310,7 @@ bool gateway_has_bound(const struct gateway *gw, struct slice service, struct sl
     size_t at = 0;
     *proposal = 0;
     for (uint32_t i = 0; i < gw->bounds_count; i++)
-        if (gw->bounds[i]->is_configured && function_glob(gw->bounds[i]->match, service, request_type))
+        if (gw->bounds[i]->is_configured && function_filter_fits(&gw->bounds[i]->functions, service, request_type))
             return true;
     for (const struct function_load *f; (f = next_function(gw, &at)) != NULL;)
         if (f->rush.proposal > 0 && is_named(f, service, request_type))

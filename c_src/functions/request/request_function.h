@@ -20,7 +20,8 @@ struct function_load {
     uint32_t bounds_seen; /* bounds of the gateway that it has been compared with */
     bool counts_nodes;    /* whether one of its bounds is for each node */
     struct places own;
-    uint64_t overflowed_us; /* see struct running_view */
+    struct node_list *listed_nodes; /* its FunConfig's own list, which caches the nodes' ids; NULL: none yet */
+    uint64_t overflowed_us;         /* see struct running_view */
 
     struct rush_watch rush;
     struct overload overload;
@@ -31,7 +32,7 @@ void functions_init(struct gateway *gw);
 /* All requests must have been freed. */
 void functions_fini(struct gateway *gw);
 
-/* The rest of function_of(). */
+/* Does the work of function_of() for a FunConfig without a current record. */
 struct function_load *function_find_slowly(struct gateway *gw, struct fun_config *fc);
 
 /* Returns the record of that function, with all bounds that it fits, or NULL without memory. Unless a request refers to
@@ -44,7 +45,7 @@ static inline struct function_load *function_of(struct gateway *gw, struct fun_c
 
 _Static_assert(OVERLOAD_NO_LIMIT == PLACES_UNLIMITED, "the one becomes the other");
 
-/* The rest of function_follow_limit(). */
+/* Does the work of function_follow_limit(). */
 void function_change_limit(struct function_load *f);
 
 /* Gives the function's own places the limit that its rule has, after anything was told to that. */

@@ -80,12 +80,15 @@ static void clear_record(struct gateway *gw, struct request *r)
 struct request *request_take(struct gateway *gw, handle_t channel, struct request_list *waiting,
                              const struct session *who, size_t bytes)
 {
-    struct request *r = share_has_room(gw, waiting, who, bytes) ? pool_take(gw) : NULL;
+    const char *refusal = share_why_no_record(gw, waiting, who, bytes);
+    struct request *r = refusal ? NULL : pool_take(gw);
     handle_t self = r ? slots_add(&gw->requests, r) : HANDLE_NONE;
     if (r && self == HANDLE_NONE)
         pool_give(gw, r);
-    if (self == HANDLE_NONE)
+    if (self == HANDLE_NONE) {
         r = &gw->spare;
+        gw->spare_reason = refusal ? refusal : "no memory";
+    }
     clear_record(gw, r);
     r->self = self;
     r->waiting = waiting;

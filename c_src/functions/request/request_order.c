@@ -91,7 +91,7 @@ enum step order_enter(struct request *r, const struct session *who, struct failu
         return STEP_NEXT;
     }
     if (!wait_at_most(r, AWAITS_TURN, WAIT_MAX_US, on_turn))
-        return step_failed(f, (struct failure){.ending = ENDING_REFUSED});
+        return step_failed(f, (struct failure){.ending = ENDING_REFUSED, .words = "no memory"});
     if (line)
         line->successor = r->self;
     r->order = ORDER_WAITS;

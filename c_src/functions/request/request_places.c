@@ -18,8 +18,8 @@ enum {
     LOOK_US = 2000,
     LOOK_AT_NODES_US = 50000, /* Without workers, only a change of the nodes brings room unannounced. */
     RECHECK_US = 1000000,
-    TURN_REQUESTS = 256, /* that begin in one turn of the loop */
-    SYNC_ONE_IN = 4      /* the part of a bound that jobs leave free */
+    TURN_REQUESTS = 256, /* the most requests that begin in one turn of the loop */
+    SYNC_ONE_IN = 4      /* the part of a bound that is kept for sync calls */
 };
 
 struct node_count {
@@ -44,7 +44,7 @@ static void look_later(struct places *p)
     if (p->waiting == 0 || timer_armed(&p->timer) || p->gw->is_ending)
         return;
     if (p->shared)
-        look_in(p, p->grab_us - p->gw->o.timers->now_us);
+        look_in(p, p->next_poll_us - p->gw->o.timers->now_us);
     else if (p->is_per_node)
         look_in(p, LOOK_AT_NODES_US);
 }
@@ -64,16 +64,16 @@ static void on_look(struct timer *t)
     unsigned turns = 0;
     p->looks++;
     p->has_new_room = false;
-    p->may_grab = now_us >= p->grab_us;
-    if (p->may_grab)
-        p->grab_us = now_us + LOOK_US;
+    p->may_exceed_share = now_us >= p->next_poll_us;
+    if (p->may_exceed_share)
+        p->next_poll_us = now_us + LOOK_US;
     for (struct lane *lane; turns < TURN_REQUESTS && has_work(p) && (lane = next_lane(p)) != NULL;) {
         if (p->gw->on_turn(queue_first(&lane->queue)))
             turns++;
         else
             lane->blocked_in = p->looks;
     }
-    p->may_grab = false;
+    p->may_exceed_share = false;
     if (turns == TURN_REQUESTS)
         places_tell_of_room(p);
     look_later(p);
@@ -97,11 +97,11 @@ static struct shared_clients *shared_of(const struct gateway *gw)
     return gw->o.limits ? gw->o.limits->shared : NULL;
 }
 
-/* One pattern may have a bound of each kind. */
-void places_bind(struct places *p, const char *match, bool is_per_node)
+/* One name may have a bound of each kind, so the two get different ids. */
+void places_bind(struct places *p, const struct function_filter *functions, struct slice name, bool is_per_node)
 {
-    uint64_t id = shared_clients_id(shared_of(p->gw), slice_str(match));
-    p->match = match;
+    uint64_t id = shared_clients_id(shared_of(p->gw), name);
+    p->functions = functions;
     p->is_per_node = is_per_node;
     p->shared = shared_of(p->gw);
     p->shared_id = is_per_node ? ~id : id;
@@ -145,7 +145,7 @@ static struct node_count *node_of(struct places *p, uint64_t id)
     return NULL;
 }
 
-/* Returns the count for which max holds. */
+/* Returns the count that is held against max: the node's, or that of all nodes. */
 static struct places_count count_for(const struct places *p, struct place_need need)
 {
     if (!p->is_per_node)
@@ -163,19 +163,21 @@ static bool finds_sync_function(const struct places *p)
 {
     const struct fun_config *fc;
     for (size_t pos = 0; (fc = config_db_next(p->gw->o.db, &pos)) != NULL;)
-        if (fc->response_type == RESPONSE_SYNC && function_glob(p->match, fc->service, fc->request_type))
+        if (fc->response_type == RESPONSE_SYNC && function_filter_fits(p->functions, fc->service, fc->request_type))
             return true;
     return false;
 }
 
-/* E-3103 */
-static uint32_t max_jobs(struct places *p)
+/* E-3103. The search goes through all functions, so it is made only after they have changed, and once a second. */
+static uint32_t max_yielding(struct places *p)
 {
     uint64_t now_us = p->gw->o.timers->now_us;
-    if (!p->match || p->max < 2 || p->max == PLACES_UNLIMITED)
+    if (!p->functions || p->max < 2 || p->max == PLACES_UNLIMITED)
         return p->max;
-    if (now_us >= p->recheck_us) {
+    uint64_t generation = config_db_generation(p->gw->o.db);
+    if (generation != p->checked_generation && now_us >= p->recheck_us) {
         p->matches_sync = finds_sync_function(p);
+        p->checked_generation = generation;
         p->recheck_us = now_us + RECHECK_US;
     }
     uint32_t for_sync = p->max < SYNC_ONE_IN ? 1 : p->max / SYNC_ONE_IN;
@@ -185,7 +187,7 @@ static uint32_t max_jobs(struct places *p)
 bool places_are_full(struct places *p, struct place_need need)
 {
     const struct places_count taken = count_for(p, need);
-    return taken.calls >= p->max || (need.is_job && taken.jobs >= max_jobs(p));
+    return taken.calls >= p->max || (need.yields_to_sync_calls && taken.yielding >= max_yielding(p));
 }
 
 static void publish(const struct places *p, struct place_need need)
@@ -194,25 +196,26 @@ static void publish(const struct places *p, struct place_need need)
         return;
     const struct places_count taken = count_for(p, need);
     shared_count_set(p->shared, SHARED_BOUND_CALLS, shared_id_for(p, need), taken.calls);
-    if (need.is_job)
-        shared_count_set(p->shared, SHARED_BOUND_JOBS, shared_id_for(p, need), taken.jobs);
+    if (need.yields_to_sync_calls)
+        shared_count_set(p->shared, SHARED_BOUND_JOBS, shared_id_for(p, need), taken.yielding);
 }
 
-/* A job is counted as one first, so that it never holds a place of the sync calls, even for a moment. */
+/* A yielding call is counted as such first, so that it never holds a place of the sync calls, even for a moment. */
 static bool take_shared(struct places *p, struct place_need need)
 {
     const struct places_count taken = count_for(p, need);
     uint64_t id = shared_id_for(p, need);
-    uint64_t rivals = p->may_grab ? 0 : shared_count_others(p->shared, SHARED_BOUND_QUEUES, p->shared_id);
-    uint64_t of_its_kind = need.is_job ? taken.jobs : taken.calls - taken.jobs;
-    uint32_t max_of_its_kind = need.is_job ? max_jobs(p) : p->max;
+    uint64_t rivals = p->may_exceed_share ? 0 : shared_count_others(p->shared, SHARED_BOUND_QUEUES, p->shared_id);
+    uint64_t of_its_kind = need.yields_to_sync_calls ? taken.yielding : taken.calls - taken.yielding;
+    uint32_t max_of_its_kind = need.yields_to_sync_calls ? max_yielding(p) : p->max;
     if ((of_its_kind + 1) * (rivals + 1) > max_of_its_kind)
         return false;
-    if (need.is_job && !shared_count_raise(p->shared, SHARED_BOUND_JOBS, id, taken.jobs + 1, max_of_its_kind))
+    if (need.yields_to_sync_calls &&
+        !shared_count_raise(p->shared, SHARED_BOUND_JOBS, id, taken.yielding + 1, max_of_its_kind))
         return false;
     if (shared_count_raise(p->shared, SHARED_BOUND_CALLS, id, taken.calls + 1, p->max))
         return true;
-    if (need.is_job)
+    if (need.yields_to_sync_calls)
         publish(p, need);
     return false;
 }
@@ -220,8 +223,8 @@ static bool take_shared(struct places *p, struct place_need need)
 static void count_by(struct places_count *taken, struct place_need need, int by)
 {
     taken->calls += (uint32_t)by;
-    if (need.is_job)
-        taken->jobs += (uint32_t)by;
+    if (need.yields_to_sync_calls)
+        taken->yielding += (uint32_t)by;
 }
 
 bool places_take_bound(struct places *p, struct place_need need)
@@ -257,18 +260,24 @@ void places_undo_bound(struct places *p, struct place_need need)
 struct lane *places_find_lane(const struct places *p, struct place_need need)
 {
     list_each (lane, struct lane, entry, &p->lanes)
-        if (lane->need.is_job == need.is_job && (!p->is_per_node || lane->need.nodes == need.nodes))
+        if (lane->need.yields_to_sync_calls == need.yields_to_sync_calls &&
+            (!p->is_per_node || lane->need.nodes == need.nodes))
             return lane;
     return NULL;
 }
 
-/* Names change with each deploy, so each new lane makes room. */
+static bool is_idle(const struct lane *lane, uint64_t now_us)
+{
+    return queue_is_empty(&lane->queue) && now_us >= lane->kept_until_us;
+}
+
+/* Node names change with each deploy, so idle lanes are freed whenever one is added. */
 static void forget_idle_lanes(struct places *p)
 {
     struct list *it, *next;
     list_each_safe (it, next, &p->lanes) {
         struct lane *lane = container_of(it, struct lane, entry);
-        if (queue_is_empty(&lane->queue) && p->gw->o.timers->now_us >= lane->kept_until_us) {
+        if (is_idle(lane, p->gw->o.timers->now_us)) {
             list_remove(&lane->entry);
             free(lane);
         }
@@ -287,17 +296,14 @@ struct lane *places_lane(struct places *p, struct place_need need)
         queue_init(&lane->queue);
         list_append(&p->lanes, &lane->entry);
     }
-    if (queue_is_empty(&lane->queue)) {
+    if (is_idle(lane, p->gw->o.timers->now_us))
         lane->began_us = p->gw->o.timers->now_us;
-        lane->refused_before_us = lane->refused_us;
-    }
     return lane;
 }
 
-bool lane_is_burst(const struct lane *lane, uint64_t patience_us, uint64_t now_us)
+bool lane_is_lasting(const struct lane *lane, uint64_t after_us, uint64_t now_us)
 {
-    bool began_in_calm = lane->refused_before_us == 0 || lane->began_us - lane->refused_before_us >= patience_us;
-    return began_in_calm && now_us - lane->began_us < patience_us;
+    return now_us - lane->began_us >= after_us;
 }
 
 bool places_wait(struct places *p, struct lane *lane, struct request *r)
@@ -308,14 +314,15 @@ bool places_wait(struct places *p, struct lane *lane, struct request *r)
     if (p->waiting++ > 0)
         return true;
     shared_count_set(p->shared, SHARED_BOUND_QUEUES, p->shared_id, 1);
-    p->grab_us = p->gw->o.timers->now_us + LOOK_US;
+    p->next_poll_us = p->gw->o.timers->now_us + LOOK_US;
     look_later(p);
     return true;
 }
 
-void places_leave(struct places *p, struct lane *lane, struct request *r)
+void places_leave(struct places *p, struct lane *lane, struct request *r, uint64_t keep_us)
 {
     queue_leave(&lane->queue, r);
+    lane->kept_until_us = p->gw->o.timers->now_us + keep_us;
     if (--p->waiting > 0)
         return;
     shared_count_set(p->shared, SHARED_BOUND_QUEUES, p->shared_id, 0);
@@ -330,9 +337,8 @@ void places_note_turn(struct places *p, struct lane *lane)
     list_append(&p->lanes, &lane->entry);
 }
 
-void places_refuse(struct places *p, struct lane *lane, uint64_t patience_us)
+void places_count_refusal(struct places *p)
 {
     p->refused++;
-    p->refused_us = lane->refused_us = p->gw->o.timers->now_us;
-    lane->kept_until_us = lane->refused_us + patience_us;
+    p->refused_us = p->gw->o.timers->now_us;
 }

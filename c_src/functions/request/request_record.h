@@ -260,9 +260,8 @@ struct request_share {
 
 /* What a request takes of a bound, or waits for. */
 struct place_need {
-    uint64_t
-        nodes;   /* the id of its node, or the sum of the ids of which any will do; 0 without a bound for each node */
-    bool is_job; /* whether it has to leave room for sync calls (E-3103) */
+    uint64_t nodes;            /* the id of its node, or of its lane; 0 without a bound for each node */
+    bool yields_to_sync_calls; /* whether it has to leave room for sync calls (E-3103) */
 };
 
 /* request_admit.c */
@@ -483,7 +482,8 @@ struct gateway {
     struct slots requests;
     struct request *pool[POOL_MAX]; /* records for later requests */
     uint32_t pooled;
-    struct request spare; /* for the answer to a request that found no place */
+    struct request spare;     /* for the answer to a request that found no place */
+    const char *spare_reason; /* why its present request has found none */
     struct common in_flight;
     struct common kept;         /* bytes of requests that wait for something */
     struct queued_calls queued; /* the part of those two that is in no asker's share */

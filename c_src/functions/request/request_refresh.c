@@ -14,7 +14,7 @@ enum { COST_BARRED = NODE_RANK_AWAY + 1 };
 struct refresh {
     struct request *r;
     bool may_add_nodes;
-    struct slice former[CANDIDATES_MAX]; /* its candidates so far */
+    struct slice former[CANDIDATES_MAX]; /* the request's candidates so far */
     uint32_t former_count;
 };
 
@@ -32,7 +32,8 @@ static struct fun_config *same_config(const struct request *r)
     return fc == r->fc || (fc->digest && fc->digest == r->fc->digest) ? fc : NULL;
 }
 
-/* No new request may come to ask the function while a long queue is served. */
+/* Returns a newer answer of the nodes function, or NULL. A waiting call may be the only one left to ask that function.
+ */
 static struct node_list *newer_answer(const struct request *r, struct fun_config *fc)
 {
     struct gateway *gw = r->gw;
@@ -46,7 +47,7 @@ static struct node_list *newer_answer(const struct request *r, struct fun_config
     return l;
 }
 
-/* Returns false if its FunConfig is not stored any more. */
+/* Gives the request the present nodes of its FunConfig. Returns false if that is not stored any more. */
 static bool take_present_nodes(struct request *r)
 {
     struct fun_config *fc = same_config(r);
@@ -93,7 +94,8 @@ static void drop_barred(const struct refresh *f)
     route_set_candidates(&r->route, kept, count);
 }
 
-/* A list that it has had to keep may lack the node that a sticky value has got meanwhile, so it replaces no record. */
+/* An old list may lack the node that a sticky value has got meanwhile, so a request that keeps one replaces no record.
+ */
 static bool order_anew(struct request *r)
 {
     const struct offer_service *s = service_of(r);

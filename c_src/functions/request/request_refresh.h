@@ -10,7 +10,7 @@ static inline bool choice_is_stale(const struct request *r)
     return r->wait.count != r->route.ordered_at_wait;
 }
 
-/* Orders its nodes again, by the same key or draw. It needs no payload and never waits. Returns false if the call has a
+/* Orders the request's nodes again, by the same key or draw, without its payload. Returns false if the call has a
  * key and must wait for an unknown node first. A retry keeps its nodes, the ready ones first. */
 bool choice_refresh(struct request *r) MUST_CHECK;
 

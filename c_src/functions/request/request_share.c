@@ -85,19 +85,20 @@ static enum metric counter_of_scope(const struct request_list *waiting, uint32_t
     return waiting->of_socket && *waiting->of_socket >= max ? METRIC_LIMIT_SOCKET_IN_FLIGHT : METRIC_LIMIT_USER_IN_FLIGHT;
 }
 
-bool share_has_room(const struct gateway *gw, const struct request_list *waiting, const struct session *who, size_t bytes)
+const char *share_why_no_record(const struct gateway *gw, const struct request_list *waiting, const struct session *who,
+                                size_t bytes)
 {
     const struct asker *a = waiting->asker ? waiting->asker : &gw->others;
     if (waiting->closing)
-        return false;
+        return "its connection is about to be closed, in a stop or an upgrade";
     if (!asker_fits(a, &gw->in_flight, 1) && refuse_at(gw, LIMIT_IN_FLIGHT, who))
-        return false;
+        return "its client has its share of requests.max_in_flight";
     if (!asker_fits(a, &gw->kept, bytes) && refuse_at(gw, LIMIT_KEPT_BYTES, who))
-        return false;
+        return "its client has its share of requests.max_kept_bytes";
     if (!gw->o.limits || client_has_room(gw->o.limits, a, waiting) || socket_has_room_beside_queue(gw, a, waiting))
-        return true;
+        return NULL;
     metric_inc(gw->o.limits->metrics, counter_of_scope(waiting, gw->o.limits->value[LIMIT_CLIENT_IN_FLIGHT]));
-    return !refuse_at(gw, LIMIT_CLIENT_IN_FLIGHT, who);
+    return refuse_at(gw, LIMIT_CLIENT_IN_FLIGHT, who) ? "its client has reached requests.max_in_flight_per_client" : NULL;
 }
 
 static void count_in_flight(struct request *r, int by)
@@ -223,7 +224,7 @@ static bool has_free_place(const struct request *r)
     return !queue_has_asker(&pool_of(r)->queue, r->asker) && fits_place(r->gw, pool_of(r), r->asker);
 }
 
-/* E-3103: the limits of share_has_room(), with the asker's queued calls counted. Those of all have half of the memory. */
+/* E-3103: the limits of share_why_no_record(), with the asker's queued calls counted. Those of all have half of the memory. */
 static const char *why_backlog_is_full(const struct request *r, size_t bytes)
 {
     const struct gateway *gw = r->gw;

@@ -6,9 +6,10 @@
 
 /* Makes the pools of places, by the options. */
 void share_init(struct gateway *gw);
-/* Whether the asker may have one more in flight, with a payload of so many bytes. */
-bool share_has_room(const struct gateway *gw, const struct request_list *waiting, const struct session *who,
-                    size_t bytes);
+/* Returns NULL if the asker may have one more in flight, with a payload of so many bytes. Otherwise it counts the
+ * refusal, and returns the reason as a constant text. */
+const char *share_why_no_record(const struct gateway *gw, const struct request_list *waiting, const struct session *who,
+                                size_t bytes);
 /* Count the request as in flight, in its channel's list, and take it out again. Each may be called twice. */
 void share_enter(struct request *r);
 void share_leave(struct request *r);

@@ -67,6 +67,7 @@ void node_list_unref(struct node_list *l)
     if (!l || --l->refs > 0)
         return;
     fun_config_unref(l->fc);
+    free(l->ids);
     free(l);
 }
 

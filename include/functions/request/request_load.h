@@ -5,24 +5,24 @@
 #ifndef BEAMGATE_REQUEST_LOAD_H
 #define BEAMGATE_REQUEST_LOAD_H
 
-#include "base/base.h"
+#include "cluster/discovery/node_pattern.h"
 
 struct gateway;
 
 /* An entry of `functions` with max_running or max_running_per_node. */
 struct bound_settings {
-    const char *match; /* pattern of the form SERVICE/FUNCTION */
+    struct function_filter functions;
     uint32_t max;
     bool is_per_node;
 };
 
 /* Puts these bounds in place of the earlier ones, and copies them. Calls that run go on counting for a bound whose
- * pattern stays. Of two with the same pattern and kind the lower holds. Returns false if one has found no memory. */
+ * patterns stay. Of two with the same patterns and kind the lower holds. Returns false if one has found no memory. */
 bool gateway_set_bounds(struct gateway *gw, const struct bound_settings *bounds, uint32_t count) MUST_CHECK;
 
 /* A bound, or a function that has been called. The slice is borrowed until the loop turns. */
 struct running_view {
-    struct slice name; /* the pattern, or SERVICE/FUNCTION */
+    struct slice name; /* the bound's pattern with its exceptions, or SERVICE/FUNCTION */
     bool is_bound;
     bool is_per_node; /* whether the limit is for each node, while the counts are of all */
     uint32_t running;

@@ -12,6 +12,7 @@ struct node_list {
     uint32_t count;
     struct slice *name;
     struct fun_config *fc;  /* the owner of the names, if the list is that FunConfig's own; else NULL */
+    uint64_t *ids;          /* the nodes' ids for bounds, from malloc(); NULL until a bound has needed them */
     uint64_t asked_us;      /* when a nodes function was asked for it, or for its newest part; 0: none was */
     uint32_t checked_epoch; /* the epoch of the offers in which its nodes were found to offer the function */
 };

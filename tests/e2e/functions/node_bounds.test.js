@@ -70,3 +70,24 @@ it("with the defaults, health recommends a bound for timeouts, and no number aft
   await callers;
   await gateway.stop();
 });
+
+it("a bound of 0 that has no effect is a warning, and an excepted function takes no place (E-240)", async () => {
+  const bound = '{match: "jobs/*", max_running_per_node: 1}';
+  const gateway = await start("excepting", `functions: [${bound}, {match: jobs/brief, max_running_per_node: 0}]`);
+  await gateway.waitLine(/0 has no effect, since the bound of jobs\/\* still holds; add `except: .*jobs\/brief/);
+  await ctl(gateway, "pull");
+  const held = times(2, (i) => byHttp(gateway, "web", "sync", `s${i}`));
+  await eachRuns(1);
+  assert.equal((await byHttp(gateway, "web", "brief", "refused")).status, 503);
+
+  const config = fs.readFileSync(gateway.file, "utf8");
+  fs.writeFileSync(gateway.file, config.replace('"jobs/*", max', '"jobs/*", except: jobs/brief, max'));
+  assert.doesNotMatch((await ctl(gateway, "reload")).out, /no effect/);
+  const excepted = times(6, (i) => byHttp(gateway, "web", "brief", `b${i}`));
+  const started = async () => (await onBoth(counts)).reduce((sum, { runs }) => sum + runs, 0);
+  await eventually(async () => (await started()) === 8, "the excepted calls run");
+  assert.match((await ctl(gateway, "running")).out, /jobs\/\* except jobs\/brief/);
+  await onBoth((node) => node.run("Jobs.open()"));
+  await Promise.all([held, excepted]);
+  await gateway.stop();
+});

@@ -43,7 +43,8 @@ static void adjust(struct gateway_options *o)
 
 static void bound(const char *match, uint32_t per_node)
 {
-    assert_true(gateway_set_bounds(model.world.gw, &(struct bound_settings){match, per_node, true}, per_node > 0));
+    assert_true(
+        gateway_set_bounds(model.world.gw, &(struct bound_settings){{.match = match}, per_node, true}, per_node > 0));
 }
 
 /* A node can answer 50 calls a second. */
@@ -158,7 +159,7 @@ static void a_backlog_obeys_the_bound_that_replaces_its_own(void **state)
 {
     (void)state;
     begin(true, 1, SYNC);
-    assert_true(gateway_set_bounds(model.world.gw, &(struct bound_settings){"svc/f1", 8, false}, 1));
+    assert_true(gateway_set_bounds(model.world.gw, &(struct bound_settings){{.match = "svc/f1"}, 8, false}, 1));
     ask(40, JOB, 0);
     bound("svc/f1", 4);
     model_pass(40 * SECOND);
@@ -231,19 +232,64 @@ static void a_burst_waits(void **state)
     assert_true(refused_of_bursts(false) > 180);
 }
 
-static void patience_returns_half_a_timeout_after_the_last_refusal(void **state)
+static void patience_returns_when_the_queue_has_emptied(void **state)
 {
     (void)state;
     begin(true, 1, SYNC);
     model_offer(200, 6, 1);
     model_pass(SECOND);
     crowd(60);
-    model_pass(4 * SECOND);
-    crowd(60);
     model_pass(3 * SECOND);
-    assert_in_range(model_tally(1, 7, 11).refused, 28, 34);
-    assert_int_equal(model_tally(1, 11, 14).useful, 60);
+    assert_true(model_tally(1, 3, 6).refused > 300);
+    assert_int_equal(model_tally(1, 7, 10).useful, 60);
     finish();
+}
+
+static void one_hiccup_costs_no_later_burst_a_call(void **state)
+{
+    enum { BURSTS = 20, USERS = 40, APART_MS = 2500 };
+    (void)state;
+    begin(true, 1, SYNC);
+    on_first_node = (struct work){.us = APART_MS * MS, .needs_pool = true};
+    crowd(2);
+    on_first_node = (struct work){0};
+    for (int i = 0; i <= BURSTS; i++) {
+        crowd(USERS);
+        model_pass(APART_MS * MS);
+    }
+    assert_true(model_tally(1, 0, 5).refused > 0);
+    assert_int_equal(model_tally(1, 5, MODEL_SECONDS).useful, (BURSTS - 1) * USERS);
+    finish();
+}
+
+/* Each second, three calls wait two seconds for a payment provider, beside ten quick reads. */
+static struct work checkout_or_read(const struct model_call *c)
+{
+    return c->function == OTHER ? (struct work){.us = 2 * SECOND} : work_of(c);
+}
+
+static uint64_t reads_refused_beside_checkouts(uint32_t exceptions)
+{
+    char checkout[] = "svc/f2";
+    const struct bound_settings set = {{"svc/*", (char *[]){checkout}, exceptions}, 4, true};
+    begin(true, 1, SYNC);
+    model.work = checkout_or_read;
+    assert_true(gateway_set_bounds(model.world.gw, &set, 1));
+    for (uint32_t tick = 0; tick < 450; tick++) {
+        ask(tick % 10 == 0, OTHER, tick);
+        ask(tick % 3 == 0, QUICK, tick);
+        model_pass(SECOND / 30);
+    }
+    assert_int_equal(view_of(exceptions ? "svc/* except svc/f2" : "svc/*").limit, 4);
+    return finish().refused;
+}
+
+/* E-240 */
+static void an_excepted_function_takes_no_place(void **state)
+{
+    (void)state;
+    assert_int_equal(reads_refused_beside_checkouts(1), 0);
+    assert_true(reads_refused_beside_checkouts(0) > 10);
 }
 
 static uint64_t refused_beside_jobs(bool fair)
@@ -417,7 +463,9 @@ int main(void)
         cmocka_unit_test(a_backlog_reaches_a_node_that_comes),
         cmocka_unit_test(calls_that_wait_for_a_lost_node_keep_the_bound_of_the_next),
         cmocka_unit_test(a_burst_waits),
-        cmocka_unit_test(patience_returns_half_a_timeout_after_the_last_refusal),
+        cmocka_unit_test(patience_returns_when_the_queue_has_emptied),
+        cmocka_unit_test(one_hiccup_costs_no_later_burst_a_call),
+        cmocka_unit_test(an_excepted_function_takes_no_place),
         cmocka_unit_test(jobs_leave_room_for_sync_calls),
         cmocka_unit_test(jobs_fill_a_bound_of_their_own_and_are_not_starved_by_a_rush),
         cmocka_unit_test(a_backlog_takes_nothing_from_its_users_other_calls),

@@ -24,7 +24,7 @@ static struct work always_raises(const struct model_call *c)
 
 static void bound(const char *match, uint32_t max)
 {
-    assert_true(gateway_set_bounds(model.world.gw, &(struct bound_settings){match, max, false}, 1));
+    assert_true(gateway_set_bounds(model.world.gw, &(struct bound_settings){{.match = match}, max, false}, 1));
 }
 
 static void begin(const char *fields, struct work (*work)(const struct model_call *c))
@@ -90,7 +90,7 @@ static void a_call_under_two_bounds_holds_neither_while_it_waits(void **state)
 {
     (void)state;
     begin(", timeout: 60000", takes_a_second);
-    const struct bound_settings both[] = {{"svc/*", 3, false}, {"svc/f0", 1, false}};
+    const struct bound_settings both[] = {{{.match = "svc/*"}, 3, false}, {{.match = "svc/f0"}, 1, false}};
     assert_true(gateway_set_bounds(model.world.gw, both, 2));
     ask(4, 0, 1);
     ask(2, 1, 2);
@@ -128,7 +128,7 @@ static void a_backlog_under_one_bound_refuses_nothing_under_another(void **state
 {
     (void)state;
     begin_with_few_async_places();
-    const struct bound_settings both[] = {{"svc/f0", 1, false}, {"svc/f1", 1, false}};
+    const struct bound_settings both[] = {{{.match = "svc/f0"}, 1, false}, {{.match = "svc/f1"}, 1, false}};
     assert_true(gateway_set_bounds(model.world.gw, both, 2));
     for (uint32_t user = 0; user < 20; user++)
         model_ask(0, user);

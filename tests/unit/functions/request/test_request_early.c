@@ -22,7 +22,7 @@ static int setup(void **state)
     service = offer_service_open(&store, SLICE_LIT("svc"));
     set_linked('a', NODE_RANK_READY);
     set_linked('b', NODE_RANK_READY);
-    return gateway_set_bounds(world.gw, &(struct bound_settings){"svc/*", 1, true}, 1) ? 0 : -1;
+    return gateway_set_bounds(world.gw, &(struct bound_settings){{.match = "svc/*"}, 1, true}, 1) ? 0 : -1;
 }
 
 static void both_offer(const char *fields)

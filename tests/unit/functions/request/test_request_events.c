@@ -160,7 +160,7 @@ static void waits_for_link(void)
 
 static void waits_for_bound(void)
 {
-    assert_true(gateway_set_bounds(world.gw, &(struct bound_settings){.match = "svc/*", .max = 1}, 1));
+    assert_true(gateway_set_bounds(world.gw, &(struct bound_settings){.functions.match = "svc/*", .max = 1}, 1));
     fake_request(&world, "1", ASK("other_sync", "other"));
     asks();
 }

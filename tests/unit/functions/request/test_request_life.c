@@ -517,7 +517,7 @@ static void a_retry_that_waits_for_a_bound_holds_no_place(void **state)
     begin(adjust);
     fake_function(&world, "db_sync", ", timeout: 100000");
     fake_function(&world, "db_none", ", response_type: :none, retry: 1");
-    assert_true(gateway_set_bounds(world.gw, &(struct bound_settings){"svc/db_*", 2, false}, 1));
+    assert_true(gateway_set_bounds(world.gw, &(struct bound_settings){{.match = "svc/db_*"}, 2, false}, 1));
     ask(2, ASK("db_none", "n"));
     ask(2, ASK("db_sync", "s"));
     fake_answer(&world, 0, CALL_EXIT, ":boom");

@@ -440,6 +440,19 @@ static void the_log_has_the_sum_of_the_waits_and_the_longest(void **state)
     assert_int_equal(fake_waited_us(&world, "hook"), 0);
 }
 
+static void the_line_of_a_refusal_has_its_service_and_reason(void **state)
+{
+    (void)state;
+    begin("[:a@h]");
+    for (uint32_t i = 0; i < limits.value[LIMIT_CLIENT_IN_FLIGHT]; i++)
+        ask_sync(1);
+    log_catch(LOG_INFO);
+    ask_sync(1);
+    const char *line = log_caught();
+    assert_non_null(strstr(line, "service=\"svc\" request_type=\"g\""));
+    assert_non_null(strstr(line, "reason=\"its client has reached requests.max_in_flight_per_client\""));
+}
+
 static void waits_for_a_key_and_for_earlier_calls_have_their_names(void **state)
 {
     (void)state;
@@ -500,6 +513,8 @@ int main(void)
         RIG_TEST(a_long_queue_takes_several_turns_and_stays_in_order),
         RIG_TEST(a_sticky_value_stays_on_its_only_node_when_a_second_comes),
         RIG_TEST(the_log_has_the_sum_of_the_waits_and_the_longest),
+        cmocka_unit_test_setup_teardown(the_line_of_a_refusal_has_its_service_and_reason, setup_with_limits,
+                                        rig_teardown),
         RIG_TEST(waits_for_a_key_and_for_earlier_calls_have_their_names),
         RIG_TEST(the_wait_for_an_offer_has_its_name),
     };

@@ -57,7 +57,7 @@ static void link_returns(char node)
 
 static void set_bound(uint32_t max)
 {
-    assert_true(gateway_set_bounds(world.gw, &(struct bound_settings){.match = "svc/*", .max = max}, 1));
+    assert_true(gateway_set_bounds(world.gw, &(struct bound_settings){.functions.match = "svc/*", .max = max}, 1));
 }
 
 /* ---- calls with a key ---- */
