@@ -11,6 +11,7 @@
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
 #                start broadcast tls crowds edge large workers wake_ups micro http batch specs fleet dashboard memory gen_api deploys releases phoenix pages
 #   ONLY=overload   needs PostgreSQL, and runs only when it is named; overload.js and database.js list its settings
+#   ONLY=soak_memory   takes MINUTES=30, and runs only when it is named
 #   PEER=program  with ONLY=peer: another server to compare with (docs/internals/benchmarks.md)
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
@@ -541,6 +542,10 @@ fi
 if wants memory && { [ -z "$quick" ] || [ -n "${ONLY:-}" ]; }; then
     echo
     (ulimit -n "$(ulimit -Hn)" && BEAMGATE="$build/beamgate" node "$here/memory.js") || die "case memory failed"
+fi
+if wants soak_memory; then
+    echo
+    BEAMGATE="$build/beamgate" node "$here/soak_memory.js" || die "case soak_memory failed"
 fi
 # The release takes its packages from hex, or from DEPS_DIR.
 gen_api_release() (
