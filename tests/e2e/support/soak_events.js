@@ -152,7 +152,7 @@ const RARE = {
     const gateway = r.pick(world.gateways.filter(({ settings }) => settings.sockets[0].auth[0].close_on_expiry));
     return visit(world, r, gateway, { lifeS: 2 ** tries }, (client) => interruptStreams(world, client, () => {}));
   },
-  "a node is killed and comes back": killNode,
+  "a node is killed, and boots slowly": killNode,
   "a node of the application is deployed, or dies": async (world, r) => {
     if (r.chance(0.7)) await world.nodes.app2.run("App.Endpoint.stop()").catch(() => {});
     await sleep(r.below(1000));

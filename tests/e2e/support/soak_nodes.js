@@ -1,9 +1,11 @@
 // Starts the soak's nodes. Beside the traffic a busy machine needs minutes to boot a VM, so the first successor of a
 // node is booted in advance, and gets its name when its turn comes.
 "use strict";
+const fs = require("node:fs");
 const { BeamNode, ROOT, eventually } = require("../harness");
 
 const BOOT_MS = 240000; // also for the modules that a node loads later
+const SLOW_BOOT_MS = 2000;
 const SMALL_VM = "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none";
 const FLAGS = `${SMALL_VM} -connect_all false`;
 
@@ -21,6 +23,7 @@ function mainOf(name) {
 
 class Boots {
   spares = new Map();
+  slow = new Map();
 
   constructor(run) {
     this.run = run;
@@ -34,8 +37,25 @@ class Boots {
     this.spares.set(name, spare);
   }
 
+  // This successor waits in its boot script, and stays there for a while after it has got its name (E-175).
+  async prepareSlow(name, writer) {
+    const [script, gate] = ["boot", "gate"].map((kind) => `${this.run.dir}/${name}-${kind}`);
+    const join = `["${gate}", :"${name}@127.0.0.1", ${SLOW_BOOT_MS}]`;
+    await writer.run(`SlowBoot.write_script("${script}", :join_and_linger, ${join})`, BOOT_MS);
+    const args = ["--boot", script, "--erl", `-start_epmd false ${FLAGS} -pa ${ROOT}/build/erl`];
+    const where = { env: this.run.env, cwd: this.run.dir };
+    const spare = this.run.add(new BeamNode(name, "elixir", [...args, "-e", mainOf(name)], where));
+    this.slow.set(name, Object.assign(spare, { node: `${name}@127.0.0.1`, gate }));
+  }
+
   // Returns the node NAME@127.0.0.1: one of the stand-in's application if it is called app..., else one of services.
   async start(name) {
+    const slow = this.slow.get(name);
+    if (this.slow.delete(name)) {
+      fs.writeFileSync(slow.gate, "");
+      await slow.run(WARM_UP, BOOT_MS);
+      return slow;
+    }
     const spare = this.spares.get(name);
     if (this.spares.delete(name)) {
       const hasName = async () => (await spare.run(`elem(Node.start(:"${spare.node}"), 0)`, BOOT_MS)) === ":ok";

@@ -70,7 +70,8 @@ class World {
     this.boots = new Boots(this.run);
     nodes.pages = await pages.startNode(this.run, "pages", SMALL_VM); // The first may have to compile the stand-in.
     await Promise.all(["steady", "s1", "s2", "s3", "deployed", "app1"].map((name) => this.startNode(name)));
-    const spares = ["s3", "deployed", "app2", "news", "guest"];
+    await this.boots.prepareSlow("s3", nodes.steady);
+    const spares = ["deployed", "app2", "news", "guest"];
     await Promise.all([this.startNode("app2"), ...spares.map((name) => this.boots.prepare(name))]);
     await nodes.pages.run("Logger.configure(level: :critical)");
     await nodes.steady.run("TestPubSub.start(2)");
