@@ -5,7 +5,7 @@
 %% once, because it is the gateway that is measured. Runs until it is killed; prints "ready" when it can be called.
 -module(bench_service).
 -export([main/0, configs/1, echo/1, checked/5, list_users/0, count/0, served/1, lasting/0, spin/0]).
--export([spread_configs/1, init/1, handle_call/3]).
+-export([spread_configs/1, none_configs/1, init/1, handle_call/3]).
 
 main() ->
     persistent_term:put(?MODULE, [user(N) || N <- lists:seq(1, 50)]),
@@ -51,6 +51,13 @@ spread_configs(Count) ->
     Nodes = [list_to_atom(lists:concat([spread_, N, "@127.0.0.1"])) || N <- lists:seq(1, Count)],
     Names = [<<"echo_", (integer_to_binary(Count))/binary, "_", Letter>> || Letter <- lists:seq($a, $t)],
     {ok, [(fun_config(Name, echo, #{<<"msg">> => string}, [<<"msg">>]))#{nodes => Nodes} || Name <- Names]}.
+
+%% Count echoes of the type none, called none_1 and so on, and the sync echo.
+-spec none_configs(pos_integer()) -> {ok, [map()]}.
+none_configs(Count) ->
+    Echo = fun_config(<<"echo">>, echo, #{<<"msg">> => string}, [<<"msg">>]),
+    Names = [<<"none_", (integer_to_binary(N))/binary>> || N <- lists:seq(1, Count)],
+    {ok, [Echo | [Echo#{request_type => Name, response_type => none} || Name <- Names]]}.
 
 %% Replicas are called PREFIX_N, and offer an echo that runs on any node with the same prefix.
 anywhere_configs(Echo) ->

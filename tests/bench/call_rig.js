@@ -1,10 +1,11 @@
 // What the measurements of calls share: the service's node, gateways, and rounds of the load generator. ROUNDS=5
 "use strict";
-const { execFileSync } = require("node:child_process");
+const { execFileSync, execSync, spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const { Certs } = require("../e2e/certs");
 const { Child, ROOT, Run, eventually, freePort } = require("../e2e/harness");
+const { RELEASES } = require("../e2e/support/releases");
 
 const LOADGEN = path.join(path.dirname(process.env.BEAMGATE), "bench", "loadgen");
 const ROUNDS = Number(process.env.ROUNDS || 5);
@@ -79,13 +80,24 @@ async function startElixir(run, service, pair, name, source = service.node) {
   return node;
 }
 
+// `make released` builds without optimisation, which would flatter this program. Returns null without git's history.
+function buildRelease(wanted) {
+  const { commit } = RELEASES.find(({ version }) => version === wanted);
+  if (spawnSync("git", ["cat-file", "-e", commit], { cwd: ROOT }).status !== 0) return null;
+  const dir = `build/bench-${commit}`;
+  const build = `mkdir -p ${dir} && git archive ${commit} | tar -x -C ${dir} && make -s -C ${dir} BUILD=out`;
+  const program = path.join(ROOT, dir, "out/beamgate");
+  if (!fs.existsSync(program)) execSync(build, { cwd: ROOT, stdio: ["ignore", "ignore", "inherit"] });
+  return program;
+}
+
 function certificate(run) {
   const certs = new Certs(run);
   return certs.leaf("bench", certs.authority());
 }
 
 // The gateway has its program's newest `defaults`, and what edit makes of its settings.
-async function startBeamgate(run, pair, name, edit = (text) => text, binary = undefined) {
+async function startBeamgate(run, pair, name, edit = (text) => text, binary = undefined, via = []) {
   const securePort = await freePort();
   const text = fs
     .readFileSync(path.join(__dirname, "beamgate-bench.yml"), "utf8")
@@ -96,7 +108,7 @@ async function startBeamgate(run, pair, name, edit = (text) => text, binary = un
     .replace("@FUNCTIONS@", "5")
     .replace("level: warning", "level: info");
   const listeners = `listeners: [{port: ${securePort}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}]\n`;
-  const gateway = await run.gateway(edit(`${text}${listeners}`), { name, binary, defaults: "newest" });
+  const gateway = await run.gateway(edit(`${text}${listeners}`), { name, binary, via, defaults: "newest" });
   return Object.assign(gateway, { securePort });
 }
 
@@ -111,6 +123,7 @@ function measure(main) {
 
 module.exports = {
   ROUNDS,
+  buildRelease,
   certificate,
   inTurns,
   load,

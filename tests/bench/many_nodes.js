@@ -79,4 +79,4 @@ function compareTimes(cluster) {
   }
 }
 
-module.exports = { call, compareTimes, publishCosts, start };
+module.exports = { call, compareTimes, publishCosts, start, startNodes };

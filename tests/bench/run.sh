@@ -9,9 +9,10 @@
 #   ROUNDS=5     of the cases budget and compare
 #   BASELINE=path/to/beamgate   another program, which the cases compare, edge, gen_api and overload measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
-#                start broadcast tls crowds edge large workers wake_ups micro http batch specs fleet dashboard memory gen_api deploys releases phoenix pages
+#                start broadcast tls crowds edge large workers wake_ups micro http batch specs exposed fleet dashboard memory gen_api deploys releases phoenix pages
 #   ONLY=overload   needs PostgreSQL, and runs only when it is named; overload.js and database.js list its settings
 #   ONLY=soak_memory   takes MINUTES=30, and runs only when it is named
+#   ONLY=instructions   needs valgrind, and runs only when it is named
 #   PEER=program  with ONLY=peer: another server to compare with (docs/internals/benchmarks.md)
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
@@ -28,7 +29,7 @@ warmup=${warmup:-1}
 repeat=${REPEAT:-1}
 rounds=${quick:+1}
 rounds=${rounds:-${ROUNDS:-5}}
-only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers wake_ups micro http batch specs fleet dashboard memory gen_api deploys phoenix pages}
+only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers wake_ups micro http batch specs exposed fleet dashboard memory gen_api deploys phoenix pages}
 connections="1 16 64 256"
 service_nodes=bench_service@127.0.0.1
 idle_connections=10000
@@ -518,6 +519,10 @@ if wants wake_ups; then
     echo
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/wake_ups.js" || die "case wake_ups failed"
 fi
+if wants instructions; then
+    echo
+    BEAMGATE="$build/beamgate" node "$here/instructions.js" || die "case instructions failed"
+fi
 if wants micro; then echo && "$build/bench/micro"; fi
 if wants http; then
     echo
@@ -538,6 +543,10 @@ fi
 if wants specs; then
     echo
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/specs.js" "$checked" || die "case specs failed"
+fi
+if wants exposed; then
+    echo
+    BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/exposed.js" "$checked" || die "case exposed failed"
 fi
 if wants memory && { [ -z "$quick" ] || [ -n "${ONLY:-}" ]; }; then
     echo

@@ -2,27 +2,15 @@
 // call. Release 0.7.0 is measured in turns with this program. BEFORE names a build of it with the same optimisation.
 "use strict";
 const assert = require("node:assert/strict");
-const { execSync, spawn, spawnSync } = require("node:child_process");
+const { spawn, spawnSync } = require("node:child_process");
 const { once } = require("node:events");
 const fs = require("node:fs");
 const path = require("node:path");
 const { Conn } = require("../e2e/client");
-const { BINARY, ROOT, ctl, sleep } = require("../e2e/harness");
-const { RELEASES } = require("../e2e/support/releases");
+const { BINARY, ctl, sleep } = require("../e2e/harness");
 const rig = require("./call_rig");
 
 const [WORKERS, CLIENTS, APART_MS, REST_MS, CALLS] = [16, 1500, 5, 3000, 1000];
-
-// `make released` builds without optimisation, which would flatter this program. Returns null without git's history.
-function buildRelease() {
-  const { commit } = RELEASES.find(({ version }) => version === "0.7.0");
-  if (spawnSync("git", ["cat-file", "-e", commit], { cwd: ROOT }).status !== 0) return null;
-  const dir = `build/bench-${commit}`;
-  const build = `mkdir -p ${dir} && git archive ${commit} | tar -x -C ${dir} && make -s -C ${dir} BUILD=out`;
-  const program = path.join(ROOT, dir, "out/beamgate");
-  if (!fs.existsSync(program)) execSync(build, { cwd: ROOT, stdio: ["ignore", "ignore", "inherit"] });
-  return program;
-}
 
 // Only a switch that a process makes by itself is a sleep, so other work on the machine adds none.
 function usage(pids) {
@@ -93,7 +81,7 @@ const ROWS = [
 ];
 
 rig.measure(async (run) => {
-  const before = process.env.BEFORE || buildRelease();
+  const before = process.env.BEFORE || rig.buildRelease("0.7.0");
   if (!before) return console.log("wake_ups: not measured; it needs a git clone, or release 0.7.0 in BEFORE");
   const programs = [before, BINARY].map((binary) => ({ binary, rounds: [] }));
   const pair = rig.certificate(run);

@@ -1,0 +1,152 @@
+// `make bench ONLY=instructions`: the gateway's instructions for a call, by callgrind, beside release 0.8.0. BEFORE names
+// another program with the same optimisation. CASES="busy bound" chooses cases. With E2E_KEEP=1 the profiles stay.
+"use strict";
+const assert = require("node:assert/strict");
+const { execFile } = require("node:child_process");
+const fs = require("node:fs");
+const { setImmediate } = require("node:timers/promises");
+const { promisify } = require("node:util");
+const { Conn } = require("../e2e/client");
+const { BINARY, ctl, eventually } = require("../e2e/harness");
+const rig = require("./call_rig");
+const { startNodes } = require("./many_nodes");
+
+const [CLIENTS, CALLS_EACH, WRITERS, PATIENCE_MS] = [64, 100, 100, 120000];
+const times = (count, fn) => Promise.all(Array.from({ length: count }, (_, i) => fn(i)));
+const connect = (gateway, count) =>
+  times(count, async (i) => (await Conn.open(gateway, `user_id=u${i}&vsn=2.0.0`)).join());
+const control = (gateway, ...args) => promisify(execFile)("callgrind_control", [...args, `${gateway.process.pid}`]);
+
+const pulling = (nodes, name, count) => (text) =>
+  text
+    .replace("bench_service@127.0.0.1", nodes.join(", "))
+    .replace("function: configs", `function: ${name}`)
+    .replace("args: [5]", `args: [${count}]`);
+
+// Runs a gateway under callgrind, which counts only while `work` runs. `prepare` resolves with that function.
+async function count({ run, pair, binary }, edit, prepare) {
+  const name = `counted${run.children.length}x`;
+  const file = `${run.dir}/${name}.out`;
+  const via = ["valgrind", "-q", "--tool=callgrind", "--instr-atstart=no", `--callgrind-out-file=${file}`];
+  const gateway = await rig.startBeamgate(run, pair, name, edit, binary, via);
+  const work = await prepare(gateway);
+  await control(gateway, "-i", "on");
+  await work();
+  await control(gateway, "-i", "off");
+  await gateway.stop();
+  return Number(/^totals: (\d+)/m.exec(fs.readFileSync(file, "utf8"))[1]);
+}
+
+// A turn of the loop has a cost of its own. So that each run has the same turns, the gateway is paused while all send.
+async function callAll(gateway, conns, type, rounds) {
+  for (let round = 0; round < rounds; round++) {
+    gateway.process.kill("SIGSTOP");
+    const answers = times(conns.length, async (i) => {
+      const { push } = await conns[i].call(type, { msg: `m${i}` }, { service: "bench_service" }, PATIENCE_MS);
+      assert.equal(push.result, `m${i}`, JSON.stringify(push));
+    });
+    await setImmediate();
+    gateway.process.kill("SIGCONT");
+    await answers;
+  }
+}
+
+async function countSyncCall(bench, edit, type) {
+  const all = await count(bench, edit, async (gateway) => {
+    const conns = await connect(gateway, CLIENTS);
+    await callAll(gateway, conns, type, 10);
+    return () => callAll(gateway, conns, type, CALLS_EACH);
+  });
+  return all / (CLIENTS * CALLS_EACH);
+}
+
+// Each client sends its `none` calls at once, and reads their acknowledgements.
+function acknowledgeAll(conns, calls, typeOf) {
+  return times(conns.length, async (i) => {
+    for (let n = 0; n < calls; n++) {
+      const call = { service: "bench_service", request_type: typeOf(i), request_id: `r${n}`, args: { msg: "m" } };
+      conns[i].send(["1", `${n}`, "api:lobby", "api", call]);
+    }
+    for (let n = 0; n < calls; n++) assert.equal((await conns[i].recvJson(PATIENCE_MS))[4].status, "ok");
+  });
+}
+
+// The node counts its calls, since asking the gateway would cost instructions.
+async function watchEchoes(service) {
+  const echo = "{:bench_service, :echo, 1}";
+  await service.run(`:erlang.trace_pattern(${echo}, true, [:call_count])`);
+  const echoes = async () => Number(await service.run(`elem(:erlang.trace_info(${echo}, :call_count), 1)`));
+  return (wanted) => eventually(async () => (await echoes()) >= wanted, "all calls have run", PATIENCE_MS);
+}
+
+function countUnderFullBound(bench, nodes) {
+  const bound = 'functions: [{match: "bench_service/*", max_running_per_node: 1}]\n';
+  const edit = (text) => pulling(nodes, "spread_configs", nodes.length)(text) + bound;
+  return countSyncCall(bench, edit, `echo_${nodes.length}_a`);
+}
+
+async function countQueuedCall(bench, functions, bounds) {
+  const entries = Array.from({ length: bounds }, (_, i) => `{match: bench_service/none_${i + 1}, max_running: 2}`);
+  const edit = (text) => `${pulling([bench.service.node], "none_configs", functions)(text)}functions: [${entries}]\n`;
+  const all = await count(bench, edit, async (gateway) => {
+    const conns = await connect(gateway, WRITERS);
+    const haveRun = await watchEchoes(bench.service);
+    return () => Promise.all([acknowledgeAll(conns, 30, (i) => `none_${1 + (i % bounds)}`), haveRun(WRITERS * 30)]);
+  });
+  return all / (WRITERS * 30);
+}
+
+// The calls are acknowledged while their node is away. What is counted begins with its return.
+async function countWaitingCall(bench, calls) {
+  const { service } = bench;
+  const all = await count(bench, pulling([service.node], "none_configs", 1), async (gateway) => {
+    const conns = await connect(gateway, WRITERS);
+    const haveRun = await watchEchoes(service);
+    await service.run(`Node.set_cookie(:"${gateway.node}", :other); Node.disconnect(:"${gateway.node}")`);
+    await eventually(async () => !/\bup\b/.test((await ctl(gateway, "nodes")).out), "the node is away");
+    await acknowledgeAll(conns, calls / WRITERS, () => "none_1");
+    return async () => {
+      await service.run(`Node.set_cookie(:"${gateway.node}", Node.get_cookie()); Node.connect(:"${gateway.node}")`);
+      await haveRun(calls);
+    };
+  });
+  return all / calls;
+}
+
+// A case resolves with its rows: a name and a figure each.
+const CASES = {
+  async busy(bench) {
+    let least = Infinity; // What else the gateway does in a round only adds to it.
+    for (let round = 0; round < 3; round++) least = Math.min(least, await countSyncCall(bench, undefined, "echo"));
+    return [["a busy call", least]];
+  },
+  async bound(bench) {
+    const names = Array.from({ length: 30 }, (_, i) => `spread_${i + 1}@127.0.0.1`);
+    bench.run.spread ??= await startNodes(bench.run, bench.service, names);
+    const [few, many] = [await countUnderFullBound(bench, names.slice(0, 3)), await countUnderFullBound(bench, names)];
+    return [["a call under a full bound, 3 nodes", few], ["30 nodes ÷ 3 (budget 1.5)", many / few]];
+  },
+  async queued(bench) {
+    const [few, many] = [await countQueuedCall(bench, 500, 10), await countQueuedCall(bench, 5000, 100)];
+    return [["a queued call, 500 functions and 10 bounds", few], ["ten times as many ÷ that (budget 1.5)", many / few]];
+  },
+  async waiting(bench) {
+    const [few, many] = [await countWaitingCall(bench, 1000), await countWaitingCall(bench, 10000)];
+    return [["one of 1,000 calls that waited for a node", few], ["one of 10,000 ÷ that (budget 1)", many / few]];
+  },
+};
+
+const format = (figure) => (figure < 100 ? figure.toFixed(2) : Math.round(figure).toLocaleString("en"));
+
+rig.measure(async (run) => {
+  const before = process.env.BEFORE || rig.buildRelease("0.8.0");
+  if (!before) return console.log("instructions: not measured; it needs a git clone, or release 0.8.0 in BEFORE");
+  const shared = { run, pair: rig.certificate(run), service: await rig.startService(run) };
+  console.log("| instructions | 0.8.0 | now |\n| --- | ---: | ---: |");
+  for (const name of process.env.CASES?.split(" ") ?? Object.keys(CASES)) {
+    const old = await CASES[name]({ ...shared, binary: before });
+    const now = await CASES[name]({ ...shared, binary: BINARY });
+    for (const [i, [what, figure]] of now.entries())
+      console.log(`| ${what} | ${format(old[i][1])} | ${format(figure)} |`);
+  }
+});
