@@ -1,8 +1,8 @@
 /* holding_list.c: lists what a worker gets from outside after its start. See holdings.h. */
 #include <stdio.h>
 
-#include "../server_state.h"
 #include "../credentials/socket_auth.h"
+#include "../server_state.h"
 #include "base/text.h"
 #include "config/key_fetch.h"
 #include "config/key_watch.h"
