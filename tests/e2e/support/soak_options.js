@@ -101,6 +101,7 @@ const DRAWN = {
   "rate_limiter.global_limits[].dry_run": [false, true],
   "rate_limiter.api_limits[].dry_run": [false, true],
   "limits.max_connections_per_user": [200, 0],
+  "limits.max_unsent_bytes": [2 * MiB, 0, DEFAULT],
   "limits.messages_per_s": [DEFAULT, 10000],
 
   "http_api.idempotency_by_value": SWITCH,
@@ -164,7 +165,6 @@ const EXCUSED = {
     "http_api.idempotency_ttl_ms",
   ],
   "Reaching this limit closes a connection or drops data, which the soak takes for a fault.": [
-    "limits.max_unsent_bytes",
     "node.{max_packet_bytes max_output_bytes max_pending}",
     "listen.{max_pending max_head_bytes max_headers}",
     "sockets[].{max_channels max_frame_bytes max_topic_bytes}",
