@@ -386,6 +386,8 @@ static void request(struct channel *ch, const struct channel_frame *f)
         reply(ch, f->ref, "error", SLICE_LIT("\"Service temporarily unavailable\""));
         return;
     }
+    if (ch->socket->closing && ch->socket->extra)
+        handover_note_refusal(ch->socket->extra->handover);
     const struct session *who = client_session(ch->socket, ch);
     px->session.topic = topic_of(ch);
     gateway_request(px->gateway, ch->process, &ch->waiting, who, &ch->config->rules, f->ref,

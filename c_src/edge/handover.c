@@ -32,6 +32,7 @@ struct handover {
     bool owes_drained; /* whether the gateway's channels get that last message */
     bool told_by_app;  /* whether the application's channels have had their phx_error */
     bool awaits_pong;
+    bool has_refused; /* whether a request has come after the end of the patience */
 };
 
 static bool is_owed_an_answer(const struct phoenix_socket *s)
@@ -42,11 +43,10 @@ static bool is_owed_an_answer(const struct phoenix_socket *s)
     return false;
 }
 
-/* After an expiry the gateway stays, so calls without an answer run on without the socket. */
+/* Calls without an answer run on without the socket, and a drain waits for them by itself (E-216). */
 bool handover_is_idle(const struct phoenix_socket *s)
 {
-    const bool has_requests = s->token_expired ? is_owed_an_answer(s) : s->in_flight > 0;
-    return !has_requests && !(s->extra && s->extra->joining.first);
+    return !is_owed_an_answer(s) && !(s->extra && s->extra->joining.first);
 }
 
 void handover_refuse_requests(struct phoenix_socket *s)
@@ -107,8 +107,12 @@ static bool awaits_application(const struct handover *h, uint64_t waited_us)
 /* A stream may never end by itself. One that waits for its turn on the channel is found by a later look. */
 static void end_streams(struct phoenix_socket *s)
 {
-    for (struct channel *ch = s->channels; ch; ch = ch->next)
-        gateway_streams_expire(&ch->waiting);
+    for (struct channel *ch = s->channels; ch; ch = ch->next) {
+        if (s->token_expired)
+            gateway_streams_expire(&ch->waiting);
+        else
+            gateway_streams_interrupt(&ch->waiting);
+    }
 }
 
 /* The token guards the application's topics too. The client is told first, and its last pushes are answered. */
@@ -141,7 +145,7 @@ static void on_look(struct timer *t)
     h->awaits_pong = false;
     if (client_guest(s) && s->px->guests->release(client_guest(s)))
         return;
-    if (s->token_expired)
+    if (s->token_expired || h->has_refused)
         end_streams(s);
     if (!handover_is_idle(s) || awaits_application(h, waited_us)) {
         if (waited_us >= h->patience_us)
@@ -198,6 +202,13 @@ void handover_answered(struct handover *h)
 {
     if (h && !h->announced)
         look_in(h, 0);
+}
+
+/* Refusals cannot make a socket with a stream idle, and its client could call nothing until the drain's end. */
+void handover_note_refusal(struct handover *h)
+{
+    if (h && h->socket->px->timers->now_us - h->begun_us >= h->patience_us)
+        h->has_refused = true;
 }
 
 bool handover_take_pong(struct handover *h, struct slice payload)

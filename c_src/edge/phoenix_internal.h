@@ -238,7 +238,7 @@ void recovery_begin(const struct recovery *r);
 
 /* ---- handover.c ---- */
 
-/* Tells whether the client waits for no request, stream or join. */
+/* Tells whether the client waits for no answer, stream or join. */
 bool handover_is_idle(const struct phoenix_socket *s);
 /* Has its further requests refused with an error that allows a retry. */
 void handover_refuse_requests(struct phoenix_socket *s);
@@ -250,6 +250,8 @@ void handover_expire(struct phoenix_socket *s);
 void handover_free(struct handover *h);
 /* Notes that the client has been sent an answer, which may be the last that it waits for. */
 void handover_answered(struct handover *h);
+/* A request of the client is about to be refused, so its streams keep it no longer. h may be NULL. */
+void handover_note_refusal(struct handover *h);
 /* Returns true if the pong answers the handover's ping, and so concerns nobody else. */
 bool handover_take_pong(struct handover *h, struct slice payload);
 /* Tells whether the client has been told that its channels have failed. */

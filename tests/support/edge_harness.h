@@ -214,6 +214,11 @@ void gateway_streams_expire(struct request_list *waiting)
     waiting->token_expired = true;
 }
 
+void gateway_streams_interrupt(struct request_list *waiting)
+{
+    waiting->is_moving = true;
+}
+
 struct fun_config *config_db_next(const struct config_db *db, size_t *pos)
 {
     struct fun_config *const *list = (void *)(uintptr_t)db;

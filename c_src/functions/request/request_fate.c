@@ -34,7 +34,7 @@ static bool is_interrupted(const struct request *r, const struct response *error
     if (!request_has_stream(r) || error->outcome == RUN_ANSWERED)
         return false;
     const bool has_token_expired = error->failure == FAILURE_NO_USER;
-    if (has_token_expired || r->gw->has_ended_streams)
+    if (has_token_expired || r->waiting->is_moving || r->gw->has_ended_streams)
         return true;
     if (error->outcome == RUN_NEVER || error->failure == FAILURE_STREAM_TIMEOUT)
         return false;

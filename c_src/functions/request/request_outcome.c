@@ -64,7 +64,8 @@ static bool is_end_of_subscription(const struct request *r, const struct failure
 {
     const bool has_delivered = r->stream.chunks > 0;
     const bool has_expired = f->kind == FAILURE_NO_USER && r->stream.process != HANDLE_NONE;
-    return has_expired || (f->kind == FAILURE_STREAM_TIMEOUT && has_delivered);
+    const bool has_moved = f->kind == FAILURE_PRODUCER_GONE && r->waiting->is_moving;
+    return has_expired || has_moved || (f->kind == FAILURE_STREAM_TIMEOUT && has_delivered);
 }
 
 void request_count_failure(const struct request *r, const struct failure *f)

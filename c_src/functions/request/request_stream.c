@@ -156,7 +156,12 @@ static void finish_timed_out(struct request *r)
 {
     static const struct failure timed_out = {.kind = FAILURE_STREAM_TIMEOUT, .what = "stream timed out"};
     static const struct failure expired = {.kind = FAILURE_NO_USER};
-    request_interrupt(r->gw, r->self, r->waiting->token_expired ? &expired : &timed_out);
+    static const struct failure moved = {
+        .kind = FAILURE_PRODUCER_GONE, .what = "a stream is interrupted", .words = "its client moves to another worker"};
+    if (r->waiting->token_expired)
+        request_interrupt(r->gw, r->self, &expired);
+    else
+        request_interrupt(r->gw, r->self, r->waiting->is_moving ? &moved : &timed_out);
 }
 
 /* Nothing waits any more: an end that has come meanwhile is due. */
@@ -345,12 +350,23 @@ static void on_stream_timeout(struct timer *t)
         finish_timed_out(r);
 }
 
-void gateway_streams_expire(struct request_list *waiting)
+static void end_time_of_streams(struct request_list *waiting)
 {
-    waiting->token_expired = true;
     list_each (r, struct request, in_channel, &waiting->head)
         if (r->stream.has_begun)
             (void)timer_arm_in(r->gw->o.timers, &r->stream.timeout, 0);
+}
+
+void gateway_streams_expire(struct request_list *waiting)
+{
+    waiting->token_expired = true;
+    end_time_of_streams(waiting);
+}
+
+void gateway_streams_interrupt(struct request_list *waiting)
+{
+    waiting->is_moving = true;
+    end_time_of_streams(waiting);
 }
 
 bool stream_open(struct request *r)

@@ -221,12 +221,13 @@ void gateway_free(struct gateway *gw);
 struct request_list {
     struct list head;
     uint32_t count;
-    bool closing;        /* the client is about to be closed: more requests are refused, as if there were no room */
-    bool left;           /* its channel has ended, and the gateway owns the list */
-    bool token_expired;  /* whether its streams end for that reason, and not at their timeout */
-    bool withholds_ack;  /* its client has not been told of an acknowledgement, and still hears of a refusal */
-    struct asker *asker; /* who asks; NULL: no client. He outlives the list */
-    uint32_t *of_socket; /* the same count for all channels of the socket, or NULL */
+    bool closing;           /* the client is about to be closed: more requests are refused, as if there were no room */
+    bool left;              /* its channel has ended, and the gateway owns the list */
+    bool token_expired : 1; /* whether its streams end for that reason, and not at their timeout */
+    bool is_moving : 1;     /* the same for the move of its client to another worker */
+    bool withholds_ack;     /* its client has not been told of an acknowledgement, and still hears of a refusal */
+    struct asker *asker;    /* who asks; NULL: no client. He outlives the list */
+    uint32_t *of_socket;    /* the same count for all channels of the socket, or NULL */
 };
 
 static inline void request_list_init(struct request_list *l)
@@ -315,6 +316,8 @@ void gateway_keep_nodes(struct gateway *gw, bool (*keep)(void *ctx, struct slice
 bool gateway_stream_stop(struct request_list *waiting, struct slice request_id);
 /* The token of the channel's client has expired: the time of each stream that has begun is over (P-086). */
 void gateway_streams_expire(struct request_list *waiting);
+/* The channel's client moves to another worker: each stream that has begun ends as interrupted (P-085). */
+void gateway_streams_interrupt(struct request_list *waiting);
 /* For showing them; valid as long as the gateway. */
 const struct breakers *gateway_breakers(const struct gateway *gw);
 struct node_selector *gateway_node_selector(const struct gateway *gw);

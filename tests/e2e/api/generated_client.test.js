@@ -7,7 +7,7 @@ const { after, before, describe, it } = require("node:test");
 const { runInThisContext } = require("node:vm");
 const { LongPoll, Socket } = require("phoenix");
 const { WebSocket } = require("ws");
-const { ROOT, Run, atLast, eventually, within } = require("../harness");
+const { ROOT, Run, atLast, eventually, sleep, within } = require("../harness");
 const { compileClient, jwt, startGateway, startLine, startTill } = require("../support/till");
 
 const LIMIT = `rate_limiter:
@@ -363,6 +363,35 @@ it("long polling: runs a call once whose POST is repeated, and does not refuse t
   await started(limited);
   await release(limited);
   assert.deepEqual([await end, await runsOf(limited), await runsOf(plain)], [{ data: limited.id }, 1, 1]);
+});
+
+describe("in an upgrade (P-085)", { concurrency: true }, () => {
+  it("a stream is interrupted at the first refusal, so that a retry finds the new worker", async (t) => {
+    const at = await startGateway(run, "workers: 1\ndrain: {timeout_ms: 10000}", { name: "streaming" });
+    const { client, closes } = await connect(t, { at, retries: 2 });
+    const args = job("hold");
+    const end = (await watch(client, args)).next().catch((error) => error);
+    const upgraded = at.ctl("upgrade");
+    for (; closes.length === 0; await sleep(250)) await client.call("till/sync", job());
+    const { interrupted, message } = await end;
+    assert.deepEqual([interrupted, message, closes[0]], [true, "Stream producer is gone", 1012]);
+    await Promise.all([upgraded, release(args)]);
+  });
+
+  it("none calls do not keep their client, and all of them run", async (t) => {
+    const more = "workers: 1\ndrain: {timeout_ms: 600000}\nfunctions: [{match: till/none, max_running: 1}]";
+    const at = await startGateway(run, more, { name: "acknowledged" });
+    const { client, closes } = await connect(t, { at });
+    const [held, ...queued] = [job("hold"), job(), job(), job()];
+    for (const args of [held, ...queued]) await client.call("till/none", args);
+    await started(held);
+    const upgraded = at.ctl("upgrade");
+    await eventually(() => closes.length > 0, "the client moves");
+    await client.call("till/sync", job());
+    await release(held);
+    await upgraded;
+    assert.deepEqual([closes[0], await Promise.all(queued.map(runsOf))], [1012, [1, 1, 1]]);
+  });
 });
 
 it("long polling: is told of an upgrade before its session ends", async (t) => {

@@ -202,13 +202,13 @@ describe("a client of a worker that is replaced (P-085)", () => {
     await upgraded;
   });
 
-  it("has new requests refused when half of the drain's time is over", async () => {
+  it("has a request refused and its stream ended when half of the drain's time is over", async () => {
     const { conn, upgraded } = await busyClient("stubborn", 8000);
     let answer;
     while ((answer = await echo(conn)).success) await sleep(50);
     assert.deepEqual([answer.error, answer.can_retry], ["Service temporarily unavailable", true]);
-    conn.ws.once("ping", (payload) => conn.ws.pong(payload));
-    conn.send(["1", "stop", "api:lobby", "api:stop", { request_id: "own" }]);
+    assert.equal((await conn.recvJson())[4].error, "Stream producer is gone");
+    assert.deepEqual(await conn.recvJson(), RESTART);
     assert.equal((await conn.closed).code, 1012);
     await upgraded;
   });
