@@ -638,7 +638,10 @@ static bool ops_is_full(void *ctx, handle_t channel)
 {
     const struct channel *ch = channel_by_handle(ctx, channel);
     const struct transport *t = ch ? ch->socket->transport : NULL;
-    return t && t->out && transport_unsent(t) >= t->shared->o.max_buffered_bytes / 2;
+    if (!t || !t->out)
+        return false;
+    return transport_unsent(t) >= t->shared->o.max_buffered_bytes / 2 ||
+           unsent_holds_back(&t->shared->bufs.unsent, &t->out->reader);
 }
 
 static enum liveness ops_liveness(void *ctx, handle_t channel)

@@ -365,6 +365,7 @@ static void on_back_over_budget(struct unsent_reader *reader)
 /* An answer that did not arrive is for the next fetch. */
 static void take_back(struct poller *s, struct slice answer)
 {
+    static const struct unsent_ops ops = {.close = on_back_over_budget};
     struct client_bufs *bufs = &s->t.shared->bufs;
     if (!s->back)
         s->back = client_buf_get(bufs, 0);
@@ -376,7 +377,7 @@ static void take_back(struct poller *s, struct slice answer)
     buf_add_slice(&s->back->b, answer);
     client_buf_count(bufs, s->back);
     s->back->of = &s->t;
-    client_buf_watch(bufs, s->back, on_back_over_budget);
+    client_buf_watch(bufs, s->back, &ops);
     if (s->fetch != HANDLE_NONE)
         transport_want_flush(&s->t);
 }

@@ -395,16 +395,16 @@ static void compact_shared(struct client_buf *cb)
     cb->sent.shared = 0;
 }
 
-void client_buf_watch(struct client_bufs *all, struct client_buf *cb, unsent_close_fn *close)
+void client_buf_watch(struct client_bufs *all, struct client_buf *cb, const struct unsent_ops *ops)
 {
-    unsent_watch(&all->unsent, &cb->reader, cb->b.len + cb->shared.len, client_buf_left(cb), close);
+    unsent_watch(&all->unsent, &cb->reader, cb->b.len + cb->shared.len, client_buf_left(cb), ops);
 }
 
 void client_buf_compact(struct client_bufs *all, struct client_buf *cb)
 {
     size_t sent = cb->sent.own;
-    if (cb->reader.close)
-        client_buf_watch(all, cb, cb->reader.close);
+    if (cb->reader.ops)
+        client_buf_watch(all, cb, cb->reader.ops);
     compact_shared(cb);
     if (sent < CLIENT_BUF_CHUNK || sent < cb->b.len / 2)
         return;

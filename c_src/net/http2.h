@@ -120,6 +120,8 @@ void http2_stream_give_window(struct http2_stream *st, size_t n);
 /* Returns the bytes that the client has taken since the last call: of this stream, or of the connection if only that
  * holds the stream back. acknowledged is the connection's total. */
 uint64_t http2_stream_progress(struct http2_stream *st, uint64_t acknowledged);
+/* Tells whether the client lets the rest of the stream's output come. */
+bool http2_stream_has_window(const struct http2_stream *st);
 /* The HTTP/2 halves of their namesakes in http_wire.h. */
 void http2_stream_share_entry(struct http2_stream *st);
 void http2_stream_unshare_entry(struct http2_stream *st);

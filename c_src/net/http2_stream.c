@@ -373,12 +373,15 @@ void http2_stream_end(struct http2_stream *st)
 
 uint64_t http2_stream_progress(struct http2_stream *st, uint64_t acknowledged)
 {
-    bool has_window =
-        st->output >= OUTPUT_ENDED || nghttp2_session_get_stream_remote_window_size(st->h2->session, st->id) > 0;
-    uint64_t progress = has_window ? acknowledged - st->acknowledged : st->sent;
+    uint64_t progress = http2_stream_has_window(st) ? acknowledged - st->acknowledged : st->sent;
     st->acknowledged = acknowledged;
     st->sent = 0;
     return progress;
+}
+
+bool http2_stream_has_window(const struct http2_stream *st)
+{
+    return st->output >= OUTPUT_ENDED || nghttp2_session_get_stream_remote_window_size(st->h2->session, st->id) > 0;
 }
 
 /* --- the end ------------------------------------------------------------------------------------------------------ */

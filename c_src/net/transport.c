@@ -207,10 +207,17 @@ static void on_over_budget(struct unsent_reader *reader)
         close_slow(t);
 }
 
+static uint64_t acknowledged_by(struct unsent_reader *reader)
+{
+    const struct transport *t = container_of(reader, struct client_buf, reader)->of;
+    return tcp_bytes(t->ops->tcp(t)).acknowledged;
+}
+
 static void watch_output(struct transport *t)
 {
+    static const struct unsent_ops ops = {.close = on_over_budget, .acknowledged = acknowledged_by};
     t->out->of = t;
-    client_buf_watch(&t->shared->bufs, t->out, on_over_budget);
+    client_buf_watch(&t->shared->bufs, t->out, &ops);
 }
 
 /* A client that takes a whole chunk in its time is slow, but reads; one frame may be many chunks long. */

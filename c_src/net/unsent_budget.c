@@ -1,10 +1,17 @@
 /*
- * unsent_budget.c: see unsent_budget.h. Even a fast client needs a moment for a large result. So one that has read in
- * the last second is closed only beyond twice the budget, and the only reader is left to its own limits.
+ * unsent_budget.c: see unsent_budget.h. A client that reads is closed only beyond twice the budget, and the only
+ * reader is left to its own limits.
+ *
+ * The kernel takes more output only when much of its buffer is free, which on a slow line happens every few seconds.
+ * So a client that seems to have stalled gets another period if it has acknowledged bytes since it was last asked.
  */
 #include "net/unsent_budget.h"
 
-enum { STALLED_US = 1000000, LOOK_US = 10000, TURN_CLOSES = 256 };
+enum {
+    STALLED_US = 3000000, /* more than the pause of a mobile line that has lost a packet twice */
+    LOOK_US = 10000,
+    TURN_READERS = 256
+};
 
 static size_t total_of(const struct unsent_budget *b)
 {
@@ -24,17 +31,37 @@ static void look_soon(struct unsent_budget *b)
         (void)timer_arm_in(b->timers, &b->timer, LOOK_US);
 }
 
+/* Asks the kernel. Returns whether the client has read, which makes it the last to be closed. */
+static bool renew_if_read(struct unsent_budget *b, struct unsent_reader *reader)
+{
+    uint64_t acknowledged = reader->ops->acknowledged ? reader->ops->acknowledged(reader) : 0;
+    if (acknowledged <= reader->acknowledged)
+        return false;
+    reader->acknowledged = acknowledged;
+    reader->read_us = b->timers->now_us;
+    list_remove(&reader->node);
+    list_append(&b->readers, &reader->node);
+    return true;
+}
+
+static void close_reader(struct unsent_budget *b, struct unsent_reader *reader)
+{
+    const struct unsent_ops *ops = reader->ops;
+    unsent_forget(b, reader);
+    ops->close(reader);
+}
+
 static void on_look(struct timer *t)
 {
     struct unsent_budget *b = container_of(t, struct unsent_budget, timer);
-    for (unsigned closed = 0; closed < TURN_CLOSES && is_exceeded(b); closed++) {
+    for (unsigned seen = 0; seen < TURN_READERS && is_exceeded(b); seen++) {
         struct unsent_reader *first = container_of(b->readers.next, struct unsent_reader, node);
-        unsent_close_fn *close = first->close;
-        bool is_stalled = b->timers->now_us - first->read_us >= STALLED_US;
-        if (!is_stalled && b->used / 2 <= total_of(b))
+        bool is_beyond_twice = b->used / 2 > total_of(b);
+        bool seems_stalled = b->timers->now_us - first->read_us >= STALLED_US;
+        if (!is_beyond_twice && !seems_stalled)
             break;
-        unsent_forget(b, first);
-        close(first);
+        if (is_beyond_twice || !renew_if_read(b, first))
+            close_reader(b, first);
     }
     look_soon(b);
 }
@@ -51,16 +78,21 @@ void unsent_fini(struct unsent_budget *b)
 }
 
 void unsent_watch(struct unsent_budget *b, struct unsent_reader *reader, size_t held, size_t left,
-                  unsent_close_fn *close)
+                  const struct unsent_ops *ops)
 {
-    if (!reader->close || left < reader->left) {
+    if (!reader->ops || left < reader->left) {
         unsent_forget(b, reader);
         list_append(&b->readers, &reader->node);
         reader->read_us = b->timers->now_us;
     }
     b->used = b->used - reader->held + held;
-    reader->close = close;
+    reader->ops = ops;
     reader->held = held;
     reader->left = left;
     look_soon(b);
+}
+
+bool unsent_holds_back(const struct unsent_budget *b, const struct unsent_reader *reader)
+{
+    return reader->ops && is_exceeded(b) && !b->limits->dry_run[LIMIT_UNSENT];
 }

@@ -135,7 +135,7 @@ struct slice client_buf_next(struct client_bufs *all, const struct client_buf *c
 /* The first n bytes of them have been sent. */
 void client_buf_sent(struct client_buf *cb, size_t n);
 /* Tells the budget for unsent output what waits in the buffer. */
-void client_buf_watch(struct client_bufs *all, struct client_buf *cb, unsent_close_fn *close);
+void client_buf_watch(struct client_bufs *all, struct client_buf *cb, const struct unsent_ops *ops);
 /* Notes the client's progress, and removes what has been sent, if that is most of the buffer. */
 void client_buf_compact(struct client_bufs *all, struct client_buf *cb);
 /* Forgets the frames that have not been sent. */

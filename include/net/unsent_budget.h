@@ -1,6 +1,7 @@
 /*
- * unsent_budget.h: one budget for the output that waits for all clients of a worker (E-3100). Beyond it, the clients
- * that have read nothing for longest are closed. The rule does no I/O, and closes only from a timer.
+ * unsent_budget.h: one budget for the output that waits for all clients of a worker (E-3100). Beyond it, clients
+ * with such output begin no calls, and those that have stopped reading are closed. The rule does no I/O, and closes
+ * only from a timer.
  */
 #ifndef BEAMGATE_UNSENT_BUDGET_H
 #define BEAMGATE_UNSENT_BUDGET_H
@@ -11,16 +12,22 @@
 
 struct unsent_reader;
 
-/* Closes the client and drops its output, unless the limit has a dry run. The reader has been forgotten by then. */
-typedef void unsent_close_fn(struct unsent_reader *reader);
+struct unsent_ops {
+    /* Closes the client and drops its output, unless the limit has a dry run. The reader has been forgotten by then. */
+    void (*close)(struct unsent_reader *reader);
+    /* Returns the bytes that the client's kernel has acknowledged so far, or 0 if they say nothing of this output. NULL
+     * if the output has no connection. */
+    uint64_t (*acknowledged)(struct unsent_reader *reader);
+};
 
 /* A client for which output waits. All zero is one that is not watched. */
 struct unsent_reader {
-    unsent_close_fn *close; /* NULL while it is not watched */
-    struct list node;       /* entry in unsent_budget.readers */
-    size_t held;            /* bytes of memory that only this client holds */
-    size_t left;            /* bytes that it has yet to read */
-    uint64_t read_us;       /* time at which it last read, or began to be watched */
+    const struct unsent_ops *ops; /* NULL while it is not watched */
+    struct list node;             /* entry in unsent_budget.readers */
+    size_t held;                  /* bytes of memory that only this client holds */
+    size_t left;                  /* bytes that it has yet to read */
+    uint64_t read_us;             /* time at which it was last seen to read, or began to be watched */
+    uint64_t acknowledged;        /* last result of ops.acknowledged; 0 before the first */
 };
 
 struct unsent_budget {
@@ -37,12 +44,14 @@ void unsent_init(struct unsent_budget *b, struct timers *timers);
 void unsent_fini(struct unsent_budget *b);
 /* Notes what waits for a client now. It has read if `left` is less than the last time. */
 void unsent_watch(struct unsent_budget *b, struct unsent_reader *reader, size_t held, size_t left,
-                  unsent_close_fn *close);
+                  const struct unsent_ops *ops);
+/* Tells whether the client's calls are to wait, because output waits for it and the budget is used. */
+bool unsent_holds_back(const struct unsent_budget *b, const struct unsent_reader *reader);
 
 /* Notes that nothing waits for the client any more. It is harmless on a reader that is not watched. */
 static inline void unsent_forget(struct unsent_budget *b, struct unsent_reader *reader)
 {
-    if (!reader->close)
+    if (!reader->ops)
         return;
     b->used -= reader->held;
     list_remove(&reader->node);

@@ -1,11 +1,12 @@
 // A client that asks for more than it can read at once (E-013).
 // @sanitized
 // @posix
+// @partly-timed
 "use strict";
 const assert = require("node:assert/strict");
 const http = require("node:http");
 const { after, before, beforeEach, describe, it } = require("node:test");
-const { Run, eventually } = require("../harness");
+const { Run, TIMED, eventually, sleep } = require("../harness");
 const { connect, counts, send, settings, times, waitFor } = require("../support/jobs");
 
 const MB = 1 << 20;
@@ -27,6 +28,15 @@ async function askWithoutReading(to, user, count, bytes, topic) {
   for (let i = 0; i < count; i++) send(conn, "text", `${user}${i}`, { bytes });
   return conn;
 }
+
+// Resolves with the response, whose body has not been read.
+const askByHttp = (to, user, bytes) =>
+  new Promise((resolve) => {
+    const options = { method: "POST", headers: { "content-type": "application/json" } };
+    const request = http.request(`http://127.0.0.1:${to.port}/api/jobs/text?user_id=${user}`, options, resolve);
+    request.on("error", () => {}); // Node.js 18 reports a reset here too, and the response is what tests judge.
+    request.end(JSON.stringify({ id: user, bytes }));
+  });
 
 // Returns the pushes of so many calls, each of which is either its own result or an error.
 async function readAll(conn, count, bytes) {
@@ -100,12 +110,7 @@ it("beyond the budget for unsent output, those who have read nothing for longest
   const small = await run.gateway(settings(`limits: {max_unsent_bytes: ${30 * MB}}\nworkers: 1`), { name: "budget" });
   const closed = (count) => eventually(async () => (await small.metric("limit_unsent_total")) === count, "closes");
   await svc.run("Jobs.open()");
-  const response = await new Promise((resolve) => {
-    const options = { method: "POST", headers: { "content-type": "application/json" } };
-    const request = http.request(`http://127.0.0.1:${small.port}/api/jobs/text?user_id=web`, options, resolve);
-    request.on("error", () => {}); // Node.js 18 reports the reset here too, and the response is judged below.
-    request.end(JSON.stringify({ id: "web", bytes: 12 * MB }));
-  });
+  const response = await askByHttp(small, "web", 12 * MB);
   const ended = new Promise((resolve) => response.on("error", resolve).on("end", resolve));
   const conns = [];
   for (const user of ["a", "b", "c"]) {
@@ -119,5 +124,41 @@ it("beyond the budget for unsent output, those who have read nothing for longest
   conns[0].ws._socket.resume();
   await conns[0].closed;
   await Promise.all(conns.map((conn) => conn.close()));
+  await small.stop();
+});
+
+const NEEDS_PACE = { skip: !TIMED && "its readers must keep their pace: TIMED=1" };
+
+it("below twice the budget, readers at 1 to 3 Mbit/s stay, and their new calls wait (E-3100)", NEEDS_PACE, async () => {
+  const limits = `limits: {max_unsent_bytes: ${56 * MB}, max_buffered_bytes: ${64 * MB}}\nworkers: 1`;
+  const small = await run.gateway(settings(limits), { name: "phones" });
+  const bytesOf = (i) => (i === 0 ? 15 : 8) * MB; // The kernel's buffers cannot take all of the first.
+  const [conns, responses, streams] = [[], [], []];
+  const reading = setInterval(() => streams.forEach((stream, i) => stream.read(12500 * (1 + (i % 3)))), 100);
+  try {
+    await svc.run("Jobs.open()");
+    for (let i = 0; i < 6; i++) {
+      conns.push(await askWithoutReading(small, `p${i}-`, 1, bytesOf(i)));
+      await eventually(() => conns[i].ws._socket.readableLength > 0, "the result begins");
+      streams.push(conns[i].ws._socket);
+      responses.push((await askByHttp(small, `web${i}`, 8 * MB)).on("error", () => {}));
+      streams.push(responses[i]);
+    }
+    send(conns[0], "text", "held", { bytes: bytesOf(0) });
+    const newcomer = await connect(small, "newcomer");
+    send(newcomer, "text", "new", { bytes: 10 });
+    assert.ok((await readAll(newcomer, 1, 10))[0].success);
+    await newcomer.close();
+    await sleep(8000);
+    assert.deepEqual([await small.metric("limit_unsent_total"), (await counts(svc)).runs], [0, 13]);
+  } finally {
+    clearInterval(reading);
+  }
+  await Promise.all(responses.map((response) => response.toArray()));
+  assert.ok(responses.every((response) => response.complete));
+  for (const [i, conn] of conns.entries()) {
+    assert.ok((await readAll(conn, i === 0 ? 2 : 1, bytesOf(i))).every((push) => push.success));
+    await conn.close();
+  }
   await small.stop();
 });

@@ -6,6 +6,7 @@ static struct timers timers;
 static struct client_limits limits;
 static struct unsent_budget budget;
 static struct unsent_reader readers[4];
+static uint64_t acknowledged[4];
 static char closed[8]; /* the readers' numbers, in the order in which they were closed */
 
 static void on_close(struct unsent_reader *reader)
@@ -13,14 +14,21 @@ static void on_close(struct unsent_reader *reader)
     closed[strlen(closed)] = (char)('0' + (reader - readers));
 }
 
+static uint64_t acknowledged_by(struct unsent_reader *reader)
+{
+    return acknowledged[reader - readers];
+}
+
 static int begin(void **state)
 {
     (void)state;
     memset(readers, 0, sizeof(readers));
+    memset(acknowledged, 0, sizeof(acknowledged));
     memset(closed, 0, sizeof(closed));
     timers_init(&timers, 1);
     unsent_init(&budget, &timers);
     limits.value[LIMIT_UNSENT] = 1000;
+    limits.dry_run[LIMIT_UNSENT] = false;
     budget.limits = &limits;
     return 0;
 }
@@ -42,7 +50,8 @@ static void pass_ms(uint64_t ms)
 
 static void watch(size_t reader, size_t held, size_t left)
 {
-    unsent_watch(&budget, &readers[reader], held, left, on_close);
+    static const struct unsent_ops ops = {.close = on_close, .acknowledged = acknowledged_by};
+    unsent_watch(&budget, &readers[reader], held, left, &ops);
 }
 
 static void those_that_have_read_nothing_for_longest_go_until_the_rest_fits(void **state)
@@ -71,8 +80,43 @@ static void clients_that_read_may_take_twice_the_budget(void **state)
     watch(2, 10, 10);
     pass_ms(10);
     assert_string_equal(closed, "0");
-    pass_ms(100);
+    pass_ms(2100);
     assert_string_equal(closed, "01");
+}
+
+static void a_client_reads_as_long_as_its_kernel_acknowledges(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < 3; i++) {
+        acknowledged[i] = 1;
+        watch(i, 600, 600);
+    }
+    for (int second = 0; second < 30; second++) {
+        acknowledged[0]++;
+        acknowledged[2]++;
+        pass_ms(1000);
+    }
+    assert_string_equal(closed, "1");
+    watch(3, 900, 900);
+    acknowledged[0]++;
+    pass_ms(10);
+    assert_string_equal(closed, "10"); /* beyond twice the budget */
+}
+
+static void only_clients_with_unsent_output_are_held_back_and_only_beyond_the_budget(void **state)
+{
+    (void)state;
+    watch(0, 500, 500);
+    watch(1, 500, 500);
+    assert_false(unsent_holds_back(&budget, &readers[0]));
+    watch(2, 1, 1);
+    assert_true(unsent_holds_back(&budget, &readers[0]));
+    assert_false(unsent_holds_back(&budget, &readers[3]));
+    limits.dry_run[LIMIT_UNSENT] = true;
+    assert_false(unsent_holds_back(&budget, &readers[0]));
+    limits.dry_run[LIMIT_UNSENT] = false;
+    unsent_forget(&budget, &readers[1]);
+    assert_false(unsent_holds_back(&budget, &readers[0]));
 }
 
 static void one_client_alone_stays_and_so_do_all_without_a_budget(void **state)
@@ -91,6 +135,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(those_that_have_read_nothing_for_longest_go_until_the_rest_fits, begin, end),
         cmocka_unit_test_setup_teardown(clients_that_read_may_take_twice_the_budget, begin, end),
+        cmocka_unit_test_setup_teardown(a_client_reads_as_long_as_its_kernel_acknowledges, begin, end),
+        cmocka_unit_test_setup_teardown(only_clients_with_unsent_output_are_held_back_and_only_beyond_the_budget, begin,
+                                        end),
         cmocka_unit_test_setup_teardown(one_client_alone_stays_and_so_do_all_without_a_budget, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
