@@ -25,10 +25,20 @@ struct hosted {
 enum { TOPIC_PATTERNS_MAX = 16, TOPIC_PATTERN_BYTES = 40 };
 
 /* A socket path of an application. It stays, whatever nodes come and go. */
+/* How fast the clients of a socket leave in a drain. Only hosted_drain.c writes it. */
+struct drain_pace {
+    uint64_t batch;       /* channels that leave at a time */
+    uint64_t interval_us; /* 0: no pace */
+    uint64_t begun_us;
+    uint64_t channels; /* those that were there at the beginning */
+    uint64_t left;     /* those that have had their turn */
+};
+
 struct hosted_path {
     struct socket_config config;
     struct app *app;
     struct hosted_path *next;
+    struct drain_pace drain;
     bool listed;                                            /* named in applications[].paths */
     bool warned;                                            /* a clash with another application has been logged */
     char patterns[TOPIC_PATTERNS_MAX][TOPIC_PATTERN_BYTES]; /* prefixes of the topics that it has accepted */

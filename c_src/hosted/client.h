@@ -60,6 +60,8 @@ void client_begin(struct hosted_client *c, struct transport *t, enum serializer 
 void client_end(struct hosted_client *c);
 void client_show(const struct hosted_client *c, struct edge_client *to);
 void client_put_state(const struct hosted_client *c, struct process_state *st);
+/* Implements guest_ops.take_turn. */
+bool drain_take_turn(struct hosted_client *c);
 /* Implements exchange_ops.forget for a client. */
 void client_forget(struct exchange *x);
 /* Counts it among the clients of that node. */

@@ -182,6 +182,7 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
                                 .show = client_show,
                                 .state = client_put_state,
                                 .end = client_end,
+                                .take_turn = drain_take_turn,
                                 .release = session_release,
                                 .awaits_reply = topics_await_reply,
                                 .announce_restart = topics_announce_restart,

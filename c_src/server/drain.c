@@ -153,6 +153,16 @@ static void begin_stop(struct server *s)
     begin_application_stop(s);
 }
 
+/* The last client needs time for its requests: in a handover, its patience. Workers are replaced one by one. */
+static void pace_applications(struct server *s)
+{
+    uint32_t timeout_ms = s->live->drain.timeout_ms;
+    const struct hosted_drain drain = {.timeout_ms = timeout_ms,
+                                       .window_ms = s->retiring ? timeout_ms / 2 : timeout_ms / 4 * 3,
+                                       .workers = s->worker && !s->retiring ? s->worker->board->count : 1};
+    hosted_begin_drain(s->hosted, &drain);
+}
+
 static void close_clients(struct timer *t)
 {
     struct server *s = container_of(t, struct server, drain_timer);
@@ -177,6 +187,7 @@ static void close_clients(struct timer *t)
     api_drain(s->api);
     pages_drain(s->pages, d->timeout_ms / 2);
     relay_groups_leave(s->relay_groups);
+    pace_applications(s);
     edge_drain(s->edge, d->batch, d->interval_ms, s->retiring ? d->timeout_ms / 2 : 0, on_clients_gone, s);
 }
 

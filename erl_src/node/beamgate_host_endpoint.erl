@@ -85,7 +85,23 @@ socket({Path, Module, Options}, Endpoint) ->
       timeout => option([timeout], First, 60000),
       max_frame_size => beamgate_host_socket:max_frame_size(Endpoint, First),
       origins => origins(option([check_origin], First, Endpoint:config(check_origin)), Endpoint),
-      connect_info => words([atom_to_binary(Key) || Key <- Keys])}.
+      connect_info => words([atom_to_binary(Key) || Key <- Keys]),
+      drainer => drainer(Module, [{endpoint, Endpoint} | Options])}.
+
+%% The socket is asked as its endpoint asks it, since the option may be a function, or stand in `use Phoenix.Socket`.
+%% Early releases of Phoenix 1.7 give the drainer's options alone. What is left out has Phoenix's default.
+-spec drainer(module(), list()) -> #{batch_size := term(), batch_interval := term()} | nil.
+drainer(Module, Options) ->
+    try Module:drainer_spec(Options) of
+        {'Elixir.Phoenix.Socket.PoolDrainer', {_, _, All}} ->
+            case option([drainer], All, All) of
+                [] -> nil;
+                Own -> #{batch_size => option([batch_size], Own, 10000),
+                         batch_interval => option([batch_interval], Own, 2000)}
+            end;
+        _ -> nil
+    catch _:_ -> nil % The callback is optional.
+    end.
 
 origins(false, _) -> <<"any">>;
 origins(true, Endpoint) -> Endpoint:host();

@@ -69,6 +69,8 @@ struct guest_ops {
     void (*end)(struct hosted_client *g);
     /* Tells whether the application has a PubSub, on which its sockets hear "disconnect" by themselves. */
     bool (*has_pubsub)(const struct hosted_client *g);
+    /* The gateway drains. Returns whether the pace of the client's socket lets it leave now, and then counts it. */
+    bool (*take_turn)(struct hosted_client *g);
     /* The last three serve the move to another worker (P-085). release() ends a client whose session can go on without
      * this worker, and then returns true. */
     bool (*release)(struct hosted_client *g);

@@ -123,4 +123,13 @@ uint32_t hosted_topics(const struct hosted *h);
  * from now on end as in Phoenix's own drain. h may be NULL. */
 void hosted_announce_stop(struct hosted *h);
 
+struct hosted_drain {
+    uint32_t timeout_ms; /* drain.timeout_ms */
+    uint32_t window_ms;  /* the part of it in which each client must have had its turn; above 0 */
+    uint32_t workers;    /* processes that drain at the same time, and so share each pace; above 0 */
+};
+
+/* From now on clients leave at the pace of their socket's `drainer` (P-083). h may be NULL. */
+void hosted_begin_drain(struct hosted *h, const struct hosted_drain *drain);
+
 #endif

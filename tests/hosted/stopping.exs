@@ -22,10 +22,20 @@ defmodule Stopping.Socket do
   def id(_socket), do: nil
 end
 
+defmodule Stopping.PacedSocket do
+  use Phoenix.Socket
+
+  channel("room:*", Stopping.Channel)
+
+  def connect(_params, socket, _info), do: {:ok, socket}
+  def id(_socket), do: nil
+end
+
 defmodule Stopping.Endpoint do
   use Phoenix.Endpoint, otp_app: :stopping
 
   socket("/live", Stopping.Socket, websocket: true)
+  socket("/paced", Stopping.PacedSocket, drainer: [batch_size: 8, batch_interval: 1000])
 
   plug(:events)
 

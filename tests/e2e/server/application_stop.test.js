@@ -115,6 +115,60 @@ describe("a page and a channel hear of the stop", { concurrency: 2 }, () => {
   });
 });
 
+// Sends SIGTERM to the child while 40 channels are open on the paced socket. Returns the closes in each second.
+async function closesPerSecond(child, port) {
+  const open = async (_, i) => (await Conn.open({ port }, "vsn=2.0.0", { path: "/paced/websocket" })).join(`room:${i}`);
+  const conns = await Promise.all(Array.from({ length: 40 }, open));
+  const [begun, counts] = [performance.now(), []];
+  child.stopping = true;
+  child.process.kill("SIGTERM");
+  for (const { code, second } of await Promise.all(conns.map((conn) => timedClose(conn, begun)))) {
+    assert.equal(code, 1012);
+    counts[second] = (counts[second] ?? 0) + 1;
+  }
+  await child.exited;
+  return Array.from(counts, (count) => count ?? 0);
+}
+
+async function timedClose(conn, begun) {
+  const { code } = await conn.closed;
+  return { code, second: Math.floor((performance.now() - begun) / 1000) };
+}
+
+// A slow machine can only delay a close, so no second may be ahead of the pace.
+function assertPace(t, counts) {
+  t.diagnostic(`closes in each second: ${counts}`);
+  let closed = 0;
+  for (const [second, count] of counts.entries()) assert.ok((closed += count) <= 8 * (second + 1), `${counts}`);
+}
+
+describe("a socket's drainer of 8 a second paces the stop (P-083)", { concurrency: 2 }, () => {
+  it("on the own port", OWN_PORT, async (t) => {
+    const app = await start("paced", (words) => words, STARTED);
+    assertPace(t, await closesPerSecond(app, app.port));
+  });
+
+  it("under run, where the workers share it", async (t) => {
+    const app = await start("paced_under", (words) => [...RUN, "--workers", "2", "--", ...words], OPEN);
+    assertPace(t, await closesPerSecond(app, app.port));
+    assert.doesNotMatch(app.log(Infinity), /too short/);
+  });
+
+  it("of a separate gateway, whose log says when its timeout is too short", async (t) => {
+    await start("paced_behind", (words) => words, STARTED);
+    const stopWithin = async (timeoutMs) => {
+      const text = `${separate("paced_behind@127.0.0.1")}drain: {timeout_ms: ${timeoutMs}}\nworkers: 1\n`;
+      const gateway = await run.gateway(text, { name: `within${timeoutMs}`, wait: false });
+      await gateway.waitLine(/ready for pages/);
+      return { gateway, counts: await closesPerSecond(gateway, gateway.port) };
+    };
+    assertPace(t, (await stopWithin(NEVER_MS)).counts);
+    const { gateway, counts } = await stopWithin(4000);
+    assert.match(gateway.log(Infinity), /too short for .* drainer.* path="\/paced" channels=40 .*needed_ms=5334/);
+    assert.ok(counts[0] <= 16, `${counts}`);
+  });
+});
+
 describe("the application stops when its terminal is closed", { concurrency: 2 }, () => {
   it("without the gateway", OWN_PORT, () => endsWithItsTerminal("plain", [], STARTED));
   it("under run (N-3001)", () => endsWithItsTerminal("hung", [...RUN, "--"], OPEN));

@@ -45,6 +45,10 @@ defmodule Phoenix.Socket do
       Module.register_attribute(__MODULE__, :channels, accumulate: true)
       @before_compile Phoenix.Socket
       def connect(request), do: Phoenix.Socket.__connect__(__MODULE__, request)
+
+      def drainer_spec(options),
+        do: {Phoenix.Socket.PoolDrainer, {options[:endpoint], __MODULE__, Keyword.put_new(options, :drainer, [])}}
+
       def init(state), do: Phoenix.Socket.__init__(state)
       def handle_in(frame, state), do: Phoenix.Socket.__in__(frame, state)
       def handle_info(message, state), do: Phoenix.Socket.__info__(message, state)
