@@ -216,7 +216,7 @@ static bool inflate_body(struct api_visit *v)
         return false;
     v->body = buf_slice(&api->body);
     bool too_long = rc == BG_ELIMIT || v->body.len > max;
-    if (too_long && (limit_refuse(api->o.limits, LIMIT_MESSAGE_BYTES, 0, v->who.ip_address) || rc == BG_ELIMIT))
+    if (too_long && (limit_refuse(api->o.limits, LIMIT_BODY_BYTES, 0, v->who.ip_address) || rc == BG_ELIMIT))
         return refuse_too_long(v, "the inflated body");
     if (rc == BG_ENOMEM)
         return refuse_undecided(v);
@@ -286,7 +286,7 @@ enum api_code api_read_json(const struct api_visit *v, struct slice text, struct
     int rc = api_check_json(text, &limits, json, e);
     bool deep = rc == BG_ELIMIT && strstr(e->text, json_too_deep);
     if ((deep || (rc == BG_ELIMIT && strstr(e->text, json_too_many_keys))) &&
-        !limit_refuse(api->o.limits, deep ? LIMIT_DEPTH : LIMIT_KEYS, 0, v->who.ip_address)) {
+        !limit_refuse(api->o.limits, deep ? LIMIT_BODY_DEPTH : LIMIT_BODY_KEYS, 0, v->who.ip_address)) {
         limits.max_depth = deep ? JSON_DEPTH_MAX : limits.max_depth;
         limits.max_keys = deep ? limits.max_keys : 0;
         rc = api_check_json(text, &limits, json, e);

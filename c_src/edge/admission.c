@@ -451,7 +451,7 @@ static enum limit route_body_limit(void *ctx, const struct http_head *h)
 {
     const struct socket_config *config = polled_socket(ctx, h);
     size_t most = on_body(ctx, h);
-    return !most || (config && most == config->max_frame_bytes) ? LIMIT_MESSAGE_BYTES : LIMIT_POLL_BYTES;
+    return !most || (config && most == config->max_frame_bytes) ? LIMIT_BODY_BYTES : LIMIT_POLL_BYTES;
 }
 
 static bool route_explains(void *ctx, const struct http_head *h)

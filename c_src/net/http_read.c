@@ -42,7 +42,7 @@ static enum limit body_limit(const struct http_exchange *x)
     const struct http_handlers *on = &x->server->o.handlers;
     struct http_head h;
     bool is_known = on->body_limit && parse_stored(x, &h);
-    return is_known ? on->body_limit(on->ctx, &h) : LIMIT_MESSAGE_BYTES;
+    return is_known ? on->body_limit(on->ctx, &h) : LIMIT_BODY_BYTES;
 }
 
 /* In a dry run only the share of the address bounds the body. */

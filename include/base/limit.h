@@ -49,9 +49,9 @@ enum limit_notice {
     X(KEPT_BYTES, "requests.max_kept_bytes", 0, "request refused", LOGS)                                               \
     X(CLIENT_IN_FLIGHT, "requests.max_in_flight_per_client", 1000, "request refused", LOGS)                            \
     X(SPEC_ARGUMENTS, "requests.spec_arguments", 0, "request refused", LOGS)                                           \
-    X(BUFFERED, "limits.max_buffered_bytes", 0, "closed with 1008", LISTS)                                             \
-    X(UNSENT, "limits.max_unsent_bytes", 0, "closed with 1008", LISTS)                                                 \
-    X(UNREAD, "limits.max_unread_ms", 0, "closed with 1008", LISTS)
+    X(BUFFERED, "limits.max_buffered_bytes", 0, "dropped, or closed with 1008", LISTS)                                 \
+    X(UNSENT, "limits.max_unsent_bytes", 0, "dropped, or closed with 1008", LISTS)                                     \
+    X(UNREAD, "limits.max_unread_ms", 0, "dropped, or closed with 1008", LISTS)
 
 /* The limits that limits.dry_run cannot name: settings of an application, options of the links, and fixed bounds.
  * X(id, the limit whose counter and dry run it shares or OTHER, setting, what happens, notice, remedy). */
@@ -72,6 +72,10 @@ enum limit_notice {
       "Raise it in the endpoint's websocket_options.")                                                                 \
     X(POLL_BYTES, MESSAGE_BYTES, "Phoenix's 8,000,000 bytes for the body of a poll", "413", LISTS,                     \
       "Send smaller messages.")                                                                                        \
+    X(BODY_BYTES, MESSAGE_BYTES, "the size of an HTTP body", "413", WARNS,                                             \
+      "A call may have twice requests.max_payload_bytes, and no more than sockets[].max_frame_bytes.")                 \
+    X(BODY_DEPTH, DEPTH, "requests.max_depth", "400", LISTS, NULL)                                                     \
+    X(BODY_KEYS, KEYS, "requests.max_keys", "400", LISTS, NULL)                                                        \
     X(POLL_REQUESTS, OTHER, "16 requests of a long-polling session", "503", WARNS, "Update the client's phoenix.js.")  \
     X(PACKET_BYTES, OTHER, "node.max_packet_bytes", "closed with 1011, or 500", WARNS,                                 \
       "Raise it to 8 MiB above the largest message that the application sends.")                                       \

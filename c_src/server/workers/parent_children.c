@@ -254,6 +254,15 @@ void children_fill(struct parent *p)
 
 /* ---- ending -------------------------------------------------------------------------------------------- */
 
+/* A worker that ends in order logs its own losses. The parent cannot count those of another. */
+static void report_losses(const struct child *c, int pid)
+{
+    if (child_entry(c)->state >= WORKER_READY)
+        log_error("workers", "any acknowledged calls that waited in the worker are lost",
+                  "worker=%u pid=%d hint=\"%s\"", c->slot + 1, pid,
+                  "async and none calls wait there for a bound, a node or a retry; their number is unknown");
+}
+
 static void on_ended(struct child *c, int status)
 {
     struct parent *p = c->parent;
@@ -265,6 +274,8 @@ static void on_ended(struct child *c, int status)
     c->pid = 0;
     read_messages(c);
     reports_child_gone(c);
+    if (!in_order)
+        report_losses(c, pid);
     if (retired || p->timers.now_us - c->started_us >= STEADY_US)
         c->failures = 0;
     clear(c);

@@ -171,6 +171,14 @@ describe("with the options", () => {
     assert.match(answer, /^HTTP\/1.1 413 [^]*allow-origin[^]*connection: close[^]*is longer than[^{]*$/);
   });
 
+  it("logs the status that a body beyond a limit has got", async () => {
+    assert.equal((await call("demo/echo", "", { "content-length": 30000000 })).status, 413);
+    assert.equal((await call("demo/echo", `{"a":${"[".repeat(1000)}${"]".repeat(1000)}}`)).status, 400);
+    await gateway.waitLine(/limit="the size of an HTTP body" .*answer="413".*requests.max_payload_bytes/);
+    await gateway.waitLine(/limit="requests.max_depth" .*answer="400"/);
+    assert.doesNotMatch(gateway.log(Infinity), /answer="closed with/);
+  });
+
   it("does not take a poll whose body is too long for an empty one", async () => {
     const poller = await new Poller(gateway, "vsn=2.0.0", "/api/open/longpoll").open();
     assert.equal((await poller.request("POST", { headers: { "content-length": 20000000 } })).status, 413);

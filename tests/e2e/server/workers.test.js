@@ -32,6 +32,7 @@ async function replace(worker, signal = "SIGKILL") {
   process.kill(worker.pid, signal);
   await eventually(() => !isRunning(worker.pid), "the worker has ended");
   await gateway.waitLine(new RegExp(`worker ended and is replaced.* pid=${worker.pid} `));
+  if (signal === "SIGKILL") await gateway.waitLine(new RegExp(`acknowledged calls .* are lost.* pid=${worker.pid} `));
   return gateway.whole();
 }
 
