@@ -15,9 +15,16 @@
 #include "codec/phash2.h"
 #include "codec/transcode.h"
 
-/* E-1631. A call's time includes the network and its waits in a busy gateway. */
-enum { QUICK_US = 5000, CREDIT_NEEDED_US = 32000, CREDIT_MAX_US = 100000, CREDIT_MIN_US = -10000000 };
-enum { DRAW_CALLS = 16, DRAWS = 61 };
+/* E-1631: calls of quick functions share a random draw. A call's time includes the network and its waits in a busy
+ * gateway. */
+enum {
+    QUICK_US = 5000,           /* A call that takes less earns the difference as credit, and one that takes more pays it. */
+    CREDIT_NEEDED_US = 32000,  /* the credit with which a function counts as quick */
+    CREDIT_MAX_US = 100000,    /* so that a few slow calls end that */
+    CREDIT_MIN_US = -10000000, /* so that a function that has become quick is found to be so */
+    DRAW_CALLS = 16,           /* the most calls that share a draw */
+    DRAWS = 61                 /* the size of the table of draws */
+};
 
 struct draw {
     uint64_t loop_turn;
@@ -228,8 +235,8 @@ static uint64_t worth(const struct chooser *ch, uint32_t i, uint32_t value)
     return h ^ h >> 32;
 }
 
-/* The node that is worth most among those that are up, or among all when none is. So a value that has been forgotten finds
- * its node again, and when a node comes or goes only its own values move. */
+/* Rendezvous hashing: picks the node whose name, hashed with the value, gives the highest number. Nodes that are up come
+ * first. So a forgotten value finds its node again, and when a node comes or goes only its own values move. */
 static uint32_t pick_for_value(void *chooser, bool *is_final)
 {
     struct chooser *ch = chooser;

@@ -18,7 +18,8 @@ static uint64_t digest_of_nodes(const struct shared_memory *m, uint64_t seed, co
     return digest | 1;
 }
 
-/* A request may have the FunConfig of one release, while the db has the lists of all. */
+/* In a deploy, fc may list only its own release's nodes. So the identity comes from the db, which lists those of all.
+ */
 const struct sticky_identity *sticky_identity_of(const struct sticky_groups *g, struct fun_config *fc)
 {
     struct sticky_identity *id = &fc->sticky;

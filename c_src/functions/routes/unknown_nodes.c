@@ -24,10 +24,10 @@ struct record {
     uint64_t lost_us;            /* when the link has last ended; 0: never */
     uint64_t stop_us;            /* when the node has announced its stop on the present link; 0: it has not */
     uint64_t reached_us;         /* the time of the newest report that a sibling has reached the node */
-    uint64_t missed_us;          /* the time of the newest report that a sibling could not */
+    uint64_t missed_us;          /* the time of the newest report that a sibling has failed to dial it */
     bool was_silent;             /* whether the present link has been closed for silence */
     bool needs_dial;             /* whether it has yet to be dialled for its event */
-    enum node_rank sibling_rank; /* of an offer: the best that a sibling has reported */
+    enum node_rank sibling_rank; /* in an offer's record: the best rank that a sibling has reported for the node */
     uint32_t sibling_creation;   /* the start of the node that it has told of */
     uint64_t reported_us;        /* the time of that report */
 };
@@ -175,14 +175,16 @@ static bool offers_any_service(const struct unknown_nodes *u, struct slice node)
     return false;
 }
 
-/* A node without an offer may be a shell, so it is dialled only if a call names it. */
+/* A node without an offer may be an operator's remote shell that has ended, so it is dialled only if a call names it.
+ */
 void unknown_nodes_link_lost(struct unknown_nodes *u, struct slice node)
 {
     struct record *link = find_or_add(u, ITS_LINK, node);
     if (!link)
         return;
     bool is_awaited = !is_out_of_service(link);
-    if (link->stop_us) /* Nobody may dial its name again, and a new worker would read only that it had come up. */
+    /* Perhaps no worker dials a stopped node again. Without this report, a new worker would believe that it is up. */
+    if (link->stop_us)
         unknown_nodes_dial_failed(u, node, link->stop_us);
     link->lost_us = u->timers->now_us;
     link->until_us = link->stop_us = 0;
@@ -284,8 +286,8 @@ static bool retries_first_pull(const struct offer_node *n)
     return n && n->listing == PULL_RETRYING && !offer_node_counts(n);
 }
 
-/* A snapshot or another worker lists all nodes that have pushed, so a node that is not listed has had no keys. That
- * list may still be incomplete while all its pushes are less than five seconds old. */
+/* Returns whether this worker has learnt the service's earlier pushers, from a snapshot or from another worker. Then no
+ * other node can hold keys. While all pushes are less than five seconds old, more may still be on their way. */
 static bool knows_earlier_pushes(const struct offer_service *s)
 {
     list_each (n, const struct offer_node, link, &s->nodes) {
@@ -404,7 +406,8 @@ static void add_node(void *join, struct slice node)
     node_join_add(join, node);
 }
 
-/* A pusher that has gone long ago is named no more, although its record is kept. */
+/* Returns the nodes that may serve the service. A pusher that has gone long ago is left out, although it has a record.
+ */
 static struct node_list *named_for(const struct unknown_nodes *u, const struct offer_service *s)
 {
     struct node_join named = {0};

@@ -12,7 +12,7 @@ enum { CANDIDATES_MAX = 32 /* nodes tried for one request */ };
 struct route_search {
     uint64_t deadline_us; /* end of all its waits for a route; 0: it has not needed one */
     uint64_t subject;     /* digest of the nodes functions and releases that it looks at; 0: none */
-    uint64_t began_tick;  /* when the search for this subject began */
+    uint64_t began_tick;  /* when `subject` last changed, which begins the search anew */
     uint64_t asked_tick;  /* when the request last asked a nodes function; 0: never */
 };
 
@@ -66,7 +66,8 @@ static inline void route_set_mixed(struct route *route)
     route->is_mixed = true;
 }
 
-/* Sets the key by which the nodes are ordered, and notes how many waits the request has had by then. */
+/* Sets the key by which the nodes are ordered. waits is the number of the request's waits so far: after a further one,
+ * the order may be outdated and is made again. */
 static inline void route_set_key(struct route *route, const struct node_key *key, uint32_t waits)
 {
     route->key = *key;

@@ -45,7 +45,8 @@ struct sticky_answer {
     bool is_list_outdated; /* whether a newer list has had the value's node, which this one lacks */
 };
 
-/* Returns the value's node, and remembers it. Without room or the lock, pick alone decides. */
+/* Returns the value's node, and remembers it. If the table is full or its lock cannot be had, returns the node that
+ * q->pick chooses, and remembers nothing. */
 struct sticky_answer sticky_choose(struct sticky_records *s, const struct sticky_question *q);
 
 /* A record as operators see it. Names and values are stored only as hashes. */

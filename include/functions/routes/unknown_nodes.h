@@ -30,7 +30,7 @@ struct unknown_nodes {
     const struct dial_ops *ops;       /* NULL: none */
     void *ctx;
     struct node_reports siblings; /* the nodes that other workers have reached */
-    struct node_reports failures; /* those that they could not */
+    struct node_reports failures; /* the nodes that other workers have failed to dial */
 
     struct map records;
     uint64_t until_us; /* end of the last reason for which any node may be unknown */
