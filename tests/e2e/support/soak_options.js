@@ -93,6 +93,7 @@ const DRAWN = {
 
   "functions[].max_running_per_node": [3, 8, 0],
   "functions[].max_running": [4, 16, 0],
+  "functions[].except": [["soak/bounded_none*", "steady/*"], DEFAULT],
   "functions[].read_only": SWITCH,
 
   "rate_limiter.enabled": [true, true, false],
