@@ -324,7 +324,7 @@ static enum step stage_room(struct request *r, struct asked *a, struct failure *
     if (r->fc->response_type == RESPONSE_SYNC || r->progress.is_acknowledged || r->share.place != PLACE_NONE)
         return STEP_NEXT;
     if (nodeless_lacks_room(r))
-        return step_failed(f, nodeless_node_boots);
+        return step_failed(f, nodeless_backlog_first);
     bool waits_for_bound = admit_would_wait(r);
     const char *why = share_why_no_room(r, waits_for_bound, a->payload.len);
     if (!why)

@@ -621,7 +621,7 @@ static bool may_go_now(struct request *r, struct slice node, const struct failur
     if (clearance == CLEARANCE_WAITS)
         step_aside(r);
     else
-        finish_last_round(r, &nodeless_node_boots);
+        finish_last_round(r, &nodeless_backlog_first);
     return false;
 }
 

@@ -16,9 +16,14 @@
 
 #include "request_node_timer.h"
 #include "request_queue.h"
+#include "request_report.h"
 #include "request_wait.h"
 
-enum { CATCH_UP_US = 5000000 };
+enum {
+    BRIEF_WAIT_US = 100000,    /* After so short a wait, as in the reset of a link, calls have nothing to catch up. */
+    PERIOD_US = 5000000,       /* the time in which a queue that catches up must become shorter */
+    CATCH_UP_MAX_US = 30000000 /* the longest that a client's other calls are kept from the service */
+};
 
 struct client_key {
     uint64_t service; /* hash of its name */
@@ -32,8 +37,11 @@ struct client_queue {
     struct list *cursor;   /* &calls between two passes */
     struct list due;       /* entry in node_queues.due_clients */
     uint32_t backlog;      /* calls with ticket.found_no_node */
-    uint64_t until_us;     /* end of all waiting for active calls in this pass; 0: nothing has waited for one */
+    uint64_t until_us;     /* end of this period of waiting for active calls; 0: nothing has waited for one */
+    uint64_t began_us;     /* when catching up began */
+    uint32_t length;       /* its acknowledged calls at the period's start; 0: no further period follows */
     bool is_catching_up;   /* whether a call of the backlog has been sent in this pass */
+    bool has_raced;        /* whether catching up has run out of time, and calls of the backlog were sent together */
     bool has_looked_again; /* whether this pass has started again since the last event */
     bool wants_pass;       /* whether another pass follows this one */
 };
@@ -211,24 +219,69 @@ static bool uses_half_its_limit(const struct request *r)
     return limits && 2 * calls >= limits->value[LIMIT_CLIENT_IN_FLIGHT];
 }
 
+static bool is_time_over(const struct client_queue *q)
+{
+    const struct node_queues *all = &q->gw->node_queues;
+    return (q->until_us && now_us(q) >= q->until_us) || (all->stop_us && now_us(q) >= all->boot_stop_us);
+}
+
 /* Calls that are spawned together race on the node. An acknowledged call that was held behind the backlog has lost its
  * distance from its successor just as the backlog has, so it too runs alone. */
 static bool runs_alone(const struct client_queue *q, const struct request *r)
 {
-    bool catches_up = request_is_promised(r) && (r->ticket.found_no_node || q->is_catching_up);
-    return catches_up && !q->gw->node_queues.stop_us && !uses_half_its_limit(r);
+    return request_is_promised(r) && (r->ticket.found_no_node || q->is_catching_up) && !uses_half_its_limit(r);
 }
 
 static bool holds_up_others(const struct client_queue *q, const struct request *r)
 {
-    bool is_time_over = q->until_us && now_us(q) >= q->until_us;
-    return !is_time_over && (is_about_to_be_sent(r) || runs_alone(q, r));
+    return !is_time_over(q) && (is_about_to_be_sent(r) || runs_alone(q, r));
 }
 
 static void end_turn(struct request *r)
 {
     client_queue_leave(r);
     r->ticket.has_had_turn = true;
+}
+
+/* ---- the time for catching up ---- */
+
+static uint32_t count_acknowledged(const struct client_queue *q)
+{
+    uint32_t count = 0;
+    list_each (r, const struct request, ticket.link, &q->calls)
+        count += request_is_promised(r);
+    return count;
+}
+
+static void begin_period(struct client_queue *q)
+{
+    q->until_us = now_us(q) + PERIOD_US;
+    q->length = count_acknowledged(q);
+}
+
+/* A client whose calls come faster than they end would never catch up, and neither would one whose call hangs. */
+static void check_progress(struct client_queue *q)
+{
+    if (q->length == 0 || now_us(q) < q->until_us)
+        return;
+    if (count_acknowledged(q) < q->length && now_us(q) < q->began_us + CATCH_UP_MAX_US)
+        begin_period(q);
+    else
+        q->length = 0;
+}
+
+/* A call whose client awaits the answer waits for one period. It is then refused, unless the queue lets all calls go.
+ */
+static void on_held_too_long(struct timer *t)
+{
+    struct request *r = waiter_of_timer(t);
+    struct client_queue *q = r->ticket.queue;
+    check_progress(q);
+    make_due(q);
+    if (!q->is_catching_up || is_time_over(q) || request_is_promised(r))
+        return;
+    r->ticket.has_waited_in_vain = true;
+    wait_resume(r);
 }
 
 /* ---- sending ---- */
@@ -238,16 +291,16 @@ static bool has_earlier(const struct client_queue *q, const struct request *r)
     return q && !list_empty(&q->calls) && call_at(q->calls.next)->ticket.arrival < r->ticket.arrival;
 }
 
-static void start_clock(struct client_queue *q)
-{
-    if (!q->until_us)
-        q->until_us = now_us(q) + CATCH_UP_US;
-}
-
 bool client_queue_has_backlog(const struct request *r)
 {
     const struct client_queue *q = find(r);
     return has_earlier(q, r) && q->backlog > 0;
+}
+
+bool client_queue_would_overtake(const struct request *r)
+{
+    const struct client_queue *q = find(r);
+    return r->ticket.has_waited_in_vain || (q && q->has_raced);
 }
 
 bool client_queue_wait_for_earlier(struct request *r)
@@ -260,20 +313,37 @@ bool client_queue_wait_for_earlier(struct request *r)
         q->cursor = q->calls.next;
         q->has_looked_again = true;
     }
-    start_clock(q);
+    if (!q->until_us)
+        q->until_us = now_us(q) + PERIOD_US;
     make_due(q);
-    wait_begin(r, AWAITS_EARLIER_CALLS, NULL);
+    if (request_is_promised(r) || !wait_at_most(r, AWAITS_EARLIER_CALLS, PERIOD_US, on_held_too_long))
+        wait_begin(r, AWAITS_EARLIER_CALLS, NULL);
     return true;
+}
+
+static void note_race(struct client_queue *q, const struct request *r)
+{
+    static const struct failure races = {.what = "acknowledged calls that have waited are sent together",
+                                         .words = "they cannot catch up one at a time, and may run in any order"};
+    if (!q->has_raced)
+        request_log(r, &races, NULL);
+    q->has_raced = true;
 }
 
 void client_queue_note_sent(struct request *r)
 {
     struct client_queue *q = r->ticket.queue;
-    q->is_catching_up = q->is_catching_up || r->ticket.found_no_node;
-    if (holds_up_others(q, r))
-        start_clock(q);
-    else
-        end_turn(r);
+    if (!q->is_catching_up && r->ticket.found_no_node && now_us(q) >= r->since_us + BRIEF_WAIT_US) {
+        q->is_catching_up = true;
+        q->began_us = now_us(q);
+        begin_period(q);
+    }
+    check_progress(q);
+    if (q->is_catching_up && holds_up_others(q, r))
+        return;
+    if (q->is_catching_up && request_is_promised(r) && is_time_over(q))
+        note_race(q, r);
+    end_turn(r);
 }
 
 /* ---- passes ---- */
@@ -287,8 +357,8 @@ static bool end_pass(struct client_queue *q)
         return false;
     }
     bool goes_on = q->wants_pass;
-    q->until_us = 0;
-    q->is_catching_up = q->has_looked_again = q->wants_pass = false;
+    q->until_us = q->length = 0;
+    q->is_catching_up = q->has_raced = q->has_looked_again = q->wants_pass = false;
     q->cursor = goes_on ? q->calls.next : q->cursor;
     return goes_on;
 }
@@ -299,6 +369,7 @@ static bool advance(struct client_queue *q)
     if (q->cursor == &q->calls)
         return end_pass(q);
     struct request *r = call_at(q->cursor);
+    check_progress(q);
     if (is_parked(r) || is_held(r))
         wait_resume(r);
     else if (holds_up_others(q, r))

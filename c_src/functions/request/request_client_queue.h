@@ -24,6 +24,8 @@ bool client_queue_wait_for_earlier(struct request *r) MUST_CHECK;
 void client_queue_note_sent(struct request *r);
 /* Returns whether an earlier call of the request's client and service has found no node, and has not ended. */
 bool client_queue_has_backlog(const struct request *r);
+/* Returns whether a call cannot wait for its client's earlier calls any longer, although they have not ended. */
+bool client_queue_would_overtake(const struct request *r);
 
 /* Lets all waiting calls look for a node again. is_event tells that what they have seen so far is outdated. */
 void client_queues_look_again(struct gateway *gw, bool is_event);

@@ -12,10 +12,10 @@
 
 enum { NODELESS_US = 30000000 };
 
-const struct failure nodeless_node_boots = {.kind = FAILURE_NODE_LOST,
-                                            .ending = ENDING_REFUSED,
-                                            .what = "the service node still boots",
-                                            .words = "earlier calls of its client wait for the node, and go first"};
+const struct failure nodeless_backlog_first = {.kind = FAILURE_NODE_LOST,
+                                               .ending = ENDING_REFUSED,
+                                               .what = "earlier calls of its client go first",
+                                               .words = "they wait for a node that boots, or still catch up"};
 
 bool nodeless_has_become_stream(const struct request *r)
 {
@@ -132,6 +132,8 @@ enum clearance nodeless_clear_slowly(struct request *r, struct slice node)
     enum call_outcome why = CALL_RETURN;
     if (is_past_waiting || r->has_dropped_args)
         return CLEARANCE_GIVEN;
+    if (!is_fire_and_forget(r) && client_queue_would_overtake(r))
+        return CLEARANCE_REFUSED;
     if (boots(r, node)) {
         if (is_fire_and_forget(r) && wait_for_boot(r, node))
             return CLEARANCE_WAITS;

@@ -7,10 +7,10 @@
 enum clearance {
     CLEARANCE_GIVEN,
     CLEARANCE_WAITS,  /* request.go_on follows. */
-    CLEARANCE_REFUSED /* The call ends with nodeless_node_boots. */
+    CLEARANCE_REFUSED /* The call ends with nodeless_backlog_first. */
 };
 
-extern const struct failure nodeless_node_boots;
+extern const struct failure nodeless_backlog_first;
 
 /* Does the work of nodeless_clear(). */
 enum clearance nodeless_clear_slowly(struct request *r, struct slice node);

@@ -247,6 +247,7 @@ struct request_ticket {
     struct list link;           /* entry in that queue */
     bool found_no_node;         /* whether it is an acknowledged call that has to catch up (E-175) */
     bool has_had_turn;          /* whether it has left the queue, and need not wait for earlier calls again */
+    bool has_waited_in_vain;    /* whether its client has not caught up within the time that it could wait */
 };
 
 /* request_share.c */

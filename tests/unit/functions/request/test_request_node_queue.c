@@ -86,7 +86,7 @@ static void write_while_down(unsigned count)
     is_down('a');
     for (unsigned key = 1; key <= count; key++) {
         ask_for(key);
-        pass_ms(90);
+        pass_ms(110);
     }
 }
 
@@ -169,7 +169,24 @@ static void its_calls_for_another_node_go_on_while_one_is_down(void **state)
     running_are("9");
 }
 
-static void catching_up_ends_after_five_seconds(void **state)
+static void catching_up_goes_on_while_it_gains_and_no_sync_call_passes(void **state)
+{
+    (void)state;
+    begin("[:a@h]");
+    write_while_down(4);
+    has_started('a');
+    ask_sync(9);
+    for (char key[] = "1"; key[0] <= '4'; key[0]++) {
+        pass_ms(3000);
+        running_are(key);
+        assert_int_equal(refusals(), key[0] > '1');
+        end_one();
+    }
+    ask_sync(9);
+    running_are("9");
+}
+
+static void catching_up_ends_without_progress_and_no_sync_call_races(void **state)
 {
     (void)state;
     begin("[:a@h]");
@@ -179,7 +196,50 @@ static void catching_up_ends_after_five_seconds(void **state)
     pass_ms(CATCH_UP_MS - 1);
     running_are("1");
     pass_ms(LOOK_MS + 1);
-    running_are("1234");
+    running_are("123");
+    assert_int_equal(refusals(), 1);
+    ask_sync(5);
+    running_are("1235");
+}
+
+static void one_long_call_only_delays_a_sync_call(void **state)
+{
+    (void)state;
+    begin("[:a@h]");
+    write_while_down(1);
+    has_started('a');
+    ask_sync(2);
+    pass_ms(CATCH_UP_MS + LOOK_MS);
+    running_are("12");
+}
+
+static void catching_up_ends_after_thirty_seconds(void **state)
+{
+    (void)state;
+    begin("[:a@h]");
+    write_while_down(9);
+    has_started('a');
+    for (unsigned i = 0; i < 7; i++) {
+        pass_ms(4200);
+        end_one();
+    }
+    running_are("8");
+    pass_ms(2500);
+    running_are("89");
+}
+
+static void after_a_brief_wait_calls_start_together(void **state)
+{
+    (void)state;
+    begin("[:a@h]");
+    is_down('a');
+    ask_for(1);
+    ask_for(2);
+    pass_ms(20);
+    has_started('a');
+    ask_sync(3);
+    pass_ms(2);
+    running_are("123");
 }
 
 static struct client_limits limits;
@@ -304,6 +364,20 @@ static void a_stop_ends_catching_up_and_shortens_the_wait_for_a_boot(void **stat
     running_are("");
     pass_ms(3);
     running_are("123");
+}
+
+static void until_then_calls_catch_up_in_a_stop(void **state)
+{
+    (void)state;
+    begin("[:a@h]");
+    write_while_down(2);
+    boots('a');
+    gateway_begin_stop(world.gw, 10000000);
+    pass_ms(4000);
+    has_started('a');
+    running_are("1");
+    end_one();
+    running_are("2");
 }
 
 /* ---- keyed calls ---- */
@@ -467,6 +541,7 @@ static void waits_for_a_key_and_for_earlier_calls_have_their_names(void **state)
     boots('a');
     boots('b');
     ask_for(key);
+    pass_ms(100);
     has_started('a');
     ask_for(key);
     pass_ms(100);
@@ -498,7 +573,12 @@ int main(void)
         RIG_TEST(a_later_acknowledged_call_catches_up_too),
         RIG_TEST(other_clients_do_not_wait_for_them),
         RIG_TEST(its_calls_for_another_node_go_on_while_one_is_down),
-        RIG_TEST(catching_up_ends_after_five_seconds),
+        RIG_TEST(catching_up_goes_on_while_it_gains_and_no_sync_call_passes),
+        RIG_TEST(catching_up_ends_without_progress_and_no_sync_call_races),
+        RIG_TEST(one_long_call_only_delays_a_sync_call),
+        RIG_TEST(catching_up_ends_after_thirty_seconds),
+        RIG_TEST(after_a_brief_wait_calls_start_together),
+        RIG_TEST(until_then_calls_catch_up_in_a_stop),
         cmocka_unit_test_setup_teardown(catching_up_ends_at_half_of_the_clients_limit, setup_with_limits, rig_teardown),
         RIG_TEST(acknowledged_calls_wait_for_the_end_of_a_boot),
         RIG_TEST(meanwhile_only_that_clients_sync_calls_are_refused),
