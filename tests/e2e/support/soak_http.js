@@ -80,7 +80,7 @@ async function callByHttp(ledger, r, user, over) {
   for (; !over(); await pause(r.below(500))) {
     const [name, gateway, way] = [r.pick(NAMES), r.pick(ledger.gateways), r.pick([byApi, byApi, byMcp])];
     const q = ledger.begin(name, { user }, gateway, r);
-    const keyed = way === byApi && name !== "stream" && r.chance(0.3);
+    const keyed = way === byApi && KINDS[name].type !== "stream" && r.chance(0.3);
     for (let tries = keyed ? 2 : 1; tries > 0; tries--) {
       const signal = r.chance(0.15) ? AbortSignal.timeout(r.below(30)) : undefined;
       const wasKilled = ledger.watchKills();
