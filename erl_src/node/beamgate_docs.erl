@@ -17,7 +17,7 @@
 %% parameters.
 %%
 %% For request_spec.c, the kind `arguments` has those shapes as its members. `$errors` has the error atoms of each
-%% function, and `$payloads` says for an atom whether its `message` is told, and which shape its `details` have. Each
+%% function, and `$payloads` has for an atom the patterns that its `message` and its `details` must match. Each
 %% wrong argument leads to that question, so its answer is kept until one of the files changes from which it was made.
 %%
 %% The process must be a new one, since its dictionary is used.
@@ -61,8 +61,9 @@ atoms(Failures) -> lists:usort([Atom || #{reason := Atom} <- Failures]).
 payloads(Failures) ->
     Payload = fun(Atom) ->
         {Texts, Details} = lists:unzip([Told || #{reason := Reason, told := Told} <- Failures, Reason =:= Atom]),
-        maps:from_list([{message, true} || lists:append(Texts) =/= []]
-                       ++ [{details, beamgate_docs_args:shape(Choices)} || [_ | _] = Choices <- [lists:append(Details)]])
+        maps:from_list([{Part, lists:uniq([Pattern || #{pattern := Pattern} <- Choices])}
+                        || {Part, Lists} <- [{message, Texts}, {details, Details}],
+                           [_ | _] = Choices <- [lists:append(Lists)]])
     end,
     maps:from_list([{Atom, Found} || Atom <- atoms(Failures), Found <- [Payload(Atom)], Found =/= #{}]).
 

@@ -2,7 +2,7 @@
 %% any value. Where a type is not understood, or has several forms of one kind, a shape allows more than the type.
 -module(beamgate_docs_args).
 
--export([shapes/1, shape/1]).
+-export([shapes/1]).
 -import(beamgate_docs_schema, [scope/2, bind/2, budgeted/1, choices/3]).
 
 -define(MAX_DEPTH, 6).
@@ -15,11 +15,7 @@
 shapes({Module, _, [{First, _, _} | _] = Clauses}) ->
     Scope = scope(Module, plain),
     Types = fun(Place) -> [{lists:nth(Place, All), bind(Constraints, Scope)} || {All, _, Constraints} <- Clauses] end,
-    [shape(Types(Place)) || Place <- lists:seq(1, length(First))].
-
-%% Returns the shape that allows what any of the types allows.
--spec shape([{beamgate_docs_schema:type(), beamgate_docs_schema:scope()}]) -> map().
-shape(Types) -> budgeted(fun() -> shape(Types, 0) end).
+    [budgeted(fun() -> shape(Types(Place), 0) end) || Place <- lists:seq(1, length(First))].
 
 %% No client can send an atom, a tuple or a struct, so a function that names one casts what it gets. Such an alternative
 %% is {cast, Form} for each form that a client would send for it. If there are no others, any value is allowed.

@@ -5,7 +5,7 @@
  */
 #include "request_error.h"
 
-#include "functions/rules/arg_shape.h"
+#include "functions/rules/term_pattern.h"
 #include "request_answer.h"
 #include "request_report.h"
 #include "request_spec.h"
@@ -17,16 +17,20 @@ enum { PARTS_MAX = 3, STATUS_DIGITS = 3, FIELDS_DEPTH_MAX = 16 };
 struct reason {
     enum api_code code;
     struct slice message;
+    struct slice said;    /* the term of a message that the function gave, or empty */
     struct slice details; /* a term, or empty */
     bool is_exception;    /* whether the details are an exception, of which only the status counts */
     struct slice atom;    /* its first part, if that is an atom which a @spec may declare; or empty */
     struct slice term;    /* the term behind `error`, or the reason of an Ecto.Multi */
     bool is_of_multi;
     bool is_declared;
-    struct slice shape; /* what the details of a declared one must fit */
+    bool has_wrong_message; /* whether its message was left out for differing from its type */
+    struct slice patterns;  /* what the details of a declared one must match */
 };
 
 static const char invalid_fields[] = "Validation failed";
+static const struct failure wrong_message = {.what = "the message of an error is left out",
+                                             .words = "it differs from its type in the @spec"};
 
 static bool is_changeset(struct slice term)
 {
@@ -95,10 +99,12 @@ static struct reason reason_of_parts(const struct slice *parts, uint32_t count)
     for (uint32_t i = 1; i < count; i++) {
         if (!parts[i].len || term_is_nil(parts[i]))
             continue;
-        if (i == 1 && term_text(parts[i], &text))
-            reason.message = text.len ? text : reason.message;
-        else
+        if (i != 1 || !term_text(parts[i], &text)) {
             reason.details = parts[i];
+        } else if (text.len) {
+            reason.message = text;
+            reason.said = parts[i];
+        }
     }
     return reason;
 }
@@ -158,9 +164,11 @@ static void consult_spec(struct request *r, struct reason *reason)
         payload = (struct spec_payload){0};
     reason->is_declared = true;
     reason->code = API_PRECONDITION;
-    reason->shape = payload.details;
-    if (!payload.has_message)
+    reason->patterns = payload.details;
+    if (reason->said.len && !term_matches(reason->said, payload.message)) {
         reason->message = reason->atom;
+        reason->has_wrong_message = payload.message.len > 0;
+    }
     if (!payload.details.len)
         reason->details = SLICE_NONE;
 }
@@ -199,21 +207,32 @@ static struct slice keywords_as_map(struct slice term, struct buf *room)
     return buf_ok(room) ? buf_slice(room) : term;
 }
 
+/* An empty list is also an empty keyword list, which the patterns have as a map. */
+static struct slice details_to_send(const struct reason *reason, struct buf *room)
+{
+    if (!reason->is_declared || term_kind(reason->details) != TERM_NIL ||
+        term_matches(reason->details, reason->patterns))
+        return keywords_as_map(reason->details, room);
+    term_put_map(room, 0);
+    return buf_ok(room) ? buf_slice(room) : reason->details;
+}
+
+/* The details are matched last, so that the bound on their JSON bounds that work too. */
 static int put_details(struct request *r, const struct reason *reason, struct buf *out, struct err *e)
 {
     struct term_structs *structs = &r->gw->structs;
     const struct term_to_json_options options = {.structs = structs};
     struct buf room = {0};
+    const struct slice details = details_to_send(reason, &room);
     structs_ready(r);
-    int rc = reason->is_exception || is_changeset(reason->details)
-                 ? put_node_text(structs, reason->details, out)
-                 : term_to_json(keywords_as_map(reason->details, &room), out, &options, e);
-    buf_fini(&room);
+    int rc = reason->is_exception || is_changeset(details) ? put_node_text(structs, details, out)
+                                                           : term_to_json(details, out, &options, e);
     structs->known = false;
     if (!buf_ok(out))
-        return err_set(e, BG_ELIMIT, 0, "they are larger than 64 KiB as JSON");
-    if (rc == BG_OK && reason->is_declared && !arg_shape_allows(r->fc, reason->shape, buf_slice(out)))
-        return err_set(e, BG_EINVAL, 0, "they differ from their type in the @spec");
+        rc = err_set(e, BG_ELIMIT, 0, "they are larger than 64 KiB as JSON");
+    else if (rc == BG_OK && reason->is_declared && !term_matches(details, reason->patterns))
+        rc = err_set(e, BG_EINVAL, 0, "they differ from their type in the @spec");
+    buf_fini(&room);
     return rc;
 }
 
@@ -250,6 +269,7 @@ static struct typed_error error_of_reason(const struct reason *reason)
     error.type.status = DECLARED_ERROR_STATUS;
     error.declared = reason->atom;
     error.reason = reason->term;
+    error.is_of_multi = reason->is_of_multi;
     error.blames_node = reason->is_of_multi;
     error.may_be_retried = !reason->is_of_multi;
     return error;
@@ -275,6 +295,8 @@ enum error_form error_read(struct request *r, enum error_origin origin, struct s
         buf_fini(&json);
         return ERROR_WAITS;
     }
+    if (reason.has_wrong_message)
+        request_log(r, &wrong_message, NULL);
     *error = error_of_reason(&reason);
     if (reason.is_exception)
         *error = error_of_status(rc == BG_OK ? buf_slice(&json) : SLICE_NONE);
@@ -321,14 +343,18 @@ struct failure error_failure(const struct typed_error *error, struct slice value
 
 void error_finish(struct request *r, const struct typed_error *error, struct slice value)
 {
-    const struct failure f = error_failure(error, value);
+    const bool is_detailed = error->declared.len && is_on(r->gw->o.set.detail_error);
+    struct failure f = error_failure(error, value);
     r->error = error->type;
     if (error->declared.len) {
         const struct span name = request_keep(r, error->declared);
         r->error.declared = buf_ok(&r->text) ? name : (struct span){0, 0};
         function_times_error(r->gw->times, r->fc, error->declared);
     }
-    if (error->declared.len && is_on(r->gw->o.set.detail_error))
+    /* Clients of detail_error read the library's text, which has no reason for a tuple of four. */
+    if (is_detailed && error->is_of_multi)
+        f.text = slice_str(failure_rows[FAILURE_RESULT].text);
+    if (is_detailed && !error->is_of_multi)
         finish_detailed(r, &f, error->reason, request_is(r, REQUEST_STREAMING) ? DETAIL_STREAM : DETAIL_RETURNED);
     else
         finish_failure(r, &f);

@@ -20,6 +20,7 @@ struct typed_error {
     struct slice message;
     struct slice declared; /* the atom that takes the place of the code's name, or empty */
     struct slice reason;   /* the term behind `error`, if the error is a declared one */
+    bool is_of_multi;      /* whether it is a declared one from an Ecto.Multi */
     bool blames_node;      /* whether it counts towards the avoidance of its node */
     bool may_be_retried;   /* whether retry_on_error applies */
 };

@@ -416,7 +416,7 @@ static struct spec_payload payload_of(const struct module_specs *m, const struct
     const struct slice found = json_kind(of_function) == JSON_OBJECT ? json_member(of_function, atom) : SLICE_NONE;
     if (json_kind(found) != JSON_OBJECT)
         return (struct spec_payload){0};
-    return (struct spec_payload){.has_message = json_member(found, SLICE_LIT("message")).len > 0,
+    return (struct spec_payload){.message = json_member(found, SLICE_LIT("message")),
                                  .details = json_member(found, SLICE_LIT("details"))};
 }
 

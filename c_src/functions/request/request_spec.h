@@ -29,10 +29,11 @@ enum spec_verdict spec_check(struct request *r, struct slice node, struct failur
 /* Is for a request whose function has returned an error. Returns true if the node's first answer about the module is
  * still to come: go_on is then called after it, or when the question has failed. */
 bool spec_await_errors(struct request *r, go_on_fn *go_on) MUST_CHECK;
-/* What a @spec spells out of an error's payload (E-3202). */
+/* What a @spec spells out of an error's payload (E-3202). Each member has patterns for term_matches(), which are
+ * borrowed until the loop turns, or is empty. */
 struct spec_payload {
-    bool has_message;
-    struct slice details; /* their shape as for arg_shape_allows(), borrowed until the loop turns; or empty */
+    struct slice message;
+    struct slice details;
 };
 
 /* Tells whether the function's @spec on the node of its last call declares this error atom (E-3201). Only then is

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "codec/transcode.h"
+#include "codec/json.h"
 
 enum { SHAPES_MAX = 2000, SCALAR = SHAPE_STRING | SHAPE_NUMBER | SHAPE_BOOLEAN };
 
@@ -221,22 +221,6 @@ static struct narrowed_arg narrow(struct narrowing n, const struct fun_config *f
     if (n.source != ARG_NARROWED)
         return (struct narrowed_arg){.source = n.source};
     return (struct narrowed_arg){ARG_NARROWED, shape};
-}
-
-bool arg_shape_allows(const struct fun_config *fc, struct slice shape, struct slice value)
-{
-    static const struct arg_spec any = {.type = ARG_ANY};
-    struct arena memory = {0};
-    struct buf term = {0}, converted = {0}, message = {0};
-    const struct narrowed_arg narrowed = narrow((struct narrowing){.memory = &memory, .arg = &any}, fc, shape);
-    bool fits = narrowed.source == ARG_ADDS_NOTHING;
-    if (narrowed.shape && !memory.failed && json_to_term(value, &term, &json_limits_checked, NULL) == BG_OK)
-        fits = arg_shape_check(narrowed.shape, fc, SLICE_LIT(""), buf_slice(&term), &converted, &message) == BG_OK;
-    buf_fini(&term);
-    buf_fini(&converted);
-    buf_fini(&message);
-    arena_fini(&memory);
-    return fits;
 }
 
 static struct slice nth(struct slice json_array, uint32_t place)

@@ -82,10 +82,6 @@ void arg_shapes_free(struct arg_shapes *shapes);
 int arg_shape_check(const struct arg_shape *shape, const struct fun_config *fc, struct slice name, struct slice term,
                     struct buf *converted, struct buf *message) MUST_CHECK;
 
-/* Tells whether a value fits one shape, as beamgate_docs_args.erl has made it. Both are checked JSON. Without memory
- * the answer is no. */
-bool arg_shape_allows(const struct fun_config *fc, struct slice shape, struct slice value);
-
 /* Checks the argument terms of a call, which begin with those of the MFA and have passed args_build(), and converts
  * their numbers. With null_is_absent, an optional field that may not be nil is removed if it is. Returns BG_OK,
  * BG_ENOMEM, or BG_EINVAL with the first fault in message, its argument's name in *wrong, and terms unchanged. Unless

@@ -83,6 +83,32 @@ for (const [reason, code, message, details] of [
   ["{:partly, %{id: 1, cause: :secret}}", "partly", "partly"],
   ["{:unreadable, :enospc}", "unreadable", "unreadable"],
   ['{:raised, %ArgumentError{message: "secret"}}', "raised", "raised"],
+  ["{:too_many, %{}}", "too_many", "too_many"],
+  ['{:too_many, %{"max" => 3}}', "too_many", "too_many"],
+  ["{:declined, :secret}", "declined", "declined"],
+  ["{:card, :stolen}", "card", "stolen"],
+  ["{:card, :secret}", "card", "card"],
+  ['{:card, "secret"}', "card", "card"],
+  ['%{code: :card, message: "secret"}', "card", "card"],
+  ["{:why, %{reason: :closed}}", "why", "why", { reason: "closed" }],
+  ['{:why, %{reason: "secret"}}', "why", "why"],
+  ["{:why, %{reason: %{secret: 1}}}", "why", "why"],
+  ["{:until, ~U[2026-01-02 03:04:05Z]}", "until", "until", "2026-01-02T03:04:05Z"],
+  ["{:until, ~D[2026-01-02]}", "until", "until"],
+  ["{:until, %{secret: 1}}", "until", "until"],
+  ["{:invalid, %{secret: 1}}", "invalid", "invalid"],
+  ["{:rows, [%{secret: 1}]}", "rows", "rows"],
+  ["{:moved, %{secret: 1}}", "moved", "moved"],
+  ["{:sizes, [1, 9]}", "sizes", "sizes", [1, 9]],
+  ["{:sizes, []}", "sizes", "sizes", []],
+  ["{:sizes, [1, 10]}", "sizes", "sizes"],
+  ["{:limits, max: -300}", "limits", "limits", { max: -300 }],
+  ["{:limits, []}", "limits", "limits", {}],
+  ["{:counts, %{a: 1.5, b: :none}}", "counts", "counts", { a: 1.5, b: "none" }],
+  ['{:counts, %{"secret" => 1}}', "counts", "counts"],
+  ["{:counts, ~D[2026-01-02]}", "counts", "counts"],
+  ["{:unpaid, [nil, %{by: :bank, last: 7}]}", "unpaid", "unpaid", [null, { by: "bank", last: 7 }]],
+  ['{:unpaid, [nil, %{by: :bank, last: "secret"}]}', "unpaid", "unpaid"],
 ]) {
   it(`tells of ${reason} what the @spec spells out (E-3202)`, async () => {
     const args = returning(`{:error, ${reason}}`);
@@ -91,6 +117,13 @@ for (const [reason, code, message, details] of [
       assert.deepEqual([answer.code, answer.message ?? answer.error, answer.details], [code, message, details]);
   });
 }
+
+it("warns of a message and of details that differ from their type", async () => {
+  const fresh = await startGateway(run, settings(""), { name: "warning" });
+  await byHttp("order", returning('{:error, {:late, :secret, since: "secret"}}'), fresh);
+  await fresh.waitLine(/the message of an error is left out/);
+  await fresh.waitLine(/the details of an error are left out.*differ from their type/);
+});
 
 it("types those details, and has none with defaults 0.8", async () => {
   const earlier = await startGateway(run, settings(""), { name: "earlier", defaults: "0.8" });
@@ -101,7 +134,7 @@ it("types those details, and has none with defaults 0.8", async () => {
   const types = await gateway.ctl("types");
   assert.match(types, /\{ "code": "too_many"; "details"\?: \{ "max": number \} \}/);
   assert.match(types, /\{ "code": "late"; "details"\?: \{ "since"\?: string \} \}/);
-  assert.doesNotMatch(types, /"cause"/);
+  assert.doesNotMatch(types, /"cause"|"code": "(rows|moved)"; "details"\?: (?!unknown)/);
   assert.doesNotMatch(await earlier.ctl("types"), /"max"/);
 });
 
@@ -140,6 +173,8 @@ it("keeps the whole reason for an operator, and with detail_error", async () => 
   const { json } = await byHttp("sync", args, detailed);
   assert.equal(json.code, "too_few");
   assert.equal(json.message, "Internal Server Error: {:error, {:too_few, 3}}");
+  const multi = await byHttp("sync", returning("{:error, :step, :step_failed, %{}}"), detailed);
+  assert.deepEqual([multi.json.code, multi.json.message], ["step_failed", "Unexpected execution result"]);
   const said = await gateway.ctl("call", "till", "sync", JSON.stringify(args)).catch((e) => e.stdout + e.stderr);
   assert.match(said, /ctl: too_few: \{:error, \{:too_few, 3\}\}/);
 });

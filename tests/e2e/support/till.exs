@@ -47,6 +47,16 @@ defmodule Till do
           | {:partly, %{id: integer, cause: term}}
           | {:unreadable, File.posix()}
           | {:raised, %ArgumentError{}}
+          | {:card, :expired | :stolen}
+          | {:why, %{reason: atom}}
+          | {:until, DateTime.t()}
+          | {:invalid, Ecto.Changeset.t()}
+          | {:rows, [Ecto.Changeset.t()]}
+          | {:moved, URI.t()}
+          | {:sizes, [1..9]}
+          | {:limits, [max: integer]}
+          | {:counts, %{optional(atom) => atom | number}}
+          | {:unpaid, [%{by: :card, last: String.t()} | %{by: :bank, last: integer} | nil]}
   @spec order(String.t(), String.t()) :: {:error, explained | term}
   def order(id, how), do: act(id, how)
 
