@@ -127,9 +127,10 @@ defmodule Beamgate.Service.Runtime.Types do
   defp builtin(nil), do: unsupported("[] is only the empty list. Write list(), or [type]")
   defp builtin(name), do: unsupported("#{name}() has no JSON. Use String.t(), a number, a list or a map")
 
-  @spec unsupported(:atom | :tuple | String.t()) :: no_return()
+  @spec unsupported(:atom | :tuple | :struct | String.t()) :: no_return()
   defp unsupported(:atom), do: unsupported("no atom is made from a client's text. List the atoms, as in :asc | :desc")
   defp unsupported(:tuple), do: unsupported("JSON has no tuples. Use a map, as in %{x: float, y: float}")
+  defp unsupported(:struct), do: unsupported(forgery("a struct"))
   defp unsupported(text), do: throw({:unsupported, text})
 
   ## Named types
@@ -138,7 +139,7 @@ defmodule Beamgate.Service.Runtime.Types do
   defp named(String, :t, [], _), do: [{:string, 0}]
   defp named(Ecto.UUID, :t, [], _), do: [:uuid]
   defp named(module, :t, [], _) when module in [Decimal | @calendar], do: [struct_rule(module)]
-  defp named(:elixir, :struct, [], _), do: [struct_rule(nil)]
+  defp named(:elixir, :struct, [], _), do: unsupported(:struct)
   defp named(:elixir, :as_boolean, [type], scope), do: alternatives(type, scope)
 
   defp named(module, name, _, _) when {module, name} in [{:elixir, :keyword}, {Keyword, :t}],
@@ -220,7 +221,7 @@ defmodule Beamgate.Service.Runtime.Types do
   defp map(pairs, scope) do
     case for({:type, _, _, [{:atom, _, :__struct__}, module]} <- pairs, do: module) do
       [{:atom, _, module}] -> struct_rule(module)
-      [_] -> struct_rule(nil)
+      [_] -> unsupported(:struct)
       [] -> pairs |> Enum.flat_map(&entries(&1, scope)) |> plain_map()
     end
   end
@@ -233,7 +234,7 @@ defmodule Beamgate.Service.Runtime.Types do
     rule = rule(value, scope)
 
     Enum.map(keys, fn
-      {:atom, :__struct__, _} -> struct_rule(nil)
+      {:atom, :__struct__, _} -> unsupported(:struct)
       {:atom, atom, _} -> {atom, presence, rule}
       :any -> {{:string, 0}, rule}
       {:string, _} = string -> {string, rule}
@@ -256,12 +257,11 @@ defmodule Beamgate.Service.Runtime.Types do
     end
   end
 
-  @spec struct_rule(module() | nil) :: Cast.rule()
+  @spec struct_rule(module()) :: Cast.rule()
   defp struct_rule(Decimal), do: :decimal
   defp struct_rule(module) when module in @calendar, do: {:calendar, module}
+  defp struct_rule(module), do: unsupported(forgery("%#{inspect(module)}{}"))
 
-  defp struct_rule(module) do
-    name = if module, do: "%#{inspect(module)}{}", else: "a struct"
-    unsupported("a client could forge #{name}. Take its id, or a map of its fields")
-  end
+  @spec forgery(String.t()) :: String.t()
+  defp forgery(struct), do: "a client could forge #{struct}. Take its id, or a map of its fields"
 end
