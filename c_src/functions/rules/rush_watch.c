@@ -6,8 +6,12 @@
 
 #define RISEN 1.5                    /* the factor that counts as a rise */
 #define HABIT_US UINT64_C(600000000) /* the time after which a trouble is taken for the function's new nature */
+#define MEAN_PERIODS 8.0
+#define NOISE_US 50000.0
+#define PROPOSAL_MIN 2.0
+#define PROPOSAL_MAX 1000000.0
 
-enum { MEAN_PERIODS = 8, NOISE_US = 50000, TROUBLE_CALLS = 64, PROPOSAL_MIN = 2, PROPOSAL_MAX = 1000000 };
+enum { TROUBLE_CALLS = 64 };
 
 static double per_second(uint64_t count, uint64_t us)
 {
