@@ -87,6 +87,28 @@ static void idle_sockets_are_closed_but_not_with_1000(void **state)
     rig_stop(&r);
 }
 
+static void a_ping_counts_where_the_kernel_keeps_no_time(void **state)
+{
+    (void)state; /* P-081 */
+    struct rig r;
+    rig_init(&r);
+    r.socket.timeout_ms = 400000;
+    r.frozen_us = clock_now_us();
+    rig_start(&r);
+    int fd = ws_open(&r, V2);
+    pass_seconds(&r, 300);
+    ws_send(&r, fd, 0x89, "p", 1);
+    expect_frame(&r, fd, 0x8a, "p", 1);
+    pass_seconds(&r, 399);
+    assert_int_equal(r.metrics.value[METRIC_CLIENT_IDLE_CLOSED], 0);
+    pass_seconds(&r, 1);
+    expect_close(&r, fd, 1002);
+    close(fd);
+    r.frozen_us = 0;
+    WAIT_FOR(&r, edge_connections(r.edge) == 0);
+    rig_stop(&r);
+}
+
 static void peer_that_ignores_our_close_is_cut_off(void **state)
 {
     (void)state;
@@ -433,6 +455,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(silent_strangers_are_dropped),
         cmocka_unit_test(idle_sockets_are_closed_but_not_with_1000),
+        cmocka_unit_test(a_ping_counts_where_the_kernel_keeps_no_time),
         cmocka_unit_test(peer_that_ignores_our_close_is_cut_off),
         cmocka_unit_test(frames_for_a_stalled_reader_arrive_whole_and_in_order),
         cmocka_unit_test(reader_that_is_too_slow_is_closed_with_1008),
