@@ -98,8 +98,20 @@ defmodule Beamgate.Test.Http do
     ok!(:gen_tcp.recv(socket, String.to_integer(length)))
   end
 
+  defp read_body!(socket, %{"Content-Type": "application/json" <> _, "Transfer-Encoding": "chunked"}),
+    do: IO.iodata_to_binary(read_chunks!(socket))
+
   defp read_body!(_, %{"Content-Length": _}), do: nil
   defp read_body!(_, _), do: raise(ArgumentError, "this function is a stream. Read it with Beamgate.Test.stream/4")
+
+  @spec read_chunks!(:gen_tcp.socket()) :: iolist()
+  defp read_chunks!(socket) do
+    :ok = :inet.setopts(socket, packet: :line)
+    {size, _} = Integer.parse(ok!(:gen_tcp.recv(socket, 0)), 16)
+    :ok = :inet.setopts(socket, packet: :raw)
+    chunk = binary_part(ok!(:gen_tcp.recv(socket, size + byte_size("\r\n"))), 0, size)
+    if size == 0, do: [], else: [chunk | read_chunks!(socket)]
+  end
 
   @spec ok!({:ok, value} | {:error, term()}) :: value when value: term()
   defp ok!({:ok, value}), do: value

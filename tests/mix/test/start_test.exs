@@ -153,6 +153,13 @@ defmodule StartTest do
     assert {:ok, nil} = Task.await(holder, :infinity)
   end
 
+  test "the document for mix beamgate.types is read whole, also when it comes in chunks" do
+    start(for(n <- 1..100, do: fun("echo#{n}", :echo, @value)), config: [http_api: [openapi: [public: true]]])
+    text = Beamgate.Test.Http.openapi!()
+    assert byte_size(text) > 65_536
+    assert Enum.count(Map.keys(Beamgate.Test.Json.decode!(text)["paths"]), &(&1 =~ "echo")) == 100
+  end
+
   test "a request that closes its socket raises" do
     start([fun("echo", :echo, @value)], config: [requests: [max_depth: 4]])
 
