@@ -23,7 +23,8 @@ defmodule Beamgate.Service do
   ## Options of `@expose`
 
     * `:allow` - who may call: `:anyone`, `:any_authenticated`, `{:role, roles}`, `{:arg, name}` for the user whose id
-      is in that argument, or `{:callback, {module, function, args}}`. Required.
+      is in that argument, or `{:callback, {module, function, args}}`. Required. The callback's `request.args` has the
+      values that the function gets, with defaults and atoms.
     * `:request_type` - the name that clients use, in place of the function's.
     * `:max_bytes` - the size of string arguments, as in `[body: 100_000]`, in place of `requests.string_max_bytes`.
 
@@ -88,6 +89,7 @@ defmodule Beamgate.Service do
   def __after_compile__(env, beam) do
     description = Module.get_attribute(env.module, :beamgate_description)
     check_included!(description, env)
+    Definition.check_aliases!(description, beam)
 
     # What depends on an absent file is left to the next step.
     case Supporter.read_rules(env.module, description, beam) do

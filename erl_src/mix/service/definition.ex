@@ -5,6 +5,7 @@ defmodule Beamgate.Service.Definition do
   import Beamgate.Service.Options, only: [fail!: 2]
 
   alias Beamgate.Service.Options
+  alias Beamgate.Service.Runtime.Supporter
 
   @typedoc "One `def` or the like. `marks` has the options of each `@expose` before it."
   @type clause :: %{
@@ -13,14 +14,19 @@ defmodule Beamgate.Service.Definition do
           parameters: [Macro.t()],
           is_head: boolean(),
           marks: [term()],
+          env: Macro.Env.t(),
           file: String.t(),
           line: integer()
         }
   @type argument :: %{name: String.t(), type: Macro.t(), default: :none | {:ok, Macro.t()}}
-  @typedoc "`result` has the alternatives of the result, for a stream only those that are no stream."
+  @typedoc """
+  `result` has the alternatives of the result, for a stream only those that are no stream. Only a function with a
+  permission callback has `constant_defaults`.
+  """
   @type t :: %{
           function: {atom(), arity()},
           parameters: [argument() | :caller],
+          constant_defaults: %{String.t() => term()},
           result: [Macro.t()],
           item: :none | {:ok, Macro.t()},
           fields: map(),
@@ -36,6 +42,7 @@ defmodule Beamgate.Service.Definition do
       parameters: if(marks == [], do: parameters, else: Enum.map(parameters, &with_fixed_default(&1, env))),
       is_head: body == nil,
       marks: marks,
+      env: env,
       file: env.file,
       line: env.line
     }
@@ -48,6 +55,7 @@ defmodule Beamgate.Service.Definition do
       Macro.prewalk(default, fn
         {:@, _, [{name, _, context}]} when is_atom(context) -> Macro.escape(Module.get_attribute(env.module, name))
         {:__aliases__, _, _} = name -> Macro.expand(name, env)
+        {:-, _, [number]} when is_number(number) -> -number
         other -> other
       end)
 
@@ -76,7 +84,7 @@ defmodule Beamgate.Service.Definition do
   @doc "Raises if two of these functions have one name. Each has `:fields`, `:file` and `:line`."
   @spec check_names!([map()]) :: :ok
   def check_names!(all) do
-    with [again | _] <- all -- Enum.uniq_by(all, &Map.take(&1.fields, [:request_type, :version])) do
+    with [again | _] <- all -- Enum.uniq_by(all, &{&1.fields.request_type, Supporter.version(&1.fields)}) do
       text = "#{again.fields.request_type} is exposed twice. Give one of them another request_type: or version:"
       fail!(again, text)
     end
@@ -91,8 +99,17 @@ defmodule Beamgate.Service.Definition do
     parameters = for {type, index} <- Enum.with_index(types), do: parameter!(type, index, clauses, env)
     {items, others} = result |> alternatives() |> Enum.split_with(&(item(&1, env) != :none))
     fields = service.fields |> Map.merge(if items == [], do: %{}, else: %{response_type: :stream}) |> Map.merge(own)
-    check_arguments!(Enum.reject(parameters, &(&1 == :caller)), fields, marked)
-    read = %{function: marked.function, parameters: parameters, fields: fields, line: marked.line}
+    arguments = Enum.reject(parameters, &(&1 == :caller))
+    check_arguments!(arguments, fields, marked)
+    defaults = if fields[:permission_callback], do: constant_defaults!(arguments, marked), else: %{}
+
+    read = %{
+      function: marked.function,
+      parameters: parameters,
+      constant_defaults: defaults,
+      fields: fields,
+      line: marked.line
+    }
 
     case {fields[:response_type], items} do
       {:stream, [stream]} ->
@@ -123,7 +140,7 @@ defmodule Beamgate.Service.Definition do
     end
   end
 
-  @spec label(clause()) :: String.t()
+  @spec label(%{:function => {atom(), arity()}, optional(atom()) => term()}) :: String.t()
   defp label(%{function: {name, arity}}), do: "#{name}/#{arity}"
 
   ## The spec
@@ -137,11 +154,44 @@ defmodule Beamgate.Service.Definition do
           do: {types, result}
 
     case specs do
-      [spec] -> spec
+      [spec] -> without_aliases(spec, marked.env)
       [] -> fail!(marked, "#{label(marked)} is exposed, and needs a @spec with all its #{arity} arguments")
       _ -> fail!(marked, "#{label(marked)} is exposed, and has several @spec. Write one, with unions")
     end
   end
+
+  # The types are compiled again at the module's end, where an alias may have been bound again.
+  @spec without_aliases(Macro.t(), Macro.Env.t()) :: Macro.t()
+  defp without_aliases(types, env),
+    do: Macro.prewalk(types, &with({:__aliases__, _, _} <- &1, do: Macro.expand(&1, env)))
+
+  @doc """
+  Raises if a wrapper's argument names a module that its function's does not. The aliases are those of the `def`, since
+  Elixir does not tell those of a `@spec`.
+  """
+  @spec check_aliases!(map(), binary()) :: :ok
+  def check_aliases!(description, beam) do
+    for {:ok, specs} <- [Code.Typespec.fetch_specs(beam)],
+        exposed <- description.functions,
+        {{name, _}, [copy]} when name == exposed.wrapper <- specs,
+        {function, [spec]} when function == exposed.function <- specs,
+        argument_modules(copy) -- argument_modules(spec) != [] do
+      text = "an alias changes between #{label(exposed)} and its @spec. Put the @spec right before the def"
+      fail!(%{file: description.file, line: exposed.line}, text)
+    end
+
+    :ok
+  end
+
+  @spec argument_modules(tuple()) :: [module()]
+  defp argument_modules({:type, _, :fun, [arguments, _]}), do: Enum.uniq(modules(arguments))
+  defp argument_modules({:type, _, :bounded_fun, [fun, bounds]}), do: argument_modules(fun) ++ modules(bounds)
+
+  @spec modules(term()) :: [module()]
+  defp modules({:remote_type, _, [{:atom, _, module}, _, args]}), do: [module | modules(args)]
+  defp modules(form) when is_tuple(form), do: modules(Tuple.to_list(form))
+  defp modules(forms) when is_list(forms), do: Enum.flat_map(forms, &modules/1)
+  defp modules(_), do: []
 
   # A variable's type may use other variables, so there is a round for each.
   @spec without_variables(Macro.t()) :: Macro.t()
@@ -217,6 +267,23 @@ defmodule Beamgate.Service.Definition do
   defp names({:=, _, both}), do: Enum.flat_map(both, &names/1)
   defp names({name, _, context}) when is_atom(context), do: Enum.reject(["#{name}"], &String.starts_with?(&1, "_"))
   defp names(_), do: []
+
+  # A default that is computed for the callback, and again for the function, could differ.
+  @spec constant_defaults!([argument()], clause()) :: %{String.t() => term()}
+  defp constant_defaults!(arguments, marked) do
+    for %{name: name, default: {:ok, default}} <- arguments, into: %{} do
+      expanded = Macro.prewalk(default, &Macro.expand(&1, marked.env))
+
+      unless Macro.quoted_literal?(expanded) do
+        fail!(
+          marked,
+          "the callback judges the default of #{name}, which must be a constant. Compute it in the function"
+        )
+      end
+
+      {name, elem(Code.eval_quoted(expanded), 0)}
+    end
+  end
 
   @spec check_arguments!([argument()], map(), clause()) :: :ok
   defp check_arguments!(arguments, fields, marked) do

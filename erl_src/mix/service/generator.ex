@@ -15,7 +15,7 @@ defmodule Beamgate.Service.Generator do
   def generate(env, service, definitions) do
     home = Module.concat(env.module, Exposed)
     Enum.each(@runtime_sources, &copy(&1, home, env))
-    digest = digest(env.module)
+    digest = digest(env.module, definitions)
 
     description = %{
       name: service.name,
@@ -41,10 +41,11 @@ defmodule Beamgate.Service.Generator do
   end
 
   # The digest is part of the code, so that a module's checksum changes with its types.
-  @spec digest(module()) :: non_neg_integer()
-  defp digest(module) do
+  @spec digest(module(), [Definition.t()]) :: non_neg_integer()
+  defp digest(module, definitions) do
     types = for kind <- [:spec, :type, :typep, :opaque], {_, type, _} <- Module.get_attribute(module, kind), do: type
-    :erlang.phash2(Enum.map(types, &Macro.to_string/1), 4_294_967_296)
+    unaliased = for definition <- definitions, %{type: type} <- definition.parameters, do: type
+    :erlang.phash2(Enum.map(types ++ unaliased, &Macro.to_string/1), 4_294_967_296)
   end
 
   # Line 0 keeps a copy out of the project's test coverage.
@@ -69,6 +70,7 @@ defmodule Beamgate.Service.Generator do
       wrapper: wrapper_name(definition),
       types: types_name(definition),
       arguments: for(%{} = argument <- definition.parameters, do: {argument.name, default(argument.default)}),
+      constant_defaults: definition.constant_defaults,
       request_info: request_info?(definition),
       fields: definition.fields,
       line: definition.line

@@ -69,6 +69,10 @@ defmodule Beamgate.Service.Options do
   defp supporter?({module, function, args}), do: is_atom(module) and is_atom(function) and is_list(args)
   defp supporter?(module), do: is_atom(module)
 
+  @spec hook?(term()) :: boolean()
+  defp hook?({module, function}), do: hook?({module, function, []})
+  defp hook?(hook), do: hook == nil or (is_tuple(hook) and supporter?(hook))
+
   @spec name?(term()) :: boolean()
   defp name?(name), do: (is_binary(name) or is_atom(name)) and name not in ["", nil, true, false]
 
@@ -81,6 +85,11 @@ defmodule Beamgate.Service.Options do
       fail!(place, "node() is the compiler's node here. Leave out nodes:, or give it {module, function, args}")
     end
 
+    for {key, hook} <- Keyword.take(options, [:before_execute, :after_execute, :result_encoder]), not hook?(hook) do
+      fail!(place, "#{key}: takes {module, function} or {module, function, args}, not #{inspect(hook)}")
+    end
+
+    unless is_binary(options[:version] || ""), do: fail!(place, ~s(version: takes a string, such as "2.0.0"))
     Map.new(Keyword.take(options, @fields))
   end
 

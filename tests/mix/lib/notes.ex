@@ -14,6 +14,25 @@ defmodule Notes.Admin do
   def purge, do: :purged
 end
 
+# Its functions are looked at before they are called.
+defmodule Notes.Checked do
+  @moduledoc false
+  use Beamgate.Service, name: "checked"
+
+  @spec judged(integer(), :all | :own, %{at: DateTime.t(), price: Decimal.t()} | nil, DateTime.t(), integer()) :: :ok
+  @expose allow: {:callback, {__MODULE__, :allowed?, [1]}}
+  def judged(id, scope \\ :all, offer, since \\ ~U[2026-01-01 00:00:00Z], limit \\ -1) do
+    Shop.report({:got, %{"id" => id, "scope" => scope, "offer" => offer, "since" => since, "limit" => limit}})
+    :ok
+  end
+
+  def allowed?(request, forbidden), do: Shop.report({:judged, request.args}) && request.args["id"] !== forbidden
+
+  @spec later(Date.t(), at: Time.t()) :: term()
+  @expose allow: {:role, [:staff]}, response_type: :none, before_execute: {Shop, :before}
+  def later(day, options \\ []), do: Shop.report({:later, day, options})
+end
+
 defmodule Notes do
   @moduledoc false
   use Beamgate.Service, name: "notes", timeout: 60_000, include: [Notes.Admin, {__MODULE__, :by_hand, []}]

@@ -32,6 +32,10 @@ defmodule ServiceErrorsTest do
     {"@spec f(String.t() | nil) :: :ok\n@expose allow: {:arg, :a}\ndef f(a), do: a #", "without nil"},
     {"#{@spec1}\n#{@open}, max_bytes: [b: 9]\ndef f(a), do: a #", "b is none"},
     {"#{@spec1}\n#{@open}, max_bytes: 9\ndef f(a), do: a #", "as in max_bytes: [body"},
+    {"#{@spec1}\n@expose allow: {:callback, {M, :f, []}}\ndef f(a \\\\ System.os_time()), do: a #", "a constant"},
+    {"#{@spec1}\n#{@open}, before_execute: &Map.put/3\ndef f(a), do: a #", "takes {module, function}"},
+    {"#{@spec1}\n#{@open}, version: 2\ndef f(a), do: a #", "version: takes a string"},
+    {"#{@spec1}\n#{@open}\ndef f(a), do: a\n@spec f() :: 1\n#{@open}, version: \"0.0.0\"\ndef f, do: 1 #", "twice"},
     {"def get_config, do: [] #", "Rename yours"}
   ]
 
@@ -116,12 +120,32 @@ defmodule ServiceErrorsTest do
     end
   end
 
+  test "F-201: an alias means what it meant at the spec", %{folder: folder} do
+    compile_to(
+      folder,
+      "defmodule Open.T, do: @type(f :: :title)\ndefmodule Staff.T, do: @type(f :: :title | :password)"
+    )
+
+    spec = "alias Open.T\n@spec f(T.f()) :: atom\n"
+    function = "#{@open}\ndef f(field), do: field\n"
+    again = "alias Staff.T\ndef other, do: T\n"
+
+    for later <- [again, "defmodule T, do: @type(f :: :title | :password)"] do
+      module = List.last(compile_to(folder, source(~s(name: "m"), spec <> function <> later)))
+      assert module.exposed_f("title") == :title
+      assert {:error, {:invalid_argument, _, _}} = module.exposed_f("password")
+    end
+
+    error = catch_error(compile_to(folder, source(~s(name: "m"), spec <> again <> function)))
+    assert error.description =~ "an alias changes between f/1 and its @spec"
+  end
+
   test "F-200: a service with a fault offers nothing, and says where", %{folder: folder} do
     body = "@spec f(Later.t()) :: :ok\n#{@open}\ndef f(id), do: id"
     module = List.last(compile_to(folder, source(~s(name: "m"), body)))
-    assert module.get_config() == {:error, "the argument id of f/1: there is no module Later (lib/m.ex:5)"}
+    assert module.get_config() == {:error, "@expose: the argument id of f/1: there is no module Later (lib/m.ex:5)"}
     compile_to(folder, "defmodule Later, do: @type(t :: atom)")
-    assert {:error, "the argument id of f/1: no atom" <> _} = module.get_config()
+    assert {:error, "@expose: the argument id of f/1: no atom" <> _} = module.get_config()
     warning = ExUnit.CaptureIO.capture_io(:stderr, fn -> Beamgate.Service.__after_verify__(module) end)
     assert warning =~ ~r"offers nothing.*no atom.*lib/m.ex:5"s
 
@@ -137,6 +161,9 @@ defmodule ServiceErrorsTest do
 
     by_hand = ~s(name: "notes", include: [{Notes, :by_hand, []}])
     module = List.last(compile_to(folder, source(by_hand, String.replace(body, "purge_all", "echo"))))
-    assert {:error, "notes has echo twice" <> _} = module.get_config()
+    assert {:error, "@expose: notes has echo twice" <> _} = module.get_config()
+
+    module = List.last(compile_to(folder, source(~s(name: "m", include: [{String, :trim, ["secret"]}]), "")))
+    assert {:error, "String.trim has returned" <> _} = module.get_config()
   end
 end

@@ -31,6 +31,36 @@ defmodule ServiceTest do
     assert {:error, %{code: "permission_denied"}} = call("notes", "whoami", %{}, user: "mallory")
   end
 
+  test "F-207: a permission callback judges the values that the function gets" do
+    offer = %{at: "2026-03-01T10:00:00+02:00", price: "1E+1"}
+
+    for args <- [%{id: 2}, %{id: 2.0, scope: "own", offer: offer, since: offer.at, limit: 3.0}] do
+      assert {:ok, _} = call("checked", "judged", args, @ada)
+      assert_received {:judged, judged}
+      assert_received {:got, got}
+      assert judged === got
+    end
+
+    assert {:error, %{code: "permission_denied"}} = call("checked", "judged", %{id: 1.0}, @ada)
+    assert {:error, %{code: "permission_denied"}} = call("checked", "judged", %{id: 1.0, since: "x"}, @ada)
+    assert {:error, %{details: %{"since" => _}}} = call("checked", "judged", %{id: 2, since: "x"}, @ada)
+    refute_received {:got, _}
+  end
+
+  test "F-208: a :none call is refused, and not acknowledged, if its arguments do not fit" do
+    staff = [via: :http, user: "ada", roles: ["staff"]]
+
+    for {name, args} <- [{"day", %{day: "2026-02-30"}}, {"options", %{day: "2026-02-28", options: %{at: "25:00:00"}}}] do
+      assert {:error, %{status: 400, details: %{^name => _}}} = call("checked", "later", args, staff)
+      assert {:error, %{details: %{^name => _}}} = call("checked", "later", args, Keyword.delete(staff, :via))
+      assert {:error, %{status: 403}} = call("checked", "later", args, Keyword.delete(staff, :roles))
+    end
+
+    assert call("checked", "later", %{day: "2026-02-28"}, staff) == :ok
+    assert_received :before
+    assert_receive {:later, ~D[2026-02-28], []}, 60_000
+  end
+
   test "F-203: defaults are evaluated at each call, and null is no absence" do
     assert {:ok, "{:asc, 20, " <> first} = call("notes", "list", %{}, @ada)
     assert {:ok, "{:asc, 20, " <> second} = call("notes", "list", %{}, @ada)

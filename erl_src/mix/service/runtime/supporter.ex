@@ -3,7 +3,7 @@ defmodule Beamgate.Service.Runtime.Supporter do
   # Makes the FunConfigs of a module that uses Beamgate.Service, and keeps the rules for its arguments (F-200). Each
   # pull reads the types again, since another module's may have changed.
 
-  alias Beamgate.Service.Runtime.{Cast, Types}
+  alias Beamgate.Service.Runtime.{Cast, Precheck, Types}
 
   @typedoc "An exposed function, as the macro has described it. `types` names a tuple type with its arguments' types."
   @type exposed :: %{
@@ -11,12 +11,13 @@ defmodule Beamgate.Service.Runtime.Supporter do
           wrapper: atom(),
           types: atom(),
           arguments: [{String.t(), default()}],
+          constant_defaults: %{String.t() => term()},
           request_info: boolean(),
           fields: map(),
           line: integer()
         }
   @type default :: :none | :computed | {:literal, term()}
-  @type problem :: %{kind: :unsupported | :absent, file: String.t(), line: integer(), text: String.t()}
+  @type problem :: %{kind: :unsupported | :absent | :included, file: String.t(), line: integer(), text: String.t()}
   @typep rules :: [{String.t(), Cast.rule()}]
   @typep member :: module() | {module(), atom(), [term()]}
 
@@ -37,12 +38,24 @@ defmodule Beamgate.Service.Runtime.Supporter do
     hook_timeout: 5000
   }
   @lists %{string: :list_string, num: :list_num, map: :list_map, boolean: :list}
+  # The alternatives, apart from nil, that one of the gateway's types allows exactly.
+  @checked_by_gateway [
+    [:any],
+    [{:string, 0}],
+    [{:atom, true, true}, {:atom, false, false}],
+    [{:map, %{}, [{{:string, 0}, :any}]}]
+  ]
 
   @doc "Returns the FunConfigs of a module and of all that it includes, or none at all."
   @spec get_config(module()) :: {:ok, [map()]} | {:error, String.t()}
   def get_config(module) do
-    with {:error, problem} <- collect(module, members([module], [])), do: {:error, sentence(problem)}
+    with {:error, problem} <- collect(module, members([module], [])), do: {:error, mark(problem) <> sentence(problem)}
   end
+
+  # The gateway logs a text with this mark. What a hand-written supporter has returned may hold a secret.
+  @spec mark(problem()) :: String.t()
+  defp mark(%{kind: :included}), do: ""
+  defp mark(_), do: "@expose: "
 
   @doc "Does the same without hand-written supporters, which may need the running application."
   @spec exposed_configs(module()) :: {:ok, [map()]} | {:error, problem()}
@@ -75,7 +88,7 @@ defmodule Beamgate.Service.Runtime.Supporter do
   @spec sentence(problem()) :: String.t()
   defp sentence(problem), do: "#{problem.text} (#{problem.file}:#{problem.line})"
 
-  @spec problem(map(), integer(), Types.fault()) :: {:error, problem()}
+  @spec problem(map(), integer(), Types.fault() | {:included, String.t()}) :: {:error, problem()}
   defp problem(description, line, {kind, text}),
     do: {:error, %{kind: kind, file: description.file, line: line, text: text}}
 
@@ -113,7 +126,7 @@ defmodule Beamgate.Service.Runtime.Supporter do
 
     with {:ok, lists} <- map_all(members, &member_configs(&1, service)) do
       configs = Enum.concat(lists)
-      names = for config <- configs, do: {Map.get(config, :request_type), Map.get(config, :version)}
+      names = for config <- configs, do: {Map.get(config, :request_type), version(config)}
 
       case names -- Enum.uniq(names) do
         [] ->
@@ -125,11 +138,18 @@ defmodule Beamgate.Service.Runtime.Supporter do
     end
   end
 
+  @doc "Returns the version among these fields as the gateway reads it (F-046)."
+  @spec version(map()) :: term()
+  def version(fields), do: with(none when none in ["", "0.0.0"] <- Map.get(fields, :version), do: nil)
+
   @spec member_configs(member(), map()) :: {:ok, [map()]} | {:error, problem()}
   defp member_configs({module, function, args}, service) do
     case apply(module, function, args) do
-      {:ok, configs} when is_list(configs) -> {:ok, configs}
-      other -> problem(service, "#{inspect(module)}.#{function} has returned #{inspect(other)}")
+      {:ok, configs} when is_list(configs) ->
+        {:ok, configs}
+
+      other ->
+        problem(service, service.line, {:included, "#{inspect(module)}.#{function} has returned #{inspect(other)}"})
     end
   end
 
@@ -213,7 +233,7 @@ defmodule Beamgate.Service.Runtime.Supporter do
 
     types =
       for {{name, default}, {_, rule}} <- Enum.zip(exposed.arguments, rules),
-          do: {name, arg_spec(rule, default, max_bytes[name])}
+          do: {name, arg_spec(as_sent(rule, fields), default, max_bytes[name])}
 
     @fun_config
     |> Map.merge(if fields[:response_type] == :stream, do: %{timeout: :infinity}, else: %{})
@@ -225,7 +245,35 @@ defmodule Beamgate.Service.Runtime.Supporter do
       arg_orders: if(types != [], do: Enum.map(types, &elem(&1, 0))),
       request_info: exposed.request_info
     })
+    |> with_permission_precheck(module, exposed.wrapper)
+    |> with_none_precheck(module, exposed.wrapper, rules)
   end
+
+  @spec with_permission_precheck(map(), module(), atom()) :: map()
+  defp with_permission_precheck(%{permission_callback: nil} = config, _, _), do: config
+
+  defp with_permission_precheck(config, module, wrapper),
+    do: %{config | permission_callback: {Precheck, :allowed?, [module, wrapper, config.permission_callback]}}
+
+  @spec with_none_precheck(map(), module(), atom(), rules()) :: map()
+  defp with_none_precheck(config, module, wrapper, rules) do
+    if config.response_type == :none and not Enum.all?(rules, &gateway_checks_all?(elem(&1, 1))),
+      do: %{config | before_execute: {Precheck, :before_execute, [module, wrapper, config.before_execute]}},
+      else: config
+  end
+
+  @spec gateway_checks_all?(Cast.rule()) :: boolean()
+  defp gateway_checks_all?(rule), do: List.delete(Cast.alternatives(rule), {:atom, nil, nil}) in @checked_by_gateway
+
+  # With a callback, the gateway reads no time itself: it might accept a text that the callback has not got as a time.
+  @spec as_sent(Cast.rule(), map()) :: Cast.rule()
+  defp as_sent(rule, %{permission_callback: _}) do
+    if gateway_type(rule) in [:datetime, :naive_datetime],
+      do: {:union, [{:string, 0} | Cast.alternatives(rule)]},
+      else: rule
+  end
+
+  defp as_sent(rule, _), do: rule
 
   @spec arg_spec(Cast.rule(), default(), pos_integer() | nil) :: atom() | keyword()
   defp arg_spec(rule, default, max_bytes) do
