@@ -235,7 +235,8 @@ static void round_failed(struct pulled_service *s)
     enum log_level level = !is_expected && (s->failures & (s->failures - 1)) == 0 ? LOG_WARNING : LOG_DEBUG;
     log_write(level, "config", "functions not pulled",
                 "service=%s reason=%s failures=%u kept=%zu retry_in_ms=%llu hint=\"%s\"", log_text(s->config.service),
-                log_text(slice_str(s->logged_error)), s->failures, config_db_source_count(s->o->store->db, s->config.service),
+                log_long_text(slice_str(s->logged_error)), s->failures,
+                config_db_source_count(s->o->store->db, s->config.service),
                 (unsigned long long)(pulled_service_next_us(s) - s->o->timers->now_us) / 1000, pull_hint(s));
     log_debug("config", "why functions were not pulled", "service=%s reason=%s", log_text(s->config.service),
               log_long_text(slice_str(s->error)));
@@ -327,7 +328,7 @@ void pull_end(struct node_pull *p, enum pull_result result)
         s->pulled_at_us = s->o->timers->now_us;
     } else if (p->retries + 1 == YOUNG_TRIES && s->failures == 0 && s->answered) {
         log_warning("config", "one node's functions not pulled", "service=%s reason=%s hint=\"%s\"",
-                    log_text(s->config.service), log_text(slice_str(s->logged_error)), pull_hint(s));
+                    log_text(s->config.service), log_long_text(slice_str(s->logged_error)), pull_hint(s));
     }
     if (p->has_answered && p->new_version.len > 0) {
         p->has_changed = p->has_changed || !slice_eq(buf_slice(&p->version), buf_slice(&p->new_version));

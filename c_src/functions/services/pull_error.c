@@ -1,6 +1,10 @@
 /* pull_error.c: says in words why a node could not be pulled from. */
 #include "config_pull.h"
 
+#include "base/text.h"
+
+#include <stdio.h>
+
 void pull_inspect_outcome(enum term_shown how, enum call_outcome outcome, struct slice value, struct buf *out)
 {
     static const char *const constant[] = {
@@ -18,9 +22,22 @@ void pull_inspect_outcome(enum term_shown how, enum call_outcome outcome, struct
         buf_putc(out, '}');
 }
 
+/* Reads {error, Text} if Beamgate.Service has written the text, which names code and holds no secret (F-200). */
+static bool read_expose_fault(struct slice value, struct slice *text)
+{
+    struct term_reader r = term_reader(value);
+    return term_read_tagged_of(&r, "error", 2) && term_read_binary(&r, text) == BG_OK &&
+           slice_begins(*text, SLICE_LIT("@expose: "));
+}
+
 static void put_error(const struct node_pull *p, const char *what, enum term_shown how, struct slice value,
                       char error[PULL_ERROR_MAX])
 {
+    struct slice text;
+    if (p->s->error_kind == CALL_RETURN && value.len > 0 && read_expose_fault(value, &text)) {
+        snprintf(error, PULL_ERROR_MAX, "%.*s: %.*s", (int)p->node.len, p->node.ptr, (int)text.len, text.ptr);
+        return;
+    }
     struct buf b;
     buf_init(&b, PULL_ERROR_MAX - 1);
     buf_printf(&b, "%.*s: %s", (int)p->node.len, p->node.ptr, what);

@@ -908,6 +908,20 @@ static void a_pull_that_did_not_leave_is_not_blamed_on_the_node(void **state)
     assert_non_null(strstr(log_caught(), "the call did not reach the node: the link was lost"));
 }
 
+/* F-200 */
+static void only_the_text_of_an_expose_fault_is_shown(void **state)
+{
+    struct fixture *f = *state;
+    f->up = "a@h";
+    add_service(f, "user", false, "a@h", NULL);
+    run_ms(f, 0);
+    end_call(f, "a@h", CONFIGS, CALL_RETURN, "{:error, \"password\"}");
+    assert_string_equal(status(f).last_error, "a@h: unexpected result: {:error, _}");
+    run_ms(f, 500);
+    end_call(f, "a@h", CONFIGS, CALL_RETURN, "{:error, \"@expose: Add strip_beams\"}");
+    assert_string_equal(status(f).last_error, "a@h: @expose: Add strip_beams");
+}
+
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, teardown)
 
 /* E-034: clients are told to try again while a service may still be starting, not for ever when its module is misspelt. */
@@ -937,6 +951,7 @@ int main(void)
         TEST(same_version_is_skipped),
         TEST(version_that_nobody_tells_means_a_full_pull),
         TEST(a_regular_round_asks_one_node_of_a_release),
+        TEST(only_the_text_of_an_expose_fault_is_shown),
         TEST(failed_rounds_back_off_and_keep_the_functions),
         TEST(node_that_has_just_booted_is_asked_again_soon),
         TEST(what_another_node_still_offers_stays),
