@@ -171,8 +171,12 @@ defmodule Beamgate.Service.Definition do
   """
   @spec check_aliases!(map(), binary()) :: :ok
   def check_aliases!(description, beam) do
-    for {:ok, specs} <- [Code.Typespec.fetch_specs(beam)],
-        exposed <- description.functions,
+    specs =
+      for {:ok, {_, [abstract_code: {_, forms}]}} <- [:beam_lib.chunks(beam, [:abstract_code])],
+          {:attribute, _, :spec, spec} <- forms,
+          do: spec
+
+    for exposed <- description.functions,
         {{name, _}, [copy]} when name == exposed.wrapper <- specs,
         {function, [spec]} when function == exposed.function <- specs,
         argument_modules(copy) -- argument_modules(spec) != [] do
