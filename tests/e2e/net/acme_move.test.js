@@ -14,7 +14,7 @@ const { RELEASES } = require("../support/releases");
 const { lacking } = require("../support/servers");
 
 const skip = lacking("pebble") || enterNamespaces();
-const [SITE, WWW, OLD] = ["example.com", "www.example.com", "old.example.com"];
+const [SITE, WWW, OLD, NEW] = ["example.com", "www.example.com", "old.example.com", "new.example.com"];
 const STAGING = "https://acme-staging-v02.api.letsencrypt.org/directory";
 const LAST_RELEASE = RELEASES.find(({ version }) => version === "0.8.0");
 const RENEWAL_MS = 180000;
@@ -122,6 +122,26 @@ describe("a live site", { skip }, () => {
     await site.upgrade(acme(staging, [SITE, WWW, OLD]));
     await visits.finish();
     assert.deepEqual([staging.issued(), first.issued(), visits.serials.size], [1, 1, 2]);
+  });
+
+  it("keeps its visitors through another authority, a name without DNS, one that dies, and renewals", async (t) => {
+    const [first, second] = [await startPebble(run), await startPebble(run, { lifetimeS: 80 })];
+    const site = await startSite(t, [first, second]);
+    const visits = keepVisiting(t, first, [SITE, WWW, OLD]);
+    await site.upgrade(besideFiles(first));
+    await visits.see(2);
+    await setDns(NEW, false);
+    await site.upgrade(acme(second, [SITE, WWW, OLD, NEW]));
+    await visits.see(3);
+    await setDns(OLD, false);
+    await site.finds(/no valid certificate for new.example.com/);
+    await visits.see(4);
+    assert.match((await site.name(OLD)).reason, /cannot validate old.example.com/);
+    await visits.see(6);
+    await visits.finish();
+    assert.deepEqual([first.issued(), second.issued()], [1, 4]);
+    assert.equal((await site.ctl("health")).code, 0);
+    assert.doesNotMatch(site.log(), /has expired/);
   });
 
   it("moves by an upgrade from 0.8.0, which serves and renews again", { skip: LAST_RELEASE.skip }, async (t) => {
