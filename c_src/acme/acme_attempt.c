@@ -106,21 +106,29 @@ static bool has_failed_names(const struct acme_attempt *a)
     return false;
 }
 
-/* Names that have failed together get the same time, so that they are tried together. */
+/* Names that have failed together get the same time, so that they are tried together. Their pause begins after
+ * Retry-After, so that the other names get their turn. */
 static void end(struct acme_attempt *a, enum order_fate fate)
 {
     for (uint32_t i = 0; i < a->target.hosts_count; i++)
         if (a->has_failed[i])
-            a->names[i]->failed_at[0] = a->now;
+            a->names[i]->failed_at[0] = a->now + a->state->attempts.retry_after_s;
     if (fate == DROP_ORDER)
         a->state->order = (struct acme_order){0};
     a->step = (struct acme_step){.save = true};
 }
 
-/* The authority has done its part, whatever it has said of the names. */
+/* The authority has done its part, whatever it has said of the names. Its Retry-After still holds for all. */
 static void finish(struct acme_attempt *a)
 {
-    a->state->attempts = (struct acme_attempts){0};
+    struct acme_attempts *attempts = &a->state->attempts;
+    int64_t retry_after_s = attempts->retry_after_s;
+    *attempts = (struct acme_attempts){0};
+    if (retry_after_s) {
+        memcpy(attempts->target, a->state->target, sizeof(attempts->target));
+        attempts->last_at = a->now;
+        attempts->retry_after_s = retry_after_s;
+    }
     end(a, DROP_ORDER);
 }
 
@@ -152,11 +160,21 @@ static void fail_name(struct acme_attempt *a, uint32_t place, const char *what, 
     a->has_failed[place] = true;
 }
 
-/* A refusal that concerns some names is theirs alone. */
-static void refuse_order(struct acme_attempt *a, enum order_fate fate, const char *what, const json_t *problem)
+static bool concerns_new_name(const struct acme_attempt *a, const json_t *problem)
 {
     for (uint32_t i = 0; i < a->target.hosts_count; i++)
-        if (acme_problem_concerns(problem, a->hosts[i]))
+        if (!a->names[i]->is_certified && acme_problem_concerns(problem, a->hosts[i]))
+            return true;
+    return false;
+}
+
+/* A refusal that concerns some names is theirs alone. A domain's limit spares renewals, so it is first the new names'.
+ */
+static void refuse_order(struct acme_attempt *a, enum order_fate fate, const char *what, const json_t *problem)
+{
+    bool spares_certified = !a->is_trial && acme_problem_is_certificate_limit(problem) && concerns_new_name(a, problem);
+    for (uint32_t i = 0; i < a->target.hosts_count; i++)
+        if (acme_problem_concerns(problem, a->hosts[i]) && !(spares_certified && a->names[i]->is_certified))
             fail_name(a, i, what, problem);
     if (has_failed_names(a))
         finish(a);
@@ -433,7 +451,6 @@ static void on_success(struct acme_attempt *a, const struct acme_answer *answer,
     }
 }
 
-/* A limit with Retry-After holds for all names, although its text may name a domain. */
 static void give_up(struct acme_attempt *a, const struct acme_answer *answer, const json_t *problem,
                     enum order_fate fate)
 {
@@ -442,7 +459,7 @@ static void give_up(struct acme_attempt *a, const struct acme_answer *answer, co
     (void)snprintf(what, sizeof(what), "the authority answers %u", answer->status);
     a->state->attempts.retry_after_s =
         answer->retry_after_s < RETRY_AFTER_MAX_S ? (int64_t)answer->retry_after_s : RETRY_AFTER_MAX_S;
-    if (sends_names && answer->status / 100 == 4 && !answer->retry_after_s)
+    if (sends_names && answer->status / 100 == 4)
         refuse_order(a, fate, what, problem);
     else
         fail_with(a, fate, what, problem);

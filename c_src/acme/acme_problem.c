@@ -68,12 +68,26 @@ static bool mentions(const char *text, const char *host)
     return false;
 }
 
+bool acme_problem_is_certificate_limit(const json_t *problem)
+{
+    return acme_problem_is(problem, "rateLimited") && strstr(acme_text_of(problem, "detail"), "too many certificates");
+}
+
+static bool mentions_domain_of(const char *text, const char *host)
+{
+    for (const char *dot = strchr(host, '.'); dot && strchr(dot + 1, '.'); dot = strchr(dot + 1, '.'))
+        if (mentions(text, dot + 1))
+            return true;
+    return false;
+}
+
 /* Let's Encrypt sends subproblems only if several names are refused. */
 bool acme_problem_concerns(const json_t *problem, const char *host)
 {
     if (subject_of(first_subproblem(problem))[0])
         return subproblem_of(problem, host) != NULL;
-    return mentions(acme_text_of(problem, "detail"), host);
+    const char *detail = acme_text_of(problem, "detail");
+    return mentions(detail, host) || (acme_problem_is_certificate_limit(problem) && mentions_domain_of(detail, host));
 }
 
 void acme_problem_describe(const json_t *problem, const char *what, const char *host, char *text, size_t size)

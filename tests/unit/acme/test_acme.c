@@ -18,6 +18,7 @@ static int64_t clock_ahead_s;
 /* The answer that the authority gives to a URL in place of the right one. */
 static struct {
     const char *url;
+    const char *name; /* the name that an attempt must have to meet the fault, or NULL */
     unsigned times;
     struct acme_answer answer;
 } fault;
@@ -47,6 +48,7 @@ static int reset(void **state)
 static void set_fault(const char *url, unsigned status, const char *body)
 {
     fault.url = url;
+    fault.name = NULL;
     fault.times = UINT32_MAX;
     fault.answer = (struct acme_answer){.status = status, .body = slice_str(body)};
 }
@@ -62,13 +64,16 @@ static void attempt(unsigned kill_after)
     if (!plan.names_count)
         plan = acme_schedule_next(&memory, plan.at);
     struct acme_attempt *a = acme_attempt_new(&memory, target.url, &plan, now);
+    bool meets_fault = !fault.name;
+    for (uint32_t i = 0; !meets_fault && i < plan.names_count; i++)
+        meets_fault = strcmp(memory.names[plan.names[i]].host, fault.name) == 0;
     for (unsigned sent = 0; sent < kill_after; sent++) {
         const struct acme_step *step = acme_attempt_step(a);
         if (step->save)
             disk = memory;
         if (!step->url)
             break;
-        bool fails = fault.times && strcmp(step->url, fault.url) == 0;
+        bool fails = meets_fault && fault.times && strcmp(step->url, fault.url) == 0;
         fault.times -= fails;
         const struct acme_answer answer = fails ? fault.answer : fake_answer(&ca, step, &disk);
         acme_attempt_answer(a, &answer, now);
@@ -386,7 +391,9 @@ static void a_refused_order_fails_the_names_that_it_concerns(void **state)
         {429, 0, PROBLEM("rateLimited", "prevented from requesting certificates for n1.test."), {false, true}},
         {400, 0, "{\"detail\":\"n0.test\",\"subproblems\":[{\"identifier\":{\"value\":\"n1.test\"}}]}", {false, true}},
         {400, 0, PROBLEM("malformed", "www.n1.test, n1.test.org and an1.test"), {false, false}},
-        {429, 60, PROBLEM("rateLimited", "too many certificates for n1.test"), {false, false}},
+        {429, 60, PROBLEM("rateLimited", "too many certificates for n1.test"), {false, true}},
+        {429, 60, PROBLEM("rateLimited", "too many new orders from this account"), {false, false}},
+        {503, 60, PROBLEM("serverInternal", "no answer for n1.test"), {false, false}},
     };
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
         reset(state);
@@ -397,8 +404,40 @@ static void a_refused_order_fails_the_names_that_it_concerns(void **state)
         pass(0, NO_KILL);
         assert_int_equal(acme_name_is_failing(&disk.names[0]), cases[i].is_failing[0]);
         assert_int_equal(acme_name_is_failing(&disk.names[1]), cases[i].is_failing[1]);
-        assert_int_equal(disk.names[0].is_certified, cases[i].is_failing[1]);
+        assert_int_equal(disk.names[0].is_certified, cases[i].is_failing[1] && !cases[i].retry_after_s);
     }
+}
+
+/* The limit is that of n1.test, and refuses each order with the third name. The second one has no DNS for a while. */
+static void the_limit_of_a_domain_holds_up_only_its_new_name(void **state)
+{
+    static char listed[][16] = {"n0.n1.test", "n1.test.org", "n0.new.n1.test"};
+    char *const names[] = {listed[0], listed[1], listed[2]};
+    (void)state;
+    list_names(1, 1);
+    target = (struct acme_target){fake_target.url, names, 2};
+    acme_schedule_set_target(&disk, &target);
+    pass(0, NO_KILL);
+    target.hosts_count = 3;
+    acme_schedule_set_target(&disk, &target);
+    set_fault(CA "new-order", 429, PROBLEM("rateLimited", "too many certificates already issued for \\\"n1.test\\\""));
+    fault.answer.retry_after_s = DAY;
+    fault.name = listed[2];
+    pass(0, NO_KILL);
+    assert_false(acme_name_is_failing(&disk.names[0]));
+    assert_has(disk.names[2].reason, "too many certificates");
+    acme_schedule_hurry(&disk);
+    assert_int_equal(due_in(&target), DAY);
+
+    pass(62 * DAY, NO_KILL);
+    assert_int_equal(ca.issued, 2);
+    dead_from = 3;
+    pass(3 * DAY, NO_KILL);
+    assert_true(disk.names[0].is_certified && disk.names[1].is_certified && !disk.names[2].is_certified);
+    fault.times = 0;
+    pass(3 * DAY, NO_KILL);
+    assert_string_equal(disk.certificate.target, disk.target);
+    assert_int_equal(ca.issued, 4);
 }
 
 static void the_pause_of_release_0_8_holds_and_its_failures_count(void **state)
@@ -507,6 +546,7 @@ int main(void)
         cmocka_unit_test_setup(neither_an_operator_nor_crashes_exceed_the_limits, reset),
         cmocka_unit_test_setup(a_hundred_names_that_fail_share_their_orders, reset),
         cmocka_unit_test_setup(a_refused_order_fails_the_names_that_it_concerns, reset),
+        cmocka_unit_test_setup(the_limit_of_a_domain_holds_up_only_its_new_name, reset),
         cmocka_unit_test_setup(the_pause_of_release_0_8_holds_and_its_failures_count, reset),
         cmocka_unit_test_setup(the_store_keeps_format_1_for_one_process, reset),
     };
