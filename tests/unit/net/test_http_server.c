@@ -8,6 +8,7 @@
 #include <sys/socket.h>
 
 #include "net/http_server.h"
+#include "system/system.h"
 
 #define GET "GET / HTTP/1.1\r\nHost: x\r\n\r\n"
 #define POST(headers) "POST / HTTP/1.1\r\nHost: x\r\n" headers "\r\n"
@@ -334,7 +335,8 @@ static void a_held_request_costs_one_recv_and_one_send(void **state)
         assert_null(strstr(heard(), "content-length"));
         buf_reset(&w.got);
     }
-    assert_int_equal(w.calls, 20);
+    /* The portable forms also peek for the end of the stream. */
+    assert_int_equal(w.calls, this_system.has_workers ? 20 : 30);
 }
 
 static void pipelined_requests_wait_for_the_answer_in_front(void **state)
