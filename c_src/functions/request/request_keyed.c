@@ -68,18 +68,17 @@ static const struct offer_service *service_with_lead(const struct request *r)
     return s && (has_one_node || s->is_mixed) ? s : NULL;
 }
 
-bool keyed_may_have_unknown_lead(const struct request *r)
+bool keyed_awaits_lead(const struct request *r)
 {
     const struct offer_service *s = service_with_lead(r);
     const struct offer_query q = request_query(r);
     return s && unknown_node_may_lead(&r->gw->unknown, s, &q);
 }
 
-void keyed_look_for_lead_slowly(const struct request *r)
+bool keyed_look_for_lead_slowly(const struct request *r)
 {
     const struct offer_service *s = service_with_lead(r);
-    if (s)
-        unknown_nodes_look_for_service(&r->gw->unknown, s);
+    return s && unknown_nodes_look_for_service(&r->gw->unknown, s);
 }
 
 void keyed_look_for_nodes(const struct request *r, const struct fun_config *fc)

@@ -13,24 +13,18 @@ struct node_list *keyed_with_unlisted(const struct request *r, const struct fun_
 /* Begins the waits and dials that the request's nodes need before they are ordered by the FunConfig's mode. */
 void keyed_look_for_nodes(const struct request *r, const struct fun_config *fc);
 /* Does the work of keyed_look_for_lead(). */
-void keyed_look_for_lead_slowly(const struct request *r);
+bool keyed_look_for_lead_slowly(const struct request *r);
 
-/* Begins the waits and dials that keyed_awaits_lead() relies on. */
-static inline void keyed_look_for_lead(const struct request *r)
+/* Begins the waits and dials that keyed_awaits_lead() relies on. Returns false if they leave no node unknown, so that
+ * there is no need to ask it. */
+static inline bool keyed_look_for_lead(const struct request *r)
 {
     unknown_nodes_read_reports(&r->gw->unknown);
-    if (unknown_nodes_may_exist(&r->gw->unknown))
-        keyed_look_for_lead_slowly(r);
+    return unknown_nodes_may_exist(&r->gw->unknown) && keyed_look_for_lead_slowly(r);
 }
-
-/* Does the work of keyed_awaits_lead(). */
-bool keyed_may_have_unknown_lead(const struct request *r);
 
 /* Returns whether the one node of [node()], or the release that keeps the keys, may be that of an unknown node. */
-static inline bool keyed_awaits_lead(const struct request *r)
-{
-    return unknown_nodes_may_exist(&r->gw->unknown) && keyed_may_have_unknown_lead(r);
-}
+bool keyed_awaits_lead(const struct request *r);
 
 /* Lets the request wait for its unknown nodes, and returns true; request.go_on follows. After its deadline, sets the
  * refusal and returns false. */

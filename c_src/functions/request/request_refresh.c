@@ -119,11 +119,8 @@ bool choice_refresh(struct request *r)
     const struct node_key *key = &r->route.key;
     bool is_retry = r->tries.may_have_run || (r->tries.round > 0 && !key->keeps_state);
     bool has_other_mode = key->mode != r->fc->choose_node_mode; /* of a hook, or of another release */
-    if (!r->tries.may_have_run) {
-        keyed_look_for_lead(r);
-        if (keyed_awaits_lead(r))
-            return false;
-    }
+    if (!r->tries.may_have_run && keyed_look_for_lead(r) && keyed_awaits_lead(r))
+        return false;
     if (!is_retry && !has_other_mode && !r->balancing.is_probe)
         return order_anew(r);
     route_prefer_ready(&r->route, r->fc, &r->gw->o.call);

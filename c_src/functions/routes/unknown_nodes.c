@@ -369,14 +369,17 @@ static bool act(struct unknown_nodes *u, struct slice node, enum link_action act
 }
 
 /* Each action leads to a later state of the wait, so the loop ends. */
-void unknown_nodes_look_for(struct unknown_nodes *u, const struct offer_service *s, const struct slice *nodes,
+bool unknown_nodes_look_for(struct unknown_nodes *u, const struct offer_service *s, const struct slice *nodes,
                             uint32_t count)
 {
+    bool has_unknown = false;
     for (uint32_t i = 0; i < count; i++) {
-        enum link_action action = decide(u, s, nodes[i]).action;
-        while (action != LINK_ACTION_NONE && act(u, nodes[i], action))
-            action = decide(u, s, nodes[i]).action;
+        struct key_wait wait = decide(u, s, nodes[i]);
+        while (wait.action != LINK_ACTION_NONE && act(u, nodes[i], wait.action))
+            wait = decide(u, s, nodes[i]);
+        has_unknown = has_unknown || wait.reason != KEY_WAIT_NONE;
     }
+    return has_unknown;
 }
 
 /* ---- what siblings have reported ---- */
@@ -425,12 +428,12 @@ static struct node_list *named_for(const struct unknown_nodes *u, const struct o
     return node_join_end(&named);
 }
 
-void unknown_nodes_look_for_service(struct unknown_nodes *u, const struct offer_service *s)
+bool unknown_nodes_look_for_service(struct unknown_nodes *u, const struct offer_service *s)
 {
     struct node_list *nodes = named_for(u, s);
-    if (nodes)
-        unknown_nodes_look_for(u, s, nodes->name, nodes->count);
+    bool has_unknown = nodes && unknown_nodes_look_for(u, s, nodes->name, nodes->count);
     node_list_unref(nodes);
+    return has_unknown;
 }
 
 struct node_list *unknown_nodes_of(const struct unknown_nodes *u, const struct offer_service *s)

@@ -64,11 +64,11 @@ static inline void unknown_nodes_read_reports(struct unknown_nodes *u)
 }
 
 /* Does for each node what key_wait_decide() asks. s is the service that lists the nodes, or NULL for a FunConfig of no
- * offer. */
-void unknown_nodes_look_for(struct unknown_nodes *u, const struct offer_service *s, const struct slice *nodes,
+ * offer. Returns whether one of the nodes is still unknown. */
+bool unknown_nodes_look_for(struct unknown_nodes *u, const struct offer_service *s, const struct slice *nodes,
                             uint32_t count);
-/* Does what key_wait_decide() asks for each node that is named for the service. */
-void unknown_nodes_look_for_service(struct unknown_nodes *u, const struct offer_service *s);
+/* Does and returns the same for the nodes that are named for the service. */
+bool unknown_nodes_look_for_service(struct unknown_nodes *u, const struct offer_service *s);
 
 /* ---- asking: these functions only read ---- */
 
