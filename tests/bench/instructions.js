@@ -1,10 +1,10 @@
-// `make bench ONLY=instructions`: the gateway's instructions for a call, by callgrind, beside release 0.8.0. BEFORE names
-// another program with the same optimisation. CASES="busy bound" chooses cases. With E2E_KEEP=1 the profiles stay.
+// `make bench ONLY=instructions`: the gateway's instructions for a call, by callgrind. CASES="busy bound" chooses
+// cases. BEFORE names release 0.8.0, built with the same optimisation. With E2E_KEEP=1 the profiles stay.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
 const fs = require("node:fs");
-const { setImmediate } = require("node:timers/promises");
+const { setImmediate, setTimeout } = require("node:timers/promises");
 const { promisify } = require("node:util");
 const { Conn } = require("../e2e/client");
 const { BINARY, ctl, eventually } = require("../e2e/harness");
@@ -12,6 +12,7 @@ const rig = require("./call_rig");
 const { startNodes } = require("./many_nodes");
 
 const [CLIENTS, CALLS_EACH, WRITERS, PATIENCE_MS] = [64, 100, 100, 120000];
+const SETTLING_MS = 6000; // For 5 s after a node's link or first offer, each call looks for unknown nodes (E-171).
 const times = (count, fn) => Promise.all(Array.from({ length: count }, (_, i) => fn(i)));
 const connect = (gateway, count) =>
   times(count, async (i) => (await Conn.open(gateway, `user_id=u${i}&vsn=2.0.0`)).join());
@@ -24,11 +25,18 @@ const pulling = (nodes, name, count) => (text) =>
     .replace("args: [5]", `args: [${count}]`);
 
 // Runs a gateway under callgrind, which counts only while `work` runs. `prepare` resolves with that function.
-async function count({ run, pair, binary }, edit, prepare) {
+async function count({ run, pair, binary, service }, edit, prepare) {
   const name = `counted${run.children.length}x`;
   const file = `${run.dir}/${name}.out`;
   const via = ["valgrind", "-q", "--tool=callgrind", "--instr-atstart=no", `--callgrind-out-file=${file}`];
-  const gateway = await rig.startBeamgate(run, pair, name, edit, binary, via);
+  via.push("--toggle-collect=on_second", "--collect-atstart=yes"); // These chores grow with the time, not the calls.
+  // On a busy machine, the gateway's first dial can time out under callgrind.
+  const isLinked = async () => (await service.run(`Node.connect(:"${name}@127.0.0.1")`)) === "true";
+  const [gateway] = await Promise.all([
+    rig.startBeamgate(run, pair, name, edit, binary, via),
+    eventually(isLinked, "the service has a link to the gateway", PATIENCE_MS),
+  ]);
+  await setTimeout(SETTLING_MS);
   const work = await prepare(gateway);
   await control(gateway, "-i", "on");
   await work();
@@ -113,40 +121,37 @@ async function countWaitingCall(bench, calls) {
   return all / calls;
 }
 
-// A case resolves with its rows: a name and a figure each.
+// A case resolves with its rows: a name, a figure, and its budget if it has one.
 const CASES = {
   async busy(bench) {
-    let least = Infinity; // What else the gateway does in a round only adds to it.
-    for (let round = 0; round < 3; round++) least = Math.min(least, await countSyncCall(bench, undefined, "echo"));
-    return [["a busy call", least]];
+    const binary = process.env.BEFORE || rig.buildRelease("0.8.0");
+    assert.ok(binary, "the case busy needs a git clone, or release 0.8.0 in BEFORE");
+    const old = await countSyncCall({ ...bench, binary }, undefined, "echo");
+    const now = await countSyncCall(bench, undefined, "echo");
+    return [["a busy call", now], ["÷ 0.8.0", now / old, 1.01]];
   },
   async bound(bench) {
     const names = Array.from({ length: 30 }, (_, i) => `spread_${i + 1}@127.0.0.1`);
-    bench.run.spread ??= await startNodes(bench.run, bench.service, names);
+    await startNodes(bench.run, bench.service, names);
     const [few, many] = [await countUnderFullBound(bench, names.slice(0, 3)), await countUnderFullBound(bench, names)];
-    return [["a call under a full bound, 3 nodes", few], ["30 nodes ÷ 3 (budget 1.5)", many / few]];
+    return [["a call under a full bound, 3 nodes", few], ["30 nodes ÷ 3", many / few, 1.5]];
   },
   async queued(bench) {
     const [few, many] = [await countQueuedCall(bench, 500, 10), await countQueuedCall(bench, 5000, 100)];
-    return [["a queued call, 500 functions and 10 bounds", few], ["ten times as many ÷ that (budget 1.5)", many / few]];
+    return [["a queued call, 500 functions and 10 bounds", few], ["ten times as many ÷ that", many / few, 1.5]];
   },
   async waiting(bench) {
     const [few, many] = [await countWaitingCall(bench, 1000), await countWaitingCall(bench, 10000)];
-    return [["one of 1,000 calls that waited for a node", few], ["one of 10,000 ÷ that (budget 1)", many / few]];
+    return [["one of 1,000 calls that waited for a node", few], ["one of 10,000 ÷ that", many / few, 1]];
   },
 };
 
 const format = (figure) => (figure < 100 ? figure.toFixed(2) : Math.round(figure).toLocaleString("en"));
 
 rig.measure(async (run) => {
-  const before = process.env.BEFORE || rig.buildRelease("0.8.0");
-  if (!before) return console.log("instructions: not measured; it needs a git clone, or release 0.8.0 in BEFORE");
-  const shared = { run, pair: rig.certificate(run), service: await rig.startService(run) };
-  console.log("| instructions | 0.8.0 | now |\n| --- | ---: | ---: |");
-  for (const name of process.env.CASES?.split(" ") ?? Object.keys(CASES)) {
-    const old = await CASES[name]({ ...shared, binary: before });
-    const now = await CASES[name]({ ...shared, binary: BINARY });
-    for (const [i, [what, figure]] of now.entries())
-      console.log(`| ${what} | ${format(old[i][1])} | ${format(figure)} |`);
-  }
+  const bench = { run, pair: rig.certificate(run), service: await rig.startService(run), binary: BINARY };
+  console.log("| instructions | measured | budget |\n| --- | ---: | ---: |");
+  for (const name of process.env.CASES?.split(" ") ?? Object.keys(CASES))
+    for (const [what, figure, budget] of await CASES[name](bench))
+      console.log(`| ${what} | ${format(figure)} | ${budget ? `${format(budget)} ` : ""}|`);
 });
