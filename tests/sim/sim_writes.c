@@ -222,13 +222,18 @@ static void settle(struct database *db)
 static void event(struct database *db)
 {
     struct shop_link *l = link_of(db);
-    if (sim_chance(db->w.s, 70)) {
+    bool is_reset = !sim_chance(db->w.s, 70);
+    if (!is_reset) {
         sim_trace(db->w.s, "%s ends", db->shop->name);
         db->shop->phase = DOWN;
         db->shop = &db->w.shops[sim_random(db->w.s, 2)];
         db->starts_us = now_us(db) + sim_random(db->w.s, DOWN_MAX_US);
     }
     shop_link_set(l, false);
+    if (is_reset) { /* Calls that only wait for a link start together (E-175), so the client sends one. */
+        put(db, sim_chance(db->w.s, 75) ? "none" : "sync");
+        settle(db);
+    }
 }
 
 void sim_writes_run(struct sim *s)

@@ -14,13 +14,12 @@
 
 #include <stdlib.h>
 
+#include "base/log.h"
 #include "request_node_timer.h"
 #include "request_queue.h"
-#include "request_report.h"
 #include "request_wait.h"
 
 enum {
-    BRIEF_WAIT_US = 100000,    /* After so short a wait, as in the reset of a link, calls have nothing to catch up. */
     PERIOD_US = 5000000,       /* the time in which a queue that catches up must become shorter */
     CATCH_UP_MAX_US = 30000000 /* the longest that a client's other calls are kept from the service */
 };
@@ -40,8 +39,9 @@ struct client_queue {
     uint64_t until_us;     /* end of this period of waiting for active calls; 0: nothing has waited for one */
     uint64_t began_us;     /* when catching up began */
     uint32_t length;       /* its acknowledged calls at the period's start; 0: no further period follows */
+    uint32_t racing;       /* calls that have left the queue without running alone, and have not ended */
+    uint64_t raced_us;     /* when the last of those left */
     bool is_catching_up;   /* whether a call of the backlog has been sent in this pass */
-    bool has_raced;        /* whether catching up has run out of time, and calls of the backlog were sent together */
     bool has_looked_again; /* whether this pass has started again since the last event */
     bool wants_pass;       /* whether another pass follows this one */
 };
@@ -151,7 +151,7 @@ bool client_queue_join(struct request *r)
     return q != NULL;
 }
 
-bool client_queue_join_to_catch_up(struct request *r)
+static bool join_to_catch_up(struct request *r)
 {
     if (!client_queue_join(r))
         return false;
@@ -172,6 +172,14 @@ void client_queue_leave(struct request *r)
     r->ticket.queue = NULL;
 }
 
+void client_queue_note_end(struct request *r)
+{
+    client_queue_leave(r);
+    if (r->ticket.races_in)
+        r->ticket.races_in->racing--;
+    r->ticket.races_in = NULL;
+}
+
 static void on_deadline(struct timer *t)
 {
     struct request *r = waiter_of_timer(t);
@@ -181,7 +189,7 @@ static void on_deadline(struct timer *t)
 
 bool client_queue_park(struct request *r, enum awaited what, uint64_t until_us)
 {
-    if (!client_queue_join_to_catch_up(r) || !wait_until(r, what, NULL, until_us, on_deadline))
+    if (!join_to_catch_up(r) || !wait_until(r, what, NULL, until_us, on_deadline))
         return false;
     pass_over(r->ticket.queue, r);
     return true;
@@ -225,11 +233,17 @@ static bool is_time_over(const struct client_queue *q)
     return (q->until_us && now_us(q) >= q->until_us) || (all->stop_us && now_us(q) >= all->boot_stop_us);
 }
 
-/* Calls that are spawned together race on the node. An acknowledged call that was held behind the backlog has lost its
- * distance from its successor just as the backlog has, so it too runs alone. */
+/* An acknowledged call that was held behind the backlog has lost its distance from its successor just as the backlog
+ * has, so it too catches up. */
+static bool catches_up(const struct client_queue *q, const struct request *r)
+{
+    return request_is_promised(r) && (r->ticket.found_no_node || q->is_catching_up);
+}
+
+/* Calls that are spawned together race on the node. */
 static bool runs_alone(const struct client_queue *q, const struct request *r)
 {
-    return request_is_promised(r) && (r->ticket.found_no_node || q->is_catching_up) && !uses_half_its_limit(r);
+    return catches_up(q, r) && !uses_half_its_limit(r);
 }
 
 static bool holds_up_others(const struct client_queue *q, const struct request *r)
@@ -237,8 +251,21 @@ static bool holds_up_others(const struct client_queue *q, const struct request *
     return !is_time_over(q) && (is_about_to_be_sent(r) || runs_alone(q, r));
 }
 
-static void end_turn(struct request *r)
+static void note_race(struct client_queue *q, struct request *r)
 {
+    if (q->racing++ == 0)
+        log_limited(LOG_WARNING, "request", "a client's calls cannot catch up one at a time, and may run in any order",
+                    "service=%s", log_text(r->fc->service));
+    q->raced_us = now_us(q);
+    r->ticket.races_in = q;
+}
+
+/* A call that has run alone for a whole period races with nothing. */
+static void end_turn(struct client_queue *q, struct request *r)
+{
+    bool has_run_for_long = r->tries.is_running && now_us(q) >= r->tries.called_us + PERIOD_US;
+    if (catches_up(q, r) && !has_run_for_long && !r->ticket.races_in)
+        note_race(q, r);
     client_queue_leave(r);
     r->ticket.has_had_turn = true;
 }
@@ -300,7 +327,8 @@ bool client_queue_has_backlog(const struct request *r)
 bool client_queue_would_overtake(const struct request *r)
 {
     const struct client_queue *q = find(r);
-    return r->ticket.has_waited_in_vain || (q && q->has_raced);
+    bool has_racing_calls = q && q->racing > 0 && now_us(q) < q->raced_us + PERIOD_US;
+    return r->ticket.has_waited_in_vain || has_racing_calls;
 }
 
 bool client_queue_wait_for_earlier(struct request *r)
@@ -321,44 +349,32 @@ bool client_queue_wait_for_earlier(struct request *r)
     return true;
 }
 
-static void note_race(struct client_queue *q, const struct request *r)
-{
-    static const struct failure races = {.what = "acknowledged calls that have waited are sent together",
-                                         .words = "they cannot catch up one at a time, and may run in any order"};
-    if (!q->has_raced)
-        request_log(r, &races, NULL);
-    q->has_raced = true;
-}
-
 void client_queue_note_sent(struct request *r)
 {
     struct client_queue *q = r->ticket.queue;
-    if (!q->is_catching_up && r->ticket.found_no_node && now_us(q) >= r->since_us + BRIEF_WAIT_US) {
+    if (!q->is_catching_up && r->ticket.found_no_node) {
         q->is_catching_up = true;
         q->began_us = now_us(q);
         begin_period(q);
     }
     check_progress(q);
-    if (q->is_catching_up && holds_up_others(q, r))
-        return;
-    if (q->is_catching_up && request_is_promised(r) && is_time_over(q))
-        note_race(q, r);
-    end_turn(r);
+    if (!holds_up_others(q, r))
+        end_turn(q, r);
 }
 
 /* ---- passes ---- */
 
-/* Returns whether another pass begins. An empty queue is freed. */
+/* Returns whether another pass begins. A queue without waiting or racing calls is freed. */
 static bool end_pass(struct client_queue *q)
 {
-    if (list_empty(&q->calls)) {
+    if (list_empty(&q->calls) && q->racing == 0) {
         list_remove(&q->due);
         free(map_del(&q->gw->node_queues.clients, slice_make(&q->key, sizeof(q->key))));
         return false;
     }
     bool goes_on = q->wants_pass;
     q->until_us = q->length = 0;
-    q->is_catching_up = q->has_raced = q->has_looked_again = q->wants_pass = false;
+    q->is_catching_up = q->has_looked_again = q->wants_pass = false;
     q->cursor = goes_on ? q->calls.next : q->cursor;
     return goes_on;
 }
@@ -375,7 +391,7 @@ static bool advance(struct client_queue *q)
     else if (holds_up_others(q, r))
         return false;
     else
-        end_turn(r);
+        end_turn(q, r);
     return true;
 }
 

@@ -147,8 +147,8 @@ static void end_for_client(struct request *r)
     wait_end(r);
     if (r->wait.times.total_us > 0)
         function_times_wait(gw->times, r->fc, r->wait.times.total_us);
-    if (r->ticket.queue)
-        client_queue_leave(r);
+    if (r->ticket.queue || r->ticket.races_in)
+        client_queue_note_end(r);
     if (r->order != ORDER_NONE)
         order_leave(r);
     if (request_has_stream(r)) {

@@ -85,10 +85,12 @@ static bool has_usable_node(const struct request *r)
     return false;
 }
 
+/* The link may only have been reset, which must not slow a busy client. So these calls keep their order of sending, but
+ * catch up only if the dial fails or the node boots. */
 void nodeless_note_link_wait(struct request *r)
 {
     if (request_is_promised(r) && !has_usable_node(r))
-        (void)client_queue_join_to_catch_up(r);
+        (void)client_queue_join(r);
 }
 
 /* ---- nodes that boot ---- */

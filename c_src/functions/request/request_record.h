@@ -242,12 +242,13 @@ struct request_wait {
 
 /* request_client_queue.c */
 struct request_ticket {
-    uint64_t arrival;           /* the request's number among all that this worker has taken */
-    struct client_queue *queue; /* NULL: it is in none */
-    struct list link;           /* entry in that queue */
-    bool found_no_node;         /* whether it is an acknowledged call that has to catch up (E-175) */
-    bool has_had_turn;          /* whether it has left the queue, and need not wait for earlier calls again */
-    bool has_waited_in_vain;    /* whether its client has not caught up within the time that it could wait */
+    uint64_t arrival;              /* the request's number among all that this worker has taken */
+    struct client_queue *queue;    /* NULL: it is in none */
+    struct list link;              /* entry in that queue */
+    struct client_queue *races_in; /* the queue that it has left without running alone; NULL: none */
+    bool found_no_node;            /* whether it is an acknowledged call that has to catch up (E-175) */
+    bool has_had_turn;             /* whether it has left the queue, and need not wait for earlier calls again */
+    bool has_waited_in_vain;       /* whether its client has not caught up within the time that it could wait */
 };
 
 /* request_share.c */
@@ -437,7 +438,7 @@ struct request {
     struct request_telemetry telemetry;
 };
 
-_Static_assert(sizeof(struct request) <= 880, "100,000 in flight take 88 MB, texts and terms not counted");
+_Static_assert(sizeof(struct request) <= 888, "100,000 in flight take 89 MB, texts and terms not counted");
 
 /* The requests that outlive their channel, with a copy of its session. */
 struct line {

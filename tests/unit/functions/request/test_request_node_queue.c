@@ -198,8 +198,13 @@ static void catching_up_ends_without_progress_and_no_sync_call_races(void **stat
     pass_ms(LOOK_MS + 1);
     running_are("123");
     assert_int_equal(refusals(), 1);
+    for (unsigned ended = 0; ended < 3; ended++) {
+        ask_sync(5);
+        assert_int_equal(refusals(), 2 + ended);
+        end_one();
+    }
     ask_sync(5);
-    running_are("1235");
+    running_are("5");
 }
 
 static void one_long_call_only_delays_a_sync_call(void **state)
@@ -228,18 +233,16 @@ static void catching_up_ends_after_thirty_seconds(void **state)
     running_are("89");
 }
 
-static void after_a_brief_wait_calls_start_together(void **state)
+static void after_the_reset_of_a_link_calls_start_together(void **state)
 {
     (void)state;
     begin("[:a@h]");
-    is_down('a');
-    ask_for(1);
-    ask_for(2);
-    pass_ms(20);
+    world.coming = "a@h";
+    write_while_down(3);
     has_started('a');
-    ask_sync(3);
+    ask_sync(4);
     pass_ms(2);
-    running_are("123");
+    running_are("1234");
 }
 
 static struct client_limits limits;
@@ -276,7 +279,8 @@ static void catching_up_ends_at_half_of_the_clients_limit(void **state)
     running_are("1");
     ask_sync(6);
     pass_ms(2);
-    running_are("123456");
+    running_are("123");
+    assert_int_equal(refusals(), 3);
 }
 
 /* ---- nodes that boot ---- */
@@ -577,7 +581,7 @@ int main(void)
         RIG_TEST(catching_up_ends_without_progress_and_no_sync_call_races),
         RIG_TEST(one_long_call_only_delays_a_sync_call),
         RIG_TEST(catching_up_ends_after_thirty_seconds),
-        RIG_TEST(after_a_brief_wait_calls_start_together),
+        RIG_TEST(after_the_reset_of_a_link_calls_start_together),
         RIG_TEST(until_then_calls_catch_up_in_a_stop),
         cmocka_unit_test_setup_teardown(catching_up_ends_at_half_of_the_clients_limit, setup_with_limits, rig_teardown),
         RIG_TEST(acknowledged_calls_wait_for_the_end_of_a_boot),
