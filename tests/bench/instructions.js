@@ -107,7 +107,9 @@ async function countQueuedCall(bench, functions, bounds) {
 // The calls are acknowledged while their node is away. What is counted begins with its return.
 async function countWaitingCall(bench, calls) {
   const { service } = bench;
-  const all = await count(bench, pulling([service.node], "none_configs", 1), async (gateway) => {
+  const roomy = "requests:\n  async_queue: 100000\n"; // Calls without a node get a quarter of it.
+  const edit = (text) => pulling([service.node], "none_configs", 1)(text).replace("requests:\n", roomy);
+  const all = await count(bench, edit, async (gateway) => {
     const conns = await connect(gateway, WRITERS);
     const haveRun = await watchEchoes(service);
     await service.run(`Node.set_cookie(:"${gateway.node}", :other); Node.disconnect(:"${gateway.node}")`);
