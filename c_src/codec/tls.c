@@ -244,6 +244,7 @@ static int note_own_pair(struct tls_context *t, struct err *e)
     if (!t->pairs)
         return err_set(e, BG_ENOMEM, 0, "no memory for TLS");
     t->has_own = true;
+    t->pairs->is_incumbent = t->o.is_incumbent;
     t->pairs->is_trusted = t->o.prefers_trusted && tls_chain_is_trusted(leaf, chain);
     return BG_OK;
 }

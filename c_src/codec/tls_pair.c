@@ -173,7 +173,9 @@ static unsigned rank_of(const struct tls_pair *pair, struct slice host)
     bool is_exact = has_name(pair, host, X509_CHECK_FLAG_NO_WILDCARDS);
     if (!is_exact && !tls_pair_has_host(pair, host))
         return 0;
-    return 1 + 4 * (unsigned)standing_now(pair) + (is_about_to_expire(pair) ? 0 : 2) + is_exact;
+    enum tls_standing standing = standing_now(pair);
+    bool holds_its_place = pair->is_incumbent && standing == TLS_UNTRUSTED;
+    return 1 + 8 * (unsigned)standing + (holds_its_place ? 4 : 0) + (is_about_to_expire(pair) ? 0 : 2) + is_exact;
 }
 
 void tls_choice_consider(struct tls_choice *choice, const struct tls_pair *list)

@@ -15,6 +15,7 @@ struct tls_pair {
     EVP_PKEY *key;
     struct tls_validity validity;    /* that of the leaf */
     bool is_trusted;                 /* whether it leads to a root of the system; false where nobody has asked */
+    bool is_incumbent;               /* as in struct tls_options */
     char first_name[TLS_HOST_BYTES]; /* its first DNS name that is no wildcard, or "" */
     char file[];
 };
@@ -45,8 +46,8 @@ struct tls_choice {
     unsigned rsa_rank, other_rank;
 };
 
-/* Considers a list of pairs. Current ones come first, then trusted ones, then those that are not about to expire,
- * then those with the name itself rather than a wildcard, then earlier ones. */
+/* Considers a list of pairs. Current ones come first, then trusted ones, then untrusted incumbents, then those that are
+ * not about to expire, then those with the name itself rather than a wildcard, then earlier ones. */
 void tls_choice_consider(struct tls_choice *choice, const struct tls_pair *list);
 /* Returns the pair that is offered beside the best, for clients that cannot use that one's key, or NULL. */
 const struct tls_pair *tls_choice_second(const struct tls_choice *choice);

@@ -29,6 +29,7 @@ struct tls_options {
     bool may_renegotiate; /* whether the peer may repeat the handshake of TLS 1.2, as nodes do */
     bool is_managed;      /* whether the gateway writes the certificate itself; handshakes fail until it is usable */
     bool prefers_trusted; /* whether a certificate that leads to a root of the system comes before others */
+    bool is_incumbent;    /* whether the certificate gives way only to a trusted one, for as long as it is valid */
 };
 
 enum {

@@ -113,15 +113,23 @@ void check_acme_trust(const struct server *s, struct health *h)
         char end[ACME_TIME_SIZE];
         const struct tls_shown shown = shown_for(s, state->names[i].host);
         bool is_passed_over = state->names[i].is_certified && state->certificate.not_after > time(NULL) &&
-                              shown.standing == TLS_TRUSTED &&
+                              shown.standing != TLS_UNUSABLE &&
                               strcmp(shown.file, s->config->acme.certificate_file) != 0;
-        if (!is_passed_over)
-            continue;
-        health_warning(h, SLICE_LIT("trust"),
-                       "acme.url has issued a certificate, but this system does not trust it. So %s serves %s, until "
-                       "%s. After a trial, remove acme.url.",
-                       shown.file, state->names[i].host, acme_time_text(shown.validity.expires_s, end));
-        return;
+        /* The clients of a private authority trust it, so only the URL tells that nobody will. */
+        bool is_from_staging = shown.standing == TLS_UNTRUSTED && strstr(s->config->acme.url, "staging") &&
+                               strcmp(shown.file, s->config->acme.certificate_file) == 0;
+        if (is_passed_over)
+            health_warning(h, SLICE_LIT("trust"),
+                           "acme.url has issued a certificate, but this system does not trust it. So %s serves %s, "
+                           "until %s. After a trial, remove acme.url.",
+                           shown.file, state->names[i].host, acme_time_text(shown.validity.expires_s, end));
+        else if (is_from_staging)
+            health_warning(h, SLICE_LIT("trust"),
+                           "%s has only the certificate of a staging server, which browsers refuse. After a trial, "
+                           "remove acme.url (--ca-url).",
+                           state->names[i].host);
+        if (is_passed_over || is_from_staging)
+            return;
     }
 }
 
