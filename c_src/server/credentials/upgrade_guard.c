@@ -111,10 +111,24 @@ static enum visit_end visit(const struct server *s, struct tls_context *client, 
     return end;
 }
 
+static bool has_any_certificate(const struct server *s)
+{
+    for (uint32_t i = 0; i < s->config->acme.hosts_count; i++)
+        if (tls_context_shows(s->listeners[0].tls, slice_str(s->config->acme.hosts[i])).standing != TLS_UNUSABLE)
+            return true;
+    return false;
+}
+
+/* A port that refuses us does so at each upgrade, and one new or dead name must not block them all. */
 static int check_host(const struct server *s, struct tls_context *client, const char *host, struct err *e)
 {
     enum tls_standing ours = tls_context_shows(s->listeners[0].tls, slice_str(host)).standing, theirs = TLS_UNUSABLE;
     enum visit_end end = ours == TLS_TRUSTED ? VISIT_ANSWERED : visit(s, client, host, &theirs);
+    if (end == VISIT_REFUSED && !has_any_certificate(s))
+        return err_set(e, BG_EINVAL, 0,
+                       "%.80s would have no certificate, and the port does not show this machine whether it has one; "
+                       "keep any files as listen.tls_certificate beside acme, or restart",
+                       host);
     if (end == VISIT_REFUSED)
         log_limited(LOG_WARNING, "acme", "cannot tell whether the upgrade takes a certificate from a name",
                     "host=%s reason=\"the port refuses a connection from this machine\"", host);

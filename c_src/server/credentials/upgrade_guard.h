@@ -5,7 +5,7 @@
 #include "../server_state.h"
 
 /* For the spare, before it listens. It blocks. Returns BG_OK, or BG_EINVAL with a text, which the parent is told too,
- * if the running workers have a better certificate for a name. */
+ * if the running workers have a better certificate for a name, or cannot be asked and the spare has none at all. */
 int upgrade_guard_check(const struct server *s, struct err *e) MUST_CHECK;
 
 #endif

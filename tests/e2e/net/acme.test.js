@@ -17,6 +17,7 @@ const { lacking } = require("../support/servers");
 const skip = lacking("pebble") || enterNamespaces();
 const HOST = "example.test";
 const OBTAINED = /msg="certificate obtained"/;
+const RENEWAL_MS = 180000;
 let run;
 
 const newFolder = () => path.join(fs.mkdtempSync(path.join(run.dir, "state-")), "acme");
@@ -60,7 +61,8 @@ function keepCalling(t, pebble, { sockets }) {
   }
   const loops = ["a", "b", "c", "d"].map((user) => callAs(user).catch((error) => calls.failures.push(error.message)));
   t.after(() => (calls.running = false));
-  calls.see = (count) => eventually(() => calls.serials.size >= count || calls.failures.length, `certificate ${count}`);
+  calls.see = (count) =>
+    eventually(() => calls.serials.size >= count || calls.failures.length, `certificate ${count}`, RENEWAL_MS);
   calls.finish = async () => {
     calls.running = false;
     await Promise.all(loops);

@@ -28,14 +28,15 @@ ${ANY_SOCKET}
 let run, certbot, roots;
 
 // A gateway with certbot's files, on a system that trusts them and these authorities.
-async function startSite(t, authorities, options) {
+async function startSite(t, authorities, { first, trustsFiles = true, ...options } = {}) {
   const dir = fs.mkdtempSync(`${run.dir}/site-`);
   roots = [certbot.root, ...authorities.map(({ root }) => root)].join("");
-  const env = { SSL_CERT_FILE: manual.write(dir, "roots.pem", roots), STATE_DIRECTORY: dir };
+  const systemRoots = trustsFiles ? roots : roots.replace(certbot.root, "");
+  const env = { SSL_CERT_FILE: manual.write(dir, "roots.pem", systemRoots), STATE_DIRECTORY: dir };
   const rest = REST.replace("@COOKIE_FILE@", run.cookieFile).replace("@SOCKET@", `${dir}/ctl.sock`);
   const filled = (text) =>
     rest + text.replace("/etc/beamgate/fullchain.pem", certbot.crt).replace("/etc/beamgate/privkey.pem", certbot.key);
-  const text = filled(manual.block("https.md", "yaml", "https_redirect"));
+  const text = filled(first ?? manual.block("https.md", "yaml", "https_redirect"));
   const site = await run.gateway(text, { env, wait: false, ...options });
   t.after(() => site.exit ?? site.stop());
   await site.waitLine(/msg="ready".* worker=1/);
@@ -50,7 +51,7 @@ async function startSite(t, authorities, options) {
   return site;
 }
 
-// Each visitor trusts the system's roots, and opens a new connection for each request.
+// Each visitor trusts certbot's files and the site's authorities, and opens a new connection for each request.
 function keepVisiting(t, pebble, hosts) {
   const visits = { count: 0, failures: [], serials: new Set(), running: true };
   async function visitAs(host) {
@@ -122,6 +123,49 @@ describe("a live site", { skip }, () => {
     await site.upgrade(acme(staging, [SITE, WWW, OLD]));
     await visits.finish();
     assert.deepEqual([staging.issued(), first.issued(), visits.serials.size], [1, 1, 2]);
+  });
+
+  it("keeps files that only its visitors trust through a trial", async (t) => {
+    const [staging, first] = [await startPebble(run), await startPebble(run)];
+    const site = await startSite(t, [first], { trustsFiles: false });
+    const visits = keepVisiting(t, first, [SITE, WWW]);
+    await site.upgrade(besideFiles(staging));
+    await site.waitLine(/certificate read again/);
+    assert.equal((await site.name(SITE)).file, certbot.crt);
+    await site.finds(/this system does not trust it/);
+    first.down = true;
+    await site.upgrade(besideFiles(first));
+    assert.equal((await site.name(SITE)).file, certbot.crt);
+    first.down = false;
+    await site.ctl("certificates", "--retry");
+    await visits.see(2);
+    await visits.finish();
+  });
+
+  it("keeps a private authority before tls_certificates, and warns only of a staging server", async (t) => {
+    const pebble = await startPebble(run);
+    const listed = `listen: {tls_certificates: [{certificate: ${certbot.crt}, key: ${certbot.key}}]}\n`;
+    const site = await startSite(t, [], { first: listed + acme(pebble, [SITE]), trustsFiles: false });
+    await eventually(() => pebble.visit(SITE), "the authority's certificate");
+    const from = site.lines.length;
+    assert.doesNotMatch(await site.health(), /trust|staging/);
+    await site.upgrade(acme({ ...pebble, url: `${pebble.url}?staging` }, [SITE]));
+    await site.waitLine(/certificate obtained/, 0, from);
+    await site.finds(/example.com has only the certificate of a staging server/);
+  });
+
+  it("refuses an early upgrade behind proxy_protocol, and still takes a new name", async (t) => {
+    const pebble = await startPebble(run);
+    const port = 'address: "::", port: 443, proxy_protocol: true, trusted_proxies: [127.0.0.9]';
+    const files = `tls_certificate: ${certbot.crt}, tls_key: ${certbot.key}`;
+    const http = 'listeners: [{address: "::", port: 80, https_redirect: 443}]\n';
+    const site = await startSite(t, [pebble], { first: `listen: {${port}, ${files}}\n${http}` });
+    pebble.down = true;
+    const { code, err } = await site.tryUpgrade(`listen: {${port}}\n${http}${acme(pebble, [SITE, WWW])}`);
+    assert.equal(code, 1);
+    assert.match(err, /example.com.*listen.tls_certificate.*or restart/);
+    await eventually(async () => (await site.ctl("workers", "--json")).json.length === 2, "the spare has gone");
+    await site.upgrade(`listen: {${port}, ${files}}\n${http}${acme(pebble, [SITE, NEW])}`);
   });
 
   it("keeps its visitors through another authority, a name without DNS, one that dies, and renewals", async (t) => {
