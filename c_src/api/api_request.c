@@ -27,13 +27,25 @@ bool api_is_id(struct slice text, size_t max)
     return text.len > 0 && text.len <= max;
 }
 
-/* Tells whether an element of a comma-separated list is the word, whatever parameters follow it. */
+/* The weight 0 means "not acceptable" (RFC 9110 section 12.4.2). */
+static bool has_weight_zero(struct slice parameters)
+{
+    while (parameters.len) {
+        const struct slice parameter = http_trim(slice_split(&parameters, ';'));
+        if (parameter.len >= strlen("q=0") && parameter.len <= strlen("q=0.000") &&
+            slice_eq_nocase(parameter, slice_make("q=0.000", parameter.len)))
+            return true;
+    }
+    return false;
+}
+
+/* Tells whether an element of a comma-separated list is the word, with any parameters but the weight 0. */
 static bool lists(struct slice list, const char *word)
 {
     while (list.len) {
         struct slice element = slice_split(&list, ',');
         if (slice_eq_nocase(http_trim(slice_split(&element, ';')), slice_str(word)))
-            return true;
+            return !has_weight_zero(element);
     }
     return false;
 }

@@ -11,7 +11,7 @@ struct slice host_name_relative(struct slice name)
 bool host_name_same(struct slice a, struct slice b)
 {
     a = host_name_relative(a);
-    return a.len && slice_eq_nocase(a, host_name_relative(b));
+    return a.len && !host_name_is_wildcard(a) && slice_eq_nocase(a, host_name_relative(b));
 }
 
 bool host_name_is_wildcard(struct slice pattern)

@@ -7,7 +7,7 @@
 
 /* Returns the name without its final dot, if it has one. */
 struct slice host_name_relative(struct slice name);
-/* Tells whether both name the same host. An empty name equals none. */
+/* Tells whether both name the same host. An empty name or a wildcard equals none. */
 bool host_name_same(struct slice a, struct slice b);
 /* Tells whether the pattern begins with "*.". */
 bool host_name_is_wildcard(struct slice pattern);

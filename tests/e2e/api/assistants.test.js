@@ -159,7 +159,8 @@ it("makes an event stream of a slow answer, for a client that accepts one", asyn
   await svc.run(`{:ok, _} = TestPusher.push(:"${earlier.node}", TestPusher.config("shop", "1", Shop.get_config()))`);
   const client = await connect("2025-11-25");
   const answer = client.callTool(params(2));
-  const silent = [slow(1, { accept: "application/json" }), slow(1, accept, earlier)];
+  const refusals = ["application/json", "application/json, text/event-stream; q=0.0"];
+  const silent = [...refusals.map((value) => slow(1, { accept: value })), slow(1, accept, earlier)];
   const quick = await call(gateway, "shop_get_user", accept);
   const begun = await Promise.all([1, 600_000, 0].map((size) => slow(size, accept)));
   await svc.run(":persistent_term.put(:released, true)");

@@ -106,8 +106,8 @@ describe("two endpoints with one path", () => {
     const at = (host) => userAt(to, { headers: { host } });
     for (const host of ["acme.shop.test", "A-1.Shop.test.:443"]) assert.equal(await at(host), "anonymous", host);
     for (const host of ["staff.shop.test", "Staff.shop.test.", "b.test"]) assert.equal(await at(host), "admin", host);
-    for (const host of ["shop.test", ".shop.test", "a.b.shop.test", "ashop.test", "a.shop.test..", "a.shop.test.org"])
-      await assert.rejects(at(host), { status: 404 }, host);
+    const strangers = ["shop.test", ".shop.test", "a.b.shop.test", "ashop.test", "a.shop.test..", "a.shop.test.org"];
+    for (const host of [...strangers, "*.shop.test"]) await assert.rejects(at(host), { status: 404 }, host);
     await to.stop();
   });
 
