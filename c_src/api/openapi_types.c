@@ -86,7 +86,8 @@ void openapi_put_named(struct buf *out, const struct named_schemas *named, const
         buf_puts(out, ",\n");
         json_put_text(out, s->name);
         buf_putc(out, ':');
-        openapi_put_type(out, s->schema, named);
+        plain_schema_put_named(out, s->schema.len ? s->schema : SLICE_LIT("{}"),
+                               &(struct schema_names){find_named, named});
     }
 }
 

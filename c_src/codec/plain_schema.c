@@ -31,6 +31,7 @@ struct writer {
     const struct schema_names *names;
     struct level stack[DEPTH_MAX];
     unsigned depth;
+    bool is_named; /* whether the whole schema is a component */
 };
 
 static enum role role_in(const struct level *outer, struct slice key)
@@ -76,6 +77,22 @@ static const char *format_for(struct slice schema)
     return is_small ? "int32" : "int64";
 }
 
+/* For a component that is oneOf, NSwag names a class that it never writes, unless the first alternative needs none. */
+static bool may_be_named(struct slice plain)
+{
+    const struct slice one_of = schema_keyword(plain, "oneOf");
+    struct json_iter it;
+    struct slice key, first;
+    if (json_kind(one_of) != JSON_ARRAY)
+        return true;
+    json_iter_init(&it, one_of);
+    if (!json_iter_next(&it, &key, &first))
+        return true;
+    const struct slice type = schema_keyword(first, "type");
+    const bool is_scalar = type.len && !slice_is(type, "\"object\"") && !slice_is(type, "\"array\"");
+    return is_scalar && !schema_keyword(first, "enum").len;
+}
+
 /* Writes a value, or begins to. What lies too deep is copied. */
 static void open_value(struct writer *w, struct slice value, enum role role, enum unions unions)
 {
@@ -90,7 +107,9 @@ static void open_value(struct writer *w, struct slice value, enum role role, enu
     if (is_schema && unions != UNIONS_KEPT &&
         plain_union_put(&l->rewritten, value, w->names, unions == UNIONS_SUMMARY)) {
         w->out->failed |= !buf_ok(&l->rewritten);
-        value = buf_ok(&l->rewritten) ? buf_slice(&l->rewritten) : SLICE_LIT("{}");
+        const struct slice plain = buf_ok(&l->rewritten) ? buf_slice(&l->rewritten) : SLICE_LIT("{}");
+        if (!w->is_named || l != w->stack || may_be_named(plain))
+            value = plain;
     }
     l->format = is_schema ? format_for(value) : NULL;
     l->is_merged = is_schema && schema_keyword(value, "allOf").len;
@@ -107,9 +126,9 @@ static void close_level(struct writer *w)
     buf_fini(&l->rewritten);
 }
 
-void plain_schema_put(struct buf *out, struct slice schema, const struct schema_names *names)
+static void put_schema(struct buf *out, struct slice schema, const struct schema_names *names, bool is_named)
 {
-    struct writer w = {.out = out, .names = names};
+    struct writer w = {.out = out, .names = names, .is_named = is_named};
     struct slice key, value;
     open_value(&w, schema, ROLE_SCHEMA, UNIONS_PLAIN);
     while (w.depth > 0) {
@@ -124,4 +143,14 @@ void plain_schema_put(struct buf *out, struct slice schema, const struct schema_
             buf_printf(out, "%.*s:", (int)key.len, key.ptr);
         open_value(&w, value, role_in(l, key), unions_in(l, key));
     }
+}
+
+void plain_schema_put(struct buf *out, struct slice schema, const struct schema_names *names)
+{
+    put_schema(out, schema, names, false);
+}
+
+void plain_schema_put_named(struct buf *out, struct slice schema, const struct schema_names *names)
+{
+    put_schema(out, schema, names, true);
 }

@@ -21,5 +21,8 @@ struct schema_names {
  * - Alternatives of several kinds are oneOf, with the kind first that can hold most values.
  * Without memory, out fails. */
 void plain_schema_put(struct buf *out, struct slice schema, const struct schema_names *names);
+/* Does the same for a component. Its own union stays anyOf in place of oneOf, unless the first alternative of that
+ * would be a scalar without an enum. */
+void plain_schema_put_named(struct buf *out, struct slice schema, const struct schema_names *names);
 
 #endif

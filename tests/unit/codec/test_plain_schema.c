@@ -36,13 +36,16 @@ static struct slice find(const void *ctx, struct slice name)
 }
 
 /* With NULL the schema must stay as it is. */
-static void expect(const char *schema, const char *plain)
+static void expect_of(bool is_named, const char *schema, const char *plain)
 {
     struct buf names = {0}, input = {0}, wanted = {0}, got = {0};
     put_json(&names, named);
     put_json(&input, schema);
     put_json(&wanted, plain ? plain : schema);
-    plain_schema_put(&got, buf_slice(&input), &(struct schema_names){find, &names});
+    if (is_named)
+        plain_schema_put_named(&got, buf_slice(&input), &(struct schema_names){find, &names});
+    else
+        plain_schema_put(&got, buf_slice(&input), &(struct schema_names){find, &names});
     buf_putc(&wanted, '\0');
     buf_putc(&got, '\0');
     assert_string_equal(got.data, wanted.data);
@@ -50,6 +53,11 @@ static void expect(const char *schema, const char *plain)
     buf_fini(&input);
     buf_fini(&wanted);
     buf_fini(&got);
+}
+
+static void expect(const char *schema, const char *plain)
+{
+    expect_of(false, schema, plain);
 }
 
 static void numbers_have_a_format(void **state)
@@ -108,6 +116,18 @@ static void data_and_what_has_no_plainer_form_stay(void **state)
     expect("{'type':['array','object']}", NULL);
 }
 
+static void a_component_is_one_of_only_with_a_scalar_first(void **state)
+{
+    (void)state;
+    expect_of(true, ANY_OF("@C,@D," NUL), NULL);
+    expect_of(true, ANY_OF("@C," NUL), NULL);
+    expect_of(true, ANY_OF(MAP "," TEXT), NULL);
+    expect_of(true, ANY_OF(WORD("a") "," INTEGER), ANY_OF(WORD("a") "," INT64));
+    expect_of(true, ANY_OF(ARRAY(TEXT) "," INTEGER), ANY_OF(ARRAY(TEXT) "," INT64));
+    expect_of(true, ANY_OF(INTEGER "," TEXT), "{'oneOf':[" TEXT "," INT64 "]}");
+    expect_of(true, ARRAY(ANY_OF("@C," NUL)), ARRAY("{'oneOf':[@C," NUL "]}"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -116,6 +136,7 @@ int main(void)
         cmocka_unit_test(alternatives_of_one_kind_are_merged),
         cmocka_unit_test(several_kinds_are_one_of_with_the_string_first),
         cmocka_unit_test(objects_list_their_properties_also_if_they_are_recursive),
+        cmocka_unit_test(a_component_is_one_of_only_with_a_scalar_first),
         cmocka_unit_test(data_and_what_has_no_plainer_form_stay),
     };
     return cmocka_run_group_tests_name("plain_schema", tests, NULL, NULL);
