@@ -447,6 +447,7 @@ function keepTokenFresh(socket: Socket, renewal: Renewal) {
   const channel = socket.channel("beamgate:token") as PhoenixChannel;
   let timer: ReturnType<typeof setTimeout> | undefined;
   let expiresAt = 0;
+  let isExpiryKnown = false;
   let fetchedAt = 0;
   let failedConnects = 0;
 
@@ -469,7 +470,7 @@ function keepTokenFresh(socket: Socket, renewal: Renewal) {
 
   function onNoToken(error: unknown) {
     const isOffline = error instanceof TypeError;
-    const isLockedOut = !socket.isConnected() && Date.now() >= expiresAt;
+    const isLockedOut = !socket.isConnected() && isExpiryKnown && Date.now() >= expiresAt;
     renewal.failure = error;
     logFailure(error);
     if (isLockedOut && !isOffline) renewal.dispatchers.forEach((dispatcher) => dispatcher.refuseUnsent(error));
@@ -489,6 +490,7 @@ function keepTokenFresh(socket: Socket, renewal: Renewal) {
 
   function onTimeLeft({ expires_in_ms = 0 }: { expires_in_ms?: number }) {
     expiresAt = Date.now() + expires_in_ms;
+    isExpiryKnown = expires_in_ms > 0;
     renewal.failure = undefined;
     failedConnects = 0;
     schedule();

@@ -273,17 +273,42 @@ describe("the generated client", { concurrency: true }, () => {
     await soon(client.call("till/sync", job()));
   });
 
+  // Resolves with a client whose token has expired, and whose `token` throws.
+  async function lockedOut(t, thrown, more) {
+    let connection;
+    await withShortTokens(async (lifeS) => {
+      let knowsExpiry = false;
+      const params = { token: jwt("ann", lifeS) };
+      connection = await connect(t, { params, token: () => Promise.reject(thrown), ...more });
+      connection.socket.onMessage(({ payload }) => (knowsExpiry ||= payload.response?.expires_in_ms > 0));
+      await eventually(() => connection.closes.length > 0, "the expiry");
+      return knowsExpiry;
+    });
+    return connection.client;
+  }
+
+  async function timesOutWith(client, text) {
+    const late = () => client.attempt("till/sync", job()).then((end) => end.error.cause && end.error);
+    const { message, canRetry } = await eventually(late, "the cause");
+    assert.deepEqual([new RegExp(`in time.*${text}`).test(message), canRetry], [true, true]);
+  }
+
   it("fails waiting calls with the cause when `token` throws, unless the network is down", async (t) => {
-    const params = { token: jwt("ann", -1) };
     const [logout, offline] = [new Error("signed out"), new TypeError("Failed to fetch")];
-    const { client } = await connect(t, { params, token: () => Promise.reject(logout), retries: 3 });
+    const client = await lockedOut(t, logout, { retries: 3 });
     const { error } = await soon(client.attempt("till/sync", job()));
     assert.deepEqual([error.code, error.outcome, error.canRetry], ["unauthenticated", "not_run", false]);
     assert.equal(error.cause, logout);
-    const waiting = await connect(t, { params, token: () => Promise.reject(offline), timeoutMs: 100 });
-    const late = () => waiting.client.attempt("till/sync", job()).then((end) => end.error.cause && end.error);
-    const { message, canRetry } = await eventually(late, "the cause");
-    assert.deepEqual([/in time.*Failed to fetch/.test(message), canRetry], [true, true]);
+    await timesOutWith(await lockedOut(t, offline, { timeoutMs: 100 }), "Failed to fetch");
+  });
+
+  it("takes no failure of `token` for a logout before the first connect, and names it at a timeout", async (t) => {
+    const token = () => Promise.reject(new Error("status code 502"));
+    const { client, line } = await connect(t, { isDown: true, token });
+    const waiting = client.attempt("till/sync", job());
+    await timesOutWith((await connect(t, { isDown: true, token, timeoutMs: 100 })).client, "status code 502");
+    line.isDown = false;
+    assert.equal((await soon(waiting)).error, undefined);
   });
 
   it("joins the topic of renewals once if the socket has none, and the log names the option", async (t) => {
