@@ -136,6 +136,12 @@ static void close_client(struct phoenix_socket *s)
         transport_close(s->transport, CLOSE_RESTART);
 }
 
+/* If the client moved now, its next calls could overtake the `none` calls that wait here. It is served meanwhile. */
+static bool awaits_none_calls(const struct handover *h, uint64_t waited_us)
+{
+    return !h->socket->token_expired && !h->announced && h->socket->in_flight > 0 && waited_us < h->patience_us;
+}
+
 /* A client with a long request is looked at less and less often. */
 static void on_look(struct timer *t)
 {
@@ -147,7 +153,7 @@ static void on_look(struct timer *t)
         return;
     if (s->token_expired || h->has_refused)
         end_streams(s);
-    if (!handover_is_idle(s) || awaits_application(h, waited_us)) {
+    if (!handover_is_idle(s) || awaits_none_calls(h, waited_us) || awaits_application(h, waited_us)) {
         if (waited_us >= h->patience_us)
             handover_refuse_requests(s);
         if (client_is_locked_out(s))

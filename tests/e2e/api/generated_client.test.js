@@ -403,16 +403,33 @@ describe("in an upgrade (P-085)", { concurrency: true }, () => {
     await Promise.all([upgraded, release(args)]);
   });
 
-  it("none calls do not keep their client, and all of them run", async (t) => {
+  it("a client stays with its none calls, so that a later one cannot pass them", async (t) => {
     const more = "workers: 1\ndrain: {timeout_ms: 600000}\nfunctions: [{match: till/none, max_running: 1}]";
+    const at = await startGateway(run, more, { name: "ordered" });
+    const [writer, idle] = [await connect(t, { at }), await connect(t, { at })];
+    const [held, last] = [job("hold"), job()];
+    await writer.client.call("till/none", held);
+    await idle.client.call("till/sync", job());
+    await started(held);
+    const upgraded = at.ctl("upgrade");
+    await eventually(() => idle.closes.length > 0, "an idle client moves");
+    await writer.client.call("till/none", last);
+    assert.deepEqual(writer.closes, []);
+    await release(held);
+    await upgraded;
+    await eventually(() => writer.closes.length > 0, "the writer moves");
+    assert.deepEqual([writer.closes[0], await runsOf(last)], [1012, 1]);
+  });
+
+  it("after half of the drain's time it moves without them, no call is refused, and all run", async (t) => {
+    const more = "workers: 1\ndrain: {timeout_ms: 10000}\nfunctions: [{match: till/none, max_running: 1}]";
     const at = await startGateway(run, more, { name: "acknowledged" });
     const { client, closes } = await connect(t, { at });
     const [held, ...queued] = [job("hold"), job(), job(), job()];
     for (const args of [held, ...queued]) await client.call("till/none", args);
     await started(held);
     const upgraded = at.ctl("upgrade");
-    await eventually(() => closes.length > 0, "the client moves");
-    await client.call("till/sync", job());
+    for (; closes.length === 0; await sleep(250)) await client.call("till/sync", job());
     await release(held);
     await upgraded;
     assert.deepEqual([closes[0], await Promise.all(queued.map(runsOf))], [1012, [1, 1, 1]]);
