@@ -54,6 +54,7 @@ struct store {
     struct shop_link *closing;     /* the link that ends in the turn of its worker's next call; NULL: none */
     uint64_t restarted_us;         /* the gateway's last start */
     uint64_t offer_ends_us[SHOPS]; /* end of each dead node's offer; 0: none */
+    bool is_missed_by_one[SHOPS];  /* whether only one worker had that offer */
 };
 
 static struct {
@@ -211,11 +212,16 @@ static void cut(struct store *st, struct shop_link *l)
     shop_link_set(l, false);
 }
 
-static bool can_call(const struct shop_link *l)
+static bool has_offer(const struct shop_link *l)
 {
     const struct offer_service *s = map_get(&l->member->store.services, SLICE_LIT("shop"));
     const struct offer_node *n = s ? offer_node_find(s, slice_str(l->shop->name)) : NULL;
-    return l->state.has_started && n && offer_node_counts(n);
+    return n && offer_node_counts(n);
+}
+
+static bool can_call(const struct shop_link *l)
+{
+    return l->state.has_started && has_offer(l);
 }
 
 /* ---- time ---- */
@@ -236,17 +242,19 @@ static void end_node(struct store *st, uint32_t node)
     outdate_answers(st);
     for (uint32_t worker = 0; worker < WORKERS; worker++)
         cut(st, &st->w.members[worker].links[node]);
+    st->is_missed_by_one[node] = has_offer(&st->w.members[0].links[node]) != has_offer(&st->w.members[1].links[node]);
 }
 
 /* S-205: before `defaults: 0.6` one release serves on all nodes. While releases differ, a dead node's offer can keep
- * its release in the lead, and [node()] moves when that offer ends. Each worker sees that at its next review. */
+ * its release in the lead, and [node()] moves when that offer ends. Each worker sees that at its next review, and
+ * one that has missed the offer has moved already. */
 static bool moves_the_one_node(const struct store *st, uint32_t node)
 {
     bool releases_differ = false;
     for (const struct shop *other = st->w.shops; other < st->w.shops + SHOPS; other++)
         releases_differ = releases_differ || (other->phase != DOWN && other->release != st->w.shops[node].release);
-    bool offer_ends =
-        now_us(st) >= st->offer_ends_us[node] && now_us(st) <= st->offer_ends_us[node] + TICK_US + STEP_US;
+    bool has_begun = st->is_missed_by_one[node] || now_us(st) >= st->offer_ends_us[node];
+    bool offer_ends = has_begun && now_us(st) <= st->offer_ends_us[node] + TICK_US + STEP_US;
     return st->w.mode == OFFERS_NEWEST && st->w.naming == NAMES_ITSELF && releases_differ && offer_ends;
 }
 
@@ -359,7 +367,7 @@ static const struct shop *call(struct store *st, uint32_t worker, const char *ty
     bool has_node = false;
     char payload[128];
     for (uint32_t node = 0; node < SHOPS; node++)
-        has_node = has_node || can_call(&m->links[node]);
+        has_node = has_node || (can_call(&m->links[node]) && &m->links[node] != st->closing);
     (void)snprintf(payload, sizeof(payload),
                    "{\"service\":\"shop\",\"request_type\":\"%s\",\"request_id\":\"k0\",\"args\":{\"k\":%u}}", type,
                    cart);
