@@ -514,6 +514,12 @@ static void run_known_routes(void)
     };
     for (size_t i = 0; i < ARRAY_SIZE(known); i++)
         run_other(known[i], false, "routes", sim_known_routes_run);
+    static const uint64_t known_writes[] = {
+        904759, /* The node restarts within a wait for its link. */
+        904012, /* A call has spent its time for a link on the wait for an offer. */
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(known_writes); i++)
+        run_other(known_writes[i], false, "writes", sim_writes_run);
 }
 
 static void run_routes(uint64_t first, uint64_t seeds, bool tell)

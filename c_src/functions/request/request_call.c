@@ -716,7 +716,10 @@ static void call_next(struct request *r, const struct failure *last)
         note_wait(r);
         nodeless_note_link_wait(r);
     }
-    if (awaits_link || wait_for_room(r)) {
+    bool awaits_room = !awaits_link && wait_for_room(r);
+    if (awaits_room && coming)
+        nodeless_note_late_link(r);
+    if (awaits_link || awaits_room) {
         if (last)
             report_repeated(r, last);
         return;

@@ -151,7 +151,7 @@ bool client_queue_join(struct request *r)
     return q != NULL;
 }
 
-static bool join_to_catch_up(struct request *r)
+bool client_queue_join_to_catch_up(struct request *r)
 {
     if (!client_queue_join(r))
         return false;
@@ -189,7 +189,7 @@ static void on_deadline(struct timer *t)
 
 bool client_queue_park(struct request *r, enum awaited what, uint64_t until_us)
 {
-    if (!join_to_catch_up(r) || !wait_until(r, what, NULL, until_us, on_deadline))
+    if (!client_queue_join_to_catch_up(r) || !wait_until(r, what, NULL, until_us, on_deadline))
         return false;
     pass_over(r->ticket.queue, r);
     return true;

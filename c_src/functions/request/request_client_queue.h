@@ -9,8 +9,10 @@
 
 /* Makes the client's later calls wait until this one is sent. Returns false without memory, or without a client. */
 bool client_queue_join(struct request *r);
-/* Joins with an acknowledged call that has found no node, for whose end the later calls wait. The call waits until its
- * next look for a node, and until_us at most; request.go_on follows. Returns false without memory. */
+/* Joins with an acknowledged call that has found no node, for whose end the later calls wait. */
+bool client_queue_join_to_catch_up(struct request *r);
+/* Lets such a call wait until its next look for a node, and until_us at most; request.go_on follows. Returns false
+ * without memory. */
 bool client_queue_park(struct request *r, enum awaited what, uint64_t until_us) MUST_CHECK;
 /* Takes a call out of its queue, if it is in one. */
 void client_queue_leave(struct request *r);

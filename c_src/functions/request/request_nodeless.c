@@ -10,7 +10,7 @@
 #include "request_report.h"
 #include "request_share.h"
 
-enum { NODELESS_US = 30000000 };
+enum { NODELESS_US = 30000000, NEW_NODE_US = 60000000 };
 
 const struct failure nodeless_backlog_first = {.kind = FAILURE_NODE_LOST,
                                                .ending = ENDING_REFUSED,
@@ -86,11 +86,17 @@ static bool has_usable_node(const struct request *r)
 }
 
 /* The link may only have been reset, which must not slow a busy client. So these calls keep their order of sending, but
- * catch up only if the dial fails or the node boots. */
+ * catch up only if the dial fails or the node is new. */
 void nodeless_note_link_wait(struct request *r)
 {
     if (request_is_promised(r) && !has_usable_node(r))
         (void)client_queue_join(r);
+}
+
+void nodeless_note_late_link(struct request *r)
+{
+    if (request_is_promised(r))
+        (void)client_queue_join_to_catch_up(r);
 }
 
 /* ---- nodes that boot ---- */
@@ -99,6 +105,11 @@ static bool boots(const struct request *r, struct slice node)
 {
     const struct call_ops *call = &r->gw->o.call;
     return !call_node_ready(call, node) && call_node_state(call, node).is_booting;
+}
+
+static bool is_new(const struct request *r, struct slice node)
+{
+    return call_node_state(&r->gw->o.call, node).started_us + NEW_NODE_US > (uint64_t)clock_wall_us();
 }
 
 /* Most nodes that have not told their status have started long ago, and their calls have nothing to catch up. */
@@ -142,6 +153,10 @@ enum clearance nodeless_clear_slowly(struct request *r, struct slice node)
         if (!is_fire_and_forget(r) && client_queue_has_backlog(r))
             return CLEARANCE_REFUSED;
     }
+    bool has_waited_for_restart =
+        request_is_promised(r) && r->ticket.queue && !r->ticket.found_no_node && is_new(r, node);
+    if (has_waited_for_restart)
+        (void)client_queue_join_to_catch_up(r);
     bool would_be_sent = node_timer_runs(r->gw) && call_node_rank(&r->gw->o.call, node) != NODE_RANK_AWAY &&
                          node_exports_may_call(r->gw->exports, node, r->fc->mfa.module, &why);
     return would_be_sent && node_queue_wait_for_earlier(r) ? CLEARANCE_WAITS : CLEARANCE_GIVEN;

@@ -26,6 +26,8 @@ static inline enum clearance nodeless_clear(struct request *r, struct slice node
 bool nodeless_wait(struct request *r) MUST_CHECK;
 /* Notes that a call has begun to wait for a link or an offer, since no node has taken it. */
 void nodeless_note_link_wait(struct request *r);
+/* Notes that a call waits on for a node that is about to come, although its time for a link is over. */
+void nodeless_note_late_link(struct request *r);
 /* Returns whether a call that is not acknowledged yet would have to wait for a boot, and finds no room for that. */
 bool nodeless_lacks_room(const struct request *r);
 /* Returns whether the function of an acknowledged call is a stream by now, which cannot take it. */
