@@ -151,12 +151,18 @@ bool client_queue_join(struct request *r)
     return q != NULL;
 }
 
+void client_queue_set_catches_up(struct request *r, bool must_catch_up)
+{
+    r->ticket.queue->backlog -= r->ticket.found_no_node;
+    r->ticket.queue->backlog += must_catch_up;
+    r->ticket.found_no_node = must_catch_up;
+}
+
 bool client_queue_join_to_catch_up(struct request *r)
 {
     if (!client_queue_join(r))
         return false;
-    r->ticket.queue->backlog += !r->ticket.found_no_node;
-    r->ticket.found_no_node = true;
+    client_queue_set_catches_up(r, true);
     return true;
 }
 
@@ -327,7 +333,7 @@ bool client_queue_has_backlog(const struct request *r)
 bool client_queue_would_overtake(const struct request *r)
 {
     const struct client_queue *q = find(r);
-    bool has_racing_calls = q && q->racing > 0 && now_us(q) < q->raced_us + PERIOD_US;
+    bool has_racing_calls = q && q->racing > 0 && now_us(q) < q->raced_us + CATCH_UP_MAX_US;
     return r->ticket.has_waited_in_vain || has_racing_calls;
 }
 

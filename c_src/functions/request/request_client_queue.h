@@ -11,8 +11,10 @@
 bool client_queue_join(struct request *r);
 /* Joins with an acknowledged call that has found no node, for whose end the later calls wait. */
 bool client_queue_join_to_catch_up(struct request *r);
-/* Lets such a call wait until its next look for a node, and until_us at most; request.go_on follows. Returns false
- * without memory. */
+/* Says for an acknowledged call in a queue whether the later calls wait for its end. */
+void client_queue_set_catches_up(struct request *r, bool must_catch_up);
+/* Lets an acknowledged call without a node wait until its next look for a node, and until_us at most; request.go_on
+ * follows. Returns false without memory. */
 bool client_queue_park(struct request *r, enum awaited what, uint64_t until_us) MUST_CHECK;
 /* Takes a call out of its queue, if it is in one. */
 void client_queue_leave(struct request *r);

@@ -10,7 +10,7 @@
 #include "request_report.h"
 #include "request_share.h"
 
-enum { NODELESS_US = 30000000, NEW_NODE_US = 60000000 };
+enum { NODELESS_US = 30000000, NEW_NODE_US = 60000000, RESET_US = 2000000 };
 
 const struct failure nodeless_backlog_first = {.kind = FAILURE_NODE_LOST,
                                                .ending = ENDING_REFUSED,
@@ -85,8 +85,6 @@ static bool has_usable_node(const struct request *r)
     return false;
 }
 
-/* The link may only have been reset, which must not slow a busy client. So these calls keep their order of sending, but
- * catch up only if the dial fails or the node is new. */
 void nodeless_note_link_wait(struct request *r)
 {
     if (request_is_promised(r) && !has_usable_node(r))
@@ -107,9 +105,12 @@ static bool boots(const struct request *r, struct slice node)
     return !call_node_ready(call, node) && call_node_state(call, node).is_booting;
 }
 
-static bool is_new(const struct request *r, struct slice node)
+/* Returns whether a call has waited for more than the reset of a link, which must not slow a busy client. */
+static bool has_met_outage(const struct request *r, struct slice node)
 {
-    return call_node_state(&r->gw->o.call, node).started_us + NEW_NODE_US > (uint64_t)clock_wall_us();
+    bool is_node_new = call_node_state(&r->gw->o.call, node).started_us + NEW_NODE_US > (uint64_t)clock_wall_us();
+    bool has_waited_long = r->ticket.found_no_node && r->gw->o.timers->now_us >= r->since_us + RESET_US;
+    return is_node_new || has_waited_long;
 }
 
 /* Most nodes that have not told their status have started long ago, and their calls have nothing to catch up. */
@@ -153,10 +154,8 @@ enum clearance nodeless_clear_slowly(struct request *r, struct slice node)
         if (!is_fire_and_forget(r) && client_queue_has_backlog(r))
             return CLEARANCE_REFUSED;
     }
-    bool has_waited_for_restart =
-        request_is_promised(r) && r->ticket.queue && !r->ticket.found_no_node && is_new(r, node);
-    if (has_waited_for_restart)
-        (void)client_queue_join_to_catch_up(r);
+    if (request_is_promised(r) && r->ticket.queue)
+        client_queue_set_catches_up(r, has_met_outage(r, node));
     bool would_be_sent = node_timer_runs(r->gw) && call_node_rank(&r->gw->o.call, node) != NODE_RANK_AWAY &&
                          node_exports_may_call(r->gw->exports, node, r->fc->mfa.module, &why);
     return would_be_sent && node_queue_wait_for_earlier(r) ? CLEARANCE_WAITS : CLEARANCE_GIVEN;

@@ -12,7 +12,7 @@
 #define STICKY ", choose_node_mode: {:sticky, \"k\"}"
 #define running_are(keys) assert_string_equal(running(), keys)
 
-enum { UNKNOWN_MS = 5000, CATCH_UP_MS = 5000, NODELESS_MS = 30000, LOOK_MS = 250, STOP_MS = 2000 };
+enum { UNKNOWN_MS = 5000, CATCH_UP_MS = 5000, NODELESS_MS = 30000, LOOK_MS = 250, STOP_MS = 2000, LINK_MS = 2000 };
 
 /* Returns the arguments of the open calls in the order of their sending, each below 10. */
 static const char *running(void)
@@ -88,6 +88,7 @@ static void write_while_down(unsigned count)
         ask_for(key);
         pass_ms(110);
     }
+    pass_ms(LINK_MS);
 }
 
 static uint64_t lost(void)
@@ -199,6 +200,7 @@ static void catching_up_ends_without_progress_and_no_sync_call_races(void **stat
     running_are("123");
     assert_int_equal(refusals(), 1);
     for (unsigned ended = 0; ended < 3; ended++) {
+        pass_ms(3000);
         ask_sync(5);
         assert_int_equal(refusals(), 2 + ended);
         end_one();
@@ -233,16 +235,24 @@ static void catching_up_ends_after_thirty_seconds(void **state)
     running_are("89");
 }
 
+/* Calls wait for the link of a listed node. With an empty list of nodes, they find none. */
 static void after_the_reset_of_a_link_calls_start_together(void **state)
 {
     (void)state;
     begin("[:a@h]");
-    world.coming = "a@h";
-    write_while_down(3);
-    has_started('a');
-    ask_sync(4);
-    pass_ms(2);
-    running_are("1234");
+    for (unsigned is_dialled = 0; is_dialled < 2; is_dialled++) {
+        world.coming = is_dialled ? "a@h" : NULL;
+        is_down('a');
+        ask_for(1);
+        ask_for(2);
+        pass_ms(LOOK_MS);
+        has_started('a');
+        ask_sync(3);
+        pass_ms(2);
+        running_are("123");
+        while (running()[0])
+            end_one();
+    }
 }
 
 static struct client_limits limits;
@@ -545,7 +555,7 @@ static void waits_for_a_key_and_for_earlier_calls_have_their_names(void **state)
     boots('a');
     boots('b');
     ask_for(key);
-    pass_ms(100);
+    pass_ms(LINK_MS);
     has_started('a');
     ask_for(key);
     pass_ms(100);
