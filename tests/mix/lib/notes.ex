@@ -14,7 +14,7 @@ defmodule Notes.Admin do
   def purge, do: :purged
 end
 
-# Its functions are looked at before they are called.
+# Its functions have permission callbacks.
 defmodule Notes.Checked do
   @moduledoc false
   use Beamgate.Service, name: "checked"
@@ -28,9 +28,11 @@ defmodule Notes.Checked do
 
   def allowed?(request, forbidden), do: Shop.report({:judged, request.args}) && request.args["id"] !== forbidden
 
-  @spec later(Date.t(), at: Time.t()) :: term()
-  @expose allow: {:role, [:staff]}, response_type: :none, before_execute: {Shop, :before}
-  def later(day, options \\ []), do: Shop.report({:later, day, options})
+  @spec find(%{required(:scope) => :all | :own, optional(:limit) => integer()}) :: :ok
+  @expose allow: {:callback, {__MODULE__, :not_all?, []}}
+  def find(filter), do: Shop.report({:got, filter}) && :ok
+
+  def not_all?(request), do: Shop.report({:judged, request.args}) && request.args["filter"][:scope] != :all
 end
 
 defmodule Notes do

@@ -42,23 +42,23 @@ defmodule ServiceTest do
     end
 
     assert {:error, %{code: "permission_denied"}} = call("checked", "judged", %{id: 1.0}, @ada)
-    assert {:error, %{code: "permission_denied"}} = call("checked", "judged", %{id: 1.0, since: "x"}, @ada)
-    assert {:error, %{details: %{"since" => _}}} = call("checked", "judged", %{id: 2, since: "x"}, @ada)
     refute_received {:got, _}
   end
 
-  test "F-208: a :none call is refused, and not acknowledged, if its arguments do not fit" do
-    staff = [via: :http, user: "ada", roles: ["staff"]]
-
-    for {name, args} <- [{"day", %{day: "2026-02-30"}}, {"options", %{day: "2026-02-28", options: %{at: "25:00:00"}}}] do
-      assert {:error, %{status: 400, details: %{^name => _}}} = call("checked", "later", args, staff)
-      assert {:error, %{details: %{^name => _}}} = call("checked", "later", args, Keyword.delete(staff, :via))
-      assert {:error, %{status: 403}} = call("checked", "later", args, Keyword.delete(staff, :roles))
+  test "F-207: a call whose arguments cannot be converted is denied, and its callback is not asked" do
+    # By MCP, the gateway drops the null of limit after the callback (E-2302).
+    for {name, args} <- [
+          {"find", %{filter: %{scope: "all", limit: nil}}},
+          {"find", %{}},
+          {"judged", %{id: 2, since: "x"}},
+          {"judged", %{id: 2, scope: nil}}
+        ] do
+      assert {:error, %{code: "permission_denied"}} = call("checked", name, args, @ada)
+      refute_received {:judged, _}
     end
 
-    assert call("checked", "later", %{day: "2026-02-28"}, staff) == :ok
-    assert_received :before
-    assert_receive {:later, ~D[2026-02-28], []}, 60_000
+    refute_received {:got, _}
+    assert {:ok, _} = call("checked", "find", %{filter: %{scope: "own"}}, @ada)
   end
 
   test "F-203: defaults are evaluated at each call, and null is no absence" do

@@ -1,47 +1,30 @@
 defmodule Beamgate.Service.Runtime.Precheck do
   @moduledoc false
-  # Converts a call's arguments for the steps that the gateway takes before the wrapper: the permission callback
-  # (F-207), and the acknowledgement of a `:none` call (F-208).
+  # Converts a call's arguments for its permission callback, which the gateway asks before the wrapper runs (F-207).
 
   alias Beamgate.Service.Runtime.{Cast, Supporter}
 
-  @type hook :: nil | {module(), atom()} | {module(), atom(), [term()]}
-
-  @doc "Asks the callback with the values that the function will get. One that the wrapper will refuse stays as sent."
+  @doc """
+  Asks the callback with the values that the function will get. A call with a value that cannot be converted is denied
+  here, since the gateway may yet make it fit the wrapper (E-2302).
+  """
   @spec allowed?(map(), module(), atom(), {module(), atom(), [term()]}) :: term()
   def allowed?(request, module, wrapper, {judge, function, args}) do
     {exposed, rules} = look_up(module, wrapper)
     sent = sent(request)
+    defaults = Map.drop(exposed.constant_defaults, Map.keys(sent))
+    given = Enum.reject(rules, fn {name, _} -> is_map_key(defaults, name) end)
+    names = Enum.map(given, &elem(&1, 0))
 
-    values =
-      for {name, rule} <- rules, into: sent do
-        case {sent, exposed.constant_defaults} do
-          {%{^name => value}, _} -> {name, with({:ok, fit} <- Cast.cast(rule, value), do: fit, else: (_ -> value))}
-          {_, defaults} -> {name, defaults[name]}
-        end
-      end
+    case Cast.arguments(given, Enum.map(names, &sent[&1])) do
+      {:ok, values} ->
+        converted = Enum.into(Enum.zip(names, values), Map.merge(sent, defaults))
+        apply(judge, function, [%{request | args: converted} | args])
 
-    apply(judge, function, [%{request | args: values} | args])
-  end
-
-  @doc "Runs the function's own hook. A call that the wrapper will refuse becomes `:sync`, so that its client hears why."
-  @spec before_execute(map(), map(), module(), atom(), hook()) :: term()
-  def before_execute(request, config, module, wrapper, hook) do
-    with {:ok, %{} = request, %{mfa: {^module, ^wrapper, _}} = config} <- run_hook(hook, request, config) do
-      {_, rules} = look_up(module, wrapper)
-      values = for {name, _} <- rules, do: Map.get(sent(request), name, Cast.absent())
-
-      case Cast.arguments(rules, values) do
-        {:ok, _} -> {:ok, request, config}
-        {:error, _} -> {:ok, request, %{config | response_type: :sync}}
-      end
+      {:error, _} ->
+        false
     end
   end
-
-  @spec run_hook(hook(), map(), map()) :: term()
-  defp run_hook(nil, request, config), do: {:ok, request, config}
-  defp run_hook({module, function}, request, config), do: apply(module, function, [request, config])
-  defp run_hook({module, function, args}, request, config), do: apply(module, function, [request, config | args])
 
   @spec look_up(module(), atom()) :: {Supporter.exposed(), [{String.t(), Cast.rule()}]}
   defp look_up(module, wrapper) do

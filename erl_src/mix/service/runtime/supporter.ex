@@ -38,13 +38,6 @@ defmodule Beamgate.Service.Runtime.Supporter do
     hook_timeout: 5000
   }
   @lists %{string: :list_string, num: :list_num, map: :list_map, boolean: :list}
-  # The alternatives, apart from nil, that one of the gateway's types allows exactly.
-  @checked_by_gateway [
-    [:any],
-    [{:string, 0}],
-    [{:atom, true, true}, {:atom, false, false}],
-    [{:map, %{}, [{{:string, 0}, :any}]}]
-  ]
 
   @doc "Returns the FunConfigs of a module and of all that it includes, or none at all."
   @spec get_config(module()) :: {:ok, [map()]} | {:error, String.t()}
@@ -246,7 +239,6 @@ defmodule Beamgate.Service.Runtime.Supporter do
       request_info: exposed.request_info
     })
     |> with_permission_precheck(module, exposed.wrapper)
-    |> with_none_precheck(module, exposed.wrapper, rules)
   end
 
   @spec with_permission_precheck(map(), module(), atom()) :: map()
@@ -254,16 +246,6 @@ defmodule Beamgate.Service.Runtime.Supporter do
 
   defp with_permission_precheck(config, module, wrapper),
     do: %{config | permission_callback: {Precheck, :allowed?, [module, wrapper, config.permission_callback]}}
-
-  @spec with_none_precheck(map(), module(), atom(), rules()) :: map()
-  defp with_none_precheck(config, module, wrapper, rules) do
-    if config.response_type == :none and not Enum.all?(rules, &gateway_checks_all?(elem(&1, 1))),
-      do: %{config | before_execute: {Precheck, :before_execute, [module, wrapper, config.before_execute]}},
-      else: config
-  end
-
-  @spec gateway_checks_all?(Cast.rule()) :: boolean()
-  defp gateway_checks_all?(rule), do: List.delete(Cast.alternatives(rule), {:atom, nil, nil}) in @checked_by_gateway
 
   # With a callback, the gateway reads no time itself: it might accept a text that the callback has not got as a time.
   @spec as_sent(Cast.rule(), map()) :: Cast.rule()
