@@ -13,11 +13,11 @@ let run, gateway, collector, conn, spans = [], bodies = 0, refuse = 0;
 
 const isText = (v) => typeof v === "string" && v.length > 0;
 
-// An attribute list as an object; every key once, every value a string.
+// An attribute list as an object; every key once, every value a string, except that a time is a number.
 function attributes(list) {
-  const all = Object.fromEntries(list.map(({ key, value }) => [key, value.stringValue]));
+  const all = Object.fromEntries(list.map(({ key, value }) => [key, key.endsWith("_ms") ? value.doubleValue : value.stringValue]));
   assert.equal(Object.keys(all).length, list.length);
-  assert.ok(Object.values(all).every(isText), JSON.stringify(list));
+  assert.ok(Object.entries(all).every(([key, v]) => (key.endsWith("_ms") ? v >= 0 : isText(v))), JSON.stringify(list));
   return all;
 }
 
