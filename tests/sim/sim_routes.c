@@ -464,6 +464,8 @@ static void delay_links(struct store *st, struct shop_member *m)
 static void restart_worker(struct store *st, uint32_t worker)
 {
     sim_trace(st->w.s, "%s restarts", st->w.members[worker].name);
+    for (uint32_t node = 0; node < SHOPS; node++)
+        st->is_missed_by_one[node] = true;
     join_memory(st, worker, st->memory[worker].fd);
     member_restart(&st->w.members[worker], &st->w.members[worker]);
     delay_links(st, &st->w.members[worker]);
@@ -475,6 +477,9 @@ static void restart_gateway(struct store *st)
     bool loses_records = st->is_sticky && !st->w.has_no_records && st->w.naming != NAMES_ITSELF;
     sim_trace(st->w.s, "the gateway restarts");
     st->restarted_us = now_us(st);
+    for (uint32_t node = 0; node < SHOPS; node++)
+        if (st->offer_ends_us[node] > now_us(st))
+            st->offer_ends_us[node] = now_us(st);
     for (uint32_t worker = 0; worker < WORKERS; worker++)
         member_stop(&st->w.members[worker]);
     close(st->memory[0].fd);
