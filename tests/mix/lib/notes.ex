@@ -32,6 +32,13 @@ defmodule Notes.Checked do
   @expose allow: {:callback, {__MODULE__, :not_all?, []}}
   def find(filter), do: Shop.report({:got, filter}) && :ok
 
+  @spec report(:all | :own) :: :ok
+  @expose allow: {:callback, {__MODULE__, :own?, []}}, before_execute: {__MODULE__, :atomize}
+  def report(scope \\ :own), do: Shop.report({:got, scope}) && :ok
+
+  def atomize(request, config), do: {:ok, %{request | args: %{scope: request.args["scope"]}}, config}
+  def own?(request), do: request.args["scope"] == :own
+
   def not_all?(request), do: Shop.report({:judged, request.args}) && request.args["filter"][:scope] != :all
 end
 

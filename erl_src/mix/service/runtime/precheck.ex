@@ -9,9 +9,17 @@ defmodule Beamgate.Service.Runtime.Precheck do
   here, since the gateway may yet make it fit the wrapper (E-2302).
   """
   @spec allowed?(map(), module(), atom(), {module(), atom(), [term()]}) :: term()
-  def allowed?(request, module, wrapper, {judge, function, args}) do
-    {exposed, rules} = look_up(module, wrapper)
-    sent = sent(request)
+  def allowed?(request, module, wrapper, callback) do
+    sent = Map.get(request, :args) || %{}
+    has_string_keys?(sent) and ask(request, sent, look_up(module, wrapper), callback)
+  end
+
+  # A hook can give the arguments other keys. The gateway would find those, while they would seem omitted here.
+  @spec has_string_keys?(term()) :: boolean()
+  defp has_string_keys?(args), do: is_map(args) and Enum.all?(Map.keys(args), &is_binary/1)
+
+  @spec ask(map(), map(), {Supporter.exposed(), [{String.t(), Cast.rule()}]}, {module(), atom(), [term()]}) :: term()
+  defp ask(request, sent, {exposed, rules}, {judge, function, args}) do
     defaults = Map.drop(exposed.constant_defaults, Map.keys(sent))
     given = Enum.reject(rules, fn {name, _} -> is_map_key(defaults, name) end)
     names = Enum.map(given, &elem(&1, 0))
@@ -31,8 +39,4 @@ defmodule Beamgate.Service.Runtime.Precheck do
     description = module.__exposed__(:description)
     {Enum.find(description.functions, &(&1.wrapper == wrapper)), Supporter.rules(module, description.digest, wrapper)}
   end
-
-  @spec sent(map()) :: map()
-  defp sent(%{args: %{} = args}), do: args
-  defp sent(_), do: %{}
 end
