@@ -70,6 +70,7 @@ void gateway_node_stops(struct gateway *gw, struct slice node)
 
 void gateway_link_closed(struct gateway *gw, struct slice node, bool was_silent)
 {
+    gw->node_queues.closed_us = gw->o.timers->now_us;
     unknown_nodes_link_closed(&gw->unknown, node, was_silent);
 }
 

@@ -108,9 +108,12 @@ static bool boots(const struct request *r, struct slice node)
 /* Returns whether a call has waited for more than the reset of a link, which must not slow a busy client. */
 static bool has_met_outage(const struct request *r, struct slice node)
 {
-    bool is_node_new = call_node_state(&r->gw->o.call, node).started_us + NEW_NODE_US > (uint64_t)clock_wall_us();
-    bool has_waited_long = r->ticket.found_no_node && r->gw->o.timers->now_us >= r->since_us + RESET_US;
-    return is_node_new || has_waited_long;
+    uint64_t now_us = r->gw->o.timers->now_us, closed_us = r->gw->node_queues.closed_us;
+    int64_t age_us = clock_wall_us() - (int64_t)call_node_state(&r->gw->o.call, node).started_us;
+    bool has_outlived_link = now_us < closed_us + RESET_US && age_us > (int64_t)(now_us - closed_us);
+    bool has_restarted = age_us < NEW_NODE_US && !has_outlived_link;
+    bool has_waited_long = r->ticket.found_no_node && now_us >= r->since_us + RESET_US;
+    return has_restarted || has_waited_long;
 }
 
 /* Most nodes that have not told their status have started long ago, and their calls have nothing to catch up. */

@@ -467,6 +467,7 @@ struct node_queues {
     struct list due_clients; /* those of them that have a step to take */
     struct timer timer;      /* armed while there is any queue */
     uint64_t next_look_us;
+    uint64_t closed_us;    /* when a link was last closed */
     uint64_t stop_us;      /* end of the waits for any node, since the gateway stops; 0: it does not */
     uint64_t boot_stop_us; /* the same for the waits for a boot */
     uint64_t lost_at_stop; /* acknowledged calls that had been lost when the stop began */

@@ -255,6 +255,31 @@ static void after_the_reset_of_a_link_calls_start_together(void **state)
     }
 }
 
+static void write_twice_while_the_link_is_closed(uint64_t node_age_ms)
+{
+    is_down('a');
+    gateway_link_closed(world.gw, SLICE_LIT("a@h"), false);
+    ask_for(1);
+    ask_for(2);
+    pass_ms(1000);
+    set_linked('a', NODE_RANK_READY);
+    states[0].started_us = (uint64_t)clock_wall_us() - node_age_ms * 1000;
+    gateway_links_changed(world.gw);
+    pass_ms(2);
+}
+
+static void a_new_nodes_reset_is_told_from_its_quick_restart(void **state)
+{
+    (void)state;
+    begin("[:a@h]");
+    write_twice_while_the_link_is_closed(20000);
+    running_are("12");
+    end_one();
+    end_one();
+    write_twice_while_the_link_is_closed(100);
+    running_are("1");
+}
+
 static struct client_limits limits;
 static struct asker user;
 
@@ -592,6 +617,7 @@ int main(void)
         RIG_TEST(one_long_call_only_delays_a_sync_call),
         RIG_TEST(catching_up_ends_after_thirty_seconds),
         RIG_TEST(after_the_reset_of_a_link_calls_start_together),
+        RIG_TEST(a_new_nodes_reset_is_told_from_its_quick_restart),
         RIG_TEST(until_then_calls_catch_up_in_a_stop),
         cmocka_unit_test_setup_teardown(catching_up_ends_at_half_of_the_clients_limit, setup_with_limits, rig_teardown),
         RIG_TEST(acknowledged_calls_wait_for_the_end_of_a_boot),
