@@ -259,7 +259,6 @@ static bool may_begin_again(const struct request *r)
 static enum step stage_config(struct request *r, struct asked *a, struct failure *f)
 {
     static const struct failure withdrawn = {.ending = ENDING_REFUSED, .words = "no node offers its function any more"};
-    static const char to_come[] = "its service has not been loaded yet, or the function's last node has just gone";
     struct gateway *gw = r->gw;
     struct slice service = raw_text(a->f.service, &gw->service);
     struct slice type = raw_text(a->f.request_type, &gw->type);
@@ -280,7 +279,7 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
     if (gw->traces_on && r->fc && r->progress.restarts == 0 && !r->renewal)
         r->traced |= trace_match(r, a);
     if (found == CONFIG_NOT_FOUND && is_to_come(gw, service, type, version))
-        return step_failed(f, (struct failure){.ending = ENDING_REFUSED, .words = to_come, .service = service});
+        return step_failed(f, (struct failure){.ending = ENDING_REFUSED, .service = service});
     if (found != CONFIG_FOUND) {
         *f = no_function(found, type, version, &gw->message);
         f->service = service;

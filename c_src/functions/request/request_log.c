@@ -185,6 +185,8 @@ void request_log(const struct request *r, const struct failure *f, const char *c
         buf_puts(&text, "the arguments do not fit the FunConfig");
     else if (text.len == 0 && f->kind == FAILURE_UNSUPPORTED)
         buf_puts(&text, "no FunConfig has this service, request_type and version");
+    else if (text.len == 0 && f->kind == FAILURE_UNAVAILABLE && f->service.len > 0)
+        buf_puts(&text, "its service has not been loaded yet, or the function's last node has just gone");
     write_line(r, f, f->what ? LOG_WARNING : LOG_INFO, class, buf_slice(&text), suppressed);
     buf_reset(&text);
     if (f->reason.len && log_enabled(LOG_DEBUG)) {
