@@ -165,7 +165,8 @@ describe("descriptions", () => {
     assert.deepEqual([table.summary, table.description], ['Lists "rows".', 'Lists "rows".\nAll of them.']);
     assert.deepEqual(Object.keys(paths["/api/web/count_async"]), ["post"]);
     const query = paths["/api/web/text"].get.parameters.filter((p) => p.in === "query");
-    assert.deepEqual(query, [{ name: "bytes", in: "query", required: true, schema: { type: "number" } }]);
+    const schema = { type: "number", format: "double" };
+    assert.deepEqual(query, [{ name: "bytes", in: "query", required: true, schema }]);
     for (const { get } of Object.values(paths)) assert.ok(!get?.parameters.some((p) => p.content));
     const summary = async () => (await document()).json.paths["/api/web/count"].get.summary;
     await eventually(async () => /^Waits/.test(await summary()), "the @doc is preferred");

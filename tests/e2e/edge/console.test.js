@@ -222,9 +222,9 @@ services: [{service: desk, nodes: [desk@127.0.0.1], module: Desk, function: conf
     await at("tab-live").click();
     await page.reload(); // The rates begin anew.
     const table = () => at("table-functions").innerText();
-    await eventually(async () => /desk · guarded\s+0\s+–\s+–\s+–/.test(await table()), "no rate is left");
-    assert.match(await table(), /desk · guarded\s+0\s+–\s+–\s+–\s+2\s+2\s+0\s+role admin or a\n/);
-    assert.match(await table(), /desk · odd\s+0\s+–\s+–\s+–\s+1\s+0\s+1\s+anyone on the channel\n/);
+    await eventually(async () => /desk · guarded\s+0\s+–\s+–\s+–\s+–/.test(await table()), "no rate is left");
+    assert.match(await table(), /desk · guarded\s+0\s+–\s+–\s+–\s+–\s+2\s+2\s+0\s+role admin or a\n/);
+    assert.match(await table(), /desk · odd\s+0\s+–\s+–\s+–\s+–\s+1\s+0\s+1\s+anyone on the channel\n/);
     await picture("totals");
   });
 
