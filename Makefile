@@ -21,7 +21,7 @@ SYSTEM := $(if $(filter Darwin,$(shell uname -s)),macos,linux)
 SYSTEM_SRC_linux := $(wildcard c_src/system/linux*.c)
 SYSTEM_SRC_posix := $(wildcard c_src/system/posix*.c) c_src/system/linux_peer.c c_src/system/stand_in.c
 SYSTEM_SRC_macos := $(wildcard c_src/system/posix*.c) c_src/system/macos.c
-ifndef SYSTEM_SRC_$(SYSTEM)
+ifeq ($(filter linux macos posix,$(SYSTEM)),)
 $(error SYSTEM is linux, macos or posix, not $(SYSTEM))
 endif
 SYSTEM_SUFFIX := $(if $(filter posix,$(SYSTEM)),-posix)
