@@ -36,6 +36,11 @@ defmodule Notes.Checked do
   @expose allow: {:callback, {__MODULE__, :own?, []}}, before_execute: {__MODULE__, :atomize}
   def report(scope \\ :own), do: Shop.report({:got, scope}) && :ok
 
+  @spec everything() :: :ok
+  @expose allow: {:callback, {__MODULE__, :names_caller?, []}}
+  def everything, do: Shop.report({:got, :everything}) && :ok
+
+  def names_caller?(request), do: request.args["user_id"] == request.user_id
   def atomize(request, config), do: {:ok, %{request | args: %{scope: request.args["scope"]}}, config}
   def own?(request), do: request.args["scope"] == :own
 

@@ -50,6 +50,7 @@ defmodule ServiceTest do
     for {name, args} <- [
           {"find", %{filter: %{scope: "all", limit: nil}}},
           {"find", %{}},
+          {"everything", %{user_id: "ada"}},
           {"report", %{scope: "all"}},
           {"judged", %{id: 2, since: "x"}},
           {"judged", %{id: 2, scope: nil}}

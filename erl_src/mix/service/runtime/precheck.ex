@@ -26,7 +26,7 @@ defmodule Beamgate.Service.Runtime.Precheck do
 
     case Cast.arguments(given, Enum.map(names, &sent[&1])) do
       {:ok, values} ->
-        converted = Enum.into(Enum.zip(names, values), Map.merge(sent, defaults))
+        converted = Enum.into(Enum.zip(names, values), defaults)
         apply(judge, function, [%{request | args: converted} | args])
 
       {:error, _} ->
