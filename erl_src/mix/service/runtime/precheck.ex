@@ -8,8 +8,8 @@ defmodule Beamgate.Service.Runtime.Precheck do
   Asks the callback with the values that the function will get. A call with a value that cannot be converted is denied
   here, since the gateway may yet make it fit the wrapper (E-2302).
   """
-  @spec allowed?(map(), module(), atom(), {module(), atom(), [term()]}) :: term()
-  def allowed?(request, module, wrapper, callback) do
+  @spec allowed?(map(), module(), atom(), {module(), atom(), [term()]}, non_neg_integer()) :: term()
+  def allowed?(request, module, wrapper, callback, _digest) do
     sent = Map.get(request, :args) || %{}
     has_string_keys?(sent) and ask(request, sent, look_up(module, wrapper), callback)
   end

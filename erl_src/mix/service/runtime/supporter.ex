@@ -238,14 +238,15 @@ defmodule Beamgate.Service.Runtime.Supporter do
       arg_orders: if(types != [], do: Enum.map(types, &elem(&1, 0))),
       request_info: exposed.request_info
     })
-    |> with_permission_precheck(module, exposed.wrapper)
+    |> with_permission_precheck(module, exposed.wrapper, :erlang.phash2({rules, exposed.constant_defaults}))
   end
 
-  @spec with_permission_precheck(map(), module(), atom()) :: map()
-  defp with_permission_precheck(%{permission_callback: nil} = config, _, _), do: config
+  # The digest tells releases with other types or defaults apart, so that one's callback permits no call of the other.
+  @spec with_permission_precheck(map(), module(), atom(), non_neg_integer()) :: map()
+  defp with_permission_precheck(%{permission_callback: nil} = config, _, _, _), do: config
 
-  defp with_permission_precheck(config, module, wrapper),
-    do: %{config | permission_callback: {Precheck, :allowed?, [module, wrapper, config.permission_callback]}}
+  defp with_permission_precheck(config, module, wrapper, digest),
+    do: %{config | permission_callback: {Precheck, :allowed?, [module, wrapper, config.permission_callback, digest]}}
 
   # With a callback, the gateway reads no time itself: it might accept a text that the callback has not got as a time.
   @spec as_sent(Cast.rule(), map()) :: Cast.rule()
