@@ -182,8 +182,10 @@ describe("a gateway that stops", () => {
   it("a worker that stays closes its clients all the same (E-216)", async () => {
     const gateway = await start(settings("workers: 2\ndrain: {timeout_ms: 300}"));
     const conn = await connect(gateway, "user");
-    await acknowledged(conn, "retried", ["kept"]);
+    // In the other order, a new worker that still waits for its link would hold this call behind the next (E-175).
     send(conn, "sync", "cut");
+    await waitFor(svc, "waiting", 1);
+    await acknowledged(conn, "retried", ["kept"]);
     await waitFor(svc, "waiting", 2);
     const upgraded = ctl(gateway, "upgrade");
     await gateway.waitLine(/staying beyond drain.timeout_ms/);
