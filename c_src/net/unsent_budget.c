@@ -51,19 +51,32 @@ static void close_reader(struct unsent_budget *b, struct unsent_reader *reader)
     ops->close(reader);
 }
 
+static bool is_beyond_twice(const struct unsent_budget *b)
+{
+    return is_exceeded(b) && b->used / 2 > total_of(b);
+}
+
+/* Beyond twice the budget, each client is asked once more, so that those who have stalled are the first to go. */
 static void on_look(struct timer *t)
 {
     struct unsent_budget *b = container_of(t, struct unsent_budget, timer);
+    if (!b->beyond_twice_us)
+        b->beyond_twice_us = b->timers->now_us;
     for (unsigned seen = 0; seen < TURN_READERS && is_exceeded(b); seen++) {
         struct unsent_reader *first = container_of(b->readers.next, struct unsent_reader, node);
-        bool is_beyond_twice = b->used / 2 > total_of(b);
         bool seems_stalled = b->timers->now_us - first->read_us >= STALLED_US;
-        if (!is_beyond_twice && !seems_stalled)
+        bool was_spared = is_beyond_twice(b) && first->read_us >= b->beyond_twice_us;
+        if (!is_beyond_twice(b) && !seems_stalled)
             break;
-        if (is_beyond_twice || !renew_if_read(b, first))
+        if (was_spared || !renew_if_read(b, first))
             close_reader(b, first);
     }
-    look_soon(b);
+    if (is_beyond_twice(b)) {
+        (void)timer_arm_in(b->timers, t, 0);
+    } else {
+        b->beyond_twice_us = 0;
+        look_soon(b);
+    }
 }
 
 void unsent_init(struct unsent_budget *b, struct timers *timers)

@@ -35,6 +35,7 @@ struct unsent_budget {
     const struct client_limits *limits; /* LIMIT_UNSENT; NULL, or a value of 0: no budget */
     size_t used;                        /* bytes that the readers hold, and those of shared frames */
     struct list readers;                /* in the order of read_us */
+    uint64_t beyond_twice_us;           /* time since which twice the budget is exceeded; 0 below that */
     struct timer timer;
 };
 

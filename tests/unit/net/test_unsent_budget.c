@@ -97,10 +97,37 @@ static void a_client_reads_as_long_as_its_kernel_acknowledges(void **state)
         pass_ms(1000);
     }
     assert_string_equal(closed, "1");
-    watch(3, 900, 900);
-    acknowledged[0]++;
+}
+
+static void beyond_twice_the_budget_a_stalled_client_goes_before_readers(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < 4; i++)
+        acknowledged[i] = 1;
+    watch(0, 600, 600);
+    pass_ms(20000);
+    watch(1, 600, 600);
     pass_ms(10);
-    assert_string_equal(closed, "10"); /* beyond twice the budget */
+    watch(2, 600, 600);
+    pass_ms(10);
+    watch(3, 600, 600);
+    pass_ms(10);
+    assert_string_equal(closed, "0");
+}
+
+static uint64_t always_more(struct unsent_reader *reader)
+{
+    return ++acknowledged[reader - readers];
+}
+
+static void beyond_twice_the_budget_readers_are_spared_only_once(void **state)
+{
+    static const struct unsent_ops ops = {.close = on_close, .acknowledged = always_more};
+    (void)state;
+    for (size_t i = 0; i < 4; i++)
+        unsent_watch(&budget, &readers[i], 900, 900, &ops);
+    pass_ms(10);
+    assert_string_equal(closed, "01");
 }
 
 static void only_clients_with_unsent_output_are_held_back_and_only_beyond_the_budget(void **state)
@@ -136,6 +163,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(those_that_have_read_nothing_for_longest_go_until_the_rest_fits, begin, end),
         cmocka_unit_test_setup_teardown(clients_that_read_may_take_twice_the_budget, begin, end),
         cmocka_unit_test_setup_teardown(a_client_reads_as_long_as_its_kernel_acknowledges, begin, end),
+        cmocka_unit_test_setup_teardown(beyond_twice_the_budget_a_stalled_client_goes_before_readers, begin, end),
+        cmocka_unit_test_setup_teardown(beyond_twice_the_budget_readers_are_spared_only_once, begin, end),
         cmocka_unit_test_setup_teardown(only_clients_with_unsent_output_are_held_back_and_only_beyond_the_budget, begin,
                                         end),
         cmocka_unit_test_setup_teardown(one_client_alone_stays_and_so_do_all_without_a_budget, begin, end),
