@@ -48,9 +48,10 @@ void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t 
     timer_arm_in(ed->o.timers, &ed->drain, 0);
 }
 
-void edge_end_handover(struct edge *ed)
+void edge_begin_stop(struct edge *ed, uint32_t stream_patience_ms)
 {
     ed->drain_patience_ms = 0;
+    ed->phoenix.stream_patience_ms = stream_patience_ms;
 }
 
 uint32_t edge_drain_rest(struct edge *ed)

@@ -150,6 +150,7 @@ static void begin_application_stop(struct server *s)
 static void begin_stop(struct server *s)
 {
     gateway_begin_stop(s->gateway, (uint64_t)s->live->drain.timeout_ms * 1000 / 2);
+    edge_begin_stop(s->edge, s->live->drain.timeout_ms / 2);
     begin_application_stop(s);
 }
 
@@ -239,7 +240,6 @@ void server_stop(struct server *s)
     } else if (s->retiring && !others_go_on(s)) {
         s->retiring = false;
         executor_close(s->executor);
-        edge_end_handover(s->edge);
         begin_stop(s);
     } else if (!s->done && !s->worker) {
         log_warning("server", "stopping at once: asked a second time", "connections=%u", edge_connections(s->edge));

@@ -103,8 +103,8 @@ void edge_shed(struct edge *ed, uint32_t batch);
  * workers, and a busy one is served for so long (P-085). */
 void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t patience_ms, void (*done)(void *ctx),
                 void *ctx);
-/* Lets a drain that hands clients over go on as one with a patience_ms of 0. */
-void edge_end_handover(struct edge *ed);
+/* Notes that no worker goes on. A drain then has a patience_ms of 0, and stream_patience_ms for a client with a stream. */
+void edge_begin_stop(struct edge *ed, uint32_t stream_patience_ms);
 /* Closes those that are left, whatever runs for them. Returns how many that were; done() is still to come. */
 uint32_t edge_drain_rest(struct edge *ed);
 /* One WebSocket, for showing it. Slices and path are valid during the call. */

@@ -45,6 +45,7 @@ struct phoenix {
     struct timer replay;
     const struct channel_watch *watch[CHANNEL_WATCHES_MAX];
     uint32_t watches;
+    uint32_t stream_patience_ms; /* time for which a stop serves a client that has a stream (P-083) */
     struct outcome_walk walk; /* over the processes, for the open sockets */
 };
 

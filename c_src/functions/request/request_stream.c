@@ -357,6 +357,14 @@ static void end_time_of_streams(struct request_list *waiting)
             (void)timer_arm_in(r->gw->o.timers, &r->stream.timeout, 0);
 }
 
+bool gateway_has_stream(const struct request_list *waiting)
+{
+    list_each (r, const struct request, in_channel, &waiting->head)
+        if (r->stream.has_begun)
+            return true;
+    return false;
+}
+
 void gateway_streams_expire(struct request_list *waiting)
 {
     waiting->token_expired = true;

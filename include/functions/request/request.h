@@ -280,6 +280,8 @@ void gateway_cancel_abandoned(struct gateway *gw);
 uint32_t gateway_calls_to_stay_for(const struct gateway *gw);
 /* Whether the client waits for any request of the list. It does not for a none call that has been acknowledged. */
 bool gateway_owes_answer(const struct request_list *waiting);
+/* Whether a stream of the list has begun. */
+bool gateway_has_stream(const struct request_list *waiting);
 /* Whether any request has outlived its channel. */
 bool gateway_has_lines(const struct gateway *gw);
 /* A message to the stream's process; tag as given to stream_ops.open. Stale tags are fine. */

@@ -158,7 +158,7 @@ describe("a client of a worker that is replaced (P-085)", () => {
   const echo = async (conn) => (await conn.call("echo", { msg: "x" })).push;
 
   // Resolves when the worker drains and a stream keeps the client busy. The client answers no ping by itself.
-  async function busyClient(name, timeoutMs, replace = (one) => one.json("upgrade")) {
+  async function busyClient(name, timeoutMs, replace = (one) => one.json("upgrade"), isStop = false) {
     const one = await startWorkers(run, 1, { name, more: `drain: {timeout_ms: ${timeoutMs}}\n` });
     const conn = await (await Conn.open(one, undefined, { autoPong: false })).join();
     const idle = await (await Conn.open(one)).join();
@@ -166,7 +166,8 @@ describe("a client of a worker that is replaced (P-085)", () => {
     let frames = "";
     while (!["phx_reply", '"started"', '"tick"'].every((part) => frames.includes(part))) frames += await conn.recv();
     const upgraded = replace(one);
-    assert.deepEqual([await idle.recvJson(), (await idle.closed).code], [RESTART, 1012]);
+    if (!isStop) assert.deepEqual(await idle.recvJson(), RESTART);
+    assert.equal((await idle.closed).code, 1012);
     await conn.fence();
     return { one, conn, upgraded };
   }
@@ -202,23 +203,43 @@ describe("a client of a worker that is replaced (P-085)", () => {
     await upgraded;
   });
 
-  it("has a request refused and its stream ended when half of the drain's time is over", async () => {
-    const { conn, upgraded } = await busyClient("stubborn", 8000);
+  async function movesAtFirstRefusal(conn) {
     let answer;
     while ((answer = await echo(conn)).success) await sleep(50);
     assert.deepEqual([answer.error, answer.can_retry], ["Service temporarily unavailable", true]);
     assert.equal((await conn.recvJson())[4].error, "Stream producer is gone");
+  }
+
+  it("has a request refused and its stream ended when half of the drain's time is over", async () => {
+    const { conn, upgraded } = await busyClient("stubborn", 8000);
+    await movesAtFirstRefusal(conn);
     assert.deepEqual(await conn.recvJson(), RESTART);
     assert.equal((await conn.closed).code, 1012);
     await upgraded;
   });
 
-  it("is served after SIGTERM to its worker alone, until the whole gateway stops", async () => {
+  it("is treated likewise by a stop, as long as it has a stream (P-083)", async () => {
+    const { conn, upgraded } = await busyClient("stopped", 8000, (one) => one.stop(), true);
+    assert.equal((await echo(conn)).success, true);
+    await movesAtFirstRefusal(conn);
+    assert.equal((await conn.closed).code, 1012);
+    await upgraded;
+  });
+
+  it("is served after SIGTERM to its worker alone, until the whole gateway stops and its stream ends", async () => {
     const { one, conn } = await busyClient("signalled", 600000, (all) => process.kill(all.pids()[1], "SIGTERM"));
     assert.equal((await echo(conn)).success, true);
     const stopped = one.stop();
-    await eventually(async () => (await echo(conn)).error === "Service temporarily unavailable", "a refusal");
-    conn.send(["1", "stop", "api:lobby", "api:stop", { request_id: "own" }]);
+    await svc.freeze();
+    try {
+      conn.send(["1", "3", "api:lobby", "api", { ...request("slow_long", { ms: 1 }), request_id: "last" }]);
+      conn.send(["1", "stop", "api:lobby", "api:stop", { request_id: "own" }]);
+      while ((await conn.recvJson())[1] !== "stop");
+      const isRefused = async () => (await conn.call("unknown", {})).push.error === "Service temporarily unavailable";
+      await eventually(isRefused, "a refusal");
+    } finally {
+      svc.thaw();
+    }
     assert.equal((await conn.closed).code, 1012);
     await stopped;
   });
