@@ -359,3 +359,19 @@ void error_finish(struct request *r, const struct typed_error *error, struct sli
     else
         finish_failure(r, &f);
 }
+
+void error_take_invalid_argument(struct request *r, struct slice value, struct failure *f)
+{
+    struct term_reader t = term_reader(value);
+    struct slice parts[PARTS_MAX], message;
+    if (!term_read_tuple_of(&t, PARTS_MAX) || !read_parts(&t, PARTS_MAX, parts) ||
+        !term_is_atom(parts[0], "$invalid_argument") || !term_text(parts[1], &message))
+        return;
+    const struct term_to_json_options options = {0};
+    struct buf json = {.limit = ERROR_DETAILS_MAX};
+    struct err e;
+    if (term_to_json(parts[2], &json, &options, &e) == BG_OK && buf_ok(&json))
+        request_keep_details(r, buf_slice(&json), &r->error);
+    buf_fini(&json);
+    *f = (struct failure){.kind = FAILURE_ARGUMENTS, .text = shortened(message)};
+}

@@ -15,6 +15,7 @@
 #include "hook_view.h"
 #include "request_choice.h"
 #include "request_code.h"
+#include "request_error.h"
 #include "request_lifecycle.h"
 #include "request_link.h"
 #include "request_raised.h"
@@ -521,6 +522,8 @@ static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outc
     struct failure f = {.kind = FAILURE_DENIED, .ending = ENDING_DENIED, .words = "permission_callback did not return true"};
     if (outcome != CALL_RETURN)
         f = callback_failure(r, "permission_callback failed", outcome, value);
+    else
+        error_take_invalid_argument(r, value, &f);
     r->go_on(r, &f);
 }
 

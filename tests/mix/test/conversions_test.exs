@@ -129,7 +129,8 @@ defmodule ConversionsTest do
   defp allows?(:naive, "9999-12-31T23:59:59-01:00"), do: true
   defp allows?(scalar, json), do: List.keymember?(elem(@scalars[scalar], 1), json, 1)
 
-  defp expose(types) do
+  # Returns the FunConfigs and the modules. Each function has a twin behind a permission callback.
+  defp expose(types, default \\ "[]") do
     folder = Path.join(System.tmp_dir!(), "conversions#{System.unique_integer([:positive])}")
     File.mkdir_p!(folder)
     Code.prepend_path(folder)
@@ -137,25 +138,62 @@ defmodule ConversionsTest do
     on_exit(fn -> Code.delete_path(folder) && File.rm_rf!(folder) end)
 
     functions =
-      for {type, n} <- types do
-        "@spec f#{n}(#{source(type)}) :: String.t()\n@expose allow: :anyone\n" <>
-          "def f#{n}(x), do: Base.encode64(:erlang.term_to_binary(x))\n"
+      for {type, n} <- types, {name, allow} <- [open: ":anyone", judged: "{:callback, {Drawn, :judge, []}}"] do
+        "@spec #{name}#{n}(#{source(type)}, [integer]) :: String.t()\n@expose allow: #{allow}\n" <>
+          "def #{name}#{n}(x, more \\\\ #{default}), do: more && Base.encode64(:erlang.term_to_binary(x))\n"
       end
 
-    source = "defmodule Drawn do\nuse Beamgate.Service, name: :drawn, timeout: 60_000\n#{functions}end"
-    for {module, beam} <- Code.compile_string(source), do: File.write!(Path.join(folder, "#{module}.beam"), beam)
+    judge = ~s|def judge(request), do: Shop.report({:judged, request.args["x"]}) && true\n|
+    source = "defmodule Drawn do\nuse Beamgate.Service, name: :drawn, timeout: 60_000\n#{judge}#{functions}end"
+    modules = Code.compile_string(source)
+    for {module, beam} <- modules, do: File.write!(Path.join(folder, "#{module}.beam"), beam)
+    {drawn, _} = List.keyfind(modules, Drawn, 0)
+    {:ok, configs} = drawn.get_config()
+    {configs, Enum.map(modules, &elem(&1, 0))}
   end
 
-  defp arrives(n, json) do
-    with {:ok, term} <- call("drawn", "f#{n}", %{x: json}, user: "ada", via: :http),
+  defp unload(modules), do: Enum.each(modules, &(:code.delete(&1) && :code.purge(&1)))
+
+  defp call_drawn(name, json) do
+    with {:ok, term} <- call("drawn", name, %{x: json}, user: "ada", via: :http),
          do: {:ok, :erlang.binary_to_term(Base.decode64!(term))}
+  end
+
+  # F-207: a callback is asked about exactly what the function gets, and about nothing that is refused.
+  defp arrives(n, json) do
+    answer = call_drawn("open#{n}", json)
+
+    case {answer, call_drawn("judged#{n}", json)} do
+      {{:ok, value}, judged} ->
+        assert judged === answer
+        assert_received {:judged, ^value}
+
+      {_, judged} ->
+        assert {:error, %{code: "invalid_argument", details: %{"x" => _}}} = judged
+        refute_received {:judged, _}
+    end
+
+    answer
+  end
+
+  test "F-207: releases whose types or defaults differ have different callbacks" do
+    callbacks =
+      for {type, default} <- [string: "[]", string: "[]", string: "[1]", order: "[]"] do
+        {[_, judged], modules} = expose([{type, 0}], default)
+        unload(modules)
+        judged.permission_callback
+      end
+
+    assert [same, same, _, _] = callbacks
+    assert length(Enum.uniq(callbacks)) == 3
   end
 
   # The second gateway leaves all checks to the node.
   test "what a type allows arrives equal, and all else is refused" do
     :rand.seed(:exsss, @seed)
     types = Enum.with_index(Enum.sort(Map.keys(@scalars)) ++ for(_ <- 1..@types, do: type(3)))
-    expose(types)
+    {_, modules} = expose(types)
+    on_exit(fn -> unload(modules) end)
 
     for spec_arguments <- [true, false] do
       Beamgate.Test.start!(services: [Drawn], config: [requests: [spec_arguments: spec_arguments]])

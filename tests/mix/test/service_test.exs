@@ -45,20 +45,22 @@ defmodule ServiceTest do
     refute_received {:got, _}
   end
 
-  test "F-207: a call whose arguments cannot be converted is denied, and its callback is not asked" do
+  test "F-207: a call whose arguments cannot be converted is refused, and its callback is not asked" do
     # By MCP, the gateway drops the null of limit after the callback (E-2302).
-    for {name, args} <- [
-          {"find", %{filter: %{scope: "all", limit: nil}}},
-          {"find", %{}},
-          {"everything", %{user_id: "ada"}},
-          {"report", %{scope: "all"}},
-          {"judged", %{id: 2, since: "x"}},
-          {"judged", %{id: 2, scope: nil}}
+    for {name, args, path} <- [
+          {"find", %{filter: %{scope: "all", limit: nil}}, "filter.limit"},
+          {"find", %{}, "filter"},
+          {"judged", %{id: 2, since: "x"}, "since"},
+          {"judged", %{id: 2, scope: nil}, "scope"}
         ] do
-      assert {:error, %{code: "permission_denied"}} = call("checked", name, args, @ada)
-      refute_received {:judged, _}
+      assert {:error, %{code: "invalid_argument", details: details}} = call("checked", name, args, @ada)
+      assert [[message]] = Map.values(details)
+      assert message =~ path
     end
 
+    assert {:error, %{code: "permission_denied"}} = call("checked", "everything", %{user_id: "ada"}, @ada)
+    assert {:error, %{code: "permission_denied"}} = call("checked", "report", %{scope: "all"}, @ada)
+    refute_received {:judged, _}
     refute_received {:got, _}
     assert {:ok, _} = call("checked", "find", %{filter: %{scope: "own"}}, @ada)
   end

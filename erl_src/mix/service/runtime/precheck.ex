@@ -5,8 +5,8 @@ defmodule Beamgate.Service.Runtime.Precheck do
   alias Beamgate.Service.Runtime.{Cast, Supporter}
 
   @doc """
-  Asks the callback with the values that the function will get. A call with a value that cannot be converted is denied
-  here, since the gateway may yet make it fit the wrapper (E-2302).
+  Asks the callback with the values that the function will get. A call with a value that cannot be converted is refused
+  here, since the gateway may yet make it fit the wrapper (E-2302). Anything but `true` keeps the function from running.
   """
   @spec allowed?(map(), module(), atom(), {module(), atom(), [term()]}, non_neg_integer()) :: term()
   def allowed?(request, module, wrapper, callback, _digest) do
@@ -29,8 +29,8 @@ defmodule Beamgate.Service.Runtime.Precheck do
         converted = Enum.into(Enum.zip(names, values), defaults)
         apply(judge, function, [%{request | args: converted} | args])
 
-      {:error, _} ->
-        false
+      {:error, {:invalid_argument, message, details}} ->
+        {:"$invalid_argument", message, details}
     end
   end
 
