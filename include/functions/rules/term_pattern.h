@@ -11,8 +11,8 @@
  *   binary                   `min` and `max` of its bytes
  *   list                     `min` and `max` of its length; `items`, a type
  *   map                      `fields`, a type for each atom key; `required`, their names; `keys` and `values`, the
- * types of all other pairs. A struct is no map. struct                   `names` of modules. Its fields are not looked
- * at.
+ *                            types of all other pairs. A struct is no map.
+ *   struct                   `names` of modules. Its fields are not looked at.
  */
 #ifndef BEAMGATE_TERM_PATTERN_H
 #define BEAMGATE_TERM_PATTERN_H
