@@ -395,6 +395,17 @@ static void compact_shared(struct client_buf *cb)
     cb->sent.shared = 0;
 }
 
+/* The budgets count a buffer's length, so it must not keep the pages of what it once held. */
+static void release_room(struct buf *b)
+{
+    size_t needed = b->len > CLIENT_BUF_CHUNK ? b->len : CLIENT_BUF_CHUNK;
+    uint8_t *data = b->cap / 2 >= needed ? realloc(b->data, needed) : NULL;
+    if (!data)
+        return;
+    b->data = data;
+    b->cap = needed;
+}
+
 void client_buf_watch(struct client_bufs *all, struct client_buf *cb, const struct unsent_ops *ops)
 {
     unsent_watch(&all->unsent, &cb->reader, cb->b.len + cb->shared.len, client_buf_left(cb), ops);
@@ -409,6 +420,7 @@ void client_buf_compact(struct client_bufs *all, struct client_buf *cb)
     if (sent < CLIENT_BUF_CHUNK || sent < cb->b.len / 2)
         return;
     buf_consume(&cb->b, sent);
+    release_room(&cb->b);
     for (uint32_t i = cb->sent.shared; i < shared_count(cb); i++)
         ((struct shared_ref *)(void *)cb->shared.data)[i].at -= sent;
     cb->sent.own = 0;
@@ -419,5 +431,6 @@ void client_buf_drop_unsent(struct client_buf *cb)
 {
     forget_shared(cb);
     buf_truncate(&cb->b, cb->sent.own);
+    release_room(&cb->b);
     cb->compressed = 0;
 }
