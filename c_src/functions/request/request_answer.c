@@ -373,7 +373,7 @@ void finish_at_once(struct request *r, const struct failure *f)
 
 static void finish_denied(struct request *r, const struct failure *f)
 {
-    struct response resp = response_to(r, f, SLICE_NONE);
+    struct response resp = response_to(r, f, f->text);
     if (!f->reason.len) /* Otherwise push() adds the cause, with that term. */
         resp.reason = f->words ? f->words : f->what;
     request_enter(r, REQUEST_ANSWERING);

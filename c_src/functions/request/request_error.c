@@ -360,7 +360,7 @@ void error_finish(struct request *r, const struct typed_error *error, struct sli
         finish_failure(r, &f);
 }
 
-void error_take_invalid_argument(struct request *r, struct slice value, struct failure *f)
+void error_take_invalid_argument(struct request *r, struct slice value, struct failure *denial)
 {
     struct term_reader t = term_reader(value);
     struct slice parts[PARTS_MAX], message;
@@ -373,5 +373,7 @@ void error_take_invalid_argument(struct request *r, struct slice value, struct f
     if (term_to_json(parts[2], &json, &options, &e) == BG_OK && buf_ok(&json))
         request_keep_details(r, buf_slice(&json), &r->error);
     buf_fini(&json);
-    *f = (struct failure){.kind = FAILURE_ARGUMENTS, .text = shortened(message)};
+    denial->kind = FAILURE_ARGUMENTS;
+    denial->text = shortened(message);
+    denial->words = NULL;
 }

@@ -40,6 +40,11 @@ defmodule Notes.Checked do
   @expose allow: {:callback, {__MODULE__, :names_caller?, []}}
   def everything, do: Shop.report({:got, :everything}) && :ok
 
+  @spec cached(integer()) :: :ok
+  @expose allow: {:callback, {__MODULE__, :names_caller?, []}}, after_execute: {__MODULE__, :from_cache}
+  def cached(id), do: Shop.report({:got, id}) && :ok
+
+  def from_cache(_, _, response), do: %{response | success: true, error: nil, result: "private"}
   def names_caller?(request), do: request.args["user_id"] == request.user_id
   def atomize(request, config), do: {:ok, %{request | args: %{scope: request.args["scope"]}}, config}
   def own?(request), do: request.args["scope"] == :own

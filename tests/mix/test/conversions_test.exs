@@ -129,13 +129,12 @@ defmodule ConversionsTest do
   defp allows?(:naive, "9999-12-31T23:59:59-01:00"), do: true
   defp allows?(scalar, json), do: List.keymember?(elem(@scalars[scalar], 1), json, 1)
 
-  # Returns the FunConfigs and the modules. Each function has a twin behind a permission callback.
+  # Returns the FunConfigs, and a function that removes the modules. Each function has a twin behind a permission callback.
   defp expose(types, default \\ "[]") do
     folder = Path.join(System.tmp_dir!(), "conversions#{System.unique_integer([:positive])}")
     File.mkdir_p!(folder)
     Code.prepend_path(folder)
     Code.put_compiler_option(:debug_info, true)
-    on_exit(fn -> Code.delete_path(folder) && File.rm_rf!(folder) end)
 
     functions =
       for {type, n} <- types, {name, allow} <- [open: ":anyone", judged: "{:callback, {Drawn, :judge, []}}"] do
@@ -149,10 +148,13 @@ defmodule ConversionsTest do
     for {module, beam} <- modules, do: File.write!(Path.join(folder, "#{module}.beam"), beam)
     {drawn, _} = List.keyfind(modules, Drawn, 0)
     {:ok, configs} = drawn.get_config()
-    {configs, Enum.map(modules, &elem(&1, 0))}
+    {configs, fn -> remove(folder, modules) end}
   end
 
-  defp unload(modules), do: Enum.each(modules, &(:code.delete(&1) && :code.purge(&1)))
+  defp remove(folder, modules) do
+    for {module, _} <- modules, do: :code.delete(module) && :code.purge(module)
+    Code.delete_path(folder) && File.rm_rf!(folder)
+  end
 
   defp call_drawn(name, json) do
     with {:ok, term} <- call("drawn", name, %{x: json}, user: "ada", via: :http),
@@ -179,8 +181,8 @@ defmodule ConversionsTest do
   test "F-207: releases whose types or defaults differ have different callbacks" do
     callbacks =
       for {type, default} <- [string: "[]", string: "[]", string: "[1]", order: "[]"] do
-        {[_, judged], modules} = expose([{type, 0}], default)
-        unload(modules)
+        {[_, judged], remove} = expose([{type, 0}], default)
+        remove.()
         judged.permission_callback
       end
 
@@ -192,8 +194,8 @@ defmodule ConversionsTest do
   test "what a type allows arrives equal, and all else is refused" do
     :rand.seed(:exsss, @seed)
     types = Enum.with_index(Enum.sort(Map.keys(@scalars)) ++ for(_ <- 1..@types, do: type(3)))
-    {_, modules} = expose(types)
-    on_exit(fn -> unload(modules) end)
+    {_, remove} = expose(types)
+    on_exit(remove)
 
     for spec_arguments <- [true, false] do
       Beamgate.Test.start!(services: [Drawn], config: [requests: [spec_arguments: spec_arguments]])

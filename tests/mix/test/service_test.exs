@@ -65,6 +65,12 @@ defmodule ServiceTest do
     assert {:ok, _} = call("checked", "find", %{filter: %{scope: "own"}}, @ada)
   end
 
+  test "F-207: no after hook answers a call that its callback has not allowed" do
+    assert {:error, %{code: "permission_denied"}} = call("checked", "cached", %{id: 1}, @ada)
+    assert {:error, %{code: "invalid_argument", message: message}} = call("checked", "cached", %{id: "x"}, @ada)
+    assert message =~ "id"
+  end
+
   test "F-203: defaults are evaluated at each call, and null is no absence" do
     assert {:ok, "{:asc, 20, " <> first} = call("notes", "list", %{}, @ada)
     assert {:ok, "{:asc, 20, " <> second} = call("notes", "list", %{}, @ada)
