@@ -7,7 +7,7 @@
  */
 #include "http_wire.h"
 
-enum { HANDLES_MAX = 1 << 20, ROOM_CANDIDATES = 8 };
+enum { HANDLES_MAX = 1 << 20, ROOM_CANDIDATES = 8, HTTP2_IN_USE_US = 10000000 };
 
 /* --- what a client holds ------------------------------------------------------------------------------------------ */
 
@@ -344,10 +344,24 @@ static bool end_idle_http2(struct http_server *s)
     return false;
 }
 
-/* HTTP/2 goes first: it takes more memory, and its GOAWAY tells the client what it may repeat. */
+static uint64_t first_idle_us(const struct list *connections)
+{
+    return container_of(connections->next, const struct http_connection, node)->since_us;
+}
+
+/* HTTP/2 takes more memory, and its GOAWAY tells the client what it may repeat. But a client that has just asked would
+ * come back at once, and drive out the next. */
+static bool http2_goes_first(const struct http_server *s)
+{
+    if (list_empty(&s->idle) || list_empty(&s->idle_http2))
+        return list_empty(&s->idle);
+    uint64_t since_us = first_idle_us(&s->idle_http2);
+    return since_us <= first_idle_us(&s->idle) || s->o.timers->now_us - since_us >= HTTP2_IN_USE_US;
+}
+
 bool http_server_make_room(struct http_server *s)
 {
-    if (end_idle_http2(s))
+    if (http2_goes_first(s) && end_idle_http2(s))
         return true;
     if (list_empty(&s->idle))
         return false;

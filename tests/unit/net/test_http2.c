@@ -1,6 +1,8 @@
 /* test_http2.c: HTTP/2 in raw frames: its limits (U-033), its heads (U-019) and how it closes (U-020). */
 #include "exchange_rig.h"
 
+#include "linux_only.h"
+
 #include <nghttp2/nghttp2.h>
 
 #include "system/tcp_bytes.h"
@@ -384,22 +386,45 @@ static void it_is_refused_if_its_client_does_not_answer(void **state)
     assert_int_equal(w.count, 0);
 }
 
-static void an_idle_connection_gives_way_before_an_older_one_of_http_1(void **state)
+/* Returns a connection of HTTP/1 that has been idle for a second longer than the one of HTTP/2. */
+static int idle_connections_of_both_kinds(void)
 {
     int http2 = w.client, served = w.served;
-    (void)state;
     connect_client();
     send_all(SLICE_LIT("GET /own HTTP/1.1\r\nhost: x\r\n\r\n"));
     WAIT_FOR(w.got.len);
     int http1 = w.client;
     w.client = http2;
     buf_reset(&w.got);
+    pass(SECOND);
     request(1, END | WHOLE, "GET", "/own", "");
     flush();
     WAIT_FOR(heard(NGHTTP2_HEADERS, 1).count && tcp_delivery(served) == TCP_DELIVERED);
+    return http1;
+}
+
+static void an_idle_connection_gives_way_before_an_older_one_of_http_1(void **state)
+{
+    (void)state;
+    int http1 = idle_connections_of_both_kinds();
+    pass(10ULL * SECOND);
+    assert_int_equal(http_server_count(w.http), 2);
     assert_true(http_server_make_room(w.http));
     WAIT_FOR(w.closed);
     assert_int_equal(get_be32(heard(NGHTTP2_GOAWAY, 0).last), 1);
+    assert_int_equal(http_server_count(w.http), 1);
+    close(http1);
+}
+
+static void one_that_has_just_been_used_does_not(void **state)
+{
+    (void)state;
+    int http1 = idle_connections_of_both_kinds();
+    assert_true(http_server_make_room(w.http));
+    request(3, END | WHOLE, "GET", "/own", "");
+    flush();
+    WAIT_FOR(heard(NGHTTP2_HEADERS, 3).count || w.closed);
+    assert_false(w.closed);
     assert_int_equal(http_server_count(w.http), 1);
     close(http1);
 }
@@ -409,6 +434,7 @@ static void a_connection_whose_response_is_under_way_does_not_give_way(void **st
     static const char download[128 * 1024];
     static const int small = 4096, large = 2 * sizeof(download);
     (void)state;
+    skip_unless_linux("the portable forms do not know what is under way");
     setsockopt(w.client, SOL_SOCKET, SO_RCVBUF, &small, sizeof(small));
     setsockopt(w.served, SOL_SOCKET, SO_SNDBUF, &large, sizeof(large));
     get(1);
@@ -502,7 +528,9 @@ int main(void)
         CASE(a_request_that_crosses_the_idle_time_runs_once_its_client_has_answered),
         CASE(it_never_runs_if_its_client_leaves_at_the_first_goaway),
         CASE(it_is_refused_if_its_client_does_not_answer),
-        CASE(an_idle_connection_gives_way_before_an_older_one_of_http_1),
+        cmocka_unit_test_setup_teardown(an_idle_connection_gives_way_before_an_older_one_of_http_1, greet_patiently,
+                                        stop),
+        CASE(one_that_has_just_been_used_does_not),
         CASE(a_connection_whose_response_is_under_way_does_not_give_way),
         CASE(a_request_that_the_last_goaway_refuses_never_starts),
         CASE(an_idle_connection_is_closed_early_in_spite_of_pings),
