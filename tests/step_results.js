@@ -19,7 +19,8 @@ function cmockaFailures(program, text, target) {
 }
 
 // make prints "== FOLDER/PROGRAM" before each program, and "== failed" after one that has failed. A test that
-// skips itself under valgrind or a sanitizer runs in the plain build, so only that one reports skips.
+// skips itself under valgrind or a sanitizer runs in the plain build, so only that one reports skips. One
+// that prints "skip: WHY" is reported by every build.
 const cmocka = (command) => (text) => {
   const result = emptyResult();
   for (const part of `\n${text}`.split(/\n== (?!failed)/)) {
@@ -30,6 +31,8 @@ const cmocka = (command) => (text) => {
       failures.push({ name: program, lines: part.split("\n"), repeat });
     result.failures.push(...failures);
     result.passed += count(part, /^\[ +OK \] /gm);
+    for (const [, reason, name] of part.matchAll(/^skip: (.+)\n\[ {2}SKIPPED \] (\w+)$/gm))
+      result.skipped.push({ name: `${program}: ${name}`, reason });
     for (const name of new Set(command === "make unit" ? part.match(/(?<=^\[ {2}SKIPPED \] )\w+$/gm) : []))
       result.skipped.push({ name: `${program}: ${name}`, reason: "needs a build without sanitizers: make unit" });
   }

@@ -4,6 +4,8 @@
 #define _GNU_SOURCE
 #include "unit.h"
 
+#include "linux_only.h"
+
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,7 +18,6 @@
 
 #include "base/text.h"
 #include "codec/log_json.h"
-#include "system/system.h"
 
 enum { LINES = 3000, LINE = 400 }; /* more than pipes, sockets and terminals hold */
 
@@ -90,8 +91,7 @@ static void a_socket_is_filled_before_a_line_is_lost(void **state)
     char said[4096];
     int end[2];
     (void)state;
-    if (!this_system.has_workers)
-        skip(); /* The portable form asks select(), which calls a socket full earlier. */
+    skip_unless_linux("the portable form asks select(), which calls a socket full earlier");
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, end), 0);
     log_open(end[1]);
     for (int i = 0; i < LINES; i++)

@@ -1,11 +1,12 @@
 /* test_shared_table.c: the table against a model, and after workers were killed or stopped inside it. */
 #include "shared_rig.h"
 
+#include "linux_only.h"
+
 #include <stdlib.h>
 #include <sys/ptrace.h>
 
 #include "base/shared_table.h"
-#include "system/system.h"
 
 enum { KEYS = 40, TABLE_BYTES = 65536, APPEND_MAX = 30 };
 
@@ -130,7 +131,8 @@ static void a_full_table_gives_up_expired_records_and_evicts_only_when_asked(voi
 
 static void needs_robust_locks(void)
 {
-    if (getenv("UNDER_EMULATOR") || !this_system.has_workers)
+    skip_unless_linux("workers need Linux");
+    if (getenv("UNDER_EMULATOR"))
         skip(); /* qemu-user does not release the locks of a killed process */
 }
 

@@ -1,10 +1,11 @@
 /* test_gate_shared.c: the limits for each user and address hold for all workers together (W-053). */
 #include "shared_rig.h"
 
+#include "linux_only.h"
+
 #include "base/shared_clients.h"
 #include "base/shared_table.h"
 #include "net/gate.h"
-#include "system/system.h"
 
 static struct client_limits limits;
 static struct gate *gate;
@@ -87,7 +88,8 @@ static void hold_the_lock(void)
 static void a_count_that_met_a_hanging_worker_is_published_later(void **state)
 {
     (void)state;
-    if (getenv("UNDER_EMULATOR") || !this_system.has_workers)
+    skip_unless_linux("workers need Linux");
+    if (getenv("UNDER_EMULATOR"))
         skip(); /* qemu-user does not release the locks of a killed process */
     set(LIMIT_USER_CONNECTIONS, 1);
     struct gate_user *ann = user("ann");

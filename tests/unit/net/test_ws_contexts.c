@@ -2,6 +2,8 @@
 #define _GNU_SOURCE /* RTLD_NEXT */
 #include "unit.h"
 
+#include "linux_only.h"
+
 #include <dlfcn.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
@@ -60,6 +62,7 @@ static bool erases_only_own_pages(void)
 static void a_closing_client_erases_no_other_buffer(void **state)
 {
     (void)state;
+    skip_unless_linux("the portable forms have no large read buffers");
     for (long size = 4096; size <= 65536; size *= 4) {
         int status = -1;
         pid_t child = fork();

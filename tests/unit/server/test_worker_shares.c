@@ -1,6 +1,8 @@
 /* test_worker_shares.c: which worker accepts a connection, with a held clock. */
 #include "unit.h"
 
+#include "linux_only.h"
+
 #include <sys/wait.h>
 
 #include "c_src/server/server_state.h"
@@ -243,6 +245,7 @@ static void let_another_be_woken(void (*last_deed)(void))
 static void a_client_wakes_one_worker_and_is_found_if_that_dies(void **state)
 {
     (void)state;
+    skip_unless_linux("workers need Linux");
     let_another_be_woken(do_nothing);
     assert_shares(0, 0, 0);
     listener_look_for_clients();

@@ -1,6 +1,8 @@
 /* test_usage.c: what the program says it takes, without a server. */
 #include "unit.h"
 
+#include "linux_only.h"
+
 #include "ops/facts/usage.h"
 
 static struct metrics metrics;
@@ -43,9 +45,10 @@ static void memory_is_all_there_is_and_its_kinds(void **state)
     struct memory_usage m = usage_memory(&facts);
     assert_true(m.bytes[MEMORY_PROCESSES] > before);
     assert_int_equal(m.bytes[MEMORY_TOTAL], m.bytes[MEMORY_PROCESSES] + m.bytes[MEMORY_SYSTEM]);
-    assert_in_range(m.bytes[MEMORY_CODE], 4096, m.bytes[MEMORY_TOTAL]);
     assert_int_equal(m.bytes[MEMORY_BINARY], 7);
     assert_int_equal(m.bytes[MEMORY_ETS], 0);
+    skip_unless_linux("the portable forms do not know the size of the code");
+    assert_in_range(m.bytes[MEMORY_CODE], 4096, m.bytes[MEMORY_TOTAL]);
 }
 
 static void traffic_is_of_clients_and_nodes(void **state)
