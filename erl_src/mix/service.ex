@@ -24,7 +24,7 @@ defmodule Beamgate.Service do
 
     * `:allow` - who may call: `:anyone`, `:any_authenticated`, `{:role, roles}`, `{:arg, name}` for the user whose id
       is in that argument, or `{:callback, {module, function, args}}`. Required. The callback's `request.args` has the
-      values that the function gets, with defaults and atoms. A call whose arguments cannot be converted is denied.
+      values that the function gets, with defaults and atoms. A call with a wrong argument is refused before that.
     * `:request_type` - the name that clients use, in place of the function's.
     * `:max_bytes` - the size of string arguments, as in `[body: 100_000]`, in place of `requests.string_max_bytes`.
 

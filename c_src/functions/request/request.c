@@ -265,6 +265,7 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
     struct slice version = config_db_client_version(gw->o.db, raw_text(a->f.version, &gw->version));
     struct fun_config *fc = NULL;
     bool named = names_function(&a->f);
+    r->progress.is_permitted = false;
     enum config_lookup found = named ? config_db_find(gw->o.db, service, type, version, &fc) : CONFIG_NOT_FOUND;
     if (found == CONFIG_NOT_FOUND && named && (fc = native_find(gw, service, type)) != NULL)
         found = CONFIG_FOUND;
@@ -336,6 +337,7 @@ static enum step stage_room(struct request *r, struct asked *a, struct failure *
 static enum step stage_rate_limit_with_room(struct request *r, struct asked *a, struct failure *f)
 {
     enum step step = STEP_NEXT;
+    r->progress.is_permitted = true;
     if (early_applies(r->gw))
         step = r->fc->response_type == RESPONSE_SYNC ? early_rate_limit(r, a, f) : stage_room(r, a, f);
     return step == STEP_NEXT ? stage_rate_limit(r, a, f) : step;

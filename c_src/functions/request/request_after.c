@@ -8,6 +8,7 @@
  */
 #include "request_after.h"
 
+#include "functions/rules/permission.h"
 #include <stdlib.h>
 
 #include "request_hook.h"
@@ -137,6 +138,20 @@ static bool hook_call(struct after_hook *h, struct request *r, const struct resp
     *call =
         ops->commit(ops->ctx, (uint64_t)r->fc->hook_timeout_ms * 1000, on_done, h, h->alone ? HANDLE_NONE : r->self);
     return true;
+}
+
+/* A bound, a rate limit or a missing node can fail a call before its permission has been asked. */
+bool after_may_answer(struct request *r, const struct response *resp)
+{
+    if (r->progress.is_permitted || permission_is_free(r->fc) || resp->failure == FAILURE_REJECTED)
+        return true;
+    const struct session *who = request_session(r);
+    struct asked a;
+    if (!who || r->fc->before_execute.present || !is_shown(r, resp))
+        return false;
+    request_recall(r, who, &a);
+    return permission_check(r->fc, request_user(r->gw, &a), who->roles, who->roles_count, a.f.args) ==
+           PERMISSION_ALLOWED;
 }
 
 bool after_ask(struct request *r, const struct response *resp, after_done_fn *done)

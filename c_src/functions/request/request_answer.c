@@ -285,6 +285,10 @@ void finish_response(struct request *r, const struct response *resp)
 {
     bool asks = r->fc && r->fc->after_execute.present && !r->progress.is_acknowledged && !r->after.was_asked;
     request_enter(r, REQUEST_ANSWERING);
+    if (asks && !after_may_answer(r, resp)) {
+        after_ask(r, resp, NULL);
+        asks = false;
+    }
     if (asks && after_ask(r, resp, on_after_done)) {
         share_enter(r);
         share_weigh(r);
@@ -378,7 +382,7 @@ static void finish_denied(struct request *r, const struct failure *f)
         resp.reason = f->words ? f->words : f->what;
     request_enter(r, REQUEST_ANSWERING);
     log_failed(r, f);
-    if (r->telemetry.is_on)
+    if (r->telemetry.is_on && f->kind != FAILURE_ARGUMENTS)
         tell_denied(r, f);
     after_ask(r, &resp, NULL);
     if (!send_last(r, &resp))

@@ -194,6 +194,7 @@ struct request_progress {
     uint8_t restarts;     /* times that it has begun again with another FunConfig */
     uint8_t hook_repeats; /* times that its before hook has run again for that reason */
     bool has_failed_left; /* whether the nodes of that FunConfig have failed it, so that another is better */
+    bool is_permitted;    /* whether it has passed the permission of its present FunConfig */
     bool is_acknowledged; /* whether an async, stream or none request has had its reply */
     uint8_t answered_as;  /* enum response_type, of that reply */
 };

@@ -7,6 +7,7 @@
 
 #include "caught_log.h"
 #include "fake_world.h"
+#include "functions/request/request_load.h"
 
 #define PUSH(id, fields) "push 7 {" fields ",\"request_id\":\"" id "\",\"can_retry\":false,\"has_more\":"
 #define OK_PUSH(result) PUSH("r", "\"error\":null,\"async\":false,\"success\":true,\"result\":" result) "false}"
@@ -439,6 +440,38 @@ static void the_response_that_an_after_hook_returns_is_the_answer(void **state)
     assert_int_equal(w->metrics.value[METRIC_AFTER_HOOKS_DROPPED], 2); /* the exit and the timeout (E-047) */
 }
 
+static void admit_fairly(struct gateway_options *o)
+{
+    static struct client_limits limits;
+    limit_init(&limits, o->metrics);
+    o->limits = &limits;
+    o->set.fair_admission = TOGGLE_ON;
+}
+
+/* E-3104: a full bound refuses before the callback is asked. */
+static void an_after_hook_answers_only_a_caller_who_has_the_permission(void **state)
+{
+    struct fake_world *w = *state;
+    static const struct {
+        const char *fields;
+        bool is_replaced;
+    } rows[] = {{", after_execute: {H, :after}", true},
+                {", after_execute: {H, :after}, permission_callback: {H, :allow, []}", false}};
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        fake_world_fini(w);
+        fake_world_init(w, admit_fairly);
+        assert_true(gateway_set_bounds(w->gw, &(struct bound_settings){{.match = "svc/*"}, 1, false}, 1));
+        fake_function(w, "slow", ", timeout: 100000");
+        fake_function(w, "get", rows[i].fields);
+        fake_request(w, "1", ASK("slow"));
+        fake_request(w, "2", ASK("get"));
+        timers_run(&w->timers, w->timers.now_us + 3000000, 100);
+        fake_answer(w, asked(w, "Elixir.H:after", NULL), CALL_RETURN, RESPONSE("success: true, result: \"private\""));
+        assert_int_equal(strstr(w->frame[0], "private") != NULL, rows[i].is_replaced);
+        assert_int_equal(strstr(w->frame[0], "temporarily unavailable") == NULL, rows[i].is_replaced);
+    }
+}
+
 /* E-047 */
 static void a_hook_that_is_missing_for_a_minute_is_not_worth_another_try(void **state)
 {
@@ -572,6 +605,7 @@ int main(void)
         TEST(a_result_encoder_makes_what_the_client_gets),
         TEST(a_result_encoder_that_fails_is_an_error),
         TEST(the_response_that_an_after_hook_returns_is_the_answer),
+        TEST(an_after_hook_answers_only_a_caller_who_has_the_permission),
         TEST(an_after_hook_may_change_errors_but_no_denial),
         TEST(a_hook_that_is_missing_for_a_minute_is_not_worth_another_try),
         TEST(an_after_hook_ends_its_work_when_the_client_leaves),
