@@ -314,6 +314,7 @@ struct channel *channel_new(struct phoenix_socket *s, const struct channel_confi
     ch->waiting.of_socket = &s->in_flight;
     ch->waiting.asker = s->transport->asker;
     ch->waiting.closing = s->closing;
+    ch->waiting.takes_only_sync = s->takes_only_sync;
     ch->process = process_start(s->px->processes, &channel_ops, ch);
     if (ch->process == HANDLE_NONE || enter_topic(ch) != BG_OK) {
         process_end(s->px->processes, ch->process, exit_reasons[EXIT_CRASHED]);

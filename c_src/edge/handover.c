@@ -6,6 +6,9 @@
  * which makes it keep new requests until it has joined again. Its pong shows that it has read this. A busy page
  * may send one even later, so a last message tells it that what has no reply has not run. A client that polls
  * is not told that, since its replies can get lost unnoticed (L-043).
+ *
+ * Invariants: within the drain's time, no client moves ahead of its acknowledged calls. A stop acknowledges nothing
+ * after a client's turn, since it cannot stay for the call.
  */
 #include <stdlib.h>
 
@@ -32,6 +35,7 @@ struct handover {
     bool owes_drained; /* whether the gateway's channels get that last message */
     bool told_by_app;  /* whether the application's channels have had their phx_error */
     bool awaits_pong;
+    bool keeps_order; /* whether `none` calls have kept the socket beyond the patience */
     bool has_refused; /* whether a request has come after the end of the patience */
 };
 
@@ -54,6 +58,13 @@ void handover_refuse_requests(struct phoenix_socket *s)
     s->closing = true;
     for (struct channel *ch = s->channels; ch; ch = ch->next)
         ch->waiting.closing = true;
+}
+
+void handover_take_only_sync(struct phoenix_socket *s)
+{
+    s->takes_only_sync = true;
+    for (struct channel *ch = s->channels; ch; ch = ch->next)
+        ch->waiting.takes_only_sync = true;
 }
 
 /* The timer is armed already or has just left the heap, so there is room for it. */
@@ -136,10 +147,32 @@ static void close_client(struct phoenix_socket *s)
         transport_close(s->transport, CLOSE_RESTART);
 }
 
-/* If the client moved now, its next calls could overtake the `none` calls that wait here. It is served meanwhile. */
+static bool is_owed_a_run(const struct phoenix_socket *s)
+{
+    for (const struct channel *ch = s->channels; ch; ch = ch->next)
+        if (gateway_owes_run(&ch->waiting))
+            return true;
+    return false;
+}
+
+/* If the client moved now, its next calls could overtake the `none` calls that wait here. The patience is half of the
+ * drain's time, and calls that have yet to run get all of it. */
 static bool awaits_none_calls(const struct handover *h, uint64_t waited_us)
 {
-    return !h->socket->token_expired && !h->announced && h->socket->in_flight > 0 && waited_us < h->patience_us;
+    const struct phoenix_socket *s = h->socket;
+    if (s->token_expired || h->announced || s->in_flight == 0)
+        return false;
+    return waited_us < h->patience_us || (waited_us < 2 * h->patience_us && is_owed_a_run(s));
+}
+
+/* A socket that stays for its `none` calls anyway loses nothing by answering sync ones, unless a stop may cut those. */
+static void lose_patience(struct handover *h, bool keeps_order)
+{
+    h->keeps_order = h->keeps_order || keeps_order;
+    if (keeps_order && !h->socket->px->is_stopping)
+        handover_take_only_sync(h->socket);
+    else
+        handover_refuse_requests(h->socket);
 }
 
 /* A client with a long request is looked at less and less often. */
@@ -153,9 +186,10 @@ static void on_look(struct timer *t)
         return;
     if (s->token_expired || h->has_refused)
         end_streams(s);
-    if (!handover_is_idle(s) || awaits_none_calls(h, waited_us) || awaits_application(h, waited_us)) {
+    bool keeps_order = awaits_none_calls(h, waited_us);
+    if (!handover_is_idle(s) || keeps_order || awaits_application(h, waited_us)) {
         if (waited_us >= h->patience_us)
-            handover_refuse_requests(s);
+            lose_patience(h, keeps_order);
         if (client_is_locked_out(s))
             leave_application(h, waited_us);
         look_in(h, pause_us < LOOK_MAX_US ? pause_us : LOOK_MAX_US);
@@ -164,6 +198,23 @@ static void on_look(struct timer *t)
             channel_announce_drained(ch);
         close_client(s);
     }
+}
+
+/* A stop does not wait for a pong: the generated client sends again what has crossed the close. */
+void handover_close_now(struct phoenix_socket *s)
+{
+    bool is_announced = s->extra && handover_is_announced(s->extra->handover);
+    for (struct channel *ch = s->channels; ch && !client_polls(s); ch = ch->next) {
+        if (!is_announced)
+            channel_announce_restart(ch);
+        channel_announce_drained(ch);
+    }
+    transport_close(s->transport, CLOSE_RESTART);
+}
+
+bool handover_keeps_order(const struct phoenix_socket *s)
+{
+    return s->extra && s->extra->handover && s->extra->handover->keeps_order;
 }
 
 struct handover *handover_new(struct phoenix_socket *s, uint32_t patience_ms)

@@ -106,13 +106,13 @@ uint32_t transports_drain_some(struct transports *all, uint32_t max, uint32_t pa
     return leaving;
 }
 
-uint32_t transports_close_all(struct transports *all, enum close_code code)
+uint32_t transports_close_all(struct transports *all, enum close_code code, bool (*stays)(const struct phoenix_socket *))
 {
     uint32_t closed = 0;
     struct list *node, *next;
     list_each_safe (node, next, &all->all) {
         struct transport *t = container_of(node, struct transport, all);
-        if (t->state == TRANSPORT_OPEN) {
+        if (t->state == TRANSPORT_OPEN && !(stays && stays(t->socket))) {
             transport_close(t, code);
             closed++;
         }

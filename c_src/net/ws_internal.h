@@ -23,6 +23,7 @@ struct ws_conn {
     struct timer timer;    /* idle, while held the end of that, and once closing the deadline of the close */
     uint64_t last_rx_us;
     uint64_t seen; /* the bytes from the socket that lws has shown or that have been counted otherwise */
+    uint32_t acknowledged; /* while it lingers: the low bits of the kernel's count at the last look */
     uint32_t max_message_bytes;
     struct ws_wire_limits wire;
     uint32_t wire_bytes; /* the payloads of the present message's frames, if there are such limits */
@@ -34,6 +35,7 @@ struct ws_conn {
     bool lws_closes : 1;  /* lws has begun to close it */
     bool mid_frame : 1;   /* the next piece belongs to a frame that has begun */
     bool half_closed : 1;
+    bool lingers : 1; /* whether its close waits for as long as the client reads */
     uint8_t pongs;    /* that were written since the kernel last took everything */
     uint16_t read_us; /* what lws has spent on reading since `seen` was last compared with the kernel's count */
 };

@@ -118,7 +118,7 @@ static void on_drain_timeout(struct timer *t)
         return;
     }
     wait_in_drain(s, 1000, on_stayed_a_second);
-    uint32_t closed = edge_drain_rest(s->edge);
+    uint32_t closed = edge_drain_overdue(s->edge);
     s->cut_short = s->cut_short || closed > 0;
     log_warning("server", "staying beyond drain.timeout_ms for calls that are acknowledged or count for max_running",
                 "calls=%u closed_clients=%u at_most_s=%d", calls, closed, STAY_MAX_S);

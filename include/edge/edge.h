@@ -107,6 +107,8 @@ void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t 
 void edge_begin_stop(struct edge *ed, uint32_t stream_patience_ms);
 /* Closes those that are left, whatever runs for them. Returns how many that were; done() is still to come. */
 uint32_t edge_drain_rest(struct edge *ed);
+/* The same, but clients that have stayed for their `none` calls may finish their handover. */
+uint32_t edge_drain_overdue(struct edge *ed);
 /* One WebSocket, for showing it. Slices and path are valid during the call. */
 struct edge_client {
     uint32_t id;      /* as in the log's conn=N */

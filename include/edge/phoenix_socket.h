@@ -45,6 +45,7 @@ struct phoenix {
     struct timer replay;
     const struct channel_watch *watch[CHANNEL_WATCHES_MAX];
     uint32_t watches;
+    bool is_stopping;            /* whether no worker goes on after the drain */
     uint32_t stream_patience_ms; /* time for which a stop serves a client that has a stream (P-083) */
     struct outcome_walk walk; /* over the processes, for the open sockets */
 };
@@ -56,6 +57,8 @@ int phoenix_init(struct phoenix *px, struct process_table *processes, const stru
 void phoenix_fini(struct phoenix *px);
 /* Implements edge_count_open_sockets(). */
 void phoenix_count_open(struct phoenix *px);
+/* Returns whether the socket stays in a handover for `none` calls that have yet to run (P-085). */
+bool handover_keeps_order(const struct phoenix_socket *s);
 /* How the gateway reaches the channels. */
 struct client_ops phoenix_client_ops(struct phoenix *px);
 /* What a transport calls when the client says something, and when it goes. */

@@ -148,8 +148,8 @@ void transports_fini(struct transports *all);
 void transports_flush(struct transports *all);
 /* Asks open clients to leave until max of them count for the batch. Returns how many do. */
 uint32_t transports_drain_some(struct transports *all, uint32_t max, uint32_t patience_ms);
-/* Closes all open clients with this code. Returns how many. */
-uint32_t transports_close_all(struct transports *all, enum close_code code);
+/* Closes all open clients with this code, except those that `stays` names, if it is given. Returns how many. */
+uint32_t transports_close_all(struct transports *all, enum close_code code, bool (*stays)(const struct phoenix_socket *));
 /* While this is on, frames go to many clients. Beyond the first few of a turn they are queued as ever, but written in
  * slices of the loop's time. Any other frame for one of these clients takes them along, so the order stays. */
 void transports_fan_out(struct transports *all, bool on);

@@ -203,6 +203,12 @@ bool gateway_owes_answer(const struct request_list *waiting)
     return waiting->count > 0;
 }
 
+bool gateway_owes_run(const struct request_list *waiting)
+{
+    (void)waiting;
+    return false;
+}
+
 bool gateway_has_stream(const struct request_list *waiting)
 {
     (void)waiting;

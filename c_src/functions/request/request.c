@@ -323,6 +323,9 @@ static enum step stage_room(struct request *r, struct asked *a, struct failure *
 {
     if (r->fc->response_type == RESPONSE_SYNC || r->progress.is_acknowledged || r->share.place != PLACE_NONE)
         return STEP_NEXT;
+    if (r->waiting->takes_only_sync)
+        return step_failed(f, (struct failure){.ending = ENDING_REFUSED,
+                                               .words = "its connection is about to be closed, and takes only sync calls"});
     if (nodeless_lacks_room(r))
         return step_failed(f, nodeless_backlog_first);
     bool waits_for_bound = admit_would_wait(r);
@@ -710,14 +713,25 @@ static uint32_t count_promised(const struct gateway *gw, bool is_running)
     return count;
 }
 
+static bool is_owed_a_run(const struct request *r)
+{
+    return request_is_promised(r) && (!r->tries.is_running || call_has_round_left(r));
+}
+
+bool gateway_owes_run(const struct request_list *waiting)
+{
+    list_each (r, const struct request, in_channel, &waiting->head)
+        if (is_owed_a_run(r))
+            return true;
+    return false;
+}
+
 uint32_t gateway_calls_to_stay_for(const struct gateway *gw)
 {
     uint32_t count = 0;
     const struct request *r;
-    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;) {
-        bool is_owed_a_run = request_is_promised(r) && (!r->tries.is_running || call_has_round_left(r));
-        count += is_owed_a_run || admit_holds_bound(r);
-    }
+    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
+        count += is_owed_a_run(r) || admit_holds_bound(r);
     return count;
 }
 

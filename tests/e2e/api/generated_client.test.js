@@ -421,7 +421,7 @@ describe("in an upgrade (P-085)", { concurrency: true }, () => {
     assert.deepEqual([writer.closes[0], await runsOf(last)], [1012, 1]);
   });
 
-  it("after half of the drain's time it moves without them, no call is refused, and all run", async (t) => {
+  it("after half of the drain's time only its sync calls are served, and at the end it moves", async (t) => {
     const more = "workers: 1\ndrain: {timeout_ms: 10000}\nfunctions: [{match: till/none, max_running: 1}]";
     const at = await startGateway(run, more, { name: "acknowledged" });
     const { client, closes } = await connect(t, { at });
@@ -429,10 +429,52 @@ describe("in an upgrade (P-085)", { concurrency: true }, () => {
     for (const args of [held, ...queued]) await client.call("till/none", args);
     await started(held);
     const upgraded = at.ctl("upgrade");
+    const isAccepted = (args) => client.call("till/none", args).then(() => queued.push(args), () => false);
+    while (closes.length === 0 && (await isAccepted(job()))) await sleep(250);
+    assert.deepEqual(closes, []);
     for (; closes.length === 0; await sleep(250)) await client.call("till/sync", job());
     await release(held);
     await upgraded;
-    assert.deepEqual([closes[0], await Promise.all(queued.map(runsOf))], [1012, [1, 1, 1]]);
+    assert.deepEqual([closes[0], await Promise.all(queued.map(runsOf))], [1012, queued.map(() => 1)]);
+  });
+});
+
+describe("in a stop (P-083)", { concurrency: true }, () => {
+  it("a call that crosses the close is sent again, and runs once", async (t) => {
+    const [at, next] = [await startGateway(run, "", { name: "stopping" }), gateway];
+    const { client, closes, line } = await connect(t, { at });
+    await client.call("till/sync", job());
+    line.port = next.port;
+    const [stopped, jobs, answers] = [at.stop(), [], []];
+    for (; closes.length === 0; await sleep(20)) {
+      jobs.push(job());
+      answers.push(client.call("till/sync", jobs.at(-1)).then(() => "ok", (error) => error.outcome));
+    }
+    const outcomes = await Promise.all(answers);
+    const runs = await till.ids("ran");
+    const expected = jobs.map(({ id }) => ({ 0: "not_run", 1: "ok" })[runs.filter((one) => one === id).length]);
+    assert.deepEqual(outcomes, expected);
+    await stopped;
+  });
+
+  it("a client with a stream gets no acknowledgement, and stays for its earlier none calls", async (t) => {
+    const more = "drain: {timeout_ms: 12000}\nfunctions: [{match: till/none, max_running: 1}]";
+    const at = await startGateway(run, more, { name: "ending" });
+    const [writer, idle] = [await connect(t, { at }), await connect(t, { at })];
+    const [watched, held, queued] = [job("hold"), job("hold"), job()];
+    const end = (await watch(writer.client, watched)).next().catch((error) => error);
+    for (const args of [held, queued]) await writer.client.call("till/none", args);
+    await Promise.all([started(held), idle.client.call("till/sync", job())]);
+    const stopped = at.stop();
+    await eventually(() => idle.closes.length > 0, "an idle client is closed");
+    await assert.rejects(writer.client.call("till/none", job()), { outcome: "not_run" });
+    await writer.client.call("till/sync", job());
+    while (await writer.client.call("till/sync", job()).then(() => true, () => false)) await sleep(250);
+    assert.equal((await end).interrupted, true);
+    await assert.rejects(writer.client.call("till/sync", job()), { outcome: "not_run" });
+    assert.deepEqual(writer.closes, []);
+    await Promise.all([release(held), release(watched), stopped]);
+    assert.equal(await runsOf(queued), 1);
   });
 });
 

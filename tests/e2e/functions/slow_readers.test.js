@@ -162,3 +162,16 @@ it("below twice the budget, readers at 1 to 3 Mbit/s stay, and their new calls w
   }
   await small.stop();
 });
+
+it("a stop waits for a client that still reads its answer (P-083)", NEEDS_PACE, async () => {
+  const stopping = await run.gateway(settings(), { name: "stopping" });
+  await svc.run("Jobs.open()");
+  const conn = await askWithoutReading(stopping, "phone", 1, 12 * MB);
+  await eventually(() => conn.ws._socket.readableLength > 0, "the result begins");
+  const reading = setInterval(() => conn.ws._socket.read(50000), 100);
+  const stopped = stopping.stop();
+  await sleep(7000).finally(() => clearInterval(reading));
+  assert.ok((await readAll(conn, 1, 12 * MB))[0].success);
+  assert.equal((await conn.closed).code, 1012);
+  await stopped;
+});

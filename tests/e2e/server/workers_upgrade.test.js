@@ -222,6 +222,7 @@ describe("a client of a worker that is replaced (P-085)", () => {
     const { conn, upgraded } = await busyClient("stopped", 8000, (one) => one.stop(), true);
     assert.equal((await echo(conn)).success, true);
     await movesAtFirstRefusal(conn);
+    assert.deepEqual(await conn.recvJson(), RESTART);
     assert.equal((await conn.closed).code, 1012);
     await upgraded;
   });

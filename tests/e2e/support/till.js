@@ -57,10 +57,11 @@ function compileClient(source) {
   return `((exports) => {\n${outputText}\nreturn exports; })({})`;
 }
 
-// Starts a proxy on loopback that delays each direction. It refuses connections while `isDown` is set.
+// Starts a proxy on loopback that delays each direction. It refuses connections while `isDown` is set, and leads
+// new ones to `port`.
 async function startLine(port, delayMs = 40) {
   const sockets = new Set();
-  const line = { isDown: false, cut: () => sockets.forEach((socket) => socket.destroy()) };
+  const line = { port, isDown: false, cut: () => sockets.forEach((socket) => socket.destroy()) };
   function forward(from, to) {
     sockets.add(from.setNoDelay());
     from.on("data", (data) => setTimeout(() => to.write(data), delayMs));
@@ -69,7 +70,7 @@ async function startLine(port, delayMs = 40) {
   }
   const server = net.createServer((client) => {
     if (line.isDown) return client.destroy();
-    const upstream = net.connect(port, "127.0.0.1");
+    const upstream = net.connect(line.port, "127.0.0.1");
     forward(client, upstream);
     forward(upstream, client);
   });

@@ -1,6 +1,8 @@
 /* test_edge.c: the edge against the conformance table (C-) and the recorded transcripts, over real sockets. */
 #include "edge_harness.h"
 
+#include "linux_only.h"
+
 #include "cluster/otp/process_state.h"
 
 #include <lws_config.h>
@@ -675,6 +677,7 @@ static void path_of_a_message_allocates_nothing(void **state)
 static void idle_joined_connection_fits_its_budget(void **state)
 {
     (void)state;
+    skip_unless_linux("the portable forms keep a read buffer for each client on the heap");
     /* Real processes take 80 bytes more than those of this rig. libwebsockets 4.3 has larger records than 4.1. */
     enum { CLIENTS = 2000, BUDGET = 2457 - 80 + (LWS_LIBRARY_VERSION_NUMBER >= 4003000 ? 550 : 0) };
     static int fd[CLIENTS];
@@ -957,6 +960,15 @@ static void count_done(void *ctx)
     ++*(int *)ctx;
 }
 
+static void expect_drained(struct rig *r, int fd, bool has_joined)
+{
+    if (has_joined) {
+        expect_text(r, fd, "[\"1\",\"1\",\"room:a\",\"phx_error\",{\"reason\":\"restart\"}]");
+        expect_text(r, fd, "[null,null,\"beamgate:handover\",\"drained\",{\"topic\":\"room:a\"}]");
+    }
+    expect_close(r, fd, 1012);
+}
+
 static void drain_closes_in_batches_with_1012(void **state)
 {
     (void)state; /* P-073, P-083, C-94 */
@@ -973,7 +985,7 @@ static void drain_closes_in_batches_with_1012(void **state)
     edge_drain(r.edge, BATCH, 2000, 0, count_done, &done);
     WAIT_FOR(&r, edge_connections(r.edge) == CLIENTS);
     for (int i = 0; i < BATCH; i++)
-        expect_close(&r, fd[i], 1012);
+        expect_drained(&r, fd[i], i % 2);
     expect_heartbeat(&r, fd[BATCH], false);
     int late = socket(AF_INET, SOCK_STREAM, 0);
     struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(edge_port(r.edge, 0))};
@@ -982,7 +994,7 @@ static void drain_closes_in_batches_with_1012(void **state)
     close(late);
     r.skew_us += 2 * UINT64_C(1000000);
     for (int i = BATCH; i < 2 * BATCH; i++)
-        expect_close(&r, fd[i], 1012);
+        expect_drained(&r, fd[i], i % 2);
     assert_int_equal(done, 0);
     r.skew_us += 2 * UINT64_C(1000000);
     expect_close(&r, fd[CLIENTS - 1], 1012);
