@@ -140,14 +140,15 @@ static bool hook_call(struct after_hook *h, struct request *r, const struct resp
     return true;
 }
 
-/* A bound, a rate limit or a missing node can fail a call before its permission has been asked. */
-bool after_may_answer(struct request *r, const struct response *resp)
+/* A bound, a rate limit or a missing node can fail a call before its before hook and its permission have been asked. */
+bool after_may_succeed(struct request *r, const struct response *resp)
 {
-    if (r->progress.is_permitted || permission_is_free(r->fc) || resp->failure == FAILURE_REJECTED)
+    if (r->progress.is_permitted)
         return true;
     const struct session *who = request_session(r);
+    bool lacks_hooks_verdict = r->fc->before_execute.present && resp->failure != FAILURE_REJECTED;
     struct asked a;
-    if (!who || r->fc->before_execute.present || !is_shown(r, resp))
+    if (!who || lacks_hooks_verdict || !is_shown(r, resp))
         return false;
     request_recall(r, who, &a);
     return permission_check(r->fc, request_user(r->gw, &a), who->roles, who->roles_count, a.f.args) ==

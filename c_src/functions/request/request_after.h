@@ -12,8 +12,8 @@ bool after_ask(struct request *r, const struct response *resp, after_done_fn *do
 bool after_leave(struct request *r);
 /* Frees the hooks that still run. */
 void after_hooks_forget(struct gateway *gw);
-/* Returns whether the hook may replace this answer: its caller is known to have the permission, or a before hook has
- * rejected the call (E-044). */
-bool after_may_answer(struct request *r, const struct response *resp);
+/* Returns whether the hook may turn this answer into a success, since its caller is known to have the permission
+ * (E-044). */
+bool after_may_succeed(struct request *r, const struct response *resp);
 
 #endif

@@ -257,9 +257,14 @@ static struct slice error_as_json(const struct request *r, struct slice response
 
 static void on_after_done(struct request *r, enum call_outcome outcome, struct slice value)
 {
+    static const struct failure unpermitted = {.what = "the success of after_execute is not sent",
+                                               .words = "the call has failed before its caller had the permission"};
     struct response resp;
     struct buf json = {.limit = ERROR_DETAILS_MAX};
-    if (outcome == CALL_RETURN && read_response(value, &resp)) {
+    bool has_answered = outcome == CALL_RETURN && read_response(value, &resp);
+    if (has_answered && !resp.error.ptr && !r->after.may_succeed) {
+        request_log(r, &unpermitted, NULL);
+    } else if (has_answered) {
         const struct failure made = {.kind = resp.can_retry ? FAILURE_UNAVAILABLE : FAILURE_INTERNAL,
                                      .what = "after_execute made an error of the result"};
         bool was_result = r->held.kind == HELD_RESULT;
@@ -285,10 +290,7 @@ void finish_response(struct request *r, const struct response *resp)
 {
     bool asks = r->fc && r->fc->after_execute.present && !r->progress.is_acknowledged && !r->after.was_asked;
     request_enter(r, REQUEST_ANSWERING);
-    if (asks && !after_may_answer(r, resp)) {
-        after_ask(r, resp, NULL);
-        asks = false;
-    }
+    r->after.may_succeed = asks && after_may_succeed(r, resp);
     if (asks && after_ask(r, resp, on_after_done)) {
         share_enter(r);
         share_weigh(r);

@@ -336,6 +336,7 @@ struct request_raised {
 struct request_after {
     struct after_hook *hook; /* the hook whose question request.call is; NULL: none */
     bool was_asked;          /* whether after_execute has been shown the answer */
+    bool may_succeed;        /* whether it may turn that answer into a success */
 };
 
 /* request_structs.c */

@@ -456,7 +456,8 @@ static void an_after_hook_answers_only_a_caller_who_has_the_permission(void **st
         const char *fields;
         bool is_replaced;
     } rows[] = {{", after_execute: {H, :after}", true},
-                {", after_execute: {H, :after}, permission_callback: {H, :allow, []}", false}};
+                {", after_execute: {H, :after}, permission_callback: {H, :allow, []}", false},
+                {", after_execute: {H, :after}, before_execute: {H, :before}", false}};
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         fake_world_fini(w);
         fake_world_init(w, admit_fairly);
@@ -469,6 +470,26 @@ static void an_after_hook_answers_only_a_caller_who_has_the_permission(void **st
         fake_answer(w, asked(w, "Elixir.H:after", NULL), CALL_RETURN, RESPONSE("success: true, result: \"private\""));
         assert_int_equal(strstr(w->frame[0], "private") != NULL, rows[i].is_replaced);
         assert_int_equal(strstr(w->frame[0], "temporarily unavailable") == NULL, rows[i].is_replaced);
+    }
+}
+
+static void it_may_mask_any_rejection_but_makes_a_success_only_for_such_a_caller(void **state)
+{
+    struct fake_world *w = *state;
+    static const struct {
+        const char *permission, *answer, *heard;
+    } rows[] = {{":any_authenticated", RESPONSE("success: true, result: \"cached\""), "cached"},
+                {"{:role, [\"root\"]}", RESPONSE("success: true, result: \"cached\""), "hook rejected"},
+                {"{:role, [\"root\"]}", RESPONSE("success: false, error: \"masked\""), "masked"}};
+    char fields[160];
+    for (uint32_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        snprintf(fields, sizeof(fields), ", before_execute: {H, :before}, after_execute: {H, :after}, check_permission: %s",
+                 rows[i].permission);
+        fake_function(w, "get", fields);
+        fake_request(w, "1", ASK("get"));
+        fake_answer(w, asked(w, "Elixir.H:before", NULL), CALL_RETURN, "{:error, :maintenance}");
+        fake_answer(w, asked(w, "Elixir.H:after", NULL), CALL_RETURN, rows[i].answer);
+        assert_non_null(strstr(w->frame[2 * i], rows[i].heard));
     }
 }
 
@@ -606,6 +627,7 @@ int main(void)
         TEST(a_result_encoder_that_fails_is_an_error),
         TEST(the_response_that_an_after_hook_returns_is_the_answer),
         TEST(an_after_hook_answers_only_a_caller_who_has_the_permission),
+        TEST(it_may_mask_any_rejection_but_makes_a_success_only_for_such_a_caller),
         TEST(an_after_hook_may_change_errors_but_no_denial),
         TEST(a_hook_that_is_missing_for_a_minute_is_not_worth_another_try),
         TEST(an_after_hook_ends_its_work_when_the_client_leaves),
