@@ -6,7 +6,7 @@ const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const exceptions = require("./exceptions");
 const { Subject, parseRecord } = require("./probes");
-const { BINARY } = require("../e2e/harness");
+const { BINARY, LINUX_ONLY } = require("../e2e/harness");
 
 const RELEASES = path.join(__dirname, "releases");
 const KINDS = {
@@ -126,7 +126,7 @@ function describeRelease(release) {
     after(() => subject?.run.stop());
 
     for (const [kind, name] of Object.entries(KINDS).filter(([kind]) => has(kind)))
-      it(name, () => {
+      it(name, { skip: kind === "workers" && LINUX_ONLY }, () => {
         assert.ok([...record.keys()].some((probe) => kindOf({ probe }) === kind), "the record has none");
         const broken = found.filter((one) => kindOf(one) === kind && !allowed.some((e) => covers(e, one)));
         assert.equal(broken.length, 0, broken.map(({ probe, result }) => `${probe}: lacks ${result}`).join("\n"));
