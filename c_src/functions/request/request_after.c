@@ -146,9 +146,9 @@ bool after_may_succeed(struct request *r, const struct response *resp)
     if (r->progress.is_permitted)
         return true;
     const struct session *who = request_session(r);
-    bool lacks_hooks_verdict = r->fc->before_execute.present && resp->failure != FAILURE_REJECTED;
+    bool may_undo_rejection = resp->failure == FAILURE_REJECTED && !is_on(r->gw->o.set.final_rejections);
     struct asked a;
-    if (!who || lacks_hooks_verdict || !is_shown(r, resp))
+    if (!who || (r->fc->before_execute.present && !may_undo_rejection) || !is_shown(r, resp))
         return false;
     request_recall(r, who, &a);
     return permission_check(r->fc, request_user(r->gw, &a), who->roles, who->roles_count, a.f.args) ==

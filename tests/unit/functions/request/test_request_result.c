@@ -493,6 +493,23 @@ static void it_may_mask_any_rejection_but_makes_a_success_only_for_such_a_caller
     }
 }
 
+static void reject_finally(struct gateway_options *o)
+{
+    o->set.final_rejections = TOGGLE_ON;
+}
+
+static void with_final_rejections_it_answers_no_rejected_caller(void **state)
+{
+    struct fake_world *w = *state;
+    fake_world_fini(w);
+    fake_world_init(w, reject_finally);
+    fake_function(w, "get", ", before_execute: {H, :before}, after_execute: {H, :after}");
+    fake_request(w, "1", ASK("get"));
+    fake_answer(w, asked(w, "Elixir.H:before", NULL), CALL_RETURN, "{:error, :forbidden}");
+    fake_answer(w, asked(w, "Elixir.H:after", NULL), CALL_RETURN, RESPONSE("success: true, result: 1"));
+    assert_frame(w, 0, ERROR_PUSH("hook rejected: :forbidden"));
+}
+
 /* E-047 */
 static void a_hook_that_is_missing_for_a_minute_is_not_worth_another_try(void **state)
 {
@@ -627,6 +644,7 @@ int main(void)
         TEST(a_result_encoder_that_fails_is_an_error),
         TEST(the_response_that_an_after_hook_returns_is_the_answer),
         TEST(an_after_hook_answers_only_a_caller_who_has_the_permission),
+        TEST(with_final_rejections_it_answers_no_rejected_caller),
         TEST(it_may_mask_any_rejection_but_makes_a_success_only_for_such_a_caller),
         TEST(an_after_hook_may_change_errors_but_no_denial),
         TEST(a_hook_that_is_missing_for_a_minute_is_not_worth_another_try),
