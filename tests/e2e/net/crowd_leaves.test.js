@@ -8,7 +8,7 @@ const tls = require("node:tls");
 const { settings } = require("../../bench/edge");
 const { CLOSE, HEARTBEAT, LARGE, connect, connectMany } = require("../../bench/edge_loads");
 const { Certs } = require("../certs");
-const { Run, eventually, freePort, httpGet, sleep } = require("../harness");
+const { LINUX_ONLY, Run, eventually, freePort, httpGet, sleep } = require("../harness");
 
 const CROWD = 3000;
 const TLS_CROWD = 1000;
@@ -82,7 +82,8 @@ it("a client that asks after a TLS crowd has sent close frames is answered befor
   assert.ok(first < TLS_CROWD / 2, `${first} were closed first`);
 });
 
-const skip = process.env.E2E_SLOW && "a sanitizer's allocator keeps freed memory: run it without SANITIZE";
+const skip =
+  LINUX_ONLY || (process.env.E2E_SLOW && "a sanitizer's allocator keeps freed memory: run it without SANITIZE");
 
 it("the memory of a crowd returns to the system, although a later client stays (W-014)", { skip }, async () => {
   const target = { ...secure, port: await freePort() };

@@ -5,7 +5,7 @@ const assert = require("node:assert/strict");
 const { execFileSync, spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const { test } = require("node:test");
-const { Run, freePort } = require("../harness");
+const { LINUX_ONLY, Run, freePort } = require("../harness");
 
 test("tests get ports outside the kernel's range, each once, also in two processes at a time", async () => {
   const take =
@@ -22,7 +22,8 @@ test("tests get ports outside the kernel's range, each once, also in two process
 const NARROW = 'ip link set lo up && echo 40000 40007 >/proc/sys/net/ipv4/ip_local_port_range && exec "$0" "$@"';
 const AS_ROOT = process.getuid() === 0 ? [] : ["--map-root-user"];
 const OWN_NETWORK = ["unshare", ...AS_ROOT, "--net", "sh", "-c", NARROW];
-const skip = spawnSync(OWN_NETWORK[0], [...OWN_NETWORK.slice(1), "true"]).status !== 0 && "needs root: make test-more";
+const hasNetwork = spawnSync(OWN_NETWORK[0], [...OWN_NETWORK.slice(1), "true"]).status === 0;
+const skip = LINUX_ONLY || (!hasNetwork && "needs root: make test-more");
 
 test("the gateway gets the ports that its file names, though it also asks for free ones", { skip }, async (t) => {
   const config = `
