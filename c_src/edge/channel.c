@@ -314,7 +314,7 @@ struct channel *channel_new(struct phoenix_socket *s, const struct channel_confi
     ch->waiting.of_socket = &s->in_flight;
     ch->waiting.asker = s->transport->asker;
     ch->waiting.closing = s->closing;
-    ch->waiting.takes_only_sync = s->takes_only_sync;
+    ch->waiting.is_leaving = s->is_leaving;
     ch->process = process_start(s->px->processes, &channel_ops, ch);
     if (ch->process == HANDLE_NONE || enter_topic(ch) != BG_OK) {
         process_end(s->px->processes, ch->process, exit_reasons[EXIT_CRASHED]);
@@ -387,8 +387,6 @@ static void request(struct channel *ch, const struct channel_frame *f)
         reply(ch, f->ref, "error", SLICE_LIT("\"Service temporarily unavailable\""));
         return;
     }
-    if (ch->socket->closing && ch->socket->extra)
-        handover_note_refusal(ch->socket->extra->handover);
     const struct session *who = client_session(ch->socket, ch);
     px->session.topic = topic_of(ch);
     gateway_request(px->gateway, ch->process, &ch->waiting, who, &ch->config->rules, f->ref,

@@ -51,13 +51,17 @@ void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t 
 void edge_begin_stop(struct edge *ed, uint32_t stream_patience_ms)
 {
     ed->drain_patience_ms = 0;
-    ed->phoenix.is_stopping = true;
-    ed->phoenix.stream_patience_ms = stream_patience_ms;
+    ed->phoenix.streams_end_us = ed->o.timers->now_us + (uint64_t)stream_patience_ms * 1000;
 }
 
 uint32_t edge_drain_rest(struct edge *ed)
 {
     return transports_close_all(&ed->transports, CLOSE_RESTART, NULL);
+}
+
+uint32_t edge_clients_keeping_order(const struct edge *ed)
+{
+    return ed->phoenix.keeping_order;
 }
 
 uint32_t edge_drain_overdue(struct edge *ed)

@@ -7,8 +7,8 @@
  * may send one even later, so a last message tells it that what has no reply has not run. A client that polls
  * is not told that, since its replies can get lost unnoticed (L-043).
  *
- * Invariants: within the drain's time, no client moves ahead of its acknowledged calls. A stop acknowledges nothing
- * after a client's turn, since it cannot stay for the call.
+ * Invariants: within the drain's time, no client moves ahead of its acknowledged calls. A call that would have to wait
+ * is not acknowledged in a stop, which cannot stay for it, nor while it would keep its client from moving.
  */
 #include <stdlib.h>
 
@@ -36,13 +36,12 @@ struct handover {
     bool told_by_app;  /* whether the application's channels have had their phx_error */
     bool awaits_pong;
     bool keeps_order; /* whether `none` calls have kept the socket beyond the patience */
-    bool has_refused; /* whether a request has come after the end of the patience */
 };
 
-static bool is_owed_an_answer(const struct phoenix_socket *s)
+static bool any_channel(const struct phoenix_socket *s, bool (*holds)(const struct request_list *waiting))
 {
     for (const struct channel *ch = s->channels; ch; ch = ch->next)
-        if (gateway_owes_answer(&ch->waiting))
+        if (holds(&ch->waiting))
             return true;
     return false;
 }
@@ -50,7 +49,7 @@ static bool is_owed_an_answer(const struct phoenix_socket *s)
 /* Calls without an answer run on without the socket, and a drain waits for them by itself (E-216). */
 bool handover_is_idle(const struct phoenix_socket *s)
 {
-    return !is_owed_an_answer(s) && !(s->extra && s->extra->joining.first);
+    return !any_channel(s, gateway_owes_answer) && !(s->extra && s->extra->joining.first);
 }
 
 void handover_refuse_requests(struct phoenix_socket *s)
@@ -60,11 +59,24 @@ void handover_refuse_requests(struct phoenix_socket *s)
         ch->waiting.closing = true;
 }
 
-void handover_take_only_sync(struct phoenix_socket *s)
+static void refuse_waiting_calls(struct phoenix_socket *s)
 {
-    s->takes_only_sync = true;
+    s->is_leaving = true;
     for (struct channel *ch = s->channels; ch; ch = ch->next)
-        ch->waiting.takes_only_sync = true;
+        ch->waiting.is_leaving = true;
+}
+
+bool handover_has_refused(const struct phoenix_socket *s)
+{
+    for (const struct channel *ch = s->channels; ch; ch = ch->next)
+        if (ch->waiting.has_refused)
+            return true;
+    return false;
+}
+
+static bool is_stopping(const struct phoenix_socket *s)
+{
+    return s->px->streams_end_us != 0;
 }
 
 /* The timer is armed already or has just left the heap, so there is room for it. */
@@ -147,32 +159,36 @@ static void close_client(struct phoenix_socket *s)
         transport_close(s->transport, CLOSE_RESTART);
 }
 
-static bool is_owed_a_run(const struct phoenix_socket *s)
-{
-    for (const struct channel *ch = s->channels; ch; ch = ch->next)
-        if (gateway_owes_run(&ch->waiting))
-            return true;
-    return false;
-}
-
 /* If the client moved now, its next calls could overtake the `none` calls that wait here. The patience is half of the
- * drain's time, and calls that have yet to run get all of it. */
+ * drain's time, and calls that have yet to be sent get all of it. Another gateway shares no bound with this one, so a
+ * stop also waits for those that run. */
 static bool awaits_none_calls(const struct handover *h, uint64_t waited_us)
 {
     const struct phoenix_socket *s = h->socket;
     if (s->token_expired || h->announced || s->in_flight == 0)
         return false;
-    return waited_us < h->patience_us || (waited_us < 2 * h->patience_us && is_owed_a_run(s));
+    bool has_waiting_calls = waited_us < 2 * h->patience_us && any_channel(s, gateway_owes_run);
+    return is_stopping(s) || waited_us < h->patience_us || has_waiting_calls;
 }
 
-/* A socket that stays for its `none` calls anyway loses nothing by answering sync ones, unless a stop may cut those. */
-static void lose_patience(struct handover *h, bool keeps_order)
+/* A socket that stays for its `none` calls anyway is served, as long as that does not prolong its stay. */
+static void lose_patience(struct handover *h, bool awaits_none)
 {
-    h->keeps_order = h->keeps_order || keeps_order;
-    if (keeps_order && !h->socket->px->is_stopping)
-        handover_take_only_sync(h->socket);
-    else
+    if (!awaits_none || is_stopping(h->socket)) {
         handover_refuse_requests(h->socket);
+    } else if (!h->keeps_order) {
+        h->keeps_order = true;
+        h->socket->px->keeping_order++;
+        refuse_waiting_calls(h->socket);
+    }
+}
+
+/* Refusals cannot make a socket with a stream idle. One that keeps order is not closed at the drain's end either. */
+static bool must_end_streams(const struct handover *h, uint64_t waited_us)
+{
+    const struct phoenix_socket *s = h->socket;
+    bool is_overdue = h->keeps_order && waited_us >= 2 * h->patience_us;
+    return s->token_expired || is_overdue || (s->closing && handover_has_refused(s));
 }
 
 /* A client with a long request is looked at less and less often. */
@@ -184,12 +200,12 @@ static void on_look(struct timer *t)
     h->awaits_pong = false;
     if (client_guest(s) && s->px->guests->release(client_guest(s)))
         return;
-    if (s->token_expired || h->has_refused)
+    if (must_end_streams(h, waited_us))
         end_streams(s);
-    bool keeps_order = awaits_none_calls(h, waited_us);
-    if (!handover_is_idle(s) || keeps_order || awaits_application(h, waited_us)) {
+    bool awaits_none = awaits_none_calls(h, waited_us);
+    if (!handover_is_idle(s) || awaits_none || awaits_application(h, waited_us)) {
         if (waited_us >= h->patience_us)
-            lose_patience(h, keeps_order);
+            lose_patience(h, awaits_none);
         if (client_is_locked_out(s))
             leave_application(h, waited_us);
         look_in(h, pause_us < LOOK_MAX_US ? pause_us : LOOK_MAX_US);
@@ -201,7 +217,7 @@ static void on_look(struct timer *t)
 }
 
 /* A stop does not wait for a pong: the generated client sends again what has crossed the close. */
-void handover_close_now(struct phoenix_socket *s)
+static void close_at_once(struct phoenix_socket *s)
 {
     bool is_announced = s->extra && handover_is_announced(s->extra->handover);
     for (struct channel *ch = s->channels; ch && !client_polls(s); ch = ch->next) {
@@ -210,6 +226,34 @@ void handover_close_now(struct phoenix_socket *s)
         channel_announce_drained(ch);
     }
     transport_close(s->transport, CLOSE_RESTART);
+}
+
+/* A generated client that polls gets no `drained`, and so needs the time to fetch the notice. */
+static bool leave_idle(struct phoenix_socket *s)
+{
+    bool needs_notice = client_polls(s) && s->extra && s->extra->last_sequence > 0;
+    if (needs_notice && s->extra->handover)
+        return false;
+    if (needs_notice)
+        s->extra->handover = handover_new(s, (uint32_t)(FETCH_US / 1000));
+    if (!needs_notice || !s->extra->handover)
+        close_at_once(s);
+    return true;
+}
+
+/* Refusals do not end a stream, so its client is served for a while. The first refusal then ends the stream. */
+bool handover_in_stop(struct phoenix_socket *s)
+{
+    bool has_refused = handover_has_refused(s);
+    refuse_waiting_calls(s);
+    if (!has_refused && s->px->timers->now_us < s->px->streams_end_us && any_channel(s, gateway_has_stream))
+        return false;
+    handover_refuse_requests(s);
+    if (has_refused)
+        end_streams(s);
+    if (!handover_is_idle(s) || s->in_flight > 0) /* On another gateway, new calls would overtake its `none` calls. */
+        return false;
+    return leave_idle(s);
 }
 
 bool handover_keeps_order(const struct phoenix_socket *s)
@@ -249,8 +293,10 @@ void handover_expire(struct phoenix_socket *s)
 
 void handover_free(struct handover *h)
 {
-    if (h)
-        timer_disarm(h->socket->px->timers, &h->timer);
+    if (!h)
+        return;
+    timer_disarm(h->socket->px->timers, &h->timer);
+    h->socket->px->keeping_order -= h->keeps_order;
     free(h);
 }
 
@@ -259,13 +305,6 @@ void handover_answered(struct handover *h)
 {
     if (h && !h->announced)
         look_in(h, 0);
-}
-
-/* Refusals cannot make a socket with a stream idle, and its client could call nothing until the drain's end. */
-void handover_note_refusal(struct handover *h)
-{
-    if (h && h->socket->px->timers->now_us - h->begun_us >= h->patience_us)
-        h->has_refused = true;
 }
 
 bool handover_take_pong(struct handover *h, struct slice payload)

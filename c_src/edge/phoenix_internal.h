@@ -60,7 +60,7 @@ struct phoenix_socket {
     outcome_mark mark;
     bool ended : 1;
     bool closing : 1; /* as soon as its requests are answered */
-    bool takes_only_sync : 1;
+    bool is_leaving : 1; /* as in struct request_list */
     bool traced : 1;  /* a traceparent is the last of the texts */
     bool has_claims : 1; /* the assigns are the content of a token */
     bool token_expired : 1;
@@ -243,10 +243,10 @@ void recovery_begin(const struct recovery *r);
 bool handover_is_idle(const struct phoenix_socket *s);
 /* Has its further requests refused with an error that allows a retry. */
 void handover_refuse_requests(struct phoenix_socket *s);
-/* Refuses its calls from now on, except sync ones. */
-void handover_take_only_sync(struct phoenix_socket *s);
-/* Closes an idle socket that refuses requests, and tells a WebSocket first that what has no reply has not run. */
-void handover_close_now(struct phoenix_socket *s);
+/* Takes the next step with a socket whose turn has come in a stop (P-083). Returns whether it has left now. */
+bool handover_in_stop(struct phoenix_socket *s);
+/* Returns whether a request has been refused because the socket or the gateway is leaving. */
+bool handover_has_refused(const struct phoenix_socket *s);
 /* Begins to close the socket as P-085 says. Its requests are served for patience_ms. Returns NULL without memory. */
 struct handover *handover_new(struct phoenix_socket *s, uint32_t patience_ms) MUST_CHECK;
 /* Begins to close the socket as P-086 says, or makes the handover that is under way do so. */
@@ -255,8 +255,6 @@ void handover_expire(struct phoenix_socket *s);
 void handover_free(struct handover *h);
 /* Notes that the client has been sent an answer, which may be the last that it waits for. */
 void handover_answered(struct handover *h);
-/* A request of the client is about to be refused, so its streams keep it no longer. h may be NULL. */
-void handover_note_refusal(struct handover *h);
 /* Returns true if the pong answers the handover's ping, and so concerns nobody else. */
 bool handover_take_pong(struct handover *h, struct slice payload);
 /* Tells whether the client has been told that its channels have failed. */

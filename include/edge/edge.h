@@ -109,6 +109,8 @@ void edge_begin_stop(struct edge *ed, uint32_t stream_patience_ms);
 uint32_t edge_drain_rest(struct edge *ed);
 /* The same, but clients that have stayed for their `none` calls may finish their handover. */
 uint32_t edge_drain_overdue(struct edge *ed);
+/* Returns how many of those are left. */
+uint32_t edge_clients_keeping_order(const struct edge *ed);
 /* One WebSocket, for showing it. Slices and path are valid during the call. */
 struct edge_client {
     uint32_t id;      /* as in the log's conn=N */

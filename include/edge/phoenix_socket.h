@@ -45,8 +45,8 @@ struct phoenix {
     struct timer replay;
     const struct channel_watch *watch[CHANNEL_WATCHES_MAX];
     uint32_t watches;
-    bool is_stopping;            /* whether no worker goes on after the drain */
-    uint32_t stream_patience_ms; /* time for which a stop serves a client that has a stream (P-083) */
+    uint64_t streams_end_us; /* time until which a stop serves clients that have a stream (P-083); 0 before a stop */
+    uint32_t keeping_order;  /* number of sockets for which handover_keeps_order() holds */
     struct outcome_walk walk; /* over the processes, for the open sockets */
 };
 

@@ -318,18 +318,27 @@ static enum step stage_permission_once(struct request *r, struct asked *a, struc
     return step == STEP_NEXT ? stage_permission(r, a, f) : step;
 }
 
+/* P-083, P-085: such a client is promised only what can begin at once. One whose channel has ended hears no refusal. */
+static bool is_leaving(const struct request *r)
+{
+    return (r->waiting->is_leaving || r->gw->node_queues.stop_us) && !line_of(r);
+}
+
 /* E-138: no place for another request that runs beside the channel, and none to wait for one. */
 static enum step stage_room(struct request *r, struct asked *a, struct failure *f)
 {
+    static const struct failure cannot_wait = {.ending = ENDING_REFUSED,
+                                               .words = "it would have to wait, in a stop or an upgrade"};
     if (r->fc->response_type == RESPONSE_SYNC || r->progress.is_acknowledged || r->share.place != PLACE_NONE)
         return STEP_NEXT;
-    if (r->waiting->takes_only_sync)
-        return step_failed(f, (struct failure){.ending = ENDING_REFUSED,
-                                               .words = "its connection is about to be closed, and takes only sync calls"});
     if (nodeless_lacks_room(r))
         return step_failed(f, nodeless_backlog_first);
     bool waits_for_bound = admit_would_wait(r);
     const char *why = share_why_no_room(r, waits_for_bound, a->payload.len);
+    if (is_leaving(r) && (waits_for_bound || !share_has_free_place(r) || nodeless_would_wait(r))) {
+        r->waiting->has_refused = true;
+        return step_failed(f, cannot_wait);
+    }
     if (!why)
         return share_reserve(r, waits_for_bound) ? STEP_NEXT : step_failed(f, no_memory);
     admit_note_overflow(r);
@@ -637,6 +646,7 @@ static enum step enter_line(struct request *r, const struct session *who, struct
 static void refuse_without_record(struct request *r, const struct asked *a)
 {
     const bool is_locked_out = r->waiting->closing && r->waiting->token_expired;
+    r->waiting->has_refused = r->waiting->has_refused || r->waiting->closing;
     if (is_locked_out)
         metric_inc(r->gw->o.metrics, METRIC_REQUESTS_REFUSED);
     struct failure f = is_locked_out ? locked_out : (struct failure){.ending = ENDING_REFUSED, .words = r->gw->spare_reason};
@@ -713,15 +723,10 @@ static uint32_t count_promised(const struct gateway *gw, bool is_running)
     return count;
 }
 
-static bool is_owed_a_run(const struct request *r)
-{
-    return request_is_promised(r) && (!r->tries.is_running || call_has_round_left(r));
-}
-
 bool gateway_owes_run(const struct request_list *waiting)
 {
     list_each (r, const struct request, in_channel, &waiting->head)
-        if (is_owed_a_run(r))
+        if (request_is_promised(r) && !r->tries.is_running)
             return true;
     return false;
 }
@@ -730,8 +735,10 @@ uint32_t gateway_calls_to_stay_for(const struct gateway *gw)
 {
     uint32_t count = 0;
     const struct request *r;
-    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;)
-        count += is_owed_a_run(r) || admit_holds_bound(r);
+    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL;) {
+        bool is_owed_a_run = request_is_promised(r) && (!r->tries.is_running || call_has_round_left(r));
+        count += is_owed_a_run || admit_holds_bound(r);
+    }
     return count;
 }
 

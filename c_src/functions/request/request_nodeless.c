@@ -135,6 +135,11 @@ bool nodeless_lacks_room(const struct request *r)
            boots(r, call_node_name(r, 0));
 }
 
+bool nodeless_would_wait(const struct request *r)
+{
+    return !r->fc->is_native && (!has_usable_node(r) || boots(r, call_node_name(r, 0)) || client_queue_has_backlog(r));
+}
+
 /* A caller by HTTP or MCP gets its acknowledgement once the call is sent or queued, so its call counts as having one.
  */
 static bool is_fire_and_forget(const struct request *r)

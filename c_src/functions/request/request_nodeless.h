@@ -30,6 +30,8 @@ void nodeless_note_link_wait(struct request *r);
 void nodeless_note_late_link(struct request *r);
 /* Returns whether a call that is not acknowledged yet would have to wait for a boot, and finds no room for that. */
 bool nodeless_lacks_room(const struct request *r);
+/* Returns whether such a call would wait for a node, for its boot, or for its client's earlier calls. */
+bool nodeless_would_wait(const struct request *r);
 /* Returns whether the function of an acknowledged call is a stream by now, which cannot take it. */
 bool nodeless_has_become_stream(const struct request *r);
 

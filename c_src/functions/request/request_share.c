@@ -219,7 +219,7 @@ static bool fits_place(const struct gateway *gw, const struct pool *p, const str
     return asker_fits(a, &p->places, 1) && (!is_scarce || a->held[p->places.kind] == 0);
 }
 
-static bool has_free_place(const struct request *r)
+bool share_has_free_place(const struct request *r)
 {
     return !queue_has_asker(&pool_of(r)->queue, r->asker) && fits_place(r->gw, pool_of(r), r->asker);
 }
@@ -246,7 +246,7 @@ static const char *why_backlog_is_full(const struct request *r, size_t bytes)
 const char *share_why_no_room(struct request *r, bool may_wait_first, size_t bytes)
 {
     r->share.pool = r->fc->response_type == RESPONSE_STREAM ? POOL_STREAM : POOL_ASYNC;
-    if (!may_wait_first && has_free_place(r))
+    if (!may_wait_first && share_has_free_place(r))
         return NULL;
     if (!asker_fits(r->asker, &pool_of(r)->room, 1))
         return "its client has its share of requests.async_queue";
@@ -257,7 +257,7 @@ bool share_reserve(struct request *r, bool may_wait_first)
 {
     struct asker *a = r->asker;
     struct pool *p = pool_of(r);
-    if (!may_wait_first && has_free_place(r)) {
+    if (!may_wait_first && share_has_free_place(r)) {
         asker_take(a, &p->places, 1);
         r->share.place = PLACE_HELD;
     } else if (queue_reserve(&p->queue, r)) {
@@ -355,14 +355,14 @@ static void on_waited_too_long(struct timer *t)
 
 bool share_can_start(const struct request *r)
 {
-    return r->share.place == PLACE_HELD || has_free_place(r);
+    return r->share.place == PLACE_HELD || share_has_free_place(r);
 }
 
 void share_start(struct request *r, go_on_fn *go_on)
 {
     struct gateway *gw = r->gw;
     r->go_on = go_on;
-    if (r->share.place == PLACE_AWAITED && has_free_place(r))
+    if (r->share.place == PLACE_AWAITED && share_has_free_place(r))
         take_awaited_place(r);
     if (r->share.place == PLACE_HELD) {
         start(r);

@@ -44,5 +44,7 @@ static inline bool share_has_queued(const struct gateway *gw)
 {
     return gw->pools[POOL_ASYNC].counts.queued + gw->pools[POOL_STREAM].counts.queued > 0;
 }
+/* After share_why_no_room(): returns whether the call would get a place without being queued. */
+bool share_has_free_place(const struct request *r);
 
 #endif

@@ -225,7 +225,8 @@ struct request_list {
     bool left;              /* its channel has ended, and the gateway owns the list */
     bool token_expired : 1; /* whether its streams end for that reason, and not at their timeout */
     bool is_moving : 1;     /* the same for the move of its client to another worker */
-    bool takes_only_sync : 1; /* whether other calls are refused, since they would hold up that move */
+    bool is_leaving : 1;    /* whether calls are refused that would be acknowledged and then wait */
+    bool has_refused : 1;   /* whether a request has been refused for that reason, or for `closing` */
     bool withholds_ack;     /* its client has not been told of an acknowledgement, and still hears of a refusal */
     struct asker *asker;    /* who asks; NULL: no client. He outlives the list */
     uint32_t *of_socket;    /* the same count for all channels of the socket, or NULL */
@@ -281,7 +282,7 @@ void gateway_cancel_abandoned(struct gateway *gw);
 uint32_t gateway_calls_to_stay_for(const struct gateway *gw);
 /* Whether the client waits for any request of the list. It does not for a none call that has been acknowledged. */
 bool gateway_owes_answer(const struct request_list *waiting);
-/* Whether an acknowledged call of the list has yet to begin, or has a retry left. */
+/* Whether an acknowledged call of the list waits to be sent. */
 bool gateway_owes_run(const struct request_list *waiting);
 /* Whether a stream of the list has begun. */
 bool gateway_has_stream(const struct request_list *waiting);

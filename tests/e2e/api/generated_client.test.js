@@ -421,7 +421,7 @@ describe("in an upgrade (P-085)", { concurrency: true }, () => {
     assert.deepEqual([writer.closes[0], await runsOf(last)], [1012, 1]);
   });
 
-  it("after half of the drain's time only its sync calls are served, and at the end it moves", async (t) => {
+  it("after half of the drain's time it can queue no more, is served, and at the end it moves", async (t) => {
     const more = "workers: 1\ndrain: {timeout_ms: 10000}\nfunctions: [{match: till/none, max_running: 1}]";
     const at = await startGateway(run, more, { name: "acknowledged" });
     const { client, closes } = await connect(t, { at });
@@ -432,6 +432,7 @@ describe("in an upgrade (P-085)", { concurrency: true }, () => {
     const isAccepted = (args) => client.call("till/none", args).then(() => queued.push(args), () => false);
     while (closes.length === 0 && (await isAccepted(job()))) await sleep(250);
     assert.deepEqual(closes, []);
+    await client.call("till/async", job());
     for (; closes.length === 0; await sleep(250)) await client.call("till/sync", job());
     await release(held);
     await upgraded;
@@ -440,41 +441,42 @@ describe("in an upgrade (P-085)", { concurrency: true }, () => {
 });
 
 describe("in a stop (P-083)", { concurrency: true }, () => {
-  it("a call that crosses the close is sent again, and runs once", async (t) => {
-    const [at, next] = [await startGateway(run, "", { name: "stopping" }), gateway];
-    const { client, closes, line } = await connect(t, { at });
-    await client.call("till/sync", job());
-    line.port = next.port;
-    const [stopped, jobs, answers] = [at.stop(), [], []];
-    for (; closes.length === 0; await sleep(20)) {
-      jobs.push(job());
-      answers.push(client.call("till/sync", jobs.at(-1)).then(() => "ok", (error) => error.outcome));
-    }
-    const outcomes = await Promise.all(answers);
-    const runs = await till.ids("ran");
-    const expected = jobs.map(({ id }) => ({ 0: "not_run", 1: "ok" })[runs.filter((one) => one === id).length]);
-    assert.deepEqual(outcomes, expected);
-    await stopped;
-  });
+  for (const [name, transport] of Object.entries({ WebSocket, LongPoll }))
+    it(`${name}: no call that crosses the close is left in doubt`, async (t) => {
+      const at = await startGateway(run, "", { name: `stopping${name}` });
+      const { client, closes, line } = await connect(t, { at, transport });
+      await client.call("till/sync", job());
+      line.port = gateway.port;
+      const [stopped, jobs, answers] = [at.stop(), [], []];
+      for (; closes.length === 0 && !at.exit; await sleep(20)) {
+        jobs.push(job());
+        answers.push(client.attempt("till/sync", jobs.at(-1)).then(({ error }) => error?.outcome ?? "ok"));
+      }
+      const outcomes = await Promise.all(answers);
+      const runs = await till.ids("ran");
+      const expected = jobs.map(({ id }) => ({ 0: "not_run", 1: "ok" })[runs.filter((one) => one === id).length]);
+      assert.deepEqual(outcomes, expected);
+      await stopped;
+    });
 
-  it("a client with a stream gets no acknowledgement, and stays for its earlier none calls", async (t) => {
-    const more = "drain: {timeout_ms: 12000}\nfunctions: [{match: till/none, max_running: 1}]";
+  it("a client with a stream is served until a call would wait, and stays while its none calls run", async (t) => {
+    const more = "drain: {timeout_ms: 600000}\nfunctions: [{match: till/none, max_running: 1}]";
     const at = await startGateway(run, more, { name: "ending" });
     const [writer, idle] = [await connect(t, { at }), await connect(t, { at })];
-    const [watched, held, queued] = [job("hold"), job("hold"), job()];
+    const [watched, first, last] = [job("hold"), job("hold"), job("hold")];
     const end = (await watch(writer.client, watched)).next().catch((error) => error);
-    for (const args of [held, queued]) await writer.client.call("till/none", args);
-    await Promise.all([started(held), idle.client.call("till/sync", job())]);
+    for (const args of [first, last]) await writer.client.call("till/none", args);
+    await Promise.all([started(first), idle.client.call("till/sync", job())]);
     const stopped = at.stop();
     await eventually(() => idle.closes.length > 0, "an idle client is closed");
+    for (const type of ["till/sync", "till/async"]) await writer.client.call(type, job());
     await assert.rejects(writer.client.call("till/none", job()), { outcome: "not_run" });
-    await writer.client.call("till/sync", job());
-    while (await writer.client.call("till/sync", job()).then(() => true, () => false)) await sleep(250);
     assert.equal((await end).interrupted, true);
-    await assert.rejects(writer.client.call("till/sync", job()), { outcome: "not_run" });
+    await release(first);
+    await started(last);
+    for (let i = 0; i < 3; i++) await assert.rejects(writer.client.call("till/sync", job()), { outcome: "not_run" });
     assert.deepEqual(writer.closes, []);
-    await Promise.all([release(held), release(watched), stopped]);
-    assert.equal(await runsOf(queued), 1);
+    await Promise.all([release(last), release(watched), stopped]);
   });
 });
 

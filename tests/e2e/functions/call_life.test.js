@@ -141,6 +141,21 @@ describe("a gateway that stops", () => {
     await stopped;
   });
 
+  it("acknowledges no call for which it has no node (P-083)", async () => {
+    const gateway = await start(settings("drain: {batch: 1, interval_ms: 60000}"));
+    const [first, late] = [await connect(gateway, "first"), await connect(gateway, "late")];
+    const stopped = gateway.kill("SIGTERM");
+    gateway.stopping = true;
+    await first.closed;
+    await svc.run(`Node.set_cookie(:"${gateway.node}", :other); Node.disconnect(:"${gateway.node}")`);
+    await gateway.waitLine(/link down/);
+    send(late, "none", "late");
+    const push = (await late.recvJson())[4];
+    assert.deepEqual([push.success, push.can_retry], [false, true]);
+    await gateway.kill("SIGKILL");
+    await stopped;
+  });
+
   it("logs those for which its drain was too short (E-216)", async () => {
     const gateway = await start(settings(`${FEW_PLACES}\ndrain: {timeout_ms: 300}`));
     await sendAndLeave(gateway, 1, "none", 20);
