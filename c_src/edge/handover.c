@@ -8,7 +8,7 @@
  * is not told that, since its replies can get lost unnoticed (L-043).
  *
  * Invariants: within the drain's time, no client moves ahead of its acknowledged calls. A call that would have to wait
- * is not acknowledged in a stop, which cannot stay for it, nor while it would keep its client from moving.
+ * is not acknowledged while it would keep its client from leaving.
  */
 #include <stdlib.h>
 
@@ -31,6 +31,7 @@ struct handover {
     struct phoenix_socket *socket;
     uint64_t begun_us;
     uint64_t patience_us;
+    uint64_t held_us; /* time for which `none` calls have kept the socket */
     bool announced;
     bool owes_drained; /* whether the gateway's channels get that last message */
     bool told_by_app;  /* whether the application's channels have had their phx_error */
@@ -52,11 +53,16 @@ bool handover_is_idle(const struct phoenix_socket *s)
     return !any_channel(s, gateway_owes_answer) && !(s->extra && s->extra->joining.first);
 }
 
+/* Only a refusal from now on ends a stream. */
 void handover_refuse_requests(struct phoenix_socket *s)
 {
+    if (s->closing)
+        return;
     s->closing = true;
-    for (struct channel *ch = s->channels; ch; ch = ch->next)
+    for (struct channel *ch = s->channels; ch; ch = ch->next) {
         ch->waiting.closing = true;
+        ch->waiting.has_refused = false;
+    }
 }
 
 static void refuse_waiting_calls(struct phoenix_socket *s)
@@ -183,12 +189,10 @@ static void lose_patience(struct handover *h, bool awaits_none)
     }
 }
 
-/* Refusals cannot make a socket with a stream idle. One that keeps order is not closed at the drain's end either. */
-static bool must_end_streams(const struct handover *h, uint64_t waited_us)
+/* The drain's end spares a socket that has kept order. Like any other, it has one patience for its last answers. */
+static bool is_overdue(const struct handover *h, uint64_t waited_us)
 {
-    const struct phoenix_socket *s = h->socket;
-    bool is_overdue = h->keeps_order && waited_us >= 2 * h->patience_us;
-    return s->token_expired || is_overdue || (s->closing && handover_has_refused(s));
+    return h->keeps_order && !h->announced && waited_us >= h->held_us + h->patience_us;
 }
 
 /* A client with a long request is looked at less and less often. */
@@ -200,10 +204,14 @@ static void on_look(struct timer *t)
     h->awaits_pong = false;
     if (client_guest(s) && s->px->guests->release(client_guest(s)))
         return;
-    if (must_end_streams(h, waited_us))
+    if (s->token_expired || (s->closing && handover_has_refused(s))) /* Refusals alone cannot make it idle. */
         end_streams(s);
     bool awaits_none = awaits_none_calls(h, waited_us);
-    if (!handover_is_idle(s) || awaits_none || awaits_application(h, waited_us)) {
+    if (awaits_none)
+        h->held_us = waited_us;
+    if (is_overdue(h, waited_us)) {
+        close_client(s);
+    } else if (!handover_is_idle(s) || awaits_none || awaits_application(h, waited_us)) {
         if (waited_us >= h->patience_us)
             lose_patience(h, awaits_none);
         if (client_is_locked_out(s))
@@ -244,12 +252,11 @@ static bool leave_idle(struct phoenix_socket *s)
 /* Refusals do not end a stream, so its client is served for a while. The first refusal then ends the stream. */
 bool handover_in_stop(struct phoenix_socket *s)
 {
-    bool has_refused = handover_has_refused(s);
     refuse_waiting_calls(s);
-    if (!has_refused && s->px->timers->now_us < s->px->streams_end_us && any_channel(s, gateway_has_stream))
+    if (!s->closing && s->px->timers->now_us < s->px->streams_end_us && any_channel(s, gateway_has_stream))
         return false;
     handover_refuse_requests(s);
-    if (has_refused)
+    if (handover_has_refused(s))
         end_streams(s);
     if (!handover_is_idle(s) || s->in_flight > 0) /* On another gateway, new calls would overtake its `none` calls. */
         return false;

@@ -318,10 +318,14 @@ static enum step stage_permission_once(struct request *r, struct asked *a, struc
     return step == STEP_NEXT ? stage_permission(r, a, f) : step;
 }
 
-/* P-083, P-085: such a client is promised only what can begin at once. One whose channel has ended hears no refusal. */
-static bool is_leaving(const struct request *r)
+/* P-083, P-085: a leaving client is promised only what can begin at once, and a stop promises nothing that waits for a
+ * node. A client whose channel has ended would hear no refusal. */
+static bool cannot_promise(const struct request *r, bool waits_for_place)
 {
-    return (r->waiting->is_leaving || r->gw->node_queues.stop_us) && !line_of(r);
+    bool is_leaving = r->waiting->is_leaving, is_stopping = r->gw->node_queues.stop_us != 0;
+    if ((!is_leaving && !is_stopping) || line_of(r))
+        return false;
+    return (is_leaving && waits_for_place) || nodeless_would_wait(r);
 }
 
 /* E-138: no place for another request that runs beside the channel, and none to wait for one. */
@@ -335,7 +339,7 @@ static enum step stage_room(struct request *r, struct asked *a, struct failure *
         return step_failed(f, nodeless_backlog_first);
     bool waits_for_bound = admit_would_wait(r);
     const char *why = share_why_no_room(r, waits_for_bound, a->payload.len);
-    if (is_leaving(r) && (waits_for_bound || !share_has_free_place(r) || nodeless_would_wait(r))) {
+    if (cannot_promise(r, waits_for_bound || !share_has_free_place(r))) {
         r->waiting->has_refused = true;
         return step_failed(f, cannot_wait);
     }

@@ -438,6 +438,20 @@ describe("in an upgrade (P-085)", { concurrency: true }, () => {
     await upgraded;
     assert.deepEqual([closes[0], await Promise.all(queued.map(runsOf))], [1012, queued.map(() => 1)]);
   });
+
+  it("a call that never ends does not keep such a client", async (t) => {
+    const more = "workers: 1\ndrain: {timeout_ms: 2000}\nfunctions: [{match: till/none, max_running: 1}]";
+    const at = await startGateway(run, more, { name: "overdue" });
+    const { client, closes } = await connect(t, { at });
+    const [held, hanging] = [job("hold"), job("hold")];
+    for (const args of [held, job()]) await client.call("till/none", args);
+    const end = client.attempt("till/sync", hanging);
+    await started(hanging);
+    const upgraded = at.ctl("upgrade");
+    await soon(eventually(() => closes.length > 0, "the client is closed"));
+    assert.equal((await end).error.outcome, "unknown");
+    await Promise.all([release(held), release(hanging), upgraded]);
+  });
 });
 
 describe("in a stop (P-083)", { concurrency: true }, () => {
@@ -459,8 +473,8 @@ describe("in a stop (P-083)", { concurrency: true }, () => {
       await stopped;
     });
 
-  it("a client with a stream is served until a call would wait, and stays while its none calls run", async (t) => {
-    const more = "drain: {timeout_ms: 600000}\nfunctions: [{match: till/none, max_running: 1}]";
+  it("a client with a stream is served for a while, can queue nothing, and stays for its none calls", async (t) => {
+    const more = "drain: {timeout_ms: 16000}\nfunctions: [{match: till/none, max_running: 1}]";
     const at = await startGateway(run, more, { name: "ending" });
     const [writer, idle] = [await connect(t, { at }), await connect(t, { at })];
     const [watched, first, last] = [job("hold"), job("hold"), job("hold")];
@@ -469,8 +483,9 @@ describe("in a stop (P-083)", { concurrency: true }, () => {
     await Promise.all([started(first), idle.client.call("till/sync", job())]);
     const stopped = at.stop();
     await eventually(() => idle.closes.length > 0, "an idle client is closed");
-    for (const type of ["till/sync", "till/async"]) await writer.client.call(type, job());
     await assert.rejects(writer.client.call("till/none", job()), { outcome: "not_run" });
+    for (const type of ["till/sync", "till/async"]) await writer.client.call(type, job());
+    while (!(await writer.client.attempt("till/sync", job())).error) await sleep(250);
     assert.equal((await end).interrupted, true);
     await release(first);
     await started(last);

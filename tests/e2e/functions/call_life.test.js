@@ -141,12 +141,14 @@ describe("a gateway that stops", () => {
     await stopped;
   });
 
-  it("acknowledges no call for which it has no node (P-083)", async () => {
-    const gateway = await start(settings("drain: {batch: 1, interval_ms: 60000}"));
+  it("queues a client's calls until its turn, but none for which it has no node (P-083)", async () => {
+    const gateway = await start(settings(`${FEW_PLACES}\ndrain: {batch: 1, interval_ms: 60000}`));
     const [first, late] = [await connect(gateway, "first"), await connect(gateway, "late")];
     const stopped = gateway.kill("SIGTERM");
     gateway.stopping = true;
     await first.closed;
+    await acknowledged(late, "none", ids("queued", 20));
+    await allRunOnce(20);
     await svc.run(`Node.set_cookie(:"${gateway.node}", :other); Node.disconnect(:"${gateway.node}")`);
     await gateway.waitLine(/link down/);
     send(late, "none", "late");
