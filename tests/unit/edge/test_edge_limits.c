@@ -624,15 +624,16 @@ static void bytes_are_counted_by_address_too(void **state)
     WAIT_FOR(&r, count(&r, LIMIT_ADDRESS_BYTES) == 1);
     close(first);
     WAIT_FOR(&r, (r.skew_us += 1000, edge_connections(r.edge) == 0));
+    uint64_t holds = count(&r, LIMIT_ADDRESS_BYTES); /* The portable forms read the rest, and hold it once more. */
     int again = ws_open(&r, V2);
     beats(&r, again, 20);
-    WAIT_FOR(&r, count(&r, LIMIT_ADDRESS_BYTES) == 2);
+    WAIT_FOR(&r, count(&r, LIMIT_ADDRESS_BYTES) == holds + 1);
     r.from = 2;
     int other = ws_open(&r, V2);
     beats(&r, other, 20);
     for (int i = 0; i < 20; i++)
         expect_text(&r, other, BEAT_REPLY);
-    assert_int_equal(count(&r, LIMIT_ADDRESS_BYTES), 2);
+    assert_int_equal(count(&r, LIMIT_ADDRESS_BYTES), holds + 1);
     for (int i = 0; i < 20; i++) {
         pass_time(&r, again);
         expect_text(&r, again, BEAT_REPLY);

@@ -156,7 +156,10 @@ static void listen_as(uint32_t slot)
 static int close_port(void **state)
 {
     (void)state;
+    if (!listener) /* The test was skipped. */
+        return close(client) | close(shared);
     listener_free(listener);
+    listener = NULL;
     uv_run(&server.loop, UV_RUN_DEFAULT);
     timers_fini(&timers);
     close(client);
