@@ -48,13 +48,13 @@ static bool any_channel(const struct phoenix_socket *s, bool (*holds)(const stru
 }
 
 /* Calls without an answer run on without the socket, and a drain waits for them by itself (E-216). */
-bool handover_is_idle(const struct phoenix_socket *s)
+static bool is_idle(const struct phoenix_socket *s)
 {
     return !any_channel(s, gateway_owes_answer) && !(s->extra && s->extra->joining.first);
 }
 
-/* Only a refusal from now on ends a stream. */
-void handover_refuse_requests(struct phoenix_socket *s)
+/* The error allows a retry. Only a refusal from now on ends a stream. */
+static void refuse_requests(struct phoenix_socket *s)
 {
     if (s->closing)
         return;
@@ -181,7 +181,7 @@ static bool awaits_none_calls(const struct handover *h, uint64_t waited_us)
 static void lose_patience(struct handover *h, bool awaits_none)
 {
     if (!awaits_none || is_stopping(h->socket)) {
-        handover_refuse_requests(h->socket);
+        refuse_requests(h->socket);
     } else if (!h->keeps_order) {
         h->keeps_order = true;
         h->socket->px->keeping_order++;
@@ -211,7 +211,7 @@ static void on_look(struct timer *t)
         h->held_us = waited_us;
     if (is_overdue(h, waited_us)) {
         close_client(s);
-    } else if (!handover_is_idle(s) || awaits_none || awaits_application(h, waited_us)) {
+    } else if (!is_idle(s) || awaits_none || awaits_application(h, waited_us)) {
         if (waited_us >= h->patience_us)
             lose_patience(h, awaits_none);
         if (client_is_locked_out(s))
@@ -255,10 +255,10 @@ bool handover_in_stop(struct phoenix_socket *s)
     refuse_waiting_calls(s);
     if (!s->closing && s->px->timers->now_us < s->px->streams_end_us && any_channel(s, gateway_has_stream))
         return false;
-    handover_refuse_requests(s);
+    refuse_requests(s);
     if (handover_has_refused(s))
         end_streams(s);
-    if (!handover_is_idle(s) || s->in_flight > 0) /* On another gateway, new calls would overtake its `none` calls. */
+    if (!is_idle(s) || s->in_flight > 0) /* On another gateway, new calls would overtake its `none` calls. */
         return false;
     return leave_idle(s);
 }

@@ -239,10 +239,6 @@ void recovery_begin(const struct recovery *r);
 
 /* ---- handover.c ---- */
 
-/* Tells whether the client waits for no answer, stream or join. */
-bool handover_is_idle(const struct phoenix_socket *s);
-/* Has its further requests refused with an error that allows a retry. */
-void handover_refuse_requests(struct phoenix_socket *s);
 /* Takes the next step with a socket whose turn has come in a stop (P-083). Returns whether it has left now. */
 bool handover_in_stop(struct phoenix_socket *s);
 /* Returns whether a request has been refused because the socket or the gateway is leaving. */
