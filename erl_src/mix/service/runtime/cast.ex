@@ -137,11 +137,11 @@ defmodule Beamgate.Service.Runtime.Cast do
   defp calendar(module, text) do
     case module.from_iso8601(text) do
       {:ok, value} -> {:ok, value}
-      {:ok, value, _offset} -> {:ok, value}
-      {:error, _} -> expected({:calendar, module})
+      {:ok, value, _offset} when value.year <= 9999 -> {:ok, value}
+      _ -> expected({:calendar, module})
     end
   rescue
-    # An offset has led beyond the year 9999.
+    # An offset has led beyond the year 9999, where older versions of Elixir raise.
     FunctionClauseError -> expected({:calendar, module})
   end
 
