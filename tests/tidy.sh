@@ -20,9 +20,13 @@ rpc_later_count           shows that no waiting caller is left behind
 server_port               tells which port the kernel chose for port 0
 '
 
+# One file is searched in a tenth of the time that the tree takes.
+program=$1/tidy.lines
+git grep -h -e '' -- c_src include >"$program"
+
 # Succeeds if a line of the program names the function, and neither declares it nor is a comment.
 is_called() {
-    git grep -hw -e "$1" -- c_src include | grep -qvE "^[a-zA-Z_][^(=]*[ *]$1\(|^ */?\*[ *]"
+    grep -Fw -e "$1" "$program" | grep -qvE "^[a-zA-Z_][^(=]*[ *]$1\(|^ */?\*[ *]"
 }
 
 # Global functions that no other object of the program knows; libraries call those that begin with _.
@@ -47,7 +51,7 @@ for f in $(printf '%s' "$seams" | cut -d" " -f1); do
 done
 
 for h in $(git ls-files 'include/*.h' 'c_src/*.h'); do
-    git grep -qE "^#include \"(.*/)?${h##*/}\"" -- c_src include || say "$h: the program does not include it"
+    grep -qE "^#include \"(.*/)?${h##*/}\"" "$program" || say "$h: the program does not include it"
 done
 
 long=$(git grep -nE "^.{$((columns + 1)),}" -- 'c_src/*.[ch]' 'include/*.h' | grep -v ': *"[0-9]*";*$' | cut -d: -f1,2)

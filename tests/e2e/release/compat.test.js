@@ -1,6 +1,6 @@
-// What the last three releases offered keeps working.
+// What each release offered keeps working.
 // @check
 "use strict";
-const { describeRelease, recentReleases } = require("../../compat/replay");
+const { describeRelease, releases } = require("../../compat/replay");
 
-recentReleases.forEach(describeRelease);
+releases.forEach(describeRelease);
