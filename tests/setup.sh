@@ -27,14 +27,14 @@ if [ "$what" = run ] && ! command -v npm >/dev/null 2>&1 && [ ! -d node_modules/
     if command -v dpkg-query >/dev/null 2>&1; then packages="$packages node-ws"; else commands="$commands npm:npm"; fi
 fi
 if [ "$what" = check ] || [ "$what" = more ]; then
-    commands="$commands cppcheck:cppcheck clang-tidy:clang-tidy clang-format:clang-format shellcheck:shellcheck"
+    commands="$commands clang-tidy:clang-tidy clang-format:clang-format shellcheck:shellcheck"
     commands="$commands dialyzer:erlang-dialyzer"
     [ -n "${CHROMIUM:-}" ] || commands="$commands chromium:chromium"
     packages="$packages libclang-rt-dev" # The sanitizers' headers, for clang-tidy.
     erlang="$erlang erlang-observer"
 fi
 if [ "$what" = more ]; then
-    commands="$commands clang:clang valgrind:valgrind jq:jq certbot:certbot buildah:buildah debootstrap:debootstrap"
+    commands="$commands cppcheck:cppcheck clang:clang valgrind:valgrind jq:jq certbot:certbot buildah:buildah debootstrap:debootstrap"
     commands="$commands Xvfb:xvfb xdotool:xdotool import:imagemagick systemd-nspawn:systemd-container"
     commands="$commands aarch64-linux-gnu-gcc:gcc-aarch64-linux-gnu qemu-aarch64:qemu-user javac:default-jdk-headless"
     packages="$packages libc6-dev-arm64-cross musl-dev libcyaml-dev" # Release 0.1.0 is built with libcyaml.

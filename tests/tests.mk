@@ -313,7 +313,7 @@ cppcheck: ## cppcheck over the sources
 		--suppressions-list=tests/cppcheck.suppress --suppress=missingIncludeSystem --output-file=build/cppcheck/findings c_src
 	$(Q)! grep . build/cppcheck/findings
 
-lint: cppcheck ## cppcheck over the program, and clang-tidy over the sources that lint-new skips
+lint: ## clang-tidy over the sources that lint-new skips
 	$(Q)clang-tidy --quiet --warnings-as-errors='*' $(filter $(file <tests/lint/skipped.txt),$(SRC)) -- $(BASE_CFLAGS)
 
 lint-new: export LINT_CFLAGS = $(subst ',,$(BASE_CFLAGS)) -D_GNU_SOURCE= $(TEST_CFLAGS)

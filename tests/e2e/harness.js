@@ -50,9 +50,10 @@ function within(ms, promise, what) {
   return Promise.race([promise, late]).finally(() => clearTimeout(timer));
 }
 
-// Polls until fn() gives something true; the last error tells why it never did.
+// Polls until fn() gives something true; the last error tells why it never did. A long wait polls less often, since
+// many probes start a program.
 async function eventually(fn, what, ms = 10000) {
-  const end = Date.now() + atLast(ms);
+  const began = Date.now(), end = began + atLast(ms);
   let last;
   for (;;) {
     try {
@@ -63,7 +64,7 @@ async function eventually(fn, what, ms = 10000) {
       last = e;
     }
     if (Date.now() > end) throw new Error(`never happened: ${what}${last ? ` (${last.message})` : ""}`);
-    await sleep(25);
+    await sleep(Math.min(25 + (Date.now() - began) / 20, 200));
   }
 }
 

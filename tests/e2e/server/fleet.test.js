@@ -1,7 +1,6 @@
 // Gateways that name one fleet share changes, disconnects, rate limits and idempotency keys (W-2600 to W-2606). Member
 // a is one process, b has two workers, and c is the one that comes and goes.
-// @again some cases need the program of 0.4.0
-// @check
+// @slow takes much CPU or time, and some cases need the program of 0.4.0
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
