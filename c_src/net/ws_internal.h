@@ -35,7 +35,7 @@ struct ws_conn {
     bool lws_closes : 1;  /* lws has begun to close it */
     bool mid_frame : 1;   /* the next piece belongs to a frame that has begun */
     bool half_closed : 1;
-    bool lingers : 1; /* whether its close waits for as long as the client reads */
+    bool lingers : 1; /* whether its close awaits the answer, for as long as the client reads */
     unsigned extensions : 3; /* how often its close has waited only because the client was still sending */
     uint8_t pongs;    /* that were written since the kernel last took everything */
     uint16_t read_us; /* what lws has spent on reading since `seen` was last compared with the kernel's count */

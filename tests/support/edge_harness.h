@@ -513,6 +513,8 @@ static inline void expect_close(struct rig *r, int fd, unsigned code)
     if (first != 0x88 || len != 2 || get_be16((uint8_t *)got) != code)
         fail_msg("got %02x, %zu bytes, code %u; want close %u", first, len,
                  first == 0x88 && len >= 2 ? get_be16((uint8_t *)got) : 0, code);
+    if (code == 1012) /* The gateway waits for the answer (P-083). */
+        ws_send(r, fd, 0x88, got, len);
     assert_int_equal(ws_recv(r, fd, got, sizeof(got), &len), -1);
 }
 

@@ -406,6 +406,43 @@ static void a_frame_behind_a_waiting_pong_is_sent_or_times_out(void **state)
     }
 }
 
+/* --- a restart ---------------------------------------------------------------------------------------------------- */
+
+static bool has_ended(int fd, struct buf *sent)
+{
+    for (int i = 0; i < 4; i++)
+        turn(fd, sent);
+    return recv(fd, &(char){0}, 1, 0) == 0;
+}
+
+/* A proxy that sees the end closes its client's connection, and that client's next call discards what it has not read.
+ */
+static void a_restart_ends_the_stream_only_after_the_answer_or_the_timeout(void **state)
+{
+    (void)state; /* P-083 */
+    for (int i = 0; i < 4; i++) {
+        bool own = i & 1, answers = i & 2;
+        struct reading o = {0};
+        int fd[2];
+        open_client(own, false, fd, &o.told);
+        turn(fd[1], &o.sent);
+        transport_close(w.t, CLOSE_RESTART);
+        assert_int_equal(send(fd[1], "\x81\x81maskx", 7, 0), 7);
+        assert_false(has_ended(fd[1], &o.sent));
+        assert_memory_equal(o.sent.data + o.sent.len - 4, "\x88\x02\x03\xf4", 4);
+        if (answers)
+            assert_int_equal(send(fd[1], "\x88\x80mask", 6, 0), 6);
+        else
+            timers_run(&w.timers, w.timers.now_us + UNREAD_US, 0);
+        assert_true(has_ended(fd[1], &o.sent));
+        close(fd[1]);
+        for (int turns = 0; w.t; turn(-1, NULL))
+            assert_true(++turns < 100);
+        buf_fini(&o.told);
+        buf_fini(&o.sent);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -414,6 +451,7 @@ int main(void)
         cmocka_unit_test(a_client_that_is_paused_loses_nothing_before_its_end),
         cmocka_unit_test(only_libwebsockets_departs_from_rfc_6455),
         cmocka_unit_test(a_frame_behind_a_waiting_pong_is_sent_or_times_out),
+        cmocka_unit_test(a_restart_ends_the_stream_only_after_the_answer_or_the_timeout),
     };
     return cmocka_run_group_tests(tests, start, stop);
 }
