@@ -4,8 +4,8 @@
  *
  * A request that crosses a close frame cannot be answered. So the client is first told that its channels have failed,
  * which makes it keep new requests until it has joined again. Its pong shows that it has read this. A busy page
- * may send one even later, so a last message tells it that what has no reply has not run. A client that polls
- * is not told that, since its replies can get lost unnoticed (L-043).
+ * may send one even later, so a last message tells it that what has no reply has not run. The pong of a client that
+ * polls is its next GET. It gets no last message, since its replies can get lost unnoticed (L-043).
  *
  * Invariants: within the drain's time, no client moves ahead of its acknowledged calls. A call that would have to wait
  * is not acknowledged while it would keep its client from leaving.
@@ -19,8 +19,8 @@
 #define PONG_US UINT64_C(3000000)
 /* A browser answers a ping before the page has seen the messages in front of it. */
 #define SCRIPT_US UINT64_C(100000)
-/* A client that polls has no pong. It gets this time to fetch the notice, and to send what crosses it. */
-#define FETCH_US UINT64_C(500000)
+/* A client that polls sends one POST at a time, so a request may be a round trip behind its next GET. */
+#define POST_US UINT64_C(500000)
 /* Requests that are on their way when a token expires are still served. */
 #define EXPIRED_PATIENCE_MS 2000
 
@@ -105,15 +105,13 @@ static bool announce(struct handover *h)
 {
     struct phoenix_socket *s = h->socket;
     bool has_pings = !client_polls(s);
-    bool is_generated_client = s->extra->last_sequence > 0;
     bool told_by_app = announce_for_application(h);
     h->announced = true;
-    if (!told_by_app && !(s->channels && (has_pings || is_generated_client || s->token_expired)))
+    if (!told_by_app && !s->channels)
         return false;
-    uint64_t wait_us = has_pings ? PONG_US : FETCH_US;
     h->owes_drained = has_pings;
-    h->awaits_pong = has_pings;
-    look_in(h, h->patience_us < wait_us ? h->patience_us : wait_us);
+    h->awaits_pong = true;
+    look_in(h, h->patience_us < PONG_US ? h->patience_us : PONG_US);
     for (struct channel *ch = s->channels; ch; ch = ch->next)
         channel_announce_restart(ch);
     struct buf *out = has_pings ? transport_frame_begin(s->transport) : NULL;
@@ -236,14 +234,14 @@ static void close_at_once(struct phoenix_socket *s)
     transport_close(s->transport, CLOSE_RESTART);
 }
 
-/* A generated client that polls gets no `drained`, and so needs the time to fetch the notice. */
+/* A client that polls gets no `drained`, and so needs the time to fetch the notice. */
 static bool leave_idle(struct phoenix_socket *s)
 {
-    bool needs_notice = client_polls(s) && s->extra && s->extra->last_sequence > 0;
+    bool needs_notice = client_polls(s) && s->channels && client_extra_make(s);
     if (needs_notice && s->extra->handover)
         return false;
     if (needs_notice)
-        s->extra->handover = handover_new(s, (uint32_t)(FETCH_US / 1000));
+        s->extra->handover = handover_new(s, (uint32_t)(PONG_US / 1000));
     if (!needs_notice || !s->extra->handover)
         close_at_once(s);
     return true;
@@ -322,6 +320,14 @@ bool handover_take_pong(struct handover *h, struct slice payload)
         look_in(h, SCRIPT_US);
     h->awaits_pong = false;
     return true;
+}
+
+void handover_caught_up(struct handover *h)
+{
+    if (!h || !h->awaits_pong)
+        return;
+    h->awaits_pong = false;
+    look_in(h, POST_US);
 }
 
 bool handover_is_announced(const struct handover *h)

@@ -436,6 +436,8 @@ static void fetch(struct poller *s, handle_t client)
     timer_arm_in(timers_of(s), &s->timer, (uint64_t)s->config->poll_ms * 1000);
     if (has_messages(s) || s->t.state != TRANSPORT_OPEN)
         transport_want_flush(&s->t);
+    else
+        s->t.shared->o.handlers.caught_up(s->t.socket);
 }
 
 void long_poll_fetch(struct long_polls *all, const struct socket_config *config, const struct poll_token *token,

@@ -253,6 +253,8 @@ void handover_free(struct handover *h);
 void handover_answered(struct handover *h);
 /* Returns true if the pong answers the handover's ping, and so concerns nobody else. */
 bool handover_take_pong(struct handover *h, struct slice payload);
+/* Notes that a polling client has read all that it was sent. */
+void handover_caught_up(struct handover *h);
 /* Tells whether the client has been told that its channels have failed. */
 bool handover_is_announced(const struct handover *h);
 

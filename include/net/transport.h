@@ -69,6 +69,8 @@ struct transport_handlers {
     void (*release)(struct phoenix_socket *s);
     /* A pong with a payload came. Pings and empty pongs are not told. May be NULL. */
     void (*pong)(struct phoenix_socket *s, struct slice payload);
+    /* A polling client asks for more, and nothing waits for it: it has read all that it was sent. */
+    void (*caught_up)(struct phoenix_socket *s);
     /* The client has sent nothing for its timeout. Returns true to put the close off until ops.close_if_idle(), or until
      * this is asked again after the same time. May be NULL. */
     bool (*idle)(struct phoenix_socket *s, uint32_t timeout_ms);

@@ -157,7 +157,7 @@ static void finish_timed_out(struct request *r)
     static const struct failure timed_out = {.kind = FAILURE_STREAM_TIMEOUT, .what = "stream timed out"};
     static const struct failure expired = {.kind = FAILURE_NO_USER};
     static const struct failure moved = {
-        .kind = FAILURE_PRODUCER_GONE, .what = "a stream is interrupted", .words = "its client moves to another worker"};
+        .kind = FAILURE_PRODUCER_GONE, .what = "a stream is interrupted", .words = "a drain moves its client"};
     if (r->waiting->token_expired)
         request_interrupt(r->gw, r->self, &expired);
     else

@@ -390,6 +390,32 @@ it("long polling: runs a call once whose POST is repeated, and does not refuse t
   assert.deepEqual([await end, await runsOf(limited), await runsOf(plain)], [{ data: limited.id }, 1, 1]);
 });
 
+// The call leaves before the notice is read. The client has no earlier call, by which the gateway could know its kind.
+for (const [name, end] of Object.entries({ "a stop": (at) => at.stop(), "an upgrade": (at) => at.ctl("upgrade") }))
+  it(`long polling: ${name} waits until a slow client has read its notice (P-085)`, async (t) => {
+    const at = await startGateway(run, "workers: 1", { name: name.replace(" ", "_") });
+    const args = job();
+    let cross, answer;
+    class Slow extends LongPoll {
+      ajax(method, headers, body, onTimeout, callback) {
+        super.ajax(method, headers, body, onTimeout, async (response) => {
+          if (method === "GET" && cross) await cross();
+          callback(response);
+        });
+      }
+    }
+    const { client, channel } = await connect(t, { at, transport: Slow });
+    await eventually(() => channel.state === "joined", "the join");
+    cross = async () => {
+      cross = null;
+      await sleep(800);
+      answer = client.attempt("till/sync", args);
+    };
+    await Promise.all([end(at), eventually(() => answer, "the call")]);
+    const { error } = await answer;
+    assert.deepEqual([error?.outcome, await runsOf(args)], error ? ["not_run", 0] : [undefined, 1]);
+  });
+
 describe("in an upgrade (P-085)", { concurrency: true }, () => {
   it("a stream is interrupted at the first refusal, so that a retry finds the new worker", async (t) => {
     const at = await startGateway(run, "workers: 1\ndrain: {timeout_ms: 10000}", { name: "streaming" });

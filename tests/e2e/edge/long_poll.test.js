@@ -376,9 +376,15 @@ describe("the end of a session", () => {
     await busy.send([request("2", "slow", { ms: 300 })]);
     const late = busy.poll();
     const stopped = second.stop();
-    assert.equal((await waiting).status, 500);
-    assert.deepEqual(refs((await late).messages), ["2"]);
+    const untilEnd = async (poller, first) => {
+      const frames = [];
+      for (let answer = await first; answer.status !== 500; answer = await poller.poll())
+        frames.push(...answer.messages);
+      return frames.map(([, ref, , event]) => `${event} ${ref}`).filter((frame) => frame.startsWith("phx_"));
+    };
     const began = Date.now();
+    const seen = await Promise.all([untilEnd(waits, waiting), untilEnd(busy, late)]);
+    assert.deepEqual(seen, [["phx_error 1"], ["phx_reply 2", "phx_error 1"]]);
     await stopped;
     if (TIMED) assert.ok(Date.now() - began < patience(2000));
     assert.equal((await Object.assign(new Poller(gateway), { token: waits.token }).poll()).status, 500); // L-033
