@@ -144,12 +144,6 @@ static bool may_wait(struct http_exchange *x)
     return !ends_late && timer_arm_in(timers, probe, PROBE_US) == BG_OK;
 }
 
-void http1_watch_whole(struct http_exchange *x)
-{
-    x->connection->mark = x->conn->sent;
-    http_allow(x, LIMIT_HANDSHAKE, false);
-}
-
 /* --- between requests --------------------------------------------------------------------------------------------- */
 
 /* The next request may be another client's, if a proxy speaks for many. */
@@ -230,8 +224,6 @@ void http1_changed(struct http_exchange *x)
     } else if (c->state == CONNECTION_LINGERING) {
         linger(x);
     } else if (x->request != REQUEST_HEAD || x->response != RESPONSE_NONE) {
-        if (x->response == RESPONSE_WHOLE && conn->sent - c->mark >= HTTP_READ_AT_LEAST)
-            http1_watch_whole(x);
         http_changed(x);
     } else if (c->state != CONNECTION_IDLE || x->in->len || conn->eof) {
         read_head(x);

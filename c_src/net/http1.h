@@ -9,8 +9,6 @@
 void http1_changed(struct http_exchange *x);
 /* Waits for the next request, or closes in order, after the response has been written. */
 void http1_finish(struct http_exchange *x);
-/* Sets the deadline by which the client must have taken some more of a whole response. */
-void http1_watch_whole(struct http_exchange *x);
 /* Closes the connection, also one of HTTP/2, and leaves its memory to the caller. */
 void http1_close(struct http_exchange *x);
 

@@ -85,7 +85,7 @@ struct http_exchange {
     struct blob *answer; /* a whole body that leaves in pieces, or is given back unless the client takes it all */
     struct slice rest;   /* the part of it that has not been written */
     size_t largest;      /* the largest piece since nothing waited */
-    struct timer unread; /* armed while output waits, unless http_watch_whole() has set a deadline */
+    struct timer unread; /* armed while output waits */
     struct unsent_reader reader;
     struct {
         enum { GZIP_UNWANTED, GZIP_ACCEPTED, GZIP_ON } state;
@@ -109,7 +109,7 @@ struct http_connection {
     /* The rest is for HTTP/1. */
     size_t scanned;     /* bytes of an unfinished head that have been looked at */
     size_t line;        /* the beginning of its last line */
-    uint64_t mark;      /* the client's progress when its deadline was set */
+    uint64_t mark;      /* the bytes that the client had acknowledged when its period for reading began */
     struct timer probe; /* armed while a patient client waits whose input has ended */
     struct http_exchange own;
 };

@@ -201,15 +201,6 @@ static inline void http_arrived(struct http_exchange *x)
         conn_arrived(x->conn);
 }
 
-/* Watches the delivery of a whole response by the connection's deadline. Returns false for a stream, which shares its
- * socket with others. */
-static inline bool http_watch_whole(struct http_exchange *x)
-{
-    if (!x->stream)
-        http1_watch_whole(x);
-    return !x->stream;
-}
-
 /* Begins a period for http_progress(). A stream's begins with the last call of that. */
 static inline void http_mark_progress(struct http_exchange *x)
 {

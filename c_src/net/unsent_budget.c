@@ -4,11 +4,13 @@
  *
  * The kernel takes more output only when much of its buffer is free, which on a slow line happens every few seconds.
  * So a client that seems to have stalled gets another period if it has acknowledged bytes since it was last asked.
+ * A proxy's kernel does the same, so even the acknowledgements come in large steps.
  */
 #include "net/unsent_budget.h"
 
 enum {
-    STALLED_US = 3000000, /* more than the pause of a mobile line that has lost a packet twice */
+    ASK_US = 3000000,      /* after this time without output, the kernel is asked what the client has read */
+    STALLED_US = 15000000, /* more than a proxy's largest step at 1 Mbit/s: a third of a buffer of 4 MB */
     LOOK_US = 10000,
     TURN_READERS = 256
 };
@@ -64,12 +66,16 @@ static void on_look(struct timer *t)
         b->beyond_twice_us = b->timers->now_us;
     for (unsigned seen = 0; seen < TURN_READERS && is_exceeded(b); seen++) {
         struct unsent_reader *first = container_of(b->readers.next, struct unsent_reader, node);
-        bool seems_stalled = b->timers->now_us - first->read_us >= STALLED_US;
-        bool was_spared = is_beyond_twice(b) && first->read_us >= b->beyond_twice_us;
-        if (!is_beyond_twice(b) && !seems_stalled)
+        uint64_t quiet_us = b->timers->now_us - first->read_us;
+        bool must_close = is_beyond_twice(b);
+        bool was_spared = must_close && first->read_us >= b->beyond_twice_us;
+        if (!must_close && quiet_us < ASK_US)
             break;
-        if (was_spared || !renew_if_read(b, first))
-            close_reader(b, first);
+        if (!was_spared && renew_if_read(b, first))
+            continue;
+        if (!must_close && quiet_us < STALLED_US)
+            break;
+        close_reader(b, first);
     }
     if (is_beyond_twice(b)) {
         (void)timer_arm_in(b->timers, t, 0);

@@ -52,7 +52,7 @@ struct http_options {
     struct common *messages; /* the room for unfinished messages, which bodies and unread answers share; NULL: no bound */
     struct unsent_budget *unsent; /* the budget of unread answers; NULL: none */
     size_t max_unsent_bytes; /* of a response in pieces (LIMIT_BUFFERED); 0: no bound */
-    uint64_t max_unread_us;  /* of such a response (LIMIT_UNREAD); 0: the time of LIMIT_HANDSHAKE */
+    uint64_t max_unread_us;  /* of any response (LIMIT_UNREAD); 0: the time of LIMIT_HANDSHAKE */
     uint64_t keep_alive_us;  /* between two requests; 0: 75 s */
     uint64_t http2_idle_us;  /* the same for HTTP/2; 0: keep_alive_us, but at most 10 s */
     const char *hsts;        /* Strict-Transport-Security for responses by HTTPS that have none; or NULL */

@@ -5,6 +5,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const http = require("node:http");
+const net = require("node:net");
 const { after, before, beforeEach, describe, it } = require("node:test");
 const { Run, TIMED, eventually, sleep } = require("../harness");
 const { connect, counts, send, settings, times, waitFor } = require("../support/jobs");
@@ -102,12 +103,25 @@ it("a client that does not read is closed, and its results are freed", async () 
   const conn = await askWithoutReading(strict, "u", 20, 2 * MB);
   await strict.waitLine(/client reads too slowly, closing/);
   conn.terminate();
+  const response = await askByHttp(strict, "web", 12 * MB);
+  await eventually(async () => (await strict.metric("limit_unread_total")) === 2, "an HTTP caller is closed too");
+  await assert.rejects(response.toArray(), { code: "ECONNRESET" });
   await eventually(async () => (await strict.metric("requests_kept_bytes")) === 0, "nothing is kept");
   await strict.stop();
 });
 
+it("an HTTP caller may pause in its answer for longer than a handshake may take", async () => {
+  const hasty = await run.gateway(settings().replace("@PORT@", "$&, handshake_timeout_ms: 3000"), { name: "hasty" });
+  await svc.run("Jobs.open()");
+  const response = await askByHttp(hasty, "web", 12 * MB);
+  for (let i = 0; i < 2; i++) await net.connect(hasty.port, "127.0.0.1").toArray().catch(() => {});
+  assert.equal(JSON.parse(Buffer.concat(await response.toArray())).length, 8 + 12 * MB);
+  await hasty.stop();
+});
+
 it("beyond the budget for unsent output, those who have read nothing for longest are closed (E-3100)", async () => {
-  const small = await run.gateway(settings(`limits: {max_unsent_bytes: ${30 * MB}}\nworkers: 1`), { name: "budget" });
+  const limits = `limits: {max_unsent_bytes: ${30 * MB}, max_unread_ms: 600000}`;
+  const small = await run.gateway(settings(`${limits}\nworkers: 1`), { name: "budget" });
   const closed = (count) => eventually(async () => (await small.metric("limit_unsent_total")) === count, "closes");
   await svc.run("Jobs.open()");
   const response = await askByHttp(small, "web", 12 * MB);

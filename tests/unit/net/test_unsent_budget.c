@@ -61,7 +61,7 @@ static void those_that_have_read_nothing_for_longest_go_until_the_rest_fits(void
         watch(i, 300, 300);
     watch(0, 300, 299);
     watch(1, 350, 350);
-    pass_ms(5000);
+    pass_ms(15000);
     assert_string_equal(closed, "");
     watch(3, 600, 600);
     pass_ms(10);
@@ -80,7 +80,7 @@ static void clients_that_read_may_take_twice_the_budget(void **state)
     watch(2, 10, 10);
     pass_ms(10);
     assert_string_equal(closed, "0");
-    pass_ms(2100);
+    pass_ms(14100);
     assert_string_equal(closed, "01");
 }
 
@@ -97,6 +97,20 @@ static void a_client_reads_as_long_as_its_kernel_acknowledges(void **state)
         pass_ms(1000);
     }
     assert_string_equal(closed, "1");
+}
+
+/* A proxy goes on only when a third of its buffer of 4 MB is free, which at 1 Mbit/s takes 11 s. */
+static void a_client_behind_a_proxy_reads_in_large_steps(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < 2; i++)
+        watch(i, 600, 600);
+    for (int second = 0; second < 60; second++) {
+        acknowledged[0] += second % 11 == 0;
+        acknowledged[1] += second % 12 == 0;
+        pass_ms(1000);
+    }
+    assert_string_equal(closed, "");
 }
 
 static void beyond_twice_the_budget_a_stalled_client_goes_before_readers(void **state)
@@ -163,6 +177,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(those_that_have_read_nothing_for_longest_go_until_the_rest_fits, begin, end),
         cmocka_unit_test_setup_teardown(clients_that_read_may_take_twice_the_budget, begin, end),
         cmocka_unit_test_setup_teardown(a_client_reads_as_long_as_its_kernel_acknowledges, begin, end),
+        cmocka_unit_test_setup_teardown(a_client_behind_a_proxy_reads_in_large_steps, begin, end),
         cmocka_unit_test_setup_teardown(beyond_twice_the_budget_a_stalled_client_goes_before_readers, begin, end),
         cmocka_unit_test_setup_teardown(beyond_twice_the_budget_readers_are_spared_only_once, begin, end),
         cmocka_unit_test_setup_teardown(only_clients_with_unsent_output_are_held_back_and_only_beyond_the_budget, begin,
