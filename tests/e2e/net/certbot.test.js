@@ -74,7 +74,7 @@ describe("the manual's recipe for certbot", { skip }, () => {
 
       configure("port: 80, acme_webroot");
       await sh(block("https.md", "sh", "certbot"));
-      configure("tls_certificate");
+      configure("https_redirect");
       await sh("systemctl restart beamgate");
       const first = await servedSerial();
       assert.equal((await httpGet(80, "/login")).headers.location, "https://example.com/login");

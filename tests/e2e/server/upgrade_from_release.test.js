@@ -33,8 +33,10 @@ function upgradesFrom({ version, program: RELEASE, skip }) {
     const sockets =
       rig.jwtSocket("url", `jwks_url: "${issuer.url}"`) +
       rig.jwtSocket("secret", `algorithm: HS256, secret_file: "${secret}"`);
+    // A case changes the secret's file, which must stay out of force.
+    const unwatched = version >= "0.8" ? "security: {watch_files: false}\n" : "";
     const edit = (text) =>
-      text.replace("event: api\n", `$&${sockets}`).replace("services:\n", `$&${ABSENT}`) + MORE;
+      text.replace("event: api\n", `$&${sockets}`).replace("services:\n", `$&${ABSENT}`) + MORE + unwatched;
     gateway = await rig.startWorkers(run, 2, { binary: program, edit });
     for (const n of [1, 2]) await gateway.waitLine(new RegExp(`ready for clients.* worker=${n}$`));
   });
