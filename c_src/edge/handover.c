@@ -234,15 +234,18 @@ static void close_at_once(struct phoenix_socket *s)
     transport_close(s->transport, CLOSE_RESTART);
 }
 
-/* A client that polls gets no `drained`, and so needs the time to fetch the notice. */
+/* Two kinds of client get a short handover in a stop. One that polls gets no `drained`, and so must fetch the notice.
+ * And the application may owe a reply, which need not ever come. */
 static bool leave_idle(struct phoenix_socket *s)
 {
-    bool needs_notice = client_polls(s) && s->channels && client_extra_make(s);
-    if (needs_notice && s->extra->handover)
+    bool needs_notice = client_polls(s) && s->channels;
+    bool awaits_reply = client_guest(s) && s->px->guests->awaits_reply(client_guest(s));
+    bool needs_time = (needs_notice || awaits_reply) && client_extra_make(s);
+    if (s->extra && s->extra->handover && (needs_time || client_guest(s)))
         return false;
-    if (needs_notice)
+    if (needs_time)
         s->extra->handover = handover_new(s, (uint32_t)(PONG_US / 1000));
-    if (!needs_notice || !s->extra->handover)
+    if (!needs_time || !s->extra->handover)
         close_at_once(s);
     return true;
 }

@@ -58,6 +58,20 @@ it("clients that reconnect or move wait while the next node is being prepared (A
   assert.equal((await take(quick))[3], "moved");
 });
 
+it("a gateway that stops waits for the reply to a push (P-083)", async (t) => {
+  const gateway = await run.gateway(settings([B]), { name: "stops" });
+  const [busy, silent] = [await joined(t, gateway), await joined(t, gateway)];
+  silent.send(["1", "2", "room:1", "silent", {}]);
+  busy.send(["1", "2", "room:1", "echo", {}]);
+  busy.send(["1", "3", "room:1", "later", { ms: 700 }]);
+  await take(busy);
+  const stopped = gateway.stop();
+  const frames = [await take(busy), await take(busy)].map(([, ref, , event]) => `${event} ${ref}`);
+  assert.deepEqual(frames, ["phx_reply 3", "phx_error 1"]);
+  assert.deepEqual([(await busy.closed).code, (await silent.closed).code], [1012, 1012]);
+  await stopped;
+});
+
 it("a gateway that starts holds clients until it knows the paths (A-058)", async (t) => {
   await b.run(":sys.suspend(:rex)");
   t.after(() => b.run(":sys.resume(:rex)"));
