@@ -1,9 +1,9 @@
 /*
  * http_server.c: keeps the connections, and follows the life of an exchange from its handler to its end.
  *
- * Invariants: a connection is on an idle list between two requests, else on `busy`. A client has a deadline, except while it is
- * parked or proxied, or keeps up with its response. It counts at the gate until it ends or becomes a WebSocket, which takes
- * the entry over. An exchange is never freed while its handler runs.
+ * Invariants: a connection is on an idle list between two requests, else on `busy`. A client has a deadline, except
+ * while it is parked or proxied, or keeps up with its response. It counts at the gate until it ends or becomes a
+ * WebSocket, which takes the entry over. An exchange is never freed while its handler runs.
  */
 #include "http_wire.h"
 
@@ -243,8 +243,10 @@ void http_server_adopt(struct http_server *s, struct conn *conn)
         conn_close(conn);
         return;
     }
-    *c = (struct http_connection){
-        .address = conn->from.address, .port = conn->from.port, .tls = conn->from.tls, .admitted = conn->from.at != NULL};
+    *c = (struct http_connection){.address = conn->from.address,
+                                  .port = conn->from.port,
+                                  .tls = conn->from.tls,
+                                  .admitted = conn->from.at != NULL};
     http_init(&c->own, s, c, conn);
     list_append(&s->busy, &c->node);
     s->count++;
@@ -302,7 +304,16 @@ void http_server_free(struct http_server *s)
 
 void http_server_drain(struct http_server *s, bool draining)
 {
+    struct list *at, *next;
+    bool begins = draining && !s->draining;
     s->draining = draining;
+    if (!begins)
+        return;
+    list_each_safe (at, next, &s->busy) { /* A client that has stopped reading gets less time from now on. */
+        struct http_exchange *x = &container_of(at, struct http_connection, node)->own;
+        if (timer_armed(&x->unread) && x->response == RESPONSE_WHOLE)
+            http_expect_progress(x);
+    }
 }
 
 bool http_server_is_draining(const struct http_server *s)

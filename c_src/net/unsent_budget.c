@@ -4,13 +4,11 @@
  *
  * The kernel takes more output only when much of its buffer is free, which on a slow line happens every few seconds.
  * So a client that seems to have stalled gets another period if it has acknowledged bytes since it was last asked.
- * A proxy's kernel does the same, so even the acknowledgements come in large steps.
  */
 #include "net/unsent_budget.h"
 
 enum {
-    ASK_US = 3000000,      /* after this time without output, the kernel is asked what the client has read */
-    STALLED_US = 15000000, /* more than a proxy's largest step at 1 Mbit/s: a third of a buffer of 4 MB */
+    ASK_US = 3000000, /* after this time without output, the kernel is asked what the client has read */
     LOOK_US = 10000,
     TURN_READERS = 256
 };
@@ -73,7 +71,7 @@ static void on_look(struct timer *t)
             break;
         if (!was_spared && renew_if_read(b, first))
             continue;
-        if (!must_close && quiet_us < STALLED_US)
+        if (!must_close && quiet_us < READER_PAUSE_US)
             break;
         close_reader(b, first);
     }

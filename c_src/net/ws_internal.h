@@ -22,6 +22,7 @@ struct ws_conn {
     struct inflater *inflater; /* only while that message is a compressed one */
     struct timer timer;    /* idle, while held the end of that, and once closing the deadline of the close */
     uint64_t last_rx_us;
+    uint64_t read_by_us; /* when a client on a slow line will have read what it was sent */
     uint64_t seen; /* the bytes from the socket that lws has shown or that have been counted otherwise */
     uint32_t acknowledged; /* while it lingers: the low bits of the kernel's count at the last look */
     uint32_t max_message_bytes;
@@ -36,11 +37,10 @@ struct ws_conn {
     bool mid_frame : 1;   /* the next piece belongs to a frame that has begun */
     bool half_closed : 1;
     bool lingers : 1; /* whether its close awaits the answer, for as long as the client reads */
-    unsigned extensions : 3; /* how often its close has waited only because the client was still sending */
     uint8_t pongs;    /* that were written since the kernel last took everything */
     uint16_t read_us; /* what lws has spent on reading since `seen` was last compared with the kernel's count */
 };
-enum { IDLE_TIMEOUT_MAX_MS = (1 << 28) - 1, CLOSE_EXTENSIONS_MAX = 7 };
+enum { IDLE_TIMEOUT_MAX_MS = (1 << 28) - 1 };
 
 /* What all connections with compression share. Zeroed to begin with. */
 struct ws_codec {

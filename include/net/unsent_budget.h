@@ -10,6 +10,10 @@
 #include "base/list.h"
 #include "base/timers.h"
 
+/* How long a client that reads can seem to read nothing. A proxy takes output in steps of up to a third of its buffer
+ * of 4 MB, which last 11 s at 1 Mbit/s. */
+enum { READER_PAUSE_US = 15000000 };
+
 struct unsent_reader;
 
 struct unsent_ops {

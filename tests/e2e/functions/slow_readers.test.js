@@ -191,20 +191,16 @@ it("a stop waits for a client that still reads its answer (P-083)", NEEDS_PACE, 
 });
 
 // A proxy takes an answer in large steps, so its client seems to read nothing for seconds.
-it("a stop waits for a client that still calls, but not for ever (P-083)", NEEDS_PACE, async () => {
-  const stopping = await run.gateway(settings("drain: {timeout_ms: 60000}"), { name: "proxied" });
+it("a stop gives a large answer the time of a slow line, and no more (P-083)", NEEDS_PACE, async () => {
+  const stopping = await run.gateway(settings(), { name: "proxied" });
   await svc.run("Jobs.open()");
   const [phone, deaf] = await times(2, (i) => askWithoutReading(stopping, `phone${i}-`, 1, 2 * MB));
+  await askByHttp(stopping, "web", 12 * MB);
   await eventually(() => phone.ws._socket.readableLength > 0 && deaf.ws._socket.readableLength > 0, "results begin");
-  const stopped = stopping.stop(50000);
-  await stopping.waitLine(/closing clients/);
-  const calling = setInterval(() => [phone, deaf].forEach((conn) => send(conn, "text", "late", { bytes: 1 })), 1000);
-  try {
-    await sleep(10000);
-    assert.ok((await readAll(phone, 1, 2 * MB))[0].success);
-    assert.equal((await phone.closed).code, 1012);
-    await stopped;
-  } finally {
-    clearInterval(calling);
-  }
+  const stopped = stopping.stop();
+  await sleep(10000);
+  send(phone, "text", "late", { bytes: 1 });
+  assert.ok((await readAll(phone, 1, 2 * MB))[0].success);
+  assert.equal((await phone.closed).code, 1012);
+  await stopped;
 });
