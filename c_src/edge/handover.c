@@ -234,34 +234,44 @@ static void close_at_once(struct phoenix_socket *s)
     transport_close(s->transport, CLOSE_RESTART);
 }
 
-/* Two kinds of client get a short handover in a stop. One that polls gets no `drained`, and so must fetch the notice.
- * And the application may owe a reply, which need not ever come. */
-static bool leave_idle(struct phoenix_socket *s)
+/* Returns whether it has begun one. Without memory, the next look tries again, and the drain's end closes the client.
+ */
+static bool begin_short_handover(struct phoenix_socket *s)
 {
-    bool needs_notice = client_polls(s) && s->channels;
-    bool awaits_reply = client_guest(s) && s->px->guests->awaits_reply(client_guest(s));
-    bool needs_time = (needs_notice || awaits_reply) && client_extra_make(s);
-    if (s->extra && s->extra->handover && (needs_time || client_guest(s)))
+    if (!client_extra_make(s) || s->extra->handover)
         return false;
-    if (needs_time)
-        s->extra->handover = handover_new(s, (uint32_t)(PONG_US / 1000));
-    if (!needs_time || !s->extra->handover)
-        close_at_once(s);
-    return true;
+    s->extra->handover = handover_new(s, (uint32_t)(PONG_US / 1000));
+    return s->extra->handover != NULL;
+}
+
+/* The application may owe a reply, or be sent a push while the gateway's calls end. That reply need not ever come, so
+ * the client is served meanwhile. */
+static bool may_await_application(const struct phoenix_socket *s)
+{
+    bool is_busy = !is_idle(s) || s->in_flight > 0 || (s->extra && s->extra->handover);
+    return client_guest(s) && (is_busy || s->px->guests->awaits_reply(client_guest(s)));
 }
 
 /* Refusals do not end a stream, so its client is served for a while. The first refusal then ends the stream. */
 bool handover_in_stop(struct phoenix_socket *s)
 {
     refuse_waiting_calls(s);
-    if (!s->closing && s->px->timers->now_us < s->px->streams_end_us && any_channel(s, gateway_has_stream))
-        return false;
+    if (!s->closing && any_channel(s, gateway_has_stream)) {
+        if (s->px->timers->now_us < s->px->streams_end_us)
+            return false;
+        refuse_requests(s);
+    }
+    if (may_await_application(s))
+        return begin_short_handover(s);
     refuse_requests(s);
     if (handover_has_refused(s))
         end_streams(s);
     if (!is_idle(s) || s->in_flight > 0) /* On another gateway, new calls would overtake its `none` calls. */
         return false;
-    return leave_idle(s);
+    if (client_polls(s) && s->channels) /* It gets no `drained`, and so must fetch the notice. */
+        return begin_short_handover(s);
+    close_at_once(s);
+    return true;
 }
 
 bool handover_keeps_order(const struct phoenix_socket *s)

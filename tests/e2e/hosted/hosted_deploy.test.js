@@ -72,6 +72,19 @@ it("a gateway that stops waits for the reply to a push (P-083)", async (t) => {
   await stopped;
 });
 
+it("while it waits for a reply that never comes, it serves that client's calls (P-083)", async (t) => {
+  const own = 'sockets: [{path: /socket, user_id_param: user, channels: [{topic: "api:*", event: api}]}]';
+  const gateway = await run.gateway(settings([B]) + own, { name: "mixed" });
+  const [typist, idle] = [await joined(t, gateway, { query: "&user=ann" }), await joined(t, gateway)];
+  typist.send(["1", "2", "room:1", "silent", {}]);
+  await typist.join();
+  const [began, stopped] = [Date.now(), gateway.stop()];
+  await idle.closed;
+  const error = await typist.call("missing", {}).then(({ push }) => push.error, String);
+  assert.ok(/unsupported function/.test(error) || Date.now() - began > 3000, error);
+  await stopped;
+});
+
 it("a gateway that starts holds clients until it knows the paths (A-058)", async (t) => {
   await b.run(":sys.suspend(:rex)");
   t.after(() => b.run(":sys.resume(:rex)"));
