@@ -37,10 +37,11 @@ struct ws_conn {
     bool mid_frame : 1;   /* the next piece belongs to a frame that has begun */
     bool half_closed : 1;
     bool lingers : 1; /* whether its close awaits the answer, for as long as the client reads */
+    unsigned extensions : 3; /* how often its close has waited only because the client was still sending */
     uint8_t pongs;    /* that were written since the kernel last took everything */
     uint16_t read_us; /* what lws has spent on reading since `seen` was last compared with the kernel's count */
 };
-enum { IDLE_TIMEOUT_MAX_MS = (1 << 28) - 1 };
+enum { IDLE_TIMEOUT_MAX_MS = (1 << 28) - 1, CLOSE_EXTENSIONS_MAX = 7 };
 
 /* What all connections with compression share. Zeroed to begin with. */
 struct ws_codec {

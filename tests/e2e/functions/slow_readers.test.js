@@ -195,12 +195,15 @@ it("a stop gives a large answer the time of a slow line, and no more (P-083)", N
   const stopping = await run.gateway(settings(), { name: "proxied" });
   await svc.run("Jobs.open()");
   const [phone, deaf] = await times(2, (i) => askWithoutReading(stopping, `phone${i}-`, 1, 2 * MB));
+  const caller = await askWithoutReading(stopping, "caller", 1, 300000);
   await askByHttp(stopping, "web", 12 * MB);
   await eventually(() => phone.ws._socket.readableLength > 0 && deaf.ws._socket.readableLength > 0, "results begin");
   const stopped = stopping.stop();
-  await sleep(10000);
+  for (let second = 0; second < 10; second++) await sleep(1000).then(() => send(caller, "text", "late", { bytes: 1 }));
   send(phone, "text", "late", { bytes: 1 });
-  assert.ok((await readAll(phone, 1, 2 * MB))[0].success);
-  assert.equal((await phone.closed).code, 1012);
+  for (const [conn, bytes] of [[caller, 300000], [phone, 2 * MB]]) {
+    assert.ok((await readAll(conn, 1, bytes))[0].success);
+    assert.equal((await conn.closed).code, 1012);
+  }
   await stopped;
 });
