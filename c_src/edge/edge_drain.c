@@ -52,6 +52,8 @@ void edge_begin_stop(struct edge *ed, uint32_t stream_patience_ms)
 {
     ed->drain_patience_ms = 0;
     ed->phoenix.streams_end_us = ed->o.timers->now_us + (uint64_t)stream_patience_ms * 1000;
+    /* Calls are accepted during that wait, and need the rest of the drain's time. */
+    ed->phoenix.reply_patience_us = (uint64_t)stream_patience_ms * 1000 / 4;
 }
 
 uint32_t edge_drain_rest(struct edge *ed)

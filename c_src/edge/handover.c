@@ -236,11 +236,11 @@ static void close_at_once(struct phoenix_socket *s)
 
 /* Returns whether it has begun one. Without memory, the next look tries again, and the drain's end closes the client.
  */
-static bool begin_short_handover(struct phoenix_socket *s)
+static bool begin_short_handover(struct phoenix_socket *s, uint64_t patience_us)
 {
     if (!client_extra_make(s) || s->extra->handover)
         return false;
-    s->extra->handover = handover_new(s, (uint32_t)(PONG_US / 1000));
+    s->extra->handover = handover_new(s, (uint32_t)((patience_us < PONG_US ? patience_us : PONG_US) / 1000));
     return s->extra->handover != NULL;
 }
 
@@ -262,14 +262,14 @@ bool handover_in_stop(struct phoenix_socket *s)
         refuse_requests(s);
     }
     if (may_await_application(s))
-        return begin_short_handover(s);
+        return begin_short_handover(s, s->px->reply_patience_us);
     refuse_requests(s);
     if (handover_has_refused(s))
         end_streams(s);
     if (!is_idle(s) || s->in_flight > 0) /* On another gateway, new calls would overtake its `none` calls. */
         return false;
     if (client_polls(s) && s->channels) /* It gets no `drained`, and so must fetch the notice. */
-        return begin_short_handover(s);
+        return begin_short_handover(s, PONG_US);
     close_at_once(s);
     return true;
 }

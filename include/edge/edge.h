@@ -103,7 +103,8 @@ void edge_shed(struct edge *ed, uint32_t batch);
  * workers, and a busy one is served for so long (P-085). */
 void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t patience_ms, void (*done)(void *ctx),
                 void *ctx);
-/* Notes that no worker goes on. A drain then has a patience_ms of 0, and stream_patience_ms for a client with a stream. */
+/* Notes that no worker goes on. A drain then has a patience_ms of 0, and stream_patience_ms for a client with a stream.
+ * A client that awaits an application's reply gets a quarter of that. */
 void edge_begin_stop(struct edge *ed, uint32_t stream_patience_ms);
 /* Closes those that are left, whatever runs for them. Returns how many that were; done() is still to come. */
 uint32_t edge_drain_rest(struct edge *ed);

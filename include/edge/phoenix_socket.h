@@ -46,6 +46,7 @@ struct phoenix {
     const struct channel_watch *watch[CHANNEL_WATCHES_MAX];
     uint32_t watches;
     uint64_t streams_end_us; /* time until which a stop serves clients that have a stream (P-083); 0 before a stop */
+    uint64_t reply_patience_us; /* in a stop: how long a client may wait for an application's reply */
     uint32_t keeping_order;  /* number of sockets for which handover_keeps_order() holds */
     struct outcome_walk walk; /* over the processes, for the open sockets */
 };

@@ -85,6 +85,14 @@ it("while it waits for a reply that never comes, it serves that client's calls (
   await stopped;
 });
 
+it("that wait takes only a small part of a short drain (P-083)", async (t) => {
+  const gateway = await run.gateway(`${settings([B])}drain: {timeout_ms: 2800}`, { name: "short" });
+  const typist = await joined(t, gateway);
+  typist.send(["1", "2", "room:1", "silent", {}]);
+  await joined(t, gateway);
+  await gateway.stop();
+});
+
 it("a gateway that starts holds clients until it knows the paths (A-058)", async (t) => {
   await b.run(":sys.suspend(:rex)");
   t.after(() => b.run(":sys.resume(:rex)"));
