@@ -234,8 +234,7 @@ static void close_at_once(struct phoenix_socket *s)
     transport_close(s->transport, CLOSE_RESTART);
 }
 
-/* Returns whether it has begun one. Without memory, the next look tries again, and the drain's end closes the client.
- */
+/* Returns whether it has begun one. Without memory, the drain's next look tries again. */
 static bool begin_short_handover(struct phoenix_socket *s, uint64_t patience_us)
 {
     if (!client_extra_make(s) || s->extra->handover)
