@@ -467,7 +467,7 @@ describe("discovery", { skip }, () => {
       await eventually(async () => (await health()).includes(reason), `ctl health says: ${cause}`);
       assert.ok(JSON.parse((await gateway.get("/ready")).body).reason.endsWith(unmatched));
     };
-    await names("a name of discovery.dns cannot be looked up");
+    await names("a name of discovery.dns cannot be looked up, or has only SRV records");
     platform.dns.add(SERVICE, "127.0.0.9");
     await names("no node answers at the addresses of discovery.dns");
     const stranger = await startNode("kubernetes", { flags: "-setcookie another" });
