@@ -98,9 +98,9 @@ describe("the guide to functions", () => {
     edit({ '["admin"]}': '["admin"]}, timeuot: 1' });
     assert.match(await curl(`${deletion} -i`), /^HTTP\/1.1 500/);
     await dev.waitLine(/lib\/users.ex:\d+: @expose does not take timeuot/);
-    edit({ '["admin"]}, timeuot: 1': '["owner"]}' });
+    edit({ '["admin"]}, timeuot: 1': '["manager"]}' });
     assert.match(await curl(`${deletion} -i`), /^HTTP\/1.1 403/);
-    edit({ '["owner"]': '["admin"]' });
+    edit({ '["manager"]': '["admin"]' });
   });
 
   // Compiles the page's client with tsc, and returns what it prints.
