@@ -1,6 +1,6 @@
-// What each release offered keeps working.
+// What the last three releases offered keeps working.
 // @check
 "use strict";
-const { describeRelease, releases } = require("../../compat/replay");
+const { describeRelease, recentReleases } = require("../../compat/replay");
 
-releases.forEach(describeRelease);
+recentReleases.forEach(describeRelease);
