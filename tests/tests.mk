@@ -79,12 +79,12 @@ $(addprefix $(BUILD)/unit/functions/request/test_request_,overload balance bound
 
 unit-build: $(addprefix $(BUILD)/unit/,$(UNIT))
 
-UNIT_CHOSEN := $(if $(T),$(foreach t,$(T),$(filter %/$(t) $(t)/%,$(UNIT))),$(UNIT))
+units_named = $(foreach t,$(1),$(filter %/$(t) $(t)/%,$(UNIT)))
+UNIT_CHOSEN := $(filter-out $(call units_named,$(EXCEPT)),$(if $(T),$(call units_named,$(T)),$(UNIT)))
 
-unit: $(addprefix $(BUILD)/unit/,$(UNIT_CHOSEN)) ## unit tests (T=test_json for one, T=codec for a folder)
+unit: $(addprefix $(BUILD)/unit/,$(UNIT_CHOSEN)) ## unit tests (T=test_json for one, T=codec for a folder; EXCEPT likewise)
 	$(if $(UNIT_CHOSEN),,$(error tests/unit has no test or folder $(T)))
-	$(Q)bad=0; for t in $(UNIT_CHOSEN); do echo "== $$t"; \
-		timeout --foreground -k 10 $(if $(TEST_WRAP),1800,600) $(TEST_WRAP) $(BUILD)/unit/$$t || { echo "== failed"; bad=1; }; done; exit $$bad
+	$(Q)TEST_WRAP="$(TEST_WRAP)" sh tests/unit/run.sh $(BUILD)/unit $(UNIT_CHOSEN)
 
 valgrind: ## the unit tests under valgrind (T as for unit)
 	+$(Q)UNDER_VALGRIND=1 $(MAKE) --no-print-directory unit TEST_WRAP="valgrind -q --error-exitcode=99 --leak-check=full"
