@@ -52,8 +52,8 @@ ERL_INTERFACE := $(if $(ERL_ROOT),$(patsubst %/include/ei.h,%,$(firstword $(ERL_
 endif
 
 Q := $(if $(V),,@)
-# The sanitizers' checks take the compiler twice the time with -O2.
-CFLAGS ?= $(if $(SANITIZE),-O1,-O2) $(DEBUG_INFO)
+# The sanitizers' checks take gcc half as long again with -O1, and three times as long with -O2.
+CFLAGS ?= $(if $(SANITIZE),-Og,-O2) $(DEBUG_INFO)
 WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith -Wwrite-strings \
         -Wformat=2 -Wno-format-zero-length -Wvla -Wimplicit-fallthrough -Wconversion -Wno-sign-conversion $(if $(WERROR),-Werror)
 MACOS_CFLAGS := -include c_src/system/macos.h

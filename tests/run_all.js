@@ -16,6 +16,8 @@ const { addResult, counts, emptyResult, printSummary } = require("./summary");
 const ROOT = path.resolve(__dirname, "..");
 const LOGS = path.join(ROOT, "build", "test-logs");
 const SAN = "SANITIZE=address,undefined";
+// These play long stretches of time or many cases. Under the sanitizers they take as long as all other unit tests.
+const LONG_UNITS = "test_acme test_asset_cache test_judgments test_request_balance test_request_overload";
 const SANITIZED = { BEAMGATE: "build/gcc-san/beamgate", E2E_SLOW: "3" };
 // Compilers and linters are quicker with fewer page faults. Tests do without, since they count the program's memory.
 const HUGE_PAGES = { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" };
@@ -62,7 +64,10 @@ const CHECK = [
   [
     { name: "e2e-check", what: "recorded releases, and the other end-to-end tests", ...e2e("@check", E2E_JOBS) },
     { name: "lint-new", what: "linters on new files", ...inIdleTime("make lint-new"), read: linters },
-    { name: "unit-san", what: "unit tests under ASan and UBSan", ...unit(`make unit ${SAN}`) },
+    {
+      name: "unit-san", what: "unit tests under ASan and UBSan, except the five longest",
+      ...unit(`make unit ${SAN}`), run: `make unit ${SAN} EXCEPT="${LONG_UNITS}"`,
+    },
     { name: "lint", what: "clang-tidy on the older files", ...inIdleTime("make lint") },
     { name: "sim", what: "the simulator", run: "make sim SEEDS=1000", read: simulator },
     { name: "plays", what: "a sample of all short deploys", run: "make plays", read: plays },
@@ -87,6 +92,10 @@ const MORE = [
   },
   [
     { name: "unit-valgrind", what: "unit tests under valgrind", ...unit(`SEED=${FRESH_SEED} make valgrind`) },
+    {
+      name: "unit-san-long", what: "the five longest unit tests under ASan and UBSan",
+      ...unit(`make unit ${SAN}`), run: `make unit ${SAN} T="${LONG_UNITS}"`,
+    },
     {
       name: "sim-fresh", what: `the simulator, from seed ${FRESH_SEED} on`,
       run: `make sim ALL_OFFERS=1 SEED= FIRST_SEED=${FRESH_SEED}`, read: simulator,

@@ -267,7 +267,7 @@ static void a_chain_with_a_key_or_other_names_is_refused(void **state)
 
 enum { VALIDATIONS_MAX = 4000 };
 
-static char hosts[ACME_HOSTS_MAX][16];
+static char hosts[ACME_HOSTS_MAX][32];
 static uint32_t dead_from; /* the place of the first name that does not lead to the gateway */
 /* The failed validations of the last name. */
 static int64_t failed_at[VALIDATIONS_MAX];
