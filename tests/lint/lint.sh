@@ -48,15 +48,12 @@ format_c() {
 
 # Applies clang-tidy to C files and to headers, each header as a file of its own.
 tidy() {
-    local flags file status=0
+    local flags files
     local stricter=bugprone-assignment-in-if-condition,bugprone-multi-level-implicit-pointer-conversion
     read -ra flags <<<"${LINT_CFLAGS:-}"
-    while read -r file; do
-        clang-tidy --quiet --warnings-as-errors='*' --header-filter='^$' --checks="$stricter" "$file" \
-            -- -x c "${flags[@]}" 2>&1 |
-            { grep -v 'warnings\? generated\.$' || true; } || status=1
-    done
-    return $status
+    mapfile -t files
+    clang-tidy --quiet --warnings-as-errors='*' --header-filter='^$' --checks="$stricter" "${files[@]}" \
+        -- -x c "${flags[@]}" 2>&1 | { grep -v 'warnings\? generated\.$' || true; }
 }
 
 # Prints the files of the modules that the compiled modules in a folder call or implement.
