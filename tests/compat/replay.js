@@ -103,13 +103,44 @@ function optionsBefore(release) {
   return new Set(probes.filter((probe) => kindOf({ probe }) === "options"));
 }
 
+function probesOf(release) {
+  const observedOptions = optionsBefore(release);
+  return [...recordOf(release)].filter(([probe]) => !observedOptions.has(probe));
+}
+
+const exceptionsOf = (release) => exceptions.filter((exception) => exception.release === release);
+const covers = (exception, { probe, result }) => exception.probe.test(probe) && exception.result.test(result);
+
+function assertOnlyExceptions(release, found) {
+  const broken = found.filter((one) => !exceptionsOf(release).some((exception) => covers(exception, one)));
+  assert.equal(broken.length, 0, broken.map(({ probe, result }) => `${probe}: lacks ${result}`).join("\n"));
+}
+
+// The part of a replay that reads what a release's users have on disk. The releases share the nodes.
+function describeFiles(chosen) {
+  describe("the files of earlier releases", () => {
+    const readsFiles = ([probe]) => ["example", "options", "pushed", "fleet"].includes(kindOf({ probe }));
+    let subject;
+
+    before(async () => (subject = await Subject.start(BINARY)));
+    after(() => subject?.run.stop());
+
+    for (const release of chosen)
+      it(`release ${release}: its configuration loads, and its snapshots are served`, async () => {
+        await subject.gateway?.stop();
+        await subject.boot(path.join(RELEASES, release));
+        await subject.makeBusy();
+        const probes = probesOf(release).filter(readsFiles);
+        assert.ok(probes.some(([probe]) => kindOf({ probe }) === "pushed"), "the record has no snapshot");
+        assertOnlyExceptions(release, await breaks(subject, probes));
+      });
+  });
+}
+
 function describeRelease(release) {
   describe(`release ${release}`, () => {
     const dir = path.join(RELEASES, release);
     const record = recordOf(release);
-    const observedOptions = optionsBefore(release);
-    const allowed = exceptions.filter((exception) => exception.release === release);
-    const covers = (exception, { probe, result }) => exception.probe.test(probe) && exception.result.test(result);
     const has = (kind) => release >= (SINCE[kind] ?? "");
     const toInvent = [...INVENTED].filter(([probe]) => has(kindOf({ probe })));
     const reboots = ([probe]) => ["workers", "defaults", "fleet"].includes(kindOf({ probe }));
@@ -120,7 +151,7 @@ function describeRelease(release) {
       await subject.boot(dir);
       await subject.makeBusy();
       invented = await breaks(subject, toInvent.filter((probe) => !reboots(probe)));
-      found = await breaks(subject, [...record].filter(([probe]) => !observedOptions.has(probe)));
+      found = await breaks(subject, probesOf(release));
       invented.push(...(await breaks(subject, toInvent.filter(reboots))));
     });
     after(() => subject?.run.stop());
@@ -128,12 +159,11 @@ function describeRelease(release) {
     for (const [kind, name] of Object.entries(KINDS).filter(([kind]) => has(kind)))
       it(name, { skip: kind === "workers" && LINUX_ONLY }, () => {
         assert.ok([...record.keys()].some((probe) => kindOf({ probe }) === kind), "the record has none");
-        const broken = found.filter((one) => kindOf(one) === kind && !allowed.some((e) => covers(e, one)));
-        assert.equal(broken.length, 0, broken.map(({ probe, result }) => `${probe}: lacks ${result}`).join("\n"));
+        assertOnlyExceptions(release, found.filter((one) => kindOf(one) === kind));
       });
 
     it("needs each of its exceptions", () => {
-      assert.deepEqual(allowed.filter((exception) => !found.some((one) => covers(exception, one))), []);
+      assert.deepEqual(exceptionsOf(release).filter((exception) => !found.some((one) => covers(exception, one))), []);
     });
 
     it("would fail for a missing thing of each kind", () => {
@@ -142,5 +172,6 @@ function describeRelease(release) {
   });
 }
 
-// A replay mostly waits, so two files share the releases.
-module.exports = { describeRelease, earlyReleases: releases.slice(0, -3), recentReleases: releases.slice(-3) };
+module.exports = {
+  describeFiles, describeRelease, earlierReleases: releases.slice(0, -1), lastRelease: releases.at(-1),
+};

@@ -1,6 +1,7 @@
-// What the last three releases offered keeps working.
+// What the last release offered keeps working, and so do the configuration files and snapshots of all releases.
 // @check
 "use strict";
-const { describeRelease, recentReleases } = require("../../compat/replay");
+const { describeFiles, describeRelease, earlierReleases, lastRelease } = require("../../compat/replay");
 
-recentReleases.forEach(describeRelease);
+describeRelease(lastRelease);
+describeFiles(earlierReleases);

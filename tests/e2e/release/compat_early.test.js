@@ -1,6 +1,6 @@
-// What the releases before the last three offered keeps working.
-// @check
+// What the releases before the last offered keeps working.
+// @slow repeats for each release most of what `compat` observes for the last
 "use strict";
-const { describeRelease, earlyReleases } = require("../../compat/replay");
+const { describeRelease, earlierReleases } = require("../../compat/replay");
 
-earlyReleases.forEach(describeRelease);
+earlierReleases.forEach(describeRelease);
