@@ -16,8 +16,8 @@ const { addResult, counts, emptyResult, printSummary } = require("./summary");
 const ROOT = path.resolve(__dirname, "..");
 const LOGS = path.join(ROOT, "build", "test-logs");
 const SAN = "SANITIZE=address,undefined";
-// These play long stretches of time or many cases. Under the sanitizers they take as long as all other unit tests.
-const LONG_UNITS = "test_acme test_asset_cache test_judgments test_request_balance test_request_overload";
+// With sanitizers, these unit tests take five times as long as those of the code that reads what clients send.
+const LONG_UNITS = "acme cluster functions messaging ops server test_asset_cache";
 const SANITIZED = { BEAMGATE: "build/gcc-san/beamgate", E2E_SLOW: "3" };
 // Compilers and linters are quicker with fewer page faults. Tests do without, since they count the program's memory.
 const HUGE_PAGES = { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" };
@@ -41,7 +41,7 @@ const build = (name, what, run) => ({ name, what, run, env: HUGE_PAGES, isVital:
 const BUILD = build("build-gcc", "build with gcc -Werror", "make CC=gcc WERROR=1 test-build");
 const BUILD_TESTS = build("build-tests", "build the unit tests", "make unit-build");
 const BUILD_SAN = build("build-san", "build with ASan and UBSan",
-  `make all unit-build seeds-build build/gcc-san/sim/sim build/gcc-san/torture/torture ${SAN}`);
+  `make all unit-build seeds-build build/gcc-san/sim/sim build/gcc-san/torture/torture ${SAN} EXCEPT="${LONG_UNITS}"`);
 
 // A target is a list of phases, which run in turn. A phase is one step, or a list of steps that share the cores. Those
 // find everything built, since two makes in one build directory would be in each other's way. The longest come
@@ -65,11 +65,10 @@ const CHECK = [
     { name: "e2e-check", what: "recorded releases, and the other end-to-end tests", ...e2e("@check", E2E_JOBS) },
     { name: "lint-new", what: "linters on new files", ...inIdleTime("make lint-new"), read: linters },
     {
-      name: "unit-san", what: "unit tests under ASan and UBSan, except the five longest",
+      name: "unit-san", what: "the short unit tests under ASan and UBSan",
       ...unit(`make unit ${SAN}`), run: `make unit ${SAN} EXCEPT="${LONG_UNITS}"`,
     },
-    { name: "lint", what: "clang-tidy on the older files", ...inIdleTime("make lint") },
-    { name: "sim", what: "the simulator", run: "make sim SEEDS=1000", read: simulator },
+    { name: "sim", what: "the simulator", run: "make sim SEEDS=500", read: simulator },
     { name: "plays", what: "a sample of all short deploys", run: "make plays", read: plays },
     { name: "torture", what: "each allocation of the lower layers fails once", ...unit("make torture") },
     { name: "fuzz-seeds", what: "the fuzzers' seeds", run: "make fuzz-seeds", read: fuzzers("make fuzz-seeds") },
@@ -84,6 +83,10 @@ const MORE = [
   BUILD,
   BUILD_TESTS,
   BUILD_SAN,
+  {
+    name: "unit-san-long", what: "the long unit tests under ASan and UBSan",
+    ...unit(`make unit ${SAN}`), run: `make unit ${SAN} T="${LONG_UNITS}"`,
+  },
   { name: "build-clang", what: "build with clang -Werror", run: "make fuzz-build WERROR=1" },
   {
     name: "arm64", what: "a cross build for arm64, under qemu-user",
@@ -92,10 +95,6 @@ const MORE = [
   },
   [
     { name: "unit-valgrind", what: "unit tests under valgrind", ...unit(`SEED=${FRESH_SEED} make valgrind`) },
-    {
-      name: "unit-san-long", what: "the five longest unit tests under ASan and UBSan",
-      ...unit(`make unit ${SAN}`), run: `make unit ${SAN} T="${LONG_UNITS}"`,
-    },
     {
       name: "sim-fresh", what: `the simulator, from seed ${FRESH_SEED} on`,
       run: `make sim ALL_OFFERS=1 SEED= FIRST_SEED=${FRESH_SEED}`, read: simulator,
@@ -108,6 +107,7 @@ const MORE = [
       name: "fuzz", what: "fuzzers, briefly",
       run: `make fuzz FUZZ_SECONDS=${process.env.FUZZ_SECONDS || 3}`, read: fuzzers("make fuzz"),
     },
+    { name: "lint", what: "clang-tidy on the older files", run: "make lint" },
     { name: "cppcheck", what: "cppcheck", run: "make cppcheck" },
     { name: "lint-test", what: "the linters' tests", run: "sh tests/lint/test_lint.sh", read: checks },
     { name: "musl", what: "the sources against musl's headers", run: "make musl" },

@@ -77,12 +77,12 @@ $(BUILD)/unit/server/test_worker_shares: LDFLAGS_ALL += -Wl,--wrap=edge_connecti
 # These have their random numbers from SEED.
 $(addprefix $(BUILD)/unit/functions/request/test_request_,overload balance bounds admission): LDFLAGS_ALL += -Wl,--wrap=random_u64
 
-unit-build: $(addprefix $(BUILD)/unit/,$(UNIT))
-
 units_named = $(foreach t,$(1),$(filter %/$(t) $(t)/%,$(UNIT)))
 UNIT_CHOSEN := $(filter-out $(call units_named,$(EXCEPT)),$(if $(T),$(call units_named,$(T)),$(UNIT)))
 
-unit: $(addprefix $(BUILD)/unit/,$(UNIT_CHOSEN)) ## unit tests (T=test_json for one, T=codec for a folder; EXCEPT likewise)
+unit-build: $(addprefix $(BUILD)/unit/,$(UNIT_CHOSEN))
+
+unit: unit-build ## unit tests (T=test_json for one, T=codec for a folder; EXCEPT likewise)
 	$(if $(UNIT_CHOSEN),,$(error tests/unit has no test or folder $(T)))
 	$(Q)TEST_WRAP="$(TEST_WRAP)" sh tests/unit/run.sh $(BUILD)/unit $(UNIT_CHOSEN)
 

@@ -1,5 +1,7 @@
 // Beamgate.Test in the project of tests/mix: its ExUnit tests, and what it leaves behind.
 // @partly-timed
+// @slow compiles a project with many types; the soak has `@expose` too
+// @posix
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
