@@ -64,6 +64,8 @@ it("pages that stall and then fail are counted, although their clients have left
   const ERRORS = 'beamgate_health_check_findings{check="failures",severity="error"}';
   await set([node], "route pay", "{:stall, 3000}");
   await awaitFinding([gateway], /./, false);
+  // The gauge follows the findings only at the next check, and the last case may have ended with an error.
+  await eventually(async () => (await scrape()).get(ERRORS) === 0, "the gauge shows no error");
   const metrics = await during(
     (from) => request(from, "/shop/pay/1", { method: "PUT", patience: 1500 }),
     (growth) => growth('beamgate_pages_total{status="5xx"}') >= 30 && growth(ABANDONED) >= 30 && growth(ERRORS) > 0,
