@@ -389,7 +389,7 @@ static const char *check_claim(const char *text)
 }
 
 /* Each release adds its number, which SINCE in options.def refers to. Those before 0.4 change nothing. */
-static const char *const releases[] = {"0.1", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8", "0.9"};
+static const char *const releases[] = {"0.1", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8", "0.9", "1.0"};
 
 /* --version prints a third number, which never changes a default. */
 static bool is_patch_or_empty(const char *text)
@@ -399,6 +399,8 @@ static bool is_patch_or_empty(const char *text)
 
 unsigned config_release_rank(const char *release)
 {
+    if (release && strcmp(release, "1") == 0) /* Tools for YAML and JSON write the number 1.0 so. */
+        release = "1.0";
     for (unsigned i = 0; release && i < ARRAY_SIZE(releases); i++)
         if (strncmp(release, releases[i], strlen(releases[i])) == 0 && is_patch_or_empty(release + strlen(releases[i])))
             return i + 1;
@@ -425,7 +427,7 @@ uint32_t config_http2_idle_ms(const struct server_config *c)
 
 const char *config_check_defaults(const char *text)
 {
-    return config_release_rank(text) ? NULL : "is not a release that this program knows; use one of 0.1 to 0.9";
+    return config_release_rank(text) ? NULL : "is not a release that this program knows; use one of 0.1 to 0.9, or 1.0";
 }
 
 /* ---- from rows to tables ------------------------------------------------------------------------------- */
