@@ -16,8 +16,9 @@ const { addResult, counts, emptyResult, printSummary } = require("./summary");
 const ROOT = path.resolve(__dirname, "..");
 const LOGS = path.join(ROOT, "build", "test-logs");
 const SAN = "SANITIZE=address,undefined";
-// With sanitizers, these unit tests take five times as long as those of the code that reads what clients send.
-const LONG_UNITS = "acme cluster functions messaging ops server test_asset_cache";
+// With sanitizers, these unit tests take several times as long as all others.
+const LONG_UNITS = "acme cluster messaging ops server test_asset_cache " +
+  "test_request_overload test_request_balance test_rate_limiter test_config_receiver";
 const SANITIZED = { BEAMGATE: "build/gcc-san/beamgate", E2E_SLOW: "3" };
 // Compilers and linters are quicker with fewer page faults. Tests do without, since they count the program's memory.
 const HUGE_PAGES = { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" };

@@ -1,37 +1,23 @@
-// Beamgate.Test in the project of tests/mix: its ExUnit tests, and what it leaves behind.
+// Beamgate.Test in the project of tests/mix: how it starts and fails, and what it leaves behind.
 // @partly-timed
-// @slow compiles a project with many types; the soak has `@expose` too
+// @slow starts many VMs; exposed_project runs the project's own tests in the gate
 // @posix
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
-const { BINARY, ROOT, Run, TIMED, eventually, freePort } = require("../harness");
+const { BINARY, Run, TIMED, eventually } = require("../harness");
 const { output, start, write } = require("../support/manual");
-const { JSON_STAND_IN, dependency } = require("../support/mix_project");
-const { QUICK } = require("../support/run_rig");
+const { compileShop } = require("../support/shop_project");
 
 const START = "Beamgate.Test.start!(services: [shop: Shop])";
 const CALL = 'IO.inspect(Beamgate.Test.call("shop", "echo", %{value: 1}, user: "ada"))';
-let run, project, env;
+let run, project, env, processes, leavesNothing;
 
 before(async () => {
   run = await Run.start();
-  project = path.join(run.dir, "my shop");
-  fs.cpSync(path.join(ROOT, "tests/mix"), project, { recursive: true });
-  fs.cpSync(path.join(ROOT, "tests/support/elixir/phoenix_gen_api.ex"), path.join(project, "lib/stand_in.ex"));
-  if (!process.env.PHOENIX_APP) write(project, "lib/json.ex", JSON_STAND_IN);
-  write(project, "mix.exs", `defmodule Shop.MixProject do
-    use Mix.Project
-    def project, do: [app: :shop, version: "0.1.0", test_coverage: [summary: false], deps: [${dependency(project)}]]
-    def application, do: [extra_applications: [:logger]]
-  end`);
-  // No epmd has this port. The variables would lead another gateway astray.
-  env = { ERL_EPMD_PORT: await freePort(), BEAMGATE_COOKIE: "another", MIX_ENV: "test", TMPDIR: `${run.dir}/tmp` };
-  Object.assign(env, QUICK, { MIX_BUILD_PATH: undefined, MIX_DEPS_PATH: undefined });
-  fs.mkdirSync(env.TMPDIR);
-  await output(start(run, "mix compile", { cwd: project, env }), 300000);
+  ({ project, env, processes, leavesNothing } = await compileShop(run));
 });
 after(() => run?.stop());
 
@@ -40,29 +26,6 @@ function script(code, flags = "", more = {}) {
   const paths = "-pa _build/test/lib/beamgate/ebin -pa _build/test/lib/shop/ebin";
   return start(run, `elixir ${flags} ${paths} '${file}'`, { cwd: project, env: { ...env, ...more } });
 }
-
-// The processes that the project's VMs have started have their environment.
-function processes() {
-  const has = (pid) => {
-    try {
-      return fs.readFileSync(`/proc/${pid}/environ`, "latin1").includes(`TMPDIR=${env.TMPDIR}\0`);
-    } catch {
-      return false;
-    }
-  };
-  return fs.readdirSync("/proc").filter((name) => /^\d+$/.test(name) && has(name));
-}
-
-async function leavesNothing() {
-  await eventually(() => processes().length === 0, "all processes have ended");
-  assert.deepEqual(fs.readdirSync(env.TMPDIR).filter((name) => name.startsWith("beamgate")), []);
-}
-
-it("passes the project's tests in a VM without a name or epmd, also under --cover", async () => {
-  const printed = await output(start(run, "mix test --cover", { cwd: project, env }), 300000);
-  assert.match(printed, /^\d\d tests, 0 failures$/m);
-  await leavesNothing();
-});
 
 it("starts within two seconds, listens on loopback only, and leaves nothing when the VM is killed", async () => {
   const vm = script(`{us, _} = :timer.tc(fn -> ${START}; ${CALL} end)
