@@ -98,6 +98,7 @@ enum metric_merge { MERGE_SUM, MERGE_LARGEST, MERGE_SMALLEST };
     X(HOSTED_CONNECTS, "hosted_connects_total", "connects of applications asked about a client")        \
     X(HOSTED_REFUSALS, "hosted_refusals_total", "clients that an application has refused, or no node could be asked") \
     X(HOSTED_MOVES, "hosted_moves_total", "clients that were given a socket on another node")           \
+    X(HOSTED_DROPPED, "hosted_messages_dropped_total", "messages of clients that were dropped since their node was lost") \
     X(HOSTED_JOINS, "hosted_joins_total", "joins that an application has accepted") \
     X(HOSTED_CRASHES, "hosted_channel_crashes_total", "channels and LiveViews of applications that have crashed") \
     X(HOSTED_REJOINS, "hosted_rejoins_total", "joins made again for clients that had lost their node") \
