@@ -8,6 +8,7 @@ const fs = require("node:fs");
 const path = require("node:path");
 
 // Only the manual's sum is held, since a cap on single pages moves text into others. The bars of tables count as words.
+// Examples in fenced blocks do not, so that nobody leaves one out to save room. In the README, everything counts.
 const MANUAL_WORDS_MAX = 45000;
 const README_WORDS_MAX = 780;
 const CONTENTS = "docs/README.md";
@@ -19,7 +20,7 @@ const NO_FACT = /^P-(256|384|521)$/; // curves of NIST
 process.chdir(path.join(__dirname, ".."));
 const git = (...args) => execFileSync("git", args, { encoding: "utf8" }).split("\n").filter(Boolean);
 const read = (file) => fs.readFileSync(file, "utf8");
-const prose = (file) => read(file).replace(/^```[^]*?^```/gm, "");
+const prose = (file) => read(file).replace(/^ *```[^]*?^ *```/gm, "");
 const pages = git("ls-files", "-co", "--exclude-standard", "*.md").filter((f) => fs.existsSync(f));
 const userPages = pages.filter((f) => /^(README|docs\/[^/]*)\.md$/.test(f));
 
@@ -75,7 +76,7 @@ function checkCommandsOfGuides() {
     if (!read(guide).includes(`${command}\n`)) problem("README.md", `${guide} does not have the command ${command}`);
 }
 
-const words = (file) => read(file).split(/\s+/).filter(Boolean).length;
+const words = (file) => (file === "README.md" ? read(file) : prose(file)).split(/\s+/).filter(Boolean).length;
 
 function checkLength(name, files, max) {
   const sum = files.reduce((total, file) => total + words(file), 0);
