@@ -126,6 +126,7 @@ const DRAWN = {
   "drain.when_cut_off": SWITCH,
   "drain.forward_sigterm": SWITCH,
   "drain.node_stream_timeout_ms": [500, 1500],
+  "drain.stream_timeout_ms": [500, 3000],
   "control.strict_pull": SWITCH,
 };
 
