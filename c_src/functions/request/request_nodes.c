@@ -36,6 +36,7 @@ bool nodes_init(struct gateway *gw)
                                      .offers = gw->o.offers,
                                      .code_nodes = gw->o.code_nodes,
                                      .lifetime_us = (uint64_t)gw->o.set.nodes_cache_ms * 1000,
+                                     .sorts_answers = is_on(gw->o.set.sort_nodes),
                                      .code_node = code_node,
                                      .service_node = service_node,
                                      .wake = wake,

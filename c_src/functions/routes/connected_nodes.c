@@ -1,8 +1,6 @@
 /* connected_nodes.c: see connected_nodes.h. */
 #include "functions/routes/connected_nodes.h"
 
-#include <stdlib.h>
-
 #include "cluster/discovery/node_set.h"
 #include "functions/offers/offer_query.h"
 
@@ -26,11 +24,6 @@ static bool offers_service(const struct offer_service *s, struct slice node)
     return n && offer_node_counts(n);
 }
 
-static int compare_names(const void *a, const void *b)
-{
-    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
-}
-
 /* The old gateway was not in its own Node.list(), so code nodes are left out. */
 struct node_list *connected_nodes_list(const struct nodes_cache *c, const struct fun_config *fc)
 {
@@ -48,6 +41,6 @@ struct node_list *connected_nodes_list(const struct nodes_cache *c, const struct
     struct node_list *l = buf_ok(&atoms) ? node_join_end(&join) : NULL;
     buf_fini(&atoms);
     if (l) /* Each process has its own order of links, but a hash must find the same node in all. */
-        qsort(l->name, l->count, sizeof(l->name[0]), compare_names);
+        node_list_sort(l);
     return l;
 }

@@ -71,6 +71,16 @@ void node_list_unref(struct node_list *l)
     free(l);
 }
 
+static int compare_names(const void *a, const void *b)
+{
+    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
+}
+
+void node_list_sort(struct node_list *l)
+{
+    qsort(l->name, l->count, sizeof(l->name[0]), compare_names);
+}
+
 uint32_t node_list_index(const struct slice *names, uint32_t count, struct slice node)
 {
     uint32_t index = 0;

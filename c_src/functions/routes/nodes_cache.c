@@ -328,6 +328,8 @@ static void on_answer(void *entry, uint64_t tag, enum call_outcome outcome, stru
     e->state.failure = NODES_NO_FAILURE;
     buf_reset(&e->reason);
     if (l) {
+        if (c->sorts_answers) /* A hash is an index, and ClusterHelper names the asked node first. */
+            node_list_sort(l);
         l->asked_us = e->state.question_us;
         keep_list(e, l, e->is_outdated ? 0 : c->lifetime_us);
     } else {

@@ -25,6 +25,8 @@ struct node_list *node_list_of_term(struct slice term) MUST_CHECK;
 /* Add a reference to the list, and drop one. l may be NULL. */
 struct node_list *node_list_ref(struct node_list *l);
 void node_list_unref(struct node_list *l);
+/* Sorts the names of a list that nobody else holds yet, and that is no FunConfig's own. */
+void node_list_sort(struct node_list *l);
 /* Returns the index of the node among the names, or count. */
 uint32_t node_list_index(const struct slice *names, uint32_t count, struct slice node);
 

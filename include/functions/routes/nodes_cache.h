@@ -18,6 +18,7 @@ struct nodes_cache {
     const struct offer_store *offers;  /* NULL: none */
     const struct node_set *code_nodes; /* NULL: none */
     uint64_t lifetime_us;              /* the time for which an answer is fresh */
+    bool sorts_answers;                /* whether the order of an answer is replaced by that of the names */
     /* Returns a code node that has the function, or an empty slice. */
     struct slice (*code_node)(void *ctx, const struct mfa *function);
     /* Sets *node to the i-th node that is known to serve the service. Returns false if there are no more. */

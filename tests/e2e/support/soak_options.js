@@ -71,6 +71,7 @@ const DRAWN = {
   "requests.breaker_threshold": [2, DEFAULT],
   "requests.breaker_cooldown_ms": [200, 1000],
   "requests.nodes_cache_ms": [50, DEFAULT],
+  "requests.sort_nodes": SWITCH,
   "requests.max_sticky": [8, 0, DEFAULT],
   "requests.hook_node": [DEFAULT, DEFAULT, ({ steadyNode }) => steadyNode],
   "requests.code_nodes": [({ steadyNode }) => [steadyNode], DEFAULT, DEFAULT],
@@ -143,7 +144,7 @@ const EXCUSED = {
   ],
   "It is a name, a text or a place: the same code runs with each value.": [
     "node.{cookie listen_port}",
-    "listen.{host endpoint_address ready_path client_address_header}",
+    "listen.{host endpoint_address visitors_as_loopback ready_path client_address_header}",
     "listeners[].address",
     "sockets[].auth[].{user_id_path roles_path device_id_path}",
     "sockets[].channels[].{result_event join_roles_path}",
