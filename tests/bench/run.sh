@@ -11,6 +11,7 @@
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
 #                start broadcast tls crowds edge large workers wake_ups micro http batch specs exposed fleet dashboard memory gen_api deploys releases phoenix pages
 #   ONLY=overload   needs PostgreSQL, and runs only when it is named; overload.js and database.js list its settings
+#   ONLY=records    needs PostgreSQL, and runs only when it is named; CASE=text chooses rows
 #   ONLY=soak_memory   takes MINUTES=30, and runs only when it is named
 #   ONLY=instructions   needs valgrind, and runs only when it is named
 #   PEER=program  with ONLY=peer: another server to compare with (docs/internals/benchmarks.md)
@@ -585,6 +586,19 @@ if wants overload; then
     for each in database busy_node; do
         BEAMGATE="$build/beamgate" node "$here/$each.js" "$shop/release/bin/shop" || die "case $each failed"
     done
+fi
+blog_release() ( # NAME
+    export MIX_ENV=prod MIX_BUILD_PATH="$blog/$1/app" MIX_DEPS_PATH="$blog/deps" HOME="$home"
+    [ "$1" != nestru ] || export BLOG_NESTRU=1
+    cd "$here/blog" || exit 1
+    { [ -n "${DEPS_DIR:-}" ] || mix deps.get </dev/null; } && mix release --overwrite --path "$blog/$1/release"
+)
+if wants records; then
+    blog=$(dirname "$build")/blog gen_api=$(dirname "$build")/phoenix-gen-api
+    { gen_api_release && blog_release plain && blog_release nestru; } > "$dir/release.txt" 2>&1 ||
+        die "the releases need Elixir 1.18, and hex or DEPS_DIR: $(tail -n 20 "$dir/release.txt")"
+    BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/records.js" "$gen_api/release/bin/compatibility" \
+        "$blog/plain/release/bin/blog" "$blog/nestru/release/bin/blog" || die "case records failed"
 fi
 if wants phoenix && [ -d "$MIX_BUILD_PATH" ]; then
     echo
