@@ -7,8 +7,6 @@
  */
 #include "struct_json.h"
 
-#include <stdio.h>
-
 #include "bigint.h"
 #include "codec/transcode.h"
 #include "term_tags.h"
@@ -20,17 +18,116 @@ const struct response_field response_fields[RESPONSE_FIELDS] = {
 
 /* ---- fields ---- */
 
-/* An integer field within bounds; false when absent, of another kind or out of bounds. */
-static bool field_int(struct slice map, const char *name, int64_t min, int64_t max, int *v)
+/* The fields of all structs of the form STRUCT_TEXT. */
+enum field {
+    CALENDAR,
+    YEAR,
+    MONTH,
+    DAY,
+    HOUR,
+    MINUTE,
+    SECOND,
+    MICROSECOND,
+    UTC_OFFSET,
+    STD_OFFSET,
+    TIME_ZONE,
+    ZONE_ABBR,
+    SIGN,
+    COEF,
+    EXP,
+    OTHER_FIELD
+};
+
+struct fields {
+    struct slice value[OTHER_FIELD + 1]; /* terms; empty for a field that the struct lacks */
+};
+
+static enum field field_named(struct slice name)
 {
-    struct slice value;
-    int64_t n;
-    if (!term_map_get(map, name, &value))
+    static const struct slice names[OTHER_FIELD] = {
+        [CALENDAR] = SLICE_LIT("calendar"),
+        [YEAR] = SLICE_LIT("year"),
+        [MONTH] = SLICE_LIT("month"),
+        [DAY] = SLICE_LIT("day"),
+        [HOUR] = SLICE_LIT("hour"),
+        [MINUTE] = SLICE_LIT("minute"),
+        [SECOND] = SLICE_LIT("second"),
+        [MICROSECOND] = SLICE_LIT("microsecond"),
+        [UTC_OFFSET] = SLICE_LIT("utc_offset"),
+        [STD_OFFSET] = SLICE_LIT("std_offset"),
+        [TIME_ZONE] = SLICE_LIT("time_zone"),
+        [ZONE_ABBR] = SLICE_LIT("zone_abbr"),
+        [SIGN] = SLICE_LIT("sign"),
+        [COEF] = SLICE_LIT("coef"),
+        [EXP] = SLICE_LIT("exp"),
+    };
+    /* Unrolled, each comparison is one with a constant, and needs no call. */
+#pragma GCC unroll 16
+    for (enum field i = 0; i < OTHER_FIELD; i++)
+        if (name.len == names[i].len && memcmp(name.ptr, names[i].ptr, names[i].len) == 0)
+            return i;
+    return OTHER_FIELD;
+}
+
+static enum field field_of_key(struct slice key)
+{
+    struct slice name;
+    if ((uint8_t)key.ptr[0] == TAG_SMALL_ATOM_UTF8)
+        name = slice_make(key.ptr + 2, key.len - 2);
+    else if (!term_as_atom(key, &name))
+        return OTHER_FIELD;
+    return field_named(name);
+}
+
+/* term_skip(), without a call for the leaves that nearly all keys and fields are. */
+static inline bool take_term(struct term_reader *r, struct slice *term)
+{
+    const uint8_t *next = short_leaf(r->p, r->end);
+    if (!next)
+        return term_skip(r, term) == BG_OK;
+    *term = slice_make(r->p, (size_t)(next - r->p));
+    r->p = next;
+    return true;
+}
+
+/* Reads the map at the cursor in one pass, since a list of records has hundreds of dates. */
+static bool read_fields(struct term_reader *r, struct fields *f)
+{
+    struct slice key;
+    uint32_t pairs;
+    *f = (struct fields){0};
+    if (term_read_map(r, &pairs))
         return false;
-    if (!term_as_int(value, &n) || n < min || n > max)
+    for (; pairs > 0; pairs--)
+        if (!take_term(r, &key) || !take_term(r, &f->value[field_of_key(key)]))
+            return false;
+    return true;
+}
+
+/* An integer field within bounds; false when absent, of another kind or out of bounds. */
+static inline bool field_int(const struct fields *f, enum field field, int64_t min, int64_t max, int *v)
+{
+    struct slice term = f->value[field];
+    int64_t n;
+    if (term.len == 2 && (uint8_t)term.ptr[0] == TAG_SMALL_INT)
+        n = (uint8_t)term.ptr[1];
+    else if (!term_as_int(term, &n))
         return false;
     *v = (int)n;
-    return true;
+    return n >= min && n <= max;
+}
+
+/* Writes v with leading zeros up to `width` digits, and returns the number of digits. */
+static inline size_t write_digits(char *text, uint64_t v, size_t width)
+{
+    size_t n = 1;
+    for (uint64_t rest = v; rest >= 10; rest /= 10)
+        n++;
+    if (n < width)
+        n = width;
+    for (size_t i = n; i > 0; i--, v /= 10)
+        text[i - 1] = (char)('0' + v % 10);
+    return n;
 }
 
 /* ---- dates and times ---- */
@@ -42,114 +139,120 @@ struct clock_text {
     size_t len;
 };
 
+/* Adds the character `before` unless it is 0, and then v, which is not negative, in at least `width` digits. */
+static inline void add_number(struct clock_text *t, char before, int v, size_t width)
+{
+    if (before)
+        t->text[t->len++] = before;
+    t->len += write_digits(t->text + t->len, (uint64_t)v, width);
+}
+
 /* Years have at least four digits, negative ones too. */
 static void add_date(struct clock_text *t, int year, int month, int day)
 {
-    int n = snprintf(t->text + t->len, TEXT_MAX - t->len, "%s%04d-%02d-%02d", year < 0 ? "-" : "",
-                     year < 0 ? -year : year, month, day);
-    t->len += (size_t)n;
+    add_number(t, year < 0 ? '-' : '\0', year < 0 ? -year : year, 4);
+    add_number(t, '-', month, 2);
+    add_number(t, '-', day, 2);
 }
 
 /* That the day exists in its month is not checked: Date.new/3 has done so. */
-static bool date_text(struct slice map, struct clock_text *t)
+static bool date_text(const struct fields *f, struct clock_text *t)
 {
     int year, month, day;
     /* Other calendars print in ways of their own. */
-    bool ok = term_map_has_atom(map, "calendar", "Elixir.Calendar.ISO") &&
-              field_int(map, "year", -YEAR_MAX, YEAR_MAX, &year) && field_int(map, "month", 1, 12, &month) &&
-              field_int(map, "day", 1, 31, &day);
+    bool ok = term_is_atom(f->value[CALENDAR], "Elixir.Calendar.ISO") &&
+              field_int(f, YEAR, -YEAR_MAX, YEAR_MAX, &year) && field_int(f, MONTH, 1, 12, &month) &&
+              field_int(f, DAY, 1, 31, &day);
     if (ok)
         add_date(t, year, month, day);
     return ok;
 }
 
 /* microsecond: {value, precision}; precision digits are printed. */
-static bool fraction_text(struct slice map, struct clock_text *t)
+static bool fraction_text(const struct fields *f, struct clock_text *t)
 {
-    struct slice value;
     int64_t us, precision;
-    if (!term_map_get(map, "microsecond", &value))
-        return false;
-    struct term_reader r = term_reader(value);
+    struct term_reader r = term_reader(f->value[MICROSECOND]);
     if (!term_read_tuple_of(&r, 2) || term_read_int(&r, &us) || term_read_int(&r, &precision))
         return false;
     if (us < 0 || us > 999999 || precision < 0 || precision > 6)
         return false;
     if (precision > 0) {
-        snprintf(t->text + t->len, TEXT_MAX - t->len, ".%06d", (int)us);
-        t->len += 1 + (size_t)precision;
+        add_number(t, '.', (int)us, 6);
+        t->len -= 6 - (size_t)precision;
     }
     return true;
 }
 
 /* 60 is a leap second, which older versions of Elixir let through. */
-static bool time_text(struct slice map, struct clock_text *t)
+static bool time_text(const struct fields *f, struct clock_text *t)
 {
     int hour, minute, second;
-    if (!term_map_has_atom(map, "calendar", "Elixir.Calendar.ISO") || !field_int(map, "hour", 0, 23, &hour) ||
-        !field_int(map, "minute", 0, 59, &minute) || !field_int(map, "second", 0, 60, &second))
+    if (!term_is_atom(f->value[CALENDAR], "Elixir.Calendar.ISO") || !field_int(f, HOUR, 0, 23, &hour) ||
+        !field_int(f, MINUTE, 0, 59, &minute) || !field_int(f, SECOND, 0, 60, &second))
         return false;
-    t->len += (size_t)snprintf(t->text + t->len, TEXT_MAX - t->len, "%02d:%02d:%02d", hour, minute, second);
-    return fraction_text(map, t);
+    add_number(t, '\0', hour, 2);
+    add_number(t, ':', minute, 2);
+    add_number(t, ':', second, 2);
+    return fraction_text(f, t);
 }
 
-static bool naive_text(struct slice map, struct clock_text *t)
+static bool naive_text(const struct fields *f, struct clock_text *t)
 {
-    if (!date_text(map, t))
+    if (!date_text(f, t))
         return false;
     t->text[t->len++] = 'T';
-    return time_text(map, t);
+    return time_text(f, t);
 }
 
 /* Z only for Etc/UTC itself; any other zone shows its offset, even when that is zero, without seconds. */
-static bool datetime_text(struct slice map, struct clock_text *t)
+static bool datetime_text(const struct fields *f, struct clock_text *t)
 {
-    struct slice zone, zone_text;
+    struct slice zone_text;
     int utc, std;
-    if (!naive_text(map, t) || !field_int(map, "utc_offset", -86400, 86400, &utc) ||
-        !field_int(map, "std_offset", -86400, 86400, &std) || !term_map_get(map, "time_zone", &zone) ||
-        !term_text(zone, &zone_text))
+    if (!naive_text(f, t) || !field_int(f, UTC_OFFSET, -86400, 86400, &utc) ||
+        !field_int(f, STD_OFFSET, -86400, 86400, &std) || !term_text(f->value[TIME_ZONE], &zone_text))
         return false;
     if (utc == 0 && std == 0 && slice_is(zone_text, "Etc/UTC")) {
         t->text[t->len++] = 'Z';
         return true;
     }
     int total = utc + std, minutes = (total < 0 ? -total : total) / 60;
-    t->len += (size_t)snprintf(t->text + t->len, TEXT_MAX - t->len, "%c%02d:%02d", total < 0 ? '-' : '+', minutes / 60,
-                               minutes % 60);
+    add_number(t, total < 0 ? '-' : '+', minutes / 60, 2);
+    add_number(t, ':', minutes % 60, 2);
     return true;
 }
 
-typedef bool (*clock_fn)(struct slice map, struct clock_text *t);
+typedef bool (*clock_fn)(const struct fields *f, struct clock_text *t);
 
 /* The text goes out whole or not at all. */
-static int put_clock(struct slice map, struct buf *out, clock_fn fn)
+static int put_clock(const struct fields *f, struct buf *out, clock_fn fn)
 {
     struct clock_text t = {.len = 0};
-    if (!fn(map, &t))
+    if (!fn(f, &t))
         return BG_EINVAL;
     return json_put_string(out, slice_make(t.text, t.len));
 }
 
 /* The table below wants one signature; these give it. */
-static int put_date(struct slice map, struct buf *out)
+static int put_date(const struct fields *f, struct buf *out)
 {
-    return put_clock(map, out, date_text);
+    return put_clock(f, out, date_text);
 }
 
-static int put_time(struct slice map, struct buf *out)
+static int put_time(const struct fields *f, struct buf *out)
 {
-    return put_clock(map, out, time_text);
+    return put_clock(f, out, time_text);
 }
 
-static int put_naive(struct slice map, struct buf *out)
+static int put_naive(const struct fields *f, struct buf *out)
 {
-    return put_clock(map, out, naive_text);
+    return put_clock(f, out, naive_text);
 }
 
-static int put_datetime(struct slice map, struct buf *out)
+static int put_datetime(const struct fields *f, struct buf *out)
 {
-    return put_clock(map, out, datetime_text);
+    return put_clock(f, out, datetime_text);
 }
 
 /* String.Chars puts a space where ISO 8601 has the T. */
@@ -160,23 +263,23 @@ static void space_for_t(struct clock_text *t)
         *at = ' ';
 }
 
-static int put_naive_key(struct slice map, struct buf *out)
+static int put_naive_key(const struct fields *f, struct buf *out)
 {
     struct clock_text t = {.len = 0};
-    if (!naive_text(map, &t))
+    if (!naive_text(f, &t))
         return BG_EINVAL;
     space_for_t(&t);
     return json_put_string(out, slice_make(t.text, t.len));
 }
 
 /* Outside Etc/UTC the offset is followed by the zone: "2026-03-01 10:00:00+01:00 CET Europe/Berlin". */
-static int put_datetime_key(struct slice map, struct buf *out)
+static int put_datetime_key(const struct fields *f, struct buf *out)
 {
     struct clock_text t = {.len = 0};
-    struct slice field, abbreviation, zone;
+    struct slice abbreviation, zone;
     struct buf text = {0};
-    if (!datetime_text(map, &t) || !term_map_get(map, "zone_abbr", &field) || !term_text(field, &abbreviation) ||
-        !term_map_get(map, "time_zone", &field) || !term_text(field, &zone))
+    if (!datetime_text(f, &t) || !term_text(f->value[ZONE_ABBR], &abbreviation) ||
+        !term_text(f->value[TIME_ZONE], &zone))
         return BG_EINVAL;
     space_for_t(&t);
     buf_add(&text, t.text, t.len);
@@ -202,7 +305,7 @@ static size_t term_digits(struct slice term, char *text)
     struct term_big big;
     int64_t v;
     if (term_read_int(&r, &v) == BG_OK)
-        return v < 0 ? 0 : (size_t)snprintf(text, BIG_DIGITS_MAX, "%lld", (long long)v);
+        return v < 0 ? 0 : write_digits(text, (uint64_t)v, 1);
     if (!term_read_big(&r, &big) || big.negative || big.len > BIG_BYTES_MAX)
         return 0;
     return big_to_decimal(big.bytes, big.len, text);
@@ -246,16 +349,16 @@ static const char *decimal_special(struct slice coef)
 }
 
 /* Decimal.to_string/2 in its default form :scientific. */
-static int put_decimal(struct slice map, struct buf *out)
+static int put_decimal(const struct fields *f, struct buf *out)
 {
-    struct slice coef;
+    struct slice coef = f->value[COEF];
     char digits[BIG_DIGITS_MAX];
     int sign, exponent = 0;
-    if (!field_int(map, "sign", -1, 1, &sign) || sign == 0 || !term_map_get(map, "coef", &coef))
+    if (!field_int(f, SIGN, -1, 1, &sign) || sign == 0)
         return BG_EINVAL;
-    const char *special = decimal_special(coef);
-    size_t n = special ? 0 : term_digits(coef, digits);
-    if (!special && (n == 0 || !field_int(map, "exp", -EXPONENT_MAX, EXPONENT_MAX, &exponent)))
+    size_t n = term_digits(coef, digits);
+    const char *special = n == 0 ? decimal_special(coef) : NULL;
+    if (!special && (n == 0 || !field_int(f, EXP, -EXPONENT_MAX, EXPONENT_MAX, &exponent)))
         return BG_EINVAL;
     buf_puts(out, sign < 0 ? "\"-" : "\"");
     int adjusted = exponent + (int)n - 1;
@@ -271,26 +374,29 @@ static int put_decimal(struct slice map, struct buf *out)
 
 /* ---- which is which ---- */
 
+typedef int (*put_fn)(const struct fields *f, struct buf *out);
+
 static const struct known_struct {
-    const char *module;
+    struct slice module;
     enum struct_form form;
-    int (*put)(struct slice map, struct buf *out);
-    int (*put_key)(struct slice map, struct buf *out);
+    put_fn put;
+    put_fn put_key;
 } known_structs[TERM_STRUCT_FORMS + 1] = {
-    {"Elixir.Date", STRUCT_TEXT, put_date, put_date},
-    {"Elixir.Time", STRUCT_TEXT, put_time, put_time},
-    {"Elixir.NaiveDateTime", STRUCT_TEXT, put_naive, put_naive_key},
-    {"Elixir.DateTime", STRUCT_TEXT, put_datetime, put_datetime_key},
-    {"Elixir.Decimal", STRUCT_TEXT, put_decimal, put_decimal},
-    {"Elixir.MapSet", STRUCT_SET, NULL, NULL},
-    {"Elixir.PhoenixGenApi.Structs.Response", STRUCT_RESPONSE, NULL, NULL}, /* No application overrides this one. */
+    {SLICE_LIT("Elixir.Date"), STRUCT_TEXT, put_date, put_date},
+    {SLICE_LIT("Elixir.Time"), STRUCT_TEXT, put_time, put_time},
+    {SLICE_LIT("Elixir.NaiveDateTime"), STRUCT_TEXT, put_naive, put_naive_key},
+    {SLICE_LIT("Elixir.DateTime"), STRUCT_TEXT, put_datetime, put_datetime_key},
+    {SLICE_LIT("Elixir.Decimal"), STRUCT_TEXT, put_decimal, put_decimal},
+    {SLICE_LIT("Elixir.MapSet"), STRUCT_SET, NULL, NULL},
+    /* No application overrides this one. */
+    {SLICE_LIT("Elixir.PhoenixGenApi.Structs.Response"), STRUCT_RESPONSE, NULL, NULL},
 };
 
 /* Seven names: a linear search costs less than hashing. */
 static const struct known_struct *known(struct slice module)
 {
     for (size_t i = 0; i < ARRAY_SIZE(known_structs); i++)
-        if (slice_is(module, known_structs[i].module))
+        if (slice_eq(module, known_structs[i].module))
             return &known_structs[i];
     return NULL;
 }
@@ -301,19 +407,29 @@ enum struct_form struct_form(struct slice module)
     return k ? k->form : STRUCT_OBJECT;
 }
 
+static int put_read(put_fn put, struct term_reader *r, struct buf *out)
+{
+    struct term_reader at = *r;
+    struct fields f;
+    int rc = read_fields(&at, &f) ? put(&f, out) : BG_EINVAL;
+    if (rc == BG_OK)
+        *r = at;
+    return rc;
+}
+
 /* Only for modules that struct_form() calls STRUCT_TEXT: anything else is our own mistake. */
-int struct_put_text(struct slice module, struct slice map, struct buf *out)
+int struct_put_text(struct slice module, struct term_reader *r, struct buf *out)
 {
     const struct known_struct *k = known(module);
     assert_always(k && k->put);
-    return k->put(map, out);
+    return put_read(k->put, r, out);
 }
 
-int struct_put_key(struct slice module, struct slice map, struct buf *out)
+int struct_put_key(struct slice module, struct term_reader *r, struct buf *out)
 {
     const struct known_struct *k = known(module);
     assert_always(k && k->put_key);
-    return k->put_key(map, out);
+    return put_read(k->put_key, r, out);
 }
 
 unsigned struct_form_bit(struct slice module)
@@ -326,5 +442,5 @@ unsigned struct_form_bit(struct slice module)
 const char *term_struct_form_name(unsigned form)
 {
     assert_always(form < TERM_STRUCT_FORMS);
-    return known_structs[form].module + strlen("Elixir.");
+    return known_structs[form].module.ptr + strlen("Elixir.");
 }

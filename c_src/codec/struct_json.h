@@ -17,12 +17,12 @@ enum struct_form {
 /* What becomes of a struct whose module is `module` ("Elixir.Date"). */
 enum struct_form struct_form(struct slice module);
 
-/* Appends the string of a struct of form STRUCT_TEXT; `map` is the whole struct. BG_EINVAL when a field is missing
- * or not what the module keeps there (then out holds nothing new). */
-int struct_put_text(struct slice module, struct slice map, struct buf *out);
+/* Appends the string of the struct at the cursor, whose form is STRUCT_TEXT, and steps over it. BG_EINVAL when a field
+ * is missing or not what the module keeps there (then out holds nothing new, and the cursor stays). */
+int struct_put_text(struct slice module, struct term_reader *r, struct buf *out);
 
 /* The same with the text that String.Chars gives, which is what a map key needs (E-227). */
-int struct_put_key(struct slice module, struct slice map, struct buf *out);
+int struct_put_key(struct slice module, struct term_reader *r, struct buf *out);
 
 /* The bit of a module of form STRUCT_TEXT or STRUCT_SET in term_structs.overridden. */
 unsigned struct_form_bit(struct slice module);

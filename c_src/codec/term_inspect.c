@@ -580,7 +580,8 @@ static bool put_sigil(struct inspector *in, const char *module, struct slice who
 {
     struct buf text;
     buf_init(&text, 0);
-    bool ok = struct_put_text(slice_str(module), whole, &text) == BG_OK && text.len > 2;
+    struct term_reader r = term_reader(whole);
+    bool ok = struct_put_text(slice_str(module), &r, &text) == BG_OK && text.len > 2;
     ok = ok && (sigil != 'U' || text.data[text.len - 2] == 'Z');
     if (ok) {
         uint8_t *t = memchr(text.data, 'T', text.len);

@@ -90,6 +90,35 @@ static inline const uint8_t *term_open(const uint8_t *p, const uint8_t *end, uin
     return *children <= left - 5 ? p + 5 : NULL;
 }
 
+/* Where the term at p ends if it is of the few kinds that most terms are; NULL for the others, and for what is cut short. */
+static inline const uint8_t *short_leaf(const uint8_t *p, const uint8_t *end)
+{
+    size_t left = (size_t)(end - p), n;
+    if (left < 2)
+        return NULL;
+    switch (*p) {
+    case TAG_NIL:
+        return p + 1;
+    case TAG_SMALL_INT:
+        return p + 2;
+    case TAG_INT:
+        n = 5;
+        break;
+    case TAG_SMALL_BIG:
+        n = 3u + p[1];
+        break;
+    case TAG_SMALL_ATOM_UTF8:
+        n = 2u + p[1];
+        break;
+    case TAG_BINARY:
+        n = left < 5 ? SIZE_MAX : (size_t)get_be32(p + 1) + 5;
+        break;
+    default:
+        return NULL;
+    }
+    return n <= left ? p + n : NULL;
+}
+
 /* The text of the atom at p, whose encoding may be any; NULL when it is none. Returns what follows. */
 const uint8_t *term_atom_text(const uint8_t *p, const uint8_t *end, struct slice *text);
 

@@ -148,7 +148,10 @@ struct level {
 static bool at_struct_key(const struct level *l, const uint8_t *p, const uint8_t *end, const uint8_t **value)
 {
     struct term_reader r = {p, end};
-    if (!l->map || l->pending % 2 != 0 || !term_read_is_atom(&r, "__struct__"))
+    if (!l->map || l->pending % 2 != 0)
+        return false;
+    bool is_plainly_another = end - p > 2 && *p == TAG_SMALL_ATOM_UTF8 && p[2] != '_';
+    if (is_plainly_another || !term_read_is_atom(&r, "__struct__"))
         return false;
     *value = r.p;
     return !term_at_end(&r) && term_rules[*r.p].kind == TERM_ATOM;
@@ -171,8 +174,10 @@ static int find_structs(struct decoder *d)
                 return rc;
         }
         level[depth].pending--;
-        uint64_t children;
-        const uint8_t *next = term_head(p, d->r.end, &children);
+        uint64_t children = 0;
+        const uint8_t *next = short_leaf(p, d->r.end);
+        if (!next)
+            next = term_head(p, d->r.end, &children);
         if (!next)
             return fail(d, "a malformed term");
         if (children > 0) {
@@ -435,12 +440,11 @@ static int open_set(struct decoder *d, struct slice whole)
 }
 
 /* A Date that no Elixir function would build is an error that says so. */
-static int put_text_struct(struct decoder *d, struct slice module, struct slice whole)
+static int put_text_struct(struct decoder *d, struct slice module)
 {
     char what[80], name[48];
-    if (struct_put_text(module, whole, d->out) == BG_OK)
+    if (struct_put_text(module, &d->r, d->out) == BG_OK)
         return BG_OK;
-    d->r.p = (const uint8_t *)whole.ptr;
     slice_cstr(slice_make(module.ptr + 7, module.len - 7), name, sizeof(name)); /* without "Elixir." */
     snprintf(what, sizeof(what), "a malformed %s", name);
     return fail(d, what);
@@ -498,9 +502,9 @@ static int open_struct(struct decoder *d, struct slice module)
     if (form == STRUCT_TEXT || form == STRUCT_SET) {
         if (is_overridden(d, module))
             return put_foreign(d, module);
-        if (term_skip(&d->r, &whole))
-            return fail(d, "a malformed map");
-        return form == STRUCT_SET ? open_set(d, whole) : put_text_struct(d, module, whole);
+        if (form == STRUCT_TEXT)
+            return put_text_struct(d, module);
+        return term_skip(&d->r, &whole) ? fail(d, "a malformed map") : open_set(d, whole);
     }
     if (form == STRUCT_OBJECT && !d->open)
         return put_foreign(d, module);
@@ -572,15 +576,12 @@ static int put_foreign_key(struct decoder *d, bool comma)
 
 static int put_struct_key(struct decoder *d, struct slice module, bool comma)
 {
-    struct term_reader at = d->r;
-    struct slice whole;
     if (struct_form(module) != STRUCT_TEXT)
         return put_foreign_key(d, comma);
     buf_puts(d->out, comma ? "," : "");
-    if (term_skip(&at, &whole) || struct_put_key(module, whole, d->out))
+    if (struct_put_key(module, &d->r, d->out))
         return fail(d, "a malformed date, time or decimal as a map key");
     buf_putc(d->out, ':');
-    d->r = at;
     return BG_OK;
 }
 
