@@ -16,10 +16,10 @@ end
 `;
 
 // Puts the Hex package's files into the project, with the program under test. Returns the entry for `deps`.
-function dependency(project, options = "runtime: false") {
+function dependency(project, options = "runtime: false", tree = ROOT) {
   const vendor = path.join(project, "vendor/beamgate"), machine = process.arch === "x64" ? "amd64" : process.arch;
   for (const name of ["Makefile", "mix.exs", "erl_src/mix"])
-    fs.cpSync(path.join(ROOT, name), path.join(vendor, name), { recursive: true });
+    fs.cpSync(path.join(tree, name), path.join(vendor, name), { recursive: true });
   fs.cpSync(BINARY, path.join(vendor, "programs", machine, "beamgate"));
   write(vendor, `programs/exec/${machine}.so`, "");
   return `{:beamgate, path: "vendor/beamgate", ${options}}`;

@@ -1,4 +1,4 @@
-# Beamgate.Test as a team uses it. tests/e2e/release/mix_test.test.js runs this.
+# Beamgate.Test as a team uses it. tests/e2e/release/exposed_project.test.js runs this.
 defmodule CallsTest do
   use ExUnit.Case, async: true
   use Beamgate.Test

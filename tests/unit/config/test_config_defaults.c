@@ -150,6 +150,8 @@ static void an_idle_http2_connection_follows_keep_alive_from_0_9_on(void **state
 #define LISTEN(more) "applications: [{nodes: [a@h], endpoint: E}]\nlisten: {port: 4000" more "}\n"
     assert_int_equal(http2_idle_ms_of("defaults: 0.8\n" LISTEN("")), 0);
     assert_int_equal(http2_idle_ms_of("defaults: 0.9\n" LISTEN("")), 75000);
+    assert_int_equal(http2_idle_ms_of("defaults: 1\n" LISTEN("")), 75000);
+    assert_int_equal(http2_idle_ms_of("defaults: 1.0.0\n" LISTEN("")), 75000);
     assert_int_equal(http2_idle_ms_of("defaults: 0.9\n" LISTEN(", keep_alive_ms: 620000")), 620000);
     assert_int_equal(http2_idle_ms_of("defaults: 0.9\n" LISTEN(", http2_idle_ms: 10000")), 10000);
 }
