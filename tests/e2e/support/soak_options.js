@@ -72,6 +72,7 @@ const DRAWN = {
   "requests.breaker_cooldown_ms": [200, 1000],
   "requests.nodes_cache_ms": [50, DEFAULT],
   "requests.sort_nodes": SWITCH,
+  "requests.ash_errors": SWITCH,
   "requests.max_sticky": [8, 0, DEFAULT],
   "requests.hook_node": [DEFAULT, DEFAULT, ({ steadyNode }) => steadyNode],
   "requests.code_nodes": [({ steadyNode }) => [steadyNode], DEFAULT, DEFAULT],
