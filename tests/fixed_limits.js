@@ -1,4 +1,4 @@
-// Holds docs/limits-reference.md against the constants of the sources. Each row of its table of fixed limits
+// Holds the documented limits against the constants of the sources. Each row of the table of fixed limits
 // needs a row here, and so does each further limit whose name has a number.
 "use strict";
 const fs = require("node:fs");
@@ -45,13 +45,14 @@ const ROWS = {
   "nesting of a function's result": [`${constant("include/codec/term.h", "TERM_DEPTH_DEFAULT") - 2}`],
 };
 
-const section = read("docs/limits-reference.md").split("\n## Fixed limits\n")[1].split("\n## ")[0];
+const FIXED = "docs/internals/spec/operating.md";
+const section = read(FIXED).split("\n## Fixed limits\n")[1].split("\n## ")[0];
 const table = Object.fromEntries([...section.matchAll(/^\| (.*?) \| (.*) \|$/gm)].slice(2).map((row) => row.slice(1)));
 for (const what of new Set([...Object.keys(table), ...Object.keys(ROWS)])) {
   const stated = table[what]?.match(/\d+(,\d{3})*( [KM]iB)?/g).join("; ") ?? "no row";
   const actual = ROWS[what]?.join("; ") ?? "no row in tests/fixed_limits.js";
   if (stated === actual) continue;
-  console.log(`docs/limits-reference.md: the fixed limit "${what}" has ${stated}, and the sources have ${actual}`);
+  console.log(`${FIXED}: the fixed limit "${what}" has ${stated}, and the sources have ${actual}`);
   process.exitCode = 1;
 }
 
