@@ -347,9 +347,26 @@ static int refuse_bitstring(struct decoder *d)
     return fail(d, "a bitstring");
 }
 
-static int refuse_tuple(struct decoder *d)
+/* {'$json', Text} is a struct that its node has encoded, and {'$json', {error, Reason}} a failure at that (E-236). The
+ * text may be as deep as an element of term_structs.text. */
+static int put_tuple(struct decoder *d)
 {
-    return fail(d, "a tuple");
+    static const struct json_limits limits = {.max_depth = JSON_DEPTH_MAX - 1};
+    struct slice text, json;
+    if (!d->structs || !term_read_tagged_of(&d->r, "$json", 2))
+        return fail(d, "a tuple");
+    bool has_failed = term_read_tagged_of(&d->r, "error", 2);
+    if (term_read_binary(&d->r, &text) != BG_OK)
+        return fail(d, "a tuple");
+    if (has_failed) {
+        char reason[sizeof(d->e->text)];
+        return err_set(d->e, BG_EINVAL, 0, "%s", slice_cstr(text, reason, sizeof(reason)));
+    }
+    struct json_reader reader = json_reader(text);
+    if (json_value(&reader, &limits, &json, NULL) != BG_OK || json_finish(&reader, NULL) != BG_OK)
+        return fail(d, "the invalid output of a struct's encoder");
+    buf_add_slice(d->out, json);
+    return BG_OK;
 }
 
 static int refuse_pid(struct decoder *d)
@@ -538,7 +555,7 @@ static int put_value(struct decoder *d)
         [TERM_NIL] = put_empty_list,
         [TERM_STRING] = put_byte_list,
         [TERM_LIST] = open_list,
-        [TERM_TUPLE] = refuse_tuple,
+        [TERM_TUPLE] = put_tuple,
         [TERM_MAP] = open_map,
         [TERM_PID] = refuse_pid,
         [TERM_PORT] = refuse_port,

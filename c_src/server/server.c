@@ -569,6 +569,7 @@ static int start_gateway(struct server *s, struct err *e)
     o.limiter = s->limiter;
     o.limits = &s->limits;
     o.call = remote_calls_request_ops(s->calls, client_call_way(s), false);
+    o.max_packet_bytes = s->config->node.max_packet_bytes;
     o.calls_run_on = call_way(s) != CALL_SPAWN;
     o.stream_call = remote_calls_request_ops(s->calls, call_way(s) == CALL_ERPC ? CALL_ERPC_STREAM : call_way(s), true);
     s->executor = executor_new(s->processes, &s->timers, edge_client_ops(s->edge));

@@ -2,11 +2,13 @@
 -module(beamgate_json).
 -requires('Elixir.Kernel').
 
--export([encode/2, written/1, libraries/0]).
+-export([encode/2, written/1, libraries/0, encoder/0, has_nestru_encoder/1]).
+-export([has_structs/1, encode_result/2, stream_item/3]).
 -import('Elixir.Kernel', [inspect/1]).
 -import('Elixir.String.Chars', [to_string/1]).
 
 -define(NESTRU, 'Elixir.Nestru.Encoder').
+-define(PLAIN_DEPTH, 32).
 -define(IS_STRUCT(Term), is_atom(map_get('__struct__', Term))).
 
 %% Encodes a payload as Phoenix does, or a list of structs, {key, Key} and {error, Struct}.
@@ -27,6 +29,48 @@ written(Struct) ->
     [Library | _] = Libraries = libraries(),
     Library:'decode!'(iolist_to_binary(item(Struct, Libraries))).
 
+%% A runner and the producer of a stream know only this module, whose helpers are loaded with it. Applications are
+%% compiled with the call of stream_item/3, so later releases must keep it.
+-spec has_structs(term()) -> boolean().
+has_structs(Result) -> beamgate_json_result:has_structs(Result).
+
+-spec encode_result(term(), non_neg_integer()) -> {ok, term()} | unchanged.
+encode_result(Result, GrowthLimit) -> beamgate_json_result:encode(Result, GrowthLimit).
+
+-spec stream_item(term(), pid(), State) -> {term(), State} when State :: beamgate_json_stream:state().
+stream_item(Item, Client, State) -> beamgate_json_stream:item(Item, Client, State).
+
+%% Returns a fun that gives {'$json', Text} for a struct, or a plain term with that JSON. It throws {?MODULE, Reason}.
+-spec encoder() -> fun((map()) -> term()).
+encoder() ->
+    Libraries = libraries(),
+    AreKnown = Libraries =/= [] andalso Libraries -- ['Elixir.Jason', 'Elixir.JSON'] =:= [],
+    Encode = case available(?NESTRU) of
+        true when AreKnown -> fun(Struct, _) -> with_nestru(fun plain_or_text/2, Struct, Libraries) end;
+        true -> fun(Struct, _) -> with_nestru(fun text/2, Struct, Libraries) end;
+        false -> fun text/2
+    end,
+    fun(Struct) -> explained(Encode, Struct, Libraries) end.
+
+text(Value, Libraries) -> {'$json', iolist_to_binary(json(Value, Libraries))}.
+
+plain_or_text(Value, Libraries) ->
+    case is_plain(Value, ?PLAIN_DEPTH) of
+        true -> Value;
+        false -> text(Value, Libraries)
+    end.
+
+%% Tells whether the gateway writes the value as Jason and JSON do. It is much quicker at that.
+is_plain(Value, _) when is_binary(Value); is_atom(Value); Value =:= [] -> true;
+is_plain(Value, _) when is_number(Value) -> abs(Value) < 1 bsl 58;
+is_plain(_, 0) -> false;
+is_plain([Head | Tail], Levels) when is_list(Tail) -> is_plain(Head, Levels - 1) andalso is_plain(Tail, Levels);
+is_plain(Map, Levels) when is_map(Map) -> are_names(maps:keys(Map)) andalso is_plain(maps:values(Map), Levels);
+is_plain(_, _) -> false.
+
+are_names([Key | Keys]) when is_binary(Key); is_atom(Key), Key =/= '__struct__', Key =/= nil -> are_names(Keys);
+are_names(Keys) -> Keys =:= [].
+
 item({key, Key}, Libraries) -> json(to_string(Key), Libraries);
 item({error, #{'__struct__' := 'Elixir.Ecto.Changeset'} = Changeset}, _) ->
     beamgate_json_plain:encode('Elixir.Ecto.Changeset':traverse_errors(Changeset, fun message/1));
@@ -37,10 +81,7 @@ item({error, Exception}, _) ->
     end);
 item(Struct, Libraries) ->
     case available(?NESTRU) of
-        %% A struct's own JSON encoder may compute with the dates in its fields, and then needs them as they are.
-        true -> try json(gather(Struct, plain), Libraries)
-                catch _:_ -> json(gather(Struct, keep_scalars), Libraries)
-                end;
+        true -> with_nestru(fun json/2, Struct, Libraries);
         false -> json(Struct, Libraries)
     end.
 
@@ -53,6 +94,17 @@ shown(List) when is_list(List) -> 'Elixir.Enum':map_join(List, <<", ">>, fun sho
 shown(Value) -> case 'Elixir.String.Chars':impl_for(Value) of nil -> inspect(Value); _ -> to_string(Value) end.
 
 %%% Nestru
+
+%% Tells whether Nestru is in use, and has an encoder for the struct.
+-spec has_nestru_encoder(map()) -> boolean().
+has_nestru_encoder(Struct) ->
+    erlang:module_loaded(?NESTRU) andalso not lists:member(?NESTRU:impl_for(Struct), [nil, 'Elixir.Nestru.Encoder.Any']).
+
+%% A struct's own JSON encoder may compute with the dates in its fields, and then needs them as they are.
+with_nestru(Write, Struct, Libraries) ->
+    try Write(gather(Struct, plain), Libraries)
+    catch _:_ -> Write(gather(Struct, keep_scalars), Libraries)
+    end.
 
 %% Replaces each struct that implements Nestru.Encoder with what that gives, at every depth (E-2311).
 gather(#{'__struct__' := Module} = Struct, in_struct)
@@ -136,12 +188,16 @@ refuse(Reason) -> throw({?MODULE, Reason}).
 
 explained(Encode, Value, Libraries) ->
     try Encode(Value, Libraries)
-    catch Kind:Reason:Stack -> refuse(["cannot encode ", type_of(Value), ": ", explain(Kind, Reason, Stack)])
+    catch Kind:Reason:Stack ->
+        Path = unicode:characters_to_binary(beamgate_json_path:find(Value, Reason, Stack)),
+        Field = [["the field ", Path, " of "] || Path =/= <<>>],
+        refuse(["cannot encode ", Field, type_of(Value), ": ", explain(Kind, Reason, Stack)])
     end.
 
 explain(throw, {?MODULE, Reason}, _) -> Reason;
 explain(error, #{'__struct__' := 'Elixir.Protocol.UndefinedError', protocol := Protocol, value := Value}, _) ->
     [inspect(Protocol), " is not implemented for ", type_of(Value)];
+explain(error, #{message := <<"cannot encode association ", _/binary>>}, _) -> "the association is not loaded";
 explain(error, Reason, Stack) -> [type_of('Elixir.Exception':normalize(error, Reason, Stack)), place(Stack)];
 explain(Kind, Reason, Stack) -> [atom_to_binary(Kind), " of ", type_of(Reason), place(Stack)].
 

@@ -18,6 +18,9 @@ crash(Exit, RequestId, Service, RequestType, Suppressed) ->
                  [printable(Service), printable(RequestType), More, format(Kind, Reason, Stack)], Metadata).
 
 -spec classify(term()) -> {error | exit, term(), list()}.
+classify({'$unencodable', Why}) ->
+    Message = <<"the function has run, but its result cannot be sent: ", Why/binary>>,
+    {error, #{'__struct__' => 'Elixir.RuntimeError', '__exception__' => true, message => Message}, []};
 classify({Error, [{_, _, _, _} | _] = Stack}) ->
     Frames = [{M, F, if is_list(Args) -> length(Args); true -> Args end, lists:keydelete(error_info, 1, Place)}
               || {M, F, Args, Place} <- Stack, is_list(Place)],

@@ -11,12 +11,16 @@
 -include("beamgate_sys.hrl").
 
 -type to_runner() :: {Runner :: tag(), [call()]}.
--type call() :: {tag(), module(), atom(), list()} | {tag(), module(), atom(), list(), TraceLabel :: binary()}.
--type to_gateway() :: {Runner :: tag(), [answer()]}
+-type call() :: plain_call() | {tag(), encoding(), plain_call()}.
+%% The gateway names the module for JSON, since a node without Elixir has a runner too (E-236).
+-type encoding() :: {Json :: module(), GrowthLimit :: pos_integer()}.
+-type plain_call() :: {tag(), module(), atom(), list()} | {tag(), module(), atom(), list(), TraceLabel :: binary()}.
+-type to_gateway() :: {Runner :: tag(), [answer() | notice()]}
                     | {tag(), LargeEncodedExitReason :: binary()}.
 -type answer() :: {tag(), EncodedExitReason :: binary()}
                 | {tag(), sent}           % The exit reason was large, and comes by itself.
                 | {tag(), system_limit}.  % Nothing has run.
+-type notice() :: {tag(), encoding}.      % The function has succeeded, and its answer follows.
 -type tag() :: non_neg_integer().
 
 %% A list of answers stays below 64 KiB, the least node.max_packet_bytes.
@@ -26,6 +30,8 @@
 -define(ONE_BY_ONE_US, 250).
 -define(TURNS, 4).
 -define(LONG_QUEUE, 256).
+%% A call that has its answer within this time needs no notice(), which would cost a write. No timeout is so short.
+-define(NOTICE_MS, 20).
 
 -record(runner, {gateway :: pid(), tag :: tag()}).
 
@@ -49,7 +55,7 @@ run(Gateway, Tag) ->
     end.
 
 %% The process dictionary has the answers whose processes have not ended yet, by their tags.
--spec loop(#runner{}, [answer()], Bytes :: non_neg_integer()) -> ok.
+-spec loop(#runner{}, [answer() | notice()], Bytes :: non_neg_integer()) -> ok.
 loop(R, Answers, Bytes) when Bytes >= ?BATCH_BYTES ->
     flush(R, Answers);
 loop(#runner{gateway = Gateway, tag = Own} = R, Answers, Bytes) ->
@@ -57,10 +63,15 @@ loop(#runner{gateway = Gateway, tag = Own} = R, Answers, Bytes) ->
         {Tag, _, process, _, {Tag, Encoded}} when is_integer(Tag), is_binary(Encoded) ->
             add(R, Answers, Bytes, Tag, Encoded);
         {Tag, _, process, _, Reason} when is_integer(Tag) ->
-            add(R, Answers, Bytes, Tag, case erase(Tag) of undefined -> encode(Reason); Encoded -> Encoded end);
-        {answer, Tag, Encoded} when is_integer(Tag), is_binary(Encoded) ->
-            put(Tag, Encoded),
+            case answer_of(Tag, erase(Tag), Reason) of
+                encoding -> loop(R, [{Tag, encoding} | Answers], Bytes + ?ANSWER_OVERHEAD);
+                Encoded -> add(R, Answers, Bytes, Tag, Encoded)
+            end;
+        {answer, Tag, Answer} when is_integer(Tag), is_binary(Answer) orelse is_function(Answer, 0) ->
+            put(Tag, Answer),
             loop(R, Answers, Bytes);
+        {encoding, Tag} when is_integer(Tag) ->
+            loop(R, [{Tag, encoding} | Answers], Bytes + ?ANSWER_OVERHEAD);
         {Own, Calls} ->
             start_all(R, Calls, erlang:monotonic_time(microsecond) + ?ONE_BY_ONE_US),
             loop(R, Answers, Bytes);
@@ -74,6 +85,17 @@ loop(#runner{gateway = Gateway, tag = Own} = R, Answers, Bytes) ->
             loop(R, Answers, Bytes)
     after case Answers of [] -> infinity; _ -> 0 end ->
         flush(R, Answers)
+    end.
+
+%% A process that has ended may have left its answer, or a fun with which another process makes the answer.
+-spec answer_of(tag(), Left :: undefined | binary() | fun(() -> no_return()), Reason :: term()) -> binary() | encoding.
+answer_of(_, undefined, Reason) ->
+    encode(Reason);
+answer_of(_, Encoded, _) when is_binary(Encoded) ->
+    Encoded;
+answer_of(Tag, Encode, Reason) ->
+    try spawn_opt(Encode, [{monitor, [{tag, Tag}]}]) of _ -> encoding
+    catch error:system_limit -> encode(Reason)
     end.
 
 %% On an idle node quick calls run one by one. A long run queue would wake more schedulers, which costs more.
@@ -94,7 +116,7 @@ start(#runner{tag = Own} = R, Call) ->
     end.
 
 %% After a large answer the runner collects its garbage, because an idle process would keep it.
--spec add(#runner{}, [answer()], non_neg_integer(), tag(), binary()) -> ok.
+-spec add(#runner{}, [answer() | notice()], non_neg_integer(), tag(), binary()) -> ok.
 add(R, Answers, Bytes, Tag, Encoded) when byte_size(Encoded) =< ?SMALL_BYTES ->
     _ = Answers =:= [] andalso let_others_run(),
     loop(R, [{Tag, Encoded} | Answers], Bytes + byte_size(Encoded) + ?ANSWER_OVERHEAD);
@@ -123,7 +145,7 @@ yield() ->
     erlang:yield(),
     process_flag(priority, high).
 
--spec flush(#runner{}, [answer()]) -> ok.
+-spec flush(#runner{}, [answer() | notice()]) -> ok.
 flush(R, Answers) ->
     send(R, {R#runner.tag, lists:reverse(Answers)}),
     loop(R, [], 0).
@@ -140,12 +162,59 @@ send(#runner{gateway = Gateway}, Message) ->
 %% ---- the process of a call ----
 
 -spec call(pid(), call()) -> no_return().
-call(Runner, {Tag, Module, Function, Args, Label}) ->
+call(Runner, {Tag, {Json, _} = Encoding, Call}) ->
+    NoticeAt = erlang:monotonic_time(millisecond) + ?NOTICE_MS,
+    Report = execute(Call),
+    #{size := HeapLimit} = process_flag(max_heap_size, 0),
+    process_flag(trap_exit, true),
+    exit(case erlang:module_loaded(Json) andalso Json:has_structs(result(Report)) of
+        false -> exit_reason(Runner, Tag, Report);
+        true when HeapLimit > 0 -> encode_elsewhere(Runner, Tag, Report, Encoding);
+        true -> encode_here(Runner, Tag, Report, Encoding, NoticeAt)
+    end);
+call(Runner, Call) ->
+    exit(exit_reason(Runner, element(1, Call), execute(Call))).
+
+-spec execute(plain_call()) -> Report :: term().
+execute({Tag, Module, Function, Args, Label}) ->
     seq_trace:set_token(label, Label),
-    call(Runner, {Tag, Module, Function, Args});
-call(Runner, {Tag, Module, Function, Args}) ->
+    execute({Tag, Module, Function, Args});
+execute({Tag, Module, Function, Args}) ->
     try erpc:execute_call(Tag, Module, Function, Args)
-    catch exit:Report -> exit(exit_reason(Runner, Tag, Report))
+    catch exit:Report -> Report
+    end.
+
+%% Returns the result of a success (E-200), or else a tuple, in which no struct is looked for.
+-spec result(Report :: term()) -> term().
+result({_, Class, {ok, Result}}) when Class =:= return; Class =:= throw -> Result;
+result({_, Class, Result}) when Class =:= return; Class =:= throw -> Result;
+result(Report) -> {failed, Report}.
+
+%% The function's process saves a copy of the result. It must look new to encoders, which might else read the function's
+%% locale, and nobody may wait for its end, as the owner of a lock does.
+-spec encode_here(pid(), tag(), Report :: term(), encoding(), NoticeAtMs :: integer()) -> ExitReason :: term().
+encode_here(Runner, Tag, Report, Encoding, NoticeAt) ->
+    case process_info(self(), [links, monitored_by, registered_name]) of
+        [{_, []}, {_, [Runner]}, {_, []}] ->
+            _ = [put(Key, Callers) || {'$callers' = Key, Callers} <- erase()],
+            Notice = erlang:send_after(NoticeAt, Runner, {encoding, Tag}, [{abs, true}]),
+            Reason = exit_reason(Runner, Tag, encode_structs(Tag, Report, Encoding)),
+            erlang:cancel_timer(Notice, [{async, true}, {info, false}]),
+            Reason;
+        _ ->
+            encode_elsewhere(Runner, Tag, Report, Encoding)
+    end.
+
+-spec encode_elsewhere(pid(), tag(), Report :: term(), encoding()) -> ExitReason :: term().
+encode_elsewhere(Runner, Tag, Report, Encoding) ->
+    Runner ! {answer, Tag, fun() -> exit(exit_reason(Runner, Tag, encode_structs(Tag, Report, Encoding))) end},
+    Report.
+
+-spec encode_structs(tag(), Report :: term(), encoding()) -> Report :: term().
+encode_structs(Tag, Report, {Json, GrowthLimit}) ->
+    case Json:encode_result(result(Report), GrowthLimit) of
+        {ok, Encoded} -> {Tag, return, {'$encoded', Encoded}};
+        unchanged -> Report
     end.
 
 %% The call encodes its own answer, which spreads that work over the schedulers and keeps an answer that the gateway

@@ -50,6 +50,10 @@ struct node_state {
     bool is_booting; /* in its first minute, and not known to be beyond its boot script (E-175) */
 };
 
+/* The value with which a call that has asked for the encoding returns early: see call_ops.await_encoding. It is an atom
+ * in a long form, which no node writes for so short a name. */
+#define CALL_ENCODING_PENDING "v\0\10encoding"
+
 struct node_module;
 
 struct call_ops {
@@ -92,6 +96,12 @@ struct call_ops {
     enum node_rank (*node_rank)(void *ctx, struct slice node);
     /* A node's state, for which it is not dialled. NULL: a node that is up has always been there. */
     struct node_state (*node_state)(void *ctx, struct slice node);
+    /* Asks the node of the open call to encode the structs of a success, where its way allows that (E-236). The value is
+     * then {'$encoded', Result}, and larger than the plain one only up to growth_limit bytes. NULL: no node does. */
+    void (*ask_encoding)(void *ctx, size_t growth_limit);
+    /* Inside a done callback with CALL_ENCODING_PENDING: lets that call go on until its real value comes, with the same
+     * owner and tag. Returns as commit() does. */
+    handle_t (*await_encoding)(void *ctx, uint64_t timeout_us, call_done_fn *done);
 };
 
 /* Whether the node is a first choice for work: connected, started and not stopping. */

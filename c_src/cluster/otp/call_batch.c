@@ -9,7 +9,7 @@
  */
 #include "remote_call_internal.h"
 
-extern const struct node_module beamgate_runner;
+extern const struct node_module beamgate_runner, beamgate_json;
 
 enum {
     SMALL_BYTES = 4096, /* size above which arguments go by erpc, since the runner copies what it passes on */
@@ -193,6 +193,22 @@ static bool await_turn_end(struct callee *callee)
     return timer_armed(t) || timer_arm_in(callee->code.calls->timers, t, 0) == BG_OK;
 }
 
+/* Appends a call() of beamgate_runner.erl. */
+static void put_call(struct buf *out, const struct call *call, struct slice elements, struct slice label)
+{
+    size_t growth_limit = call->calls->open_growth_limit;
+    if (growth_limit) {
+        term_put_tuple(out, 3);
+        term_put_int(out, call_tag(call->self));
+        term_put_tagged(out, beamgate_json.name, 2);
+        term_put_uint(out, growth_limit);
+    }
+    term_put_tuple(out, label.len ? 5 : 4);
+    term_put_raw(out, elements);
+    if (label.len)
+        term_put_binary(out, label);
+}
+
 bool call_batch_take(struct call *call, struct dist_link *l, struct slice elements, struct slice label)
 {
     struct callee *callee = call->callee;
@@ -206,10 +222,7 @@ bool call_batch_take(struct call *call, struct dist_link *l, struct slice elemen
         !await_turn_end(callee))
         return false;
     size_t before = batch->calls.len;
-    term_put_tuple(&batch->calls, label.len ? 5 : 4);
-    term_put_raw(&batch->calls, elements);
-    if (label.len)
-        term_put_binary(&batch->calls, label);
+    put_call(&batch->calls, call, elements, label);
     if (!buf_ok(&batch->calls)) {
         buf_truncate(&batch->calls, before);
         return false;
@@ -217,6 +230,7 @@ bool call_batch_take(struct call *call, struct dist_link *l, struct slice elemen
     dist_link_abort(l);
     call->spawned = false;
     call->batched = true;
+    call->may_encode = call->calls->open_growth_limit > 0;
     callee->code.runs[NODE_CALL_RUNNER] = true;
     metric_inc(callee->code.calls->metrics, METRIC_CALLS_BATCHED);
     batch->count++;

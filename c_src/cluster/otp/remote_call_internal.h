@@ -51,6 +51,7 @@ struct call {
     bool sends_result : 1; /* its worker answers with a message, as rex does, unless the function fails */
     bool uncounted : 1;    /* a question of call_status.c, or a runner: metrics and counts of calls leave it out */
     bool batched : 1;      /* given to the runner */
+    bool may_encode : 1;   /* its runner may yet say that the result is being encoded */
     bool is_runner : 1;    /* the runner's process, whose messages are lists of answers */
     bool is_drain : 1;     /* the entry at beamgate_drain.erl, whose messages are the node's questions */
     bool is_stream : 1;    /* the call of a stream's function, which may run as long as the stream */
@@ -161,6 +162,7 @@ struct remote_calls {
     struct node_watcher watcher; /* all zero: no node is asked for its status */
     uint32_t closed;             /* nodes that have reached DRAIN_CLOSE, and get no new request */
     handle_t following_up;       /* the link of the awaited call whose callback runs, or HANDLE_NONE */
+    handle_t encoding;           /* the call whose callback runs with CALL_ENCODING_PENDING, or HANDLE_NONE */
     uint32_t uncounted;          /* such calls in flight */
     bool spawn_wanted; /* somebody has asked for a SPAWN_REQUEST: ask each new link for its user process at once */
 
@@ -181,6 +183,7 @@ struct remote_calls {
     uint32_t open_nargs;
     size_t open_elements;    /* where Tag, M, F and Args begin in open_buf; 0: not for a batch */
     struct slice open_label; /* of a call for a batch */
+    size_t open_growth_limit; /* of call_ops.ask_encoding; 0: the call has not asked */
 };
 
 /* ---- call_drain.c ---- */

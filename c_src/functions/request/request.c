@@ -28,6 +28,7 @@
 #include "request_choice.h"
 #include "request_code.h"
 #include "request_early.h"
+#include "request_encoding.h"
 #include "request_function.h"
 #include "request_hook.h"
 #include "request_interrupt.h"
@@ -394,7 +395,8 @@ static void put_request_info(struct request *r, const struct asked *a)
     const struct gateway *gw = r->gw;
     struct buf *out = &r->args;
     uint32_t about_caller = caller_key_count(&gw->o);
-    term_put_map(out, 3 + about_caller + (request_has_stream(r)) + (r->span != 0));
+    bool has_encoder = encoding_suits_stream(r);
+    term_put_map(out, 3 + about_caller + (request_has_stream(r)) + has_encoder + (r->span != 0));
     if (about_caller)
         caller_put_pairs(out, &gw->o, a->who);
     put_asked(out, a, "request_id", a->f.request_id, &gw->o.json);
@@ -406,6 +408,8 @@ static void put_request_info(struct request *r, const struct asked *a)
     }
     if (!request_has_stream(r))
         return;
+    if (has_encoder)
+        encoding_put_stream_pair(r, out);
     term_put_atom(out, "stream_pid"); /* It must be the last of all arguments: see stream_calling(). */
     gw->o.stream.put_pid(gw->o.stream.ctx, r->stream.process, out);
 }

@@ -10,6 +10,7 @@
 #include "request_answer.h"
 
 #include "request_after.h"
+#include "request_encoding.h"
 #include "request_fate.h"
 #include "request_held.h"
 #include "request_large.h"
@@ -200,10 +201,14 @@ static bool send_last(struct request *r, const struct response *resp)
         r->go_on = send_held;
         return false;
     }
+    if (rc == BG_EMORE && !r->structs.overrides_wanted)
+        encoding_note_structs(r);
     if (rc == BG_EMORE && structs_ask(r, send_held, &e))
         return false;
     if (rc != BG_OK && !resp->error.ptr) {
         log_failed(r, &(struct failure){.kind = FAILURE_INTERNAL, .what = "result cannot be sent", .words = e.text});
+        if (rc == BG_EINVAL || rc == BG_EMORE)
+            exception_report_unencodable(r, e.text);
         failed = (struct response){.error = slice_str(failure_rows[FAILURE_INTERNAL].text)};
         resp = &failed;
         (void)request_push(r, resp, NULL);

@@ -16,6 +16,7 @@
 #include "request_balance.h"
 #include "request_choice.h"
 #include "request_client_queue.h"
+#include "request_encoding.h"
 #include "request_error.h"
 #include "request_fate.h"
 #include "request_held.h"
@@ -178,7 +179,8 @@ static void returned(struct request *r, struct slice value)
     struct slice second;
     struct term_reader t = term_reader(value);
     struct failure f = {.kind = FAILURE_INTERNAL, .what = "function returned an exit", .reason = value};
-    if (tuple_element(value, SLICE_LIT("ok"), &arity, &second) && arity == 2) {
+    if (encoding_take_result(r, value, &second) ||
+        (tuple_element(value, SLICE_LIT("ok"), &arity, &second) && arity == 2)) {
         finish_result(r, second);
     } else if (term_peek(&t) != TERM_TUPLE) {
         finish_result(r, value);
@@ -431,6 +433,7 @@ static enum sending call_node(struct request *r, struct slice node, bool *coming
         return SENDING_LACKS_PLACE;
     }
     buf_add_slice(out, buf_slice(&r->args));
+    encoding_ask(r);
     uint32_t timeout_ms = fc->timeout_ms ? fc->timeout_ms : TIMEOUT_INFINITY_MS;
     if (!wait_for_answer(r, call->commit(call->ctx, (uint64_t)timeout_ms * 1000, on_call_done, r->gw, r->self)))
         return SENDING_PASSED_OVER;

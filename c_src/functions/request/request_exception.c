@@ -100,3 +100,13 @@ void exception_report(const struct request *r, struct slice reason)
     buf_fini(&args);
     buf_fini(&id);
 }
+
+void exception_report_unencodable(const struct request *r, const char *why)
+{
+    struct buf reason = {0};
+    term_put_tagged(&reason, "$unencodable", 2);
+    term_put_binary(&reason, slice_make(why, utf8_valid_prefix(why, strlen(why))));
+    if (buf_ok(&reason) && r->tries.was_sent)
+        exception_report(r, buf_slice(&reason));
+    buf_fini(&reason);
+}

@@ -17,6 +17,7 @@
  *   held, share, queue                what is kept, places, and the wait for one
  *   large                             results that are converted on another thread
  *   after, structs, hook, raised, limit, native, choice, ordering, keyed, nodes, spec, link    questions and checks
+ *   encoding                          whether a node encodes structs before it sends them
  *   node_queue, client_queue          the order of the calls that wait for a node
  * Any of them may report (request_report.h). What waited goes back up only through a callback, mostly request.go_on.
  */
@@ -402,6 +403,7 @@ struct request {
     bool override;         /* E-002, the channel's rule */
     bool null_is_absent;   /* E-2302, the channel's rule */
     bool wants_outcome;    /* E-3200, the client's wish */
+    bool asks_encoding;    /* E-236, whether its last call has asked the node to encode structs */
     bool is_latest;        /* whether the client has named no version */
 
     /* Where it goes. */

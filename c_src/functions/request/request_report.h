@@ -40,6 +40,8 @@ bool exception_put(struct buf *out, struct slice reason);
 /* Has the node of the call report the reason with which it has exited, if the options ask for that and the rate allows
  * it. */
 void exception_report(const struct request *r, struct slice reason);
+/* The same for a result that cannot become JSON. why has no values of the application. */
+void exception_report_unencodable(const struct request *r, const char *why);
 
 /* request_trace.c is called only when there is somebody to tell. */
 /* Returns a bit for each trace that wants it: of the traces of functions once it has its config, else of the others. */

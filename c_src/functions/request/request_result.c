@@ -1,9 +1,14 @@
-/* request_result.c: result_encoder, which makes of what a function returned what clients may see (E-0441). */
+/*
+ * request_result.c: what a result waits for after its function has returned: the result_encoder, which makes of it what
+ * clients may see (E-0441), or the encoding of its structs on its node (E-2362).
+ */
 #include "request_result.h"
 
 #include "request_answer.h"
 #include "request_code.h"
+#include "request_encoding.h"
 #include "request_nodes.h"
+#include "request_report.h"
 #include "request_state.h"
 #include "request_wait.h"
 
@@ -44,12 +49,47 @@ static bool encode_result(struct request *r, struct slice value)
         r, call->commit(call->ctx, (uint64_t)r->fc->hook_timeout_ms * 1000, on_encoder_done, r->gw, r->self));
 }
 
+static void finish_unencoded(struct request *r, const char *why)
+{
+    exception_report_unencodable(r, why);
+    finish_failure(r, &(struct failure){.kind = FAILURE_INTERNAL, .what = "result cannot be sent", .words = why});
+}
+
+/* The function has succeeded, so no outcome here counts against it or its node. */
+static void on_structs_encoded(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct request *r = wait_answered(owner, tag);
+    struct slice inner;
+    if (!r)
+        return;
+    if (outcome == CALL_RETURN) {
+        bool is_wrapped = encoding_take_result(r, value, &inner) || term_as_pair(value, "ok", &inner);
+        finish_response(r, &(struct response){.result_term = is_wrapped ? inner : value});
+    } else if (outcome == CALL_TIMEOUT) {
+        finish_unencoded(r, "its structs were not encoded within hook_timeout");
+    } else if (outcome == CALL_UNREAD) {
+        finish_unencoded(r, "it is larger than node.max_packet_bytes, or nested too deep");
+    } else {
+        finish_unencoded(r, "the encoding of its structs was cut off");
+    }
+}
+
+static void await_structs(struct request *r)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    uint64_t timeout_us = (uint64_t)r->fc->hook_timeout_ms * 1000;
+    if (!wait_for_answer(r, call->await_encoding(call->ctx, timeout_us, on_structs_encoded)))
+        finish_unencoded(r, "the gateway cannot wait for the encoding of its structs");
+}
+
 void finish_value(struct request *r, struct slice value)
 {
     static const struct failure unasked = {
         .kind = FAILURE_ENCODER, .what = "result_encoder cannot be run", .words = "its node cannot be asked"};
     request_enter(r, REQUEST_ANSWERING);
-    if (!r->fc->result_encoder.present || !answer_is_heard(r))
+    if (encoding_is_pending(r, value) && answer_is_heard(r))
+        await_structs(r);
+    else if (!r->fc->result_encoder.present || !answer_is_heard(r))
         finish_response(r, &(struct response){.result_term = value});
     else if (!encode_result(r, value))
         finish_detailed(r, &unasked, SLICE_LIT("w\10nodedown"), DETAIL_ENCODER);

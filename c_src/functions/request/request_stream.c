@@ -12,6 +12,7 @@
 #include "cluster/discovery/node_exports.h"
 #include "request_answer.h"
 #include "request_backlog.h"
+#include "request_encoding.h"
 #include "request_error.h"
 #include "request_held.h"
 #include "request_interrupt.h"
@@ -45,6 +46,8 @@ static enum delivery not_written(struct request *r, int rc, const char *what, st
         structs_look_ahead(r, value_of);
     if (rc == BG_EMORE && structs_ask(r, pass_held, e))
         return DELIVERY_WAITS;
+    if (rc == BG_EINVAL || rc == BG_EMORE)
+        exception_report_unencodable(r, e->text);
     finish_failure(r, &(struct failure){.kind = FAILURE_INTERNAL, .what = what, .words = e->text});
     return DELIVERY_ENDED;
 }
@@ -251,6 +254,14 @@ bool stream_calling(struct request *r)
     return true;
 }
 
+/* E-2364. An expired token or a drain has set the timer for another reason, and gives no more time. */
+static void extend_timeout(struct request *r, uint64_t us)
+{
+    struct timer *t = &r->stream.timeout;
+    if (timer_armed(t) && !r->waiting->token_expired && !r->waiting->is_moving)
+        (void)timer_arm(r->gw->o.timers, t, t->deadline_us + us);
+}
+
 /* E-154: what comes before the initial call has returned, while an earlier piece waits for its JSON, or faster than the
  * client reads, has its turn later. */
 void gateway_stream_message(struct gateway *gw, uint64_t tag, struct slice msg)
@@ -259,6 +270,11 @@ void gateway_stream_message(struct gateway *gw, uint64_t tag, struct slice msg)
     struct request *r = request_find(gw, tag);
     if (!r || !request_has_stream(r) || r->stream.has_timed_out || backlog_has_end(r))
         return;
+    uint64_t encoding_us;
+    if (encoding_read_time(msg, &encoding_us)) {
+        extend_timeout(r, encoding_us);
+        return;
+    }
     if (backlog_is_clear(r)) {
         pass_message(r, msg);
         return;

@@ -215,6 +215,12 @@ static void ops_push_packed(void *ctx, handle_t channel, void *frames)
     ex->clients.push_packed(ex->clients.ctx, channel, frames);
 }
 
+static bool ops_wants_terms(void *ctx, handle_t channel)
+{
+    const struct run *r = run_of(ctx, channel);
+    return r && !r->ops->takes_json;
+}
+
 struct client_ops executor_client_ops(struct executor *ex)
 {
     return (struct client_ops){.ctx = ex,
@@ -224,6 +230,7 @@ struct client_ops executor_client_ops(struct executor *ex)
                                .push_form = ops_push_form,
                                .push_packed = ops_push_packed,
                                .take = ops_take,
+                               .wants_terms = ops_wants_terms,
                                .is_behind = ops_is_behind,
                                .is_full = ops_is_full,
                                .liveness = ops_liveness,

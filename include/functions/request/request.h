@@ -117,6 +117,8 @@ struct client_ops {
     bool (*push_form)(void *ctx, handle_t channel, struct push_form *form);
     /* Sends what pack has made, and owns it from then on. */
     void (*push_packed)(void *ctx, handle_t channel, void *frames);
+    /* Whether the channel needs results as terms, with their structs. NULL: none does. */
+    bool (*wants_terms)(void *ctx, handle_t channel);
 };
 
 /* A job for another thread. */
@@ -206,6 +208,7 @@ struct gateway_options {
     struct json_limits json;
     struct client_limits *limits;              /* quotas and dry runs; NULL: none */
     unsigned request_info;              /* E-1321: request_info has these keys too, as bits of enum info_key */
+    size_t max_packet_bytes; /* node.max_packet_bytes; 0: no node is asked to encode a result at once (E-236) */
     bool calls_run_on; /* whether a function goes on after its call is cancelled; false: it is killed */
 };
 

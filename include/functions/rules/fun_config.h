@@ -106,6 +106,7 @@ struct fun_config {
     struct log_limit report_limit; /* of reports of its exceptions */
     struct log_limit dry_run_log_limit; /* of lines about calls that its @spec would refuse */
     uint16_t timed_at;          /* its place in function_times.c; 0: none yet */
+    uint8_t encoding_calls_left; /* calls that will still ask their node to encode structs (E-236) */
     uint32_t checked_epoch;     /* the epoch of the offers in which its nodes were found to offer it */
     int32_t credit_us;          /* the time by which its recent calls were quick (E-1631); negative: slow */
     handle_t load;              /* its function's record in request_function.c; HANDLE_NONE: none yet */

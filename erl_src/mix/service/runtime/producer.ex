@@ -11,14 +11,14 @@ defmodule Beamgate.Service.Runtime.Producer do
 
   @doc "Calls `function`. Returns its error, raises its exception, or returns once its items are about to be sent."
   @spec start(%{:stream_pid => pid(), optional(atom()) => term()}, (() -> term())) :: tuple()
-  def start(%{stream_pid: client}, function) do
+  def start(%{stream_pid: _} = info, function) do
     call = self()
     callers = [call | Process.get(:"$callers", [])]
 
     {producer, monitor} =
       spawn_monitor(fn ->
         Process.put(:"$callers", callers)
-        produce(function, call, client)
+        produce(function, call, info)
       end)
 
     receive do
@@ -39,21 +39,21 @@ defmodule Beamgate.Service.Runtime.Producer do
   defp answer({:raised, :throw, value, stack}), do: :erlang.raise(:error, {:nocatch, value}, stack)
   defp answer({:raised, kind, reason, stack}), do: :erlang.raise(kind, reason, stack)
 
-  @spec produce((() -> term()), pid(), pid()) :: term()
-  defp produce(function, call, client) do
+  @spec produce((() -> term()), pid(), map()) :: term()
+  defp produce(function, call, info) do
     function.()
   catch
     kind, reason -> send(call, {self(), {:raised, kind, reason, __STACKTRACE__}})
   else
-    {:ok, items} -> send_items(items, call, client)
+    {:ok, items} -> send_items(items, call, info)
     error when is_tuple(error) -> send(call, {self(), {:returned, error}})
-    items -> send_items(items, call, client)
+    items -> send_items(items, call, info)
   end
 
-  @spec send_items(Enumerable.t(), pid(), pid()) :: term()
-  defp send_items(items, call, client) do
+  @spec send_items(Enumerable.t(), pid(), map()) :: term()
+  defp send_items(items, call, info) do
     producer = self()
-    relay = spawn(fn -> begin_relay(producer, client) end)
+    relay = spawn(fn -> begin_relay(producer, info.stream_pid, info[:item_encoder]) end)
     receive do: ({^relay, :cont} -> send(call, {producer, :streams}))
 
     Enumerable.reduce(items, {:cont, nil}, fn item, _ ->
@@ -66,21 +66,22 @@ defmodule Beamgate.Service.Runtime.Producer do
     exit(:shutdown)
   end
 
-  @spec begin_relay(pid(), pid()) :: term()
-  defp begin_relay(producer, client) do
+  @spec begin_relay(pid(), pid(), encoder()) :: term()
+  defp begin_relay(producer, client, encoder) do
     Process.monitor(producer)
     Process.monitor(client)
     send(producer, {self(), :cont})
-    relay(producer, client)
+    relay(producer, client, encoder)
   end
 
-  @spec relay(pid(), pid()) :: term()
-  defp relay(producer, client) do
+  @spec relay(pid(), pid(), encoder()) :: term()
+  defp relay(producer, client, encoder) do
     receive do
-      {:result, _} = chunk ->
-        send(client, chunk)
+      {:result, item} ->
+        {item, encoder} = encode(item, client, encoder)
+        send(client, {:result, item})
         send(producer, {self(), :cont})
-        relay(producer, client)
+        relay(producer, client, encoder)
 
       :complete ->
         send(client, :complete)
@@ -94,6 +95,17 @@ defmodule Beamgate.Service.Runtime.Producer do
       {:DOWN, _, _, ^client, _} ->
         halt(producer)
     end
+  end
+
+  # Only a gateway that can read encoded items names an encoder (E-2364). It loads that module when it first gets a struct.
+  @typep encoder :: {module(), state :: term()} | nil
+
+  @spec encode(term(), pid(), encoder()) :: {term(), encoder()}
+  defp encode(item, _, nil), do: {item, nil}
+
+  defp encode(item, client, {module, state}) do
+    {item, state} = if :erlang.module_loaded(module), do: module.stream_item(item, client, state), else: {item, state}
+    {item, {module, state}}
   end
 
   @spec halt(pid()) :: term()

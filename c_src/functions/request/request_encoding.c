@@ -1,0 +1,91 @@
+/*
+ * request_encoding.c: decides for which calls a node encodes the structs at once. beamgate_json_result.erl does the
+ * work. A node may leave any struct as it is, and request_structs.c then sends that back to be encoded.
+ */
+#include "request_encoding.h"
+
+#include "base/node_code.h"
+#include "base/text.h"
+
+extern const struct node_module beamgate_json;
+
+enum {
+    CALLS_AFTER_STRUCTS = 255, /* calls that ask for the encoding after a function's last result with structs */
+    PACKET_OVERHEAD = 1024,
+    KEPT_FRACTION = 64
+};
+
+void encoding_note_structs(const struct request *r)
+{
+    r->fc->encoding_calls_left = CALLS_AFTER_STRUCTS;
+}
+
+static bool can_take_json(const struct request *r)
+{
+    const struct gateway_options *o = &r->gw->o;
+    bool wants_terms = o->client.wants_terms && o->client.wants_terms(o->client.ctx, r->channel);
+    return o->max_packet_bytes > PACKET_OVERHEAD && !wants_terms;
+}
+
+static bool suits_call(const struct request *r)
+{
+    bool shows_term = r->fc->after_execute.present || r->fc->result_encoder.present;
+    bool may_be_repeated = r->fc->retry_mode != RETRY_NONE || is_on(r->gw->o.set.fallback_on_exit);
+    return !shows_term && !may_be_repeated && !request_has_stream(r) && answer_is_heard(r) && can_take_json(r);
+}
+
+/* JSON may be longer than its struct. It must still fit a packet, and the share of a client that reads slowly. */
+static size_t growth_limit(const struct gateway_options *o)
+{
+    size_t packet = o->max_packet_bytes - PACKET_OVERHEAD, kept = o->set.max_kept_bytes / KEPT_FRACTION;
+    return packet < kept ? packet : kept;
+}
+
+void encoding_ask(struct request *r)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    r->asks_encoding = r->fc->encoding_calls_left > 0 && call->ask_encoding && suits_call(r);
+    if (r->asks_encoding)
+        call->ask_encoding(call->ctx, growth_limit(&r->gw->o));
+}
+
+bool encoding_take_result(const struct request *r, struct slice value, struct slice *result)
+{
+    struct term_reader t = term_reader(value);
+    if (!r->asks_encoding)
+        return false;
+    bool is_encoded = term_read_tagged_of(&t, "$encoded", 2) && term_read_last(&t, result) == BG_OK;
+    if (is_encoded)
+        encoding_note_structs(r);
+    else if (r->fc->encoding_calls_left > 0)
+        r->fc->encoding_calls_left--;
+    return is_encoded;
+}
+
+bool encoding_is_pending(const struct request *r, struct slice value)
+{
+    return r->asks_encoding && slice_eq(value, SLICE_LIT(CALL_ENCODING_PENDING));
+}
+
+bool encoding_suits_stream(const struct request *r)
+{
+    return request_has_stream(r) && slice_begins(r->fc->mfa.function, SLICE_LIT("exposed_")) && can_take_json(r);
+}
+
+void encoding_put_stream_pair(const struct request *r, struct buf *out)
+{
+    term_put_atom(out, "item_encoder");
+    term_put_tuple(out, 2);
+    term_put_atom(out, beamgate_json.name);
+    term_put_uint(out, r->fc->hook_timeout_ms);
+}
+
+bool encoding_read_time(struct slice msg, uint64_t *us)
+{
+    struct term_reader t = term_reader(msg);
+    int64_t spent;
+    if (!term_read_tagged_of(&t, "$encoding_us", 2) || term_read_int(&t, &spent) != BG_OK)
+        return false;
+    *us = spent > 0 && spent <= UINT32_MAX ? (uint64_t)spent : 0;
+    return true;
+}

@@ -1,0 +1,58 @@
+%% Encodes the items of an exposed stream (E-2364), each in a process of its own, since an encoder may hang. The time
+%% for that is not the producer's, so it is reported to the gateway, which moves the stream's timeout.
+-module(beamgate_json_stream).
+
+-export([item/3]).
+-export_type([state/0]).
+
+-define(REPORT_MS, 10).
+%% After so many items in a row that went as they were, only one in so many is looked at.
+-define(PLAIN_RUN, 32).
+
+-record(stream, {timeout_ms :: pos_integer(), plain = 0 :: non_neg_integer(), unreported_us = 0 :: integer()}).
+
+%% The gateway gives the first state, which is the hook_timeout.
+-type state() :: pos_integer() | #stream{}.
+
+%% Returns what to send to Client in place of the item, and the state for the next item.
+-spec item(term(), Client :: pid(), state()) -> {term(), state()}.
+item(Item, Client, TimeoutMs) when is_integer(TimeoutMs) ->
+    item(Item, Client, #stream{timeout_ms = TimeoutMs});
+item(Item, Client, #stream{plain = Plain} = Stream) ->
+    IsLookedAt = Plain < ?PLAIN_RUN orelse Plain rem ?PLAIN_RUN =:= 0,
+    case IsLookedAt andalso beamgate_json_result:has_structs(Item) andalso encode(Item, Client, Stream) of
+        {{ok, Encoded}, Next} -> {Encoded, Next#stream{plain = 0}};
+        {unchanged, Next} -> {Item, Next#stream{plain = Plain + 1}};
+        false -> {Item, Stream#stream{plain = Plain + 1}}
+    end.
+
+%% No item may grow, since any number of them can wait in the gateway's backlog.
+-spec encode(term(), pid(), #stream{}) -> {{ok, term()} | unchanged, #stream{}}.
+encode(Item, Client, Stream) ->
+    Now = erlang:monotonic_time(microsecond),
+    Encoder = spawn_monitor(fun() -> exit({encoded, beamgate_json_result:encode(Item, 0)}) end),
+    await(Encoder, Client, Now, Now + Stream#stream.timeout_ms * 1000, Stream).
+
+-spec await({pid(), reference()}, pid(), SinceUs :: integer(), DeadlineUs :: integer(), #stream{}) ->
+          {{ok, term()} | unchanged, #stream{}}.
+await({Pid, Monitor}, _, Since, Deadline, Stream) when Since >= Deadline ->
+    demonitor(Monitor, [flush]),
+    exit(Pid, kill),
+    {{ok, beamgate_json_result:failure("its structs were not encoded within hook_timeout")}, Stream};
+await({_, Monitor} = Encoder, Client, Since, Deadline, Stream) ->
+    Outcome = receive
+        {'DOWN', Monitor, _, _, {encoded, Encoded}} -> Encoded;
+        {'DOWN', Monitor, _, _, _} -> {ok, beamgate_json_result:failure("the encoding of its structs was cut off")}
+    after ?REPORT_MS -> running
+    end,
+    Now = erlang:monotonic_time(microsecond),
+    Next = Stream#stream{unreported_us = report(Client, Stream#stream.unreported_us + Now - Since)},
+    case Outcome of
+        running -> await(Encoder, Client, Now, Deadline, Next);
+        _ -> {Outcome, Next}
+    end.
+
+%% Returns the time that is left to report.
+-spec report(pid(), Us :: integer()) -> integer().
+report(_, Us) when Us < ?REPORT_MS * 1000 -> Us;
+report(Client, Us) -> Client ! {'$encoding_us', Us}, 0.
