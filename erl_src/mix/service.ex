@@ -25,6 +25,8 @@ defmodule Beamgate.Service do
     * `:allow` - who may call: `:anyone`, `:any_authenticated`, `{:role, roles}`, `{:arg, name}` for the user whose id
       is in that argument, or `{:callback, {module, function, args}}`. Required. The callback's `request.args` has the
       values that the function gets, with defaults and atoms. A call with a wrong argument is refused before that.
+    * `:fields` - what clients get of each map or struct in the result, as in `[:id, :title, author: [:name]]`. It
+      replaces the record's encoder, and does not apply to errors.
     * `:request_type` - the name that clients use, in place of the function's.
     * `:max_bytes` - the size of string arguments, as in `[body: 100_000]`, in place of `requests.string_max_bytes`.
 
@@ -37,10 +39,11 @@ defmodule Beamgate.Service do
   ## Callers and streams
 
   An argument of the type `t:caller/0` gets the caller, and does not exist for clients. A function that returns
-  `Enumerable.t(item)` or `{:ok, Enumerable.t(item)}` is a stream.
+  `Enumerable.t(item)` or `{:ok, Enumerable.t(item)}` is a stream. A `:result_encoder` in its own `@expose` gets each
+  item. The module's does not, so a stream of such a module must state one, or `nil`.
   """
 
-  alias Beamgate.Service.{Definition, Generator, Options}
+  alias Beamgate.Service.{Definition, Generator, Notes, Options}
   alias Beamgate.Service.Runtime.Supporter
 
   @typedoc """
@@ -91,10 +94,10 @@ defmodule Beamgate.Service do
     check_included!(description, env)
     Definition.check_aliases!(description, beam)
 
-    # What depends on an absent file is left to the next step.
+    # What depends on an absent file is left to the next step, when even this module's file may be unwritten.
     case Supporter.read_rules(env.module, description, beam) do
       {:error, %{kind: :unsupported} = problem} -> Options.fail!(problem, problem.text)
-      _ -> :ok
+      _ -> :persistent_term.put({__MODULE__, env.module}, beam)
     end
   end
 
@@ -103,7 +106,14 @@ defmodule Beamgate.Service do
   @doc false
   @spec __after_verify__(module()) :: :ok
   def __after_verify__(module) do
-    case Supporter.exposed_configs(module) do
+    description = module.__exposed__(:description)
+    # A module is also verified when only one that it uses has been compiled.
+    beam = :persistent_term.get({__MODULE__, module}, nil)
+    :persistent_term.erase({__MODULE__, module})
+    if beam, do: print_notes(module, description, beam)
+    problems = if beam, do: Supporter.selection_problems(module, description, beam), else: []
+
+    case List.first(problems) || Supporter.exposed_configs(module) do
       {:error, %{kind: :unsupported} = problem} ->
         place = [file: String.to_charlist(problem.file), line: problem.line]
         IO.warn("the service offers nothing: #{problem.text}", [{module, :get_config, 0, place}])
@@ -111,6 +121,14 @@ defmodule Beamgate.Service do
       _ ->
         :ok
     end
+  end
+
+  # A note is no warning: a loose @spec can make it wrong, and --warnings-as-errors would then stop a sound project.
+  @spec print_notes(module(), map(), binary()) :: :ok
+  defp print_notes(module, description, beam) do
+    Enum.each(Notes.all(module, beam, description.functions), fn {line, text} ->
+      IO.puts(:stderr, "note: #{text}\n  #{description.file}:#{line}: #{inspect(module)}\n")
+    end)
   end
 
   @spec check_included!(map(), Macro.Env.t()) :: :ok

@@ -107,22 +107,36 @@ described(#{told := {_, [_ | _] = Details}} = Failure) ->
     (maps:remove(told, Failure))#{payload => budgeted(fun() -> beamgate_docs_payload:schema(Details) end)};
 described(Failure) -> maps:remove(told, Failure).
 
-parts(Offered, {Module, Name, _} = Spec, Detail, MaxBytes) ->
-    Results = budgeted(fun() -> lists:flatmap(fun success/1, returned(Spec, Detail, true)) end),
+parts(Offered, Spec, Detail, MaxBytes) ->
+    {Results, Chunks} = sent(beamgate_docs_fields:declared(Offered), Offered, Spec, Detail),
     Errors = lists:map(fun described/1, failures(Spec, Detail)),
-    Chunks = budgeted(fun() -> chunks([Offered, {Module, Name}], Detail) end),
     Item = union([Schema || Chunks =/= [], Schema <- Results ++ Chunks]),
     maps:filter(fun(_, Part) ->
                     Part =/= #{} andalso Part =/= [] andalso iolist_size(beamgate_json_plain:encode(Part)) =< MaxBytes
                 end, #{result => union(Results), item => Item, chunk => union(Chunks), errors => lists:uniq(Errors)}).
 
+%% Returns the schemas of a function's results, and those of its chunks.
+sent(none, Offered, {Module, Name, _} = Spec, Detail) ->
+    Schema = fun({wrapped, Type, Scope}) -> schema(Type, Scope);
+                ({bare, Type, Scope}) -> beamgate_docs_schema:leaf(Type, Scope)
+             end,
+    {budgeted(fun() -> [Schema(Found) || Choice <- returned(Spec, Detail, true), Found <- success(Choice)] end),
+     budgeted(fun() -> chunks([Offered, {Module, Name}], Detail) end)};
+sent({Result, Item, Selection}, {Module, _}, _, Detail) ->
+    Successes = fun(Declared) -> lists:flatmap(fun success/1, choices(Declared, scope(Module, Detail), false)) end,
+    Schemas = fun(Declared) ->
+        [beamgate_docs_fields:schema(Type, Selection, Scope)
+         || {_, Type, Scope} <- budgeted(fun() -> Successes(Declared) end)]
+    end,
+    {Schemas(Result), Schemas(Item)}.
+
 %% The result is X of {:ok, X}, or a value that is no tuple. Every other tuple is a failure.
 success({{type, _, tuple, [Tag, Type]}, Scope}) ->
     MayBeOk = fun({{atom, _, Name}, _}) -> Name =:= ok; (_) -> true end,
-    [schema(Type, Scope) || lists:any(MayBeOk, choices(Tag, Scope, false))];
+    [{wrapped, Type, Scope} || lists:any(MayBeOk, choices(Tag, Scope, false))];
 success({{type, _, tuple, Elements}, _}) when is_list(Elements) -> [];
 success({{type, _, Name, []}, _}) when Name =:= no_return; Name =:= none -> [];
-success({Type, Scope}) -> [beamgate_docs_schema:leaf(Type, Scope)].
+success({Type, Scope}) -> [{bare, Type, Scope}].
 
 %% The first item of a stream is what its function returns. The type FUNCTION_item describes the others.
 chunks(_, plain) -> [];

@@ -4,7 +4,7 @@
 %% tried with each kind of value in each field.
 -module(beamgate_docs_struct).
 
--export([schema/3]).
+-export([schema/3, is_term/1, remote/1, ecto_field/2, ecto_type/1, or_nil/1]).
 -import(beamgate_docs_schema, [budgeted/1, choices/3, union/1, exports/3, sample/1]).
 
 -define(MARKER, <<"beamgate_field">>).
@@ -19,9 +19,11 @@ schema(Module, Fields, #{open := Open} = Scope) ->
         false -> union([probed(Module, Typed, Scope) || exports(Module, '__struct__', 0)])
     end.
 
+-spec is_term(beamgate_docs_schema:type()) -> boolean().
 is_term({type, _, term, _}) -> true;
 is_term(_) -> false.
 
+-spec remote(module()) -> beamgate_docs_schema:type().
 remote(Module) -> {remote_type, 0, [{atom, 0, Module}, {atom, 0, t}, []]}.
 
 probed(Module, Typed, Scope) ->
@@ -105,6 +107,7 @@ object(Full, TrialsUnder, Types, Scope) ->
     if is_map_key(?MARKER, Full) -> Object#{additionalProperties => true}; true -> Object end.
 
 %% An Ecto schema knows the types that its `t` leaves open.
+-spec ecto_field(module(), atom()) -> beamgate_docs_schema:type().
 ecto_field(Module, Key) ->
     try
         case exports(Module, '__schema__', 2) andalso ecto_answer(Module, Key, [association, embed, type]) of
@@ -125,8 +128,10 @@ ecto_answer(_, _, []) -> false;
 ecto_answer(Module, Key, [Question | Rest]) ->
     case Module:'__schema__'(Question, Key) of nil -> ecto_answer(Module, Key, Rest); Answer -> Answer end.
 
+-spec or_nil(beamgate_docs_schema:type()) -> beamgate_docs_schema:type().
 or_nil(Type) -> {type, 0, union, [Type, {atom, 0, nil}]}.
 
+-spec ecto_type(term()) -> beamgate_docs_schema:type().
 ecto_type(id) -> {type, 0, integer, []};
 ecto_type(Name) when Name =:= integer; Name =:= float; Name =:= boolean -> {type, 0, Name, []};
 ecto_type(map) -> {type, 0, map, any};

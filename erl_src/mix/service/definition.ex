@@ -5,7 +5,7 @@ defmodule Beamgate.Service.Definition do
   import Beamgate.Service.Options, only: [fail!: 2]
 
   alias Beamgate.Service.Options
-  alias Beamgate.Service.Runtime.Supporter
+  alias Beamgate.Service.Runtime.{Selection, Supporter}
 
   @typedoc "One `def` or the like. `marks` has the options of each `@expose` before it."
   @type clause :: %{
@@ -21,7 +21,8 @@ defmodule Beamgate.Service.Definition do
   @type argument :: %{name: String.t(), type: Macro.t(), default: :none | {:ok, Macro.t()}}
   @typedoc """
   `result` has the alternatives of the result, for a stream only those that are no stream. Only a function with a
-  permission callback has `constant_defaults`.
+  permission callback has `constant_defaults`. `fields` are those of the FunConfig, while `selection` is the option
+  of that name. The wrapper applies an `item_encoder`, so the FunConfig lacks it.
   """
   @type t :: %{
           function: {atom(), arity()},
@@ -29,6 +30,8 @@ defmodule Beamgate.Service.Definition do
           constant_defaults: %{String.t() => term()},
           result: [Macro.t()],
           item: :none | {:ok, Macro.t()},
+          item_encoder: tuple() | nil,
+          selection: Selection.t() | nil,
           fields: map(),
           line: integer()
         }
@@ -94,32 +97,49 @@ defmodule Beamgate.Service.Definition do
 
   @spec read!(clause(), [clause()], Options.service(), Macro.Env.t()) :: t()
   defp read!(%{function: {name, _}} = marked, clauses, service, env) do
-    own = Options.of_function!(only_mark!(marked, clauses), name, marked)
+    {selection, own} = marked |> only_mark!(clauses) |> Options.of_function!(name, marked) |> Map.pop!(:selection)
     {types, result} = spec!(marked, env)
     parameters = for {type, index} <- Enum.with_index(types), do: parameter!(type, index, clauses, env)
     {items, others} = result |> alternatives() |> Enum.split_with(&(item(&1, env) != :none))
     fields = service.fields |> Map.merge(if items == [], do: %{}, else: %{response_type: :stream}) |> Map.merge(own)
     arguments = Enum.reject(parameters, &(&1 == :caller))
     check_arguments!(arguments, fields, marked)
+    check_selection!(selection, fields, marked)
     defaults = if fields[:permission_callback], do: constant_defaults!(arguments, marked), else: %{}
 
     read = %{
       function: marked.function,
       parameters: parameters,
       constant_defaults: defaults,
+      item_encoder: nil,
+      selection: selection,
       fields: fields,
       line: marked.line
     }
 
     case {fields[:response_type], items} do
       {:stream, [stream]} ->
-        Map.merge(read, %{result: others, item: item(stream, env)})
+        read |> Map.merge(%{result: others, item: item(stream, env)}) |> with_item_encoder(own[:result_encoder])
 
       {:stream, _} ->
         fail!(marked, "the @spec of a stream returns one Enumerable.t(item), or {:ok, Enumerable.t(item)}")
 
       _ ->
         Map.merge(read, %{result: [result], item: :none})
+    end
+  end
+
+  # The module's encoder was written for whole results, and might let a single item through. It stays in the FunConfig,
+  # where the gateway finds that it is not applied (F-213).
+  @spec with_item_encoder(t(), tuple() | nil) :: t()
+  defp with_item_encoder(stream, nil), do: stream
+  defp with_item_encoder(stream, own), do: %{stream | item_encoder: own, fields: Map.delete(stream.fields, :result_encoder)}
+
+  @spec check_selection!(Selection.t() | nil, map(), clause()) :: nil
+  defp check_selection!(selection, fields, marked) do
+    if selection && fields[:result_encoder] do
+      remedy = "Remove one. result_encoder: nil in its @expose turns the module's off"
+      fail!(marked, "#{label(marked)} has both fields: and a result_encoder:. #{remedy}")
     end
   end
 

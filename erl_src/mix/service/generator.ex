@@ -8,19 +8,23 @@ defmodule Beamgate.Service.Generator do
 
   @runtime_files Path.wildcard(Path.join(__DIR__, "runtime/*.ex"))
   for file <- @runtime_files, do: @external_resource(file)
-  @runtime_sources Enum.map(@runtime_files, &File.read!/1)
+  @runtime_sources Enum.map(@runtime_files, &{Path.basename(&1, ".ex"), File.read!(&1)})
+  @for_selections ~w(selection selection_check scalar_text result_types)
 
   @doc "Defines the copies, and returns the module's own further code."
   @spec generate(Macro.Env.t(), Options.service(), [Definition.t()]) :: Macro.t()
   def generate(env, service, definitions) do
     home = Module.concat(env.module, Exposed)
-    Enum.each(@runtime_sources, &copy(&1, home, env))
+    selects = Enum.any?(definitions, & &1.selection)
+    for {name, source} <- @runtime_sources, needed?(name, definitions), do: copy(source, home, env)
     digest = digest(env.module, definitions)
 
     description = %{
       name: service.name,
       include: service.include,
       functions: Enum.map(definitions, &describe/1),
+      selection_check: if(selects, do: Module.concat(home, "SelectionCheck")),
+      scalar_text: if(selects, do: Module.concat(home, "ScalarText")),
       digest: digest,
       file: Path.relative_to_cwd(env.file),
       line: service.line
@@ -39,6 +43,15 @@ defmodule Beamgate.Service.Generator do
       unquote_splicing(Enum.map(definitions, &wrapper(&1, home, digest)))
     end
   end
+
+  # Each copy adds to the project's compile time.
+  @spec needed?(String.t(), [Definition.t()]) :: boolean()
+  defp needed?(name, definitions) when name in @for_selections, do: Enum.any?(definitions, & &1.selection)
+  defp needed?("items", definitions), do: Enum.any?(definitions, &changes_items?/1)
+  defp needed?(_, _), do: true
+
+  @spec changes_items?(Definition.t()) :: boolean()
+  defp changes_items?(definition), do: definition.item != :none and (definition.selection || definition.item_encoder) != nil
 
   # The digest is part of the code, so that a module's checksum changes with its types.
   @spec digest(module(), [Definition.t()]) :: non_neg_integer()
@@ -69,6 +82,8 @@ defmodule Beamgate.Service.Generator do
       function: definition.function,
       wrapper: wrapper_name(definition),
       types: types_name(definition),
+      result_types: result_types_name(definition),
+      selection: definition.selection,
       arguments: for(%{} = argument <- definition.parameters, do: {argument.name, default(argument.default)}),
       constant_defaults: definition.constant_defaults,
       request_info: request_info?(definition),
@@ -96,6 +111,9 @@ defmodule Beamgate.Service.Generator do
   @spec types_name(Definition.t()) :: atom()
   defp types_name(definition), do: :"#{wrapper_name(definition)}_arguments"
 
+  @spec result_types_name(Definition.t()) :: atom()
+  defp result_types_name(definition), do: :"#{wrapper_name(definition)}_returns"
+
   # The gateway reads the wrapper's spec, and the doc of its delegate. That spec has the types after the conversion, so
   # Dialyzer must not judge it.
   @spec wrapper(Definition.t(), module(), non_neg_integer()) :: Macro.t()
@@ -109,18 +127,19 @@ defmodule Beamgate.Service.Generator do
     call = quote(do: __MODULE__.unquote(function)(unquote_splicing(Enum.map(parameters, &value/1))))
 
     quote line: definition.line, generated: true do
-      unquote(item_type(definition.item, name))
+      unquote(item_type(if(changes_items?(definition), do: {:ok, quote(do: term())}, else: definition.item), name))
+      unquote(result_types(definition))
       @typedoc false
       @type unquote(types_name(definition))() :: {unquote_splicing(given_types)}
       @dialyzer {:nowarn_function, [{unquote(name), unquote(length(types))}]}
       @doc false
       @doc delegate_to: {__MODULE__, unquote(function), unquote(arity)}
-      @spec unquote(name)(unquote_splicing(types)) :: unquote(union(definition.result))
+      @spec unquote(name)(unquote_splicing(types)) :: unquote(wrapper_result(definition))
       def unquote(name)(unquote_splicing(given ++ info)) do
         rules = unquote(Module.concat(home, "Supporter")).rules(__MODULE__, unquote(digest), unquote(name))
 
         with {:ok, unquote(given)} <- unquote(Module.concat(home, "Cast")).arguments(rules, unquote(given)) do
-          unquote(run(call, definition.item, home))
+          unquote(run(shaped(call, definition, home), definition.item, home))
         end
       end
     end
@@ -137,6 +156,26 @@ defmodule Beamgate.Service.Generator do
     )
   end
 
+  # Applies `fields`, or a stream's own encoder, to what `call` returns.
+  @spec shaped(Macro.t(), Definition.t(), module()) :: Macro.t()
+  defp shaped(call, %{selection: nil, item_encoder: nil}, _), do: call
+
+  defp shaped(call, %{selection: nil, item_encoder: encoder}, home) do
+    items = Module.concat(home, "Items")
+    quote(do: unquote(items).map(unquote(call), &unquote(items).encode!(&1, unquote(Macro.escape(encoder)))))
+  end
+
+  defp shaped(call, %{selection: selection, item: :none, fields: fields}, home) do
+    # A before hook may add an after hook.
+    scalars = if fields[:after_execute] || fields[:before_execute], do: :structs, else: :text
+    quote(do: unquote(Module.concat(home, "Selection")).result(fn -> unquote(call) end, unquote(selection), unquote(scalars)))
+  end
+
+  defp shaped(call, %{selection: selection}, home) do
+    select = quote(do: &unquote(Module.concat(home, "Selection")).item!(&1, unquote(selection)))
+    quote(do: unquote(Module.concat(home, "Items")).map(unquote(call), unquote(select)))
+  end
+
   @spec run(Macro.t(), :none | {:ok, Macro.t()}, module()) :: Macro.t()
   defp run(call, :none, _), do: call
   defp run(call, _, home), do: quote(do: unquote(Module.concat(home, "Producer")).start(info, fn -> unquote(call) end))
@@ -150,6 +189,27 @@ defmodule Beamgate.Service.Generator do
       @type unquote(:"#{name}_item")() :: unquote(item)
     end
   end
+
+  # For a gateway that does not know `fields`, the wrapper returns anything, and still has its declared errors.
+  @spec wrapper_result(Definition.t()) :: Macro.t()
+  defp wrapper_result(%{selection: nil, result: result}), do: union(result)
+  defp wrapper_result(%{result: result}), do: union(result ++ [quote(do: term())])
+
+  # ResultTypes and beamgate_docs_fields.erl read this tuple of the result, a stream's item and the selection.
+  @spec result_types(Definition.t()) :: Macro.t()
+  defp result_types(definition) do
+    items = for %{item: {:ok, item}, item_encoder: nil} <- [definition], do: item
+    types = [union(definition.result), union(items), selection_type(definition.selection)]
+
+    quote do
+      @typedoc false
+      @type unquote(result_types_name(definition))() :: {unquote_splicing(types)}
+    end
+  end
+
+  @spec selection_type(Beamgate.Service.Runtime.Selection.t() | nil) :: Macro.t()
+  defp selection_type(nil), do: nil
+  defp selection_type(selection), do: {:%{}, [], for({name, inner} <- selection, do: {name, selection_type(inner)})}
 
   @spec union([Macro.t()]) :: Macro.t()
   defp union([]), do: quote(do: no_return())

@@ -19,6 +19,8 @@ defmodule Beamgate.Service.Options do
   @typedoc "What has a file and a line, such as a `Macro.Env`."
   @type place :: %{:file => String.t(), :line => integer(), optional(atom()) => term()}
 
+  defguardp is_field(name) when is_atom(name) and name not in [nil, true, false, :__struct__]
+
   @doc "Takes the options of `use`."
   @spec of_module!(term(), Macro.Env.t()) :: service()
   def of_module!(options, env) do
@@ -33,16 +35,18 @@ defmodule Beamgate.Service.Options do
     %{name: name, include: include, fields: fields!(options, env), line: env.line}
   end
 
-  @doc "Takes the options of `@expose` before the function `name`. Only `:max_bytes` is no field of a FunConfig."
+  @doc "Takes the `@expose` of the function `name`. All but `:max_bytes` and `:selection` are fields of a FunConfig."
   @spec of_function!(term(), atom(), place()) :: map()
   def of_function!(options, name, place) do
-    check_keys!(options, [:allow, :request_type, :max_bytes | @fields], "@expose", place)
+    check_keys!(options, [:allow, :request_type, :max_bytes, :fields | @fields], "@expose", place)
     request_type = name!(Keyword.get(options, :request_type, name), "request_type: must be a string", place)
 
     options
     |> fields!(place)
     |> Map.merge(permission!(options[:allow], place))
     |> Map.merge(%{request_type: request_type, max_bytes: max_bytes!(Keyword.get(options, :max_bytes, []), place)})
+    |> Map.put(:beamgate_expose, if(options[:allow] == :anyone, do: :anyone, else: :restricted))
+    |> Map.put(:selection, if(Keyword.has_key?(options, :fields), do: selection!(options[:fields], place)))
   end
 
   @doc "Stops the compilation. The stack trace would show only this package."
@@ -63,6 +67,7 @@ defmodule Beamgate.Service.Options do
     do: "That field is generated. To choose it, include: a hand-written FunConfig"
 
   defp remedy(key, _) when key in @of_permission, do: "Each function states its own permission, by @expose allow: ..."
+  defp remedy(:fields, _), do: "Each function chooses its own, by @expose fields: ..."
   defp remedy(_, known), do: "Its options are #{Enum.join(known, ", ")}"
 
   @spec supporter?(term()) :: boolean()
@@ -101,6 +106,26 @@ defmodule Beamgate.Service.Options do
 
     Map.new(limits, fn {name, bytes} -> {"#{name}", bytes} end)
   end
+
+  @spec selection!(term(), place()) :: Beamgate.Service.Runtime.Selection.t()
+  defp selection!(empty, place) when empty in [nil, []], do: refuse_selection!(empty, place)
+
+  defp selection!(fields, place) do
+    selection =
+      Enum.map(List.wrap(fields), fn
+        {name, inner} when is_field(name) -> {name, selection!(inner, place)}
+        name when is_field(name) -> {name, nil}
+        other -> refuse_selection!(other, place)
+      end)
+
+    names = Keyword.keys(selection)
+    with [name | _] <- names -- Enum.uniq(names), do: fail!(place, "fields: has #{name} twice. Remove one")
+    selection
+  end
+
+  @spec refuse_selection!(term(), place()) :: no_return()
+  defp refuse_selection!(given, place),
+    do: fail!(place, "fields: takes names, as in fields: [:id, :title, author: [:name]], not #{inspect(given)}")
 
   @spec permission!(term(), place()) :: map()
   defp permission!(allow, place) do

@@ -36,6 +36,11 @@ defmodule ServiceErrorsTest do
     {"#{@spec1}\n#{@open}, before_execute: &Map.put/3\ndef f(a), do: a #", "takes {module, function}"},
     {"#{@spec1}\n#{@open}, version: 2\ndef f(a), do: a #", "version: takes a string"},
     {"#{@spec1}\n#{@open}\ndef f(a), do: a\n@spec f() :: 1\n#{@open}, version: \"0.0.0\"\ndef f, do: 1 #", "twice"},
+    {"#{@spec1}\n#{@open}, fields: [a: []]\ndef f(a), do: a #", "fields: takes names"},
+    {"#{@spec1}\n#{@open}, fields: [:__struct__]\ndef f(a), do: a #", "fields: takes names"},
+    {"#{@spec1}\n#{@open}, fields: [:a, a: [:b]]\ndef f(a), do: a #", "has a twice"},
+    {"#{@spec1}\n#{@open}, fields: [:a], result_encoder: {M, :f}\ndef f(a), do: a #", "has both fields:"},
+    {"@spec f() :: {:ok, [Blog.Post.t()]}\n#{@open}, fields: [author: [:nmae]]\ndef f, do: 1 #", "names author.nmae"},
     {"def get_config, do: [] #", "Rename yours"}
   ]
 
@@ -117,6 +122,52 @@ defmodule ServiceErrorsTest do
     for {{written, remedy}, outcome} <- Enum.zip(types, outcomes) do
       assert {kind, text} = outcome
       assert kind != :ok and text =~ remedy, "#{written}: #{inspect(text)}"
+    end
+  end
+
+  test "F-211: a field that a later module lacks keeps the service from serving", %{folder: folder} do
+    body = "@spec f() :: Enumerable.t(Row.t())\n#{@open}, fields: [:b]\ndef f, do: []"
+    module = List.last(compile_to(folder, source(~s(name: "m"), body)))
+    compile_to(folder, "defmodule Row, do: @type(t :: %{a: integer})")
+    assert {:error, "@expose: fields: of f/0 names b, but the type in its @spec has no" <> _} = module.get_config()
+  end
+
+  test "F-214: a result that cannot be sent has a note with its remedy, and no warning", %{folder: folder} do
+    none = ", result_encoder: nil"
+
+    results = [
+      {"{:ok, Blog.Post.t()}", none, ~r/%Blog.Post{}, which has no JSON encoder.*in fields:/},
+      {"%{rows: [%Blog.Post{}]}", none, "no JSON encoder"},
+      {"Enumerable.t(Blog.Post.t())", none, "no JSON encoder"},
+      {"Blog.Post.t()", none <> ", fields: [:author]", "%Blog.Author{}"},
+      {"{non_neg_integer, nil}", none, "Return {:ok, map}"},
+      {"{:ok, map, String.t()}", "", "Return {:ok, map}"},
+      {"{:ok, {list, map}}", none, "Use a map"},
+      {"keyword", none, "Use a map"},
+      {"Enum.t()", none, "lazy"},
+      {"%{owner: pid}", none, "a pid"},
+      {":ok | :error", none, "get as a success"},
+      {":ok | {:error, String.t()}", none, "Give it a code"},
+      {"Enumerable.t(map)", "", "or result_encoder: nil"},
+      {"Enumerable.t(Blog.Post.t())", ", result_encoder: {M, :item}", nil},
+      {"{:ok, {Blog.Post.t(), map}}", "", nil},
+      {"{integer, nil}", none <> ", response_type: :none", nil},
+      {"[Blog.Post.t()]", none <> ", fields: [:at, replies: [:id]]", nil},
+      {"{:ok, MapSet.t(Date.t()) | URI.t()} | {:error, {:conflict, String.t()} | term}", none, nil}
+    ]
+
+    body =
+      for {{type, options, _}, n} <- Enum.with_index(results),
+          do: "@spec f#{n}() :: #{type}\n#{@open}#{options}\ndef f#{n}, do: Process.get(:result)\n"
+
+    compile_to(folder, "defmodule Jason.Encoder.URI, do: nil")
+    source = source(~s(name: "m", result_encoder: {M, :whole}), body)
+    printed = ExUnit.CaptureIO.capture_io(:stderr, fn -> compile_to(folder, source) end)
+    refute printed =~ "warning"
+
+    for {{type, _, remedy}, n} <- Enum.with_index(results) do
+      note = Enum.join(Regex.run(~r"^note: f#{n}/0 .*\n  lib/m.ex:#{5 + 3 * n}:"m, printed) || [])
+      assert if(remedy, do: note =~ remedy, else: note == ""), "#{type}: #{note}"
     end
   end
 

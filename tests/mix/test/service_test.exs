@@ -9,14 +9,15 @@ defmodule ServiceTest do
     assert {:ok, configs} = Notes.get_config()
     assert Enum.map(configs, & &1.request_type) == ~w(list import of whoami count ticks purge_all echo)
     keys = Map.keys(%PhoenixGenApi.Structs.FunConfig{})
-    assert Enum.all?(configs, &(Enum.sort(Map.keys(&1)) == Enum.sort(keys)))
+    assert Enum.all?(configs, &(Enum.sort(Map.keys(&1) -- [:beamgate_expose]) == Enum.sort(keys)))
+    assert Enum.map(configs, &Map.get(&1, :beamgate_expose)) == List.duplicate(:restricted, 7) ++ [nil]
     assert %{timeout: 60_000, nodes: {Node, :list, []}, mfa: {Notes, :exposed_list, []}} = hd(configs)
     assert call("notes", "echo", %{value: 1}, @ada) == {:ok, 1}
     assert {:error, %{code: "not_found"}} = call("notes", "no_limit", %{}, @ada)
   end
 
   test "F-200: the generated code calls no module of the package" do
-    for module <- Application.spec(:shop, :modules), "#{module}" =~ "Notes" do
+    for module <- Application.spec(:shop, :modules), "#{module}" =~ ~r/Notes|Blog/ do
       {_, beam, _} = :code.get_object_code(module)
       {:ok, {_, [atoms: atoms]}} = :beam_lib.chunks(beam, [:atoms])
       assert for({_, atom} <- atoms, "#{atom}" =~ ~r/^Elixir\.(Beamgate\.Service\.|Mix|PhoenixGenApi)/, do: atom) == []

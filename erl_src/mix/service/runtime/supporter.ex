@@ -10,6 +10,8 @@ defmodule Beamgate.Service.Runtime.Supporter do
           function: {atom(), arity()},
           wrapper: atom(),
           types: atom(),
+          result_types: atom(),
+          selection: Beamgate.Service.Runtime.Selection.t() | nil,
           arguments: [{String.t(), default()}],
           constant_defaults: %{String.t() => term()},
           request_info: boolean(),
@@ -165,6 +167,7 @@ defmodule Beamgate.Service.Runtime.Supporter do
   defp keep_rules(module, description) do
     with {:ok, beam} <- Types.running_beam(module),
          {:ok, rules} <- read_rules(module, description, beam) do
+      if scalar_text = description.scalar_text, do: scalar_text.refresh()
       :persistent_term.put(__MODULE__, {description.digest, rules})
       {:ok, rules}
     else
@@ -188,10 +191,19 @@ defmodule Beamgate.Service.Runtime.Supporter do
       rules =
         for {exposed, arguments} <- all, do: {exposed.wrapper, for({name, {:ok, rule}} <- arguments, do: {name, rule})}
 
-      List.first(problems, {:ok, Map.new(rules)})
+      List.first(selection_problems(module, description, beam) ++ problems, {:ok, Map.new(rules)})
     else
       fault -> problem(description, description.line, fault)
     end
+  end
+
+  @doc "Returns a problem for each unknown name in `fields`. Only a module with that option has the code for this."
+  @spec selection_problems(module(), map(), binary()) :: [{:error, problem()}]
+  def selection_problems(_, %{selection_check: nil}, _), do: []
+
+  def selection_problems(module, %{selection_check: check} = description, beam) do
+    for {line, text} <- check.faults(module, beam, description.functions),
+        do: problem(description, line, {:unsupported, text})
   end
 
   @spec arguments(exposed(), [outcome]) :: [{String.t(), outcome}] when outcome: {:ok, Cast.rule()} | Types.fault()

@@ -1,0 +1,107 @@
+defmodule Beamgate.Service.Notes do
+  @moduledoc false
+  # Says which results of a module's functions will not reach clients as their `@spec` suggests (F-214).
+
+  import Beamgate.Service.Runtime.ResultTypes, only: [shapes: 1]
+
+  alias Beamgate.Service.Runtime.{ResultTypes, Selection, Supporter}
+
+  @written_by_gateway [Date, Time, NaiveDateTime, DateTime, Decimal, PhoenixGenApi.Structs.Response]
+  @without_json [:pid, :port, :reference, :fun, :function]
+  # Types that refer to each other have very many paths.
+  @max_depth 5
+
+  @doc "Returns the line and the text of each note. `beam` is the module's file, and the project must be compiled."
+  @spec all(module(), binary(), [Supporter.exposed()]) :: [{integer(), String.t()}]
+  def all(module, beam, functions) do
+    answering = Enum.reject(functions, &(&1.fields[:response_type] == :none))
+
+    ResultTypes.flat_map(module, beam, answering, fn %{function: {function, arity}} = exposed, sent, returned ->
+      notes = skipped_encoder(exposed.fields) ++ Enum.flat_map(returned, &form/1) ++ content(exposed, sent)
+      for note <- Enum.uniq(notes), do: {exposed.line, "#{function}/#{arity} #{note}"}
+    end)
+  end
+
+  @spec skipped_encoder(map()) :: [String.t()]
+  defp skipped_encoder(%{response_type: :stream, result_encoder: encoder}) when encoder != nil do
+    [
+      "is a stream, whose items do not pass the module's result_encoder, so a gateway with defaults: 1.0 refuses it. " <>
+        "Give its @expose a result_encoder: for one item, or result_encoder: nil"
+    ]
+  end
+
+  defp skipped_encoder(_), do: []
+
+  ## The form of what a function returns
+
+  @spec form(ResultTypes.shape()) :: [String.t()]
+  defp form({:atom, :error}),
+    do: ["may return :error, which clients get as a success. Return {:error, reason}, as in {:error, :not_found}"]
+
+  defp form({:tuple, [tag | rest]}), do: Enum.flat_map(shapes(tag), &tagged(&1, rest))
+  defp form(_), do: []
+
+  @spec tagged(ResultTypes.shape(), [ResultTypes.t()]) :: [String.t()]
+  defp tagged({:atom, :error}, [reason]) do
+    for :text <- shapes(reason) do
+      "may return {:error, text}, which clients get as an internal error without the text. " <>
+        "Give it a code, as in {:error, {:failed_precondition, text}}"
+    end
+  end
+
+  defp tagged({:atom, :ok}, [_]), do: []
+  defp tagged(tag, _) when tag in [{:atom, :error}, {:builtin, :atom}, :unknown], do: []
+  defp tagged(_, _), do: [failing("a tuple that is neither {:ok, value} nor an error", "Return {:ok, map}")]
+
+  ## The content of a success
+
+  @spec content(Supporter.exposed(), [ResultTypes.shape()]) :: [String.t()]
+  defp content(%{fields: fields} = exposed, sent) do
+    has_hook = fields[:response_type] != :stream and (fields[:result_encoder] || fields[:after_execute]) != nil
+    if has_hook, do: [], else: selected(sent, exposed.selection)
+  end
+
+  @spec selected([ResultTypes.shape()], Selection.t() | nil) :: [String.t()]
+  defp selected(shapes, nil), do: Enum.flat_map(shapes, &whole(&1, @max_depth))
+
+  defp selected(shapes, selection) do
+    Enum.flat_map(ResultTypes.without_lists(shapes), fn
+      {kind, _, _} = record when kind in [:map, :struct] ->
+        Enum.flat_map(selection, fn {name, inner} -> selected(ResultTypes.field(record, name), inner) end)
+
+      other ->
+        whole(other, @max_depth)
+    end)
+  end
+
+  @spec whole(ResultTypes.shape(), non_neg_integer()) :: [String.t()]
+  defp whole(_, 0), do: []
+  defp whole({:list, item}, depth), do: parts([item], depth)
+  defp whole({:map, fields, others}, depth), do: parts(Map.values(fields) ++ others, depth)
+  defp whole({:tuple, _}, _), do: [failing("a tuple or a keyword list inside its result", "Use a map")]
+  defp whole({:builtin, name}, _) when name in @without_json, do: [failing("a #{name}", "Leave it out by fields:")]
+
+  defp whole(:enumerable, _),
+    do: [failing("a lazy enumerable", "Return a list, or write Enumerable.t(item) in the @spec itself for a stream")]
+
+  defp whole({:struct, module, _}, _) when module not in @written_by_gateway do
+    if Enum.any?(protocols(), &Code.ensure_loaded?(Module.concat(&1, module))),
+      do: [],
+      else: [failing("%#{inspect(module)}{}, which has no JSON encoder", "List what clients get of it in fields:")]
+  end
+
+  defp whole(_, _), do: []
+
+  @spec parts([ResultTypes.t()], pos_integer()) :: [String.t()]
+  defp parts(types, depth), do: for(type <- types, shape <- shapes(type), note <- whole(shape, depth - 1), do: note)
+
+  # As in E-2311 and E-2312.
+  @spec protocols() :: [module()]
+  defp protocols do
+    libraries = List.wrap(Application.get_env(:phoenix, :json_library) || [Jason, JSON])
+    for library <- [Nestru | libraries], do: Module.concat(library, Encoder)
+  end
+
+  @spec failing(String.t(), String.t()) :: String.t()
+  defp failing(what, remedy), do: "may return #{what}. Such a call fails after the function has run. #{remedy}"
+end

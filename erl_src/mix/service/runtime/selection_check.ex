@@ -1,0 +1,42 @@
+defmodule Beamgate.Service.Runtime.SelectionCheck do
+  @moduledoc false
+  # Finds the names in `fields` that a function's result cannot have (F-211).
+
+  # A copy has no specs, and then uses only the first of these.
+  alias Beamgate.Service.Runtime.{ResultTypes, Selection, Supporter}, warn: false
+
+  @doc "Returns the line and the text of each fault. `beam` is the module's file."
+  @spec faults(module(), binary(), [Supporter.exposed()]) :: [{integer(), String.t()}]
+  def faults(module, beam, functions) do
+    ResultTypes.flat_map(module, beam, Enum.filter(functions, & &1.selection), fn exposed, sent, _ ->
+      {function, arity} = exposed.function
+
+      for {path, owner} <- unknown(sent, exposed.selection) do
+        {exposed.line, "fields: of #{function}/#{arity} names #{Enum.join(path, ".")}, but #{owner} has no such field"}
+      end
+    end)
+  end
+
+  @spec unknown([ResultTypes.shape()], Selection.t()) :: [{[atom()], owner :: String.t()}]
+  defp unknown(shapes, selection) do
+    records = ResultTypes.without_lists(shapes)
+    Enum.flat_map(selection, fn {name, inner} -> unknown(records, name, inner) end)
+  end
+
+  # Each struct of a union needs the field, while one of its plain maps is enough.
+  @spec unknown([ResultTypes.shape()], atom(), Selection.t() | nil) :: [{[atom()], owner :: String.t()}]
+  defp unknown(records, name, inner) do
+    lacking = for {:struct, module, _} <- records, lacks?(module, name), do: module
+    values = Enum.flat_map(records, &ResultTypes.field(&1, name))
+
+    cond do
+      lacking != [] -> [{[name], "%#{inspect(hd(lacking))}{}"}]
+      values == [] -> [{[name], "the type in its @spec"}]
+      true -> for {path, owner} <- unknown(values, inner || []), do: {[name | path], owner}
+    end
+  end
+
+  @spec lacks?(module(), atom()) :: boolean()
+  defp lacks?(module, name),
+    do: ResultTypes.exports?(module, :__struct__, 0) and not is_map_key(module.__struct__(), name)
+end

@@ -1,0 +1,98 @@
+defmodule FieldsTest do
+  use ExUnit.Case, async: true
+  use Beamgate.Test
+
+  alias Blog.Post
+
+  @ada [user: "ada"]
+  @shown %{"id" => 1, "at" => "2026-03-01T10:00:00Z", "author" => %{"name" => "Ada"}, "replies" => []}
+  @not_loaded %{__struct__: Ecto.Association.NotLoaded}
+
+  defp answer(name, returned, via \\ :channel) do
+    Blog.prepare(fn -> Shop.report(:ran) && returned end)
+    call("blog", name, %{}, [via: via] ++ @ada)
+  end
+
+  defp items(name, returned) do
+    Blog.prepare(fn -> returned end)
+    Enum.to_list(stream("blog", name, %{}, @ada))
+  end
+
+  test "F-210: only the listed fields are sent, in each form of a result" do
+    for via <- [:channel, :http],
+        {returned, sent} <- [
+          {%Post{}, @shown},
+          {{:ok, [%Post{}, nil, [%Post{}]]}, [@shown, nil, [@shown]]},
+          {MapSet.new([%Post{}]), [@shown]},
+          {{:ok, nil}, nil},
+          {:ok, "ok"},
+          {%Post{author: nil, replies: [%Post{id: 2}]}, %{@shown | "author" => nil, "replies" => [%{"id" => 2}]}},
+          {%{id: %{all: 1}, draft: "secret"}, %{"id" => %{"all" => 1}}},
+          {%{"id" => 1, "draft" => "secret"}, %{"id" => 1}}
+        ] do
+      assert answer("posts", returned, via) == {:ok, sent}
+    end
+
+    assert {:error, %{code: "closed"}} = answer("posts", {:error, :closed})
+    Blog.prepare(fn -> throw({:ok, %Post{}}) end)
+    assert call("blog", "posts", %{}, @ada) == {:ok, @shown}
+  end
+
+  test "F-210: a hook sees the selection, with its dates" do
+    assert answer("hooked", %Post{}) == {:ok, ~s([at: ~U[2026-03-01 10:00:00Z], author: %{name: "Ada"}])}
+  end
+
+  test "F-212: a failure names its field, has no value, and is not retried" do
+    for {returned, named} <- [
+          {%Post{author: @not_loaded}, "author"},
+          {%Post{replies: [%Post{id: @not_loaded}]}, "replies"},
+          {%Post{author: %Post{}}, "name"},
+          {%Post{replies: [first: %Post{}]}, "replies"},
+          {%Post{id: %Blog.Author{}}, "Blog.Author"}
+        ] do
+      assert {:error, %{code: "internal", reason: reason}} = answer("posts", returned)
+      assert reason =~ named
+      refute reason =~ "secret"
+      assert_received :ran
+      refute_received :ran
+    end
+  end
+
+  test "F-210: drawn dates and decimals have the text that the gateway gives them" do
+    :rand.seed(:exsss, String.to_integer(System.get_env("SEED", "1")))
+    rows = for _ <- 1..400, scalar <- scalars(), do: %{at: scalar}
+    assert {:ok, written} = answer("whole", rows)
+    assert answer("posts", rows) == {:ok, written}
+    Blog.prepare(fn -> rows end)
+    assert Enum.count(Blog.exposed_posts(), &is_binary(&1.at)) in 1000..2000
+  end
+
+  defp scalars do
+    moment = DateTime.from_unix!(Enum.random(-70_000_000_000..253_000_000_000))
+    moment = %{moment | microsecond: {Enum.random(0..(10 ** Enum.random(0..6) - 1)), Enum.random(0..6)}}
+    zoned = %{moment | time_zone: "Europe/London", std_offset: Enum.random([0, 3600])}
+    coefficient = Enum.random([0, :NaN, Enum.random(1..999), Enum.random(1..(10 ** Enum.random(1..45)))])
+    decimal = %{__struct__: Decimal, sign: Enum.random([1, -1]), coef: coefficient, exp: Enum.random(-9..2)}
+    [moment, zoned, decimal, DateTime.to_naive(moment), DateTime.to_date(moment), DateTime.to_time(moment)]
+  end
+
+  test "F-210: each item of a stream is selected, until one fails" do
+    item = Map.take(@shown, ["id", "author"])
+    assert items("feed", {:ok, [%Post{}, %Post{}]}) == [ok: item, ok: item]
+    assert [error: %{code: "closed"}] = items("feed", {:error, :closed})
+    assert [ok: ^item, error: %{code: "internal"}] = items("feed", [%Post{}, %Post{author: @not_loaded}, %Post{}])
+  end
+
+  test "F-213: a stream's own encoder gets each item, and its failure ends the stream" do
+    assert items("encoded", [%Post{}, %Post{id: 2}]) == [ok: %{"id" => 1}, ok: "two"]
+
+    for failing <- [%Post{id: 3}, %{draft: "secret"}] do
+      assert [ok: _, error: %{code: "internal"} = error] = items("encoded", [%Post{}, failing, %Post{}])
+      refute inspect(error) =~ "secret"
+    end
+  end
+
+  test "F-208: the mark tells :anyone" do
+    assert {:ok, [%{beamgate_expose: :anyone} | _]} = Blog.get_config()
+  end
+end
