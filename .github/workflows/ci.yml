@@ -1,0 +1,70 @@
+# Each change passes the gate. The weekly jobs find what new releases of the libraries or of macOS have broken.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: "17 4 * * 1"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.event_name }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+env:
+  LANG: C.UTF-8
+
+jobs:
+  gate:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: debian:12
+      # Tests wait until orphaned processes are gone, which needs an init. Chromium needs the shared memory.
+      options: --init --shm-size 1g
+    steps:
+      # Without git, the checkout would be no clone. The checks read earlier commits.
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v4
+        with: {fetch-depth: 0, persist-credentials: false}
+      - run: .ci/run
+
+  libraries:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    env:
+      CHROMIUM: /usr/bin/google-chrome
+    steps:
+      - uses: actions/checkout@v4
+        with: {fetch-depth: 0, persist-credentials: false}
+      # PhoenixGenApi needs a newer Elixir than Debian 12 has.
+      - uses: erlef/setup-beam@v1
+        with: {otp-version: "28", elixir-version: "1.19"}
+      - run: sh tests/setup.sh test
+      - run: make docs
+      - run: make phoenix
+
+  macos:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: macos-15
+    timeout-minutes: 45
+    env:
+      LANG: en_US.UTF-8
+    steps:
+      - uses: actions/checkout@v4
+        with: {persist-credentials: false}
+      - run: brew install elixir pkgconf libwebsockets libuv jansson libnghttp2 openssl@3 libyaml
+      - name: Run the self-test in a new project
+        working-directory: ${{ runner.temp }}
+        run: |
+          mix new trial
+          cd trial
+          perl -pi -e 's/deps: deps\(\)/deps: [{:beamgate, path: "$ENV{GITHUB_WORKSPACE}"} | deps()]/' mix.exs
+          mix compile
+          mix beamgate.self_test
