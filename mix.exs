@@ -10,17 +10,49 @@ defmodule Beamgate.MixProject do
       app: :beamgate,
       version: @version,
       elixir: "~> 1.14",
-      description: "The native WebSocket gateway of Elixir clusters",
+      description:
+        "A gateway in front of your Elixir nodes. It holds the clients' connections, lets clients call the " <>
+          "functions that you mark, and replaces nginx for a Phoenix application.",
       # The rest of erl_src/ is the demo and what the program carries inside it.
       elixirc_paths: ["erl_src/mix"],
-      compilers: [:elixir, :beamgate, :app],
-      deps: [],
+      compilers: compilers(Mix.env()),
+      deps: deps(Mix.env()),
+      aliases: [test: &test/1],
+      docs: &docs/0,
       package: package()
     ]
   end
 
+  # Mix reads this from 1.15 on, which ExDoc needs too.
+  def cli, do: [preferred_envs: [docs: :docs]]
+
   # Beamgate.Test signs tokens.
   def application, do: [extra_applications: [:crypto]]
+
+  defp compilers(:docs), do: [:elixir, :app]
+  defp compilers(_), do: [:elixir, :beamgate, :app]
+
+  # `only:` is not enough, since Mix asks for Hex as soon as it sees such a dependency.
+  # DEPS_DIR=/some/dir takes ExDoc from a folder of that name instead.
+  defp deps(:docs) do
+    case System.get_env("DEPS_DIR") do
+      nil -> [{:ex_doc, "~> 0.40", only: :docs, runtime: false}]
+      dir -> [{:ex_doc, path: Path.join(dir, "ex_doc"), only: :docs, runtime: false}]
+    end
+  end
+
+  defp deps(_), do: []
+
+  defp docs do
+    Code.require_file("rel/docs.exs", __DIR__)
+    apply(Beamgate.Docs, :options, [])
+  end
+
+  # The tests share the program that make builds for the other tests.
+  defp test(args) do
+    status = Mix.shell().cmd("make -s ex-unit", env: [{"MIX_TEST_ARGS", Enum.join(args, "\n")}])
+    if status != 0, do: exit({:shutdown, status})
+  end
 
   # `make package` puts these files into build/package, and only there is the folder programs.
   defp package do

@@ -141,6 +141,7 @@ const MORE = [
     name: "phoenix", what: "the real Phoenix, LiveView and Bandit", minutes: 60,
     run: "make phoenix-app", needs: realPeers, env: { E2E_JOBS: "2" },
   },
+  { name: "docs", what: "the documentation for Hex, by ExDoc", run: "make docs", needs: realPeers },
   { name: "phoenix-gen-api", what: "the real PhoenixGenApi", run: "make phoenix-gen-api", needs: realPeers },
   { name: "phoenix-dashboard", what: "the real LiveDashboard", run: "make phoenix-dashboard", needs: realPeers },
   {

@@ -180,6 +180,10 @@ $(BUILD)/short_memory.so: tests/torture/short_memory.c
 e2e: all erl_src $(if $(SANITIZE),,$(BUILD)/short_memory.so) ## end-to-end tests (T=calls for a file, T=functions for a folder; CASE=text for some cases; TIMED=1)
 	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js $(T)
 
+.PHONY: ex-unit
+ex-unit: all ## the package's ExUnit tests; `mix test` runs this, and takes the usual arguments
+	$(Q)BEAMGATE=$(BUILD)/beamgate node tests/ex_unit.js
+
 # Phoenix 1.8 needs Elixir 1.15 or later. DEPS_DIR: a folder with each package in a folder of its name, in place of hex.
 # ELIXIR_BIN: the folder of another Elixir and OTP for the real libraries; the gateway is built with the usual one.
 PHOENIX ?= 1.8
@@ -217,6 +221,12 @@ phoenix-dashboard-main: export DASHBOARD_DIR := $(abspath $(DASHBOARD_MAIN))
 phoenix-dashboard-main: all erl_src
 	$(Q)$(PEER_PATH) cd tests/dashboard && $(GET_DEPS) && mix compile
 	$(Q)$(PEER_PATH) DASHBOARD=main BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js dashboard_browser
+
+.PHONY: docs
+docs: export MIX_ENV := docs
+docs: ## `mix docs` into doc/, which may have no warning or dead link (needs Elixir 1.15, and hex or DEPS_DIR)
+	$(Q)$(PEER_PATH) $(GET_DEPS) && mix docs --warnings-as-errors
+	$(Q)node tests/doc_links.js doc
 
 # PhoenixGenApi needs Elixir 1.18 or later.
 phoenix-gen-api phoenix-record: export MIX_ENV := prod

@@ -2,7 +2,9 @@ defmodule Beamgate.Release do
   @moduledoc """
   Puts the gateway into a release, as `bin/beamgate`:
 
-      releases: [myapp: [steps: [:assemble, &Beamgate.Release.copy/1]]]
+      releases: [myapp: [steps: [:assemble, &Beamgate.Release.copy/1], strip_beams: [keep: ["Docs", "Dbgi"]]]]
+
+  Without that `:strip_beams`, the release has no specs, and a module with `@expose` offers nothing.
   """
 
   alias Mix.Tasks.Compile.Beamgate, as: Compiler
