@@ -36,9 +36,15 @@ enum {
     SIZES = FINE_MAX / FINE_STEP + (SIDE_HEAP_BLOCK_MAX - FINE_MAX) / COARSE_STEP + 1
 };
 
+/* The beginning of a free block. Both words are masked by heap.secret, since blocks hold what strangers have sent. */
+struct free_block {
+    uint64_t next; /* offset of the slab's next free block, or SLAB_BYTES */
+    uint64_t mark; /* its own address, by which a second free is noticed */
+};
+
 struct slab {
     struct list node;
-    void *freed; /* a chain of blocks, each beginning with a pointer to the next */
+    uint32_t freed; /* offset of its first free block, or SLAB_BYTES */
     uint32_t block_size;
     uint32_t used;   /* number of blocks */
     uint32_t carved; /* bytes at its beginning that have been blocks */
@@ -51,6 +57,7 @@ static struct {
     struct slab *slabs;
     size_t taken; /* number of slabs that have ever been used */
     size_t used_bytes;
+    uint64_t secret;
     struct list with_room[SIZES];
     struct list empty;        /* slabs that still have their pages, the longest empty first */
     struct list empty_sparse; /* the same of buffers, which have touched few of them */
@@ -66,6 +73,8 @@ bool side_heap_start(void)
         return heap.base != NULL;
     heap.size = size;
     heap.slabs = (void *)(heap.base + size);
+    system_include_in_core(heap.slabs, SLABS_MAX * sizeof(struct slab));
+    random_bytes(&heap.secret, sizeof(heap.secret));
     for (size_t i = 0; i < SIZES; i++)
         list_init(&heap.with_room[i]);
     list_init(&heap.empty);
@@ -107,7 +116,7 @@ static struct slab *slab_of(const void *block)
 
 static bool is_full(const struct slab *s)
 {
-    return !s->freed && s->carved + s->block_size > SLAB_BYTES;
+    return s->freed == SLAB_BYTES && s->carved + s->block_size > SLAB_BYTES;
 }
 
 /* Returns NULL if the heap is full. */
@@ -122,23 +131,33 @@ static struct slab *take_slab(uint32_t block_size)
         s = container_of(list_pop(&heap.trimmed), struct slab, node);
     } else if (heap.taken < SLABS_MAX) {
         s = &heap.slabs[heap.taken++];
+        system_include_in_core(memory_of(s), SLAB_BYTES);
     } else {
         return NULL;
     }
-    *s = (struct slab){.block_size = block_size};
+    *s = (struct slab){.freed = SLAB_BYTES, .block_size = block_size};
     list_append(slabs_with_room(block_size), &s->node);
     return s;
 }
 
+static uint64_t free_mark(const struct free_block *block)
+{
+    return (uintptr_t)block ^ heap.secret;
+}
+
 static void *take_block(struct slab *s)
 {
-    void *block = s->freed;
-    if (block) {
-        s->freed = *(void **)block;
+    const bool has_freed = s->freed != SLAB_BYTES;
+    struct free_block *block = (void *)(memory_of(s) + (has_freed ? s->freed : s->carved));
+    if (has_freed) {
+        const uint64_t next = block->next ^ heap.secret;
+        assert_always(block->mark == free_mark(block) && next <= SLAB_BYTES);
+        s->freed = (uint32_t)next;
     } else {
-        block = memory_of(s) + s->carved;
         s->carved += s->block_size;
     }
+    if (block->mark == free_mark(block)) /* A needless write would cost an untouched page its memory. */
+        *block = (struct free_block){0};
     s->used++;
     heap.used_bytes += s->block_size;
     if (is_full(s))
@@ -167,11 +186,12 @@ void side_heap_free(void *block)
         return;
     }
     pthread_mutex_lock(&heap.lock);
-    assert_always(s->used > 0);
+    struct free_block *freed = block;
+    assert_always(s->used > 0 && freed->mark != free_mark(freed));
     if (is_full(s))
         list_append(slabs_with_room(s->block_size), &s->node);
-    *(void **)block = s->freed;
-    s->freed = block;
+    *freed = (struct free_block){.next = s->freed ^ heap.secret, .mark = free_mark(freed)};
+    s->freed = (uint32_t)((uint8_t *)block - memory_of(s));
     heap.used_bytes -= s->block_size;
     if (--s->used == 0) {
         list_remove(&s->node);

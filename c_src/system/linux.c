@@ -9,6 +9,7 @@
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/random.h>
 #include <sys/resource.h>
@@ -105,9 +106,15 @@ static bool is_space_free(void)
            space.rlim_cur == RLIM_INFINITY && data.rlim_cur == RLIM_INFINITY;
 }
 
+static bool is_under_valgrind(void)
+{
+    const char *preloaded = getenv("LD_PRELOAD");
+    return preloaded && strstr(preloaded, "vgpreload_memcheck");
+}
+
 void *system_reserve(size_t size)
 {
-    if (!is_space_free())
+    if (!is_space_free() || is_under_valgrind())
         return NULL;
     void *base = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     if (base == MAP_FAILED)
@@ -115,6 +122,11 @@ void *system_reserve(size_t size)
     madvise(base, size, MADV_NOHUGEPAGE);
     madvise(base, size, MADV_DONTDUMP);
     return base;
+}
+
+void system_include_in_core(void *pages, size_t size)
+{
+    madvise(pages, size, MADV_DODUMP);
 }
 
 struct process_memory system_memory(void)

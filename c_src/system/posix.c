@@ -141,6 +141,11 @@ void *system_reserve(size_t size)
     return NULL;
 }
 
+void system_include_in_core(void *pages, size_t size)
+{
+    (void)pages, (void)size;
+}
+
 struct process_memory system_memory(void)
 {
     size_t resident = 0;

@@ -59,8 +59,10 @@ bool system_write_now(int fd, bool is_socket, const char *bytes, size_t n);
 /* Opens a sparse file without a name in any folder. The name is for debugging. */
 int system_memory_file(const char *name);
 /* Maps pages that take no memory until they are touched, and again after MADV_DONTNEED. Returns NULL where untouched
- * pages would count against a limit, or cannot be given back. */
+ * pages would count against a limit, or cannot be given back, and under valgrind, which sees no blocks in them. */
 void *system_reserve(size_t size);
+/* Includes such pages in a core file, which leaves them out at first. */
+void system_include_in_core(void *pages, size_t size);
 
 struct process_memory {
     uint64_t resident_bytes, text_bytes;

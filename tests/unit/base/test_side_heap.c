@@ -2,7 +2,10 @@
 #include "unit.h"
 
 #include <pthread.h>
+#include <signal.h>
 #include <stdlib.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
 
 #include "base/side_heap.h"
 #include "system/system.h"
@@ -84,7 +87,7 @@ static void blocks_that_end_leave_no_pages_among_those_that_stay(void **state)
     static void *brief[COUNT], *lasting[COUNT];
     (void)state;
     if (!side_heap_start())
-        skip(); /* under a sanitizer, or with a limit on addresses */
+        skip(); /* under a sanitizer or valgrind, or with a limit on addresses */
     for (size_t i = 0; i < COUNT; i++) {
         brief[i] = side_heap_alloc(SIZE);
         lasting[i] = malloc(SIZE);
@@ -124,12 +127,47 @@ static void only_pages_of_zeros_are_dropped(void **state)
     }
 }
 
+static void overwrite_and_allocate(void *block)
+{
+    memset(block, 0, sizeof(void *));
+    for (int i = 0; i < 2; i++)
+        (void)side_heap_alloc(1);
+}
+
+/* The block is not the last one that was freed, and its slab is still in use. */
+static void expect_abort(void (*misuse)(void *freed))
+{
+    int status = 0;
+    const pid_t child = fork();
+    if (child == 0) {
+        void *const blocks[] = {side_heap_alloc(1), side_heap_alloc(1), side_heap_alloc(1)};
+        setrlimit(RLIMIT_CORE, &(struct rlimit){0});
+        close(STDERR_FILENO);
+        side_heap_free(blocks[0]);
+        side_heap_free(blocks[1]);
+        misuse(blocks[0]);
+        _exit(0);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_true(WIFSIGNALED(status) && WTERMSIG(status) == SIGABRT);
+}
+
+static void the_misuse_of_a_freed_block_aborts(void **state)
+{
+    (void)state;
+    if (!side_heap_start())
+        skip(); /* as above */
+    expect_abort(side_heap_free);
+    expect_abort(overwrite_and_allocate);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(blocks_keep_their_bytes_among_threads),
         cmocka_unit_test(blocks_that_end_leave_no_pages_among_those_that_stay),
         cmocka_unit_test(only_pages_of_zeros_are_dropped),
+        cmocka_unit_test(the_misuse_of_a_freed_block_aborts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
