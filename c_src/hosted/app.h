@@ -81,7 +81,9 @@ struct app {
     struct hosted_path *router; /* with `pages`: the host that takes the WebSockets on all other paths */
     struct list waiting;        /* exchanges that wait for a node with room */
     struct timer give;
-    struct list lost;    /* clients that have lost their node and wait for their turn to move */
+    struct list told; /* clients that know of their node's loss, and wait for their turn to move */
+    uint32_t told_count;
+    struct list lost;    /* clients whose turns follow, and that do not know yet */
     struct list closing; /* clients that have lost their node and are about to be closed */
     struct timer pace;
     uint64_t next_moves_us;

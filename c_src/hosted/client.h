@@ -9,6 +9,7 @@ enum hosted_client_state {
     CLIENT_ASKING, /* before its first admission */
     CLIENT_SETTLED,
     CLIENT_LOST,   /* in app->lost */
+    CLIENT_TOLD,   /* in app->told */
     CLIENT_MOVING, /* waiting for an admission on another node */
     CLIENT_CLOSING
 };
@@ -16,7 +17,7 @@ enum hosted_client_state {
 struct hosted_client {
     struct exchange x;
     struct app_node *node; /* NULL unless the client is settled */
-    struct list of_node;   /* in node->clients, app->lost or app->closing */
+    struct list of_node;   /* in node->clients, app->lost, app->told or app->closing */
     struct transport *transport;
     struct saved_request *request;   /* NULL if the client will never move */
     struct hosted_channel *channels; /* in the order of joining */
@@ -43,6 +44,7 @@ struct hosted_client {
     bool quick : 1;          /* quick rejoin requested */
     bool paused : 1;
     bool has_joined : 1; /* whether a join has been counted for its node */
+    bool rejoins : 1;    /* whether its last move has sent it phx_error */
     bool restarts : 1;   /* told that its worker is being replaced */
     bool off_route : 1;  /* on a path that is no route of a socket */
     bool any_text : 1;   /* whether the application takes text that is not UTF-8 */
@@ -85,8 +87,12 @@ void admit_unanswered(struct hosted_client *c, struct app_node *n, unsigned stat
 
 /* The client has lost its node. It is moved or closed in a later turn of the loop. */
 void client_lose_node(struct hosted_client *c);
-/* Starts the move of a lost client at once. */
-void client_move(struct hosted_client *c);
+/* Takes a message of a client that is between two nodes. c may have ended when this returns. */
+void move_take_message(struct hosted_client *c, enum frame_type type, struct slice payload);
+/* Counts and logs a message that no node will get, if it is a push. */
+void move_note_dropped(struct hosted_client *c, enum frame_type type, struct slice payload);
+/* Ends the move, if there is one, of a client that is ending. */
+void move_cancel(struct hosted_client *c);
 /* Another node has admitted it. c may have ended when this returns. */
 void client_moved(struct hosted_client *c);
 /* The callback of app->pace. */

@@ -152,6 +152,7 @@ void client_begin(struct hosted_client *c, struct transport *t, enum serializer 
 
 void client_end(struct hosted_client *c)
 {
+    move_cancel(c);
     client_leave_node(c);
     slots_remove(&client_part(c)->asked, c->asked);
     while (c->channels)

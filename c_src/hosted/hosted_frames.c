@@ -18,8 +18,10 @@ bool frames_send(struct hosted_client *c, enum frame_type type, struct slice pay
         bridge_flush(c);
         return true;
     }
-    if (!node_is_linked(c->node)) /* The client is told of the loss at the end of this turn. */
+    if (!node_is_linked(c->node)) { /* The client is told of the loss at the end of this turn. */
+        move_note_dropped(c, type, payload);
         return true;
+    }
     struct buf *out = node_begin_client(c->node, c->pid, opcode_of(type), LINK_DATA);
     if (out)
         term_put_binary(out, payload);
@@ -29,22 +31,6 @@ bool frames_send(struct hosted_client *c, enum frame_type type, struct slice pay
     }
     flow_take_credit(c, payload.len);
     return true;
-}
-
-/* A client that is between nodes has its heartbeats answered here. One that says more moves at once. */
-static void take_between_nodes(struct hosted_client *c, enum frame_type type, struct slice payload)
-{
-    struct channel_frame f;
-    if (!topics_read_head(c, type == FRAME_BINARY, payload, &f)) {
-        transport_close(c->transport, CLOSE_RESTART);
-    } else if (slice_is(f.topic, "\"phoenix\"")) {
-        topics_note(c, &f, payload);
-        topics_answer_heartbeat(c);
-    } else if (flow_hold(c, type, payload)) {
-        flow_take_credit(c, payload.len);
-        if (c->state == CLIENT_LOST)
-            client_move(c);
-    }
 }
 
 void frames_from_client(struct hosted_client *c, enum frame_type type, struct slice payload)
@@ -59,8 +45,8 @@ void frames_from_client(struct hosted_client *c, enum frame_type type, struct sl
         return;
     }
     if (c->state != CLIENT_SETTLED) {
-        if (data && c->state != CLIENT_CLOSING)
-            take_between_nodes(c, type, payload);
+        if (data && !c->session)
+            move_take_message(c, type, payload);
         return;
     }
     if (data && topics_read_head(c, type == FRAME_BINARY, payload, &f)) {

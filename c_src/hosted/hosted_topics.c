@@ -283,6 +283,12 @@ static void note_push(struct hosted_client *c, const struct channel_frame *f)
     ch->push_ms = now_ms(c);
 }
 
+void topics_note_heartbeat(struct hosted_client *c, const struct channel_frame *f)
+{
+    if (f->ref.len < sizeof(c->heartbeat))
+        slice_cstr(f->ref, c->heartbeat, sizeof(c->heartbeat));
+}
+
 void topics_note(struct hosted_client *c, const struct channel_frame *f, struct slice message)
 {
     if (slice_is(f->event, "\"phx_join\"")) {
@@ -295,8 +301,8 @@ void topics_note(struct hosted_client *c, const struct channel_frame *f, struct 
             drop_join(ch);
         if (meant && ch->state == TOPIC_JOINED)
             channel_enter(ch, TOPIC_LEAVING);
-    } else if (slice_is(f->topic, "\"phoenix\"") && f->ref.len < sizeof(c->heartbeat)) {
-        slice_cstr(f->ref, c->heartbeat, sizeof(c->heartbeat));
+    } else if (slice_is(f->topic, "\"phoenix\"")) {
+        topics_note_heartbeat(c, f);
     } else {
         note_push(c, f);
     }

@@ -52,6 +52,8 @@ void view_ask(const struct hosted_channel *ch, struct slice session, struct slic
 void view_told(struct hosted_client *c, handle_t channel, struct slice module);
 /* Notes a join, a leave, a push or a heartbeat that goes to the node. */
 void topics_note(struct hosted_client *c, const struct channel_frame *f, struct slice message);
+/* Notes a heartbeat, unless its ref is too long to be kept. */
+void topics_note_heartbeat(struct hosted_client *c, const struct channel_frame *f);
 /* Tells cheaply whether a text frame of the application may be phx_close or phx_error. */
 bool topics_may_end(struct slice frame);
 /* The same for phx_reply. Clients with equal topics and refs get equal replies, which then come like a broadcast. */

@@ -46,6 +46,14 @@ static bool is_lost(const struct proc *p)
     return p->left || p->collector->torn;
 }
 
+static uint32_t lost_sockets(const struct hosting *w, const struct visitor *v)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < w->procs; i++)
+        count += is_socket_of(w, w->proc[i], v) && is_lost(w->proc[i]);
+    return count;
+}
+
 /* ---- the application's frames ---- */
 
 /* The client does not hear the replies to joins that the gateway has repeated for it (H-091). */
@@ -138,7 +146,7 @@ static void heard_end(struct hosting *w, struct visitor *v, const struct channel
              "the end of %u is told, which has not joined", number);
     sim_rule(w->s, !join->told, "the end of join %u is told twice", number);
     if (!of_application) {
-        sim_rule(w->s, slice_is(f->event, "\"phx_error\"") && v->sockets > 1, "the gateway ends join %u", number);
+        sim_rule(w->s, slice_is(f->event, "\"phx_error\"") && lost_sockets(w, v) > 0, "the gateway ends join %u", number);
         check_may_stay(w, v, join->topic == TOPIC_LIVE_VIEW);
     }
     join->told = true;
@@ -176,7 +184,7 @@ static void heard_gateway(struct hosting *w, struct visitor *v, const struct cha
         heard_feed(w, v, 1, number_after(f->payload, ""));
     } else {
         sim_rule(w->s, slice_is(f->event, "\"moved\"") && v->quick, "a client gets an event that nobody has sent");
-        sim_rule(w->s, ++v->moves_told < v->sockets, "a client is told of a move before a node has taken it (A-054)");
+        sim_rule(w->s, ++v->moves_told <= lost_sockets(w, v), "a client is told of a move without a loss (A-054)");
     }
 }
 

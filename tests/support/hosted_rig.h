@@ -11,7 +11,11 @@
 #include "c_src/hosted/client.h"
 #include "cluster/otp/node_loader.h"
 
-enum { RIG_CLIENTS = 4, RIG_COLLECTOR = 5 };
+#ifndef RIG_CLIENTS
+#define RIG_CLIENTS 4
+#endif
+
+enum { RIG_COLLECTOR = 5 };
 
 struct rig_client {
     struct transport *transport; /* NULL unless the client is admitted */
@@ -29,6 +33,7 @@ static struct rig {
     struct node_registry registry;
     struct client_limits limits;
     struct transports transports;
+    struct application_settings settings;
     struct hosted *h;
     const struct guest_ops *ops;
     struct buf arguments;
@@ -388,7 +393,7 @@ static inline void rig_begin(struct cluster *c, const struct node_identity *self
                                                     .on_node_loss = policy};
     struct err e;
     log_set_level(LOG_ERROR);
-    rig = (struct rig){0};
+    rig = (struct rig){.settings = set};
     timers_init(&rig.timers, 1);
     limit_init(&rig.limits, &rig.metrics);
     transports_init(&rig.transports,
@@ -407,7 +412,7 @@ static inline void rig_begin(struct cluster *c, const struct node_identity *self
                                                 .processes = rig.processes,
                                                 .timers = &rig.timers,
                                                 .metrics = &rig.metrics,
-                                                .applications = &set,
+                                                .applications = &rig.settings,
                                                 .applications_count = 1},
                        &e);
     assert_always(rig.processes && rig.h);

@@ -1,5 +1,6 @@
 /* test_hosted.c: the gateway's side of hosted sockets, in the cases that depend on the order of events or on exact
  * numbers. */
+#define RIG_CLIENTS 8
 #include "fake_link.h"
 #include "hosted_rig.h"
 
@@ -305,9 +306,10 @@ static void a_move_repeats_joins_and_drops_messages_for_lost_topics(void **state
     id = leave_and_return(id);
     say(ann, "[\"1\",\"2\",\"room:1\",\"dropped\",{}]");
     say(ann, "[\"1\",\"3\",\"feed:1\",\"kept\",{}]");
-    expect_heard(ann, "");
-    tell(id, UPGRADED);
     expect_heard(ann, LOST("room:1"));
+    tell(id, UPGRADED);
+    expect_heard(ann, "");
+    assert_int_equal(rig.metrics.value[METRIC_HOSTED_DROPPED], 1);
     static const char *const order[] = {"feed:1", "room:unanswered", "kept"};
     for (size_t i = 0; i < ARRAY_SIZE(order); i++) {
         char *packet = fake_sent(wire);
@@ -318,6 +320,73 @@ static void a_move_repeats_joins_and_drops_messages_for_lost_topics(void **state
     tell_frame(id, SLICE_LIT(REPLY("feed:1", "error")));
     tell_frame(id, SLICE_LIT(REPLY("room:unanswered", "ok")));
     expect_heard(ann, LOST("feed:1") REPLY("room:unanswered", "ok") "\n");
+}
+
+/* All clients have room:1 and feed:1, and lose their node. One moves in a second, and ann has just begun to. */
+static void all_lose_their_node(void)
+{
+    handle_t ids[RIG_CLIENTS];
+    rig.settings.rejoin_rate = 1;
+    for (unsigned i = 0; i < RIG_CLIENTS; i++) {
+        ids[i] = connect_client(i);
+        say(&rig.clients[i], JOIN("room:1"));
+        say(&rig.clients[i], JOIN("feed:1"));
+        tell_frame(ids[i], SLICE_LIT(REPLY("room:1", "ok")));
+        tell_frame(ids[i], SLICE_LIT(REPLY("feed:1", "ok")));
+        buf_reset(&rig.clients[i].heard);
+    }
+    for (unsigned i = 0; i < RIG_CLIENTS; i++)
+        tell(ids[i], "leaving");
+    rig_turn(1);
+    rig_turn(1);
+}
+
+/* */
+static void a_client_is_told_five_seconds_before_its_turn_for_which_its_join_waits(void **state)
+{
+    (void)state;
+    all_lose_their_node();
+    for (unsigned i = 0; i < RIG_CLIENTS; i++)
+        expect_heard(&rig.clients[i], i <= 5 ? LOST("room:1") : "");
+    rig_make_ready(wire);
+    rig_turn(1);
+    say(bob, JOIN("room:1"));
+    assert_int_equal(rig_node()->busy, 1);
+    pass_seconds(1, 0);
+    rig_turn(1);
+    assert_int_equal(rig_node()->busy, 2);
+    expect_heard(&rig.clients[6], LOST("room:1"));
+    expect_heard(&rig.clients[7], "");
+    (void)sent("");
+    tell(newest_id(), UPGRADED);
+    assert_int_equal(sent("room:1"), 1);
+    expect_heard(bob, "");
+}
+
+static void a_client_that_takes_its_topic_for_joined_moves_at_once(void **state)
+{
+    (void)state;
+    all_lose_their_node();
+    say(&rig.clients[7], "[\"1\",\"2\",\"room:1\",\"dropped\",{}]");
+    expect_heard(&rig.clients[7], LOST("room:1"));
+    say(&rig.clients[5], "[\"1\",\"2\",\"feed:1\",\"kept\",{}]");
+    rig_make_ready(wire);
+    rig_turn(1);
+    assert_int_equal(rig_node()->busy, 3);
+}
+
+static void a_client_that_ends_frees_its_turn_and_its_pushes_are_counted(void **state)
+{
+    (void)state;
+    all_lose_their_node();
+    say(bob, JOIN("room:1"));
+    say(bob, "[\"1\",\"2\",\"room:1\",\"dropped\",{}]");
+    rig_leave(bob);
+    rig_turn(1);
+    assert_int_equal(rig.metrics.value[METRIC_HOSTED_DROPPED], 1);
+    rig_turn(1000000);
+    rig_turn(1);
+    expect_heard(&rig.clients[7], LOST("room:1"));
 }
 
 static void a_second_join_with_the_same_join_ref_outlives_the_close_of_the_first(void **state)
@@ -562,6 +631,9 @@ int main(void)
         TEST(credit_waits_for_the_client_and_a_broadcast_is_kept_once),
         TEST(a_large_fan_out_is_written_in_slices_and_in_order),
         TEST(a_move_repeats_joins_and_drops_messages_for_lost_topics),
+        TEST(a_client_is_told_five_seconds_before_its_turn_for_which_its_join_waits),
+        TEST(a_client_that_takes_its_topic_for_joined_moves_at_once),
+        TEST(a_client_that_ends_frees_its_turn_and_its_pushes_are_counted),
         TEST(a_second_join_with_the_same_join_ref_outlives_the_close_of_the_first),
         TEST(a_client_that_joins_during_the_gateways_rejoin_is_still_followed),
         TEST(a_client_with_more_topics_than_are_followed_is_served_but_does_not_move),
