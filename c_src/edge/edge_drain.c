@@ -1,20 +1,139 @@
-/* edge_drain.c: closes the clients in batches when the gateway stops or is cut off. */
+/*
+ * edge_drain.c: closes the clients in batches when the gateway stops or is cut off.
+ *
+ * An upgrade waits until all connections are gone. A stop has closed its ports, so only work holds it (P-4240).
+ */
 #include "edge_internal.h"
 
-/* Closes one batch, and looks again until all requests are answered and all connections are gone. */
+#include "base/log.h"
+
+enum {
+    LOOK_US = 50000,
+    IDLE_US = 850000,      /* with the looks before and after it, a stop ends within a second of its last work */
+    LAST_POLL_US = 600000, /* for polling clients to fetch their notice, and send what has crossed it */
+    PROGRESS_BYTES = 1024
+};
+
+/* --- the end of a stop -------------------------------------------------------------------------------------------- */
+
+/* Keeps *since_us up to date, and returns whether the condition has held for duration_us. */
+static bool watch_for(const struct edge *ed, bool holds, uint64_t *since_us, uint64_t duration_us)
+{
+    if (!holds)
+        *since_us = 0;
+    else if (*since_us == 0)
+        *since_us = ed->o.timers->now_us;
+    return holds && ed->o.timers->now_us - *since_us >= duration_us;
+}
+
+static bool any_open(const struct edge *ed, bool (*holds)(const struct transport *t))
+{
+    list_each (t, const struct transport, all, &ed->transports.all)
+        if (t->state == TRANSPORT_OPEN && holds(t))
+            return true;
+    return false;
+}
+
+static bool awaits_turn(const struct transport *t)
+{
+    return handover_awaits_turn(t->socket);
+}
+
+static bool has_work(const struct transport *t)
+{
+    return handover_has_work(t->socket);
+}
+
+/* The calls and streams of a client that does not read may be waiting for that client. */
+static bool has_running_work(const struct transport *t)
+{
+    bool is_blocked = t->out && t->out->unwritten > 0;
+    return !is_blocked && has_work(t);
+}
+
+static struct stop_work work_of_sockets(const struct edge *ed)
+{
+    struct stop_work work = {.runs = any_open(ed, has_running_work)};
+    if (work.runs)
+        return work;
+    list_each (t, const struct transport, all, &ed->transports.all)
+        if (t->ops->add_work)
+            t->ops->add_work(t, &work);
+    return work;
+}
+
+/* Returns whether clients have made progress. The sum falls when one of them leaves. */
+static bool note_progress(struct stop_watch *w, uint64_t transferred)
+{
+    bool has_grown = transferred >= w->transferred + PROGRESS_BYTES;
+    if (has_grown || transferred < w->transferred)
+        w->transferred = transferred;
+    return has_grown;
+}
+
+static void dismiss_clients(struct edge *ed, const struct stop_work *work)
+{
+    struct list *node, *next;
+    if (work->awaits_client)
+        log_warning("edge", "closing clients that have stalled, so that the application has time to stop",
+                    "connections=%u", edge_connections(ed));
+    else
+        log_info("edge", "no work is left, closing idle clients", "connections=%u", edge_connections(ed));
+    ed->stop.has_dismissed = true;
+    http_server_keep_none(ed->http);
+    list_each_safe (node, next, &ed->transports.all) {
+        struct transport *t = container_of(node, struct transport, all);
+        if (t->state == TRANSPORT_OPEN)
+            handover_dismiss(t->socket);
+    }
+    guests_end_polls(ed);
+}
+
+/* Returns whether the stop is over. The clients' last messages leave between the last two looks. */
+static bool watch_stop(struct edge *ed)
+{
+    struct stop_watch *w = &ed->stop;
+    struct stop_work work = work_of_sockets(ed);
+    if (watch_for(ed, !work.runs && !work.awaits_client, &w->sockets_idle_since_us, LAST_POLL_US))
+        http_server_keep_none(ed->http);
+    http_server_add_work(ed->http, &work);
+    if (w->has_dismissed)
+        return !work.runs;
+    bool goes_on = work.runs || note_progress(w, work.transferred);
+    bool has_stalled = watch_for(ed, !goes_on, &w->stalled_since_us, w->stall_us);
+    bool is_idle = watch_for(ed, !goes_on && !work.awaits_client, &w->idle_since_us, IDLE_US);
+    if (is_idle || has_stalled)
+        dismiss_clients(ed, &work);
+    return false;
+}
+
+/* --- batches ------------------------------------------------------------------------------------------------------ */
+
+/* Closes one batch, and looks again until the drain is done. */
 static void on_drain(struct timer *t)
 {
-    enum { LOOK_MS = 50 };
     struct edge *ed = container_of(t, struct edge, drain);
     uint32_t closed = transports_drain_some(&ed->transports, ed->drain_batch, ed->drain_patience_ms);
+    bool has_next_batch = closed == ed->drain_batch && any_open(ed, has_work);
+    ed->drain_is_paced = has_next_batch || any_open(ed, awaits_turn);
     if (ed->transports.count == 0) /* Until then polling clients need their connections. */
         http_server_keep_none(ed->http);
     entrance_drop_quiet(ed->entrance);
-    if (edge_connections(ed) == 0) {
+    if (edge_connections(ed) == 0 || (phoenix_is_stopping(&ed->phoenix) && watch_stop(ed))) {
         ed->drain_done(ed->drain_ctx);
         return;
     }
-    timer_arm_in(ed->o.timers, t, (uint64_t)(closed == ed->drain_batch ? ed->drain_interval_ms : LOOK_MS) * 1000);
+    timer_arm_in(ed->o.timers, t, has_next_batch ? (uint64_t)ed->drain_interval_ms * 1000 : LOOK_US);
+}
+
+bool edge_drain_is_paced(const struct edge *ed)
+{
+    return ed->drain_is_paced;
+}
+
+void edge_pause_accepting(struct edge *ed, uint64_t pause_us)
+{
+    entrance_pause(ed->entrance, pause_us);
 }
 
 void edge_send_away(struct edge *ed, bool on)
@@ -42,18 +161,22 @@ void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t 
     ed->drain_batch = batch ? batch : 1;
     ed->drain_interval_ms = interval_ms;
     ed->drain_patience_ms = patience_ms;
+    ed->drain_is_paced = true;
     ed->drain_done = done;
     ed->drain_ctx = ctx;
     poll_forwards_leave(long_polls_forwards(ed->polls));
     timer_arm_in(ed->o.timers, &ed->drain, 0);
 }
 
-void edge_begin_stop(struct edge *ed, uint32_t stream_patience_ms)
+/* Calls are accepted beside a stream and during the wait for a reply, and need the rest of the drain's time. */
+void edge_begin_stop(struct edge *ed, const struct edge_stop *stop)
 {
+    uint64_t now_us = ed->o.timers->now_us, timeout_us = (uint64_t)stop->timeout_ms * 1000;
     ed->drain_patience_ms = 0;
-    ed->phoenix.streams_end_us = ed->o.timers->now_us + (uint64_t)stream_patience_ms * 1000;
-    /* Calls are accepted during that wait, and need the rest of the drain's time. */
-    ed->phoenix.reply_patience_us = (uint64_t)stream_patience_ms * 1000 / 4;
+    ed->stop.stall_us = (uint64_t)stop->stall_ms * 1000;
+    ed->phoenix.stop = (struct handover_stop){.serve_streams_until_us = now_us + timeout_us / 2,
+                                              .end_streams_us = now_us + (uint64_t)stop->stream_timeout_ms * 1000,
+                                              .reply_patience_us = timeout_us / 8};
 }
 
 uint32_t edge_drain_rest(struct edge *ed)

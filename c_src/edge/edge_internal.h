@@ -21,6 +21,16 @@ struct guests {
     struct timer resume;
 };
 
+/* How long a stop has been without work (P-4240). Only edge_drain.c uses it. A time is 0 while that does not hold. */
+struct stop_watch {
+    uint64_t stall_us;              /* edge_stop.stall_ms */
+    uint64_t transferred;           /* stop_work.transferred at the last progress */
+    uint64_t stalled_since_us;      /* nothing runs, and no client makes progress */
+    uint64_t idle_since_us;         /* there is no work */
+    uint64_t sockets_idle_since_us; /* no socket has work or unread output */
+    bool has_dismissed;             /* whether the remaining clients have been closed */
+};
+
 struct edge {
     struct edge_options o;
     struct http_routes routes;
@@ -49,6 +59,8 @@ struct edge {
     uint32_t drain_batch;
     uint32_t drain_interval_ms;
     uint32_t drain_patience_ms;
+    bool drain_is_paced; /* see edge_drain_is_paced() */
+    struct stop_watch stop;
     void (*drain_done)(void *ctx);
     void *drain_ctx;
 };
@@ -65,6 +77,8 @@ bool admission_attach_session(struct edge *ed, struct transport *t, const struct
 
 void guests_init(struct guests *gs);
 void guests_fini(struct edge *ed);
+/* Answers the polls that wait at an application with 503, on which their clients connect again. */
+void guests_end_polls(struct edge *ed);
 /* Holds the client if a node for its path, or for NULL an unknown one, is about to be ready. Returns whether it has. */
 bool edge_delay_for_app(struct edge *ed, const struct http_head *h, const struct hosted_path *host);
 /* Forwards the request of ed->upgrade to its application and holds the client. If that fails, res is the answer. */

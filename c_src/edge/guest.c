@@ -12,6 +12,7 @@ struct app_waiting {
     char key[64]; /* storage for up.key, because the request head is not kept */
     handle_t client;
     handle_t asked;
+    bool is_poll; /* whether it only waits for messages */
 };
 
 static void resume_delayed(struct timer *t)
@@ -124,13 +125,27 @@ void edge_ask_app(struct edge *ed, const struct http_head *h, const struct clien
     w->up = *up;
     w->up.key = slice_keep(&at, up->key);
     identity_init(&up->who);
+    w->is_poll = waits && slice_is(h->method, "GET");
     w->client = http_exchange_open(ed->http, &exchange_events, gs, ticket);
     if (w->client == HANDLE_NONE)
         on_gone(gs, ticket, SLICE_NONE);
     else if (waits)
-        http_exchange_park(ed->http, w->client, HTTP_PARK_WITH_BODY);
+        http_exchange_park(ed->http, w->client, w->is_poll ? HTTP_PARK_POLL : HTTP_PARK_WITH_BODY);
     else /* connect/3 may take longer than a handshake, and hosted/ has its own timeout for that (H-093). */
         http_exchange_park(ed->http, w->client, HTTP_PARK_COUNTED);
+}
+
+void guests_end_polls(struct edge *ed)
+{
+    struct guests *gs = &ed->guests;
+    const struct app_waiting *w;
+    handle_t ticket;
+    for (uint32_t pos = 0; (w = slots_next(&gs->waiting, &pos, &ticket)) != NULL;) {
+        if (!w->is_poll)
+            continue;
+        gs->ops->forget(gs->ops->ctx, w->asked);
+        edge_respond(ed, ticket, &(struct http_response){.status = 503});
+    }
 }
 
 void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *res)

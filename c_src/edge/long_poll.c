@@ -19,8 +19,8 @@
 #include <openssl/evp.h>
 #include <stdlib.h>
 
-#include "base/outcomes.h"
 #include "base/blob.h"
+#include "base/outcomes.h"
 #include "base/slots.h"
 #include "codec/base64.h"
 #include "edge/upgrade.h"
@@ -33,18 +33,18 @@ enum {
     TURN_LINES = 64
 };
 #define CLOSING_US UINT64_C(3000000) /* for a client to fetch what is left */
-#define RECALLING (~(handle_t)0) /* Another gateway may yet give an answer back, so no other one goes out. */
+#define RECALLING (~(handle_t)0)     /* Another gateway may yet give an answer back, so no other one goes out. */
 
 struct poller {
     struct transport t;
     struct long_polls *all;
     const struct socket_config *config;
     handle_t self;
-    handle_t fetch;          /* the request that waits for messages */
-    handle_t answered;       /* the one whose answer is under way, or RECALLING */
-    struct client_buf *back; /* an answer that did not arrive */
+    handle_t fetch;           /* the request that waits for messages */
+    handle_t answered;        /* the one whose answer is under way, or RECALLING */
+    struct client_buf *back;  /* an answer that did not arrive */
     struct client_buf *begun; /* one that ends within a long message; its `open` is the type of that */
-    struct timer timer;      /* the end of the window while a fetch waits, else that of the session */
+    struct timer timer;       /* the end of the window while a fetch waits, else that of the session */
     struct throttle throttle;
     struct token_bucket fetches;
     struct sends *sends; /* NULL: none wait */
@@ -250,7 +250,8 @@ static void put_frames(struct buf *out, struct slice frames, int *open)
     }
 }
 
-/* Moves messages from the queue to the answer, and of a long one only a piece. open and the result: as for put_frames(). */
+/* Moves messages from the queue to the answer, and of a long one only a piece. open and the result: as for
+ * put_frames(). */
 static int put_messages(struct poller *s, struct buf *out, int open)
 {
     struct client_buf *queue = s->t.out;
@@ -453,7 +454,7 @@ void long_poll_fetch(struct long_polls *all, const struct socket_config *config,
     handle_t client = s ? http_exchange_open(http_of(s), &fetch_events, all, s->self) : HANDLE_NONE;
     if (client == HANDLE_NONE)
         return;
-    http_exchange_park(http_of(s), client, HTTP_PARK_WITH_BODY);
+    http_exchange_park(http_of(s), client, HTTP_PARK_POLL);
     fetch(s, client);
 }
 
@@ -704,8 +705,15 @@ static int on_tcp(const struct transport *t)
     return -1;
 }
 
+static void on_add_work(const struct transport *t, struct stop_work *work)
+{
+    const struct poller *s = container_of(t, const struct poller, t);
+    if (s->back || (t->out && !t->has_only_notice))
+        work->awaits_client = true;
+}
+
 static const struct transport_ops long_poll_transport = {
-    .name = "longpoll", .flush = on_flush, .close = on_close, .tcp = on_tcp};
+    .name = "longpoll", .flush = on_flush, .close = on_close, .tcp = on_tcp, .add_work = on_add_work};
 
 /* The window of the fetch that waits is over (L-041), or the time without one (L-044). */
 static void on_timer(struct timer *timer)

@@ -34,10 +34,10 @@ struct liveness_probe {
 struct extra {
     struct phoenix_socket *socket;
     struct join_list joining;
-    struct hosted_client *guest;  /* NULL: all its channels are ours */
-    struct socket_id *id; /* NULL: it has none */
+    struct hosted_client *guest; /* NULL: all its channels are ours */
+    struct socket_id *id;        /* NULL: it has none */
     struct list by_id;
-    struct handover *handover; /* NULL: it stays */
+    struct handover *handover; /* NULL: it has no deadline for leaving */
     struct expiry *expiry;     /* NULL: it outlasts its token */
     bool is_renewable;         /* whether a fresh token may move the expiry */
     struct liveness_probe probe;
@@ -59,10 +59,9 @@ struct phoenix_socket {
     uint8_t ip_len;
     outcome_mark mark;
     bool ended : 1;
-    bool closing : 1; /* as soon as its requests are answered */
-    bool is_leaving : 1; /* as in struct request_list */
-    bool traced : 1;  /* a traceparent is the last of the texts */
-    bool has_claims : 1; /* the assigns are the content of a token */
+    enum handover_state handover_state : 3; /* only handover.c writes it */
+    bool traced : 1;                        /* a traceparent is the last of the texts */
+    bool has_claims : 1;                    /* the assigns are the content of a token */
     bool token_expired : 1;
     struct person person;
     char text[]; /* ip address; of the person: user id, roles, device id, assigns; traceparent */
@@ -84,7 +83,7 @@ struct channel {
      * events carry null; any join_ref matches. */
     bool null_join_ref : 1;
     bool has_person : 1; /* the join has made another of the socket's */
-    char text[]; /* topic, join_ref: raw JSON; with has_person a struct person and its texts */
+    char text[];         /* topic, join_ref: raw JSON; with has_person a struct person and its texts */
 };
 
 _Static_assert(sizeof(struct channel) <= 88,
@@ -136,7 +135,7 @@ static inline bool client_polls(const struct phoenix_socket *s)
 /* Tells whether its token has expired and it gets nothing but the answers to its running calls (P-086). */
 static inline bool client_is_locked_out(const struct phoenix_socket *s)
 {
-    return s->closing && s->token_expired;
+    return handover_refuses(s->handover_state) && s->token_expired;
 }
 
 /* The client has reached a limit: as limit_refuse(). */
@@ -239,12 +238,8 @@ void recovery_begin(const struct recovery *r);
 
 /* ---- handover.c ---- */
 
-/* Takes the next step with a socket whose turn has come in a stop (P-083). Returns whether it has left now. */
-bool handover_in_stop(struct phoenix_socket *s);
-/* Returns whether a request has been refused because the socket or the gateway is leaving. */
-bool handover_has_refused(const struct phoenix_socket *s);
-/* Begins to close the socket as P-085 says. Its requests are served for patience_ms. Returns NULL without memory. */
-struct handover *handover_new(struct phoenix_socket *s, uint32_t patience_ms) MUST_CHECK;
+/* Serves transport_handlers.leave. */
+bool handover_leave(struct phoenix_socket *s, uint32_t patience_ms);
 /* Begins to close the socket as P-086 says, or makes the handover that is under way do so. */
 void handover_expire(struct phoenix_socket *s);
 /* The following functions allow NULL. */
@@ -255,8 +250,6 @@ void handover_answered(struct handover *h);
 bool handover_take_pong(struct handover *h, struct slice payload);
 /* Notes that a polling client has read all that it was sent. */
 void handover_caught_up(struct handover *h);
-/* Tells whether the client has been told that its channels have failed. */
-bool handover_is_announced(const struct handover *h);
 
 /* ---- token_renewal.c ---- */
 

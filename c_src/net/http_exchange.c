@@ -46,7 +46,7 @@ void http_exchange_park(struct http_server *s, handle_t exchange, enum http_park
     x->parking = how;
     if (s->asking != x)
         http_lighten(x);
-    else if (how == HTTP_PARK_WITH_BODY && !x->body.len)
+    else if (how != HTTP_PARK_COUNTED && !x->body.len)
         http_leave_gate(x);
 }
 

@@ -1,9 +1,9 @@
 /*
  * http_server.c: keeps the connections, and follows the life of an exchange from its handler to its end.
  *
- * Invariants: a connection is on an idle list between two requests, else on `busy`. A client has a deadline, except while it is
- * parked or proxied, or keeps up with its response. It counts at the gate until it ends or becomes a WebSocket, which takes
- * the entry over. An exchange is never freed while its handler runs.
+ * Invariants: a connection is on an idle list between two requests, else on `busy`. A client has a deadline, except
+ * while it is parked or proxied, or keeps up with its response. It counts at the gate until it ends or becomes a
+ * WebSocket, which takes the entry over. An exchange is never freed while its handler runs.
  */
 #include "http_wire.h"
 
@@ -243,8 +243,10 @@ void http_server_adopt(struct http_server *s, struct conn *conn)
         conn_close(conn);
         return;
     }
-    *c = (struct http_connection){
-        .address = conn->from.address, .port = conn->from.port, .tls = conn->from.tls, .admitted = conn->from.at != NULL};
+    *c = (struct http_connection){.address = conn->from.address,
+                                  .port = conn->from.port,
+                                  .tls = conn->from.tls,
+                                  .admitted = conn->from.at != NULL};
     http_init(&c->own, s, c, conn);
     list_append(&s->busy, &c->node);
     s->count++;
@@ -335,6 +337,35 @@ void http_server_keep_none(struct http_server *s)
             http_end(&c->own);
     }
     conn_queue_drop_quiet(&s->reading);
+}
+
+static void add_exchange_work(const struct http_exchange *x, struct stop_work *work)
+{
+    bool awaits_body = x->request == REQUEST_BUFFERING || x->request == REQUEST_AWAITED;
+    if (awaits_body || http_unsent(x) > 0 || http_is_ending(x))
+        work->awaits_client = true;
+    else if (x->handle != HANDLE_NONE && x->parking != HTTP_PARK_POLL)
+        work->runs = true;
+}
+
+/* The kernel may still be delivering a response whose exchange has ended, so the bytes of each connection count. */
+static void add_connections_work(const struct list *connections, struct stop_work *work)
+{
+    list_each (c, const struct http_connection, node, connections) {
+        http_connection_add_work(c, work, add_exchange_work);
+        if (work->runs)
+            return;
+        if (c->own.parking == HTTP_PARK_POLL)
+            continue;
+        const struct tcp_bytes bytes = tcp_bytes(c->own.conn->fd);
+        work->transferred += bytes.acknowledged + bytes.received;
+    }
+}
+
+void http_server_add_work(const struct http_server *s, struct stop_work *work)
+{
+    add_connections_work(&s->busy, work);
+    add_connections_work(&s->idle_http2, work);
 }
 
 /* A client that still receives a response sends window updates. A closed socket would answer them with a reset, and

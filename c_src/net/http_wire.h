@@ -33,6 +33,16 @@ static inline void http_connection_send_away(struct http_connection *c)
         http2_go_away(c->http2);
 }
 
+/* Calls fn for each exchange of the connection. */
+static inline void http_connection_add_work(const struct http_connection *c, struct stop_work *work,
+                                            void (*fn)(const struct http_exchange *x, struct stop_work *work))
+{
+    fn(&c->own, work);
+    if (c->http2)
+        list_each (st, const struct http2_stream, node, &c->http2->streams)
+            fn(&st->x, work);
+}
+
 /* ---- input ---- */
 
 static inline bool http_input_has_ended(const struct http_exchange *x)

@@ -125,13 +125,21 @@ static void on_drain_timeout(struct timer *t)
                 "calls=%u closed_clients=%u at_most_s=%d", calls, closed, STAY_MAX_S);
 }
 
-/* A stream may have begun since the last look. */
-static void end_streams(struct timer *t)
+/* A stream may have begun since the last look. A socket keeps its streams until its turn, and handover.c ends them. */
+static void watch_streams(struct timer *t)
 {
     enum { LOOK_US = 100000 };
     struct server *s = container_of(t, struct server, streams_timer);
-    s->streams_ended = true;
-    gateway_streams_down(s->gateway, "the application stops");
+    const struct drain_settings *d = &s->live->drain;
+    uint64_t waited_ms = (s->timers.now_us - s->stop_begun_us) / 1000;
+    bool is_over = waited_ms >= d->stream_timeout_ms;
+    bool application_stops = run_is_gateway() && waited_ms >= d->node_stream_timeout_ms;
+    if (is_over)
+        pages_drain(s->pages, 0);
+    if (application_stops || (is_over && !edge_drain_is_paced(s->edge))) {
+        s->streams_ended = true;
+        gateway_streams_down(s->gateway, application_stops ? "the application stops" : "the gateway stops");
+    }
     (void)timer_arm_in(&s->timers, t, LOOK_US);
 }
 
@@ -143,15 +151,20 @@ static void begin_application_stop(struct server *s)
         return;
     pages_announce_stop(s->pages);
     hosted_announce_stop(s->hosted);
-    s->streams_timer.fn = end_streams;
-    (void)timer_arm_in(&s->timers, &s->streams_timer, (uint64_t)s->live->drain.node_stream_timeout_ms * 1000);
 }
 
 /* No worker goes on, so each second that a call waits for a node is a second without a gateway (E-176). */
 static void begin_stop(struct server *s)
 {
-    gateway_begin_stop(s->gateway, (uint64_t)s->live->drain.timeout_ms * 1000 / 2);
-    edge_begin_stop(s->edge, s->live->drain.timeout_ms / 2);
+    enum { STALL_UNDER_RUN_MS = 2000 }; /* The application needs the rest of the platform's time. */
+    const struct drain_settings *d = &s->live->drain;
+    gateway_begin_stop(s->gateway, (uint64_t)d->timeout_ms * 1000 / 2);
+    edge_begin_stop(s->edge, &(struct edge_stop){.timeout_ms = d->timeout_ms,
+                                                 .stream_timeout_ms = d->stream_timeout_ms,
+                                                 .stall_ms = run_is_gateway() ? STALL_UNDER_RUN_MS : UINT32_MAX});
+    s->stop_begun_us = s->timers.now_us;
+    s->streams_timer.fn = watch_streams;
+    (void)timer_arm_in(&s->timers, &s->streams_timer, 0);
     begin_application_stop(s);
 }
 

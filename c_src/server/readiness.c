@@ -1,7 +1,7 @@
 /*
- * readiness.c: tells systemd and the log when the gateway has started, and when it is ready, which are two things. Started:
- * it listens and has its name in the cluster; whoever waits for that must not wait for nodes that may be down for days.
- * Ready: facts.c says when.
+ * readiness.c: tells systemd and the log when the gateway has started, and when it is ready, which are two things.
+ * Started: it listens and has its name in the cluster; whoever waits for that must not wait for nodes that may be down
+ * for days. Ready: facts.c says when.
  */
 #include "server_state.h"
 
@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "net/listener.h"
 #include "system/system.h"
+#include "workers/worker.h"
 
 enum { REASON_MAX = 160 };
 #define STATUS_US UINT64_C(1000000)
@@ -77,6 +78,35 @@ void server_watch_start(struct server *s)
         warn_of_missing(s);
     if (s->facts.ready && !s->facts.draining && !pages_are_lacking(s->pages, 0))
         listener_end_deferral();
+}
+
+/* `beamgate run` keeps its port closed instead (N-093), and worker_accept.c decides for a worker's successor. */
+void server_hold_clients(struct server *s)
+{
+    enum { HOLD_US = 2000000 };
+    bool is_successor = s->worker && s->worker->board->started;
+    if (listener_is_deferring() || is_successor)
+        return;
+    s->hold_until_us = s->timers.now_us + HOLD_US;
+    edge_pause_accepting(s->edge, HOLD_US);
+}
+
+/* One part that answers makes a gateway ready, but a waiting client may need any of the applications. */
+static bool can_serve(struct server *s)
+{
+    char reason[REASON_MAX];
+    for (uint32_t i = 0; i < s->config->applications_count; i++)
+        if (!hosted_is_available(s->hosted, i) || pages_are_lacking(s->pages, i))
+            return false;
+    return s->worker ? s->worker->was_ready : server_is_ready(s, reason, sizeof(reason));
+}
+
+void server_watch_held_clients(struct server *s)
+{
+    if (s->timers.now_us >= s->hold_until_us || !can_serve(s))
+        return;
+    s->hold_until_us = 0;
+    edge_pause_accepting(s->edge, 0);
 }
 
 /* systemd restarts a gateway that is silent for the unit's WatchdogSec: its loop stands still. */

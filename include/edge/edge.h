@@ -92,6 +92,8 @@ void edge_meet_gateway(struct edge *ed, struct slice node, bool up);
 void edge_hear_gateway(struct edge *ed, struct slice node, struct slice msg);
 /* Writes out what the sockets hold; called once per loop turn by the server, before it waits. */
 void edge_flush(struct edge *ed);
+/* Accepts nobody but operators for so long, while clients wait in the kernel's queue. 0 ends such a pause. */
+void edge_pause_accepting(struct edge *ed, uint64_t pause_us);
 /* While this is on, the answer to a page or a call is the last of its connection. edge_drain() turns it on. */
 void edge_send_away(struct edge *ed, bool on);
 /* While this is on, new sockets, pages and calls get 503 at once, so that a proxy tries another gateway. */
@@ -103,9 +105,16 @@ void edge_shed(struct edge *ed, uint32_t batch);
  * workers, and a busy one is served for so long (P-085). */
 void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t patience_ms, void (*done)(void *ctx),
                 void *ctx);
-/* Notes that no worker goes on. A drain then has a patience_ms of 0, and stream_patience_ms for a client with a stream.
- * A client that awaits an application's reply gets a quarter of that. */
-void edge_begin_stop(struct edge *ed, uint32_t stream_patience_ms);
+struct edge_stop {
+    uint32_t timeout_ms;        /* of the whole drain */
+    uint32_t stream_timeout_ms; /* after which a socket's streams are interrupted, once its turn has come */
+    uint32_t stall_ms;          /* for which clients that make no progress can hold the stop */
+};
+/* Notes that no worker goes on. A drain then has a patience_ms of 0, and is done within a second of its last work,
+ * whatever connections remain (P-4240). */
+void edge_begin_stop(struct edge *ed, const struct edge_stop *stop);
+/* Returns whether sockets still wait for their batch in a stop. */
+bool edge_drain_is_paced(const struct edge *ed);
 /* Closes those that are left, whatever runs for them. Returns how many that were; done() is still to come. */
 uint32_t edge_drain_rest(struct edge *ed);
 /* The same, but clients that have stayed for their `none` calls may finish their handover. */

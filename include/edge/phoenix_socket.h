@@ -5,12 +5,13 @@
 #ifndef BEAMGATE_PHOENIX_SOCKET_H
 #define BEAMGATE_PHOENIX_SOCKET_H
 
-#include "base/outcomes.h"
 #include "base/map.h"
+#include "base/outcomes.h"
 #include "codec/channel_frame.h"
 #include "edge/authenticate.h"
 #include "edge/edge.h"
 #include "edge/expiry.h"
+#include "edge/handover_rule.h"
 #include "edge/join.h"
 #include "edge/topics.h"
 #include "net/gate.h"
@@ -23,7 +24,7 @@ struct hosted_client;
 
 struct phoenix {
     const struct guest_ops *guests; /* NULL: all channels are ours */
-    struct gateway *gateway; /* NULL until it is there: requests are answered with an error */
+    struct gateway *gateway;        /* NULL until it is there: requests are answered with an error */
     struct process_table *processes;
     struct metrics *metrics;
     struct timers *timers;
@@ -40,26 +41,37 @@ struct phoenix {
     struct fanout fanout;
     struct topics topics;
     struct expiries expiries; /* of sockets, and of the HTTP API's streams */
-    struct list replays; /* channels that are behind: recovery.c */
+    struct list replays;      /* channels that are behind: recovery.c */
     uint32_t replays_count;
     struct timer replay;
     const struct channel_watch *watch[CHANNEL_WATCHES_MAX];
     uint32_t watches;
-    uint64_t streams_end_us; /* time until which a stop serves clients that have a stream (P-083); 0 before a stop */
-    uint64_t reply_patience_us; /* in a stop: how long a client may wait for an application's reply */
-    uint32_t keeping_order;  /* number of sockets for which handover_keeps_order() holds */
+    struct handover_stop stop;
+    uint32_t keeping_order;   /* number of sockets for which handover_keeps_order() holds */
     struct outcome_walk walk; /* over the processes, for the open sockets */
 };
 
+/* Returns whether the whole gateway stops (P-083). */
+static inline bool phoenix_is_stopping(const struct phoenix *px)
+{
+    return px->stop.serve_streams_until_us != 0;
+}
+
 /* call: for the functions that decide about joins. 0 or BG_ENOMEM; phoenix_fini() in either case. */
-int phoenix_init(struct phoenix *px, struct process_table *processes, const struct call_ops *call, struct metrics *m)
-    MUST_CHECK;
+int phoenix_init(struct phoenix *px, struct process_table *processes, const struct call_ops *call,
+                 struct metrics *m) MUST_CHECK;
 /* Every socket must be gone. */
 void phoenix_fini(struct phoenix *px);
 /* Implements edge_count_open_sockets(). */
 void phoenix_count_open(struct phoenix *px);
 /* Returns whether the socket stays in a handover for `none` calls that have yet to run (P-085). */
 bool handover_keeps_order(const struct phoenix_socket *s);
+/* Returns whether a drain has yet to come to the socket. */
+bool handover_awaits_turn(const struct phoenix_socket *s);
+/* Returns whether the open socket holds a stop: see handover_is_work(). */
+bool handover_has_work(const struct phoenix_socket *s);
+/* Closes the open socket now, because the stop waits no longer. */
+void handover_dismiss(struct phoenix_socket *s);
 /* How the gateway reaches the channels. */
 struct client_ops phoenix_client_ops(struct phoenix *px);
 /* What a transport calls when the client says something, and when it goes. */
@@ -75,8 +87,8 @@ int phoenix_socket_init(struct phoenix *px, struct transport *t, const struct so
 void phoenix_socket_fini(struct phoenix_socket *s);
 /* Hands the socket the place at the gate, and the user (or NULL): it gives them back at its end. */
 void phoenix_socket_seat(struct phoenix_socket *s, struct client_source *from, struct gate_user *user);
-/* Its topics that are not ours are the guest's, which is taken over (*g becomes NULL), known by id if that is not empty, and
- * begins. BG_ENOMEM. */
+/* Its topics that are not ours are the guest's, which is taken over (*g becomes NULL), known by id if that is not
+ * empty, and begins. BG_ENOMEM. */
 int phoenix_socket_host(struct phoenix_socket *s, struct hosted_client **g, struct slice id) MUST_CHECK;
 /* The process that stands for it; HANDLE_NONE when there was no room for one. */
 handle_t phoenix_socket_process(const struct phoenix_socket *s);

@@ -50,6 +50,7 @@ handle_t http_exchange_open(struct http_server *s, const struct http_exchange_ev
 enum http_parking {
     HTTP_NOT_PARKED,
     HTTP_PARK_WITH_BODY, /* body kept; a request without one does not count at the gate meanwhile */
+    HTTP_PARK_POLL,      /* the same for a request that only waits for news, and so holds no stop */
     HTTP_PARK_COUNTED    /* body forgotten; the client counts at the gate */
 };
 

@@ -10,6 +10,11 @@ defmodule Stopping.Channel do
     {:ok, socket}
   end
 
+  def handle_in("text", %{"bytes" => bytes, "ms" => ms}, socket) do
+    Process.sleep(ms)
+    {:reply, {:ok, %{text: String.duplicate("x", bytes)}}, socket}
+  end
+
   def terminate(reason, _socket), do: IO.puts("the channel ends with #{inspect(reason)}")
 end
 
@@ -34,10 +39,12 @@ end
 defmodule Stopping.Endpoint do
   use Phoenix.Endpoint, otp_app: :stopping
 
-  socket("/live", Stopping.Socket, websocket: true)
+  socket("/live", Stopping.Socket, websocket: true, longpoll: true)
   socket("/paced", Stopping.PacedSocket, drainer: [batch_size: 8, batch_interval: 1000])
 
   plug(:events)
+
+  defp events(%{path_info: ["large"]} = conn, _), do: Plug.Conn.send_resp(conn, 200, String.duplicate("x", 20_000_000))
 
   defp events(conn, _) do
     conn = conn |> Plug.Conn.put_resp_header("content-type", "text/event-stream") |> Plug.Conn.send_chunked(200)

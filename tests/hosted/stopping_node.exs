@@ -8,6 +8,7 @@ Application.put_env(:stopping, Stopping.Endpoint,
     thousand_island_options: [num_acceptors: 1, shutdown_timeout: 600_000]
   ],
   pubsub_server: Stopping.PubSub,
+  secret_key_base: String.duplicate("s", 64),
   check_origin: false
 )
 

@@ -1,0 +1,14 @@
+/* stop_work.h: what the connections of a stopping gateway still have to do (P-4240). Each adds its part. */
+#ifndef BEAMGATE_STOP_WORK_H
+#define BEAMGATE_STOP_WORK_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct stop_work {
+    bool runs;            /* whether a client waits for the gateway or a node; if so, the rest may be incomplete */
+    bool awaits_client;   /* whether a client has yet to read or send something; it may be slow, or have stalled */
+    uint64_t transferred; /* sum of the kernel's byte counts, which grows while such a client makes progress */
+};
+
+#endif
