@@ -2,8 +2,8 @@
 %% answer says which code to bring. Nothing here ends a process or replaces a module (A-003).
 -module(beamgate_loader).
 
--export([load/4, list/0]).
--scripts([load/4, list/0]).
+-export([load/4, list/0, awaits_mix/0]).
+-scripts([load/4, list/0, awaits_mix/0]).
 
 -include("beamgate_lock.hrl").
 -include("beamgate_mix.hrl").
@@ -46,6 +46,19 @@ bytecode(bytecode, Bytes) -> Bytes;
 bytecode(source, Forms) ->
     {ok, _, Bytes} = compile:noenv_forms(binary_to_term(Forms), [return_errors]),
     Bytes.
+
+%% Tells whether Mix has yet to start its project, and is going to (E-175).
+-spec awaits_mix() -> boolean().
+awaits_mix() ->
+    SkipsStart = fun(Word) -> Word =:= "--no-start" orelse Word =:= "--no-mix-exs" end,
+    mix_is_starting() andalso not lists:any(SkipsStart, mix_words()).
+
+%% Returns the words of the command line, and of the aliases that it names.
+mix_words() ->
+    Words = init:get_plain_arguments(),
+    Aliases = try proplists:get_value(aliases, 'Elixir.Mix.Project':config(), []) catch _:_ -> [] end,
+    Tasks = lists:flatten([Its || {Name, Its} <- Aliases, lists:member(atom_to_list(Name), Words)]),
+    Words ++ [Word || Task <- Tasks, is_binary(Task), Word <- string:lexemes(binary_to_list(Task), " ")].
 
 %% Returns the loaded modules of all gateways, also those of 0.2.0. A module stands for its helpers, whose names have
 %% more words. erl_eval would take long to look at thousands of names, so a regular expression does that.

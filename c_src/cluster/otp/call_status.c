@@ -7,6 +7,8 @@
  */
 #include "remote_call_internal.h"
 
+extern const struct node_script beamgate_loader_awaits_mix;
+
 enum { PAUSE_US = 500 * 1000, LAST_CHOICE_US = 1000, SILENT_US = 5 * 1000 * 1000 };
 /* A node that hangs is not asked again: it answers when it recovers, or its link ends. */
 #define TIMEOUT_US (UINT64_C(3600) * 1000 * 1000)
@@ -51,33 +53,66 @@ void call_status_stops(struct callee *callee, const struct dist_link *l)
     watcher->stops(watcher->ctx, dist_link_node(l));
 }
 
+/* Returns whether the rank is news. */
+static bool take_rank(struct callee *callee, enum node_rank rank)
+{
+    bool is_news = callee->started != (rank == NODE_RANK_READY) || (!callee->started && !callee->starting_us) ||
+                   callee->booting != (rank == NODE_RANK_BOOTING);
+    callee->asked_us = 0;
+    callee->starting_us = rank == NODE_RANK_READY ? callee->starting_us : callee->calls_of->timers->now_us;
+    callee->started = rank == NODE_RANK_READY;
+    callee->booting = rank == NODE_RANK_BOOTING;
+    return is_news;
+}
+
+static void keep_watching(struct callee *callee, const struct dist_link *link, bool has_news)
+{
+    const struct node_watcher *watcher = &callee->calls_of->watcher;
+    ask_in(callee, PAUSE_US);
+    call_drain_enlist(callee, link);
+    if (has_news && callee->is_start_asked)
+        watcher->settled(watcher->ctx, dist_link_node(link));
+}
+
+static void on_mix(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct callee *callee = owner;
+    const struct dist_link *link = cluster_link_by_handle(callee->calls_of->cluster, callee->link);
+    (void)tag;
+    callee->mix = outcome == CALL_RETURN && term_is_atom(value, "true") ? MIX_STARTS : MIX_OVER;
+    bool is_news = take_rank(callee, is_young(callee) ? NODE_RANK_STARTING : NODE_RANK_READY);
+    if (link && !callee->down)
+        keep_watching(callee, link, is_news || callee->mix == MIX_OVER);
+}
+
+/* The status of a node that runs its command line counts only with this answer (E-175). Returns whether it is asked. */
+static bool ask_about_mix(struct callee *callee, const struct dist_link *link)
+{
+    return node_script_call(callee->calls_of, dist_link_node(link), &beamgate_loader_awaits_mix, SLICE_NONE, TIMEOUT_US,
+                            on_mix, callee, 0) != HANDLE_NONE;
+}
+
 /* A peer that does not have the function is no BEAM, and is not asked again. */
 static void on_status(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct callee *callee = owner;
-    struct remote_calls *rc = callee->calls_of;
-    const struct dist_link *link = cluster_link_by_handle(rc->cluster, callee->link);
+    const struct dist_link *link = cluster_link_by_handle(callee->calls_of->cluster, callee->link);
     struct term_reader r = term_reader(value);
     uint32_t arity;
     (void)tag;
     enum node_rank rank = rank_by_status(callee, value);
-    bool is_news = callee->started != (rank == NODE_RANK_READY) || (!callee->started && !callee->starting_us) ||
-                   callee->booting != (rank == NODE_RANK_BOOTING);
-    callee->asked_us = 0;
-    callee->starting_us = rank == NODE_RANK_READY ? callee->starting_us : rc->timers->now_us;
-    callee->started = rank == NODE_RANK_READY;
-    callee->booting = rank == NODE_RANK_BOOTING;
-    if (!link || callee->down || outcome == CALL_EXIT)
+    bool is_linked = link && !callee->down;
+    if (is_linked && rank == NODE_RANK_STARTING && callee->mix != MIX_OVER && ask_about_mix(callee, link))
+        return;
+    bool is_news = take_rank(callee, rank);
+    if (!is_linked || outcome == CALL_EXIT)
         return;
     if (outcome == CALL_RETURN && term_read_tagged(&r, "stopping", &arity) == BG_OK) {
         call_drain_on_stop(callee);
         call_status_stops(callee, link);
         return;
     }
-    ask_in(callee, PAUSE_US);
-    call_drain_enlist(callee, link);
-    if (is_news && callee->is_start_asked)
-        rc->watcher.settled(rc->watcher.ctx, dist_link_node(link));
+    keep_watching(callee, link, is_news);
 }
 
 static void ask(struct timer *t)
@@ -228,7 +263,8 @@ static bool is_silent(struct callee *callee, const struct dist_link *l)
 static bool is_booting(const struct callee *callee)
 {
     bool has_told_status = callee->started || callee->starting_us;
-    return (callee->booting || !has_told_status) && !callee->stopping && is_young(callee);
+    bool awaits_mix = callee->mix == MIX_STARTS && !callee->started;
+    return (callee->booting || awaits_mix || !has_told_status) && !callee->stopping && is_young(callee);
 }
 
 struct node_state call_status_state(struct remote_calls *rc, struct slice node)

@@ -138,6 +138,7 @@ struct callee {
     uint64_t kept_start_us; /* what the node has kept as that sum; 0: nothing */
     bool is_start_asked;
     bool lacks_start;
+    enum { MIX_UNASKED, MIX_STARTS, MIX_OVER } mix; /* whether Mix has yet to start its project (N-2162) */
     struct callee_code code;
     struct call_batch batch;
     struct call_drain drain;
