@@ -325,6 +325,11 @@ struct api_marks api_marks_of(const struct server_config *c, struct slice servic
     return marks;
 }
 
+bool api_is_read_only(const struct server_config *c, const struct fun_config *fc)
+{
+    return api_marks_of(c, fc->service, fc->request_type).read_only;
+}
+
 uint64_t api_hash_text(uint64_t hash, const char *text)
 {
     return hash_keyed((const uint64_t[]){hash, 0}, text ? text : "", text ? strlen(text) : 0);

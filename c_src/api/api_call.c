@@ -19,7 +19,7 @@
 #include "functions/services/executor.h"
 
 enum { BEHIND_BYTES = 256 * 1024, KEEP_BYTES = 16 * 1024, SIGN_OF_LIFE_US = 15000000 };
-enum { LARGE_BYTES = 256 * 1024, HASH_PIECE = 1024 * 1024, LINK_LOOK_US = 10000 };
+enum { LARGE_BYTES = 256 * 1024, HASH_PIECE = 1024 * 1024, LINK_LOOK_US = 10000, BOOT_LOOK_US = 100000 };
 
 static const char unavailable[] = "\"Service temporarily unavailable\"";
 static const char internal[] = "\"Internal Server Error\"";
@@ -478,6 +478,8 @@ static bool step_again(struct api_call *c, uint64_t after_us)
 static bool take_step(struct api_call *c)
 {
     struct api *api = api_of(c);
+    if (c->state == CALL_DETACHED && executor_defer_ack(api->o.executor, c->run))
+        return step_again(c, BOOT_LOOK_US);
     bool connecting = c->state == CALL_DETACHED && executor_awaits_link(api->o.executor, c->run);
     bool sends = c->text && is_streamed(c);
     if (sends) {

@@ -1,6 +1,7 @@
 /* route_setup.c: see route_setup.h. */
 #include "route_setup.h"
 
+#include "api/api.h"
 #include "cluster/discovery/node_pattern.h"
 #include "cluster/discovery/siblings.h"
 #include "functions/routes/unknown_nodes.h"
@@ -48,10 +49,16 @@ static struct slice other_gateway(void *server)
     return SLICE_NONE;
 }
 
+static bool is_read_only(void *server, const struct fun_config *fc)
+{
+    return api_is_read_only(((const struct server *)server)->live, fc);
+}
+
 void route_setup(struct server *s, struct gateway_options *o)
 {
     static const struct dial_ops dials = {dial, hasten, add_missing};
     o->dials = &dials;
     o->other_gateway = other_gateway;
+    o->is_read_only = is_read_only;
     o->workers = s->limits.shared ? &s->counters.memory : NULL;
 }

@@ -330,17 +330,30 @@ bool client_queue_has_backlog(const struct request *r)
     return has_earlier(q, r) && q->backlog > 0;
 }
 
+static bool is_read_only(const struct request *r)
+{
+    const struct gateway_options *o = &r->gw->o;
+    return o->is_read_only && o->is_read_only(o->service_ctx, r->fc);
+}
+
+/* Catching up keeps an old write from replacing a later one, which cannot happen to a read. */
+static bool passes_backlog(const struct client_queue *q, const struct request *r)
+{
+    bool has_backlog = q->backlog > 0 || q->is_catching_up;
+    return has_backlog && !r->ticket.found_no_node && is_read_only(r);
+}
+
 bool client_queue_would_overtake(const struct request *r)
 {
     const struct client_queue *q = find(r);
     bool has_racing_calls = q && q->racing > 0 && now_us(q) < q->raced_us + CATCH_UP_MAX_US;
-    return r->ticket.has_waited_in_vain || has_racing_calls;
+    return (r->ticket.has_waited_in_vain || has_racing_calls) && !is_read_only(r);
 }
 
 bool client_queue_wait_for_earlier(struct request *r)
 {
     struct client_queue *q = r->ticket.has_had_turn ? NULL : find(r);
-    if (!has_earlier(q, r) || (q->cursor == &r->ticket.link && q->has_looked_again))
+    if (!has_earlier(q, r) || passes_backlog(q, r) || (q->cursor == &r->ticket.link && q->has_looked_again))
         return false;
     enter(q, r);
     if (q->cursor == &r->ticket.link) {

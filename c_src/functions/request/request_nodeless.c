@@ -9,6 +9,7 @@
 #include "request_nodes.h"
 #include "request_report.h"
 #include "request_share.h"
+#include "request_wait.h"
 
 enum { NODELESS_US = 30000000, NEW_NODE_US = 60000000, RESET_US = 2000000 };
 
@@ -138,6 +139,21 @@ bool nodeless_lacks_room(const struct request *r)
 bool nodeless_would_wait(const struct request *r)
 {
     return !r->fc->is_native && (!has_usable_node(r) || boots(r, call_node_name(r, 0)) || client_queue_has_backlog(r));
+}
+
+/* The caller's next request may go to another worker or gateway, so only the caller can keep its order. A wait for a
+ * place has no time limit, and is acknowledged as at any other time. */
+bool gateway_defer_ack(struct request_list *waiting)
+{
+    if (list_empty(&waiting->head))
+        return false;
+    const struct request *r = container_of(waiting->head.next, struct request, in_channel);
+    if (request_response_type(r) != RESPONSE_NONE || r->tries.was_sent)
+        return false;
+    if (request_awaits(r, AWAITS_BOOT) || request_awaits(r, AWAITS_EARLIER_CALLS))
+        waiting->is_accepted = true;
+    bool awaits_place = request_awaits(r, AWAITS_BOUND) || request_awaits(r, AWAITS_POOL);
+    return waiting->is_accepted && !awaits_place;
 }
 
 /* A caller by HTTP or MCP gets its acknowledgement once the call is sent or queued, so its call counts as having one.

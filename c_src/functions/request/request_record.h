@@ -655,10 +655,10 @@ static inline enum response_type request_response_type(const struct request *r)
     return r->progress.is_acknowledged ? (enum response_type)r->progress.answered_as : r->fc->response_type;
 }
 
-/* E-216: returns whether the client knows that the call was accepted, and it has not ended. */
+/* E-216: returns whether the client may rely on the call being run, and it has not ended. */
 static inline bool request_is_promised(const struct request *r)
 {
-    bool is_told = r->progress.is_acknowledged && !r->waiting->withholds_ack;
+    bool is_told = r->progress.is_acknowledged && (!r->waiting->withholds_ack || r->waiting->is_accepted);
     bool has_ended = request_is(r, REQUEST_ANSWERING) || request_is(r, REQUEST_ABANDONED);
     return is_told && !has_ended && request_response_type(r) != RESPONSE_STREAM;
 }

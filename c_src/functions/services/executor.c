@@ -329,6 +329,12 @@ bool executor_awaits_link(const struct executor *ex, handle_t run)
     return r && gateway_awaits_link(&r->waiting);
 }
 
+bool executor_defer_ack(struct executor *ex, handle_t run)
+{
+    struct run *r = run_of(ex, run);
+    return r && gateway_defer_ack(&r->waiting);
+}
+
 bool executor_stop_stream(struct executor *ex, handle_t run, struct slice request_id)
 {
     struct run *r = run_of(ex, run);

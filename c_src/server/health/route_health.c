@@ -24,6 +24,6 @@ void check_lost_calls(const struct server *s, struct health *h)
     if (lost && lost->at_us && s->timers.now_us - lost->at_us < LOSS_SHOWN_US)
         health_warning(h, slice_str(lost->service),
                        "Acknowledged calls of the service %s were lost: %s. Their clients take them for accepted. "
-                       "The log names them, and requests_acknowledged_lost_total has their number.",
+                       "The log names them, and requests_acknowledged_lost_total counts those that did not start.",
                        lost->service, lost->why);
 }

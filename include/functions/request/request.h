@@ -191,7 +191,8 @@ struct gateway_options {
     bool (*service_node)(void *ctx, struct slice service, uint32_t i, struct slice *node);
     struct slice (*other_gateway)(void *ctx); /* one that is connected and no sibling, or an empty slice; may be NULL */
     const struct dial_ops *dials;             /* for unknown nodes (E-171); may be NULL */
-    void *service_ctx;                        /* of these three */
+    bool (*is_read_only)(void *ctx, const struct fun_config *fc); /* NULL: no function is */
+    void *service_ctx;                        /* of these four */
     const struct shared_memory *workers;      /* NULL: it is the gateway's only process */
     struct slice hook_node;        /* hooks run there and nowhere else (E-046); empty: on the node of the call */
     const struct node_set *code_nodes; /* These have the old gateway's code (E-048). It may be NULL. */
@@ -230,6 +231,7 @@ struct request_list {
     bool is_moving : 1;     /* the same for the move of its client to another worker */
     bool is_leaving : 1;    /* whether calls are refused that would be acknowledged and then wait */
     bool has_refused : 1;   /* whether a request has been refused for that reason, or for `closing` */
+    bool is_accepted : 1;   /* whether its call counts as acknowledged in spite of withholds_ack (E-175) */
     bool withholds_ack;     /* its client has not been told of an acknowledgement, and still hears of a refusal */
     struct asker *asker;    /* who asks; NULL: no client. He outlives the list */
     uint32_t *of_socket;    /* the same count for all channels of the socket, or NULL */
@@ -253,6 +255,9 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
 void gateway_channel_closed(struct gateway *gw, struct request_list *waiting);
 /* Whether the first request of the list waits for its nodes to be known or connected. */
 bool gateway_awaits_link(const struct request_list *waiting);
+/* Returns whether the acknowledgement of the list's first request must wait, since that is a none call which waits for
+ * a boot or for earlier calls. From then on the call runs whatever its client does (E-175). */
+bool gateway_defer_ack(struct request_list *waiting);
 
 /* Why a client goes without its answer. */
 enum unanswered { UNANSWERED_LEFT, UNANSWERED_DEADLINE };

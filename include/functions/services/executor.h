@@ -51,6 +51,8 @@ void executor_detach(struct executor *ex, handle_t run);
 void executor_note_unanswered(struct executor *ex, handle_t run, enum unanswered why);
 /* Whether its request waits for a connection to a node, which takes two seconds at most. False on a stale handle. */
 bool executor_awaits_link(const struct executor *ex, handle_t run);
+/* Is gateway_defer_ack() for its request. False on a stale handle. */
+bool executor_defer_ack(struct executor *ex, handle_t run);
 /* Ends its stream (E-152): false when it has none. request_id: raw JSON. */
 bool executor_stop_stream(struct executor *ex, handle_t run, struct slice request_id);
 

@@ -16,6 +16,12 @@ defmodule SlowBoot do
     end
   end
 
+  # The callback of an application that starts when the file exists.
+  def start(_type, gate) do
+    await(gate)
+    Agent.start_link(fn -> nil end, name: SlowBoot.Repo)
+  end
+
   # For a VM that is started long before its turn. Gateways take its start to be now (E-173).
   def join_and_linger(gate, name, ms) do
     await(gate)
@@ -37,6 +43,7 @@ defmodule SlowBoot.Notes do
   # The notes are in a file, which outlasts the node. As with a Repo, nothing works until the node has booted.
   def write(user, value, ms) do
     if elem(:init.get_status(), 1) != :started, do: exit(:noproc)
+    if System.get_env("NOTES_NEED_REPO"), do: Agent.get(SlowBoot.Repo, & &1)
     Process.sleep(ms)
     File.write!("notes", "#{user} #{value}\n", [:append, :raw])
     {:ok, value}
@@ -53,7 +60,8 @@ defmodule SlowBoot.Notes do
       timeout: 30_000
     ]
 
-    {:ok, for(type <- [:none, :async, :sync], do: config([request_type: "#{type}", response_type: type] ++ common))}
+    types = [none: :none, async: :async, sync: :sync, read: :sync]
+    {:ok, for({name, type} <- types, do: config([request_type: "#{name}", response_type: type] ++ common))}
   end
 
   defp config(fields), do: struct!(PhoenixGenApi.Structs.FunConfig, fields)
