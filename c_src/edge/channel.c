@@ -421,15 +421,13 @@ bool channel_has_event(const struct channel *ch, struct slice event)
 static void note_unknown_event(const struct channel *ch, const struct channel_frame *f, struct slice event)
 {
     char reason[sizeof(((struct recent_failure *)0)->reason)];
-    snprintf(reason, sizeof(reason), "unknown event %s: this channel's event is \"%s\"", log_text(event),
-             ch->config->event);
+    snprintf(reason, sizeof(reason), "unknown event %s: this channel's event is \"%s\"", log_text(event), ch->config->event);
     const struct failure_texts texts = {
         .class = SLICE_LIT("event"), .function = json_unquoted(f->topic), .reason = slice_str(reason)};
     recent_refusal_add(ch->socket->px->metrics->failures, &texts);
-    log_limited(LOG_INFO, "edge", "unknown event, closing the channel",
-                "conn=%u topic=%s event=%s expected=%s hint=\"%s\"", ch->socket->transport->id,
-                log_text(json_unquoted(f->topic)), log_text(event), log_text(slice_str(ch->config->event)),
-                "push the expected event, or set sockets[].channels[].event");
+    log_limited(LOG_INFO, "edge", "unknown event, closing the channel", "conn=%u topic=%s event=%s expected=%s hint=\"%s\"",
+                ch->socket->transport->id, log_text(json_unquoted(f->topic)), log_text(event),
+                log_text(slice_str(ch->config->event)), "push the expected event, or set sockets[].channels[].event");
 }
 
 /* The channel's own event, or one that it has no clause for, which ends it (P-057). */
@@ -552,8 +550,7 @@ static struct buf *ops_push_begin(void *ctx, handle_t channel)
     struct channel *ch = channel_by_handle(ctx, channel);
     struct buf *out = ch ? client_frame_begin(ch->socket) : NULL;
     if (out)
-        frame_put_push_head(out, client_serializer(ch->socket), join_ref_of(ch), json_null, topic_of(ch),
-                            result_event(ch));
+        frame_put_push_head(out, client_serializer(ch->socket), join_ref_of(ch), json_null, topic_of(ch), result_event(ch));
     return out;
 }
 

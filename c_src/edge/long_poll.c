@@ -19,8 +19,8 @@
 #include <openssl/evp.h>
 #include <stdlib.h>
 
-#include "base/blob.h"
 #include "base/outcomes.h"
+#include "base/blob.h"
 #include "base/slots.h"
 #include "codec/base64.h"
 #include "edge/upgrade.h"
@@ -33,18 +33,18 @@ enum {
     TURN_LINES = 64
 };
 #define CLOSING_US UINT64_C(3000000) /* for a client to fetch what is left */
-#define RECALLING (~(handle_t)0)     /* Another gateway may yet give an answer back, so no other one goes out. */
+#define RECALLING (~(handle_t)0) /* Another gateway may yet give an answer back, so no other one goes out. */
 
 struct poller {
     struct transport t;
     struct long_polls *all;
     const struct socket_config *config;
     handle_t self;
-    handle_t fetch;           /* the request that waits for messages */
-    handle_t answered;        /* the one whose answer is under way, or RECALLING */
-    struct client_buf *back;  /* an answer that did not arrive */
+    handle_t fetch;          /* the request that waits for messages */
+    handle_t answered;       /* the one whose answer is under way, or RECALLING */
+    struct client_buf *back; /* an answer that did not arrive */
     struct client_buf *begun; /* one that ends within a long message; its `open` is the type of that */
-    struct timer timer;       /* the end of the window while a fetch waits, else that of the session */
+    struct timer timer;      /* the end of the window while a fetch waits, else that of the session */
     struct throttle throttle;
     struct token_bucket fetches;
     struct sends *sends; /* NULL: none wait */
@@ -250,8 +250,7 @@ static void put_frames(struct buf *out, struct slice frames, int *open)
     }
 }
 
-/* Moves messages from the queue to the answer, and of a long one only a piece. open and the result: as for
- * put_frames(). */
+/* Moves messages from the queue to the answer, and of a long one only a piece. open and the result: as for put_frames(). */
 static int put_messages(struct poller *s, struct buf *out, int open)
 {
     struct client_buf *queue = s->t.out;

@@ -34,8 +34,8 @@ struct liveness_probe {
 struct extra {
     struct phoenix_socket *socket;
     struct join_list joining;
-    struct hosted_client *guest; /* NULL: all its channels are ours */
-    struct socket_id *id;        /* NULL: it has none */
+    struct hosted_client *guest;  /* NULL: all its channels are ours */
+    struct socket_id *id; /* NULL: it has none */
     struct list by_id;
     struct handover *handover; /* NULL: it has no deadline for leaving */
     struct expiry *expiry;     /* NULL: it outlasts its token */
@@ -60,8 +60,8 @@ struct phoenix_socket {
     outcome_mark mark;
     bool ended : 1;
     enum handover_state handover_state : 3; /* only handover.c writes it */
-    bool traced : 1;                        /* a traceparent is the last of the texts */
-    bool has_claims : 1;                    /* the assigns are the content of a token */
+    bool traced : 1;  /* a traceparent is the last of the texts */
+    bool has_claims : 1; /* the assigns are the content of a token */
     bool token_expired : 1;
     struct person person;
     char text[]; /* ip address; of the person: user id, roles, device id, assigns; traceparent */
@@ -83,7 +83,7 @@ struct channel {
      * events carry null; any join_ref matches. */
     bool null_join_ref : 1;
     bool has_person : 1; /* the join has made another of the socket's */
-    char text[];         /* topic, join_ref: raw JSON; with has_person a struct person and its texts */
+    char text[]; /* topic, join_ref: raw JSON; with has_person a struct person and its texts */
 };
 
 _Static_assert(sizeof(struct channel) <= 88,

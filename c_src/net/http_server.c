@@ -1,9 +1,9 @@
 /*
  * http_server.c: keeps the connections, and follows the life of an exchange from its handler to its end.
  *
- * Invariants: a connection is on an idle list between two requests, else on `busy`. A client has a deadline, except
- * while it is parked or proxied, or keeps up with its response. It counts at the gate until it ends or becomes a
- * WebSocket, which takes the entry over. An exchange is never freed while its handler runs.
+ * Invariants: a connection is on an idle list between two requests, else on `busy`. A client has a deadline, except while it is
+ * parked or proxied, or keeps up with its response. It counts at the gate until it ends or becomes a WebSocket, which takes
+ * the entry over. An exchange is never freed while its handler runs.
  */
 #include "http_wire.h"
 
@@ -243,10 +243,8 @@ void http_server_adopt(struct http_server *s, struct conn *conn)
         conn_close(conn);
         return;
     }
-    *c = (struct http_connection){.address = conn->from.address,
-                                  .port = conn->from.port,
-                                  .tls = conn->from.tls,
-                                  .admitted = conn->from.at != NULL};
+    *c = (struct http_connection){
+        .address = conn->from.address, .port = conn->from.port, .tls = conn->from.tls, .admitted = conn->from.at != NULL};
     http_init(&c->own, s, c, conn);
     list_append(&s->busy, &c->node);
     s->count++;

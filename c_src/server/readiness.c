@@ -1,7 +1,7 @@
 /*
- * readiness.c: tells systemd and the log when the gateway has started, and when it is ready, which are two things.
- * Started: it listens and has its name in the cluster; whoever waits for that must not wait for nodes that may be down
- * for days. Ready: facts.c says when.
+ * readiness.c: tells systemd and the log when the gateway has started, and when it is ready, which are two things. Started:
+ * it listens and has its name in the cluster; whoever waits for that must not wait for nodes that may be down for days.
+ * Ready: facts.c says when.
  */
 #include "server_state.h"
 

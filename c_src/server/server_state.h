@@ -7,38 +7,38 @@
 
 #include <uv.h>
 
-#include "api/api.h"
-#include "base/gather.h"
-#include "base/list.h"
-#include "base/loop_meter.h"
-#include "base/outcomes.h"
-#include "base/shared_memory.h"
-#include "cluster/discovery/mesh.h"
+#include "functions/services/config_puller.h"
+#include "functions/services/config_receiver.h"
 #include "cluster/otp/dist_dispatch.h"
 #include "cluster/otp/link_timeout.h"
-#include "cluster/otp/rpc_later.h"
+#include "cluster/discovery/mesh.h"
+#include "api/api.h"
+#include "base/list.h"
+#include "messaging/pubsub/broadcasts.h"
+#include "messaging/relay/relay_calls.h"
+#include "messaging/presence/presence.h"
+#include "base/gather.h"
+#include "base/loop_meter.h"
+#include "base/outcomes.h"
 #include "config/key_watch.h"
 #include "edge/console.h"
 #include "edge/edge.h"
 #include "edge/probes.h"
 #include "fleet/change_set.h"
-#include "functions/rules/rate_limiter.h"
-#include "functions/services/config_puller.h"
-#include "functions/services/config_receiver.h"
 #include "functions/services/executor.h"
-#include "functions/services/streams.h"
-#include "heap_watch.h"
-#include "hosted/hosted.h"
-#include "messaging/presence/presence.h"
-#include "messaging/pubsub/broadcasts.h"
 #include "messaging/pubsub/history_fetch.h"
-#include "messaging/relay/relay_calls.h"
+#include "hosted/hosted.h"
+#include "heap_watch.h"
 #include "ops/facts/activity.h"
 #include "ops/facts/facts.h"
+#include "base/shared_memory.h"
+#include "functions/rules/rate_limiter.h"
 #include "ops/rpc/rpc_api.h"
+#include "cluster/otp/rpc_later.h"
+#include "server/server.h"
 #include "ops/rpc/telemetry_handlers.h"
 #include "ops/rpc/tracer.h"
-#include "server/server.h"
+#include "functions/services/streams.h"
 
 /* What the configuration allows; see access.c. */
 struct access {
@@ -68,11 +68,11 @@ struct monitoring {
 
 struct server {
     struct facts facts; /* what those are told that tell about it; its parts are filled in when all have started */
-    const struct server_config *config; /* of the start: for options that are not live */
-    const struct server_config *live;   /* the newest: for options that are; see reload.h */
-    struct server_config *reloaded;     /* the same when it is the server's own, else NULL */
+    const struct server_config *config;  /* of the start: for options that are not live */
+    const struct server_config *live;    /* the newest: for options that are; see reload.h */
+    struct server_config *reloaded;      /* the same when it is the server's own, else NULL */
     struct settings_source source;
-    struct worker *worker;          /* NULL: the gateway is one process; see worker.h */
+    struct worker *worker; /* NULL: the gateway is one process; see worker.h */
     struct membership *membership;  /* NULL: it is in no fleet */
     struct worker_changes *changes; /* NULL without either */
     struct change_set change_set;   /* of the fleet */
@@ -85,7 +85,7 @@ struct server {
     struct timers timers;
     struct loop_meter loop_meter;
     struct gather gather;
-    uint64_t waited_us;         /* when the loop last began to wait */
+    uint64_t waited_us;  /* when the loop last began to wait */
     struct telemetry telemetry; /* from the start; its handlers come with the functions to attach them */
     struct telemetry_handlers *telemetry_handlers;
     struct node_identity self;
@@ -116,9 +116,9 @@ struct server {
     struct function_docs *docs;
     struct openapi *openapi;
     struct config_receiver *receiver;
-    struct timer visitor_timer;   /* while a node is connected that may be a visitor */
+    struct timer visitor_timer; /* while a node is connected that may be a visitor */
     struct asked_function *asked; /* the connect, join and Origin functions */
-    struct snapshot *snapshot;    /* NULL: what is pushed is not written */
+    struct snapshot *snapshot; /* NULL: what is pushed is not written */
     struct edge *edge;
     struct probes probes;
     struct console console;
@@ -129,19 +129,19 @@ struct server {
     struct executor_api executor_api;
     struct gateway *gateway;
     uv_work_t conversion; /* of a large result; see offload.h */
-    struct api *api;      /* NULL: neither http_api nor mcp is configured */
+    struct api *api; /* NULL: neither http_api nor mcp is configured */
     struct tracer *tracer;
     struct trace_api trace_api;
     struct listener_config *listeners; /* the edge's view of config->listen and config->listeners */
     uint32_t listeners_count;
-    struct ip_range *trusted;         /* config->listen.trusted_proxies */
+    struct ip_range *trusted; /* config->listen.trusted_proxies */
     struct certificate *certificates; /* see certificates.c */
     uint32_t certificates_count;
     struct acme_client *acme; /* NULL if this process orders no certificate */
     struct timer certificate_timer;
-    struct tls_context *node_tls;  /* one of them; NULL: links to nodes are plain */
-    struct socket_config *sockets; /* the edge's view of config->sockets */
-    struct socket_auth *auth;      /* one for each socket */
+    struct tls_context *node_tls; /* one of them; NULL: links to nodes are plain */
+    struct socket_config *sockets;   /* the edge's view of config->sockets */
+    struct socket_auth *auth; /* one for each socket */
     struct node_registry nodes;
     struct discovery *discovery;
     struct node_set *listed_gateways;
@@ -164,23 +164,23 @@ struct server {
     struct token_files *token_files;
     struct channel_config *channels; /* all sockets' channels, one after another */
     struct refusal *refusals;        /* likewise */
-    struct otlp *otlp;               /* NULL: no spans are made */
-    struct admin *admin;             /* NULL: no port for operators */
-    struct ctl_server *ctl;          /* NULL: no command line */
-    struct timer drain_timer;        /* the end of what a stop waits for at present */
-    struct timer streams_timer;      /* looks whether a stop's streams are to end */
+    struct otlp *otlp;   /* NULL: no spans are made */
+    struct admin *admin; /* NULL: no port for operators */
+    struct ctl_server *ctl; /* NULL: no command line */
+    struct timer drain_timer; /* the end of what a stop waits for at present */
+    struct timer streams_timer; /* looks whether a stop's streams are to end */
     uint64_t stop_begun_us;
-    bool streams_ended;       /* whether the stop has ended the streams of functions */
+    bool streams_ended; /* whether the stop has ended the streams of functions */
     struct timer leave_timer; /* looks whether the cluster can be left */
     bool closing;             /* the drain cannot be taken back any more */
     bool retiring;            /* Other workers go on, and take over the clients. */
-    uint32_t stayed_s;        /* seconds that a retiring worker has stayed beyond its drain */
+    uint32_t stayed_s; /* seconds that a retiring worker has stayed beyond its drain */
     bool cut_short;           /* drain.timeout_ms ended requests */
     struct timer status_timer;
     struct monitoring monitoring;
-    char status[192];         /* what systemd was told last */
-    uint64_t hold_until_us;   /* end of the wait of the first clients (P-4241); 0: they are accepted */
-    bool started_told;        /* READY=1 was sent */
+    char status[192];   /* what systemd was told last */
+    uint64_t hold_until_us; /* end of the wait of the first clients (P-4241); 0: they are accepted */
+    bool started_told;  /* READY=1 was sent */
     uint64_t warn_missing_us; /* when to log what a ready gateway still lacks, or 0 */
     bool left_cluster;
     bool ending; /* server_free() has begun: what nodes send is not read any more */
@@ -256,8 +256,8 @@ void server_offers_changed(void *server, struct slice service, bool has_other_fu
 void server_count_nodes(struct server *s);
 
 /* shared_counters.c */
-/* Makes the limits of this worker hold for all that share the memory file fd, which is borrowed. It is called before
- * the parts start. */
+/* Makes the limits of this worker hold for all that share the memory file fd, which is borrowed. It is called before the
+ * parts start. */
 int server_share_counters(struct server *s, int fd, struct err *e) MUST_CHECK;
 /* The workers' memory, or a private one for a gateway without workers. Returns NULL and sets e on failure. */
 const struct shared_memory *server_shared_memory(struct server *s, struct err *e) MUST_CHECK;

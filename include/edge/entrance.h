@@ -39,8 +39,8 @@ void entrance_drop_quiet(struct entrance *en);
 /* Runs the loop until its handles are closed. Not from a callback. NULL is allowed. */
 void entrance_free(struct entrance *en);
 /* A request has been read from a client: where it came by way of a trusted proxy, its own address is found, and it is
- * counted at the gate only now. So is a further request of a connection, unless it is known, that is, of a client who
- * is in already. It counts among the connections for pages if the request is for one. False: it is refused there. */
+ * counted at the gate only now. So is a further request of a connection, unless it is known, that is, of a client who is in
+ * already. It counts among the connections for pages if the request is for one. False: it is refused there. */
 bool entrance_identify(struct entrance *en, const struct http_head *h, struct client_source *from, bool known,
                        bool is_page) MUST_CHECK;
 /* Has new connections count as those for pages until they ask for something else (U-014). */

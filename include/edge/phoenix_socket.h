@@ -5,8 +5,8 @@
 #ifndef BEAMGATE_PHOENIX_SOCKET_H
 #define BEAMGATE_PHOENIX_SOCKET_H
 
-#include "base/map.h"
 #include "base/outcomes.h"
+#include "base/map.h"
 #include "codec/channel_frame.h"
 #include "edge/authenticate.h"
 #include "edge/edge.h"
@@ -24,7 +24,7 @@ struct hosted_client;
 
 struct phoenix {
     const struct guest_ops *guests; /* NULL: all channels are ours */
-    struct gateway *gateway;        /* NULL until it is there: requests are answered with an error */
+    struct gateway *gateway; /* NULL until it is there: requests are answered with an error */
     struct process_table *processes;
     struct metrics *metrics;
     struct timers *timers;
@@ -41,13 +41,13 @@ struct phoenix {
     struct fanout fanout;
     struct topics topics;
     struct expiries expiries; /* of sockets, and of the HTTP API's streams */
-    struct list replays;      /* channels that are behind: recovery.c */
+    struct list replays; /* channels that are behind: recovery.c */
     uint32_t replays_count;
     struct timer replay;
     const struct channel_watch *watch[CHANNEL_WATCHES_MAX];
     uint32_t watches;
     struct handover_stop stop;
-    uint32_t keeping_order;   /* number of sockets for which handover_keeps_order() holds */
+    uint32_t keeping_order;  /* number of sockets for which handover_keeps_order() holds */
     struct outcome_walk walk; /* over the processes, for the open sockets */
 };
 
@@ -58,8 +58,8 @@ static inline bool phoenix_is_stopping(const struct phoenix *px)
 }
 
 /* call: for the functions that decide about joins. 0 or BG_ENOMEM; phoenix_fini() in either case. */
-int phoenix_init(struct phoenix *px, struct process_table *processes, const struct call_ops *call,
-                 struct metrics *m) MUST_CHECK;
+int phoenix_init(struct phoenix *px, struct process_table *processes, const struct call_ops *call, struct metrics *m)
+    MUST_CHECK;
 /* Every socket must be gone. */
 void phoenix_fini(struct phoenix *px);
 /* Implements edge_count_open_sockets(). */
@@ -87,8 +87,8 @@ int phoenix_socket_init(struct phoenix *px, struct transport *t, const struct so
 void phoenix_socket_fini(struct phoenix_socket *s);
 /* Hands the socket the place at the gate, and the user (or NULL): it gives them back at its end. */
 void phoenix_socket_seat(struct phoenix_socket *s, struct client_source *from, struct gate_user *user);
-/* Its topics that are not ours are the guest's, which is taken over (*g becomes NULL), known by id if that is not
- * empty, and begins. BG_ENOMEM. */
+/* Its topics that are not ours are the guest's, which is taken over (*g becomes NULL), known by id if that is not empty, and
+ * begins. BG_ENOMEM. */
 int phoenix_socket_host(struct phoenix_socket *s, struct hosted_client **g, struct slice id) MUST_CHECK;
 /* The process that stands for it; HANDLE_NONE when there was no room for one. */
 handle_t phoenix_socket_process(const struct phoenix_socket *s);
