@@ -1,6 +1,36 @@
-# The service node that `make demo` starts: a handful of functions that people recognise, offered to the gateway the way
+# The service node that `make demo` starts. Demo offers its functions by @expose. The others are offered the way
 # a PhoenixGenApi service does it: Supporter.get_config/1 returns the FunConfigs, Supporter.get_config_version/0 a
 # version by which the gateway knows whether to fetch them again. Everything a service must bring is in this file.
+
+defmodule Demo.Author do
+  @moduledoc false
+  defstruct [:name, :password_hash]
+  @type t :: %__MODULE__{name: String.t(), password_hash: String.t()}
+end
+
+defmodule Demo.Post do
+  @moduledoc false
+  defstruct [:id, :title, :published_on, :author]
+  @type t :: %__MODULE__{id: pos_integer, title: String.t(), published_on: Date.t(), author: Demo.Author.t()}
+end
+
+defmodule Demo do
+  @moduledoc false
+  use Beamgate.Service, name: "demo"
+
+  @doc "Adds two numbers."
+  @spec add(number, number) :: {:ok, number}
+  @expose allow: :any_authenticated
+  def add(a, b), do: {:ok, a + b}
+
+  @doc "Lists the posts, with their authors' names."
+  @spec list_posts() :: [Demo.Post.t()]
+  @expose allow: :any_authenticated, fields: [:id, :title, :published_on, author: [:name]]
+  def list_posts do
+    author = %Demo.Author{name: "Ada", password_hash: "never leaves the node"}
+    for id <- 1..2, do: %Demo.Post{id: id, title: "Post #{id}", published_on: Date.new!(2026, 3, id), author: author}
+  end
+end
 
 defmodule DemoService.Users do
   @moduledoc false
@@ -39,10 +69,6 @@ defmodule DemoService.Api do
   @doc "Returns the message."
   @spec echo(String.t()) :: {:ok, String.t()}
   def echo(msg), do: {:ok, msg}
-
-  @doc "Adds two numbers."
-  @spec add(number, number) :: {:ok, number}
-  def add(a, b), do: {:ok, a + b}
 
   def slow(ms) do
     Process.sleep(min(ms, 10_000))
@@ -84,13 +110,14 @@ defmodule DemoService.Supporter do
   def get_config_version, do: @version
 
   def get_config(_args) do
+    {:ok, exposed} = Demo.get_config()
+
     {:ok,
      [
        fun("echo", {Api, :echo, []}, %{"msg" => :string}, ["msg"]),
        fun("get_user", {Users, :get_user, []}, %{"user_id" => :string}, ["user_id"], version: "1.0.0"),
        fun("get_user", {Users, :get_user_v2, []}, %{"user_id" => :string}, ["user_id"], version: "2.0.0"),
        fun("list_users", {Users, :list_users, []}, nil, nil),
-       fun("add", {Api, :add, []}, %{"a" => :num, "b" => :num}, ["a", "b"]),
        fun("slow", {Api, :slow, []}, %{"ms" => :num}, ["ms"], timeout: 15_000),
        fun("echo_async", {Api, :echo, []}, %{"msg" => :string}, ["msg"], response_type: :async),
        fun("notify", {Api, :notify, []}, %{"msg" => :string}, ["msg"], response_type: :none),
@@ -101,7 +128,7 @@ defmodule DemoService.Supporter do
          request_info: true,
          timeout: 60_000
        )
-     ]}
+     ] ++ exposed}
   end
 
   defp fun(request_type, mfa, arg_types, arg_orders, more \\ []) do

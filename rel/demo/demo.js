@@ -90,9 +90,11 @@ async function startGateway() {
 
 // [request_type, args, what the Response's result or error must be, null for no Response at all]
 const user = (id, more) => ({ id, name: `User Number ${id}`, email: `user${id}@example.com`, ...more });
+const post = (id) => ({ id, title: `Post ${id}`, published_on: `2026-03-0${id}`, author: { name: "Ada" } });
 const CALLS = [
   ["echo", { msg: "hello, beamgate" }, { result: "hello, beamgate" }],
   ["add", { a: 19, b: 23 }, { result: 42 }],
+  ["list_posts", {}, { result: [post(1), post(2)] }],
   ["get_user", { user_id: "7" }, { result: user("7", { v: 2 }) }],
   ["get_user", { user_id: "nobody" }, { error: "not_found" }],
   ["whoami", {}, { result: { user_id: "demo_user" }, some: true }],
