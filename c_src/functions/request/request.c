@@ -350,10 +350,24 @@ static enum step stage_room(struct request *r, struct asked *a, struct failure *
     return step_failed(f, (struct failure){.ending = ENDING_REFUSED, .what = "the queue of calls is full", .words = why});
 }
 
+/* F-213: the items of such a stream would have the fields that its module's encoder is there to hide. */
+static bool lacks_item_encoder(const struct request *r)
+{
+    return fun_config_skips_encoder(r->fc) && r->fc->exposure != NOT_EXPOSED &&
+           is_on(r->gw->o.set.strict_stream_encoders);
+}
+
+static const struct failure no_item_encoder = {
+    .kind = FAILURE_ENCODER,
+    .what = "a stream is refused, since its items would not pass its module's result_encoder",
+    .words = "give its @expose a result_encoder for one item, or result_encoder: nil"};
+
 /* E-3104: a refusal for room uses up no rate limit. */
 static enum step stage_rate_limit_with_room(struct request *r, struct asked *a, struct failure *f)
 {
     enum step step = STEP_NEXT;
+    if (lacks_item_encoder(r))
+        return step_failed(f, no_item_encoder);
     r->progress.is_permitted = true;
     if (early_applies(r->gw))
         step = r->fc->response_type == RESPONSE_SYNC ? early_rate_limit(r, a, f) : stage_room(r, a, f);

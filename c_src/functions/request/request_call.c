@@ -190,6 +190,9 @@ static void returned(struct request *r, struct slice value)
                arity == 2) { /* what `catch` gives for a crash */
         balance_judge(r, NODE_FAILED);
         finish_detailed(r, &f, second, DETAIL_CALL);
+    } else if (result_is_unsendable(value, &second)) {
+        balance_judge(r, NODE_FAILED);
+        finish_unsendable(r, second);
     } else {
         balance_judge(r, NODE_FAILED);
         f.kind = FAILURE_RESULT;

@@ -94,3 +94,19 @@ void finish_value(struct request *r, struct slice value)
     else if (!encode_result(r, value))
         finish_detailed(r, &unasked, SLICE_LIT("w\10nodedown"), DETAIL_ENCODER);
 }
+
+bool result_is_unsendable(struct slice value, struct slice *why)
+{
+    struct term_reader t = term_reader(value);
+    struct slice path, text;
+    return term_read_tagged_of(&t, "$unsendable", 3) && term_skip(&t, &path) == BG_OK && term_skip(&t, &text) == BG_OK &&
+           term_as_binary(text, why);
+}
+
+void finish_unsendable(struct request *r, struct slice why)
+{
+    char words[400];
+    slice_cstr(why, words, sizeof(words));
+    exception_report_unencodable(r, words);
+    finish_failure(r, &(struct failure){.kind = FAILURE_INTERNAL, .what = "the result cannot be sent", .words = words});
+}

@@ -345,6 +345,16 @@ static void tell_unknown(struct source *s, const struct fun_config *fc)
     }
 }
 
+/* F-213. before is the FunConfig that fc replaces, or NULL. */
+static void tell_skipped_encoder(const struct fun_config *before, const struct fun_config *fc)
+{
+    bool was_told = before && fun_config_skips_encoder(before);
+    if (fun_config_skips_encoder(fc) && !was_told)
+        log_warning("config", "the chunks of a stream do not pass its result_encoder",
+                    "service=%s request_type=%s hint=\"hide private fields in each chunk before it is sent\"",
+                    log_text(fc->service), log_text(fc->request_type));
+}
+
 /* ---- entries ---- */
 
 static int all_grow(struct config_db *db)
@@ -406,6 +416,7 @@ static void entry_set(struct config_db *db, struct entry *e, struct fun_config *
         fc->report_limit = e->fc->report_limit;
         fc->dry_run_log_limit = e->fc->dry_run_log_limit;
     }
+    tell_skipped_encoder(e->fc, fc);
     db->relays += is_relay(fc);
     db->relays -= is_relay(e->fc);
     fun_config_ref(fc);

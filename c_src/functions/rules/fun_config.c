@@ -59,6 +59,7 @@ static const struct {
 
 /* Since 2.24. A key that only those who use it send, so that hooks of older services see the struct that they know. */
 static const char result_encoder[] = "result_encoder";
+static const char expose_mark[] = "beamgate_expose";
 static const char struct_name[] = "Elixir.PhoenixGenApi.Structs.FunConfig";
 enum { DEFAULT_TIMEOUT_MS = 5000, UNKNOWN_KEYS_MAX = 64 };
 
@@ -145,10 +146,16 @@ static bool names_function(struct slice value)
     return last == TERM_NIL || last == TERM_LIST || last == TERM_STRING;
 }
 
+/* The known keys that the copy has only if the service has sent them. */
+static bool is_optional_key(struct slice name)
+{
+    return slice_is(name, result_encoder) || slice_is(name, expose_mark);
+}
+
 /* A field that is set and not known is told of, since it may be there to hide something (F-020). */
 static void note_unknown(struct compiler *c, struct slice name, struct slice value)
 {
-    if (term_is_nil(value) || slice_is(name, result_encoder))
+    if (term_is_nil(value) || is_optional_key(name))
         return;
     if (c->unknown.len > 0)
         buf_putc(&c->unknown, ' ');
@@ -182,7 +189,7 @@ static bool collect_fields(struct compiler *c, struct slice term, struct buf *un
             if (!term_text(key, &name))
                 continue;
             note_unknown(c, name, value);
-            if (term_peek(&kr) != TERM_ATOM && !slice_is(name, result_encoder))
+            if (term_peek(&kr) != TERM_ATOM && !is_optional_key(name))
                 continue;
             if (++*unknown_pairs > UNKNOWN_KEYS_MAX)
                 return false;
@@ -617,6 +624,16 @@ static enum verdict rule_result_encoder(struct compiler *c, struct slice v)
                          read_optional_mfa(c, encoder, &c->fc->result_encoder));
 }
 
+/* F-208. A value of a later release opens nothing. */
+static enum verdict rule_expose_mark(struct compiler *c, struct slice v)
+{
+    (void)v;
+    struct slice mark;
+    if (term_map_get(c->fc->term, expose_mark, &mark) && !term_is_nil(mark))
+        c->fc->exposure = term_is_atom(mark, "anyone") ? EXPOSED_TO_ANYONE : EXPOSED_RESTRICTED;
+    return RULE_KEPT;
+}
+
 /* What it does is not known, so whom it protects is not either. */
 static enum verdict rule_unknown(struct compiler *c, struct slice v)
 {
@@ -677,6 +694,7 @@ static const struct {
     {FIELD_HOOK_TIMEOUT, rule_hook_timeout, "hook_timeout must be a positive integer"},
     {FIELD_DISABLED, rule_disabled, "disabled must be a boolean"},
     {FIELD_MFA, rule_result_encoder, "result_encoder must be nil or a valid {module, function, args} tuple"},
+    {FIELD_MFA, rule_expose_mark, ""},
     {FIELD_MFA, rule_unknown, ""},
 };
 

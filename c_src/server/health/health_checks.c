@@ -578,6 +578,7 @@ static const struct {
     {"unreached", AT_ONCE, check_unreached_nodes},
     {"undescribed", SETTLED, check_undescribed},
     {"spec", SETTLED, check_unchecked_specs},
+    {"stream_encoder", AT_ONCE, check_stream_encoders},
     {"socket_function", SETTLED, check_socket_functions},
     {"code_node", SETTLED, check_code_nodes},
     {"mesh", SETTLED, check_mesh},

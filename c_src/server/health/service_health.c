@@ -191,6 +191,23 @@ void check_unchecked_specs(const struct server *s, struct health *h)
                                      : "is not the code in its file. Restart the node");
 }
 
+void check_stream_encoders(const struct server *s, struct health *h)
+{
+    const struct fun_config *fc;
+    struct slice reported = SLICE_NONE;
+    const char *effect = is_on(s->config->requests.strict_stream_encoders) ? "is refused" : "may send private fields";
+    for (size_t pos = 0; (fc = config_db_next(s->db, &pos)) != NULL;) {
+        bool inherits_encoder = fc->exposure != NOT_EXPOSED && fun_config_skips_encoder(fc);
+        if (!inherits_encoder || fc->disabled || slice_eq(fc->service, reported))
+            continue;
+        reported = fc->service;
+        health_warning(h, fc->service,
+                       "The stream %.*s/%.*s %s, since its items do not pass its module's result_encoder. Give its "
+                       "@expose a result_encoder for one item, or result_encoder: nil.",
+                       SLICE_ARGS(fc->service), SLICE_ARGS(fc->request_type), effect);
+    }
+}
+
 /* ---- the mesh ------------------------------------------------------------------------------------------ */
 
 /* Returns a service whose nodes are named by a function that runs on this node, or with SLICE_NONE on any node. */

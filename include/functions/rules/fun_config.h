@@ -15,6 +15,8 @@ enum nodes_kind { NODES_LIST, NODES_LOCAL, NODES_MFA };
 enum choose_node_mode { CHOOSE_RANDOM, CHOOSE_HASH, CHOOSE_HASH_KEY, CHOOSE_ROUND_ROBIN, CHOOSE_STICKY };
 enum permission_kind { PERMIT_ALL, PERMIT_AUTHENTICATED, PERMIT_ARG, PERMIT_ROLE };
 enum retry_mode { RETRY_NONE, RETRY_SAME_NODE, RETRY_ALL_NODES };
+/* Whether @expose has written a FunConfig, and whether it says `allow: :anyone` (F-208). */
+enum exposure { NOT_EXPOSED, EXPOSED_TO_ANYONE, EXPOSED_RESTRICTED };
 enum arg_type {
 #define ARG_TYPE(id, name, takes, check, query, declared, json_type, keywords) id,
 #include "functions/rules/arg_types.def"
@@ -78,6 +80,7 @@ struct fun_config {
     bool order_map;
     enum response_type response_type;
     bool request_info;
+    enum exposure exposure;
     enum permission_kind permission;
     struct slice permission_arg;
     struct slice *roles;
@@ -167,6 +170,11 @@ const char *arg_type_name(enum arg_type type);
 const char *response_type_name(enum response_type type);
 /* Whether its nodes function is {erlang, nodes, []} or the like, which the gateway answers itself (E-160). */
 bool fun_config_names_connected(const struct fun_config *fc);
+/* Whether it is a stream with a result_encoder, which no chunk passes (F-213). */
+static inline bool fun_config_skips_encoder(const struct fun_config *fc)
+{
+    return fc->response_type == RESPONSE_STREAM && fc->result_encoder.present;
+}
 /* The argument called name, or NULL. *index may be NULL. */
 const struct arg_spec *fun_config_arg(const struct fun_config *fc, struct slice name, uint32_t *index);
 /* The argument that a raw key of checked JSON names, or NULL. */

@@ -12,6 +12,7 @@
 //   isBare     whether its stream's first chunk has no Response around it (E-1461), and its last one is empty
 //   isSpecial  whether only events send it
 "use strict";
+const { isDeepStrictEqual } = require("node:util");
 const { TIMED } = require("../harness");
 
 const own = (q, result) => result === q.v;
@@ -23,6 +24,7 @@ const oneOf = (count) => (r) => ({ n: r.below(count) });
 const onDay = (day) => () => ({ lines: [{ day, order: "desc" }] });
 const few = (r) => ({ n: r.below(10), ms: r.below(3) });
 const endless = () => ({ n: "endless", ms: 50 });
+const selected = (q, result) => isDeepStrictEqual(result, [{ v: q.v, day: "2024-01-01", link: { host: "shown" } }]);
 const last = (q) => q.args.n + 1;
 
 // Which of these texts a client gets depends on the drawn options.
@@ -92,6 +94,8 @@ const KINDS = {
 
   exposed: { ok: (q, result) => `${result}` === `${[q.v, q.client.user, 31]}`, args: onDay("2024-02-01") },
   exposed_wrong: { name: "exposed", error: /"lines\[0\]\.day"|^Internal Server Error/, args: onDay("2024-02-30") },
+  selected: { ok: selected, args: () => ({ is_loaded: true }) },
+  selected_unloaded: { name: "selected", error: INTERNAL, args: () => ({ is_loaded: false }) },
   exposed_stream: { type: "stream", isBare: true, args: few, last: (q) => last(q) + 1 },
   exposed_endless: { name: "exposed_stream", type: "stream", isBare: true, args: endless, stop: true },
 

@@ -65,6 +65,7 @@ const DRAWN = {
   "requests.async_queue": [100, DEFAULT],
   "requests.queue_timeout_ms": [500, 600000],
   "requests.fair_admission": SWITCH,
+  "requests.strict_stream_encoders": SWITCH,
   "requests.final_rejections": SWITCH,
   "requests.auto_limit": SWITCH,
   "requests.avoid_bad_nodes": SWITCH,

@@ -137,9 +137,17 @@ defmodule SoakService.Marked do
     with {:ok, v} <- SoakService.echo(v), do: {:ok, [v, caller.user_id | days]}
   end
 
+  @spec selected(String.t(), boolean()) :: [map()]
+  @expose allow: :any_authenticated, max_bytes: [v: 10_000], fields: [:v, :day, link: [:host]]
+  def selected(v, is_loaded) do
+    {:ok, v} = SoakService.echo(v)
+    link = if is_loaded, do: %URI{host: "shown", userinfo: "hidden"}, else: %{__struct__: Ecto.Association.NotLoaded}
+    [%{v: v, day: ~D[2024-01-01], link: link, hidden: true}]
+  end
+
   # Its items are what the hand-written streams return and send.
   @spec exposed_stream(String.t(), non_neg_integer() | :endless, non_neg_integer()) :: Enumerable.t()
-  @expose allow: :any_authenticated, max_bytes: [v: 10_000]
+  @expose allow: :any_authenticated, max_bytes: [v: 10_000], result_encoder: {Function, :identity}
   def exposed_stream(v, n, ms) do
     {:ok, v} = SoakService.echo(v)
     numbers = if n == :endless, do: Stream.iterate(1, &(&1 + 1)), else: 1..(n + 1)

@@ -350,6 +350,25 @@ static void an_unknown_key_that_names_a_function_refuses_the_config(void **state
                "redact_with", values[i]);
 }
 
+/* F-208 */
+static void the_mark_of_expose_is_read(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *mark;
+        enum exposure exposure;
+    } rows[] = {{"nil", NOT_EXPOSED},
+                {":anyone", EXPOSED_TO_ANYONE},
+                {":restricted", EXPOSED_RESTRICTED},
+                {":later", EXPOSED_RESTRICTED}};
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        struct fun_config *fc = ACCEPT("beamgate_expose", rows[i].mark);
+        assert_int_equal(fc->exposure, rows[i].exposure);
+        assert_int_equal(fc->unknown.len, 0);
+        fun_config_unref(fc);
+    }
+}
+
 /* E-0441, F-0171 */
 static void a_result_encoder_is_a_function(void **state)
 {
@@ -808,6 +827,7 @@ int main(void)
         TEST(unknown_keys_are_named_and_kept_in_the_term),
         TEST(an_unknown_key_that_names_a_function_refuses_the_config),
         TEST(a_result_encoder_is_a_function),
+        TEST(the_mark_of_expose_is_read),
         TEST(version_texts),
         TEST(offering_service_gives_the_name),
         TEST(node_lists),
