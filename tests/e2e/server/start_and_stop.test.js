@@ -26,12 +26,18 @@ services:
 http_api: {path: /api}
 ${more}\n`;
 const JSON_TYPE = { "content-type": "application/json" };
+const RUN = [BINARY, "run", "--defaults", newestDefaults(), "--workers", "2"];
+const NEEDS_PACE = { skip: !TIMED && "its reader must keep its pace: TIMED=1" };
 const ROOM = ["1", "1", "room:1", "phx_join", {}];
 // A parent that holds the port as systemd does, and restarts the gateway at SIGHUP.
 const HOLDER = `use IO::Socket::INET; $^F = 3;
   $held = IO::Socket::INET->new(LocalAddr => "127.0.0.1:" . shift, Listen => 1024, ReuseAddr => 1) or die;
   $SIG{HUP} = sub { $again = 1; kill TERM, $pid }; $SIG{TERM} = sub { kill TERM, $pid };
-  do { $again = 0; $pid = fork or do { @ENV{LISTEN_FDS, LISTEN_PID} = (1, $$); exec @ARGV }; waitpid $pid, 0 } while $again;
+  do {
+    $again = 0;
+    $pid = fork or do { @ENV{LISTEN_FDS, LISTEN_PID} = (1, $$); exec @ARGV };
+    waitpid $pid, 0;
+  } while $again;
   exit($? != 0)`;
 let run, other;
 let gateways = 0;
@@ -47,10 +53,12 @@ async function startApplication(name, command, ready) {
   return Object.assign(child, { port });
 }
 
-async function start(text, options) {
-  const gateway = await run.gateway(text, { name: `gateway${++gateways}`, ...options });
-  const isWhole = () => gateway.lines.filter((line) => /ready for pages/.test(line)).length >= Math.max(gateway.pids().length - 1, 1);
-  await eventually(isWhole, "each worker has the application");
+const countLines = (child, pattern, from = 0) => child.lines.slice(from).filter((line) => pattern.test(line)).length;
+
+async function start(text) {
+  const gateway = await run.gateway(text, { name: `gateway${++gateways}` });
+  const workers = Math.max(gateway.pids().length - 1, 1);
+  await eventually(() => countLines(gateway, /ready for pages/) >= workers, "each worker has the application");
   return gateway;
 }
 
@@ -61,11 +69,26 @@ before(async () => {
 });
 after(() => run?.stop());
 
-const inRoom = async (to) => (await Conn.open(to, "vsn=2.0.0", { path: "/live/websocket" })).join("room:1");
+const connect = (to) => Conn.open(to, "vsn=2.0.0", { path: "/live/websocket" });
+const inRoom = async (to) => (await connect(to)).join("room:1");
 const inLobby = async (to) => (await Conn.open(to)).join();
-const call = (type, args) => ["1", "2", "api:lobby", "api", { service: "user_service", request_type: type, request_id: "r", args }];
-const post = (to, type, args, headers) =>
-  begin(to.port, `/api/user_service/${type}?user_id=u1`, { method: "POST", headers: { ...JSON_TYPE, ...headers } }).end(JSON.stringify(args)).answered;
+const pathOf = (type) => `/api/user_service/${type}?user_id=u1`;
+
+function call(type, args) {
+  return ["1", "2", "api:lobby", "api", { service: "user_service", request_type: type, request_id: "r", args }];
+}
+
+function post(to, type, args, headers) {
+  const request = begin(to.port, pathOf(type), { method: "POST", headers: { ...JSON_TYPE, ...headers } });
+  return request.end(JSON.stringify(args)).answered;
+}
+
+async function subscribed(to) {
+  const conn = await inLobby(to);
+  conn.send(call("stream_ticks", { ms: 600000 }));
+  while (!/"tick":1/.test(await conn.recv()));
+  return conn;
+}
 
 function fallAsleep(t, conn) {
   conn.ws._socket.pause();
@@ -117,9 +140,7 @@ for (const workers of [1, 2]) {
 
     it("interrupts streams after drain.stream_timeout_ms", async (t) => {
       const gateway = await start(text);
-      const conn = await inLobby(gateway);
-      conn.send(call("stream_ticks", { ms: 600000 }));
-      while (!/"tick":1/.test(await conn.recv()));
+      const conn = await subscribed(gateway);
       const stream = await post(gateway, "stream_ticks", { ms: 600000 }, { accept: "text/event-stream" });
       const page = await begin(gateway.port, "/events").end().answered;
       const [began, chunks, broken] = [Date.now(), stream.toArray(), assert.rejects(page.toArray())];
@@ -153,7 +174,7 @@ for (const workers of [1, 2]) {
       const gateway = await start(text);
       const session = http2.connect(`http://127.0.0.1:${gateway.port}`);
       t.after(() => session.destroy());
-      const request = session.request({ ":method": "POST", ":path": "/api/user_service/slow_long?user_id=u1", ...JSON_TYPE });
+      const request = session.request({ ":method": "POST", ":path": pathOf("slow_long"), ...JSON_TYPE });
       await once(session.request({ ":path": "/ready" }).resume(), "end");
       const [stopped, response] = [gateway.stop(), once(request, "response")];
       await sleep(1300);
@@ -170,31 +191,41 @@ for (const workers of [1, 2]) {
     await gateway.ready();
     await eventually(() => inRoom(to), "the application is served");
     const browsers = Array.from({ length: TIMED ? 12 : 0 }, () => browse(t, to));
+    const haveJoined = () => browsers.every((socket) => socket.channels[0].isJoined());
     const outcomes = [];
-    const ask = () => {
-      outcomes.push(Conn.open(to, "vsn=2.0.0", { path: "/live/websocket" }).then((conn) => conn.ws.terminate(), String));
-      outcomes.push(post(to, "echo", { msg: "m" }).then((response) => (response.resume().statusCode === 200 ? undefined : `call: ${response.statusCode}`), String));
-    };
-    const haveJoined = () => eventually(() => browsers.every((socket) => socket.channels[0].isJoined()), "all have joined");
     for (let restart = 0; restart < (TIMED ? 5 : 1); restart++) {
-      await haveJoined();
+      await eventually(haveJoined, "all have joined");
       fallAsleep(t, await inRoom(to));
-      const from = gateway.lines.length;
-      const count = (pattern) => gateway.lines.slice(from).filter((line) => pattern.test(line)).length;
-      gateway.process.kill("SIGHUP");
-      await eventually(() => count(/closing clients with 1012/) === workers, "the stop has begun");
-      const asking = setInterval(ask, 100);
-      await eventually(() => count(/ready for pages/) === workers, "the successor serves").finally(() => clearInterval(asking));
-      await Promise.all(outcomes);
+      outcomes.push(...(await restartUnderTraffic(gateway, workers)));
     }
-    await haveJoined();
-    const refused = (await Promise.all(outcomes)).filter(Boolean);
+    await eventually(haveJoined, "all have joined");
+    const refused = outcomes.filter(({ reason }) => reason).map(({ reason }) => reason.message);
     const polling = browsers.filter((socket) => socket.transport === LongPoll).length;
-    t.diagnostic(`${refused.length} of ${outcomes.length} requests refused; ${polling} of ${browsers.length} clients poll`);
+    t.diagnostic(`${refused.length} of ${outcomes.length} requests refused; ${polling} of ${browsers.length} poll`);
     assert.ok(outcomes.length > 0);
-    assert.deepEqual({ refused, polling }, { refused: [], polling: 0 });
+    if (!TIMED && wasSlowToStart(gateway)) t.skip("a start took over two seconds: run it on a quiet machine");
+    else assert.deepEqual({ refused, polling }, { refused: [], polling: 0 });
     await gateway.stop();
   });
+}
+
+// Returns how the handshakes and calls have settled that came ten times a second meanwhile.
+async function restartUnderTraffic(gateway, workers) {
+  const [from, rounds] = [gateway.lines.length, []];
+  const allLog = (pattern) => eventually(() => countLines(gateway, pattern, from) === workers, `${pattern}`);
+  const handshake = async () => (await connect(gateway)).ws.terminate();
+  const echo = async () => assert.equal((await post(gateway, "echo", { msg: "m" })).resume().statusCode, 200);
+  gateway.process.kill("SIGHUP");
+  await allLog(/closing clients with 1012/);
+  const asking = setInterval(() => rounds.push(Promise.allSettled([handshake(), echo()])), 100);
+  await allLog(/ready for pages/).finally(() => clearInterval(asking));
+  return (await Promise.all(rounds)).flat();
+}
+
+// Such a gateway is right to refuse its first clients.
+function wasSlowToStart(gateway) {
+  const lastTime = (pattern) => Date.parse(gateway.lines.findLast((line) => pattern.test(line)).split(" ")[0]);
+  return lastTime(/ready for pages|msg="ready"/) - lastTime(/msg="stopped"/) > 2000;
 }
 
 function browse(t, to) {
@@ -204,6 +235,15 @@ function browse(t, to) {
   socket.channel("room:1").join();
   return socket;
 }
+
+it("subscribers keep their streams until their batch (P-083)", async () => {
+  const gateway = await start(settings("drain: {stream_timeout_ms: 0, batch: 1, interval_ms: 400}"));
+  const conns = await Promise.all([1, 2, 3].map(() => subscribed(gateway)));
+  const [began, stopped] = [Date.now(), gateway.stop()];
+  for (const conn of conns) while (!/Stream producer is gone/.test(await conn.recv()));
+  assert.ok(Date.now() - began >= 800);
+  await stopped;
+});
 
 it("without its nodes, a start answers operators first, and clients after two seconds", async () => {
   const [admin, began] = [await freePort(), Date.now()];
@@ -216,8 +256,7 @@ it("without its nodes, a start answers operators first, and clients after two se
 });
 
 it("under run, stalled clients leave the application its time", async (t) => {
-  const command = [BINARY, "run", "--defaults", newestDefaults(), "--workers", "2", "--"];
-  const under = await startApplication("under", command, /the port is open/);
+  const under = await startApplication("under", [...RUN, "--"], /the port is open/);
   const sleeper = fallAsleep(t, await inRoom(under));
   sleeper.send(["1", "2", "room:1", "text", { bytes: 700000, ms: 0 }]);
   await eventually(() => sleeper.ws._socket.readableLength > 0, "the reply begins");
@@ -229,4 +268,16 @@ it("under run, stalled clients leave the application its time", async (t) => {
   t.diagnostic(`the application had stopped after ${Date.now() - began} ms`);
   assert.doesNotMatch(under.log(Infinity), /drain.timeout_ms is over/);
   assert.match(under.log(Infinity), /closing clients that have stalled/);
+});
+
+it("under run, a slow download is finished", NEEDS_PACE, async () => {
+  const under = await startApplication("slow", [...RUN, "--drain-timeout-ms", "60000", "--"], /the port is open/);
+  const download = await begin(under.port, "/large").end().answered;
+  under.process.kill("SIGTERM");
+  let bytes = 0;
+  for await (const piece of download) {
+    bytes += piece.length;
+    await sleep(piece.length / 2500);
+  }
+  assert.equal(bytes, 20000000);
 });

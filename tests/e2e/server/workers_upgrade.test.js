@@ -160,7 +160,8 @@ describe("a client of a worker that is replaced (P-085)", () => {
 
   // Resolves when the worker drains and a stream keeps the client busy. The client answers no ping by itself.
   async function busyClient(name, timeoutMs, replace = (one) => one.json("upgrade"), isStop = false) {
-    const one = await startWorkers(run, 1, { name, more: `drain: {stream_timeout_ms: 600000, timeout_ms: ${timeoutMs}}\n` });
+    const more = `drain: {timeout_ms: ${timeoutMs}, stream_timeout_ms: 600000}\n`;
+    const one = await startWorkers(run, 1, { name, more });
     const conn = await (await Conn.open(one, undefined, { autoPong: false })).join();
     const idle = await (await Conn.open(one)).join();
     conn.send(["1", "2", "api:lobby", "api", request("stream_ticks", { ms: 600000 })]);

@@ -1,4 +1,4 @@
-/* test_handover_rule.c: the table of P-083, P-085 and P-086, for the next step of a client that leaves. */
+/* test_handover_rule.c: the table of P-4242, for the next step of a client that leaves. */
 #include "unit.h"
 
 #include "edge/handover_rule.h"
