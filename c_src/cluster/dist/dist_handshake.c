@@ -272,7 +272,7 @@ static enum handshake_result on_complement(struct dist_handshake *h, struct slic
 
 static enum handshake_result done(struct dist_handshake *h)
 {
-    h->flags = h->self->flags & h->peer_flags;
+    h->flags = (h->self->flags | DIST_FLAG_ALTACT_SIG) & h->peer_flags;
     h->step = HS_ENDED;
     return HS_DONE;
 }

@@ -3,6 +3,7 @@
  */
 #include "cluster/otp/gen_call.h"
 
+#include "cluster/dist/dist_handshake.h"
 #include "cluster/dist/dist_send.h"
 
 static bool read_from(struct slice from, struct gen_call *c)
@@ -68,7 +69,10 @@ int gen_reply(struct dist_link *l, struct slice self_pid, const struct gen_call 
     struct buf *b = l ? dist_link_begin(l, LINK_PROTOCOL) : NULL;
     if (!b)
         return BG_EGONE;
-    if (tag_alias(c->tag, &ref))
+    bool has_alias = tag_alias(c->tag, &ref);
+    if (has_alias && (dist_link_flags(l) & DIST_FLAG_ALTACT_SIG))
+        dist_put_altact_alias_send(b, self_pid, ref);
+    else if (has_alias && (dist_link_flags(l) & DIST_FLAG_ALIAS))
         dist_put_alias_send(b, self_pid, ref);
     else
         dist_put_send(b, c->pid);

@@ -17,6 +17,7 @@
 #include "base/list.h"
 #include "base/log.h"
 #include "base/map.h"
+#include "cluster/dist/dist_handshake.h"
 #include "cluster/dist/dist_send.h"
 #include "cluster/otp/gen_call.h"
 #include "codec/term_pairs.h"
@@ -297,7 +298,9 @@ static void discover(struct scope_peer *p)
 {
     struct pg_scope *pg = p->pg;
     struct dist_link *l = cluster_link(pg->o.cluster, peer_name(p));
-    if (!l) {
+    /* A C-node of libei has no pg, and gives up its link at a monitor on a name. */
+    bool may_have_scope = l && (dist_link_flags(l) & DIST_FLAG_MONITOR_NAME);
+    if (!may_have_scope) {
         peer_free(p); /* the next link begins anew */
         return;
     }

@@ -83,9 +83,13 @@ uint32_t facts_missing_services(const struct facts *f, char *text, size_t size)
 {
     struct config_puller_status status;
     uint32_t missing = 0;
-    for (size_t pos = 0; config_puller_next(f->puller, &pos, &status);)
-        if (status.node.len == 0 && status.config->start != PULL_PUSHED)
-            add(text, size, missing++ ? ", " : "; missing: ", status.config->service);
+    for (size_t pos = 0; config_puller_next(f->puller, &pos, &status);) {
+        if (status.node.len > 0 || status.config->start == PULL_PUSHED)
+            continue;
+        if (!missing)
+            add(text, size, "; ", SLICE_LIT("missing:"));
+        add(text, size, missing++ ? ", " : " ", status.config->service);
+    }
     return missing;
 }
 

@@ -18,17 +18,72 @@ static enum rpc_outcome node(void *ctx, const struct rpc_call *call, struct buf 
     return rpc_put_atom(out, a->self->name);
 }
 
+enum { NODES_THIS = 1, NODES_VISIBLE = 2, NODES_HIDDEN = 4, NODES_CONNECTED = NODES_VISIBLE | NODES_HIDDEN };
+
+static enum rpc_outcome put_nodes(const struct node_api *a, unsigned kinds, struct buf *out)
+{
+    struct term_list_mark m = term_list_open(out);
+    struct dist_link *l;
+    if (kinds & NODES_THIS) {
+        term_put_atom(out, a->self->name);
+        m.count++;
+    }
+    for (uint32_t pos = 0; (l = cluster_next_link(a->cluster, &pos)) != NULL;) {
+        if (kinds & (dist_link_is_hidden(l) ? NODES_HIDDEN : NODES_VISIBLE)) {
+            term_put_atom_slice(out, dist_link_node(l));
+            m.count++;
+        }
+    }
+    term_list_close(out, &m);
+    return RPC_RETURN;
+}
+
 /* Every connected node. A BEAM leaves hidden ones out; to this node, which is hidden itself, all are equal. */
 static enum rpc_outcome nodes(void *ctx, const struct rpc_call *call, struct buf *out)
 {
-    const struct node_api *a = ctx;
-    struct term_list_mark m = term_list_open(out);
-    struct dist_link *l;
     (void)call;
-    for (uint32_t pos = 0; (l = cluster_next_link(a->cluster, &pos)) != NULL; m.count++)
-        term_put_atom_slice(out, dist_link_node(l));
-    term_list_close(out, &m);
-    return RPC_RETURN;
+    return put_nodes(ctx, NODES_CONNECTED, out);
+}
+
+/* Node.list/0 answers as on an Elixir gateway. */
+static enum rpc_outcome visible_nodes(void *ctx, const struct rpc_call *call, struct buf *out)
+{
+    (void)call;
+    return put_nodes(ctx, NODES_VISIBLE, out);
+}
+
+/* Returns 0 for a term that names no kind of node. */
+static unsigned node_kinds(struct slice term)
+{
+    static const struct {
+        const char *name;
+        unsigned kinds;
+    } all[] = {{"this", NODES_THIS},
+               {"visible", NODES_VISIBLE},
+               {"hidden", NODES_HIDDEN},
+               {"connected", NODES_CONNECTED},
+               {"known", NODES_THIS | NODES_CONNECTED}};
+    for (size_t i = 0; i < ARRAY_SIZE(all); i++)
+        if (term_is_atom(term, all[i].name))
+            return all[i].kinds;
+    return 0;
+}
+
+/* erlang:nodes/1 and Node.list/1 take a kind, or a list of kinds. */
+static enum rpc_outcome nodes_of_kinds(void *ctx, const struct rpc_call *call, struct buf *out)
+{
+    struct term_reader r = term_reader(call->argv[0]);
+    uint32_t count = 1;
+    unsigned kinds = 0;
+    if (term_peek(&r) != TERM_ATOM && term_read_list(&r, &count) != BG_OK)
+        return rpc_badarg(out);
+    for (uint32_t i = 0; i < count; i++) {
+        struct slice each;
+        if (term_skip(&r, &each) != BG_OK || !node_kinds(each))
+            return rpc_badarg(out);
+        kinds |= node_kinds(each);
+    }
+    return put_nodes(ctx, kinds, out);
 }
 
 static enum rpc_outcome is_alive(void *ctx, const struct rpc_call *call, struct buf *out)
@@ -206,6 +261,9 @@ struct rpc_group rpc_node(struct node_api *a)
     static const struct rpc_entry entries[] = {
         {"erlang", "node", 0, node},
         {"erlang", "nodes", 0, nodes},
+        {"erlang", "nodes", 1, nodes_of_kinds},
+        {"Elixir.Node", "list", 0, visible_nodes},
+        {"Elixir.Node", "list", 1, nodes_of_kinds},
         {"erlang", "is_alive", 0, is_alive},
         {"erlang", "whereis", 1, whereis},
         {"erlang", "function_exported", 3, function_exported},

@@ -20,6 +20,11 @@
 #define DIST_FLAG_UNLINK_ID UINT64_C(0x2000000)
 #define DIST_FLAG_V4_NC UINT64_C(0x400000000)
 #define DIST_FLAG_NAME_ME UINT64_C(0x200000000)
+#define DIST_FLAG_MONITOR_NAME UINT64_C(0x20)
+#define DIST_FLAG_ALIAS UINT64_C(0x800000000)
+/* Offered from OTP 28 on. We use it without offering it, since gateways of all releases know each other by their flags.
+ */
+#define DIST_FLAG_ALTACT_SIG UINT64_C(0x2000000000)
 #define DIST_FLAG_NATIVE_RECORDS UINT64_C(0x4000000000) /* offered from OTP 29 on, and not by us */
 #define DIST_FLAG_PUBLISHED UINT64_C(0x1)
 #define DIST_FLAGS_MANDATORY (DIST_FLAGS_MANDATORY_25 | DIST_FLAG_V4_NC | DIST_FLAG_UNLINK_ID)
@@ -72,7 +77,7 @@ struct dist_handshake {
     bool was_alive;               /* the peer (dialling) or we (accepting) believed an older connection up */
     char peer[NODE_NAME_MAX + 1]; /* dialling: whom we want; accepting: who calls, from HS_NAMED on */
     uint64_t peer_flags;
-    uint64_t flags; /* ours & theirs, valid at HS_DONE */
+    uint64_t flags; /* ours & theirs, and their ALTACT_SIG; valid at HS_DONE */
     uint32_t peer_creation;
     uint32_t challenge; /* ours */
     uint16_t have;      /* bytes in packet */

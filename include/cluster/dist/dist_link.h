@@ -30,7 +30,7 @@ struct dist_link_stats {
 
 /* The peer's node name; lives as long as the link. */
 struct slice dist_link_node(const struct dist_link *l);
-/* The flags both sides have. */
+/* The flags both sides have, and the peer's ALTACT_SIG. */
 uint64_t dist_link_flags(const struct dist_link *l);
 /* Stable while the link lives; find it again with cluster_link_by_handle(). */
 handle_t dist_link_handle(const struct dist_link *l);

@@ -12,6 +12,7 @@ const { Conn } = require("../client");
 const { passesNodeTests } = require("../support/node_tests");
 const { tellsChannelsApart } = require("../support/old_gateway");
 const { awaitRunner } = require("../support/runners");
+const { callsWithoutAlias } = require("../support/without_alias");
 
 const ROUNDS = Number(process.env.ROUNDS || 10);
 const GW = ':"beamgate@127.0.0.1"';
@@ -40,6 +41,8 @@ pubsub: {names: [MyApp.PubSub]}\n`;
     });
 
     it("passes the tests of the gateway's code for nodes (D-27)", () => passesNodeTests(run, elixir));
+
+    it("gets its replies without ALIAS_SEND (D-14)", () => callsWithoutAlias(run, elixir));
 
     it("is imported with the library's own channels open, and all others shut (N-075)", () => tellsChannelsApart(run, elixir));
 
