@@ -40,10 +40,11 @@ struct acme_attempt {
     json_t *directory;
     char account[ACME_URL_SIZE];
     char nonce[ACME_URL_SIZE];
-    json_t *authorizations; /* the URLs of the order's authorizations */
-    size_t authorized;      /* the number of those that are settled */
-    bool challenge_sent;    /* whether the current one's validation has been asked for */
-    bool is_counted;        /* whether that validation has been counted as failed */
+    json_t *authorizations;     /* the URLs of the order's authorizations */
+    size_t authorized;          /* the number of those that are settled */
+    bool challenge_sent;        /* whether the current one's validation has been asked for */
+    struct acme_name *counted;  /* the name for which that validation has been counted as failed, or NULL */
+    struct acme_name uncounted; /* its record before that */
     bool csr_sent, has_certificate;
     unsigned polls, nonce_retries;
     struct acme_step step;
@@ -106,30 +107,23 @@ static bool has_failed_names(const struct acme_attempt *a)
     return false;
 }
 
-/* Names that have failed together get the same time, so that they are tried together. Their pause begins after
- * Retry-After, so that the other names get their turn. */
+/* Names that have failed together get the same time, so that they are tried together. */
 static void end(struct acme_attempt *a, enum order_fate fate)
 {
     for (uint32_t i = 0; i < a->target.hosts_count; i++)
         if (a->has_failed[i])
-            a->names[i]->failed_at[0] = a->now + a->state->attempts.retry_after_s;
+            acme_name_pause(a->names[i], a->now, a->state->attempts.retry_after_s);
     if (fate == DROP_ORDER)
         a->state->order = (struct acme_order){0};
     a->step = (struct acme_step){.save = true};
 }
 
-/* The authority has done its part, whatever it has said of the names. Its Retry-After still holds for all. */
+/* The authority has done its part, whatever it has said of the names. A Retry-After holds only for those that failed.
+ */
 static void finish(struct acme_attempt *a)
 {
-    struct acme_attempts *attempts = &a->state->attempts;
-    int64_t retry_after_s = attempts->retry_after_s;
-    *attempts = (struct acme_attempts){0};
-    if (retry_after_s) {
-        memcpy(attempts->target, a->state->target, sizeof(attempts->target));
-        attempts->last_at = a->now;
-        attempts->retry_after_s = retry_after_s;
-    }
     end(a, DROP_ORDER);
+    a->state->attempts = (struct acme_attempts){0};
 }
 
 static void PRINTF_LIKE(3, 4) fail(struct acme_attempt *a, enum order_fate fate, const char *format, ...)
@@ -154,7 +148,7 @@ static void fail_with(struct acme_attempt *a, enum order_fate fate, const char *
 static void fail_name(struct acme_attempt *a, uint32_t place, const char *what, const json_t *problem)
 {
     struct acme_name *name = a->names[place];
-    if (!a->is_counted)
+    if (a->counted != name)
         acme_name_count(name, a->now);
     acme_problem_describe(problem, what, name->host, name->reason, sizeof(name->reason));
     a->has_failed[place] = true;
@@ -273,7 +267,7 @@ static void authorize_next(struct acme_attempt *a)
 {
     a->polls = 0;
     a->challenge_sent = false;
-    a->is_counted = false;
+    a->counted = NULL;
     if (a->authorized < json_array_size(a->authorizations))
         fetch(a, AUTHORIZATION, authorization_url(a));
     else if (has_failed_names(a))
@@ -366,8 +360,9 @@ static void accept_challenge(struct acme_attempt *a, const struct acme_answer *a
         poll_again(a, AUTHORIZATION, authorization_url(a), answer);
         return;
     }
+    a->counted = name;
+    a->uncounted = *name;
     acme_name_count(name, a->now);
-    a->is_counted = true;
     post(a, CHALLENGE, acme_text_of(challenge, "url"), json_object());
 }
 
@@ -379,8 +374,8 @@ static void on_authorization(struct acme_attempt *a, const struct acme_answer *a
     if (place < 0 || a->has_failed[place]) {
         fail(a, DROP_ORDER, "the authority asks to validate a name that was not ordered, or one name twice");
     } else if (has_status(authorization, "valid")) {
-        if (a->is_counted)
-            acme_name_uncount(a->names[place]);
+        if (a->counted == a->names[place])
+            *a->names[place] = a->uncounted;
         a->names[place]->reason[0] = '\0';
         a->authorized++;
         authorize_next(a);
@@ -414,7 +409,7 @@ static void on_chain(struct acme_attempt *a, const struct acme_answer *answer)
         s->names[i].is_certified = false;
     for (uint32_t i = 0; i < a->target.hosts_count; i++) {
         a->names[i]->is_certified = true;
-        a->names[i]->failures = 0;
+        acme_name_reset(a->names[i]);
     }
     finish(a);
 }
@@ -510,10 +505,7 @@ static void count_attempt(struct acme_state *s, int64_t now)
     if (now - s->order.ordered_at > ORDER_KEPT_S)
         s->order = (struct acme_order){0};
     memcpy(s->attempts.target, s->target, sizeof(s->target));
-    s->attempts.count++;
-    s->attempts.last_at = now;
-    s->attempts.retry_after_s = 0;
-    s->attempts.is_hurried = false;
+    acme_attempts_count(&s->attempts, now);
 }
 
 struct acme_attempt *acme_attempt_new(struct acme_state *s, const char *url, const struct acme_plan *plan, int64_t now)
@@ -527,7 +519,6 @@ struct acme_attempt *acme_attempt_new(struct acme_state *s, const char *url, con
     a->target = (struct acme_target){url, a->hosts, plan->names_count};
     for (uint32_t i = 0; i < plan->names_count; i++) {
         a->names[i] = &s->names[plan->names[i]];
-        a->names[i]->is_hurried = false;
         a->hosts[i] = a->names[i]->host;
     }
     a->is_trial = plan->is_trial;

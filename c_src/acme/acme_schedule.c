@@ -10,6 +10,8 @@ enum {
     DAY_S = 86400,
     FAILURES_IN_A_DAY = 24,  /* by the pauses of backoff_s() */
     FAILURES_IN_A_WEEK = 49, /* likewise */
+    /* The hourly limit is a bucket, which regains one failure in this time. */
+    REFILL_S = HOUR_S / ACME_HOURLY_FAILURES,
     /* A name is blocked after 1,152 failures in a row, of which one a day is forgiven. */
     HURRIED_FAILURES_MAX = 500
 };
@@ -21,6 +23,11 @@ static int64_t later(int64_t a, int64_t b)
     return a > b ? a : b;
 }
 
+static int64_t earlier(int64_t a, int64_t b)
+{
+    return a < b ? a : b;
+}
+
 /* ---- names ---- */
 
 bool acme_name_is_failing(const struct acme_name *name)
@@ -28,18 +35,25 @@ bool acme_name_is_failing(const struct acme_name *name)
     return name->reason[0] != '\0';
 }
 
-void acme_name_count(struct acme_name *name, int64_t now)
+void acme_name_reset(struct acme_name *name)
 {
-    memmove(name->failed_at + 1, name->failed_at, sizeof(name->failed_at) - sizeof(name->failed_at[0]));
-    name->failed_at[0] = now;
-    name->failures++;
+    name->failures = 0;
+    name->retries = (struct acme_retries){0};
+    name->reason[0] = '\0';
 }
 
-void acme_name_uncount(struct acme_name *name)
+/* An empty bucket is full again after an hour, also if the clock has gone back. */
+static void charge_hourly_limit(struct acme_name *name, int64_t at)
 {
-    memmove(name->failed_at, name->failed_at + 1, sizeof(name->failed_at) - sizeof(name->failed_at[0]));
-    name->failed_at[ACME_HOURLY_FAILURES - 1] = 0;
-    name->failures--;
+    name->forgiven_at = earlier(later(name->forgiven_at, at) + REFILL_S, at + HOUR_S);
+}
+
+/* Earlier releases stored only the times of the last failures. */
+static void restore_hourly_limit(struct acme_name *name)
+{
+    for (size_t i = ACME_HOURLY_FAILURES; i-- > 0;)
+        if (name->failed_at[i])
+            charge_hourly_limit(name, name->failed_at[i]);
 }
 
 static struct acme_name *find_name(struct acme_state *s, const char *host)
@@ -83,14 +97,17 @@ void acme_schedule_set_target(struct acme_state *s, const struct acme_target *t)
         }
         if (has_no_records)
             assume_failures(name, &s->attempts);
+        if (!name->forgiven_at)
+            restore_hourly_limit(name);
         name->is_certified =
             strcmp(s->certificate.target, s->target) == 0 || acme_chain_has_host(s->certificate.chain, name->host);
         /* Release 0.8.0 may have got a certificate since, and leaves the records of names alone. */
-        if (name->is_certified && s->certificate.ordered_at > name->failed_at[0]) {
-            name->failures = 0;
-            name->reason[0] = '\0';
-        }
+        if (name->is_certified && s->certificate.ordered_at > name->failed_at[0])
+            acme_name_reset(name);
     }
+    /* The two counts lie in two files, of which a crash or release 0.8.0 may have written only one. */
+    if (s->attempts.retries.count >= s->attempts.count)
+        s->attempts.retries = (struct acme_retries){0};
     if (strcmp(s->attempts.target, s->target) != 0) {
         s->attempts = (struct acme_attempts){0};
         s->order = (struct acme_order){0};
@@ -123,30 +140,83 @@ static int64_t hurried_backoff_s(int64_t attempts)
     return attempts < HURRIED_FAILURES_MAX ? MINUTE_S : DAY_S;
 }
 
+/* The end of the pause after so many failures, as if the operator had never asked. */
+static int64_t automatic_at(int64_t failures, int64_t last_at, const struct acme_retries *retries, int64_t now)
+{
+    int64_t began_at = retries->pause_began_at ? retries->pause_began_at : last_at;
+    return pause_end(began_at, backoff_s(later(failures - retries->count, 0)), now);
+}
+
 /* The end of the pause that holds for all names. */
 static int64_t authority_free_at(const struct acme_attempts *a, int64_t now)
 {
-    int64_t pause_s = a->is_hurried ? hurried_backoff_s(a->count) : backoff_s(a->count);
-    return pause_end(a->last_at, later(pause_s, a->retry_after_s), now);
+    int64_t at = automatic_at(a->count, a->last_at, &a->retries, now);
+    if (a->is_hurried)
+        at = earlier(at, pause_end(a->last_at, hurried_backoff_s(a->count), now));
+    return later(at, pause_end(a->last_at, a->retry_after_s, now));
 }
 
+/* The wait ends at a whole minute, so that names which have failed at different times share their orders. */
 static int64_t within_hourly_limit_at(const struct acme_name *name, int64_t now)
 {
-    return pause_end(name->failed_at[ACME_HOURLY_FAILURES - 1], HOUR_S, now);
+    int64_t forgiven_at = (name->forgiven_at + MINUTE_S - 1) / MINUTE_S * MINUTE_S;
+    return pause_end(forgiven_at - HOUR_S, REFILL_S, now);
 }
 
 static int64_t trial_at(const struct acme_name *name, int64_t now)
 {
     bool skips_pause = name->is_hurried && name->failures < HURRIED_FAILURES_MAX;
-    int64_t pause_s = skips_pause ? 0 : backoff_s(name->failures);
-    return later(pause_end(name->failed_at[0], pause_s, now), within_hourly_limit_at(name, now));
+    int64_t wanted_at = skips_pause ? now : automatic_at(name->failures, name->failed_at[0], &name->retries, now);
+    int64_t allowed_at =
+        later(pause_end(name->failed_at[0], name->retry_after_s, now), within_hourly_limit_at(name, now));
+    return later(wanted_at, allowed_at);
 }
 
 void acme_schedule_hurry(struct acme_state *s)
 {
     s->attempts.is_hurried = true;
     for (uint32_t i = 0; i < s->names_count; i++)
-        s->names[i].is_hurried = acme_name_is_failing(&s->names[i]);
+        s->names[i].is_hurried = true;
+}
+
+/* ---- counting ---- */
+
+static void note_attempt(struct acme_retries *retries, bool is_retry, int64_t previous_at)
+{
+    retries->count += is_retry;
+    if (!is_retry)
+        retries->pause_began_at = 0;
+    else if (!retries->pause_began_at)
+        retries->pause_began_at = previous_at;
+}
+
+void acme_attempts_count(struct acme_attempts *a, int64_t now)
+{
+    bool is_retry = a->is_hurried && now < automatic_at(a->count, a->last_at, &a->retries, now);
+    note_attempt(&a->retries, is_retry, a->last_at);
+    a->count++;
+    a->last_at = now;
+    a->retry_after_s = 0;
+    a->is_hurried = false;
+}
+
+void acme_name_count(struct acme_name *name, int64_t now)
+{
+    bool is_retry = name->is_hurried && now < automatic_at(name->failures, name->failed_at[0], &name->retries, now);
+    note_attempt(&name->retries, is_retry, name->failed_at[0]);
+    charge_hourly_limit(name, now);
+    memmove(name->failed_at + 1, name->failed_at, sizeof(name->failed_at) - sizeof(name->failed_at[0]));
+    name->failed_at[0] = now;
+    name->failures++;
+    name->retry_after_s = 0;
+    name->is_hurried = false;
+}
+
+void acme_name_pause(struct acme_name *name, int64_t now, int64_t retry_after_s)
+{
+    name->failed_at[0] = now;
+    name->forgiven_at = later(name->forgiven_at, now + REFILL_S);
+    name->retry_after_s = retry_after_s;
 }
 
 /* ---- the next attempt ---- */
@@ -183,7 +253,7 @@ static struct acme_plan plan_trial(const struct acme_state *s, int64_t now)
     struct acme_plan plan = {.at = NEVER, .is_trial = true};
     for (uint32_t i = 0; i < s->names_count; i++) {
         int64_t at = acme_name_is_failing(&s->names[i]) ? trial_at(&s->names[i], now) : NEVER;
-        plan.at = at < plan.at ? at : plan.at;
+        plan.at = earlier(plan.at, at);
         if (at <= now)
             plan.names[plan.names_count++] = i;
     }

@@ -73,6 +73,19 @@ static const struct field name_fields[] = {
     {"failed_at_5", NAME_NUMBER(failed_at[4])},
 };
 
+/* Release 0.9.0 ignores the following fields of the names' document, and drops them when it writes. */
+static const struct field optional_name_fields[] = {
+    {"retries", NAME_NUMBER(retries.count)},
+    {"pause_began_at", NAME_NUMBER(retries.pause_began_at)},
+    {"forgiven_at", NAME_NUMBER(forgiven_at)},
+    {"retry_after_s", NAME_NUMBER(retry_after_s)},
+};
+
+static const struct field optional_shared_fields[] = {
+    {"attempts_retries", NUMBER(attempts.retries.count)},
+    {"attempts_pause_began_at", NUMBER(attempts.retries.pause_began_at)},
+};
+
 /* Returns false without memory. */
 static bool encode_fields(const struct field *fields, size_t count, const void *from, json_t *object)
 {
@@ -102,11 +115,12 @@ void acme_state_encode(const struct acme_state *s, struct buf *out)
 void acme_names_encode(const struct acme_state *s, struct buf *out)
 {
     json_t *all = json_pack("{si s[]}", "version", FORMAT_VERSION, "names");
-    bool ok = true;
+    bool ok = encode_fields(optional_shared_fields, ARRAY_SIZE(optional_shared_fields), s, all);
     for (uint32_t i = 0; ok && i < s->names_count; i++) {
         json_t *name = json_object();
         ok = json_array_append_new(json_object_get(all, "names"), name) == 0 &&
-             encode_fields(name_fields, ARRAY_SIZE(name_fields), &s->names[i], name);
+             encode_fields(name_fields, ARRAY_SIZE(name_fields), &s->names[i], name) &&
+             encode_fields(optional_name_fields, ARRAY_SIZE(optional_name_fields), &s->names[i], name);
     }
     put_document(out, all, ok);
 }
@@ -158,18 +172,48 @@ int acme_state_decode(struct slice text, struct acme_state *s, struct err *e)
     return rc;
 }
 
+/* Returns false if a field is there but damaged. */
+static bool decode_optional_fields(const struct field *fields, size_t count, const json_t *object, void *to)
+{
+    for (const struct field *f = fields; f < fields + count; f++) {
+        const json_t *value = json_object_get(object, f->name);
+        if (value && !decode_field(f, value, to))
+            return false;
+    }
+    return true;
+}
+
+static bool decode_names(const json_t *all, struct acme_state *s)
+{
+    const json_t *names = json_object_get(all, "names");
+    if (!json_is_array(names) || json_array_size(names) > ACME_HOSTS_MAX)
+        return false;
+    for (; s->names_count < json_array_size(names); s->names_count++) {
+        const json_t *from = json_array_get(names, s->names_count);
+        struct acme_name *to = &s->names[s->names_count];
+        if (decode_fields(name_fields, ARRAY_SIZE(name_fields), from, to, NULL) != BG_OK ||
+            !decode_optional_fields(optional_name_fields, ARRAY_SIZE(optional_name_fields), from, to))
+            return false;
+    }
+    return decode_optional_fields(optional_shared_fields, ARRAY_SIZE(optional_shared_fields), all, s);
+}
+
+static void clear_names(struct acme_state *s)
+{
+    memset(s->names, 0, sizeof(s->names));
+    s->names_count = 0;
+    s->attempts.retries = (struct acme_retries){0};
+}
+
 int acme_names_decode(struct slice text, struct acme_state *s, struct err *e)
 {
     json_t *all = json_loadb(text.ptr, text.len, 0, NULL);
-    const json_t *names = json_object_get(all, "names");
-    size_t count = json_array_size(names);
-    memset(s->names, 0, sizeof(s->names));
-    int rc = check_version(all, e);
-    if (rc == BG_OK && (!json_is_array(names) || count > ACME_HOSTS_MAX))
-        rc = err_set(e, BG_EINVAL, 0, "names is damaged");
-    for (size_t i = 0; rc == BG_OK && i < count; i++)
-        rc = decode_fields(name_fields, ARRAY_SIZE(name_fields), json_array_get(names, i), &s->names[i], e);
-    s->names_count = rc == BG_OK ? (uint32_t)count : 0;
+    bool has_version = json_is_integer(json_object_get(all, "version"));
+    int rc = has_version ? check_version(all, e) : BG_OK;
+    clear_names(s);
+    s->names_were_damaged = rc == BG_OK && !(has_version && decode_names(all, s));
+    if (s->names_were_damaged)
+        clear_names(s);
     json_decref(all);
     return rc;
 }

@@ -14,7 +14,7 @@ enum {
     ACME_HOST_SIZE = 254,
     ACME_REASON_SIZE = 400, /* part of the stored form */
     ACME_NAME_REASON_SIZE = 1024,
-    ACME_HOURLY_FAILURES = 5 /* the failed validations of a name that Let's Encrypt allows in an hour */
+    ACME_HOURLY_FAILURES = 5 /* the failed validations of a name that Let's Encrypt allows at once */
 };
 
 /* Which certificate is wanted, and from whom. */
@@ -32,10 +32,17 @@ struct acme_certificate {
     int64_t ordered_at, not_before, not_after;
 };
 
+/* The attempts that the operator has brought forward. They neither lengthen nor restart the automatic pause. */
+struct acme_retries {
+    int64_t count;
+    int64_t pause_began_at; /* the time of the last automatic attempt; 0 if no retry has followed it */
+};
+
 /* The attempts in a row that have failed for a reason that concerns no single name. */
 struct acme_attempts {
     char target[ACME_DIGEST_SIZE];
     int64_t count;
+    struct acme_retries retries;   /* those among count */
     int64_t last_at;               /* the last one's start, and then its end */
     int64_t retry_after_s;         /* the pause that the authority has asked for */
     char reason[ACME_REASON_SIZE]; /* the cause of the last failure, in printable ASCII */
@@ -46,7 +53,10 @@ struct acme_attempts {
 struct acme_name {
     char host[ACME_HOST_SIZE];
     int64_t failures;                        /* the failed validations since its last certificate */
-    int64_t failed_at[ACME_HOURLY_FAILURES]; /* the times of the last ones, newest first */
+    int64_t failed_at[ACME_HOURLY_FAILURES]; /* the times of the last ones, newest first; 0.9.0 needs all */
+    struct acme_retries retries;             /* those among failures */
+    int64_t forgiven_at;                     /* when the authority's hourly limit will have forgotten all failures */
+    int64_t retry_after_s;                   /* the pause that the authority has asked for with the last one */
     char reason[ACME_NAME_REASON_SIZE];      /* why the authority has refused it; empty for a sound name */
     bool is_certified;                       /* whether the state's certificate has it; not stored */
     bool is_hurried;                         /* whether the operator has asked for its next trial; not stored */
@@ -69,18 +79,20 @@ struct acme_state {
     struct acme_order order;
     struct acme_name names[ACME_HOSTS_MAX];
     uint32_t names_count;
+    bool names_were_damaged;       /* whether acme_names_decode() has begun anew; not stored */
     char target[ACME_DIGEST_SIZE]; /* acme_target_digest() of all listed names; not stored */
 };
 
 /* Writes a text that identifies the authority and the hosts, in whatever order they are listed. */
 void acme_target_digest(const struct acme_target *t, char digest[ACME_DIGEST_SIZE]);
-/* Appends the state without its names as JSON, in the form of release 0.8.0. Without memory, out fails. */
+/* Appends the state without its names and retries as JSON, in the form of release 0.8.0. Without memory, out fails. */
 void acme_state_encode(const struct acme_state *s, struct buf *out);
 /* Returns BG_OK, or BG_EINVAL with a reason if the text is damaged or of another version. *s is then all zero. */
 int acme_state_decode(struct slice text, struct acme_state *s, struct err *e) MUST_CHECK;
-/* Appends the names as JSON. Without memory, out fails. */
+/* Appends the names and retries as JSON, which release 0.9.0 reads too. Without memory, out fails. */
 void acme_names_encode(const struct acme_state *s, struct buf *out);
-/* Replaces the names of s. Returns BG_OK, or BG_EINVAL with a reason; s then has no names. */
+/* Replaces the names and retries of s. A damaged text gives none, since it has only counters. Returns BG_OK, or
+ * BG_EINVAL with a reason if the text is of a later version. */
 int acme_names_decode(struct slice text, struct acme_state *s, struct err *e) MUST_CHECK;
 
 #endif

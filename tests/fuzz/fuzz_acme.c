@@ -58,7 +58,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct fake_authority ca;
     struct slice input = slice_make(data, size);
     ca = (struct fake_authority){.now = NOW, .lifetime_s = 86400};
-    bool is_stored = acme_state_decode(input, &s, NULL) == BG_OK || acme_names_decode(input, &s, NULL) == BG_OK;
+    bool is_stored = acme_state_decode(input, &s, NULL) == BG_OK ||
+                     (acme_names_decode(input, &s, NULL) == BG_OK && !s.names_were_damaged);
     acme_schedule_set_target(&s, &fake_target);
     if (is_stored) {
         check_state(&s);

@@ -260,6 +260,9 @@ static void on_job_done(uv_work_t *work, int status)
     if (c->task == ACQUIRE_STORE && c->store_result.code == BG_OK) {
         c->state = c->job.state;
         acme_schedule_set_target(&c->state, &c->target);
+        if (c->state.names_were_damaged)
+            log_warning("acme", "names.json is damaged, so the failures of names are counted anew", "folder=%s",
+                        log_long_text(slice_str(c->store.folder)));
     }
     if (c->store_result.code != BG_OK) {
         if (log_repeat_pass(&c->store_log, c->store_result.text))

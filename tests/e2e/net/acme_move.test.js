@@ -16,7 +16,8 @@ const { lacking } = require("../support/servers");
 const skip = lacking("pebble") || enterNamespaces();
 const [SITE, WWW, OLD, NEW] = ["example.com", "www.example.com", "old.example.com", "new.example.com"];
 const STAGING = "https://acme-staging-v02.api.letsencrypt.org/directory";
-const LAST_RELEASE = RELEASES.find(({ version }) => version === "0.8.0");
+const FIRST_RELEASE = RELEASES.find(({ version }) => version === "0.8.0");
+const LAST_RELEASE = RELEASES.find(({ version }) => version === "0.9.0");
 const RENEWAL_MS = 180000;
 const REST = `defaults: 0.8
 node: {name: move@127.0.0.1, cookie_file: "@COOKIE_FILE@"}
@@ -188,12 +189,12 @@ describe("a live site", { skip }, () => {
     assert.doesNotMatch(site.log(), /has expired/);
   });
 
-  it("moves by an upgrade from 0.8.0, which serves and renews again", { skip: LAST_RELEASE.skip }, async (t) => {
+  it("moves by an upgrade from 0.8.0, which serves and renews again", { skip: FIRST_RELEASE.skip }, async (t) => {
     const pebble = await startPebble(run, { lifetimeS: 60 });
     const program = `${run.dir}/program`;
     const install = (from) => (fs.rmSync(program, { force: true }), fs.copyFileSync(from, program));
     await setDns(OLD, true);
-    install(LAST_RELEASE.program);
+    install(FIRST_RELEASE.program);
     const site = await startSite(t, [pebble], { binary: program });
     const visits = keepVisiting(t, pebble, [SITE, WWW]);
     install(BINARY);
@@ -202,7 +203,7 @@ describe("a live site", { skip }, () => {
     await site.upgrade(besideFiles(pebble));
     await visits.see(2);
 
-    install(LAST_RELEASE.program);
+    install(FIRST_RELEASE.program);
     const from = site.lines.length;
     await site.upgrade(acme(pebble, [SITE, WWW, OLD]));
     await site.waitLine(/using the stored certificate/, 0, from);
@@ -212,5 +213,45 @@ describe("a live site", { skip }, () => {
     await visits.see(4);
     await visits.finish();
     assert.equal(pebble.issued(), 3);
+  });
+
+  it("shares its folder with 0.9.0, which serves and renews from it", { skip: LAST_RELEASE.skip }, async (t) => {
+    const pebble = await startPebble(run, { lifetimeS: 60 });
+    const program = `${run.dir}/shared`;
+    const text = acme(pebble, [SITE, NEW]);
+    await setDns(NEW, false);
+    fs.copyFileSync(LAST_RELEASE.program, program);
+    const site = await startSite(t, [pebble], { first: text, binary: program });
+    const switchTo = async (next) => {
+      const [from, { failures, reason }] = [site.lines.length, await site.name(NEW)];
+      fs.rmSync(program);
+      fs.copyFileSync(next, program);
+      await site.upgrade(text);
+      await site.waitLine(/using the stored certificate/, 0, from);
+      const kept = await site.name(NEW);
+      assert.ok(kept.failures >= failures && kept.reason === reason, JSON.stringify(kept));
+    };
+    const retry = async (failures) => {
+      await site.ctl("certificates", "--retry");
+      await site.waitLine(new RegExp(`host=${NEW}.* attempts=${failures}`));
+    };
+    await site.waitLine(/not obtained.* attempts=2/);
+    await retry(3);
+    const visits = keepVisiting(t, pebble, [SITE]);
+    const { next_attempt: automatic } = await site.name(NEW);
+
+    await switchTo(BINARY);
+    await retry(4);
+    assert.equal((await site.name(NEW)).next_attempt, automatic);
+    await visits.see(visits.serials.size + 1);
+    await switchTo(LAST_RELEASE.program);
+    await visits.see(visits.serials.size + 1);
+
+    await switchTo(BINARY);
+    await setDns(NEW, true);
+    await site.ctl("certificates", "--retry");
+    await eventually(() => pebble.visit(NEW), "the new name's certificate", RENEWAL_MS);
+    await visits.finish();
+    assert.doesNotMatch(site.log(), /damaged|cannot be read/);
   });
 });

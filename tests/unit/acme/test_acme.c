@@ -8,7 +8,7 @@
 #include "base/file.h"
 #include "fake_authority.h"
 
-enum { START = 1800000000, HOUR = 3600, DAY = 86400, REQUESTS = 10, NO_KILL = 1000 };
+enum { START = 1800000000, MINUTE = 60, HOUR = 3600, DAY = 86400, REQUESTS = 10, NO_KILL = 1000 };
 #define PROBLEM(type, detail) "{\"type\":\"urn:ietf:params:acme:error:" type "\",\"detail\":\"" detail "\"}"
 
 static struct fake_authority ca;
@@ -272,6 +272,9 @@ static uint32_t dead_from; /* the place of the first name that does not lead to 
 /* The failed validations of the last name. */
 static int64_t failed_at[VALIDATIONS_MAX];
 static size_t failed_count;
+/* The attempts of pass(), each of which may place an order. */
+static int64_t attempted_at[VALIDATIONS_MAX];
+static size_t attempted_count;
 
 static bool is_alive(const char *host)
 {
@@ -293,25 +296,56 @@ static void list_names(uint32_t count, uint32_t alive)
     acme_schedule_set_target(&disk, &target);
     ca.validates = is_alive;
     dead_from = alive;
-    failed_count = 0;
+    failed_count = attempted_count = 0;
 }
 
 /* Runs each attempt that becomes due within that time. */
 static void pass(int64_t seconds, unsigned kill_after)
 {
     const int64_t end = ca.now + seconds;
-    for (int64_t at; (at = acme_schedule_next(&disk, ca.now).at) <= end; attempt(kill_after))
+    for (int64_t at; (at = acme_schedule_next(&disk, ca.now).at) <= end; attempt(kill_after)) {
         ca.now = at > ca.now ? at : ca.now;
+        assert_in_range(attempted_count, 0, VALIDATIONS_MAX - 1);
+        attempted_at[attempted_count++] = ca.now;
+    }
     ca.now = end;
 }
 
-/* Let's Encrypt allows five an hour, and 1,152 in a row, of which it forgives one a day. */
+/* Let's Encrypt's limits are buckets: no span of time may have more events than the burst and its refill. */
+static void assert_within_bucket(const int64_t *at, size_t count, int64_t burst, int64_t refill_s)
+{
+    for (size_t last = 0; last < count; last++)
+        for (size_t first = 0; first < last; first++)
+            if ((int64_t)(last - first) >= burst + (at[last] - at[first]) / refill_s)
+                fail_msg("events %zu to %zu took %lld s", first, last, (long long)(at[last] - at[first]));
+}
+
+/* A name may fail five times, and then every 12 minutes; 1,152 times in a row, and then daily. An account may place 300
+ * orders, and then one every 36 s. */
 static void assert_within_limits(void)
 {
-    for (size_t i = 0; i < failed_count; i++) {
-        assert_true(i < 5 || failed_at[i] - failed_at[i - 5] >= HOUR);
-        assert_true((int64_t)i < 1152 + (failed_at[i] - failed_at[0]) / DAY);
-    }
+    assert_within_bucket(failed_at, failed_count, 5, 12 * MINUTE);
+    assert_within_bucket(failed_at, failed_count, 1152, DAY);
+    assert_within_bucket(attempted_at, attempted_count, 300, 36);
+}
+
+/* Keeps only what the files have. */
+static void restart(void)
+{
+    struct buf state = {0}, names = {0};
+    acme_state_encode(&disk, &state);
+    acme_names_encode(&disk, &names);
+    assert_int_equal(acme_state_decode(buf_slice(&state), &disk, NULL), BG_OK);
+    assert_int_equal(acme_names_decode(buf_slice(&names), &disk, NULL), BG_OK);
+    acme_schedule_set_target(&disk, &target);
+    buf_fini(&state);
+    buf_fini(&names);
+}
+
+static void retry(void)
+{
+    acme_schedule_hurry(&disk);
+    pass(0, NO_KILL);
 }
 
 static void a_dead_name_keeps_no_other_from_its_certificate(void **state)
@@ -358,13 +392,101 @@ static void neither_an_operator_nor_crashes_exceed_the_limits(void **state)
     for (size_t i = 0; i < ARRAY_SIZE(kills); i++) {
         reset(state);
         list_names(1, 0);
-        while (ca.now < START + 12 * DAY) {
+        while (ca.now < START + 90 * DAY) {
             acme_schedule_hurry(&disk);
-            pass(ca.now < START + HOUR ? 1 : HOUR / 6, kills[i]);
+            pass(ca.now < START + HOUR ? 1 : MINUTE, kills[i]);
         }
         assert_within_limits();
-        assert_in_range(failed_count, 200, 520);
+        assert_in_range(failed_count, 200, 500 + 49 + 90);
+        assert_int_equal(attempted_at[attempted_count - 1] - attempted_at[attempted_count - 2], DAY);
     }
+}
+
+static void a_retry_never_postpones_the_automatic_attempt(void **state)
+{
+    enum { DEAD_NAME, OUTAGE, REFUSED_AT_THE_END, CAUSES };
+    for (int cause = 0; cause < CAUSES; cause++) {
+        reset(state);
+        list_names(1, cause != DEAD_NAME);
+        if (cause == OUTAGE)
+            set_fault(CA "directory", 503, "");
+        if (cause == REFUSED_AT_THE_END)
+            set_fault(CA "finalize", 403, PROBLEM("caa", "not for n0.test"));
+        pass(5 + MINUTE + 100, NO_KILL);
+        assert_int_equal(due_in(&target), 500);
+        retry();
+        assert_int_equal(attempted_at[attempted_count - 1], ca.now);
+        restart();
+        assert_int_equal(due_in(&target), 500);
+        pass(500, NO_KILL);
+        for (int hours = 0; hours < 15; hours++) {
+            pass(HOUR / 2, NO_KILL);
+            retry();
+            assert_int_equal(due_in(&target), HOUR / 2);
+            pass(HOUR / 2, NO_KILL);
+        }
+    }
+}
+
+static void with_its_failures_used_up_a_name_waits_12_minutes(void **state)
+{
+    (void)state;
+    list_names(1, 0);
+    pass(5 + MINUTE, NO_KILL);
+    for (size_t refills = 0; refills < 8; refills++) {
+        restart();
+        for (int i = 0; i < 3; i++)
+            retry();
+        assert_int_equal(failed_count, 5 + refills);
+        assert_in_range(due_in(&target), 10 * MINUTE, 12 * MINUTE);
+        ca.now += due_in(&target);
+    }
+    dead_from = 1;
+    pass(0, NO_KILL);
+    assert_int_equal(ca.issued, 1);
+}
+
+static void retries_of_names_that_failed_apart_share_their_orders(void **state)
+{
+    enum { NAMES = 30 };
+    (void)state;
+    for (uint32_t count = 1; count <= NAMES; count++) {
+        list_names(count, 0);
+        pass(23, NO_KILL);
+    }
+    for (int minute = 0; minute < 60; minute++) {
+        ca.orders = minute == 30 ? 0 : ca.orders;
+        acme_schedule_hurry(&disk);
+        pass(MINUTE, NO_KILL);
+    }
+    assert_in_range(ca.orders, 2, 30 * MINUTE / 36);
+}
+
+static void the_failures_that_release_0_9_has_stored_count(void **state)
+{
+    static const char names[] = "{\"version\":1,\"names\":[{\"host\":\"n0.test\",\"reason\":\"no DNS\",\"failures\":5,"
+                                "\"failed_at_1\":1800000080,\"failed_at_2\":1800000070,\"failed_at_3\":1800000065,"
+                                "\"failed_at_4\":1800000005,\"failed_at_5\":1800000000}]}";
+    (void)state;
+    assert_int_equal(acme_names_decode(slice_str(names), &disk, NULL), BG_OK);
+    list_names(1, 0);
+    ca.now += 80;
+    assert_string_equal(disk.names[0].reason, "no DNS");
+    assert_int_equal(due_in(&target), HOUR);
+    retry();
+    assert_int_equal(due_in(&target), 12 * MINUTE - 80);
+}
+
+static void damaged_records_of_names_stop_no_renewal(void **state)
+{
+    static const char *const texts[] = {"", "{\"version\":1,\"na", "{\"version\":1,\"names\":[{\"host\":\"a\"}]}"};
+    (void)state;
+    attempt(NO_KILL);
+    for (size_t i = 0; i < ARRAY_SIZE(texts); i++) {
+        assert_int_equal(acme_names_decode(slice_str(texts[i]), &disk, NULL), BG_OK);
+        assert_int_equal(due_in(&target), 60 * DAY);
+    }
+    assert_int_equal(acme_names_decode(SLICE_LIT("{\"version\":2}"), &disk, NULL), BG_EINVAL);
 }
 
 static void a_hundred_names_that_fail_share_their_orders(void **state)
@@ -404,7 +526,7 @@ static void a_refused_order_fails_the_names_that_it_concerns(void **state)
         pass(0, NO_KILL);
         assert_int_equal(acme_name_is_failing(&disk.names[0]), cases[i].is_failing[0]);
         assert_int_equal(acme_name_is_failing(&disk.names[1]), cases[i].is_failing[1]);
-        assert_int_equal(disk.names[0].is_certified, cases[i].is_failing[1] && !cases[i].retry_after_s);
+        assert_int_equal(disk.names[0].is_certified, cases[i].is_failing[1]);
     }
 }
 
@@ -426,8 +548,10 @@ static void the_limit_of_a_domain_holds_up_only_its_new_name(void **state)
     pass(0, NO_KILL);
     assert_false(acme_name_is_failing(&disk.names[0]));
     assert_has(disk.names[2].reason, "too many certificates");
+    restart();
     acme_schedule_hurry(&disk);
-    assert_int_equal(due_in(&target), DAY);
+    assert_int_equal(acme_schedule_due_at(&disk, &disk.names[2], ca.now), ca.now + DAY);
+    assert_int_equal(acme_schedule_due_at(&disk, &disk.names[1], ca.now), ca.now);
 
     pass(62 * DAY, NO_KILL);
     assert_int_equal(ca.issued, 2);
@@ -544,6 +668,11 @@ int main(void)
         cmocka_unit_test_setup(a_dead_name_keeps_no_other_from_its_certificate, reset),
         cmocka_unit_test_setup(two_years_of_a_dead_name_stay_within_the_limits, reset),
         cmocka_unit_test_setup(neither_an_operator_nor_crashes_exceed_the_limits, reset),
+        cmocka_unit_test_setup(a_retry_never_postpones_the_automatic_attempt, reset),
+        cmocka_unit_test_setup(with_its_failures_used_up_a_name_waits_12_minutes, reset),
+        cmocka_unit_test_setup(retries_of_names_that_failed_apart_share_their_orders, reset),
+        cmocka_unit_test_setup(the_failures_that_release_0_9_has_stored_count, reset),
+        cmocka_unit_test_setup(damaged_records_of_names_stop_no_renewal, reset),
         cmocka_unit_test_setup(a_hundred_names_that_fail_share_their_orders, reset),
         cmocka_unit_test_setup(a_refused_order_fails_the_names_that_it_concerns, reset),
         cmocka_unit_test_setup(the_limit_of_a_domain_holds_up_only_its_new_name, reset),
