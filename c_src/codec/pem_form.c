@@ -21,6 +21,15 @@ static bool is_pkcs12(struct slice text)
     return is_one;
 }
 
+static bool is_pkcs7(struct slice text)
+{
+    const unsigned char *at = (const unsigned char *)text.ptr;
+    PKCS7 *bundle = d2i_PKCS7(NULL, &at, (long)text.len);
+    bool is_one = bundle != NULL;
+    PKCS7_free(bundle);
+    return is_one;
+}
+
 /* The tag of a sequence, and the first byte of its length. */
 static bool is_der(struct slice text)
 {
@@ -39,6 +48,8 @@ static const char *binary_problem(struct slice text, enum pem_wanted wanted)
         return "it is UTF-16; convert it by `iconv -f UTF-16 -t UTF-8`";
     if (is_pkcs12(text))
         return "it is PKCS#12; convert it by `openssl pkcs12 -nodes -in FILE`";
+    if (is_pkcs7(text))
+        return "it is PKCS#7; convert it by `openssl pkcs7 -inform DER -print_certs -in FILE`";
     if (is_der(text) && wanted == PEM_KEY)
         return "it is DER; convert it by `openssl pkey -inform DER -in FILE`";
     if (is_der(text))
@@ -70,13 +81,32 @@ static const char *key_problem(struct slice text)
     return has(text, "PUBLIC KEY-----") ? "it is a public key; give the private one" : NULL;
 }
 
+/* Each block has four rows of dashes. */
+static bool is_cut(struct slice text)
+{
+    size_t rows = 0;
+    while (text.len) {
+        if (slice_take(&text, SLICE_LIT("-----")))
+            rows++;
+        else
+            text = slice_drop(text, 1);
+    }
+    return rows % 4 != 0;
+}
+
 const char *pem_form_problem(struct slice text, enum pem_wanted wanted)
 {
     if (!has(text, "-----BEGIN "))
         return binary_problem(text, wanted);
+    if (has(text, "----- M")) /* The base64 of each certificate and key begins so. */
+        return "it has blanks in place of line ends; put a shell variable in double quotes when you write it";
+    if (has(text, "----------BEGIN "))
+        return "two files were joined without a line end; begin each -----BEGIN on a new line";
     if (has(text, " -----BEGIN ") || has(text, "\t-----BEGIN "))
         return "its lines are indented; remove the blanks before each";
     if (has(text, "-----\\n"))
         return "it has \\n in place of line ends; write real ones";
+    if (is_cut(text))
+        return "it is cut short, so an -----END line is missing; copy it again";
     return wanted == PEM_KEY ? key_problem(text) : certificate_problem(text);
 }

@@ -176,7 +176,10 @@ static const char *mismatch(const struct tls_context *t, struct slice text)
 static bool use_key(struct tls_context *t, BIO *pem)
 {
     EVP_PKEY *key = PEM_read_bio_PrivateKey(pem, NULL, no_pass_phrase, NULL);
-    bool good = key && SSL_CTX_use_PrivateKey(t->ctx, key) == 1 && SSL_CTX_check_private_key(t->ctx) == 1;
+    /* A key of another type would make OpenSSL turn away from the chain, which mismatch() still needs. */
+    X509 *leaf = SSL_CTX_get0_certificate(t->ctx);
+    bool fits = key && leaf && X509_check_private_key(leaf, key) == 1;
+    bool good = fits && SSL_CTX_use_PrivateKey(t->ctx, key) == 1 && SSL_CTX_check_private_key(t->ctx) == 1;
     EVP_PKEY_free(key);
     return good;
 }

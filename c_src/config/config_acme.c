@@ -159,6 +159,26 @@ static void warn_of_private_names(const struct server_config *c, const struct co
                            c->acme.hosts[i]);
 }
 
+static bool is_redirected(const struct listen_settings *l, const char *host)
+{
+    for (uint32_t i = 0; i < l->redirect_hosts_count; i++)
+        if (strcasecmp(l->redirect_hosts[i], host) == 0)
+            return true;
+    return false;
+}
+
+/* The site's own name may also have files, or be served elsewhere as listen.host. */
+static void warn_of_only_redirects(const struct server_config *c, const struct config_source *source)
+{
+    bool has_site = c->listen.host || c->listen.tls_certificate || c->listen.tls_certificates_count;
+    for (uint32_t i = 0; i < c->acme.hosts_count; i++)
+        has_site = has_site || !is_redirected(&c->listen, c->acme.hosts[i]);
+    if (!has_site)
+        config_warning(source->report, source->name, config_line_of(source, "listen.redirect_hosts"),
+                       "listen.redirect_hosts: has all of acme.hosts, so no name is left to redirect to; remove the "
+                       "site's own");
+}
+
 static void expand(struct server_config *c, const struct config_source *source)
 {
     if (!c->acme.folder)
@@ -173,6 +193,7 @@ static void expand(struct server_config *c, const struct config_source *source)
     warn_of_plain_twin(c, source);
     warn_of_unusual_port(c, source);
     warn_of_private_names(c, source);
+    warn_of_only_redirects(c, source);
     add_http_port(c);
 }
 

@@ -125,8 +125,64 @@ static void check_zero_bounds(const struct server_config *c, const struct config
     }
 }
 
+static bool has_star(struct slice pattern)
+{
+    return pattern.len && memchr(pattern.ptr, '*', pattern.len);
+}
+
+/* Tells whether some name fits both. If each has a star, only their beginnings and ends can disagree. */
+static bool globs_overlap(struct slice a, struct slice b)
+{
+    if (!has_star(a) || !has_star(b))
+        return node_glob(a, b) || node_glob(b, a);
+    for (size_t i = 0; a.ptr[i] != '*' && b.ptr[i] != '*'; i++)
+        if (a.ptr[i] != b.ptr[i])
+            return false;
+    for (size_t i = 1; a.ptr[a.len - i] != '*' && b.ptr[b.len - i] != '*'; i++)
+        if (a.ptr[a.len - i] != b.ptr[b.len - i])
+            return false;
+    return true;
+}
+
+static bool ends_with_arity(const char *pattern)
+{
+    const char *last = strrchr(pattern, '/');
+    return last && last != strchr(pattern, '/') && last[1 + strspn(last + 1, "0123456789")] == '\0';
+}
+
+/* Returns why the exception most likely fits no function, or NULL. */
+static const char *exception_problem(const char *match, const char *except)
+{
+    struct slice matched_function = slice_str(match), function = slice_str(except);
+    struct slice matched_service = slice_split(&matched_function, '/'), service = slice_split(&function, '/');
+    if (strpbrk(except, ", \t\n"))
+        return "is one pattern, with a comma or a blank; write several as [shop/delete, shop/pay]";
+    if (ends_with_arity(except))
+        return "has an arity, which no function's name has; write SERVICE/FUNCTION";
+    if (!globs_overlap(matched_service, service) || !globs_overlap(matched_function, function))
+        return "leaves nothing out, since it lies outside this entry's match";
+    return NULL;
+}
+
+/* A wrong `match` grants nothing, but a wrong `except` grants too much. */
+static void check_exceptions(const struct server_config *c, const struct config_source *source)
+{
+    char entry[32];
+    for (uint32_t i = 0; i < c->functions_count; i++) {
+        const struct function_settings *f = &c->functions[i];
+        (void)snprintf(entry, sizeof(entry), "functions[%u]", i);
+        for (uint32_t k = 0; f->match && k < f->except_count; k++) {
+            const char *problem = f->except[k] ? exception_problem(f->match, f->except[k]) : NULL;
+            if (problem)
+                config_warning(source->report, source->name, line_of(source, entry, "except"), "%s.except: \"%s\" %s",
+                               entry, f->except[k], problem);
+        }
+    }
+}
+
 void config_check_api(const struct server_config *c, const struct config_source *source)
 {
+    check_exceptions(c, source);
     check_zero_bounds(c, source);
     if (c->http_api.path)
         check_socket(c, source, "http_api", c->http_api.socket, c->http_api.channel);

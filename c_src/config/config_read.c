@@ -351,14 +351,18 @@ static void report_unknown(struct reader *r, const struct section *s, const stru
     unsigned best = (unsigned)(key->text.len < 6 ? 2 : strlen(text) / 3);
     for (uint32_t i = 0; i < s->count; i++)
         snprintf(advice + strlen(advice), sizeof(advice) - strlen(advice), "%s%s", i ? ", " : "", s->options[i].key);
+    bool is_of_other_section = false;
     for (uint32_t i = config_section.count; i-- > 0;) {
         if (!option_named(config_section.options[i].child, key->text))
             continue;
+        is_of_other_section = true;
         snprintf(advice, sizeof(advice), "it belongs in \"%s\"", config_section.options[i].key);
         best = 1; /* A real key is more likely misplaced than mistyped twice. */
     }
+    bool is_misplaced =
+        is_of_other_section && !strchr(where(r), '.'); /* A nested part may shorten its section's keys. */
     for (uint32_t i = s->count; i-- > 0;) {
-        bool is_short_form = s != &config_section && adds_a_prefix(text, s->options[i].key);
+        bool is_short_form = s != &config_section && !is_misplaced && adds_a_prefix(text, s->options[i].key);
         unsigned distance = is_short_form ? 1 : word_distance(text, s->options[i].key);
         if (distance <= best) {
             best = distance;

@@ -77,9 +77,9 @@ static bool update_metrics(struct server *s, int64_t now)
         if (!is_superseded(c))
             note_earliest(tls_context_validity(c->tls), &end, &overdue);
     for (uint32_t i = 0; i < s->config->acme.hosts_count; i++) {
-        const struct tls_shown shown = tls_context_shows(s->listeners[0].tls, slice_str(s->config->acme.hosts[i]));
-        if (shown.standing != TLS_UNUSABLE)
-            note_earliest(shown.validity, &end, &overdue);
+        struct slice host = slice_str(s->config->acme.hosts[i]);
+        if (certificates_serve(s, host))
+            note_earliest(tls_context_shows(s->listeners[0].tls, host).validity, &end, &overdue);
     }
     uint64_t days = end == INT64_MAX || end < now ? 0 : (uint64_t)(end - now) / DAY_S;
     bool has_changed = s->metrics.value[METRIC_TLS_CERTIFICATE_DAYS] != days;
@@ -132,6 +132,25 @@ bool certificates_cover(const struct server *s, struct slice host, uint32_t port
         if (is_on_port(c, port) && tls_context_covers(c->tls, host))
             return true;
     return false;
+}
+
+static bool is_configured_file(const struct server *s, const char *file)
+{
+    for (const struct certificate *c = s->certificates; c < s->certificates + s->certificates_count; c++)
+        if (strcmp(file, c->options.certificate) == 0)
+            return true;
+    return false;
+}
+
+bool certificates_serve(const struct server *s, struct slice host)
+{
+    const struct tls_shown shown = tls_context_shows(s->listeners[0].tls, host);
+    if (shown.standing != TLS_UNTRUSTED)
+        return shown.standing == TLS_TRUSTED;
+    const char *folder = s->config->acme.authority_folder;
+    bool is_of_present_authority =
+        folder && slice_begins(slice_str(shown.file), slice_str(folder)) && shown.file[strlen(folder)] == '/';
+    return is_of_present_authority || is_configured_file(s, shown.file);
 }
 
 struct slice certificates_first_name(const struct server *s)

@@ -78,19 +78,49 @@ static bool is_www_of(struct slice name, struct slice domain)
     return slice_begins_nocase(name, "www.") && host_name_same(slice_drop(name, strlen("www.")), domain);
 }
 
-struct slice served_host_moved_to(void *server, struct slice asked)
+static bool is_endpoint_host(const struct server *s, struct slice name)
 {
-    const struct server *s = server;
+    for (uint32_t i = 0; i < s->config->applications_count; i++)
+        if (endpoint_host(s, i) && host_name_same(bare_host(endpoint_host(s, i)), name))
+            return true;
+    return false;
+}
+
+/* How well a host suits as the target of a redirect, in rising order. */
+enum target_rank { NO_TARGET, ANY_HOST, ENDPOINT_HOST, LISTEN_HOST, WWW_TWIN };
+
+static enum target_rank rank_as_target(const struct server *s, const struct served_host *host, struct slice asked)
+{
+    const struct server_config *c = s->config;
+    if (served_host_is_redirected(s, host->name) || host_name_is_wildcard(host->name))
+        return NO_TARGET;
+    if (is_www_of(asked, host->name) || is_www_of(host->name, asked))
+        return WWW_TWIN;
+    if (c->listen.host && host_name_same(bare_host(c->listen.host), host->name))
+        return LISTEN_HOST;
+    /* Without PHX_HOST, a generated endpoint says example.com. */
+    bool lacks_certificate = host->is_learned && s->listeners[0].tls && !certificates_cover(s, host->name, 0);
+    return is_endpoint_host(s, host->name) && !lacks_certificate ? ENDPOINT_HOST : ANY_HOST;
+}
+
+struct slice served_host_target(const struct server *s, struct slice asked)
+{
     struct served_host host;
-    struct slice first = SLICE_NONE;
+    struct slice best = SLICE_NONE;
+    enum target_rank best_rank = NO_TARGET;
     if (!served_host_is_redirected(s, asked))
         return SLICE_NONE;
     for (uint32_t n = 0; served_host_at(s, n, &host); n++) {
-        if (served_host_is_redirected(s, host.name) || host_name_is_wildcard(host.name))
-            continue;
-        if (is_www_of(asked, host.name) || is_www_of(host.name, asked))
-            return host.name;
-        first = first.len ? first : host.name;
+        enum target_rank rank = rank_as_target(s, &host, asked);
+        if (rank > best_rank) {
+            best = host.name;
+            best_rank = rank;
+        }
     }
-    return first;
+    return best;
+}
+
+struct slice served_host_moved_to(void *server, struct slice asked)
+{
+    return served_host_target(server, asked);
 }

@@ -20,6 +20,8 @@ struct slice served_host_for_redirect(void *server, struct slice asked);
 bool served_host_is_redirected(const struct server *s, struct slice host);
 /* Returns the host to which a name of listen.redirect_hosts leads (W-2805). It is empty for any other name, and while
  * the gateway knows no other host. */
+struct slice served_host_target(const struct server *s, struct slice asked);
+/* The same, as the edge calls it. */
 struct slice served_host_moved_to(void *server, struct slice asked);
 
 #endif

@@ -10,7 +10,7 @@ static const struct fact_column columns[] = {
     {"trusted", FACT_FLAG, "TRUSTED"},
     {"failures", FACT_NUMBER, "FAILURES"},
     {"next_attempt", FACT_TEXT, "NEXT ATTEMPT"},
-    {"file", FACT_TEXT, "FILE"},
+    {"file", FACT_TEXT, ""},
     {"reason", FACT_TEXT, ""},
 };
 

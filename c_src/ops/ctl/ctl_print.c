@@ -171,7 +171,6 @@ struct table {
     const struct fact_column *column[FACT_COLUMNS_MAX + 1]; /* those with a title, and the worker */
     size_t width[FACT_COLUMNS_MAX + 1];
     unsigned count;
-    const struct fact_column *below; /* the one with an empty title, or NULL */
     struct buf cell;
 };
 
@@ -187,10 +186,15 @@ static struct slice cell_text(struct table *t, const json_t *row, const struct f
     return buf_slice(&t->cell);
 }
 
-/* Names share a line, and each sentence has its own. */
+/* Names share a line, and each sentence has its own, as has a lone text. */
 static void put_below(const json_t *items, struct buf *out)
 {
     bool ends_line = true;
+    if (json_is_string(items)) {
+        buf_puts(out, "    ");
+        put_value(items, out);
+        buf_putc(out, '\n');
+    }
     for (size_t i = 0; i < json_array_size(items); i++) {
         buf_puts(out, ends_line ? "    " : ", ");
         put_value(json_array_get(items, i), out);
@@ -238,8 +242,6 @@ static void choose_columns(struct table *t, const struct fact_table *from)
         const struct fact_column *c = &from->columns[i];
         if (c->title && c->title[0])
             t->column[t->count++] = c;
-        else if (c->title)
-            t->below = c;
     }
 }
 
@@ -298,8 +300,9 @@ void ctl_print_table(const struct fact_table *from, json_t *rows, bool by_key, s
     for (json_t **row = list; *row; row++) {
         for (unsigned i = 0; i < t.count; i++)
             put_padded(&t, i, cell_text(&t, *row, t.column[i]), out);
-        if (t.below)
-            put_below(json_object_get(*row, t.below->name), out);
+        for (const struct fact_column *c = from->columns; c < from->columns + from->columns_count; c++)
+            if (c->title && !c->title[0])
+                put_below(json_object_get(*row, c->name), out);
     }
     buf_fini(&t.cell);
     free(list);

@@ -1,6 +1,9 @@
 /* acme_report.c: see acme_report.h. A reason comes last in a finding, where a long one is cut. */
 #include "acme_report.h"
 
+#include <stdio.h>
+
+#include "../certificates.h"
 #include "../served_hosts.h"
 #include "acme/acme_attempt.h"
 #include "acme_client.h"
@@ -16,7 +19,13 @@ static struct tls_shown shown_for(const struct server *s, const char *host)
 
 static bool is_served(const struct server *s, const char *host)
 {
-    return shown_for(s, host).standing != TLS_UNUSABLE;
+    return certificates_serve(s, slice_str(host));
+}
+
+/* Returns a further sentence about a host that is not served, or "". */
+static const char *trust_note(const struct server *s, const char *host)
+{
+    return shown_for(s, host).standing == TLS_UNTRUSTED ? " That of an earlier acme.url is not trusted." : "";
 }
 
 static bool serves_any_name(const struct server *s)
@@ -65,8 +74,8 @@ static void report_authority(const struct server *s, const struct acme_status *s
                        "The old certificate serves, since an order has failed. " NEXT_ATTEMPT " Reason: %s.", at,
                        status->failure);
     else
-        health_error(h, SLICE_NONE, "There is no valid certificate for %s. " NEXT_ATTEMPT " Reason: %s.", name->host,
-                     at, status->failure);
+        health_error(h, SLICE_NONE, "There is no valid certificate for %s.%s " NEXT_ATTEMPT " Reason: %s.", name->host,
+                     trust_note(s, name->host), at, status->failure);
 }
 
 static const char *remedy(const struct acme_name *name)
@@ -76,6 +85,13 @@ static const char *remedy(const struct acme_name *name)
     return was_not_reached ? " It must lead to port 80 of this gateway, or leave acme.hosts." : "";
 }
 
+/* A finding has no room for a long reason, such as one with the link that resumes a paused account. */
+static const char *reason_label(const struct acme_name *name)
+{
+    bool may_be_cut = strlen(name->reason) > FINDING_TEXT_BYTES / 2;
+    return may_be_cut ? "That command shows all of the reason" : "Reason";
+}
+
 /* A name that does not lead here has no visitors to fail, so it is an error only where nothing is served. */
 static void report_name(const struct server *s, const struct acme_state *state, const struct acme_name *name,
                         struct health *h)
@@ -83,14 +99,15 @@ static void report_name(const struct server *s, const struct acme_state *state, 
     char next[ACME_TIME_SIZE], end[ACME_TIME_SIZE];
     const struct tls_shown shown = shown_for(s, name->host);
     const char *at = acme_next_attempt(state, name, next);
-    if (shown.standing != TLS_UNUSABLE)
+    if (is_served(s, name->host))
         health_warning(h, slice_str(name->host),
-                       "%s gets no new certificate, and the old one serves until %s.%s " NEXT_ATTEMPT " Reason: %s.",
-                       name->host, acme_time_text(shown.validity.expires_s, end), remedy(name), at, name->reason);
+                       "%s gets no new certificate, and the old one serves until %s.%s " NEXT_ATTEMPT " %s: %s.",
+                       name->host, acme_time_text(shown.validity.expires_s, end), remedy(name), at, reason_label(name),
+                       name->reason);
     else
         (serves_any_name(s) ? health_warning : health_error)(
-            h, slice_str(name->host), "There is no valid certificate for %s.%s " NEXT_ATTEMPT " Reason: %s.",
-            name->host, remedy(name), at, name->reason);
+            h, slice_str(name->host), "There is no valid certificate for %s.%s%s " NEXT_ATTEMPT " %s: %s.", name->host,
+            trust_note(s, name->host), remedy(name), at, reason_label(name), name->reason);
 }
 
 void check_acme(const struct server *s, struct health *h)
@@ -178,18 +195,44 @@ static bool is_one_of_several_sites(const struct server *s, struct slice host)
     return false;
 }
 
+static bool allows_www_twin(const struct server *s, struct slice host)
+{
+    char with_www[sizeof("www.") + ACME_HOST_SIZE];
+    (void)snprintf(with_www, sizeof(with_www), "www.%.*s", SLICE_ARGS(host));
+    struct slice twin = slice_take(&host, SLICE_LIT("www.")) ? host : slice_str(with_www);
+    return !refusing_origins(s, twin).len;
+}
+
+static bool has_host_for_live_views(const struct server *s)
+{
+    struct served_host host;
+    for (uint32_t n = 0; served_host_at(s, n, &host); n++) {
+        bool has_https = !host.is_learned || certificates_cover(s, host.name, 0);
+        if (has_https && !served_host_is_redirected(s, host.name) && !refusing_origins(s, host.name).len)
+            return true;
+    }
+    return false;
+}
+
+/* A further name may be for an API or for assets, where no browser opens a page. */
 void check_acme_origins(const struct server *s, struct health *h)
 {
-    for (uint32_t i = 0; s->hosted && i < s->config->acme.hosts_count; i++) {
+    if (!s->hosted || !s->config->acme.hosts_count)
+        return;
+    bool works_elsewhere = has_host_for_live_views(s);
+    for (uint32_t i = 0; i < s->config->acme.hosts_count; i++) {
         struct slice host = slice_str(s->config->acme.hosts[i]);
-        if (served_host_is_redirected(s, host) || is_one_of_several_sites(s, host))
-            continue;
         struct slice allowed = refusing_origins(s, host);
-        if (allowed.len)
-            health_warning(h, host,
-                           "LiveViews will not work on %.*s, since the endpoint allows only the origin %.*s. Add the "
-                           "name to listen.redirect_hosts (--redirect-host), or correct PHX_HOST or check_origin.",
-                           SLICE_ARGS(host), SLICE_ARGS(allowed));
+        if (!allowed.len || served_host_target(s, host).len || is_one_of_several_sites(s, host))
+            continue;
+        if (works_elsewhere && !allows_www_twin(s, host))
+            continue;
+        health_warning(h, host,
+                       "LiveViews will not work on %.*s, since the endpoint allows only the origin %.*s. %s, or "
+                       "correct PHX_HOST or check_origin.",
+                       SLICE_ARGS(host), SLICE_ARGS(allowed),
+                       works_elsewhere ? "Add the name to listen.redirect_hosts (--redirect-host)"
+                                       : "List that origin's host in acme.hosts and not in listen.redirect_hosts");
     }
 }
 

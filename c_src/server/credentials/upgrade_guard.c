@@ -8,8 +8,12 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "../served_hosts.h"
 #include "../workers/worker.h"
+#include "acme/acme_state.h"
 #include "base/log.h"
+#include "base/text.h"
+#include "codec/host_name.h"
 #include "system/system.h"
 
 enum { TIMEOUT_S = 10 };
@@ -119,9 +123,25 @@ static bool has_any_certificate(const struct server *s)
     return false;
 }
 
-/* A port that refuses us does so at each upgrade, and one new or dead name must not block them all. */
-static int check_host(const struct server *s, struct tls_context *client, const char *host, struct err *e)
+/* The spare cannot know from where the running workers have their certificate. */
+static const char *remedy(const struct server *s, struct slice name)
 {
+    const struct acme_settings *acme = &s->config->acme;
+    if (host_name_is_wildcard(name))
+        return "keep its files as listen.tls_certificate and listen.tls_key, since acme gets no wildcard";
+    if (!slice_among(name, (const char *const *)acme->hosts, acme->hosts_count))
+        return "list it in acme.hosts and keep any listen.tls_certificate until acme has one, or remove the name";
+    return "keep any files as listen.tls_certificate until acme has one as good; if acme.folder is new, copy the old "
+           "folder there";
+}
+
+/* A port that refuses us does so at each upgrade, and one new or dead name must not block them all. */
+static int check_host(const struct server *s, struct tls_context *client, struct slice name, struct err *e)
+{
+    char host[ACME_HOST_SIZE];
+    slice_cstr(name, host, sizeof(host));
+    if (host_name_is_wildcard(name)) /* Any name below it stands for all. */
+        host[0] = '0';
     enum tls_standing ours = tls_context_shows(s->listeners[0].tls, slice_str(host)).standing, theirs = TLS_UNUSABLE;
     enum visit_end end = ours == TLS_TRUSTED ? VISIT_ANSWERED : visit(s, client, host, &theirs);
     if (end == VISIT_REFUSED && !has_any_certificate(s))
@@ -139,10 +159,8 @@ static int check_host(const struct server *s, struct tls_context *client, const 
                        host);
     if (theirs <= ours)
         return BG_OK;
-    return err_set(e, BG_EINVAL, 0,
-                   "%.80s would lose its %scertificate; keep the files as listen.tls_certificate and listen.tls_key "
-                   "beside acme, until acme has %s",
-                   host, ours == TLS_UNUSABLE ? "" : "trusted ", ours == TLS_UNUSABLE ? "one" : "a trusted one");
+    return err_set(e, BG_EINVAL, 0, "%.*s would lose its %scertificate; %s", (int)name.len, name.ptr,
+                   ours == TLS_UNUSABLE ? "" : "trusted ", remedy(s, name));
 }
 
 int upgrade_guard_check(const struct server *s, struct err *e)
@@ -151,8 +169,10 @@ int upgrade_guard_check(const struct server *s, struct err *e)
         return BG_OK;
     struct tls_context *client = tls_context_new(&(struct tls_options){0}, e);
     int rc = client ? BG_OK : BG_EINVAL;
-    for (uint32_t i = 0; rc == BG_OK && i < s->config->acme.hosts_count; i++)
-        rc = check_host(s, client, s->config->acme.hosts[i], e);
+    struct served_host host;
+    for (uint32_t n = 0; rc == BG_OK && served_host_at(s, n, &host); n++)
+        if (!host.port || host.port == s->config->listen.port)
+            rc = check_host(s, client, host.name, e);
     tls_context_free(client);
     if (rc != BG_OK)
         worker_send_text(s->worker->entry->channel_fd, WORKER_OBJECTS, slice_str(e->text));

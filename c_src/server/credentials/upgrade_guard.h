@@ -1,4 +1,4 @@
-/* upgrade_guard.h: keeps an upgrade from taking the certificate from a name of acme.hosts. */
+/* upgrade_guard.h: keeps an upgrade with acme from taking the certificate from a host that the file names. */
 #ifndef BEAMGATE_UPGRADE_GUARD_H
 #define BEAMGATE_UPGRADE_GUARD_H
 

@@ -7,7 +7,7 @@ const https = require("node:https");
 const { once } = require("node:events");
 const { after, before, it } = require("node:test");
 const { Certs } = require("../certs");
-const { BINARY, ROOT, Run, eventually, freePort, httpGet } = require("../harness");
+const { BINARY, ROOT, Run, ctl, eventually, freePort, httpGet } = require("../harness");
 const { ANY_SOCKET, startAlone, visit } = require("../support/keys_rig");
 const { write } = require("../support/manual");
 
@@ -16,6 +16,7 @@ let run, certs, ca, shop;
 const openssl = (...args) => execFileSync("openssl", args, { stdio: "pipe" });
 const listed = (...pairs) => `tls_certificates: [${pairs.map(({ crt, key }) => `{certificate: ${crt}, key: ${key}}`)}]`;
 const ownFiles = ({ crt, key }) => `tls_certificate: ${crt}, tls_key: ${key}`;
+const findings = async (gateway) => (await ctl(gateway, "health")).out;
 const whole = ({ crt, key }) => fs.readFileSync(crt, "utf8") + fs.readFileSync(key, "utf8");
 
 async function acme(hosts, folder = fs.mkdtempSync(`${run.dir}/acme-`)) {
@@ -81,7 +82,7 @@ it("beside acme, a name gets the best certificate at hand, and no upgrade takes 
   await isServedAsWanted();
   await gateway.waitLine(/not obtained.* attempts=2/);
   const health = (await gateway.health()).replace(/\s+/g, " ");
-  assert.match(health, /no valid certificate for none.test.*ctl certificates --retry/);
+  assert.match(health, /no valid certificate for trial.test.*ctl certificates --retry/);
   assert.doesNotMatch(health + gateway.log(), /port 80|has expired/);
 
   const rows = await gateway.json("certificates");
@@ -97,6 +98,59 @@ it("beside acme, a name gets the best certificate at hand, and no upgrade takes 
   assert.equal(refused.code, 1);
   assert.match(refused.err, /shop.test would lose its trusted certificate.*listen.tls_certificate/);
   await isServedAsWanted();
+  await gateway.stop();
+});
+
+it("the certificate of a trial does not hide that a site is down", async () => {
+  const folder = fs.mkdtempSync(`${run.dir}/acme-`);
+  const trial = certs.leaf("tried", certs.authority("untrusted"), { names: "DNS:shop.test", days: 90 });
+  const file = write(folder, "staging/certificate.pem", whole(trial));
+  const text = await acme("shop.test", folder);
+  const start = (files = "") => startAlone(run, text, { listen: `address: 127.0.0.1, ${files}`, wait: false });
+  const down = await start();
+  await down.finds(/Next\s+attempt/);
+  assert.match(await findings(down), /error: There is no valid certificate for shop.test.*not trusted/);
+  assert.equal((await down.scrape()).get("beamgate_tls_certificate_expiry_timestamp_seconds"), 0);
+  const [, , fileLine, reasonLine] = (await ctl(down, "certificates")).out.split("\n");
+  assert.equal(fileLine, `    ${file}`);
+  assert.match(reasonLine, /^ {4}https:..127.0.0.1:1.directory: /);
+  await down.stop();
+
+  // The operator's own file counts. An empty names.json stops no order.
+  const own = fs.readdirSync(folder).find((name) => name !== "staging");
+  write(folder, `${own}/names.json`, "");
+  const up = await start(ownFiles(shop));
+  await up.waitLine(/names.json is damaged/);
+  await up.finds(/The old certificate serves/);
+  await up.json("certificates", "--retry");
+  await up.waitLine(/ordering a certificate/);
+  await up.stop();
+});
+
+it("no upgrade takes the certificate from a name that the file has outside acme.hosts", async () => {
+  const folder = fs.mkdtempSync(`${run.dir}/acme-`);
+  write(folder, "earlier/certificate.pem", whole(certs.leaf("issued", ca, { names: "DNS:shop.test" })));
+  const files = ownFiles(certs.leaf("wide", ca, { names: "DNS:shop.test,DNS:*.shop.test" }));
+  const options = { listen: `address: 127.0.0.1, ${files}`, workers: 1, env: { SSL_CERT_FILE: ca.crt }, wait: false };
+  const gateway = await startAlone(run, await acme("shop.test", folder), options);
+  const first = fs.readFileSync(gateway.file, "utf8");
+  const upgrade = async (text) => {
+    await eventually(async () => (await gateway.json("workers")).length === 1, "the spare has gone");
+    fs.writeFileSync(gateway.file, text);
+    return gateway.ctl("upgrade");
+  };
+  const application = (host) =>
+    `${first.replace(files, "")}applications: [{nodes: app@127.0.0.1, endpoint: A, hosts: ["${host}"]}]`;
+  for (const [text, message] of [
+    [first.replace(files, "redirect_hosts: www.shop.test"), /www.shop.test would lose .*list it in acme.hosts/],
+    [application("api.shop.test"), /api.shop.test would lose its certificate/],
+    [application("*.shop.test"), /\*.shop.test would lose .*no wildcard/],
+    [first.replace(files, "").replace(folder, `${folder}-new`), /copy the old folder there/],
+  ]) {
+    assert.match((await upgrade(text)).err, message);
+    assert.equal((await visit(gateway.port, { servername: "www.shop.test" })).name, "wide");
+  }
+  assert.equal((await upgrade(first.replace(files, "redirect_hosts: never.test"))).code, 0);
   await gateway.stop();
 });
 
@@ -133,7 +187,7 @@ applications:
   await gateway.stop();
 });
 
-it("health names a listed name on which LiveViews would be refused, before any visitor", async () => {
+it("the endpoint's host decides which names health warns of, and where a redirect leads (W-2805)", async (t) => {
   const script = write(
     run.dir,
     "live.exs",
@@ -153,17 +207,29 @@ it("health names a listed name on which LiveViews would be refused, before any v
     Process.unlink(top)`,
   );
   await run.beam("live", { main: `Code.eval_file("${script}"); TestNode.main()` });
-  const text = `${await acme("shop.test, www.shop.test, old.test")}
-applications: [{nodes: [live@127.0.0.1], endpoint: Live.Endpoint}]`;
-  const gateway = await startAlone(run, text, { listen: "address: 127.0.0.1, redirect_hosts: old.test", wait: false });
-  const named = async () => (await gateway.health()).replace(/\s+/g, " ").match(/(?<=will not work on )[a-z.]+/g);
-  assert.deepEqual([...new Set(await eventually(named, "the finding"))], ["www.shop.test"]);
-  await gateway.stop();
+  const old = "redirect_hosts: old.test";
+  for (const [hosts, listen, warned, target] of [
+    ["api.shop.test, shop.test, www.shop.test, old.test", old, ["www.shop.test"], "shop.test"],
+    ["api.shop.test, shop.test, www.shop.test, old.test", `${old}, host: b.test`, ["www.shop.test"], "b.test"],
+    ["a.test, old.test", old, ["a.test"], "a.test"],
+    ["shop.test, www.shop.test", "redirect_hosts: [shop.test, www.shop.test]", ["www.shop.test"], "shop.test"],
+  ])
+    await t.test(`${hosts} with ${listen}`, async () => {
+      const text = `${await acme(hosts)}\napplications: [{nodes: [live@127.0.0.1], endpoint: Live.Endpoint}]`;
+      const gateway = await startAlone(run, text, { listen: `address: 127.0.0.1, ${listen}`, wait: false });
+      const named = async () => (await findings(gateway)).match(/(?<=will not work on )[a-z.]+/g);
+      const names = [...new Set(await eventually(named, "the finding"))];
+      const { headers } = await httpGet(Number(/port: (\d+)/.exec(text)[1]), "/", { headers: { host: "old.test" } });
+      assert.deepEqual([names, headers.location], [warned, `https://${target}/`]);
+      await gateway.stop();
+    });
 });
 
 it("--check names the form of a wrong certificate or key, and the remedy", () => {
   const [crt, key] = [shop.crt, shop.key].map((file) => fs.readFileSync(file, "utf8"));
   const pkcs12 = openssl("pkcs12", "-export", "-in", shop.crt, "-inkey", shop.key, "-passout", "pass:a");
+  const rsaKey = ["-newkey", "rsa:2048", "-nodes", "-keyout", `${run.dir}/issuer.key`];
+  const rsaIssuer = openssl("req", "-x509", ...rsaKey, "-subj", "/CN=issuer");
   for (const [certificate, itsKey, message] of [
     [openssl("x509", "-in", shop.crt, "-outform", "DER"), key, /it is DER.*openssl x509 -inform DER/],
     [crt, openssl("pkey", "-in", shop.key, "-outform", "DER"), /it is DER.*openssl pkey -inform DER/],
@@ -177,11 +243,28 @@ it("--check names the form of a wrong certificate or key, and the remedy", () =>
     [ca.pem + crt, key, /chain is in the wrong order/],
     [crt, openssl("pkey", "-in", shop.key, "-aes128", "-passout", "pass:abcd"), /it has a passphrase.*openssl pkey/],
     [crt, fs.readFileSync(ca.key), /mismatch; give the key for which/],
+    [rsaIssuer + crt, key, /chain is in the wrong order/],
+    [(crt + ca.pem).replaceAll("\n", " "), key, /blanks in place of line ends/],
+    [crt, key.replaceAll("\n", " "), /blanks in place of line ends/],
+    [crt.trim() + ca.pem, key, /joined without a line end/],
+    [crt + ca.pem.slice(0, 200), key, /it is cut short/],
+    [openssl("crl2pkcs7", "-nocrl", "-certfile", shop.crt, "-outform", "DER"), key, /pkcs7 -inform DER/],
     ["", key, /it is empty/],
   ]) {
     const pair = { crt: write(run.dir, "wrong.crt", certificate), key: write(run.dir, "wrong.key", itsKey) };
     assert.match(check(`listen: {port: 1, ${ownFiles(pair)}}`), message);
   }
+});
+
+it("--check warns of an except that can leave nothing out", () => {
+  const entry = (match, except) =>
+    check(`listen: {port: 1}\nfunctions:\n  - match: "${match}"\n    read_only: true\n    except: ${except}`);
+  assert.match(entry("shop/*", "shop/delete, shop/pay"), /:6: .*functions\[0\].except: .*a comma or a blank/);
+  assert.match(entry("shop/*", "shop/delete shop/pay"), /a comma or a blank/);
+  assert.match(entry("shop/*", "[shop/pay, shop/delete/1]"), /"shop.delete.1" has an arity/);
+  for (const except of ["blog/get_a_list", "shop/pay", "shop/set_*", "shop/*_one"])
+    assert.match(entry("shop/get_*_list", except), /outside this entry's match/, except);
+  assert.doesNotMatch(entry("shop/get_*", '[shop/get_a, "*/*_secret", "s*/g*", shop/get_a/b]'), /except/);
 });
 
 it("--check explains small mistakes", () => {
@@ -197,6 +280,8 @@ it("--check explains small mistakes", () => {
     [secret("quoted", `"${"s".repeat(64)}"\n`), /stands in quotes/],
     [secret("assigned", `SECRET_KEY_BASE=${"s".repeat(64)}\n`), /begins with NAME=/],
     ["listen: {address: '::', port: 4000}\nacme: {hosts: a.test}", /port 4000 serves HTTPS and 443 stays closed/],
+    ["acme: {hosts: a.test, redirect_hosts: b.test}", /it belongs in "listen"/],
+    ["acme: {hosts: a.test}\nlisten: {redirect_hosts: a.test}", /no name is left to redirect to/],
     ["acme: {hosts: localhost}", /no certificate for localhost/],
   ])
     assert.match(check(text), message);
