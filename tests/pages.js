@@ -1,6 +1,6 @@
 // Checks the documents: links and anchors resolve, and so do the pages that sources name. The pages for users are in
 // docs/README.md, name only options that exist, and cite no numbered fact. They are short in sum, and assume the
-// newest `defaults`. The README has the commands of the guides.
+// newest `defaults`. The README has the commands of the guides. No section for users is empty.
 // Usage: node tests/pages.js [--words], which also prints the words of each page.
 "use strict";
 const { execFileSync } = require("node:child_process");
@@ -14,13 +14,14 @@ const README_WORDS_MAX = 780;
 const CONTENTS = "docs/README.md";
 // The pages that say what older defaults do, or with which a figure was measured.
 const NAMES_OLDER_DEFAULTS = /\/(configuration|performance|upgrading)\.md$/;
+const EXAMPLE = /^ *```[^]*?^ *```/gm;
 const FACT = /\b(?:HC|[A-Z])-\d{2,4}\b|\b08 §/g;
 const NO_FACT = /^P-(256|384|521)$/; // curves of NIST
 
 process.chdir(path.join(__dirname, ".."));
 const git = (...args) => execFileSync("git", args, { encoding: "utf8" }).split("\n").filter(Boolean);
 const read = (file) => fs.readFileSync(file, "utf8");
-const prose = (file) => read(file).replace(/^ *```[^]*?^ *```/gm, "");
+const prose = (file) => read(file).replace(EXAMPLE, "");
 const pages = git("ls-files", "-co", "--exclude-standard", "*.md").filter((f) => fs.existsSync(f));
 const userPages = pages.filter((f) => /^(README|docs\/[^/]*)\.md$/.test(f));
 
@@ -83,11 +84,19 @@ function checkLength(name, files, max) {
   if (sum > max) problem(name, `${sum} words are more than the budget of ${max}`);
 }
 
+// A heading needs text or a lower heading below it.
+function checkSections(file) {
+  const text = `${read(file).replace(EXAMPLE, "example")}\n# end`;
+  for (const [, level, title, nextLevel] of text.matchAll(/^(#+) (.*)\n\s*(?=^(#+) )/gm))
+    if (nextLevel.length <= level.length) problem(file, `the section "${title}" is empty`);
+}
+
 function checkListed(file) {
   if (!read(CONTENTS).includes(`](${path.basename(file)})`)) problem(file, `${CONTENTS} does not list it`);
 }
 
 pages.forEach(checkLinks);
+["CHANGELOG.md", ...userPages].forEach(checkSections);
 checkNamedPages();
 checkCommandsOfGuides();
 for (const file of userPages) {
