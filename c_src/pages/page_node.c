@@ -126,8 +126,8 @@ static void become_ready(struct page_node *n)
     log_info("pages", "the application is ready for pages", "node=%s address=%s port=%u", n->name, n->address, n->port);
     if (!n->secret[0])
         log_warning("pages", "the endpoint does not use Bandit, so pages go to its own port",
-                    "node=%s hint=\"it sees the gateway's address and plain HTTP, unless it reads X-Forwarded-For and "
-                    "X-Forwarded-Proto\"",
+                    "node=%s hint=\"it sees the gateway's address and plain HTTP, so guards by address may admit "
+                    "everybody: read X-Forwarded-For and X-Forwarded-Proto before every guard\"",
                     n->name);
 }
 

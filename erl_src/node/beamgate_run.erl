@@ -47,7 +47,7 @@ is_inherited(Fd, ["inode", Inode, _]) ->
     element(?FILE_INFO_INODE, Info) band 16#ffffffff =:= list_to_integer(Inode).
 
 %% A start script may have set PORT again.
-settings([Port, Reserved, Links, Scheme, Address, Sigterm, DelayMs | Named]) ->
+settings([Port, Reserved, Links, Scheme, Address, Reach, AsLoopback, Sigterm, DelayMs | Named]) ->
     Public = list_to_integer(Port),
     Own = case to_port(os:getenv("PORT", "")) of
               Other when Other =:= none; Other =:= Public -> list_to_integer(Reserved);
@@ -55,6 +55,7 @@ settings([Port, Reserved, Links, Scheme, Address, Sigterm, DelayMs | Named]) ->
           end,
     Wish = case Named of [] -> {ports, Own, Public}; _ -> {named, list_to_atom(lists:append(Named))} end,
     #{public => Public, own => Own, wish => Wish, links => Links, scheme => Scheme, address => Address,
+      reach => Reach, accepts_loopback => AsLoopback =:= "accept",
       forwards => Sigterm =:= "forward", reserved => list_to_integer(Reserved), has_siblings => false,
       doubt => none, delay_ms => list_to_integer(DelayMs)}.
 
@@ -209,6 +210,7 @@ report(Agent, #{address := Address} = Run, #{name := Name, ip := Ip} = E, Variab
                            "--defaults 1.0", [Ip]),
     [Agent ! {tell, {notice, text(Notice)}} || IsOpened],
     [Agent ! {tell, {development, Text}} || Address =:= "published", Text <- development(E)],
+    [Agent ! {tell, {notice, Text}} || Text <- loopback_visitors(E, Run)],
     Warnings = case port_warnings(E, Run) of [] -> guess_warnings(E, Run); OfPorts -> OfPorts end,
     [Agent ! {tell, Warning} || Warning <- Warnings],
     Agent ! {endpoint, Name},
@@ -279,10 +281,21 @@ development(#{config := Config} = E) ->
     [text([names([E]), " has code_reloader or debug_errors, which anybody can use by HTTPS: run a release"])
      || Config(code_reloader) =:= true orelse Config(debug_errors) =:= true].
 
-offer(Listener, E, #{address := Address} = Run) ->
-    case development(E) of
-        [Text] when Address =:= "production" ->
+%% Only Bandit can be told a client's address. Other servers see the gateway's, which applications trust most (N-3500).
+loopback_visitors(#{config := Config} = E, Run) ->
+    [text([names([E]), " does not use Bandit, so every visitor passes for localhost, also in guards by address: use "
+           "Bandit, or set conn.remote_ip from the last X-Forwarded-For before every guard"])
+     || Config(adapter) =/= 'Elixir.Bandit.PhoenixAdapter', has_remote_visitors(E, Run)].
+
+has_remote_visitors(E, #{reach := "derived"} = Run) -> not (gives_address(E, Run) andalso is_private(E));
+has_remote_visitors(_, #{reach := Reach}) -> Reach =:= "public".
+
+offer(Listener, E, #{address := Address, accepts_loopback := AcceptsLoopback} = Run) ->
+    case {development(E), loopback_visitors(E, Run)} of
+        {[Text], _} when Address =:= "production" ->
             {error, text([Text, ", or allow this by --address :: or acme.publish_development"])};
+        {_, [Text]} when not AcceptsLoopback ->
+            {error, text([Text, ", and then give --config a file with listen: {visitors_as_loopback: true}"])};
         _ ->
             offer_if_port_is_free(Listener, E, Run)
     end.
@@ -298,7 +311,7 @@ offer_if_port_is_free(Listener, E, #{public := Public} = Run) ->
     end.
 
 %% The gateway's name is as unique as the node's, and fits no pattern of the application's nodes.
-variables({Ip, Port}, #{name := Name} = E, #{public := Public, address := Address} = Run) ->
+variables({Ip, Port}, #{name := Name} = E, #{public := Public} = Run) ->
     [_, Host] = string:split(atom_to_list(node()), "@"),
     Loopback = maps:get(Ip, #{{0, 0, 0, 0} => {127, 0, 0, 1}, {0, 0, 0, 0, 0, 0, 0, 0} => {0, 0, 0, 0, 0, 0, 0, 1}}, Ip),
     [{"NODE", atom_to_list(node())}, {"COOKIE", atom_to_list(erlang:get_cookie())},
@@ -306,7 +319,10 @@ variables({Ip, Port}, #{name := Name} = E, #{public := Public, address := Addres
      {"RUN_NODE_IP", inet:ntoa(Loopback)}, {"RUN_NODE_PORT", integer_to_list(Port)},
      {"RUN_ENDPOINT", 'Elixir.Kernel':inspect(Name)}, {"RUN_URL", url(E, Run)}]
     ++ [{"RUN_NODE_ADDRESS", inet:ntoa(Ip)} || Ip =:= Loopback]
-    ++ [{"RUN_ADDRESS", inet:ntoa(address(E))} || Address =:= "endpoint" orelse stays_private(E)].
+    ++ [{"RUN_ADDRESS", inet:ntoa(address(E))} || gives_address(E, Run)].
+
+%% Returns whether the endpoint's address is the gateway's default.
+gives_address(E, #{address := Address}) -> Address =:= "endpoint" orelse stays_private(E).
 
 stays_private(#{config := Config} = E) ->
     is_private(E) andalso (Config(code_reloader) =:= true orelse

@@ -99,6 +99,20 @@ static const char *address_word(const struct run_options *o)
     return is_on(c->listen.endpoint_address) ? "endpoint" : "any";
 }
 
+/* Returns the agent's word for who can ask for pages. With "derived", the address that the agent reports decides. */
+static const char *reach_word(const struct run_options *o)
+{
+    const struct server_config *c = o->config;
+    if (!config_has_pages(c))
+        return "local";
+    for (uint32_t i = 0; i < c->listeners_count; i++)
+        if (!c->listeners[i].https_redirect && !config_is_loopback(c->listeners[i].address))
+            return "public";
+    if (!o->states_address)
+        return "derived";
+    return config_is_loopback(c->listen.address) ? "local" : "public";
+}
+
 /* Mix never gets to ERL_ZFLAGS, and a release's env.sh often replaces ERL_AFLAGS. The script runs only once. */
 static bool export_agent(int channel, const struct run_options *o, uint16_t port)
 {
@@ -107,8 +121,9 @@ static bool export_agent(int channel, const struct run_options *o, uint16_t port
     int fd = fcntl(channel, F_DUPFD, CHANNEL_FD_MIN);
     if (fd < 0 || !system_name_socket(fd, name, sizeof(name)))
         return false;
-    snprintf(text, sizeof(text), "%d %s %u %u %s %s %s %s %u %s", fd, name, c->listen.port, port,
+    snprintf(text, sizeof(text), "%d %s %u %u %s %s %s %s %s %s %u %s", fd, name, c->listen.port, port,
              c->node.tls_certificate ? "tls" : "plain", config_listens_with_tls(c) ? "https" : "http", address_word(o),
+             reach_word(o), is_on(c->listen.visitors_as_loopback) ? "accept" : "refuse",
              is_on(c->drain.forward_sigterm) ? "forward" : "hold", c->drain.delay_ms, named_endpoint(c));
     return setenv("BEAMGATE_RUN", text, 1) == 0 && export_script() && add_evaluation("ERL_AFLAGS") &&
            add_evaluation("ERL_ZFLAGS");

@@ -60,7 +60,7 @@ defmodule Umbrella do
     endpoint = Module.concat(name, Endpoint)
 
     config = [
-      adapter: Bandit.PhoenixAdapter,
+      adapter: if(System.get_env("COWBOY"), do: Phoenix.Endpoint.Cowboy2Adapter, else: Bandit.PhoenixAdapter),
       server: server == "true",
       http: [ip: Map.fetch!(@ips, ip), port: port],
       https: %{"1" => [port: 8443], "PORT" => [port: System.get_env("PORT")]}[System.get_env("HTTPS")],
