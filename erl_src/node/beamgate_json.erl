@@ -8,6 +8,8 @@
 -import('Elixir.String.Chars', [to_string/1]).
 
 -define(NESTRU, 'Elixir.Nestru.Encoder').
+-define(IS_SCALAR(Module), Module =:= 'Elixir.Date'; Module =:= 'Elixir.Time'; Module =:= 'Elixir.NaiveDateTime';
+                           Module =:= 'Elixir.DateTime'; Module =:= 'Elixir.Decimal').
 -define(PLAIN_DEPTH, 32).
 -define(IS_STRUCT(Term), is_atom(map_get('__struct__', Term))).
 
@@ -107,13 +109,12 @@ with_nestru(Write, Struct, Libraries) ->
     end.
 
 %% Replaces each struct that implements Nestru.Encoder with what that gives, at every depth (E-2311).
-gather(#{'__struct__' := Module} = Struct, in_struct)
-  when Module =:= 'Elixir.Date'; Module =:= 'Elixir.Time'; Module =:= 'Elixir.NaiveDateTime';
-       Module =:= 'Elixir.DateTime'; Module =:= 'Elixir.Decimal' -> Struct;
+gather(#{'__struct__' := Module} = Struct, in_struct) when ?IS_SCALAR(Module) -> Struct;
 gather(#{'__struct__' := Module} = Struct, Mode) when is_atom(Module) ->
     Each = fun(Item) -> gather(Item, Mode) end,
     case ?NESTRU:impl_for(Struct) of
         Own when Own =/= nil, Own =/= 'Elixir.Nestru.Encoder.Any' -> gather(fields(Module, Struct), Mode);
+        _ when ?IS_SCALAR(Module) -> Struct;
         _ when Module =:= 'Elixir.MapSet', Mode =:= in_struct -> 'Elixir.MapSet':new(Struct, Each);
         _ when Module =:= 'Elixir.MapSet' -> 'Elixir.Enum':map(Struct, Each);
         _ when Mode =:= keep_scalars -> gather_values(Struct, in_struct);
@@ -124,7 +125,13 @@ gather([Head | Tail], Mode) -> [gather(Head, Mode) | gather(Tail, Mode)];
 gather(Tuple, Mode) when is_tuple(Tuple) -> list_to_tuple(gather(tuple_to_list(Tuple), Mode));
 gather(Other, _) -> Other.
 
-gather_values(Map, Mode) -> maps:map(fun(_, Value) -> gather(Value, Mode) end, Map).
+%% Most maps have nothing to replace, and are not built again.
+gather_values(Map, Mode) -> gather_pairs(maps:to_list(Map), Map, Mode).
+
+gather_pairs([{Key, Value} | Pairs], Map, Mode) when is_map(Value); is_list(Value); is_tuple(Value) ->
+    gather_pairs(Pairs, Map#{Key := gather(Value, Mode)}, Mode);
+gather_pairs([_ | Pairs], Map, Mode) -> gather_pairs(Pairs, Map, Mode);
+gather_pairs([], Map, _) -> Map.
 
 fields(Module, Struct) ->
     case ?NESTRU:gather_fields_from_struct(Struct, nil) of

@@ -56,7 +56,14 @@ replace(#{'__struct__' := Module} = Struct, Encode, _) when is_atom(Module) ->
     end;
 replace(Map, Encode, Levels) when is_map(Map) ->
     maps:map(fun(_, Value) -> replace(Value, Encode, Levels - 1) end, Map);
-replace([Head | Tail], Encode, Levels) ->
-    [replace(Head, Encode, Levels - 1) | replace(Tail, Encode, Levels)];
+replace(List, Encode, Levels) when is_list(List) ->
+    replace_items(List, Encode, Levels - 1, []);
 replace(Other, _, _) ->
     Other.
+
+%% A deep stack would make each garbage collection of a long list slower. The gateway refuses an improper tail.
+-spec replace_items(term(), fun((map()) -> term()), non_neg_integer(), Done :: list()) -> maybe_improper_list().
+replace_items([Item | Rest], Encode, Levels, Done) ->
+    replace_items(Rest, Encode, Levels, [replace(Item, Encode, Levels) | Done]);
+replace_items(Tail, _, _, Done) ->
+    lists:reverse(Done, Tail).

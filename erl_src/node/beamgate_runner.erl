@@ -32,6 +32,8 @@
 -define(LONG_QUEUE, 256).
 %% A call that has its answer within this time needs no notice(), which would cost a write. No timeout is so short.
 -define(NOTICE_MS, 20).
+%% Encoders make much garbage, which a small heap would collect several times for each struct.
+-define(ENCODER_HEAP_WORDS, 2586).
 
 -record(runner, {gateway :: pid(), tag :: tag()}).
 
@@ -197,6 +199,7 @@ encode_here(Runner, Tag, Report, Encoding, NoticeAt) ->
     case process_info(self(), [links, monitored_by, registered_name]) of
         [{_, []}, {_, [Runner]}, {_, []}] ->
             _ = [put(Key, Callers) || {'$callers' = Key, Callers} <- erase()],
+            process_flag(min_heap_size, ?ENCODER_HEAP_WORDS),
             Notice = erlang:send_after(NoticeAt, Runner, {encoding, Tag}, [{abs, true}]),
             Reason = exit_reason(Runner, Tag, encode_structs(Tag, Report, Encoding)),
             erlang:cancel_timer(Notice, [{async, true}, {info, false}]),

@@ -5,7 +5,6 @@
 #include "request_encoding.h"
 
 #include "base/node_code.h"
-#include "base/text.h"
 
 extern const struct node_module beamgate_json;
 
@@ -69,7 +68,7 @@ bool encoding_is_pending(const struct request *r, struct slice value)
 
 bool encoding_suits_stream(const struct request *r)
 {
-    return request_has_stream(r) && slice_begins(r->fc->mfa.function, SLICE_LIT("exposed_")) && can_take_json(r);
+    return request_has_stream(r) && r->fc->exposure != NOT_EXPOSED && can_take_json(r);
 }
 
 void encoding_put_stream_pair(const struct request *r, struct buf *out)
