@@ -56,8 +56,15 @@ static void show(struct slice term)
     }
     struct term_structs structs = {0};
     const struct term_to_json_options finds = {.structs = &structs};
-    if (term_to_json(term, &out, &finds, &e) == BG_EMORE)
-        assert_always(structs.count > 0);
+    buf_reset(&out);
+    int rc = term_to_json(term, &out, &finds, &e);
+    assert_always(rc != BG_EMORE || structs.count > 0);
+    if (rc == BG_OK) {
+        struct json_reader r = json_reader(buf_slice(&out));
+        struct slice raw;
+        rc = json_value(&r, &json_limits_checked, &raw, NULL);
+        assert_always(rc == BG_ELIMIT || (rc == BG_OK && raw.len == out.len));
+    }
     buf_fini(&structs.found);
     buf_reset(&out);
     term_inspect(term, &out, 200);

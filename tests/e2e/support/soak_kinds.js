@@ -40,6 +40,8 @@ const KINDS = {
   who: { ok: (q, result) => result?.[0] === q.v && result[1] === q.client.user },
   large: { ok: padded, args: (r) => ({ n: r.below(r.chance(0.1) ? 600000 : 20000) }) },
   struct: { ok: (q, result) => JSON.stringify(result) === JSON.stringify([{ v: q.v }, "2024-01-02"]) },
+  slow_struct: { ok: (q, result) => JSON.stringify(result) === JSON.stringify({ v: q.v }), args: lasting(100) },
+  broken_struct: { error: INTERNAL },
   encoded: { ok: (q, result) => result?.encoded === q.v },
 
   hash: { ok: own },

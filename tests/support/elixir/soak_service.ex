@@ -9,6 +9,7 @@ end
 
 defmodule SoakService.Json do
   @moduledoc false
+  def encode!(%SoakService.Row{v: {v, ms}}), do: with(:ok <- Process.sleep(ms), do: ~s({"v":"#{v}"}))
   def encode!(%SoakService.Row{v: v}), do: ~s({"v":"#{v}"})
   def encode!(%module{} = date), do: ~s("#{module.to_iso8601(date)}")
   def encode!(rows) when is_list(rows), do: "[#{Enum.map_join(rows, ",", &encode!/1)}]"
@@ -45,6 +46,14 @@ defmodule SoakService do
   def who(v, info), do: with(true <- note(v), do: {:ok, [v, info.user_id]})
   def serving(nodes), do: Enum.filter(nodes, &(&1 in [node() | Node.list()]))
   def row(v), do: with(true <- note(v), do: {:ok, [%SoakService.Row{v: v}, ~D[2024-01-02]]})
+  def broken_row(v), do: with(true <- note(v), do: %SoakService.Row{v: {v}})
+
+  # With a link, another process encodes the result.
+  def slow_row(v, ms) do
+    if rem(ms, 2) == 0, do: spawn_link(Process, :sleep, [1000])
+    with true <- note(v), do: %SoakService.Row{v: {v, ms}}
+  end
+
   def second_try(v), do: if(:ets.insert_new(__MODULE__, {v}), do: exit(:first_try), else: echo(v))
 
   def odd(v, n), do: with(true <- note(v), do: elem({{:maybe, v}, {:EXIT, v}, {:ok, self()}, {:error, v, v, v}}, n))
@@ -151,7 +160,7 @@ defmodule SoakService.Marked do
   def exposed_stream(v, n, ms) do
     {:ok, v} = SoakService.echo(v)
     numbers = if n == :endless, do: Stream.iterate(1, &(&1 + 1)), else: 1..(n + 1)
-    Stream.concat([v], Stream.map(numbers, &(Process.sleep(ms * &1) && [v, &1, ""])))
+    Stream.concat([v], Stream.map(numbers, &(Process.sleep(ms * &1) && [v, &1, %SoakService.Row{v: &1}])))
   end
 end
 
@@ -201,6 +210,8 @@ defmodule SoakService.Supporter do
       fun.("rejected", :echo, v, before_execute: {SoakService, :reject}),
       fun.("after", :echo, v, after_execute: {SoakService, :after_changing}),
       fun.("struct", :row, v, []),
+      fun.("slow_struct", :slow_row, lasting, []),
+      fun.("broken_struct", :broken_row, v, []),
       fun.("encoded", :echo, v, []) |> Map.put(:result_encoder, {SoakService, :encode, []}),
       fun.("own_node", :echo, v, nodes: [node()]),
       fun.("released", :echo, v, [choose_node_mode: {:hash, "v"}] ++ release),
