@@ -122,7 +122,7 @@ describe("a broadcast", () => {
 
   it("of a function reaches its caller's topic and user, as docs/broadcasts.md shows it (B-301, B-304)", async () => {
     // This node lacks the package; manual_exposed runs the example with @expose.
-    const modules = fs.readFileSync(path.join(ROOT, "docs/broadcasts.md"), "utf8").replace(/^ {2}(use |@).*/gm, "")
+    const modules = fs.readFileSync(path.join(ROOT, "docs/broadcasts.md"), "utf8").replace(/^ {2}(use|@spec|@expose) .*/gm, "")
       .match(/^defmodule MyApp\.(Clients|Chat) [^]*?^end$/gm);
     await svc.run(`${modules.join("\n").replace(/beamgate@[\d.]+/, one.node)}
       config = TestService.Supporter.fun("chat", :say, [{"room", :string}, {"text", :string}], request_info: true, mfa: {MyApp.Chat, :say, []})
