@@ -133,7 +133,9 @@ defmodule Beamgate.Service.Definition do
   # where the gateway finds that it is not applied (F-213).
   @spec with_item_encoder(t(), tuple() | nil) :: t()
   defp with_item_encoder(stream, nil), do: stream
-  defp with_item_encoder(stream, own), do: %{stream | item_encoder: own, fields: Map.delete(stream.fields, :result_encoder)}
+
+  defp with_item_encoder(stream, own),
+    do: %{stream | item_encoder: own, fields: Map.delete(stream.fields, :result_encoder)}
 
   @spec check_selection!(Selection.t() | nil, map(), clause()) :: nil
   defp check_selection!(selection, fields, marked) do

@@ -51,7 +51,8 @@ defmodule Beamgate.Service.Generator do
   defp needed?(_, _), do: true
 
   @spec changes_items?(Definition.t()) :: boolean()
-  defp changes_items?(definition), do: definition.item != :none and (definition.selection || definition.item_encoder) != nil
+  defp changes_items?(definition),
+    do: definition.item != :none and (definition.selection || definition.item_encoder) != nil
 
   # The digest is part of the code, so that a module's checksum changes with its types.
   @spec digest(module(), [Definition.t()]) :: non_neg_integer()
@@ -168,7 +169,11 @@ defmodule Beamgate.Service.Generator do
   defp shaped(call, %{selection: selection, item: :none, fields: fields}, home) do
     # A before hook may add an after hook.
     scalars = if fields[:after_execute] || fields[:before_execute], do: :structs, else: :text
-    quote(do: unquote(Module.concat(home, "Selection")).result(fn -> unquote(call) end, unquote(selection), unquote(scalars)))
+
+    quote(
+      do:
+        unquote(Module.concat(home, "Selection")).result(fn -> unquote(call) end, unquote(selection), unquote(scalars))
+    )
   end
 
   defp shaped(call, %{selection: selection}, home) do

@@ -60,8 +60,8 @@ it("gives the types exactly those fields, and keeps the declared errors (F-211)"
   assert.deepEqual(Object.keys(properties).sort(), Object.keys(TICKET).sort());
   assert.doesNotMatch(body, /secret/);
   const types = (await ctl("newest", "types")).replace(/[\s";]/g, "");
-  const wanted = ["price:string|null", "votes:number|null", "parent:{id:number}|null", "{id:numbertag?:string}", "closed"];
-  for (const part of wanted) assert.ok(types.includes(part), `${part} in ${types.slice(0, 2500)}`);
+  const wanted = ["price:string|null", "votes:number|null", "parent:{id:number}|null", "{id:numbertag?:string}"];
+  for (const part of [...wanted, "closed"]) assert.ok(types.includes(part), `${part} in ${types}`);
   assert.match(types, /siblings:(Array<\{id:number\}>|\{id:number\}\[\])/);
 });
 

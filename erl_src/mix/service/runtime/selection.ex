@@ -58,7 +58,10 @@ defmodule Beamgate.Service.Runtime.Selection do
 
   defp select(%module{} = scalar, nil, _, as_text) when is_map_key(as_text, module), do: ScalarText.convert(scalar)
   defp select(value, nil, _, _), do: value
-  defp select(set, fields, path, as_text) when is_struct(set, MapSet), do: select(Enum.to_list(set), fields, path, as_text)
+
+  defp select(set, fields, path, as_text) when is_struct(set, MapSet),
+    do: select(Enum.to_list(set), fields, path, as_text)
+
   defp select(%{} = record, fields, path, as_text), do: :maps.from_list(pairs(record, fields, path, as_text))
 
   defp select([item | items], fields, path, as_text),
