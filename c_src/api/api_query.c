@@ -42,9 +42,12 @@ static bool is_repeated(enum query_form form)
 
 bool api_query_reserves(const struct socket_config *socket, struct slice name)
 {
-    for (uint32_t i = 0; i < socket->auth_count; i++)
-        if (socket->auth[i].param && slice_is(name, socket->auth[i].param))
+    for (uint32_t i = 0; i < socket->auth_count; i++) {
+        const struct auth_method *m = &socket->auth[i];
+        const bool names_roles = m->type == AUTH_PARAM && m->roles_path && slice_is(name, m->roles_path);
+        if (names_roles || (m->param && slice_is(name, m->param)))
             return true;
+    }
     return (socket->user_id_param && slice_is(name, socket->user_id_param)) || slice_is(name, "version") ||
            slice_is(name, "traceparent");
 }

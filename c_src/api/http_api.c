@@ -126,7 +126,8 @@ static bool add_caller(const struct api_visit *v, struct idempotency_key *key)
     struct buf told = {0};
     if (v->who.claims.len)
         session_put_claims(&told, &v->who, r->claims, r->claims_count);
-    buf_add_slice(&told, v->who.assigns);
+    if (v->endpoint->socket->keeps_assigns)
+        buf_add_slice(&told, v->who.assigns);
     if (told.len)
         idempotency_key_add(&api->keys, key, buf_slice(&told));
     bool added = buf_ok(&told);

@@ -18,6 +18,7 @@ static const struct {
     {"jwt", AUTH_JWT, "token"},
     {"remote", AUTH_REMOTE, NULL},
     {"param", AUTH_PARAM, NULL},
+    {"application", AUTH_APPLICATION, NULL},
     {"none", AUTH_NONE, NULL},
 };
 

@@ -70,6 +70,11 @@ static void check_socket(const struct server_config *c, const struct config_sour
             ch = &s->channels[i];
     if (!s)
         report(source, section, "socket", "must be the path of one of sockets");
+    else if (s->auth_count && strcmp(s->auth[0].type, "application") == 0)
+        config_error(source->report, source->name, line_of(source, section, "socket"),
+                     "%s.socket: %s%s has auth of type application, and calls by HTTP never take the session's cookie; "
+                     "name a socket that takes tokens",
+                     section, s->path, path ? "" : ", the default,");
     else if (!ch)
         report(source, section, "channel", "must be the topic of one of that socket's channels");
     else if (ch->join_module)

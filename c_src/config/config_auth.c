@@ -22,7 +22,8 @@ enum key {
     KEY_CLAIMS = 1 << 6,
     KEY_USER = 1 << 7,
     KEY_MAX_AGE = 1 << 8,
-    KEY_REMOTE = 1 << 9
+    KEY_REMOTE = 1 << 9,
+    KEY_ROLES = 1 << 10
 };
 
 enum { WHERE_SIZE = 48, KEYS_PHOENIX = KEY_PARAM | KEY_SECRET | KEY_SALT | KEY_DERIVATION | KEY_USER | KEY_MAX_AGE };
@@ -36,7 +37,8 @@ static const struct auth_kind {
     {"phoenix_encrypted", KEYS_PHOENIX, NULL},
     {"jwt", KEY_PARAM | KEY_SECRET | KEY_ALGORITHM | KEY_KEYS | KEY_CLAIMS | KEY_USER | KEY_MAX_AGE, NULL},
     {"remote", KEY_PARAM | KEY_REMOTE | KEY_USER, NULL},
-    {"param", KEY_PARAM, "no key but param"},
+    {"param", KEY_PARAM | KEY_ROLES, "no key but param and roles_path"},
+    {"application", 0, "no key"},
     {"none", 0, "no key"},
 };
 
@@ -85,7 +87,7 @@ static const char *stray_key(const struct auth_settings *a, unsigned takes)
 {
     const struct {
         const char *key;
-        enum key what;
+        unsigned what; /* bits of enum key, of which a type must take one */
         bool given;
     } keys[] = {
         {"param", KEY_PARAM, a->param != NULL},
@@ -108,7 +110,7 @@ static const char *stray_key(const struct auth_settings *a, unsigned takes)
         {"audience", KEY_CLAIMS, a->audience_count != 0},
         {"leeway_s", KEY_CLAIMS, a->leeway_s != 0},
         {"user_id_path", KEY_USER, a->user_id_path != NULL},
-        {"roles_path", KEY_USER, a->roles_path != NULL},
+        {"roles_path", KEY_USER | KEY_ROLES, a->roles_path != NULL},
         {"device_id_path", KEY_USER, a->device_id_path != NULL},
         {"max_age_s", KEY_MAX_AGE, a->max_age_s != 0},
         {"close_on_expiry", KEY_MAX_AGE, is_on(a->close_on_expiry)},
@@ -181,8 +183,22 @@ static const char *jwt_problem(const struct auth_settings *a)
     return NULL;
 }
 
-static const char *problem_of(const struct auth_settings *a)
+static const char *application_problem(const struct socket_settings *s)
 {
+    if (s->auth_count > 1)
+        return "must be the only method; give clients with tokens a socket of their own";
+    if (s->serializer && strcmp(s->serializer, "toon") == 0)
+        return "shares its socket with Phoenix, which does not speak TOON";
+    for (uint32_t i = 0; i < s->channels_count; i++)
+        if (!is_on(s->channels[i].override_user_id))
+            return "allows no channel with override_user_id: false, on which a client names its own user";
+    return NULL;
+}
+
+static const char *problem_of(const struct socket_settings *s, const struct auth_settings *a)
+{
+    if (strcmp(a->type, "application") == 0)
+        return application_problem(s);
     if (strncmp(a->type, "phoenix_", 8) == 0)
         return phoenix_problem(a);
     if (strcmp(a->type, "jwt") == 0)
@@ -202,7 +218,7 @@ void config_check_auth(const struct server_config *c, uint32_t socket, uint32_t 
     struct config_report *r = source->report;
     const struct auth_settings *a = &c->sockets[socket].auth[method];
     const struct auth_kind *kind = kind_of(a->type);
-    const char *stray = stray_key(a, kind->takes), *problem = stray ? NULL : problem_of(a);
+    const char *stray = stray_key(a, kind->takes), *problem = stray ? NULL : problem_of(&c->sockets[socket], a);
     if (a->salt && strstr(a->salt, "\xc2\xa0"))
         config_warning(r, name, line,
                        "sockets[%u].auth[%u].salt: holds a no-break space, U+00A0; was it copied from a "

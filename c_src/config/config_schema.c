@@ -120,7 +120,7 @@ static const char *check_auth_type(const char *text)
 {
     return config_auth_type_known(text)
                ? NULL
-               : "is not known; use phoenix_token, phoenix_encrypted, jwt, remote, param or none";
+               : "is not known; use application, phoenix_token, phoenix_encrypted, jwt, remote, param or none";
 }
 
 static const char *check_digest(const char *text)

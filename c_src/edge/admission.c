@@ -235,13 +235,31 @@ static size_t on_body(void *ctx, const struct http_head *h)
     return has_lines(h) && one < LINES_BYTES ? LINES_BYTES : one;
 }
 
+static bool has_poll_session(const struct upgrade *up)
+{
+    return up->polls && (up->wish == POLL_FETCH || up->wish == POLL_SEND);
+}
+
 /* H-057: an application that has not told its paths may have this one too, and its connect/3 must not be passed by. */
 static bool may_need_application(const struct edge *ed, const struct upgrade *up)
 {
     const struct guest_ops *app_ops = ed->paths.app_ops;
-    bool has_session = up->polls && (up->wish == POLL_FETCH || up->wish == POLL_SEND);
     bool is_ours_alone = !app_ops || socket_has_auth(up->config, AUTH_REMOTE);
-    return !up->host && !has_session && !is_ours_alone && app_ops->may_be_shared(app_ops->ctx);
+    return !up->host && !has_poll_session(up) && !is_ours_alone && app_ops->may_be_shared(app_ops->ctx);
+}
+
+/* H-200: only an application can say who the client is, and none has the path. */
+static bool lacks_application(const struct upgrade *up)
+{
+    return !up->host && !has_poll_session(up) && socket_has_auth(up->config, AUTH_APPLICATION);
+}
+
+static void refuse_without_application(struct edge *ed, const struct http_head *h, struct http_response *res)
+{
+    res->status = 503;
+    if (!ed->paths.app_ops || !edge_delay_for_app(ed, h, NULL))
+        edge_refused(ed->upgrade.config, ed->o.metrics, &ed->upgrade.who, OUTCOME_FAILED,
+                     "auth has type application, and no node of `applications` has a socket on this path");
 }
 
 /* Runs the checks and fills ed->upgrade, whose config stays NULL without a known socket. Returns true to go on. */
@@ -266,6 +284,10 @@ static bool judge_request(struct edge *ed, const struct http_head *h, const stru
     }
     if (upgrade && may_need_application(ed, up)) {
         up->config = NULL;
+        upgrade = false;
+    }
+    if (upgrade && lacks_application(up)) {
+        refuse_without_application(ed, h, res);
         upgrade = false;
     }
     if (upgrade && ed->upgrade.who.ask)

@@ -362,6 +362,22 @@ const char *identity_take_assigns(const struct auth_method *method, struct slice
     return why;
 }
 
+const char *identity_take_caller(struct slice caller, struct identity *who)
+{
+    static const struct auth_method paths = {
+        .user_id_path = "user_id", .roles_path = "roles", .device_id_path = "device_id"};
+    struct slice value;
+    if (!caller.len)
+        return "the node has not told the caller; is this a Phoenix.Socket?";
+    if (term_is_nil(caller))
+        return NULL;
+    if (!term_map_get(caller, "user_id", &value))
+        return "the assign caller must be a map with :user_id, and no struct";
+    if (term_map_get(caller, "session", &value) && !term_is_nil(value) && term_kind(value) != TERM_BINARY)
+        return "the session of the assign caller must be a binary";
+    return identity_take_assigns(&paths, caller, who);
+}
+
 static enum token_verdict verify_jwt(const struct auth_method *m, const struct identity *who, struct slice token,
                                      uint64_t now_ms, struct buf *scratch, struct token_content *content)
 {
@@ -432,18 +448,35 @@ static int take_remote(struct inquiry *q, const struct auth_method *method)
     return buf_ok(&q->who->token) ? BG_EMORE : BG_EINVAL;
 }
 
+/* The parameter has the roles with commas between them. */
+static int take_param_roles(struct inquiry *q, const char *param)
+{
+    uint32_t count = 0;
+    buf_reset(&q->scratch);
+    int rc = http_query_get(q->h->query, param, &q->scratch);
+    for (struct slice list = buf_slice(&q->scratch); rc == BG_OK && list.len;)
+        rc = put_role_text(take_element(&list), &q->who->roles, &count);
+    if (rc == BG_OK || rc == BG_EGONE)
+        return BG_OK;
+    forget(q->who);
+    q->refusal = "the roles are not acceptable";
+    return BG_EINVAL;
+}
+
 /* BG_OK: this is the client. BG_EMORE: a function has to be asked. BG_EGONE: it shows nothing to this method.
  * BG_EINVAL: refusal says what is wrong. */
 static int try_method(struct inquiry *q, const struct auth_method *method)
 {
-    if (method->type == AUTH_NONE)
+    if (method->type == AUTH_NONE || method->type == AUTH_APPLICATION) /* The latter's user comes in edge_admit(). */
         return BG_OK;
     if (method->type == AUTH_REMOTE)
         return take_remote(q, method);
     if (method->type != AUTH_PARAM)
         return take_token(q, method);
     int rc = take_param(q, method->param);
-    return rc == BG_OK && q->who->user_id.len == 0 ? BG_EGONE : rc;
+    if (rc == BG_OK && q->who->user_id.len == 0)
+        return BG_EGONE;
+    return rc == BG_OK && method->roles_path ? take_param_roles(q, method->roles_path) : rc;
 }
 
 static bool is_token(const struct auth_method *method)

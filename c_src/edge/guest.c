@@ -111,7 +111,8 @@ void edge_ask_app(struct edge *ed, const struct http_head *h, const struct clien
         return;
     struct app_waiting *w = up->key.len <= sizeof(w->key) ? calloc(1, sizeof(*w)) : NULL;
     uint64_t ticket = w ? slots_add(&gs->waiting, w) : HANDLE_NONE;
-    const struct app_request req = {up->host, wish_of(up), h, from, http_server_body(ed->http), ticket};
+    const bool wants_caller = socket_has_auth(up->config, AUTH_APPLICATION);
+    const struct app_request req = {up->host, wish_of(up), h, from, http_server_body(ed->http), ticket, wants_caller};
     bool waits = false;
     res->status = up->key.len <= sizeof(w->key) ? 503 : 400;
     if (ticket != HANDLE_NONE)
@@ -160,7 +161,9 @@ void edge_admit(struct edge *ed, uint64_t ticket, const struct app_admission *a)
 {
     struct app_waiting *w = slots_remove(&ed->guests.waiting, ticket);
     struct app_admission rest = *a;
-    if (w) {
+    if (w && socket_has_auth(w->up.config, AUTH_APPLICATION) && identity_take_caller(a->caller, &w->up.who) != NULL) {
+        http_exchange_answer(ed->http, w->client, &(struct http_response){.status = 500});
+    } else if (w) {
         ed->upgrade = w->up;
         ed->upgrade.admission = &rest;
         if (a->own_serializer)

@@ -146,7 +146,7 @@ bool client_take_assigns(const struct phoenix_socket *s, struct slice assigns, c
     identity_init(&who);
     const char *why = assigns.len ? identity_take_assigns(&paths, assigns, &who) : NULL;
     struct buf merged = {.limit = ASSIGNS_MAX};
-    if (!why && assigns.len && s->config->keeps_assigns)
+    if (!why && assigns.len && identity_is_told(s->config, assigns, false))
         merge_assigns(&merged, s, assigns);
     if (!buf_ok(&merged))
         why = "with those of the connect function they are larger than 16 KiB";

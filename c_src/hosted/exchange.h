@@ -8,6 +8,8 @@
 struct saved_request {
     uint32_t pairs_len, headers_len, query_len, headers_count;
     uint32_t origin_at, origin_len; /* place of the Origin header's value in bytes */
+    uint32_t caller_len;            /* 0 until a node has told the caller */
+    bool wants_caller;
     char bytes[];
 };
 
@@ -20,6 +22,10 @@ struct request_extra {
 uint64_t request_address(const struct app_request *req);
 /* Returns NULL without memory. */
 struct saved_request *request_save(const struct app_request *req) MUST_CHECK;
+/* Adds the caller of the first admission to *saved, which may move. Returns false without memory. */
+bool request_keep_caller(struct saved_request **saved, struct slice caller) MUST_CHECK;
+/* Returns that term, or an empty slice. */
+struct slice request_caller(const struct saved_request *saved);
 /* Appends the map that the module makes a Plug.Conn of. */
 void request_put(struct buf *out, const struct saved_request *saved, const struct request_extra *extra);
 

@@ -41,9 +41,40 @@ static uint64_t take_ticket(struct hosted_client *c)
     return c->ticket;
 }
 
+static void turn_away(struct hosted_client *c, unsigned status);
+
+/* Checks the caller that connect/3 has named, and keeps the first for moves. Returns NULL, or what is wrong. */
+static const char *take_caller(struct hosted_client *c, const struct app_admission *a)
+{
+    struct identity who;
+    identity_init(&who);
+    const char *why = identity_take_caller(a->caller, &who);
+    if (who.user_id.len && !a->id.len)
+        log_limited(LOG_WARNING, "hosted", "a signed-in socket has no id, so a logout does not close it",
+                    "path=%s hint=\"let id/1 return the session's live_socket_id\"", c->x.host->path);
+    identity_fini(&who);
+    if (why || c->state == CLIENT_MOVING)
+        return why;
+    return request_keep_caller(&c->request, a->caller) ? NULL : "there is no memory for the caller";
+}
+
+static void refuse_caller(struct hosted_client *c, struct app_node *n, const char *why)
+{
+    log_limited(LOG_WARNING, "hosted", "the caller of connect/3 cannot be taken, refusing", "path=%s reason=\"%s\"",
+                c->x.host->path, why);
+    admit_note_refusal(&c->x, n, 500, why);
+    client_settle(c, n); /* So its process hears of the end. */
+    turn_away(c, 500);
+}
+
 void admit_accepted(struct hosted_client *c, struct app_node *n, struct app_admission *a)
 {
     bool moves = c->state == CLIENT_MOVING;
+    const char *why = c->request->wants_caller ? take_caller(c, a) : NULL;
+    if (why) {
+        refuse_caller(c, n, why);
+        return;
+    }
     n->admits_browsers = n->admits_browsers || (c->request->origin_len && !c->bridge);
     count_connect(&c->x, n, 101, NULL);
     c->has_joined = false;
@@ -51,6 +82,10 @@ void admit_accepted(struct hosted_client *c, struct app_node *n, struct app_admi
     if (!moves) {
         a->client = c;
         edge_admit(client_part(c)->o.edge, take_ticket(c), a);
+    } else if (c->request->wants_caller && !term_equal(request_caller(c->request), a->caller)) {
+        log_limited(LOG_INFO, "hosted", "the next node names another caller, closing", "conn=%u path=%s",
+                    c->transport->id, c->x.host->path);
+        transport_close(c->transport, CLOSE_RESTART);
     } else if (edge_set_socket_id(c->transport, a->id) == BG_OK) {
         client_moved(c);
     } else {
@@ -174,6 +209,7 @@ void admit_upgraded(struct hosted_client *c, struct app_node *n, const struct it
     bool changed = c->transport && v != c->told_serializer;
     struct app_admission a = {
         .id = item_text(it->options, "id"),
+        .caller = it->caller,
         .timeout_ms = bounded(item_number(it->options, "timeout", TIMEOUT_MS), TIMEOUT_MAX_MS),
         .own_serializer = v == SERIALIZER_OWN && item_text(it->options, "serializer").len > 0,
         .compress = slice_is(item_text(it->options, "compress"), "true"),

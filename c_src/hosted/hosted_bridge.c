@@ -24,7 +24,8 @@ struct poll_bridge {
     struct exchange send;
     struct hosted_client *client;
     char *token; /* NULL while there is no session */
-    struct buf id;
+    struct buf id, caller; /* of a session that is being opened */
+    handle_t watcher;      /* monitors a session that has named a caller */
     size_t sent; /* bytes of client->held that have been sent */
     bool ended;  /* whether the application has ended the session */
     uint64_t ended_us;
@@ -112,6 +113,21 @@ static void session_ended(struct hosted_client *c)
     c->x.timer.fn = close_if_node_stays;
     timer_arm_in(client_part(c)->o.timers, &c->x.timer, STOPPING_US);
 }
+
+/* Phoenix lets the poll of a disconnected session wait to the end of its window. Calls must not go on so long (H-203). */
+static void on_session_down(void *client, handle_t self, handle_t monitor, struct slice reason)
+{
+    struct hosted_client *c = client;
+    struct slice why;
+    (void)self;
+    (void)monitor;
+    if (term_as_pair(reason, "shutdown", &why) && term_is_atom(why, "disconnected"))
+        transport_close(c->transport, CLOSE_GOING_AWAY);
+    else if (!c->bridge->ended)
+        session_ended(c);
+}
+
+static const struct process_ops watcher_ops = {.kind = "poll_session", .exit = process_stay, .down = on_session_down};
 
 /* Returns true if the item is a poll's answer with this status or the other. Else the client is closed or moved. */
 static bool is_answer(struct hosted_client *c, const struct item *it, unsigned other, struct poll_reply *reply)
@@ -206,13 +222,17 @@ static void on_opened(struct hosted_client *c, struct app_node *n, const struct 
         b->is_numbered = reply.is_numbered;
         b->has_polled = false;
         b->token = slice_dup(reply.token);
-        if (!b->token) {
+        if (b->caller.len)
+            b->watcher = session_watch(n, c->pid, &watcher_ops, c);
+        if (!b->token || (b->caller.len && b->watcher == HANDLE_NONE)) {
             admit_unanswered(c, n, 503);
             return;
         }
-        struct buf id = b->id; /* The client may end while this is read. */
+        struct buf id = b->id, caller = b->caller; /* The client may end while these are read. */
+        buf_init(&b->caller, 0);
         buf_init(&b->id, 0);
-        admit_accepted(c, n, &(struct app_admission){.id = buf_slice(&id)});
+        admit_accepted(c, n, &(struct app_admission){.id = buf_slice(&id), .caller = buf_slice(&caller)});
+        buf_fini(&caller);
         buf_fini(&id);
     }
 }
@@ -245,6 +265,8 @@ static void on_poll_item(struct exchange *x, struct app_node *n, const struct it
         c->pid = item_pid(it);
         buf_reset(&c->bridge->id);
         buf_add_slice(&c->bridge->id, it->bytes);
+        buf_reset(&c->bridge->caller);
+        buf_add_slice(&c->bridge->caller, it->caller);
     }
     if (!ends_request(it))
         return;
@@ -292,4 +314,7 @@ void bridge_stop(struct hosted_client *c)
     b->sent = 0;
     b->ended = false;
     buf_fini(&b->id);
+    buf_fini(&b->caller);
+    process_end_atom(client_part(c)->o.processes, b->watcher, "normal");
+    b->watcher = HANDLE_NONE;
 }

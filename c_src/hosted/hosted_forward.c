@@ -177,16 +177,25 @@ static void on_server_down(void *owner, handle_t self, handle_t monitor, struct 
     stop_watching(owner, by_itself && s->client->node ? 0 : SESSION_IDLE_US);
 }
 
+handle_t session_watch(const struct app_node *n, struct remote_pid pid, const struct process_ops *ops, void *owner)
+{
+    const struct hosted_options *o = &n->app->h->o;
+    struct dist_link *l = cluster_link_by_handle(o->cluster, n->link);
+    struct buf *term = &n->app->h->text;
+    buf_reset(term);
+    term_put_pid(term, &(struct term_pid){slice_str(n->at.name), pid.id, pid.serial, pid.creation});
+    handle_t watcher = pid.creation && l && buf_ok(term) ? process_start(o->processes, ops, owner) : HANDLE_NONE;
+    if (watcher != HANDLE_NONE && process_monitor(o->processes, watcher, l, buf_slice(term)) != HANDLE_NONE)
+        return watcher;
+    process_end_atom(o->processes, watcher, "normal");
+    return HANDLE_NONE;
+}
+
 static void watch_server(struct poll_session *s, const struct app_node *n, struct remote_pid server)
 {
     static const struct process_ops ops = {.kind = "poll_session", .exit = process_stay, .down = on_server_down};
-    const struct hosted_options *o = &s->h->o;
-    struct dist_link *l = cluster_link_by_handle(o->cluster, n->link);
-    struct buf *pid = &s->h->text;
-    buf_reset(pid);
-    term_put_pid(pid, &(struct term_pid){slice_str(n->at.name), server.id, server.serial, server.creation});
-    s->watcher = server.creation && l && buf_ok(pid) ? process_start(o->processes, &ops, s) : HANDLE_NONE;
-    if (s->watcher == HANDLE_NONE || process_monitor(o->processes, s->watcher, l, buf_slice(pid)) == HANDLE_NONE)
+    s->watcher = session_watch(n, server, &ops, s);
+    if (s->watcher == HANDLE_NONE)
         stop_watching(s, SESSION_IDLE_US);
 }
 

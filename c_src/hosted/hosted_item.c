@@ -44,8 +44,11 @@ static bool read_tagged(struct term_reader *r, struct item *to)
     }
     if (arity == 4 && slice_is(tag, "upgraded")) {
         to->kind = ITEM_UPGRADED;
-        return term_read_pid(r, &to->pid) == BG_OK && term_skip(r, &to->headers) == BG_OK &&
-               term_skip(r, &to->options) == BG_OK;
+        bool is_read = term_read_pid(r, &to->pid) == BG_OK && term_skip(r, &to->headers) == BG_OK &&
+                       term_skip(r, &to->options) == BG_OK;
+        if (is_read && !term_map_get(to->options, "caller", &to->caller))
+            to->caller = SLICE_NONE;
+        return is_read;
     }
     if (arity == 4 && slice_is(tag, "response")) {
         to->kind = ITEM_RESPONSE;
@@ -60,10 +63,11 @@ static bool read_tagged(struct term_reader *r, struct item *to)
         to->channel = (handle_t)channel;
         return is_read;
     }
-    if (arity == 3 && slice_is(tag, "session")) {
+    if ((arity == 3 || arity == 4) && slice_is(tag, "session")) {
         to->kind = ITEM_SESSION;
         return term_read_pid(r, &to->pid) == BG_OK &&
-               (term_read_is_atom(r, "nil") || term_read_binary(r, &to->bytes) == BG_OK);
+               (term_read_is_atom(r, "nil") || term_read_binary(r, &to->bytes) == BG_OK) &&
+               (arity == 3 || term_skip(r, &to->caller) == BG_OK);
     }
     to->kind = ITEM_CLOSE;
     if (arity != 3 || !slice_is(tag, "close") || !read_number(r, 0, INT64_MAX, &to->number))
@@ -76,7 +80,7 @@ bool item_read(struct term_reader *r, struct item *to)
 {
     uint32_t arity;
     int64_t id;
-    to->bytes = SLICE_NONE;
+    to->bytes = to->caller = SLICE_NONE;
     to->pid = (struct term_pid){0};
     if (term_read_tuple(r, &arity) != BG_OK) {
         to->kind = term_read_is_atom(r, "forget") ? ITEM_FORGET : ITEM_PROBED;

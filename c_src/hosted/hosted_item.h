@@ -32,6 +32,7 @@ struct item {
     struct slice bytes;
     struct term_pid pid;
     struct slice headers, options; /* terms */
+    struct slice caller;           /* a term in ITEM_UPGRADED and ITEM_SESSION if it was asked for, or empty */
 };
 
 /* Reads the next element from checked terms. Returns false if it is none of the above. */

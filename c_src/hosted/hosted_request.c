@@ -112,7 +112,7 @@ void exchange_note_credentials(struct exchange *x, const struct app_request *req
 struct saved_request *request_save(const struct app_request *req)
 {
     struct buf *bytes = &req->host->app->h->text;
-    struct saved_request head = {.query_len = (uint32_t)req->head->query.len};
+    struct saved_request head = {.query_len = (uint32_t)req->head->query.len, .wants_caller = req->wants_caller};
     buf_reset(bytes);
     put_pairs(bytes, req->head, req->from);
     head.pairs_len = (uint32_t)bytes->len;
@@ -125,6 +125,27 @@ struct saved_request *request_save(const struct app_request *req)
         memcpy(saved->bytes, bytes->data, bytes->len);
     }
     return saved;
+}
+
+static size_t caller_offset(const struct saved_request *saved)
+{
+    return (size_t)saved->pairs_len + saved->headers_len + saved->query_len;
+}
+
+bool request_keep_caller(struct saved_request **saved, struct slice caller)
+{
+    struct saved_request *grown = realloc(*saved, sizeof(*grown) + caller_offset(*saved) + caller.len);
+    if (!grown)
+        return false;
+    memcpy(grown->bytes + caller_offset(grown), caller.ptr, caller.len);
+    grown->caller_len = (uint32_t)caller.len;
+    *saved = grown;
+    return true;
+}
+
+struct slice request_caller(const struct saved_request *saved)
+{
+    return slice_make(saved->bytes + caller_offset(saved), saved->caller_len);
 }
 
 static void put_query(struct buf *out, struct slice query, struct slice token)
@@ -147,7 +168,9 @@ void request_put(struct buf *out, const struct saved_request *saved, const struc
 {
     const char *headers = saved->bytes + saved->pairs_len;
     uint32_t headers_count = saved->headers_count + (extra->content_type.len > 0);
-    term_put_map(out, SAVED_PAIRS + OTHER_PAIRS);
+    term_put_map(out, SAVED_PAIRS + OTHER_PAIRS + saved->wants_caller);
+    if (saved->wants_caller)
+        pair_atom(out, "wants_caller", "true");
     buf_add(out, saved->bytes, saved->pairs_len);
     pair_binary(out, "method", extra->method);
     pair_key(out, "query_string");

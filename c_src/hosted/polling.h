@@ -15,6 +15,8 @@ void forward_response(struct hosted *h, uint64_t ticket, const struct item *resp
 void forward_status(struct hosted *h, uint64_t ticket, unsigned status);
 /* Ends a long-polling session of Phoenix on its node. It does nothing if pid is none. */
 void session_disconnect(const struct app_node *n, struct remote_pid pid);
+/* Starts a process with these ops, which monitors that session. Returns HANDLE_NONE if that fails. */
+handle_t session_watch(const struct app_node *n, struct remote_pid pid, const struct process_ops *ops, void *owner);
 /* Implements guest_ops.release. */
 bool session_release(struct hosted_client *c);
 /* The client of a session has ended. */

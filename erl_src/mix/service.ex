@@ -47,11 +47,12 @@ defmodule Beamgate.Service do
   alias Beamgate.Service.Runtime.Supporter
 
   @typedoc """
-  Who calls, as the gateway has authenticated it. The optional keys need `requests.request_info` or `requests.claims` in
-  the gateway's configuration.
+  Who calls, as the gateway has authenticated it. `session` is there if authentication has given one, and is a secret.
+  The other optional keys need `requests.request_info` or `requests.claims` in the gateway's configuration.
   """
   @type caller :: %{
           required(:user_id) => String.t() | nil,
+          optional(:session) => binary(),
           optional(:roles) => [String.t()],
           optional(:assigns) => map(),
           optional(:claims) => map(),

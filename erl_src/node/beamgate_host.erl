@@ -11,7 +11,7 @@
 -export([start/2, describe/1, collect/2]).
 %% sys calls these.
 -export([system_continue/3, system_terminate/4, system_code_change/4, format_status/2]).
--export_type([to_collector/0, to_client/0, to_gateway/0, request/0, last/0, headers/0]).
+-export_type([to_collector/0, to_client/0, to_gateway/0, request/0, last/0, headers/0, caller/0]).
 -import(beamgate_host_owner, [conceal/0, dismiss/2]).
 -include("beamgate_host.hrl").
 
@@ -21,7 +21,8 @@
 -type request() :: #{method := binary(), scheme := http | https, host := binary(), port := inet:port_number(),
                      request_path := binary(), query_string := binary(), req_headers := headers(), body => binary(),
                      peer := #{address := inet:ip_address(), port := inet:port_number(), ssl_cert := binary() | nil},
-                     sock => #{address := inet:ip_address(), port := inet:port_number()}, ssl => list() | nil}.
+                     sock => #{address := inet:ip_address(), port := inet:port_number()}, ssl => list() | nil,
+                     wants_caller => true}.
 
 %% Messages to the pid of `upgraded`.
 -type to_client() :: {beamgate, opcode(), binary()}             % A frame from the client.
@@ -33,6 +34,7 @@
 -type to_gateway() :: {beamgate, Collector :: pid(), [item()]}. % Each client's items are in order.
 -type item() :: {id(), {upgraded, pid(), headers(), options()}}
               | {id(), {session, pid(), binary() | nil}}        % The response opens long polling for this socket id.
+              | {id(), {session, pid(), binary() | nil, caller()}} % The same, with wants_caller.
               | {id(), opcode(), binary()}                      % A frame. All frames are numbered, from 0.
               | {id(), non_neg_integer()}                       % The frame with this number, once more.
               | forget                                          % The numbers begin at 0 again.
@@ -49,7 +51,8 @@
               | leaving.                                        % The endpoint stops.
 -type options() :: #{handler := module(), timeout => timeout(), timeout_code := 1000 | 1002, compress := boolean(),
                      validate_text := boolean(), max_frame_size => limit(), max_fragmented_message_size => limit(),
-                     max_inflate_ratio => pos_integer(), id => binary(), serializer => module()}.
+                     max_inflate_ratio => pos_integer(), id => binary(), serializer => module(), caller => caller()}.
+-type caller() :: #{user_id := term(), term() => term()} | nil | invalid. % The assign `caller` (H-201).
 -type limit() :: pos_integer() | infinity.
 -type id() :: term().
 -type opcode() :: text | binary | ping | pong.

@@ -9,7 +9,7 @@
 serve(Client, {Endpoint, Known}, Request) ->
     process_flag(trap_exit, true),
     put('$process_label', {beamgate, request, Endpoint}),
-    C = Client#client{pid = self()},
+    C = Client#client{pid = self(), wants_caller = maps:get(wants_caller, Request, false)},
     try
         false = beamgate_host_endpoint:stopping(),
         Server = beamgate_host_owner:server(Endpoint, Known, C#client.collector),
@@ -103,7 +103,12 @@ report_session(Body, C) when byte_size(Body) < 1024 ->
         {{v1, _, Pid, _}, _, _} = binary_to_term('Elixir.Base':'url_decode64!'(Signed, [{padding, false}]), [safe]),
         true = is_pid(Pid),
         #{handler := {_, State}} = sys:get_state(Pid, 5000),
-        tell({session, Pid, maps:get(id, beamgate_host_socket:identity(State), nil)}, C)
+        Identity = beamgate_host_socket:identity(State, C),
+        Id = maps:get(id, Identity, nil),
+        case Identity of
+            #{caller := Caller} -> tell({session, Pid, Id, Caller}, C);
+            _ -> tell({session, Pid, Id}, C)
+        end
     catch _:_ -> ok
     end;
 report_session(_, _) ->

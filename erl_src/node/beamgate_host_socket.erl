@@ -2,7 +2,7 @@
 %% server (A-074).
 -module(beamgate_host_socket).
 
--export([run/5, identity/1, max_frame_size/2, handle_info/2, terminate/2, format_status/1]).
+-export([run/5, identity/2, max_frame_size/2, handle_info/2, terminate/2, format_status/1]).
 -import(beamgate_host_endpoint, [is_on/1, listeners/1, minor_version/1, option/3, stopping/0]).
 -import(beamgate_host_request, [last/2, log/4, tell/2, too_large/2]).
 -include("beamgate_host.hrl").
@@ -25,7 +25,7 @@ run(Endpoint, #{scheme := Scheme}, Headers, {Handler, State, Options}, Client) -
     [process_flag(Flag, Value) || {Flag, Value} <- Options, Flag =:= fullsweep_after orelse Flag =:= max_heap_size],
     try
         Told = options(C#client.server, Options, listener_options(Endpoint, Scheme)),
-        tell({upgraded, self(), Headers, maps:merge(Told#{handler => Handler}, identity(State))}, C),
+        tell({upgraded, self(), Headers, maps:merge(Told#{handler => Handler}, identity(State, C))}, C),
         result(Handler:init(State), C)
     of
         {noreply, Next} -> gen_server:enter_loop(?MODULE, [{hibernate_after, ?IDLE_MS}], handled(Next));
@@ -82,12 +82,19 @@ max_frame_size(Endpoint, Config) ->
     Options = [Option || is_list(Config), Option <- Config] ++ beamgate_host_conn:default_options(),
     frame_size(web_server(Endpoint), Options, listener_options(Endpoint, http)).
 
--spec identity(term()) -> #{id => binary(), serializer => module()}.
-identity({_, #{'__struct__' := 'Elixir.Phoenix.Socket'} = Socket}) ->
+-spec identity(term(), #client{}) -> #{id => binary(), serializer => module(), caller => beamgate_host:caller()}.
+identity({_, #{'__struct__' := 'Elixir.Phoenix.Socket'} = Socket}, C) ->
     maps:from_list([{id, Id} || #{id := Id} <- [Socket], is_binary(Id)] ++
+                   [{caller, caller(Socket)} || C#client.wants_caller] ++
                    [{serializer, Name} || #{serializer := Name} <- [Socket], is_atom(Name), Name =/= nil]);
-identity(_) ->
+identity(_, _) ->
     #{}.
+
+%% A struct stays here, since a user or a scope holds the password's hash (H-201).
+-spec caller(map()) -> beamgate_host:caller().
+caller(#{assigns := #{caller := #{user_id := _} = Caller}}) when not is_map_key('__struct__', Caller) -> Caller;
+caller(#{assigns := #{caller := Other}}) when Other =/= nil -> invalid;
+caller(_) -> nil.
 
 -spec handle_info(beamgate_host:to_client() | term(), #client{}) -> {noreply, #client{}} | {stop, term(), finished}.
 handle_info({beamgate, written, _}, #client{unwritten = closed} = C) ->

@@ -6,6 +6,7 @@
 #ifndef BEAMGATE_AUTHENTICATE_H
 #define BEAMGATE_AUTHENTICATE_H
 
+#include "auth/session_token.h"
 #include "base/outcomes.h"
 #include "codec/http_head.h"
 #include "codec/traceparent.h"
@@ -46,15 +47,15 @@ int edge_origin_check(const struct socket_config *config, const struct http_head
                       struct slice *origin) MUST_CHECK;
 /* Counts and logs an Origin that is refused. */
 void edge_origin_refused(const struct socket_config *config, struct metrics *m, struct slice origin, const char *reason);
-/* Tells whether functions are told the assigns or claims of this client (E-1321). */
-static inline bool identity_is_told(const struct socket_config *config, bool has_claims)
+/* Tells whether functions are told the assigns or claims of this client (E-1321), or the session among them. */
+static inline bool identity_is_told(const struct socket_config *config, struct slice assigns, bool has_claims)
 {
-    return has_claims ? config->keeps_claims : config->keeps_assigns;
+    return has_claims ? config->keeps_claims : config->keeps_assigns || session_token_of(assigns).len > 0;
 }
 /* Gives the session the assigns of an identity, as its claims or as its assigns, if functions are told them. */
 static inline void identity_tell(const struct socket_config *config, struct slice assigns, bool has_claims, struct session *to)
 {
-    if (identity_is_told(config, has_claims))
+    if (identity_is_told(config, assigns, has_claims))
         *(has_claims ? &to->claims : &to->assigns) = assigns;
 }
 void identity_init(struct identity *who);
@@ -78,6 +79,8 @@ const char *edge_verify_token(const struct socket_config *config, struct slice t
 /* Takes user, roles and device from what a function of the services has returned; none of them must be there. NULL, or
  * why it is not acceptable: then *who is empty. */
 const char *identity_take_assigns(const struct auth_method *method, struct slice assigns, struct identity *who);
+/* Does the same with the term by which a node tells the caller of connect/3 (H-201). nil is a guest. */
+const char *identity_take_caller(struct slice caller, struct identity *who);
 /* Takes the trace that the request names; edge_authenticate() does so too. */
 void identity_take_trace(const struct http_head *h, struct identity *who);
 /* Counts how a connect has ended, or with who->policy the admission of a call (O-162). */

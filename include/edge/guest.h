@@ -28,6 +28,7 @@ struct app_request {
     const struct client_source *from;
     struct slice body;
     uint64_t ticket; /* the request's name in the answer */
+    bool wants_caller; /* whether the application says who the client is (H-200) */
 };
 
 /* What a request has to do with an application's own long polling. */
@@ -84,6 +85,7 @@ struct guest_ops {
 struct app_admission {
     struct hosted_client *client;
     struct slice id;      /* the socket's id for edge_disconnect() and the limit for each user; may be empty */
+    struct slice caller;  /* with wants_caller, a term for identity_take_caller() */
     struct slice headers; /* lines for the 101 */
     uint32_t timeout_ms;  /* ignored, like the next two, where the path is also in the configuration */
     uint32_t max_message_bytes;

@@ -47,7 +47,8 @@ enum auth_type {
     AUTH_JWT,
     AUTH_REMOTE, /* a function of the services, like UserSocket.connect/3 */
     AUTH_PARAM,  /* a connect parameter with the user, which a proxy in front has checked */
-    AUTH_NONE    /* an anonymous client */
+    AUTH_NONE,   /* an anonymous client */
+    AUTH_APPLICATION /* the caller that connect/3 of a hosted application names (H-200) */
 };
 
 /* The issuer from which a jwt method's keys are fetched. */
@@ -64,7 +65,7 @@ struct auth_method {
     enum auth_type type;
     const char *param;          /* parameter with the token, or for AUTH_PARAM the user; may be NULL */
     const char *user_id_path;   /* path of the user for token_find(); NULL: the data itself */
-    const char *roles_path;     /* path of a role or a list of roles; NULL: none */
+    const char *roles_path;     /* path of the roles, or for AUTH_PARAM their parameter; NULL: none */
     const char *device_id_path; /* path of the device; NULL: each request names it */
     uint32_t max_age_s;
     bool close_on_expiry; /* whether sockets and streams end with their token (P-086) */

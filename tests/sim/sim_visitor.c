@@ -336,7 +336,7 @@ void visitor_come(struct hosting *w, struct visitor *v)
         return;
     }
     const struct app_request req = {host,     APP_WEBSOCKET, &head,
-                                    &v->from, SLICE_NONE,    (uint64_t)v->visit * VISITORS + index};
+                                    &v->from, SLICE_NONE,    (uint64_t)v->visit * VISITORS + index, false};
     v->alone = v->v == SERIALIZER_OWN || sim_chance(w->s, 20) ? config : NULL;
     v->asked = host ? ops->request(ops->ctx, &req, &waits) : HANDLE_NONE;
     if (v->asked == HANDLE_NONE)

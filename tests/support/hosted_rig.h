@@ -358,7 +358,7 @@ static inline void rig_request(unsigned i, enum app_request_kind wish, const cha
     c->close_code = 0;
     buf_reset(&c->heard);
     if (host)
-        c->asked = rig.ops->request(rig.ops->ctx, &(struct app_request){host, wish, &head, &from, body, i + 1}, &waits);
+        c->asked = rig.ops->request(rig.ops->ctx, &(struct app_request){host, wish, &head, &from, body, i + 1, false}, &waits);
     c->status = !host ? 404 : c->asked == HANDLE_NONE ? 503 : 0;
 }
 

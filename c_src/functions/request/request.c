@@ -408,7 +408,7 @@ static void put_request_info(struct request *r, const struct asked *a)
 {
     const struct gateway *gw = r->gw;
     struct buf *out = &r->args;
-    uint32_t about_caller = caller_key_count(&gw->o);
+    uint32_t about_caller = caller_key_count(&gw->o, a->who);
     bool has_encoder = encoding_suits_stream(r);
     term_put_map(out, 3 + about_caller + (request_has_stream(r)) + has_encoder + (r->span != 0));
     if (about_caller)

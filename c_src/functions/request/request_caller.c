@@ -40,6 +40,9 @@ void session_put_claims(struct buf *out, const struct session *who, char *const 
 
 void caller_put_pairs(struct buf *out, const struct gateway_options *o, const struct session *who)
 {
+    const struct slice token = session_token_of(who->assigns);
+    if (token.len)
+        pair_binary(out, "session", token);
     if (o->request_info & INFO_ROLES) {
         pair_key(out, "roles");
         term_put_list(out, who->roles_count);

@@ -2,13 +2,15 @@
 #ifndef BEAMGATE_REQUEST_CALLER_H
 #define BEAMGATE_REQUEST_CALLER_H
 
+#include "auth/session_token.h"
 #include "request_record.h"
 
-/* Returns how many keys the options ask for. */
-static inline uint32_t caller_key_count(const struct gateway_options *o)
+/* Returns how many keys the options ask for, with that of the caller's session. */
+static inline uint32_t caller_key_count(const struct gateway_options *o, const struct session *who)
 {
+    const bool has_token = session_token_of(who->assigns).len > 0;
     return !!(o->request_info & INFO_ROLES) + !!(o->request_info & INFO_ASSIGNS) +
-           !!(o->request_info & INFO_IP_ADDRESS) + (o->set.claims_count > 0 ? 1U : 0U);
+           !!(o->request_info & INFO_IP_ADDRESS) + (o->set.claims_count > 0 ? 1U : 0U) + has_token;
 }
 
 /* Appends so many pairs of a map. */

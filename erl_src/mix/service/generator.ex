@@ -148,7 +148,7 @@ defmodule Beamgate.Service.Generator do
 
   # A client chooses the request's id, and may choose its device, so the caller has neither.
   @spec value({Definition.argument() | :caller, Macro.t()}) :: Macro.t()
-  defp value({:caller, _}), do: quote(do: Map.take(info, [:user_id, :roles, :assigns, :claims, :ip_address]))
+  defp value({:caller, _}), do: quote(do: Map.take(info, [:user_id, :session, :roles, :assigns, :claims, :ip_address]))
   defp value({%{default: :none}, variable}), do: variable
 
   defp value({%{default: {:ok, default}}, variable}) do

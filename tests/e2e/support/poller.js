@@ -35,8 +35,8 @@ class Poller {
   }
 
   async open() {
-    const { json } = await this.request("GET");
-    assert.equal(json.status, 410, JSON.stringify(json));
+    const { json, status, text } = await this.request("GET");
+    if (json?.status !== 410) throw Object.assign(new Error(`no session: ${status} ${text}`), { status: json?.status ?? status });
     assert.deepEqual(json.messages, []);
     this.token = json.token;
     return this;
@@ -72,8 +72,8 @@ class PollConn extends Poller {
   waiting = [];
 
   // through: gateways of which each request goes to any, as behind a load balancer.
-  static async open(gateway, query, { headers = {}, through = [gateway] } = {}) {
-    const conn = await Object.assign(new PollConn(gateway, query), { headers, through }).open();
+  static async open(gateway, query, { headers = {}, through = [gateway], path } = {}) {
+    const conn = await Object.assign(new PollConn(gateway, query, path), { headers, through }).open();
     conn.fetching = conn.fetch().catch(() => conn.end());
     return conn;
   }

@@ -1,0 +1,228 @@
+// The application's connect/3 names the caller (H-200 to H-204). `make phoenix` runs this with the real Phoenix.
+"use strict";
+const assert = require("node:assert/strict");
+const { after, afterEach, before, it } = require("node:test");
+const { ROOT, Run, ctl, eventually } = require("../harness");
+const { OWN_PORT, libraries } = require("../support/own_port");
+const { Tab, newSession } = require("../support/sessions");
+
+const IS_REAL = !OWN_PORT.skip;
+const TRANSPORTS = ["websocket", "longpoll"];
+const CHANNELS = 'check_origin: false, timeout_ms: 600000, channels: [{topic: "api:*", event: api}]';
+const REMOTE = "{type: remote, module: SessionService, function: connect, nodes: [a@127.0.0.1]}";
+const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
+listen: {port: @PORT@}
+applications: [{nodes: [a@127.0.0.1, b@127.0.0.1], endpoint: App.Endpoint}]
+services: [{service: sessions, nodes: [a@127.0.0.1], module: SessionService, function: get_config}]
+pubsub: {names: [App.PubSub]}
+http_api: {path: /api, socket: /phone}
+sockets:
+  - {path: /session, auth: [{type: application}], ${CHANNELS}}
+  - {path: /nowhere, auth: [{type: application}], ${CHANNELS}}
+  - {path: /phone, auth: [${REMOTE}], ${CHANNELS}}
+  - {path: /param, auth: [{type: param, param: user_id, roles_path: roles}], ${CHANNELS}}
+  - path: /joined
+    check_origin: false
+    auth: [{type: none}]
+    channels: [{topic: "api:*", event: api, join_module: SessionService, join_function: join, join_nodes: [a@127.0.0.1]}]
+`;
+const TALKATIVE = `log: {level: debug}
+requests: {request_info: [roles, assigns], detail_error: true, report_exceptions: true}
+`;
+
+let run, a, b, single, workers;
+const opened = [];
+
+function startNode(name) {
+  const file = `${ROOT}/tests/hosted/${IS_REAL ? "sessions" : "standin_sessions"}.exs`;
+  const flags = IS_REAL ? `-env ERL_LIBS ${libraries()}` : "";
+  return run.beam(name, { main: `Code.require_file("${file}"); TestNode.main()`, flags, ms: 180000 });
+}
+
+async function logIn(user) {
+  const session = newSession(user);
+  if (!IS_REAL) return session;
+  const [cookie, csrf] = JSON.parse(await a.run(`App.Endpoint.log_in("${session.token}")`)).split(" ");
+  return { ...session, cookie, csrf };
+}
+
+const forget = ({ token }) => Promise.all([a, b].map((node) => node.run(`SessionService.log_out("${token}")`)));
+
+async function logOut(session, node = a) {
+  await forget(session);
+  await node.run(`App.Endpoint.broadcast("users_sessions:${session.token}", "disconnect", %{})`);
+}
+
+async function open(gateway, transport, session, payload = {}) {
+  const tab = await Tab.open(gateway, transport, session);
+  opened.push(tab);
+  assert.equal(await tab.join("api:lobby", payload), "ok");
+  return tab;
+}
+
+const inEachWay = (action) =>
+  Promise.all([single, workers].flatMap((gateway) => TRANSPORTS.map((transport) => action(gateway, transport))));
+const tabsOf = (session) => inEachWay((gateway, transport) => open(gateway, transport, session));
+
+async function assertCaller(tab, { user, token }) {
+  const answer = await tab.call("whoami", { user_id: "root", session: "forged" });
+  assert.deepEqual([answer.result?.user, answer.result?.token], [user, token], JSON.stringify(answer));
+}
+
+async function assertGuest(session) {
+  for (const tab of await tabsOf(session))
+    assert.match(JSON.stringify(await tab.call("whoami", { user_id: "root" })), /Authentication required/);
+}
+
+// A refused poll has its status in the body, unless there is none.
+const assertRefused = (session, status) =>
+  inEachWay((gateway, transport) => {
+    const expected = transport === "websocket" ? { status } : { status: status === 403 ? 403 : /^50[03]$/ };
+    return assert.rejects(Tab.open(gateway, transport, session), (error) => {
+      assert.match(`${error.status}`, new RegExp(expected.status), `${transport}: ${error.message}`);
+      return true;
+    });
+  });
+
+async function startEndpoint(node) {
+  const from = [single, workers].map((gateway) => gateway.lines.length);
+  await node.run("App.Endpoint.start()");
+  const ready = `ready for clients.*node=${node.node}`;
+  await single.waitLine(new RegExp(ready), 60000, from[0]);
+  for (const n of [1, 2]) await workers.waitLine(new RegExp(`${ready}.* worker=${n}`), 60000, from[1]);
+}
+
+before(async () => {
+  run = await Run.start();
+  [a, b] = await Promise.all(["a", "b"].map(startNode));
+  await b.run("App.Endpoint.stop()");
+  single = await run.gateway(`${SETTINGS}${TALKATIVE}`);
+  workers = await run.gateway(`${SETTINGS}workers: 2\n`, { name: "workers" });
+});
+afterEach(() => opened.splice(0).forEach((tab) => tab.conn.terminate()));
+after(() => run?.stop());
+
+it("many strangers connect at once, and each calls as the user of its session (H-200)", async () => {
+  const sessions = [];
+  for (let i = 0; i < 25; i++) sessions.push(await logIn(`user${i}`));
+  const visit = async (session) => Promise.all((await tabsOf(session)).map((tab) => assertCaller(tab, session)));
+  await Promise.all(sessions.flatMap((session, i) => [visit(session), i % 5 === 0 && assertGuest({})]));
+});
+
+it("only the assign `caller` reaches functions, and the socket's own channels work (H-201)", async () => {
+  for (const transport of TRANSPORTS) {
+    const tab = await open(single, transport, await logIn("ann"));
+    const { roles, assigns } = (await tab.call("whoami")).result;
+    assert.deepEqual({ roles, assigns }, { roles: ["member"], assigns: ["roles", "session", "user_id"] });
+    assert.equal(await tab.join("room:1"), "ok");
+  }
+});
+
+it("without a CSRF token or a cookie the client is a guest, whatever it claims", async () => {
+  const session = await logIn("ann");
+  await assertGuest({ ...session, csrf: null, params: "&user_id=ann&caller[user_id]=ann" });
+  await assertGuest({ ...session, cookie: null });
+});
+
+it("so it is with another session's CSRF token", OWN_PORT, async () => {
+  await assertGuest({ ...(await logIn("ann")), csrf: (await logIn("bob")).csrf });
+});
+
+it("a foreign Origin is refused", async () => {
+  await assertRefused({ ...(await logIn("ann")), origin: "https://other.test" }, 403);
+});
+
+it("a caller of the wrong shape is refused, and the log says why (H-201)", async () => {
+  const session = await logIn("ann");
+  for (const shape of ["struct", "id", "no_user", "session", "large"])
+    await assertRefused({ ...session, params: `&shape=${shape}` }, 500);
+  await single.waitLine(/caller of connect\/3 cannot be taken.*must be a map with :user_id, and no struct/);
+});
+
+it("a path that no application has admits nobody (H-200)", async () => {
+  await assertRefused({ ...(await logIn("ann")), socket: "/nowhere" }, 503);
+  await single.waitLine(/path=\/nowhere.*no node of `applications` has a socket on this path/);
+});
+
+it("a logout closes all tabs of its session and ends their streams, and no others (H-203)", async () => {
+  const [laptop, phone] = [await logIn("ann"), await logIn("ann")];
+  const [tabs, others] = [await tabsOf(laptop), await tabsOf(phone)];
+  const pids = await Promise.all(tabs.map(async (tab) => (await tab.call("follow")).result));
+  const running = () => a.run(`Enum.count(~w(${pids.join(" ")})c, &Process.alive?(:erlang.list_to_pid(&1)))`);
+  assert.equal(await running(), "4");
+  await logOut(laptop);
+  await Promise.all(tabs.map((tab) => tab.closed()));
+  await eventually(async () => (await running()) === "0", "the streams have ended");
+  await assertGuest(laptop);
+  for (const tab of others) await assertCaller(tab, phone);
+});
+
+it("a connect function and a join function can give a session, and HTTP takes no cookie (E-1321)", async () => {
+  const session = await logIn("ann");
+  const post = (headers) =>
+    fetch(`http://127.0.0.1:${workers.port}/api/sessions/whoami?_csrf_token=${session.csrf}`, {
+      method: "POST",
+      headers: { "content-type": "application/json", ...headers },
+      body: "{}",
+    });
+  const bearer = { authorization: `Bearer ${session.token}` };
+  assert.deepEqual(await (await post(bearer)).json(), { user: "ann", token: session.token, roles: null, assigns: null });
+  assert.equal((await post({ cookie: session.cookie })).status, 401);
+  await assertCaller(await open(workers, "websocket", { socket: "/joined" }, { token: session.token }), session);
+  await forget(session);
+  assert.equal((await post(bearer)).status, 401);
+});
+
+it("the method `param` reads roles", async () => {
+  const rolesOf = async (more) => {
+    const tab = await open(single, "websocket", { socket: "/param", params: `&user_id=ann${more}` });
+    return (await tab.call("whoami")).result.roles;
+  };
+  assert.deepEqual(await rolesOf("&roles=admin,%20editor,"), ["admin", "editor"]);
+  assert.deepEqual(await rolesOf(""), []);
+  await assert.rejects(rolesOf("&roles=a%00b"), { status: 403 });
+});
+
+it("a move keeps the same caller until its logout, and closes for any other (H-202)", async (t) => {
+  const [stays, ended] = [await logIn("ann"), await logIn("bob")];
+  const tabs = await tabsOf(stays);
+  const changed = [...(await tabsOf(ended)), ...(await tabsOf({ ...stays, params: "&shape=roles_by_node" }))];
+  for (const tab of tabs) assert.equal(await tab.join("room:1"), "ok");
+  await forget(ended);
+  await startEndpoint(b);
+  await a.run("App.Endpoint.stop()");
+  t.after(() => startEndpoint(a).then(() => b.run("App.Endpoint.stop()")));
+  await Promise.all(changed.map((tab) => tab.closed()));
+  for (const tab of tabs) {
+    await tab.next(({ topic, event }) => topic === "room:1" && event === "phx_error");
+    assert.equal(await tab.join("room:1"), "ok");
+    await assertCaller(tab, stays);
+  }
+  await logOut(stays, b);
+  await Promise.all(tabs.map((tab) => tab.closed()));
+});
+
+it("while no node serves the path, sockets close and nobody gets in (H-200)", async (t) => {
+  const session = await logIn("ann");
+  const tabs = await tabsOf(session);
+  await a.run("App.Endpoint.stop()");
+  t.after(() => startEndpoint(a));
+  await Promise.all([assertRefused(session, 503), ...tabs.map((tab) => tab.closed())]);
+});
+
+it("a logout reaches a socket that an upgrade leaves on its old worker, and one on a new worker", async () => {
+  const session = await logIn("ann");
+  const tabs = await Promise.all(TRANSPORTS.map((transport) => open(workers, transport, session)));
+  for (const tab of tabs) await tab.call("follow");
+  const from = workers.lines.length;
+  const upgraded = ctl(workers, "upgrade");
+  await workers.waitLine(/msg="?ready"? /, 60000, from);
+  await logOut(session);
+  await Promise.all(tabs.map((tab) => tab.closed()));
+  assert.equal((await upgraded).code, 0);
+  const next = await logIn("ann");
+  const later = await tabsOf(next);
+  for (const tab of later) await assertCaller(tab, next);
+  await logOut(next);
+  await Promise.all(later.map((tab) => tab.closed()));
+});
