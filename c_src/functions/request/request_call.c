@@ -115,11 +115,16 @@ static bool is_nowhere(const struct request *r)
     return now - r->fc->lacked_since_us >= STARTING_US;
 }
 
+static void show_loss_in_health(const struct request *r, const char *why)
+{
+    r->gw->last_lost = (struct lost_call){.at_us = r->gw->o.timers->now_us, .why = why};
+    slice_cstr(r->fc->service, r->gw->last_lost.service, sizeof(r->gw->last_lost.service));
+}
+
 void call_note_lost(const struct request *r, const char *why)
 {
     metric_inc(r->gw->o.metrics, METRIC_REQUESTS_ACKNOWLEDGED_LOST);
-    r->gw->last_lost = (struct lost_call){.at_us = r->gw->o.timers->now_us, .why = why ? why : "it was refused"};
-    slice_cstr(r->fc->service, r->gw->last_lost.service, sizeof(r->gw->last_lost.service));
+    show_loss_in_health(r, why ? why : "it was refused");
 }
 
 const struct lost_call *gateway_last_lost_call(const struct gateway *gw)
@@ -132,6 +137,8 @@ static void finish_last_round(struct request *r, const struct failure *last)
 {
     if (request_is_promised(r) && !r->tries.this_round.has_run)
         call_note_lost(r, last->what);
+    else if (request_is_promised(r) && last->kind == FAILURE_NODE_LOST && !answer_is_heard(r))
+        show_loss_in_health(r, "their node went away while they ran, so they may not have finished");
     if (r->tries.may_have_run || is_nowhere(r)) {
         finish_exhausted(r, last, last->reason, false);
         return;

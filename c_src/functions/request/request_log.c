@@ -97,7 +97,7 @@ static void write_line(const struct request *r, const struct failure *f, enum lo
 void request_log_ended(const struct request *r)
 {
     static const struct failure none;
-    struct log_limit *limit = r->fc ? &r->fc->log_limit : &r->gw->log_limit;
+    struct log_limit *limit = r->fc ? &r->fc->slow_log_limit : &r->gw->log_limit;
     uint64_t suppressed = 0;
     bool all = log_requests_from_us == 0;
     enum log_level level = all ? LOG_INFO : LOG_WARNING;

@@ -106,6 +106,7 @@ struct fun_config {
 
     /* What requests have learned. */
     struct log_limit log_limit; /* of lines about its requests */
+    struct log_limit slow_log_limit; /* of lines about its slow requests */
     struct log_limit report_limit; /* of reports of its exceptions */
     struct log_limit dry_run_log_limit; /* of lines about calls that its @spec would refuse */
     uint16_t timed_at;          /* its place in function_times.c; 0: none yet */

@@ -3,6 +3,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
+const http = require("node:http");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { BeamNode, ROOT, Run, ctl, eventually, httpGet, freePort } = require("../harness");
@@ -12,14 +13,16 @@ const settings = (adminPort, more) => `node: {name: "@NAME@", cookie_file: "@COO
   reconnect_max_ms: 200}
 listen: {address: 127.0.0.1, port: @PORT@}
 admin: {port: ${adminPort}}
-log: {access: true}
+log: {access: true, level: debug}
 sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
 http_api: {path: /api}
 mcp: {path: /mcp, functions: ["notes/*"]}
+functions: [{match: notes/read, read_only: true}]
 services: [{service: notes, nodes: [notes@127.0.0.1], module: SlowBoot.Notes, function: configs}]
 ${more}
 `;
 const SLOW_MS = 60; // of each user's first write, which would end last if the writes ran together
+const ENDLESS = 99; // a value whose write never ends
 
 let run, node, gateway, withWorkers;
 const file = (name) => path.join(run.dir, name);
@@ -28,6 +31,28 @@ function startInBootScript() {
   const args = ["--name", "notes@127.0.0.1", "--boot", file("held")];
   const flags = ["--erl", `-start_epmd false +S 2 +sbwt none -pa ${ROOT}/build/erl`, "-e", "TestNode.main()"];
   node = run.add(new BeamNode("notes", "elixir", [...args, ...flags], { env: run.env, cwd: run.dir }));
+}
+
+function startByMix(words, env = {}) {
+  const project = `defmodule Held.MixProject do
+  use Mix.Project
+  def project, do: [app: :held, version: "0.1.0", prune_code_paths: false, aliases: [bare: "run --no-start"]]
+  def application, do: [mod: {SlowBoot, "gate"}]
+end`;
+  fs.writeFileSync(file("mix.exs"), project);
+  const flags = ["--name", "notes@127.0.0.1", "--erl", `-start_epmd false +S 2 +sbwt none -pa ${ROOT}/build/erl`];
+  const args = [...flags, "-S", "mix", ...words, "-e", "TestNode.main()"];
+  node = run.add(new BeamNode("notes", "elixir", args, { env: { ...run.env, ...env }, cwd: run.dir }));
+}
+
+async function waited(kind, at = gateway) {
+  const { body } = await httpGet(at.adminPort, "/metrics");
+  return Number(new RegExp(`^beamgate_wait_seconds_total{waited_for="${kind}"} (.+)`, "m").exec(body)[1]);
+}
+
+async function callsWaitForBoot(at, seconds = 0.5) {
+  const until = (await waited("boot", at)) + seconds;
+  await eventually(async () => (await waited("boot", at)) > until, "the calls wait for the boot");
 }
 
 async function startGateway(name, more = "") {
@@ -40,7 +65,7 @@ function notesOf(user) {
   return lines.filter((line) => line.startsWith(`${user} `)).map((line) => Number(line.split(" ")[1]));
 }
 
-const argsOf = (user, value) => ({ user, value, ms: value === 1 ? SLOW_MS : 0 });
+const argsOf = (user, value) => ({ user, value, ms: { 1: SLOW_MS, [ENDLESS]: 600000 }[value] ?? 0 });
 
 async function post(to, route, body, headers = {}) {
   const init = { method: "POST", headers: { "content-type": "application/json", ...headers } };
@@ -107,18 +132,20 @@ it("writes outlast a restart and its boot, and each user's last write wins", asy
   });
 
   startInBootScript();
-  const waited = async (kind) => {
-    const { body } = await httpGet(gateway.adminPort, "/metrics");
-    return Number(new RegExp(`^beamgate_wait_seconds_total{waited_for="${kind}"} (.+)`, "m").exec(body)[1]);
-  };
-  await eventually(async () => (await waited("boot")) > 0.5, "the calls wait for the boot");
+  await callsWaitForBoot(gateway);
+  const acknowledgements = [];
   await each(async (write, user) => {
-    for (const value of hasChannel(user) ? [3] : [1, 2, 3]) assert.ok(await write("none", value), user);
+    for (const value of hasChannel(user) ? [3] : [1, 2, 3]) {
+      acknowledgements.push(write("none", value));
+      if (hasChannel(user)) await acknowledgements.at(-1);
+      else await eventually(() => gateway.log().split(new RegExp(`waits for a node.*"${user}"`)).length > value, "it waits");
+    }
     assert.equal(await write("sync", 4), false, user);
     assert.deepEqual(notesOf(user), [0]);
   });
 
   fs.writeFileSync(file("gate"), "");
+  assert.ok((await Promise.all(acknowledgements)).every(Boolean));
   await each(async (write, user) => {
     await eventually(() => write("sync", 4), "the confirmed write succeeds");
     assert.deepEqual(notesOf(user), [0, 1, 2, 3, 4], user);
@@ -129,6 +156,72 @@ it("writes outlast a restart and its boot, and each user's last write wins", asy
     (await httpGet(withWorkers.adminPort, "/metrics")).body,
     /^beamgate_request_wait_seconds_total{service="notes",request_type="none"} \d/m,
   );
+});
+
+it("HTTP and MCP acknowledge a write only when it is sent, and a beacon's write runs", async () => {
+  await loseNode(gateway, withWorkers);
+  const from = withWorkers.lines.length;
+  assert.ok(await (await byChannel(gateway, "probe"))("none", 0));
+  startInBootScript();
+  await callsWaitForBoot(gateway);
+  await eventually(() => withWorkers.lines.slice(from).filter((l) => /link up.*notes@/.test(l)).length > 1, "links");
+  const users = Array.from({ length: 12 }, (_, i) => `user${i}`);
+  const acknowledged = [];
+  const writes = users.map(async (user, i) => {
+    assert.ok(await [byHttp, byMcp][i % 2](i < 4 ? gateway : withWorkers, user)("none", 2), user);
+    acknowledged.push(user);
+  });
+  const headers = { "content-type": "application/json" };
+  const url = `http://127.0.0.1:${withWorkers.port}/api/notes/none?user_id=beacon`;
+  const beacon = http.request(url, { method: "POST", headers }).on("error", () => {});
+  await new Promise((resolve) => beacon.end(JSON.stringify(argsOf("beacon", 2)), resolve));
+  const detached = await post(gateway, "/api/notes/async?user_id=job", argsOf("job", 2), { prefer: "respond-async" });
+  assert.equal(detached.status, 202);
+  await callsWaitForBoot(withWorkers, 4);
+  beacon.destroy();
+  await callsWaitForBoot(withWorkers, 2);
+  const early = [...acknowledged];
+  fs.writeFileSync(file("gate"), "");
+  await Promise.all(writes);
+  assert.deepEqual(early, []);
+  for (const user of [...users, "beacon", "job"]) await eventually(() => notesOf(user).length === 1, `${user}'s write`);
+});
+
+// Resolves with a writer for each gateway, which has written these values while the node was gone.
+async function writeWithoutNode(user, values) {
+  const writers = await Promise.all([gateway, withWorkers].map((to) => byChannel(to, user)));
+  await loseNode(gateway, withWorkers);
+  for (const write of writers) for (const value of values) assert.ok(await write("none", value));
+  return writers;
+}
+
+it("a read passes writes that catch up, and health tells of those that their node takes along", async () => {
+  const writers = await writeWithoutNode("gil", [2, ENDLESS, ENDLESS]);
+  node = await run.beam("notes");
+  await eventually(() => notesOf("gil").length === 2, "the first writes have run");
+  for (const write of writers) assert.ok(await write("read", 0));
+  await loseNode(gateway, withWorkers);
+  node = await run.beam("notes");
+  for (const each of [gateway, withWorkers]) assert.match((await ctl(each, "health")).out, /went\s+away\s+while/);
+  for (const write of writers) await eventually(() => write("read", 0), "the node is back");
+});
+
+it("writes wait until Mix has started its project", async () => {
+  await writeWithoutNode("hal", [2]);
+  startByMix(["run"], { NOTES_NEED_REPO: "1" });
+  await node.waitLine(/Generated held app/);
+  await Promise.all([gateway, withWorkers].map((each) => callsWaitForBoot(each, 1)));
+  fs.writeFileSync(file("gate"), "");
+  await eventually(() => notesOf("hal").length === 2, "both writes have run");
+});
+
+it("no write waits for a project that Mix will not start", async () => {
+  await loseNode(gateway);
+  startByMix(["bare"]);
+  await node.waitLine(/=> ready/);
+  const earlier = await waited("boot");
+  await eventually(() => byHttp(gateway, "ida")("none", 2), "the write is sent");
+  assert.ok((await waited("boot")) - earlier < 29, "it was sent only at its deadline");
 });
 
 it("a stop does not wait long for a service that is down, and counts the call as lost", async () => {

@@ -209,6 +209,41 @@ static void catching_up_ends_without_progress_and_no_sync_call_races(void **stat
     running_are("5");
 }
 
+static bool g_is_read_only(void *ctx, const struct fun_config *fc)
+{
+    (void)ctx;
+    return slice_is(fc->request_type, "g");
+}
+
+static void adjust_with_read(struct gateway_options *o)
+{
+    rig_adjust(o);
+    o->is_read_only = g_is_read_only;
+}
+
+static int setup_with_read(void **state)
+{
+    (void)state;
+    fake_world_init(&world, adjust_with_read);
+    service = offer_service_open(&store, SLICE_LIT("svc"));
+    set_linked('a', NODE_RANK_READY);
+    return 0;
+}
+
+static void a_read_passes_calls_that_catch_up_or_race(void **state)
+{
+    (void)state;
+    begin("[:a@h], timeout: 20000");
+    write_while_down(3);
+    has_started('a');
+    ask_sync(8);
+    running_are("18");
+    pass_ms(CATCH_UP_MS + LOOK_MS);
+    ask_sync(9);
+    running_are("18239");
+    assert_int_equal(refusals(), 0);
+}
+
 static void one_long_call_only_delays_a_sync_call(void **state)
 {
     (void)state;
@@ -362,6 +397,36 @@ static void at_its_deadline_a_call_goes_to_the_booting_node(void **state)
     end_one();
     running_are("2");
     assert_int_equal(lost(), 0);
+}
+
+static void ask_by_http_during_boot(void)
+{
+    begin("[:a@h]");
+    boots('a');
+    world.waiting.withholds_ack = true;
+    ask_for(1);
+    assert_true(gateway_defer_ack(&world.waiting));
+}
+
+static void an_http_caller_is_acknowledged_when_its_call_is_sent(void **state)
+{
+    (void)state;
+    ask_by_http_during_boot();
+    is_down('a');
+    pass_ms(2 * LINK_MS);
+    assert_true(gateway_defer_ack(&world.waiting));
+    has_started('a');
+    running_are("1");
+    assert_false(gateway_defer_ack(&world.waiting));
+}
+
+static void an_http_caller_hears_that_its_call_is_given_up(void **state)
+{
+    (void)state;
+    ask_by_http_during_boot();
+    is_down('a');
+    pass_ms(NODELESS_MS + 2 * LINK_MS);
+    assert_int_equal(refusals(), 1);
 }
 
 static void a_call_without_room_to_wait_is_refused_before_its_acknowledgement(void **state)
@@ -553,6 +618,25 @@ static void the_log_has_the_sum_of_the_waits_and_the_longest(void **state)
     assert_int_equal(fake_waited_us(&world, "hook"), 0);
 }
 
+static void the_lines_of_waiting_calls_do_not_silence_that_of_a_slow_one(void **state)
+{
+    const uint64_t from_us = log_requests_from_us;
+    (void)state;
+    begin("[:a@h]");
+    boots('a');
+    log_catch(LOG_WARNING);
+    for (unsigned i = 0; i < 20; i++)
+        ask_for(1);
+    (void)log_caught();
+    pass_ms(2000);
+    has_started('a');
+    log_requests_from_us = 1000000;
+    log_catch(LOG_WARNING);
+    end_one();
+    log_requests_from_us = from_us;
+    assert_non_null(strstr(log_caught(), "waited_for=boot"));
+}
+
 static void the_line_of_a_refusal_has_its_service_and_reason(void **state)
 {
     (void)state;
@@ -614,6 +698,7 @@ int main(void)
         RIG_TEST(its_calls_for_another_node_go_on_while_one_is_down),
         RIG_TEST(catching_up_goes_on_while_it_gains_and_no_sync_call_passes),
         RIG_TEST(catching_up_ends_without_progress_and_no_sync_call_races),
+        cmocka_unit_test_setup_teardown(a_read_passes_calls_that_catch_up_or_race, setup_with_read, rig_teardown),
         RIG_TEST(one_long_call_only_delays_a_sync_call),
         RIG_TEST(catching_up_ends_after_thirty_seconds),
         RIG_TEST(after_the_reset_of_a_link_calls_start_together),
@@ -622,6 +707,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(catching_up_ends_at_half_of_the_clients_limit, setup_with_limits, rig_teardown),
         RIG_TEST(acknowledged_calls_wait_for_the_end_of_a_boot),
         RIG_TEST(meanwhile_only_that_clients_sync_calls_are_refused),
+        RIG_TEST(an_http_caller_is_acknowledged_when_its_call_is_sent),
+        RIG_TEST(an_http_caller_hears_that_its_call_is_given_up),
         RIG_TEST(at_its_deadline_a_call_goes_to_the_booting_node),
         cmocka_unit_test_setup_teardown(a_call_without_room_to_wait_is_refused_before_its_acknowledgement,
                                         setup_with_limits, rig_teardown),
@@ -632,6 +719,7 @@ int main(void)
         RIG_TEST(keyed_waits_end_together_and_before_later_calls),
         RIG_TEST(a_long_queue_takes_several_turns_and_stays_in_order),
         RIG_TEST(a_sticky_value_stays_on_its_only_node_when_a_second_comes),
+        RIG_TEST(the_lines_of_waiting_calls_do_not_silence_that_of_a_slow_one),
         RIG_TEST(the_log_has_the_sum_of_the_waits_and_the_longest),
         cmocka_unit_test_setup_teardown(the_line_of_a_refusal_has_its_service_and_reason, setup_with_limits,
                                         rig_teardown),
