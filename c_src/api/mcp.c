@@ -142,7 +142,8 @@ static void put_text(const struct api_call *c, struct slice json, struct buf *ou
         api_put_on_one_line(out, json);
         return;
     }
-    bool as_toon = strcmp(c->endpoint->api->o.config->mcp.text, "toon") == 0 && toon_from_json(json, &toon) == BG_OK;
+    bool wants_toon = strcmp(c->endpoint->api->o.config->mcp.text, "toon") == 0;
+    bool as_toon = wants_toon && toon_canonical_from_json(json, &toon) == BG_OK;
     json_put_text(out, as_toon && toon.len ? buf_slice(&toon) : json);
     buf_fini(&toon);
 }

@@ -27,6 +27,7 @@ struct reader {
     struct err *e;
     unsigned max_depth;
     unsigned depth;
+    bool has_comments; /* whether a line that begins with # is a comment, as from TOON 4 on */
     struct scope stack[JSON_DEPTH_MAX];
 };
 
@@ -68,7 +69,7 @@ static int next_line(struct reader *r, struct slice *text, unsigned *indent)
         r->line++;
         line.len -= line.len > 0 && line.ptr[line.len - 1] == '\r';
         *text = slice_trim(line);
-        if (text->len == 0 || text->ptr[0] == '#')
+        if (text->len == 0 || (r->has_comments && text->ptr[0] == '#'))
             continue;
         size_t spaces = (size_t)(text->ptr - line.ptr);
         if (spaces % 2 || text->ptr[0] == '\t' || spaces > 2 * (size_t)JSON_DEPTH_MAX)
@@ -345,15 +346,26 @@ static int put_document(struct reader *r)
     return rc == BG_EGONE ? BG_OK : rc;
 }
 
+static int convert(struct slice toon, bool has_comments, unsigned max_depth, struct buf *out, struct err *e)
+{
+    struct reader r = {.rest = toon, .out = out, .e = e, .has_comments = has_comments};
+    r.max_depth = max_depth < JSON_DEPTH_MAX ? max_depth : JSON_DEPTH_MAX;
+    buf_init(&r.row, out->limit);
+    int rc = put_document(&r);
+    buf_fini(&r.row);
+    return buf_ok(out) ? rc : err_set(e, BG_ELIMIT, r.line, "TOON: the document is too large");
+}
+
+/* Encoders before TOON 4 write rows such as `#fff,1`. With that as a comment, the table lacks a row and is invalid. */
 int toon_to_json(struct slice toon, unsigned max_depth, struct buf *out, struct err *e)
 {
     if (utf8_valid_prefix(toon.ptr, toon.len) != toon.len)
         return err_set(e, BG_EINVAL, 0, "TOON: the text is not UTF-8");
     slice_take(&toon, SLICE_LIT("\xef\xbb\xbf"));
-    struct reader r = {
-        .rest = toon, .out = out, .e = e, .max_depth = max_depth < JSON_DEPTH_MAX ? max_depth : JSON_DEPTH_MAX};
-    buf_init(&r.row, out->limit);
-    int rc = put_document(&r);
-    buf_fini(&r.row);
-    return buf_ok(out) ? rc : err_set(e, BG_ELIMIT, r.line, "TOON: the document is too large");
+    size_t start = out->len;
+    int rc = convert(toon, true, max_depth, out, e);
+    if (rc != BG_EINVAL || !memchr(toon.ptr, '#', toon.len))
+        return rc;
+    buf_truncate(out, start);
+    return convert(toon, false, max_depth, out, NULL) == BG_OK ? BG_OK : rc;
 }

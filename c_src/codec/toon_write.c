@@ -6,6 +6,9 @@
 
 #include "base/text.h"
 
+/* DIALECT_COMMON is what both ToonEx 1.1 and readers of TOON 4 understand (P-3500). */
+enum dialect { DIALECT_COMMON, DIALECT_CANONICAL };
+
 struct container {
     uint32_t count;   /* elements or members */
     uint32_t nested;  /* containers inside, at any depth */
@@ -124,6 +127,7 @@ struct writer {
     struct buf *out;
     struct buf room; /* for a string whose escapes have been resolved */
     const uint8_t *facts;
+    enum dialect dialect;
 };
 
 static bool is_digit(int c)
@@ -156,16 +160,20 @@ static bool looks_like_number(struct slice s)
     return take_digits(&s) && s.len == 0;
 }
 
-static bool is_bare_value(struct slice s)
+static bool is_free_of_syntax(struct slice s)
 {
-    static const char *const words[] = {"true", "false", "null"};
     static const bool special[256] = {[0 ... 31] = true, [':'] = true, ['"'] = true, ['\\'] = true, ['['] = true,
                                       [']'] = true,      ['{'] = true, ['}'] = true, [','] = true};
     for (size_t i = 0; i < s.len; i++)
         if (special[(uint8_t)s.ptr[i]])
             return false;
-    return s.len > 0 && !strchr(" -#", s.ptr[0]) && s.ptr[s.len - 1] != ' ' && !looks_like_number(s) &&
-           !slice_among(s, words, ARRAY_SIZE(words));
+    return s.len > 0 && !strchr(" -#", s.ptr[0]) && s.ptr[s.len - 1] != ' ';
+}
+
+static bool is_bare_value(struct slice s)
+{
+    static const char *const words[] = {"true", "false", "null"};
+    return is_free_of_syntax(s) && !looks_like_number(s) && !slice_among(s, words, ARRAY_SIZE(words));
 }
 
 /* A reader drops a byte order mark at the start of a document. */
@@ -185,7 +193,7 @@ static bool is_bare_key(struct slice s)
     return s.len > 0;
 }
 
-/* TOON has fewer escapes than JSON. */
+/* TOON has fewer escapes than JSON, and before version 4 none by number. */
 static void put_string(struct writer *w, struct slice raw, bool (*is_bare)(struct slice s))
 {
     static const char escapes[256] = {['\n'] = 'n', ['\r'] = 'r', ['\t'] = 't', ['"'] = '"', ['\\'] = '\\'};
@@ -201,7 +209,7 @@ static void put_string(struct writer *w, struct slice raw, bool (*is_bare)(struc
         if (escapes[c]) {
             buf_putc(w->out, '\\');
             buf_putc(w->out, escapes[c]);
-        } else if (c < ' ') {
+        } else if (c < ' ' && w->dialect == DIALECT_CANONICAL) {
             buf_puts(w->out, c < 16 ? "\\u000" : "\\u001");
             buf_putc(w->out, "0123456789abcdef"[c & 15]);
         } else {
@@ -317,11 +325,11 @@ static void put_fields(struct writer *w)
     } while (depth > 0);
 }
 
-static void put_table(struct writer *w, const struct container *c, bool keyed, unsigned indent)
+static void put_table(struct writer *w, const struct container *c, bool keyed, const char *colon, unsigned indent)
 {
     buf_printf(w->out, keyed ? "[%u:]" : "[%u]", c->count);
     put_fields(w);
-    buf_putc(w->out, ':');
+    buf_puts(w->out, colon);
     while (opens(next_token(&w->s))) {
         new_line(w, indent);
         if (keyed) {
@@ -333,36 +341,67 @@ static void put_table(struct writer *w, const struct container *c, bool keyed, u
     w->facts += c->nested * sizeof(*c);
 }
 
-enum place { AT_ROOT, IN_OBJECT, IN_LIST };
+/* AFTER_HYPHEN is the place of the first member of an object in a list. */
+enum place { AT_ROOT, IN_OBJECT, AFTER_HYPHEN, IN_LIST };
+
+static bool has_key(enum place place)
+{
+    return place == IN_OBJECT || place == AFTER_HYPHEN;
+}
+
+static bool becomes_table(const struct writer *w, const struct container *c, bool is_object)
+{
+    bool is_flat_array = !is_object && c->nested == c->count;
+    return c->is_table && c->count >= (is_object ? 2U : 1U) && (is_flat_array || w->dialect == DIALECT_CANONICAL);
+}
+
+/* ToonEx misreads an array's header after a hyphen if its key is quoted, or if its colon ends the line. */
+static bool needs_care(const struct writer *w, enum place place)
+{
+    return w->dialect == DIALECT_COMMON && place == AFTER_HYPHEN;
+}
 
 /* Writes what follows the key or the hyphen of a container. Returns true if its values follow one by one. */
 static bool open_container(struct writer *w, bool is_object, enum place place, unsigned indent)
 {
+    const char *last_colon = needs_care(w, place) ? ": " : ":";
     struct container c;
     memcpy(&c, w->facts, sizeof(c));
     w->facts += sizeof(c);
-    if (c.is_table && c.count >= (is_object ? 2U : 1U) && place != IN_LIST) {
-        put_table(w, &c, is_object, indent);
+    if (place != IN_LIST && becomes_table(w, &c, is_object)) {
+        put_table(w, &c, is_object, last_colon, indent);
         return false;
     }
     if (is_object) {
-        buf_puts(w->out, place == IN_OBJECT ? ":" : "");
+        buf_puts(w->out, has_key(place) ? ":" : "");
         return true;
     }
-    if (c.count == 0 && place != IN_LIST) {
-        buf_puts(w->out, place == IN_OBJECT ? ": []" : "[]");
+    if (c.count == 0 && place != IN_LIST && w->dialect == DIALECT_CANONICAL) {
+        buf_puts(w->out, has_key(place) ? ": []" : "[]");
         return true;
     }
     buf_puts(w->out, place == IN_LIST ? " [" : "[");
     json_put_int(w->out, c.count);
-    buf_puts(w->out, c.nested || !c.count ? "]:" : "]: ");
+    buf_putc(w->out, ']');
+    buf_puts(w->out, c.nested || !c.count ? last_colon : ": ");
     if (!c.nested)
         put_cells(w);
     return c.nested > 0;
 }
 
+/* Writes the key or the hyphen of the value that begins with the token. */
+static void put_label(struct writer *w, struct slice token, enum place place)
+{
+    if (has_key(place))
+        put_string(w, w->s.key, token.ptr[0] == '[' && needs_care(w, place) ? is_free_of_syntax : is_bare_key);
+    else if (place == IN_LIST)
+        buf_putc(w->out, '-');
+}
+
 static void put_document(struct writer *w)
 {
+    static const char *const before_scalar[] = {
+        [AT_ROOT] = "", [IN_OBJECT] = ": ", [AFTER_HYPHEN] = ": ", [IN_LIST] = " "};
     unsigned depth = 0;
     unsigned flat = 0;            /* 1 under an object at the root, whose members are not indented */
     const char *same_line = NULL; /* The first member of some objects begins no line, but follows this text. */
@@ -373,6 +412,8 @@ static void put_document(struct writer *w)
             continue;
         }
         enum place place = w->s.key.len ? IN_OBJECT : IN_LIST;
+        if (same_line && same_line[0] == ' ')
+            place = AFTER_HYPHEN;
         if (depth == 0)
             place = AT_ROOT;
         else if (same_line)
@@ -380,28 +421,27 @@ static void put_document(struct writer *w)
         else
             new_line(w, depth - flat);
         same_line = NULL;
-        if (place == IN_OBJECT)
-            put_string(w, w->s.key, is_bare_key);
-        buf_puts(w->out, place == IN_LIST ? "-" : "");
+        put_label(w, token, place);
         bool is_object = token.ptr[0] == '{';
         if (!opens(token)) {
-            buf_puts(w->out, (const char *[]){[AT_ROOT] = "", [IN_OBJECT] = ": ", [IN_LIST] = " "}[place]);
+            buf_puts(w->out, before_scalar[place]);
             put_scalar(w, token);
         } else if (open_container(w, is_object, place, depth + 1 - flat)) {
             depth++;
             flat |= is_object && place == AT_ROOT;
-            if (is_object && place != IN_OBJECT)
+            if (is_object && !has_key(place))
                 same_line = place == IN_LIST ? " " : "";
         }
     }
 }
 
-int toon_from_json(struct slice json, struct buf *out)
+static int convert(struct slice json, enum dialect dialect, struct buf *out)
 {
     struct buf facts;
     buf_init(&facts, 0);
     int rc = json.len < UINT32_MAX && buf_reserve(&facts, 1) ? survey(json, &facts) : BG_ELIMIT;
-    struct writer w = {.s = {.p = json.ptr, .end = slice_end(json)}, .out = out, .facts = facts.data};
+    struct writer w = {
+        .s = {.p = json.ptr, .end = slice_end(json)}, .out = out, .facts = facts.data, .dialect = dialect};
     struct scanner start = w.s;
     struct slice first = next_token(&start);
     if (json_kind(first) == JSON_STRING)
@@ -411,4 +451,14 @@ int toon_from_json(struct slice json, struct buf *out)
     buf_fini(&w.room);
     buf_fini(&facts);
     return rc == BG_OK && buf_ok(out) ? BG_OK : BG_ELIMIT;
+}
+
+int toon_from_json(struct slice json, struct buf *out)
+{
+    return convert(json, DIALECT_COMMON, out);
+}
+
+int toon_canonical_from_json(struct slice json, struct buf *out)
+{
+    return convert(json, DIALECT_CANONICAL, out);
 }

@@ -14,13 +14,13 @@ static bool is_json(struct slice text, struct slice *raw)
 }
 
 /* The first trip may change escapes, numbers and so the choice of tables; the second one changes nothing. */
-static void round_trips(struct slice json)
+static void round_trips_by(int (*write)(struct slice, struct buf *), struct slice json)
 {
     struct buf toon = {0};
     struct buf back[2] = {{0}, {0}};
     for (int i = 0; i < 2; i++) {
         buf_reset(&toon);
-        assert_always(toon_from_json(json, &toon) == BG_OK);
+        assert_always(write(json, &toon) == BG_OK);
         assert_always(toon_to_json(buf_slice(&toon), JSON_DEPTH_MAX, &back[i], NULL) == BG_OK);
         assert_always(is_json(buf_slice(&back[i]), &json));
     }
@@ -28,6 +28,12 @@ static void round_trips(struct slice json)
     buf_fini(&toon);
     buf_fini(&back[0]);
     buf_fini(&back[1]);
+}
+
+static void round_trips(struct slice json)
+{
+    round_trips_by(toon_from_json, json);
+    round_trips_by(toon_canonical_from_json, json);
 }
 
 static void as_typescript(struct slice json)

@@ -7,6 +7,8 @@ const { Socket } = require("phoenix");
 const { WebSocket } = require("ws");
 const { Conn, Inbox } = require("../client");
 const { Run, config } = require("../harness");
+const { post } = require("../support/http_client");
+const { values } = require("../support/toon_values");
 
 const GATEWAY = ':"beamgate@127.0.0.1"';
 const SOCKET = `  - path: /toon
@@ -18,6 +20,8 @@ const SOCKET = `  - path: /toon
       - {topic: "chat:*", event: chat, relay: {group: "{topic_rest}", create: public}}
 `;
 const PRESENCE = 'presence: [{module: TestApp.Presence, pubsub: TestApp.PubSub, topics: ["club:*"]}]\n';
+const MCP = `mcp: {path: /mcp, socket: /socket, functions: ["toon/*"], text: toon, tool_names: dotted}
+limits: {connects_per_s_per_address: 10000}\n`;
 let run, svc, gateway, toon;
 
 const open = (query = "user_id=ann&vsn=2.0.0") => Conn.open(gateway, query, { path: "/toon/websocket" });
@@ -35,39 +39,43 @@ before(async () => {
   run = await Run.start();
   svc = await run.beam("svc");
   const text = config().replace("event: api", "$&\n        broadcasts: true").replace("\nservices:", `${SOCKET}$&`);
-  gateway = await run.gateway(text + PRESENCE);
+  gateway = await run.gateway(text + PRESENCE + MCP);
   const same = 'TestPusher.fun("toon", "same", :arg, [{"v", [type: :any, allow_nil?: true]}])';
   await svc.run(`TestPusher.push(${GATEWAY}, TestPusher.config("toon", "1", [${same}]))`);
 });
 after(() => run?.stop());
 
-// Returns a maker of JSON values, rich in tables and in strings that need quotes. Keys are sorted, as Erlang has them.
-function values(seed) {
-  const below = (n) => Math.floor(((seed = (seed * 48271) % 2147483647) / 2147483647) * n);
-  const pick = (list) => list[below(list.length)];
-  const parts = [..."abE01-+.#:,|[]{}\"\\/ \t\n\r\b\u0000\u007fé😀\ufeff", "true", "null", "05", "1e3", "- ", "[]"];
-  const text = () => Array.from({ length: below(4) }, () => pick(parts)).join("");
-  const number = () => pick([0, 1, -1, 1.5, 123456789, -0.000001, 1e-7, 1.25e21, 1000.5, 5e-324, below(1e6) / 1000]);
-  const scalar = () => pick([text, text, number, () => pick([true, false, null])])();
-  const key = () => (below(3) ? pick(["a", "b_1", "c.d", "id"]) : text().replace(/^\d+$/, "n$&"));
-  const byBytes = (a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b));
-  const keys = (least) => [...new Set(Array.from({ length: least + below(4) }, key))].sort(byBytes);
-  const object = (names, make) => Object.fromEntries(names.map((name) => [name, make(name)]));
-  const shape = (depth) => {
-    const makers = object(keys(1), () => (depth > 0 && below(4) === 0 ? shape(depth - 1) : scalar));
-    return () => object(Object.keys(makers), (name) => makers[name]());
-  };
-  const value = (depth) => {
-    const inner = () => value(depth - 1);
-    const list = (make) => Array.from({ length: below(4) }, make);
-    const forms = [() => list(inner), () => list(scalar), () => list(shape(2)), () => object(keys(0), shape(2))];
-    return depth === 0 ? scalar() : pick([scalar, () => object(keys(0), inner), ...forms])();
-  };
-  return () => value(4);
-}
+it("MCP's texts are those of the reference, byte for byte", async () => {
+  const next = values(Number(process.env.SEED || 1));
+  for (let i = 0; i < Number(process.env.ROUNDS || 600) / 10; i++) {
+    const v = [...Array.from({ length: 10 }, () => ({ v: next() })), 1];
+    const call = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name: "toon.same", arguments: { v } } };
+    const { json } = await post(gateway, "/mcp?user_id=ann", call, { authorization: null });
+    assert.equal(json.result.content[0].text, toon.encode(v));
+  }
+});
 
 describe("TOON frames", () => {
-  it("agree with the reference in both directions, byte for byte and with every delimiter", async () => {
+  // libraries.test.js has ToonEx itself read them.
+  it("have only forms that ToonEx 1.1 reads (P-3500)", async () => {
+    const conn = await joined();
+    for (const [v, expected] of [
+      [[], "result[0]:"],
+      [[{ a: 1 }, { a: 2 }], "result[2]{a}:\n  1\n  2"],
+      [[{ a: { b: 1 } }], "result[1]:\n  - a:\n      b: 1"],
+      [{ x: { a: 1 }, y: { a: 2 } }, "result:\n  x:\n    a: 1\n  y:\n    a: 2"],
+      [[{ comments: [], id: 1 }], "result[1]:\n  - comments[0]: \n    id: 1"],
+      [[{ "en-US": [1] }], "result[1]:\n  - en-US[1]: 1"],
+      ["\u001b", 'result: "\u001b"'],
+    ]) {
+      conn.send(toon.encode(["1", "2", "api:lobby", "api", request("same", { v })]));
+      assert.equal(/^result.*(\n .*)*/m.exec((await conn.recv()).replace(/^ {4}/gm, ""))[0], expected);
+      await conn.recv();
+    }
+    await conn.close();
+  });
+
+  it("agree with the reference in both directions, with every delimiter", async () => {
     const conn = await joined();
     const next = values(Number(process.env.SEED || 1));
     for (let i = 0; i < Number(process.env.ROUNDS || 600); i++) {
@@ -77,7 +85,6 @@ describe("TOON frames", () => {
       const text = await conn.recv();
       assert.ok(text.startsWith("[5]:"), `${text} for\n${sent}`);
       assert.deepEqual(toon.decode(text)[4].result, v, sent);
-      assert.equal(text, toon.encode(toon.decode(text)));
       assert.equal(toon.decode(await conn.recv())[4].status, "ok");
     }
     await conn.close();
@@ -89,6 +96,14 @@ describe("TOON frames", () => {
     const numbers = frame.replace("v: 7", "v[2]: 123456789012345678901234567890,2.50e2");
     conn.send(`# a comment\n${numbers}\n`.replaceAll("\n", "\r\n"));
     assert.match(await conn.recv(), /result\[2\]: 123456789012345678901234567890,250\n/);
+    await conn.close();
+  });
+
+  it("may have a row that begins with #, as ToonEx writes it", async () => {
+    const conn = await joined();
+    const v = [{ color: "#fff", id: 1 }];
+    conn.send(toon.encode(["1", "2", "api:lobby", "api", request("same", { v })]).replace('"#fff"', "#fff"));
+    assert.deepEqual(toon.decode(await conn.recv())[4].result, v);
     await conn.close();
   });
 
