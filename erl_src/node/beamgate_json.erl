@@ -13,7 +13,7 @@
 -define(PLAIN_DEPTH, 32).
 -define(IS_STRUCT(Term), is_atom(map_get('__struct__', Term))).
 
-%% Encodes a payload as Phoenix does, or a list of structs, {key, Key} and {error, Struct}.
+%% Encodes a payload as Phoenix does, or a list of structs, {key, Key} and {error | ash, Struct}.
 -spec encode(payload | result, term()) -> binary() | {error, binary()}.
 encode(Kind, Value) ->
     Libraries = libraries(),
@@ -76,6 +76,11 @@ are_names(Keys) -> Keys =:= [].
 item({key, Key}, Libraries) -> json(to_string(Key), Libraries);
 item({error, #{'__struct__' := 'Elixir.Ecto.Changeset'} = Changeset}, _) ->
     beamgate_json_plain:encode('Elixir.Ecto.Changeset':traverse_errors(Changeset, fun message/1));
+item({ash, Invalid}, Libraries) ->
+    case beamgate_json_ash:field_errors(Invalid, fun message/1) of
+        None when map_size(None) =:= 0 -> item({error, Invalid}, Libraries);
+        Fields -> beamgate_json_plain:encode(Fields)
+    end;
 item({error, Exception}, _) ->
     beamgate_json_plain:encode(case available('Elixir.Plug.Exception') of
         true -> 'Elixir.Plug.Exception':status(Exception);
@@ -146,13 +151,18 @@ fields(Module, Struct) ->
 %% The configured library, else the default of Phoenix, else those that the node has (E-2312).
 -spec libraries() -> [module()].
 libraries() ->
-    case application:get_env(phoenix, json_library, nil) of
-        Library when Library =/= nil, Library =/= false -> [Library];
+    Library = application:get_env(phoenix, json_library, nil),
+    case Library =/= nil andalso Library =/= false andalso not writes_toon(Library) of
+        true -> [Library];
         _ -> case available('Elixir.Phoenix') andalso available('Elixir.Jason') of
                  true -> ['Elixir.Jason'];
                  false -> lists:filter(fun available/1, ['Elixir.Jason', 'Elixir.JSON'])
              end
     end.
+
+%% ToonEx, or a wrapper of it, may be Phoenix's json_library.
+writes_toon(Library) when Library =:= 'Elixir.Jason'; Library =:= 'Elixir.JSON' -> false;
+writes_toon(Library) -> try iolist_to_binary(Library:'encode!'([0])) =:= <<"[1]: 0">> catch _:_ -> false end.
 
 available(Module) -> erlang:module_loaded(Module) orelse load(Module).
 

@@ -109,6 +109,11 @@ static struct reason reason_of_parts(const struct slice *parts, uint32_t count)
     return reason;
 }
 
+static struct reason reason_of_fields(struct slice term)
+{
+    return (struct reason){.code = API_UNPROCESSABLE, .message = SLICE_LIT(invalid_fields), .details = term};
+}
+
 static struct reason reason_of_term(struct slice term)
 {
     struct term_reader t = term_reader(term);
@@ -118,7 +123,7 @@ static struct reason reason_of_term(struct slice term)
     if (term_map_has_atom(term, "__exception__", "true"))
         return (struct reason){.details = term, .is_exception = true};
     if (is_changeset(term) || is_field_errors(term))
-        return (struct reason){.code = API_UNPROCESSABLE, .message = SLICE_LIT(invalid_fields), .details = term};
+        return reason_of_fields(term);
     if (term_read_tuple(&t, &count) == BG_OK) {
         count = read_parts(&t, count, parts);
     } else if (!term_map_get(term, "__struct__", &module) && term_map_get(term, "code", &parts[0])) {
@@ -173,12 +178,19 @@ static void consult_spec(struct request *r, struct reason *reason)
         reason->details = SLICE_NONE;
 }
 
+/* For such a reason the node gives the messages of its fields, or if it has none, its status (E-3550). */
+static bool may_have_ash_fields(const struct request *r, const struct reason *reason)
+{
+    return reason->is_exception && is_on(r->gw->o.set.ash_errors) &&
+           term_map_has_atom(reason->details, "__struct__", "Elixir.Ash.Error.Invalid");
+}
+
 /* Appends what beamgate_json.erl says about an exception or a changeset. It returns as term_to_json() does. */
-static int put_node_text(struct term_structs *structs, struct slice term, struct buf *out)
+static int put_node_text(struct term_structs *structs, const char *tag, struct slice term, struct buf *out)
 {
     struct slice key, text;
     if (!structs->known) {
-        term_put_tagged(&structs->found, "error", 2);
+        term_put_tagged(&structs->found, tag, 2);
         term_put_raw(&structs->found, term);
         structs->count++;
         return BG_EMORE;
@@ -224,8 +236,9 @@ static int put_details(struct request *r, const struct reason *reason, struct bu
     const struct term_to_json_options options = {.structs = structs};
     struct buf room = {0};
     const struct slice details = details_to_send(reason, &room);
+    const char *tag = may_have_ash_fields(r, reason) ? "ash" : "error";
     structs_ready(r);
-    int rc = reason->is_exception || is_changeset(details) ? put_node_text(structs, details, out)
+    int rc = reason->is_exception || is_changeset(details) ? put_node_text(structs, tag, details, out)
                                                            : term_to_json(details, out, &options, e);
     structs->known = false;
     if (!buf_ok(out))
@@ -295,6 +308,10 @@ enum error_form error_read(struct request *r, enum error_origin origin, struct s
         buf_fini(&json);
         return ERROR_WAITS;
     }
+    /* No status is too large, so BG_ELIMIT means fields too. */
+    bool has_fields = rc == BG_ELIMIT || (rc == BG_OK && json_kind(buf_slice(&json)) == JSON_OBJECT);
+    if (has_fields && may_have_ash_fields(r, &reason))
+        reason = reason_of_fields(reason.details);
     if (reason.has_wrong_message)
         request_log(r, &wrong_message, NULL);
     *error = error_of_reason(&reason);

@@ -86,6 +86,43 @@ for (const [code, status, expected] of [
 ])
   it(`answers ${code.slice(0, 50)} with ${status}`, () => assertEverywhere("run", { code }, status, expected));
 
+// Makes one of Ash's errors. It is the real one if ERL_LIBS has Ash.
+const ash = (kind, fields) => `(fn module, fields ->
+    bare = %{__struct__: module, __exception__: true, path: [], vars: []}
+    if Code.ensure_loaded?(module), do: module.exception(fields), else: Map.merge(bare, Map.new(fields))
+  end).(Ash.Error.${kind}, [${fields}])`;
+const ashInvalid = (...errors) => ash("Invalid", `changeset: %{params: "secret"}, errors: [${errors}]`);
+const REQUIRED = ash("Changes.Required", "field: :title");
+const HIDDEN = ash("Invalid.InvalidStoredData", "field: :secret");
+
+it("shows the field errors of Ash's invalid inputs as a changeset's, without values (E-3550)", async () => {
+  const short = 'field: :password, value: "secret", message: "needs %{min}", vars: [min: 8, value: "secret"]';
+  const nested = ash("Changes.InvalidArgument", "field: :zip, path: [:addresses, 1], message: {:secret}");
+  const element = ash("Changes.InvalidAttribute", 'field: :tags, path: [2], message: "is long"');
+  const both = ash("Changes.InvalidChanges", 'fields: [:title, :body], message: "clash"');
+  const extra = ash("Invalid.NoSuchInput", 'input: "admin", inputs: [:secret]');
+  const error = ashInvalid(REQUIRED, ash("Changes.InvalidAttribute", short), nested, element, both, extra, HIDDEN);
+  const details = {
+    title: ["is required", "clash"],
+    password: ["needs 8"],
+    addresses: [{}, { zip: ["is invalid"] }],
+    tags: ["is long"],
+    body: ["clash"],
+    admin: ["is not accepted"],
+  };
+  for (const code of [`{:error, ${error}}`, `raise ${error}`])
+    for (const name of ["run", "later"]) await assertEverywhere(name, { code }, 422, { ...INVALID, details });
+});
+
+it("hides Ash's other errors, and with older defaults all of them", async () => {
+  const noField = ash("Changes.InvalidChanges", 'message: "secret"');
+  for (const error of [ashInvalid(HIDDEN, noField), ash("Forbidden", `errors: [${REQUIRED}]`)])
+    await assertEverywhere("run", { code: `{:error, ${error}}` }, 500, INTERNAL);
+  const older = await run.gateway(settings(`${MORE}http_api: {path: /api}`), { name: "before_ash", defaults: "0.9" });
+  assert.deepEqual(typed((await post(older, "/api/typed/run", { code: `{:error, ${ashInvalid(REQUIRED)}}` })).json), INTERNAL);
+  await older.stop();
+});
+
 it("answers as the manual shows", async () => {
   const answer = await byHttp("run", { code: manual.block("http.md", "elixir") }, { "x-request-id": "r2" });
   assert.deepEqual(answer.json, JSON.parse(manual.block("http.md", "json", "details")));
