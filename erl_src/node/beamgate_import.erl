@@ -5,11 +5,6 @@
 -export([run/1]).
 -scripts([run/1]).
 
--include("beamgate_import_yaml.hrl").
--include("beamgate_import_proof.hrl").
--include("beamgate_import_channels.hrl").
--include("beamgate_import_routes.hrl").
-
 -define(DB, 'Elixir.PhoenixGenApi.ConfigDb').
 -define(PULLER, 'Elixir.PhoenixGenApi.ConfigPuller').
 -define(RECEIVER, 'Elixir.PhoenixGenApi.ConfigReceiver').
@@ -17,6 +12,15 @@
 -define(JOIN_FUNCTION, <<"gateway_join">>).
 -define(LOST, "The checks in that channel's join/3, handle_in/3 and handle_info/2 would be lost, so first move them "
               "into a join function, hooks or permissions.").
+-define(REFUSED, "is not served by the old gateway, which has refused it or never got it. Unless clients may call it, "
+                 "remove it from the service.").
+
+-include("beamgate_import_yaml.hrl").
+-include("beamgate_import_proof.hrl").
+-include("beamgate_import_channels.hrl").
+-include("beamgate_import_routes.hrl").
+-include("beamgate_import_serializer.hrl").
+-include("beamgate_import_state.hrl").
 
 -type flags() :: [{atom(), binary()}].
 
@@ -40,7 +44,8 @@ run(Flags) ->
 document(Flags) ->
     Configs = [Config || {_, Config} <- ets:tab2list(?DB)],
     Pushed = maps:keys(?RECEIVER:get_all_pushed_services()),
-    {Endpoint, Sockets} = sockets(Flags),
+    Callers = state_callers(),
+    {Endpoint, Sockets} = sockets(Flags, Callers),
     Served = Sockets ++ services(Configs, Pushed),
     Security = security(Configs, Pushed, entries(Sockets)),
     Needs = code_needs(Configs),
@@ -56,9 +61,10 @@ document(Flags) ->
         {push, {map, push(Pushed, Flags)}},
         {security, {map, Security ++ changes(Configs, Pushed, proplists:get_value(mfa_allowlist, Security))}},
         {rate_limiter, {map, rate_limiter()}},
-        {relay_groups, {map, relay_groups()}},
-        {requests, {map, [{code_nodes, Old} | requests()]}}]
-    ++ port_notes(Endpoint) ++ [Note || {note, _} = Note <- Needs] ++ other_notes(Configs, Old)
+        {relay_groups, {map, relay_groups() ++ relay_functions(Callers)}},
+        {requests, {map, [{code_nodes, Old} | requests()] ++ order_notes(Configs)}}]
+    ++ port_notes(Endpoint) ++ [Note || {note, _} = Note <- Needs] ++ state_notes(Callers)
+    ++ other_notes(Configs, Old)
     ++ [{note, ["Only the old gateway runs the PubSub ", quoted(name(Name)), ". Start it on a node that stays, or "
                 "remove `pubsub`."]} || Old =:= [], Name <- setting(Endpoint, pubsub_server), not runs_elsewhere(Name)].
 
@@ -129,8 +135,8 @@ endpoints() -> [Name || Name <- lists:sort(registered()), erlang:function_export
 %% Returns the first endpoint that has a channel of the library, as a list of one, and the entries for its sockets.
 %% Those with a recognised channel come first, for --auth.
 %% If there is none, any socket that is not Phoenix's own may be the library's.
--spec sockets(flags()) -> {[module()], [entry()]}.
-sockets(Flags) ->
+-spec sockets(flags(), [caller()]) -> {[module()], [entry()]}.
+sockets(Flags, Callers) ->
     All = [{Endpoint, Path, Module, Options, topics(Module, flag(topic, Flags))}
            || Endpoint <- endpoints(), {Path, Module, Options} <- lists:reverse(Endpoint:'__sockets__'())],
     {Known, Others} = lists:partition(fun(S) -> [C || #{is_guess := false} = C <- served(element(5, S))] =/= [] end, All),
@@ -146,7 +152,7 @@ sockets(Flags) ->
                             ", to which --auth applies. Fill in its `auth`."]} | auth([])]
            end,
     {Endpoint,
-     [{sockets, {maps, [socket(Socket, Auth(Socket)) || Socket <- Taken] ++ Unknown}}
+     [{sockets, {maps, [socket(Socket, Auth(Socket), Callers) || Socket <- Taken] ++ Unknown}}
       | [{note, ["The socket ", quoted(Path), " of ", quoted(name(E)), " is not carried over. Leave it with the old "
                  "application, or list it in `applications`.", channel_names(Topics)]}
          || {E, Path, _, _, Topics} <- All, [E] =/= Endpoint orelse not lists:keymember(Path, 2, Taken)]]}.
@@ -176,8 +182,8 @@ channel_names([]) -> [];
 channel_names(Topics) ->
     [" Its channels are ", lists:join(", ", lists:usort([quoted(name(M)) || {_, #{module := M}, _} <- Topics])), "."].
 
--spec socket(tuple(), Auth :: [entry()]) -> [entry()].
-socket({Endpoint, Path, Module, Options, Topics}, Auth) ->
+-spec socket(tuple(), Auth :: [entry()], [caller()]) -> [entry()].
+socket({Endpoint, Path, Module, Options, Topics}, Auth, Callers) ->
     Socket = #{'__struct__' => 'Elixir.Phoenix.Socket', assigns => #{user_id => <<"{user_id}">>}},
     Id = try Module:id(Socket) catch _:_ -> unknown end,
     HasId = is_binary(Id) andalso binary:match(Id, <<"{user_id}">>) =/= nomatch,
@@ -187,18 +193,19 @@ socket({Endpoint, Path, Module, Options, Topics}, Auth) ->
                || Transport <- [websocket | [longpoll || LongPoll]]],
     Host = first([H || Url <- setting([Endpoint], url), H <- find([host], Url)], <<"localhost">>),
     Odd = [Key || Transport <- [websocket, longpoll], Key <- [path, serializer, subprotocols, error_handler],
-                  _ <- find([Transport, Key], Options)] ++ [websocket || [false] <- [find([websocket], Options)]],
+                  {Transport, Key} =/= {websocket, serializer}, _ <- find([Transport, Key], Options)]
+        ++ [websocket || [false] <- [find([websocket], Options)]],
     [{path, <<"/", (string:trim(Path, both, "/"))/binary>>} | Auth]
     ++ [{id, Id} || HasId]
     ++ origins(first([O || O <- Origins, O =/= false], false), Host)
     ++ [{note, ["The transports of the socket ", quoted(Path), " allow different Origins. Check its `origins`, which "
                 "hold for both."]} || length(lists:usort(Origins)) > 1]
-    ++ [{long_poll, LongPoll}]
+    ++ [{long_poll, LongPoll} | serializer(Path, Options, LongPoll)]
     ++ [{long_poll_ms, max(500, min(Ms, 15000))} || Ms <- find([longpoll, window_ms], Options)]
     ++ [{timeout_ms, max(1000, min(Ms, 86400000))} || Ms <- WebSocket(timeout)]
     ++ [{max_frame_bytes, max(1024, min(Bytes, 1 bsl 30))} || Bytes <- WebSocket(max_frame_size)]
     ++ [{compress, true} || true <- WebSocket(compress)]
-    ++ [{channels, {maps, [channel_entry(Topic, Topics) || Topic <- Topics]
+    ++ [{channels, {maps, [channel_entry(Topic, Topics, Callers) || Topic <- Topics]
                           ++ [[{topic, blank} | unknown_channel(["the socket ", quoted(Path)], false)]
                               || served(Topics) =:= []]}}]
     ++ [{note, ["id/1 of ", quoted(name(Module)), " is not carried over. Set the socket's `id`."]}
@@ -253,8 +260,9 @@ origins(_, Host) when is_binary(Host) -> [{origins, [<<"//", Host/binary>>]}];
 origins(_, _) -> [{origins, blank}, {note, "The endpoint's host is not known. Fill in `origins`."}].
 
 %% A topic that cannot be served is left out. If a wildcard after it would match, it gets a join function instead.
--spec channel_entry({binary(), map(), boolean()}, [{binary(), map(), boolean()}]) -> [entry()].
-channel_entry({Topic, #{module := Module, event := Event, plain := Plain, intercepts := Intercepts} = C, Joins}, All) ->
+-spec channel_entry({binary(), map(), boolean()}, [{binary(), map(), boolean()}], [caller()]) -> [entry()].
+channel_entry({Topic, C, Joins}, All, Callers) ->
+    #{module := Module, event := Event, plain := Plain, intercepts := Intercepts} = C,
     Name = quoted(name(Module)),
     Covered = [T || {T, #{event := [_]}, true} <- All, T =/= Topic, binary:last(T) =:= $*,
                     string:prefix(Topic, binary:part(T, 0, byte_size(T) - 1)) =/= nomatch] =/= [],
@@ -268,6 +276,7 @@ channel_entry({Topic, #{module := Module, event := Event, plain := Plain, interc
                             "beamgate does not run it. Move its checks into hooks or permissions. If its `use` sets "
                             "override_user_id or require_verified_user_id to false, add that to the channel."])]
         ++ [{in_order, true}, {broadcasts, Intercepts =:= []}]
+        ++ [E || Served, E <- relay_proposal(Module, Callers)]
         ++ [{override_user_id, false} || Served, not map_get(overrides, C)]
         ++ [{require_verified_user_id, false} || Served, not map_get(verifies, C)]
         ++ [E || not (Plain andalso Served) orelse (Covered andalso map_get(is_guess, C)),
@@ -378,11 +387,18 @@ changes(Configs, Pushed, Allowlist) ->
                List <- [map_get(fun_configs, ?RECEIVER:get_pushed_config(S))]],
     Found = [Change || {S, Taken, Offer} <- lists:sort(Offers),
                        Held <- [[C || #{service := Of} = C <- Configs, text(Of) =:= S]],
-                       Change <- changes(S, Held, Taken, Offer, Allowlist)],
+                       Change <- changes(S, Held, Taken, Offer, Allowlist)] ++ refused_pushes(Configs),
     [{note, [Text, " beamgate will follow the service."]} || {harmless, Text} <- Found]
     ++ [{note, [Text, " beamgate refuses it too."]} || {forbidden, Text} <- Found]
-    ++ [E || [_ | _] = Guards <- [[Text || {guard, Text} <- Found]],
+    ++ [E || [_ | _] = Guards <- ['Elixir.Enum':uniq([iolist_to_binary(Text) || {guard, Text} <- Found])],
              E <- shut([lists:join(" ", Guards), " beamgate serves what a service offers, so check that."])].
+
+%% A push that the library has refused as a whole shows only here, and the service will repeat it to beamgate.
+-spec refused_pushes([map()]) -> [{guard, iodata()}].
+refused_pushes(Configs) ->
+    Failed = try 'Elixir.PhoenixGenApi.ConfigFailed':list([{source, push}, {limit, 100000}]) catch _:_ -> [] end,
+    Names = fun(List) -> lists:usort([{text(S), Type} || #{service := S, request_type := Type} <- List]) end,
+    [{guard, [quoted(Type), " of the service ", quoted(S), " ", ?REFUSED]} || {S, Type} <- Names(Failed) -- Names(Configs)].
 
 -spec changes(binary(), Held :: [map()], Taken :: [term()] | nil, term(), Allowlist :: term()) ->
           [{guard | harmless | forbidden, iodata()}].
@@ -398,16 +414,20 @@ changes(Service, Held, Taken, {ok, Offered}, Allowlist) when is_list(Offered) ->
                       Kept =/= [] andalso env([max_configs_per_service]) =:= [length(Kept)]
                           andalso lists:all(fun(V) -> is_below(version(C), V) end, Kept)
               end,
-    Compare = fun(C, error) -> [why_absent(C, Allowlist) || not Refused(C), not Evicted(C)];
+    Compare = fun(C, error) -> [why_absent(C, Refused(C), Allowlist) || Refused(C) orelse not Evicted(C)];
                  (C, {ok, Own}) ->
                       [{case Keys -- Guards of Keys -> harmless; _ -> guard end,
                         ["has another ", lists:join(", ", [text(K) || K <- Keys]), " on the gateway."]}
                        || [_ | _] = Keys <- [[K || {K, V} <- lists:sort(maps:to_list(Own)), maps:get(K, C, V) =/= V]
                                              -- [service, version]]]
               end,
+    Theirs = maps:from_list([{Key(O), O} || #{request_type := _} = O <- Offered]),
     [{Kind, [quoted(element(1, K)), " of the service ", quoted(Service), " ", Text]}
-     || {K, C} <- lists:sort(maps:to_list(maps:from_list([{Key(O), O} || #{request_type := _} = O <- Offered]))),
-        {Kind, Text} <- Compare(C, maps:find(K, Ours))];
+     || {K, C} <- lists:sort(maps:to_list(Theirs)), {Kind, Text} <- Compare(C, maps:find(K, Ours))]
+    ++ [{harmless, ["Only the gateway has version ", quoted(Version), " of ", quoted(Type), " of the service ",
+                    quoted(Service), ". If you need it, add it to the service's supporter."]}
+        || {Type, Version} <- lists:sort(maps:keys(Ours) -- maps:keys(Theirs)),
+           lists:keymember(Type, 1, maps:keys(Theirs))];
 changes(Service, Held, _, _, _) ->
     [{guard, ["The service ", quoted(Service), " does not answer, so changes on the gateway cannot be found."]}
      || Held =/= []].
@@ -427,16 +447,19 @@ was_taken(Config) ->
 
 %% The file's allowlist also has the hooks and nodes functions, so it may let a client call what the library's does not.
 %% From 2.25 on, the library refuses a FunConfig for those functions too.
--spec why_absent(map(), Allowlist :: term()) -> {guard | forbidden, iodata()}.
-why_absent(#{mfa := {Module, Function, _} = Mfa} = Config, Allowlist) ->
+-spec why_absent(map(), WasRefused :: boolean(), Allowlist :: term()) -> {guard | forbidden, iodata()}.
+why_absent(#{mfa := {Module, Function, _} = Mfa} = Config, WasRefused, Allowlist) ->
     IsListed = is_list(Allowlist) andalso lists:member(rule({Module, Function}), Allowlist),
     Text = "names a function that the library forbids.",
     case {catch 'Elixir.PhoenixGenApi.Security':validate_mfa(Mfa),
           catch 'Elixir.PhoenixGenApi.Structs.FunConfig':validate_security(Config)} of
         {{error, _}, _} when not IsListed -> {forbidden, Text};
         {Own, Others} when element(1, Own) =:= error; element(1, Others) =:= error -> {guard, Text};
+        _ when WasRefused -> {guard, ?REFUSED};
         _ -> {guard, "was deleted on the gateway."}
-    end.
+    end;
+why_absent(_, _, _) ->
+    {forbidden, "has no valid mfa."}.
 
 %% Returns what the supporter answers on the first of its nodes that is connected.
 -spec offer(map()) -> term().
@@ -569,9 +592,15 @@ relay_groups() ->
 requests() ->
     [{comment, "These make beamgate behave as the library does."},
      {fallback_on_exit, true}, {retry_on_error, true}, {before_hook_ok, true}, {report_exceptions, true},
-     {typed_errors, false}, {spec_arguments, false}, {borrow_configs, true}]
+     {typed_errors, false}, {spec_arguments, false}, {borrow_configs, true}, {sort_nodes, false}]
     ++ [{max_function_versions, min(Most, 127)} || Most <- env([max_configs_per_service]), is_integer(Most)]
     ++ lists:append([option(Key, Path) || {Key, Path} <- request_options()]).
+
+-spec order_notes([map()]) -> [entry()].
+order_notes(Configs) ->
+    [{note, "Keys are hashed over the answer of a nodes function, whose order may depend on the node that is asked. "
+            "After the switch, set requests.sort_nodes to true, on all gateways together. Keys then move once."}
+     || #{nodes := {_, _, _}, choose_node_mode := {_, _}} <- Configs].
 
 -spec request_options() -> [{atom(), [atom()]}].
 request_options() ->

@@ -260,6 +260,38 @@ static void a_node_that_we_come_to_see_is_soon_called(void **state)
     assert_string_not_equal(w->call[1].node, w->call[2].node);
 }
 
+static void with_sorted_nodes(struct gateway_options *o)
+{
+    o->set.sort_nodes = TOGGLE_ON;
+}
+
+/* Returns whether a key stays on its node when the nodes function names the same nodes in another order. */
+static bool keeps_key(struct fake_world *w)
+{
+    static const char *const answers[] = {"[:up@h, :svc@localhost]", "[:svc@localhost, :up@h]"};
+    w->up[0] = "up@h";
+    w->up[1] = "svc@localhost";
+    fake_function(w, "f", ", nodes: {N, :nodes_of, []}, choose_node_mode: {:hash, \"request_id\"}");
+    for (uint32_t i = 0; i < ARRAY_SIZE(answers); i++) {
+        fake_request(w, "1", ASK("f"));
+        fake_answer(w, 2 * i, CALL_RETURN, answers[i]);
+        fake_answer(w, 2 * i + 1, CALL_RETURN, "1");
+        w->timers.now_us += 60000000;
+    }
+    assert_int_equal(w->calls, 4);
+    return strcmp(w->call[1].node, w->call[3].node) == 0;
+}
+
+/* E-3551 */
+static void with_sort_nodes_the_order_of_an_answer_moves_no_key(void **state)
+{
+    struct fake_world *w = *state;
+    assert_false(keeps_key(w));
+    fake_world_fini(w);
+    fake_world_init(w, with_sorted_nodes);
+    assert_true(keeps_key(w));
+}
+
 int main(void)
 {
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -273,6 +305,7 @@ int main(void)
         T(an_answer_that_new_offers_overtake_is_not_cached),
         T(an_early_question_that_fails_leaves_the_expiry_alone),
         T(the_first_answer_is_asked_for_once),
+        T(with_sort_nodes_the_order_of_an_answer_moves_no_key),
         T(the_nodes_that_we_see_are_asked_of_nobody),
         T(a_node_that_we_come_to_see_is_soon_called),
     };
