@@ -194,7 +194,7 @@ phoenix-app bench: export MIX_ENV := prod
 phoenix-app bench: export MIX_BUILD_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/app
 phoenix-app bench: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/deps
 phoenix: phoenix-app ## a real Phoenix application, PHOENIX=1.5 to 1.8, behind the gateway, and its Phoenix.Tracker (needs hex, or DEPS_DIR)
-	$(Q)$(if $(filter 1.8,$(PHOENIX)),$(MAKE) --no-print-directory phoenix-gen-api phoenix-dashboard)
+	$(Q)$(if $(filter 1.8,$(PHOENIX)),$(MAKE) --no-print-directory phoenix-gen-api phoenix-dashboard phoenix-libraries)
 phoenix-app: all erl_src
 	$(Q)$(PEER_PATH) cd tests/hosted/phoenix_app && $(GET_DEPS) && mix compile
 	$(Q)$(PEER_PATH) PHOENIX_APP=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js endpoint_table pages/ application_stop start_and_stop code_reloader outages hosted_bridge lost_packets \
@@ -238,7 +238,15 @@ phoenix-gen-api: ## the part of `make phoenix` that compares beamgate with the r
 phoenix-record: ## record that gateway's answers for `make test`, in tests/gen_api/recorded.json
 phoenix-gen-api phoenix-record: all
 	$(Q)$(PEER_PATH) cd tests/gen_api && $(GET_DEPS) && mix compile
-	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js gen_api import_guards import_routes call_life overload lost_packets
+	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js gen_api moving_guide import_guards import_routes call_life overload lost_packets
+
+.PHONY: phoenix-libraries
+phoenix-libraries: export MIX_ENV := prod
+phoenix-libraries: export MIX_BUILD_PATH := $(CURDIR)/build/libraries/app
+phoenix-libraries: export MIX_DEPS_PATH := $(CURDIR)/build/libraries/deps
+phoenix-libraries: all erl_src ## the part of `make phoenix` with the real ToonEx and ClusterHelper
+	$(Q)$(PEER_PATH) cd tests/libraries && $(GET_DEPS) && mix compile
+	$(Q)$(PEER_PATH) LIBRARIES=$(MIX_BUILD_PATH)/lib BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js libraries
 
 # One case of these runs may take longer than the five minutes that a test otherwise has.
 fuzz-e2e soak deploys page-ports workers interop observer observer-clicks: export E2E_TIMEOUT := 14400
