@@ -398,7 +398,8 @@ changes(Configs, Pushed, Allowlist) ->
 refused_pushes(Configs) ->
     Failed = try 'Elixir.PhoenixGenApi.ConfigFailed':list([{source, push}, {limit, 100000}]) catch _:_ -> [] end,
     Names = fun(List) -> lists:usort([{text(S), Type} || #{service := S, request_type := Type} <- List]) end,
-    [{guard, [quoted(Type), " of the service ", quoted(S), " ", ?REFUSED]} || {S, Type} <- Names(Failed) -- Names(Configs)].
+    [{guard, [quoted(Type), " of the service ", quoted(S), " ", ?REFUSED]}
+     || {S, Type} <- Names(Failed) -- Names(Configs)].
 
 -spec changes(binary(), Held :: [map()], Taken :: [term()] | nil, term(), Allowlist :: term()) ->
           [{guard | harmless | forbidden, iodata()}].

@@ -60,8 +60,8 @@ relay_proposal(Channel, Callers) ->
     [E || Joiners -- [Channel | Called] =/= Joiners,
           E <- [{comment, Line},
                 {note, [quoted(name(Channel)), " may put its clients into a relay group, which a join function cannot "
-                        "do, not even by rpc. If the topic's `*` is the group's id, uncomment this line of the channel: ",
-                        Line]}]].
+                        "do, not even by rpc. If the topic's `*` is the group's id, uncomment this line of the "
+                        "channel: ", Line]}]].
 
 %% The built-in relay functions would pass by the application's own, and show members to each other.
 -spec relay_functions([caller()]) -> [entry()].

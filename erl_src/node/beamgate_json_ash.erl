@@ -51,7 +51,8 @@ path(Path, Field) ->
 
 -spec by_key([{path(), binary()}]) -> map().
 by_key(Errors) ->
-    Groups = 'Elixir.Enum':group_by(Errors, fun({[Step | _], _}) -> Step end, fun({[_ | Rest], Text}) -> {Rest, Text} end),
+    Groups = 'Elixir.Enum':group_by(Errors, fun({[Step | _], _}) -> Step end,
+                                    fun({[_ | Rest], Text}) -> {Rest, Text} end),
     maps:map(fun(_, Inner) -> value(Inner) end, Groups).
 
 %% A field has either messages of its own, or those of its parts.

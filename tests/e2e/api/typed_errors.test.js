@@ -119,7 +119,8 @@ it("hides Ash's other errors, and with older defaults all of them", async () => 
   for (const error of [ashInvalid(HIDDEN, noField), ash("Forbidden", `errors: [${REQUIRED}]`)])
     await assertEverywhere("run", { code: `{:error, ${error}}` }, 500, INTERNAL);
   const older = await run.gateway(settings(`${MORE}http_api: {path: /api}`), { name: "before_ash", defaults: "0.9" });
-  assert.deepEqual(typed((await post(older, "/api/typed/run", { code: `{:error, ${ashInvalid(REQUIRED)}}` })).json), INTERNAL);
+  const { json } = await post(older, "/api/typed/run", { code: `{:error, ${ashInvalid(REQUIRED)}}` });
+  assert.deepEqual(typed(json), INTERNAL);
   await older.stop();
 });
 

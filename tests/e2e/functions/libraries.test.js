@@ -12,7 +12,8 @@ const { compileOld } = require("../support/old_gateway");
 const { values } = require("../support/toon_values");
 
 const skip = !process.env.LIBRARIES && "needs the real libraries: make phoenix";
-const SOCKET = '  - {path: /toon, serializer: toon, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}\n';
+const SOCKET =
+  '  - {path: /toon, serializer: toon, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}\n';
 const SOURCE = `defmodule Lib do
   def same(v), do: {:ok, v}
   def where(_key), do: {:ok, node()}
@@ -59,7 +60,8 @@ async function answersTo(frames) {
   return texts;
 }
 
-const frame = (v) => ["1", "2", "api:lobby", "api", { service: "lib", request_type: "same", request_id: "r", args: { v } }];
+const SAME = { service: "lib", request_type: "same", request_id: "r" };
+const frame = (v) => ["1", "2", "api:lobby", "api", { ...SAME, args: { v } }];
 
 describe("the real libraries", { skip }, () => {
   before(async () => {

@@ -26,7 +26,8 @@ defmodule Shop.Socket do
   def id(_socket), do: nil
 end
 defmodule Shop.Toon do
-  def encode_to_iodata!([nil, nil, topic, event, %{}]), do: "[5]:\\n  - null\\n  - null\\n  - #{topic}\\n  - #{event}\\n  -"
+  def encode_to_iodata!([nil, nil, topic, event, %{}]),
+    do: "[5]:\\n  - null\\n  - null\\n  - #{topic}\\n  - #{event}\\n  -"
   def encode!(m), do: {:socket_push, :text, encode_to_iodata!([m.join_ref, m.ref, m.topic, m.event, m.payload])}
 end
 defmodule Shop.Binary, do: def(encode!(message), do: {:socket_push, :binary, :erlang.term_to_binary(message)})`;

@@ -46,6 +46,7 @@ it("import and health say that a restart would find no node, and their advice wo
   const asksOld = await importFrom(old.node);
   assert.doesNotMatch(asksOld.out + asksOld.err, /discovery/);
   await first.run(CHAT);
+  await old.run("Enum.each(elem(Chat.configs(), 1), &PhoenixGenApi.ConfigDb.add/1)"); // as after a pull
   const { out, err } = await importFrom(old.node);
   await old.kill();
   assert.match(err, /^- discovery.nodes has only today's nodes of "chat".*discovery.dns/m);

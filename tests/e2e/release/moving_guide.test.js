@@ -68,9 +68,9 @@ async function chat(gateway, request_type, pid) {
     const group = `${request_type}_${type}`;
     assert.equal(await admin(`create("${group}", :${type}, ${pid})`), ":ok");
     const [ann, bob] = await Promise.all(["ann", "bob"].map((user) => open(gateway, user, `chat:${group}`)));
-    const request = (message) => ({ service: "chat", request_type, request_id: "r", args: { group_id: group, message } });
+    const request = { service: "chat", request_type, request_id: "r" };
     const say = async (message) => {
-      ann.send(["1", "2", `chat:${group}`, "chat", request(message)]);
+      ann.send(["1", "2", `chat:${group}`, "chat", { ...request, args: { group_id: group, message } }]);
       while ((await ann.recvJson())[3] !== "phx_reply");
     };
     if (type !== "public") {
