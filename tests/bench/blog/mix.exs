@@ -7,7 +7,8 @@ defmodule Blog.MixProject do
   def project do
     # The macro is taken as source, since the package as a dependency would build the program once more.
     macro = for name <- ~w(service.ex service), do: Path.expand("../../../erl_src/mix/#{name}", __DIR__)
-    paths = ["lib" | macro] ++ if(@nestru, do: ["nestru"], else: [])
+    by_hand = if(@nestru, do: ["nestru", Path.expand("../../gen_api/lib/blog_user.ex", __DIR__)], else: [])
+    paths = ["lib" | macro] ++ by_hand
     releases = [blog: [include_erts: false, strip_beams: [keep: ["Docs", "Dbgi"]]]]
     [app: :blog, version: "1.0.0", elixirc_paths: paths, deps: deps(), releases: releases]
   end

@@ -1,9 +1,3 @@
-defmodule Blog.User do
-  @moduledoc false
-  @derive Nestru.Encoder
-  defstruct [:id, :name, :email]
-end
-
 # The Elixir gateway of tests/gen_api pulls from a module of this name.
 defmodule :bench_service do
   @moduledoc false
