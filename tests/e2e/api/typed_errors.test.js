@@ -53,6 +53,7 @@ async function assertEverywhere(name, args, status, expected) {
 
 before(async () => {
   run = await Run.start();
+  run.env.ERL_LIBS = process.env.LIBRARIES;
   svc = await run.beam("svc");
   await svc.run(ECTO);
   gateway = await run.gateway(settings(`${MORE}http_api: {path: /api}\nrequests: {typed_errors: true}\n`));
@@ -86,7 +87,7 @@ for (const [code, status, expected] of [
 ])
   it(`answers ${code.slice(0, 50)} with ${status}`, () => assertEverywhere("run", { code }, status, expected));
 
-// Makes one of Ash's errors. It is the real one if ERL_LIBS has Ash.
+// Makes one of Ash's errors. It is the real one if the folder of compiled packages that LIBRARIES names has Ash.
 const ash = (kind, fields) => `(fn module, fields ->
     bare = %{__struct__: module, __exception__: true, path: [], vars: []}
     if Code.ensure_loaded?(module), do: module.exception(fields), else: Map.merge(bare, Map.new(fields))
