@@ -105,7 +105,8 @@ shown(Value) -> case 'Elixir.String.Chars':impl_for(Value) of nil -> inspect(Val
 %% Tells whether Nestru is in use, and has an encoder for the struct.
 -spec has_nestru_encoder(map()) -> boolean().
 has_nestru_encoder(Struct) ->
-    erlang:module_loaded(?NESTRU) andalso not lists:member(?NESTRU:impl_for(Struct), [nil, 'Elixir.Nestru.Encoder.Any']).
+    erlang:module_loaded(?NESTRU) andalso
+        not lists:member(?NESTRU:impl_for(Struct), [nil, 'Elixir.Nestru.Encoder.Any']).
 
 %% A struct's own JSON encoder may compute with the dates in its fields, and then needs them as they are.
 with_nestru(Write, Struct, Libraries) ->

@@ -26,7 +26,8 @@ blamed(#{'__struct__' := 'Elixir.Jason.EncodeError'}, _) ->
 blamed({invalid_byte, _}, _) ->
     fun is_invalid_text/1;
 blamed(_, Stack) ->
-    Implemented = [Module:'__impl__'(for) || {Module, _, _, _} <- Stack, erlang:function_exported(Module, '__impl__', 1)],
+    Implemented = [Module:'__impl__'(for)
+                   || {Module, _, _, _} <- Stack, erlang:function_exported(Module, '__impl__', 1)],
     fun(#{'__struct__' := Module}) -> lists:prefix([Module], Implemented);
        (_) -> false
     end.

@@ -11,8 +11,9 @@ const { bearer, jwt, post, settings } = require("../support/http_client");
 const { RELEASES } = require("../support/releases");
 
 const FIRST_SEED = Number(process.env.SEED ?? 1) * 100000;
-const DRAWS = Number(process.env.DRAWS ?? 40);
+const DRAWS = 40;
 const EARLIER = RELEASES.find(({ version }) => version === "0.9.0");
+const SAME_ID = { "x-request-id": "r" };
 const EVENTS = { accept: "text/event-stream" };
 
 let run, svc, quick, slow;
@@ -26,14 +27,17 @@ async function startNode(name, loadMacro) {
     File.mkdir_p!("${name}")
     Code.prepend_path("${name}")
     {:ok, _, _} = Kernel.ParallelCompiler.compile_to_path(["${ROOT}/tests/e2e/support/drawn_results.exs"], "${name}")
+    Drawn.Tracker.install()
     # A protocol that is not consolidated searches the whole path for each struct without an implementation.
-    for dir <- :code.get_path(), "#{dir}" =~ ~r"/lib/(?!kernel|stdlib|compiler|crypto)\\w+-[\\d.]+/", do: :code.del_path(dir)
+    unused = ~r"/lib/(?!kernel|stdlib|compiler|crypto)\\w+-[\\d.]+/"
+    for dir <- :code.get_path(), "#{dir}" =~ unused, do: :code.del_path(dir)
     Application.put_env(:phoenix, :json_library, Jason)`, 180000);
   return node;
 }
 
 const compileMacro = (root) =>
-  `{:ok, _, _} = Kernel.ParallelCompiler.compile(["${root}/erl_src/mix/service.ex" | Path.wildcard("${root}/erl_src/mix/service/**/*.ex")])`;
+  `{:ok, _, _} = Kernel.ParallelCompiler.compile(["${root}/erl_src/mix/service.ex" |
+    Path.wildcard("${root}/erl_src/mix/service/**/*.ex")])`;
 
 async function startGateway(name, { way = "batch", node = svc, more = "", binary } = {}) {
   const head = settings("").split("  - path: /remote")[0];
@@ -51,7 +55,7 @@ ${more}`;
 }
 
 async function byHttp(gateway, name, seed, headers = {}) {
-  const { status, json, text } = await post(gateway, `/api/drawn/${name}`, { seed }, { "x-request-id": "r", ...headers });
+  const { status, json, text } = await post(gateway, `/api/drawn/${name}`, { seed }, { ...SAME_ID, ...headers });
   const parse = (line) => (line.startsWith("data:") ? JSON.parse(line.slice(5)) : line);
   return { status, body: json === undefined ? text.split("\n").map(parse) : json };
 }
@@ -59,7 +63,7 @@ async function byHttp(gateway, name, seed, headers = {}) {
 async function byMcp(gateway, name, seed) {
   const params = { name: `drawn_${name}`, arguments: { seed } };
   const call = { jsonrpc: "2.0", id: 1, method: "tools/call", params };
-  const { json } = await post(gateway, "/mcp", call, { "x-request-id": "r" });
+  const { json } = await post(gateway, "/mcp", call, SAME_ID);
   if (json.result && !json.result.isError) {
     for (const part of json.result.content) if (/^[[{]/.test(part.text)) part.text = JSON.parse(part.text);
   }
@@ -72,13 +76,13 @@ async function byChannel(gateway, name, seed) {
 }
 
 // The reference gets its streams from a function that sends plain terms.
-async function compare(gateway, reference, draws = DRAWS) {
+async function compare(gateway, reference) {
   let successes = 0;
   const same = (actual, expected, what) => {
     assert.equal(JSON.stringify(actual).includes("secret"), false, what);
     assert.deepEqual({ what, answer: actual }, { what, answer: expected });
   };
-  for (let i = 0; i < draws; i++) {
+  for (let i = 0; i < DRAWS; i++) {
     const seed = ++seeds;
     const name = i % 2 ? "exposed" : "by_hand";
     for (const by of [byChannel, byHttp, byMcp]) {
@@ -89,7 +93,7 @@ async function compare(gateway, reference, draws = DRAWS) {
     const streams = [byHttp(gateway, "items", seed, EVENTS), byHttp(reference, "items_by_hand", seed, EVENTS)];
     same(...(await Promise.all(streams)), `items(${seed})`);
   }
-  assert.ok(successes > 0 && successes < draws, `${successes} of ${draws} calls have succeeded`);
+  assert.ok(successes > 0 && successes < DRAWS, `${successes} of ${DRAWS} calls have succeeded`);
 }
 
 // Lets the function return the value next, after the gateway has seen that it returns structs.
@@ -107,7 +111,8 @@ before(async () => {
   run = await Run.start({ defaults: "0.9" });
   if (process.env.ELIXIR_BIN) run.env.PATH = `${process.env.ELIXIR_BIN}:${run.env.PATH}`;
   if (process.env.REAL_LIBS) run.env.ERL_LIBS = process.env.REAL_LIBS;
-  svc = await startNode("svc", process.env.ELIXIR_BIN ? compileMacro(ROOT) : `Code.prepend_path("${ROOT}/build/service")`);
+  const loadMacro = process.env.ELIXIR_BIN ? compileMacro(ROOT) : `Code.prepend_path("${ROOT}/build/service")`;
+  svc = await startNode("svc", loadMacro);
   quick = await startGateway("quick");
   slow = await startGateway("slow", { way: "erpc" });
   const hasRunner = async () => (await byHttp(quick, "given", 0)) && quick.metric("calls_batched_total");
@@ -132,7 +137,8 @@ it("a hook, a result_encoder and a caller by rpc get the struct (E-2361)", async
   for (const name of ["hooked", "hooked", "recoded", "recoded"]) {
     assert.deepEqual((await byHttp(quick, name, 0)).body, { id: 6, value: null });
   }
-  const request = `%PhoenixGenApi.Structs.Request{service: "drawn", request_type: "given", request_id: "r", args: %{"seed" => 0}}`;
+  const request = `%PhoenixGenApi.Structs.Request{service: "drawn", request_type: "given", request_id: "r",
+    args: %{"seed" => 0}}`;
   const result = await svc.run(`:rpc.call(:"${quick.node}", PhoenixGenApi.Executor, :execute!, [${request}]).result`);
   assert.match(result, /^%Drawn.Record/);
 });
@@ -159,11 +165,13 @@ it("slow encoders do not take a stream's time (E-2364)", async () => {
 it("an encoder that hangs fails after hook_timeout (E-2362)", async () => {
   for (const gateway of [quick, slow]) await give(gateway, "impatient", "%Drawn.Custom{does: {:sleep, :infinity}}");
   const ask = (gateway) => Promise.all([byHttp, byChannel, byMcp].map((by) => by(gateway, "impatient", 1)));
-  const [actual, expected, stream] = await Promise.all([ask(quick), ask(slow), byHttp(quick, "impatient_items", 1, EVENTS)]);
+  const items = byHttp(quick, "impatient_items", 1, EVENTS);
+  const [actual, expected, stream] = await Promise.all([ask(quick), ask(slow), items]);
   assert.deepEqual(actual, expected);
   assert.equal(actual[0].status, 500);
   assert.match(JSON.stringify(stream), /Internal Server Error/);
-  for (const name of ["impatient", "impatient_items"]) await svc.waitLine(new RegExp(`tracked ${name}: .*hook_timeout`));
+  for (const name of ["impatient", "impatient_items"])
+    await svc.waitLine(new RegExp(`tracked ${name}: .*hook_timeout`));
 });
 
 it("a result that is no JSON reaches the Logger with its path, and is not retried (E-2365)", async () => {
@@ -185,7 +193,8 @@ it("a result that is no JSON reaches the Logger with its path, and is not retrie
       assert.equal(await svc.run("Drawn.runs()"), "1");
     }
   }
-  assert.doesNotMatch([...svc.lines, ...quick.lines.filter((line) => line.includes("part=request"))].join("\n"), /secret/);
+  const logged = quick.lines.filter((line) => line.includes("part=request"));
+  assert.doesNotMatch([...svc.lines, ...logged].join("\n"), /secret/);
 });
 
 it("strangers get their own records from workers, through an upgrade", { skip: LINUX_ONLY }, async () => {

@@ -70,22 +70,48 @@ defmodule Drawn.Values do
 
   defp leaf do
     pick(
-      [nil, true, :atom, -7, 2 ** 70, 0.1, 1.0e16, "é\"\\/", ~c"ab", [], %{}, ~D[2026-03-01], ~U[2026-03-01 10:00:00.120Z]] ++
+      [
+        nil,
+        true,
+        :atom,
+        -7,
+        2 ** 70,
+        0.1,
+        1.0e16,
+        "é\"\\/",
+        ~c"ab",
+        [],
+        %{},
+        ~D[2026-03-01],
+        ~U[2026-03-01 10:00:00.120Z]
+      ] ++
         [%Record{}, %{"__struct__" => "text"}, %Custom{does: :locale}, %Custom{does: {:write, " [1, 2] "}}]
     )
   end
 
   defp wrong do
     texts = for text <- ["", "{", "1,2", ~s(1,"more":2), <<?", 255, ?">>, :no_text], do: {:write, text}
-    pick([%Bare{}, {1}, self(), <<255>>, [1 | 2]] ++ for(does <- [:raise, :throw, :exit, :kill | texts], do: %Custom{does: does}))
+
+    pick(
+      [%Bare{}, {1}, self(), <<255>>, [1 | 2]] ++
+        for(does <- [:raise, :throw, :exit, :kill | texts], do: %Custom{does: does})
+    )
   end
 
   # The test allows packets of 100,000 bytes, and results of 150,000.
   defp near_limit do
     case :rand.uniform(3) do
-      1 -> [String.duplicate("y", pick([0, 60_000, 90_000, 110_000])), %Custom{does: {:grow, pick([20_000, 70_000, 110_000])}}]
-      2 -> Enum.reduce(1..pick([198, 199, 252, 253, 254, 255]), %Record{}, fn _, inner -> [inner] end)
-      3 -> for id <- 1..pick([4, 9, 11]), do: %Record{id: id, value: String.duplicate("z", 10_000)}
+      1 ->
+        [
+          String.duplicate("y", pick([0, 60_000, 90_000, 110_000])),
+          %Custom{does: {:grow, pick([20_000, 70_000, 110_000])}}
+        ]
+
+      2 ->
+        Enum.reduce(1..pick([198, 199, 252, 253, 254, 255]), %Record{}, fn _, inner -> [inner] end)
+
+      3 ->
+        for id <- 1..pick([4, 9, 11]), do: %Record{id: id, value: String.duplicate("z", 10_000)}
     end
   end
 end
@@ -174,10 +200,13 @@ defmodule Drawn.ByHand do
 end
 
 defmodule Drawn.Tracker do
-  def log(%{meta: %{crash_reason: {%{message: text}, _}, request_type: name}}, _), do: IO.puts(:user, "tracked #{name}: #{text}")
-  def log(_, _), do: :ok
-end
+  def log(%{meta: %{crash_reason: {%{message: text}, _}, request_type: name}}, _),
+    do: IO.puts(:user, "tracked #{name}: #{text}")
 
-:logger.remove_handler(:default)
-:logger.remove_handler(Logger)
-:logger.add_handler(:tracker, Drawn.Tracker, %{})
+  def log(_, _), do: :ok
+
+  def install do
+    Enum.each(:logger.get_handler_ids(), &:logger.remove_handler/1)
+    :ok = :logger.add_handler(:tracker, __MODULE__, %{})
+  end
+end

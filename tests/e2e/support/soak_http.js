@@ -70,7 +70,8 @@ function judge(ledger, q, answer) {
     assert.notEqual(how, "wrong", "a wrong error");
     return how;
   }
-  const pieces = () => Array.from({ length: q.args.n + 1 }, (_, i) => [q.v, i + 1, ""]);
+  const filling = (n) => (kind.isBare ? { v: `${n}` } : "");
+  const pieces = () => Array.from({ length: q.args.n + 1 }, (_, i) => [q.v, i + 1, filling(i + 1)]);
   if (kind.type === "stream") assert.deepEqual(answer.result, [q.v, ...pieces()]);
   else assert.ok(kind.ok(q, answer.result), JSON.stringify(answer).slice(0, 200));
   return "ok";
