@@ -150,8 +150,11 @@ terminate(Reason, C) ->
         end,
     beamgate_host_owner:conceal().
 
-%% A report names the kind and size of a client's frame, which may hold a password (A-2500).
+%% A report names the kind and size of a client's frame, which may hold a password (A-2500). It leaves out the state
+%% of a socket that names a caller, which holds the session's token (H-204).
 -spec format_status(map()) -> map().
+format_status(#{state := #client{wants_caller = true, state = State} = C} = Status) when State =/= hidden ->
+    format_status(Status#{state := C#client{state = hidden}});
 format_status(#{message := {beamgate, Opcode, Data}} = Status) when is_binary(Data) ->
     Status#{message := {beamgate, Opcode, [{bytes, byte_size(Data)}]}, log => []};
 format_status(Status) ->

@@ -54,6 +54,8 @@ static void happen(unsigned what)
         rig_answer(CALL_TIMEOUT, SLICE_NONE);
     } else if (what == 26) {
         rig.clients[0].deaf = !rig.clients[0].deaf;
+    } else if (what == 31) {
+        rig.wants_caller = !rig.wants_caller;
     } else {
         rig_make_ready(svc_link);
     }

@@ -43,6 +43,7 @@ static struct rig {
     void *owner;
     uint64_t tag;
     bool draining;
+    bool wants_caller; /* whether new requests ask for their caller */
     unsigned resumed; /* how often the edge was told to resume the requests that wait for a node */
     struct rig_client clients[RIG_CLIENTS];
     struct rig_client session; /* the newest session of the application's own long polling */
@@ -358,7 +359,8 @@ static inline void rig_request(unsigned i, enum app_request_kind wish, const cha
     c->close_code = 0;
     buf_reset(&c->heard);
     if (host)
-        c->asked = rig.ops->request(rig.ops->ctx, &(struct app_request){host, wish, &head, &from, body, i + 1, false}, &waits);
+        c->asked = rig.ops->request(
+            rig.ops->ctx, &(struct app_request){host, wish, &head, &from, body, i + 1, rig.wants_caller}, &waits);
     c->status = !host ? 404 : c->asked == HANDLE_NONE ? 503 : 0;
 }
 

@@ -14,6 +14,7 @@
 #include "request_admit.h"
 #include "request_answer.h"
 #include "request_balance.h"
+#include "request_caller.h"
 #include "request_choice.h"
 #include "request_client_queue.h"
 #include "request_encoding.h"
@@ -362,12 +363,8 @@ static void measure(struct request *r, enum call_outcome outcome, struct slice v
     node_selector_note_call(r->fc, outcome == CALL_RETURN && !term_read_tagged_of(&result, "error", 2), took_us);
 }
 
-/* The owner and tag of a call are the gateway and the request's handle. */
-static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+static void take_outcome(struct request *r, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = wait_answered(owner, tag);
-    if (!r)
-        return;
     r->tries.is_running = false;
     if (request_is(r, REQUEST_ABANDONED)) {
         measure(r, outcome, value);
@@ -397,6 +394,19 @@ static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, s
         returned(r, value);
     else
         call_failed(r, outcome, value);
+}
+
+/* The owner and tag of a call are the gateway and the request's handle. */
+static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct request *r = wait_answered(owner, tag);
+    if (r && outcome == CALL_EXIT) { /* The reason may hold the function's arguments (H-204). */
+        struct buf copy = {0};
+        take_outcome(r, outcome, session_token_hide(caller_session_token(r), value, &copy));
+        buf_fini(&copy);
+    } else if (r) {
+        take_outcome(r, outcome, value);
+    }
 }
 
 /* -- nodes and rounds ---------------------------------------------------------------------------- */

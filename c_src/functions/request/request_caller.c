@@ -38,6 +38,22 @@ void session_put_claims(struct buf *out, const struct session *who, char *const 
     term_map_close(out, &map);
 }
 
+/* request_info is the last argument. A call with large arguments does not keep them. */
+struct slice caller_session_token(const struct request *r)
+{
+    const struct session *who = request_session(r);
+    if (who)
+        return session_token_of(who->assigns);
+    if (!r->fc->request_info || r->has_dropped_args)
+        return SLICE_NONE;
+    struct term_reader args = term_reader(buf_slice(&r->args));
+    struct slice last = SLICE_NONE;
+    while (!term_at_end(&args))
+        if (term_skip(&args, &last) != BG_OK)
+            return SLICE_NONE;
+    return session_token_of(last);
+}
+
 void caller_put_pairs(struct buf *out, const struct gateway_options *o, const struct session *who)
 {
     const struct slice token = session_token_of(who->assigns);

@@ -15,5 +15,7 @@ static inline uint32_t caller_key_count(const struct gateway_options *o, const s
 
 /* Appends so many pairs of a map. */
 void caller_put_pairs(struct buf *out, const struct gateway_options *o, const struct session *who);
+/* Returns the token of the caller's session, also after the client has left; or an empty slice. */
+struct slice caller_session_token(const struct request *r);
 
 #endif

@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 
+#include "auth/session_token.h"
 #include "base/log.h"
 #include "cluster/discovery/node_exports.h"
 
@@ -32,7 +33,7 @@ struct asked_node {
 static void log_loss(struct slice node, const struct forwarded *m, const char *why)
 {
     log_limited(LOG_WARNING, "server", "a broadcast does not reach a node", "node=%s topic=%s reason=%s",
-                log_text(node), log_text(m->topic), log_text(slice_str(why)));
+                log_text(node), log_text(session_id_shown(m->topic)), log_text(slice_str(why)));
 }
 
 static enum export_state find_phoenix(const struct broadcast_forward *f, struct slice node, struct export_waiter *w)

@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 
+#include "auth/session_token.h"
 #include "base/log.h"
 #include "broadcast_delay.h"
 #include "broadcast_forward.h"
@@ -41,7 +42,7 @@ struct broadcasts {
 static void disconnect_sockets(const struct broadcasts *b, const struct broadcast *m)
 {
     if (slice_is(m->event, "disconnect"))
-        log_info("server", "disconnected by broadcast", "id=%s sockets=%u", log_text(m->topic),
+        log_info("server", "disconnected by broadcast", "id=%s sockets=%u", log_text(session_id_shown(m->topic)),
                  edge_disconnect_by_broadcast(b->o.edge, m->topic, m->pubsub.len > 0));
 }
 
@@ -97,7 +98,8 @@ static void on_foreign(const struct broadcasts *b, const struct broadcast *m)
 {
     if (topics_has(b->o.topics, m->topic))
         log_limited(LOG_INFO, "server", "broadcast of another PubSub is not for the gateway's topics",
-                    "name=%s topic=%s hint=\"add the name to pubsub.names if it is\"", log_text(m->pubsub), log_text(m->topic));
+                    "name=%s topic=%s hint=\"add the name to pubsub.names if it is\"", log_text(m->pubsub),
+                    log_text(session_id_shown(m->topic)));
 }
 
 /* Any other dispatcher decides on the node who gets a message, and we cannot ask it (B-027). */
@@ -270,7 +272,7 @@ static enum rpc_outcome disconnect(void *ctx, const struct rpc_call *call, struc
     if (!term_as_binary(call->argv[0], &id))
         return RPC_ERROR;
     uint32_t n = edge_disconnect(b->o.edge, id);
-    log_info("server", "disconnected by rpc", "id=%s sockets=%u", log_text(id), n);
+    log_info("server", "disconnected by rpc", "id=%s sockets=%u", log_text(session_id_shown(id)), n);
     return rpc_put_count(out, n);
 }
 

@@ -325,6 +325,27 @@ static void check_origins(const struct server *s, struct health *h)
                            SLICE_ARGS(n.name), n.refused->host, n.refused->allowed);
 }
 
+static bool is_application_socket(const struct server *s, const char *path)
+{
+    struct hosted_socket theirs;
+    for (size_t node = 0, pos = 0; s->hosted && hosted_next_socket(s->hosted, &node, &pos, &theirs);)
+        if (slice_is(theirs.path, path))
+            return true;
+    return false;
+}
+
+static void check_shared_paths(const struct server *s, struct health *h)
+{
+    for (uint32_t i = 0; i < s->config->sockets_count; i++) {
+        const struct socket_config *socket = &s->sockets[i];
+        if (socket_has_auth(socket, AUTH_REMOTE) && is_application_socket(s, socket->path))
+            health_warning(h, slice_str(socket->path),
+                           "%s has a connect function, so the application's own socket on that path is not served. "
+                           "Give the entry of `sockets` another path, or auth of type application.",
+                           socket->path);
+    }
+}
+
 /* A library that is merely newer than the tested ones is no finding. */
 static void check_versions(const struct server *s, struct health *h)
 {
@@ -594,6 +615,7 @@ static const struct {
     {"lost_calls", AT_ONCE, check_lost_calls},
     {"origin", AT_ONCE, check_origins},
     {"origin", AT_ONCE, check_acme_origins},
+    {"shared_path", AT_ONCE, check_shared_paths},
     {"version", AT_ONCE, check_versions},
     {"cordon", AT_ONCE, check_cordons},
     {"pages", AT_ONCE, check_pages},

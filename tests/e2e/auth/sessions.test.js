@@ -1,6 +1,7 @@
 // The application's connect/3 names the caller (H-200 to H-204). `make phoenix` runs this with the real Phoenix.
 "use strict";
 const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
 const { after, afterEach, before, it } = require("node:test");
 const { ROOT, Run, ctl, eventually } = require("../harness");
 const { OWN_PORT, libraries } = require("../support/own_port");
@@ -33,10 +34,18 @@ requests: {request_info: [roles, assigns], detail_error: true, report_exceptions
 let run, a, b, single, workers;
 const opened = [];
 
+// A newer Elixir does not load all that the system's has compiled.
+function compileService() {
+  const mix = `${ROOT}/erl_src/mix`;
+  const sources = [`${mix}/service.ex`, `${mix}/service`, `${ROOT}/tests/support/elixir/session_service.ex`];
+  execFileSync("elixirc", ["-o", `${run.dir}/ebin`, ...sources]);
+}
+
 function startNode(name) {
   const file = `${ROOT}/tests/hosted/${IS_REAL ? "sessions" : "standin_sessions"}.exs`;
   const flags = IS_REAL ? `-env ERL_LIBS ${libraries()}` : "";
-  return run.beam(name, { main: `Code.require_file("${file}"); TestNode.main()`, flags, ms: 180000 });
+  const main = `Code.prepend_path("${run.dir}/ebin"); Code.require_file("${file}"); TestNode.main()`;
+  return run.beam(name, { main, flags, ms: 180000 });
 }
 
 async function logIn(user) {
@@ -74,30 +83,33 @@ async function assertGuest(session) {
     assert.match(JSON.stringify(await tab.call("whoami", { user_id: "root" })), /Authentication required/);
 }
 
-// A refused poll has its status in the body, unless there is none.
+// Long polling may say 500 for 503.
 const assertRefused = (session, status) =>
   inEachWay((gateway, transport) => {
-    const expected = transport === "websocket" ? { status } : { status: status === 403 ? 403 : /^50[03]$/ };
-    return assert.rejects(Tab.open(gateway, transport, session), (error) => {
-      assert.match(`${error.status}`, new RegExp(expected.status), `${transport}: ${error.message}`);
-      return true;
-    });
+    const expected = transport === "longpoll" && status === 503 ? [500, 503] : [status];
+    return assert.rejects(Tab.open(gateway, transport, session), (error) => expected.includes(error.status));
   });
 
-async function startEndpoint(node) {
-  const from = [single, workers].map((gateway) => gateway.lines.length);
-  await node.run("App.Endpoint.start()");
+async function awaitEndpoint(node, from = [0, 0]) {
   const ready = `ready for clients.*node=${node.node}`;
   await single.waitLine(new RegExp(ready), 60000, from[0]);
   for (const n of [1, 2]) await workers.waitLine(new RegExp(`${ready}.* worker=${n}`), 60000, from[1]);
 }
 
+async function startEndpoint(node) {
+  const from = [single, workers].map((gateway) => gateway.lines.length);
+  await node.run("App.Endpoint.start()");
+  await awaitEndpoint(node, from);
+}
+
 before(async () => {
   run = await Run.start();
+  if (IS_REAL) compileService();
   [a, b] = await Promise.all(["a", "b"].map(startNode));
   await b.run("App.Endpoint.stop()");
   single = await run.gateway(`${SETTINGS}${TALKATIVE}`);
   workers = await run.gateway(`${SETTINGS}workers: 2\n`, { name: "workers" });
+  await awaitEndpoint(a);
 });
 afterEach(() => opened.splice(0).forEach((tab) => tab.conn.terminate()));
 after(() => run?.stop());
@@ -225,4 +237,34 @@ it("a logout reaches a socket that an upgrade leaves on its old worker, and one 
   for (const tab of later) await assertCaller(tab, next);
   await logOut(next);
   await Promise.all(later.map((tab) => tab.closed()));
+});
+
+it("the token is in no log, error, crash report, status or answer of ctl (H-204)", async () => {
+  const session = await logIn("carol");
+  const tab = await open(single, "websocket", session);
+  const errors = [await tab.call("crash"), await tab.call("crash_later")].map((answer) => JSON.stringify(answer));
+  await a.waitLine(/sessions\/crash crashed in a call/);
+  const statuses = await a.run(`for pid <- Process.list(), {_, keys} <- [Process.info(pid, :dictionary)],
+    match?({_, {_, :serve, 3}}, List.keyfind(keys, :"$initial_call", 0)),
+    Enum.any?(keys, &match?({_, {kind, name, _}} when kind == Phoenix.Socket or name == :socket, &1)), into: "",
+    do: inspect(:sys.get_status(pid), limit: :infinity)`);
+  assert.match(statuses, /Sessions.Socket/);
+  const answers = await Promise.all(["clients", "channels"].map((command) => ctl(single, command, "--json")));
+  assert.deepEqual(answers.map(({ code }) => code), [0, 0]);
+  const from = single.lines.length;
+  await logOut(session);
+  await single.waitLine(/disconnected by broadcast/, 60000, from);
+  await single.waitLine(/level=debug.*request_type="crash" .*tenant.*carol/);
+
+  const forms = [session.token, session.secret, Buffer.from(session.secret).subarray(0, 12).join(",")];
+  const places = { errors, statuses, ctl: answers.map(({ out }) => out), gateway: single.lines, node: a.lines };
+  const shows = (text) => forms.some((form) => `${text}`.replace(/[\s,]+/g, ",").includes(form));
+  assert.deepEqual(Object.keys(places).filter((name) => shows(places[name])), []);
+});
+
+it("health names a connect function that takes a path from the application", async () => {
+  const isNamed = async (gateway) => /\/session has a connect function/.test((await ctl(gateway, "health")).out);
+  const taken = await run.gateway(SETTINGS.replace("{type: application}", REMOTE), { name: "taken" });
+  await eventually(() => isNamed(taken), "health names it");
+  assert.doesNotMatch((await ctl(single, "health")).out, /has a connect function/);
 });

@@ -118,6 +118,35 @@ static int teardown(void **state)
     return 0;
 }
 
+#define CALLER(term) "{upgraded,<svc@h:7.0>,[],#{serializer=>'Elixir.Phoenix.Socket.V2.JSONSerializer',caller=>" term "}}"
+
+/* H-201 */
+static void a_node_that_does_not_tell_the_caller_admits_nobody(void **state)
+{
+    (void)state;
+    rig.wants_caller = true;
+    rig_request(0, APP_WEBSOCKET, UPGRADE, SLICE_NONE);
+    assert_int_equal(sent("wants_caller"), 1);
+    tell(newest_id(), UPGRADED);
+    assert_int_equal(ann->status, 500);
+    assert_int_equal(sent("gone"), 1);
+}
+
+/* H-202: since OTP 26, two nodes may order a map's keys differently. */
+static void a_move_needs_an_equal_caller_in_any_order(void **state)
+{
+    (void)state;
+    rig.wants_caller = true;
+    rig_request(0, APP_WEBSOCKET, UPGRADE, SLICE_NONE);
+    handle_t id = newest_id();
+    tell(id, CALLER("#{user_id=>7,session=><<\"a\">>}"));
+    id = leave_and_return(id);
+    tell(id, CALLER("#{session=><<\"a\">>,user_id=>7}"));
+    assert_int_equal(ann->close_code, 0);
+    tell(leave_and_return(id), CALLER("#{user_id=>7,session=><<\"b\">>}"));
+    assert_int_equal(ann->close_code, CLOSE_RESTART);
+}
+
 static bool expects_node(void)
 {
     return rig.ops->expects_node(rig.ops->ctx, rig.h->apps[0].hosts);
@@ -647,6 +676,8 @@ int main(void)
         TEST(a_node_keeps_its_clients_while_rex_is_held_up),
         TEST(a_slow_node_keeps_its_clients_and_gets_new_ones_if_it_is_the_only_one),
         TEST(a_node_is_silent_only_when_no_batch_comes_either),
+        TEST(a_node_that_does_not_tell_the_caller_admits_nobody),
+        TEST(a_move_needs_an_equal_caller_in_any_order),
         TEST(a_token_names_its_node_unless_it_is_damaged),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

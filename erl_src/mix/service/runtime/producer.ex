@@ -64,7 +64,20 @@ defmodule Beamgate.Service.Runtime.Producer do
     send(relay, :complete)
     # A process that the function has linked must not outlive the stream.
     exit(:shutdown)
+  catch
+    kind, reason ->
+      {reason, stack} = without_token({reason, __STACKTRACE__}, info)
+      :erlang.raise(kind, reason, stack)
   end
+
+  # The node logs a crash of the producer, whose reason may hold the caller (H-204).
+  @spec without_token(term(), map()) :: term()
+  defp without_token(term, %{session: token}) when byte_size(token) >= 16 do
+    asterisks = :binary.copy("*", byte_size(token))
+    term |> :erlang.term_to_binary() |> :binary.replace(token, asterisks, [:global]) |> :erlang.binary_to_term()
+  end
+
+  defp without_token(term, _), do: term
 
   @spec begin_relay(pid(), pid(), encoder()) :: term()
   defp begin_relay(producer, client, encoder) do
