@@ -19,6 +19,10 @@ defmodule Beamgate.Service do
 
     * `:name` - the service's name. Required.
     * `:include` - further supporters of this service: modules with `get_config/0`, or `{module, function, args}`.
+    * `:scope` - the struct that stands for the caller, and the function that builds it from a `t:caller/0` for each
+      call: `{Scope, :for_caller}`, or `{Scope, {module, function}}`. An argument of the type `%Scope{}` or `Scope.t()`
+      gets it, and does not exist for clients. Any other result refuses the call as `unauthenticated`, except that
+      `allow: :anyone` lets `nil` through.
 
   ## Options of `@expose`
 

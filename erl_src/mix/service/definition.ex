@@ -19,6 +19,8 @@ defmodule Beamgate.Service.Definition do
           line: integer()
         }
   @type argument :: %{name: String.t(), type: Macro.t(), default: :none | {:ok, Macro.t()}}
+  @typedoc "Clients send only the arguments."
+  @type parameter :: argument() | :caller | :scope
   @typedoc """
   `result` has the alternatives of the result, for a stream only those that are no stream. Only a function with a
   permission callback has `constant_defaults`. `fields` are those of the FunConfig, while `selection` is the option
@@ -26,7 +28,8 @@ defmodule Beamgate.Service.Definition do
   """
   @type t :: %{
           function: {atom(), arity()},
-          parameters: [argument() | :caller],
+          parameters: [parameter()],
+          scope: Options.scope() | nil,
           constant_defaults: %{String.t() => term()},
           result: [Macro.t()],
           item: :none | {:ok, Macro.t()},
@@ -99,10 +102,10 @@ defmodule Beamgate.Service.Definition do
   defp read!(%{function: {name, _}} = marked, clauses, service, env) do
     {selection, own} = marked |> only_mark!(clauses) |> Options.of_function!(name, marked) |> Map.pop!(:selection)
     {types, result} = spec!(marked, env)
-    parameters = for {type, index} <- Enum.with_index(types), do: parameter!(type, index, clauses, env)
+    parameters = parameters!(types, clauses, service.scope, env)
     {items, others} = result |> alternatives() |> Enum.split_with(&(item(&1, env) != :none))
     fields = service.fields |> Map.merge(if items == [], do: %{}, else: %{response_type: :stream}) |> Map.merge(own)
-    arguments = Enum.reject(parameters, &(&1 == :caller))
+    arguments = Enum.filter(parameters, &is_map/1)
     check_arguments!(arguments, fields, marked)
     check_selection!(selection, fields, marked)
     defaults = if fields[:permission_callback], do: constant_defaults!(arguments, marked), else: %{}
@@ -110,6 +113,7 @@ defmodule Beamgate.Service.Definition do
     read = %{
       function: marked.function,
       parameters: parameters,
+      scope: service.scope,
       constant_defaults: defaults,
       item_encoder: nil,
       selection: selection,
@@ -265,14 +269,36 @@ defmodule Beamgate.Service.Definition do
 
   ## The arguments
 
-  @spec parameter!(Macro.t(), non_neg_integer(), [clause()], Macro.Env.t()) :: argument() | :caller
-  defp parameter!(type, index, [first | _] = clauses, env) do
-    if remote(type, env) == {Beamgate.Service, :caller, []} do
-      :caller
-    else
-      default = with({:\\, _, [_, default]} <- Enum.at(first.parameters, index), do: {:ok, default}, else: (_ -> :none))
-      %{name: name!(index, if(first.is_head, do: [first], else: clauses)), type: type, default: default}
+  @spec parameters!([Macro.t()], [clause()], Options.scope() | nil, Macro.Env.t()) :: [parameter()]
+  defp parameters!(types, [first | _] = clauses, scope, env) do
+    parameters =
+      for {type, index} <- Enum.with_index(types) do
+        cond do
+          remote(type, env) == {Beamgate.Service, :caller, []} -> :caller
+          scope && structs(type, env) == [scope.struct] -> :scope
+          true -> argument!(type, index, clauses)
+        end
+      end
+
+    if Enum.count(parameters, &(&1 == :scope)) > 1 do
+      fail!(first, "#{label(first)} takes two %#{inspect(scope.struct)}{}, but has one caller. Take the other's id")
     end
+
+    parameters
+  end
+
+  # Returns M for each alternative that is `%M{}` or `M.t()`, and `:other` for any other but `nil`.
+  @spec structs(Macro.t(), Macro.Env.t()) :: [module() | :other]
+  defp structs(nil, _), do: []
+  defp structs({:"::", _, [_label, type]}, env), do: structs(type, env)
+  defp structs({:|, _, both}, env), do: Enum.flat_map(both, &structs(&1, env))
+  defp structs({:%, _, [module, _]}, env), do: [Macro.expand(module, env)]
+  defp structs(type, env), do: with({module, :t, []} <- remote(type, env), do: [module], else: (_ -> [:other]))
+
+  @spec argument!(Macro.t(), non_neg_integer(), [clause()]) :: argument()
+  defp argument!(type, index, [first | _] = clauses) do
+    default = with({:\\, _, [_, default]} <- Enum.at(first.parameters, index), do: {:ok, default}, else: (_ -> :none))
+    %{name: name!(index, if(first.is_head, do: [first], else: clauses)), type: type, default: default}
   end
 
   @spec name!(non_neg_integer(), [clause()]) :: String.t()

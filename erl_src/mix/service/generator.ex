@@ -102,7 +102,7 @@ defmodule Beamgate.Service.Generator do
   defp default({:ok, _}), do: :computed
 
   @spec request_info?(Definition.t()) :: boolean()
-  defp request_info?(definition), do: :caller in definition.parameters or definition.item != :none
+  defp request_info?(definition), do: :caller in definition.parameters or definition.scope != nil or definition.item != :none
 
   @spec wrapper_name(Definition.t()) :: atom()
   defp wrapper_name(%{fields: fields}) do
@@ -127,6 +127,13 @@ defmodule Beamgate.Service.Generator do
     types = given_types ++ for(_ <- info, do: quote(do: map()))
     call = quote(do: __MODULE__.unquote(function)(unquote_splicing(Enum.map(parameters, &value/1))))
 
+    converted =
+      quote generated: true do
+        with {:ok, unquote(given)} <- unquote(Module.concat(home, "Cast")).arguments(rules, unquote(given)) do
+          unquote(shaped(call, definition, home))
+        end
+      end
+
     quote line: definition.line, generated: true do
       unquote(item_type(if(changes_items?(definition), do: {:ok, quote(do: term())}, else: definition.item), name))
       unquote(result_types(definition))
@@ -138,17 +145,34 @@ defmodule Beamgate.Service.Generator do
       @spec unquote(name)(unquote_splicing(types)) :: unquote(wrapper_result(definition))
       def unquote(name)(unquote_splicing(given ++ info)) do
         rules = unquote(Module.concat(home, "Supporter")).rules(__MODULE__, unquote(digest), unquote(name))
-
-        with {:ok, unquote(given)} <- unquote(Module.concat(home, "Cast")).arguments(rules, unquote(given)) do
-          unquote(run(shaped(call, definition, home), definition.item, home))
-        end
+        unquote(converted |> scoped(definition) |> run(definition.item, home))
       end
     end
   end
 
+  # Evaluates `call` only for a caller who has a scope (F-220).
+  @spec scoped(Macro.t(), Definition.t()) :: Macro.t()
+  defp scoped(call, %{scope: nil}), do: call
+
+  defp scoped(call, %{scope: %{struct: struct, builder: {module, function}}} = definition) do
+    admits_guests = definition.fields.beamgate_expose == :anyone
+
+    quote line: definition.line, generated: true do
+      scope = unquote(module).unquote(function)(unquote(caller()))
+
+      if match?(%unquote(struct){}, scope) or (unquote(admits_guests) and match?(nil, scope)),
+        do: unquote(call),
+        else: {:error, {:unauthenticated, "Authentication required"}}
+    end
+  end
+
   # A client chooses the request's id, and may choose its device, so the caller has neither.
-  @spec value({Definition.argument() | :caller, Macro.t()}) :: Macro.t()
-  defp value({:caller, _}), do: quote(do: Map.take(info, [:user_id, :session, :roles, :assigns, :claims, :ip_address]))
+  @spec caller() :: Macro.t()
+  defp caller, do: quote(do: Map.take(info, [:user_id, :session, :roles, :assigns, :claims, :ip_address]))
+
+  @spec value({Definition.parameter(), Macro.t()}) :: Macro.t()
+  defp value({:caller, _}), do: caller()
+  defp value({:scope, _}), do: quote(do: scope)
   defp value({%{default: :none}, variable}), do: variable
 
   defp value({%{default: {:ok, default}}, variable}) do

@@ -10,9 +10,12 @@ defmodule Beamgate.Service.Options do
   @permissions ":anyone, :any_authenticated, {:role, [\"admin\"]}, {:arg, :user_id} or " <>
                  "{:callback, {module, function, args}}"
 
+  @typedoc "The struct that stands for a caller, and the function that builds it."
+  @type scope :: %{struct: module(), builder: {module(), atom()}}
   @type service :: %{
           name: String.t(),
           include: [module() | {module(), atom(), [term()]}],
+          scope: scope() | nil,
           fields: map(),
           line: integer()
         }
@@ -24,7 +27,7 @@ defmodule Beamgate.Service.Options do
   @doc "Takes the options of `use`."
   @spec of_module!(term(), Macro.Env.t()) :: service()
   def of_module!(options, env) do
-    check_keys!(options, [:name, :include | @fields], "use Beamgate.Service", env)
+    check_keys!(options, [:name, :include, :scope | @fields], "use Beamgate.Service", env)
     include = List.wrap(options[:include])
 
     for supporter <- include, not supporter?(supporter) do
@@ -32,7 +35,7 @@ defmodule Beamgate.Service.Options do
     end
 
     name = name!(options[:name], ~s(name the service, as in: use Beamgate.Service, name: "users"), env)
-    %{name: name, include: include, fields: fields!(options, env), line: env.line}
+    %{name: name, include: include, scope: scope!(options[:scope], env), fields: fields!(options, env), line: env.line}
   end
 
   @doc "Takes the `@expose` of the function `name`. All but `:max_bytes` and `:selection` are fields of a FunConfig."
@@ -68,7 +71,18 @@ defmodule Beamgate.Service.Options do
 
   defp remedy(key, _) when key in @of_permission, do: "Each function states its own permission, by @expose allow: ..."
   defp remedy(:fields, _), do: "Each function chooses its own, by @expose fields: ..."
+  defp remedy(:scope, _), do: "A module has one, by use Beamgate.Service, scope: ..."
   defp remedy(_, known), do: "Its options are #{Enum.join(known, ", ")}"
+
+  @spec scope!(term(), place()) :: scope() | nil
+  defp scope!(nil, _), do: nil
+  defp scope!({struct, function}, place) when is_atom(function), do: scope!({struct, {struct, function}}, place)
+
+  defp scope!({struct, {module, function}}, _) when is_atom(struct) and is_atom(module) and is_atom(function),
+    do: %{struct: struct, builder: {module, function}}
+
+  defp scope!(_, place),
+    do: fail!(place, "scope: takes a struct and its function, as in {Scope, :for_caller} or {Scope, {Auth, :scope}}")
 
   @spec supporter?(term()) :: boolean()
   defp supporter?({module, function, args}), do: is_atom(module) and is_atom(function) and is_list(args)

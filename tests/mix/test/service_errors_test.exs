@@ -77,10 +77,19 @@ defmodule ServiceErrorsTest do
           {"[]", "name the service"},
           {~s(name: "m", allow: :anyone), "states its own permission"},
           {~s(name: "m", permission_callback: {M, :f, []}), "states its own permission"},
+          {~s(name: "m", scope: URI), "scope: takes a struct"},
           {~s(name: "m", include: ["M"]), "include: takes modules"}
         ] do
       assert %{line: 2, description: text} = catch_error(Code.compile_string(source(options, "")))
       assert text =~ remedy
+    end
+  end
+
+  test "F-220: the scope is one whole argument" do
+    for {other, remedy} <- [{"URI.t()", "takes two %URI{}"}, {"[%URI{}]", "forge"}, {"%URI{} | integer", "forge"}] do
+      body = "@spec f(%URI{}, #{other}) :: :ok\n#{@open}\ndef f(a, b), do: {a, b}"
+      source = source(~s(name: "m", scope: {URI, {Process, :get}}), body)
+      assert catch_error(Code.compile_string(source)).description =~ remedy
     end
   end
 
@@ -92,7 +101,7 @@ defmodule ServiceErrorsTest do
       {"{integer, integer}", "no tuples"},
       {"[{:a, integer} | integer]", "no tuples"},
       {"[%{at: %Shop{}}]", "could forge %Shop{}"},
-      {"URI.t()", "could forge %URI{}"},
+      {"URI.t()", ~r/could forge %URI{}.*never take it or its id.*scope:.*caller/},
       {"struct", "could forge a struct"},
       {"%{optional(:__struct__ | :a) => :b}", "could forge a struct"},
       {"Hidden.t()", "is opaque"},

@@ -263,5 +263,9 @@ defmodule Beamgate.Service.Runtime.Types do
   defp struct_rule(module), do: unsupported(forgery("%#{inspect(module)}{}"))
 
   @spec forgery(String.t()) :: String.t()
-  defp forgery(struct), do: "a client could forge #{struct}. Take its id, or a map of its fields"
+  defp forgery(struct) do
+    "a client could forge #{struct}. If it says who calls, never take it or its id from the client: name it in " <>
+      "scope: of use Beamgate.Service and write it as the argument's whole type, or take Beamgate.Service.caller(). " <>
+      "For another record, take its id, and load it with that scope"
+  end
 end
