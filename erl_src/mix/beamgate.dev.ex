@@ -12,6 +12,10 @@ defmodule Mix.Tasks.Beamgate.Dev do
   A client is whoever it claims to be, by the parameters `user_id` and `roles`, as in `?user_id=ada&roles=admin,staff`.
   So the gateway listens only on 127.0.0.1, and the task refuses `MIX_ENV=prod`.
 
+  With `beamgate: [config: "config/beamgate.yml"]` in mix.exs, clients get the sockets, HTTP and MCP of that file, as in
+  production. Only the console's socket, `/beamgate_dev`, then trusts those parameters. With `log_in: {Module, :function}`
+  there, its users get a real session. `mix beamgate.gen.api` sets up both.
+
   ## Options
 
     * `--port N` - for clients. The default is the endpoint's port, or else `PORT` or 4000.
@@ -24,7 +28,8 @@ defmodule Mix.Tasks.Beamgate.Dev do
   """
   use Mix.Task
 
-  alias Beamgate.Dev.{Config, Endpoint, Reloader}
+  alias Beamgate.Dev.{Config, ConsoleSocket, Endpoint, Reloader}
+  alias Beamgate.{Project, Settings}
   alias Beamgate.Test.{ConfigFile, Distribution, Json}
 
   @switches [port: :integer, admin_port: :integer, service: :keep, endpoint: :string, config: :string]
@@ -36,13 +41,17 @@ defmodule Mix.Tasks.Beamgate.Dev do
     if rest != [], do: Mix.raise("mix beamgate.dev takes no argument #{hd(rest)}; see mix help beamgate.dev")
 
     if Mix.env() == :prod do
-      Mix.raise("mix beamgate.dev believes every client, so it refuses MIX_ENV=prod. See docs/functions.md")
+      Mix.raise("mix beamgate.dev trusts every client, so it refuses MIX_ENV=prod. See docs/functions.md")
     end
 
     Mix.Task.run("app.config")
     if function_exported?(Mix, :ensure_application!, 1), do: apply(Mix, :ensure_application!, [:crypto])
     facts = facts(options)
-    config = Config.build(facts, if(options[:config], do: ConfigFile.whole!(program(), options[:config]), else: %{}))
+    path = options[:config] || Settings.file!()
+    config = Config.build(facts, if(path, do: ConfigFile.whole!(program(), path), else: %{}))
+    Project.warn_of_unlisted(path, Project.service_modules())
+    provide_variables!(config, path, facts.endpoint)
+    ConsoleSocket.prepare()
     file = write!("#{facts.port}.yml", Json.encode!(config))
     Endpoint.prepare(facts.endpoint, facts.port)
     Mix.Task.run("app.start")
@@ -51,13 +60,23 @@ defmodule Mix.Tasks.Beamgate.Dev do
     serve(file)
   end
 
+  # The gateway's own error would name a line of the generated file.
+  @spec provide_variables!(map(), Path.t() | nil, module() | nil) :: :ok
+  defp provide_variables!(config, path, endpoint) do
+    known = %{"SECRET_KEY_BASE" => Endpoint.secret_key_base(endpoint), "BEAMGATE_NODE" => "#{node()}"}
+
+    Enum.each(Config.unset_variables(Json.encode!(config)), fn name ->
+      System.put_env(name, known[name] || Mix.raise("#{path} needs the environment variable #{name}"))
+    end)
+  end
+
   @spec program() :: Path.t()
   defp program, do: Mix.Tasks.Compile.Beamgate.program()
 
   # The VM gets its name and the gateway's cookie, before the application can keep `node()`.
   @spec facts(keyword()) :: Config.facts()
   defp facts(options) do
-    services = Beamgate.Project.services!(Keyword.get_values(options, :service))
+    services = Project.services!(Keyword.get_values(options, :service))
     endpoint = Endpoint.find!(options[:endpoint])
     port = options[:port] || Endpoint.port(endpoint) || String.to_integer(System.get_env("PORT", "4000"))
     node_port = Distribution.ensure!("dev")
@@ -91,6 +110,7 @@ defmodule Mix.Tasks.Beamgate.Dev do
   defp serve(file) do
     # It would win over the file.
     System.delete_env("BEAMGATE_COOKIE")
+    System.put_env("BEAMGATE_DEVELOPMENT", "1")
 
     if Code.ensure_loaded?(IEx) and apply(IEx, :started?, []) do
       spawn(Mix.Tasks.Beamgate, :run, [[file]])

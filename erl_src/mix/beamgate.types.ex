@@ -17,7 +17,7 @@ defmodule Mix.Tasks.Beamgate.Types do
     * `--service NAME=MODULE` - a hand-written supporter, with `get_config/0` or as `MODULE.FUNCTION`. May be repeated.
       Modules that use `Beamgate.Service` are found without it.
     * `--config FILE` - your `beamgate.yml`, of which the same options are taken as by `Beamgate.Test`, and
-      `http_api.path` and `http_api.openapi`.
+      `http_api.path` and `http_api.openapi`. The default is the file that mix.exs names.
   """
   use Mix.Task
 
@@ -43,8 +43,10 @@ defmodule Mix.Tasks.Beamgate.Types do
   @spec generate([Path.t()], keyword()) :: [{Path.t(), binary()}]
   defp generate(files, options) do
     services = Beamgate.Project.services!(Keyword.get_values(options, :service))
-    config = [http_api: http_api(options[:config])]
-    Gateway.launch!(services: services, file: options[:config], config: config, channel: [])
+    path = options[:config] || Beamgate.Settings.file!()
+    Beamgate.Project.warn_of_unlisted(path, Beamgate.Project.service_modules())
+    config = [http_api: http_api(path)]
+    Gateway.launch!(services: services, file: path, config: config, channel: [])
     for file <- files, do: {file, if(Path.extname(file) == ".ts", do: client!(), else: Http.openapi!())}
   rescue
     error in [RuntimeError, ArgumentError] -> Mix.raise(Exception.message(error))
@@ -57,7 +59,7 @@ defmodule Mix.Tasks.Beamgate.Types do
   defp http_api(nil), do: %{"openapi" => %{"public" => true}}
 
   defp http_api(file) do
-    given = ConfigFile.whole!(Mix.Tasks.Compile.Beamgate.program(), file)["http_api"] || %{}
+    given = ConfigFile.whole!(file)["http_api"] || %{}
     given |> Map.take(["path"]) |> Map.put("openapi", Map.put(given["openapi"] || %{}, "public", true))
   end
 

@@ -1,6 +1,8 @@
 defmodule Beamgate.Project do
   @moduledoc false
-  # Finds the services of the Mix project, for `mix beamgate.dev` and `mix beamgate.types`.
+  # Finds the services of the Mix project, for its tasks, tests and releases.
+
+  alias Beamgate.Test.ConfigFile
 
   @type service :: {String.t(), {module(), atom(), []}}
 
@@ -10,40 +12,104 @@ defmodule Beamgate.Project do
 
   @doc "Returns the modules that have been compiled for the project."
   @spec modules() :: [module()]
-  def modules do
-    for app <- apps(),
-        file <- Enum.sort(File.ls!(Path.join([Mix.Project.build_path(), "lib", "#{app}", "ebin"]))),
-        Path.extname(file) == ".beam",
-        do: String.to_atom(Path.rootname(file))
+  def modules, do: Enum.map(beams(), &String.to_atom(Path.basename(&1, ".beam")))
+
+  @doc "Returns those that export this function, without loading any."
+  @spec modules_with(atom(), arity()) :: [module()]
+  def modules_with(function, arity) do
+    for file <- beams(),
+        {:ok, {module, [exports: exports]}} <- [:beam_lib.chunks(String.to_charlist(file), [:exports])],
+        {function, arity} in exports,
+        do: module
   end
 
+  @spec beams() :: [Path.t()]
+  defp beams do
+    for app <- apps(),
+        folder = Path.join([Mix.Project.build_path(), "lib", "#{app}", "ebin"]),
+        {:ok, files} <- [File.ls(folder)],
+        file <- Enum.sort(files),
+        Path.extname(file) == ".beam",
+        do: Path.join(folder, file)
+  end
+
+  @doc "Returns the package's release, as a value of `defaults`."
+  @spec newest_defaults() :: String.t()
+  def newest_defaults, do: hd(Regex.run(~r/\d+\.\d+/, "#{Application.spec(:beamgate, :vsn)}"))
+
   @doc """
-  Returns the services that `--service` names, and those of the modules that use `Beamgate.Service` under other names.
-  It raises if there is none.
+  Returns the services that `--service` names, those of the file in mix.exs whose supporter the project has, and those of
+  the other modules that use `Beamgate.Service`. It raises if there is none.
   """
   @spec services!([String.t()]) :: [service(), ...]
   def services!(flags) do
     named = Enum.map(flags, &named!/1)
-    by_name = Enum.group_by(service_modules(), & &1.__exposed__(:description).name)
-    found = for {name, modules} <- by_name, not List.keymember?(named, name, 0), do: {name, supporter!(name, modules)}
+    listed = for {name, _} = service <- listed_services(), not List.keymember?(named, name, 0), do: service
 
-    with [] <- Enum.sort(named ++ found) do
+    with [] <- Enum.sort(named ++ listed ++ exposed_services!(named ++ listed)) do
       Mix.raise("No module uses Beamgate.Service. Name a hand-written supporter by --service NAME=MODULE")
     end
   end
 
-  @doc "Returns the modules that use `Beamgate.Service`. Their copies tell which, so that no other must be loaded."
-  @spec service_modules() :: [module()]
-  def service_modules do
-    for module <- modules(),
-        [_, name] <- [Regex.run(~r/\A(.+)\.Exposed\.Supporter\z/, "#{module}")],
-        do: Module.concat([name])
+  @doc "Returns the services of the modules that use `Beamgate.Service`, except those with a name of `known`."
+  @spec exposed_services!([service()]) :: [service()]
+  def exposed_services!(known) do
+    for {name, modules} <- Enum.group_by(service_modules(), &service_name/1),
+        not List.keymember?(known, name, 0),
+        do: {name, supporter!(name, modules)}
   end
+
+  @doc "Returns the modules that use `Beamgate.Service`."
+  @spec service_modules() :: [module()]
+  def service_modules, do: modules_with(:__exposed__, 1)
+
+  @doc "Warns of each of these modules whose functions a gateway with the file would not find."
+  @spec warn_of_unlisted(Path.t() | nil, [module()]) :: :ok
+  def warn_of_unlisted(nil, _), do: :ok
+
+  def warn_of_unlisted(path, modules) do
+    entries = entries(path)
+
+    for module <- without_included(modules), not Enum.any?(entries, &may_offer?(&1, module)) do
+      Mix.shell().error("""
+      warning: #{path} lacks #{inspect(module)}, so its functions answer 404 in production. Add to services:
+      #{Beamgate.Gen.Templates.service(service_name(module), module)}
+      """)
+    end
+
+    :ok
+  end
+
+  # A hand-written supporter may pass the module's FunConfigs on.
+  @spec may_offer?(map(), module()) :: boolean()
+  defp may_offer?(entry, module) do
+    supporter = module("#{entry["module"]}")
+    is_hand_written = Code.ensure_loaded?(supporter) and not function_exported?(supporter, :__exposed__, 1)
+    entry["service"] == service_name(module) and (supporter == module or is_hand_written)
+  end
+
+  @spec entries(Path.t() | nil) :: [map()]
+  defp entries(nil), do: []
+  defp entries(path), do: Enum.filter(List.wrap(ConfigFile.whole!(path)["services"]), &is_map/1)
+
+  @spec listed_services() :: [service()]
+  defp listed_services do
+    for %{"service" => name, "module" => module, "function" => function} = entry <- entries(Beamgate.Settings.file!()),
+        {module, function} = {module(module), String.to_atom(function)},
+        entry["args"] in [nil, []] and Code.ensure_loaded?(module) and function_exported?(module, function, 0),
+        do: {name, {module, function, []}}
+  end
+
+  @spec service_name(module()) :: String.t()
+  defp service_name(module), do: module.__exposed__(:description).name
+
+  @spec without_included([module()]) :: [module()]
+  defp without_included(modules), do: modules -- Enum.flat_map(modules, & &1.__exposed__(:description).include)
 
   # Production pulls one supporter for a service, so a module that it does not include would be missing there.
   @spec supporter!(String.t(), [module()]) :: {module(), atom(), []}
   defp supporter!(name, modules) do
-    case modules -- Enum.flat_map(modules, & &1.__exposed__(:description).include) do
+    case without_included(modules) do
       [module] ->
         {module, :get_config, []}
 

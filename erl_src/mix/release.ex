@@ -5,17 +5,66 @@ defmodule Beamgate.Release do
       releases: [myapp: [steps: [:assemble, &Beamgate.Release.copy/1], strip_beams: [keep: ["Docs", "Dbgi"]]]]
 
   Without that `:strip_beams`, the release has no specs, and a module with `@expose` offers nothing.
+
+  If mix.exs has `beamgate: [config: path]`, that file becomes the release's `beamgate.yml`.
   """
 
+  alias Beamgate.{Project, Settings}
+  alias Beamgate.Service.Runtime.Supporter
   alias Mix.Tasks.Compile.Beamgate, as: Compiler
 
   @doc """
   Copies the program into an assembled release. It belongs after `:assemble` and before `:tar`.
 
+  It fails if a service would offer nothing because of its types, and warns of a service that the file lacks.
+
   If `:include_erts` names the runtime of another machine, the release gets the Hex package's program for that machine.
   """
   @spec copy(Mix.Release.t()) :: Mix.Release.t()
   def copy(%Mix.Release{} = release) do
+    file = Settings.file!()
+    modules = service_modules(release)
+    Enum.each(modules, &check_service!/1)
+    if modules != [], do: warn_of_stripping(Keyword.get(release.options, :strip_beams, true))
+    copy_program(release)
+    Project.warn_of_unlisted(file, modules)
+    if file, do: copy_file(release, file), else: release
+  end
+
+  # The release of an umbrella may have only some of its applications.
+  @spec service_modules(Mix.Release.t()) :: [module()]
+  defp service_modules(release) do
+    released = Enum.flat_map(release.applications, fn {_, properties} -> properties[:modules] || [] end)
+    Enum.filter(Project.service_modules(), &(&1 in released))
+  end
+
+  @spec check_service!(module()) :: term()
+  defp check_service!(module) do
+    with {:error, problem} <- Supporter.exposed_configs(module) do
+      Mix.raise("#{inspect(module)} would offer nothing: #{problem.text} (#{problem.file}:#{problem.line})")
+    end
+  end
+
+  @spec warn_of_stripping(boolean() | keyword()) :: term()
+  defp warn_of_stripping(strip) do
+    keeps_specs = strip == false or (is_list(strip) and "Dbgi" in Keyword.get(strip, :keep, []))
+
+    unless keeps_specs do
+      Mix.shell().error(~s(warning: @expose offers nothing in a release without strip_beams: [keep: ["Docs", "Dbgi"]]))
+    end
+  end
+
+  # Of the release's top folder, the step :tar packs only the overlays.
+  @spec copy_file(Mix.Release.t(), Path.t()) :: Mix.Release.t()
+  defp copy_file(release, file) do
+    target = Path.join(release.path, "beamgate.yml")
+    File.cp!(file, target)
+    Mix.shell().info([:green, "* copying ", :reset, Path.relative_to_cwd(target)])
+    %{release | overlays: Enum.uniq(["beamgate.yml" | release.overlays])}
+  end
+
+  @spec copy_program(Mix.Release.t()) :: :ok
+  defp copy_program(release) do
     target = Path.join(release.path, "bin/beamgate")
     File.mkdir_p!(Path.dirname(target))
     File.rm_rf!(target)
@@ -24,7 +73,6 @@ defmodule Beamgate.Release do
     # Newer versions of Mix take the program's C headers for those of an Erlang application.
     if app = release.applications[:beamgate], do: File.rm_rf!("#{release.path}/lib/beamgate-#{app[:vsn]}/include")
     Mix.shell().info([:green, "* copying ", :reset, Path.relative_to_cwd(target)])
-    release
   end
 
   @spec program(Mix.Release.t()) :: Path.t()

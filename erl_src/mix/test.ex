@@ -57,6 +57,7 @@ defmodule Beamgate.Test do
   @type call_option ::
           {:user, String.t() | integer() | nil}
           | {:roles, [String.t() | atom()]}
+          | {:session, binary() | nil}
           | {:claims, map()}
           | {:assigns, map()}
           | {:device_id, String.t()}
@@ -76,7 +77,7 @@ defmodule Beamgate.Test do
           reason: String.t() | nil
         }
 
-  @call_options [:user, :roles, :claims, :assigns, :device_id, :version]
+  @call_options [:user, :roles, :session, :claims, :assigns, :device_id, :version]
 
   @doc "Imports this module, and gives the tests the tag `:beamgate`. It comes after `use ExUnit.Case`."
   @spec __using__(keyword()) :: Macro.t()
@@ -97,8 +98,10 @@ defmodule Beamgate.Test do
 
     * `:services` - modules that use `Beamgate.Service`, and the name of each other service with its `t:supporter/0`,
       as in `[MyApp.Users, shop: MyApp.Supporter]`. Each supporter is called once. A list in a FunConfig's `nodes` is
-      replaced by this node; a function there must return this node itself.
+      replaced by this node; a function there must return this node itself. If mix.exs has
+      `beamgate: [config: path]`, the default is all of the project's services.
     * `:file` - your `beamgate.yml`. Only the options that change answers are taken; docs/testing.md lists them.
+      The default is the file that mix.exs names.
     * `:config` - options as keyword lists, such as `[requests: [request_info: [:roles]]]`, which win over the file's.
       Without a file and `defaults`, the newest defaults apply.
     * `:channel` - options of the channel, such as `[require_verified_user_id: false]`.
@@ -106,7 +109,7 @@ defmodule Beamgate.Test do
     * `:macos` - `true` runs the gateway on macOS too. If it does not start there, this function raises, as on Linux.
   """
   @spec start!([start_option()]) :: :ok
-  def start!(options) do
+  def start!(options \\ []) do
     options |> Keyword.validate!([:services, :program, :file, :macos, config: [], channel: []]) |> Gateway.start!()
   end
 
@@ -124,6 +127,8 @@ defmodule Beamgate.Test do
 
     * `:user` - the caller's id. Without it, the caller is nobody.
     * `:roles` - the user's roles.
+    * `:session` - the token of the user's session, or `nil`. If mix.exs has `beamgate: [log_in: {module, function}]`,
+      the default is a new session from that function.
     * `:claims` - further claims of the user's token, for `requests.claims`.
     * `:assigns` - what a connect or join function has assigned, for `requests.request_info`. As there, `user_id` and
       `roles` in them replace the caller's.
@@ -142,9 +147,9 @@ defmodule Beamgate.Test do
     end
   end
 
-  @doc "Returns the tools that MCP lists, as maps with string keys. It takes `:user`, `:roles` and `:claims`."
+  @doc "Returns the tools that MCP lists, as maps with string keys. It takes `:user`, `:roles`, `:session` and `:claims`."
   @spec mcp_tools([call_option()]) :: [map()]
-  def mcp_tools(options), do: Http.tools!(Keyword.validate!(options, [:user, :roles, :claims]))
+  def mcp_tools(options), do: Http.tools!(Keyword.validate!(options, [:user, :roles, :session, :claims]))
 
   @doc "Clears the counters of all rate limits, also for tests that run at the same time."
   @spec reset_gateway_rate_limits() :: :ok

@@ -2,7 +2,7 @@ defmodule Beamgate.Dev.Config do
   @moduledoc false
   # The configuration of the gateway of `mix beamgate.dev`, to be written as JSON, which is YAML too.
 
-  alias Beamgate.Dev.Reloader
+  alias Beamgate.Dev.{ConsoleSocket, Reloader}
 
   @type facts :: %{
           name: node(),
@@ -18,51 +18,76 @@ defmodule Beamgate.Dev.Config do
   @taken ~w(defaults functions http_api mcp rate_limiter requests sockets)
   @of_production ~w(code_nodes hook_node check_origin origin_module origin_function origin_args origin_nodes)
   @loopback "127.0.0.1"
+  @local_origins ["//localhost", "//*.localhost", "//#{@loopback}"]
+  @console_path "/beamgate_dev"
 
   @doc "Returns the configuration. `file` is the team's, or empty."
   @spec build(facts(), map()) :: map()
   def build(facts, file) do
     nodes = [if(facts.node_port == :epmd, do: "#{node()}", else: "#{node()}:#{facts.node_port}")]
     taken = file |> Map.take(@taken) |> on_nodes(nodes)
-    config = facts |> usual(nodes) |> Map.merge(taken) |> Map.merge(fixed(facts, nodes))
-    %{config | "sockets" => Enum.map(config["sockets"], &Map.put(&1, "origins", ["//localhost", "//#{@loopback}"]))}
+    offered = if needs_console_socket?(taken), do: with_console_socket(taken, nodes), else: Map.merge(usual(facts), taken)
+
+    offered
+    |> Map.put_new("defaults", Beamgate.Project.newest_defaults())
+    |> Map.merge(fixed(facts, nodes))
+    |> Map.update!("sockets", fn sockets -> Enum.map(sockets, &with_local_origins/1) end)
   end
 
   @doc "Says where clients find what."
   @spec summary(map()) :: String.t()
   def summary(config) do
     at = "#{@loopback}:#{config["listen"]["port"]}"
-    [%{"path" => socket, "channels" => [%{"topic" => topic} | _]} | _] = config["sockets"]
-    pages = if config["applications"], do: "\n  pages    http://localhost:#{config["listen"]["port"]}/"
 
-    """
-    beamgate offers #{Enum.map_join(config["services"], ", ", & &1["service"])}, for development:#{pages}
-      channel  ws://#{at}#{socket}, topic #{topic}
-      HTTP     http://#{at}#{config["http_api"]["path"]}/SERVICE/FUNCTION
-      MCP      http://#{at}#{config["mcp"]["path"]}
-      console  http://#{@loopback}:#{config["admin"]["port"]}/
-    """
+    channels =
+      for %{"path" => path, "channels" => [%{"topic" => topic} | _]} <- config["sockets"],
+          path != @console_path,
+          do: "channel  ws://#{at}#{path}, topic #{topic}"
+
+    lines = [
+      "beamgate offers #{Enum.map_join(config["services"], ", ", & &1["service"])}, for development:",
+      config["applications"] && "pages    http://localhost:#{config["listen"]["port"]}/",
+      channels,
+      config["http_api"] && "HTTP     http://#{at}#{config["http_api"]["path"]}/SERVICE/FUNCTION",
+      config["mcp"] && "MCP      http://#{at}#{config["mcp"]["path"]}",
+      "console  http://#{@loopback}:#{config["admin"]["port"]}/\n"
+    ]
+
+    lines |> List.flatten() |> Enum.reject(&is_nil/1) |> Enum.join("\n  ")
   end
 
-  @doc "The connect function for a client that claims roles."
-  @spec connect(map(), map()) :: {:ok, map()}
-  def connect(params, _info) do
-    {:ok, %{user_id: params["user_id"], roles: String.split("#{params["roles"]}", ",", trim: true)}}
+  @doc "Returns the variables in a text that have neither a value nor a default."
+  @spec unset_variables(String.t()) :: [String.t()]
+  def unset_variables(text),
+    do: for([_, name] <- Regex.scan(~r/(?<!\$)\$\{(\w+)\}/, text), System.get_env(name) == nil, uniq: true, do: name)
+
+  # With `--config` alone, the console authenticates like any client, unless that takes the application's cookie.
+  @spec needs_console_socket?(map()) :: boolean()
+  defp needs_console_socket?(file) do
+    takes_cookie = Enum.any?(List.wrap(file["sockets"]), &match?(%{"auth" => [%{"type" => "application"}]}, &1))
+    takes_cookie or Beamgate.Settings.file!() != nil
   end
 
-  @spec usual(facts(), [String.t()]) :: map()
-  defp usual(facts, nodes) do
-    with_roles = %{"type" => "remote", "param" => "roles", "module" => "#{__MODULE__}", "function" => "connect"}
+  # The console opens the first socket. HTTP and MCP would too, and must keep the file's.
+  @spec with_console_socket(map(), [String.t()]) :: map()
+  defp with_console_socket(file, nodes) do
+    sockets = List.wrap(file["sockets"])
 
-    socket = %{
-      "path" => "/socket",
-      "auth" => [Map.put(with_roles, "nodes", nodes), %{"type" => "param", "param" => "user_id"}],
-      "channels" => [%{"topic" => "api:*"}]
-    }
+    for {name, %{} = api} <- Map.take(file, ~w(http_api mcp)),
+        into: Map.put(file, "sockets", [ConsoleSocket.with_sessions(@console_path, nodes) | sockets]),
+        do: {name, Map.put_new(api, "socket", List.first(sockets)["path"])}
+  end
 
+  @spec with_local_origins(map()) :: map()
+  defp with_local_origins(socket) do
+    listed = Enum.filter(List.wrap(socket["origins"]), &(unset_variables("#{&1}") == []))
+    Map.put(socket, "origins", Enum.uniq(@local_origins ++ listed))
+  end
+
+  @spec usual(facts()) :: map()
+  defp usual(facts) do
     %{
-      "defaults" => hd(Regex.run(~r/\d+\.\d+/, "#{Application.spec(:beamgate, :vsn)}")),
-      "sockets" => [socket],
+      "sockets" => [ConsoleSocket.plain("/socket")],
       # The gateway's path would hide the routes that most Phoenix applications have under /api.
       "http_api" => %{"path" => if(facts.endpoint, do: "/rpc", else: "/api")},
       "mcp" => %{"path" => "/mcp", "functions" => ["*/*"]},
@@ -90,7 +115,7 @@ defmodule Beamgate.Dev.Config do
     })
   end
 
-  # Connect and join functions run here, and so do hooks. The websites that may call are local ones.
+  # Connect and join functions run here, and so do hooks.
   @spec on_nodes(term(), [String.t()]) :: term()
   defp on_nodes(%{} = section, nodes) do
     for {key, value} <- Map.drop(section, @of_production), into: %{} do

@@ -26,6 +26,11 @@ defmodule Beamgate.Dev.Endpoint do
     end
   end
 
+  @doc "Returns the secret that the endpoint's configuration has."
+  @spec secret_key_base(module() | nil) :: String.t() | nil
+  def secret_key_base(nil), do: nil
+  def secret_key_base(endpoint), do: Application.get_env(all()[endpoint], endpoint)[:secret_key_base]
+
   @doc "Turns the servers on as `mix phx.server` does. The endpoint gets a free port, and its links the gateway's."
   @spec prepare(module() | nil, :inet.port_number()) :: :ok
   def prepare(nil, _), do: :ok

@@ -11,18 +11,23 @@ defmodule Beamgate.Dev.Reloader do
   alias Beamgate.Test.Gateway
 
   @compile_timeout_ms 300_000
-  @does_not_compile "the project does not compile; see the terminal of mix beamgate.dev"
+  # Pulls only find new functions, so they share a scan of the sources that is up to this old.
+  @pull_scan_age_us 1_900_000
 
-  # `offers` has the last FunConfigs that each service has given. `sources` is what was found at the time `checked_s`.
+  # `offers` has the last FunConfigs that each service has given. `sources` is what was found at the time `checked_s`,
+  # which is `scanned_us` on the monotonic clock. The offers of the services in `cached` hold until the next compilation.
   @typep state :: %{
            services: [Project.service()],
            endpoint: module() | nil,
            folders: [Path.t()],
            sources: sources(),
            checked_s: integer(),
-           compiles: boolean(),
+           scanned_us: integer(),
+           compiled: outcome(),
+           cached: [non_neg_integer()],
            offers: %{non_neg_integer() => [map()]}
          }
+  @typep outcome :: :ok | {:error, String.t()}
   @typep sources :: [{Path.t(), modified_s :: integer(), size :: non_neg_integer()}]
 
   @doc "The time that the gateway must allow for a pull or a hook."
@@ -34,14 +39,14 @@ defmodule Beamgate.Dev.Reloader do
   def start!(services, endpoint) do
     {:ok, _} = GenServer.start(__MODULE__, {services, endpoint, folders()}, name: __MODULE__)
 
-    for index <- 0..(length(services) - 1), {{:error, text}, _} <- [current(index)], do: Mix.raise(text)
+    for index <- 0..(length(services) - 1), {{:error, text}, _} <- [current(index, @pull_scan_age_us)], do: Mix.raise(text)
     :ok
   end
 
   @doc "The supporter that the gateway pulls. It never fails, since the gateway would then pull less often."
   @spec offer(non_neg_integer()) :: {:ok, [map()]}
   def offer(index) do
-    {_, configs} = current(index)
+    {_, configs} = current(index, @pull_scan_age_us)
     hook = %{before_execute: {__MODULE__, :before_execute, [index]}, hook_timeout: @compile_timeout_ms}
     {:ok, Enum.map(configs, &Map.merge(&1, hook))}
   end
@@ -49,7 +54,7 @@ defmodule Beamgate.Dev.Reloader do
   @doc "The hook of each offered FunConfig. It ends with the function's own hook. A refusal would read as a denial."
   @spec before_execute(map(), map(), non_neg_integer()) :: term()
   def before_execute(request, pulled, index) do
-    with {:ok, configs} <- current(index),
+    with {:ok, configs} <- current(index, 0),
          %{} = config <- Enum.find(configs, &(name(&1) == name(pulled))) do
       case Map.get(config, :before_execute) do
         nil -> {:ok, request, config}
@@ -67,8 +72,12 @@ defmodule Beamgate.Dev.Reloader do
   defp name(config),
     do: {config.request_type, with(none when none in ["", "0.0.0"] <- Map.get(config, :version), do: nil)}
 
-  @spec current(non_neg_integer()) :: {:ok | {:error, String.t()}, [map()]}
-  defp current(index), do: GenServer.call(__MODULE__, {:current, index}, :infinity)
+  # Calls that wait together share one scan, since it has begun after each of them.
+  @spec current(non_neg_integer(), non_neg_integer()) :: {outcome(), [map()]}
+  defp current(index, scan_age_us), do: GenServer.call(__MODULE__, {:current, index, now_us() - scan_age_us}, :infinity)
+
+  @spec now_us() :: integer()
+  defp now_us, do: System.monotonic_time(:microsecond)
 
   @spec folders() :: [Path.t()]
   defp folders do
@@ -87,25 +96,34 @@ defmodule Beamgate.Dev.Reloader do
   @impl true
   @spec init({[Project.service()], module() | nil, [Path.t()]}) :: {:ok, state()}
   def init({services, endpoint, folders}) do
-    state = %{services: services, endpoint: endpoint, folders: folders, compiles: true, offers: %{}}
-    {:ok, Map.merge(state, %{sources: sources(folders), checked_s: System.os_time(:second)})}
+    state = %{services: services, endpoint: endpoint, folders: folders, compiled: :ok, cached: [], offers: %{}}
+    {:ok, Map.merge(state, %{scanned_us: now_us(), sources: sources(folders), checked_s: System.os_time(:second)})}
   end
 
   @impl true
-  @spec handle_call({:current, non_neg_integer()}, GenServer.from(), state()) :: {:reply, term(), state()}
-  def handle_call({:current, index}, _, state) do
-    state = refresh(state)
-
-    case if(state.compiles, do: ask(Enum.at(state.services, index)), else: {:error, @does_not_compile}) do
-      {:ok, configs} -> {:reply, {:ok, configs}, put_in(state.offers[index], configs)}
-      error -> {:reply, {error, Map.get(state.offers, index, [])}, state}
-    end
+  @spec handle_call({:current, non_neg_integer(), integer()}, GenServer.from(), state()) :: {:reply, term(), state()}
+  def handle_call({:current, index, since_us}, _, state) do
+    state = if state.scanned_us > since_us, do: state, else: refresh(%{state | scanned_us: now_us()})
+    {outcome, state} = if index in state.cached, do: {:ok, state}, else: update_offer(state, index)
+    {:reply, {outcome, Map.get(state.offers, index, [])}, state}
   end
 
   # The compiler leaves messages behind.
   @impl true
   @spec handle_info(term(), state()) :: {:noreply, state()}
   def handle_info(_, state), do: {:noreply, state}
+
+  # A hand-written supporter may change its answer while the code stays.
+  @spec update_offer(state(), non_neg_integer()) :: {outcome(), state()}
+  defp update_offer(state, index) do
+    with :ok <- state.compiled, {:ok, configs} <- ask(Enum.at(state.services, index)) do
+      are_exposed = configs != [] and Enum.all?(configs, &is_map_key(&1, :beamgate_expose))
+      cached = if are_exposed, do: [index | state.cached], else: state.cached
+      {:ok, %{state | offers: Map.put(state.offers, index, configs), cached: cached}}
+    else
+      error -> {error, state}
+    end
+  end
 
   @spec ask(Project.service()) :: {:ok, [map()]} | {:error, String.t()}
   defp ask({name, supporter}) do
@@ -125,48 +143,25 @@ defmodule Beamgate.Dev.Reloader do
     sources = sources(state.folders)
 
     if sources != state.sources or Enum.any?(sources, &(elem(&1, 1) in state.checked_s..now_s//1)),
-      do: %{state | sources: sources, checked_s: now_s, compiles: compile(state)},
+      do: %{state | sources: sources, checked_s: now_s, compiled: compile(state), cached: []},
       else: state
   end
 
   @spec sources([Path.t()]) :: sources()
   defp sources(folders) do
     for file <- Mix.Utils.extract_files(folders, [:ex, :erl]),
-        {:ok, stat} <- [File.stat(file, time: :posix)],
+        {:ok, stat} <- [File.stat(file, [:raw, time: :posix])],
         do: {file, stat.mtime, stat.size}
   end
 
-  @spec compile(state()) :: boolean()
+  @spec compile(state()) :: outcome()
   defp compile(state) do
     before = Project.service_modules()
-    compiles = recompile(state.endpoint)
 
-    if compiles do
+    with :ok <- Beamgate.Dev.Compiler.recompile(state.endpoint) do
       unload_replaced()
       for service <- state.services, {:error, text} <- [ask(service)], do: Mix.shell().error(text)
       warn_of_new_services(Project.service_modules() -- before, state.services)
-    end
-
-    compiles
-  catch
-    # The compiler has printed why.
-    :exit, {:shutdown, _} ->
-      false
-
-    kind, reason ->
-      Mix.shell().error(Exception.format_banner(kind, reason))
-      false
-  end
-
-  # Phoenix's reloader must be the only one, since a request for a page starts it too.
-  @spec recompile(module() | nil) :: boolean()
-  defp recompile(endpoint) do
-    if endpoint && endpoint.config(:code_reloader) do
-      apply(Phoenix.CodeReloader, :reload, [endpoint]) == :ok
-    else
-      if function_exported?(Mix, :ensure_application!, 1), do: apply(Mix, :ensure_application!, [:iex])
-      {:ok, _} = Application.ensure_all_started(:iex)
-      apply(IEx.Helpers, :recompile, []) != :error
     end
   end
 

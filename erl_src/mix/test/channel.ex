@@ -36,7 +36,8 @@ defmodule Beamgate.Test.Channel do
     named = [service: service, request_type: request_type, request_id: id, args: args]
     payload = Map.new(named ++ Keyword.take(options, [:version, :device_id]))
     request = Json.encode!(["1", "call", topic, "api", payload])
-    assigns = sign(:erlang.term_to_binary(Map.new(options[:assigns] || %{})), gateway.secret)
+    assigns = Enum.into(options[:assigns] || %{}, session_caller(options, gateway) || %{})
+    assigns = sign(:erlang.term_to_binary(assigns), gateway.secret)
     position = Log.position(gateway.log)
 
     case WebSocket.connect(gateway.port, "/socket/websocket?vsn=2.0.0", credentials(options, gateway.secret)) do
@@ -101,17 +102,50 @@ defmodule Beamgate.Test.Channel do
 
   @doc "The channel's join function. It gives the channel the assigns that `request!/4` has signed."
   @spec join(String.t(), map(), map()) :: {:ok, map()} | {:error, map()}
-  def join(_topic, %{"assigns" => signed}, _client) do
+  def join(_topic, %{"assigns" => signed}, _client), do: verify(signed)
+
+  @doc "The connect function, for the query of `http_credentials/2`."
+  @spec connect(map(), map()) :: {:ok, map()} | {:error, map()}
+  def connect(params, _info), do: verify(params[caller_param()])
+
+  @spec verify(String.t()) :: {:ok, map()} | {:error, map()}
+  defp verify(signed) do
     term = signed |> String.split(".") |> hd() |> Base.url_decode64!(padding: false)
     if signed == sign(term, Gateway.info!().secret), do: {:ok, :erlang.binary_to_term(term)}, else: {:error, %{}}
   end
 
   ## Who calls
 
+  @doc "The parameter with a caller who has a session, which a JWT cannot carry."
+  @spec caller_param() :: String.t()
+  def caller_param, do: "beamgate_test_caller"
+
+  @doc "Returns the query and the headers that authenticate a request by HTTP."
+  @spec http_credentials(keyword(), Gateway.info()) :: {String.t(), [{String.t(), String.t()}]}
+  def http_credentials(options, gateway) do
+    case {session_caller(options, gateway), options[:claims]} do
+      {nil, _} -> {"", credentials(options, gateway.secret)}
+      {caller, nil} -> {"?#{caller_param()}=#{sign(:erlang.term_to_binary(caller), gateway.secret)}", []}
+      _ -> raise ArgumentError, "by HTTP, a caller has either :claims or a session. Add session: nil"
+    end
+  end
+
+  # `log_in` runs in the test's process, and so in its sandbox.
+  @spec session_caller(keyword(), Gateway.info()) :: map() | nil
+  defp session_caller(options, gateway) do
+    roles = Keyword.take(options, [:roles])
+
+    case {options[:user], Keyword.get(options, :session, gateway.log_in)} do
+      {user, session} when user == nil or session == nil -> nil
+      {user, {module, function}} -> Enum.into(roles, apply(module, function, ["#{user}"]))
+      {user, token} -> Enum.into(roles, %{user_id: user, session: token})
+    end
+  end
+
   @doc "Returns the headers that authenticate the caller of `Beamgate.Test.call/4`."
   @spec credentials(keyword(), String.t()) :: [{String.t(), String.t()}]
   def credentials(options, secret) do
-    case {options[:user], Keyword.take(options, [:roles, :claims])} do
+    case {options[:user], Keyword.take(options, [:roles, :claims, :session])} do
       {nil, of_user} ->
         for {key, value} <- of_user,
             value not in [nil, [], %{}],

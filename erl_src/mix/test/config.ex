@@ -32,7 +32,7 @@ defmodule Beamgate.Test.Config do
     |> merge(fixed(facts, merge(file.channel, channel)))
     |> serve_api("http_api", merge(file.http_api, channel))
     |> serve_api("mcp", merge(file.mcp, channel))
-    |> allow_join_function()
+    |> allow_own_functions()
     |> allow_resets()
   end
 
@@ -98,13 +98,14 @@ defmodule Beamgate.Test.Config do
   defp fixed(facts, channel) do
     nodes = [if(facts.node_port == :epmd, do: "#{node()}", else: "#{node()}:#{facts.node_port}")]
     token = [type: :jwt, algorithm: "HS256", secret: facts.secret, roles_path: Channel.roles_claim()]
+    session = [type: :remote, param: Channel.caller_param(), module: Channel, function: :connect, nodes: nodes]
     join = [topic: "api:*", event: "api", join_module: Channel, join_function: :join, join_nodes: nodes]
 
     plain(
       node: [name: facts.name, cookie: facts.cookie, listen_address: "127.0.0.1", epmd: facts.node_port == :epmd],
       listen: [address: "127.0.0.1", port: 0],
       sockets: [
-        [path: "/socket", timeout_ms: @day_ms, auth: [token, [type: :none]], channels: [merge(channel, plain(join))]]
+        [path: "/socket", timeout_ms: @day_ms, auth: [token, session, [type: :none]], channels: [merge(channel, plain(join))]]
       ],
       services:
         for {service, index} <- Enum.with_index(facts.services) do
@@ -115,11 +116,11 @@ defmodule Beamgate.Test.Config do
     )
   end
 
-  @spec allow_join_function(map()) :: map()
-  defp allow_join_function(%{"security" => %{"mfa_allowlist" => list}} = config) when is_list(list),
-    do: put_in(config["security"]["mfa_allowlist"], ["#{Channel}:join" | list])
+  @spec allow_own_functions(map()) :: map()
+  defp allow_own_functions(%{"security" => %{"mfa_allowlist" => list}} = config) when is_list(list),
+    do: put_in(config["security"]["mfa_allowlist"], ["#{Channel}:join", "#{Channel}:connect" | list])
 
-  defp allow_join_function(config), do: config
+  defp allow_own_functions(config), do: config
 
   @spec merge(term(), term()) :: term()
   defp merge(%{} = old, %{} = new), do: Map.merge(old, new, fn _, a, b -> merge(a, b) end)

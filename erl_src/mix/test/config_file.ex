@@ -25,7 +25,7 @@ defmodule Beamgate.Test.ConfigFile do
 
   @doc "Lets the program read the file."
   @spec whole!(Path.t(), Path.t()) :: map()
-  def whole!(program, path) do
+  def whole!(program \\ Beamgate.Test.Gateway.program(nil), path) do
     case System.cmd(program, ["--json", path], env: [{"BEAMGATE_UNDER_TEST", "1"}], stderr_to_stdout: true) do
       {json, 0} -> Json.decode!(json)
       {said, _} -> raise ArgumentError, "beamgate cannot use the file:\n\n#{said}"

@@ -4,7 +4,7 @@ defmodule Beamgate.Test.Gateway do
 
   use GenServer
 
-  alias Beamgate.Platform
+  alias Beamgate.{Platform, Project, Settings}
   alias Beamgate.Test.{Callers, Config, ConfigFile, Distribution, Json, Log}
   alias Mix.Tasks.Compile.Beamgate, as: Compiler
 
@@ -35,6 +35,7 @@ defmodule Beamgate.Test.Gateway do
           log: Path.t(),
           name: node(),
           paths: map(),
+          log_in: {module(), atom()} | nil,
           program: Path.t(),
           control: Path.t()
         }
@@ -42,12 +43,23 @@ defmodule Beamgate.Test.Gateway do
   @doc "Takes the options of `Beamgate.Test.start!/1`."
   @spec start!(keyword()) :: :ok
   def start!(options) do
-    if options[:services] in [nil, []],
-      do: raise(ArgumentError, "name the services, as in [services: [MyApp.Users, shop: MyApp.Supporter]]")
-
-    options = Keyword.update!(options, :services, fn services -> Enum.map(services, &named!/1) end)
-    if obstacle = Platform.test_obstacle(options), do: exclude_tests(obstacle), else: launch!(options)
+    if obstacle = Platform.test_obstacle(options), do: exclude_tests(obstacle), else: launch!(complete!(options))
   end
+
+  @spec complete!(keyword()) :: keyword()
+  defp complete!(options) do
+    options = Keyword.put_new_lazy(options, :file, &Settings.file!/0)
+    Keyword.put(options, :services, services!(options[:services]))
+  end
+
+  @spec services!(Enumerable.t() | nil) :: [{atom() | String.t(), Beamgate.Test.supporter()}]
+  defp services!(none) when none in [nil, []] do
+    file = Settings.file!() || raise ArgumentError, "name the services, as in [services: [MyApp.Users, shop: MyApp.Supporter]]"
+    Project.warn_of_unlisted(file, Project.service_modules())
+    Project.services!([])
+  end
+
+  defp services!(services), do: Enum.map(services, &named!/1)
 
   @spec named!(term()) :: {atom() | String.t(), Beamgate.Test.supporter()}
   defp named!({_name, _supporter} = service), do: service
@@ -87,7 +99,8 @@ defmodule Beamgate.Test.Gateway do
       warn_of_other_services(log)
       unless Callers.in_use?(), do: IO.warn("#{program} is too old to give functions their test in $callers", [])
       info = %{port: port, secret: facts.secret, log: log, name: facts.name, paths: Config.paths(config)}
-      GenServer.call(__MODULE__, {:serves, Map.merge(info, %{program: program, control: facts.control})})
+      info = Map.merge(info, %{program: program, control: facts.control, log_in: Settings.log_in!()})
+      GenServer.call(__MODULE__, {:serves, info})
     rescue
       error ->
         stop()
@@ -121,13 +134,14 @@ defmodule Beamgate.Test.Gateway do
   ## The start
 
   # Mix has built the program with the dependency. If it could not, the compiler's task says why.
+  @doc "Returns the path of the given program, or of the project's."
   @spec program(Path.t() | nil) :: Path.t()
-  defp program(nil) do
+  def program(nil) do
     built = Application.app_dir(:beamgate, "bin/beamgate")
     if File.exists?(built) and Compiler.named_program() == nil, do: built, else: Compiler.program()
   end
 
-  defp program(given) do
+  def program(given) do
     System.find_executable(if String.contains?(given, "/"), do: Path.expand(given), else: given) ||
       raise ArgumentError, "there is no program #{given}"
   end

@@ -63,8 +63,8 @@ defmodule Beamgate.Test.Http do
   defp post!(gateway, path, headers, value, options) do
     body = Json.encode!(value)
     usual = [{"content-type", "application/json"}, {"content-length", byte_size(body)}]
-    headers = usual ++ headers ++ Channel.credentials(options, gateway.secret)
-    {status, json} = request!(gateway, "POST #{path}", headers, body)
+    {query, credentials} = Channel.http_credentials(options, gateway)
+    {status, json} = request!(gateway, "POST #{path}#{query}", usual ++ headers ++ credentials, body)
     {status, json && Json.decode!(json)}
   end
 

@@ -76,10 +76,13 @@ defmodule StandIn.Transport do
   # The session is the cookie itself. Without a CSRF token it is nil, as in Phoenix.
   defp info({:session, _}, conn, _) do
     cookie = List.first(get_req_header(conn, "cookie"))
-    {:session, if(conn.params["_csrf_token"] && cookie, do: %{"cookie" => cookie})}
+    {:session, if(conn.params["_csrf_token"] && cookie, do: session(cookie))}
   end
 
   defp info(pair, _, _), do: pair
+
+  defp session("session:" <> query), do: URI.decode_query(query)
+  defp session(cookie), do: %{"cookie" => cookie}
 
   def origin_allowed?(conn, %{endpoint: endpoint, options: options}) do
     origin = conn |> get_req_header("origin") |> Enum.map(&URI.parse/1) |> List.first()

@@ -1,0 +1,172 @@
+// The generator and its one file in development, tests, types and a release, on the stand-in for Phoenix. The cases
+// build on each other. phoenix_api runs the guide with the real generators.
+// @check
+"use strict";
+const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
+const fs = require("node:fs");
+const path = require("node:path");
+const { after, before, describe, it } = require("node:test");
+const { BINARY, ROOT, Run, eventually, freePort, httpGet } = require("../harness");
+const { edit, followSteps } = require("../support/generator_steps");
+const { bearer, phoenixToken, post } = require("../support/http_client");
+const { output, start, write } = require("../support/manual");
+const { JSON_STAND_IN, dependency } = require("../support/mix_project");
+const { QUICK } = require("../support/run_rig");
+const { Tab } = require("../support/sessions");
+
+const FILE = "config/beamgate.yml";
+const TOKEN_SOCKET = `  - path: /token
+    auth: [{type: phoenix_token, secret: "\${SECRET_KEY_BASE}", salt: salt}]
+    origins: ["http://10.0.2.2:4000", "https://\${NO_SUCH_HOST}"]
+    channels: [{topic: "api:*"}]
+http_api: {path: /calls, socket: /token}
+requests: {request_info: [roles]}
+`;
+const UNLISTED = /config\/beamgate.yml lacks Shop.Info, .* 404 in production.*\n {2}- \{service: "info"/;
+const tabs = [];
+let run, cwd, env, dev, port, adminPort;
+
+const mix = (line, MIX_ENV = "dev") => start(run, `mix ${line}`, { cwd, env: { ...env, MIX_ENV } });
+const succeeds = (...args) => output(mix(...args), 600000);
+const text = (name) => fs.readFileSync(path.join(cwd, name), "utf8");
+const rpc = (target) => post({ port }, `/rpc/${target}`, {}, { authorization: null });
+
+async function fails(...args) {
+  const task = mix(...args);
+  assert.equal((await task.exited).code, 1, task.log());
+  return task.log();
+}
+
+async function startDev() {
+  [port, adminPort] = [await freePort(), await freePort()];
+  dev = mix(`beamgate.dev --port ${port} --admin-port ${adminPort}`);
+  await dev.waitLine(/ready for pages/, 600000);
+  await dev.waitLine(/msg="ready"/);
+}
+
+async function stopDev() {
+  for (const tab of tabs.splice(0)) tab.conn.terminate();
+  await dev.kill("SIGTERM");
+}
+
+async function open(socket, more = {}) {
+  tabs.push(await Tab.open({ port }, "websocket", { socket, origin: "http://shop.localhost:4000", ...more }));
+  return tabs.at(-1);
+}
+
+async function author(tab) {
+  assert.equal(await tab.join(), "ok");
+  tab.conn.send(["1", "9", "api:lobby", "phoenix_gen_api", { service: "blog", request_type: "author", request_id: "9" }]);
+  const answer = await tab.next(({ payload }) => payload.request_id === "9");
+  return answer.code ?? answer.result;
+}
+
+before(async () => {
+  run = await Run.start();
+  cwd = path.join(run.dir, "shop");
+  fs.cpSync(path.join(ROOT, "tests/generated_app"), cwd, { recursive: true });
+  dependency(cwd);
+  write(cwd, "lib/json.ex", JSON_STAND_IN.slice(JSON_STAND_IN.indexOf("defmodule Jason")));
+  // All environments share one build, which saves two compilations of the package.
+  env = { ...QUICK, MIX_BUILD_PATH: `${cwd}/_build/all`, STAND_IN: `${ROOT}/tests/hosted/standin/load.exs` };
+});
+after(() => run?.stop());
+
+describe("development without a file", () => {
+  before(startDev);
+  after(stopDev);
+
+  it("F-241: leaves the application its socket, and its refusals", async () => {
+    assert.equal(await (await open("/socket")).join("room:1"), "ok");
+    await assert.rejects(open("/socket", { params: "&user_id=1&banned=1" }), /403/);
+  });
+
+  it("F-241: takes claimed roles, and admits a guest only to functions for anyone", async () => {
+    assert.deepEqual((await rpc("info/who?user_id=7&roles=a,b")).json, { user_id: "7", roles: ["a", "b"] });
+    assert.equal((await rpc("info/who")).json.user_id, null);
+    assert.equal((await rpc("info/fail")).status, 401);
+  });
+
+  it("F-243: shows real reasons in the log and the console, while clients get production's answer", async (t) => {
+    const isShown = async (pattern) => {
+      await dev.waitLine(new RegExp(`reason=.*${pattern}`));
+      assert.match((await httpGet(adminPort, "/failures.json")).body, new RegExp(pattern));
+    };
+    assert.equal((await rpc("info/fail?user_id=7")).json.message, "Internal Server Error");
+    await isShown("The board is full");
+    const broken = write(cwd, "lib/broken.ex", "defmodule Broken do\n");
+    t.after(() => fs.rmSync(broken));
+    assert.equal((await rpc("info/who?user_id=7")).status, 500);
+    await isShown("lib/broken.ex.*missing terminator");
+  });
+});
+
+it("F-244: the generator writes a sound file without HTTP or MCP, and overwrites nothing", async () => {
+  const printed = await succeeds("beamgate.gen.api Blog");
+  const written = text(FILE);
+  assert.deepEqual(written.match(/^\w+/gm), ["defaults", "listen", "sockets", "services"]);
+  const whole = write(run.dir, "whole.yml", `${written}node: {name: a@127.0.0.1, cookie: c}
+applications: [{nodes: [b@127.0.0.1], endpoint: ShopWeb.Endpoint}]`);
+  execFileSync(BINARY, ["--check", whole], { env: { BEAMGATE_NODE: "b@127.0.0.1" } });
+
+  followSteps(cwd, printed);
+  edit(cwd, "lib/shop/blog.ex", "def author", "@spec author(%Scope{}) :: String.t()\n@expose allow: :any_authenticated\n$&");
+  edit(cwd, FILE, /services:\n.*Shop.Info.*\n/, () => `${TOKEN_SOCKET}services:\n`);
+  const edited = text(FILE);
+  assert.equal((await succeeds("beamgate.gen.api Blog")).match(/\* keeping/g).length, 3);
+  assert.equal(text(FILE), edited);
+});
+
+describe("F-240: development with the file of mix.exs", () => {
+  before(startDev);
+  after(stopDev);
+
+  it("names the service that the file lacks, and leaves the application its routes and its socket", async () => {
+    assert.match(dev.lines.join("\n"), UNLISTED);
+    for (const route of ["/rpc/info/who", "/mcp"]) assert.equal((await httpGet(port, route)).body, "a page");
+    assert.equal(await (await open("/socket")).join("room:1"), "ok");
+  });
+
+  it("takes the user from the session alone, until a logout", async () => {
+    const token = (await httpGet(port, "/log-in/2")).body;
+    const session = { cookie: `session:user_token=${token}`, csrf: "csrf", params: "&user_id=1" };
+    const tab = await open("/api_socket", session);
+    assert.equal(await author(tab), "bob@example.com");
+    assert.equal(await author(await open("/api_socket", { ...session, csrf: null })), "unauthenticated");
+    await httpGet(port, `/log-out/${token}`);
+    await tab.closed();
+    assert.equal(await author(await open("/api_socket", session)), "unauthenticated");
+  });
+
+  it("F-242: gives the console's user a session", async () => {
+    assert.equal(await author(await open("/beamgate_dev", { params: "&user_id=1" })), "ada@example.com");
+    await assert.rejects(open("/beamgate_dev", { params: "&user_id=nobody" }), /403/);
+    await dev.waitLine(/cannot log in the user "nobody": no such user/);
+    await assert.rejects(open("/beamgate_dev", { params: "&user_id=1", origin: "https://other.test" }), /403/);
+  });
+
+  it("takes the endpoint's secret, and keeps the file's Origins", async () => {
+    const headers = { ...bearer(phoenixToken("s".repeat(64), "salt")), origin: "http://10.0.2.2:4000" };
+    await eventually(async () => (await post({ port }, "/calls/info/who", {}, headers)).json?.user_id === "u", "a call");
+    assert.equal((await post({ port }, "/calls/info/who?user_id=1", {}, { authorization: null })).status, 401);
+  });
+});
+
+it("F-240: types and tests take the file", async () => {
+  assert.match(await succeeds("beamgate.types --output api.json"), UNLISTED);
+  assert.ok(JSON.parse(text("api.json")).paths["/calls/blog/author"]);
+  assert.match(await succeeds("test", "test"), /^3 tests, 0 failures/m);
+});
+
+it("F-245: a release packs the file, warns of what it lacks, and fails if a service would offer nothing", async () => {
+  edit(cwd, "mix.exs", /copy\/1\], strip_beams: .*/, "copy/1, :tar]]");
+  const printed = await succeeds("release", "prod");
+  assert.match(printed, UNLISTED);
+  assert.match(printed, /offers nothing in a release without strip_beams/);
+  assert.equal(`${execFileSync("tar", ["xOf", "_build/all/shop-0.1.0.tar.gz", "beamgate.yml"], { cwd })}`, text(FILE));
+
+  write(cwd, "lib/user.ex", "defmodule User do\ndefstruct [:id]\n@type t :: %User{}\nend");
+  edit(cwd, "lib/shop/info.ex", "Beamgate.Service.caller()", "User.t()");
+  assert.match(await fails("release --overwrite", "prod"), /\(Mix\) Shop.Info would offer nothing: .*info.ex:\d/);
+});

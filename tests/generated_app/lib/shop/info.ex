@@ -1,0 +1,11 @@
+defmodule Shop.Info do
+  use Beamgate.Service, name: "info"
+
+  @spec who(Beamgate.Service.caller()) :: map()
+  @expose allow: :anyone
+  def who(caller), do: Map.take(caller, [:user_id, :roles])
+
+  @spec fail() :: term()
+  @expose allow: :any_authenticated
+  def fail, do: {:error, "The board is full"}
+end
