@@ -58,7 +58,7 @@ defmodule Beamgate.MixProject do
   defp package do
     [
       files:
-        ~w(CHANGELOG.md CONTRIBUTING.md LICENSE Makefile README.md SECURITY.md) ++
+        ~w(CHANGELOG.md CONTRIBUTING.md LICENSE Makefile README.md SECURITY.md usage-rules.md) ++
           ~w(c_src docs erl_src include mix.exs programs rel),
       build_tools: ["mix"],
       licenses: ["Apache-2.0"],

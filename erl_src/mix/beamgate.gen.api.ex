@@ -50,7 +50,9 @@ defmodule Mix.Tasks.Beamgate.Gen.Api do
 
     {_, scope} =
       Enum.find(scopes, fn {key, scope} -> if name, do: "#{key}" == name, else: scope[:default] end) ||
-        Mix.raise("config :#{app}, :scopes has no #{name || "default"} scope. Run mix phx.gen.auth of Phoenix 1.8 first")
+        Mix.raise(
+          "config :#{app}, :scopes has no #{name || "default"} scope. Run mix phx.gen.auth of Phoenix 1.8 first"
+        )
 
     [user | id_path] = scope[:access_path]
     accounts = module_with!(:"get_#{user}_by_session_token")
@@ -90,7 +92,8 @@ defmodule Mix.Tasks.Beamgate.Gen.Api do
 
   @spec services!([String.t()]) :: [Templates.service(), ...]
   defp services!(contexts) do
-    existing = for {name, {module, _, _}} <- Project.exposed_services!([]), do: %{name: name, module: module, new: false}
+    existing =
+      for {name, {module, _, _}} <- Project.exposed_services!([]), do: %{name: name, module: module, new: false}
 
     new =
       for module <- Enum.uniq(Enum.map(contexts, &context!/1)) -- Project.service_modules() do

@@ -22,6 +22,7 @@ defmodule Beamgate do
   | to | use |
   | --- | --- |
   | offer functions | `Beamgate.Service` |
+  | use the session of `phx.gen.auth` | `mix beamgate.gen.api` |
   | run them in development | `mix beamgate.dev` |
   | generate a TypeScript client or an OpenAPI document | `mix beamgate.types` |
   | test them through the gateway | `Beamgate.Test` |

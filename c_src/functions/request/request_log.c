@@ -8,6 +8,7 @@
 #include "request_report.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/recent_failures.h"
 #include "functions/rules/api_code.h"
@@ -110,10 +111,16 @@ void request_log_ended(const struct request *r)
     log_end(&line, suppressed);
 }
 
+/* `mix beamgate.dev` sets the variable, since its log and console have only the developer as a reader (F-243). */
+static enum term_shown failure_shown(void)
+{
+    return slice_is(slice_optional(getenv("BEAMGATE_DEVELOPMENT")), "1") ? TERM_SHOWN : TERM_SHOWN_SHAPE;
+}
+
 static void put_shown_reason(const struct failure *f, struct buf *out)
 {
     if (f->reason.len)
-        term_inspect_as(TERM_SHOWN_SHAPE, f->reason, out, SHAPE_MAX);
+        term_inspect_as(f->what ? failure_shown() : TERM_SHOWN_SHAPE, f->reason, out, SHAPE_MAX);
     else if (f->words)
         buf_puts(out, f->words);
 }
@@ -204,7 +211,7 @@ void after_hook_log(struct fun_config *fc, const struct request *r, const char *
         return;
     buf_init(&text, 0);
     if (reason.len)
-        term_inspect_as(TERM_SHOWN_SHAPE, reason, &text, SHAPE_MAX);
+        term_inspect_as(failure_shown(), reason, &text, SHAPE_MAX);
     else
         buf_puts(&text, words);
     struct log_line line;

@@ -26,7 +26,9 @@ defmodule Beamgate.Dev.Config do
   def build(facts, file) do
     nodes = [if(facts.node_port == :epmd, do: "#{node()}", else: "#{node()}:#{facts.node_port}")]
     taken = file |> Map.take(@taken) |> on_nodes(nodes)
-    offered = if needs_console_socket?(taken), do: with_console_socket(taken, nodes), else: Map.merge(usual(facts), taken)
+
+    offered =
+      if needs_console_socket?(taken), do: with_console_socket(taken, nodes), else: Map.merge(usual(facts), taken)
 
     offered
     |> Map.put_new("defaults", Beamgate.Project.newest_defaults())

@@ -6,7 +6,8 @@ defmodule Beamgate.Dev.ConsoleSocket do
 
   @doc "Returns the entry of `sockets`. It has no connect function, which would take a shared path from the application."
   @spec plain(String.t()) :: map()
-  def plain(path), do: %{"path" => path, "auth" => [@claimed, %{"type" => "none"}], "channels" => [%{"topic" => "api:*"}]}
+  def plain(path),
+    do: %{"path" => path, "auth" => [@claimed, %{"type" => "none"}], "channels" => [%{"topic" => "api:*"}]}
 
   @doc "Returns an entry whose users get a session from the project's `log_in`, if it has one."
   @spec with_sessions(String.t(), [String.t()]) :: map()

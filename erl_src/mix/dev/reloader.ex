@@ -39,7 +39,10 @@ defmodule Beamgate.Dev.Reloader do
   def start!(services, endpoint) do
     {:ok, _} = GenServer.start(__MODULE__, {services, endpoint, folders()}, name: __MODULE__)
 
-    for index <- 0..(length(services) - 1), {{:error, text}, _} <- [current(index, @pull_scan_age_us)], do: Mix.raise(text)
+    for index <- 0..(length(services) - 1),
+        {{:error, text}, _} <- [current(index, @pull_scan_age_us)],
+        do: Mix.raise(text)
+
     :ok
   end
 

@@ -43,7 +43,8 @@ defmodule Beamgate.Gen.Templates do
   @doc "Returns an entry of `services`."
   @spec service(String.t(), module()) :: String.t()
   def service(name, module),
-    do: ~s(  - {service: #{inspect(name)}, module: #{inspect(module)}, function: get_config, nodes: ["${BEAMGATE_NODE}"]})
+    do:
+      ~s(  - {service: #{inspect(name)}, module: #{inspect(module)}, function: get_config, nodes: ["${BEAMGATE_NODE}"]})
 
   @doc "Returns the source of the socket."
   @spec socket(names()) :: String.t()

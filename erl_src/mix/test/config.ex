@@ -105,7 +105,12 @@ defmodule Beamgate.Test.Config do
       node: [name: facts.name, cookie: facts.cookie, listen_address: "127.0.0.1", epmd: facts.node_port == :epmd],
       listen: [address: "127.0.0.1", port: 0],
       sockets: [
-        [path: "/socket", timeout_ms: @day_ms, auth: [token, session, [type: :none]], channels: [merge(channel, plain(join))]]
+        [
+          path: "/socket",
+          timeout_ms: @day_ms,
+          auth: [token, session, [type: :none]],
+          channels: [merge(channel, plain(join))]
+        ]
       ],
       services:
         for {service, index} <- Enum.with_index(facts.services) do

@@ -54,7 +54,10 @@ defmodule Beamgate.Test.Gateway do
 
   @spec services!(Enumerable.t() | nil) :: [{atom() | String.t(), Beamgate.Test.supporter()}]
   defp services!(none) when none in [nil, []] do
-    file = Settings.file!() || raise ArgumentError, "name the services, as in [services: [MyApp.Users, shop: MyApp.Supporter]]"
+    file =
+      Settings.file!() ||
+        raise ArgumentError, "name the services, as in [services: [MyApp.Users, shop: MyApp.Supporter]]"
+
     Project.warn_of_unlisted(file, Project.service_modules())
     Project.services!([])
   end

@@ -106,7 +106,7 @@ it("F-244: the generator writes a sound file without HTTP or MCP, and overwrites
   const printed = await succeeds("beamgate.gen.api Blog");
   const written = text(FILE);
   assert.deepEqual(written.match(/^\w+/gm), ["defaults", "listen", "sockets", "services"]);
-  const whole = write(run.dir, "whole.yml", `${written}node: {name: a@127.0.0.1, cookie: c}
+  const whole = write(run.dir, "whole.yml", `${written.replace("listen:", "listen:\n  port: 4000")}node: {name: a@127.0.0.1, cookie: c}
 applications: [{nodes: [b@127.0.0.1], endpoint: ShopWeb.Endpoint}]`);
   execFileSync(BINARY, ["--check", whole], { env: { BEAMGATE_NODE: "b@127.0.0.1" } });
 

@@ -5,6 +5,7 @@ const assert = require("node:assert/strict");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { Run, eventually, freePort, httpGet } = require("../harness");
+const { edit } = require("../support/generator_steps");
 const { phoenixToken, post } = require("../support/http_client");
 const { block, fill, output, read, start, write } = require("../support/manual");
 const { dependency } = require("../support/mix_project");
@@ -63,12 +64,11 @@ describe("functions beside a Phoenix application's pages", { skip }, () => {
 
   it("run in one container", async () => {
     write(cwd, "lib/users.ex", USERS);
+    write(cwd, "beamgate.yml", block("functions.md", "yaml", "BEAMGATE_NODE"));
+    edit(cwd, "mix.exs", "deps:", `${/`(beamgate: .*?)`/.exec(read("functions.md"))[1]}, deps:`);
     await output(start(run, "mix release", { cwd, env: { ...env, MIX_ENV: "prod" } }), 600000);
-    const values = { '"my_app*@*"': '"${BEAMGATE_NODE}"', "/api}": "/rpc}", 9568: await freePort(), auto: 2 };
-    const file = fill(block("functions.md", "yaml"), values);
-    write(cwd, "beamgate.yml", file.replace(/^(node|discovery|listen):.*\n/gm, ""));
     const release = `${cwd}/_build/prod/rel/my_app`;
-    const paths = { "/app/beamgate.yml": "beamgate.yml", "/app/": `${release}/`, "bin/server": "bin/my_app start" };
+    const paths = { "/app/": `${release}/`, "bin/server": "bin/my_app start" };
     const line = fill(/\/app\/bin\/beamgate run.*/.exec(read("functions.md"))[0], paths);
     start(run, line, { cwd, env: { SECRET_KEY_BASE, PORT: port } });
     await eventually(async () => (await page())?.startsWith("Ada"), "the page", 120000);

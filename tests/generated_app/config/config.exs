@@ -1,6 +1,7 @@
 import Config
 
-config :shop, :scopes, user: [default: true, module: Shop.Accounts.Scope, access_path: [:user, :id], schema_table: :users]
+config :shop, :scopes,
+  user: [default: true, module: Shop.Accounts.Scope, access_path: [:user, :id], schema_table: :users]
 
 config :shop, ShopWeb.Endpoint,
   adapter: Bandit.PhoenixAdapter,

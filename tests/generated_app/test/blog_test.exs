@@ -25,7 +25,8 @@ defmodule Shop.BlogTest do
     counted = [{Mix.Utils, :extract_files, 2}, {Shop.Blog, :get_config, 0}]
     for function <- counted, do: :erlang.trace_pattern(function, true, [:call_count])
 
-    {us, _} = :timer.tc(fn -> for _ <- 1..50, index <- 0..1, do: {:ok, [_ | _]} = Beamgate.Dev.Reloader.offer(index) end)
+    {us, _} =
+      :timer.tc(fn -> for _ <- 1..50, index <- 0..1, do: {:ok, [_ | _]} = Beamgate.Dev.Reloader.offer(index) end)
 
     assert [call_count: scans, call_count: 0] = Enum.map(counted, &:erlang.trace_info(&1, :call_count))
     assert scans <= 1 + div(us, 1_000_000)

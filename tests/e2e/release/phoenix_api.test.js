@@ -1,0 +1,266 @@
+// Follows docs/phoenix-api.md and docs/phones.md with Phoenix's generators, PostgreSQL and Chromium. Each step needs the
+// earlier ones. The application stays, so CASE="step 6" repeats one.
+// @slow needs make phoenix
+"use strict";
+const assert = require("node:assert/strict");
+const { spawnSync } = require("node:child_process");
+const fs = require("node:fs");
+const { after, before, describe, it } = require("node:test");
+const yaml = require("js-yaml");
+const { ROOT, Run, eventually, freePort, httpGet } = require("../harness");
+const { launchBrowser, needsBrowser } = require("../support/browser");
+const { followSteps } = require("../support/generator_steps");
+const { DATABASE, GUIDE_AUTH, GuideApp, STEP_MS, command } = require("../support/guide_app");
+const { block, blocks, fill, read, write } = require("../support/manual");
+const { Tab } = require("../support/sessions");
+
+const PAGE = "phoenix-api.md";
+const PASSWORD = "a rather long password";
+const WAIT_MS = 120000;
+const IS_LIVE = GUIDE_AUTH === "--live";
+const lacks = (...words) => spawnSync(words[0], words.slice(1)).status !== 0;
+const skip =
+  (!process.env.GUIDE_DIR && "needs the real Phoenix: make phoenix") ||
+  (lacks("pg_isready", "-h", "localhost") && "needs PostgreSQL on localhost, with postgres as user and password") ||
+  (lacks("sh", "-c", "cd / && mix phx.new --version") && "needs mix archive.install hex phx_new") ||
+  (lacks("esbuild", "--version") && "needs esbuild") ||
+  needsBrowser.skip;
+let run, app, port, browser;
+
+const elixir = (text) => block(PAGE, "elixir", text);
+const titles = (page) => page.locator("#post li").allTextContents();
+const shows = (page, ...wanted) => eventually(async () => `${await titles(page)}` === `${wanted}`, `${wanted}`, WAIT_MS);
+const isLoggedOut = (page) => page.locator("#post").waitFor({ state: "detached" });
+
+async function newBrowser(t) {
+  browser ??= await launchBrowser();
+  const context = await browser.newContext({ baseURL: `http://localhost:${port}`, timezoneId: "Asia/Tokyo" });
+  context.setDefaultTimeout(WAIT_MS);
+  t.after(() => context.close());
+  return context;
+}
+
+async function openTab(context, { polls = false } = {}) {
+  const page = await context.newPage();
+  if (polls) await page.addInitScript("delete window.WebSocket");
+  await page.goto("/");
+  return page;
+}
+
+// Fills in and sends the form of phx.gen.auth that has these inputs.
+async function submit(page, target, inputs) {
+  await page.goto(target);
+  if (IS_LIVE) await page.locator(".phx-connected").waitFor();
+  const input = (name) => `[name="user[${name}]"]`;
+  const form = page.locator(`form:has(${input(Object.keys(inputs).at(-1) ?? "token")})`);
+  for (const [name, value] of Object.entries(inputs)) await form.locator(input(name)).fill(value);
+  await form.locator("button").last().click();
+  await page.locator("#flash-info").waitFor({ state: "attached" });
+}
+
+async function mailedLinks(email) {
+  const mails = JSON.parse((await httpGet(port, "/dev/mailbox/json", { ms: WAIT_MS })).body).data;
+  return mails.filter((mail) => `${mail.to}`.includes(email)).map((mail) => /http\S+/.exec(mail.text_body)[0]);
+}
+
+async function register(t, email) {
+  const page = await (await newBrowser(t)).newPage();
+  await submit(page, "/users/register", { email });
+  await submit(page, (await mailedLinks(email))[0], {});
+  await setPassword(page);
+  await page.goto("/");
+  return page;
+}
+
+async function logIn(t, email) {
+  const page = await (await newBrowser(t)).newPage();
+  await submit(page, "/users/log-in", { email, password: PASSWORD });
+  await page.goto("/");
+  return page;
+}
+
+const setPassword = (page) => submit(page, "/users/settings", { password: PASSWORD, password_confirmation: PASSWORD });
+
+async function save(page, title, time) {
+  await page.fill("[name=title]", title);
+  if (time) await page.fill("[name=publish_at]", time);
+  await page.click("#post button");
+}
+
+// Returns what a script needs to connect as this page does.
+async function credentials(page) {
+  const cookie = (await page.context().cookies()).map(({ name, value }) => `${name}=${value}`).join("; ");
+  const csrf = await page.getAttribute("meta[name=csrf-token]", "content");
+  return { socket: "/api_socket", origin: `http://localhost:${port}`, cookie, csrf };
+}
+
+async function listAs(client) {
+  const tab = await Tab.open({ port }, "websocket", client);
+  await tab.join();
+  const request = { service: "blog", request_type: "list_posts", request_id: "9" };
+  tab.conn.send(["1", "9", "api:lobby", "phoenix_gen_api", request]);
+  const answer = await tab.next(({ payload }) => payload.request_id === "9");
+  tab.conn.terminate();
+  return answer.code ?? answer.result;
+}
+
+// Ada has one post and Bob another. She edits hers, which her other tabs follow, until she logs out.
+async function editAndLogOut(ada, bob, title) {
+  const tabs = [await openTab(ada.context()), await openTab(ada.context(), { polls: true })];
+  for (const tab of tabs) await tab.locator("#post li").waitFor();
+  await ada.click("#post li");
+  assert.equal(await ada.inputValue("[name=publish_at]"), "2030-01-02T09:30");
+  await save(ada, title);
+  for (const tab of [ada, ...tabs]) await shows(tab, title);
+
+  const client = await credentials(ada);
+  assert.deepEqual(await listAs(client), [{ id: 1, title, publish_at: "2030-01-02T00:30:00Z" }]);
+  assert.equal(await listAs({ ...client, csrf: null }), "unauthenticated");
+  await assert.rejects(listAs({ ...client, origin: "https://other.test" }), /403/);
+
+  await ada.click("text=Log out");
+  for (const tab of tabs) await isLoggedOut(tab);
+  assert.equal(await listAs(client), "unauthenticated");
+  await shows(bob, "Bob's");
+  assert.deepEqual(await listAs(await credentials(bob)), [{ id: 2, title: "Bob's", publish_at: null }]);
+}
+
+async function startDev(t) {
+  port = await freePort();
+  const adminPort = await freePort();
+  const dev = app.start(`${command("beamgate.dev")} --admin-port ${adminPort}`, { PORT: port });
+  t.after(() => dev.kill("SIGTERM", WAIT_MS));
+  await dev.waitLine(/ready for pages/, STEP_MS);
+  await dev.waitLine(/msg="ready"/, WAIT_MS);
+  return adminPort;
+}
+
+async function curl(name, values = {}) {
+  const line = fill(command(name, "phones.md"), { 4000: port, ...values });
+  const [, body, status] = /^(.*) (\d+)$/s.exec(await app.succeeds(`${line} -s -w ' %{http_code}'`));
+  return [Number(status), body && JSON.parse(body)];
+}
+
+function addPhones() {
+  const withoutLive = /by `(Enum.each.*)`/.exec(read("phones.md"))[1];
+  const changes = IS_LIVE ? {} : { "ShopWeb.UserAuth.disconnect_sessions(expired)": withoutLive };
+  write(app.dir, "lib/shop_web/login.ex", fill(block("phones.md", "elixir"), changes));
+  const file = yaml.load(fs.readFileSync(`${app.dir}/config/beamgate.yml`, "utf8"));
+  const more = yaml.load(block("phones.md", "yaml"));
+  for (const list of ["sockets", "services"]) more[list].unshift(file[list][0]);
+  write(app.dir, "config/beamgate.yml", yaml.dump({ ...file, ...more }));
+}
+
+describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip }, () => {
+  before(async () => {
+    run = await Run.start();
+    app = new GuideApp(run);
+  });
+  after(async () => {
+    await browser?.close();
+    await run?.stop();
+  });
+
+  it("step 1 generates the application", async () => {
+    await app.generate();
+    app.edit("lib/shop/blog/post.ex", /\|> validate_required.*\n/, elixir("validate_required"));
+  });
+
+  it("step 2 adds beamgate", async () => {
+    app.edit("mix.exs", "{:bandit,", `{:beamgate, path: "${ROOT}"},\n$&`);
+    followSteps(app.dir, await app.succeeds(command("gen.api")));
+  });
+
+  it("step 3 exposes the context, in at most 15 formatted lines and without a warning", async (t) => {
+    for (const name of ["list_posts", "create_post"])
+      app.edit("lib/shop/blog.ex", `def ${name}`, `${elixir(`@spec ${name}`)}$&`);
+    app.edit("lib/shop/blog.ex", /end\n$/, `\n${elixir("def edit_post")}end\n`);
+    assert.doesNotMatch(await app.succeeds("mix do compile --warnings-as-errors + format"), /^note:/m);
+    const code = blocks(PAGE, "elixir").filter((text) => !text.includes("Beamgate.Test"));
+    const lines = code.join("").match(/^(?!@type|@spec|@expose).+/gm);
+    const formatted = ["blog", "blog/post"].map((name) => fs.readFileSync(`${app.dir}/lib/shop/${name}.ex`)).join("");
+    for (const line of lines) assert.ok(formatted.includes(`  ${line}\n`), line);
+    const count = lines.length + block(PAGE, "heex").match(/.+/g).length + ["the dependency"].length;
+    t.diagnostic(`${count} lines on the server, with the template`);
+    assert.ok(count <= 15, `${count} lines`);
+  });
+
+  it("step 4 writes a page that tsc accepts", async () => {
+    await app.succeeds(command("beamgate.types"));
+    app.edit("lib/shop_web/controllers/page_html/home.html.heex", /^[^]*?(?=<Layouts)/, block(PAGE, "heex"));
+    app.edit("assets/js/app.js", /$/, `${/`(import ".*?")`/.exec(read(PAGE))[1]}\n`);
+    write(app.dir, "assets/js/posts.ts", block(PAGE, "ts"));
+    await app.bundle();
+  });
+
+  it("step 5 keeps two users apart, and a logout or new password ends the other tabs", async (t) => {
+    const adminPort = await startDev(t);
+    const [ada, bob] = [await register(t, "ada@example.com"), await register(t, "bob@example.com")];
+    await save(ada, "");
+    await ada.getByText("title: can't be blank").waitFor();
+    await save(ada, "<b>Ada's</b>", "2030-01-02T09:30");
+    await shows(ada, "<b>Ada's</b>");
+    await save(bob, "Bob's");
+    await editAndLogOut(ada, bob, "Edited");
+
+    await setPassword(await logIn(t, "bob@example.com"));
+    await isLoggedOut(bob);
+
+    await ada.goto(`http://127.0.0.1:${adminPort}/`);
+    await ada.click("#tab-calls");
+    await ada.getByTestId("param-user_id").fill("ada@example.com");
+    await ada.click("#join");
+    await ada.locator("#list").getByText("list_posts").click();
+    await ada.click("#send");
+    await ada.getByText("Edited").first().waitFor();
+  });
+
+  it("a phone logs in, calls by HTTP, and logs out", async (t) => {
+    addPhones();
+    await startDev(t);
+    const unknown = () => curl("send_link", { ada: "nobody" });
+    assert.deepEqual(await curl("send_link"), await unknown());
+    await eventually(async () => (await mailedLinks("ada@")).length === 1, "the mail", WAIT_MS);
+    const LINK = (await mailedLinks("ada@"))[0].split("/").at(-1);
+    const [, { token: TOKEN }] = await curl("log_in", { LINK });
+    for (const bad of [LINK, "?"]) assert.equal((await curl("log_in", { LINK: bad }))[0], 404);
+    const [, posts] = await curl("list_posts", { TOKEN });
+    assert.deepEqual(posts.map(({ id }) => id), [1]);
+    assert.equal((await curl("log_out", { TOKEN }))[0], 200);
+    assert.equal((await curl("list_posts", { TOKEN }))[0], 401);
+    const burst = await Promise.all(Array.from({ length: 6 }, unknown));
+    assert.ok(burst.some(([status]) => status === 429));
+  });
+
+  it("step 6 passes its test, beside those of Phoenix's generators and of usage-rules.md", async (t) => {
+    const [module, test] = blocks("../usage-rules.md", "elixir");
+    const files = [write(app.dir, "lib/shop/drafts.ex", module), write(app.dir, "test/shop/drafts_test.exs", test)];
+    t.after(() => files.forEach((file) => fs.rmSync(file)));
+    write(app.dir, "test/shop/blog_api_test.exs", elixir("Beamgate.Test"));
+    await app.succeeds("MIX_ENV=test mix ecto.drop");
+    assert.match(await app.succeeds(command("mix test")), /^\d{3} tests, 0 failures$/m);
+  });
+
+  it("step 7 serves from a release, also behind a router", async (t) => {
+    fs.rmSync(`${app.dir}/_build/prod/rel`, { recursive: true, force: true });
+    for (const text of ["phx.gen.release", "prod mix compile"]) await app.succeeds(command(text));
+    assert.doesNotMatch(await app.succeeds(command("mix release")), /warning/);
+    port = await freePort();
+    const DATABASE_URL = `ecto://postgres:postgres@localhost/${DATABASE}_dev`;
+    const env = { DATABASE_URL, SECRET_KEY_BASE: "s".repeat(64), PHX_HOST: "localhost", PORT: port };
+    const release = [env, `${app.dir}/_build/prod/rel/shop`];
+    await app.succeeds(command("bin/migrate"), ...release);
+    const gateway = app.start(command("beamgate run"), ...release);
+    t.after(() => gateway.kill("SIGTERM", WAIT_MS));
+    await gateway.waitLine(/the port is open/, STEP_MS);
+
+    const routed = (scheme) => ({ headers: { host: "shop.test", "x-forwarded-proto": scheme }, ms: WAIT_MS });
+    assert.equal((await httpGet(port, "/", routed("https"))).status, 200);
+    assert.equal((await httpGet(port, "/", routed("http"))).status, 301);
+    await editAndLogOut(await logIn(t, "ada@example.com"), await logIn(t, "bob@example.com"), "Released");
+    await assert.rejects(listAs({ socket: "/beamgate_dev", params: "&user_id=1" }), /404/);
+    assert.equal((await curl("list_posts"))[0], 401);
+    const hasLogIn = "IO.inspect(Shop.Accounts.Caller.__info__(:functions)[:log_in])";
+    assert.equal(await app.succeeds(`bin/shop rpc '${hasLogIn}'`, ...release), "nil");
+  });
+});
