@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/recent_failures.h"
+#include "base/text.h"
 #include "functions/rules/api_code.h"
 #include "functions/rules/args.h"
 #include "request_wait.h"
