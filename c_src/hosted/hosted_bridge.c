@@ -23,11 +23,11 @@ enum {
 struct poll_bridge {
     struct exchange send;
     struct hosted_client *client;
-    char *token; /* NULL while there is no session */
+    char *token;           /* NULL while there is no session */
     struct buf id, caller; /* of a session that is being opened */
     handle_t watcher;      /* monitors a session that has named a caller */
-    size_t sent; /* bytes of client->held that have been sent */
-    bool ended;  /* whether the application has ended the session */
+    size_t sent;           /* bytes of client->held that have been sent */
+    bool ended;            /* whether the application has ended the session */
     uint64_t ended_us;
     bool is_numbered; /* as in the answer that has opened the session */
     bool has_polled;  /* whether the session's first poll has been answered */
@@ -114,7 +114,8 @@ static void session_ended(struct hosted_client *c)
     timer_arm_in(client_part(c)->o.timers, &c->x.timer, STOPPING_US);
 }
 
-/* Phoenix lets the poll of a disconnected session wait to the end of its window. Calls must not go on so long (H-203). */
+/* Phoenix lets the poll of a disconnected session wait to the end of its window. Calls must not go on so long (H-203).
+ */
 static void on_session_down(void *client, handle_t self, handle_t monitor, struct slice reason)
 {
     struct hosted_client *c = client;

@@ -174,8 +174,8 @@ holds(Data, Term) when is_tuple(Term) -> holds(Data, tuple_to_list(Term));
 holds(Data, Term) when is_map(Term) -> holds(Data, maps:values(Term));
 holds(_, _) -> false.
 
-result({ok, S}, C) -> {noreply, C#client{state = S}};
-result({push, Frames, S}, C) -> {noreply, send_frames(Frames, C#client{state = S})};
+result({ok, S}, C) -> {noreply, with_state(S, C)};
+result({push, Frames, S}, C) -> {noreply, send_frames(Frames, with_state(S, C))};
 result({reply, _, Frames, S}, C) -> result({push, Frames, S}, C);
 result({stop, _, S}, #client{server = phoenix_cowboy} = C) -> result({stop, normal, 1000, S}, C);
 result({stop, {shutdown, restart}, S}, #client{sentinel = Sentinel} = C) -> % One client is drained, or all are.
@@ -187,6 +187,12 @@ result({stop, Reason, S}, C) -> result({stop, Reason, 1011, S}, C);
 result({stop, normal, Code, S}, C) -> finish(normal, close(Code), C#client{state = S});
 result({stop, Reason, Code, S}, C) -> setelement(2, finish({error, Reason}, close(Code), C#client{state = S}), Reason);
 result({stop, Reason, Code, Frames, S}, C) -> result({stop, Reason, Code, S}, send_frames(Frames, C)).
+
+%% Phoenix labels the process with the socket's id, at the start and at each join. That id may hold the token (H-204).
+-spec with_state(term(), #client{}) -> #client{}.
+with_state(State, C) ->
+    _ = C#client.wants_caller andalso put('$process_label', {beamgate, socket, C#client.handler}),
+    C#client{state = State}.
 
 %% A wrong detail raises here, since an item that the gateway cannot read would cost all clients their node (A-085).
 close({Code, nil}) ->

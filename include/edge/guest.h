@@ -27,7 +27,7 @@ struct app_request {
     const struct http_head *head;
     const struct client_source *from;
     struct slice body;
-    uint64_t ticket; /* the request's name in the answer */
+    uint64_t ticket;   /* the request's name in the answer */
     bool wants_caller; /* whether the application says who the client is (H-200) */
 };
 

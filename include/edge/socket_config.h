@@ -45,9 +45,9 @@ enum auth_type {
     AUTH_PHOENIX_TOKEN,     /* a token that a Phoenix application has signed */
     AUTH_PHOENIX_ENCRYPTED, /* a token that a Phoenix application has encrypted */
     AUTH_JWT,
-    AUTH_REMOTE, /* a function of the services, like UserSocket.connect/3 */
-    AUTH_PARAM,  /* a connect parameter with the user, which a proxy in front has checked */
-    AUTH_NONE,   /* an anonymous client */
+    AUTH_REMOTE,     /* a function of the services, like UserSocket.connect/3 */
+    AUTH_PARAM,      /* a connect parameter with the user, which a proxy in front has checked */
+    AUTH_NONE,       /* an anonymous client */
     AUTH_APPLICATION /* the caller that connect/3 of a hosted application names (H-200) */
 };
 

@@ -335,8 +335,8 @@ void visitor_come(struct hosting *w, struct visitor *v)
         let_in(w, v, NULL, SLICE_NONE);
         return;
     }
-    const struct app_request req = {host,     APP_WEBSOCKET, &head,
-                                    &v->from, SLICE_NONE,    (uint64_t)v->visit * VISITORS + index, false};
+    const struct app_request req = {
+        host, APP_WEBSOCKET, &head, &v->from, SLICE_NONE, (uint64_t)v->visit * VISITORS + index, false};
     v->alone = v->v == SERIALIZER_OWN || sim_chance(w->s, 20) ? config : NULL;
     v->asked = host ? ops->request(ops->ctx, &req, &waits) : HANDLE_NONE;
     if (v->asked == HANDLE_NONE)

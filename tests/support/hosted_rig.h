@@ -44,7 +44,7 @@ static struct rig {
     uint64_t tag;
     bool draining;
     bool wants_caller; /* whether new requests ask for their caller */
-    unsigned resumed; /* how often the edge was told to resume the requests that wait for a node */
+    unsigned resumed;  /* how often the edge was told to resume the requests that wait for a node */
     struct rig_client clients[RIG_CLIENTS];
     struct rig_client session; /* the newest session of the application's own long polling */
 } rig;

@@ -25,7 +25,8 @@ sockets:
   - path: /joined
     check_origin: false
     auth: [{type: none}]
-    channels: [{topic: "api:*", event: api, join_module: SessionService, join_function: join, join_nodes: [a@127.0.0.1]}]
+    channels:
+      - {topic: "api:*", event: api, join_module: SessionService, join_function: join, join_nodes: [a@127.0.0.1]}
 `;
 const TALKATIVE = `log: {level: debug}
 requests: {request_info: [roles, assigns], detail_error: true, report_exceptions: true}
@@ -178,7 +179,8 @@ it("a connect function and a join function can give a session, and HTTP takes no
       body: "{}",
     });
   const bearer = { authorization: `Bearer ${session.token}` };
-  assert.deepEqual(await (await post(bearer)).json(), { user: "ann", token: session.token, roles: null, assigns: null });
+  const caller = await (await post(bearer)).json();
+  assert.deepEqual(caller, { user: "ann", token: session.token, roles: null, assigns: null });
   assert.equal((await post({ cookie: session.cookie })).status, 401);
   await assertCaller(await open(workers, "websocket", { socket: "/joined" }, { token: session.token }), session);
   await forget(session);

@@ -30,10 +30,11 @@ function usersAt(gateway) {
   return Promise.all(Array.from({ length: 8 }, userOf)).then((users) => [...new Set(users)]);
 }
 
-it("sessions begin with the new workers, beside 0.9.0's code on the node, and no rollback takes the file", { skip }, async (t) => {
+it("only new workers name callers, beside 0.9.0's code on the node, and a rollback is refused", { skip }, async (t) => {
   const run = await Run.start();
   t.after(() => run.stop());
-  await run.beam("a", { main: `Code.require_file("${ROOT}/tests/hosted/standin_sessions.exs"); TestNode.main()`, ms: 180000 });
+  const main = `Code.require_file("${ROOT}/tests/hosted/standin_sessions.exs"); TestNode.main()`;
+  await run.beam("a", { main, ms: 180000 });
   const binary = `${run.dir}/program`;
   install(OLD, binary);
   const gateway = await run.gateway(SETTINGS, { binary });

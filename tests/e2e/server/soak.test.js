@@ -15,6 +15,7 @@ const { visitApplication } = require("../support/soak_hosted");
 const { callByHttp } = require("../support/soak_http");
 const { kindsFor } = require("../support/soak_kinds");
 const { describe } = require("../support/soak_ledger");
+const { visitWithSessions } = require("../support/soak_sessions");
 const { World, metricsOf } = require("../support/soak_world");
 const { visitAsStrangers } = require("../support/strangers");
 
@@ -34,8 +35,8 @@ const HELD = ["requests_in_flight", "client_connected", "client_buffered_bytes",
 async function shake(world, newRandom) {
   const { ledger, gateways, gaps } = world;
   const end = Date.now() + (SECONDS / ROUNDS) * 1000;
-  const hosted = { frames: 0, moved: 0, closed: 0 };
-  const hasAllHappened = () => !world.events.missing.size && gaps.hasHadAll() && hosted.frames > 0;
+  const hosted = { frames: 0, moved: 0, closed: 0, sessionCalls: 0 };
+  const hasAllHappened = () => !world.events.missing.size && gaps.hasHadAll() && hosted.frames > 0 && hosted.sessionCalls > 0;
   const over = () => world.hasEnded || (hasAllHappened() && Date.now() > end);
   world.events = new Events(world, over);
   const clients = Array.from({ length: 12 }, (_, i) => new Client(ledger, newRandom(), `u${i >> 1}`));
@@ -52,6 +53,7 @@ async function shake(world, newRandom) {
     strangers: gateways.map(strangers),
     events: [world.events.run(newRandom, SECONDS > 0)],
     gaps: [gaps.live(Array.from({ length: 4 }, newRandom), over, SECONDS > 0)],
+    sessions: ["websocket", "longpoll"].map((transport) => visitWithSessions(world, hosted, transport, newRandom(), over)),
   };
   world.busy = new Set(Object.keys(parts));
   await Promise.all(Object.entries(parts).map(([name, all]) => Promise.all(all).then(() => world.busy.delete(name))));

@@ -60,6 +60,14 @@ const remoteSocket = (nodes) => ({
   auth: [{ type: "remote", module: "SoakService", function: "connect", nodes, timeout_ms: MINUTE_MS }],
 });
 
+const sessionSocket = () => ({
+  path: "/session",
+  timeout_ms: LONG_MS,
+  origins: ["//shop.test"],
+  auth: [{ type: "application" }],
+  channels: [{ topic: "api:*", event: "api" }],
+});
+
 // What each gateway has. Its place is { name, dir, adminPort, tlsPort, certificate, collector, steadyNode }.
 const ownSettings = (place) => ({
   node: { name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: "127.0.0.1" },
@@ -72,7 +80,7 @@ const ownSettings = (place) => ({
     trusted_proxies: [BALANCER],
   },
   listeners: [{ port: place.tlsPort, tls_certificate: place.certificate.crt, tls_key: place.certificate.key }],
-  sockets: [socket([place.steadyNode]), remoteSocket([place.steadyNode])],
+  sockets: [socket([place.steadyNode]), remoteSocket([place.steadyNode]), sessionSocket()],
   services: [service("steady", [place.steadyNode])],
   pull: { timeout_ms: MINUTE_MS },
   functions: [{ match: "soak/slow*" }, { match: "*/bounded*" }],
@@ -95,6 +103,7 @@ const clusterSettings = (place) => ({
     service("steady", [place.steadyNode]),
     service("soak", nodesNamed("s1", "s2", "s3")),
     service("deployed", nodesNamed("steady", "deployed")),
+    { service: "sessions", nodes: [place.steadyNode], module: "SessionService", function: "get_config" },
   ],
   applications: [
     {
@@ -105,7 +114,7 @@ const clusterSettings = (place) => ({
       pages: true,
       wait_ms: MINUTE_MS,
     },
-    { nodes: nodesNamed("app1", "app2"), endpoint: "App.Endpoint", paths: ["/socket"] },
+    { nodes: nodesNamed("app1", "app2"), endpoint: "App.Endpoint", paths: ["/socket", "/session"] },
   ],
   pubsub: { names: ["MyApp.PubSub"], nodes: [place.steadyNode] },
   presence: [

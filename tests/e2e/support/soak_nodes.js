@@ -15,7 +15,7 @@ const DISTRIBUTION = `:code.ensure_modules_loaded([Node | ~w(auth erl_epmd inet_
   erpc pg)a])`;
 
 function mainOf(name) {
-  if (name.startsWith("app")) return `Code.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()`;
+  if (name.startsWith("app")) return `Code.require_file("${ROOT}/tests/hosted/standin_sessions.exs"); TestNode.main()`;
   // Its command line returns, as a release's does. Otherwise it would get no calls beside an older node (E-2216).
   if (name === "deployed") return "spawn(fn -> SoakService.start(); TestNode.main() end); System.no_halt(true)";
   return "SoakService.start(); TestNode.main()";

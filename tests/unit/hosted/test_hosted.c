@@ -118,7 +118,8 @@ static int teardown(void **state)
     return 0;
 }
 
-#define CALLER(term) "{upgraded,<svc@h:7.0>,[],#{serializer=>'Elixir.Phoenix.Socket.V2.JSONSerializer',caller=>" term "}}"
+#define CALLER(term)                                                                                                   \
+    "{upgraded,<svc@h:7.0>,[],#{serializer=>'Elixir.Phoenix.Socket.V2.JSONSerializer',caller=>" term "}}"
 
 /* H-201 */
 static void a_node_that_does_not_tell_the_caller_admits_nobody(void **state)
