@@ -50,7 +50,7 @@ defmodule Beamgate.Service.Runtime.Producer do
     items -> send_items(items, call, info)
   end
 
-  @spec send_items(Enumerable.t(), pid(), map()) :: term()
+  @spec send_items(Enumerable.t(), pid(), map()) :: no_return()
   defp send_items(items, call, info) do
     producer = self()
     relay = spawn(fn -> begin_relay(producer, info.stream_pid, info[:item_encoder]) end)
