@@ -146,7 +146,8 @@ static void heard_end(struct hosting *w, struct visitor *v, const struct channel
              "the end of %u is told, which has not joined", number);
     sim_rule(w->s, !join->told, "the end of join %u is told twice", number);
     if (!of_application) {
-        sim_rule(w->s, slice_is(f->event, "\"phx_error\"") && lost_sockets(w, v) > 0, "the gateway ends join %u", number);
+        sim_rule(w->s, slice_is(f->event, "\"phx_error\"") && lost_sockets(w, v) > 0, "the gateway ends join %u",
+                 number);
         check_may_stay(w, v, join->topic == TOPIC_LIVE_VIEW);
     }
     join->told = true;

@@ -133,12 +133,13 @@ it("writes outlast a restart and its boot, and each user's last write wins", asy
 
   startInBootScript();
   await callsWaitForBoot(gateway);
+  const waitsOf = (user) => gateway.lines.filter((line) => line.match(`waits for a node.*"${user}"`));
   const acknowledgements = [];
   await each(async (write, user) => {
     for (const value of hasChannel(user) ? [3] : [1, 2, 3]) {
       acknowledgements.push(write("none", value));
       if (hasChannel(user)) await acknowledgements.at(-1);
-      else await eventually(() => gateway.log().split(new RegExp(`waits for a node.*"${user}"`)).length > value, "it waits");
+      else await eventually(() => waitsOf(user).length >= value, "it waits");
     }
     assert.equal(await write("sync", 4), false, user);
     assert.deepEqual(notesOf(user), [0]);
