@@ -9,7 +9,7 @@
 #   ROUNDS=5     of the cases budget and compare
 #   BASELINE=path/to/beamgate   another program, which the cases compare, edge, gen_api and overload measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
-#                start broadcast tls crowds edge large workers wake_ups micro http batch specs exposed fleet dashboard memory gen_api deploys releases phoenix pages
+#                start broadcast tls crowds edge large workers wake_ups micro http batch specs exposed fleet dashboard memory gen_api deploys moves releases phoenix pages
 #   ONLY=overload   needs PostgreSQL, and runs only when it is named; overload.js and database.js list its settings
 #   ONLY=records    needs PostgreSQL, and runs only when it is named; CASE=text chooses rows
 #   ONLY=soak_memory   takes MINUTES=30, and runs only when it is named
@@ -563,12 +563,13 @@ gen_api_release() (
     cd "$here/../gen_api" || exit 1
     { [ -n "${DEPS_DIR:-}" ] || mix deps.get </dev/null; } && mix release --overwrite --path "$gen_api/release"
 )
-for each in gen_api deploys releases overload; do
-    wants $each || { [ $each = releases ] && wants deploys; } || continue
+for each in gen_api deploys moves releases overload; do
+    wants $each || { { [ $each = moves ] || [ $each = releases ]; } && wants deploys; } || continue
     echo
     gen_api=$(dirname "$build")/phoenix-gen-api
     if gen_api_release > "$dir/release.txt" 2>&1; then
-        BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/$each.js" "$gen_api/release/bin/compatibility" ||
+        (ulimit -n "$(ulimit -Hn)" &&
+            BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/$each.js" "$gen_api/release/bin/compatibility") ||
             die "case $each failed"
     else
         echo "$each: not measured, since the release cannot be built; it needs Elixir 1.18, and hex or DEPS_DIR:"

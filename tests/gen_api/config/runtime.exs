@@ -23,6 +23,7 @@ if port = System.get_env("DEPLOYED_PORT") do
   config :compatibility, Deployed.Endpoint,
     adapter: Bandit.PhoenixAdapter,
     http: [ip: {127, 0, 0, 1}, port: String.to_integer(port)],
+    pubsub_server: Deployed.PubSub,
     server: true
 end
 

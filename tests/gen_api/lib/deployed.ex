@@ -6,8 +6,14 @@ defmodule Deployed do
 
   @impl true
   def start(_type, _args) do
+    if ms = System.get_env("DEPLOYED_BOOT_MS") do
+      IO.puts("#{node()} boots")
+      Process.sleep(String.to_integer(ms))
+    end
+
     ledger = %{id: Ledger, start: {Agent, :start_link, [fn -> "ledger" end, [name: Deployed.Ledger]]}}
-    children = if System.get_env("DEPLOYED_PORT"), do: [ledger, Deployed.Endpoint, {Task, &join/0}], else: []
+    pubsub = {Phoenix.PubSub, name: Deployed.PubSub}
+    children = if System.get_env("DEPLOYED_PORT"), do: [ledger, pubsub, Deployed.Endpoint, {Task, &join/0}], else: []
     shop = if System.get_env("SHOP_LEDGER"), do: [{Task, &push/0}], else: []
     Supervisor.start_link(children ++ shop ++ pooled(), strategy: :one_for_one)
   end
@@ -46,7 +52,7 @@ defmodule Deployed do
       response_type: :sync
     }
 
-    {:ok, [config]}
+    {:ok, [config, %{config | request_type: "note", response_type: :none}]}
   end
 
   def work(id, ms) do
@@ -59,9 +65,43 @@ defmodule Deployed do
   defp note(line), do: Agent.get(Deployed.Ledger, &File.write!(&1, line <> "\n", [:append]))
 end
 
+defmodule Deployed.Channel do
+  @moduledoc false
+  use Phoenix.Channel
+
+  @impl true
+  def join(_topic, _params, socket), do: {:ok, socket}
+
+  @impl true
+  def handle_in("note", %{"id" => id}, socket),
+    do: {:reply, File.write!("ledger", "began #{id}\n", [:append, :raw]), socket}
+end
+
+defmodule Deployed.Socket do
+  @moduledoc false
+  use Phoenix.Socket
+
+  channel("notes", Deployed.Channel)
+
+  @impl true
+  def connect(_params, socket), do: {:ok, socket}
+
+  @impl true
+  def id(_socket), do: nil
+
+  def drainer do
+    case System.get_env("DEPLOYED_DRAIN_RATE") do
+      nil -> []
+      rate -> [batch_size: String.to_integer(rate), batch_interval: 1000]
+    end
+  end
+end
+
 defmodule Deployed.Endpoint do
   @moduledoc false
   use Phoenix.Endpoint, otp_app: :compatibility
+
+  socket("/live", Deployed.Socket, drainer: {Deployed.Socket, :drainer, []})
 
   plug(:answer)
 
