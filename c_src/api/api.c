@@ -13,7 +13,8 @@ static void endpoint_init(struct api_endpoint *ep, struct api *api, const char *
     ep->channel = ep->socket->channels;
     while (topic && strcmp(ep->channel->topic, topic) != 0)
         ep->channel++;
-    ep->rules = (struct channel_rules){.override_user_id = true};
+    ep->rules = (struct channel_rules){.override_user_id = true,
+                                       .require_verified_user_id = ep->channel->rules.require_verified_user_id};
     buf_puts(&ep->challenge, "www-authenticate: Bearer\r\n");
 }
 

@@ -151,11 +151,22 @@ bool api_has_role(const struct api_visit *v, struct slice role)
     return false;
 }
 
+static bool admits_guest(const struct api_visit *v)
+{
+    const struct api_endpoint *endpoint = v->endpoint;
+    const struct channel_config *ch = endpoint->channel;
+    if (ch->require_user)
+        return false;
+    if (!ch->rules.require_verified_user_id)
+        return true;
+    return ch->roles_count == 0 && endpoint->takes_guest && endpoint->takes_guest(endpoint, v->req->head);
+}
+
 /* Whoever could not join the channel, or would have each request refused there, does not get in here either. */
 static bool admit_to_channel(const struct api_visit *v)
 {
     const struct channel_config *ch = v->endpoint->channel;
-    if (!v->who.user_id.len && (ch->require_user || ch->rules.require_verified_user_id))
+    if (!v->who.user_id.len && !admits_guest(v))
         return refuse_stranger(v, NULL);
     for (uint32_t i = 0; i < ch->roles_count; i++)
         if (api_has_role(v, slice_str(ch->roles[i])))

@@ -195,6 +195,11 @@ static int on_response(void *owner, struct slice request_id, const struct respon
         end_expired_stream(c);
         return BG_OK;
     }
+    if (resp->is_start) {
+        buf_printf(&c->out, "event: start\ndata: %.*s\n\n", (int)resp->result_json.len, resp->result_json.ptr);
+        api_call_send(c);
+        return BG_OK;
+    }
     if (c->is_stream)
         return take_part(c, resp, structs);
     struct slice json = resp->result_json;

@@ -20,15 +20,20 @@ static struct slice text_of(const struct response *resp)
 
 enum api_code api_take_error(const struct response *resp, struct buf *json)
 {
-    if (resp->code == API_OK) {
+    if (resp->code == API_OK && resp->outcome == RUN_UNTOLD) {
         json_put_text(json, text_of(resp));
         return api_code_of(resp->failure);
     }
-    buf_printf(json, "{\"status\":%u,\"message\":", resp->status ? resp->status : api_status(resp->code));
+    struct response typed = *resp;
+    if (typed.code == API_OK)
+        typed.code = (uint8_t)api_code_of(resp->failure);
+    buf_printf(json, "{\"status\":%u,\"message\":", resp->status ? resp->status : api_status(typed.code));
     json_put_text(json, text_of(resp));
-    response_put_type(json, resp);
+    response_put_type(json, &typed);
+    if (resp->outcome != RUN_UNTOLD)
+        response_put_outcome(json, resp);
     buf_putc(json, '}');
-    return resp->status ? API_INTERNAL : resp->code;
+    return resp->status ? API_INTERNAL : typed.code;
 }
 
 unsigned api_outcome_status(const struct api_outcome *outcome)
@@ -41,6 +46,7 @@ void api_put_error(struct buf *out, const struct api_outcome *error, struct slic
 {
     struct slice code = member(error, "code");
     struct slice details = member(error, "details");
+    struct slice outcome = member(error, "outcome");
     buf_puts(out, "{\"code\":");
     if (code.len)
         buf_add_slice(out, code);
@@ -51,6 +57,11 @@ void api_put_error(struct buf *out, const struct api_outcome *error, struct slic
     if (details.len) {
         buf_puts(out, ",\"details\":");
         api_put_on_one_line(out, details);
+    }
+    if (outcome.len) {
+        buf_puts(out, ",\"outcome\":");
+        buf_add_slice(out, outcome);
+        buf_puts(out, member(error, "interrupted").len ? ",\"interrupted\":true" : "");
     }
     if (request_id.len) {
         buf_puts(out, ",\"request_id\":");

@@ -30,6 +30,8 @@ struct api_endpoint {
     enum metric calls;
     /* Tells whether the request's path takes GET too. It may be NULL. */
     bool (*takes_get)(const struct api_endpoint *endpoint, const struct http_head *h);
+    /* Tells whether the request names a function that takes guests on any channel (F-261). It may be NULL. */
+    bool (*takes_guest)(const struct api_endpoint *endpoint, const struct http_head *h);
 };
 
 struct api {
@@ -147,6 +149,8 @@ struct api_order {
     uint32_t timeout_ms;               /* 0: only the function's own timeout */
     bool may_detach;                   /* whether an async function is answered with 202 */
     bool may_become_stream;            /* whether any slow answer is sent as an event; the format has events */
+    bool with_outcome;                 /* E-3200 */
+    bool with_start;                   /* F-264; the format has events */
     const struct idempotency_key *key; /* a key that is entered as running, or NULL */
 };
 

@@ -71,6 +71,10 @@ void api_payload_put(struct buf *out, const struct api_visit *v, const struct ap
         buf_puts(out, ",\"version\":");
         json_put_text(out, order->version);
     }
+    if (order->with_outcome)
+        buf_puts(out, ",\"with_outcome\":true");
+    if (order->with_start)
+        buf_puts(out, ",\"with_start\":true");
     buf_puts(out, ",\"request_id\":\"");
     buf_add_slice(out, v->id);
     buf_puts(out, "\",\"args\":");

@@ -131,6 +131,13 @@ static bool read_version(struct slice text, struct api_request *r, struct buf *v
     return api_is_id(text, KEY_MAX) && buf_ok(version);
 }
 
+static void read_preferences(struct slice list, struct api_request *r)
+{
+    r->detached = r->detached || lists(list, "respond-async");
+    r->with_outcome = r->with_outcome || lists(list, "with-outcome");
+    r->with_start = r->with_start || lists(list, "with-start");
+}
+
 bool api_accepts_events(const struct http_head *h)
 {
     return lists(api_header(h, "accept"), "text/event-stream");
@@ -153,7 +160,7 @@ const char *api_request_read(const struct http_head *h, struct api_request *r, s
         if (is_named(at, "accept"))
             r->events = r->events || lists(at->value, "text/event-stream");
         else if (is_named(at, "prefer"))
-            r->detached = r->detached || lists(at->value, "respond-async");
+            read_preferences(at->value, r);
         else if (is_named(at, "api-version") && !read_version(at->value, r, version))
             return "Api-Version is no version, or differs from another that the request names";
         else if (is_named(at, "connect-timeout-ms") && !read_timeout(at->value, &r->timeout_ms))

@@ -10,8 +10,10 @@ struct api_request {
     struct slice key;    /* the Idempotency-Key without quotes; ptr NULL without one */
     uint32_t timeout_ms; /* 0 without a Connect-Timeout-Ms */
     bool has_version;
-    bool events;   /* text/event-stream in Accept */
-    bool detached; /* respond-async in Prefer */
+    bool events;       /* text/event-stream in Accept */
+    bool detached;     /* respond-async in Prefer */
+    bool with_outcome; /* with-outcome in Prefer */
+    bool with_start;   /* with-start in Prefer */
 };
 
 /* Returns the value of the first header with that name, or SLICE_NONE. */

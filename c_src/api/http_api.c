@@ -5,6 +5,7 @@
 #include "api_query.h"
 #include "api_request.h"
 #include "base/text.h"
+#include "functions/services/executor.h"
 
 /* The id of the last event of a stream by GET. */
 #define LAST_ID "end"
@@ -285,6 +286,8 @@ static void call(const struct api_visit *v, struct slice path)
                               .version = r.has_version ? buf_slice(&api->version) : SLICE_NONE,
                               .timeout_ms = r.timeout_ms,
                               .may_detach = r.detached,
+                              .with_outcome = r.with_outcome,
+                              .with_start = r.with_start && r.events,
                               .key = r.key.ptr ? &key : NULL};
     if (!find_function(v, path, &order))
         return;
@@ -301,6 +304,18 @@ static bool takes_get(const struct api_endpoint *endpoint, const struct http_hea
     struct slice path = h->path;
     return http_path_take(&path, endpoint->path) && api_request_names(path, &api->service, &api->function) &&
            api_marks_of(*api->o.live, buf_slice(&api->service), buf_slice(&api->function)).read_only;
+}
+
+static bool takes_guest(const struct api_endpoint *endpoint, const struct http_head *h)
+{
+    struct api *api = endpoint->api;
+    struct slice path = h->path;
+    struct api_request r;
+    bool names_function = http_path_take(&path, endpoint->path) &&
+                          api_request_names(path, &api->service, &api->function) &&
+                          !api_request_read(h, &r, &api->version);
+    return names_function && executor_admits_guest(api->o.executor, buf_slice(&api->service), buf_slice(&api->function),
+                                                   r.has_version ? buf_slice(&api->version) : SLICE_NONE);
 }
 
 static bool is_call(void *ctx, const struct http_head *h)
@@ -332,5 +347,6 @@ void http_api_start(struct api *api)
 {
     const struct http_route route = {.handle = on_request, .max_body = max_body, .is_call = is_call};
     api->http.takes_get = takes_get;
+    api->http.takes_guest = takes_guest;
     http_routes_add(edge_routes(api->o.edge), route, &api->http, false);
 }

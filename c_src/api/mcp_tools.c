@@ -166,6 +166,9 @@ static bool may_call(const struct api_call *c, const struct fun_config *fc)
     const struct session *who = &c->who;
     if (mcp_scope_for(c->endpoint, fc).len)
         return true;
+    if (fc->exposure == EXPOSED_RESTRICTED && !who->user_id.len &&
+        is_on(c->endpoint->api->o.config->requests.exposed_guests))
+        return false;
     if (fc->permission == PERMIT_ARG && !fc->permission_callback.present)
         return who->user_id.len > 0;
     return permission_check(fc, who->user_id, who->roles, who->roles_count, SLICE_NONE) != PERMISSION_DENIED;

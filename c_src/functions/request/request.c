@@ -29,6 +29,7 @@
 #include "request_code.h"
 #include "request_early.h"
 #include "request_encoding.h"
+#include "request_exposed.h"
 #include "request_function.h"
 #include "request_hook.h"
 #include "request_interrupt.h"
@@ -189,6 +190,7 @@ static const struct failure locked_out = {.kind = FAILURE_UNAVAILABLE,
                                           .text = {token_expired, sizeof(token_expired) - 1},
                                           .words = token_expired};
 static const struct failure internal = {.kind = FAILURE_INTERNAL};
+static const struct failure no_user = {.kind = FAILURE_NO_USER, .words = "only allow: :anyone admits a guest"};
 
 /* Text of a raw string, escapes resolved into room; anything else gives its raw text. */
 static struct slice raw_text(struct slice raw, struct buf *room)
@@ -250,6 +252,26 @@ static bool is_to_come(const struct gateway *gw, struct slice service, struct sl
     return gw->o.offers && offer_store_misses(gw->o.offers, service, type, slice_is(version, "0.0.0") ? SLICE_NONE : version);
 }
 
+/* A function that is still to come may be for anyone, so its guest is told to retry, and not to log in. */
+bool gateway_admits_guest(const struct gateway *gw, struct slice service, struct slice type, struct slice version)
+{
+    struct fun_config *fc = NULL;
+    if (!is_on(gw->o.set.exposed_guests))
+        return false;
+    version = config_db_client_version(gw->o.db, version);
+    enum config_lookup found = config_db_find(gw->o.db, service, type, version, &fc);
+    if (found == CONFIG_NOT_FOUND)
+        return is_to_come(gw, service, type, version);
+    return found == CONFIG_FOUND && fc->exposure == EXPOSED_TO_ANYONE;
+}
+
+static bool names_function_for_guests(struct gateway *gw, const struct request_fields *f)
+{
+    return names_function(f) && json_kind(f->request_type) == JSON_STRING &&
+           gateway_admits_guest(gw, raw_text(f->service, &gw->service), raw_text(f->request_type, &gw->type),
+                                raw_text(f->version, &gw->version));
+}
+
 /* Its FunConfig may change while it waits (S-206). */
 static bool may_begin_again(const struct request *r)
 {
@@ -301,6 +323,8 @@ static enum step stage_hook_once(struct request *r, struct asked *a, struct fail
         renewal_decide(r, a);
         return STEP_NEXT;
     }
+    if (exposed_bars_guest(r)) /* Its node's FunConfig may not be the one that has let it in. */
+        return step_failed(f, no_user);
     if (!r->fc->before_execute.present)
         return STEP_NEXT;
     enum step step = early_applies(r->gw) ? early_before_hook(r, f) : STEP_NEXT;
@@ -313,6 +337,8 @@ static enum step stage_permission_once(struct request *r, struct asked *a, struc
         renewal_finish(r);
         return STEP_NEXT;
     }
+    if (exposed_needs_user(r) && request_user(r->gw, a).len == 0)
+        return step_failed(f, no_user);
     if (permission_is_free(r->fc))
         return STEP_NEXT;
     enum step step = early_applies(r->gw) ? early_permission(r, a, f) : STEP_NEXT;
@@ -461,6 +487,8 @@ static int build_args(struct request *r, const struct asked *a, struct slice *wr
     buf_reset(&gw->message);
     int rc = a->hooked.len ? args_build_from_term(fc, hooked_field(a, "args"), &lim, &r->args, &count, &gw->message)
                            : args_build(fc, a->f.args, &lim, &r->args, &count, &gw->message);
+    if (exposed_refuses_arguments(gw, fc))
+        rc = args_check_none(fc, a->hooked.len ? hooked_field(a, "args") : a->f.args, a->hooked.len > 0, &lim, &gw->message);
     if (rc == BG_EINVAL && count > 0)
         *wrong = fc->args[count - 1].name;
     if (rc == BG_EINVAL && is_on(gw->o.set.typed_errors)) {
@@ -641,7 +669,7 @@ static bool refuse_undecodable(struct request *r, const struct asked *a, const s
 {
     struct gateway *gw = r->gw;
     struct slice user = a->overridden ? a->who->user_id : SLICE_NONE;
-    if (rules->require_verified_user_id && a->who->user_id.len == 0) {
+    if (r->is_only_for_anyone && !names_function_for_guests(gw, &a->f)) {
         finish_not_run(r, (struct failure){.kind = FAILURE_NO_USER, .text = slice_str(failure_rows[FAILURE_NO_USER].text)});
         return true;
     }
@@ -693,7 +721,9 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
         request_fields_read(payload, &a.f);
     else
         a.f = (struct request_fields){0};
-    r->override = rules->override_user_id;
+    r->is_only_for_anyone = rules->require_verified_user_id && who->user_id.len == 0;
+    r->override = rules->override_user_id || r->is_only_for_anyone; /* There only users may name a user. */
+    r->wants_start = slice_is(a.f.with_start, "true");
     r->wants_outcome = slice_is(a.f.with_outcome, "true");
     r->null_is_absent = rules->null_is_absent;
     r->go_on = resume;

@@ -11,6 +11,7 @@
 #include "functions/rules/permission.h"
 #include <stdlib.h>
 
+#include "request_exposed.h"
 #include "request_hook.h"
 #include "request_report.h"
 #include "request_terms.h"
@@ -151,6 +152,8 @@ bool after_may_succeed(struct request *r, const struct response *resp)
     if (!who || (r->fc->before_execute.present && !may_undo_rejection) || !is_shown(r, resp))
         return false;
     request_recall(r, who, &a);
+    if (exposed_bars_guest(r))
+        return false;
     return permission_check(r->fc, request_user(r->gw, &a), who->roles, who->roles_count, a.f.args) ==
            PERMISSION_ALLOWED;
 }

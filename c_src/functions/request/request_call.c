@@ -27,6 +27,7 @@
 #include "request_link.h"
 #include "request_nodeless.h"
 #include "request_nodes.h"
+#include "request_pin.h"
 #include "request_refresh.h"
 #include "request_renewal.h"
 #include "request_report.h"
@@ -86,6 +87,7 @@ static bool retry_later(struct request *r)
     if (r->telemetry.is_on)
         tell_retry(r, pause_us / 1000);
     r->tries.round++;
+    route_unpin(&r->route);
     metric_inc(r->gw->o.metrics, METRIC_CALLS_RETRIED);
     return wait_at_most(r, AWAITS_RETRY, pause_us, on_pause_over);
 }
@@ -595,12 +597,13 @@ static void call_after_wait(struct request *r)
 }
 
 /* E-181: a key's own node may hold state for it, so it is not passed over merely because it is being asked for the
- * module. */
+ * module. Nor is a pinned node. */
 static bool awaits_own_node(const struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
     enum choose_node_mode mode = r->fc->choose_node_mode;
-    return mode != CHOOSE_RANDOM && mode != CHOOSE_ROUND_ROBIN && r->route.next == 1 && !r->tries.may_have_run &&
+    bool has_own_node = (mode != CHOOSE_RANDOM && mode != CHOOSE_ROUND_ROBIN) || pin_holds(r);
+    return has_own_node && r->route.next == 1 && !r->tries.may_have_run &&
            call->node_up(call->ctx, call_node_name(r, 0));
 }
 
@@ -722,6 +725,8 @@ static void call_next(struct request *r, const struct failure *last)
         if (sending == SENDING_PASSED_OVER) {
             if (coming && awaits_own_node(r) && wait_for_link(r))
                 return;
+            if (r->route.next == 1 && lacks_room(r) && pin_holds(r))
+                break;
             continue;
         }
         if (again)

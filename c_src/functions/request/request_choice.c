@@ -8,6 +8,7 @@
 #include "functions/offers/offer_events.h"
 #include "functions/offers/offer_report.h"
 #include "functions/rules/breaker.h"
+#include "request_exposed.h"
 #include "request_hook.h"
 #include "request_keyed.h"
 #include "request_link.h"
@@ -137,8 +138,9 @@ static unsigned cost_among_offers(void *chooser, struct slice node)
         cost += COST_LAST_CHOICE;
     if (fitting_takes_arguments(ch->fitting, fc))
         return cost;
-    /* A FunConfig without arguments ignores the client's, so it is better than a node that is away. */
-    return cost + (fc->args_count == 0 && cost < COST_LAST_CHOICE ? COST_LAST_CHOICE : COST_MISFIT);
+    /* A FunConfig that ignores the client's arguments is better than a node that is away. */
+    bool ignores_arguments = fc->args_count == 0 && !exposed_refuses_arguments(r->gw, fc);
+    return cost + (ignores_arguments && cost < COST_LAST_CHOICE ? COST_LAST_CHOICE : COST_MISFIT);
 }
 
 /* E-160: returns whether none of the request's nodes suits it, and another node with an offer would do better. */

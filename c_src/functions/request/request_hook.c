@@ -18,6 +18,7 @@
 #include "request_error.h"
 #include "request_lifecycle.h"
 #include "request_link.h"
+#include "request_pin.h"
 #include "request_raised.h"
 #include "request_releases.h"
 #include "request_report.h"
@@ -38,12 +39,13 @@ static bool may_call(const struct request *r, struct slice node, struct slice mo
     return node_exports_may_call(r->gw->exports, node, module, why) || (r->after.was_asked && *why == CALL_CONNECTING);
 }
 
-/* E-171: a hook or callback may need the state of the call's key too. */
+/* E-171: a hook or callback may need the state of the call's key too. F-260: a callback follows its hook. */
 static bool may_await_home(const struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
     bool has_time = r->link_until_us == 0 || r->gw->o.timers->now_us < r->link_until_us;
-    return r->route.has_home && !r->after.was_asked && has_time && call->node_up(call->ctx, call_node_name(r, 0));
+    bool has_own_node = r->route.has_home || pin_holds(r);
+    return has_own_node && !r->after.was_asked && has_time && call->node_up(call->ctx, call_node_name(r, 0));
 }
 
 /* Opens a call of mfa with own arguments before its own, on the node that would run the call: the first candidate
@@ -64,6 +66,8 @@ static struct buf *ask_begin(struct request *r, const struct mfa *mfa, uint32_t 
         if (!out && its != CALL_ABSENT && *why != CALL_CONNECTING)
             *why = its;
         if (!out && i == 0 && its == CALL_CONNECTING && may_await_home(r))
+            break;
+        if (!out && i == 0 && its == CALL_BUSY && !r->after.was_asked && pin_holds(r))
             break;
     }
     return out;
@@ -324,7 +328,8 @@ static const char *take_fun_config(struct request *r, struct slice term)
     fc->digest = same_nodes ? digest : 0;
     fc->hooked_digest = same_nodes ? 0 : digest;
     r->hook.chooses_nodes = !same_nodes;
-    if (!same_nodes || (r->route.nodes && !r->route.is_mixed))
+    bool stays_pinned = r->route.is_pinned && !nodes_are_chosen_by_key(fc);
+    if (!same_nodes || (r->route.nodes && !r->route.is_mixed && !stays_pinned))
         route_set_nodes(&r->route, NULL);
     fc->given_digest = hook_config_digest(r->fc);
     fun_config_unref(r->fc);
@@ -407,6 +412,7 @@ static void on_before_done(void *owner, uint64_t tag, enum call_outcome outcome,
         hook_exited(r, value, true);
     } else if (outcome == CALL_RETURN) {
         r->fc->before_lacked_since_us = 0;
+        pin_to_asked_node(r);
         go_on_with(r, value);
     } else if (!may_ask_others(r, outcome, &a) || !ask_before(r, &a, &why)) {
         const struct failure f = hook_failure(r, outcome, value);
@@ -514,6 +520,7 @@ static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outc
     if (outcome == CALL_RETURN)
         r->fc->callback_lacked_since_us = 0;
     if (outcome == CALL_RETURN && term_is_atom(value, "true")) {
+        pin_to_asked_node(r);
         r->go_on(r, NULL);
         return;
     }

@@ -399,12 +399,14 @@ struct request {
     struct fun_config *fc;
     struct buf args; /* the call's argument terms, kept for the next node */
     uint16_t args_count;
-    bool has_dropped_args; /* whether they are gone, so that it cannot be sent again */
-    bool override;         /* E-002, the channel's rule */
-    bool null_is_absent;   /* E-2302, the channel's rule */
-    bool wants_outcome;    /* E-3200, the client's wish */
-    bool asks_encoding;    /* E-236, whether its last call has asked the node to encode structs */
-    bool is_latest;        /* whether the client has named no version */
+    bool has_dropped_args;       /* whether they are gone, so that it cannot be sent again */
+    bool override;               /* E-002, the channel's rule */
+    bool null_is_absent;         /* E-2302, the channel's rule */
+    bool wants_outcome : 1;      /* E-3200, the client's wish */
+    bool wants_start : 1;        /* F-264, the client's wish */
+    bool is_only_for_anyone : 1; /* F-261, whether it is a guest's, on a channel that requires a user */
+    bool asks_encoding;          /* E-236, whether its last call has asked the node to encode structs */
+    bool is_latest;              /* whether the client has named no version */
 
     /* Where it goes. */
     struct route route;

@@ -8,6 +8,7 @@
 #include "request_keyed.h"
 #include "request_nodes.h"
 #include "request_ordering.h"
+#include "request_pin.h"
 
 enum { COST_BARRED = NODE_RANK_AWAY + 1 };
 
@@ -121,6 +122,8 @@ bool choice_refresh(struct request *r)
     bool has_other_mode = key->mode != r->fc->choose_node_mode; /* of a hook, or of another release */
     if (!r->tries.may_have_run && keyed_look_for_lead(r) && keyed_awaits_lead(r))
         return false;
+    if (pin_holds(r))
+        return true;
     if (!is_retry && !has_other_mode && !r->balancing.is_probe)
         return order_anew(r);
     route_prefer_ready(&r->route, r->fc, &r->gw->o.call);

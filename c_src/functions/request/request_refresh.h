@@ -11,7 +11,8 @@ static inline bool choice_is_stale(const struct request *r)
 }
 
 /* Orders the request's nodes again, by the same key or draw, without its payload. Returns false if the call has a
- * key and must wait for an unknown node first. A retry keeps its nodes, the ready ones first. */
+ * key and must wait for an unknown node first. A retry keeps its nodes, the ready ones first. A pinned call keeps
+ * their order too. */
 bool choice_refresh(struct request *r) MUST_CHECK;
 
 #endif

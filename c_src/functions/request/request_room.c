@@ -10,6 +10,7 @@
 #include "request_choice.h"
 #include "request_function.h"
 #include "request_nodes.h"
+#include "request_pin.h"
 
 static enum node_rank rank_at(const struct request *r, uint32_t position)
 {
@@ -50,13 +51,13 @@ static uint64_t id_at(const struct request *r, const uint64_t *ids, uint32_t pos
     return ids ? ids[r->route.candidate[position]] : places_node_id(r->gw, call_node_name(r, position));
 }
 
-/* Returns the position of the first candidate with the best rank, and sets that rank. A key stays with any node that is
- * not away. */
+/* Returns the position of the first candidate with the best rank, and sets that rank. A key or a pinned call stays with
+ * any node that is not away. */
 static uint32_t first_best(const struct request *r, enum node_rank *rank)
 {
     uint32_t best = 0;
     enum node_rank best_rank = rank_at(r, 0);
-    enum node_rank enough = r->route.key.keeps_state ? NODE_RANK_AVOIDED : NODE_RANK_READY;
+    enum node_rank enough = r->route.key.keeps_state || pin_holds(r) ? NODE_RANK_AVOIDED : NODE_RANK_READY;
     for (uint32_t i = 1; i < r->route.count && best_rank > enough; i++) {
         enum node_rank candidate_rank = rank_at(r, i);
         if (candidate_rank < best_rank) {
@@ -71,7 +72,7 @@ static uint32_t first_best(const struct request *r, enum node_rank *rank)
 /* A retry goes where its FunConfig says. */
 static bool may_move(const struct request *r)
 {
-    return !r->route.key.keeps_state && r->tries.round == 0;
+    return !r->route.key.keeps_state && r->tries.round == 0 && !pin_holds(r);
 }
 
 /* Returns whether the candidate is as good as the best one, apart from being avoided. */

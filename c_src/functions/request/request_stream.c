@@ -408,10 +408,20 @@ void stream_begin(struct request *r)
         (void)timer_arm_in(r->gw->o.timers, &r->stream.timeout, (uint64_t)r->fc->timeout_ms * 1000);
 }
 
+/* F-264: value is what the stream's function has returned. */
+static void push_start(struct request *r, struct slice value)
+{
+    const char *result = term_is_atom(value, "$no_chunk") ? "{\"value_follows\":false}" : "{\"value_follows\":true}";
+    const struct response start = {.result_json = slice_str(result), .async = true, .has_more = true, .is_start = true};
+    (void)request_push(r, &start, NULL);
+}
+
 void stream_called(struct request *r, struct slice value)
 {
     const struct stream_ops *ops = &r->gw->o.stream;
     ops->called(ops->ctx, r->stream.process);
     request_enter(r, REQUEST_STREAMING);
+    if (r->wants_start)
+        push_start(r, value);
     pass_on(r, HELD_FIRST_CHUNK, value);
 }

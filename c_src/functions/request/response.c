@@ -26,7 +26,7 @@ void response_put_type(struct buf *out, const struct response *resp)
     buf_add_slice(out, resp->details);
 }
 
-static void put_outcome(struct buf *out, const struct response *resp)
+void response_put_outcome(struct buf *out, const struct response *resp)
 {
     static const char *const names[] = {
         [RUN_NEVER] = "not_run", [RUN_ANSWERED] = "answered", [RUN_UNKNOWN] = "unknown"};
@@ -51,7 +51,9 @@ static void put_head(struct buf *out, const struct response *resp)
     if (resp->code != API_OK)
         response_put_type(out, resp);
     if (resp->outcome != RUN_UNTOLD)
-        put_outcome(out, resp);
+        response_put_outcome(out, resp);
+    if (resp->is_start)
+        buf_puts(out, ",\"started\":true");
     buf_puts(out, resp->async ? ",\"async\":true" : ",\"async\":false");
     buf_puts(out, resp->error.ptr ? ",\"success\":false" : ",\"success\":true");
     buf_puts(out, ",\"result\":");

@@ -8,6 +8,7 @@ void route_set_nodes(struct route *route, struct node_list *nodes)
     route->nodes = nodes;
     route->count = route->next = 0;
     route->has_home = false;
+    route_unpin(route);
 }
 
 bool route_set_only(struct route *route, struct slice node)
@@ -52,6 +53,13 @@ void route_put_first(struct route *route, uint32_t position)
     uint16_t moved = route->candidate[position];
     memmove(route->candidate + 1, route->candidate, position * sizeof(moved));
     route->candidate[0] = moved;
+    route_unpin(route);
+}
+
+void route_pin(struct route *route, uint32_t position)
+{
+    route_put_first(route, position);
+    route->is_pinned = true;
 }
 
 void route_rotate(struct route *route)
@@ -61,11 +69,13 @@ void route_rotate(struct route *route)
     uint16_t first = route->candidate[0];
     memmove(route->candidate, route->candidate + 1, (route->count - 1) * sizeof(first));
     route->candidate[route->count - 1] = first;
+    route_unpin(route);
 }
 
 void route_prefer_ready(struct route *route, const struct fun_config *fc, const struct call_ops *call)
 {
     enum node_rank ranks[CANDIDATES_MAX];
+    route_unpin(route);
     for (uint8_t i = 0; route->count > 1 && i < route->count; i++) {
         enum node_rank rank = call_node_rank(call, route_node(route, fc, i));
         uint16_t node = route->candidate[i];

@@ -774,6 +774,16 @@ static int build(const struct build *b, struct slice args, uint32_t *count)
     return rc;
 }
 
+int args_check_none(const struct fun_config *fc, struct slice args, bool is_term, const struct args_limits *lim,
+                    struct buf *message)
+{
+    const struct build b = {.fc = fc, .lim = lim, .message = message, .terms = is_term};
+    struct given g;
+    if (args.len == 0 || arg_kind(is_term, args) == JSON_NULL)
+        return BG_OK;
+    return arg_kind(is_term, args) == JSON_OBJECT ? collect(&b, args, &g) : fail_value(&b, "expected a map, got: ", args, "");
+}
+
 int args_build(const struct fun_config *fc, struct slice args, const struct args_limits *lim, struct buf *out,
                uint32_t *count, struct buf *message)
 {

@@ -316,6 +316,11 @@ void executor_detach(struct executor *ex, handle_t run)
     run_drop(r);
 }
 
+bool executor_admits_guest(const struct executor *ex, struct slice service, struct slice type, struct slice version)
+{
+    return gateway_admits_guest(ex->gateway, service, type, version);
+}
+
 void executor_note_unanswered(struct executor *ex, handle_t run, enum unanswered why)
 {
     struct run *r = run_of(ex, run);

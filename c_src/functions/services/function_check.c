@@ -308,9 +308,11 @@ static void log_infinite_timeouts(const struct function_checks *c, struct slice 
     struct fun_config **all = config_db_sorted(c->o.db, service, &total);
     const struct fun_config *first = NULL;
     uint32_t count = 0;
-    for (size_t i = 0; i < total; i++)
-        if (all[i]->timeout_ms == 0 && count++ == 0)
+    for (size_t i = 0; i < total; i++) {
+        bool is_exposed_stream = all[i]->exposure != NOT_EXPOSED && all[i]->response_type == RESPONSE_STREAM;
+        if (all[i]->timeout_ms == 0 && !is_exposed_stream && count++ == 0)
             first = all[i];
+    }
     free(all);
     if (first)
         log_info("config", "timeout: :infinity means 25 s for a call, as in PhoenixGenApi",

@@ -250,6 +250,8 @@ static inline void request_list_init(struct request_list *l)
 void gateway_request(struct gateway *gw, handle_t channel, struct request_list *waiting, const struct session *who,
                      const struct channel_rules *rules, struct slice ref, struct slice payload,
                      const struct json_members *members);
+/* F-261: returns whether a guest may ask for this function on a channel that requires a user. version is the client's. */
+bool gateway_admits_guest(const struct gateway *gw, struct slice service, struct slice type, struct slice version);
 /* The channel ends: the requests in its list are dropped, and their results ignored. A function that runs keeps its
  * place until it has ended (E-217). Must be called before the list's memory goes. */
 void gateway_channel_closed(struct gateway *gw, struct request_list *waiting);

@@ -17,6 +17,7 @@ struct request_fields {
     struct slice device_id;
     struct slice args;
     struct slice with_outcome;
+    struct slice with_start;
 };
 
 /* Reads a checked raw JSON object. The first of duplicate keys wins (E-234); unknown keys are ignored (E-026). */

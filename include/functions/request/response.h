@@ -32,6 +32,7 @@ struct response {
     struct slice declared; /* the atom that takes the place of the code's name (E-3201), or empty */
     enum run_outcome outcome;
     bool is_interrupted; /* whether a deploy, a lost node or an expiry has ended the stream */
+    bool is_start;       /* whether it only tells that a stream's function has returned (F-264) */
 };
 
 /* Appends the object. request_id: raw JSON. structs: as for term_to_json(), or NULL. Returns 0; BG_EMORE when they found some;
@@ -41,6 +42,8 @@ int response_put(struct buf *out, struct slice request_id, const struct response
                  struct err *e) MUST_CHECK;
 /* Appends the members code and details of a typed error, each behind a comma. */
 void response_put_type(struct buf *out, const struct response *resp);
+/* The same for outcome and interrupted, of an error that has an outcome. */
+void response_put_outcome(struct buf *out, const struct response *resp);
 /* Appends a Response as the struct that Elixir nodes know, with the result as its service's term. */
 void response_put_term(struct buf *out, struct slice request_id, const struct response *resp);
 

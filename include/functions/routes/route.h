@@ -23,7 +23,8 @@ struct route {
     uint8_t count;                      /* number of the candidates */
     uint8_t next;                       /* position of the candidate to try next */
     bool is_mixed;                      /* whether the candidates were chosen among different offers */
-    uint32_t epoch;                     /* epoch of the offers, when the FunConfig was looked up */
+    bool is_pinned; /* whether the first candidate has permitted the call; any new order ends that */
+    uint32_t epoch; /* epoch of the offers, when the FunConfig was looked up */
     struct node_key key;
     uint32_t ordered_at_wait; /* number of the request's waits when the candidates were last ordered */
     uint16_t home;            /* index of the node that has the key's state */
@@ -61,6 +62,11 @@ static inline void route_set_epoch(struct route *route, uint32_t epoch)
     route->epoch = epoch;
 }
 
+static inline void route_unpin(struct route *route)
+{
+    route->is_pinned = false;
+}
+
 static inline void route_set_mixed(struct route *route)
 {
     route->is_mixed = true;
@@ -85,6 +91,7 @@ static inline void route_set_candidates(struct route *route, const uint16_t orde
 {
     memcpy(route->candidate, order, sizeof(route->candidate));
     route->count = (uint8_t)count;
+    route_unpin(route);
     route->next = 0;
 }
 
@@ -103,6 +110,8 @@ struct route route_copy(const struct route *route) MUST_CHECK;
 void route_move(struct route *to, struct route *from);
 /* Moves the candidate at this position to the front. */
 void route_put_first(struct route *route, uint32_t position);
+/* The same, and pins the route to it. */
+void route_pin(struct route *route, uint32_t position);
 /* Moves the first candidate to the end. */
 void route_rotate(struct route *route);
 /* Sorts the candidates by their present rank, and keeps the order of equals. */

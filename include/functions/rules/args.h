@@ -30,6 +30,10 @@ int args_build_from_term(const struct fun_config *fc, struct slice args, const s
  * as fit into max_bytes. Nothing is appended unless args is an object, null or empty. is_term: args is a hook's. */
 void args_put_errors(const struct fun_config *fc, struct slice args, bool is_term, const struct args_limits *lim,
                      size_t max_bytes, struct buf *out);
+/* For a FunConfig without arguments, whose args args_build() ignores: returns 0 if there are none, or else BG_EINVAL with
+ * the text for the client in message. */
+int args_check_none(const struct fun_config *fc, struct slice args, bool is_term, const struct args_limits *lim,
+                    struct buf *message);
 /* Returns the start of a message of args_build() that holds nothing which the client has sent. It may be empty. */
 struct slice args_message_head(struct slice message);
 /* With how many arguments the function is called: its own, the client's and request_info. */

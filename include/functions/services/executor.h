@@ -47,6 +47,8 @@ void executor_cancel(struct executor *ex, handle_t run);
 /* The same for a client that has been told that its call is accepted, which therefore runs (E-216). The acknowledgement
  * of a run of executor_run_for() promises nothing before this. */
 void executor_detach(struct executor *ex, handle_t run);
+/* As gateway_admits_guest(). */
+bool executor_admits_guest(const struct executor *ex, struct slice service, struct slice type, struct slice version);
 /* As gateway_note_unanswered(). */
 void executor_note_unanswered(struct executor *ex, handle_t run, enum unanswered why);
 /* Whether its request waits for a connection to a node, which takes two seconds at most. False on a stale handle. */

@@ -367,6 +367,30 @@ static void the_last_places_of_async_limit_are_for_newcomers(void **state)
     assert_false(a_newcomer_runs(false));
 }
 
+static int unused_permissions[3]; /* of each node */
+
+static struct work work_with_permission(const struct model_call *c)
+{
+    unused_permissions[c->node] += c->function == CALLBACK ? 1 : -1;
+    assert_true(unused_permissions[c->node] >= 0);
+    return work_of(c);
+}
+
+/* F-260 */
+static void a_call_stays_on_the_node_of_its_callback(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 4; i++) {
+        begin(i % 2, 3, SYNC GUARDED);
+        bound("svc/*", i / 2 * 2);
+        memset(unused_permissions, 0, sizeof(unused_permissions));
+        model.work = work_with_permission;
+        model_offer(50, 20, 1);
+        assert_in_range(model_tally(1, 0, 20).useful, 900, 1100);
+        finish();
+    }
+}
+
 static uint64_t useful_with_a_callback(bool fair)
 {
     begin(fair, 2, SYNC GUARDED);
@@ -470,6 +494,7 @@ int main(void)
         cmocka_unit_test(jobs_fill_a_bound_of_their_own_and_are_not_starved_by_a_rush),
         cmocka_unit_test(a_backlog_takes_nothing_from_its_users_other_calls),
         cmocka_unit_test(the_last_places_of_async_limit_are_for_newcomers),
+        cmocka_unit_test(a_call_stays_on_the_node_of_its_callback),
         cmocka_unit_test(a_call_that_is_refused_for_room_has_cost_no_callback),
         cmocka_unit_test(a_refusal_for_room_uses_up_no_rate_limit),
         cmocka_unit_test(what_the_gateway_refuses_by_itself_waits_for_no_place),

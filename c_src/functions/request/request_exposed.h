@@ -1,0 +1,25 @@
+/* request_exposed.h: what the gateway checks only for FunConfigs with the mark of @expose (F-261 to F-263). */
+#ifndef BEAMGATE_REQUEST_EXPOSED_H
+#define BEAMGATE_REQUEST_EXPOSED_H
+
+#include "request_record.h"
+
+/* Returns whether the request is a guest's on a channel for users, and its present FunConfig is not for anyone. */
+static inline bool exposed_bars_guest(const struct request *r)
+{
+    return r->is_only_for_anyone && r->fc->exposure != EXPOSED_TO_ANYONE;
+}
+
+/* Returns whether the request's function needs a user, whatever its permission would say. */
+static inline bool exposed_needs_user(const struct request *r)
+{
+    return r->fc->exposure == EXPOSED_RESTRICTED && is_on(r->gw->o.set.exposed_guests);
+}
+
+/* Returns whether the function has no arguments, and refuses those that it is sent. */
+static inline bool exposed_refuses_arguments(const struct gateway *gw, const struct fun_config *fc)
+{
+    return fc->args_count == 0 && fc->exposure != NOT_EXPOSED && is_on(gw->o.set.refuse_extra_arguments);
+}
+
+#endif
