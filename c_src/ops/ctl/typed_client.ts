@@ -1,4 +1,4 @@
-// This is a typed client for a channel of phoenix.js: `createClient<Functions>(channel)`.
+// This is a typed client: `createClient<Functions>(channel)` for phoenix.js, or `createHttpClient<Functions>(url)`.
 import type { Channel, Push, Socket } from "phoenix";
 
 // Browsers and Node.js have these, but a project need not have their types.
@@ -9,6 +9,8 @@ interface AbortSignal {
   removeEventListener(type: "abort", listener: () => void): void;
 }
 declare const AbortController: new () => { signal: AbortSignal; abort(): void };
+declare const TextDecoder: new () => { decode(bytes: Uint8Array | undefined, options: { stream: boolean }): string };
+declare const fetch: Fetch;
 declare function setTimeout(callback: () => void, ms: number): number | object;
 declare function clearTimeout(timer: number | object | undefined): void;
 
@@ -30,9 +32,65 @@ type Chunk<Signature extends { result: unknown }> = Signature extends { chunk: i
  */
 export type Outcome = "answered" | "not_run" | "unknown";
 
+/** The dotted paths inside a value. Levels counts the depth, since a type may be recursive. */
+type Paths<Value, Levels extends unknown[] = []> = unknown extends Value
+  ? string
+  : Levels["length"] extends 5
+    ? string
+    : Value extends readonly (infer Item)[]
+      ? PathsFrom<`${number}`, Item, Levels>
+      : Value extends object
+        ? { [Key in keyof Value & string]: PathsFrom<Key, Value[Key], Levels> }[keyof Value & string]
+        : never;
+type PathsFrom<Key extends string, Value, Levels extends unknown[]> = Key | `${Key}.${Paths<Value, [...Levels, 0]>}`;
+
+/**
+ * The messages of each wrong field, such as `title` or `lines.0.price`. The fields of a map argument come without that
+ * argument's name, as a changeset's do, unless another argument has the same field. `base` is for a whole record.
+ */
+export type FieldErrors<Args = unknown> = {
+  [Field in Paths<Args> | Paths<Exclude<Args[keyof Args], unknown[]>> | "base"]?: string[];
+};
+
+function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === "object" && value !== null;
+}
+
+/** Turns the gateway's path `attrs.lines[0].price` into `lines.0.price`. */
+function fieldOf(path: string, args: object) {
+  const [, argument = "", field = ""] = /^([^.[]+)\.([^.[]+)/.exec(path) ?? [];
+  const isAmbiguous = Object.entries(args).some(
+    ([name, value]) => name !== argument && (name === field || (isObject(value) && Object.keys(value).includes(field))),
+  );
+  return (argument && !isAmbiguous ? path.slice(argument.length + 1) : path).replace(/\[(\d+)\]/g, ".$1");
+}
+
+/** Reads the details of `invalid_argument`. Wrong arguments come by their paths, and a changeset's errors nested. */
+function fieldErrorsOf(details: unknown, args: object): FieldErrors | undefined {
+  if (!isObject(details) || Array.isArray(details)) return undefined;
+  const paths = Object.keys(details);
+  const isSummary = (name: string) =>
+    name in args && paths.some((path) => path.startsWith(`${name}.`) || path.startsWith(`${name}[`));
+  const unread = paths
+    .filter((path) => !isSummary(path))
+    .map((path) => ({ field: fieldOf(path, args), value: details[path] }));
+  const errors: FieldErrors = {};
+  const messages = new Map<string, string[]>();
+  for (const { field, value } of unread) {
+    for (const [key, inner] of isObject(value) ? Object.entries(value) : []) {
+      const isMessage = Array.isArray(value) && typeof inner === "string";
+      if (isMessage) messages.set(field, [...(messages.get(field) ?? []), inner]);
+      else unread.push({ field: `${field}.${key}`, value: inner });
+    }
+  }
+  messages.forEach((value, field) => (errors[field] = value));
+  return messages.size > 0 ? errors : undefined;
+}
+
 interface ErrorFacts {
   code?: string | undefined;
   details?: unknown;
+  fieldErrors?: FieldErrors | undefined;
   outcome?: Outcome;
   requestId?: string;
   interrupted?: boolean;
@@ -50,6 +108,8 @@ export class CallError extends ErrorWithCause {
   /** The error's code, if the gateway has answered and has `requests.typed_errors`. An abort has `canceled`. */
   readonly code: string | undefined;
   readonly details: unknown;
+  /** What is wrong with each field, by the check of the arguments or by a changeset. */
+  readonly fieldErrors?: FieldErrors | undefined;
   readonly outcome: Outcome;
   /** The id under which the gateway logs the request. */
   readonly requestId: string | undefined;
@@ -64,6 +124,7 @@ export class CallError extends ErrorWithCause {
     this.canRetry = canRetry;
     this.code = facts.code;
     this.details = facts.details;
+    this.fieldErrors = facts.fieldErrors;
     this.outcome = facts.outcome ?? "unknown";
     this.requestId = facts.requestId;
     this.interrupted = facts.interrupted ?? false;
@@ -73,7 +134,8 @@ export class CallError extends ErrorWithCause {
 }
 
 /** This is what `attempt` gives for an error. Its `code` tells the type of `details`; a lost channel has none. */
-export type Failure<Signature> = Omit<CallError, "code" | "details"> &
+export type Failure<Signature> = Omit<CallError, "code" | "details" | "fieldErrors"> & {
+ readonly fieldErrors?: FieldErrors<Signature extends { args: infer Args } ? Args : unknown> | undefined } &
   (Signature extends { error: infer Typed }
     ? Typed | { code: "canceled"; details?: undefined } | { code: undefined; details?: undefined }
     : unknown);
@@ -82,15 +144,20 @@ type Attempt<Signature extends { result: unknown }> =
   | { data: Signature["result"]; error?: undefined }
   | { data?: undefined; error: Failure<Signature> };
 
-export interface ClientOptions {
+interface CommonOptions {
+  /** How often a request is repeated that has not run and may succeed later. The default is 0. */
+  retries?: number;
+  /** Is called whenever a call or a stream fails as `unauthenticated`, so that the page can ask for a login. */
+  onUnauthenticated?: (error: CallError) => void;
+}
+
+export interface ClientOptions extends CommonOptions {
   /** The channel's `event` in the gateway's configuration. */
   event?: string;
   /** Its `result_event`, if it has one. */
   resultEvent?: string;
   /** The longest wait for the join, and then for the gateway's reply; for a sync function that includes its work. */
   timeoutMs?: number;
-  /** How often a request is repeated that has not run and may succeed later. The default is 0. */
-  retries?: number;
   /**
    * Gives a fresh token, with which the open socket is renewed. It is also called when connects fail, so keep its
    * result for the socket's `params`. If it throws while the last token has expired, waiting calls fail as
@@ -106,6 +173,21 @@ export interface CallOptions {
   retries?: number | undefined;
 }
 
+export interface StreamOptions extends CallOptions {
+  /** Starts the stream again after a lost connection, a deploy or an outage. It must be safe to run twice. */
+  restart?: boolean | undefined;
+  /** Is called each time that the stream's function has returned. The chunks wait for its promise. */
+  onStart?: (() => unknown) | undefined;
+}
+
+interface GatewayRequest {
+  service: string;
+  request_type: string;
+  version: string | undefined;
+  args: object;
+  with_start?: boolean;
+}
+
 interface GatewayResponse {
   request_id: string;
   success: boolean;
@@ -115,6 +197,7 @@ interface GatewayResponse {
   details?: unknown;
   outcome?: Outcome;
   interrupted?: boolean;
+  started?: boolean;
   async: boolean;
   has_more: boolean;
   can_retry: boolean;
@@ -131,6 +214,8 @@ type PhoenixChannel = Channel & {
 };
 type PhoenixMessage = { topic: string; event: string; payload: unknown; ref: string | null; join_ref?: string | null };
 
+const DEFAULT_TIMEOUT_MS = 60_000;
+const MAX_SILENCE_MS = 45_000; // A quiet stream by HTTP gets a comment every 15 s.
 const FIRST_BACKOFF_MS = 200;
 const MAX_BACKOFF_MS = 10_000;
 const MIN_RENEWAL_PAUSE_MS = 100;
@@ -147,6 +232,14 @@ function hasLoneSurrogate(value: object) {
   }
 }
 
+function errorOfAnswer(answer: Partial<GatewayResponse> & ErrorFacts, request: GatewayRequest, requestId: string) {
+  const message = answer.error ?? "the request failed";
+  const seconds = /^Rate limit exceeded\. Please retry after (\d+) seconds/.exec(message)?.[1];
+  const retryAfterMs = seconds ? Number(seconds) * 1000 : answer.retryAfterMs;
+  const fieldErrors = answer.code === "invalid_argument" ? fieldErrorsOf(answer.details, { ...request.args }) : undefined;
+  return new CallError(message, answer.can_retry, { ...answer, requestId, retryAfterMs, fieldErrors });
+}
+
 /** One try of a request, from its wait for the join to its last response. */
 class Exchange {
   private state: "unsent" | "sent" | "ended" = "unsent";
@@ -158,11 +251,11 @@ class Exchange {
   private wake = () => {};
   private joinTimer: ReturnType<typeof setTimeout> | undefined;
   private readonly dispatcher: Dispatcher;
-  private readonly request: object;
+  private readonly request: GatewayRequest;
   private readonly isStream: boolean;
   readonly id: string;
 
-  constructor(dispatcher: Dispatcher, id: string, request: object, isStream: boolean) {
+  constructor(dispatcher: Dispatcher, id: string, request: GatewayRequest, isStream: boolean) {
     this.dispatcher = dispatcher;
     this.id = id;
     this.request = request;
@@ -269,10 +362,7 @@ class Exchange {
   }
 
   private errorOf(response: Partial<GatewayResponse>) {
-    const message = response.error ?? "the request failed";
-    const seconds = /^Rate limit exceeded\. Please retry after (\d+) seconds/.exec(message)?.[1];
-    const retryAfterMs = seconds ? Number(seconds) * 1000 : undefined;
-    return new CallError(message, response.can_retry, { ...response, requestId: this.id, retryAfterMs });
+    return errorOfAnswer(response, this.request, this.id);
   }
 
   private cancelWaits() {
@@ -310,7 +400,7 @@ class Dispatcher {
     this.channel = channel as PhoenixChannel;
     this.event = options.event ?? "phoenix_gen_api";
     this.resultEvent = options.resultEvent ?? this.event;
-    this.timeoutMs = options.timeoutMs ?? 60_000;
+    this.timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
     channel.on(this.resultEvent, (response: GatewayResponse) => this.onResponse(response));
     channel.on("phx_reply", (reply: { status: string; response: unknown }, ref?: string) => {
       if (ref === this.channel.joinRef())
@@ -325,7 +415,7 @@ class Dispatcher {
   }
 
   /** Returns an exchange that the next flush() may send. */
-  add(request: object, isStream: boolean) {
+  add(request: GatewayRequest, isStream: boolean) {
     const exchange = new Exchange(this, `${this.idPrefix}${++this.count}`, request, isStream);
     this.unsent.add(exchange);
     return exchange;
@@ -525,12 +615,16 @@ async function backOff(tries: number, error: CallError, signals: AbortSignal[]) 
   unlisten();
 }
 
-interface StreamOptions {
+interface StreamMode {
   /** Ends the stream without an error. */
   stop: AbortSignal;
   /** Whether what its function returns is yielded too. */
   withReturned: boolean;
+  onStart?: StreamOptions["onStart"];
 }
+
+/** Tries a request once, and yields its result or its chunks. */
+type Transport = (request: GatewayRequest, signals: AbortSignal[], stream?: StreamMode) => Stream<unknown>;
 
 /** Each method may be given the name alone, if the function requires no argument. */
 export interface Client<F extends Signatures<F>> {
@@ -555,7 +649,7 @@ export interface Client<F extends Signatures<F>> {
   stream<Name extends NamesOf<F, "stream">>(
     name: Name,
     args: F[Name]["args"],
-    options?: CallOptions,
+    options?: StreamOptions,
   ): Stream<F[Name]["result"]>;
 
   chunks<Name extends NamesWithoutArgs<F, "stream">>(name: Name): Stream<Chunk<F[Name]>>;
@@ -563,48 +657,43 @@ export interface Client<F extends Signatures<F>> {
   chunks<Name extends NamesOf<F, "stream">>(
     name: Name,
     args: F[Name]["args"],
-    options?: CallOptions,
+    options?: StreamOptions,
   ): Stream<Chunk<F[Name]>>;
 }
 
-export function createClient<F extends Signatures<F>>(channel: Channel, options: ClientOptions = {}) {
-  const dispatcher = new Dispatcher(channel, options);
-  if (options.token) shareRenewal(dispatcher, options.token);
+/** Tells whether a stream has ended for a reason that passes. That includes an expiry, as there may be a new token. */
+function isTransient(error: CallError) {
+  const hasNoAnswer = error.code === undefined && error.outcome === "unknown";
+  return error.interrupted || error.canRetry || error.code === "unavailable" || hasNoAnswer;
+}
 
-  // Tries a request once, and yields its result or its chunks.
-  async function* tryOnce(request: object, signals: AbortSignal[], stream?: StreamOptions) {
-    const exchange = dispatcher.add(request, stream !== undefined);
-    const unlisten = onAbort(signals, () => exchange.abort(signals.find((signal) => signal.aborted)?.reason));
-    try {
-      dispatcher.flush();
-      for (let index = 0, response; (response = await exchange.next()); index++) {
-        const { result, has_more } = response;
-        const isAcknowledgement = index === 0 && response.async;
-        const isEmptyEnd = stream && !has_more && result === null;
-        if (isAcknowledgement || isEmptyEnd) continue;
-        // What a stream's function returns comes first, if at all, inside a response of its own.
-        const inner = result as GatewayResponse | null;
-        if (!stream || index !== 1 || inner?.request_id !== exchange.id) yield result;
-        else if (stream.withReturned) yield inner.result;
-      }
-    } finally {
-      unlisten();
-      exchange.abort();
-    }
-  }
-
-  async function* results(name: PropertyKey, args: object, callOptions: CallOptions, stream?: StreamOptions) {
-    const [service, request_type, version] = String(name).split(/[/@]/).map(decodeURIComponent);
+function clientOf<F extends Signatures<F>>(transport: Transport, options: CommonOptions) {
+  async function* results(name: PropertyKey, args: object, callOptions: StreamOptions, stream?: StreamMode) {
+    const [service = "", request_type = "", version] = String(name).split(/[/@]/).map(decodeURIComponent);
     const signals = [callOptions.signal, stream?.stop].filter((signal): signal is AbortSignal => Boolean(signal));
     const retries = callOptions.retries ?? options.retries ?? 0;
+    let hasStarted = false;
+    function onStart() {
+      hasStarted = true;
+      return callOptions.onStart?.();
+    }
+    const mode = stream && callOptions.onStart ? { ...stream, onStart } : stream;
     for (let tries = 0; ; tries++) {
+      const triedAt = Date.now();
       try {
-        return yield* tryOnce({ service, request_type, version, args }, signals, stream);
+        return yield* transport({ service, request_type, version, args }, signals, mode);
       } catch (error) {
         if (stream?.stop.aborted) return;
         if (!(error instanceof CallError)) throw error;
-        const isSafeToRepeat = error.outcome === "not_run";
-        if (!isSafeToRepeat || !error.canRetry || tries >= retries) throw error;
+        // After a start, the error may be that of a call in onStart.
+        const isSafeToRepeat = error.outcome === "not_run" && !hasStarted;
+        const mayRetry = isSafeToRepeat && error.canRetry && tries < retries;
+        const mayRestart = stream && callOptions.restart && isTransient(error);
+        if (!mayRetry && !mayRestart) {
+          if (error.code === "unauthenticated") options.onUnauthenticated?.(error);
+          throw error;
+        }
+        if (mayRestart && Date.now() - triedAt > MAX_BACKOFF_MS) tries = 0;
         await backOff(tries, error, signals);
       }
     }
@@ -620,11 +709,12 @@ export function createClient<F extends Signatures<F>>(channel: Channel, options:
     try {
       return { data: await lastResult(name, args, callOptions) };
     } catch (error) {
-      return { error }; // It is always a CallError.
+      if (error instanceof CallError) return { error };
+      throw error; // A router may redirect by throwing in onUnauthenticated.
     }
   }
 
-  function openStream(withReturned: boolean, name: PropertyKey, args: object = {}, callOptions: CallOptions = {}) {
+  function openStream(withReturned: boolean, name: PropertyKey, args: object = {}, callOptions: StreamOptions = {}) {
     const stop = new AbortController();
     const chunks = results(name, args, callOptions, { stop: stop.signal, withReturned });
     // A generator's own return() would wait for the next chunk.
@@ -642,4 +732,244 @@ export function createClient<F extends Signatures<F>>(channel: Channel, options:
     stream: openStream.bind(undefined, true),
     chunks: openStream.bind(undefined, false),
   } as Client<F>;
+}
+
+/** Returns a client that calls by a channel of phoenix.js, which the caller joins. */
+export function createClient<F extends Signatures<F>>(channel: Channel, options: ClientOptions = {}) {
+  const dispatcher = new Dispatcher(channel, options);
+  if (options.token) shareRenewal(dispatcher, options.token);
+
+  async function* byChannel(request: GatewayRequest, signals: AbortSignal[], stream?: StreamMode) {
+    const exchange = dispatcher.add(stream?.onStart ? { ...request, with_start: true } : request, stream !== undefined);
+    const unlisten = onAbort(signals, () => exchange.abort(signals.find((signal) => signal.aborted)?.reason));
+    try {
+      dispatcher.flush();
+      let response = await exchange.next();
+      const isAcknowledgement = response?.async;
+      if (isAcknowledgement) response = await exchange.next();
+      // A gateway before 1.0 does not tell of the start, so there the first chunk stands for it.
+      if (response && stream?.onStart) await stream.onStart();
+      if (response?.started) response = await exchange.next();
+      for (let isFirst = true; response; isFirst = false, response = await exchange.next()) {
+        const { result, has_more } = response;
+        const isEmptyEnd = stream && !has_more && result === null;
+        if (isEmptyEnd) continue;
+        // What a stream's function returns comes first, if at all, inside a response of its own.
+        const inner = result as GatewayResponse | null;
+        if (!stream || !isFirst || inner?.request_id !== exchange.id) yield result;
+        else if (stream.withReturned) yield inner.result;
+      }
+    } finally {
+      unlisten();
+      exchange.abort();
+    }
+  }
+
+  return clientOf<F>(byChannel, options);
+}
+
+interface HttpResponse {
+  readonly ok: boolean;
+  readonly status: number;
+  readonly headers: { get(name: string): string | null };
+  readonly body?: { getReader(): { read(): Promise<{ done: boolean; value?: Uint8Array | undefined }> } } | null;
+  text(): Promise<string>;
+}
+
+type Fetch = (url: string, init: { method: string; headers: Record<string, string>; body: string }) => Promise<HttpResponse>;
+
+export interface HttpClientOptions extends CommonOptions {
+  /** Gives the bearer token for each request, or nothing for a guest. What it throws counts as in ClientOptions. */
+  token?: () => string | null | undefined | Promise<string | null | undefined>;
+  /** The longest wait for an answer. It does not limit a stream that has started. */
+  timeoutMs?: number;
+  /** Takes the place of the global `fetch`. Streams need one whose response has a `body`. */
+  fetch?: Fetch;
+}
+
+/** One try of a request by HTTP. Its methods throw only CallErrors. */
+class HttpExchange {
+  private readonly id = Math.random().toString(36).slice(2);
+  private readonly connection = new AbortController();
+  private isSent = false;
+  private failure: CallError | undefined;
+  private endWait: (failure: CallError) => void = () => {};
+  private readonly options: HttpClientOptions;
+  private readonly request: GatewayRequest;
+  private readonly isStream: boolean;
+
+  constructor(options: HttpClientOptions, request: GatewayRequest, isStream: boolean) {
+    this.options = options;
+    this.request = request;
+    this.isStream = isStream;
+  }
+
+  /** Resolves with a response whose status is a success. */
+  async send(baseUrl: string) {
+    const { service, request_type, version } = this.request;
+    const url = `${baseUrl.replace(/\/$/, "")}/${encodeURIComponent(service)}/${encodeURIComponent(request_type)}`;
+    const body = this.encodeArgs();
+    const token = await this.waitFor(() => this.getToken());
+    const headers = {
+      "content-type": "application/json",
+      accept: this.isStream ? "text/event-stream" : "application/json",
+      prefer: "with-outcome, with-start",
+      "x-request-id": this.id,
+      ...(version ? { "api-version": version } : {}),
+      ...(token ? { authorization: `Bearer ${token}` } : {}),
+    };
+    const init = { method: "POST", headers, body, signal: this.connection.signal };
+    const response = await this.waitFor(() => {
+      this.isSent = true;
+      return (this.options.fetch ?? fetch)(url, init);
+    });
+    if (!response.ok) throw this.refusalOf(response, await this.waitFor(() => response.text()));
+    return response;
+  }
+
+  async readResult(response: HttpResponse) {
+    const text = await this.waitFor(() => response.text());
+    const isOnlyAcknowledged = response.status === 202;
+    return isOnlyAcknowledged ? undefined : this.parse(text);
+  }
+
+  /** Yields the server-sent events before `complete`. The gateway writes the data of each on one line. */
+  async *readEvents(response: HttpResponse) {
+    let event = "";
+    for await (const line of this.readLines(response)) {
+      if (this.failure) throw this.failure;
+      if (line.startsWith("event: ")) event = line.slice("event: ".length);
+      if (!line.startsWith("data: ")) continue;
+      const data = this.parse(line.slice("data: ".length));
+      if (event === "complete") return;
+      if (event === "error") throw this.errorOfEvent(data as HttpError);
+      yield { event, data };
+    }
+    throw this.lose("the connection was lost");
+  }
+
+  abort(reason?: unknown) {
+    this.fail("the request was aborted", false, { code: "canceled", cause: reason });
+  }
+
+  private async *readLines(response: HttpResponse) {
+    const reader = response.body?.getReader();
+    if (!reader) throw this.fail("this fetch cannot read a stream", false, { code: "unimplemented" });
+    const decoder = new TextDecoder();
+    for (let rest = ""; ; ) {
+      const { done, value } = await this.waitFor(() => reader.read(), MAX_SILENCE_MS);
+      if (done) return;
+      const lines = decoder.decode(value, { stream: true }).split("\n");
+      lines[0] = rest + lines[0];
+      rest = lines.pop() ?? "";
+      yield* lines;
+    }
+  }
+
+  private encodeArgs() {
+    try {
+      return JSON.stringify(this.request.args);
+    } catch (error) {
+      throw this.fail(`the request cannot be encoded: ${String(error)}`, false, {});
+    }
+  }
+
+  private parse(text: string): unknown {
+    try {
+      return JSON.parse(text);
+    } catch (cause) {
+      throw this.fail("the answer is no JSON: is the URL that of the gateway's http_api?", false, { cause });
+    }
+  }
+
+  private async getToken() {
+    try {
+      return await this.options.token?.();
+    } catch (cause) {
+      const isOffline = cause instanceof TypeError;
+      const code = isOffline ? undefined : "unauthenticated";
+      throw this.fail(`there is no token: ${String(cause)}`, isOffline, { code, cause });
+    }
+  }
+
+  /** Runs a step, unless the exchange has failed. A timeout or an abort ends the wait. */
+  private async waitFor<Value>(step: () => Promise<Value>, timeoutMs = this.options.timeoutMs ?? DEFAULT_TIMEOUT_MS) {
+    if (this.failure) throw this.failure;
+    const timer = setTimeout(() => this.lose("the gateway has not replied in time"), Math.min(timeoutMs, MAX_TIMER_MS));
+    try {
+      return await new Promise<Value>((resolve, reject) => {
+        this.endWait = reject;
+        step().then(resolve, reject);
+      });
+    } catch (cause) {
+      throw this.lose("the connection has failed", cause);
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  // The gateway names the outcome of each request that has reached its function's checks. A proxy's error has no JSON.
+  private refusalOf({ status, headers }: HttpResponse, text: string) {
+    const error = httpErrorIn(text) ?? { message: `the server has answered with the status ${status}` };
+    const isCutOff = this.isStream && /^the (token has expired|user was disconnected)$/.test(error.message);
+    if (isCutOff) return this.errorOfEvent(error);
+    const outcome = status < 500 || error.can_retry ? "not_run" : "unknown";
+    const retryAfterMs = (status === 429 && Number(headers.get("retry-after")) * 1000) || undefined;
+    return errorOfAnswer({ outcome, ...error, error: error.message, retryAfterMs }, this.request, this.id);
+  }
+
+  private errorOfEvent(error: HttpError) {
+    const interrupted = !error.outcome && (error.code === "unauthenticated" || error.code === "unavailable");
+    return errorOfAnswer({ interrupted, ...error, error: error.message }, this.request, this.id);
+  }
+
+  private lose(message: string, cause?: unknown) {
+    return this.fail(message, !this.isSent, { cause, interrupted: this.isStream && this.isSent });
+  }
+
+  /** Closes the connection, and returns the first failure. */
+  private fail(message: string, canRetry: boolean, facts: ErrorFacts) {
+    const outcome = this.isSent ? "unknown" : "not_run";
+    this.failure ??= new CallError(message, canRetry, { ...facts, outcome, requestId: this.id });
+    this.endWait(this.failure);
+    this.connection.abort();
+    return this.failure;
+  }
+}
+
+type HttpError = Partial<GatewayResponse> & { message: string };
+
+function httpErrorIn(text: string) {
+  try {
+    const error = JSON.parse(text) as HttpError;
+    return typeof error.can_retry === "boolean" ? error : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns a client that calls by `fetch`. The URL ends with the `http_api.path` of a gateway from 1.0 on. */
+export function createHttpClient<F extends Signatures<F>>(url: string, options: HttpClientOptions = {}) {
+  async function* byHttp(request: GatewayRequest, signals: AbortSignal[], stream?: StreamMode) {
+    const exchange = new HttpExchange(options, request, stream !== undefined);
+    const unlisten = onAbort(signals, () => exchange.abort(signals.find((signal) => signal.aborted)?.reason));
+    try {
+      const response = await exchange.send(url);
+      if (!stream) {
+        yield await exchange.readResult(response);
+        return;
+      }
+      let isReturned = false;
+      for await (const { event, data } of exchange.readEvents(response)) {
+        if (event === "start") await stream.onStart?.();
+        else if (stream.withReturned || !isReturned) yield data;
+        isReturned = event === "start" && (data as { value_follows: boolean }).value_follows;
+      }
+    } finally {
+      unlisten();
+      exchange.abort();
+    }
+  }
+
+  return clientOf<F>(byHttp, options);
 }

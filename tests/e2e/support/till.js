@@ -78,4 +78,4 @@ async function startLine(port, delayMs = 40) {
   return Object.assign(line, { url: `ws://127.0.0.1:${server.address().port}/socket` });
 }
 
-module.exports = { compileClient, jwt, startGateway, startLine, startTill };
+module.exports = { SECRET, compileClient, jwt, startGateway, startLine, startTill };
