@@ -7,7 +7,7 @@ const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, ROOT, Run, eventually, freePort, httpGet } = require("../harness");
+const { BINARY, ROOT, Run, freePort, httpGet } = require("../harness");
 const { edit, followSteps } = require("../support/generator_steps");
 const { bearer, phoenixToken, post } = require("../support/http_client");
 const { output, start, write } = require("../support/manual");
@@ -57,7 +57,8 @@ async function open(socket, more = {}) {
 
 async function author(tab) {
   assert.equal(await tab.join(), "ok");
-  tab.conn.send(["1", "9", "api:lobby", "phoenix_gen_api", { service: "blog", request_type: "author", request_id: "9" }]);
+  const request = { service: "blog", request_type: "author", request_id: "9" };
+  tab.conn.send(["1", "9", "api:lobby", "phoenix_gen_api", request]);
   const answer = await tab.next(({ payload }) => payload.request_id === "9");
   return answer.code ?? answer.result;
 }
@@ -106,12 +107,16 @@ it("F-244: the generator writes a sound file without HTTP or MCP, and overwrites
   const printed = await succeeds("beamgate.gen.api Blog");
   const written = text(FILE);
   assert.deepEqual(written.match(/^\w+/gm), ["defaults", "listen", "sockets", "services"]);
-  const whole = write(run.dir, "whole.yml", `${written.replace("listen:", "listen:\n  port: 4000")}node: {name: a@127.0.0.1, cookie: c}
-applications: [{nodes: [b@127.0.0.1], endpoint: ShopWeb.Endpoint}]`);
+  const addedByRun = `node: {name: a@127.0.0.1, cookie_file: ${run.cookieFile}}
+applications: [{nodes: [b@127.0.0.1], endpoint: ShopWeb.Endpoint}]
+listen:
+  port: 4000`;
+  const whole = write(run.dir, "whole.yml", written.replace("listen:", addedByRun));
   execFileSync(BINARY, ["--check", whole], { env: { BEAMGATE_NODE: "b@127.0.0.1" } });
 
   followSteps(cwd, printed);
-  edit(cwd, "lib/shop/blog.ex", "def author", "@spec author(%Scope{}) :: String.t()\n@expose allow: :any_authenticated\n$&");
+  const attributes = "@spec author(%Scope{}) :: String.t()\n@expose allow: :any_authenticated";
+  edit(cwd, "lib/shop/blog.ex", "def author", `${attributes}\n$&`);
   edit(cwd, FILE, /services:\n.*Shop.Info.*\n/, () => `${TOKEN_SOCKET}services:\n`);
   const edited = text(FILE);
   assert.equal((await succeeds("beamgate.gen.api Blog")).match(/\* keeping/g).length, 3);
@@ -148,7 +153,7 @@ describe("F-240: development with the file of mix.exs", () => {
 
   it("takes the endpoint's secret, and keeps the file's Origins", async () => {
     const headers = { ...bearer(phoenixToken("s".repeat(64), "salt")), origin: "http://10.0.2.2:4000" };
-    await eventually(async () => (await post({ port }, "/calls/info/who", {}, headers)).json?.user_id === "u", "a call");
+    assert.equal((await post({ port }, "/calls/info/who", {}, headers)).json.user_id, "u");
     assert.equal((await post({ port }, "/calls/info/who?user_id=1", {}, { authorization: null })).status, 401);
   });
 });

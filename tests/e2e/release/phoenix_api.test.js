@@ -1,5 +1,5 @@
-// Follows docs/phoenix-api.md and docs/phones.md with Phoenix's generators, PostgreSQL and Chromium. Each step needs the
-// earlier ones. The application stays, so CASE="step 6" repeats one.
+// Follows docs/phoenix-api.md and docs/phones.md with Phoenix's generators, PostgreSQL and Chromium. Each step needs
+// the earlier ones. The application stays, so CASE="step 6" repeats one.
 // @slow needs make phoenix
 "use strict";
 const assert = require("node:assert/strict");
@@ -29,7 +29,7 @@ let run, app, port, browser;
 
 const elixir = (text) => block(PAGE, "elixir", text);
 const titles = (page) => page.locator("#post li").allTextContents();
-const shows = (page, ...wanted) => eventually(async () => `${await titles(page)}` === `${wanted}`, `${wanted}`, WAIT_MS);
+const shows = (page, title) => eventually(async () => `${await titles(page)}` === title, title, WAIT_MS);
 const isLoggedOut = (page) => page.locator("#post").waitFor({ state: "detached" });
 
 async function newBrowser(t) {
