@@ -199,7 +199,7 @@ const EXCUSED = {
     "sockets[].auth[].{secret_file salt key_digest key_iterations key_length key_file}",
     "sockets[].auth[].{issuer required_claims max_age_s}",
     "sockets[].auth[].{jwks_file jwks_url jwks_ca_file jwks_refresh_s jwks_max_age_s jwks_proxy}",
-    "sockets[].{user_id_param check_origin origins}",
+    "sockets[].{user_id_param check_origin}",
     "sockets[].{origin_module origin_function origin_args origin_nodes origin_timeout_ms origin_cache_ms}",
     "sockets[].auth[].trim_secret_file",
     "listeners[].{tls_client_ca proxy_protocol https_redirect tls_certificates[].certificate tls_certificates[].key}",
