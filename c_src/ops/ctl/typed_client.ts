@@ -135,7 +135,8 @@ export class CallError extends ErrorWithCause {
 
 /** This is what `attempt` gives for an error. Its `code` tells the type of `details`; a lost channel has none. */
 export type Failure<Signature> = Omit<CallError, "code" | "details" | "fieldErrors"> & {
- readonly fieldErrors?: FieldErrors<Signature extends { args: infer Args } ? Args : unknown> | undefined } &
+  readonly fieldErrors?: FieldErrors<Signature extends { args: infer Args } ? Args : unknown> | undefined;
+} &
   (Signature extends { error: infer Typed }
     ? Typed | { code: "canceled"; details?: undefined } | { code: undefined; details?: undefined }
     : unknown);
@@ -236,7 +237,8 @@ function errorOfAnswer(answer: Partial<GatewayResponse> & ErrorFacts, request: G
   const message = answer.error ?? "the request failed";
   const seconds = /^Rate limit exceeded\. Please retry after (\d+) seconds/.exec(message)?.[1];
   const retryAfterMs = seconds ? Number(seconds) * 1000 : answer.retryAfterMs;
-  const fieldErrors = answer.code === "invalid_argument" ? fieldErrorsOf(answer.details, { ...request.args }) : undefined;
+  const fieldErrors =
+    answer.code === "invalid_argument" ? fieldErrorsOf(answer.details, { ...request.args }) : undefined;
   return new CallError(message, answer.can_retry, { ...answer, requestId, retryAfterMs, fieldErrors });
 }
 
@@ -776,7 +778,10 @@ interface HttpResponse {
   text(): Promise<string>;
 }
 
-type Fetch = (url: string, init: { method: string; headers: Record<string, string>; body: string }) => Promise<HttpResponse>;
+type Fetch = (
+  url: string,
+  init: { method: string; headers: Record<string, string>; body: string },
+) => Promise<HttpResponse>;
 
 export interface HttpClientOptions extends CommonOptions {
   /** Gives the bearer token for each request, or nothing for a guest. What it throws counts as in ClientOptions. */

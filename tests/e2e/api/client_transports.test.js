@@ -1,4 +1,4 @@
-// The generated client behaves alike by channel and by fetch: results, errors, fields, and streams that restart (F-265).
+// The generated client behaves alike by channel and by fetch: results, errors, fields, and restarts (F-265).
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
@@ -79,8 +79,10 @@ after(() => run?.stop());
 
 it("gives the same results and errors by both ways", async (t) => {
   const pages = [await openPage(t, "channel"), await openPage(t, "fetch")];
-  const facts = ({ data, error }) =>
-    error ? { ...error, message: error.message.replace(/\d+ sec/, ""), requestId: 0, retryAfterMs: error.retryAfterMs > 0 } : data;
+  function facts({ data, error }) {
+    const message = error?.message.replace(/\d+ seconds/, "");
+    return error ? { ...error, message, requestId: 0, retryAfterMs: error.retryAfterMs > 0 } : data;
+  }
   for (const [name, how, outcome] of [
     ["sync", "ok"],
     ["async", "ok"],
@@ -114,7 +116,8 @@ for (const way of ["channel", "fetch"]) {
       assert.deepEqual(await fields("club/order", { attrs: { title: "tea" } }), { title: ["tea is taken 1 time"] });
       assert.deepEqual(Object.keys(await fields("till/sync", { id: 1, how: 2 })).sort(), ["how", "id"]);
       assert.deepEqual(await detailed('%{lines: [%{}, %{day: ["a", "b"]}], max: 3}'), { "lines.1.day": ["a", "b"] });
-      assert.deepEqual(await detailed('%{id: ["all"], "id.due": ["a"], "id.how": ["b"]}'), { due: ["a"], "id.how": ["b"] });
+      const ambiguous = await detailed('%{id: ["all"], "id.due": ["a"], "id.how": ["b"]}');
+      assert.deepEqual(ambiguous, { due: ["a"], "id.how": ["b"] });
       assert.equal(await fields("till/sync", job("refuse")), undefined);
     });
 
@@ -203,8 +206,8 @@ it("types the fields, and compiles what was written for 0.9.0", () => {
     fs.writeFileSync(`${run.dir}/${folder}/beamgate.ts`, client);
     files.push(...names.map((name) => `${run.dir}/${folder}/${name}.ts`));
   }
-  const strictest = { strict: true, exactOptionalPropertyTypes: true, noUncheckedIndexedAccess: true, noImplicitReturns: true };
-  const language = { target: ts.ScriptTarget.ES2020, module: ts.ModuleKind.NodeNext };
+  const strictest = { strict: true, exactOptionalPropertyTypes: true, noUncheckedIndexedAccess: true };
+  const language = { target: ts.ScriptTarget.ES2020, module: ts.ModuleKind.NodeNext, noImplicitReturns: true };
   const program = ts.createProgram(files, { ...strictest, ...language, skipLibCheck: true, types: [] });
   assert.equal(ts.formatDiagnostics(ts.getPreEmitDiagnostics(program), ts.createCompilerHost({})), "");
 });

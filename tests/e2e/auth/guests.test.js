@@ -9,6 +9,7 @@ const { WebSocket } = require("ws");
 const { ROOT, Run, eventually } = require("../harness");
 const { post } = require("../support/http_client");
 
+const exec = promisify(execFile);
 const NODES = "nodes: [svc@127.0.0.1, strict@127.0.0.1], module: Club";
 const settings = (channel) => `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
@@ -37,7 +38,8 @@ async function byChannel(gateway, topic, name, more = {}) {
   const frames = [];
   await once(socket.on("message", (text) => frames.push(JSON.parse(text))), "open");
   socket.send(JSON.stringify(["1", "1", topic, "phx_join", {}]));
-  socket.send(JSON.stringify(["1", "2", topic, "phoenix_gen_api", { service, request_type, request_id: "r", ...more }]));
+  const request = { service, request_type, request_id: "r", ...more };
+  socket.send(JSON.stringify(["1", "2", topic, "phoenix_gen_api", request]));
   const [, , , , response] = await eventually(() => frames.find((frame) => frame[3] === "phoenix_gen_api"), name);
   socket.close();
   return response.code ?? response.result;
@@ -45,7 +47,7 @@ async function byChannel(gateway, topic, name, more = {}) {
 
 before(async () => {
   run = await Run.start();
-  await promisify(execFile)("elixirc", ["-pa", `${ROOT}/build/service`, "-o", run.dir, `${ROOT}/tests/data/exposed/club.ex`]);
+  await exec("elixirc", ["-pa", `${ROOT}/build/service`, "-o", run.dir, `${ROOT}/tests/data/exposed/club.ex`]);
   await Promise.all(["svc", "strict"].map((name) => run.beam(name, { flags: `-pa ${run.dir}` })));
   usual = await run.gateway(settings("usual"), { name: "usual" });
   open = await run.gateway(settings("open"), { name: "open" });

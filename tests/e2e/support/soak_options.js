@@ -66,6 +66,8 @@ const DRAWN = {
   "requests.queue_timeout_ms": [500, 600000],
   "requests.fair_admission": SWITCH,
   "requests.strict_stream_encoders": SWITCH,
+  "requests.exposed_guests": SWITCH,
+  "requests.refuse_extra_arguments": SWITCH,
   "requests.final_rejections": SWITCH,
   "requests.auto_limit": SWITCH,
   "requests.avoid_bad_nodes": SWITCH,
