@@ -4,7 +4,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
-const { freePort } = require("../e2e/harness");
+const { freePort, sleep } = require("../e2e/harness");
 const rig = require("./call_rig");
 const { startPosters } = require("./posters");
 const { withPostgres } = require("./postgres");
@@ -12,14 +12,21 @@ const { withPostgres } = require("./postgres");
 const { ROUNDS, median } = rig;
 const [PLAIN, WITH_NESTRU] = process.argv.slice(3);
 const SERVICE = /service: bench_service\n(.*\n){4}/;
+const IDLE_US = 10000;
 let started = 0;
 
 const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);
+const rounded = (number) => number.toFixed(number < 20 ? 1 : 0);
 const proc = (child, name) => `/proc/${child.process.pid}/${name}`;
 const threadsUs = (child) => fs.readdirSync(proc(child, "task"))
   .map((thread) => parseInt(fs.readFileSync(proc(child, `task/${thread}/schedstat`), "utf8")) / 1000);
 const cpuUs = (children) => sum(children.flatMap(threadsUs));
 const peakKb = (child) => Number(/VmHWM:\s+(\d+)/.exec(fs.readFileSync(proc(child, "status"), "utf8"))[1]);
+
+// A node compiles the gateway's code at the first calls, which is no cost of a call.
+async function untilIdle(processes) {
+  for (let before = 0; cpuUs(processes) - before > IDLE_US; await sleep(300)) before = cpuUs(processes);
+}
 
 async function startBlog(run, script, env = {}) {
   const [name, port] = [`blog${++started}`, await freePort()];
@@ -38,6 +45,7 @@ function startGateway(run, blog, { binary, service = "blog", supporter = "Blog, 
 async function costOfPost(processes, blog, { name, count, calls, clients = 64 }) {
   const posters = await startPosters(processes[0].port, `/api/blog/${name}`, blog.tokens.slice(0, clients), { count });
   await posters.load(calls / 8);
+  await untilIdle(processes);
   const before = cpuUs(processes);
   await posters.load(calls);
   const us = (cpuUs(processes) - before) / calls;
@@ -61,8 +69,12 @@ async function besideController(run, load, script = PLAIN, env = {}) {
   return rounds.map((round) => round.map(({ us }) => us));
 }
 
-const byChannel = (servers, blog, args) => rig.inTurns(servers, blog, args)
-  .map((round) => round.map(({ gateway, node }) => gateway.us_per_request + node.us_per_request));
+async function byChannel(servers, blog, args) {
+  rig.inTurns(servers, blog, args, 1);
+  await untilIdle([blog]);
+  const costOf = ({ gateway, node }) => gateway.us_per_request + node.us_per_request;
+  return rig.inTurns(servers, blog, args).map((round) => round.map(costOf));
+}
 
 async function besideElixir(run) {
   const blog = await startBlog(run, WITH_NESTRU);
@@ -84,6 +96,7 @@ async function besideLastRelease(run, name) {
 async function costOfRecord(run, name, count) {
   const blog = await startBlog(run, PLAIN);
   const both = [await startGateway(run, blog), blog];
+  await costOfPost(both, blog, { name, count: 1, calls: 64 });
   for (const child of both) fs.writeFileSync(proc(child, "clear_refs"), "5");
   const atRestKb = sum(both.map(peakKb));
   const { us } = await costOfPost(both, blog, { name, count, calls: 320000 / count });
@@ -116,7 +129,7 @@ const ROWS = [
   ["50 Nestru structs of a FunConfig", "Elixir gateway", 0.35, besideElixir],
   ...[["selected", "`fields`"], ["posts", "its encoder"]].flatMap(([name, way]) => [
     [`a record among 5,000, by ${way}`, "among 500", 1.3, (run) => besideShorterList(run, name, "us")],
-    [`peak memory for it, by ${way}`, "among 500", 1.3, (run) => besideShorterList(run, name, "kb"), "KB"],
+    [`peak memory of one among 5,000, by ${way}`, "among 500", 1.3, (run) => besideShorterList(run, name, "kb"), "KB"],
   ]),
   ["an echo", "0.9.0", 1.03, (run) => besideLastRelease(run, "echo")],
   ["50 maps of strings", "0.9.0", 1.03, (run) => besideLastRelease(run, "list_users")],
@@ -132,7 +145,7 @@ rig.measure(async (run) => {
     const rounds = await compare(run);
     for (const child of run.children.slice(firstChild).reverse().filter(({ exit }) => !exit))
       await (child.stop ? child.stop() : child.kill());
-    const [ours, theirs] = [0, 1].map((i) => `${Math.round(median(rounds.map((round) => round[i])))} ${unit}`);
+    const [ours, theirs] = [0, 1].map((i) => `${rounded(median(rounds.map((round) => round[i])))} ${unit}`);
     const ratios = rounds.map(([a, b]) => a / b), ratio = median(ratios);
     const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`;
     const verdict = budget ? `; budget ${budget}${ratio > budget ? ": MISSED" : ""}` : "";
