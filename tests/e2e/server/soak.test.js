@@ -11,6 +11,7 @@ const { eventually, patience, sleep } = require("../harness");
 const { random } = require("../support/attack");
 const { CLUB, Client, live } = require("../support/soak");
 const { Events, tick } = require("../support/soak_events");
+const { callAsGuests } = require("../support/soak_guests");
 const { visitApplication } = require("../support/soak_hosted");
 const { callByHttp } = require("../support/soak_http");
 const { kindsFor } = require("../support/soak_kinds");
@@ -49,6 +50,7 @@ async function shake(world, newRandom) {
   const parts = {
     clients: clients.map((client) => live(client, gateways, over, SECONDS ? 100 : 600).then(() => client.answers())),
     callers: [0, 1, 2].map((i) => callByHttp(ledger, newRandom(), `u${i}`, over)),
+    guests: [callAsGuests(ledger, over)],
     visitors: [0, 1, 2].map((i) => visitApplication(ledger, hosted, i, newRandom(), over)),
     strangers: gateways.map(strangers),
     events: [world.events.run(newRandom, SECONDS > 0)],

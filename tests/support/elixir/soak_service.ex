@@ -154,6 +154,18 @@ defmodule SoakService.Marked do
     [%{v: v, day: ~D[2024-01-01], link: link, hidden: true}]
   end
 
+  @spec for_users() :: true
+  @expose allow: :any_authenticated
+  def for_users, do: true
+
+  @spec for_guests() :: true
+  @expose allow: :anyone
+  def for_guests, do: true
+
+  @spec guest_stream(Beamgate.Service.caller(), String.t()) :: Enumerable.t()
+  @expose allow: :anyone
+  def guest_stream(caller, v), do: [[v, caller.user_id]]
+
   # Its items are what the hand-written streams return and send.
   @spec exposed_stream(String.t(), non_neg_integer() | :endless, non_neg_integer()) :: Enumerable.t()
   @expose allow: :any_authenticated, max_bytes: [v: 10_000], result_encoder: {Function, :identity}

@@ -1,0 +1,42 @@
+// The soak's guests, who use the generated client by fetch. Calls may fail while things break, but a guest reaches only
+// the functions for anyone, as nobody, and each stream that starts gives its own item (F-261 to F-265).
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const { runInThisContext } = require("node:vm");
+const { ROOT } = require("../harness");
+const { pause } = require("./soak_pace");
+const { compileClient } = require("./till");
+
+function mayGuestsCall({ requests, sockets }) {
+  const [channel] = sockets[0].channels;
+  return !channel.require_user && (requests.exposed_guests || !channel.require_verified_user_id);
+}
+
+async function visit(api, settings, v) {
+  assert.ok((await api.attempt("steady/for_users")).error, "a function for users has answered");
+  const { error } = await api.attempt("steady/for_guests", { stray: 1 });
+  assert.ok(error || !settings.requests.refuse_extra_arguments, "a stray argument was ignored");
+  let seen = [];
+  const options = { restart: true, onStart: () => (seen = ["start"]) };
+  for await (const item of api.chunks("steady/guest_stream", { v }, options)) seen.push(item);
+  assert.deepEqual(seen, ["start", [v, null]]);
+  assert.ok(mayGuestsCall(settings), "a guest was admitted");
+}
+
+// Visits the gateways in turn, until over() says so.
+async function callAsGuests(ledger, over) {
+  const source = fs.readFileSync(`${ROOT}/c_src/ops/ctl/typed_client.ts`, "utf8");
+  const { createHttpClient } = runInThisContext(compileClient(source));
+  for (let n = 0; !over(); n++, await pause(1000)) {
+    const { name, port, settings } = ledger.gateways[n % ledger.gateways.length];
+    try {
+      await visit(createHttpClient(`http://127.0.0.1:${port}/api`), settings, `guest${n}`);
+    } catch (error) {
+      const isRightlyRefused = error.code === "unauthenticated" && !mayGuestsCall(settings);
+      if (!isRightlyRefused) ledger.violations.push(`a guest of ${name}: ${error.message}`);
+    }
+  }
+}
+
+module.exports = { callAsGuests };
