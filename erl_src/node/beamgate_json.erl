@@ -8,6 +8,8 @@
 -import('Elixir.String.Chars', [to_string/1]).
 
 -define(NESTRU, 'Elixir.Nestru.Encoder').
+-define(TOON, 'Elixir.ToonEx').
+-define(TOON_ENCODER, 'Elixir.ToonEx.Encoder').
 -define(IS_SCALAR(Module), Module =:= 'Elixir.Date'; Module =:= 'Elixir.Time'; Module =:= 'Elixir.NaiveDateTime';
                            Module =:= 'Elixir.DateTime'; Module =:= 'Elixir.Decimal').
 -define(PLAIN_DEPTH, 32).
@@ -28,7 +30,8 @@ encode(Kind, Value) ->
 %% Returns what a client decodes of a struct in a result. It raises or throws if the struct cannot be encoded.
 -spec written(term()) -> term().
 written(Struct) ->
-    [Library | _] = Libraries = libraries(),
+    Libraries = libraries(),
+    [Library | _] = Libraries -- [?TOON],
     Library:'decode!'(iolist_to_binary(item(Struct, Libraries))).
 
 %% A runner and the producer of a stream know only this module, whose helpers are loaded with it. Applications are
@@ -147,18 +150,44 @@ fields(Module, Struct) ->
         _ -> refuse(["Nestru.Encoder of ", inspect(Module), " returned neither a map nor a binary"])
     end.
 
+%%% ToonEx
+
+%% Replaces each struct that implements ToonEx.Encoder with what that gives, at every depth. As in ToonEx, iodata
+%% becomes a string. Dates stay, since a JSON encoder may compute with them, and a fragment holds TOON, not a string.
+-spec with_toon_encoders(term()) -> term().
+with_toon_encoders(#{'__struct__' := Module} = Struct) when ?IS_SCALAR(Module); Module =:= 'Elixir.ToonEx.Fragment' ->
+    Struct;
+with_toon_encoders(Map) when is_map(Map) ->
+    case has_toon_encoder(Map) andalso {ok, ?TOON_ENCODER:encode(Map, [])} of
+        {ok, Fields} when is_map(Fields) -> with_toon_encoders(Fields);
+        {ok, Text} -> iolist_to_binary(Text);
+        false -> maps:map(fun(_, Value) -> with_toon_encoders(Value) end, Map)
+    end;
+with_toon_encoders([Head | Tail]) -> [with_toon_encoders(Head) | with_toon_encoders(Tail)];
+with_toon_encoders(Tuple) when is_tuple(Tuple) -> list_to_tuple(with_toon_encoders(tuple_to_list(Tuple)));
+with_toon_encoders(Other) -> Other.
+
+has_toon_encoder(Struct) when ?IS_STRUCT(Struct) -> ?TOON_ENCODER:impl_for(Struct) =/= 'Elixir.ToonEx.Encoder.Any';
+has_toon_encoder(_) -> false.
+
 %%% JSON libraries
 
-%% The configured library, else the default of Phoenix, else those that the node has (E-2312).
+%% The configured library, else the default of Phoenix, else those that the node has (E-2312). ToonEx only chooses
+%% the fields, and the libraries after it write them.
 -spec libraries() -> [module()].
 libraries() ->
-    Library = application:get_env(phoenix, json_library, nil),
-    case Library =/= nil andalso Library =/= false andalso not writes_toon(Library) of
-        true -> [Library];
-        _ -> case available('Elixir.Phoenix') andalso available('Elixir.Jason') of
-                 true -> ['Elixir.Jason'];
-                 false -> lists:filter(fun available/1, ['Elixir.Jason', 'Elixir.JSON'])
-             end
+    case application:get_env(phoenix, json_library, nil) of
+        None when None =:= nil; None =:= false -> default_libraries();
+        Library -> case writes_toon(Library) of
+                       true -> [?TOON || available(?TOON_ENCODER)] ++ default_libraries();
+                       false -> [Library]
+                   end
+    end.
+
+default_libraries() ->
+    case available('Elixir.Phoenix') andalso available('Elixir.Jason') of
+        true -> ['Elixir.Jason'];
+        false -> lists:filter(fun available/1, ['Elixir.Jason', 'Elixir.JSON'])
     end.
 
 %% ToonEx, or a wrapper of it, may be Phoenix's json_library.
@@ -186,6 +215,7 @@ search(Module, Key) ->
     end.
 
 json(_, []) -> refuse("the node has no JSON library");
+json(Value, [?TOON | Writers]) -> json(with_toon_encoders(Value), Writers);
 json(Value, [Library]) -> Library:'encode!'(Value);
 %% With two libraries and no choice between them, neither may show what the other hides.
 json(Value, [First, _] = Both) ->
