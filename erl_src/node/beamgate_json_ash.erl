@@ -12,9 +12,15 @@
 %% Fill puts the variables into a message. The result is empty if no error is about a field.
 -spec field_errors(map(), Fill :: fun(({binary(), list()}) -> binary())) -> map().
 field_errors(#{errors := Errors}, Fill) ->
-    by_key([{path(Path, Field), Fill({Text, Vars})}
+    by_key([{path(Path, Field), Fill({Text, all_vars(Vars)})}
             || #{'__struct__' := Module, path := Path, vars := Vars} = Error <- Errors,
                {Field, Text} <- messages(atom_to_binary(Module), Error), is_name(Field)]).
+
+%% Ash makes a validation's whole keyword list the vars of its error, so the validation's own are one level down.
+all_vars(Vars) ->
+    Outer = 'Elixir.Enum':to_list(Vars),
+    Outer ++ [Pair || {vars, Inner} <- Outer, is_list(Inner) orelse is_map(Inner),
+                      {_, _} = Pair <- 'Elixir.Enum':to_list(Inner)].
 
 messages(<<"Elixir.Ash.Error.", Kind/binary>>, Error) ->
     case Kind of
