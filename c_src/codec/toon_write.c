@@ -369,7 +369,9 @@ static bool open_container(struct writer *w, bool is_object, enum place place, u
     memcpy(&c, w->facts, sizeof(c));
     w->facts += sizeof(c);
     if (place != IN_LIST && becomes_table(w, &c, is_object)) {
-        put_table(w, &c, is_object, last_colon, indent);
+        /* ToonEx does read a table after a quoted key, but only without the space. */
+        bool has_quoted_key = w->out->len > 0 && w->out->data[w->out->len - 1] == '"';
+        put_table(w, &c, is_object, has_quoted_key ? ":" : last_colon, indent);
         return false;
     }
     if (is_object) {

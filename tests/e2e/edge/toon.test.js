@@ -66,6 +66,7 @@ describe("TOON frames", () => {
       [{ x: { a: 1 }, y: { a: 2 } }, "result:\n  x:\n    a: 1\n  y:\n    a: 2"],
       [[{ comments: [], id: 1 }], "result[1]:\n  - comments[0]: \n    id: 1"],
       [[{ "en-US": [1] }], "result[1]:\n  - en-US[1]: 1"],
+      [[{ "10:30": [{ a: 1 }] }], 'result[1]:\n  - "10:30"[1]{a}:\n      1'],
       ["\u001b", 'result: "\u001b"'],
     ]) {
       conn.send(toon.encode(["1", "2", "api:lobby", "api", request("same", { v })]));

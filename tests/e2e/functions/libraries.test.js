@@ -17,15 +17,31 @@ const SOCKET =
 const SOURCE = `defmodule Lib do
   def same(v), do: {:ok, v}
   def where(_key), do: {:ok, node()}
-  def duration, do: {:ok, Duration.new!(day: 1)}
+  def value(code), do: {:ok, elem(Code.eval_string(code), 0)}
   def fun(name, args, more), do: struct!(TestPusher.fun("lib", "#{name}", name, args), [mfa: {Lib, name, []}] ++ more)
   def configs, do: {:ok, [fun(:same, [{"v", [type: :any, allow_nil?: true]}], []),
-    fun(:duration, [], nodes: [:"svc@127.0.0.1"]),
+    fun(:value, [{"code", :string}], nodes: [:"svc@127.0.0.1"]),
     fun(:where, [{"key", :string}], nodes: {ClusterHelper, :get_nodes, [:data]}, choose_node_mode: {:hash, "key"})]}
 end
 Application.put_env(:cluster_helper, :roles, [:data])
 {:ok, _} = Application.ensure_all_started(:cluster_helper)
 ClusterHelper.list_scopes()`;
+const STRUCTS = `defmodule Both do
+  @derive [JSON.Encoder, {ToonEx.Encoder, only: [:name]}]
+  defstruct name: "ann", hash: "secret"
+end
+defmodule OnlyToon do
+  @derive {ToonEx.Encoder, only: [:name]}
+  defstruct name: "ann", hash: "secret"
+end
+defmodule OnlyJson do
+  @derive JSON.Encoder
+  defstruct [:all]
+end
+defmodule Text do
+  defstruct []
+  defimpl ToonEx.Encoder, do: def(encode(_, _), do: ["a", ?b])
+end`;
 let run, svc, other, gateway;
 
 // The gateway asks that node for the FunConfigs and for the list of nodes.
@@ -73,6 +89,7 @@ describe("the real libraries", { skip }, () => {
       await node.run(SOURCE);
     }
     await other.run(`Node.connect(:"${svc.node}")`);
+    await svc.run(STRUCTS);
     gateway = await startGateway("beamgate", svc);
   });
   after(() => run?.stop());
@@ -82,6 +99,7 @@ describe("the real libraries", { skip }, () => {
     // ToonEx misreads some keys that need quotes, however they are written.
     const next = values(Number(process.env.SEED || 1), (text) => `0-${text.replace(/[^\w é😀.+#|/-]/gu, "")}é`);
     const sent = Array.from({ length: Number(process.env.ROUNDS || 1000) }, next);
+    for (const key of ["10:30", "#tag", "https://a.test/b", "a,b"]) sent.push([{ [key]: [{ a: 1 }, { a: 2 }] }]);
     const texts = await answersTo(sent.map((v) => toon.encode(frame(v))));
     const read = await inElixir(texts, "for(t <- all, do: with({:ok, v} <- ToonEx.decode(t), do: v, else: (_ -> [])))");
     const wrong = texts.filter((_, i) => !isDeepStrictEqual(read[i][4]?.result, sent[i]));
@@ -98,12 +116,19 @@ describe("the real libraries", { skip }, () => {
     assert.deepEqual(texts.map((text) => toon.decode(text)[4].result), sent);
   });
 
-  it("a node whose json_library is ToonEx encodes a struct", async () => {
-    await svc.run("Application.put_env(:phoenix, :json_library, ToonEx)");
-    const conn = await (await Conn.open(gateway)).join();
-    assert.equal((await conn.call("duration", {}, { service: "lib" })).push.result, "P1D");
-    await conn.close();
-  });
+  for (const [code, expected] of [
+    ["Duration.new!(day: 1)", "P1D"],
+    ["%Both{}", { name: "ann" }],
+    ["%OnlyToon{name: [%Text{}, 1.5, ~D[2024-01-02]]}", { name: ["ab", 1.5, "2024-01-02"] }],
+    ["%Both{name: %OnlyJson{all: [%Both{}]}}", { name: { all: [{ name: "ann" }] } }],
+  ]) {
+    it(`a node whose json_library is ToonEx encodes ${code} (E-2312)`, async () => {
+      await svc.run("Application.put_env(:phoenix, :json_library, ToonEx)");
+      const conn = await (await Conn.open(gateway)).join();
+      assert.deepEqual((await conn.call("value", { code }, { service: "lib" })).push.result, expected);
+      await conn.close();
+    });
+  }
 
   it("a key keeps its node, whichever node ClusterHelper is asked on", async () => {
     const lists = () => Promise.all([svc, other].map((node) => node.run("ClusterHelper.get_nodes(:data)")));
