@@ -24,6 +24,9 @@ defmodule Mix.Tasks.Beamgate.Types do
   alias Beamgate.Test.{ConfigFile, Gateway, Http}
 
   @switches [output: :keep, check: :boolean, service: :keep, config: :string]
+  # The gateway waits five seconds for descriptions, which a large project or a busy machine may exceed.
+  @attempts 6
+  @pause_ms 1000
 
   @impl true
   @spec run([String.t()]) :: :ok
@@ -47,7 +50,9 @@ defmodule Mix.Tasks.Beamgate.Types do
     Beamgate.Project.warn_of_unlisted(path, Beamgate.Project.service_modules())
     config = [http_api: http_api(path)]
     Gateway.launch!(services: services, file: path, config: config, channel: [])
-    for file <- files, do: {file, if(Path.extname(file) == ".ts", do: client!(), else: Http.openapi!())}
+    # Only the client is refused while a service is undescribed. The document would leave that service out.
+    client = client!(@attempts)
+    for file <- files, do: {file, if(Path.extname(file) == ".ts", do: client, else: Http.openapi!())}
   rescue
     error in [RuntimeError, ArgumentError] -> Mix.raise(Exception.message(error))
   after
@@ -63,13 +68,20 @@ defmodule Mix.Tasks.Beamgate.Types do
     given |> Map.take(["path"]) |> Map.put("openapi", Map.put(given["openapi"] || %{}, "public", true))
   end
 
-  @spec client!() :: binary()
-  defp client! do
+  @spec client!(pos_integer()) :: binary()
+  defp client!(attempts) do
     gateway = Gateway.info!()
 
     case System.cmd(gateway.program, ["ctl", "-s", gateway.control, "types", "--client"]) do
-      {text, 0} -> String.replace(text, "`beamgate ctl types`", "`mix beamgate.types`", global: false)
-      {_, _} -> Mix.raise("The gateway has not described the functions; its reason stands above")
+      {text, 0} ->
+        String.replace(text, "`beamgate ctl types`", "`mix beamgate.types`", global: false)
+
+      {_, _} when attempts > 1 ->
+        Process.sleep(@pause_ms)
+        client!(attempts - 1)
+
+      {_, _} ->
+        Mix.raise("The gateway has not described the functions; its reason stands above")
     end
   end
 

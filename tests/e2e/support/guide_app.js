@@ -9,7 +9,7 @@ const { fill, output, read, start, write } = require("./manual");
 const { QUICK } = require("./run_rig");
 
 const { DEPS_DIR, GUIDE_DIR = "", GUIDE_AUTH = "--live" } = process.env;
-const DATABASE = "beamgate_guide";
+const DATABASE = GUIDE_AUTH === "--live" ? "beamgate_guide" : "beamgate_guide_no_live";
 const STEP_MS = 3600000;
 const APP_JS = `import "phoenix_html";
 import { Socket } from "phoenix";
