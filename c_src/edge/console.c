@@ -107,7 +107,10 @@ static void put_args(struct buf *out, const struct console *c, const struct fun_
         buf_printf(out, ",\"type\":\"%s\",\"required\":%s", arg_type_name(arg->type),
                    arg->allow_nil || arg->default_term.ptr ? "false" : "true");
         put_rules(out, arg);
-        if (shapes && shapes->of[i].shape)
+        const struct slice exposed = arg_exposed_schema(fc, i, parameters, false);
+        if (exposed.len)
+            buf_printf(out, ",\"schema\":%.*s", (int)exposed.len, exposed.ptr);
+        else if (shapes && shapes->of[i].shape)
             put_schema(out, shapes->of[i].shape);
         buf_putc(out, '}');
     }

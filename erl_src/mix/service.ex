@@ -12,8 +12,9 @@ defmodule Beamgate.Service do
       end
 
   The module becomes a supporter: its `get_config/0` returns an ordinary FunConfig for each such function. The mfa is a
-  generated function, here `exposed_delete/2`, which turns the client's JSON into what the `@spec` says. The generated
-  code calls no module of this package. A release must keep the specs, by `strip_beams: [keep: ["Docs", "Dbgi"]]`.
+  generated function, here `exposed_delete/2`, which turns the client's JSON into what the `@spec` says. With
+  `runtime: false`, each such module compiles its own copy of that code, which is slower.
+  A release must keep the specs, by `strip_beams: [keep: ["Docs", "Dbgi"]]`.
 
   ## Options of `use`
 

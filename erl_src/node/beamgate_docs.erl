@@ -24,8 +24,10 @@
 -spec encode(docs, {module(), Named :: boolean(), Arguments :: boolean()}) -> binary();
             (arguments, module()) -> binary().
 encode(docs, {Module, Named, Arguments}) ->
+    Exposed = exposed_schemas(Module),
     Member = fun(Name, Function) ->
-        Shapes = maps:from_list([{arguments, Found} || Arguments, Found <- shapes(Module, Function)]),
+        Shapes = maps:from_list([{arguments, with_schemas(Found, maps:get(Name, Exposed, []))}
+                                 || Arguments orelse is_map_key(Name, Exposed), Found <- shapes(Module, Function)]),
         maps:merge(maps:merge(doc(Function), Shapes), signature({Module, Name}, Function, Named))
     end,
     Functions = [{Key, Member(Name, Function)}
@@ -45,6 +47,20 @@ encode(arguments, Module) ->
             persistent_term:put(Key, {beamgate_docs_code:stamps(), Json}),
             Json
     end.
+
+%% A module with @expose describes its wrappers' arguments by the rules that convert them, unless it is of 0.9.0 (F-222).
+-spec exposed_schemas(module()) -> #{atom() => [map()]}.
+exposed_schemas(Module) ->
+    try Module:'__exposed__'(schemas)
+    catch error:Reason when Reason =:= undef; Reason =:= function_clause -> #{}
+    end.
+
+-spec with_schemas(Shapes :: [map()], Schemas :: [map()]) -> [map()].
+with_schemas([Shape | Shapes], [#{schema := Schema} = Both | Schemas]) ->
+    Distinct = case Both of #{tool_schema := Schema} -> #{schema => Schema}; _ -> Both end,
+    Fits = iolist_size(beamgate_json_plain:encode(Schema)) =< ?MAX_SCHEMA_BYTES,
+    [if Fits -> maps:merge(Shape, Distinct); true -> Shape end | with_schemas(Shapes, Schemas)];
+with_schemas(Shapes, _) -> Shapes.
 
 %% No call may be refused by the spec in a file that is not what the node runs.
 running_spec(Module, #{spec := {Source, _, _} = Spec}) ->

@@ -380,7 +380,8 @@ static void take_outcome(struct request *r, enum call_outcome outcome, struct sl
         span_returned(r, outcome == CALL_RETURN ? NULL : failure_class(outcomes[outcome].kind));
     measure(r, outcome, value);
     bool ran = may_have_run(r, outcome, value);
-    r->tries.may_have_run = r->tries.may_have_run || ran;
+    const bool was_refused = outcome == CALL_RETURN && error_says_not_run(r, value);
+    r->tries.may_have_run = r->tries.may_have_run || (ran && !was_refused);
     if (!ran || fate_is_own_end(outcome, value))
         r->tries.undecided--;
     r->tries.this_round.has_run = r->tries.this_round.has_run || ran;

@@ -288,6 +288,39 @@ static struct typed_error error_of_reason(const struct reason *reason)
     return error;
 }
 
+bool error_says_not_run(const struct request *r, struct slice value)
+{
+    struct term_reader t = term_reader(value);
+    struct slice reason;
+    uint32_t count;
+    return r->fc->exposure != NOT_EXPOSED && term_read_tagged(&t, "error", &count) == BG_OK && count == 2 &&
+           term_skip(&t, &reason) == BG_OK && term_map_has_atom(reason, "beamgate_not_run", "true");
+}
+
+/* Keeps the details of a wrapper's refusal. Without field_errors, only whole arguments have entries (F-221). */
+static void keep_argument_details(struct request *r, struct slice json, struct error_type *type)
+{
+    struct buf kept = {0};
+    struct json_iter it;
+    struct slice key, messages;
+    if (is_on(r->gw->o.set.field_errors) || json_kind(json) != JSON_OBJECT) {
+        request_keep_details(r, json, type);
+        return;
+    }
+    buf_putc(&kept, '{');
+    json_iter_init(&it, json);
+    while (json_iter_next(&it, &key, &messages)) {
+        const bool is_path = memchr(key.ptr, '.', key.len) != NULL;
+        if (!is_path)
+            buf_printf(&kept, "%s%.*s:%.*s", kept.len > 1 ? "," : "", (int)key.len, key.ptr, (int)messages.len,
+                       messages.ptr);
+    }
+    buf_putc(&kept, '}');
+    if (buf_ok(&kept))
+        request_keep_details(r, buf_slice(&kept), type);
+    buf_fini(&kept);
+}
+
 enum error_form error_read(struct request *r, enum error_origin origin, struct slice value, go_on_fn *go_on,
                            struct typed_error *error)
 {
@@ -317,6 +350,8 @@ enum error_form error_read(struct request *r, enum error_origin origin, struct s
     *error = error_of_reason(&reason);
     if (reason.is_exception)
         *error = error_of_status(rc == BG_OK ? buf_slice(&json) : SLICE_NONE);
+    else if (rc == BG_OK && error_says_not_run(r, value))
+        keep_argument_details(r, buf_slice(&json), &error->type);
     else if (rc == BG_OK)
         request_keep_details(r, buf_slice(&json), &error->type);
     else
@@ -388,7 +423,7 @@ void error_take_invalid_argument(struct request *r, struct slice value, struct f
     struct buf json = {.limit = ERROR_DETAILS_MAX};
     struct err e;
     if (term_to_json(parts[2], &json, &options, &e) == BG_OK && buf_ok(&json))
-        request_keep_details(r, buf_slice(&json), &r->error);
+        keep_argument_details(r, buf_slice(&json), &r->error);
     buf_fini(&json);
     denial->kind = FAILURE_ARGUMENTS;
     denial->text = shortened(message);

@@ -34,6 +34,8 @@ enum answer error_answer(struct slice value);
 struct failure error_failure(const struct typed_error *error, struct slice value);
 /* Ends the request with an error that was read from this value. */
 void error_finish(struct request *r, const struct typed_error *error, struct slice value);
+/* Tells whether a wrapper of @expose says by this result that it has not called its function (F-202). */
+bool error_says_not_run(const struct request *r, struct slice value);
 /* If a permission callback has returned {'$invalid_argument', Message, Details}, lets its denial name the wrong
  * argument (F-207). The denial keeps its ending, so no hook can change it. Any other value changes nothing. */
 void error_take_invalid_argument(struct request *r, struct slice value, struct failure *denial);

@@ -251,6 +251,16 @@ static struct slice shape_of(const struct fun_config *fc, uint32_t index, struct
     return SLICE_NONE;
 }
 
+struct slice arg_exposed_schema(const struct fun_config *fc, uint32_t index, struct slice parameters, bool for_tool)
+{
+    if (fc->exposure == NOT_EXPOSED || !parameters.len)
+        return SLICE_NONE;
+    const struct slice shape = shape_of(fc, index, parameters);
+    const struct slice variant = for_tool ? member(shape, "tool_schema") : SLICE_NONE;
+    const struct slice schema = variant.len ? variant : member(shape, "schema");
+    return json_kind(schema) == JSON_OBJECT ? schema : SLICE_NONE;
+}
+
 static struct arg_shapes *narrow_all(const struct fun_config *fc, struct slice parameters, bool describes)
 {
     struct arg_shapes *shapes = calloc(1, sizeof(*shapes) + fc->args_count * sizeof(shapes->of[0]));

@@ -128,6 +128,74 @@ static void put_narrowed(struct buf *out, const struct arg_spec *arg, const stru
     buf_putc(out, '}');
 }
 
+/* ---- the schemas of @expose (F-222) ---- */
+
+static struct slice keyword_of(struct slice schema, const char *name)
+{
+    return json_kind(schema) == JSON_OBJECT ? json_member(schema, slice_str(name)) : SLICE_NONE;
+}
+
+static bool is_free_text(struct slice schema)
+{
+    return slice_is(keyword_of(schema, "type"), "\"string\"") && !keyword_of(schema, "enum").len &&
+           !keyword_of(schema, "format").len && !keyword_of(schema, "pattern").len;
+}
+
+/* Appends the members of a schema that is no union, with the limits of the declared type. Tells whether it has any. */
+static bool put_limited(struct buf *out, struct slice schema, const struct arg_spec *arg,
+                        const struct args_limits *limits)
+{
+    const struct slice type = keyword_of(schema, "type");
+    struct json_iter it;
+    struct slice key, value;
+    if (!type.len)
+        return false;
+    json_iter_init(&it, schema);
+    for (const char *comma = ""; json_iter_next(&it, &key, &value); comma = ",") {
+        buf_printf(out, "%s%.*s:", comma, (int)key.len, key.ptr);
+        if (arg->type == ARG_LIST_STRING && slice_is(key, "\"items\"") && is_free_text(value)) {
+            buf_add(out, value.ptr, value.len - 1);
+            put_limit(out, "maxLength", arg->max_item_bytes, limits->string_max_bytes);
+            buf_putc(out, '}');
+        } else {
+            buf_add_slice(out, value);
+        }
+    }
+    if (arg->type == ARG_STRING && is_free_text(schema))
+        put_limit(out, "maxLength", arg->max_bytes, limits->string_max_bytes);
+    if (arg->type != ARG_ANY && slice_is(type, "\"array\""))
+        put_limit(out, "maxItems", arg->max_items, limits->list_max_items);
+    if (arg->type == ARG_MAP && slice_is(type, "\"object\""))
+        put_limit(out, "maxProperties", arg->max_items, limits->map_max_items);
+    return true;
+}
+
+static void put_exposed(struct buf *out, struct slice schema, const struct arg_spec *arg,
+                        const struct args_limits *limits)
+{
+    const struct slice alternatives = keyword_of(schema, "anyOf");
+    struct json_iter it;
+    struct slice key, alternative;
+    bool has_members = true;
+    buf_putc(out, '{');
+    if (json_kind(alternatives) == JSON_ARRAY) {
+        buf_puts(out, "\"anyOf\":[");
+        json_iter_init(&it, alternatives);
+        for (const char *opening = "{"; json_iter_next(&it, &key, &alternative); opening = ",{") {
+            buf_puts(out, opening);
+            (void)put_limited(out, alternative, arg, limits);
+            buf_putc(out, '}');
+        }
+        buf_putc(out, ']');
+    } else {
+        has_members = put_limited(out, schema, arg, limits);
+    }
+    put_default(out, arg, has_members ? "," : "");
+    buf_putc(out, '}');
+}
+
+/* ---- all arguments ---- */
+
 const struct arg_spec *json_schema_user_arg(const struct fun_config *fc)
 {
     if (fc->permission != PERMIT_ARG || fc->permission_callback.present)
@@ -155,7 +223,10 @@ static void put_args(struct buf *out, const struct fun_config *fc, struct slice 
         buf_puts(out, written++ ? "," : "");
         put_name(out, fc, arg, for_tool);
         buf_putc(out, ':');
-        if (shapes && shapes->of[arg - fc->args].shape)
+        const struct slice exposed = arg_exposed_schema(fc, (uint32_t)(arg - fc->args), parameters, for_tool);
+        if (exposed.len)
+            put_exposed(out, exposed, arg, limits);
+        else if (shapes && shapes->of[arg - fc->args].shape)
             put_narrowed(out, arg, shapes->of[arg - fc->args].shape, limits, for_tool);
         else
             put_arg(out, arg, limits, for_tool);

@@ -476,7 +476,7 @@ struct function_doc function_docs_find(const struct function_docs *d, const stru
     struct slice member = indexed(m, slice_str(name));
     doc.description = member_of_kind(member, SLICE_LIT("doc"), JSON_STRING);
     doc.demanded = member_of_kind(member, SLICE_LIT("arguments"), JSON_ARRAY);
-    doc.parameters = d->o.spec_arguments ? doc.demanded : SLICE_NONE;
+    doc.parameters = d->o.spec_arguments || fc->exposure != NOT_EXPOSED ? doc.demanded : SLICE_NONE;
     doc.has_spec = member_of_kind(member, SLICE_LIT("spec"), JSON_TRUE).len > 0;
     doc.is_unread = m && m->answered && !m->json.len;
     doc.lack = indexed(m, SLICE_LIT("$lack"));

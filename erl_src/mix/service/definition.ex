@@ -98,6 +98,11 @@ defmodule Beamgate.Service.Definition do
     :ok
   end
 
+  @doc "Tells whether a function is a stream whose wrapper selects from its items, or encodes them."
+  @spec changes_items?(t()) :: boolean()
+  def changes_items?(definition),
+    do: definition.item != :none and (definition.selection || definition.item_encoder) != nil
+
   @spec read!(clause(), [clause()], Options.service(), Macro.Env.t()) :: t()
   defp read!(%{function: {name, _}} = marked, clauses, service, env) do
     {selection, own} = marked |> only_mark!(clauses) |> Options.of_function!(name, marked) |> Map.pop!(:selection)

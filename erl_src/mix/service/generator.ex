@@ -1,22 +1,17 @@
 defmodule Beamgate.Service.Generator do
   @moduledoc false
-  # Writes the code of a module that uses Beamgate.Service. A release lacks this package, so the module gets copies of
-  # the modules in runtime/, as MODULE.Exposed.NAME.
+  # Writes the code of a module that uses Beamgate.Service.
 
-  alias Beamgate.Service.{Definition, Options}
+  import Beamgate.Service.Definition, only: [changes_items?: 1]
+
+  alias Beamgate.Service.{Definition, Home, Options, Runtime}
   alias Beamgate.Service.Runtime.Cast
 
-  @runtime_files Path.wildcard(Path.join(__DIR__, "runtime/*.ex"))
-  for file <- @runtime_files, do: @external_resource(file)
-  @runtime_sources Enum.map(@runtime_files, &{Path.basename(&1, ".ex"), File.read!(&1)})
-  @for_selections ~w(selection selection_check scalar_text result_types)
-
-  @doc "Defines the copies, and returns the module's own further code."
+  @doc "Defines what the module needs beside itself, and returns its own further code."
   @spec generate(Macro.Env.t(), Options.service(), [Definition.t()]) :: Macro.t()
   def generate(env, service, definitions) do
-    home = Module.concat(env.module, Exposed)
+    home = Home.provide(env, definitions)
     selects = Enum.any?(definitions, & &1.selection)
-    for {name, source} <- @runtime_sources, needed?(name, definitions), do: copy(source, home, env)
     digest = digest(env.module, definitions)
 
     description = %{
@@ -39,42 +34,32 @@ defmodule Beamgate.Service.Generator do
       @doc false
       def __exposed__(:description), do: @beamgate_description
       def __exposed__(:configs), do: unquote(Module.concat(home, "Supporter")).own_configs(__MODULE__)
+      def __exposed__(:schemas), do: unquote(Module.concat(home, "Supporter")).schemas(__MODULE__)
+
+      unquote(recompile_check(home, env))
 
       unquote_splicing(Enum.map(definitions, &wrapper(&1, home, digest)))
     end
   end
 
-  # Each copy adds to the project's compile time.
-  @spec needed?(String.t(), [Definition.t()]) :: boolean()
-  defp needed?(name, definitions) when name in @for_selections, do: Enum.any?(definitions, & &1.selection)
-  defp needed?("items", definitions), do: Enum.any?(definitions, &changes_items?/1)
-  defp needed?(_, _), do: true
-
-  @spec changes_items?(Definition.t()) :: boolean()
-  defp changes_items?(definition),
-    do: definition.item != :none and (definition.selection || definition.item_encoder) != nil
+  # Mix would not compile the module again when the dependency gets `runtime: false`.
+  @spec recompile_check(module(), Macro.Env.t()) :: Macro.t()
+  defp recompile_check(home, env) do
+    if home == Runtime and not Module.defines?(env.module, {:__mix_recompile__?, 0}) do
+      quote do
+        @doc false
+        def __mix_recompile__?, do: not Home.package_in_release?()
+      end
+    end
+  end
 
   # The digest is part of the code, so that a module's checksum changes with its types.
   @spec digest(module(), [Definition.t()]) :: non_neg_integer()
   defp digest(module, definitions) do
     types = for kind <- [:spec, :type, :typep, :opaque], {_, type, _} <- Module.get_attribute(module, kind), do: type
     unaliased = for definition <- definitions, %{type: type} <- definition.parameters, do: type
-    :erlang.phash2(Enum.map(types ++ unaliased, &Macro.to_string/1), 4_294_967_296)
-  end
-
-  # Line 0 keeps a copy out of the project's test coverage.
-  @spec copy(String.t(), module(), Macro.Env.t()) :: term()
-  defp copy(source, home, env) do
-    {:defmodule, _, [{:__aliases__, _, name}, [do: body]]} = Code.string_to_quoted!(source)
-
-    body =
-      Macro.prewalk(body, fn
-        {:__aliases__, _, [:Beamgate, :Service, :Runtime | rest]} -> Module.concat([home | rest])
-        {:@, _, [{kind, _, _}]} when kind in [:doc, :spec, :type, :typep, :typedoc] -> nil
-        other -> Macro.update_meta(other, &Keyword.put(&1, :line, 0))
-      end)
-
-    Module.create(Module.concat(home, List.last(name)), body, file: env.file, line: 0)
+    without_places = Macro.prewalk(types ++ unaliased, &Macro.update_meta(&1, fn _ -> [] end))
+    :erlang.phash2(without_places, 4_294_967_296)
   end
 
   @spec describe(Definition.t()) :: Beamgate.Service.Runtime.Supporter.exposed()
@@ -102,7 +87,8 @@ defmodule Beamgate.Service.Generator do
   defp default({:ok, _}), do: :computed
 
   @spec request_info?(Definition.t()) :: boolean()
-  defp request_info?(definition), do: :caller in definition.parameters or definition.scope != nil or definition.item != :none
+  defp request_info?(definition),
+    do: :caller in definition.parameters or definition.scope != nil or definition.item != :none
 
   @spec wrapper_name(Definition.t()) :: atom()
   defp wrapper_name(%{fields: fields}) do
@@ -125,7 +111,8 @@ defmodule Beamgate.Service.Generator do
     info = if request_info?(definition), do: [quote(do: info)], else: []
     given_types = for %{type: type} <- definition.parameters, do: type
     types = given_types ++ for(_ <- info, do: quote(do: map()))
-    call = quote(do: __MODULE__.unquote(function)(unquote_splicing(Enum.map(parameters, &value/1))))
+    # This compiles to a plain call, but does not warn of a function that is @deprecated.
+    call = quote(do: apply(__MODULE__, unquote(function), unquote(Enum.map(parameters, &value/1))))
 
     converted =
       quote generated: true do
@@ -162,7 +149,7 @@ defmodule Beamgate.Service.Generator do
 
       if match?(%unquote(struct){}, scope) or (unquote(admits_guests) and match?(nil, scope)),
         do: unquote(call),
-        else: {:error, {:unauthenticated, "Authentication required"}}
+        else: {:error, %{code: :unauthenticated, message: "Authentication required", beamgate_not_run: true}}
     end
   end
 

@@ -1,6 +1,6 @@
 defmodule Beamgate.Service.Notes do
   @moduledoc false
-  # Says which results of a module's functions will not reach clients as their `@spec` suggests (F-214).
+  # Says which options and results of a module's functions will not work as they suggest (F-214).
 
   import Beamgate.Service.Runtime.ResultTypes, only: [shapes: 1]
 
@@ -14,10 +14,10 @@ defmodule Beamgate.Service.Notes do
   @doc "Returns the line and the text of each note. `beam` is the module's file, and the project must be compiled."
   @spec all(module(), binary(), [Supporter.exposed()]) :: [{integer(), String.t()}]
   def all(module, beam, functions) do
-    answering = Enum.reject(functions, &(&1.fields[:response_type] == :none))
-
-    ResultTypes.flat_map(module, beam, answering, fn %{function: {function, arity}} = exposed, sent, returned ->
-      notes = skipped_encoder(exposed.fields) ++ Enum.flat_map(returned, &form/1) ++ content(exposed, sent)
+    ResultTypes.flat_map(module, beam, functions, fn %{function: {function, arity}} = exposed, sent, returned ->
+      results = Enum.flat_map(returned, &form/1) ++ content(exposed, sent)
+      options = skipped_encoder(exposed.fields) ++ Enum.flat_map(exposed.fields, &option/1)
+      notes = if exposed.fields[:response_type] == :none, do: options, else: options ++ results
       for note <- Enum.uniq(notes), do: {exposed.line, "#{function}/#{arity} #{note}"}
     end)
   end
@@ -31,6 +31,23 @@ defmodule Beamgate.Service.Notes do
   end
 
   defp skipped_encoder(_), do: []
+
+  @spec option({atom(), term()}) :: [String.t()]
+  defp option({:response_type, type}) when type not in [:sync, :async, :stream, :none],
+    do: ["has response_type: #{inspect(type)}, which a gateway refuses. Write :sync, :async, :stream or :none"]
+
+  defp option({:timeout, timeout}) when not is_integer(timeout) and timeout != :infinity,
+    do: ["has timeout: #{inspect(timeout)}, which a gateway refuses. Write milliseconds"]
+
+  defp option({:permission_callback, {module, function, args}}) do
+    arity = length(args) + 1
+
+    if ResultTypes.exports?(module, function, arity),
+      do: [],
+      else: ["has the callback #{Exception.format_mfa(module, function, arity)}, which is undefined or private"]
+  end
+
+  defp option(_), do: []
 
   ## The form of what a function returns
 

@@ -77,6 +77,10 @@ struct arg_shapes *arg_shapes_describe(const struct fun_config *fc, struct slice
 /* NULL is allowed. */
 void arg_shapes_free(struct arg_shapes *shapes);
 
+/* Returns the JSON Schema that a wrapper of @expose has given for fc->args[index], as a part of parameters, or nothing.
+ * It is an object, and lacks the gateway's limits (F-222). */
+struct slice arg_exposed_schema(const struct fun_config *fc, uint32_t index, struct slice parameters, bool for_tool);
+
 /* Checks one term. If a number in it must change between integer and float, the whole term is appended to converted in
  * its new form. Returns BG_OK, or BG_EINVAL with the text for the client in message. */
 int arg_shape_check(const struct arg_shape *shape, const struct fun_config *fc, struct slice name, struct slice term,

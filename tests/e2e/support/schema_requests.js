@@ -90,4 +90,4 @@ async function holdsToDocument(document, send, { seed, count, skip = () => false
   return statuses;
 }
 
-module.exports = { holdsToDocument };
+module.exports = { holdsToDocument, seeded };

@@ -180,6 +180,17 @@ defmodule ServiceErrorsTest do
     end
   end
 
+  test "F-214: a mistaken option has a note, and a deprecated function no warning" do
+    options = ~s(allow: {:callback, {Notes, :alowed?, []}}, response_type: :asnyc, timeout: "5s")
+    source = source(~s(name: "m"), ~s|@deprecated "old"\n#{@spec1}\n@expose #{options}\ndef f(a), do: a|)
+    printed = ExUnit.CaptureIO.capture_io(:stderr, fn -> Code.compile_string(source) end)
+
+    for part <- ["Notes.alowed?/1, which is undefined", "Write :sync", "Write milliseconds"],
+        do: assert(printed =~ part)
+
+    refute printed =~ "warning"
+  end
+
   test "F-201: an alias means what it meant at the spec", %{folder: folder} do
     compile_to(
       folder,
@@ -193,7 +204,7 @@ defmodule ServiceErrorsTest do
     for later <- [again, "defmodule T, do: @type(f :: :title | :password)"] do
       module = List.last(compile_to(folder, source(~s(name: "m"), spec <> function <> later)))
       assert module.exposed_f("title") == :title
-      assert {:error, {:invalid_argument, _, _}} = module.exposed_f("password")
+      assert {:error, %{code: :invalid_argument}} = module.exposed_f("password")
     end
 
     error = catch_error(compile_to(folder, source(~s(name: "m"), spec <> again <> function)))

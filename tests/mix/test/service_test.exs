@@ -55,7 +55,9 @@ defmodule ServiceTest do
           {"judged", %{id: 2, scope: nil}, "scope"}
         ] do
       assert {:error, %{code: "invalid_argument", details: details}} = call("checked", name, args, @ada)
-      assert [[message]] = Map.values(details)
+      argument = hd(String.split(path, "."))
+      assert Map.keys(details) == Enum.uniq([argument, path])
+      assert [message] = details[argument]
       assert message =~ path
     end
 

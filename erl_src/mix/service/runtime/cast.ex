@@ -3,6 +3,8 @@ defmodule Beamgate.Service.Runtime.Cast do
   # Turns decoded JSON into the values that a rule allows (F-202). It descends along the rule, which is finite, and the
   # only atoms that it returns are the rule's.
 
+  alias Beamgate.Service.Runtime.Refusal
+
   @typedoc "An atom has its JSON beside it. The number of a string or list is its least size."
   @type rule ::
           :any
@@ -18,32 +20,40 @@ defmodule Beamgate.Service.Runtime.Cast do
           | {:map, fields(), other_keys :: [{rule(), rule()}]}
           | {:union, [rule()]}
   @type fields :: %{String.t() => {atom(), :required | :optional, rule()}}
-  @type refusal :: {:error, {:invalid_argument, String.t(), %{String.t() => [String.t()]}}}
+  @typedoc "A field's name or an item's index. A key that the client has chosen is a star, as in the gateway's messages."
+  @type step :: String.t() | non_neg_integer()
+  @type why :: {:wrong | :null, expected :: rule()} | :missing | {:unknown_key, term(), expected :: rule()}
+  @type fault :: {[step()], why()}
 
-  @typep fault :: {:expected, rule()} | :missing | {:unknown_key, term()}
-  @typep result(value) :: {:ok, value} | {:error, path :: iodata(), fault()}
+  @typep result(value) :: {:ok, value} | {:error, [fault(), ...]}
 
+  # A list or map is read no further after so many faults.
+  @max_faults 100
   @absent {:default}
   # Up to this, a float stands for one integer.
   @max_exact 9_007_199_254_740_992
   # Decimal computes with all digits, so "1e999999999" would take a node's memory.
-  @decimal "\\A([+-]?)(\\d{1,100})(?:\\.(\\d{1,100}))?(?:[eE]([+-]?\\d{1,3}))?\\z"
+  @decimal "([+-]?)([0-9]{1,100})(?:\\.([0-9]{1,100}))?(?:[eE]([+-]?[0-9]{1,3}))?"
+  @only_decimal "\\A#{@decimal}\\z"
 
   @doc "Stands for an argument that was left out. No JSON becomes a tuple."
   @spec absent() :: {:default}
   def absent, do: @absent
 
-  @doc "Converts the arguments of a call. A refusal has the form of the gateway's own (E-208)."
-  @spec arguments([{String.t(), rule()}], [term()]) :: {:ok, [term()]} | refusal()
+  @doc "Returns the regular expression for a decimal, without anchors."
+  @spec decimal_pattern() :: String.t()
+  def decimal_pattern, do: @decimal
+
+  @doc "Converts the arguments of a call."
+  @spec arguments([{String.t(), rule()}], [term()]) :: {:ok, [term()]} | {:error, Refusal.t()}
   def arguments(rules, values) do
     with :error <- all(rules, values, []) do
-      faults =
+      wrong =
         for {{name, rule}, value} when value != @absent <- Enum.zip(rules, values),
-            {:error, path, fault} <- [cast(rule, value)],
-            do: {name, [message(inspect(IO.iodata_to_binary([name, path])), fault)]}
+            {:error, faults} <- [cast(rule, value)],
+            do: {name, faults}
 
-      [{_, [first]} | _] = faults
-      {:error, {:invalid_argument, first, Map.new(faults)}}
+      {:error, Refusal.new(wrong)}
     end
   end
 
@@ -77,35 +87,62 @@ defmodule Beamgate.Service.Runtime.Cast do
 
   def cast(:float, value) when is_float(value), do: {:ok, value}
   def cast(:float, value) when is_integer(value) and abs(value) < 1.0e308, do: {:ok, value / 1}
-  def cast(:uuid, value), do: if(uuid?(value), do: {:ok, value}, else: expected(:uuid))
+  def cast(:uuid, value) when is_binary(value), do: if(uuid?(value), do: {:ok, value}, else: expected(:uuid))
   def cast(:decimal, value) when is_binary(value), do: decimal(value)
   def cast({:calendar, module}, %{__struct__: module} = value), do: {:ok, value}
-  def cast({:calendar, module}, value) when is_binary(value), do: calendar(module, value)
-  def cast({:list, min, rule}, value) when length(value) >= min, do: items(rule, value, 0, [])
-  def cast({:keyword, min, fields}, value) when map_size(value) >= min, do: pairs(Map.to_list(value), fields, [], [])
+  def cast({:calendar, module}, value) when is_binary(value), do: calendar(module, with_seconds(value))
+  def cast({:list, min, rule}, value) when length(value) >= min, do: items(rule, value, 0, [], [])
+
+  def cast({:keyword, min, fields}, value) when map_size(value) >= min,
+    do: pairs(Map.to_list(value), fields, [], [], [])
+
   def cast({:map, fields, others}, value) when is_map(value), do: map(value, fields, others)
 
   def cast({:union, rules} = union, value) do
     if is_float(value) and :float in rules, do: {:ok, value}, else: first_fit(rules, value, union, [])
   end
 
-  def cast(rule, _), do: expected(rule)
+  def cast(rule, value), do: mismatch(rule, value)
+
+  @spec mismatch(rule(), term()) :: result(none())
+  defp mismatch(rule, nil), do: {:error, [{[], {:null, rule}}]}
+  defp mismatch(rule, _), do: expected(rule)
 
   @spec expected(rule()) :: result(none())
-  defp expected(rule), do: {:error, [], {:expected, rule}}
+  defp expected(rule), do: {:error, [{[], {:wrong, rule}}]}
 
-  # If only one alternative has got into the value, its fault says more than the list of all.
-  @spec first_fit([rule()], term(), rule(), [result(none())]) :: result(term())
-  defp first_fit([], _, _, [inner_fault]), do: inner_fault
-  defp first_fit([], _, union, _), do: expected(union)
+  ## Unions
 
-  defp first_fit([rule | rules], value, union, inner_faults) do
+  # `entered` has the faults of each alternative that has got into the value, the last one first.
+  @spec first_fit([rule()], term(), rule(), [[fault()]]) :: result(term())
+  defp first_fit([], value, union, []), do: mismatch(union, value)
+  defp first_fit([], _, _, [faults]), do: {:error, faults}
+  defp first_fit([], _, _, entered), do: {:error, nearest(:lists.reverse(entered))}
+
+  defp first_fit([rule | rules], value, union, entered) do
     case cast(rule, value) do
       {:ok, _} = fit -> fit
-      {:error, [], {:expected, _}} -> first_fit(rules, value, union, inner_faults)
-      fault -> first_fit(rules, value, union, [fault | inner_faults])
+      {:error, [{[], {_, _}}]} -> first_fit(rules, value, union, entered)
+      {:error, faults} -> first_fit(rules, value, union, [faults | entered])
     end
   end
+
+  # Returns the faults of the alternative that the client has most likely meant, or of its tag if that fits none.
+  @spec nearest([[fault()], ...]) :: [fault()]
+  defp nearest(entered) do
+    case Enum.filter(entered, &(wrong_tags(&1) == [])) do
+      [] ->
+        [{name, _} | _] = tags = Enum.flat_map(entered, &wrong_tags/1)
+        [{[name], {:wrong, {:union, for({^name, tag} <- tags, do: tag)}}}]
+
+      candidates ->
+        Enum.min_by(candidates, &length/1)
+    end
+  end
+
+  # A tag is a field that allows one atom.
+  @spec wrong_tags([fault()]) :: [{step(), rule()}]
+  defp wrong_tags(faults), do: for({[name], {_, {:atom, _, _} = tag}} <- faults, do: {name, tag})
 
   ## Strings with a format
 
@@ -122,7 +159,7 @@ defmodule Beamgate.Service.Runtime.Cast do
 
   @spec decimal(String.t()) :: result(map())
   defp decimal(text) do
-    case :re.run(text, @decimal, [{:capture, [1, 2, 3, 4], :binary}]) do
+    case :re.run(text, @only_decimal, [{:capture, [1, 2, 3, 4], :binary}]) do
       {:match, [sign, whole, fraction, exponent]} ->
         exp = if(exponent == "", do: 0, else: String.to_integer(exponent)) - byte_size(fraction)
         coef = String.to_integer(whole <> fraction)
@@ -132,6 +169,22 @@ defmodule Beamgate.Service.Runtime.Cast do
         expected(:decimal)
     end
   end
+
+  # A browser's inputs leave them out.
+  @spec with_seconds(String.t()) :: String.t()
+  defp with_seconds(text) do
+    case text do
+      <<_::2*8, ?:, _::2*8, rest::binary>> -> seconds_before(rest, text)
+      <<_::13*8, ?:, _::2*8, rest::binary>> when binary_part(text, 4, 1) == "-" -> seconds_before(rest, text)
+      _ -> text
+    end
+  end
+
+  @spec seconds_before(String.t(), String.t()) :: String.t()
+  defp seconds_before(offset, text) when offset == "" or binary_part(offset, 0, 1) in ["Z", "+", "-"],
+    do: binary_part(text, 0, byte_size(text) - byte_size(offset)) <> ":00" <> offset
+
+  defp seconds_before(_, text), do: text
 
   @spec calendar(module(), String.t()) :: result(struct())
   defp calendar(module, text) do
@@ -147,79 +200,54 @@ defmodule Beamgate.Service.Runtime.Cast do
 
   ## Lists and maps
 
-  @spec items(rule(), list(), non_neg_integer(), list()) :: result(list())
-  defp items(_, [], _, done), do: {:ok, :lists.reverse(done)}
+  @spec items(rule(), list(), non_neg_integer(), list(), [fault()]) :: result(list())
+  defp items(_, [], _, done, []), do: {:ok, :lists.reverse(done)}
+  defp items(_, values, _, _, faults) when values == [] or length(faults) >= @max_faults, do: {:error, faults}
 
-  defp items(rule, [value | values], index, done) do
+  defp items(rule, [value | values], index, done, faults) do
     case cast(rule, value) do
-      {:ok, value} -> items(rule, values, index + 1, [value | done])
-      {:error, path, fault} -> {:error, ["[#{index}]", path], fault}
+      {:ok, value} -> items(rule, values, index + 1, [value | done], faults)
+      {:error, inner} -> items(rule, values, index + 1, done, faults ++ under(index, inner))
     end
   end
+
+  @spec under(step(), [fault()]) :: [fault()]
+  defp under(step, faults), do: for({steps, why} <- faults, do: {[step | steps], why})
 
   @spec map(map(), fields(), [{rule(), rule()}]) :: result(map())
   defp map(value, fields, others) do
-    with [] <- for({name, {_, :required, _}} <- Map.to_list(fields), not is_map_key(value, name), do: name),
-         {:ok, pairs} <- pairs(Map.to_list(value), fields, others, []) do
-      {:ok, Map.new(pairs)}
-    else
-      [name | _] -> {:error, [".", name], :missing}
-      fault -> fault
+    missing = for {name, {_, :required, _}} <- Map.to_list(fields), not is_map_key(value, name), do: {[name], :missing}
+    with {:ok, pairs} <- pairs(Map.to_list(value), fields, others, [], missing), do: {:ok, Map.new(pairs)}
+  end
+
+  @spec pairs([{term(), term()}], fields(), [{rule(), rule()}], list(), [fault()]) :: result([{term(), term()}])
+  defp pairs([], _, _, done, []), do: {:ok, :lists.reverse(done)}
+  defp pairs(rest, _, _, _, faults) when rest == [] or length(faults) >= @max_faults, do: {:error, faults}
+
+  defp pairs([{name, value} | rest], fields, others, done, faults) do
+    case pair(name, value, fields, others) do
+      {:ok, pair} -> pairs(rest, fields, others, [pair | done], faults)
+      {:error, more} -> pairs(rest, fields, others, done, faults ++ more)
     end
   end
 
-  @spec pairs([{term(), term()}], fields(), [{rule(), rule()}], list()) :: result([{term(), term()}])
-  defp pairs([], _, _, done), do: {:ok, :lists.reverse(done)}
-
-  defp pairs([{name, value} | rest], fields, others, done) do
-    with {:ok, key, step, rule} <- field(name, fields, others) do
-      case cast(rule, value) do
-        {:ok, value} -> pairs(rest, fields, others, [{key, value} | done])
-        {:error, path, fault} -> {:error, [".", step, path], fault}
-      end
-    end
-  end
-
-  # In a path, a key that the client has chosen is a star, as in the gateway's messages.
-  @spec field(term(), fields(), [{rule(), rule()}]) :: {:ok, term(), String.t(), rule()} | result(none())
-  defp field(name, fields, others) do
+  @spec pair(term(), term(), fields(), [{rule(), rule()}]) :: result({term(), term()})
+  defp pair(name, value, fields, others) do
     with :error <- Map.fetch(fields, name),
          {_, rule} <- Enum.find(others, fn {of_key, _} -> match?({:ok, _}, cast(of_key, name)) end) do
-      {:ok, name, "*", rule}
+      keyed(name, "*", cast(rule, value))
     else
-      {:ok, {key, _, rule}} -> {:ok, key, name, rule}
-      nil -> {:error, [], {:unknown_key, name}}
+      {:ok, {key, _, rule}} -> keyed(key, name, cast(rule, value))
+      nil -> {:error, [{[], {:unknown_key, name, key_rule(fields, others)}}]}
     end
   end
 
-  ## Messages
+  @spec keyed(term(), step(), result(term())) :: result({term(), term()})
+  defp keyed(key, _, {:ok, value}), do: {:ok, {key, value}}
+  defp keyed(_, step, {:error, faults}), do: {:error, under(step, faults)}
 
-  @spec message(String.t(), fault()) :: String.t()
-  defp message(path, {:expected, rule}), do: "invalid argument value for #{path}, expected #{words(rule)}"
-  defp message(path, :missing), do: "missing or nil argument #{path}"
-
-  defp message(path, {:unknown_key, key}),
-    do: "map argument #{path} contains rejected keys: [#{inspect(key, printable_limit: 100)}]"
-
-  @spec words(rule()) :: String.t()
-  defp words({:union, rules}), do: rules |> Enum.map(&words/1) |> Enum.uniq() |> Enum.join(" or ")
-  defp words({:atom, nil, _}), do: "null"
-  defp words({:atom, _, json}), do: inspect(json)
-  defp words({:integer, only, only}) when only != nil, do: "#{only}"
-  defp words({:integer, min, max}), do: "integer#{min && " from #{min}"}#{max && " up to #{max}"}"
-  defp words(:float), do: "number"
-  defp words(:uuid), do: "UUID of 36 characters"
-  defp words(:decimal), do: ~s(decimal number as a string, such as "9.90")
-  defp words({:calendar, Date}), do: ~s(date such as "2026-03-01")
-  defp words({:calendar, Time}), do: ~s(time such as "10:00:00")
-  defp words({:calendar, NaiveDateTime}), do: ~s(date and time such as "2026-03-01T10:00:00")
-  defp words({:calendar, DateTime}), do: ~s(date and time such as "2026-03-01T10:00:00Z")
-  defp words({:string, min}), do: sized("string", min)
-  defp words({:list, min, _}), do: sized("array", min)
-  defp words({:keyword, min, _}), do: sized("object", min)
-  defp words({:map, _, _}), do: "object"
-
-  @spec sized(String.t(), 0..1) :: String.t()
-  defp sized(kind, 0), do: kind
-  defp sized(kind, 1), do: "non-empty #{kind}"
+  @doc "Returns the rule for the keys of a map."
+  @spec key_rule(fields(), [{rule(), rule()}]) :: rule()
+  def key_rule(fields, others),
+    do: {:union, for({name, {key, _, _}} <- fields, do: {:atom, key, name}) ++ Enum.map(others, &elem(&1, 0))}
 end

@@ -29,7 +29,7 @@ defmodule Beamgate.Service.Runtime.Precheck do
         converted = Enum.into(Enum.zip(names, values), defaults)
         apply(judge, function, [%{request | args: converted} | args])
 
-      {:error, {:invalid_argument, message, details}} ->
+      {:error, %{message: message, details: details}} ->
         {:"$invalid_argument", message, details}
     end
   end

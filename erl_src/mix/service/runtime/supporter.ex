@@ -3,7 +3,7 @@ defmodule Beamgate.Service.Runtime.Supporter do
   # Makes the FunConfigs of a module that uses Beamgate.Service, and keeps the rules for its arguments (F-200). Each
   # pull reads the types again, since another module's may have changed.
 
-  alias Beamgate.Service.Runtime.{Cast, Precheck, Types}
+  alias Beamgate.Service.Runtime.{Cast, Schema, Types}
 
   @typedoc "An exposed function, as the macro has described it. `types` names a tuple type with its arguments' types."
   @type exposed :: %{
@@ -66,10 +66,18 @@ defmodule Beamgate.Service.Runtime.Supporter do
     end
   end
 
+  @doc "Describes the arguments of each wrapper for beamgate_docs.erl. A module with a problem has none."
+  @spec schemas(module()) :: %{atom() => [%{schema: map(), tool_schema: map()}]}
+  def schemas(module) do
+    for {:ok, all} <- [keep_rules(module, module.__exposed__(:description))], {wrapper, rules} <- all, into: %{} do
+      {wrapper, for({_, rule} <- rules, do: %{schema: Schema.of(rule, :program), tool_schema: Schema.of(rule, :tool)})}
+    end
+  end
+
   @doc "Returns the rules for the arguments of a wrapper. `digest` tells whether the kept ones are of the running code."
   @spec rules(module(), non_neg_integer(), atom()) :: rules()
   def rules(module, digest, wrapper) do
-    with {^digest, %{^wrapper => rules}} <- :persistent_term.get(__MODULE__, nil) do
+    with {^digest, %{^wrapper => rules}} <- :persistent_term.get({__MODULE__, module}, nil) do
       rules
     else
       _ ->
@@ -168,7 +176,7 @@ defmodule Beamgate.Service.Runtime.Supporter do
     with {:ok, beam} <- Types.running_beam(module),
          {:ok, rules} <- read_rules(module, description, beam) do
       if scalar_text = description.scalar_text, do: scalar_text.refresh()
-      :persistent_term.put(__MODULE__, {description.digest, rules})
+      :persistent_term.put({__MODULE__, module}, {description.digest, rules})
       {:ok, rules}
     else
       {:absent, _} = fault -> problem(description, description.line, fault)
@@ -238,7 +246,7 @@ defmodule Beamgate.Service.Runtime.Supporter do
 
     types =
       for {{name, default}, {_, rule}} <- Enum.zip(exposed.arguments, rules),
-          do: {name, arg_spec(as_sent(rule, fields), default, max_bytes[name])}
+          do: {name, arg_spec(rule, default, max_bytes[name])}
 
     @fun_config
     |> Map.merge(if fields[:response_type] == :stream, do: %{timeout: :infinity}, else: %{})
@@ -257,18 +265,10 @@ defmodule Beamgate.Service.Runtime.Supporter do
   @spec with_permission_precheck(map(), module(), atom(), non_neg_integer()) :: map()
   defp with_permission_precheck(%{permission_callback: nil} = config, _, _, _), do: config
 
-  defp with_permission_precheck(config, module, wrapper, digest),
-    do: %{config | permission_callback: {Precheck, :allowed?, [module, wrapper, config.permission_callback, digest]}}
-
-  # With a callback, the gateway reads no time itself: it might accept a text that the callback has not got as a time.
-  @spec as_sent(Cast.rule(), map()) :: Cast.rule()
-  defp as_sent(rule, %{permission_callback: _}) do
-    if gateway_type(rule) in [:datetime, :naive_datetime],
-      do: {:union, [{:string, 0} | Cast.alternatives(rule)]},
-      else: rule
+  defp with_permission_precheck(config, module, wrapper, digest) do
+    precheck = Module.concat(module, "Exposed.Precheck")
+    %{config | permission_callback: {precheck, :allowed?, [module, wrapper, config.permission_callback, digest]}}
   end
-
-  defp as_sent(rule, _), do: rule
 
   @spec arg_spec(Cast.rule(), default(), pos_integer() | nil) :: atom() | keyword()
   defp arg_spec(rule, default, max_bytes) do
@@ -289,14 +289,12 @@ defmodule Beamgate.Service.Runtime.Supporter do
   defp default_value(rule, {:literal, value}),
     do: [default_value: if(Cast.cast(rule, value) === {:ok, value}, do: value, else: Cast.absent())]
 
-  # Returns the narrowest of the gateway's types that lets all values but nil through.
+  # Returns the narrowest of the gateway's types that lets all values but nil through. Its times need seconds.
   @spec gateway_type(Cast.rule()) :: atom()
   defp gateway_type(rule), do: arg_type(List.delete(Cast.alternatives(rule), {:atom, nil, nil}))
 
   @spec arg_type([Cast.rule()]) :: atom()
   defp arg_type([:uuid]), do: :uuid
-  defp arg_type([{:calendar, DateTime}]), do: :datetime
-  defp arg_type([{:calendar, NaiveDateTime}]), do: :naive_datetime
   defp arg_type([{:list, _, :uuid}]), do: :list_uuid
   defp arg_type([{:list, _, item}]), do: Map.get(@lists, json_kind(Cast.alternatives(item)), :any)
   defp arg_type(rules), do: json_kind(rules)

@@ -34,7 +34,8 @@ defmodule Beamgate.Service.Runtime.Types do
          true <- checksum == module.module_info(:md5) or :code.which(module) == :cover_compiled do
       {:ok, beam}
     else
-      _ -> {:absent, "#{inspect(module)} has no file with the code that runs. Compile it with Mix, in lib/"}
+      :error -> {:absent, "#{inspect(module)} has no file with the code that runs. Compile it with Mix, in lib/"}
+      _ -> {:absent, "the file of #{inspect(module)} is not the code that runs. Restart the node"}
     end
   end
 

@@ -1,0 +1,77 @@
+defmodule Beamgate.Service.Runtime.Refusal do
+  @moduledoc false
+  # Puts the faults of a call's arguments into words, which show none of the client's values (F-202, F-221).
+
+  alias Beamgate.Service.Runtime.Cast, warn: false
+
+  @typedoc "A typed error (E-205), whose mark tells the gateway that the function has not run."
+  @type t :: %{
+          code: :invalid_argument,
+          message: String.t(),
+          details: %{String.t() => [String.t()]},
+          beamgate_not_run: true
+        }
+
+  # These keep the details below the gateway's bound (E-207).
+  @max_paths 100
+  @max_hint_length 200
+
+  @doc "Takes the wrong arguments, each with its faults. An argument's own entry has the form of the gateway's (E-208)."
+  @spec new([{String.t(), [Cast.fault(), ...]}, ...]) :: t()
+  def new(wrong) do
+    by_argument = for {name, [{steps, why} | _]} <- wrong, do: {name, [sentence(inspect(path(name, steps)), why)]}
+    hints = for {name, faults} <- wrong, fault <- faults, hint <- hint(name, fault), uniq: true, do: hint
+
+    by_path =
+      hints |> Enum.take(@max_paths) |> Enum.group_by(&elem(&1, 0), &String.slice(elem(&1, 1), 0, @max_hint_length))
+
+    [{_, [first]} | _] = by_argument
+    %{code: :invalid_argument, message: first, details: Enum.into(by_argument, by_path), beamgate_not_run: true}
+  end
+
+  @spec path(String.t(), [Cast.step()]) :: String.t()
+  defp path(name, steps), do: name <> Enum.map_join(steps, &if(is_integer(&1), do: "[#{&1}]", else: ".#{&1}"))
+
+  # ToonEx cannot read a key with brackets.
+  @spec key(String.t(), [Cast.step()]) :: String.t()
+  defp key(name, steps), do: Enum.join([name | steps], ".")
+
+  @spec sentence(String.t(), Cast.why()) :: String.t()
+  defp sentence(path, :missing), do: "missing or nil argument #{path}"
+  defp sentence(path, {_, rule}), do: "invalid argument value for #{path}, expected #{words(rule)}"
+
+  defp sentence(path, {:unknown_key, key, _}),
+    do: "map argument #{path} contains rejected keys: [#{inspect(key, printable_limit: 100)}]"
+
+  # Returns the path of a fault inside an argument, and what a form shows there.
+  @spec hint(String.t(), Cast.fault()) :: [{String.t(), String.t()}]
+  defp hint(name, {steps, {:unknown_key, _, keys}}),
+    do: [{key(name, steps ++ ["*"]), "unknown key, expected #{words(keys)}"}]
+
+  defp hint(_, {[], _}), do: []
+  defp hint(name, {steps, {:wrong, rule}}), do: [{key(name, steps), "expected #{words(rule)}"}]
+  defp hint(name, {steps, _missing_or_null}), do: [{key(name, steps), "can't be blank"}]
+
+  @doc "Says what a rule allows."
+  @spec words(Cast.rule()) :: String.t()
+  def words({:union, rules}), do: rules |> Enum.map(&words/1) |> Enum.uniq() |> Enum.join(" or ")
+  def words({:atom, nil, _}), do: "null"
+  def words({:atom, _, json}), do: inspect(json)
+  def words({:integer, only, only}) when only != nil, do: "#{only}"
+  def words({:integer, min, max}), do: "integer#{min && " from #{min}"}#{max && " up to #{max}"}"
+  def words(:float), do: "number"
+  def words(:uuid), do: "UUID of 36 characters"
+  def words(:decimal), do: ~s(decimal number as a string, such as "9.90")
+  def words({:calendar, Date}), do: ~s(date such as "2026-03-01")
+  def words({:calendar, Time}), do: ~s(time such as "10:00:00")
+  def words({:calendar, NaiveDateTime}), do: ~s(date and time such as "2026-03-01T10:00:00")
+  def words({:calendar, DateTime}), do: ~s(date and time such as "2026-03-01T10:00:00Z")
+  def words({:string, min}), do: sized("string", min)
+  def words({:list, min, _}), do: sized("array", min)
+  def words({:keyword, min, _}), do: sized("object", min)
+  def words({:map, _, _}), do: "object"
+
+  @spec sized(String.t(), 0..1) :: String.t()
+  defp sized(kind, 0), do: kind
+  defp sized(kind, 1), do: "non-empty #{kind}"
+end

@@ -1,0 +1,131 @@
+// How the arguments of exposed functions are described and refused. SEED draws other types.
+"use strict";
+const assert = require("node:assert/strict");
+const { execFile } = require("node:child_process");
+const fs = require("node:fs");
+const { after, before, it } = require("node:test");
+const { promisify } = require("node:util");
+const { AjvJsonSchemaValidator } = require("@modelcontextprotocol/client/validators/ajv");
+const { BINARY, ROOT, Run } = require("../harness");
+const { damage, drawTypes } = require("../support/drawn_arguments");
+const { post } = require("../support/http_client");
+const { spySocket } = require("../support/phoenix_client");
+const { seeded } = require("../support/schema_requests");
+
+const exec = promisify(execFile);
+const SEED = Number(process.env.SEED ?? 1), random = seeded(SEED), TYPES = drawTypes(random, 40);
+const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
+listen: {address: 127.0.0.1, port: @PORT@}
+sockets: [{path: /socket, user_id_param: user, channels: [{topic: "api:*"}]}]
+services: [{service: forms, nodes: [svc@127.0.0.1], module: Forms, function: get_config}]
+http_api: {path: /api, openapi: {public: true}}
+mcp: {path: /mcp, functions: ["forms/*"]}
+`;
+const WRONG = { title: null, due: "2026-02-30", lines: [{ price: "1", count: 1 }, { price: "secret" }] };
+let run, newest, older, paths, tools;
+
+const call = (name, args, gateway = newest) =>
+  post(gateway, `/api/forms/${name}?user=ada`, args, { authorization: null });
+const detailsOf = async (attrs, name = "create", gateway) => (await call(name, { attrs }, gateway)).json.details;
+const bodyOf = (name) => paths[`/api/forms/${name}`].post.requestBody.content["application/json"].schema;
+const inputOf = (name) => tools.find((tool) => tool.name === `forms_${name}`).inputSchema;
+
+before(async () => {
+  run = await Run.start();
+  const drawn = TYPES.map(
+    ({ source }, n) => `@spec f${n}(${source}) :: term\n@expose allow: :any_authenticated\ndef f${n}(x), do: !x`,
+  );
+  const source = fs.readFileSync(`${ROOT}/tests/data/exposed/forms.ex`, "utf8");
+  fs.writeFileSync(`${run.dir}/forms.ex`, source.replace("# DRAWN", drawn.join("\n")));
+  await exec("elixirc", ["-pa", `${ROOT}/build/service`, "-o", run.dir, `${run.dir}/forms.ex`]);
+  await run.beam("svc", { flags: `-pa ${run.dir}` });
+  newest = await run.gateway(`${SETTINGS}control: {socket: ${run.dir}/ctl.sock}\n`, { name: "newest" });
+  older = await run.gateway(SETTINGS, { name: "older", defaults: "0.9" });
+  ({ paths } = JSON.parse((await newest.get("/api/openapi.json")).body));
+  const message = { jsonrpc: "2.0", id: 1, method: "tools/list" };
+  const { json } = await post(newest, "/mcp?user=ada", message, { authorization: null, accept: "application/json" });
+  ({ tools } = json.result);
+});
+after(() => run?.stop());
+
+it("accepts what OpenAPI and MCP describe, for drawn types (F-222)", async () => {
+  const ajv = new AjvJsonSchemaValidator();
+  let refused = 0;
+  for (const [n, type] of TYPES.entries()) {
+    const [openApi, mcp] = [bodyOf(`f${n}`), inputOf(`f${n}`)].map((schema) => ajv.getValidator(schema));
+    const hold = async (_, i) => {
+      const isSound = i < 6, x = isSound ? type.draw() : damage(random, type.draw());
+      const { status, text } = await call(`f${n}`, { x }, i % 2 ? newest : older);
+      const label = `SEED=${SEED}: ${type.source} with ${JSON.stringify(x)}: ${text}`;
+      if (isSound) assert.equal(status, 200, label);
+      assert.equal(status, mcp({ x }).valid ? 200 : 400, label);
+      // For the sake of client generators, OpenAPI merges a union's strings, numbers or lists.
+      const mayAllowMore = type.source.includes("mixed ::");
+      if (status === 200 || !mayAllowMore) assert.equal(openApi({ x }).valid, status === 200, label);
+      if (status === 400) refused++;
+    };
+    await Promise.all(Array.from({ length: 24 }, hold));
+  }
+  assert.ok(refused > 10 * TYPES.length, `only ${refused} were refused`);
+});
+
+it("gives TypeScript dates, decimals, options and tagged maps (F-222)", async () => {
+  const types = (await exec(BINARY, ["ctl", "-s", `${run.dir}/ctl.sock`, "types"])).stdout.replace(/[\s"]/g, "");
+  for (const part of ["due?:string|null", "price:string", "{limit?:10|50}", "{by:card;number:string}|{by:bank;"])
+    assert.ok(types.includes(part), part);
+});
+
+it("adds the gateway's limits, and gives a tool no enum of numbers (F-222)", () => {
+  assert.match(JSON.stringify(bodyOf("search").properties.text), /"maxLength":20\b/);
+  const tags = { type: "array", maxItems: 1000, items: { type: "string", maxLength: 3000 } };
+  assert.deepEqual(bodyOf("search").properties.tags, tags);
+  assert.doesNotMatch(JSON.stringify(inputOf("search")), /enum/);
+});
+
+it("names all wrong fields at once, without values (F-221)", async () => {
+  for (const name of ["create", "judged"])
+    assert.deepEqual(await detailsOf(WRONG, name), {
+      attrs: ['invalid argument value for "attrs.due", expected date such as "2026-03-01" or null'],
+      "attrs.due": ['expected date such as "2026-03-01" or null'],
+      "attrs.lines.1.count": ["can't be blank"],
+      "attrs.lines.1.price": ['expected decimal number as a string, such as "9.90"'],
+      "attrs.title": ["can't be blank"],
+    });
+  assert.equal(Object.keys(await detailsOf({ lines: Array(5000).fill({}) })).length, 101);
+});
+
+it("names the known keys, and the fields or tags of a union (F-221)", async () => {
+  const { json } = await call("search", { tags: [], options: { limt: 10 } });
+  assert.deepEqual(json.details["options.*"], ['unknown key, expected "limit"']);
+  assert.deepEqual((await detailsOf({ pay: { by: "bank" } }))["attrs.pay.iban"], ["can't be blank"]);
+  assert.deepEqual((await detailsOf({ pay: { by: "cash" } }))["attrs.pay.by"], ['expected "card" or "bank"']);
+});
+
+it("names only arguments with older defaults, and for a call without an answer (F-221)", async () => {
+  for (const name of ["create", "judged"])
+    assert.deepEqual(Object.keys(await detailsOf({ title: "a", due: "x" }, name, older)), ["attrs"]);
+  assert.deepEqual(Object.keys((await call("search", { tags: [], options: {} }, older)).json.details), ["own.key"]);
+  assert.deepEqual(Object.keys(await detailsOf(WRONG, "cast")), ["attrs"]);
+});
+
+it("takes times without seconds, but no DateTime without an offset (F-202)", async () => {
+  const args = { time: "10:00", local: "2026-03-01T10:00", moment: "2026-03-01T10:00+02:00" };
+  assert.deepEqual((await call("plan", args)).json, ["10:00:00", "2026-03-01T10:00:00", "2026-03-01T08:00:00Z"]);
+  const { json } = await call("plan", { time: "10:00.5", local: "2026-03-01T10", moment: args.local });
+  assert.deepEqual(Object.keys(json.details), ["local", "moment", "time"]);
+});
+
+it("tells a wrapper's refusal from the function's own (F-202, E-3200)", async (t) => {
+  const { socket } = spySocket(newest, { params: { user: "ada" } });
+  t.after(() => socket.disconnect());
+  const channel = socket.channel("api:lobby");
+  channel.join();
+  const outcomeOf = (name, args) =>
+    new Promise((resolve) => {
+      channel.on("phoenix_gen_api", ({ outcome }) => resolve(outcome));
+      const request = { service: "forms", request_type: name, request_id: name, args, with_outcome: true };
+      channel.push("phoenix_gen_api", request);
+    });
+  assert.equal(await outcomeOf("create", { attrs: { title: "a", due: "x" } }), "not_run");
+  assert.equal(await outcomeOf("search", { tags: [], options: {} }), "answered");
+});
