@@ -9,7 +9,7 @@
 #   ROUNDS=5     of the cases budget and compare
 #   BASELINE=path/to/beamgate   another program, which the cases compare, edge, gen_api and overload measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
-#                start broadcast tls crowds edge large workers wake_ups micro http batch specs exposed fleet dashboard memory gen_api deploys moves releases phoenix pages
+#                start broadcast tls crowds edge large workers wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys moves releases phoenix pages
 #   ONLY=overload   needs PostgreSQL, and runs only when it is named; overload.js and database.js list its settings
 #   ONLY=records    needs PostgreSQL, and runs only when it is named; CASE=text chooses rows
 #   ONLY=soak_memory   takes MINUTES=30, and runs only when it is named
@@ -30,7 +30,7 @@ warmup=${warmup:-1}
 repeat=${REPEAT:-1}
 rounds=${quick:+1}
 rounds=${rounds:-${ROUNDS:-5}}
-only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers wake_ups micro http batch specs exposed fleet dashboard memory gen_api deploys phoenix pages}
+only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys phoenix pages}
 connections="1 16 64 256"
 service_nodes=bench_service@127.0.0.1
 idle_connections=10000
@@ -548,6 +548,10 @@ fi
 if wants exposed; then
     echo
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/exposed.js" "$checked" || die "case exposed failed"
+fi
+if wants compile_time; then
+    echo
+    BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/compile_time.js" || die "case compile_time failed"
 fi
 if wants memory && { [ -z "$quick" ] || [ -n "${ONLY:-}" ]; }; then
     echo
