@@ -127,7 +127,8 @@ static void become_ready(struct page_node *n)
     if (!n->secret[0])
         log_warning("pages", "the endpoint does not use Bandit, so pages go to its own port",
                     "node=%s hint=\"it sees the gateway's address and plain HTTP, so guards by address may admit "
-                    "everybody: read X-Forwarded-For and X-Forwarded-Proto before every guard\"",
+                    "everybody: read X-Forwarded-For and X-Forwarded-Proto, or a trusted proxy's own headers, "
+                    "before every guard\"",
                     n->name);
 }
 
@@ -160,6 +161,16 @@ static void fail_start(struct page_node *n, struct slice reason)
     if (log_repeat_pass(&n->trouble, why))
         log_warning("pages", "a node cannot take pages", "node=%s reason=%s", n->name, log_long_text(slice_str(why)));
     retry_in(n, TROUBLE_RETRY_US);
+}
+
+static void refuse_endpoint(struct page_node *n)
+{
+    char why[sizeof(n->trouble.reason)];
+    snprintf(why, sizeof(why),
+             "applications[%u] does not use Bandit, so every visitor would pass for localhost: use Bandit, or set "
+             "conn.remote_ip before every guard, and then listen.visitors_as_loopback",
+             n->app->index);
+    fail_start(n, slice_str(why));
 }
 
 static bool take_listener(struct page_node *n, struct dist_link *link, struct term_reader r)
@@ -195,10 +206,12 @@ static void on_message(void *owner, handle_t self, struct dist_link *from, struc
         leave(n);
     } else if (n->state == LISTENER_STARTING && term_read_tagged_of(&r, "listening", 7)) {
         n->state = LISTENER_UNCHECKED;
-        if (take_listener(n, from, r))
-            pool_check(n);
-        else
+        if (!take_listener(n, from, r))
             fail_start(n, SLICE_LIT("its listener cannot be watched"));
+        else if (!n->secret[0] && options_of(n)->requires_bandit)
+            refuse_endpoint(n);
+        else
+            pool_check(n);
     }
 }
 

@@ -20,6 +20,7 @@ static int start_pages(struct server *s, struct err *e)
         .applications = s->config->applications,
         .applications_count = s->config->applications_count,
         .client_address_header = s->config->listen.client_address_header,
+        .requires_bandit = run_requires_bandit(s->config),
     };
     s->pages = pages_new(&o);
     return s->pages ? BG_OK : err_set(e, BG_ENOMEM, 0, "no memory for pages");

@@ -284,7 +284,8 @@ development(#{config := Config} = E) ->
 %% Only Bandit can be told a client's address. Other servers see the gateway's, which applications trust most (N-3500).
 loopback_visitors(#{config := Config} = E, Run) ->
     [text([names([E]), " does not use Bandit, so every visitor passes for localhost, also in guards by address: use "
-           "Bandit, or set conn.remote_ip from the last X-Forwarded-For before every guard"])
+           "Bandit, or set conn.remote_ip from X-Forwarded-For (behind a trusted proxy: from the header that it "
+           "writes) before every guard"])
      || Config(adapter) =/= 'Elixir.Bandit.PhoenixAdapter', has_remote_visitors(E, Run)].
 
 has_remote_visitors(E, #{reach := "derived"} = Run) -> not (gives_address(E, Run) andalso is_private(E));

@@ -22,6 +22,7 @@ struct pages_options {
     const struct application_settings *applications;
     uint32_t applications_count;
     const char *client_address_header;
+    bool requires_bandit; /* whether an endpoint on another server gets no pages (N-3500) */
 };
 
 /* The options are copied, and what they point to is borrowed. Returns NULL without memory. */

@@ -99,15 +99,29 @@ static const char *address_word(const struct run_options *o)
     return is_on(c->listen.endpoint_address) ? "endpoint" : "any";
 }
 
-/* Returns the agent's word for who can ask for pages. With "derived", the address that the agent reports decides. */
+static bool has_public_listener(const struct server_config *c)
+{
+    for (uint32_t i = 0; i < c->listeners_count; i++)
+        if (!c->listeners[i].https_redirect && !config_is_loopback(c->listeners[i].address))
+            return true;
+    return false;
+}
+
+bool run_requires_bandit(const struct server_config *c)
+{
+    bool is_public = !config_is_loopback(c->listen.address) || has_public_listener(c);
+    return run_is_gateway() && is_public && !is_on(c->listen.visitors_as_loopback);
+}
+
+/* Returns the agent's word for who can ask for the pages of its endpoint, which is that of the first application.
+ * With "derived", the address that the agent reports decides. */
 static const char *reach_word(const struct run_options *o)
 {
     const struct server_config *c = o->config;
-    if (!config_has_pages(c))
+    if (c->applications_count == 0 || !is_on(c->applications[0].pages))
         return "local";
-    for (uint32_t i = 0; i < c->listeners_count; i++)
-        if (!c->listeners[i].https_redirect && !config_is_loopback(c->listeners[i].address))
-            return "public";
+    if (has_public_listener(c))
+        return "public";
     if (!o->states_address)
         return "derived";
     return config_is_loopback(c->listen.address) ? "local" : "public";

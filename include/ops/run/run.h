@@ -23,6 +23,8 @@ void run_defer_ports(const struct server_config *c, bool announces);
 
 /* Tells whether this process is the gateway of `beamgate run`, or one of its workers. */
 bool run_is_gateway(void);
+/* Tells whether this is a gateway of `run` that must keep its visitors from endpoints without Bandit (N-3500). */
+bool run_requires_bandit(const struct server_config *c);
 /* Tells whether this process is such a one, and leaves the signal to the supervisor. */
 bool run_ignores(int signum);
 

@@ -4,32 +4,43 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { after, before, it } = require("node:test");
-const { BINARY, Child, ROOT, Run, freePort, httpGet } = require("../harness");
+const { BINARY, Child, LINUX_ONLY, ROOT, Run, ctl, eventually, freePort, httpGet, newestDefaults } = require("../harness");
 const { QUICK } = require("../support/run_rig");
 
 const START = 'Umbrella.start("SHOP"); Process.sleep(:infinity)';
 const SCRIPT = ["-r", `${ROOT}/tests/hosted/table/run_umbrella.exs`, "-e", START];
-const ADVICE = /every visitor passes for localhost.*set conn.remote_ip .* before every guard/;
+const ADVICE = /every visitor passes for localhost.*set conn.remote_ip .*trusted proxy.* before every guard/;
 let run;
 
 before(async () => (run = await Run.start()));
 after(() => run?.stop());
 
-// Starts an endpoint that says it runs on Cowboy. Returns "refused", "warned" or "served".
-async function outcome(ip, settings) {
+// Starts the endpoints, of which Shop says that it runs on Cowboy.
+async function start(ENDPOINTS, settings) {
   const port = await freePort();
   const file = `${run.dir}/${port}.yml`;
-  fs.writeFileSync(file, JSON.stringify({ defaults: "1.0", ...settings }));
-  const env = { ...run.env, ...QUICK, COWBOY: "1", ENDPOINTS: `Shop:${ip}:PORT:true`, SHOP: "Shop", PORT: `${port}` };
+  const socket = `${run.dir}/${port}.sock`;
+  const defaults = newestDefaults(BINARY);
+  const write = (more) => fs.writeFileSync(file, JSON.stringify({ defaults, control: { socket }, ...more }));
+  write(settings);
+  const SHOP = ENDPOINTS.replace(/:\S+/g, "");
+  const env = { ...run.env, ...QUICK, COWBOY: "Shop", ENDPOINTS, SHOP, PORT: `${port}` };
   const args = ["run", "--config", file, "--", "elixir", "--no-halt", ...SCRIPT];
   const app = run.add(new Child("run", BINARY, args, { env, cwd: run.dir }));
-  const line = await app.waitLine(/the port is open|cannot serve/);
+  const line = await app.waitLine(/the port is open|cannot serve|cannot take pages/);
+  const page = async (host) => (await httpGet(port, "/", { headers: { host } })).body;
+  return { app, line, page, socket, write };
+}
+
+// Returns "refused", "warned" or "served".
+async function outcome(ip, settings) {
+  const { app, line, page } = await start(`Shop:${ip}:PORT:true`, settings);
   if (ADVICE.test(line)) {
     assert.match(line, /visitors_as_loopback: true/);
     assert.equal((await app.exited).code, 78);
     return "refused";
   }
-  assert.equal((await httpGet(port, "/")).body, "Shop.Endpoint");
+  assert.equal(await page("shop.test"), "Shop.Endpoint");
   await app.kill();
   return ADVICE.test(app.log()) ? "warned" : "served";
 }
@@ -47,3 +58,33 @@ for (const [expected, ip, settings] of [
     assert.equal(await outcome(ip, settings), expected);
   });
 }
+
+const entry = (name, pages) => ({
+  endpoint: `${name}.Endpoint`,
+  hosts: [`${name.toLowerCase()}.test`],
+  nodes: ["${BEAMGATE_NODE}"],
+  pages,
+});
+
+it("a second application on Cowboy keeps the port closed, and health says why", async () => {
+  const applications = [entry("Admin", true), entry("Shop", true)];
+  const { app, page, socket } = await start(`Shop:any:${await freePort()}:true Admin:any:PORT:true`, { applications });
+  await assert.rejects(page("shop.test"), /ECONNREFUSED/);
+  const why = /applications\[1\] does not use Bandit/;
+  await eventually(async () => why.test((await ctl(socket, "health", "--json")).out), "the finding");
+  await app.kill();
+});
+
+it("Cowboy is accepted without pages, and an upgrade gives it none", { skip: LINUX_ONLY }, async () => {
+  const settings = (pages) => ({ workers: 1, applications: [entry("Shop", pages), entry("Admin", true)] });
+  const endpoints = `Admin:any:${await freePort()}:true Shop:any:PORT:true`;
+  const { app, line, page, socket, write } = await start(endpoints, settings(false));
+  assert.match(line, /the port is open/);
+  write(settings(true));
+  const upgrade = ctl(socket, "upgrade");
+  await app.waitLine(/applications\[0\] does not use Bandit/);
+  assert.notEqual(await page("shop.test"), "Shop.Endpoint");
+  assert.equal(await page("admin.test"), "Admin.Endpoint");
+  await app.kill();
+  assert.notEqual((await upgrade).code, 0);
+});

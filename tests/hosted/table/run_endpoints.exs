@@ -58,9 +58,10 @@ defmodule Umbrella do
     [name, ip, port, server] = String.split(words, ":")
     port = String.to_integer(if port == "PORT", do: System.fetch_env!("PORT"), else: port)
     endpoint = Module.concat(name, Endpoint)
+    has_cowboy = System.get_env("COWBOY") == name
 
     config = [
-      adapter: if(System.get_env("COWBOY"), do: Phoenix.Endpoint.Cowboy2Adapter, else: Bandit.PhoenixAdapter),
+      adapter: if(has_cowboy, do: Phoenix.Endpoint.Cowboy2Adapter, else: Bandit.PhoenixAdapter),
       server: server == "true",
       http: [ip: Map.fetch!(@ips, ip), port: port],
       https: %{"1" => [port: 8443], "PORT" => [port: System.get_env("PORT")]}[System.get_env("HTTPS")],
