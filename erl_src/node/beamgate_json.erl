@@ -245,7 +245,7 @@ explained(Encode, Value, Libraries) ->
 explain(throw, {?MODULE, Reason}, _) -> Reason;
 explain(error, #{'__struct__' := 'Elixir.Protocol.UndefinedError', protocol := Protocol, value := Value}, _) ->
     [inspect(Protocol), " is not implemented for ", type_of(Value)];
-explain(error, #{message := <<"cannot encode association ", _/binary>>}, _) -> "the association is not loaded";
+explain(error, #{message := <<"cannot encode association ", _/bits>>}, _) -> "the association is not loaded";
 explain(error, Reason, Stack) -> [type_of('Elixir.Exception':normalize(error, Reason, Stack)), place(Stack)];
 explain(Kind, Reason, Stack) -> [atom_to_binary(Kind), " of ", type_of(Reason), place(Stack)].
 

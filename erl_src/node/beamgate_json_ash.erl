@@ -22,7 +22,7 @@ all_vars(Vars) ->
     Outer ++ [Pair || {vars, Inner} <- Outer, is_list(Inner) orelse is_map(Inner),
                       {_, _} = Pair <- 'Elixir.Enum':to_list(Inner)].
 
-messages(<<"Elixir.Ash.Error.", Kind/binary>>, Error) ->
+messages(<<"Elixir.Ash.Error.", Kind/bits>>, Error) ->
     case Kind of
         <<"Changes.Required">> -> at_fields(Error, <<"is required">>);
         <<"Query.Required">> -> at_fields(Error, <<"is required">>);

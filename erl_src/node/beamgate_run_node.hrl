@@ -93,7 +93,7 @@ stable_name(Port) ->
     {ok, Folder} = file:get_cwd(),
     {ok, Host} = inet:gethostname(),
     Machine = case file:read_file("/etc/machine-id") of {ok, Id} -> Id; _ -> <<>> end,
-    <<Hash:48, _/binary>> = erlang:md5(text([Host, 0, Machine, 0, Folder, 0, integer_to_list(Port)])),
+    <<Hash:48, _/bits>> = erlang:md5(text([Host, 0, Machine, 0, Folder, 0, integer_to_list(Port)])),
     Project = case [C || C <- string:lowercase(filename:basename(Folder)), C >= $a andalso C =< $z orelse C =:= $_] of
                   [] -> "app";
                   Letters -> lists:sublist(Letters, 40)
