@@ -4,9 +4,10 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { after, before, it } = require("node:test");
-const { BINARY, Child, LINUX_ONLY, ROOT, Run, ctl, eventually, freePort, httpGet, newestDefaults } = require("../harness");
+const harness = require("../harness");
 const { QUICK } = require("../support/run_rig");
 
+const { BINARY, Child, LINUX_ONLY, ROOT, Run, ctl, eventually, freePort, httpGet, newestDefaults } = harness;
 const START = 'Umbrella.start("SHOP"); Process.sleep(:infinity)';
 const SCRIPT = ["-r", `${ROOT}/tests/hosted/table/run_umbrella.exs`, "-e", START];
 const ADVICE = /every visitor passes for localhost.*set conn.remote_ip .*trusted proxy.* before every guard/;

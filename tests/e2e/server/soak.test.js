@@ -121,6 +121,10 @@ async function round(world) {
     await eventually(() => client.connect(gateway), "a client connects");
     await callEachKind(client);
   }));
+  const onToon = new Client(ledger, newRandom(), "toon"); // The gateway with all features has TOON for such clients.
+  await eventually(() => onToon.connect(gateways[0], { onlyCalls: true }), "a client connects by TOON");
+  await callEachKind(onToon);
+  await onToon.leave();
   await club(world, clients);
   for (const client of clients) await client.leave();
 

@@ -13,6 +13,7 @@ const { SECRET } = require("./soak_config");
 const { kindsFor } = require("./soak_kinds");
 const { describe } = require("./soak_ledger");
 const { pause } = require("./soak_pace");
+const { speakToon } = require("./toon_conn");
 
 const LONG = 1500;
 const CLUB = "club:soak";
@@ -51,13 +52,15 @@ class Client {
   async connect(gateway, { lifeS, polls, onlyCalls = gateway.isAlone, compresses = this.random.chance(0.5) } = {}) {
     const r = this.random;
     const proof = lifeS ? `&token=${tokenOf(this.user, lifeS)}` : "";
-    const path = onlyCalls && !lifeS ? "/remote/websocket" : "/socket/websocket";
+    const socket = gateway.settings.sockets[onlyCalls && !lifeS ? 1 : 0];
+    const path = `${socket.path}/websocket`;
     const query = `user_id=${this.user}&vsn=2.0.0${proof}`;
     const through = !gateway.isAlone && r.chance(0.5) ? this.ledger.gateways : [gateway];
     Object.assign(this, { gateway, onlyCalls, hasToken: Boolean(lifeS), isSentAway: false, inRoom: false, conn: null });
     try {
       this.conn = await (polls ? PollConn.open(gateway, query, { through })
         : Conn.open(r.chance(1 / 3) ? gateway.tls : gateway, query, { path, perMessageDeflate: compresses && DEFLATE }));
+      if (!polls && socket.serializer === "toon") await speakToon(this.conn);
       await (await this.conn.join()).join(ORDERED);
     } catch {
       this.conn?.terminate();

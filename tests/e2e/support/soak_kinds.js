@@ -67,6 +67,7 @@ const KINDS = {
   fails_async: { type: "async", error: INTERNAL },
   raises: { error: INTERNAL },
   refuses: { error: /^(not_found|sold_out|no such thing|Validation failed|Internal Server Error)/, args: oneOf(6) },
+  ash_invalid: { error: /^(Validation failed|Internal Server Error)/ },
   exhausted: { error: /^(all retry attempts exhausted|Internal Server Error)/, repeats: true },
   second_try: { service: "steady", type: "async", ok: own },
   second_try_none: { service: "steady", type: "none" },

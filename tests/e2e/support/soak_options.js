@@ -36,6 +36,7 @@ const DRAWN = {
   "sockets[0].auth[0].close_on_expiry": [true, true, false],
   "sockets[0].auth[0].renewable": SWITCH,
   "sockets[0].auth[0].leeway_s": [0, 1],
+  "sockets[1].serializer": ["toon", DEFAULT],
   "sockets[1].auth[0].cache_ms": [1000, 0],
   "sockets[].channels[0].require_user": SWITCH,
   "sockets[].channels[0].require_verified_user_id": SWITCH,
@@ -217,7 +218,7 @@ const EXCUSED = {
     "applications[].pages_plain",
   ],
   "Clients move between the gateways, and expect the same protocol of each.": [
-    "sockets[].{serializer long_poll channels[].history.last_only}",
+    "sockets[].{long_poll channels[].history.last_only}",
     "applications[].{on_node_loss rejoin_topics}",
     "relay_groups.delete_empty",
     "push.enabled",

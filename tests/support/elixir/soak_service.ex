@@ -65,6 +65,12 @@ defmodule SoakService do
     {:error, elem({:not_found, {:not_found, "no such thing", [v: v]}, typed, %{v: ["is taken"]}, %ArgumentError{}, :sold_out}, n)}
   end
 
+  def ash_invalid(v) do
+    note(v)
+    required = %{__struct__: Ash.Error.Changes.Required, __exception__: true, field: :v, path: [], vars: []}
+    {:error, %{__struct__: Ash.Error.Invalid, __exception__: true, errors: [required]}}
+  end
+
   # Returns when the test has made the file.
   def held(v, gate, _info \\ nil) do
     note(v)
@@ -231,6 +237,7 @@ defmodule SoakService.Supporter do
       fun.("bounded", :slow, lasting, [choose_node_mode: {:sticky, "ms"}] ++ hooks),
       fun.("bounded_none", :slow, lasting, response_type: :none),
       fun.("refuses", :refuses, v ++ [{"n", :num}], []),
+      fun.("ash_invalid", :ash_invalid, v, []),
       fun.("exhausted", :raises, v, retry: {:all_nodes, 2}),
       fun.("second_try", :second_try, v, response_type: :async, retry: {:same_node, 1}),
       fun.("second_try_none", :second_try, v, response_type: :none, retry: {:same_node, 1}),
