@@ -3,7 +3,7 @@
 %% that are left here: those in map keys and in sets.
 -module(beamgate_json_result).
 
--export([has_structs/1, encode/2, failure/1]).
+-export([has_structs/1, encode/2, encode/3, failure/1]).
 
 -define(RESPONSE, 'Elixir.PhoenixGenApi.Structs.Response').
 -define(HAS_GATEWAY_FORM(Module),
@@ -27,8 +27,11 @@ needs_node(Module, _) -> Module =/= ?RESPONSE.
 %% Returns `unchanged` where the encoded value might pass a limit that the value itself keeps: it may be larger than
 %% the value only up to GrowthLimit bytes. The failure of an encoder takes the place of the whole value.
 -spec encode(term(), GrowthLimit :: non_neg_integer()) -> {ok, term()} | unchanged.
-encode(Value, GrowthLimit) ->
-    try replace(Value, beamgate_json:encoder(), ?MAX_DEPTH) of
+encode(Value, GrowthLimit) -> encode(Value, GrowthLimit, beamgate_json:encoder()).
+
+-spec encode(term(), GrowthLimit :: non_neg_integer(), Encode :: fun((map()) -> term())) -> {ok, term()} | unchanged.
+encode(Value, GrowthLimit, Encode) ->
+    try replace(Value, Encode, ?MAX_DEPTH) of
         Encoded ->
             Bytes = erlang:external_size(Encoded),
             case Bytes =< GrowthLimit orelse Bytes < erlang:external_size(Value) of

@@ -1,4 +1,4 @@
-%% Encodes the items of an exposed stream (E-2364), each in a process of its own, since an encoder may hang. The time
+%% Encodes the items of an exposed stream (E-2364), in a process beside its relay, since an encoder may hang. The time
 %% for that is not the producer's, so it is reported to the gateway, which moves the stream's timeout.
 -module(beamgate_json_stream).
 
@@ -8,8 +8,11 @@
 -define(REPORT_MS, 10).
 %% After so many items in a row that went as they were, only one in so many is looked at.
 -define(PLAIN_RUN, 32).
+%% An encoder without work ends, so that a quiet stream holds neither its heap nor this code.
+-define(IDLE_MS, 100).
 
--record(stream, {timeout_ms :: pos_integer(), plain = 0 :: non_neg_integer(), unreported_us = 0 :: integer()}).
+-record(stream, {timeout_ms :: pos_integer(), encoder = none :: pid() | none, plain = 0 :: non_neg_integer(),
+                 unreported_us = 0 :: integer()}).
 
 %% The gateway gives the first state, which is the hook_timeout.
 -type state() :: pos_integer() | #stream{}.
@@ -17,7 +20,10 @@
 %% Returns what to send to Client in place of the item, and the state for the next item.
 -spec item(term(), Client :: pid(), state()) -> {term(), state()}.
 item(Item, Client, TimeoutMs) when is_integer(TimeoutMs) ->
-    item(Item, Client, #stream{timeout_ms = TimeoutMs});
+    case erlang:system_info(max_heap_size) of
+        #{size := 0} -> item(Item, Client, #stream{timeout_ms = TimeoutMs});
+        _ -> {Item, TimeoutMs} % The encoding of a whole item might pass the node's heap limit (E-2363).
+    end;
 item(Item, Client, #stream{plain = Plain} = Stream) ->
     IsLookedAt = Plain < ?PLAIN_RUN orelse Plain rem ?PLAIN_RUN =:= 0,
     case IsLookedAt andalso beamgate_json_result:has_structs(Item) andalso encode(Item, Client, Stream) of
@@ -26,23 +32,48 @@ item(Item, Client, #stream{plain = Plain} = Stream) ->
         false -> {Item, Stream#stream{plain = Plain + 1}}
     end.
 
-%% No item may grow, since any number of them can wait in the gateway's backlog.
+%% An encoder may have ended since its last item, so only the end of a new one is a failure.
 -spec encode(term(), pid(), #stream{}) -> {{ok, term()} | unchanged, #stream{}}.
+encode(Item, Client, #stream{encoder = none} = Stream) ->
+    Encoder = spawn(fun() -> serve(beamgate_json:encoder(), Stream#stream.timeout_ms) end),
+    case ask(Item, Client, Stream#stream{encoder = Encoder}) of
+        {ended, Next} -> {{ok, beamgate_json_result:failure("the encoding of its structs was cut off")}, Next};
+        Answered -> Answered
+    end;
 encode(Item, Client, Stream) ->
+    case ask(Item, Client, Stream) of
+        {ended, Next} -> encode(Item, Client, Next#stream{encoder = none});
+        Answered -> Answered
+    end.
+
+%% No item may grow, since any number of them can wait in the gateway's backlog.
+-spec serve(Encode :: fun((map()) -> term()), WaitMs :: pos_integer()) -> ok.
+serve(Encode, WaitMs) ->
+    receive
+        {?MODULE, Alias, Item} ->
+            Alias ! {Alias, beamgate_json_result:encode(Item, 0, Encode)},
+            serve(Encode, ?IDLE_MS)
+    after WaitMs -> ok
+    end.
+
+-spec ask(term(), pid(), #stream{}) -> {{ok, term()} | unchanged | ended, #stream{}}.
+ask(Item, Client, #stream{encoder = Pid} = Stream) ->
     Now = erlang:monotonic_time(microsecond),
-    Encoder = spawn_monitor(fun() -> exit({encoded, beamgate_json_result:encode(Item, 0)}) end),
-    await(Encoder, Client, Now, Now + Stream#stream.timeout_ms * 1000, Stream).
+    Monitor = monitor(process, Pid, [{alias, reply_demonitor}]),
+    Pid ! {?MODULE, Monitor, Item},
+    await({Pid, Monitor}, Client, Now, Now + Stream#stream.timeout_ms * 1000, Stream).
 
 -spec await({pid(), reference()}, pid(), SinceUs :: integer(), DeadlineUs :: integer(), #stream{}) ->
-          {{ok, term()} | unchanged, #stream{}}.
+          {{ok, term()} | unchanged | ended, #stream{}}.
 await({Pid, Monitor}, _, Since, Deadline, Stream) when Since >= Deadline ->
     demonitor(Monitor, [flush]),
+    receive {Monitor, _} -> ok after 0 -> ok end,
     exit(Pid, kill),
     {{ok, beamgate_json_result:failure("its structs were not encoded within hook_timeout")}, Stream};
 await({_, Monitor} = Encoder, Client, Since, Deadline, Stream) ->
     Outcome = receive
-        {'DOWN', Monitor, _, _, {encoded, Encoded}} -> Encoded;
-        {'DOWN', Monitor, _, _, _} -> {ok, beamgate_json_result:failure("the encoding of its structs was cut off")}
+        {Monitor, Encoded} -> Encoded;
+        {'DOWN', Monitor, _, _, _} -> ended
     after ?REPORT_MS -> running
     end,
     Now = erlang:monotonic_time(microsecond),

@@ -34,6 +34,8 @@
 -define(NOTICE_MS, 20).
 %% Encoders make much garbage, which a small heap would collect several times for each struct.
 -define(ENCODER_HEAP_WORDS, 2586).
+%% The texts of a long list are all kept, and would force full collections.
+-define(ENCODER_BINARY_WORDS, 1000000).
 
 -record(runner, {gateway :: pid(), tag :: tag()}).
 
@@ -169,13 +171,17 @@ call(Runner, {Tag, {Json, _} = Encoding, Call}) ->
     Report = execute(Call),
     #{size := HeapLimit} = process_flag(max_heap_size, 0),
     process_flag(trap_exit, true),
-    exit(case erlang:module_loaded(Json) andalso Json:has_structs(result(Report)) of
+    exit(case erlang:module_loaded(Json) andalso not node_limits_heaps() andalso Json:has_structs(result(Report)) of
         false -> exit_reason(Runner, Tag, Report);
         true when HeapLimit > 0 -> encode_elsewhere(Runner, Tag, Report, Encoding);
         true -> encode_here(Runner, Tag, Report, Encoding, NoticeAt)
     end);
 call(Runner, Call) ->
     exit(exit_reason(Runner, element(1, Call), execute(Call))).
+
+%% Such a node's structs go by E-231: a copy of the whole result might pass the limit, which no encoder may escape.
+-spec node_limits_heaps() -> boolean().
+node_limits_heaps() -> map_get(size, erlang:system_info(max_heap_size)) > 0.
 
 -spec execute(plain_call()) -> Report :: term().
 execute({Tag, Module, Function, Args, Label}) ->
@@ -215,6 +221,7 @@ encode_elsewhere(Runner, Tag, Report, Encoding) ->
 
 -spec encode_structs(tag(), Report :: term(), encoding()) -> Report :: term().
 encode_structs(Tag, Report, {Json, GrowthLimit}) ->
+    process_flag(min_bin_vheap_size, ?ENCODER_BINARY_WORDS),
     case Json:encode_result(result(Report), GrowthLimit) of
         {ok, Encoded} -> {Tag, return, {'$encoded', Encoded}};
         unchanged -> Report

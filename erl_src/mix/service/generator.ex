@@ -90,9 +90,13 @@ defmodule Beamgate.Service.Generator do
   defp request_info?(definition),
     do: :caller in definition.parameters or definition.scope != nil or definition.item != :none
 
+  # In a deploy, a gateway may call one release with the FunConfig of another. That must not find a wrapper which lacks
+  # a protection that it relies on (F-215).
   @spec wrapper_name(Definition.t()) :: atom()
-  defp wrapper_name(%{fields: fields}) do
-    :"exposed_#{Enum.join([fields.request_type | List.wrap(fields[:version])], "@")}"
+  defp wrapper_name(%{fields: fields} = definition) do
+    protections = [fields: definition.selection, encoder: definition.item_encoder, scope: definition.scope]
+    suffix = for {name, given} <- protections, given != nil, do: "+#{name}"
+    :"exposed_#{Enum.join([fields.request_type | List.wrap(fields[:version])], "@")}#{suffix}"
   end
 
   @spec types_name(Definition.t()) :: atom()
@@ -145,7 +149,13 @@ defmodule Beamgate.Service.Generator do
     admits_guests = definition.fields.beamgate_expose == :anyone
 
     quote line: definition.line, generated: true do
-      scope = unquote(module).unquote(function)(unquote(caller()))
+      # A gateway would take a thrown value for the function's result.
+      scope =
+        try do
+          unquote(module).unquote(function)(unquote(caller()))
+        catch
+          _ -> :thrown
+        end
 
       if match?(%unquote(struct){}, scope) or (unquote(admits_guests) and match?(nil, scope)),
         do: unquote(call),

@@ -67,6 +67,10 @@ defmodule Desk do
   @expose [fields: [:siblings]] ++ @plain
   def unloaded, do: [%Ticket{secret: "secret"}]
 
+  @spec throws(boolean()) :: Enumerable.t(row())
+  @expose [fields: [:id]] ++ @plain
+  def throws(lazily), do: if(lazily, do: Stream.map(rows(), &throw/1), else: throw(rows()))
+
   @spec inherits() :: Enumerable.t(String.t())
   @expose allow: :any_authenticated
   def inherits, do: ["unencoded"]

@@ -162,6 +162,27 @@ it("slow encoders do not take a stream's time (E-2364)", async () => {
   assert.deepEqual(answer, await byHttp(quick, "given_items", 1, EVENTS));
 });
 
+it("a stream's items share an encoder's process, which ends in a pause (E-2364)", async () => {
+  await give(quick, "made_items", `fn ->
+    Stream.map(1..20, fn n -> if(n == 10, do: Process.sleep(500)); %Drawn.Custom{does: :pid} end) end`);
+  const pids = JSON.stringify(await byHttp(quick, "made_items", 1, EVENTS)).match(/<[\d.]+>/g);
+  assert.equal(pids.length, 20);
+  assert.ok(new Set(pids).size < 10, pids.join());
+  const isAlive = `Process.alive?(:erlang.list_to_pid(~c"${pids.at(-1)}"))`;
+  await eventually(async () => (await svc.run(isAlive)) === "false", "the encoder has ended");
+});
+
+it("a result that fits the node's heap limit is sent (E-2363)", async (t) => {
+  t.after(() => svc.run(":erlang.system_flag(:max_heap_size, 0)"));
+  const rows = Array(200).fill(Array(200).fill(1));
+  await svc.run(`:persistent_term.put(:rows, List.duplicate(List.duplicate(1, 200), 200))`);
+  for (const name of ["made", "made_items"])
+    await give(quick, name, "fn -> [[%Drawn.Record{}, :persistent_term.get(:rows)]] end");
+  await svc.run(":erlang.system_flag(:max_heap_size, 70_000)");
+  const answers = [await byHttp(quick, "made", 1), await byHttp(quick, "made_items", 1, EVENTS)];
+  assert.deepEqual(answers.map((answer) => JSON.stringify(answer).includes(JSON.stringify(rows))), [true, true]);
+});
+
 it("an encoder that hangs fails after hook_timeout (E-2362)", async () => {
   for (const gateway of [quick, slow]) await give(gateway, "impatient", "%Drawn.Custom{does: {:sleep, :infinity}}");
   const ask = (gateway) => Promise.all([byHttp, byChannel, byMcp].map((by) => by(gateway, "impatient", 1)));

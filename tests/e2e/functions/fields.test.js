@@ -20,7 +20,7 @@ control: {socket: ${socket}}
 const TICKET = { id: 1, price: "9.90", due: "2026-03-01", votes: null, parent: { id: 2 }, siblings: [{ id: 2 }] };
 let run, svc, newest, older;
 
-const call = (gateway, name) => post(gateway, `/api/desk/${name}?user=ada`, {}, { authorization: null });
+const call = (gateway, name, args = {}) => post(gateway, `/api/desk/${name}?user=ada`, args, { authorization: null });
 const ctl = async (name, ...args) =>
   (await exec(BINARY, ["ctl", "-s", `${run.dir}/${name}.sock`, ...args]).catch((failed) => failed)).stdout;
 
@@ -79,6 +79,14 @@ it("names that association in both logs, without values (F-212)", async () => {
   await reported("siblings: the association is not loaded");
 });
 
+it("keeps the rows that a stream throws out of the node's log (F-212)", async () => {
+  for (const lazily of [false, true]) {
+    await svc.run("Agent.update(:events, fn _ -> [] end)");
+    assert.match((await call(newest, "throws", { lazily })).text, /Internal Server Error/);
+    await reported("nocatch");
+  }
+});
+
 it("refuses a stream that only inherits an encoder, or names its leak (F-213)", async () => {
   const refused = await call(newest, "inherits");
   assert.equal(refused.status, 500);
@@ -103,6 +111,7 @@ it("leaves a date to the application's Nestru.Encoder (F-210, E-2311)", async ()
   await svc.run(`defimpl Nestru.Encoder, for: Date do
     def gather_fields_from_struct(_, _), do: {:ok, "a day"}
   end; :ok`, 60000);
-  const selected = "Desk.get_config(); {:ok, [ticket]} = Desk.exposed_list(); {ticket.due, ticket.price}";
+  const selected = `{:ok, [%{mfa: {Desk, list, []}} | _]} = Desk.get_config()
+    {:ok, [ticket]} = apply(Desk, list, []); {ticket.due, ticket.price}`;
   assert.equal(await svc.run(selected, 60000), '{~D[2026-03-01], "9.90"}');
 });

@@ -110,6 +110,10 @@ const ELSEWHERE = [
   { name: "epmd dies", omitted: ["health", "finds that epmd has gone"] },
   { name: "the only node of a function hangs, and its breaker opens", omitted: ["health", SERVICES_CASE] },
   { name: "a rolling deploy, in which one node of a pattern leaves", omitted: ["health", SERVICES_CASE] },
+  {
+    name: "a stream inherits its module's result_encoder",
+    omitted: ["../functions/fields", "refuses a stream that only inherits an encoder, or names its leak (F-213)"],
+  },
 ];
 
 it("the tests that cover omitted rows exist", () => {

@@ -22,6 +22,7 @@ defmodule Drawn.Custom do
   def json({:grow, bytes}), do: ~s("#{String.duplicate("x", bytes)}")
   def json({:sleep, ms}), do: with(:ok <- Process.sleep(ms), do: "1")
   def json(:locale), do: ~s("#{Process.get(:locale, "default")}")
+  def json(:pid), do: ~s("#{inspect(self())}")
   def json(:raise), do: raise("secret")
   def json(:throw), do: throw({:ok, "secret"})
   def json(:exit), do: exit("secret")
@@ -151,6 +152,13 @@ defmodule Drawn do
   @expose allow: :any_authenticated, hook_timeout: 1000
   def impatient_items(seed), do: [given(seed)]
 
+  @spec made_items(integer()) :: Enumerable.t()
+  @expose allow: :any_authenticated
+  def made_items(seed), do: made(seed)
+
+  def made(0), do: [%Record{}]
+  def made(seed), do: given(seed).()
+
   # Seed 0 shows a gateway that the function returns structs.
   def given(0), do: %Record{}
 
@@ -174,6 +182,7 @@ defmodule Drawn.ByHand do
        config("by_hand", mfa: {Drawn, :exposed, []}),
        config("items_by_hand", mfa: {__MODULE__, :items, []}, response_type: :stream, request_info: true),
        config("given", []),
+       config("made", mfa: {Drawn, :made, []}),
        config("brief", timeout: 1000),
        config("impatient", hook_timeout: 1000),
        config("retried", retry: {:same_node, 2}),

@@ -6,6 +6,7 @@ defmodule Diary.Scope do
 
   def for_caller(%{user_id: "gone"}), do: nil
   def for_caller(%{user_id: "wrapped"}), do: {:ok, %__MODULE__{}}
+  def for_caller(%{user_id: "thrown"}), do: throw(%{password: "secret"})
   def for_caller(%{user_id: user}), do: %__MODULE__{user: user, built_by: self()}
 end
 

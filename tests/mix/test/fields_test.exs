@@ -28,6 +28,10 @@ defmodule FieldsTest do
           {:ok, "ok"},
           {%Post{author: nil, replies: [%Post{id: 2}]}, %{@shown | "author" => nil, "replies" => [%{"id" => 2}]}},
           {%{id: %{all: 1}, draft: "secret"}, %{"id" => %{"all" => 1}}},
+          {%{author: %{name: "Ada", id: 2}}, %{"author" => %{"name" => "Ada"}}},
+          {%{"id" => 1, "parent" => %{"id" => 2}}, %{"id" => 1}},
+          {%{"id" => %{"all" => 1}}, %{"id" => %{"all" => 1}}},
+          {[%{}, %{"tags" => []}], [%{}, %{}]},
           {%{"id" => 1, "draft" => "secret"}, %{"id" => 1}}
         ] do
       assert answer("posts", returned, via) == {:ok, sent}
@@ -58,13 +62,31 @@ defmodule FieldsTest do
     end
   end
 
+  test "F-212: a map of records is not taken for a record, whatever the @spec says" do
+    row = %{id: 1, draft: "secret"}
+
+    for keyed <- [
+          %{"id" => [row], "red" => [], "blue" => nil},
+          %{"id" => %{"id" => 1, "draft" => "secret"}},
+          %{"id" => %{2026 => MapSet.new([row])}},
+          %{1 => %Post{}},
+          %{entries: [row]}
+        ] do
+      for returned <- [keyed, %Post{replies: keyed}],
+          do: assert({:error, %{code: "internal"}} = answer("posts", returned))
+
+      assert [error: %{code: "internal"}] = items("feed", [keyed])
+    end
+  end
+
   test "F-210: drawn dates and decimals have the text that the gateway gives them" do
     :rand.seed(:exsss, String.to_integer(System.get_env("SEED", "1")))
     rows = for _ <- 1..400, scalar <- scalars(), do: %{at: scalar}
     assert {:ok, written} = answer("whole", rows)
     assert answer("posts", rows) == {:ok, written}
     Blog.prepare(fn -> rows end)
-    assert Enum.count(Blog.exposed_posts(), &is_binary(&1.at)) in 1000..2000
+    {:ok, [%{mfa: {Blog, posts, []}} | _]} = Blog.get_config()
+    assert Enum.count(apply(Blog, posts, []), &is_binary(&1.at)) in 1000..2000
   end
 
   defp scalars do

@@ -16,7 +16,7 @@ defmodule ScopeTest do
   end
 
   test "F-220: without the struct, a call is unauthenticated, whether or not it takes the scope" do
-    for user <- ["gone", "wrapped"] do
+    for user <- ["gone", "wrapped", "thrown"] do
       assert {:error, %{code: "unauthenticated"}} = call("diary", "read", %{day: "never"}, user: user)
       assert {:error, %{code: "unauthenticated"}} = call("diary", "ping", %{}, user: user)
       assert [error: %{code: "unauthenticated"}] = Enum.to_list(stream("diary", "follow", %{}, user: user))

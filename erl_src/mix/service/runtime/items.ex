@@ -5,7 +5,8 @@ defmodule Beamgate.Service.Runtime.Items do
   @doc "Takes what a stream's function has returned. An error stays as it is."
   @spec map(term(), (term() -> term())) :: term()
   def map({:ok, items}, change), do: Stream.map(items, change)
-  def map(error, _) when is_tuple(error), do: error
+  def map(error, _) when elem(error, 0) in [:error, :EXIT, :badrpc], do: error
+  def map(tuple, _) when is_tuple(tuple), do: {:"$unsendable", [], "a stream cannot be a tuple. Return {:ok, items}"}
   def map(items, change), do: Stream.map(items, change)
 
   @doc "Applies an encoder, or raises. The exception has no value, since a gateway may show it to the client."

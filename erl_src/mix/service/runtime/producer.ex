@@ -36,8 +36,13 @@ defmodule Beamgate.Service.Runtime.Producer do
   @spec answer(outcome()) :: tuple()
   defp answer(:streams), do: {:ok, :"$no_chunk"}
   defp answer({:returned, error}), do: error
-  defp answer({:raised, :throw, value, stack}), do: :erlang.raise(:error, {:nocatch, value}, stack)
-  defp answer({:raised, kind, reason, stack}), do: :erlang.raise(kind, reason, stack)
+  defp answer({:raised, kind, reason, stack}), do: crash(kind, reason, stack)
+
+  # A thrown value may hold items, which have passed neither `fields` nor an encoder.
+  @dialyzer {:no_return, crash: 3}
+  @spec crash(:error | :exit | :throw, term(), Exception.stacktrace()) :: no_return()
+  defp crash(:throw, _, stack), do: :erlang.raise(:error, {:nocatch, :redacted}, stack)
+  defp crash(kind, reason, stack), do: :erlang.raise(kind, reason, stack)
 
   @spec produce((() -> term()), pid(), map()) :: term()
   defp produce(function, call, info) do
@@ -67,7 +72,7 @@ defmodule Beamgate.Service.Runtime.Producer do
   catch
     kind, reason ->
       {reason, stack} = without_token({reason, __STACKTRACE__}, info)
-      :erlang.raise(kind, reason, stack)
+      crash(kind, reason, stack)
   end
 
   # The node logs a crash of the producer, whose reason may hold the caller (H-204).

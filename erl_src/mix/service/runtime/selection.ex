@@ -22,7 +22,7 @@ defmodule Beamgate.Service.Runtime.Selection do
   def result(function, fields, scalars) do
     case outcome(function) do
       {:ok, value} -> try_select(value, fields, scalars)
-      error when is_tuple(error) -> error
+      error when elem(error, 0) in [:error, :EXIT, :badrpc] -> error
       value -> with({:ok, selected} <- try_select(value, fields, scalars), do: selected)
     end
   end
@@ -62,13 +62,49 @@ defmodule Beamgate.Service.Runtime.Selection do
   defp select(set, fields, path, as_text) when is_struct(set, MapSet),
     do: select(Enum.to_list(set), fields, path, as_text)
 
-  defp select(%{} = record, fields, path, as_text), do: :maps.from_list(pairs(record, fields, path, as_text))
+  defp select(%{} = record, fields, path, as_text) do
+    if map_of_records?(record, fields),
+      do: fail(path, "it has a map of records in place of a record. Return a list"),
+      else: :maps.from_list(pairs(record, fields, path, as_text))
+  end
 
-  defp select([item | items], fields, path, as_text),
-    do: [select(item, fields, path, as_text) | select(items, fields, path, as_text)]
-
+  defp select([_ | _] = items, fields, path, as_text), do: select_items(items, fields, path, as_text, [])
   defp select(tuple, _, path, _) when is_tuple(tuple), do: fail(path, "it has a tuple. Return a map in its place")
   defp select(without_fields, _, _, _), do: without_fields
+
+  # A deep stack would make each garbage collection of a long list slower.
+  @spec select_items(term(), t(), path(), ScalarText.modules(), [term()]) :: maybe_improper_list()
+  defp select_items([item | items], fields, path, as_text, done),
+    do: select_items(items, fields, path, as_text, [select(item, fields, path, as_text) | done])
+
+  defp select_items(tail, fields, path, as_text, done), do: :lists.reverse(done, select(tail, fields, path, as_text))
+
+  # The keys of such a map, as of `Enum.group_by/2`, may be users' text. One that equals a name would send its records whole.
+  @spec map_of_records?(map(), t()) :: boolean()
+  defp map_of_records?(struct, _) when is_struct(struct), do: false
+
+  defp map_of_records?(map, fields) do
+    has_own_field = Enum.any?(fields, fn {name, _} -> is_map_key(map, name) end)
+    not has_own_field and only_records?(Map.values(map), fields)
+  end
+
+  @spec only_records?([term()], t()) :: boolean()
+  defp only_records?(values, fields) do
+    present = Enum.reject(values, &(&1 in [nil, [], %{}, MapSet.new()]))
+    present != [] and Enum.all?(present, &has_record?(&1, fields))
+  end
+
+  # A record is known by one of the selected names.
+  @spec has_record?(term(), t()) :: boolean()
+  defp has_record?([item | items], fields), do: has_record?(item, fields) or has_record?(items, fields)
+  defp has_record?(set, fields) when is_struct(set, MapSet), do: has_record?(Enum.to_list(set), fields)
+
+  defp has_record?(%{} = map, fields) do
+    Enum.any?(fields, fn {name, _} -> is_map_key(map, name) or is_map_key(map, Atom.to_string(name)) end) or
+      map_of_records?(map, fields)
+  end
+
+  defp has_record?(_, _), do: false
 
   @spec pairs(map(), t(), path(), ScalarText.modules()) :: [{atom(), term()}]
   defp pairs(_, [], _, _), do: []

@@ -31,10 +31,23 @@ defmodule Beamgate.Service.Runtime.SelectionCheck do
 
     cond do
       lacking != [] -> [{[name], "%#{inspect(hd(lacking))}{}"}]
+      inner == nil and Enum.any?(records, &map_of_records?(&1, name)) -> [{[name], "a map of records (return a list)"}]
       values == [] -> [{[name], "the type in its @spec"}]
       true -> for {path, owner} <- unknown(values, inner || []), do: {[name | path], owner}
     end
   end
+
+  # The name would be taken for one of the map's open keys, and send that key's records whole.
+  @spec map_of_records?(ResultTypes.shape(), atom()) :: boolean()
+  defp map_of_records?({:map, fields, _} = map, name) when not is_map_key(fields, name),
+    do: map |> ResultTypes.field(name) |> ResultTypes.without_lists() |> Enum.any?(&record?/1)
+
+  defp map_of_records?(_, _), do: false
+
+  @spec record?(ResultTypes.shape()) :: boolean()
+  defp record?({:struct, module, _}), do: module not in [Date, DateTime, Decimal, NaiveDateTime, Time]
+  defp record?({:map, fields, _}), do: fields != %{}
+  defp record?(_), do: false
 
   @spec lacks?(module(), atom()) :: boolean()
   defp lacks?(module, name),
