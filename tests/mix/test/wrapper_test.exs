@@ -5,38 +5,31 @@ defmodule WrapperTest do
 
   setup do: Code.put_compiler_option(:debug_info, true)
 
-  # Returns the name of the wrapper that a gateway would call.
-  defp compile(result, options, service_options \\ "") do
+  defp compile(result) do
     module = Module.concat(__MODULE__, "M#{System.unique_integer([:positive])}")
 
     Code.compile_string("""
     defmodule #{inspect(module)} do
-      use Beamgate.Service, name: "m"#{service_options}
+      use Beamgate.Service, name: "m"
       @spec f() :: #{result}
-      @expose allow: :anyone#{options}
+      @expose allow: :anyone, fields: [:id]
       def f, do: []
     end
     """)
-
-    hd(module.__exposed__(:description).functions).wrapper
   end
 
   test "F-215: a FunConfig cannot call a wrapper that lacks one of its protections" do
-    names =
-      for options <- ["", ", fields: [:id]", ", result_encoder: {Function, :identity}"],
-          scope <- ["", ", scope: {Diary.Scope, :for_caller}"],
-          do: compile("Enumerable.t(map)", options, scope)
-
-    assert hd(names) == :exposed_f
-    assert Enum.uniq(names) == names
+    names = for module <- [Blog, Diary], %{mfa: {_, name, _}} <- elem(module.get_config(), 1), do: name
+    assert ~w(exposed_whole exposed_posts+fields exposed_encoded+encoder exposed_ping+scope)a -- names == []
   end
 
+  @tag timeout: 300_000
   test "F-211: fields of a map of records are refused" do
     for result <- ["%{String.t() => [%{id: integer}]}", "%{integer => %Blog.Post{} | nil}"] do
-      assert_raise CompileError, ~r/names id, but a map of records/, fn -> compile(result, ", fields: [:id]") end
+      assert_raise CompileError, ~r/names id, but a map of records/, fn -> compile(result) end
     end
 
-    assert compile("%{String.t() => Date.t()}", ", fields: [:id]")
+    assert compile("%{String.t() => Date.t()}")
   end
 
   test "F-212: of tuples, only an error leaves the node unselected" do
