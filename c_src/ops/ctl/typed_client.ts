@@ -56,21 +56,20 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null;
 }
 
-/** Turns the gateway's path `attrs.lines[0].price` into `lines.0.price`. */
+/** Turns the gateway's path `attrs.lines.0.price` into `lines.0.price`. A list keeps its argument's name. */
 function fieldOf(path: string, args: object) {
-  const [, argument = "", field = ""] = /^([^.[]+)\.([^.[]+)/.exec(path) ?? [];
+  const [, argument = "", field = ""] = /^([^.]+)\.([^.\d][^.]*)/.exec(path) ?? [];
   const isAmbiguous = Object.entries(args).some(
     ([name, value]) => name !== argument && (name === field || (isObject(value) && Object.keys(value).includes(field))),
   );
-  return (argument && !isAmbiguous ? path.slice(argument.length + 1) : path).replace(/\[(\d+)\]/g, ".$1");
+  return argument && !isAmbiguous ? path.slice(argument.length + 1) : path;
 }
 
 /** Reads the details of `invalid_argument`. Wrong arguments come by their paths, and a changeset's errors nested. */
 function fieldErrorsOf(details: unknown, args: object): FieldErrors | undefined {
   if (!isObject(details) || Array.isArray(details)) return undefined;
   const paths = Object.keys(details);
-  const isSummary = (name: string) =>
-    name in args && paths.some((path) => path.startsWith(`${name}.`) || path.startsWith(`${name}[`));
+  const isSummary = (name: string) => name in args && paths.some((path) => path.startsWith(`${name}.`));
   const unread = paths
     .filter((path) => !isSummary(path))
     .map((path) => ({ field: fieldOf(path, args), value: details[path] }));

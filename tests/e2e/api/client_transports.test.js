@@ -116,6 +116,7 @@ for (const way of ["channel", "fetch"]) {
       assert.deepEqual(await fields("club/order", { attrs: { title: "tea" } }), { title: ["tea is taken 1 time"] });
       assert.deepEqual(Object.keys(await fields("till/sync", { id: 1, how: 2 })).sort(), ["how", "id"]);
       assert.deepEqual(await detailed('%{lines: [%{}, %{day: ["a", "b"]}], max: 3}'), { "lines.1.day": ["a", "b"] });
+      assert.deepEqual(await detailed('%{id: ["all"], "id.0.due": ["a"]}'), { "id.0.due": ["a"] });
       const ambiguous = await detailed('%{id: ["all"], "id.due": ["a"], "id.how": ["b"]}');
       assert.deepEqual(ambiguous, { due: ["a"], "id.how": ["b"] });
       assert.equal(await fields("till/sync", job("refuse")), undefined);
