@@ -69,6 +69,7 @@ const DRAWN = {
   "requests.strict_stream_encoders": SWITCH,
   "requests.exposed_guests": SWITCH,
   "requests.refuse_extra_arguments": SWITCH,
+  "requests.field_errors": SWITCH,
   "requests.final_rejections": SWITCH,
   "requests.auto_limit": SWITCH,
   "requests.avoid_bad_nodes": SWITCH,

@@ -142,14 +142,18 @@ end
 
 defmodule SoakService.Marked do
   @moduledoc false
-  use Beamgate.Service, name: "soak"
+  use Beamgate.Service, name: "soak", scope: {__MODULE__, :for_caller}
 
-  @spec exposed(Beamgate.Service.caller(), String.t(), [%{day: Date.t(), order: :asc | :desc}], Date.t()) ::
+  defstruct [:user_id]
+
+  def for_caller(caller), do: %__MODULE__{user_id: caller.user_id}
+
+  @spec exposed(%__MODULE__{}, String.t(), [%{day: Date.t(), order: :asc | :desc}], Date.t()) ::
           {:ok, [String.t()]}
   @expose allow: :any_authenticated, max_bytes: [v: 10_000]
-  def exposed(caller, v, lines, since \\ ~D[2024-01-01]) do
+  def exposed(scope, v, lines, since \\ ~D[2024-01-01]) do
     days = for %{day: day, order: :desc} <- lines, do: "#{Date.diff(day, since)}"
-    with {:ok, v} <- SoakService.echo(v), do: {:ok, [v, caller.user_id | days]}
+    with {:ok, v} <- SoakService.echo(v), do: {:ok, [v, scope.user_id | days]}
   end
 
   @spec selected(String.t(), boolean()) :: [map()]
