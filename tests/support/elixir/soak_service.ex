@@ -268,7 +268,7 @@ defmodule SoakService.Supporter do
 
   defp exposed(service, nodes) do
     {:ok, configs} = SoakService.Marked.get_config()
-    own = Map.take(fun(service, nodes, nil, nil, [], []), [:service, :nodes, :timeout])
+    own = Map.take(fun(service, nodes, nil, nil, [], []), [:service, :nodes, :timeout, :hook_timeout])
     Enum.map(configs, &Map.merge(&1, own))
   end
 
