@@ -91,7 +91,7 @@ async function save(page, title, time) {
 async function credentials(page) {
   const cookie = (await page.context().cookies()).map(({ name, value }) => `${name}=${value}`).join("; ");
   const csrf = await page.getAttribute("meta[name=csrf-token]", "content");
-  return { socket: "/api_socket", origin: `http://localhost:${port}`, cookie, csrf };
+  return { socket: "/api_socket", host: `localhost:${port}`, origin: `http://localhost:${port}`, cookie, csrf };
 }
 
 async function listAs(client) {
@@ -186,7 +186,7 @@ describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip }, () => {
   });
 
   it("step 4 writes a page that tsc accepts", async () => {
-    await app.succeeds(command("beamgate.types"));
+    assert.doesNotMatch(await app.succeeds(command("beamgate.types")), /\[error\]/);
     app.edit("lib/shop_web/controllers/page_html/home.html.heex", /^[^]*?(?=<Layouts)/, block(PAGE, "heex"));
     app.edit("assets/js/app.js", /$/, `${/`(import ".*?")`/.exec(read(PAGE))[1]}\n`);
     write(app.dir, "assets/js/posts.ts", block(PAGE, "ts"));
@@ -242,7 +242,8 @@ describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip }, () => {
   });
 
   it("step 7 serves from a release, also behind a router", async (t) => {
-    fs.rmSync(`${app.dir}/_build/prod/rel`, { recursive: true, force: true });
+    for (const old of ["_build/prod/rel", "rel", "lib/shop/release.ex"])
+      fs.rmSync(`${app.dir}/${old}`, { recursive: true, force: true });
     for (const text of ["phx.gen.release", "prod mix compile"]) await app.succeeds(command(text));
     assert.doesNotMatch(await app.succeeds(command("mix release")), /warning/);
     port = await freePort();

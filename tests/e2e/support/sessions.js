@@ -23,9 +23,10 @@ class Tab {
   refs = 1;
 
   // transport is "websocket" or "longpoll".
-  static async open(gateway, transport, { cookie, csrf, origin = ORIGIN, params = "", socket = "/session" }) {
+  static async open(gateway, transport, { cookie, csrf, host, origin = ORIGIN, params = "", socket = "/session" }) {
     const query = `vsn=2.0.0${csrf ? `&_csrf_token=${csrf}` : ""}${params}`;
-    const options = { path: `${socket}/${transport}`, headers: { origin, ...(cookie && { cookie }) } };
+    const headers = { origin, ...(cookie && { cookie }), ...(host && { host }) };
+    const options = { path: `${socket}/${transport}`, headers };
     const conn = await (transport === "websocket" ? Conn : PollConn).open(gateway, query, options);
     return Object.assign(new Tab(), { conn });
   }
