@@ -73,6 +73,15 @@ static const char *user_param(const struct socket_config *s)
     return s->user_id_param;
 }
 
+static void put_roles_param(struct buf *out, const struct socket_config *s)
+{
+    uint32_t i = 0;
+    while (i < s->auth_count && s->auth[i].type != AUTH_PARAM)
+        i++;
+    if (i < s->auth_count && s->auth[i].roles_path)
+        put_member(out, ',', "roles_param", slice_str(s->auth[i].roles_path));
+}
+
 /* Lists the parameters in which the socket accepts a token. */
 static void put_token_params(struct buf *out, const struct socket_config *s)
 {
@@ -150,6 +159,7 @@ static void put_socket(struct buf *out, const struct socket_config *s)
     const char *user = user_param(s);
     put_member(out, '{', "path", slice_str(s->path));
     put_member(out, ',', "user_id_param", user ? slice_str(user) : SLICE_NONE);
+    put_roles_param(out, s);
     put_token_params(out, s);
     buf_puts(out, s->toon ? ",\"toon\":true" : "");
     buf_puts(out, ",\"channels\":[");

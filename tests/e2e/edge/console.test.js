@@ -45,7 +45,8 @@ describe("the console of a gateway with functions", needsBrowser, () => {
     await run.beam("svc");
     admin = await freePort();
     const api = 'http_api: {path: /api, functions: ["*/echo", "*/get_user"]}';
-    gateway = await run.gateway(`${config()}admin: {port: ${admin}}\n${api}\n`);
+    const text = config().replace("user_id_param: user_id", "auth: [{type: param, param: user_id, roles_path: roles}]");
+    gateway = await run.gateway(`${text}admin: {port: ${admin}}\n${api}\n`);
     await page.goto(`http://127.0.0.1:${admin}/`);
   });
 
@@ -72,6 +73,9 @@ describe("the console of a gateway with functions", needsBrowser, () => {
     await at("arg-user_id").fill("1");
     const user = await curl(await at("curl").innerText());
     assert.deepEqual([user.id, user.v], ["1", undefined]);
+    await at("param-roles").fill("admin");
+    await choose("echo");
+    assert.match(await at("curl").innerText(), /\?user_id=console&roles=admin'/);
     await choose("add");
     assert.equal(await at("curl").isVisible(), false, "the HTTP API does not offer it");
   });
@@ -80,6 +84,7 @@ describe("the console of a gateway with functions", needsBrowser, () => {
     await choose("fail_error");
     await at("send").click();
     assert.match(await at("reason").innerText(), /\{:error, :not_found\}\non svc@127/);
+    assert.deepEqual(JSON.parse(await at("details").innerText()), { code: "not_found" });
     await at("leave").click();
     await at("topic").fill("nowhere");
     await eventually(() => at("leave").isDisabled(), "it has left");
