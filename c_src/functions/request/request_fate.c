@@ -34,7 +34,8 @@ static bool is_interrupted(const struct request *r, const struct response *error
     if (!request_has_stream(r) || error->outcome == RUN_ANSWERED)
         return false;
     const bool has_token_expired = error->failure == FAILURE_NO_USER;
-    if (has_token_expired || r->waiting->is_moving || r->gw->has_ended_streams)
+    const bool was_stopped = error->failure == FAILURE_PRODUCER_GONE && r->fc->exposure != NOT_EXPOSED; /* F-267 */
+    if (has_token_expired || was_stopped || r->waiting->is_moving || r->gw->has_ended_streams)
         return true;
     if (error->outcome == RUN_NEVER || error->failure == FAILURE_STREAM_TIMEOUT)
         return false;

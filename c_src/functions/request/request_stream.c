@@ -105,6 +105,16 @@ static bool is_stop(struct slice msg)
     return term_read_tagged_of(&t, "$gen_cast", 2) && term_read_is_atom(&t, "stop");
 }
 
+/* F-267: an application that stops shuts down the subscribers of its PubSub, and a purge of old code kills. */
+static bool was_producer_stopped(const struct request *r, struct slice error)
+{
+    struct term_reader t = term_reader(error);
+    struct slice reason;
+    if (r->fc->exposure == NOT_EXPOSED || !term_read_tagged_of(&t, "exit", 2) || term_read_last(&t, &reason) != BG_OK)
+        return false;
+    return term_is_atom(reason, "shutdown") || term_is_atom(reason, "killed");
+}
+
 static enum delivery push_message(struct request *r, struct slice msg)
 {
     struct slice value;
@@ -118,6 +128,11 @@ static enum delivery push_message(struct request *r, struct slice msg)
     case STREAM_LAST_RESULT:
         return finish_stream(r, value);
     case STREAM_ERROR: {
+        if (was_producer_stopped(r, value)) {
+            finish_failure(r, &(struct failure){.kind = FAILURE_PRODUCER_GONE, .what = "a stream has lost its producer",
+                                                .reason = value});
+            return DELIVERY_ENDED;
+        }
         const struct failure f = {.kind = FAILURE_INTERNAL, .what = "stream ended with an error", .reason = value};
         struct typed_error error;
         enum error_form form = error_read(r, ERROR_RETURNED, msg, pass_held, &error);
