@@ -135,6 +135,16 @@ for (const way of ["channel", "fetch"]) {
       assert.equal(await page.api.call("club/log_in"), "guest");
     });
 
+    it("restarts a stream whose process is shut down or killed (F-267)", async (t) => {
+      const page = await openPage(t, way);
+      const stream = follow(t, page);
+      await stream.next();
+      for (const reason of [":shutdown", ":kill"]) {
+        await till.run(`for pid <- :pg.get_members("${page.user}"), do: Process.exit(pid, ${reason})`);
+        assert.equal((await stream.next()).value, page.user);
+      }
+    });
+
     it("restarts no stream unasked, and none that has failed", async (t) => {
       const [lost, failed] = [await openPage(t, way), await openPage(t, way)];
       const streams = [follow(t, lost, false), follow(t, failed)];
