@@ -81,8 +81,9 @@ struct app {
     struct hosted_path *router; /* with `pages`: the host that takes the WebSockets on all other paths */
     struct list waiting;        /* exchanges that wait for a node with room */
     struct timer give;
-    struct list told; /* clients that know of their node's loss, and wait for their turn to move */
-    uint32_t told_count;
+    struct list queued;  /* clients that know of their node's loss, and wait for their turn to move */
+    struct list told;    /* clients that know of it, and have no use for a node until they join again */
+    uint32_t told_count; /* of both lists */
     struct list lost;    /* clients whose turns follow, and that do not know yet */
     struct list closing; /* clients that have lost their node and are about to be closed */
     struct timer pace;

@@ -10,6 +10,7 @@ enum hosted_client_state {
     CLIENT_SETTLED,
     CLIENT_LOST,   /* in app->lost */
     CLIENT_TOLD,   /* in app->told */
+    CLIENT_QUEUED, /* in app->queued */
     CLIENT_MOVING, /* waiting for an admission on another node */
     CLIENT_CLOSING
 };
@@ -17,7 +18,7 @@ enum hosted_client_state {
 struct hosted_client {
     struct exchange x;
     struct app_node *node; /* NULL unless the client is settled */
-    struct list of_node;   /* in node->clients, app->lost, app->told or app->closing */
+    struct list of_node;   /* in node->clients, or in the list of its state */
     struct transport *transport;
     struct saved_request *request;   /* NULL if the client will never move */
     struct hosted_channel *channels; /* in the order of joining */
@@ -25,6 +26,7 @@ struct hosted_client {
     struct poll_bridge *bridge;      /* set if the gateway polls the application for the client */
     struct poll_session *session;    /* set if the client polls the application itself */
     uint64_t ticket;
+    uint64_t join_due_us; /* in CLIENT_TOLD: when it is queued although it has not joined */
     handle_t asked;
     struct remote_pid pid; /* the client's process on the node */
     uint32_t unacked;      /* size of the client's frames for which the node owes credit */

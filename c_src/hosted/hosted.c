@@ -121,6 +121,7 @@ static int app_init(struct app *app, struct hosted *h, const struct application_
     (void)snprintf(app->name, sizeof(app->name), "applications[%u]", (unsigned)(app - h->apps));
     list_init(&app->outliers.nodes);
     list_init(&app->waiting);
+    list_init(&app->queued);
     list_init(&app->told);
     list_init(&app->lost);
     list_init(&app->closing);

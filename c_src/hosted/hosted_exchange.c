@@ -7,8 +7,8 @@
 enum {
     TRIES_MAX = 4,
     IMPATIENT_WAITS = 2, /* waits after which a client that leaves counts as not answered in time */
-    WAIT_US = 1500000,   /* an admission's wait while no node is ready or expected */
-    PLACE_WAITS = 6,     /* the wait for a place or in it, in multiples of WAIT_US */
+    WAIT_US = 1500000,   /* a new client's wait while no node is ready or expected */
+    PLACE_WAITS = 6,     /* the wait for a place or in it, and a move's for a node, in multiples of WAIT_US */
     ANSWER_WAITS = 40    /* the wait in all, in multiples of WAIT_US, unless that holds a drain up */
 };
 
@@ -159,6 +159,13 @@ static bool is_held_back(const struct exchange *x)
     return false;
 }
 
+/* A move outlasts a node's restart. After a close, phoenix.js's backoff would outlast its buffered pushes. */
+static bool may_get_node(const struct exchange *x)
+{
+    bool awaits_restart = x->moves && !edge_is_draining(part_of(x)->o.edge);
+    return awaits_restart || app_is_available(x->host->app) || app_expects_node(x->host->app);
+}
+
 static void on_waited(struct timer *t)
 {
     struct exchange *x = container_of(t, struct exchange, timer);
@@ -166,7 +173,7 @@ static void on_waited(struct timer *t)
     if (x->waited * (uint64_t)WAIT_US >= outcome_late_us(part_of(x)->o.metrics->outcomes))
         count_late_connect(x);
     bool may_wait = x->node && x->waited < ANSWER_WAITS && !edge_is_draining(part_of(x)->o.edge);
-    if (late ? !may_wait : !x->node && !app_is_available(x->host->app) && !app_expects_node(x->host->app)) {
+    if (late ? !may_wait : !x->node && !may_get_node(x)) {
         log_limited(LOG_WARNING, "hosted", "a client cannot connect: no node has answered", "path=%s", x->host->path);
         if (x->node ? x->waited >= ANSWER_WAITS : is_held_back(x))
             exchange_report(x, NULL, x->node ? LIMIT_CONNECT_TIME : LIMIT_CONNECT_QUEUE);

@@ -2,7 +2,7 @@
  * hosted_move.c: a client that loses its node is closed with 1012, or keeps its connection and is admitted by another
  * node with its original request (A-057). applications[].on_node_loss chooses.
  *
- *   settled -> lost -> told -> moving -> settled
+ *   settled -> lost -> told -> queued -> moving -> settled
  *
  * phoenix.js buffers its pushes once it has had phx_error, but discards them after 10 s. So a client is told at the
  * loss, unless its turn is more than NOTICE_S away.
@@ -12,6 +12,7 @@
 #include "topics.h"
 
 enum { PACE_US = 10000, CLIENTS_AT_ONCE = 500, NOTICE_S = 5 };
+enum { REJOIN_US = 1000000 }; /* phoenix.js's pause between phx_error and its join */
 
 static bool has_live_view(const struct hosted_client *c)
 {
@@ -47,6 +48,23 @@ void client_lose_node(struct hosted_client *c)
 
 /* ---- turns ---- */
 
+static bool awaits_turn(const struct hosted_client *c)
+{
+    return c->state == CLIENT_TOLD || c->state == CLIENT_QUEUED;
+}
+
+static struct hosted_client *first_of(const struct list *clients)
+{
+    return container_of(clients->next, struct hosted_client, of_node);
+}
+
+static void queue_for_turn(struct hosted_client *c)
+{
+    list_remove(&c->of_node);
+    list_append(&c->x.host->app->queued, &c->of_node);
+    c->state = CLIENT_QUEUED;
+}
+
 /* Sends phx_error in the order of joining, but not for the topics whose join the gateway will repeat. */
 static void tell_of_loss(struct hosted_client *c)
 {
@@ -65,6 +83,12 @@ static void tell_of_loss(struct hosted_client *c)
             channel_lost(ch);
         }
     }
+    /* A turn that came before the client's join would not pace that join. */
+    bool pauses = c->rejoins && !c->quick && !c->channels;
+    if (pauses)
+        c->join_due_us = app->h->o.timers->now_us + REJOIN_US;
+    else
+        queue_for_turn(c);
 }
 
 static void begin_move(struct hosted_client *c)
@@ -74,6 +98,7 @@ static void begin_move(struct hosted_client *c)
     list_remove(&c->of_node);
     c->x.host->app->told_count--;
     c->state = CLIENT_MOVING;
+    c->x.moves = true;
     exchange_admit(&c->x);
 }
 
@@ -91,17 +116,21 @@ void app_pace_moves(struct timer *t)
     for (uint32_t n = 0; n < CLIENTS_AT_ONCE && (it = list_pop(&app->closing)) != NULL; n++)
         transport_close(container_of(it, struct hosted_client, of_node)->transport, CLOSE_RESTART);
     for (uint32_t n = 0; n < CLIENTS_AT_ONCE && is_notice_due(app); n++)
-        tell_of_loss(container_of(app->lost.next, struct hosted_client, of_node));
+        tell_of_loss(first_of(&app->lost));
+    while (!list_empty(&app->told) && now_us >= first_of(&app->told)->join_due_us)
+        queue_for_turn(first_of(&app->told));
     if (now_us >= app->next_moves_us) {
         uint32_t rate = app->set->rejoin_rate, most = rate / (1000000 / PACE_US) + 1, moved = 0;
-        for (; moved < most && !list_empty(&app->told); moved++)
-            begin_move(container_of(app->told.next, struct hosted_client, of_node));
+        for (; moved < most && !list_empty(&app->queued); moved++)
+            begin_move(first_of(&app->queued));
         app->next_moves_us = now_us + (uint64_t)moved * 1000000 / rate;
     }
     if (!list_empty(&app->closing) || is_notice_due(app))
         timer_arm_in(app->h->o.timers, t, 0);
-    else if (!list_empty(&app->told))
+    else if (!list_empty(&app->queued))
         timer_arm(app->h->o.timers, t, app->next_moves_us);
+    else if (!list_empty(&app->told))
+        timer_arm(app->h->o.timers, t, first_of(&app->told)->join_due_us);
 }
 
 /* ---- messages between two nodes ---- */
@@ -136,7 +165,7 @@ void move_note_dropped(struct hosted_client *c, enum frame_type type, struct sli
 static bool starts_move(const struct hosted_client *c, const struct channel_frame *f)
 {
     bool reacts_to_error = c->rejoins && !channel_of(c, f->topic);
-    return c->state == CLIENT_LOST || (c->state == CLIENT_TOLD && !reacts_to_error);
+    return c->state == CLIENT_LOST || (awaits_turn(c) && !reacts_to_error);
 }
 
 void move_take_message(struct hosted_client *c, enum frame_type type, struct slice payload)
@@ -151,8 +180,12 @@ void move_take_message(struct hosted_client *c, enum frame_type type, struct sli
         topics_answer_heartbeat(c);
     } else if (flow_hold(c, type, payload)) {
         flow_take_credit(c, payload.len);
-        if (starts_move(c, &f))
+        if (starts_move(c, &f)) {
             begin_move(c);
+        } else if (c->state == CLIENT_TOLD) {
+            queue_for_turn(c);
+            timer_arm_in(client_part(c)->o.timers, &c->x.host->app->pace, 0);
+        }
     }
 }
 
@@ -162,9 +195,9 @@ void move_cancel(struct hosted_client *c)
 {
     struct slice payload;
     enum frame_type type;
-    if (c->state != CLIENT_TOLD && c->state != CLIENT_MOVING)
+    if (!awaits_turn(c) && c->state != CLIENT_MOVING)
         return;
-    if (c->state == CLIENT_TOLD)
+    if (awaits_turn(c))
         c->x.host->app->told_count--;
     for (size_t at = 0; flow_next_held(c->held, &at, &type, &payload);)
         move_note_dropped(c, type, payload);

@@ -535,7 +535,7 @@ it("a deploy, node by node, costs none of 1,000 clients its connection, and no m
 it("a node that hangs loses its clients within seconds, and takes new ones when it goes on (H-082, A-057)", async () => {
   const { end, took, answer, members } = await hanging;
   assert.deepEqual(end, ['["1","1","room:hang","phx_error",{"reason":"channel_crash"}]', '(WS close code=1012 reason="")']);
-  // The only node has 14 s (A-016), and another is looked for during 1.5 s.
-  if (TIMED) assert.ok(took < patience(18000), `${took} ms`);
+  // The only node has 14 s (A-016), and another is looked for until 10 s after the error.
+  if (TIMED) assert.ok(took < patience(26500), `${took} ms`);
   assert.deepEqual([answer, members], [joined("2", "room:hang"), "1"]);
 });

@@ -419,6 +419,65 @@ static void a_client_that_ends_frees_its_turn_and_its_pushes_are_counted(void **
     expect_heard(&rig.clients[7], LOST("room:1"));
 }
 
+static void pass_ms(unsigned ms)
+{
+    for (unsigned passed = 0; passed < ms; passed += 50)
+        rig_turn(50000);
+}
+
+static void ann_and_bob_lose_their_room(void)
+{
+    const handle_t ids[] = {connect_client(0), connect_client(1)};
+    for (unsigned i = 0; i < ARRAY_SIZE(ids); i++) {
+        say(&rig.clients[i], JOIN("room:1"));
+        tell_frame(ids[i], SLICE_LIT(REPLY("room:1", "ok")));
+    }
+    for (unsigned i = 0; i < ARRAY_SIZE(ids); i++)
+        tell(ids[i], "leaving");
+    rig_turn(1);
+}
+
+/* */
+static void a_move_waits_nine_seconds_for_a_node(void **state)
+{
+    (void)state;
+    ann_and_bob_lose_their_room();
+    rig_link(wire, false);
+    say(ann, JOIN("room:1"));
+    pass_ms(8800);
+    assert_int_equal(ann->close_code, 0);
+    pass_ms(600);
+    assert_int_equal(ann->close_code, CLOSE_RESTART);
+}
+
+static void a_move_without_a_node_does_not_hold_a_drain(void **state)
+{
+    (void)state;
+    ann_and_bob_lose_their_room();
+    rig_link(wire, false);
+    rig.draining = true;
+    pass_ms(3200);
+    assert_int_equal(ann->close_code, CLOSE_RESTART);
+}
+
+/* H-093 */
+static void the_joins_of_the_first_second_keep_the_pace(void **state)
+{
+    (void)state;
+    rig.settings.rejoin_rate = 2;
+    ann_and_bob_lose_their_room();
+    rig_make_ready(wire);
+    pass_ms(900);
+    assert_int_equal(rig_node()->busy, 0);
+    say(bob, JOIN("room:1"));
+    rig_turn(1);
+    assert_int_equal(rig_node()->busy, 1);
+    pass_ms(400);
+    assert_int_equal(rig_node()->busy, 1);
+    pass_ms(200); /* ann moves although she has not joined. */
+    assert_int_equal(rig_node()->busy, 2);
+}
+
 static void a_second_join_with_the_same_join_ref_outlives_the_close_of_the_first(void **state)
 {
     (void)state;
@@ -664,6 +723,9 @@ int main(void)
         TEST(a_client_is_told_five_seconds_before_its_turn_for_which_its_join_waits),
         TEST(a_client_that_takes_its_topic_for_joined_moves_at_once),
         TEST(a_client_that_ends_frees_its_turn_and_its_pushes_are_counted),
+        TEST(a_move_waits_nine_seconds_for_a_node),
+        TEST(a_move_without_a_node_does_not_hold_a_drain),
+        TEST(the_joins_of_the_first_second_keep_the_pace),
         TEST(a_second_join_with_the_same_join_ref_outlives_the_close_of_the_first),
         TEST(a_client_that_joins_during_the_gateways_rejoin_is_still_followed),
         TEST(a_client_with_more_topics_than_are_followed_is_served_but_does_not_move),
