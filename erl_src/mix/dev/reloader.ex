@@ -153,7 +153,8 @@ defmodule Beamgate.Dev.Reloader do
   @spec sources([Path.t()]) :: sources()
   defp sources(folders) do
     for file <- Mix.Utils.extract_files(folders, [:ex, :erl]),
-        {:ok, stat} <- [File.stat(file, [:raw, time: :posix])],
+        {:ok, info} <- [:file.read_file_info(file, [:raw, time: :posix])],
+        stat = File.Stat.from_record(info),
         do: {file, stat.mtime, stat.size}
   end
 
