@@ -11,10 +11,10 @@
 #include <stdlib.h>
 
 #include "api_payload.h"
+#include "auth/id_template.h"
 #include "base/blob.h"
 #include "base/gather.h"
 #include "base/text.h"
-#include "codec/topic.h"
 #include "codec/transcode.h"
 #include "functions/services/executor.h"
 
@@ -650,13 +650,14 @@ void api_call_start(const struct api_visit *v, const struct api_order *order)
         idempotency_forget(&api->keys, order->key);
 }
 
-/* Tells whether the sockets of the call's user have this id. */
+/* Tells whether a socket of the same caller has this id. Without memory to compare, the answer is yes. */
 static bool has_id(const struct api_call *c, struct slice id)
 {
-    const char *template = c->endpoint->socket->id;
-    const char *user = template ? strstr(template, TOPIC_USER_ID) : NULL;
-    return user && slice_take(&id, slice_make(template, (size_t)(user - template))) &&
-           slice_take(&id, c->who.user_id) && slice_is(id, user + strlen(TOPIC_USER_ID));
+    struct buf own = {0};
+    id_template_fill(&own, c->endpoint->socket->id, c->who.user_id, c->who.assigns);
+    const bool is_same = !buf_ok(&own) || (own.len && slice_eq(buf_slice(&own), id));
+    buf_fini(&own);
+    return is_same;
 }
 
 /* Streams end when their user is disconnected. Other calls end soon by themselves. */
@@ -666,8 +667,10 @@ static uint32_t on_disconnect(void *ctx, struct slice id, struct slice user)
     uint32_t count = 0;
     for (struct list *at = api->calls.next; at != &api->calls; at = at->next) {
         struct api_call *c = container_of(at, struct api_call, all);
-        if (!c->is_stream || api_call_has_ended(c) || !c->who.user_id.len ||
-            !(id.ptr ? has_id(c, id) : slice_eq(user, c->who.user_id)))
+        if (!c->is_stream || api_call_has_ended(c))
+            continue;
+        const bool is_named = id.ptr ? has_id(c, id) : user.len && slice_eq(user, c->who.user_id);
+        if (!is_named)
             continue;
         api_call_end(c, API_UNAUTHENTICATED, "\"the user was disconnected\"");
         count++;

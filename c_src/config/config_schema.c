@@ -10,6 +10,7 @@
 
 #include "auth/jwt.h"
 #include "auth/phoenix_token.h"
+#include "auth/id_template.h"
 #include "base/limit.h"
 #include "base/text.h"
 #include "cluster/discovery/node_pattern.h"
@@ -174,8 +175,7 @@ static const char *check_topic(const char *text)
 
 static const char *check_socket_id(const char *text)
 {
-    const char *user = strstr(text, TOPIC_USER_ID);
-    return user && !strstr(user + 1, TOPIC_USER_ID) ? NULL : "must hold {user_id} once, as in users_socket:{user_id}";
+    return id_template_is_valid(text) ? NULL : "must hold {user_id} or {session} once, as in users_socket:{user_id}";
 }
 
 /* A module of Elixir, short enough for the group that is made of it. */

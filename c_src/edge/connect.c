@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 
+#include "auth/id_template.h"
 #include "base/log.h"
 #include "codec/query_term.h"
 #include "edge/client_question.h"
@@ -109,8 +110,7 @@ static void keep_yes(struct connects *cs, struct question *q, struct slice assig
     struct slice user = buf_slice(&q->up.who.user_id);
     struct buf id;
     buf_init(&id, 0);
-    if (q->up.config->id && user.len)
-        phoenix_put_id(&id, q->up.config->id, user);
+    id_template_fill(&id, q->up.config->id, user, assigns);
     if (buf_ok(&id))
         client_question_keep(&cs->questions, &q->up.who.ask->remote, &q->base, assigns, buf_slice(&id));
     buf_fini(&id);

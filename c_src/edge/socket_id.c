@@ -1,12 +1,12 @@
 /*
- * socket_id.c: what the sockets of a user are known by (P-010), so that a broadcast of "disconnect" finds them all. A
- * socket without a user has no id, as one whose id/1 returns nil.
+ * socket_id.c: what the sockets of a user or a session are known by (P-010), so that a broadcast of "disconnect" finds
+ * them all. A guest's socket has no id, as one whose id/1 returns nil.
  */
 #include "phoenix_internal.h"
 
 #include <stdlib.h>
 
-#include "codec/topic.h"
+#include "auth/id_template.h"
 
 struct socket_id {
     struct list members;
@@ -14,12 +14,9 @@ struct socket_id {
     char text[];
 };
 
-void phoenix_put_id(struct buf *out, const char *template, struct slice user)
+static void put_configured_id(struct buf *out, const struct phoenix_socket *s)
 {
-    const char *at = strstr(template, TOPIC_USER_ID);
-    buf_add(out, template, (size_t)(at - template));
-    buf_add_slice(out, user);
-    buf_puts(out, at + sizeof(TOPIC_USER_ID) - 1);
+    id_template_fill(out, s->config->id, client_user(s), s->has_claims ? SLICE_NONE : client_assigns(s));
 }
 
 static struct socket_id *id_new(struct phoenix *px, struct slice text)
@@ -51,12 +48,11 @@ int socket_id_set(struct phoenix_socket *s, struct slice text)
 
 int socket_id_enter(struct phoenix_socket *s)
 {
-    struct buf text;
-    if (!s->config->id || !s->person.user_len)
-        return BG_OK;
-    buf_init(&text, 0);
-    phoenix_put_id(&text, s->config->id, client_user(s));
-    int rc = buf_ok(&text) ? socket_id_set(s, buf_slice(&text)) : BG_ENOMEM;
+    struct buf text = {0};
+    put_configured_id(&text, s);
+    int rc = buf_ok(&text) ? BG_OK : BG_ENOMEM;
+    if (rc == BG_OK && text.len)
+        rc = socket_id_set(s, buf_slice(&text));
     buf_fini(&text);
     return rc;
 }
@@ -92,11 +88,8 @@ struct phoenix_socket *socket_id_next(const struct phoenix_socket *s)
 
 bool socket_id_is_configured(const struct phoenix_socket *s)
 {
-    struct buf text;
-    if (!s->config->id || !s->person.user_len)
-        return false;
-    buf_init(&text, 0);
-    phoenix_put_id(&text, s->config->id, client_user(s));
+    struct buf text = {0};
+    put_configured_id(&text, s);
     bool same = !buf_ok(&text) || slice_eq(buf_slice(&text), socket_id_text(s->extra)); /* in doubt it is closed */
     buf_fini(&text);
     return same;

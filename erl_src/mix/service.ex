@@ -52,12 +52,13 @@ defmodule Beamgate.Service do
   alias Beamgate.Service.Runtime.Supporter
 
   @typedoc """
-  Who calls, as the gateway has authenticated it. `session` is there if authentication has given one, and is a secret.
+  Who calls, as the gateway has authenticated it. `session` is there if authentication has given one.
+  `caller.session.()` returns its token, which is a secret: a function does not show it when the caller is printed.
   The other optional keys need `requests.request_info` or `requests.claims` in the gateway's configuration.
   """
   @type caller :: %{
           required(:user_id) => String.t() | nil,
-          optional(:session) => binary(),
+          optional(:session) => (() -> binary()),
           optional(:roles) => [String.t()],
           optional(:assigns) => map(),
           optional(:claims) => map(),

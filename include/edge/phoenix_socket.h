@@ -94,8 +94,6 @@ int phoenix_socket_host(struct phoenix_socket *s, struct hosted_client **g, stru
 handle_t phoenix_socket_process(const struct phoenix_socket *s);
 /* Fills what the socket knows: user, address, path, channels. */
 void phoenix_socket_show(const struct phoenix_socket *s, struct edge_client *to);
-/* Appends the id of a user's sockets: the template (socket_config.id) with the user in it. */
-void phoenix_put_id(struct buf *out, const char *template, struct slice user);
 /* fanout.deliver. */
 void phoenix_deliver(void *phoenix, const struct member *m, struct message *first, const struct message *last);
 /* P-010: closes the sockets of that id with 1001, see edge_disconnect_by_broadcast(). Returns how many that were. */

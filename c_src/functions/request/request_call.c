@@ -399,11 +399,19 @@ static void take_outcome(struct request *r, enum call_outcome outcome, struct sl
         call_failed(r, outcome, value);
 }
 
+static bool is_error_tuple(struct slice value)
+{
+    struct term_reader reader = term_reader(value);
+    uint32_t arity;
+    return term_read_tagged(&reader, "error", &arity) == BG_OK;
+}
+
 /* The owner and tag of a call are the gateway and the request's handle. */
 static void on_call_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct request *r = wait_answered(owner, tag);
-    if (r && outcome == CALL_EXIT) { /* The reason may hold the function's arguments (H-204). */
+    const bool has_reason = outcome == CALL_EXIT || (outcome == CALL_RETURN && is_error_tuple(value));
+    if (r && has_reason) { /* The reason may hold the function's arguments (H-204). */
         struct buf copy = {0};
         take_outcome(r, outcome, session_token_hide(caller_session_token(r), value, &copy));
         buf_fini(&copy);

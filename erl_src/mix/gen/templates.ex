@@ -110,7 +110,8 @@ defmodule Beamgate.Gen.Templates do
       end
 
       @doc "Returns the caller's scope, or nil. It runs for each call, so a logout applies at once."
-      def scope(caller), do: #{scope}.for_#{user}(find_#{user}(caller[:session]))
+      def scope(%{session: get_token}), do: #{scope}.for_#{user}(find_#{user}(get_token.()))
+      def scope(_guest), do: #{scope}.for_#{user}(nil)
 
       if Mix.env() in [:dev, :test] do
         @doc "Returns a caller with a new session, for the console and for tests."

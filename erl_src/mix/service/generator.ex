@@ -116,7 +116,7 @@ defmodule Beamgate.Service.Generator do
     given_types = for %{type: type} <- definition.parameters, do: type
     types = given_types ++ for(_ <- info, do: quote(do: map()))
     # This compiles to a plain call, but does not warn of a function that is @deprecated.
-    call = quote(do: apply(__MODULE__, unquote(function), unquote(Enum.map(parameters, &value/1))))
+    call = quote(do: apply(__MODULE__, unquote(function), unquote(Enum.map(parameters, &value(&1, home)))))
 
     converted =
       quote generated: true do
@@ -136,23 +136,23 @@ defmodule Beamgate.Service.Generator do
       @spec unquote(name)(unquote_splicing(types)) :: unquote(wrapper_result(definition))
       def unquote(name)(unquote_splicing(given ++ info)) do
         rules = unquote(Module.concat(home, "Supporter")).rules(__MODULE__, unquote(digest), unquote(name))
-        unquote(converted |> scoped(definition) |> run(definition.item, home))
+        unquote(converted |> scoped(definition, home) |> run(definition.item, home))
       end
     end
   end
 
   # Evaluates `call` only for a caller who has a scope (F-220).
-  @spec scoped(Macro.t(), Definition.t()) :: Macro.t()
-  defp scoped(call, %{scope: nil}), do: call
+  @spec scoped(Macro.t(), Definition.t(), module()) :: Macro.t()
+  defp scoped(call, %{scope: nil}, _), do: call
 
-  defp scoped(call, %{scope: %{struct: struct, builder: {module, function}}} = definition) do
+  defp scoped(call, %{scope: %{struct: struct, builder: {module, function}}} = definition, home) do
     admits_guests = definition.fields.beamgate_expose == :anyone
 
     quote line: definition.line, generated: true do
       # A gateway would take a thrown value for the function's result.
       scope =
         try do
-          unquote(module).unquote(function)(unquote(caller()))
+          unquote(module).unquote(function)(unquote(caller(home)))
         catch
           _ -> :thrown
         end
@@ -163,16 +163,15 @@ defmodule Beamgate.Service.Generator do
     end
   end
 
-  # A client chooses the request's id, and may choose its device, so the caller has neither.
-  @spec caller() :: Macro.t()
-  defp caller, do: quote(do: Map.take(info, [:user_id, :session, :roles, :assigns, :claims, :ip_address]))
+  @spec caller(module()) :: Macro.t()
+  defp caller(home), do: quote(do: unquote(Module.concat(home, "Cast")).caller(info))
 
-  @spec value({Definition.parameter(), Macro.t()}) :: Macro.t()
-  defp value({:caller, _}), do: caller()
-  defp value({:scope, _}), do: quote(do: scope)
-  defp value({%{default: :none}, variable}), do: variable
+  @spec value({Definition.parameter(), Macro.t()}, module()) :: Macro.t()
+  defp value({:caller, _}, home), do: caller(home)
+  defp value({:scope, _}, _), do: quote(do: scope)
+  defp value({%{default: :none}, variable}, _), do: variable
 
-  defp value({%{default: {:ok, default}}, variable}) do
+  defp value({%{default: {:ok, default}}, variable}, _) do
     quote(
       do: if(unquote(variable) === unquote(Macro.escape(Cast.absent())), do: unquote(default), else: unquote(variable))
     )

@@ -4,6 +4,7 @@ const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
 const { after, afterEach, before, it } = require("node:test");
 const { ROOT, Run, ctl, eventually } = require("../harness");
+const { block } = require("../support/manual");
 const { OWN_PORT, libraries } = require("../support/own_port");
 const { Tab, newSession } = require("../support/sessions");
 
@@ -11,16 +12,18 @@ const IS_REAL = !OWN_PORT.skip;
 const TRANSPORTS = ["websocket", "longpoll"];
 const CHANNELS = 'check_origin: false, timeout_ms: 600000, channels: [{topic: "api:*", event: api}]';
 const REMOTE = "{type: remote, module: SessionService, function: connect, nodes: [a@127.0.0.1]}";
+const RECIPE = "{type: remote, param: token, module: Login, function: connect, nodes: [a@127.0.0.1], cache_ms: 600000}";
+const [PHONE_ID] = /id: ".*?"/.exec(block("phones.md", "yaml"));
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {port: @PORT@}
 applications: [{nodes: [a@127.0.0.1, b@127.0.0.1], endpoint: App.Endpoint}]
 services: [{service: sessions, nodes: [a@127.0.0.1], module: SessionService, function: get_config}]
-pubsub: {names: [App.PubSub]}
 http_api: {path: /api, socket: /phone}
 sockets:
   - {path: /session, auth: [{type: application}], ${CHANNELS}}
   - {path: /nowhere, auth: [{type: application}], ${CHANNELS}}
-  - {path: /phone, auth: [${REMOTE}], ${CHANNELS}}
+  - {path: /phone, ${PHONE_ID}, auth: [${REMOTE}], ${CHANNELS}}
+  - {path: /recipe, ${PHONE_ID}, auth: [${RECIPE}], ${CHANNELS}}
   - {path: /param, auth: [{type: param, param: user_id, roles_path: roles}], ${CHANNELS}}
   - path: /joined
     check_origin: false
@@ -29,6 +32,7 @@ sockets:
       - {topic: "api:*", event: api, join_module: SessionService, join_function: join, join_nodes: [a@127.0.0.1]}
 `;
 const TALKATIVE = `log: {level: debug}
+pubsub: {names: [App.PubSub]}
 requests: {request_info: [roles, assigns], detail_error: true, report_exceptions: true}
 `;
 
@@ -48,6 +52,18 @@ function startNode(name) {
   const main = `Code.prepend_path("${run.dir}/ebin"); Code.require_file("${file}"); TestNode.main()`;
   return run.beam(name, { main, flags, ms: 180000 });
 }
+
+// Defines the connect function of docs/phones.md, over the sessions of SessionService.
+function defineLogin() {
+  const [connect] = /def connect[^]*/.exec(block("phones.md", "elixir"));
+  const source = `defmodule Accounts.Caller do
+      def for_session(token), do: with({:ok, caller} <- SessionService.connect(token), do: caller)
+    end
+    defmodule Login do ${connect}`;
+  return a.run(`length(Code.compile_string(Base.decode64!("${Buffer.from(source).toString("base64")}")))`);
+}
+
+const asPhone = ({ token }) => ({ socket: "/recipe", params: `&token=${encodeURIComponent(token)}` });
 
 async function logIn(user) {
   const session = newSession(user);
@@ -108,6 +124,7 @@ before(async () => {
   if (IS_REAL) compileService();
   [a, b] = await Promise.all(["a", "b"].map(startNode));
   await b.run("App.Endpoint.stop()");
+  await defineLogin();
   single = await run.gateway(`${SETTINGS}${TALKATIVE}`);
   workers = await run.gateway(`${SETTINGS}workers: 2\n`, { name: "workers" });
   await awaitEndpoint(a);
@@ -168,6 +185,57 @@ it("a logout closes all tabs of its session and ends their streams, and no other
   await eventually(async () => (await running()) === "0", "the streams have ended");
   await assertGuest(laptop);
   for (const tab of others) await assertCaller(tab, phone);
+});
+
+it("a logout closes the tabs of a node that hangs (H-203)", async (t) => {
+  const session = await logIn("ann");
+  const tabs = await tabsOf(session);
+  await startEndpoint(b);
+  t.after(() => b.run("App.Endpoint.stop()"));
+  const from = single.lines.length;
+  await a.freeze();
+  try {
+    await b.run(`App.Endpoint.broadcast("users_sessions:${session.token}", "disconnect", %{})`);
+    await single.waitLine(/disconnected by broadcast/, 60000, from);
+    assert.match(single.lines.slice(from).join("\n"), /disconnected by broadcast.* sockets=2/);
+    await Promise.all(tabs.map((tab) => tab.closed()));
+  } finally {
+    a.thaw();
+  }
+});
+
+it("a phone's socket takes the token as a parameter", async () => {
+  const session = await logIn("ann");
+  for (const tab of await tabsOf(asPhone(session))) await assertCaller(tab, session);
+  await assertRefused(asPhone({ token: "?" }), 403);
+});
+
+it("a logout closes a phone's sockets and clears its cached approval, and no others (P-010)", async () => {
+  // The two alphabets of Base64 differ for this name.
+  const [lost, kept] = [await logIn("an>an?n"), await logIn("an>an?n")];
+  const [tabs, others] = [await tabsOf(asPhone(lost)), await tabsOf(asPhone(kept))];
+  await logOut(lost);
+  await Promise.all(tabs.map((tab) => tab.closed()));
+  await assert.rejects(Tab.open(single, "websocket", asPhone(lost)), { status: 403 });
+  for (const tab of others) await assertCaller(tab, kept);
+});
+
+it("a logout ends a phone's streams by HTTP, and no others (P-010)", async () => {
+  const follow = ({ port }, { token }) =>
+    fetch(`http://127.0.0.1:${port}/api/sessions/follow`, {
+      method: "POST",
+      headers: { "content-type": "application/json", accept: "text/event-stream", authorization: `Bearer ${token}` },
+      body: "{}",
+    });
+  const phones = [await logIn("ann"), await logIn("ann")];
+  for (const phone of phones) phone.streams = [await follow(single, phone), await follow(workers, phone)];
+  for (const phone of phones) {
+    const from = single.lines.length;
+    await logOut(phone);
+    await single.waitLine(/disconnected by broadcast/, 60000, from);
+    assert.match(single.lines.slice(from).join("\n"), /disconnected by broadcast.* sockets=1/);
+    for (const stream of phone.streams) assert.match(await stream.text(), /unauthenticated.*user was disconnected/);
+  }
 });
 
 it("a connect function and a join function can give a session, and HTTP takes no cookie (E-1321)", async () => {
@@ -244,7 +312,11 @@ it("a logout reaches a socket that an upgrade leaves on its old worker, and one 
 it("the token is in no log, error, crash report, status or answer of ctl (H-204)", async () => {
   const session = await logIn("carol");
   const tab = await open(single, "websocket", session);
-  const errors = [await tab.call("crash"), await tab.call("crash_later")].map((answer) => JSON.stringify(answer));
+  const errors = [];
+  for (const name of ["crash", "crash_later", "refuse"]) errors.push(JSON.stringify(await tab.call(name)));
+  // This gateway tells no assigns, which would hold the token as it was given.
+  await (await open(workers, "websocket", session)).call("crash_in_task");
+  await a.waitLine(/key :task_key not found/);
   await a.waitLine(/sessions\/crash crashed in a call/);
   const statuses = await a.run(`for pid <- Process.list(), {_, keys} <- [Process.info(pid, :dictionary)],
     match?({_, {_, :serve, 3}}, List.keyfind(keys, :"$initial_call", 0)),

@@ -141,6 +141,14 @@ async function curl(name, values = {}) {
   return [Number(status), body && JSON.parse(body)];
 }
 
+const followAsPhone = (token) =>
+  fetch(`http://127.0.0.1:${port}/rpc/blog/follow_posts`, {
+    method: "POST",
+    headers: { "content-type": "application/json", accept: "text/event-stream", authorization: `Bearer ${token}` },
+    body: "{}",
+    signal: AbortSignal.timeout(WAIT_MS),
+  });
+
 function addPhones() {
   const withoutLive = /by `(Enum.each.*)`/.exec(read("phones.md"))[1];
   const changes = IS_LIVE ? {} : { "ShopWeb.UserAuth.disconnect_sessions(expired)": withoutLive };
@@ -215,7 +223,7 @@ describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip }, () => {
     await ada.getByText("Edited").first().waitFor();
   });
 
-  it("a phone logs in, calls by HTTP, and logs out", async (t) => {
+  it("a phone logs in, and calls until a logout or a new password", async (t) => {
     addPhones();
     await startDev(t);
     const unknown = () => curl("send_link", { ada: "nobody" });
@@ -226,8 +234,25 @@ describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip }, () => {
     for (const bad of [LINK, "?"]) assert.equal((await curl("log_in", { LINK: bad }))[0], 404);
     const [, posts] = await curl("list_posts", { TOKEN });
     assert.deepEqual(posts.map(({ id }) => id), [1]);
+    const stream = await followAsPhone(TOKEN);
     assert.equal((await curl("log_out", { TOKEN }))[0], 200);
+    assert.match(await stream.text(), /user was disconnected/);
     assert.equal((await curl("list_posts", { TOKEN }))[0], 401);
+
+    await curl("send_link", { ada: "bob" });
+    await eventually(async () => (await mailedLinks("bob@")).length === 1, "Bob's mail", WAIT_MS);
+    const [, lost] = await curl("log_in", { LINK: (await mailedLinks("bob@"))[0].split("/").at(-1) });
+    const lostStream = await followAsPhone(lost.token);
+    const socket = await Tab.open({ port }, "websocket", {
+      socket: "/phone",
+      host: `localhost:${port}`,
+      origin: `http://localhost:${port}`,
+      params: `&token=${encodeURIComponent(lost.token)}`,
+    });
+    await setPassword(await logIn(t, "bob@example.com"));
+    assert.match(await lostStream.text(), /user was disconnected/);
+    await socket.closed();
+
     const burst = await Promise.all(Array.from({ length: 6 }, unknown));
     assert.ok(burst.some(([status]) => status === 429));
   });

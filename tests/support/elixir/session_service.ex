@@ -17,7 +17,7 @@ defmodule SessionService do
   @spec whoami(Beamgate.Service.caller()) :: {:ok, map()}
   @expose allow: :any_authenticated
   def whoami(caller) do
-    token = caller[:session] && Base.url_encode64(caller.session)
+    token = caller[:session] && Base.url_encode64(caller.session.())
     assigns = caller[:assigns] && Enum.sort(Map.keys(caller.assigns))
     {:ok, %{user: caller.user_id, token: token, roles: caller[:roles], assigns: assigns}}
   end
@@ -29,6 +29,14 @@ defmodule SessionService do
   @spec crash(Beamgate.Service.caller()) :: {:ok, map()}
   @expose allow: :any_authenticated
   def crash(caller), do: {:ok, Map.fetch!(caller, :tenant)}
+
+  @spec crash_in_task(Beamgate.Service.caller()) :: {:ok, map()}
+  @expose allow: :any_authenticated
+  def crash_in_task(caller), do: Task.await(Task.async(fn -> Map.fetch!(caller, :task_key) end))
+
+  @spec refuse(Beamgate.Service.caller()) :: {:error, term()}
+  @expose allow: :any_authenticated
+  def refuse(caller), do: {:error, {:no_tenant, caller}}
 
   @spec crash_later(Beamgate.Service.caller()) :: Enumerable.t()
   @expose allow: :any_authenticated

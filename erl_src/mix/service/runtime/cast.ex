@@ -36,6 +36,16 @@ defmodule Beamgate.Service.Runtime.Cast do
   @decimal "([+-]?)([0-9]{1,100})(?:\\.([0-9]{1,100}))?(?:[eE]([+-]?[0-9]{1,3}))?"
   @only_decimal "\\A#{@decimal}\\z"
 
+  @doc "Returns the caller. It lacks the ids of the request and the device, which a client may choose (F-205)."
+  @spec caller(request_info :: map()) :: map()
+  def caller(info) do
+    case Map.take(info, [:user_id, :session, :roles, :assigns, :claims, :ip_address]) do
+      # No log or crash report shows what a function holds (H-204).
+      %{session: token} = caller -> %{caller | session: fn -> token end}
+      caller -> caller
+    end
+  end
+
   @doc "Stands for an argument that was left out. No JSON becomes a tuple."
   @spec absent() :: {:default}
   def absent, do: @absent
