@@ -112,7 +112,8 @@ static bool was_producer_stopped(const struct request *r, struct slice error)
     struct slice reason;
     if (r->fc->exposure == NOT_EXPOSED || !term_read_tagged_of(&t, "exit", 2) || term_read_last(&t, &reason) != BG_OK)
         return false;
-    return term_is_atom(reason, "shutdown") || term_is_atom(reason, "killed");
+    t = term_reader(reason);
+    return term_is_atom(reason, "shutdown") || term_read_tagged_of(&t, "shutdown", 2) || term_is_atom(reason, "killed");
 }
 
 static enum delivery push_message(struct request *r, struct slice msg)

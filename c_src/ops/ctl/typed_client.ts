@@ -674,13 +674,16 @@ function clientOf<F extends Signatures<F>>(transport: Transport, options: Common
     const signals = [callOptions.signal, stream?.stop].filter((signal): signal is AbortSignal => Boolean(signal));
     const retries = callOptions.retries ?? options.retries ?? 0;
     let hasStarted = false;
-    function onStart() {
+    let completedStarts = 0;
+    async function onStart() {
       hasStarted = true;
-      return callOptions.onStart?.();
+      await callOptions.onStart?.();
+      completedStarts++;
     }
-    const mode = stream && callOptions.onStart ? { ...stream, onStart } : stream;
+    const mode = stream && (callOptions.onStart || callOptions.restart) ? { ...stream, onStart } : stream;
     for (let tries = 0; ; tries++) {
       const triedAt = Date.now();
+      const earlierStarts = completedStarts;
       try {
         return yield* transport({ service, request_type, version, args }, signals, mode);
       } catch (error) {
@@ -689,7 +692,9 @@ function clientOf<F extends Signatures<F>>(transport: Transport, options: Common
         // After a start, the error may be that of a call in onStart.
         const isSafeToRepeat = error.outcome === "not_run" && !hasStarted;
         const mayRetry = isSafeToRepeat && error.canRetry && tries < retries;
-        const mayRestart = stream && callOptions.restart && isTransient(error);
+        // A start that has worked before may crash for a while, as when the database is away.
+        const hasRestartCrashed = error.code === "internal" && earlierStarts > 0 && completedStarts === earlierStarts;
+        const mayRestart = stream && callOptions.restart && (isTransient(error) || hasRestartCrashed);
         if (!mayRetry && !mayRestart) {
           if (error.code === "unauthenticated") options.onUnauthenticated?.(error);
           throw error;

@@ -114,6 +114,8 @@ for (const way of ["channel", "fetch"]) {
       const fields = async (name, args) => (await api.attempt(name, args)).error.fieldErrors;
       const detailed = (details) => fields("till/sync", job(`return {:error, {:invalid_argument, "no", ${details}}}`));
       assert.deepEqual(await fields("club/order", { attrs: { title: "tea" } }), { title: ["tea is taken 1 time"] });
+      const wrong = await fields("club/order", { attrs: { due: "2026-02-30", lines: [{ day: "" }] } });
+      assert.deepEqual(Object.keys(wrong).sort(), ["due", "lines.0.day", "title"]);
       assert.deepEqual(Object.keys(await fields("till/sync", { id: 1, how: 2 })).sort(), ["how", "id"]);
       assert.deepEqual(await detailed('%{lines: [%{}, %{day: ["a", "b"]}], max: 3}'), { "lines.1.day": ["a", "b"] });
       assert.deepEqual(await detailed('%{id: ["all"], "id.0.due": ["a"]}'), { "id.0.due": ["a"] });
@@ -139,10 +141,23 @@ for (const way of ["channel", "fetch"]) {
       const page = await openPage(t, way);
       const stream = follow(t, page);
       await stream.next();
-      for (const reason of [":shutdown", ":kill"]) {
+      for (const reason of [":shutdown", "{:shutdown, :closed}", ":kill"]) {
         await till.run(`for pid <- :pg.get_members("${page.user}"), do: Process.exit(pid, ${reason})`);
         assert.equal((await stream.next()).value, page.user);
       }
+    });
+
+    it("outlasts a crash at a restart, but not at the first start", async (t) => {
+      const { api, line, user } = await openPage(t, way);
+      const [crash, tell] = [() => api.call("till/sync", job("raise")), () => api.call("club/tell", { text: user })];
+      const starts = [crash, tell, crash, tell];
+      const open = () => api.chunks("club/follow", {}, { restart: true, onStart: () => starts.shift()() });
+      await assert.rejects(open().next(), { code: "internal" });
+      const stream = open();
+      t.after(() => stream.return());
+      await stream.next();
+      line.cut();
+      assert.deepEqual([(await stream.next()).value, starts], [user, []]);
     });
 
     it("restarts no stream unasked, and none that has failed", async (t) => {

@@ -38,7 +38,7 @@ const DRAWN = {
   "sockets[0].auth[0].leeway_s": [0, 1],
   "sockets[1].serializer": ["toon", DEFAULT],
   "sockets[1].auth[0].cache_ms": [1000, 0],
-  "sockets[].channels[0].require_user": SWITCH,
+  "sockets[].channels[0].require_user": [false, true], // The gateway with all features takes guests.
   "sockets[].channels[0].require_verified_user_id": SWITCH,
 
   "applications[].require_endpoint": SWITCH,
