@@ -102,7 +102,7 @@ static const char *address_word(const struct run_options *o)
 static bool has_public_listener(const struct server_config *c)
 {
     for (uint32_t i = 0; i < c->listeners_count; i++)
-        if (!c->listeners[i].https_redirect && !config_is_loopback(c->listeners[i].address))
+        if (!config_is_loopback(c->listeners[i].address))
             return true;
     return false;
 }

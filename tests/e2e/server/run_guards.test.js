@@ -50,6 +50,7 @@ for (const [expected, ip, settings] of [
   ["refused", "any", { applications: [{ forwarded_headers: true }] }],
   ["refused", "loopback", { listen: { address: "0.0.0.0" } }],
   ["refused", "loopback", { listeners: [{ address: "0.0.0.0", port: 0 }] }],
+  ["refused", "loopback", { listeners: [{ address: "0.0.0.0", port: 0, https_redirect: 443 }] }],
   ["warned", "any", { listen: { visitors_as_loopback: true } }],
   ["warned", "loopback", { defaults: "0.4" }],
   ["served", "loopback", {}],
