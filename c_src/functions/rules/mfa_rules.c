@@ -23,6 +23,17 @@ static const char *const unless_listed[] = {
     "socket", "supervisor", "sys", "zip",
 };
 
+/* The name of an exposed function's wrapper also stands for that name with the suffixes of its protections (F-215). */
+static bool names_function(struct slice listed, struct slice function)
+{
+    static const char *const suffixes[] = {"+fields", "+encoder", "+scope"};
+    if (!slice_take(&function, listed))
+        return false;
+    for (size_t i = 0; i < ARRAY_SIZE(suffixes) && slice_begins(listed, SLICE_LIT("exposed_")); i++)
+        (void)slice_take(&function, slice_str(suffixes[i]));
+    return function.len == 0;
+}
+
 bool mfa_rules_allow(const struct mfa_rules *rules, struct slice module, struct slice function)
 {
     if (slice_among(module, never, ARRAY_SIZE(never)))
@@ -31,7 +42,7 @@ bool mfa_rules_allow(const struct mfa_rules *rules, struct slice module, struct 
         return !slice_among(module, unless_listed, ARRAY_SIZE(unless_listed));
     for (size_t i = 0; i < rules->allow_count; i++) {
         const struct mfa_rule *r = &rules->allow[i];
-        if (slice_eq(r->module, module) && (r->function.len == 0 || slice_eq(r->function, function)))
+        if (slice_eq(r->module, module) && (r->function.len == 0 || names_function(r->function, function)))
             return true;
     }
     return false;

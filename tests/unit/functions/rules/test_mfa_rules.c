@@ -54,6 +54,18 @@ static void list_restricts_to_modules_and_functions(void **state)
     assert_true(mfa_rules_allow(&rules, SLICE_LIT("Elixir.Users"), SLICE_LIT("any")));
 }
 
+/* F-215. */
+static void a_listed_wrapper_stays_allowed_with_its_protections(void **state)
+{
+    (void)state;
+    const struct mfa_rule rule = {SLICE_LIT("Elixir.Staff"), SLICE_LIT("exposed_rows")};
+    const struct mfa_rules rules = {true, &rule, 1};
+    assert_true(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows+encoder")));
+    assert_true(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows+fields+scope")));
+    assert_false(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows+all")));
+    assert_false(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows2+fields")));
+}
+
 /* S-083 want: hooks, callbacks and node functions are functions too. */
 static void every_function_of_a_config_is_checked(void **state)
 {
@@ -99,6 +111,7 @@ int main(void)
         cmocka_unit_test(dangerous_modules_are_never_allowed),
         cmocka_unit_test(modules_that_could_take_over_a_node_must_be_listed),
         cmocka_unit_test(list_restricts_to_modules_and_functions),
+        cmocka_unit_test(a_listed_wrapper_stays_allowed_with_its_protections),
         cmocka_unit_test(every_function_of_a_config_is_checked),
     };
     return cmocka_run_group_tests_name("mfa_rules", tests, NULL, NULL);
