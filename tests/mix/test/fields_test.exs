@@ -30,7 +30,8 @@ defmodule FieldsTest do
           {%{id: %{all: 1}, draft: "secret"}, %{"id" => %{"all" => 1}}},
           {%{author: %{name: "Ada", id: 2}}, %{"author" => %{"name" => "Ada"}}},
           {%{"id" => 1, "parent" => %{"id" => 2}}, %{"id" => 1}},
-          {%{"id" => %{"all" => 1}}, %{"id" => %{"all" => 1}}},
+          {%{"id" => [1], "at" => ~D[2026-03-01]}, %{"id" => [1], "at" => "2026-03-01"}},
+          {%{"replies" => [%Post{}]}, %{"replies" => [%{"id" => 1}]}},
           {[%{}, %{"tags" => []}], [%{}, %{}]},
           {%{"id" => 1, "draft" => "secret"}, %{"id" => 1}}
         ] do
@@ -62,21 +63,37 @@ defmodule FieldsTest do
     end
   end
 
-  test "F-212: a map of records is not taken for a record, whatever the @spec says" do
+  test "F-212: a string key sends no map whole, whatever the @spec says" do
     row = %{id: 1, draft: "secret"}
 
     for keyed <- [
           %{"id" => [row], "red" => [], "blue" => nil},
           %{"id" => %{"id" => 1, "draft" => "secret"}},
           %{"id" => %{2026 => MapSet.new([row])}},
-          %{1 => %Post{}},
-          %{entries: [row]}
+          %{"id" => [row], "total" => 1}
         ] do
       for returned <- [keyed, %Post{replies: keyed}],
           do: assert({:error, %{code: "internal"}} = answer("posts", returned))
 
       assert [error: %{code: "internal"}] = items("feed", [keyed])
     end
+  end
+
+  test "F-212: no drawn grouping by users' texts shows a field that is not listed" do
+    :rand.seed(:exsss, String.to_integer(System.get_env("SEED", "1")))
+    {:ok, [%{mfa: {Blog, posts, []}} | _]} = Blog.get_config()
+
+    for _ <- 1..2000, returned <- [grouped(4)] do
+      Blog.prepare(fn -> returned end)
+      refute inspect(apply(Blog, posts, []), limit: :infinity) =~ "secret", inspect(returned)
+    end
+  end
+
+  defp grouped(0), do: Enum.random([%Post{}, %{id: 1, draft: "secret"}, %{"draft" => "secret"}, 1, nil, :none])
+
+  defp grouped(depth) do
+    parts = for _ <- 1..Enum.random(1..3), do: grouped(Enum.random(0..(depth - 1)))
+    Enum.random([parts, MapSet.new(parts), Map.new(parts, &{Enum.random(~w(id at author name replies red)), &1})])
   end
 
   test "F-210: drawn dates and decimals have the text that the gateway gives them" do

@@ -62,12 +62,7 @@ defmodule Beamgate.Service.Runtime.Selection do
   defp select(set, fields, path, as_text) when is_struct(set, MapSet),
     do: select(Enum.to_list(set), fields, path, as_text)
 
-  defp select(%{} = record, fields, path, as_text) do
-    if map_of_records?(record, fields),
-      do: fail(path, "it has a map of records in place of a record. Return a list"),
-      else: :maps.from_list(pairs(record, fields, path, as_text))
-  end
-
+  defp select(%{} = record, fields, path, as_text), do: :maps.from_list(pairs(record, fields, path, as_text))
   defp select([_ | _] = items, fields, path, as_text), do: select_items(items, fields, path, as_text, [])
   defp select(tuple, _, path, _) when is_tuple(tuple), do: fail(path, "it has a tuple. Return a map in its place")
   defp select(without_fields, _, _, _), do: without_fields
@@ -79,53 +74,42 @@ defmodule Beamgate.Service.Runtime.Selection do
 
   defp select_items(tail, fields, path, as_text, done), do: :lists.reverse(done, select(tail, fields, path, as_text))
 
-  # The keys of such a map, as of `Enum.group_by/2`, may be users' text. One that equals a name would send its records whole.
-  @spec map_of_records?(map(), t()) :: boolean()
-  defp map_of_records?(struct, _) when is_struct(struct), do: false
-
-  defp map_of_records?(map, fields) do
-    has_own_field = Enum.any?(fields, fn {name, _} -> is_map_key(map, name) end)
-    not has_own_field and only_records?(Map.values(map), fields)
-  end
-
-  @spec only_records?([term()], t()) :: boolean()
-  defp only_records?(values, fields) do
-    present = Enum.reject(values, &(&1 in [nil, [], %{}, MapSet.new()]))
-    present != [] and Enum.all?(present, &has_record?(&1, fields))
-  end
-
-  # A record is known by one of the selected names.
-  @spec has_record?(term(), t()) :: boolean()
-  defp has_record?([item | items], fields), do: has_record?(item, fields) or has_record?(items, fields)
-  defp has_record?(set, fields) when is_struct(set, MapSet), do: has_record?(Enum.to_list(set), fields)
-
-  defp has_record?(%{} = map, fields) do
-    Enum.any?(fields, fn {name, _} -> is_map_key(map, name) or is_map_key(map, Atom.to_string(name)) end) or
-      map_of_records?(map, fields)
-  end
-
-  defp has_record?(_, _), do: false
-
   @spec pairs(map(), t(), path(), ScalarText.modules()) :: [{atom(), term()}]
   defp pairs(_, [], _, _), do: []
 
   defp pairs(record, [{name, inner} | fields], path, as_text) do
-    case fetch(record, name, path) do
+    case fetch(record, name, inner, path) do
       {:ok, value} -> [{name, select(value, inner, [name | path], as_text)} | pairs(record, fields, path, as_text)]
       :error -> pairs(record, fields, path, as_text)
     end
   end
 
   # A plain map may have optional keys, and that of a JSON column has strings.
-  @compile {:inline, fetch: 3}
-  @spec fetch(map(), atom(), path()) :: {:ok, term()} | :error
-  defp fetch(record, name, path) do
+  @compile {:inline, fetch: 4}
+  @spec fetch(map(), atom(), t() | nil, path()) :: {:ok, term()} | :error
+  defp fetch(record, name, inner, path) do
     case record do
       %{^name => value} -> {:ok, value}
       %module{} -> fail([name | path], "%#{inspect(module)}{} has no such field")
-      _ -> Map.fetch(record, Atom.to_string(name))
+      _ -> fetch_by_string(record, name, inner, path)
     end
   end
+
+  # A string key may be a user's text, as after `Enum.group_by/2`. So it never sends a map whole.
+  @spec fetch_by_string(map(), atom(), t() | nil, path()) :: {:ok, term()} | :error
+  defp fetch_by_string(map, name, inner, path) do
+    with {:ok, value} <- Map.fetch(map, Atom.to_string(name)) do
+      if inner == nil and has_fields?(value),
+        do: fail([name | path], "a map under a string key needs a list of its own fields"),
+        else: {:ok, value}
+    end
+  end
+
+  @spec has_fields?(term()) :: boolean()
+  defp has_fields?([item | items]), do: has_fields?(item) or has_fields?(items)
+  defp has_fields?(set) when is_struct(set, MapSet), do: has_fields?(Enum.to_list(set))
+  defp has_fields?(%module{}), do: module not in [Date, DateTime, Decimal, NaiveDateTime, Time]
+  defp has_fields?(value), do: is_map(value) and map_size(value) > 0
 
   @dialyzer {:no_return, fail: 2}
   @spec fail(path(), String.t()) :: no_return()
