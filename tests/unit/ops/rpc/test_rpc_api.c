@@ -224,6 +224,8 @@ static const struct valid {
     {"erlang", "module_loaded", "[:lists]", RETURNS, "false"},
     {"erlang", "process_info", "[:PID, :registered_name]", RETURNS, NULL},
     {"erlang", "system_info", "[:wordsize]", RETURNS, NULL},
+    {"erlang", "nodes", "[:hidden]", RETURNS, "[]"},
+    {"Elixir.Node", "list", "[[:this, :visible]]", RETURNS, NULL},
     {"erlang", "whereis", "[:net_kernel]", RETURNS, NULL},
     {"erlang", "system_time", "[:millisecond]", RETURNS, NULL},
     {"erlang", "is_process_alive", "[:PID]", RETURNS, "true"},
