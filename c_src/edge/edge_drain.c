@@ -59,6 +59,19 @@ static struct stop_work work_of_sockets(const struct edge *ed)
     list_each (t, const struct transport, all, &ed->transports.all)
         if (t->ops->add_work)
             t->ops->add_work(t, &work);
+    /* A client that has fetched its notice is alive. But the ports are closed, so it needs a kept connection. */
+    if (work.expects_poll && http_server_has_idle(ed->http))
+        work.awaits_client = true;
+    return work;
+}
+
+/* Some pushes never get a reply, so a poll that waits for one can stall like a client. */
+static struct stop_work work_of_requests(const struct edge *ed)
+{
+    struct stop_work work = {0};
+    http_server_add_work(ed->http, &work);
+    if (!work.runs && guests_await_reply(ed))
+        work.awaits_client = true;
     return work;
 }
 
@@ -71,10 +84,10 @@ static bool note_progress(struct stop_watch *w, uint64_t transferred)
     return has_grown;
 }
 
-static void dismiss_clients(struct edge *ed, const struct stop_work *work)
+static void dismiss_clients(struct edge *ed, bool have_stalled)
 {
     struct list *node, *next;
-    if (work->awaits_client)
+    if (have_stalled)
         log_warning("edge", "closing clients that have stalled, so that the application has time to stop",
                     "connections=%u", edge_connections(ed));
     else
@@ -93,17 +106,20 @@ static void dismiss_clients(struct edge *ed, const struct stop_work *work)
 static bool watch_stop(struct edge *ed)
 {
     struct stop_watch *w = &ed->stop;
-    struct stop_work work = work_of_sockets(ed);
-    if (watch_for(ed, !work.runs && !work.awaits_client, &w->sockets_idle_since_us, LAST_POLL_US))
+    const struct stop_work sockets = work_of_sockets(ed);
+    if (watch_for(ed, !sockets.runs && !sockets.awaits_client, &w->sockets_idle_since_us, LAST_POLL_US))
         http_server_keep_none(ed->http);
-    http_server_add_work(ed->http, &work);
+    const struct stop_work requests = sockets.runs ? (struct stop_work){0} : work_of_requests(ed);
+    bool runs = sockets.runs || requests.runs;
     if (w->has_dismissed)
-        return !work.runs;
-    bool goes_on = work.runs || note_progress(w, work.transferred);
-    bool has_stalled = watch_for(ed, !goes_on, &w->stalled_since_us, w->stall_us);
-    bool is_idle = watch_for(ed, !goes_on && !work.awaits_client, &w->idle_since_us, IDLE_US);
+        return !runs;
+    bool awaits_client = sockets.awaits_client || requests.awaits_client;
+    bool goes_on = runs || note_progress(w, sockets.transferred + requests.transferred);
+    uint64_t stall_us = requests.awaits_client ? w->http_stall_us : w->stall_us;
+    bool has_stalled = watch_for(ed, !goes_on, &w->stalled_since_us, stall_us);
+    bool is_idle = watch_for(ed, !goes_on && !awaits_client, &w->idle_since_us, IDLE_US);
     if (is_idle || has_stalled)
-        dismiss_clients(ed, &work);
+        dismiss_clients(ed, awaits_client);
     return false;
 }
 
@@ -174,6 +190,7 @@ void edge_begin_stop(struct edge *ed, const struct edge_stop *stop)
     uint64_t now_us = ed->o.timers->now_us, timeout_us = (uint64_t)stop->timeout_ms * 1000;
     ed->drain_patience_ms = 0;
     ed->stop.stall_us = (uint64_t)stop->stall_ms * 1000;
+    ed->stop.http_stall_us = (uint64_t)stop->http_stall_ms * 1000;
     ed->phoenix.stop = (struct handover_stop){.serve_streams_until_us = now_us + timeout_us / 2,
                                               .end_streams_us = now_us + (uint64_t)stop->stream_timeout_ms * 1000,
                                               .reply_patience_us = timeout_us / 8};

@@ -24,6 +24,7 @@ struct guests {
 /* How long a stop has been without work (P-4240). Only edge_drain.c uses it. A time is 0 while that does not hold. */
 struct stop_watch {
     uint64_t stall_us;              /* edge_stop.stall_ms */
+    uint64_t http_stall_us;         /* edge_stop.http_stall_ms */
     uint64_t transferred;           /* stop_work.transferred at the last progress */
     uint64_t stalled_since_us;      /* nothing runs, and no client makes progress */
     uint64_t idle_since_us;         /* there is no work */
@@ -77,6 +78,8 @@ bool admission_attach_session(struct edge *ed, struct transport *t, const struct
 
 void guests_init(struct guests *gs);
 void guests_fini(struct edge *ed);
+/* Returns whether a poll that waits at an application may still bring the reply to a push. */
+bool guests_await_reply(const struct edge *ed);
 /* Answers the polls that wait at an application with 503, on which their clients connect again. */
 void guests_end_polls(struct edge *ed);
 /* Holds the client if a node for its path, or for NULL an unknown one, is about to be ready. Returns whether it has. */

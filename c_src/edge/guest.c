@@ -136,6 +136,16 @@ void edge_ask_app(struct edge *ed, const struct http_head *h, const struct clien
         http_exchange_park(ed->http, w->client, HTTP_PARK_COUNTED);
 }
 
+bool guests_await_reply(const struct edge *ed)
+{
+    const struct guests *gs = &ed->guests;
+    const struct app_waiting *w;
+    for (uint32_t pos = 0; (w = slots_next(&gs->waiting, &pos, NULL)) != NULL;)
+        if (w->is_poll && gs->ops->poll_awaits_reply(gs->ops->ctx, w->asked))
+            return true;
+    return false;
+}
+
 void guests_end_polls(struct edge *ed)
 {
     struct guests *gs = &ed->guests;

@@ -89,7 +89,8 @@ bool handover_has_work(const struct phoenix_socket *s)
 
 bool handover_awaits_turn(const struct phoenix_socket *s)
 {
-    return s->handover_state == HANDOVER_STAYING;
+    bool streams_await_batch = !handover_of(s) && any_channel(s, gateway_has_stream);
+    return s->handover_state == HANDOVER_STAYING || streams_await_batch;
 }
 
 /* --- actions ------------------------------------------------------------------------------------------------------ */
@@ -252,7 +253,7 @@ static void on_look(struct timer *t)
 /* A client whose calls are being refused does not wait for its turn. */
 bool handover_leave(struct phoenix_socket *s, uint32_t patience_ms)
 {
-    bool needs_turn = handover_awaits_turn(s) && client_guest(s) && !any_channel(s, has_refused);
+    bool needs_turn = s->handover_state == HANDOVER_STAYING && client_guest(s) && !any_channel(s, has_refused);
     if (needs_turn && !s->px->guests->take_turn(client_guest(s)))
         return false;
     if (handover_of(s)) { /* It has counted for a batch. */

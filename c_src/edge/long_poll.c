@@ -709,6 +709,8 @@ static void on_add_work(const struct transport *t, struct stop_work *work)
     const struct poller *s = container_of(t, const struct poller, t);
     if (s->back || (t->out && !t->has_only_notice))
         work->awaits_client = true;
+    else if (t->state == TRANSPORT_OPEN && !t->out && s->fetch == HANDLE_NONE)
+        work->expects_poll = true;
 }
 
 static const struct transport_ops long_poll_transport = {

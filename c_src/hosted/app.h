@@ -6,11 +6,13 @@
 #include "base/outliers.h"
 #include "edge/guest.h"
 #include "hosted/hosted_nodes.h"
+#include "replies_due.h"
 
 struct hosted {
     struct hosted_options o;
     struct guest_ops ops;
     struct hosted_watcher watcher;
+    struct replies_due replies;
     struct app *apps;
     struct slots exchanges; /* by the Id under which a node knows the request */
     struct slots asked;     /* exchanges whose client waits at the edge */

@@ -156,6 +156,11 @@ static void app_fini(struct app *app)
         free(app->joined[i]);
 }
 
+static bool awaits_reply(const struct hosted_client *c)
+{
+    return c->session ? session_awaits_reply(c->session) : topics_await_reply(c);
+}
+
 struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
 {
     struct hosted *h = calloc(1, sizeof(*h));
@@ -178,6 +183,7 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
                                 .polls = forward_polls,
                                 .request = on_request,
                                 .forget = on_forget,
+                                .poll_awaits_reply = forward_awaits_reply,
                                 .begin = client_begin,
                                 .message = frames_from_client,
                                 .idle = frames_idle,
@@ -186,11 +192,11 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
                                 .end = client_end,
                                 .take_turn = drain_take_turn,
                                 .release = session_release,
-                                .awaits_reply = topics_await_reply,
+                                .awaits_reply = awaits_reply,
                                 .announce_restart = topics_announce_restart,
                                 .has_pubsub = has_pubsub};
     h->apps = calloc(o->applications_count, sizeof(*h->apps));
-    int rc = h->apps ? BG_OK : BG_ENOMEM;
+    int rc = h->apps ? replies_due_init(&h->replies, o->workers, o->metrics, e) : BG_ENOMEM;
     for (uint32_t i = 0; h->apps && i < o->applications_count; i++) {
         int made = app_init(&h->apps[i], h, &o->applications[i], e);
         rc = rc == BG_OK ? made : rc;
@@ -212,6 +218,7 @@ void hosted_free(struct hosted *h)
     sessions_fini(h);
     for (uint32_t i = 0; h->apps && i < h->o.applications_count; i++)
         app_fini(&h->apps[i]);
+    replies_due_fini(&h->replies);
     slots_fini(&h->exchanges);
     slots_fini(&h->asked);
     slots_fini(&h->topics);

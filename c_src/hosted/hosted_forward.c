@@ -36,6 +36,7 @@ struct forward {
     struct poll_session *session; /* NULL if the request has no token that is known here */
     struct saved_request *request;
     uint64_t ticket;
+    uint64_t replies_key; /* of its session in hosted.replies; 0 without a token */
     handle_t asked;
     struct remote_pid server; /* process of the session that the request opens, if the node has named it */
     struct buf id;
@@ -157,6 +158,12 @@ bool session_release(struct hosted_client *c)
     s->requests_count = 0;
     session_forget(s);
     return true;
+}
+
+bool session_awaits_reply(const struct poll_session *s)
+{
+    const struct replies_due *due = &s->h->replies;
+    return replies_are_due(due, replies_due_key(due, slice_make(s->token, s->token_len)), s->h->o.timers->now_us);
 }
 
 /* A session whose process lives is not idle: its client polls through another gateway. */
@@ -287,6 +294,8 @@ static void on_response(struct forward *f, struct app_node *n, const struct item
     struct poll_reply reply = {0};
     bool polled = !f->off_route && it->number == 200 && poll_reply_read(it->bytes, &reply);
     bool gone = polled && reply.status == 410;
+    if (polled)
+        replies_due_subtract(&h->replies, f->replies_key, reply.messages);
     if (gone && reply.token.len && !session_open(f, n, reply.token)) {
         struct http_response res = {0};
         http_poll_answer(&res, 500);
@@ -354,6 +363,15 @@ static void on_forget(struct exchange *x)
 }
 
 static const struct exchange_ops forward_ops = {put_request, on_item, on_failed, on_forget};
+
+bool forward_awaits_reply(void *hosted, handle_t asked)
+{
+    const struct hosted *h = hosted;
+    const struct exchange *x = slots_get(&h->asked, asked);
+    if (!x || x->ops != &forward_ops)
+        return false;
+    return replies_are_due(&h->replies, container_of(x, const struct forward, x)->replies_key, h->o.timers->now_us);
+}
 
 /* The result is valid until h->text is used again. */
 static struct slice token_of(struct hosted *h, const struct http_head *head)
@@ -449,7 +467,11 @@ handle_t forward_request(struct hosted *h, const struct app_request *req, bool *
     *waits = token.len > 0;
     if (!token.len) {
         exchange_admit(&f->x);
-    } else if (!(s ? send_in_session(f, s) : exchange_send(&f->x, node_of_token(req->host, token)))) {
+        return f->asked;
+    }
+    f->replies_key = replies_due_key(&h->replies, token);
+    replies_due_add(&h->replies, f->replies_key, req->body, h->o.timers->now_us);
+    if (!(s ? send_in_session(f, s) : exchange_send(&f->x, node_of_token(req->host, token)))) {
         forward_free(f);
         return HANDLE_NONE;
     }

@@ -17,6 +17,10 @@ void forward_status(struct hosted *h, uint64_t ticket, unsigned status);
 void session_disconnect(const struct app_node *n, struct remote_pid pid);
 /* Starts a process with these ops, which monitors that session. Returns HANDLE_NONE if that fails. */
 handle_t session_watch(const struct app_node *n, struct remote_pid pid, const struct process_ops *ops, void *owner);
+/* Implements guest_ops.poll_awaits_reply. */
+bool forward_awaits_reply(void *hosted, handle_t asked);
+/* Tells whether the session lacks the reply to a message, through whichever worker that has gone. */
+bool session_awaits_reply(const struct poll_session *s);
 /* Implements guest_ops.release. */
 bool session_release(struct hosted_client *c);
 /* The client of a session has ended. */

@@ -360,6 +360,11 @@ static void add_connections_work(const struct list *connections, struct stop_wor
     }
 }
 
+bool http_server_has_idle(const struct http_server *s)
+{
+    return !list_empty(&s->idle) || !list_empty(&s->idle_http2);
+}
+
 void http_server_add_work(const struct http_server *s, struct stop_work *work)
 {
     add_connections_work(&s->busy, work);

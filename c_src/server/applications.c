@@ -38,6 +38,7 @@ int server_start_applications(struct server *s, struct err *e)
         .timers = &s->timers,
         .metrics = &s->metrics,
         .limits = &s->limits,
+        .workers = s->limits.shared ? &s->counters.memory : NULL,
         .pubsub = c->sockets_count > 0 && c->pubsub.names_count == 0 ? s->pubsub : NULL, /* B-026 */
         .max_packet_bytes = c->node.max_packet_bytes,
         .applications = c->applications,

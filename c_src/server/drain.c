@@ -153,15 +153,25 @@ static void begin_application_stop(struct server *s)
     hosted_announce_stop(s->hosted);
 }
 
+/* Under `beamgate run`, stalled clients must leave the application its time. Behind a proxy's buffers a steady download
+ * is silent for seconds, so HTTP gets all the time that can be spared. */
+static struct edge_stop times_of_stop(const struct drain_settings *d)
+{
+    enum { STALL_MS = 2000, APPLICATION_MS = 5000 };
+    uint32_t spare_ms = d->timeout_ms > APPLICATION_MS + STALL_MS ? d->timeout_ms - APPLICATION_MS : STALL_MS;
+    return (struct edge_stop){.timeout_ms = d->timeout_ms,
+                              .stream_timeout_ms = d->stream_timeout_ms,
+                              .stall_ms = run_is_gateway() ? STALL_MS : UINT32_MAX,
+                              .http_stall_ms = run_is_gateway() ? spare_ms : UINT32_MAX};
+}
+
 /* No worker goes on, so each second that a call waits for a node is a second without a gateway (E-176). */
 static void begin_stop(struct server *s)
 {
-    enum { STALL_UNDER_RUN_MS = 2000 }; /* The application needs the rest of the platform's time. */
     const struct drain_settings *d = &s->live->drain;
     gateway_begin_stop(s->gateway, (uint64_t)d->timeout_ms * 1000 / 2);
-    edge_begin_stop(s->edge, &(struct edge_stop){.timeout_ms = d->timeout_ms,
-                                                 .stream_timeout_ms = d->stream_timeout_ms,
-                                                 .stall_ms = run_is_gateway() ? STALL_UNDER_RUN_MS : UINT32_MAX});
+    const struct edge_stop times = times_of_stop(d);
+    edge_begin_stop(s->edge, &times);
     s->stop_begun_us = s->timers.now_us;
     s->streams_timer.fn = watch_streams;
     (void)timer_arm_in(&s->timers, &s->streams_timer, 0);

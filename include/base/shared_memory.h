@@ -27,6 +27,7 @@ enum shared_region {
     SHARED_STICKY,
     SHARED_NODE_REPORTS,
     SHARED_DIAL_FAILURES, /* apart from those, since 0.8 takes each record there for a node that has come up */
+    SHARED_REPLIES_DUE,
     SHARED_REGIONS
 };
 

@@ -108,7 +108,8 @@ void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t 
 struct edge_stop {
     uint32_t timeout_ms;        /* of the whole drain */
     uint32_t stream_timeout_ms; /* after which a socket's streams are interrupted, once its turn has come */
-    uint32_t stall_ms;          /* for which clients that make no progress can hold the stop */
+    uint32_t stall_ms;          /* for which sockets that make no progress can hold the stop */
+    uint32_t http_stall_ms;     /* the same for HTTP requests; at least stall_ms */
 };
 /* Notes that no worker goes on. A drain then has a patience_ms of 0, and is done within a second of its last work,
  * whatever connections remain (P-4240). */

@@ -57,6 +57,8 @@ struct guest_ops {
     handle_t (*request)(void *ctx, const struct app_request *req, bool *waits);
     /* The client has left before the answer. */
     void (*forget)(void *ctx, handle_t asked);
+    /* Tells whether a poll that waits may still bring the reply to a push. */
+    bool (*poll_awaits_reply)(void *ctx, handle_t asked);
     /* The client may use t until end(). v is SERIALIZER_OWN unless the gateway has channels on that socket too. */
     void (*begin)(struct hosted_client *g, struct transport *t, enum serializer v);
     /* Takes a message, a ping or a pong of the client. Text is not checked for UTF-8. */

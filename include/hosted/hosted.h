@@ -28,6 +28,7 @@ struct hosted_options {
     struct metrics *metrics;
     struct client_limits *limits; /* may be NULL */
     struct pubsub *pubsub; /* joins each application's PubSub; NULL: the gateway has no use for them */
+    const struct shared_memory *workers; /* NULL for a single process */
     uint32_t max_packet_bytes; /* node.max_packet_bytes: it bounds a frame of an application */
     const struct application_settings *applications;
     uint32_t applications_count;

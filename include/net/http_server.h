@@ -88,6 +88,8 @@ bool http_server_is_draining(const struct http_server *s);
 void http_server_keep_none(struct http_server *s);
 /* Adds what its clients still have to do. Looks at each connection until it finds a request that runs. */
 void http_server_add_work(const struct http_server *s, struct stop_work *work);
+/* Returns whether a connection is being kept for its next request. */
+bool http_server_has_idle(const struct http_server *s);
 /* Clients that are being read from or answered, or kept. */
 uint32_t http_server_count(const struct http_server *s);
 /* Answers whoever is at fd with a status and no more, without reading, and closes it. */

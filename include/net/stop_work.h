@@ -8,6 +8,7 @@
 struct stop_work {
     bool runs;            /* whether a client waits for the gateway or a node; if so, the rest may be incomplete */
     bool awaits_client;   /* whether a client has yet to read or send something; it may be slow, or have stalled */
+    bool expects_poll;    /* whether a polling client has fetched all its messages, and has yet to ask again */
     uint64_t transferred; /* sum of the kernel's byte counts, which grows while such a client makes progress */
 };
 

@@ -8,6 +8,7 @@ const { startRelease } = require("./call_rig");
 
 const USERS = 30;
 const BOOT_MS = 8000;
+const GIVE_UP_MS = 90000;
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {address: 127.0.0.1, port: @PORT@}
 services: [{service: deployed, nodes: [app0@127.0.0.1], module: Deployed, function: configs}]
@@ -17,9 +18,15 @@ http_api: {path: /api}
 
 async function succeeds(port, route, args = {}) {
   const init = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(args) };
+  init.signal = AbortSignal.timeout(GIVE_UP_MS);
   const response = await fetch(`http://127.0.0.1:${port}${route}`, init).catch(() => null);
   await response?.text();
   return response?.ok;
+}
+
+async function repeat(save) {
+  for (const end = Date.now() + GIVE_UP_MS; !(await save()); await sleep(1000))
+    if (Date.now() > end) throw new Error(`a write has failed for ${GIVE_UP_MS} ms`);
 }
 
 // Each of these resolves with save(type, user, value), which resolves with whether it has succeeded.
@@ -47,9 +54,9 @@ async function overwrites(run, binary) {
   await Promise.all(
     users.map(async (user) => {
       await sleep((Math.random() * BOOT_MS) / 2);
-      while (!(await save("note", user, 1))) await sleep(1000);
+      await repeat(() => save("note", user, 1));
       await sleep(2000);
-      while (!(await save("work", user, 2))) await sleep(1000);
+      await repeat(() => save("work", user, 2));
     }),
   );
   const ledger = () => fs.readFileSync(path.join(run.dir, "ledger"), "utf8");

@@ -4,6 +4,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
+const http = require("node:http");
 const http2 = require("node:http2");
 const net = require("node:net");
 const path = require("node:path");
@@ -104,6 +105,13 @@ async function pollingInRoom(t, to) {
   return poller;
 }
 
+// As behind a proxy, the next request may reach any worker. The gateway has accepted its connection.
+async function reconnect(poller) {
+  poller.agent.destroy();
+  poller.agent = new http.Agent({ keepAlive: true });
+  await poller.request("OPTIONS");
+}
+
 async function stopWithin(t, gateway, ms) {
   const began = Date.now();
   await gateway.stop().finally(() => t.diagnostic(`the stop took ${Date.now() - began} ms`));
@@ -150,7 +158,9 @@ for (const workers of [1, 2]) {
       assert.match((await chunks).join(""), /Stream producer is gone/);
       await broken;
     });
+  });
 
+  describe(`a stop beside requests, with ${workers} worker(s)`, { concurrency: TIMED ? 1 : 3 }, () => {
     it("waits for a call, and then for a polling client to fetch its answer", async (t) => {
       const gateway = await start(text);
       const poller = await (await new Poller(gateway).open()).join();
@@ -168,6 +178,32 @@ for (const workers of [1, 2]) {
       await poller.send([["1", "2", "room:1", "text", { bytes: 1, ms: 1500 }]]);
       const [{ messages }] = await Promise.all([poller.poll(), gateway.stop()]);
       assert.deepEqual(messages[0][4].response, { text: "x" });
+    });
+
+    it("waits for slow replies, whichever worker has the push or the poll", async (t) => {
+      const gateway = await start(text);
+      const pollers = await Promise.all(Array.from({ length: 8 }, () => pollingInRoom(t, gateway)));
+      await Promise.all(pollers.map(reconnect));
+      await Promise.all(pollers.map((each, i) => each.send([["1", "2", "room:1", "text", { bytes: i, ms: 5500 }]])));
+      await Promise.all(pollers.map(reconnect));
+      const polls = Promise.all(pollers.map((each) => each.poll()));
+      await gateway.get("/ready");
+      const [answers] = await Promise.all([polls, gateway.stop()]);
+      for (const [i, { messages }] of answers.entries()) assert.equal(messages[0][4].response.text, "x".repeat(i));
+    });
+
+    it("does not wait for polling clients that have their replies, or cannot come back", async (t) => {
+      const gateway = await start(text);
+      const answered = await Promise.all(Array.from({ length: 4 }, () => pollingInRoom(t, gateway)));
+      const proxied = await (await new Poller(gateway).open()).join();
+      await Promise.all(answered.map(reconnect));
+      const polls = answered.map((each) => each.request("GET"));
+      const notice = proxied.poll().finally(() => proxied.close());
+      await gateway.get("/ready");
+      await stopWithin(t, gateway, 1500);
+      assert.equal((await notice).messages[0][3], "phx_error");
+      // If another worker has ended the session, Phoenix opens a new one, which the drain refuses with 500.
+      for (const { status, json } of await Promise.all(polls)) assert.match(`${json?.status ?? status}`, /500|503/);
     });
 
     it("waits for a call by HTTP/2, and for its body", async (t) => {
@@ -236,12 +272,12 @@ function browse(t, to) {
   return socket;
 }
 
-it("subscribers keep their streams until their batch (P-083)", async () => {
-  const gateway = await start(settings("drain: {stream_timeout_ms: 0, batch: 1, interval_ms: 400}"));
+for (const ms of [0, 300]) it(`streams last for ${ms} ms, and until their batch (P-083)`, async () => {
+  const gateway = await start(settings(`drain: {stream_timeout_ms: ${ms}, batch: 1, interval_ms: 400}`));
   const conns = await Promise.all([1, 2, 3].map(() => subscribed(gateway)));
   const [began, stopped] = [Date.now(), gateway.stop()];
   for (const conn of conns) while (!/Stream producer is gone/.test(await conn.recv()));
-  assert.ok(Date.now() - began >= 800);
+  assert.ok(Date.now() - began >= ms + 800);
   await stopped;
 });
 
@@ -268,6 +304,14 @@ it("under run, stalled clients leave the application its time", async (t) => {
   t.diagnostic(`the application had stopped after ${Date.now() - began} ms`);
   assert.doesNotMatch(under.log(Infinity), /drain.timeout_ms is over/);
   assert.match(under.log(Infinity), /closing clients that have stalled/);
+});
+
+it("under run, a download may pause while the drain has time to spare", async () => {
+  const under = await startApplication("pause", [...RUN, "--drain-timeout-ms", "27000", "--"], /the port is open/);
+  const download = await begin(under.port, "/large").end().answered;
+  under.process.kill("SIGTERM");
+  await sleep(4000);
+  assert.equal(Buffer.concat(await download.toArray()).length, 20000000);
 });
 
 it("under run, a slow download is finished", NEEDS_PACE, async () => {
