@@ -271,16 +271,15 @@ static bool keeps_key(struct fake_world *w)
     static const char *const answers[] = {"[:up@h, :svc@localhost]", "[:svc@localhost, :up@h]"};
     w->up[0] = "up@h";
     w->up[1] = "svc@localhost";
-    fake_function(w, "f", ", nodes: {N, :nodes_of, []}, choose_node_mode: {:hash, \"request_id\"}");
+    fake_function(w, "f", ", nodes: {N, :nodes_of, []}, choose_node_mode: :hash");
     for (uint32_t i = 0; i < ARRAY_SIZE(answers); i++) {
-        w->timers.now_us += 60000000;
         fake_request(w, "1", ASK("f"));
         fake_answer(w, 2 * i, CALL_RETURN, answers[i]);
         fake_answer(w, 2 * i + 1, CALL_RETURN, "1");
+        w->timers.now_us += 60000000;
     }
-    fake_request(w, "1", ASK("f")); /* The call that has renewed the list still went by the old one. */
-    assert_int_equal(w->calls, 5);
-    return strcmp(w->call[1].node, w->call[4].node) == 0;
+    assert_int_equal(w->calls, 4);
+    return strcmp(w->call[1].node, w->call[3].node) == 0;
 }
 
 /* E-3551 */
