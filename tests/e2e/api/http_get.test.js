@@ -40,7 +40,9 @@ async function start() {
 describe("the OpenAPI document of a gateway that starts", () => {
   // Documentation needs the node's code server. Pulls do not, once an earlier gateway has had their modules loaded.
   it("is refused before the first pull, and waits for a node that is late with its documentation", async (t) => {
-    const text = settings("http_api: {path: /api}\nconsole: {enabled: true}\npull: {interval_ms: 1000}");
+    // The demo uses `@expose`, so its pull would itself need the code server.
+    const text = settings("http_api: {path: /api}\nconsole: {enabled: true}\npull: {interval_ms: 1000}")
+      .replace(/.*service: demo.*\n/, "");
     const path = "/api/openapi.json";
     const earlier = await run.gateway(text, { name: "earlier" });
     await eventually(async () => (await earlier.get(path)).status === 200, "all services are pulled");
@@ -54,7 +56,7 @@ describe("the OpenAPI document of a gateway that starts", () => {
     const first = await eventually(() => early.get(path), "the gateway listens").finally(() => svc.thaw());
     assert.deepEqual([first.status, first.headers["retry-after"]], [503, "1"]);
 
-    for (const name of ["web", "demo", "kinds"]) await early.waitLine(new RegExp(`functions pulled.*"${name}"`));
+    for (const name of ["web", "kinds"]) await early.waitLine(new RegExp(`functions pulled.*"${name}"`));
     const late = early.get(path, { ms: 60000 });
     await early.waitLine(/has not given the documentation/);
     await resume();
