@@ -7,8 +7,9 @@
 enum {
     TRIES_MAX = 4,
     IMPATIENT_WAITS = 2, /* waits after which a client that leaves counts as not answered in time */
-    WAIT_US = 1500000,   /* a new client's wait while no node is ready or expected */
-    PLACE_WAITS = 6,     /* the wait for a place or in it, and a move's for a node, in multiples of WAIT_US */
+    WAIT_US = 1500000,   /* an admission's wait while no node is ready or expected */
+    RESTART_WAITS = 5,   /* a patient one's, in multiples of WAIT_US; it ends before buffered pushes expire */
+    PLACE_WAITS = 6,     /* the wait for a place or in it, in multiples of WAIT_US */
     ANSWER_WAITS = 40    /* the wait in all, in multiples of WAIT_US, unless that holds a drain up */
 };
 
@@ -162,7 +163,7 @@ static bool is_held_back(const struct exchange *x)
 /* A move outlasts a node's restart. After a close, phoenix.js's backoff would outlast its buffered pushes. */
 static bool may_get_node(const struct exchange *x)
 {
-    bool awaits_restart = x->moves && !edge_is_draining(part_of(x)->o.edge);
+    bool awaits_restart = x->patient && x->waited < RESTART_WAITS && !edge_is_draining(part_of(x)->o.edge);
     return awaits_restart || app_is_available(x->host->app) || app_expects_node(x->host->app);
 }
 

@@ -98,7 +98,7 @@ static void begin_move(struct hosted_client *c)
     list_remove(&c->of_node);
     c->x.host->app->told_count--;
     c->state = CLIENT_MOVING;
-    c->x.moves = true;
+    c->x.patient = !c->channels; /* A client buffers its pushes only for topics that it knows to be lost. */
     exchange_admit(&c->x);
 }
 

@@ -336,6 +336,22 @@ static void check_node_loss(struct hosting *w, struct beam *b)
     check_all(w);
 }
 
+/* A client that takes a topic for joined keeps no copy of its pushes, so it must not wait long for a node. */
+static void check_outage(struct hosting *w)
+{
+    sim_trace(w->s, "all nodes of the application die");
+    for (uint32_t i = 0; i < HOSTING; i++) {
+        link_down(&w->beam[i]);
+        if (w->beam[i].runs)
+            beam_die(&w->beam[i]);
+    }
+    pass_time(w, 2500000, 100000);
+    for (uint32_t i = 0; i < VISITORS; i++)
+        for (uint32_t topic = 0; topic < TOPIC_FUNCTIONS; topic++)
+            sim_rule(w->s, !w->visitor[i].conn || !w->visitor[i].join[topic],
+                     "client %u still takes %s for joined (A-057)", i, topic_names[topic]);
+}
+
 static void check_empty(struct hosting *w)
 {
     const uint64_t *m = w->s->metrics.value;
@@ -533,6 +549,8 @@ void sim_hosted_run(struct sim *s)
         settle(w);
         broadcast_to_slow_clients(w, &w->beam[sim_random(s, HOSTING)]);
         check_node_loss(w, &w->beam[sim_random(s, HOSTING)]);
+        if (w->settings.rejoin_rate >= VISITORS)
+            check_outage(w);
     }
     w->calm = false;
     for (uint32_t i = 0; i < VISITORS; i++)

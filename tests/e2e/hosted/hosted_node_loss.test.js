@@ -116,7 +116,7 @@ it("without another node heartbeats are answered, no join is refused, and the cl
   conn.send([null, "h", "phoenix", "heartbeat", {}]);
   conn.send(["7", "7", "room:late", "phx_join", {}]);
   assert.deepEqual(await conn.recvJson(), [null, "h", "phoenix", "phx_reply", { status: "ok", response: {} }]);
-  assert.equal(await conn.recv(15000), CLOSED); // A move waits 9 s for a node (A-057).
+  assert.equal(await conn.recv(15000), CLOSED); // A move waits 7.5 s for a node (A-057).
   await assert.rejects(Conn.open(gateways.auto, "vsn=2.0.0"), { status: 503 });
 });
 

@@ -438,13 +438,13 @@ static void ann_and_bob_lose_their_room(void)
 }
 
 /* */
-static void a_move_waits_nine_seconds_for_a_node(void **state)
+static void a_move_waits_for_a_restart_but_not_until_pushes_expire(void **state)
 {
     (void)state;
     ann_and_bob_lose_their_room();
     rig_link(wire, false);
     say(ann, JOIN("room:1"));
-    pass_ms(8800);
+    pass_ms(7300);
     assert_int_equal(ann->close_code, 0);
     pass_ms(600);
     assert_int_equal(ann->close_code, CLOSE_RESTART);
@@ -723,7 +723,7 @@ int main(void)
         TEST(a_client_is_told_five_seconds_before_its_turn_for_which_its_join_waits),
         TEST(a_client_that_takes_its_topic_for_joined_moves_at_once),
         TEST(a_client_that_ends_frees_its_turn_and_its_pushes_are_counted),
-        TEST(a_move_waits_nine_seconds_for_a_node),
+        TEST(a_move_waits_for_a_restart_but_not_until_pushes_expire),
         TEST(a_move_without_a_node_does_not_hold_a_drain),
         TEST(the_joins_of_the_first_second_keep_the_pace),
         TEST(a_second_join_with_the_same_join_ref_outlives_the_close_of_the_first),
