@@ -485,10 +485,17 @@ static int build_args(struct request *r, const struct asked *a, struct slice *wr
     uint32_t count = 0;
     buf_add_slice(&r->args, fc->mfa.args);
     buf_reset(&gw->message);
-    int rc = a->hooked.len ? args_build_from_term(fc, hooked_field(a, "args"), &lim, &r->args, &count, &gw->message)
-                           : args_build(fc, a->f.args, &lim, &r->args, &count, &gw->message);
+    const bool is_term = a->hooked.len > 0;
+    const struct slice args = is_term ? hooked_field(a, "args") : a->f.args;
+    int rc;
     if (exposed_refuses_arguments(gw, fc))
-        rc = args_check_none(fc, a->hooked.len ? hooked_field(a, "args") : a->f.args, a->hooked.len > 0, &lim, &gw->message);
+        rc = args_check_none(fc, args, is_term, &lim, &gw->message);
+    else if (exposed_marks_wrong_arguments(r))
+        rc = args_build_for_wrapper(fc, args, is_term, &lim, &r->args, &count, &gw->message);
+    else if (is_term)
+        rc = args_build_from_term(fc, args, &lim, &r->args, &count, &gw->message);
+    else
+        rc = args_build(fc, args, &lim, &r->args, &count, &gw->message);
     if (rc == BG_EINVAL && count > 0)
         *wrong = fc->args[count - 1].name;
     if (rc == BG_EINVAL && is_on(gw->o.set.typed_errors)) {

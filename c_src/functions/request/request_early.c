@@ -4,6 +4,7 @@
 #include "functions/rules/args.h"
 #include "functions/rules/permission.h"
 #include "request_admit.h"
+#include "request_exposed.h"
 #include "request_limit.h"
 
 static bool needs_place(struct request *r)
@@ -36,7 +37,9 @@ static bool has_wrong_arguments(const struct request *r, const struct asked *a)
     const struct args_limits limits = {o->set.string_max_bytes, o->set.list_max_items, o->set.map_max_items, o->json};
     struct buf args = {0}, message = {0};
     uint32_t count = 0;
-    int rc = args_build(r->fc, a->f.args, &limits, &args, &count, &message);
+    int rc = exposed_marks_wrong_arguments(r)
+                 ? args_build_for_wrapper(r->fc, a->f.args, false, &limits, &args, &count, &message)
+                 : args_build(r->fc, a->f.args, &limits, &args, &count, &message);
     buf_fini(&args);
     buf_fini(&message);
     return rc == BG_EINVAL;

@@ -2,6 +2,7 @@
 #ifndef BEAMGATE_REQUEST_EXPOSED_H
 #define BEAMGATE_REQUEST_EXPOSED_H
 
+#include "base/text.h"
 #include "request_record.h"
 
 /* Returns whether the request is a guest's on a channel for users, and its present FunConfig is not for anyone. */
@@ -20,6 +21,21 @@ static inline bool exposed_needs_user(const struct request *r)
 static inline bool exposed_refuses_arguments(const struct gateway *gw, const struct fun_config *fc)
 {
     return fc->args_count == 0 && fc->exposure != NOT_EXPOSED && is_on(gw->o.set.refuse_extra_arguments);
+}
+
+/* A wrapper of @expose names all wrong fields, but nobody gets its answer to a `none` call (F-221). */
+static inline bool exposed_leaves_refusal_to_node(const struct request *r)
+{
+    const bool calls_wrapper =
+        r->fc->exposure != NOT_EXPOSED && slice_begins(r->fc->mfa.function, SLICE_LIT("exposed_"));
+    const bool sends_paths = is_on(r->gw->o.set.field_errors) && is_on(r->gw->o.set.typed_errors);
+    return calls_wrapper && sends_paths && r->fc->response_type != RESPONSE_NONE;
+}
+
+/* Returns whether args_build_for_wrapper() applies. No node can be chosen by a wrong key. */
+static inline bool exposed_marks_wrong_arguments(const struct request *r)
+{
+    return exposed_leaves_refusal_to_node(r) && r->fc->choose_key.len == 0;
 }
 
 #endif

@@ -15,6 +15,7 @@
 #include "functions/rules/arg_shape.h"
 #include "functions/rules/breaker.h"
 #include "request_error.h"
+#include "request_exposed.h"
 #include "request_link.h"
 #include "request_nodes.h"
 #include "request_report.h"
@@ -335,15 +336,6 @@ static void check_dry(struct request *r, const struct arg_shapes *shapes)
     log_end(&line, suppressed);
 }
 
-/* A wrapper of @expose names all wrong fields, but nobody gets its answer to a `none` call (F-221). */
-static bool leaves_refusal_to_node(const struct request *r)
-{
-    const bool calls_wrapper =
-        r->fc->exposure != NOT_EXPOSED && slice_begins(r->fc->mfa.function, SLICE_LIT("exposed_"));
-    const bool sends_paths = is_on(r->gw->o.set.field_errors) && is_on(r->gw->o.set.typed_errors);
-    return calls_wrapper && sends_paths && r->fc->response_type != RESPONSE_NONE;
-}
-
 static enum spec_verdict check(struct request *r, struct module_specs *m, const struct arg_shapes *shapes,
                                struct failure *f)
 {
@@ -355,7 +347,7 @@ static enum spec_verdict check(struct request *r, struct module_specs *m, const 
                               is_on(gw->o.set.typed_errors) ? &details : NULL);
     if (rc != BG_EINVAL)
         return rc == BG_OK ? SPEC_FITS : SPEC_UNKNOWN;
-    if (leaves_refusal_to_node(r)) {
+    if (exposed_leaves_refusal_to_node(r)) {
         buf_fini(&details);
         return SPEC_FITS;
     }

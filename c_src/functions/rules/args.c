@@ -31,6 +31,7 @@ struct build {
     struct buf *out;
     struct buf *message;
     bool terms; /* the values are a hook's terms, which are passed on as they are */
+    bool marks_faults; /* see args_build_for_wrapper() */
 };
 
 /* -- texts ------------------------------------------------------------------------------------- */
@@ -696,6 +697,41 @@ static int put_arg(const struct build *b, const struct arg_spec *spec, struct sl
     return BG_OK;
 }
 
+/* Returns whether a refused value is wrong as a whole, and not for its size or for one of its items. */
+static bool is_wrong_as_whole(const struct arg_spec *spec, enum json_kind kind)
+{
+    switch (spec->type) {
+    case ARG_STRING:
+        return kind != JSON_STRING;
+    case ARG_MAP:
+        return kind != JSON_OBJECT;
+    case ARG_NUM:
+    case ARG_BOOLEAN:
+    case ARG_UUID:
+        return true;
+    default:
+        return kind != JSON_ARRAY;
+    }
+}
+
+/* The mark takes the place of the value, to which no limit has been applied. */
+static int put_arg_or_mark(const struct build *b, const struct arg_spec *spec, struct slice raw)
+{
+    const size_t start = b->out->len, said = b->message->len;
+    int rc = put_arg(b, spec, raw);
+    if (rc != BG_EINVAL || !b->marks_faults || !buf_ok(b->out) || !buf_ok(b->message))
+        return rc;
+    const enum json_kind kind = raw.ptr ? arg_kind(b->terms, raw) : JSON_NULL;
+    if (!is_wrong_as_whole(spec, kind))
+        return rc;
+    buf_truncate(b->out, start);
+    buf_truncate(b->message, said);
+    term_put_tuple(b->out, 2);
+    term_put_atom(b->out, "refused");
+    term_put_atom(b->out, kind == JSON_NULL ? "missing" : "wrong");
+    return BG_OK;
+}
+
 /* Arguments are checked in the order of their names, so that the first error is the library's; when the call
  * wants another order they are put in it afterwards. */
 static int reorder(const struct build *b, size_t start, const size_t *at)
@@ -725,7 +761,7 @@ static int put_list(const struct build *b, const struct given *g, uint32_t *coun
     for (uint32_t i = 0; i < fc->args_count; i++) {
         at[i] = b->out->len;
         *count = i + 1;
-        int rc = put_arg(b, &fc->args[i], g->value[i]);
+        int rc = put_arg_or_mark(b, &fc->args[i], g->value[i]);
         if (rc != BG_OK)
             return rc;
     }
@@ -796,6 +832,13 @@ int args_build_from_term(const struct fun_config *fc, struct slice args, const s
     return build(&(struct build){.fc = fc, .lim = lim, .out = out, .message = message, .terms = true}, args, count);
 }
 
+int args_build_for_wrapper(const struct fun_config *fc, struct slice args, bool is_term, const struct args_limits *lim,
+                           struct buf *out, uint32_t *count, struct buf *message)
+{
+    const struct build b = {.fc = fc, .lim = lim, .out = out, .message = message, .terms = is_term, .marks_faults = true};
+    return build(&b, args, count);
+}
+
 /* -- all that is wrong ------------------------------------------------------------------------- */
 
 struct report {
@@ -821,7 +864,7 @@ void args_put_errors(const struct fun_config *fc, struct slice args, bool is_ter
                      size_t max_bytes, struct buf *out)
 {
     struct buf term = {0}, message = {0}, room = {0};
-    const struct build b = {fc, lim, &term, &message, is_term};
+    const struct build b = {fc, lim, &term, &message, is_term, false};
     const struct report report = {out, out->len, max_bytes};
     struct given g = {0};
     struct names extra;

@@ -65,6 +65,12 @@ function fieldOf(path: string, args: object) {
   return argument && !isAmbiguous ? path.slice(argument.length + 1) : path;
 }
 
+/** Shortens the sentence about a whole argument to what a form shows beside its input. */
+function hintOf(message: string) {
+  if (/^missing or nil argument "\w+"/.test(message)) return "can't be blank";
+  return message.replace(/^invalid argument value for "\w+", /, "");
+}
+
 /** Reads the details of `invalid_argument`. Wrong arguments come by their paths, and a changeset's errors nested. */
 function fieldErrorsOf(details: unknown, args: object): FieldErrors | undefined {
   if (!isObject(details) || Array.isArray(details)) return undefined;
@@ -78,7 +84,7 @@ function fieldErrorsOf(details: unknown, args: object): FieldErrors | undefined 
   for (const { field, value } of unread) {
     for (const [key, inner] of isObject(value) ? Object.entries(value) : []) {
       const isMessage = Array.isArray(value) && typeof inner === "string";
-      if (isMessage) messages.set(field, [...(messages.get(field) ?? []), inner]);
+      if (isMessage) messages.set(field, [...(messages.get(field) ?? []), hintOf(inner)]);
       else unread.push({ field: `${field}.${key}`, value: inner });
     }
   }

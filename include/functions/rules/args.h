@@ -26,6 +26,10 @@ int args_build(const struct fun_config *fc, struct slice args, const struct args
  * rules, and are appended unchanged. One that does not fit its type is tried as its JSON. */
 int args_build_from_term(const struct fun_config *fc, struct slice args, const struct args_limits *lim, struct buf *out,
                          uint32_t *count, struct buf *message) MUST_CHECK;
+/* Either of the two, for a wrapper of @expose. An argument that is missing or of another type becomes {refused, missing} or
+ * {refused, wrong}, which the wrapper names together with the faults that only it can find (F-221). */
+int args_build_for_wrapper(const struct fun_config *fc, struct slice args, bool is_term, const struct args_limits *lim,
+                           struct buf *out, uint32_t *count, struct buf *message) MUST_CHECK;
 /* Appends a JSON object with a list of one message for each argument that is wrong, missing or unknown (E-208), as many
  * as fit into max_bytes. Nothing is appended unless args is an object, null or empty. is_term: args is a hook's. */
 void args_put_errors(const struct fun_config *fc, struct slice args, bool is_term, const struct args_limits *lim,

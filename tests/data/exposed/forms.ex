@@ -30,5 +30,9 @@ defmodule Forms do
   @expose allow: :any_authenticated, max_bytes: [text: 20]
   def search(text, tags, options), do: {:error, {:invalid_argument, "no", %{"own.key" => [text, tags, options]}}}
 
+  @spec flat(String.t(), 1..9, Date.t(), Decimal.t()) :: integer()
+  @expose allow: :any_authenticated, max_bytes: [title: 20]
+  def flat(title, count, due, price), do: title && due && count * price.exp
+
   # DRAWN
 end

@@ -87,17 +87,36 @@ it("names all wrong fields at once, without values (F-221)", async () => {
     assert.deepEqual(await detailsOf(WRONG, name), {
       attrs: ['invalid argument value for "attrs.due", expected date such as "2026-03-01" or null'],
       "attrs.due": ['expected date such as "2026-03-01" or null'],
-      "attrs.lines.1.count": ["can't be blank"],
+      "attrs.lines.1.count": ["is missing"],
       "attrs.lines.1.price": ['expected decimal number as a string, such as "9.90"'],
       "attrs.title": ["can't be blank"],
     });
   assert.equal(Object.keys(await detailsOf({ lines: Array(5000).fill({}) })).length, 101);
 });
 
+it("names all wrong arguments, although one is empty or of another kind (F-221)", async () => {
+  const wrong = { count: "", due: "2026-02-30", price: "abc" };
+  for (const title of [undefined, null, 7, ["secret"]]) {
+    const { json, text } = await call("flat", { ...wrong, title });
+    assert.deepEqual(Object.keys(json.details).sort(), ["count", "due", "price", "title"]);
+    assert.match(json.details.title[0], title ? /expected string$/ : /^missing or nil argument "title"/);
+    assert.doesNotMatch(text, /secret/);
+  }
+  assert.match((await call("flat", { ...wrong, title: "x".repeat(21) })).json.message, /max 20 bytes/);
+  assert.deepEqual(Object.keys((await call("flat", wrong, older)).json.details), ["count", "title"]);
+  assert.equal((await call("cast", { attrs: null })).status, 400);
+});
+
+it("takes a decimal without its leading zero, as a number input gives it (F-202)", async () => {
+  const priced = (price) => call("flat", { title: "a", count: 1, due: "2026-03-01", price });
+  assert.equal((await priced("-.25")).json, -2);
+  for (const price of ["", ".", "1.", "e1"]) assert.equal((await priced(price)).status, 400);
+});
+
 it("names the known keys, and the fields or tags of a union (F-221)", async () => {
   const { json } = await call("search", { tags: [], options: { limt: 10 } });
   assert.deepEqual(json.details["options.*"], ['unknown key, expected "limit"']);
-  assert.deepEqual((await detailsOf({ pay: { by: "bank" } }))["attrs.pay.iban"], ["can't be blank"]);
+  assert.deepEqual((await detailsOf({ pay: { by: "bank" } }))["attrs.pay.iban"], ["is missing"]);
   assert.deepEqual((await detailsOf({ pay: { by: "cash" } }))["attrs.pay.by"], ['expected "card" or "bank"']);
 });
 

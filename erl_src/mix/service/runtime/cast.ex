@@ -33,7 +33,7 @@ defmodule Beamgate.Service.Runtime.Cast do
   # Up to this, a float stands for one integer.
   @max_exact 9_007_199_254_740_992
   # Decimal computes with all digits, so "1e999999999" would take a node's memory.
-  @decimal "([+-]?)([0-9]{1,100})(?:\\.([0-9]{1,100}))?(?:[eE]([+-]?[0-9]{1,3}))?"
+  @decimal "([+-]?)([0-9]{1,100}|[0-9]{0,100}\\.([0-9]{1,100}))(?:[eE]([+-]?[0-9]{1,3}))?"
   @only_decimal "\\A#{@decimal}\\z"
 
   @doc "Returns the caller. It lacks the ids of the request and the device, which a client may choose (F-205)."
@@ -84,6 +84,9 @@ defmodule Beamgate.Service.Runtime.Cast do
 
   @doc "Converts one value. Atoms and structs come from a default or from the gateway, never from a client."
   @spec cast(rule(), term()) :: result(term())
+  # The gateway puts these marks in place of an argument that fails `arg_types` (F-221).
+  def cast(_, {:refused, :missing}), do: {:error, [{[], :missing}]}
+  def cast(rule, {:refused, :wrong}), do: expected(rule)
   def cast(:any, value), do: {:ok, value}
   def cast({:string, min}, value) when is_binary(value) and byte_size(value) >= min, do: {:ok, value}
   def cast({:atom, atom, json}, value) when value === json or value === atom, do: {:ok, atom}
@@ -170,9 +173,9 @@ defmodule Beamgate.Service.Runtime.Cast do
   @spec decimal(String.t()) :: result(map())
   defp decimal(text) do
     case :re.run(text, @only_decimal, [{:capture, [1, 2, 3, 4], :binary}]) do
-      {:match, [sign, whole, fraction, exponent]} ->
+      {:match, [sign, digits, fraction, exponent]} ->
         exp = if(exponent == "", do: 0, else: String.to_integer(exponent)) - byte_size(fraction)
-        coef = String.to_integer(whole <> fraction)
+        coef = digits |> String.replace(".", "") |> String.to_integer()
         {:ok, %{__struct__: Decimal, sign: if(sign == "-", do: -1, else: 1), coef: coef, exp: exp}}
 
       :nomatch ->

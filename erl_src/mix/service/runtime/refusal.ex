@@ -50,7 +50,8 @@ defmodule Beamgate.Service.Runtime.Refusal do
 
   defp hint(_, {[], _}), do: []
   defp hint(name, {steps, {:wrong, rule}}), do: [{key(name, steps), "expected #{words(rule)}"}]
-  defp hint(name, {steps, _missing_or_null}), do: [{key(name, steps), "can't be blank"}]
+  defp hint(name, {steps, :missing}), do: [{key(name, steps), "is missing"}]
+  defp hint(name, {steps, {:null, _}}), do: [{key(name, steps), "can't be blank"}]
 
   @doc "Says what a rule allows."
   @spec words(Cast.rule()) :: String.t()
@@ -59,6 +60,7 @@ defmodule Beamgate.Service.Runtime.Refusal do
   def words({:atom, _, json}), do: inspect(json)
   def words({:integer, only, only}) when only != nil, do: "#{only}"
   def words({:integer, min, max}), do: "integer#{min && " from #{min}"}#{max && " up to #{max}"}"
+  def words(:any), do: "another type"
   def words(:float), do: "number"
   def words(:uuid), do: "UUID of 36 characters"
   def words(:decimal), do: ~s(decimal number as a string, such as "9.90")
