@@ -1,6 +1,7 @@
 /* upgrade.c: checks a request for a WebSocket. It touches no socket. */
 #include "edge/upgrade.h"
 
+#include "base/development.h"
 #include "base/log.h"
 #include "codec/json.h"
 #include "edge/guest.h"
@@ -113,6 +114,13 @@ int upgrade_check_origin(const struct socket_paths *r, const struct http_head *h
 
 bool upgrade_check_client(const struct socket_paths *r, const struct http_head *h, struct upgrade *up)
 {
+    /* That socket believes any claim, and developers publish the clients' port by tunnels (F-241). */
+    const bool is_console_socket = strcmp(up->config->path, "/beamgate_dev") == 0 && is_development();
+    if (is_console_socket && !up->admin) {
+        edge_count(up->config, r->options->metrics, &up->who, OUTCOME_REFUSED,
+                   "only the admin port serves this socket");
+        return false;
+    }
     if (!choose_serializer(h->query, up)) {
         edge_count(up->config, r->options->metrics, &up->who, OUTCOME_REFUSED, "the socket does not speak this vsn");
         return false;

@@ -13,7 +13,7 @@ defmodule Mix.Tasks.Beamgate.Dev do
   So the gateway listens only on 127.0.0.1, and the task refuses `MIX_ENV=prod`.
 
   With `beamgate: [config: "config/beamgate.yml"]` in mix.exs, clients get the sockets, HTTP and MCP of that file, as in
-  production. Only the console's socket, `/beamgate_dev`, then trusts those parameters. With `log_in: {Module, :function}`
+  production. Only `/beamgate_dev` on the admin port then trusts those parameters. With `log_in: {Module, :function}`
   there, its users get a real session. `mix beamgate.gen.api` sets up both.
 
   ## Options

@@ -8,8 +8,8 @@
 #include "request_report.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
+#include "base/development.h"
 #include "base/recent_failures.h"
 #include "base/text.h"
 #include "functions/rules/api_code.h"
@@ -112,18 +112,25 @@ void request_log_ended(const struct request *r)
     log_end(&line, suppressed);
 }
 
-/* `mix beamgate.dev` sets the variable, since its log and console have only the developer as a reader (F-243). */
+/* In development, the log and the console have only the developer as a reader (F-243). */
 static enum term_shown failure_shown(void)
 {
-    return slice_is(slice_optional(getenv("BEAMGATE_DEVELOPMENT")), "1") ? TERM_SHOWN : TERM_SHOWN_SHAPE;
+    return is_development() ? TERM_SHOWN : TERM_SHOWN_SHAPE;
 }
 
 static void put_shown_reason(const struct failure *f, struct buf *out)
 {
     if (f->reason.len)
-        term_inspect_as(f->what ? failure_shown() : TERM_SHOWN_SHAPE, f->reason, out, SHAPE_MAX);
+        term_inspect_as(failure_shown(), f->reason, out, SHAPE_MAX);
     else if (f->words)
         buf_puts(out, f->words);
+}
+
+/* Returns the JSON that development shows in place of a reason, or nothing. A changeset's term buries its errors. */
+static struct slice shown_details(const struct request *r, const struct failure *f)
+{
+    const bool is_detailed_answer = f->reason.len && !f->what && r->error.details.len;
+    return is_detailed_answer && is_development() ? request_text(r, r->error.details) : SLICE_NONE;
 }
 
 /* The text of an invalid request is the gateway's own, unless a function has given a reason. */
@@ -143,7 +150,9 @@ void request_keep_failure(const struct request *r, const struct failure *f)
     enum request_result class = failure_rows[f->kind].class;
     bool is_refusal = class == RESULT_INVALID || class == RESULT_DENIED || class == RESULT_RATE_LIMITED;
     struct buf text = {0};
-    request_put_cause(f, false, &text);
+    buf_add_slice(&text, shown_details(r, f));
+    if (text.len == 0)
+        request_put_cause(f, false, &text);
     bool is_typed = f->answer == ANSWER_EXPECTED && r->error.code != API_OK;
     const char *name = is_typed ? api_code_name(r->error.code) : request_result_name[class];
     const struct failure_texts texts = {.class = f->declared.len ? f->declared : slice_str(name),
@@ -187,7 +196,9 @@ void request_log(const struct request *r, const struct failure *f, const char *c
     if (!may_write(r, f, &suppressed))
         return;
     buf_init(&text, 0);
-    put_shown_reason(f, &text);
+    buf_add_slice(&text, shown_details(r, f));
+    if (text.len == 0)
+        put_shown_reason(f, &text);
     buf_add_slice(&text, complaint_of(f));
     if (text.len == 0 && f->kind == FAILURE_ARGUMENTS)
         buf_puts(&text, "the arguments do not fit the FunConfig");

@@ -19,6 +19,7 @@ defmodule Beamgate.Dev.Config do
   @of_production ~w(code_nodes hook_node check_origin origin_module origin_function origin_args origin_nodes)
   @loopback "127.0.0.1"
   @local_origins ["//localhost", "//*.localhost", "//#{@loopback}"]
+  # The gateway knows this path, and serves it only on the admin port.
   @console_path "/beamgate_dev"
 
   @doc "Returns the configuration. `file` is the team's, or empty."
@@ -28,7 +29,12 @@ defmodule Beamgate.Dev.Config do
     taken = file |> Map.take(@taken) |> on_nodes(nodes)
 
     offered =
-      if needs_console_socket?(taken), do: with_console_socket(taken, nodes), else: Map.merge(usual(facts), taken)
+      cond do
+        needs_console_socket?(taken) -> with_console_socket(taken, nodes)
+        is_map_key(taken, "sockets") or facts.endpoint == nil -> Map.merge(usual(facts), taken)
+        # The application may share /socket, and its connect/3 would then decide about the console.
+        true -> usual(facts) |> Map.merge(taken) |> with_console_socket(nodes)
+      end
 
     offered
     |> Map.put_new("defaults", Beamgate.Project.newest_defaults())
@@ -66,9 +72,11 @@ defmodule Beamgate.Dev.Config do
   # With `--config` alone, the console authenticates like any client, unless that takes the application's cookie.
   @spec needs_console_socket?(map()) :: boolean()
   defp needs_console_socket?(file) do
-    takes_cookie = Enum.any?(List.wrap(file["sockets"]), &match?(%{"auth" => [%{"type" => "application"}]}, &1))
-    takes_cookie or Beamgate.Settings.file!() != nil
+    Enum.any?(List.wrap(file["sockets"]), &takes_cookie?/1) or Beamgate.Settings.file!() != nil
   end
+
+  @spec takes_cookie?(map()) :: boolean()
+  defp takes_cookie?(socket), do: match?(%{"auth" => [%{"type" => "application"}]}, socket)
 
   # The console opens the first socket. HTTP and MCP would too, and must keep the file's.
   @spec with_console_socket(map(), [String.t()]) :: map()
@@ -83,7 +91,11 @@ defmodule Beamgate.Dev.Config do
   @spec with_local_origins(map()) :: map()
   defp with_local_origins(socket) do
     listed = Enum.filter(List.wrap(socket["origins"]), &(unset_variables("#{&1}") == []))
-    Map.put(socket, "origins", Enum.uniq(@local_origins ++ listed))
+
+    # A list keeps out a site whose name resolves to 127.0.0.1. Such a site has no cookie anyway.
+    if takes_cookie?(socket) and listed == [],
+      do: Map.delete(socket, "origins"),
+      else: Map.put(socket, "origins", Enum.uniq(@local_origins ++ listed))
   end
 
   @spec usual(facts()) :: map()

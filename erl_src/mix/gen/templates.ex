@@ -179,7 +179,7 @@ defmodule Beamgate.Gen.Templates do
         #{user}_token && #{inspect(names.socket)}.disconnect(#{user}_token)
 
     The settings controller calls update_#{user}_password, and the session controller login_#{user}_by_magic_link.
-    In both, replace the first line of the {:ok, ...} clause by:
+    In both, replace the line that begins with `{:ok, {#{user}, _` by:
 
         {:ok, {#{user}, expired_tokens}} ->
           Enum.each(expired_tokens, &#{inspect(names.socket)}.disconnect(&1.token))

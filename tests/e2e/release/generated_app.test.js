@@ -30,7 +30,7 @@ let run, cwd, env, dev, port, adminPort;
 const mix = (line, MIX_ENV = "dev") => start(run, `mix ${line}`, { cwd, env: { ...env, MIX_ENV } });
 const succeeds = (...args) => output(mix(...args), 600000);
 const text = (name) => fs.readFileSync(path.join(cwd, name), "utf8");
-const rpc = (target) => post({ port }, `/rpc/${target}`, {}, { authorization: null });
+const rpc = (target, args = {}) => post({ port }, `/rpc/${target}`, args, { authorization: null });
 
 async function fails(...args) {
   const task = mix(...args);
@@ -50,9 +50,16 @@ async function stopDev() {
   await dev.kill("SIGTERM");
 }
 
-async function open(socket, more = {}) {
-  tabs.push(await Tab.open({ port }, "websocket", { socket, origin: "http://shop.localhost:4000", ...more }));
+async function open(socket, { host = "shop.localhost:4000", ...more } = {}, at = port) {
+  tabs.push(await Tab.open({ port: at }, "websocket", { socket, host, origin: `http://${host}`, ...more }));
   return tabs.at(-1);
+}
+
+const openConsole = (more) => open("/beamgate_dev", { host: `127.0.0.1:${adminPort}`, ...more }, adminPort);
+
+async function isShown(pattern) {
+  await dev.waitLine(new RegExp(`reason=.*${pattern}`));
+  assert.match((await httpGet(adminPort, "/failures.json")).body, new RegExp(pattern));
 }
 
 async function author(tab) {
@@ -83,6 +90,23 @@ describe("development without a file", () => {
     await assert.rejects(open("/socket", { params: "&user_id=1&banned=1" }), /403/);
   });
 
+  it("F-241: admits the console, whatever the application's socket asks for", async () => {
+    assert.equal(await (await openConsole({ params: "&user_id=1&banned=1" })).join(), "ok");
+  });
+
+  it("F-243: shows the wrong fields of a form", async () => {
+    assert.equal((await rpc("info/plan", { attrs: { due: "soon" } })).status, 400);
+    await isShown("attrs.due.*expected date");
+    assert.equal((await rpc("info/plan", { attrs: { due: "2026-03-01" } })).status, 400);
+    await isShown("due.*is a holiday");
+  });
+
+  it("F-221: leaves a wrong argument to the wrapper, also after the hook that compiles", async () => {
+    assert.deepEqual((await rpc("info/plan", { attrs: "" })).json.details, {
+      attrs: ['invalid argument value for "attrs", expected object'],
+    });
+  });
+
   it("F-241: takes claimed roles, and admits a guest only to functions for anyone", async () => {
     assert.deepEqual((await rpc("info/who?user_id=7&roles=a,b")).json, { user_id: "7", roles: ["a", "b"] });
     assert.equal((await rpc("info/who")).json.user_id, null);
@@ -90,10 +114,6 @@ describe("development without a file", () => {
   });
 
   it("F-243: shows real reasons in the log and the console, while clients get production's answer", async (t) => {
-    const isShown = async (pattern) => {
-      await dev.waitLine(new RegExp(`reason=.*${pattern}`));
-      assert.match((await httpGet(adminPort, "/failures.json")).body, new RegExp(pattern));
-    };
     assert.equal((await rpc("info/fail?user_id=7")).json.message, "Internal Server Error");
     await isShown("The board is full");
     const broken = write(cwd, "lib/broken.ex", "defmodule Broken do\n");
@@ -107,6 +127,7 @@ it("F-244: the generator writes a sound file without HTTP or MCP, and overwrites
   const printed = await succeeds("beamgate.gen.api Blog");
   const written = text(FILE);
   assert.deepEqual(written.match(/^\w+/gm), ["defaults", "listen", "sockets", "services"]);
+  assert.match(written, /^ {2}trusted_proxies: \[.+\]/m, "force_ssl would redirect for ever behind a router");
   const addedByRun = `node: {name: a@127.0.0.1, cookie_file: ${run.cookieFile}}
 applications: [{nodes: [b@127.0.0.1], endpoint: ShopWeb.Endpoint}]
 listen:
@@ -145,10 +166,22 @@ describe("F-240: development with the file of mix.exs", () => {
   });
 
   it("F-242: gives the console's user a session", async () => {
-    assert.equal(await author(await open("/beamgate_dev", { params: "&user_id=1" })), "ada@example.com");
-    await assert.rejects(open("/beamgate_dev", { params: "&user_id=nobody" }), /403/);
+    assert.equal(await author(await openConsole({ params: "&user_id=1" })), "ada@example.com");
+    await assert.rejects(openConsole({ params: "&user_id=nobody" }), /403/);
     await dev.waitLine(/cannot log in the user "nobody": no such user/);
-    await assert.rejects(open("/beamgate_dev", { params: "&user_id=1", origin: "https://other.test" }), /403/);
+    await assert.rejects(openConsole({ params: "&user_id=1", origin: "https://other.test" }), /403/);
+  });
+
+  it("F-241: lets nobody claim a user on the clients' port, which a tunnel may publish", async () => {
+    const claim = { socket: "/beamgate_dev", params: "&user_id=1", origin: "http://localhost" };
+    for (const host of ["tunnel.test", `127.0.0.1:${adminPort}`])
+      await assert.rejects(open(claim.socket, { ...claim, host }), /403/);
+    assert.equal(JSON.parse((await httpGet(port, "/beamgate_dev/longpoll?vsn=2.0.0&user_id=1")).body).status, 403);
+  });
+
+  it("admits a page of any host to the application's socket on that host", async () => {
+    assert.equal(await (await open("/api_socket", { host: "tunnel.test" })).join(), "ok");
+    await assert.rejects(open("/api_socket", { origin: "https://other.test" }), /403/);
   });
 
   it("takes the endpoint's secret, and keeps the file's Origins", async () => {

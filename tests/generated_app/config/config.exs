@@ -5,6 +5,7 @@ config :shop, :scopes,
 
 config :shop, ShopWeb.Endpoint,
   adapter: Bandit.PhoenixAdapter,
+  check_origin: false,
   url: [host: "localhost"],
   secret_key_base: String.duplicate("s", 64),
   pubsub_server: Shop.PubSub
