@@ -386,6 +386,9 @@ describe("the topic pages", () => {
     const socket = '  - path: /socket\n    channels: [{topic: "api:*"}]\n';
     if (/^auth:/.test(text)) text = `sockets:\n${socket}${text.replace(/^(?=.)/gm, "    ")}`;
     text = text.replace(/^acme: \{/m, '$&url: "https://127.0.0.1:1/directory", ');
+    // `beamgate run` supplies the node and the port.
+    if (text.includes("${BEAMGATE_NODE}"))
+      text = text.replaceAll("${BEAMGATE_NODE}", "app@127.0.0.1").replace(/^listen: \{/m, "$&port: 4000, ");
     if (!/^node:/m.test(text)) text += "node: {name: beamgate@127.0.0.1}\n";
     if (!/^listen:/m.test(text)) text += "listen: {port: 4000}\n";
     if (!/^(sockets|applications):/m.test(text)) text += `sockets:\n${socket}`;
