@@ -179,7 +179,8 @@ class Client {
       this.echoes.delete(ref);
       if (!state) this.wrong("a second reply of the room, or one to nobody", text);
       else if (payload.status === "ok" && payload.response.v === ref) this.echoed++;
-      else if (payload.status === "ok" || state === "due") this.wrong("no echo of the room", text);
+      else if (payload.status === "ok" || state === "due")
+        this.wrong(`no echo of the room (token: ${this.hasToken}, sent away: ${this.isSentAway})`, text);
     }
   }
 

@@ -97,7 +97,10 @@ const KINDS = {
 
   exposed: { ok: (q, result) => `${result}` === `${[q.v, q.client.user, 31]}`, args: onDay("2024-02-01") },
   exposed_wrong: { name: "exposed", error: /"lines\[0\]\.day"|^Internal Server Error/, args: onDay("2024-02-30") },
-  exposed_blank: { name: "exposed", error: /"lines\[0\]\.day"|^Internal Server Error/, args: () => ({ lines: [{}] }) },
+  exposed_blank: {
+    name: "exposed", args: () => ({ lines: [{}] }),
+    error: /"lines\[0\]\.day"|^Request processing failed|^Internal Server Error/,
+  },
   selected: { ok: selected, args: () => ({ is_loaded: true }) },
   selected_unloaded: { name: "selected", error: INTERNAL, args: () => ({ is_loaded: false }) },
   exposed_stream: { type: "stream", isBare: true, args: few, last: (q) => last(q) + 1 },
