@@ -194,6 +194,7 @@ describe(`a hand-written supporter, with ${REAL ? "PhoenixGenApi" : "the stand-i
     port = await freePort();
     startGateway(SERVICE);
     await gateway.waitLine(/functions pulled.* count=2/);
+    await app.waitLine(/Interactive Elixir/, 600000, 0); // Until then, Mix may compile an edit by itself.
   });
   after(() => run?.stop());
 
