@@ -143,6 +143,8 @@ const MORE = [
   },
   { name: "docs", what: "the documentation for Hex, by ExDoc", run: "make docs", needs: realPeers },
   { name: "phoenix-gen-api", what: "the real PhoenixGenApi", run: "make phoenix-gen-api", needs: realPeers },
+  { name: "phoenix-libraries", what: "ToonEx and ClusterHelper", run: "make phoenix-libraries", needs: realPeers },
+  { name: "phoenix-api", what: "the guide to a typed API", run: "make phoenix-api", needs: realPeers, minutes: 60 },
   { name: "phoenix-dashboard", what: "the real LiveDashboard", run: "make phoenix-dashboard", needs: realPeers },
   {
     name: "clients", what: "clients from OpenAPI generators, and the official MCP SDKs",
