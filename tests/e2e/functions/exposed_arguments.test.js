@@ -3,6 +3,7 @@
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
 const fs = require("node:fs");
+const http = require("node:http");
 const { after, before, it } = require("node:test");
 const { promisify } = require("node:util");
 const { AjvJsonSchemaValidator } = require("@modelcontextprotocol/client/validators/ajv");
@@ -24,8 +25,10 @@ mcp: {path: /mcp, functions: ["forms/*"]}
 const WRONG = { title: null, due: "2026-02-30", lines: [{ price: "1", count: 1 }, { price: "secret" }] };
 let run, newest, older, paths, tools;
 
+// A connection for each call would exceed limits.connects_per_s_per_address on a fast machine.
+const agent = new http.Agent({ keepAlive: true });
 const call = (name, args, gateway = newest) =>
-  post(gateway, `/api/forms/${name}?user=ada`, args, { authorization: null });
+  post(gateway, `/api/forms/${name}?user=ada`, args, { authorization: null }, { agent });
 const detailsOf = async (attrs, name = "create", gateway) => (await call(name, { attrs }, gateway)).json.details;
 const bodyOf = (name) => paths[`/api/forms/${name}`].post.requestBody.content["application/json"].schema;
 const inputOf = (name) => tools.find((tool) => tool.name === `forms_${name}`).inputSchema;
