@@ -40,6 +40,11 @@ jobs:
     timeout-minutes: 120
     env:
       CHROMIUM: /usr/bin/google-chrome
+    services:
+      postgres:
+        image: postgres:15
+        env: {POSTGRES_PASSWORD: postgres}
+        ports: ["5432:5432"]
     steps:
       - uses: actions/checkout@v4
         with: {fetch-depth: 0, persist-credentials: false}
@@ -47,6 +52,10 @@ jobs:
       - uses: erlef/setup-beam@v1
         with: {otp-version: "28", elixir-version: "1.19"}
       - run: sh tests/setup.sh test
+      # The guide to a typed API begins with Phoenix's generators.
+      - run: sudo apt-get update && sudo apt-get install -y --no-install-recommends esbuild postgresql-client
+      - run: mix archive.install hex phx_new --force
+        working-directory: ${{ runner.temp }}
       - run: make docs
       - run: make phoenix
 
