@@ -13,7 +13,7 @@ defmodule Beamgate.Service do
 
   The module becomes a supporter: its `get_config/0` returns an ordinary FunConfig for each such function. The mfa is a
   generated function, here `exposed_delete/2`, which turns the client's JSON into what the `@spec` says. With
-  `runtime: false`, each such module compiles its own copy of that code, which is slower.
+  `runtime: false` on the dependency, each such module compiles its own copy of that code, which is slower.
   A release must keep the specs, by `strip_beams: [keep: ["Docs", "Dbgi"]]`.
 
   ## Options of `use`

@@ -32,7 +32,7 @@ function chart(groups) {
     "<title>CPU time for one call</title>",
     `<style>\n    ${STYLE}\n  </style>`,
     box("page", 0, 0, WIDTH, height),
-    text(16, 26, "CPU time for one call, with the recommended settings; less is better", ' class="head"'),
+    text(16, 26, "CPU time for one call, with the recommended settings", ' class="head"'),
     box("gateway", 470, 15, 13, 13),
     text(489, 26, "the gateway"),
     box("node", 590, 15, 13, 13),
