@@ -35,7 +35,9 @@ class GuideApp {
 
   start(line, env = {}, cwd = this.dir) {
     const MIX_HOME = process.env.MIX_HOME || path.join(process.env.HOME, ".mix");
-    const usual = { ...QUICK, MIX_HOME, MIX_ENV: undefined, BEAMGATE_PROGRAM: BINARY, NO_PROXY: "*" };
+    // A user's shell has none of our make's variables, of which the make of a dependency would warn.
+    const unset = { MIX_ENV: undefined, MAKEFLAGS: undefined, MAKELEVEL: undefined };
+    const usual = { ...QUICK, ...unset, MIX_HOME, BEAMGATE_PROGRAM: BINARY, NO_PROXY: "*" };
     return start(this.run, `env ${line}`, { cwd, env: { ...usual, ...env } });
   }
 
