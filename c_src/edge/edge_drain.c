@@ -109,7 +109,9 @@ static bool watch_stop(struct edge *ed)
     const struct stop_work sockets = work_of_sockets(ed);
     if (watch_for(ed, !sockets.runs && !sockets.awaits_client, &w->sockets_idle_since_us, LAST_POLL_US))
         http_server_keep_none(ed->http);
-    const struct stop_work requests = sockets.runs ? (struct stop_work){0} : work_of_requests(ed);
+    struct stop_work requests = {0};
+    if (!sockets.runs)
+        requests = work_of_requests(ed);
     bool runs = sockets.runs || requests.runs;
     if (w->has_dismissed)
         return !runs;
