@@ -5,7 +5,8 @@ defmodule Beamgate.Dashboard do
 
       live_dashboard "/dashboard", additional_pages: [beamgate: Beamgate.Dashboard]
 
-  A release needs this module, so give it `applications: [beamgate: :load]`.
+  A release needs this module. If the dependency has `runtime: false`, give the release
+  `applications: [beamgate: :load]`.
   """
 
   # The package does not depend on LiveDashboard, so Mix may compile it first, and no macro of LiveDashboard or LiveView

@@ -139,14 +139,18 @@ describe("beamgate as a Mix dependency", () => {
     await eventually(() => httpGet(port, "/health").then(() => false, () => true), "the gateway has stopped");
   });
 
-  it("has the page for LiveDashboard in a release that loads the package", async () => {
+  it("has the page for LiveDashboard in a release, and with runtime: false in one that loads it", async () => {
     const file = path.join(project, "mix.exs");
     const option = block("observer.md", "elixir", "applications:").trim();
-    write(file, fs.readFileSync(file, "utf8").replace("steps:", `${option}, steps:`).replace(", :tar", ""));
-    await finish(start("mix", ["release", "--overwrite"]));
-    const release = path.join(project, "_build/prod/rel/myapp/bin/myapp");
-    const said = await finish(start(release, ["eval", "IO.inspect(Beamgate.Dashboard.menu_link(%{}, %{}))"]));
-    assert.match(said, /\{:ok, "beamgate"\}/);
+    const ordinary = fill(fs.readFileSync(file, "utf8"), { ", :tar": "" });
+    const loading = fill(ordinary, { "steps:": `${option}, steps:`, "git:": "runtime: false, git:" });
+    for (const settings of [ordinary, loading]) {
+      write(file, settings);
+      await finish(start("mix", ["release", "--overwrite"]));
+      const release = path.join(project, "_build/prod/rel/myapp/bin/myapp");
+      const said = await finish(start(release, ["eval", "IO.inspect(Beamgate.Dashboard.menu_link(%{}, %{}))"]));
+      assert.match(said, /\{:ok, "beamgate"\}/);
+    }
   });
 
   it("compiles and releases the program that BEAMGATE_PROGRAM names, without a C compiler", async () => {
