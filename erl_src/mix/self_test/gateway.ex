@@ -83,10 +83,13 @@ defmodule Beamgate.SelfTest.Gateway do
   @doc "Ends what still runs, and removes the folder."
   @spec close(t()) :: :ok
   def close(%{shell: shell} = gateway) do
+    # A write to a shell that is just ending closes the port with :epipe, which must not end this process.
+    Process.unlink(shell)
+    monitor = Port.monitor(shell)
     send(shell, {self(), {:command, "KILL\n"}})
 
     receive do
-      {^shell, {:exit_status, _}} -> File.rm_rf!(gateway.folder)
+      {:DOWN, ^monitor, :port, _, _} -> File.rm_rf!(gateway.folder)
     end
 
     :ok
