@@ -38,8 +38,9 @@ static void run(struct slice in, enum handshake_role role, unsigned how, size_t 
         assert_always(used <= n && (r != HS_MORE || used > 0));
         in = slice_make(in.ptr + used, in.len - used);
     }
+    const uint64_t usable = self.flags | (h.peer_flags & DIST_FLAG_ALTACT_SIG);
     if (r == HS_DONE)
-        assert_always((h.flags & DIST_FLAGS_MANDATORY) == DIST_FLAGS_MANDATORY && (h.flags & ~self.flags) == 0);
+        assert_always((h.flags & DIST_FLAGS_MANDATORY) == DIST_FLAGS_MANDATORY && (h.flags & ~usable) == 0);
     if (r == HS_FAILED)
         assert_always(e.text[0] && h.step == HS_ENDED);
     assert_always(buf_ok(&out) && out.len < 2048);
