@@ -3,6 +3,7 @@
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
 const { once } = require("node:events");
+const http = require("node:http");
 const { after, before, it } = require("node:test");
 const { promisify } = require("node:util");
 const { WebSocket } = require("ws");
@@ -27,7 +28,9 @@ mcp: {path: /mcp, channel: ${channel}, functions: ["club/*"]}
 `;
 let run, usual, open, older;
 
-const byHttp = (gateway, name, args = {}) => post(gateway, `/api/${name}`, args, { authorization: null });
+// A connection for each call could exceed limits.connects_per_s_per_address on a fast machine.
+const agent = new http.Agent({ keepAlive: true });
+const byHttp = (gateway, name, args = {}) => post(gateway, `/api/${name}`, args, { authorization: null }, { agent });
 const byMcp = (gateway, method, params) =>
   post(gateway, "/mcp", { jsonrpc: "2.0", id: 1, method, params }, { authorization: null, accept: "application/json" });
 
