@@ -5,6 +5,7 @@
 #include "linux_only.h"
 
 #include <dlfcn.h>
+#include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -68,6 +69,7 @@ static void a_closing_client_erases_no_other_buffer(void **state)
         pid_t child = fork();
         if (child == 0) {
             page_bytes = size;
+            unsetenv("LD_PRELOAD"); /* Where that names valgrind, system_reserve() maps no buffers. */
             _exit(erases_only_own_pages() ? 0 : 1);
         }
         assert_int_equal(waitpid(child, &status, 0), child);
