@@ -383,6 +383,8 @@ static void change_at_run_time(struct shop_world *w)
         return;
     keep_one_release(w);
     settle(w);
+    if (has_lent_first_push(w)) /* The gateways then see several releases, and a change reaches only its sender's. */
+        return;
     const struct shop *oldest = single_shop(w, 0);
     bool by_script = (w->naming == NAMES_LIST || w->naming == NAMES_BY_FUNCTION) && sim_chance(w->s, 50);
     struct shop pusher = by_script ? w->shops[VISITOR] : *oldest;
