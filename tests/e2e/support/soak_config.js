@@ -103,7 +103,8 @@ const clusterSettings = (place) => ({
     service("steady", [place.steadyNode]),
     service("soak", nodesNamed("s1", "s2", "s3")),
     service("deployed", nodesNamed("steady", "deployed")),
-    { service: "sessions", nodes: [place.steadyNode], module: "SessionService", function: "get_config" },
+    // The steady node may be drawn as a code node, which an exposed service's default nodes leave out.
+    { service: "sessions", nodes: nodesNamed("s1", "s2"), module: "SessionService", function: "get_config" },
   ],
   applications: [
     {

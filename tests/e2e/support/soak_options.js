@@ -56,7 +56,7 @@ const DRAWN = {
   "pull.node_allowlist": [["*@127.0.0.1"], DEFAULT],
   "push.reject_downgrades": SWITCH,
   "push.snapshot_file": [({ dir, name }) => `${dir}/${name}.pushed`, DEFAULT],
-  "security.mfa_allowlist": [["SoakService", "SoakService.Marked"], DEFAULT],
+  "security.mfa_allowlist": [["SoakService", "SoakService.Marked", "SessionService"], DEFAULT],
   "presence[].fetch": SWITCH,
 
   "requests.max_in_flight": [600, DEFAULT],
