@@ -77,9 +77,10 @@ for (const [name, [lines, parts]] of Object.entries(CASES)) {
 
 it("removes its folder if the gateway's shell is just ending", async () => {
   const folder = fs.mkdtempSync(path.join(run.dir, "ending"));
-  write(project, "ending.exs", `ending = "exec 3<&- >&- 2>&-; echo >&4; while [ -d '#{hd(System.argv())}' ]; do sleep 0.1; done"
+  write(project, "ending.exs", `[folder] = System.argv()
+    ending = "exec 3<&- >&- 2>&-; echo >&4; while [ -d '#{folder}' ]; do sleep 0.1; done"
     shell = Port.open({:spawn_executable, "/bin/sh"}, [:nouse_stdio, :exit_status, args: ["-c", ending]])
-    receive do: ({^shell, {:data, _}} -> Beamgate.SelfTest.Gateway.close(%{shell: shell, folder: hd(System.argv())}))`);
+    receive do: ({^shell, {:data, _}} -> Beamgate.SelfTest.Gateway.close(%{shell: shell, folder: folder}))`);
   await output(start(run, `mix run ending.exs ${folder}`, { cwd: project, env }), 300000);
   assert.equal(fs.existsSync(folder), false);
 });
