@@ -3,7 +3,7 @@ defmodule Beamgate.Service.Runtime.Cast do
   # Turns decoded JSON into the values that a rule allows (F-202). It descends along the rule, which is finite, and the
   # only atoms that it returns are the rule's.
 
-  alias Beamgate.Service.Runtime.{Iso8601, Refusal}
+  alias Beamgate.Service.Runtime.Refusal
 
   @typedoc "An atom has its JSON beside it. The number of a string or list is its least size."
   @type rule ::
@@ -103,7 +103,7 @@ defmodule Beamgate.Service.Runtime.Cast do
   def cast(:uuid, value) when is_binary(value), do: if(uuid?(value), do: {:ok, value}, else: expected(:uuid))
   def cast(:decimal, value) when is_binary(value), do: decimal(value)
   def cast({:calendar, module}, %{__struct__: module} = value), do: {:ok, value}
-  def cast({:calendar, module}, value) when is_binary(value), do: calendar(module, value)
+  def cast({:calendar, module}, value) when is_binary(value), do: calendar(module, with_seconds(value))
   def cast({:list, min, rule}, value) when length(value) >= min, do: items(rule, value, 0, [], [])
 
   def cast({:keyword, min, fields}, value) when map_size(value) >= min,
@@ -183,8 +183,33 @@ defmodule Beamgate.Service.Runtime.Cast do
     end
   end
 
+  # A browser's inputs leave them out.
+  @spec with_seconds(String.t()) :: String.t()
+  defp with_seconds(text) do
+    case text do
+      <<_::2*8, ?:, _::2*8, rest::binary>> -> seconds_before(rest, text)
+      <<_::13*8, ?:, _::2*8, rest::binary>> when binary_part(text, 4, 1) == "-" -> seconds_before(rest, text)
+      _ -> text
+    end
+  end
+
+  @spec seconds_before(String.t(), String.t()) :: String.t()
+  defp seconds_before(offset, text) when offset == "" or binary_part(offset, 0, 1) in ["Z", "+", "-"],
+    do: binary_part(text, 0, byte_size(text) - byte_size(offset)) <> ":00" <> offset
+
+  defp seconds_before(_, text), do: text
+
   @spec calendar(module(), String.t()) :: result(struct())
-  defp calendar(module, text), do: with(:error <- Iso8601.parse(module, text), do: expected({:calendar, module}))
+  defp calendar(module, text) do
+    case module.from_iso8601(text) do
+      {:ok, value} -> {:ok, value}
+      {:ok, value, _offset} when value.year <= 9999 -> {:ok, value}
+      _ -> expected({:calendar, module})
+    end
+  rescue
+    # An offset has led beyond the year 9999, where older versions of Elixir raise.
+    FunctionClauseError -> expected({:calendar, module})
+  end
 
   ## Lists and maps
 
