@@ -633,6 +633,7 @@ void api_call_start(const struct api_visit *v, const struct api_order *order)
     api_payload_put(&api->payload, v, order);
     api_payload_put_readings(&readings, v, order, buf_slice(&api->payload));
     rules.readings = buf_slice(&readings);
+    rules.may_detach = order->may_detach;
     struct api_call *c = api_call_open(v, order);
     if (c && buf_ok(&api->payload) && buf_ok(&readings)) {
         metric_inc(api->o.metrics, v->endpoint->calls);

@@ -37,12 +37,12 @@ static bool pair(struct slice *s, int *value)
     return *value >= 0;
 }
 
-/* 2026-01-02T03:04:05, of which each digit and each mark has its place. */
+/* 2026-01-02T03:04, of which each digit and each mark has its place. */
 static bool date_and_time(struct slice *s, struct date_time *dt)
 {
-    enum { LENGTH = 19 };
+    enum { LENGTH = 16 };
     const char *p = s->ptr;
-    if (s->len < LENGTH || p[4] != '-' || p[7] != '-' || (p[10] != 'T' && p[10] != ' ') || p[13] != ':' || p[16] != ':')
+    if (s->len < LENGTH || p[4] != '-' || p[7] != '-' || (p[10] != 'T' && p[10] != ' ') || p[13] != ':')
         return false;
     int century = two_digits(p), year = two_digits(p + 2);
     dt->year = century * 100 + year;
@@ -50,9 +50,8 @@ static bool date_and_time(struct slice *s, struct date_time *dt)
     dt->day = two_digits(p + 8);
     dt->hour = two_digits(p + 11);
     dt->minute = two_digits(p + 14);
-    dt->second = two_digits(p + 17);
     *s = slice_make(p + LENGTH, s->len - LENGTH);
-    return (century | year | dt->month | dt->day | dt->hour | dt->minute | dt->second) >= 0;
+    return (century | year | dt->month | dt->day | dt->hour | dt->minute) >= 0;
 }
 
 /* .123 or ,123: at least one digit; those after the sixth are dropped. */
@@ -72,6 +71,14 @@ static bool fraction(struct slice *s, struct date_time *dt)
     for (int i = dt->precision; i < PRECISION_MAX; i++)
         dt->microsecond *= 10;
     return given > 0;
+}
+
+/* :05, and its fraction. */
+static bool seconds(struct slice *s, enum iso8601_seconds need, struct date_time *dt)
+{
+    if (!one_of(s, ':', ':'))
+        return need == SECONDS_OPTIONAL;
+    return pair(s, &dt->second) && fraction(s, dt);
 }
 
 /* Z, +hh:mm, +hhmm, +hh, or nothing; -00:00 is no offset (ISO 8601, and Elixir refuses it). */
@@ -104,12 +111,12 @@ static int days_in_month(int64_t year, int month)
 }
 
 /* A date and a time that are both impossible are an invalid_date, as in Elixir. */
-const char *iso8601_parse(struct slice s, struct date_time *dt)
+const char *iso8601_parse(struct slice s, enum iso8601_seconds need, struct date_time *dt)
 {
     *dt = (struct date_time){0};
     bool before_zero = s.len > 0 && s.ptr[0] == '-';
     (void)one_of(&s, '+', '-');
-    if (!date_and_time(&s, dt) || !fraction(&s, dt) || !offset(&s, dt))
+    if (!date_and_time(&s, dt) || !seconds(&s, need, dt) || !offset(&s, dt))
         return "invalid_format";
     if (before_zero)
         dt->year = -dt->year;

@@ -16,9 +16,12 @@ struct date_time {
     int offset_s; /* seconds east of UTC */
 };
 
+/* Elixir requires the seconds, but a browser's inputs leave them out. */
+enum iso8601_seconds { SECONDS_REQUIRED, SECONDS_OPTIONAL };
+
 /* NULL when text is a date and time, with a sign before the year or without; else Elixir's reason: invalid_format,
  * invalid_date or invalid_time. The offset is optional here. */
-const char *iso8601_parse(struct slice text, struct date_time *dt);
+const char *iso8601_parse(struct slice text, enum iso8601_seconds need, struct date_time *dt);
 /* Moves dt to UTC by its offset. False when that leaves the years -9999 to 9999, the only ones of which Elixir has
  * dates. */
 bool date_time_to_utc(struct date_time *dt) MUST_CHECK;

@@ -733,6 +733,7 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
     r->wants_start = slice_is(a.f.with_start, "true");
     r->wants_outcome = slice_is(a.f.with_outcome, "true");
     r->null_is_absent = rules->null_is_absent;
+    r->may_detach = rules->may_detach;
     r->go_on = resume;
     request_take_session(r, &a);
     r->ref = request_keep(r, ref);

@@ -23,13 +23,15 @@ static inline bool exposed_refuses_arguments(const struct gateway *gw, const str
     return fc->args_count == 0 && fc->exposure != NOT_EXPOSED && is_on(gw->o.set.refuse_extra_arguments);
 }
 
-/* A wrapper of @expose names all wrong fields, but nobody gets its answer to a `none` call (F-221). */
+/* A wrapper of @expose names all wrong fields, which is of use only to a client that gets its answer (F-221). */
 static inline bool exposed_leaves_refusal_to_node(const struct request *r)
 {
     const bool calls_wrapper =
         r->fc->exposure != NOT_EXPOSED && slice_begins(r->fc->mfa.function, SLICE_LIT("exposed_"));
     const bool sends_paths = is_on(r->gw->o.set.field_errors) && is_on(r->gw->o.set.typed_errors);
-    return calls_wrapper && sends_paths && r->fc->response_type != RESPONSE_NONE;
+    const bool is_only_acknowledged =
+        r->fc->response_type == RESPONSE_NONE || (r->fc->response_type == RESPONSE_ASYNC && r->may_detach);
+    return calls_wrapper && sends_paths && !is_only_acknowledged;
 }
 
 /* Returns whether args_build_for_wrapper() applies. No node can be chosen by a wrong key. */

@@ -404,6 +404,7 @@ struct request {
     bool null_is_absent;         /* E-2302, the channel's rule */
     bool wants_outcome : 1;      /* E-3200, the client's wish */
     bool wants_start : 1;        /* F-264, the client's wish */
+    bool may_detach : 1;         /* F-221, the client's wish */
     bool is_only_for_anyone : 1; /* F-261, whether it is a guest's, on a channel that requires a user */
     bool asks_encoding;          /* E-236, whether its last call has asked the node to encode structs */
     bool is_latest;              /* whether the client has named no version */

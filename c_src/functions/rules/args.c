@@ -301,7 +301,8 @@ static int check_datetime(const struct build *b, const struct arg_spec *spec, st
         return put_value(b, raw);
     if (arg_kind(b->terms, raw) != JSON_STRING)
         return fail_type(b, spec, raw, " (ISO 8601 string)");
-    const char *why = iso8601_parse(arg_text(b->terms, raw, &room), &dt);
+    enum iso8601_seconds need = b->fc->exposure == NOT_EXPOSED ? SECONDS_REQUIRED : SECONDS_OPTIONAL; /* F-202 */
+    const char *why = iso8601_parse(arg_text(b->terms, raw, &room), need, &dt);
     buf_fini(&room);
     bool naive = spec->type == ARG_NAIVE_DATETIME;
     if (!why && !naive && !dt.has_offset)
@@ -708,6 +709,8 @@ static bool is_wrong_as_whole(const struct arg_spec *spec, enum json_kind kind)
     case ARG_NUM:
     case ARG_BOOLEAN:
     case ARG_UUID:
+    case ARG_DATETIME:
+    case ARG_NAIVE_DATETIME:
         return true;
     default:
         return kind != JSON_ARRAY;

@@ -63,6 +63,7 @@ struct channel_rules {
     bool in_order;                 /* E-012: a request waits until those before it have had their reply */
     bool decoded;                  /* it comes as a Request struct: no field need be there */
     bool null_is_absent;           /* E-2302: for an optional field of a @spec that may not be nil */
+    bool may_detach;               /* F-221: the client of an async call leaves with its acknowledgement */
     struct slice readings;         /* S-206: the payload as each of several FunConfigs reads it; empty: all alike */
 };
 

@@ -26,6 +26,23 @@ defmodule Forms do
   @expose allow: :any_authenticated
   def plan(time, local, moment), do: [time, local, moment]
 
+  @spec remind(DateTime.t(), NaiveDateTime.t()) :: list()
+  @expose allow: :any_authenticated, response_type: :none
+  def remind(moment, local), do: [moment, local]
+
+  @spec export(DateTime.t(), NaiveDateTime.t(), 1..9) :: list()
+  @expose allow: :any_authenticated, response_type: :async
+  def export(moment, local, count \\ 1), do: [moment, local, count]
+
+  @spec zone_of(DateTime.t()) :: String.t()
+  @expose allow: :any_authenticated, before_execute: {__MODULE__, :in_berlin}
+  def zone_of(moment), do: moment.time_zone
+
+  def in_berlin(request, config) do
+    moment = %{~U[2026-03-01 10:00:00Z] | time_zone: "Europe/Berlin", zone_abbr: "CET", utc_offset: 3600}
+    {:ok, %{request | args: %{"moment" => moment}}, config}
+  end
+
   @spec search(String.t() | nil, [String.t()], limit: 10 | 50) :: {:error, tuple()}
   @expose allow: :any_authenticated, max_bytes: [text: 20]
   def search(text, tags, options), do: {:error, {:invalid_argument, "no", %{"own.key" => [text, tags, options]}}}

@@ -27,8 +27,8 @@ let run, newest, older, paths, tools;
 
 // A connection for each call would exceed limits.connects_per_s_per_address on a fast machine.
 const agent = new http.Agent({ keepAlive: true });
-const call = (name, args, gateway = newest) =>
-  post(gateway, `/api/forms/${name}?user=ada`, args, { authorization: null }, { agent });
+const call = (name, args, gateway = newest, headers = {}) =>
+  post(gateway, `/api/forms/${name}?user=ada`, args, { authorization: null, ...headers }, { agent });
 const detailsOf = async (attrs, name = "create", gateway) => (await call(name, { attrs }, gateway)).json.details;
 const bodyOf = (name) => paths[`/api/forms/${name}`].post.requestBody.content["application/json"].schema;
 const inputOf = (name) => tools.find((tool) => tool.name === `forms_${name}`).inputSchema;
@@ -135,6 +135,26 @@ it("takes times without seconds, but no DateTime without an offset (F-202)", asy
   assert.deepEqual((await call("plan", args)).json, ["10:00:00", "2026-03-01T10:00:00", "2026-03-01T08:00:00Z"]);
   const { json } = await call("plan", { time: "10:00.5", local: "2026-03-01T10", moment: args.local });
   assert.deepEqual(Object.keys(json.details), ["local", "moment", "time"]);
+});
+
+it("refuses wrong arguments before an acknowledgement that is the only answer (F-201, F-221)", async () => {
+  const sound = { moment: "2026-03-01T10:00Z", local: "2026-03-01T10:00" };
+  const faults = [{ moment: sound.local }, { moment: "" }, { moment: null }, { local: "2026-02-30T10:00" }];
+  for (const gateway of [older, newest]) {
+    const statusOf = async (name, fault) =>
+      (await call(name, { ...sound, ...fault }, gateway, { prefer: "respond-async" })).status;
+    for (const name of ["remind", "export"]) {
+      assert.equal(await statusOf(name, {}), 202);
+      for (const fault of faults) assert.equal(await statusOf(name, fault), 400, JSON.stringify([name, fault]));
+    }
+    assert.equal(await statusOf("export", { count: 10 }), 400);
+  }
+  const awaited = await call("export", { moment: [], local: "", count: 10 });
+  assert.deepEqual(Object.keys(awaited.json.details), ["count", "local", "moment"]);
+});
+
+it("keeps the zone of a DateTime that a before hook gives (F-201)", async () => {
+  for (const gateway of [older, newest]) assert.equal((await call("zone_of", {}, gateway)).json, "Europe/Berlin");
 });
 
 it("tells a wrapper's refusal from the function's own (F-202, E-3200)", async (t) => {

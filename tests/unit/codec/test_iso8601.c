@@ -38,7 +38,7 @@ static void texts_are_read_as_elixir_reads_them(void **state)
     for (; fgets(line, sizeof(line), f); n++) {
         struct date_time dt;
         split(line, part);
-        const char *why = iso8601_parse(slice_str(part[0]), &dt);
+        const char *why = iso8601_parse(slice_str(part[0]), SECONDS_REQUIRED, &dt);
         show(&dt, why, got);
         if (strcmp(got, part[2]) != 0)
             fail_msg("naive \"%s\": got %s, want %s", part[0], got, part[2]);
@@ -52,6 +52,31 @@ static void texts_are_read_as_elixir_reads_them(void **state)
     }
     fclose(f);
     assert_true(n > 100);
+}
+
+/* F-202: each text is read like the one beside it. */
+static void seconds_may_be_optional(void **state)
+{
+    static const char *const rows[][2] = {
+        {"2026-03-01T10:07", "2026-03-01T10:07:00"},
+        {"2026-03-01 10:07Z", "2026-03-01 10:07:00Z"},
+        {"2026-03-01T10:07-02:30", "2026-03-01T10:07:00-02:30"},
+        {"2026-02-30T10:07", "2026-02-30T10:07:00"},
+        {"2026-03-01T10:07.5", "no time"},
+        {"2026-03-01T10:07:", "no time"},
+        {"2026-03-01T10:07:1", "no time"},
+        {"2026-03-01T10:0", "no time"},
+    };
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        char got[128], want[128];
+        struct date_time dt, full;
+        assert_string_equal(iso8601_parse(slice_str(rows[i][0]), SECONDS_REQUIRED, &dt), "invalid_format");
+        show(&dt, iso8601_parse(slice_str(rows[i][0]), SECONDS_OPTIONAL, &dt), got);
+        show(&full, iso8601_parse(slice_str(rows[i][1]), SECONDS_REQUIRED, &full), want);
+        assert_string_equal(got, want);
+        assert_int_equal(dt.offset_s, full.offset_s);
+    }
 }
 
 /* One struct by the writers of term.h, which know every size of integer. */
@@ -119,6 +144,7 @@ static void structs_are_the_terms_that_their_parts_make(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(texts_are_read_as_elixir_reads_them),
+                                       cmocka_unit_test(seconds_may_be_optional),
                                        cmocka_unit_test(structs_are_the_terms_that_their_parts_make)};
     return cmocka_run_group_tests_name("iso8601", tests, NULL, NULL);
 }

@@ -246,7 +246,7 @@ defmodule Beamgate.Service.Runtime.Supporter do
 
     types =
       for {{name, default}, {_, rule}} <- Enum.zip(exposed.arguments, rules),
-          do: {name, arg_spec(rule, default, max_bytes[name])}
+          do: {name, arg_spec(as_sent(rule, fields), default, max_bytes[name])}
 
     @fun_config
     |> Map.merge(if fields[:response_type] == :stream, do: %{timeout: :infinity}, else: %{})
@@ -270,6 +270,16 @@ defmodule Beamgate.Service.Runtime.Supporter do
     %{config | permission_callback: {precheck, :allowed?, [module, wrapper, config.permission_callback, digest]}}
   end
 
+  # With a callback, the gateway reads no time itself: it might accept a text that the callback has not got as a time.
+  @spec as_sent(Cast.rule(), map()) :: Cast.rule()
+  defp as_sent(rule, %{permission_callback: _}) do
+    if gateway_type(rule) in [:datetime, :naive_datetime],
+      do: {:union, [{:string, 0} | Cast.alternatives(rule)]},
+      else: rule
+  end
+
+  defp as_sent(rule, _), do: rule
+
   @spec arg_spec(Cast.rule(), default(), pos_integer() | nil) :: atom() | keyword()
   defp arg_spec(rule, default, max_bytes) do
     allow_nil = if Cast.cast(rule, nil) == {:ok, nil}, do: [allow_nil?: true], else: []
@@ -289,12 +299,14 @@ defmodule Beamgate.Service.Runtime.Supporter do
   defp default_value(rule, {:literal, value}),
     do: [default_value: if(Cast.cast(rule, value) === {:ok, value}, do: value, else: Cast.absent())]
 
-  # Returns the narrowest of the gateway's types that lets all values but nil through. Its times need seconds.
+  # Returns the narrowest of the gateway's types that lets all values but nil through.
   @spec gateway_type(Cast.rule()) :: atom()
   defp gateway_type(rule), do: arg_type(List.delete(Cast.alternatives(rule), {:atom, nil, nil}))
 
   @spec arg_type([Cast.rule()]) :: atom()
   defp arg_type([:uuid]), do: :uuid
+  defp arg_type([{:calendar, DateTime}]), do: :datetime
+  defp arg_type([{:calendar, NaiveDateTime}]), do: :naive_datetime
   defp arg_type([{:list, _, :uuid}]), do: :list_uuid
   defp arg_type([{:list, _, item}]), do: Map.get(@lists, json_kind(Cast.alternatives(item)), :any)
   defp arg_type(rules), do: json_kind(rules)
