@@ -77,7 +77,7 @@ static struct slice rest_from(const struct decoder *d, uint32_t at)
 
 /* ---- errors ---- */
 
-/* One step of the way: .name, [3], or [?] for what cannot be shown. */
+/* One step of the way: .name, [3], or [?]. Only atoms are shown, since other keys may be users' data. */
 static void path_key(const struct decoder *d, const struct frame *f, struct buf *path)
 {
     struct slice text;
@@ -85,7 +85,7 @@ static void path_key(const struct decoder *d, const struct frame *f, struct buf 
         buf_printf(path, ".%s", response_fields[f->count - f->left - 1].key);
     else if (f->kind == FRAME_LIST || f->kind == FRAME_SET)
         buf_printf(path, "[%u]", f->count - f->left - 1);
-    else if (term_text(rest_from(d, f->key), &text) && text.len <= 64 &&
+    else if (term_as_atom(rest_from(d, f->key), &text) && text.len <= 64 &&
              utf8_valid_prefix(text.ptr, text.len) == text.len)
         buf_printf(path, ".%.*s", (int)text.len, text.ptr);
     else

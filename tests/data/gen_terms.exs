@@ -126,10 +126,10 @@ defmodule Cases do
     ok("struct_word_no_module", %{__struct__: "Elixir.Date"}, ~S({"__struct__":"Elixir.Date"}))
 
     error("tuple", {:ok, 1}, "cannot encode a tuple as JSON")
-    error("tuple_inside", %{"users" => [1, %{pos: {1, 2}}]}, "cannot encode a tuple as JSON at result.users[1].pos")
+    error("tuple_inside", %{"users" => [1, %{pos: {1, 2}}]}, "cannot encode a tuple as JSON at result[?][1].pos")
     error("keyword", [a: 1, b: [c: 2]], "cannot encode a tuple as JSON at result[0]")
     error("tuple_in_set", MapSet.new([{1}]), "cannot encode a tuple as JSON at result[0]")
-    error("tuple_in_response", %Response{result: %{"x" => {}}}, "cannot encode a tuple as JSON at result.result.x")
+    error("tuple_in_response", %Response{result: %{"x" => {}}}, "cannot encode a tuple as JSON at result.result[?]")
     error("pid", self(), "cannot encode a pid as JSON")
     error("port", hd(:erlang.ports()), "cannot encode a port as JSON")
     error("reference", [make_ref()], "cannot encode a reference as JSON at result[0]")

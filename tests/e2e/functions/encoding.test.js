@@ -200,6 +200,7 @@ it("a result that is no JSON reaches the Logger with its path, and is not retrie
     ["%Drawn.Record{value: [1, %Drawn.Bare{}]}", /field value\[1\] of Drawn.Record: .* not implemented for Drawn.Bare/],
     ["%Drawn.Record{value: %{a: %Drawn.Custom{does: :raise}}}", /field value.a of Drawn.Record: RuntimeError/],
     ['%{rows: [{"secret"}]}', /a tuple as JSON at result.rows\[0\]/],
+    ['%{by_mail: %{"secret@example.com" => {1}}}', /a tuple as JSON at result.by_mail\[\?\]/],
   ];
   if (process.env.REAL_LIBS) {
     const unloaded = "%Ecto.Association.NotLoaded{__field__: :value}";
