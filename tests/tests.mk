@@ -96,7 +96,8 @@ FUZZ_SECONDS ?= 10
 $(BUILD)/fuzz/%: tests/fuzz/%.c $(BUILD)/libbeamgate.a
 	@mkdir -p $(@D)
 	@echo "  FUZZ  $<"
-	$(Q)$(CC) $(ALL_CFLAGS) -fsanitize=fuzzer $(TEST_CFLAGS) -MMD -MP -o $@ $< $(LDFLAGS_ALL) $(BUILD)/libbeamgate.a $(LIBS) -lcmocka
+	$(Q)$(CC) $(ALL_CFLAGS) -fsanitize=fuzzer -DWITH_LIBFUZZER $(TEST_CFLAGS) -MMD -MP -o $@ $< \
+		$(LDFLAGS_ALL) $(BUILD)/libbeamgate.a $(LIBS) -lcmocka
 
 FUZZ_MAKE := $(MAKE) --no-print-directory CC=clang BUILD=build/fuzz SANITIZE=fuzzer-no-link,address,undefined
 

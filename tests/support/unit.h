@@ -58,10 +58,12 @@ static inline uint64_t unit_random(void)
 /* Lines at once: in a log cmocka's messages then stand at their test. */
 __attribute__((constructor)) static inline void unit_begin(void)
 {
-    const struct sigaction late = {.sa_handler = unit_on_alarm, .sa_flags = SA_NODEFER};
     setvbuf(stdout, NULL, _IOLBF, 0);
+#ifndef WITH_LIBFUZZER /* libFuzzer needs SIGALRM for its own timeout. */
+    const struct sigaction late = {.sa_handler = unit_on_alarm, .sa_flags = SA_NODEFER};
     sigaction(SIGALRM, &late, NULL);
     alarm(UNIT_PATIENCE_S);
+#endif
 }
 
 /* Compares a slice with a C string and shows both when they differ. */
