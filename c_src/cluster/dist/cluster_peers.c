@@ -357,12 +357,15 @@ void peer_up(struct peer *p, struct dist_link *l)
     p->failing = (struct log_repeat){0};
 }
 
-/* Twins that take each other's link keep their backoff. */
+/* Twins that take each other's link keep their backoff. So does one that gives way at any node: a node that is dialled
+ * at once drops the handshake by which the other twin is just taking it (D-2901). */
 static void dial_now(struct peer *p)
 {
+    const char *clash_node;
+    bool gives_way = cluster_name_clash(p->c, &clash_node) == NAME_TAKEN;
     uint64_t now = cluster_now_us(p->c);
     p->is_urgent = false;
-    if (p->clashes > 0 || p->c->stopping)
+    if (p->clashes > 0 || gives_way || p->c->stopping)
         return;
     p->unreachable = false;
     if (p->dial || p->opening)

@@ -431,6 +431,26 @@ static void a_tie_is_broken_only_once(void **state) /* D-2901 */
     assert_non_null(rig_link(owner, svc));
 }
 
+/* A node that is dialled at once is expected again, which cluster_want() tells. */
+static void a_twin_that_gives_way_keeps_its_backoff(void **state) /* D-2901 */
+{
+    (void)state;
+    const char *at;
+    const struct slice web = SLICE_LIT("web@127.0.0.1");
+    struct rig_node *svc = start_service("svc@127.0.0.1"), *twin = start_twin(false);
+    rig_connect(&rig, start_twin(false), svc);
+    rig_add_peer(twin, rig_start(&rig, web.ptr, "another cookie"));
+    rig_until(&rig, 5000, !cluster_want(twin->cluster, web, false));
+    cluster_dial_now(twin->cluster, web);
+    assert_true(cluster_want(twin->cluster, web, false));
+
+    rig_until(&rig, 5000, !cluster_want(twin->cluster, web, false));
+    rig_add_peer(twin, svc);
+    rig_until(&rig, 5000, cluster_name_clash(twin->cluster, &at) == NAME_TAKEN);
+    cluster_dial_now(twin->cluster, web);
+    assert_false(cluster_want(twin->cluster, web, false));
+}
+
 static void a_stranger_with_a_borrowed_name_takes_nothing_down(void **state) /* D-04 */
 {
     (void)state;
@@ -856,6 +876,7 @@ int main(void)
         RIG_TEST(an_owner_that_has_never_waited_keeps_its_name),
         RIG_TEST(a_link_that_is_taken_once_is_no_contest),
         RIG_TEST(a_tie_is_broken_only_once),
+        RIG_TEST(a_twin_that_gives_way_keeps_its_backoff),
         RIG_TEST(a_stranger_with_a_borrowed_name_takes_nothing_down),
         RIG_TEST(a_stranger_with_a_borrowed_name_keeps_nobody_apart),
         RIG_TEST(of_two_proved_connections_that_of_the_greater_name_stays),
