@@ -83,7 +83,7 @@ void cluster_remove_peer(struct cluster *c, struct slice node);
  * far. */
 bool cluster_want(struct cluster *c, struct slice node, bool now);
 /* The same without the backoff: the node is dialled at once, but at most once a second, and is expected until that has
- * failed. It may be called from link_down(). */
+ * failed. During a clash of names the backoff stays (D-2901). It may be called from link_down(). */
 void cluster_dial_now(struct cluster *c, struct slice node);
 /* Sets the port of the nodes that are given none (N-044). With 0, their epmd is asked. */
 void cluster_set_default_port(struct cluster *c, uint16_t port);
