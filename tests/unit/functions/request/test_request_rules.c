@@ -667,10 +667,10 @@ static void a_key_of_a_result_does_not_break_out_of_its_log_line(void **state)
     fake_function(w, "f", "");
     fake_function(w, "s", ", response_type: :stream");
     fake_request(w, "1", ASK("f", "r", ""));
-    fake_answer(w, 0, CALL_RETURN, "%{\"a\nlevel=error msg=\" => {1, 2}}");
+    fake_answer(w, 0, CALL_RETURN, "%{:\"a\nlevel=error msg=\" => {1, 2}}");
     fake_request(w, "2", ASK("s", "r", ""));
     fake_answer(w, 1, CALL_RETURN, "1");
-    stream_say(w, "{:result, %{\"a\nlevel=error msg=\" => {1, 2}}}");
+    stream_say(w, "{:result, %{:\"a\nlevel=error msg=\" => {1, 2}}}");
     const char *lines = log_caught();
     assert_true(lines[0] != '\0');
     for (const char *at = lines, *end; *at; at = end + 1) {
