@@ -40,7 +40,7 @@ const HOLDER = `use IO::Socket::INET; $^F = 3;
     waitpid $pid, 0;
   } while $again;
   exit($? != 0)`;
-let run, other;
+let run, application, other;
 let gateways = 0;
 
 async function startApplication(name, command, ready) {
@@ -65,7 +65,7 @@ async function start(text) {
 
 before(async () => {
   run = await Run.start();
-  await startApplication("app", [], /has started/);
+  application = await startApplication("app", [], /has started/);
   other = await start(settings(""));
 });
 after(() => run?.stop());
@@ -200,7 +200,10 @@ for (const workers of [1, 2]) {
       const polls = answered.map((each) => each.request("GET"));
       const notice = proxied.poll().finally(() => proxied.close());
       await gateway.get("/ready");
-      await stopWithin(t, gateway, 1500);
+      // Workers hear of the stop one after another, and serve until then. So the application waits for the last.
+      await application.freeze();
+      const allClose = eventually(() => countLines(gateway, /closing clients with 1012/) === workers, "all close");
+      await Promise.all([stopWithin(t, gateway, 1500), allClose.finally(() => application.thaw())]);
       assert.equal((await notice).messages[0][3], "phx_error");
       // If another worker has ended the session, Phoenix opens a new one, which the drain refuses with 500.
       for (const { status, json } of await Promise.all(polls)) assert.match(`${json?.status ?? status}`, /500|503/);
