@@ -140,6 +140,12 @@ describe("a request that belongs to a trace", () => {
     assert.equal(await gateway.metric("spans_dropped_total"), 0);
   });
 
+  it("is refused if it is too long to be read, and the next one is answered", async () => {
+    conn.send(["1", "long", "api:lobby", "api", { request_id: "long", args: { msg: "x".repeat(2100000) } }]);
+    assert.match((await conn.fence()).join(), /payload exceeds maximum size/);
+    assert.equal((await conn.call("echo", { msg: "next" })).push.result, "next");
+  });
+
   it("is sent before the gateway ends", async () => {
     await ask("echo", { msg: "x" }, "00000000000000c1");
     await conn.close();
