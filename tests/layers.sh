@@ -24,6 +24,12 @@ FNR == 1 {
     from[++edges] = FILENAME
     # The server and its sub-folders are one layer, and include each other.
     if (own ~ /^server/ && header ~ /^(\.\.\/)?(workers|fleet|credentials|health)\/[^\/]*$/ || own ~ /^server\// && header ~ /^\.\.\/[^\/]*$/) next
+    # So are functions/request and its sub-folders.
+    if (own ~ /^functions\/request/ && header ~ /^(\.\.\/)?((record|checks|admission|nodes|answer|report)\/)?[^\/]*$/) {
+        to[edges] = folder(FILENAME) "/" header
+        sub(/[^\/]*\/\.\.\//, "", to[edges])
+        next
+    }
     to[edges] = (header ~ /\// ? "include" : folder(FILENAME)) "/" header
     # The settings in config.h are plain data, which every layer may read.
     if (header !~ /\// || header == "config/config.h") next
@@ -43,7 +49,10 @@ END {
 
 # nm prints "FILE: SYMBOL TYPE ...", with the type U for a symbol that the file lacks.
 find c_src -name '*.c' | sed 's|^c_src/||; s|\.c$|.o|' | (cd "$3" && xargs nm -A -P -g) | awk -v layers="$1" '
-function rank_of(file) { sub(/\/[^\/]*$/, "", file); return rank[file ~ /^server\// ? "server" : file] }
+function rank_of(file) {
+    sub(/\/[^\/]*$/, "", file)
+    return rank[file ~ /^server\// ? "server" : file ~ /^functions\/request\// ? "functions/request" : file]
+}
 BEGIN {
     count = split(layers, name, " ")
     for (i = 1; i <= count; i++) rank[name[i]] = i

@@ -7,7 +7,7 @@
  *
  * Limits count what runs (E-217): each open call of a function holds what its asker and its pool are charged for.
  */
-#include "c_src/functions/request/request_record.h"
+#include "c_src/functions/request/record/request_record.h"
 #include "sim.h"
 
 void life_acknowledged(struct sim *s, struct sim_request *q, const struct fun_config *fc, uint32_t nodes)

@@ -23,8 +23,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "c_src/functions/request/request_large.h"
-#include "c_src/functions/request/request_queue.h"
+#include "c_src/functions/request/answer/request_large.h"
+#include "c_src/functions/request/admission/request_queue.h"
 #include "functions/rules/breaker.h"
 #include "sim.h"
 

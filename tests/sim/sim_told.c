@@ -8,7 +8,7 @@
  */
 #include <stdlib.h>
 
-#include "c_src/functions/request/request_record.h"
+#include "c_src/functions/request/record/request_record.h"
 #include "sim.h"
 
 enum { TOLD_STARTED = 1, TOLD_STOPPED };

@@ -11,11 +11,11 @@
 #include "functions/rules/permission.h"
 #include <stdlib.h>
 
-#include "request_exposed.h"
+#include "checks/request_exposed.h"
 #include "request_hook.h"
 #include "request_report.h"
 #include "request_terms.h"
-#include "request_wait.h"
+#include "record/request_wait.h"
 
 struct after_hook {
     struct list all;

@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_REQUEST_AFTER_H
 #define BEAMGATE_REQUEST_AFTER_H
 
-#include "request_record.h"
+#include "record/request_record.h"
 
 typedef void after_done_fn(struct request *r, enum call_outcome outcome, struct slice value);
 

@@ -10,17 +10,17 @@
 #include "request_answer.h"
 
 #include "request_after.h"
-#include "request_encoding.h"
-#include "request_fate.h"
-#include "request_held.h"
-#include "request_large.h"
-#include "request_lifecycle.h"
-#include "request_pace.h"
+#include "answer/request_encoding.h"
+#include "answer/request_fate.h"
+#include "record/request_held.h"
+#include "answer/request_large.h"
+#include "record/request_lifecycle.h"
+#include "answer/request_pace.h"
 #include "request_report.h"
 #include "request_share.h"
-#include "request_state.h"
-#include "request_structs.h"
-#include "request_wait.h"
+#include "record/request_state.h"
+#include "answer/request_structs.h"
+#include "record/request_wait.h"
 
 static const struct response *with_type(const struct request *r, const struct response *resp, struct response *typed)
 {

@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_REQUEST_ANSWER_H
 #define BEAMGATE_REQUEST_ANSWER_H
 
-#include "request_record.h"
+#include "record/request_record.h"
 
 /* Where the reason of finish_detailed() comes from: a failed call, the function's own {error, Reason}, the same from a
  * stream's producer (E-148), or result_encoder (O-153). */

@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_REQUEST_CALL_H
 #define BEAMGATE_REQUEST_CALL_H
 
-#include "request_record.h"
+#include "record/request_record.h"
 
 /* Takes the request over, lets it wait for its places, and sees to its end. It may have ended when this returns. */
 void call_begin(struct request *r);

@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_REQUEST_HOOK_H
 #define BEAMGATE_REQUEST_HOOK_H
 
-#include "request_record.h"
+#include "record/request_record.h"
 
 /* Asks before_execute, if there is one, which may replace the payload and the config (E-040..E-046). */
 enum step stage_before_hook(struct request *r, struct asked *a, struct failure *f);

@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_REQUEST_LIMIT_H
 #define BEAMGATE_REQUEST_LIMIT_H
 
-#include "request_record.h"
+#include "record/request_record.h"
 
 /* Counts the request, and fails it if it is over a limit (E-070..E-077). It never waits. */
 enum step stage_rate_limit(struct request *r, struct asked *a, struct failure *f);

@@ -4,9 +4,9 @@
  */
 #include "cluster/discovery/node_exports.h"
 #include "request_link.h"
-#include "request_node_queue.h"
-#include "request_node_timer.h"
-#include "request_wait.h"
+#include "nodes/request_node_queue.h"
+#include "nodes/request_node_timer.h"
+#include "record/request_wait.h"
 
 enum { LINK_WAIT_US = 2 * 1000 * 1000 };
 

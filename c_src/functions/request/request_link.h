@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_REQUEST_LINK_H
 #define BEAMGATE_REQUEST_LINK_H
 
-#include "request_record.h"
+#include "record/request_record.h"
 
 /* Calls request.go_on when there is such news, or the time is over. Returns false if it has waited long enough. */
 bool link_wait(struct request *r, enum awaited what);

@@ -14,7 +14,7 @@
 #include "base/text.h"
 #include "functions/rules/api_code.h"
 #include "functions/rules/args.h"
-#include "request_wait.h"
+#include "record/request_wait.h"
 
 enum { SHAPE_MAX = 600 };
 

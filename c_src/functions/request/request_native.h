@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_REQUEST_NATIVE_H
 #define BEAMGATE_REQUEST_NATIVE_H
 
-#include "request_record.h"
+#include "record/request_record.h"
 
 /* The gateway's own function of that name, or NULL. */
 struct fun_config *native_find(const struct gateway *gw, struct slice service, struct slice type);

@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_REQUEST_REPORT_H
 #define BEAMGATE_REQUEST_REPORT_H
 
-#include "request_nodes.h"
+#include "nodes/request_nodes.h"
 
 /* request_log.c writes one line, found by the id that the client knows. It has the shape of a reason, at debug all of
  * it. class is that of the failure if the request fails of it, and NULL if it goes on. */

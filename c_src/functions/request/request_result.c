@@ -5,12 +5,12 @@
 #include "request_result.h"
 
 #include "request_answer.h"
-#include "request_code.h"
-#include "request_encoding.h"
-#include "request_nodes.h"
+#include "checks/request_code.h"
+#include "answer/request_encoding.h"
+#include "nodes/request_nodes.h"
 #include "request_report.h"
-#include "request_state.h"
-#include "request_wait.h"
+#include "record/request_state.h"
+#include "record/request_wait.h"
 
 /* {ok, X} counts as X. When it fails its failure is the answer, never what it was there to change. */
 static void on_encoder_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)

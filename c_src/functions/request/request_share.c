@@ -15,11 +15,11 @@
 #include "request_share.h"
 
 #include "base/shared_clients.h"
-#include "request_backlog.h"
-#include "request_large.h"
-#include "request_queue.h"
+#include "answer/request_backlog.h"
+#include "answer/request_large.h"
+#include "admission/request_queue.h"
 #include "request_report.h"
-#include "request_wait.h"
+#include "record/request_wait.h"
 
 /* Askers who wait and may have nothing more are passed over, but not thousands of them for each place that gets free. */
 enum { PASSED_OVER_MAX = 32 };

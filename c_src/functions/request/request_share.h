@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_REQUEST_SHARE_H
 #define BEAMGATE_REQUEST_SHARE_H
 
-#include "request_record.h"
+#include "record/request_record.h"
 
 /* Makes the pools of places, by the options. */
 void share_init(struct gateway *gw);

@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_REQUEST_STREAM_H
 #define BEAMGATE_REQUEST_STREAM_H
 
-#include "request_record.h"
+#include "record/request_record.h"
 
 /* Opens the stream's process. Returns false when there is no room for it. */
 bool stream_open(struct request *r) MUST_CHECK;

@@ -2,7 +2,7 @@
 #ifndef BEAMGATE_REQUEST_TERMS_H
 #define BEAMGATE_REQUEST_TERMS_H
 
-#include "request_record.h"
+#include "record/request_record.h"
 
 /* The value as a term, nil when there is none or it cannot be one. */
 void put_raw_or_nil(struct buf *out, struct slice raw, const struct json_limits *lim);

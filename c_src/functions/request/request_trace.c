@@ -4,7 +4,7 @@
  * to tell tests that word.
  */
 #include "request_report.h"
-#include "request_wait.h"
+#include "record/request_wait.h"
 
 static bool holds(struct slice wanted, struct slice got)
 {

@@ -1,0 +1,112 @@
+/*
+ * request_order.c: the requests of a channel with in_order begin one after another, as in the library, whose channel
+ * is one process (E-012). A request holds up the next until it has had its reply: a sync one until it is answered, any
+ * other until it is accepted.
+ *
+ * Invariant: the requests that still owe their reply are the end of the channel's list, in the order in which they
+ * came. The first of them is ORDER_FIRST, unless it waits for the line that an earlier channel of the same socket and
+ * topic has left, and the others are ORDER_WAITS.
+ * They count as in flight, so the limits on
+ * requests and on their memory bound the line.
+ *
+ * The next request begins from its own timer, and not inside the end of the one before: a long line of requests that
+ * are refused at once makes no recursion and does not hold the loop.
+ */
+#include "request_order.h"
+#include "../record/request_wait.h"
+
+/* The timer is armed from the start, because moving an armed one cannot fail. */
+#define WAIT_MAX_US (UINT64_C(3600) * 1000 * 1000)
+
+static struct request *request_at(const struct request *r, struct list *node)
+{
+    return node == &r->waiting->head ? NULL : container_of(node, struct request, in_channel);
+}
+
+static void on_turn(struct timer *t)
+{
+    static const struct failure late = {.ending = ENDING_REFUSED,
+                                        .what = "the earlier requests of its channel took an hour"};
+    struct request *r = waiter_of_timer(t);
+    wait_end(r);
+    r->go_on(r, r->order == ORDER_FIRST ? NULL : &late);
+}
+
+static bool follows_another(const struct request *r)
+{
+    const struct request *before = request_at(r, r->in_channel.prev);
+    return before && before->order != ORDER_NONE;
+}
+
+static void give_turn(struct request *r)
+{
+    if (!r || r->order != ORDER_WAITS)
+        return;
+    r->order = ORDER_FIRST;
+    wait_move_timer(r, 0);
+}
+
+static void put_key(uint32_t conn, struct slice topic, uint64_t key[2])
+{
+    key[0] = conn;
+    key[1] = hash_bytes(topic.ptr, topic.len);
+}
+
+/* Without memory a successor does not wait. */
+void order_line_begins(struct gateway *gw, struct line *line, struct slice topic)
+{
+    const struct slice key = slice_make(line->key, sizeof(line->key));
+    put_key(line->who.conn, topic, line->key);
+    line->successor = HANDLE_NONE;
+    map_del(&gw->newest_lines, key);
+    if (line->who.conn && map_put(&gw->newest_lines, key, line) != BG_OK)
+        line->key[0] = 0;
+}
+
+static struct line *predecessor(const struct gateway *gw, const struct session *who)
+{
+    uint64_t key[2];
+    if (gw->newest_lines.count == 0)
+        return NULL;
+    put_key(who->conn, who->topic, key);
+    return map_get(&gw->newest_lines, slice_make(key, sizeof(key)));
+}
+
+/* Each request of the line has had its reply. */
+static void line_passed(struct gateway *gw, struct line *line)
+{
+    const struct slice key = slice_make(line->key, sizeof(line->key));
+    if (map_get(&gw->newest_lines, key) == line)
+        map_del(&gw->newest_lines, key);
+    give_turn(request_find(gw, line->successor));
+}
+
+enum step order_enter(struct request *r, const struct session *who, struct failure *f)
+{
+    const struct request *last = request_at(r, r->waiting->head.prev);
+    bool is_next = !last || last->order == ORDER_NONE;
+    struct line *line = is_next ? predecessor(r->gw, who) : NULL;
+    if (is_next && !line) {
+        r->order = ORDER_FIRST;
+        return STEP_NEXT;
+    }
+    if (!wait_at_most(r, AWAITS_TURN, WAIT_MAX_US, on_turn))
+        return step_failed(f, (struct failure){.ending = ENDING_REFUSED, .words = "no memory"});
+    if (line)
+        line->successor = r->self;
+    r->order = ORDER_WAITS;
+    return STEP_WAITS;
+}
+
+void order_leave(struct request *r)
+{
+    if (r->order == ORDER_NONE)
+        return;
+    bool holds_up = list_linked(&r->in_channel) && !follows_another(r);
+    struct request *next = holds_up ? request_at(r, r->in_channel.next) : NULL;
+    r->order = ORDER_NONE;
+    assert_always(!next || next->order == ORDER_WAITS);
+    give_turn(next);
+    if (holds_up && !next && line_of(r))
+        line_passed(r->gw, line_of(r));
+}

@@ -1,0 +1,329 @@
+/*
+ * request_backlog.c: the messages of a stream that cannot be passed on yet (E-154): its first call has not returned, an
+ * earlier piece waits for its JSON, or the client reads more slowly than the producer sends. Nothing can slow a
+ * producer down, so they wait here, as they do in the mailbox of the library's process.
+ *
+ * A backlog is a chain of blocks, each freed when it has been passed on. Its memory counts in the share of its asker.
+ * A large message has a block of its own, which only refers to the packet that brought it.
+ * Backlogs are served in turn, a slice each, so that none holds the loop. One whose client is behind is looked at again
+ * a moment later; a client that does not read at all is closed by its transport.
+ *
+ * Invariant: a backlog that waits for nothing but its client or its turn is in gw->backlogs, whose timer is then armed.
+ */
+#include "request_backlog.h"
+
+#include <stdlib.h>
+
+#include "../request_share.h"
+#include "base/blob.h"
+#include "request_large.h"
+
+enum {
+    BLOCK_FIRST = 1024, /* bytes; a block is as large as the backlog before it, within these two */
+    BLOCK_MAX = 64 * 1024,
+    LENGTH_BYTES = 4,        /* before each message */
+    SLICE_BYTES = 64 * 1024, /* of one backlog, before the next has its turn */
+    TURN_BYTES = 512 * 1024, /* of all, in one turn of the loop */
+    FRAME_BYTES = 128,       /* what a message costs beside its own bytes */
+    LOOK_AGAIN_US = 5000
+};
+
+struct block {
+    struct block *next;
+    size_t size;
+    size_t written;
+    size_t read;
+    struct blob *blob;  /* a large message; if set, bytes is empty and size is that of the blob */
+    struct slice large; /* the one message in that blob */
+    uint8_t bytes[];
+};
+
+struct backlog {
+    struct list turn; /* in gw->backlogs */
+    struct request *request;
+    struct block *first;
+    struct block *last;
+    const struct backlog_ops *ops;
+    size_t bytes;  /* of the messages */
+    size_t weight; /* bytes of memory that it takes */
+    struct encoded_ahead ahead;
+    bool has_end;
+    bool sending; /* send_slice() is at work */
+};
+
+static const char no_memory[] = "no memory";
+static const char no_share[] = "its client has its share of requests.max_kept_bytes";
+
+static bool client_is_behind(const struct request *r)
+{
+    const struct client_ops *client = &r->gw->o.client;
+    return client->is_behind && client->is_behind(client->ctx, r->channel);
+}
+
+static bool waits_for_service(const struct request *r)
+{
+    return !request_is(r, REQUEST_STREAMING) || answer_is_held(r);
+}
+
+bool backlog_is_clear(const struct request *r)
+{
+    return !r->backlog && !waits_for_service(r) && !client_is_behind(r);
+}
+
+size_t backlog_weight(const struct request *r)
+{
+    return r->backlog->weight + r->backlog->ahead.counts.cap + r->backlog->ahead.json.cap;
+}
+
+bool backlog_has_room(const struct request *r, size_t bytes)
+{
+    size_t twice = 2 * (bytes + (r->backlog ? r->backlog->bytes : 0));
+    return twice <= r->gw->o.set.max_stream_backlog_bytes && asker_fits(r->asker, &r->gw->kept, twice);
+}
+
+bool backlog_has_end(const struct request *r)
+{
+    return r->backlog && r->backlog->has_end;
+}
+
+struct encoded_ahead *backlog_ahead(const struct request *r)
+{
+    return &r->backlog->ahead;
+}
+
+bool backlog_peek(const struct request *r, struct backlog_walk *w, struct slice *msg)
+{
+    if (!w->block && (w->block = r->backlog->first) != NULL)
+        w->at = w->block->read;
+    while (w->block && w->at == w->block->written && w->block->next) {
+        w->block = w->block->next;
+        w->at = 0;
+    }
+    if (!w->block || w->at == w->block->written || w->block->blob)
+        return false;
+    const uint8_t *at = w->block->bytes + w->at;
+    *msg = slice_make(at + LENGTH_BYTES, get_be32(at));
+    w->at += LENGTH_BYTES + msg->len;
+    return true;
+}
+
+static void drop_first_block(struct backlog *b)
+{
+    struct block *block = b->first;
+    b->first = block->next;
+    if (!b->first)
+        b->last = NULL;
+    b->weight -= sizeof(*block) + block->size;
+    blob_unref(block->blob);
+    free(block);
+}
+
+void backlog_forget(struct request *r)
+{
+    struct backlog *b = r->backlog;
+    if (!b)
+        return;
+    while (b->first)
+        drop_first_block(b);
+    list_remove(&b->turn);
+    if (list_empty(&r->gw->backlogs))
+        timer_disarm(r->gw->o.timers, &r->gw->backlog_timer);
+    buf_fini(&b->ahead.counts);
+    buf_fini(&b->ahead.json);
+    free(b);
+    r->backlog = NULL;
+    share_weigh(r);
+}
+
+/* -- passing on ---------------------------------------------------------------------------------------- */
+
+/* Puts the backlog at the end of the line. False: there is no memory for the timer. */
+static bool wait_for_turn(struct backlog *b)
+{
+    struct gateway *gw = b->request->gw;
+    if (list_linked(&b->turn))
+        return true;
+    list_append(&gw->backlogs, &b->turn);
+    return timer_armed(&gw->backlog_timer) || timer_arm_in(gw->o.timers, &gw->backlog_timer, 0) == BG_OK;
+}
+
+/* The message stays valid until its block is dropped. */
+static struct slice take_message(struct backlog *b)
+{
+    struct block *block = b->first;
+    const uint8_t *at = block->bytes + block->read;
+    struct slice msg = block->blob ? block->large : slice_make(at + LENGTH_BYTES, get_be32(at));
+    block->read += block->blob ? block->size : LENGTH_BYTES + msg.len;
+    b->bytes -= msg.len;
+    return msg;
+}
+
+/* The backlog may end meanwhile, so the blob needs a reference of its own. */
+static void pass_on(struct backlog *b, struct slice msg)
+{
+    struct gateway *gw = b->request->gw;
+    struct blob *blob = b->first->blob ? blob_keep(b->first->blob, &msg) : NULL;
+    gw->backlog_blob = blob;
+    b->ops->pass_on(b->request, msg);
+    gw->backlog_blob = NULL;
+    blob_unref(blob);
+}
+
+/* Sees to what comes after a slice. A stream that waits for its service comes back through backlog_send(). */
+static void end_slice(struct request *r)
+{
+    static const struct failure unsent = {
+        .kind = FAILURE_INTERNAL, .what = "part of a stream cannot be sent", .words = no_memory};
+    struct backlog *b = r->backlog;
+    go_on_fn *done = b->ops->done;
+    b->sending = false;
+    share_weigh(r);
+    if (waits_for_service(r))
+        return;
+    if (!b->first) {
+        backlog_forget(r);
+        done(r, NULL);
+    } else if (!wait_for_turn(b)) {
+        done(r, &unsent);
+    }
+}
+
+/* Returns what it has cost, in bytes. The request may have ended afterwards. */
+static size_t send_slice(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    struct backlog *b = r->backlog;
+    handle_t self = r->self;
+    size_t cost = 0;
+    b->sending = true;
+    while (b->first && cost < SLICE_BYTES && !waits_for_service(r) && !client_is_behind(r)) {
+        struct slice msg = take_message(b);
+        cost += FRAME_BYTES + msg.len;
+        pass_on(b, msg);
+        if (!request_find(gw, self))
+            return cost;
+        if (b->first->read == b->first->written)
+            drop_first_block(b);
+    }
+    end_slice(r);
+    return cost;
+}
+
+void backlog_send(struct request *r)
+{
+    if (!r->backlog->sending)
+        (void)send_slice(r);
+}
+
+/* One round at most: who is still behind, or has more, has gone to the end of the line. */
+static void on_turn(struct timer *t)
+{
+    struct gateway *gw = container_of(t, struct gateway, backlog_timer);
+    struct list end_of_round;
+    size_t cost = 0;
+    list_init(&end_of_round);
+    list_append(&gw->backlogs, &end_of_round);
+    (void)timer_arm_in(gw->o.timers, t, LOOK_AGAIN_US); /* takes the place that it has just left */
+    while (cost < TURN_BYTES && gw->backlogs.next != &end_of_round)
+        cost += send_slice(container_of(list_pop(&gw->backlogs), struct backlog, turn)->request);
+    list_remove(&end_of_round);
+    if (list_empty(&gw->backlogs))
+        timer_disarm(gw->o.timers, t);
+    else if (cost > 0)
+        (void)timer_arm_in(gw->o.timers, t, 0);
+}
+
+void backlogs_init(struct gateway *gw)
+{
+    list_init(&gw->backlogs);
+    gw->backlog_timer.fn = on_turn;
+}
+
+/* -- keeping ------------------------------------------------------------------------------------------- */
+
+static void append_block(struct backlog *b, struct block *block)
+{
+    *(b->last ? &b->last->next : &b->first) = block;
+    b->last = block;
+    b->weight += sizeof(*block) + block->size;
+}
+
+/* Makes room for so many bytes in the last block. Returns NULL, or why there is none. */
+static const char *make_room(struct backlog *b, size_t bytes)
+{
+    const struct request *r = b->request;
+    if (b->last && b->last->size - b->last->written >= bytes)
+        return NULL;
+    size_t size = b->bytes < BLOCK_FIRST ? BLOCK_FIRST : b->bytes;
+    if (size > BLOCK_MAX)
+        size = BLOCK_MAX;
+    if (bytes > size / 8) /* a block is not left much unused because the next message does not fit */
+        size = bytes;
+    if (!asker_fits(r->asker, &r->gw->kept, sizeof(struct block) + size))
+        return no_share;
+    struct block *block = malloc(sizeof(*block) + size);
+    if (!block)
+        return no_memory;
+    *block = (struct block){.size = size};
+    append_block(b, block);
+    return NULL;
+}
+
+/* The two add functions return NULL, or why the message cannot be kept. */
+static const char *add_copy(struct backlog *b, struct slice msg)
+{
+    const char *why = make_room(b, LENGTH_BYTES + msg.len);
+    if (why)
+        return why;
+    uint8_t *at = b->last->bytes + b->last->written;
+    put_be32(at, (uint32_t)msg.len);
+    memcpy(at + LENGTH_BYTES, msg.ptr, msg.len);
+    b->last->written += LENGTH_BYTES + msg.len;
+    return NULL;
+}
+
+static const char *add_large(struct backlog *b, struct slice msg)
+{
+    const struct request *r = b->request;
+    if (!asker_fits(r->asker, &r->gw->kept, sizeof(struct block) + msg.len))
+        return no_share;
+    struct blob *blob = large_blob(r->gw, &msg);
+    struct block *block = blob ? malloc(sizeof(*block)) : NULL;
+    if (!block) {
+        blob_unref(blob);
+        return no_memory;
+    }
+    *block = (struct block){.size = blob->bytes.len, .written = blob->bytes.len, .blob = blob, .large = msg};
+    append_block(b, block);
+    return NULL;
+}
+
+static struct backlog *backlog_of(struct request *r)
+{
+    if (r->backlog)
+        return r->backlog;
+    r->backlog = calloc(1, sizeof(*r->backlog));
+    if (r->backlog) {
+        list_init(&r->backlog->turn);
+        r->backlog->request = r;
+        r->backlog->weight = sizeof(*r->backlog);
+    }
+    return r->backlog;
+}
+
+const char *backlog_add(struct request *r, struct slice msg, bool last, const struct backlog_ops *ops)
+{
+    struct backlog *b = backlog_of(r);
+    if (!b)
+        return no_memory;
+    b->ops = ops;
+    if (b->bytes + msg.len > r->gw->o.set.max_stream_backlog_bytes)
+        return "more than requests.max_stream_backlog_bytes waits";
+    const char *why = large_is(r->gw, msg) ? add_large(b, msg) : add_copy(b, msg);
+    if (why)
+        return why;
+    b->bytes += msg.len;
+    b->has_end = last;
+    share_weigh(r);
+    return waits_for_service(r) || wait_for_turn(b) ? NULL : no_memory;
+}

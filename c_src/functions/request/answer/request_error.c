@@ -1,0 +1,431 @@
+/*
+ * request_error.c: reads typed errors from a function's result. The gateway reads codes, messages and details by
+ * itself. Only the node knows the status of an exception and the messages of a changeset, so it is asked as about the
+ * structs of a result.
+ */
+#include "request_error.h"
+
+#include "../checks/request_spec.h"
+#include "../request_answer.h"
+#include "../request_report.h"
+#include "functions/rules/term_pattern.h"
+#include "request_structs.h"
+
+enum { PARTS_MAX = 3, STATUS_DIGITS = 3, FIELDS_DEPTH_MAX = 16 };
+
+/* The parts of an error's reason. */
+struct reason {
+    enum api_code code;
+    struct slice message;
+    struct slice said;    /* the term of a message that the function gave, or empty */
+    struct slice details; /* a term, or empty */
+    bool is_exception;    /* whether the details are an exception, of which only the status counts */
+    struct slice atom;    /* its first part, if that is an atom which a @spec may declare; or empty */
+    struct slice term;    /* the term behind `error`, or the reason of an Ecto.Multi */
+    bool is_of_multi;
+    bool is_declared;
+    bool has_wrong_message; /* whether its message was left out for differing from its type */
+    struct slice patterns;  /* what the details of a declared one must match */
+};
+
+static const char invalid_fields[] = "Validation failed";
+static const struct failure wrong_message = {.what = "the message of an error is left out",
+                                             .words = "it differs from its type in the @spec"};
+
+static bool is_changeset(struct slice term)
+{
+    return term_map_has_atom(term, "__struct__", "Elixir.Ecto.Changeset");
+}
+
+/* Returns how many elements a tuple has left, or 0 if they are too many. */
+static uint32_t read_parts(struct term_reader *t, uint32_t count, struct slice parts[PARTS_MAX])
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (i == PARTS_MAX || term_skip(t, &parts[i]) != BG_OK)
+            return 0;
+    return count;
+}
+
+/* Tells whether a map has only lists of strings, or such maps, as Ecto.Changeset.traverse_errors/2 returns them. Its
+ * own keys are atoms: with strings it may be another server's decoded answer, which is not for clients. */
+static bool is_field_errors(struct slice term)
+{
+    struct term_reader t = term_reader(term);
+    struct {
+        uint32_t left;
+        bool is_map;
+    } open[FIELDS_DEPTH_MAX] = {{0, true}};
+    struct slice text;
+    bool has_message = false;
+    if (term_read_map(&t, &open[0].left) != BG_OK)
+        return false;
+    for (int depth = 0; depth >= 0;) {
+        bool in_map = open[depth].is_map;
+        uint32_t count;
+        if (open[depth].left == 0) {
+            if (!in_map && term_read_tail(&t) != BG_OK)
+                return false;
+            depth--;
+            continue;
+        }
+        open[depth].left--;
+        if (in_map && (depth == 0 ? term_read_atom(&t, &text) : term_skip(&t, &text)) != BG_OK)
+            return false;
+        if (!in_map && term_read_binary(&t, &text) == BG_OK) {
+            has_message = true;
+            continue;
+        }
+        bool is_map = term_read_map(&t, &count) == BG_OK;
+        if ((!is_map && term_read_list(&t, &count) != BG_OK) || depth + 1 == FIELDS_DEPTH_MAX)
+            return false;
+        if (count > 0) {
+            open[++depth].left = count;
+            open[depth].is_map = is_map;
+        }
+    }
+    return has_message;
+}
+
+/* The parts are a code, and then a message, details, or both. */
+static struct reason reason_of_parts(const struct slice *parts, uint32_t count)
+{
+    struct reason reason = {0};
+    struct slice text;
+    if (count == 0 || !term_text(parts[0], &reason.message))
+        return reason;
+    reason.code = api_code_of_reason(reason.message);
+    if (term_kind(parts[0]) == TERM_ATOM && api_code_is_free(reason.message))
+        reason.atom = reason.message;
+    for (uint32_t i = 1; i < count; i++) {
+        if (!parts[i].len || term_is_nil(parts[i]))
+            continue;
+        if (i != 1 || !term_text(parts[i], &text)) {
+            reason.details = parts[i];
+        } else if (text.len) {
+            reason.message = text;
+            reason.said = parts[i];
+        }
+    }
+    return reason;
+}
+
+static struct reason reason_of_fields(struct slice term)
+{
+    return (struct reason){.code = API_UNPROCESSABLE, .message = SLICE_LIT(invalid_fields), .details = term};
+}
+
+static struct reason reason_of_term(struct slice term)
+{
+    struct term_reader t = term_reader(term);
+    struct slice parts[PARTS_MAX] = {term};
+    struct slice module;
+    uint32_t count = 1;
+    if (term_map_has_atom(term, "__exception__", "true"))
+        return (struct reason){.details = term, .is_exception = true};
+    if (is_changeset(term) || is_field_errors(term))
+        return reason_of_fields(term);
+    if (term_read_tuple(&t, &count) == BG_OK) {
+        count = read_parts(&t, count, parts);
+    } else if (!term_map_get(term, "__struct__", &module) && term_map_get(term, "code", &parts[0])) {
+        count = PARTS_MAX;
+        if (!term_map_get(term, "message", &parts[1]))
+            parts[1] = SLICE_NONE;
+        if (!term_map_get(term, "details", &parts[2]))
+            parts[2] = SLICE_NONE;
+    }
+    return reason_of_parts(parts, count);
+}
+
+static struct reason reason_of(enum error_origin origin, struct slice value)
+{
+    struct term_reader t = term_reader(value);
+    struct slice parts[PARTS_MAX];
+    uint32_t count;
+    if (origin == ERROR_RAISED) {
+        bool raised = term_read_tuple_of(&t, 2) && term_skip(&t, &parts[0]) == BG_OK &&
+                      term_map_has_atom(parts[0], "__exception__", "true");
+        return raised ? reason_of_term(parts[0]) : (struct reason){0};
+    }
+    count = term_read_tagged(&t, "error", &count) == BG_OK ? read_parts(&t, count - 1, parts) : 0;
+    if (count == 0)
+        return (struct reason){0};
+    /* A failed Ecto.Multi gives {:error, step, reason, changes}, and its changes are nobody's business. */
+    const bool is_of_multi = count == PARTS_MAX;
+    const struct slice term = parts[is_of_multi ? 1 : 0];
+    struct reason reason = count == 2 ? reason_of_parts(parts, count) : reason_of_term(term);
+    reason.term = term;
+    reason.is_of_multi = is_of_multi;
+    return reason;
+}
+
+/* Gives a reason the code of declared errors if the function's @spec has its atom, and takes from it what the client
+ * is not told (E-3201, E-3202). */
+static void consult_spec(struct request *r, struct reason *reason)
+{
+    struct spec_payload payload;
+    if (!spec_declares_error(r, reason->atom, &payload))
+        return;
+    if (!is_on(r->gw->o.set.declared_details))
+        payload = (struct spec_payload){0};
+    reason->is_declared = true;
+    reason->code = API_PRECONDITION;
+    reason->patterns = payload.details;
+    if (reason->said.len && !term_matches(reason->said, payload.message)) {
+        reason->message = reason->atom;
+        reason->has_wrong_message = payload.message.len > 0;
+    }
+    if (!payload.details.len)
+        reason->details = SLICE_NONE;
+}
+
+/* For such a reason the node gives the messages of its fields, or if it has none, its status (E-3550). */
+static bool may_have_ash_fields(const struct request *r, const struct reason *reason)
+{
+    return reason->is_exception && is_on(r->gw->o.set.ash_errors) &&
+           term_map_has_atom(reason->details, "__struct__", "Elixir.Ash.Error.Invalid");
+}
+
+/* Appends what beamgate_json.erl says about an exception or a changeset. It returns as term_to_json() does. */
+static int put_node_text(struct term_structs *structs, const char *tag, struct slice term, struct buf *out)
+{
+    struct slice key, text;
+    if (!structs->known) {
+        term_put_tagged(&structs->found, tag, 2);
+        term_put_raw(&structs->found, term);
+        structs->count++;
+        return BG_EMORE;
+    }
+    if (json_iter_next(&structs->text, &key, &text))
+        buf_add_slice(out, text);
+    return buf_ok(out) ? BG_OK : BG_ELIMIT;
+}
+
+/* Returns a keyword list as a map in room, and any other term as it is. */
+static struct slice keywords_as_map(struct slice term, struct buf *room)
+{
+    struct term_reader t = term_reader(term);
+    struct slice key, value;
+    uint32_t count;
+    if (term_read_list(&t, &count) != BG_OK || count == 0)
+        return term;
+    term_put_map(room, count);
+    while (count-- > 0) {
+        if (!term_read_tuple_of(&t, 2) || term_peek(&t) != TERM_ATOM || term_skip(&t, &key) != BG_OK ||
+            term_skip(&t, &value) != BG_OK)
+            return term;
+        term_put_raw(room, key);
+        term_put_raw(room, value);
+    }
+    return buf_ok(room) ? buf_slice(room) : term;
+}
+
+/* An empty list is also an empty keyword list, which the patterns have as a map. */
+static struct slice details_to_send(const struct reason *reason, struct buf *room)
+{
+    if (!reason->is_declared || term_kind(reason->details) != TERM_NIL ||
+        term_matches(reason->details, reason->patterns))
+        return keywords_as_map(reason->details, room);
+    term_put_map(room, 0);
+    return buf_ok(room) ? buf_slice(room) : reason->details;
+}
+
+/* The details are matched last, so that the bound on their JSON bounds that work too. */
+static int put_details(struct request *r, const struct reason *reason, struct buf *out, struct err *e)
+{
+    struct term_structs *structs = &r->gw->structs;
+    const struct term_to_json_options options = {.structs = structs};
+    struct buf room = {0};
+    const struct slice details = details_to_send(reason, &room);
+    const char *tag = may_have_ash_fields(r, reason) ? "ash" : "error";
+    structs_ready(r);
+    int rc = reason->is_exception || is_changeset(details) ? put_node_text(structs, tag, details, out)
+                                                           : term_to_json(details, out, &options, e);
+    structs->known = false;
+    if (!buf_ok(out))
+        rc = err_set(e, BG_ELIMIT, 0, "they are larger than 64 KiB as JSON");
+    else if (rc == BG_OK && reason->is_declared && !term_matches(details, reason->patterns))
+        rc = err_set(e, BG_EINVAL, 0, "they differ from their type in the @spec");
+    buf_fini(&room);
+    return rc;
+}
+
+static struct error_type type_of(enum api_code code, unsigned status)
+{
+    return (struct error_type){.status = (uint16_t)status, .code = (uint8_t)code};
+}
+
+/* The message of an exception may hold a query or a value, so a client reads only the code, as in Phoenix. */
+static struct typed_error error_of_status(struct slice json)
+{
+    bool is_status = json.len == STATUS_DIGITS && json_kind(json) == JSON_NUMBER && json.ptr[0] == '4';
+    unsigned status = is_status ? (unsigned)json_number_double(json) : 0;
+    if (status < 400 || status > 499)
+        return (struct typed_error){0};
+    enum api_code code = api_code_of_status(status);
+    return (struct typed_error){.type = type_of(code, status), .message = slice_str(api_code_name(code))};
+}
+
+static struct slice shortened(struct slice text)
+{
+    return text.len > ERROR_MESSAGE_MAX ? slice_make(text.ptr, utf8_valid_prefix(text.ptr, ERROR_MESSAGE_MAX)) : text;
+}
+
+/* A name changes neither retries nor the choice of nodes: for those, a declared error is one without a code. */
+static struct typed_error error_of_reason(const struct reason *reason)
+{
+    struct typed_error error = {.type = type_of(reason->code, api_status(reason->code)),
+                                .message = shortened(reason->message)};
+    if (!reason->is_declared) {
+        error.blames_node = error.may_be_retried = !error_is_refusal(&error.type);
+        return error;
+    }
+    error.type.status = DECLARED_ERROR_STATUS;
+    error.declared = reason->atom;
+    error.reason = reason->term;
+    error.is_of_multi = reason->is_of_multi;
+    error.blames_node = reason->is_of_multi;
+    error.may_be_retried = !reason->is_of_multi;
+    return error;
+}
+
+bool error_says_not_run(const struct request *r, struct slice value)
+{
+    struct term_reader t = term_reader(value);
+    struct slice reason;
+    uint32_t count;
+    return r->fc->exposure != NOT_EXPOSED && term_read_tagged(&t, "error", &count) == BG_OK && count == 2 &&
+           term_skip(&t, &reason) == BG_OK && term_map_has_atom(reason, "beamgate_not_run", "true");
+}
+
+/* Keeps the details of a wrapper's refusal. Without field_errors, only whole arguments have entries (F-221). */
+static void keep_argument_details(struct request *r, struct slice json, struct error_type *type)
+{
+    struct buf kept = {0};
+    struct json_iter it;
+    struct slice key, messages;
+    if (is_on(r->gw->o.set.field_errors) || json_kind(json) != JSON_OBJECT) {
+        request_keep_details(r, json, type);
+        return;
+    }
+    buf_putc(&kept, '{');
+    json_iter_init(&it, json);
+    while (json_iter_next(&it, &key, &messages)) {
+        const bool is_path = memchr(key.ptr, '.', key.len) != NULL;
+        if (!is_path)
+            buf_printf(&kept, "%s%.*s:%.*s", kept.len > 1 ? "," : "", (int)key.len, key.ptr, (int)messages.len,
+                       messages.ptr);
+    }
+    buf_putc(&kept, '}');
+    if (buf_ok(&kept))
+        request_keep_details(r, buf_slice(&kept), type);
+    buf_fini(&kept);
+}
+
+enum error_form error_read(struct request *r, enum error_origin origin, struct slice value, go_on_fn *go_on,
+                           struct typed_error *error)
+{
+    if (!is_on(r->gw->o.set.typed_errors))
+        return ERROR_UNTYPED;
+    struct reason reason = reason_of(origin, value);
+    struct buf json = {.limit = ERROR_DETAILS_MAX};
+    struct err e = {.text = ""};
+    if (reason.atom.len && is_on(r->gw->o.set.declared_errors)) {
+        if (spec_await_errors(r, go_on))
+            return ERROR_WAITS;
+        consult_spec(r, &reason);
+    }
+    if (reason.code == API_OK && !reason.is_exception)
+        return ERROR_UNTYPED;
+    int rc = reason.details.len ? put_details(r, &reason, &json, &e) : BG_OK;
+    if (rc == BG_EMORE && structs_ask(r, go_on, &e)) {
+        buf_fini(&json);
+        return ERROR_WAITS;
+    }
+    /* No status is too large, so BG_ELIMIT means fields too. */
+    bool has_fields = rc == BG_ELIMIT || (rc == BG_OK && json_kind(buf_slice(&json)) == JSON_OBJECT);
+    if (has_fields && may_have_ash_fields(r, &reason))
+        reason = reason_of_fields(reason.details);
+    if (reason.has_wrong_message)
+        request_log(r, &wrong_message, NULL);
+    *error = error_of_reason(&reason);
+    if (reason.is_exception)
+        *error = error_of_status(rc == BG_OK ? buf_slice(&json) : SLICE_NONE);
+    else if (rc == BG_OK && error_says_not_run(r, value))
+        keep_argument_details(r, buf_slice(&json), &error->type);
+    else if (rc == BG_OK)
+        request_keep_details(r, buf_slice(&json), &error->type);
+    else
+        request_log(r, &(struct failure){.what = "the details of an error are left out", .words = e.text}, NULL);
+    buf_fini(&json);
+    return error->type.code == API_OK ? ERROR_UNTYPED : ERROR_TYPED;
+}
+
+enum answer error_answer(struct slice value)
+{
+    const struct reason reason = reason_of(ERROR_RETURNED, value);
+    if (reason.code == API_OK)
+        return reason.is_exception ? ANSWER_NONE : ANSWER_UNKNOWN;
+    return api_status(reason.code) < 500 ? ANSWER_EXPECTED : ANSWER_NONE;
+}
+
+/* The function has run, so none of these kinds tells the client that it can retry. */
+static enum failure_kind kind_of(const struct error_type *type)
+{
+    if (type->code == API_UNAUTHENTICATED || type->code == API_DENIED)
+        return FAILURE_DENIED;
+    if (type->code == API_UNAVAILABLE)
+        return FAILURE_NODE_LOST;
+    if (type->code == API_DEADLINE)
+        return FAILURE_TIMEOUT;
+    return type->code == API_INTERNAL ? FAILURE_INTERNAL : FAILURE_ARGUMENTS;
+}
+
+/* A declared error may stand for an outage, as :db_down does, so health does not take it for a success. */
+struct failure error_failure(const struct typed_error *error, struct slice value)
+{
+    const bool is_refusal = error_is_refusal(&error->type);
+    const enum answer answer = error->declared.len ? ANSWER_UNKNOWN : ANSWER_EXPECTED;
+    return (struct failure){.kind = kind_of(&error->type),
+                            .answer = is_refusal ? answer : ANSWER_NONE,
+                            .text = error->message,
+                            .what = is_refusal ? NULL : "function returned an error",
+                            .reason = value,
+                            .declared = error->declared};
+}
+
+void error_finish(struct request *r, const struct typed_error *error, struct slice value)
+{
+    const bool is_detailed = error->declared.len && is_on(r->gw->o.set.detail_error);
+    struct failure f = error_failure(error, value);
+    r->error = error->type;
+    if (error->declared.len) {
+        const struct span name = request_keep(r, error->declared);
+        r->error.declared = buf_ok(&r->text) ? name : (struct span){0, 0};
+        function_times_error(r->gw->times, r->fc, error->declared);
+    }
+    /* Clients of detail_error read the library's text, which has no reason for a tuple of four. */
+    if (is_detailed && error->is_of_multi)
+        f.text = slice_str(failure_rows[FAILURE_RESULT].text);
+    if (is_detailed && !error->is_of_multi)
+        finish_detailed(r, &f, error->reason, request_is(r, REQUEST_STREAMING) ? DETAIL_STREAM : DETAIL_RETURNED);
+    else
+        finish_failure(r, &f);
+}
+
+void error_take_invalid_argument(struct request *r, struct slice value, struct failure *denial)
+{
+    struct term_reader t = term_reader(value);
+    struct slice parts[PARTS_MAX], message;
+    if (!term_read_tuple_of(&t, PARTS_MAX) || !read_parts(&t, PARTS_MAX, parts) ||
+        !term_is_atom(parts[0], "$invalid_argument") || !term_text(parts[1], &message))
+        return;
+    const struct term_to_json_options options = {0};
+    struct buf json = {.limit = ERROR_DETAILS_MAX};
+    struct err e;
+    if (term_to_json(parts[2], &json, &options, &e) == BG_OK && buf_ok(&json))
+        keep_argument_details(r, buf_slice(&json), &r->error);
+    buf_fini(&json);
+    denial->kind = FAILURE_ARGUMENTS;
+    denial->text = shortened(message);
+    denial->words = NULL;
+}

@@ -1,0 +1,395 @@
+/*
+ * request_structs.c: the structs in a result, which the node that ran the function encodes (E-231).
+ *
+ * The gateway writes dates, decimals and sets itself unless that node implements Nestru.Encoder for them (E-2311). It
+ * caches which of them a node implements, so that a result with a date needs no second call.
+ *
+ * A stream would move at one piece for each round trip, so the structs of the pieces that wait go along with the one at
+ * hand. Their texts are kept with the backlog until each piece has its turn.
+ */
+#include "request_structs.h"
+#include "../nodes/request_nodes.h"
+#include "../record/request_wait.h"
+#include "../request_share.h"
+#include "functions/rules/node_json.h"
+#include "request_backlog.h"
+
+#include <stdio.h>
+
+enum { FOUND_KEEP = 64 * 1024, ALL_OVERRIDES = (1U << TERM_STRUCT_FORMS) - 1 };
+
+enum { BATCH_BYTES = 256 * 1024, BATCH_PIECES = 1024 };
+
+/* After this time a node is asked again, since it may have loaded new code. */
+#define OVERRIDES_US UINT64_C(10000000)
+
+/* ---- which of the gateway's own forms a node overrides ---- */
+
+static uint64_t node_hash(struct slice node)
+{
+    return hash_bytes(node.ptr, node.len);
+}
+
+static struct node_overrides *cached(struct gateway *gw, struct slice node)
+{
+    uint64_t hash = node_hash(node);
+    for (uint32_t i = 0; i < gw->overrides_count; i++)
+        if (gw->overrides[i].node == hash)
+            return &gw->overrides[i];
+    return NULL;
+}
+
+/* A full cache gives up the entry that expires first. */
+static struct node_overrides *free_entry(struct gateway *gw)
+{
+    struct node_overrides *oldest = gw->overrides;
+    if (gw->overrides_count < ARRAY_SIZE(gw->overrides))
+        return &gw->overrides[gw->overrides_count++];
+    for (uint32_t i = 1; i < gw->overrides_count; i++)
+        if (gw->overrides[i].expires_us < oldest->expires_us)
+            oldest = &gw->overrides[i];
+    return oldest;
+}
+
+void structs_node_down(struct gateway *gw, struct slice node)
+{
+    struct node_overrides *entry = cached(gw, node);
+    if (entry)
+        entry->expires_us = 0;
+}
+
+static void set_overrides(struct request *r, unsigned forms)
+{
+    r->structs.overrides = forms & ALL_OVERRIDES;
+    r->structs.overrides_known = true;
+}
+
+/* Implements term_structs.overridden. A request keeps the first answer, so that both passes find the same structs. */
+static unsigned overridden(void *ctx)
+{
+    struct request *r = ctx;
+    struct slice node = call_node_now(r);
+    if (r->structs.overrides_known)
+        return r->structs.overrides;
+    if (!node.len)
+        return 0;
+    const struct node_overrides *entry = cached(r->gw, node);
+    const struct call_ops *call = &r->gw->o.call;
+    if (entry && (entry->expires_us > r->gw->o.timers->now_us || !call->node_up(call->ctx, node))) {
+        set_overrides(r, entry->forms);
+        return entry->forms;
+    }
+    r->structs.overrides_wanted = true;
+    return ALL_OVERRIDES;
+}
+
+void structs_need_no_overrides(struct request *r)
+{
+    r->structs.overrides_wanted = false;
+}
+
+static const char *implementation(unsigned form, char *name, size_t size)
+{
+    (void)snprintf(name, size, "Elixir.Nestru.Encoder.%s", term_struct_form_name(form));
+    return name;
+}
+
+/* code:ensure_modules_loaded/1 returns ok, or {error, [{Module, Why}]} with the modules that the node lacks. */
+static bool read_overrides(struct slice value, unsigned *forms)
+{
+    struct term_reader t = term_reader(value);
+    struct slice module, why;
+    uint32_t arity, count;
+    char name[64];
+    *forms = ALL_OVERRIDES;
+    if (term_is_atom(value, "ok"))
+        return true;
+    if (term_read_tagged(&t, "error", &arity) != BG_OK || arity != 2 || term_read_list(&t, &count) != BG_OK)
+        return false;
+    for (; count > 0; count--) {
+        if (term_read_tuple(&t, &arity) != BG_OK || arity != 2 || term_read_atom(&t, &module) != BG_OK ||
+            term_skip(&t, &why) != BG_OK)
+            return false;
+        for (unsigned form = 0; form < TERM_STRUCT_FORMS; form++)
+            if (slice_is(module, implementation(form, name, sizeof(name))))
+                *forms &= ~(1U << form);
+    }
+    return true;
+}
+
+static void fail(struct request *r, const char *why)
+{
+    r->gw->structs_failed = r->self;
+    (void)err_set(&r->gw->structs_error, BG_EINVAL, 0, "%s", why);
+}
+
+/* When the node cannot answer, its last answer holds: a node that stops must not cost a result that it has returned. */
+static void take_overrides(struct request *r, enum call_outcome outcome, struct slice value)
+{
+    struct gateway *gw = r->gw;
+    struct slice node = call_node_now(r);
+    struct node_overrides *entry = cached(gw, node);
+    unsigned forms;
+    if (outcome == CALL_RETURN && read_overrides(value, &forms)) {
+        entry = entry ? entry : free_entry(gw);
+        *entry = (struct node_overrides){node_hash(node), gw->o.timers->now_us + OVERRIDES_US, (uint8_t)forms};
+    }
+    if (entry)
+        set_overrides(r, entry->forms);
+    else
+        fail(r, "the node has not said whether it implements Nestru.Encoder for dates, decimals or sets");
+}
+
+static void on_overrides(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct request *r = wait_answered(owner, tag);
+    if (!r)
+        return;
+    take_overrides(r, outcome, value);
+    r->go_on(r, NULL);
+}
+
+static bool ask_overrides(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    const struct call_ops *call = &gw->o.call;
+    struct node_overrides *entry = cached(gw, call_node_now(r));
+    enum call_outcome why;
+    char name[64];
+    struct buf *out =
+        call->begin(call->ctx, call_node_now(r), SLICE_LIT("code"), SLICE_LIT("ensure_modules_loaded"), 1, &why);
+    if (!out)
+        return false;
+    term_put_list(out, TERM_STRUCT_FORMS);
+    for (unsigned form = 0; form < TERM_STRUCT_FORMS; form++)
+        term_put_atom(out, implementation(form, name, sizeof(name)));
+    term_put_nil(out);
+    handle_t asked = call->commit(call->ctx, (uint64_t)r->fc->hook_timeout_ms * 1000, on_overrides, gw, r->self);
+    /* One request refreshes an entry for all. That does not hold after the node has been down: it may be another. */
+    if (entry && entry->expires_us)
+        entry->expires_us = gw->o.timers->now_us + OVERRIDES_US;
+    return wait_for_answer(r, asked);
+}
+
+/* ---- the JSON of structs ---- */
+
+void structs_ready(struct request *r)
+{
+    struct term_structs *structs = &r->gw->structs;
+    structs->overridden = overridden;
+    structs->ctx = r;
+    if (structs->known || structs->count == 0)
+        return;
+    structs->count = 0;
+    buf_shrink(&structs->found, FOUND_KEEP);
+}
+
+static void forget_ahead(struct encoded_ahead *ahead)
+{
+    buf_fini(&ahead->counts);
+    buf_fini(&ahead->json);
+    *ahead = (struct encoded_ahead){0};
+}
+
+/* Adds the structs of a value to those that were found. False: it cannot be written yet, and nothing was added. */
+static bool find_more(struct request *r, struct slice value, struct buf *scratch)
+{
+    struct term_structs *structs = &r->gw->structs;
+    const struct term_to_json_options options = {.structs = structs};
+    size_t len = structs->found.len;
+    uint32_t count = structs->count;
+    buf_reset(scratch);
+    int rc = term_to_json(value, scratch, &options, NULL);
+    if ((rc == BG_OK || rc == BG_EMORE) && !r->structs.overrides_wanted)
+        return true;
+    r->structs.overrides_wanted = false;
+    structs->count = count;
+    if (buf_ok(&structs->found))
+        buf_truncate(&structs->found, len);
+    return false;
+}
+
+void structs_look_ahead(struct request *r, piece_value_fn *value_of)
+{
+    const struct term_structs *structs = &r->gw->structs;
+    struct backlog_walk walk = {0};
+    struct buf scratch;
+    struct slice msg;
+    size_t bytes = 0;
+    if (!r->backlog || backlog_ahead(r)->one_by_one || r->structs.overrides_wanted || structs_have_failed(r))
+        return;
+    struct encoded_ahead *ahead = backlog_ahead(r);
+    forget_ahead(ahead);
+    if (!buf_reserve(&ahead->counts, BATCH_PIECES * sizeof(uint32_t)))
+        return;
+    buf_init(&scratch, 0);
+    for (int i = 0; i < BATCH_PIECES && backlog_peek(r, &walk, &msg) && (bytes += msg.len) <= BATCH_BYTES; i++) {
+        struct slice value = value_of(msg);
+        uint32_t before = structs->count;
+        if (value.len && !find_more(r, value, &scratch))
+            break;
+        uint32_t count = structs->count - before;
+        buf_add(&ahead->counts, &count, sizeof(count));
+        ahead->asked = ahead->asked || count > 0;
+    }
+    buf_fini(&scratch);
+}
+
+static void skip_texts(struct json_iter *texts, uint32_t count)
+{
+    struct slice key, text;
+    while (count > 0 && json_iter_next(texts, &key, &text))
+        count--;
+}
+
+/* The piece at hand has the first texts, and the others are kept. Without room they are asked for again. */
+static void keep_ahead(struct request *r, struct slice json)
+{
+    struct encoded_ahead *ahead = backlog_ahead(r);
+    uint32_t own = r->structs.asked, count;
+    for (size_t at = 0; at < ahead->counts.len; at += sizeof(count)) {
+        memcpy(&count, ahead->counts.data + at, sizeof(count));
+        own -= count;
+    }
+    if (asker_fits(r->asker, &r->gw->kept, json.len))
+        buf_add_slice(&ahead->json, json);
+    if (ahead->json.len == json.len) {
+        json_iter_init(&ahead->next, buf_slice(&ahead->json));
+        skip_texts(&ahead->next, own);
+    } else {
+        forget_ahead(ahead);
+        ahead->one_by_one = true;
+    }
+    share_weigh(r);
+}
+
+/* After a failure the piece at hand is asked about alone, since a later one may be to blame. */
+static void batch_answered(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    backlog_ahead(r)->asked = false;
+    if (gw->structs.known) {
+        keep_ahead(r, gw->structs_json);
+    } else if (structs_have_failed(r)) {
+        gw->structs_failed = HANDLE_NONE;
+        r->structs.step = NODE_JSON_FIRST;
+        backlog_ahead(r)->one_by_one = true;
+    }
+}
+
+void structs_next_piece(struct request *r)
+{
+    struct encoded_ahead *ahead = r->backlog ? backlog_ahead(r) : NULL;
+    uint32_t count;
+    if (!ahead || ahead->json.len == 0 || ahead->passed == ahead->counts.len)
+        return;
+    memcpy(&count, ahead->counts.data + ahead->passed, sizeof(count));
+    ahead->passed += sizeof(count);
+    r->gw->structs.known = count > 0;
+    r->gw->structs.text = ahead->next;
+    skip_texts(&ahead->next, count);
+}
+
+/* The JSON must be an array with one value for each struct. */
+static bool read_texts(struct slice json, uint32_t count, struct json_iter *texts)
+{
+    struct slice key, text;
+    if (json_kind(json) != JSON_ARRAY)
+        return false;
+    json_iter_init(texts, json);
+    for (struct json_iter it = *texts; json_iter_next(&it, &key, &text);)
+        if (count-- == 0)
+            return false;
+    return count == 0;
+}
+
+/* The held result is written again. It then has its texts, or calls the node once more, or fails. */
+static void on_json(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    struct gateway *gw = owner;
+    struct request *r = wait_answered(gw, tag);
+    struct slice json;
+    if (!r)
+        return;
+    int rc = node_json_read(outcome, value, &r->structs.step, &json, &gw->structs_error);
+    if (rc == BG_EINVAL)
+        gw->structs_failed = r->self;
+    if (rc == BG_OK) {
+        r->structs.step = NODE_JSON_FIRST;
+        gw->structs_json = json;
+        gw->structs.known = read_texts(json, r->structs.asked, &gw->structs.text);
+        if (!gw->structs.known)
+            fail(r, "the node's JSON library did not return one value for each struct");
+    }
+    if (r->backlog && backlog_ahead(r)->asked)
+        batch_answered(r);
+    r->go_on(r, NULL);
+}
+
+static bool ask_json(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    const struct node_json_call call = {.kind = NODE_JSON_RESULT,
+                                        .terms = buf_slice(&gw->structs.found),
+                                        .count = gw->structs.count,
+                                        .timeout_us = (uint64_t)r->fc->hook_timeout_ms * 1000,
+                                        .done = on_json,
+                                        .owner = gw,
+                                        .tag = r->self};
+    r->structs.asked = call.count;
+    return wait_for_answer(r, node_json_ask(&gw->o.call, call_node_now(r), &call, &r->structs.step));
+}
+
+bool structs_have_failed(const struct request *r)
+{
+    return r->self != HANDLE_NONE && r->gw->structs_failed == r->self;
+}
+
+static bool is_connected(const struct request *r, struct slice node)
+{
+    return call_node_state(&r->gw->o.call, node).is_connected;
+}
+
+/* Gives the request one connected node of those that its function has now, if there is any. */
+static void take_present_node(struct request *r)
+{
+    struct fun_config *fc = NULL;
+    uint32_t count = 0;
+    if (config_db_find(r->gw->o.db, r->fc->service, r->fc->request_type, r->fc->version, &fc) != CONFIG_FOUND)
+        return;
+    const struct slice *nodes = gateway_known_nodes(r->gw, fc, &count);
+    for (uint32_t i = 0; i < count; i++) {
+        if (!is_connected(r, nodes[i]))
+            continue;
+        if (route_set_only(&r->route, nodes[i]))
+            (void)route_take_next(&r->route, r->fc);
+        return;
+    }
+}
+
+/* A result may have waited for its client until its node has gone. The function's other nodes can encode it too. */
+static void pass_lost_nodes(struct request *r)
+{
+    while (r->route.next < r->route.count && !is_connected(r, call_node_now(r)))
+        (void)route_take_next(&r->route, r->fc);
+    if (r->tries.was_sent && !is_connected(r, call_node_now(r)))
+        take_present_node(r);
+}
+
+bool structs_ask(struct request *r, go_on_fn *go_on, struct err *e)
+{
+    if (request_is(r, REQUEST_ANSWERING) && !r->tries.is_running)
+        pass_lost_nodes(r);
+    bool failed = structs_have_failed(r);
+    bool can_ask = !failed && call_node_now(r).len && buf_ok(&r->gw->structs.found);
+    bool wants_overrides = r->structs.overrides_wanted;
+    r->structs.overrides_wanted = false;
+    r->go_on = go_on;
+    if (can_ask && (wants_overrides ? ask_overrides(r) : ask_json(r)))
+        return true;
+    const char *why = failed ? r->gw->structs_error.text : "its node cannot be asked to encode its structs";
+    r->gw->structs_failed = HANDLE_NONE;
+    r->structs.step = NODE_JSON_FIRST;
+    (void)err_set(e, BG_EINVAL, 0, "%s", why);
+    return false;
+}

@@ -1,0 +1,509 @@
+/*
+ * request_choice.c: chooses a request's nodes. While all of them offer the same, the FunConfig of the config_db holds
+ * for each. Otherwise the request takes the FunConfig of its first node whole, and keeps only the nodes that have the
+ * same (S-206). Offers change while requests wait, so each node is looked at again before it is called.
+ */
+#include "request_choice.h"
+
+#include "../checks/request_exposed.h"
+#include "../checks/request_readings.h"
+#include "../record/request_state.h"
+#include "../request_hook.h"
+#include "../request_link.h"
+#include "../request_native.h"
+#include "functions/offers/offer_events.h"
+#include "functions/offers/offer_report.h"
+#include "functions/rules/breaker.h"
+#include "request_keyed.h"
+#include "request_ordering.h"
+#include "request_releases.h"
+
+static const struct failure no_memory = {.ending = ENDING_REFUSED, .what = "no memory for the nodes of a request"};
+
+static struct offer_service *service_of(const struct request *r)
+{
+    return map_get(&r->gw->o.offers->services, r->fc->service);
+}
+
+static struct offer_lookup lookup_of(const struct request *r, const struct offer_service *s, bool is_latest)
+{
+    struct offer_lookup l = {s, {r->fc->request_type, r->fc->version, is_latest}, .fc = r->fc};
+    l.nodes = request_nodes(r, &l.nodes_count);
+    return l;
+}
+
+static void take_config(struct request *r, struct fun_config *fc)
+{
+    fun_config_ref(fc);
+    fun_config_unref(r->fc);
+    r->fc = fc;
+}
+
+/* ---- the order of the nodes ---- */
+
+/* E-171: the stage runs again afterwards, from `from`. */
+static enum step await_unknown_node(struct request *r, enum step from, struct failure *f)
+{
+    bool waits = keyed_wait(r, f);
+    route_clear(&r->route);
+    return waits ? from : STEP_FAILED;
+}
+
+/* Orders the nodes of the request's own FunConfig, by their ranks if cost is NULL. */
+static enum step order_nodes(struct request *r, const struct asked *a, node_cost_fn *cost, struct failure *f)
+{
+    ordering_read_key(r, a, r->fc, a->f.args);
+    enum choice_doubt doubt = ordering_apply(r, &(struct ordering){r->fc, cost, r, .highest = NODE_RANK_AVOIDED});
+    if (doubt == CHOICE_AWAITS_NODE)
+        return await_unknown_node(r, r->hook.request.len ? STEP_AGAIN : STEP_ANEW, f);
+    return doubt == CHOICE_LIST_OUTDATED ? nodes_renew(r, f) : STEP_NEXT;
+}
+
+/* ---- while all nodes offer the same ---- */
+
+static bool is_connected(const struct request *r, struct slice node)
+{
+    return call_node_state(&r->gw->o.call, node).is_connected;
+}
+
+/* Without borrowing, a list may name a node that has offered nothing. One that is not connected does no harm, since
+ * its link will begin a new epoch. */
+static bool all_nodes_offer(const struct request *r)
+{
+    uint32_t epoch = r->gw->o.offers->epoch;
+    uint32_t *checked_in = r->route.nodes ? &r->route.nodes->checked_epoch : &r->fc->checked_epoch;
+    if (*checked_in == epoch)
+        return true;
+    const struct offer_service *s = service_of(r);
+    struct offer_lookup l = lookup_of(r, s, false);
+    for (uint32_t i = 0; s && i < l.nodes_count; i++)
+        if (offer_config_for(&l, l.nodes[i]) != r->fc && is_connected(r, l.nodes[i]))
+            return false;
+    *checked_in = epoch;
+    return true;
+}
+
+/* ---- while they differ ---- */
+
+/* What is added to a node's rank. The lowest sum is the first choice. */
+enum {
+    COST_LAST_CHOICE = 8,
+    COST_AWAY = 16, /* in place of the rank */
+    COST_UNLINKED = 17,
+    COST_MISFIT = 32,
+    COST_BARRED = 64
+};
+
+struct chooser {
+    struct request *r;
+    struct offer_service *service;
+    const struct releases *releases;
+    struct fitting *fitting;
+    struct offer_lookup lookup;
+};
+
+/* Without borrowing, a node that is not connected stays a candidate, since it may come with an offer of its own. */
+static struct fun_config *config_without_offer(struct chooser *ch, struct slice node)
+{
+    const struct offer_node *n = offer_node_find(ch->service, node);
+    if (offers_may_be_lent(ch->service->store) || (n && offer_node_counts(n)))
+        return NULL;
+    return is_connected(ch->r, node) ? NULL : ch->r->fc;
+}
+
+/* Returns the FunConfig by which the node would be called, or NULL if it is not. */
+static struct fun_config *config_of(struct chooser *ch, struct slice node)
+{
+    struct fun_config *fc = offer_config_for(&ch->lookup, node);
+    if (!fc)
+        return config_without_offer(ch, node);
+    return request_may_take(ch->r, fc) && releases_include(ch->releases, ch->service, ch->r, node) ? fc : NULL;
+}
+
+static unsigned cost_among_offers(void *chooser, struct slice node)
+{
+    struct chooser *ch = chooser;
+    const struct request *r = ch->r;
+    enum node_rank rank = call_node_rank(&r->gw->o.call, node); /* This also dials it. */
+    const struct fun_config *fc = config_of(ch, node);
+    if (!fc)
+        return COST_BARRED;
+    const struct offer_node *n = offer_node_find(ch->service, node);
+    bool is_away = rank == NODE_RANK_AWAY || !breaker_allows(r->gw->breakers, node);
+    bool is_awaited = n && n->wait != WAIT_NONE;
+    unsigned cost = rank;
+    if (is_away)
+        cost = n && n->state.is_connected ? COST_AWAY : COST_UNLINKED;
+    else if (is_awaited || request_was_failed_by(r, fc) || request_prefers_own_to(r, fc))
+        cost += COST_LAST_CHOICE;
+    if (fitting_takes_arguments(ch->fitting, fc))
+        return cost;
+    /* A FunConfig that ignores the client's arguments is better than a node that is away. */
+    bool ignores_arguments = fc->args_count == 0 && !exposed_refuses_arguments(r->gw, fc);
+    return cost + (ignores_arguments && cost < COST_LAST_CHOICE ? COST_LAST_CHOICE : COST_MISFIT);
+}
+
+/* E-160: returns whether none of the request's nodes suits it, and another node with an offer would do better. */
+static bool lacks_better_node(struct chooser *ch)
+{
+    unsigned lowest = COST_BARRED;
+    for (uint32_t i = 0; i < ch->lookup.nodes_count; i++) {
+        unsigned cost = cost_among_offers(ch, ch->lookup.nodes[i]);
+        if (cost < COST_LAST_CHOICE)
+            return false;
+        lowest = cost < lowest ? cost : lowest;
+    }
+    list_each (n, struct offer_node, link, &ch->service->nodes)
+        if (offer_node_counts(n) && cost_among_offers(ch, n->name) < lowest)
+            return true;
+    return false;
+}
+
+static bool has_usable_node(struct chooser *ch)
+{
+    for (uint32_t i = 0; i < ch->lookup.nodes_count; i++)
+        if (cost_among_offers(ch, ch->lookup.nodes[i]) < COST_AWAY)
+            return true;
+    return false;
+}
+
+/* Only a request learns what a nodes function names, so it tells the store of those without an offer. */
+static void tell_of_missed_offers(const struct chooser *ch)
+{
+    for (uint32_t i = 0; i < ch->lookup.nodes_count; i++) {
+        const struct offer_node *n = offer_node_find(ch->service, ch->lookup.nodes[i]);
+        if (!(n && offer_node_counts(n)) && is_connected(ch->r, ch->lookup.nodes[i]))
+            offer_missed(ch->service, ch->lookup.nodes[i]);
+    }
+}
+
+static bool is_offered_by_all(const struct chooser *ch)
+{
+    uint32_t counting = 0;
+    list_each (n, struct offer_node, link, &ch->service->nodes)
+        counting += offer_node_counts(n);
+    return ch->releases->count >= counting;
+}
+
+static enum step draw_nodes(struct chooser *ch, const struct asked *a, struct failure *f)
+{
+    struct request *r = ch->r;
+    const struct ordering o = {ch->releases->senior, cost_among_offers, ch, COST_BARRED, !is_offered_by_all(ch)};
+    struct slice args;
+    (void)reading_args(r, a, o.fc, &args);
+    ordering_read_key(r, a, o.fc, args);
+    enum choice_doubt doubt = ordering_apply(r, &o);
+    if (doubt == CHOICE_AWAITS_NODE)
+        return await_unknown_node(r, STEP_ANEW, f);
+    return doubt == CHOICE_LIST_OUTDATED ? nodes_ask(r, &ch->releases->sources, NEED_BETTER_NODE, f) : STEP_NEXT;
+}
+
+/* Returns the FunConfig of the first node, or NULL, and keeps as candidates the nodes that have the same. */
+static struct fun_config *keep_first_release(struct chooser *ch)
+{
+    struct request *r = ch->r;
+    struct fun_config *senior = ch->releases->senior;
+    struct fun_config *first = NULL;
+    uint16_t kept[CANDIDATES_MAX] = {0};
+    uint32_t count = 0;
+    for (uint8_t i = 0; i < r->route.count; i++) {
+        struct fun_config *fc = config_of(ch, call_node_name(r, i));
+        first = first ? first : fc;
+        if (fc && fc != senior && senior->credit_us > 0)
+            senior->credit_us = 0; /* One release's times say nothing of the other's (E-1631). */
+        if (fc && fc == first)
+            kept[count++] = r->route.candidate[i];
+    }
+    route_set_candidates(&r->route, kept, count);
+    return first;
+}
+
+static enum step choose_spread(struct chooser *ch, const struct asked *a, struct failure *f)
+{
+    struct request *r = ch->r;
+    const struct releases *releases = ch->releases;
+    enum step step = releases_join_nodes(releases, ch->service, r, f);
+    if (step != STEP_NEXT)
+        return step;
+    if (!route_keep_nodes(&r->route, r->fc))
+        return step_failed(f, no_memory);
+    if (releases->keeps_requests)
+        take_config(r, releases->senior);
+    ch->lookup = lookup_of(r, ch->service, r->is_latest);
+    bool calls_function = nodes_call_function(&releases->sources);
+    if (calls_function && lacks_better_node(ch))
+        step = nodes_ask(r, &releases->sources, has_usable_node(ch) ? NEED_BETTER_NODE : NEED_USABLE_NODE, f);
+    if (step == STEP_NEXT)
+        step = draw_nodes(ch, a, f);
+    if (step != STEP_NEXT)
+        return step;
+    struct fun_config *first = keep_first_release(ch);
+    if (calls_function)
+        tell_of_missed_offers(ch);
+    if (first)
+        take_config(r, first);
+    return STEP_NEXT;
+}
+
+/* The last release serves also while no offer counts, but without borrowing only so that its functions stay known. */
+static enum step choose_single(struct chooser *ch, struct failure *f)
+{
+    struct request *r = ch->r;
+    struct slice node = ch->releases->single_node;
+    if (!route_set_only(&r->route, node))
+        return step_failed(f, no_memory);
+    take_config(r, ch->releases->senior);
+    ordering_read_key(r, ch->fitting->a, r->fc, ch->fitting->a->f.args);
+    ch->lookup = lookup_of(r, ch->service, r->is_latest);
+    if (!offers_may_be_lent(ch->service->store) && !config_of(ch, node))
+        route_set_candidates(&r->route, (const uint16_t[CANDIDATES_MAX]){0}, 0);
+    return STEP_NEXT;
+}
+
+/* Returns whether the first choice cannot take the call yet, and an offer is about to come. */
+static bool awaits_offer(const struct request *r, const struct offer_service *s)
+{
+    struct slice first = call_node_now(r);
+    bool is_away = !first.len || call_node_rank(&r->gw->o.call, first) == NODE_RANK_AWAY;
+    list_each (n, struct offer_node, link, &s->nodes) {
+        bool is_first = offers_are_per_node(s->store) && slice_eq(n->name, first);
+        if (n->wait == WAIT_DUE && (is_away || is_first))
+            return true;
+    }
+    return is_away && s->is_storing;
+}
+
+static enum step choose_among_offers(struct request *r, struct asked *a, struct offer_service *s, struct failure *f)
+{
+    struct fitting fitting = {.r = r, .a = a};
+    struct releases releases;
+    struct chooser ch = {.r = r, .service = s, .releases = &releases, .fitting = &fitting};
+    enum step step = STEP_NEXT;
+    releases_find(&releases, s, &fitting);
+    if (releases.single_node.ptr || offers_are_per_node(s->store)) {
+        route_clear(&r->route);
+        step = releases.single_node.ptr ? choose_single(&ch, f) : choose_spread(&ch, a, f);
+    } else if (r->fc->nodes_kind == NODES_LIST || (step = nodes_resolve(r, f)) == STEP_NEXT) {
+        step = order_nodes(r, a, NULL, f);
+    }
+    if (step != STEP_NEXT)
+        return step;
+    request_keep_payload(r, a->payload);
+    route_set_mixed(&r->route);
+    if (awaits_offer(r, s) && link_wait(r, AWAITS_OFFER)) {
+        route_clear(&r->route);
+        return STEP_ANEW;
+    }
+    /* A hook would only find that it has no node to run on. */
+    bool has_no_node = r->route.count == 0 || !is_connected(r, call_node_now(r));
+    bool asks_node_first = r->fc->before_execute.present || r->fc->permission_callback.present;
+    const struct failure *why =
+        has_no_node && asks_node_first && r->progress.restarts == 0 ? choice_why_no_node(r) : NULL;
+    if (why)
+        return step_failed(f, *why);
+    return reading_take(r, a) ? STEP_NEXT : step_failed(f, no_memory);
+}
+
+/* The nodes come before the hooks, which run on the node of the call (E-057 want). */
+enum step stage_nodes(struct request *r, struct asked *a, struct failure *f)
+{
+    const struct offer_store *offers = r->fc->digest ? r->gw->o.offers : NULL;
+    if (r->fc->is_native && !native_asks(r->fc))
+        return STEP_NEXT;
+    if (keyed_look_for_lead(r) && keyed_awaits_lead(r))
+        return await_unknown_node(r, STEP_ANEW, f);
+    struct offer_service *s = offers && offers->mixed ? service_of(r) : NULL;
+    if (s && s->is_mixed)
+        return choose_among_offers(r, a, s, f);
+    enum step step = r->fc->nodes_kind != NODES_LIST ? nodes_resolve(r, f) : STEP_NEXT;
+    if (step != STEP_NEXT)
+        return step;
+    if (offers && !offers_may_be_lent(offers) && !all_nodes_offer(r))
+        return choose_among_offers(r, a, service_of(r), f);
+    step = order_nodes(r, a, NULL, f);
+    if (step != STEP_NEXT)
+        return step;
+    return r->readings.len == 0 || reading_take(r, a) ? STEP_NEXT : step_failed(f, no_memory);
+}
+
+/* ---- after a before hook ---- */
+
+/* Returns the node's own FunConfig if that is not the one which the hook was given. Sets *is_barred otherwise. */
+static struct fun_config *other_config(const struct request *r, struct slice node, bool *is_barred)
+{
+    const struct offer_service *s = service_of(r);
+    const struct offer_query q = request_query(r);
+    struct offer_candidate c;
+    enum offer_verdict verdict = s ? offer_find_counting(s, offer_node_find(s, node), &q, &c) : OFFER_NO_LIST;
+    bool is_other = verdict == OFFER_HAS_IT && c.definition->digest != r->fc->hooked_digest;
+    *is_barred = verdict == OFFER_REFUSES_IT || (is_other && (c.is_disabled || !request_may_take(r, c.definition->fc)));
+    return is_other && !*is_barred ? c.definition->fc : NULL;
+}
+
+static unsigned cost_after_hook(void *request, struct slice node)
+{
+    const struct request *r = request;
+    enum node_rank rank = call_node_rank(&r->gw->o.call, node);
+    bool is_barred = false;
+    bool coming = false;
+    if (r->fc->hooked_digest)
+        (void)other_config(r, node, &is_barred);
+    else
+        is_barred = !choice_allows(r, node, &coming);
+    return is_barred ? COST_BARRED : rank;
+}
+
+/* The hook was given another release's FunConfig, so that of the node which it has named runs its own. */
+static enum step repeat_hook(struct request *r, struct asked *a, struct fun_config *fc, struct failure *f)
+{
+    static const struct failure undecided = {.ending = ENDING_REFUSED,
+                                             .what = "the before hooks of several releases name each other's nodes"};
+    if (!request_repeat_hook(r))
+        return step_failed(f, undecided);
+    if (!route_set_only(&r->route, call_node_now(r)))
+        return step_failed(f, no_memory);
+    take_config(r, fc);
+    hook_forget(r);
+    const struct session *who = request_session(r);
+    if (!who)
+        return step_failed(f, no_memory);
+    request_recall(r, who, a);
+    return reading_take(r, a) ? STEP_NEXT : step_failed(f, no_memory);
+}
+
+enum step stage_hooks_nodes(struct request *r, struct asked *a, struct failure *f)
+{
+    if (r->route.count > 0 || !r->hook.request.len || (r->fc->is_native && !native_asks(r->fc)))
+        return STEP_NEXT;
+    enum step step = r->fc->nodes_kind != NODES_LIST ? nodes_resolve(r, f) : STEP_NEXT;
+    if (step != STEP_NEXT)
+        return step;
+    const struct offer_store *offers = r->gw->o.offers;
+    if (!offers || !offers_are_per_node(offers) || !(r->fc->digest || r->fc->hooked_digest))
+        return order_nodes(r, a, NULL, f);
+    route_set_mixed(&r->route);
+    step = order_nodes(r, a, cost_after_hook, f);
+    if (step != STEP_NEXT)
+        return step;
+    bool is_barred = false;
+    struct fun_config *own = r->fc->hooked_digest ? other_config(r, call_node_now(r), &is_barred) : NULL;
+    return own ? repeat_hook(r, a, own, f) : STEP_NEXT;
+}
+
+/* ---- after the choice ---- */
+
+/* A node that has restarted may run any release, so it is not called while it starts without an offer. */
+static bool is_worth_waiting_for(const struct request *r, const struct offer_node *n)
+{
+    bool may_wait = r->link_until_us == 0 || r->gw->o.timers->now_us < r->link_until_us;
+    return n && n->wait == WAIT_DUE && (may_wait || !n->state.has_started);
+}
+
+bool choice_allows(const struct request *r, struct slice node, bool *coming)
+{
+    const struct offer_service *s = service_of(r);
+    const struct offer_node *n = s ? offer_node_find(s, node) : NULL;
+    bool is_barred = false;
+    if (!s)
+        return offers_may_be_lent(r->gw->o.offers);
+    if (is_worth_waiting_for(r, n)) {
+        *coming = true;
+        return false;
+    }
+    if (r->fc->hooked_digest)
+        return !other_config(r, node, &is_barred) && !is_barred;
+    struct offer_lookup l = lookup_of(r, s, false);
+    if (offer_config_for(&l, node) != r->fc) {
+        *coming = *coming || (!offers_may_be_lent(s->store) && call_node_state(&r->gw->o.call, node).is_dialled);
+        return false;
+    }
+    l.query.is_latest = r->is_latest;
+    bool is_awaited = n && n->wait != WAIT_NONE;
+    return !is_awaited || !offer_is_among_nodes(&l, NODE_RANK_AVOIDED);
+}
+
+/* {Node, :list, []} is empty while no node of the service has an offer. */
+static enum offer_verdict verdict_of_connected(const struct request *r, const struct offer_service *s)
+{
+    const struct offer_query q = request_query(r);
+    struct offer_candidate c;
+    uint32_t count = 0;
+    const struct slice *nodes = request_nodes(r, &count);
+    for (uint32_t i = 0; i < count; i++) {
+        enum offer_verdict verdict = offer_find_counting(s, offer_node_find(s, nodes[i]), &q, &c);
+        if (verdict != OFFER_HAS_IT && is_connected(r, nodes[i]))
+            return verdict;
+    }
+    list_each (n, struct offer_node, link, &s->nodes) {
+        enum offer_verdict verdict = offer_find_counting(s, n, &q, &c);
+        if (count == 0 && verdict != OFFER_HAS_IT && n->state.is_connected && fun_config_names_connected(r->fc))
+            return verdict;
+    }
+    return OFFER_HAS_IT;
+}
+
+const struct failure *choice_why_no_node(const struct request *r)
+{
+    static const struct failure refused = {
+        .kind = FAILURE_NODE_LOST,
+        .ending = ENDING_REFUSED,
+        .what = "the FunConfig of the function's node was refused",
+        .words =
+            "its node's push or FunConfig was refused: `beamgate ctl services` and `ctl failed` say what to correct"};
+    static const struct failure not_offered = {
+        .kind = FAILURE_NODE_LOST,
+        .ending = ENDING_REFUSED,
+        .what = "no node that the function names has offered it",
+        .words = "its nodes have not offered it since they started: let each push or be pulled, or set "
+                 "requests.borrow_configs"};
+    const struct offer_store *offers = r->gw->o.offers;
+    bool is_of_offer = offers && offers_are_per_node(offers) && (r->fc->digest || r->fc->hooked_digest);
+    const struct offer_service *s = is_of_offer ? service_of(r) : NULL;
+    enum offer_verdict verdict = s ? verdict_of_connected(r, s) : OFFER_HAS_IT;
+    if (verdict == OFFER_REFUSES_IT)
+        return &refused;
+    return verdict != OFFER_HAS_IT && r->fc->digest && !offers_may_be_lent(offers) ? &not_offered : NULL;
+}
+
+bool choice_is_deserted(const struct request *r)
+{
+    return r->gw->o.offers && r->fc->digest && offer_service_is_deserted(service_of(r));
+}
+
+static bool is_offered_elsewhere(const struct request *r, uint32_t tried)
+{
+    const struct offer_service *s = service_of(r);
+    const struct offer_query q = request_query(r);
+    for (uint32_t i = s ? offer_find_all(s, &q) : 0; i-- > 0;) {
+        const struct offer_candidate *c = &s->candidates[i];
+        bool is_untried = tried == 0 || (!c->names_itself && c->definition->digest != r->fc->digest);
+        if (c->counts && !c->is_disabled && c->rank != NODE_RANK_AWAY && is_untried)
+            return true;
+    }
+    return false;
+}
+
+/* A hook would name the same nodes again, so that helps only if one of them has got another FunConfig. */
+static bool hooks_node_has_changed(const struct request *r)
+{
+    bool is_barred = false;
+    for (uint8_t i = 0; i < r->route.count; i++)
+        if (other_config(r, call_node_name(r, i), &is_barred))
+            return true;
+    return false;
+}
+
+bool choice_is_outdated(const struct request *r, uint32_t tried)
+{
+    struct gateway *gw = r->gw;
+    uint32_t usable = 0;
+    bool coming = false;
+    if (r->fc->hooked_digest ? !hooks_node_has_changed(r) : !is_offered_elsewhere(r, tried))
+        return false;
+    for (uint8_t i = 0; i < r->route.count; i++) {
+        struct slice node = call_node_name(r, i);
+        bool is_up = call_node_rank(&gw->o.call, node) != NODE_RANK_AWAY && breaker_allows(gw->breakers, node);
+        usable += is_up && choice_allows(r, node, &coming);
+    }
+    return usable <= tried;
+}

@@ -1,0 +1,446 @@
+/*
+ * request_client_queue.c: see request_client_queue.h. A queue is served in passes, from its oldest call on. The call at
+ * the cursor is in one of three states:
+ *
+ *   parked    It has found no node. The pass wakes it; if it parks again, the cursor moves on.
+ *   held      It has found a node, and waits for earlier calls. The pass wakes it.
+ *   active    It waits for something else, or runs. It stops the pass, or leaves the queue: see holds_up_others().
+ *
+ * Invariant: every call before the cursor is parked, and has looked for a node in this pass.
+ *
+ * A node may come between two looks. So the first call that finds one behind parked calls starts the pass again.
+ */
+#include "request_client_queue.h"
+
+#include <stdlib.h>
+
+#include "../admission/request_queue.h"
+#include "../record/request_wait.h"
+#include "base/log.h"
+#include "request_node_timer.h"
+
+enum {
+    PERIOD_US = 5000000,       /* the time in which a queue that catches up must become shorter */
+    CATCH_UP_MAX_US = 30000000 /* the longest that a client's other calls are kept from the service */
+};
+
+struct client_key {
+    uint64_t service; /* hash of its name */
+    uint64_t client;
+};
+
+struct client_queue {
+    struct client_key key;
+    struct gateway *gw;
+    struct list calls;     /* by ticket.link, in the order of arrival */
+    struct list *cursor;   /* &calls between two passes */
+    struct list due;       /* entry in node_queues.due_clients */
+    uint32_t backlog;      /* calls with ticket.found_no_node */
+    uint64_t until_us;     /* end of this period of waiting for active calls; 0: nothing has waited for one */
+    uint64_t began_us;     /* when catching up began */
+    uint32_t length;       /* its acknowledged calls at the period's start; 0: no further period follows */
+    uint32_t racing;       /* calls that have left the queue without running alone, and have not ended */
+    uint64_t raced_us;     /* when the last of those left */
+    bool is_catching_up;   /* whether a call of the backlog has been sent in this pass */
+    bool has_looked_again; /* whether this pass has started again since the last event */
+    bool wants_pass;       /* whether another pass follows this one */
+};
+
+static struct request *call_at(const struct list *link)
+{
+    return container_of(link, struct request, ticket.link);
+}
+
+static uint64_t now_us(const struct client_queue *q)
+{
+    return q->gw->o.timers->now_us;
+}
+
+/* ---- the queues ---- */
+
+/* A caller by rpc has no connection, so without a user each of its calls stands alone. */
+static bool read_key(const struct request *r, struct client_key *key)
+{
+    const struct session *who = request_session(r);
+    if (!who)
+        return false;
+    key->service = hash_bytes(r->fc->service.ptr, r->fc->service.len);
+    if (who->user_id.len > 0)
+        key->client = hash_bytes(who->user_id.ptr, who->user_id.len);
+    else
+        key->client = who->conn ? who->conn : hash_bytes(&r->channel, sizeof(r->channel));
+    return true;
+}
+
+static struct client_queue *find(const struct request *r)
+{
+    const struct map *clients = &r->gw->node_queues.clients;
+    struct client_key key;
+    if (r->ticket.queue || clients->count == 0)
+        return r->ticket.queue;
+    return read_key(r, &key) ? map_get(clients, slice_make(&key, sizeof(key))) : NULL;
+}
+
+static struct client_queue *add(const struct request *r)
+{
+    struct client_queue *q = calloc(1, sizeof(*q));
+    if (!q)
+        return NULL;
+    q->gw = r->gw;
+    list_init(&q->calls);
+    list_init(&q->due);
+    q->cursor = &q->calls;
+    if (read_key(r, &q->key) && node_timer_start(r->gw) &&
+        map_put(&r->gw->node_queues.clients, slice_make(&q->key, sizeof(q->key)), q) == BG_OK)
+        return q;
+    free(q);
+    return NULL;
+}
+
+static void make_due(struct client_queue *q)
+{
+    if (!list_linked(&q->due))
+        list_append(&q->gw->node_queues.due_clients, &q->due);
+    node_timer_hasten(q->gw);
+}
+
+void client_queues_fini(struct gateway *gw)
+{
+    struct client_queue *q;
+    for (size_t pos = 0; (q = map_next(&gw->node_queues.clients, &pos, NULL)) != NULL;)
+        free(q);
+    map_fini(&gw->node_queues.clients);
+}
+
+/* ---- coming and going ---- */
+
+/* A call that is not parked must not stand before the cursor. */
+static void rewind_to(struct client_queue *q, struct request *r)
+{
+    if (q->cursor == &q->calls || r->ticket.arrival < call_at(q->cursor)->ticket.arrival)
+        q->cursor = &r->ticket.link;
+}
+
+static void pass_over(struct client_queue *q, const struct request *r)
+{
+    if (q->cursor != &r->ticket.link)
+        return;
+    q->cursor = q->cursor->next;
+    make_due(q);
+}
+
+static void enter(struct client_queue *q, struct request *r)
+{
+    if (!r->ticket.queue) {
+        struct list *next = &q->calls;
+        while (next->prev != &q->calls && call_at(next->prev)->ticket.arrival > r->ticket.arrival)
+            next = next->prev;
+        list_append(next, &r->ticket.link);
+    }
+    r->ticket.queue = q;
+    r->ticket.has_had_turn = false;
+    rewind_to(q, r);
+}
+
+bool client_queue_join(struct request *r)
+{
+    struct client_queue *q = find(r);
+    q = q ? q : add(r);
+    if (q)
+        enter(q, r);
+    return q != NULL;
+}
+
+void client_queue_set_catches_up(struct request *r, bool must_catch_up)
+{
+    r->ticket.queue->backlog -= r->ticket.found_no_node;
+    r->ticket.queue->backlog += must_catch_up;
+    r->ticket.found_no_node = must_catch_up;
+}
+
+bool client_queue_join_to_catch_up(struct request *r)
+{
+    if (!client_queue_join(r))
+        return false;
+    client_queue_set_catches_up(r, true);
+    return true;
+}
+
+void client_queue_leave(struct request *r)
+{
+    struct client_queue *q = r->ticket.queue;
+    if (!q)
+        return;
+    pass_over(q, r);
+    list_remove(&r->ticket.link);
+    q->backlog -= r->ticket.found_no_node;
+    r->ticket.found_no_node = false;
+    r->ticket.queue = NULL;
+}
+
+void client_queue_note_end(struct request *r)
+{
+    client_queue_leave(r);
+    if (r->ticket.races_in)
+        r->ticket.races_in->racing--;
+    r->ticket.races_in = NULL;
+}
+
+static void on_deadline(struct timer *t)
+{
+    struct request *r = waiter_of_timer(t);
+    rewind_to(r->ticket.queue, r);
+    wait_resume(r);
+}
+
+bool client_queue_park(struct request *r, enum awaited what, uint64_t until_us)
+{
+    if (!client_queue_join_to_catch_up(r) || !wait_until(r, what, NULL, until_us, on_deadline))
+        return false;
+    pass_over(r->ticket.queue, r);
+    return true;
+}
+
+/* ---- the states of a call ---- */
+
+static bool is_parked(const struct request *r)
+{
+    return request_awaits(r, AWAITS_ANY_NODE) || request_awaits(r, AWAITS_BOOT) ||
+           request_awaits(r, AWAITS_UNKNOWN_NODE);
+}
+
+/* A call in a list waits for the keyed calls of its service, which wake it. */
+static bool is_held(const struct request *r)
+{
+    return request_awaits(r, AWAITS_EARLIER_CALLS) && !list_linked(&r->wait.link);
+}
+
+static bool is_about_to_be_sent(const struct request *r)
+{
+    bool is_checked = request_is(r, REQUEST_CHECKING) && request_awaits(r, AWAITS_ANSWER);
+    return is_checked || request_awaits(r, AWAITS_NODES_FUNCTION) || request_awaits(r, AWAITS_LINK) ||
+           request_awaits(r, AWAITS_OFFER) || request_awaits(r, AWAITS_SPEC) || request_awaits(r, AWAITS_EARLIER_CALLS);
+}
+
+/* A user's queued calls count apart from those that it holds (E-3103). Without a user, the limit is the socket's. */
+static bool uses_half_its_limit(const struct request *r)
+{
+    const struct client_limits *limits = r->gw->o.limits;
+    const struct queued_calls *queued = queue_calls_of(&r->gw->pools[POOL_ASYNC].queue, r->asker);
+    size_t calls = r->waiting->of_socket ? *r->waiting->of_socket : 0;
+    if (r->asker->is_user)
+        calls = r->asker->held[COMMON_REQUESTS] + (queued ? queued->calls : 0);
+    return limits && 2 * calls >= limits->value[LIMIT_CLIENT_IN_FLIGHT];
+}
+
+static bool is_time_over(const struct client_queue *q)
+{
+    const struct node_queues *all = &q->gw->node_queues;
+    return (q->until_us && now_us(q) >= q->until_us) || (all->stop_us && now_us(q) >= all->boot_stop_us);
+}
+
+/* An acknowledged call that was held behind the backlog has lost its distance from its successor just as the backlog
+ * has, so it too catches up. */
+static bool catches_up(const struct client_queue *q, const struct request *r)
+{
+    return request_is_promised(r) && (r->ticket.found_no_node || q->is_catching_up);
+}
+
+/* Calls that are spawned together race on the node. */
+static bool runs_alone(const struct client_queue *q, const struct request *r)
+{
+    return catches_up(q, r) && !uses_half_its_limit(r);
+}
+
+static bool holds_up_others(const struct client_queue *q, const struct request *r)
+{
+    return !is_time_over(q) && (is_about_to_be_sent(r) || runs_alone(q, r));
+}
+
+static void note_race(struct client_queue *q, struct request *r)
+{
+    if (q->racing++ == 0)
+        log_limited(LOG_WARNING, "request", "a client's calls cannot catch up one at a time, and may run in any order",
+                    "service=%s", log_text(r->fc->service));
+    q->raced_us = now_us(q);
+    r->ticket.races_in = q;
+}
+
+/* A call that has run alone for a whole period races with nothing. */
+static void end_turn(struct client_queue *q, struct request *r)
+{
+    bool has_run_for_long = r->tries.is_running && now_us(q) >= r->tries.called_us + PERIOD_US;
+    if (catches_up(q, r) && !has_run_for_long && !r->ticket.races_in)
+        note_race(q, r);
+    client_queue_leave(r);
+    r->ticket.has_had_turn = true;
+}
+
+/* ---- the time for catching up ---- */
+
+static uint32_t count_acknowledged(const struct client_queue *q)
+{
+    uint32_t count = 0;
+    list_each (r, const struct request, ticket.link, &q->calls)
+        count += request_is_promised(r);
+    return count;
+}
+
+static void begin_period(struct client_queue *q)
+{
+    q->until_us = now_us(q) + PERIOD_US;
+    q->length = count_acknowledged(q);
+}
+
+/* A client whose calls come faster than they end would never catch up, and neither would one whose call hangs. */
+static void check_progress(struct client_queue *q)
+{
+    if (q->length == 0 || now_us(q) < q->until_us)
+        return;
+    if (count_acknowledged(q) < q->length && now_us(q) < q->began_us + CATCH_UP_MAX_US)
+        begin_period(q);
+    else
+        q->length = 0;
+}
+
+/* A call whose client awaits the answer waits for one period. It is then refused, unless the queue lets all calls go.
+ */
+static void on_held_too_long(struct timer *t)
+{
+    struct request *r = waiter_of_timer(t);
+    struct client_queue *q = r->ticket.queue;
+    check_progress(q);
+    make_due(q);
+    if (!q->is_catching_up || is_time_over(q) || request_is_promised(r))
+        return;
+    r->ticket.has_waited_in_vain = true;
+    wait_resume(r);
+}
+
+/* ---- sending ---- */
+
+static bool has_earlier(const struct client_queue *q, const struct request *r)
+{
+    return q && !list_empty(&q->calls) && call_at(q->calls.next)->ticket.arrival < r->ticket.arrival;
+}
+
+bool client_queue_has_backlog(const struct request *r)
+{
+    const struct client_queue *q = find(r);
+    return has_earlier(q, r) && q->backlog > 0;
+}
+
+static bool is_read_only(const struct request *r)
+{
+    const struct gateway_options *o = &r->gw->o;
+    return o->is_read_only && o->is_read_only(o->service_ctx, r->fc);
+}
+
+/* Catching up keeps an old write from replacing a later one, which cannot happen to a read. */
+static bool passes_backlog(const struct client_queue *q, const struct request *r)
+{
+    bool has_backlog = q->backlog > 0 || q->is_catching_up;
+    return has_backlog && !r->ticket.found_no_node && is_read_only(r);
+}
+
+bool client_queue_would_overtake(const struct request *r)
+{
+    const struct client_queue *q = find(r);
+    bool has_racing_calls = q && q->racing > 0 && now_us(q) < q->raced_us + CATCH_UP_MAX_US;
+    return (r->ticket.has_waited_in_vain || has_racing_calls) && !is_read_only(r);
+}
+
+bool client_queue_wait_for_earlier(struct request *r)
+{
+    struct client_queue *q = r->ticket.has_had_turn ? NULL : find(r);
+    if (!has_earlier(q, r) || passes_backlog(q, r) || (q->cursor == &r->ticket.link && q->has_looked_again))
+        return false;
+    enter(q, r);
+    if (q->cursor == &r->ticket.link) {
+        q->cursor = q->calls.next;
+        q->has_looked_again = true;
+    }
+    if (!q->until_us)
+        q->until_us = now_us(q) + PERIOD_US;
+    make_due(q);
+    if (request_is_promised(r) || !wait_at_most(r, AWAITS_EARLIER_CALLS, PERIOD_US, on_held_too_long))
+        wait_begin(r, AWAITS_EARLIER_CALLS, NULL);
+    return true;
+}
+
+void client_queue_note_sent(struct request *r)
+{
+    struct client_queue *q = r->ticket.queue;
+    if (!q->is_catching_up && r->ticket.found_no_node) {
+        q->is_catching_up = true;
+        q->began_us = now_us(q);
+        begin_period(q);
+    }
+    check_progress(q);
+    if (!holds_up_others(q, r))
+        end_turn(q, r);
+}
+
+/* ---- passes ---- */
+
+/* Returns whether another pass begins. A queue without waiting or racing calls is freed. */
+static bool end_pass(struct client_queue *q)
+{
+    if (list_empty(&q->calls) && q->racing == 0) {
+        list_remove(&q->due);
+        free(map_del(&q->gw->node_queues.clients, slice_make(&q->key, sizeof(q->key))));
+        return false;
+    }
+    bool goes_on = q->wants_pass;
+    q->until_us = q->length = 0;
+    q->is_catching_up = q->has_looked_again = q->wants_pass = false;
+    q->cursor = goes_on ? q->calls.next : q->cursor;
+    return goes_on;
+}
+
+/* Takes one step. Returns whether the queue has another to take. */
+static bool advance(struct client_queue *q)
+{
+    if (q->cursor == &q->calls)
+        return end_pass(q);
+    struct request *r = call_at(q->cursor);
+    check_progress(q);
+    if (is_parked(r) || is_held(r))
+        wait_resume(r);
+    else if (holds_up_others(q, r))
+        return false;
+    else
+        end_turn(q, r);
+    return true;
+}
+
+/* The clients take turns, one step each. */
+bool client_queues_serve(struct gateway *gw)
+{
+    struct list *due = &gw->node_queues.due_clients;
+    for (uint32_t steps = 0; steps < NODE_QUEUE_TURN_CALLS && !list_empty(due); steps++) {
+        struct client_queue *q = container_of(list_pop(due), struct client_queue, due);
+        if (advance(q))
+            make_due(q);
+    }
+    return !list_empty(due);
+}
+
+void client_queues_look_again(struct gateway *gw, bool is_event)
+{
+    struct client_queue *q;
+    for (size_t pos = 0; (q = map_next(&gw->node_queues.clients, &pos, NULL)) != NULL;) {
+        q->has_looked_again = q->has_looked_again && !is_event;
+        q->wants_pass = true;
+        make_due(q);
+    }
+}
+
+void client_queues_limit_waits(struct gateway *gw, uint64_t until_us)
+{
+    const struct client_queue *q;
+    for (size_t pos = 0; (q = map_next(&gw->node_queues.clients, &pos, NULL)) != NULL;)
+        list_each (r, struct request, ticket.link, &q->calls)
+            if (is_parked(r) && r->wait.timer.deadline_us > until_us)
+                wait_move_timer(r, until_us - now_us(q));
+}

@@ -1,0 +1,186 @@
+/* request_nodeless.c: see request_nodeless.h. */
+#include "request_nodeless.h"
+
+#include "../record/request_wait.h"
+#include "../request_link.h"
+#include "../request_report.h"
+#include "../request_share.h"
+#include "cluster/discovery/node_exports.h"
+#include "request_choice.h"
+#include "request_client_queue.h"
+#include "request_node_queue.h"
+#include "request_nodes.h"
+
+enum { NODELESS_US = 30000000, NEW_NODE_US = 60000000, RESET_US = 2000000 };
+
+const struct failure nodeless_backlog_first = {.kind = FAILURE_NODE_LOST,
+                                               .ending = ENDING_REFUSED,
+                                               .what = "earlier calls of its client go first",
+                                               .words = "they wait for a node that boots, or still catch up"};
+
+bool nodeless_has_become_stream(const struct request *r)
+{
+    struct fun_config *fc = NULL;
+    struct slice version = r->is_latest ? SLICE_NONE : r->fc->version;
+    return request_is_promised(r) &&
+           config_db_find(r->gw->o.db, r->fc->service, r->fc->request_type, version, &fc) == CONFIG_FOUND &&
+           fc->response_type == RESPONSE_STREAM;
+}
+
+/* ---- the wait ---- */
+
+/* A dead service must not take the room that sound ones need. A call that was queued has its room already. */
+static bool has_room_to_wait(const struct request *r)
+{
+    return r->tries.was_queued || share_is_ample(r);
+}
+
+static uint64_t deadline_us(const struct request *r, enum awaited what)
+{
+    const struct node_queues *all = &r->gw->node_queues;
+    uint64_t stop_us = what == AWAITS_BOOT ? all->boot_stop_us : all->stop_us;
+    return stop_us && stop_us < r->tries.nodeless_until_us ? stop_us : r->tries.nodeless_until_us;
+}
+
+/* The first wait begins the call's 30 s, and is logged. Returns false once they are over. */
+static bool park(struct request *r, enum awaited what, const char *words)
+{
+    uint64_t now_us = r->gw->o.timers->now_us;
+    if (!r->tries.nodeless_until_us) {
+        r->tries.nodeless_until_us = now_us + NODELESS_US;
+        request_log(r, &(struct failure){.what = "an acknowledged call waits for a node", .words = words}, NULL);
+    }
+    if (now_us >= deadline_us(r, what) || !client_queue_park(r, what, deadline_us(r, what)))
+        return false;
+    r->link_until_us = 0;
+    return true;
+}
+
+/* A client that has only just asked, and hears the answer, is refused at once. A node that is there and lacks the
+ * function is no reason to begin the wait. */
+static bool may_begin_wait(const struct request *r)
+{
+    bool is_told_at_once = answer_is_heard(r) && !r->tries.was_queued;
+    return !is_told_at_once && has_room_to_wait(r) && r->tries.this_round.lacking == 0;
+}
+
+bool nodeless_wait(struct request *r)
+{
+    const struct round_state *round = &r->tries.this_round;
+    bool can_be_sent_later = request_is_promised(r) && !r->has_dropped_args && !nodeless_has_become_stream(r);
+    bool has_reached_node = round->has_run || round->is_crowded;
+    if (!can_be_sent_later || has_reached_node || (!r->tries.nodeless_until_us && !may_begin_wait(r)))
+        return false;
+    return park(r, AWAITS_ANY_NODE, "none of its nodes is in service; it is dropped after 30 s");
+}
+
+static bool has_usable_node(const struct request *r)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    bool is_coming = false;
+    for (uint8_t i = 0; i < r->route.count; i++) {
+        struct slice node = call_node_name(r, i);
+        if (call->node_up(call->ctx, node) && (!choice_is_in_doubt(r) || choice_allows(r, node, &is_coming)))
+            return true;
+    }
+    return false;
+}
+
+void nodeless_note_link_wait(struct request *r)
+{
+    if (request_is_promised(r) && !has_usable_node(r))
+        (void)client_queue_join(r);
+}
+
+void nodeless_note_late_link(struct request *r)
+{
+    if (request_is_promised(r))
+        (void)client_queue_join_to_catch_up(r);
+}
+
+/* ---- nodes that boot ---- */
+
+static bool boots(const struct request *r, struct slice node)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    return !call_node_ready(call, node) && call_node_state(call, node).is_booting;
+}
+
+/* Returns whether a call has waited for more than the reset of a link, which must not slow a busy client. */
+static bool has_met_outage(const struct request *r, struct slice node)
+{
+    uint64_t now_us = r->gw->o.timers->now_us, closed_us = r->gw->node_queues.closed_us;
+    int64_t age_us = clock_wall_us() - (int64_t)call_node_state(&r->gw->o.call, node).started_us;
+    bool has_outlived_link = now_us < closed_us + RESET_US && age_us > (int64_t)(now_us - closed_us);
+    bool has_restarted = age_us < NEW_NODE_US && !has_outlived_link;
+    bool has_waited_long = r->ticket.found_no_node && now_us >= r->since_us + RESET_US;
+    return has_restarted || has_waited_long;
+}
+
+/* Most nodes that have not told their status have started long ago, and their calls have nothing to catch up. */
+static bool wait_for_boot(struct request *r, struct slice node)
+{
+    const struct node_state state = call_node_state(&r->gw->o.call, node);
+    bool has_told_status = state.is_known || state.rank == NODE_RANK_BOOTING;
+    if (!has_told_status && link_wait(r, AWAITS_LINK)) {
+        (void)client_queue_join(r);
+        return true;
+    }
+    bool may_wait = r->tries.nodeless_until_us || has_room_to_wait(r) || client_queue_has_backlog(r);
+    return may_wait && park(r, AWAITS_BOOT, "its node still boots; after 30 s it is sent all the same");
+}
+
+bool nodeless_lacks_room(const struct request *r)
+{
+    return node_timer_runs(r->gw) && client_queue_has_backlog(r) && !share_is_ample(r) && r->route.count > 0 &&
+           boots(r, call_node_name(r, 0));
+}
+
+bool nodeless_would_wait(const struct request *r)
+{
+    return !r->fc->is_native && (!has_usable_node(r) || boots(r, call_node_name(r, 0)) || client_queue_has_backlog(r));
+}
+
+/* The caller's next request may go to another worker or gateway, so only the caller can keep its order. A wait for a
+ * place has no time limit, and is acknowledged as at any other time. */
+bool gateway_defer_ack(struct request_list *waiting)
+{
+    if (list_empty(&waiting->head))
+        return false;
+    const struct request *r = container_of(waiting->head.next, struct request, in_channel);
+    if (request_response_type(r) != RESPONSE_NONE || r->tries.was_sent)
+        return false;
+    if (request_awaits(r, AWAITS_BOOT) || request_awaits(r, AWAITS_EARLIER_CALLS))
+        waiting->is_accepted = true;
+    bool awaits_place = request_awaits(r, AWAITS_BOUND) || request_awaits(r, AWAITS_POOL);
+    return waiting->is_accepted && !awaits_place;
+}
+
+/* A caller by HTTP or MCP gets its acknowledgement once the call is sent or queued, so its call counts as having one.
+ */
+static bool is_fire_and_forget(const struct request *r)
+{
+    return r->progress.is_acknowledged && request_response_type(r) != RESPONSE_STREAM;
+}
+
+/* Candidates come in the order of their rank, so a call reaches a node that boots only for want of a better one. */
+enum clearance nodeless_clear_slowly(struct request *r, struct slice node)
+{
+    bool is_past_waiting = request_is_promised(r) ? r->tries.this_round.has_run : r->tries.may_have_run;
+    enum call_outcome why = CALL_RETURN;
+    if (is_past_waiting || r->has_dropped_args)
+        return CLEARANCE_GIVEN;
+    if (!is_fire_and_forget(r) && client_queue_would_overtake(r))
+        return CLEARANCE_REFUSED;
+    if (boots(r, node)) {
+        if (is_fire_and_forget(r) && wait_for_boot(r, node))
+            return CLEARANCE_WAITS;
+        if (!is_fire_and_forget(r) && client_queue_has_backlog(r))
+            return CLEARANCE_REFUSED;
+    }
+    if (request_is_promised(r) && r->ticket.queue)
+        client_queue_set_catches_up(r, has_met_outage(r, node));
+    bool would_be_sent = node_timer_runs(r->gw) && call_node_rank(&r->gw->o.call, node) != NODE_RANK_AWAY &&
+                         node_exports_may_call(r->gw->exports, node, r->fc->mfa.module, &why);
+    return would_be_sent && node_queue_wait_for_earlier(r) ? CLEARANCE_WAITS : CLEARANCE_GIVEN;
+}

@@ -1,0 +1,260 @@
+/* request_nodes.c: gives route_decide() the facts of a request, and does what it says. */
+#include "request_nodes.h"
+
+#include "../checks/request_code.h"
+#include "../record/request_wait.h"
+#include "../request_link.h"
+
+enum { ACKNOWLEDGED_WAIT_MS = 30000 };
+
+static const struct failure no_memory = {.ending = ENDING_REFUSED, .what = "no memory for the nodes of a request"};
+
+/* ---- the gateway's parts ---- */
+
+static struct slice code_node(void *gateway, const struct mfa *function)
+{
+    return code_node_for(gateway, function, 0);
+}
+
+static bool service_node(void *gateway, struct slice service, uint32_t i, struct slice *node)
+{
+    const struct gateway_options *o = &((const struct gateway *)gateway)->o;
+    return o->service_node && o->service_node(o->service_ctx, service, i, node);
+}
+
+static void wake(struct list *waiter)
+{
+    wait_resume(waiter_of_link(waiter));
+}
+
+bool nodes_init(struct gateway *gw)
+{
+    const struct gateway_options *o = &gw->o;
+    struct err e = {.text = ""};
+    gw->nodes = (struct nodes_cache){.call = &gw->o.call,
+                                     .timers = gw->o.timers,
+                                     .offers = gw->o.offers,
+                                     .code_nodes = gw->o.code_nodes,
+                                     .lifetime_us = (uint64_t)gw->o.set.nodes_cache_ms * 1000,
+                                     .sorts_answers = is_on(gw->o.set.sort_nodes),
+                                     .code_node = code_node,
+                                     .service_node = service_node,
+                                     .wake = wake,
+                                     .ctx = gw};
+    gw->unknown = (struct unknown_nodes){&o->call, o->timers, o->offers, o->dials, .ctx = o->service_ctx};
+    gw->sticky = sticky_records_open(o->workers, o->db, o->metrics, o->set.max_sticky, &e);
+    if (!gw->sticky || (o->workers && unknown_nodes_share(&gw->unknown, o->workers, &e) != BG_OK)) {
+        log_error("request", "the tables for routes cannot be opened", "reason=\"%s\"", e.text);
+        return false;
+    }
+    gw->selector = node_selector_new(gw->sticky);
+    return gw->selector != NULL;
+}
+
+void nodes_fini(struct gateway *gw)
+{
+    node_selector_free(gw->selector);
+    sticky_records_close(gw->sticky);
+    unknown_nodes_fini(&gw->unknown);
+    nodes_cache_fini(&gw->nodes);
+}
+
+struct node_selector *gateway_node_selector(const struct gateway *gw)
+{
+    return gw->selector;
+}
+
+struct sticky_records *gateway_sticky_records(const struct gateway *gw)
+{
+    return gw->sticky;
+}
+
+const struct nodes_cache *gateway_nodes_cache(const struct gateway *gw)
+{
+    return &gw->nodes;
+}
+
+static struct node_list *common_answer(struct gateway *gw, const struct fun_config *fc)
+{
+    return nodes_cache_state(&gw->nodes, fc, ANY_RELEASE).list;
+}
+
+const struct slice *gateway_known_nodes(struct gateway *gw, const struct fun_config *fc, uint32_t *count)
+{
+    *count = fc->nodes_count;
+    if (fc->nodes_kind == NODES_LIST || (fc->is_native && fc->nodes_kind == NODES_LOCAL))
+        return fc->nodes;
+    const struct node_list *l = common_answer(gw, fc);
+    *count = l ? l->count : 0;
+    return l ? l->name : NULL;
+}
+
+/* ---- asking ---- */
+
+/* With one release, the answer is the same as while all nodes agree. */
+static uint64_t release_to_ask(const struct nodes_sources *sources, uint32_t i)
+{
+    return sources->count > 1 ? sources->each[i].release : ANY_RELEASE;
+}
+
+static struct nodes_state state_of(struct gateway *gw, const struct nodes_sources *sources, uint32_t i)
+{
+    return nodes_cache_state(&gw->nodes, sources->each[i].fc, release_to_ask(sources, i));
+}
+
+/* The order of the releases does not count. */
+static uint64_t subject_of(const struct nodes_sources *sources)
+{
+    uint64_t sum = 1;
+    for (uint32_t i = 0; i < sources->count; i++)
+        sum += release_to_ask(sources, i);
+    return sum;
+}
+
+uint64_t nodes_deadline_us(const struct request *r)
+{
+    uint64_t timeout_ms = r->fc->timeout_ms ? r->fc->timeout_ms : TIMEOUT_INFINITY_MS;
+    if (r->route.search.deadline_us)
+        return r->route.search.deadline_us;
+    return r->gw->o.timers->now_us + (request_is_promised(r) ? ACKNOWLEDGED_WAIT_MS : timeout_ms) * 1000;
+}
+
+static struct failure why_no_nodes(const struct request *r, const struct nodes_state *state)
+{
+    bool has_failed = state->failure != NODES_NO_FAILURE && state->ended_tick > r->route.search.began_tick;
+    if (state->is_own)
+        return no_memory;
+    if (!has_failed && state->question == QUESTION_NONE)
+        return (struct failure){.ending = ENDING_REFUSED, .what = "no node of the service can be asked for the nodes"};
+    return (struct failure){.ending = has_failed && state->failure == NODES_NO_LIST ? ENDING_OPAQUE : ENDING_REFUSED,
+                            .what = "the function that names the nodes gave no list of nodes",
+                            .reason = has_failed ? state->reason : SLICE_NONE};
+}
+
+/* Returns any verdict but ROUTE_ASK. */
+static struct route_decision ask_and_decide(struct request *r, const struct nodes_sources *sources,
+                                            enum route_need need, bool *is_connecting)
+{
+    struct gateway *gw = r->gw;
+    struct release_facts releases[ROUTE_RELEASES_MAX];
+    for (uint32_t i = 0; i < sources->count; i++)
+        releases[i] = (struct release_facts){.cached = state_of(gw, sources, i),
+                                             .has_sound_node = sources->each[i].has_sound_node,
+                                             .has_common_answer = common_answer(gw, sources->each[i].fc) != NULL};
+    struct route_facts facts = {.releases = releases,
+                                .releases_count = sources->count,
+                                .has_lists = sources->has_lists,
+                                .oldest_keeps_keys = nodes_are_chosen_by_key(sources->each[0].fc),
+                                .need = need,
+                                .now_us = gw->o.timers->now_us};
+    for (;;) {
+        facts.search = r->route.search;
+        facts.search.deadline_us = nodes_deadline_us(r);
+        struct route_decision d = route_decide(&facts);
+        if (d.verdict != ROUTE_ASK)
+            return d;
+        nodes_cache_ask(&gw->nodes, sources->each[d.release].fc, release_to_ask(sources, d.release), is_connecting);
+        route_note_asked(&r->route, gw->nodes.tick);
+        releases[d.release].cached = state_of(gw, sources, d.release);
+        releases[d.release].was_asked = true;
+    }
+}
+
+enum step nodes_ask(struct request *r, const struct nodes_sources *sources, enum route_need need, struct failure *f)
+{
+    struct gateway *gw = r->gw;
+    bool is_connecting = false;
+    if (sources->count == 0)
+        return STEP_NEXT;
+    route_look_at(&r->route, subject_of(sources), gw->nodes.tick);
+    struct route_decision d = ask_and_decide(r, sources, need, &is_connecting);
+    if (d.verdict == ROUTE_CALL)
+        return STEP_NEXT;
+    const struct nodes_state state = state_of(gw, sources, d.release);
+    route_limit_wait(&r->route, nodes_deadline_us(r));
+    if (d.verdict == ROUTE_REFUSE && is_connecting && link_wait(r, AWAITS_LINK))
+        return STEP_AGAIN;
+    if (d.verdict == ROUTE_REFUSE) {
+        *f = why_no_nodes(r, &state);
+        f->ending = sources->count > 1 ? ENDING_REFUSED : f->ending; /* Another release may answer next time. */
+        return STEP_FAILED;
+    }
+    route_set_nodes(&r->route, NULL);
+    bool waits = wait_until(r, AWAITS_NODES_FUNCTION, state.waiters, d.until_us, wait_resume_by_timer);
+    return waits ? STEP_AGAIN : step_failed(f, no_memory);
+}
+
+static enum step ask_own(struct request *r, enum route_need need, struct failure *f)
+{
+    const struct nodes_sources own = {.each = {{.fc = r->fc, .has_sound_node = true}}, .count = 1};
+    return nodes_ask(r, &own, need, f);
+}
+
+enum step nodes_renew(struct request *r, struct failure *f)
+{
+    return ask_own(r, NEED_BETTER_NODE, f);
+}
+
+enum step nodes_resolve(struct request *r, struct failure *f)
+{
+    if (r->route.nodes)
+        return STEP_NEXT;
+    struct node_list *l = r->route.search.subject ? NULL : nodes_cache_fresh(&r->gw->nodes, r->fc);
+    if (!l) {
+        enum step step = ask_own(r, NEED_NODES, f);
+        if (step != STEP_NEXT)
+            return step;
+        l = common_answer(r->gw, r->fc);
+    }
+    route_set_nodes(&r->route, node_list_ref(l));
+    return STEP_NEXT;
+}
+
+/* ---- several releases ---- */
+
+bool nodes_call_function(const struct nodes_sources *sources)
+{
+    for (uint32_t i = 0; i < sources->count; i++)
+        if (!nodes_are_listed_here(sources->each[i].fc))
+            return true;
+    return false;
+}
+
+/* What was asked while the nodes agreed stands in for the oldest release's answer, or if no release has answered. The
+ * answers are held, since making a list of our own may make the cache forget them. Returns how many they are. */
+static uint32_t hold_answers(struct gateway *gw, const struct nodes_sources *sources, struct node_list **answers)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < sources->count; i++) {
+        struct node_list *l = state_of(gw, sources, i).list;
+        if (!l && i == 0 && sources->each[i].has_sound_node)
+            l = common_answer(gw, sources->each[i].fc);
+        if (l)
+            answers[count++] = node_list_ref(l);
+    }
+    for (uint32_t i = 0; i < sources->count && count == 0; i++) {
+        answers[0] = node_list_ref(common_answer(gw, sources->each[i].fc));
+        count = answers[0] != NULL;
+    }
+    return count;
+}
+
+enum step nodes_take_joined(struct request *r, struct node_join *join, const struct nodes_sources *sources,
+                            struct failure *f)
+{
+    struct node_list *answers[ROUTE_RELEASES_MAX];
+    uint32_t count = sources ? hold_answers(r->gw, sources, answers) : 0;
+    for (uint32_t i = 0; i < count; i++)
+        for (uint32_t k = 0; k < answers[i]->count; k++)
+            node_join_add(join, answers[i]->name[k]);
+    struct node_list *joined = node_join_end(join);
+    for (uint32_t i = 0; i < count; i++) {
+        if (joined && answers[i]->asked_us > joined->asked_us)
+            joined->asked_us = answers[i]->asked_us;
+        node_list_unref(answers[i]);
+    }
+    if (!joined)
+        return step_failed(f, no_memory);
+    route_set_nodes(&r->route, joined);
+    return STEP_NEXT;
+}

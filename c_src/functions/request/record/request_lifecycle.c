@@ -1,0 +1,257 @@
+/* request_lifecycle.c: the pool of records. A record that request_take() gave leaves through request_finish(), once. */
+#include "request_lifecycle.h"
+
+#include <stdlib.h>
+#ifdef __SANITIZE_ADDRESS__
+#include <sanitizer/asan_interface.h>
+#else
+#define ASAN_POISON_MEMORY_REGION(at, size) ((void)0)
+#define ASAN_UNPOISON_MEMORY_REGION(at, size) ((void)0)
+#endif
+
+#include "../admission/request_admit.h"
+#include "../admission/request_order.h"
+#include "../answer/request_backlog.h"
+#include "../answer/request_large.h"
+#include "../nodes/request_balance.h"
+#include "../nodes/request_client_queue.h"
+#include "../nodes/request_renewal.h"
+#include "../request_after.h"
+#include "../request_report.h"
+#include "../request_share.h"
+#include "request_held.h"
+#include "request_state.h"
+#include "request_wait.h"
+
+static void request_fini(struct request *r)
+{
+    wait_end(r);
+    timer_disarm(r->gw->o.timers, &r->stream.timeout);
+    fun_config_unref(r->fc);
+    r->fc = NULL;
+    route_clear(&r->route);
+    renewal_forget(r);
+    buf_fini(&r->text);
+    buf_fini(&r->args);
+    backlog_forget(r);
+    buf_fini(&r->held.bytes);
+    large_forget(r);
+}
+
+static struct request *pool_take(struct gateway *gw)
+{
+    struct request *r = gw->pooled > 0 ? gw->pool[--gw->pooled] : calloc(1, sizeof(*r));
+    if (!r)
+        return NULL;
+    ASAN_UNPOISON_MEMORY_REGION(r, sizeof(*r));
+    r->gw = gw;
+    return r;
+}
+
+static void pool_give(struct gateway *gw, struct request *r)
+{
+    if (gw->pooled >= POOL_MAX) {
+        request_fini(r);
+        free(r);
+        return;
+    }
+    gw->pool[gw->pooled++] = r;
+    ASAN_POISON_MEMORY_REGION(r, sizeof(*r));
+}
+
+/* Only the memory of two buffers passes from one request to the next. */
+static void clear_record(struct gateway *gw, struct request *r)
+{
+    static const struct request blank;
+    const struct buf text = r->text;
+    const struct buf args = r->args;
+    assert_always(request_is(r, REQUEST_FREE));
+    *r = blank;
+    r->gw = gw;
+    r->text = text;
+    r->args = args;
+    buf_reset(&r->text);
+    buf_reset(&r->args);
+    list_init(&r->in_channel);
+    list_init(&r->in_queue);
+    list_init(&r->wait.link);
+}
+
+struct request *request_take(struct gateway *gw, handle_t channel, struct request_list *waiting,
+                             const struct session *who, size_t bytes)
+{
+    const char *refusal = share_why_no_record(gw, waiting, who, bytes);
+    struct request *r = refusal ? NULL : pool_take(gw);
+    handle_t self = r ? slots_add(&gw->requests, r) : HANDLE_NONE;
+    if (r && self == HANDLE_NONE)
+        pool_give(gw, r);
+    if (self == HANDLE_NONE) {
+        r = &gw->spare;
+        gw->spare_reason = refusal ? refusal : "no memory";
+    }
+    clear_record(gw, r);
+    r->self = self;
+    r->waiting = waiting;
+    r->asker = waiting->asker ? waiting->asker : &gw->others;
+    r->channel = channel;
+    request_begin(r);
+    r->since_us = gw->o.timers->now_us;
+    r->ticket.arrival = ++gw->arrivals;
+    r->result = RESULT_DROPPED;
+    return r;
+}
+
+/* The one place where requests are counted by how they end. */
+static void count_end(const struct request *r)
+{
+    static const enum metric counters[REQUEST_RESULT_COUNT] = {
+        [RESULT_OK] = METRIC_REQUESTS_OK,
+        [RESULT_DROPPED] = METRIC_REQUESTS_DROPPED,
+        [RESULT_INVALID] = METRIC_REQUESTS_INVALID,
+        [RESULT_DENIED] = METRIC_REQUESTS_DENIED,
+        [RESULT_RATE_LIMITED] = METRIC_REQUESTS_RATE_LIMITED,
+        [RESULT_UNAVAILABLE] = METRIC_REQUESTS_UNAVAILABLE,
+        [RESULT_TIMEOUT] = METRIC_REQUESTS_TIMEOUT,
+        [RESULT_INTERNAL] = METRIC_REQUESTS_INTERNAL,
+    };
+    const struct gateway *gw = r->gw;
+    metric_inc(gw->o.metrics, counters[r->result]);
+    if (r->result != RESULT_OK && r->result != RESULT_DROPPED)
+        metric_inc(gw->o.metrics, METRIC_REQUESTS_ERROR);
+    uint64_t took_us = gw->o.timers->now_us - r->since_us;
+    function_times_request(gw->times, r->fc, r->result, took_us);
+    request_count_end(r);
+    if (took_us >= log_requests_from_us)
+        request_log_ended(r);
+}
+
+void request_cancel_call(struct request *r)
+{
+    if (r->call == HANDLE_NONE)
+        return;
+    if (!after_leave(r))
+        r->gw->o.call.cancel(r->gw->o.call.ctx, r->call);
+    r->call = HANDLE_NONE;
+    wait_end_if(r, AWAITS_ANSWER);
+}
+
+/* Ends all that is there for the client. */
+static void end_for_client(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    count_end(r);
+    if (r->span)
+        span_end(r);
+    if (r->traced)
+        trace_end(r);
+    wait_end(r);
+    if (r->wait.times.total_us > 0)
+        function_times_wait(gw->times, r->fc, r->wait.times.total_us);
+    if (r->ticket.queue || r->ticket.races_in)
+        client_queue_note_end(r);
+    if (r->order != ORDER_NONE)
+        order_leave(r);
+    if (request_has_stream(r)) {
+        gw->o.stream.close(gw->o.stream.ctx, r->stream.process);
+        timer_disarm(gw->o.timers, &r->stream.timeout);
+        r->stream = (struct request_stream){0};
+        backlog_forget(r);
+    }
+    if (answer_is_held(r))
+        held_forget(r);
+}
+
+/* Gives back its places and its record. */
+static void release(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    if (r->balancing.is_counted)
+        balance_note_stopped(r);
+    admit_forget(r);
+    share_leave(r);
+    if (r->share.place != PLACE_NONE || r->share.has_started)
+        share_release(r); /* the last to tell of it: what it bears is needed until here */
+    fun_config_unref(r->fc);
+    r->fc = NULL;
+    route_clear(&r->route);
+    if (r->renewal)
+        renewal_forget(r);
+    buf_shrink(&r->text, REQUEST_KEEP_BYTES);
+    buf_shrink(&r->args, REQUEST_KEEP_BYTES);
+    request_enter(r, REQUEST_FREE);
+    if (r->self == HANDLE_NONE)
+        return;
+    slots_remove(&gw->requests, r->self);
+    r->self = HANDLE_NONE;
+    pool_give(gw, r);
+}
+
+/* E-217: limits count what runs on the nodes, whether somebody waits for it or not. */
+static void abandon(struct request *r)
+{
+    request_enter(r, REQUEST_ABANDONED);
+    wait_begin(r, AWAITS_ANSWER, NULL);
+    asker_hold(r->gw, r->asker);
+    buf_shrink(&r->args, REQUEST_KEEP_BYTES);
+    share_abandon(r);
+}
+
+/* E-3104 */
+static bool runs_bounded_callback(const struct request *r)
+{
+    return request_is(r, REQUEST_CHECKING) && r->call != HANDLE_NONE && admit_holds_bound(r) &&
+           is_on(r->gw->o.set.fair_admission);
+}
+
+void request_finish(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    struct line *line = line_of(r);
+    end_for_client(r);
+    if ((r->tries.is_running || runs_bounded_callback(r)) && gw->o.calls_run_on && !gw->is_ending) {
+        abandon(r);
+    } else {
+        request_cancel_call(r);
+        release(r);
+    }
+    if (line)
+        line_request_ended(gw, line);
+    if (share_has_queued(gw))
+        share_queue_run(gw); /* may start other requests: the record is out of the way by now */
+}
+
+void request_end_abandoned(struct request *r)
+{
+    struct gateway *gw = r->gw;
+    struct asker *asker = r->asker;
+    release(r);
+    asker_let_go(gw, asker);
+    share_queue_run(gw);
+}
+
+void gateway_cancel_abandoned(struct gateway *gw)
+{
+    while (!list_empty(&gw->abandoned.head)) {
+        struct request *r = container_of(gw->abandoned.head.next, struct request, in_channel);
+        request_cancel_call(r);
+        request_end_abandoned(r);
+    }
+}
+
+void requests_free(struct gateway *gw)
+{
+    struct request *r;
+    gw->queue_held = true;
+    for (uint32_t pos = 0; (r = slots_next(&gw->requests, &pos, NULL)) != NULL; free(r)) {
+        admit_forget(r);
+        share_place_free(r);
+        list_remove(&r->in_channel);
+        request_fini(r);
+    }
+    while (gw->pooled > 0) {
+        r = pool_take(gw);
+        request_fini(r);
+        free(r);
+    }
+    request_fini(&gw->spare);
+}

@@ -1,0 +1,112 @@
+/* request_exception.c: tells the log what a function has raised, and has its node's Logger report it (E-209). */
+#include "../request_report.h"
+
+enum { REPORTS_PER_S = 20, REASON_BYTES_MAX = 256 * 1024, FRAME_MAX = 300 };
+
+/* Takes {Error, [{Module, Function, Arguments, Place} | _]} apart. */
+static bool read_raised(struct slice reason, struct slice *error, struct slice *frame)
+{
+    struct term_reader t = term_reader(reason);
+    uint32_t n;
+    if (!reason.len || !term_read_tuple_of(&t, 2) || term_skip(&t, error) != BG_OK || term_read_list(&t, &n) != BG_OK ||
+        n == 0 || term_skip(&t, frame) != BG_OK)
+        return false;
+    t = term_reader(*frame);
+    return term_read_tuple_of(&t, 4);
+}
+
+/* An exception is named by its module, and an error of Erlang by its tag. */
+static bool read_name(struct slice error, struct slice *name)
+{
+    struct slice module;
+    struct term_reader t = term_reader(term_map_get(error, "__struct__", &module) ? module : error);
+    uint32_t n;
+    if (term_peek(&t) == TERM_TUPLE && (term_read_tuple(&t, &n) != BG_OK || n == 0))
+        return false;
+    if (term_read_atom(&t, name) != BG_OK)
+        return false;
+    size_t prefix = name->len > 7 && memcmp(name->ptr, "Elixir.", 7) == 0 ? 7 : 0;
+    *name = slice_make(name->ptr + prefix, name->len - prefix);
+    return true;
+}
+
+void exception_log(struct log_line *line, struct slice reason)
+{
+    struct slice error, frame, name;
+    struct buf at = {0};
+    if (!read_raised(reason, &error, &frame))
+        return;
+    term_inspect_as(TERM_SHOWN_SHAPE, frame, &at, FRAME_MAX);
+    log_add(line, "exception=%s at=%s", read_name(error, &name) ? log_text(name) : NULL, log_long_text(buf_slice(&at)));
+    buf_fini(&at);
+}
+
+bool exception_put(struct buf *out, struct slice reason)
+{
+    struct slice error, frame, name;
+    if (!read_raised(reason, &error, &frame) || !read_name(error, &name))
+        return false;
+    buf_add_slice(out, name);
+    buf_puts(out, " at ");
+    term_inspect_as(TERM_SHOWN_SHAPE, frame, out, FRAME_MAX);
+    return true;
+}
+
+/* Each function has a rate of its own, so that one that always raises does not hide the others. */
+static bool may_report(const struct request *r, uint64_t *suppressed)
+{
+    struct gateway *gw = r->gw;
+    if (gw->o.timers->now_us >= gw->reports_until_us) {
+        gw->reports_until_us = gw->o.timers->now_us + 1000000;
+        gw->reports = 0;
+    }
+    if (gw->reports == REPORTS_PER_S) {
+        r->fc->report_limit.suppressed++;
+        return false;
+    }
+    if (!log_limit_pass(&r->fc->report_limit, suppressed))
+        return false;
+    gw->reports++;
+    return true;
+}
+
+/* Of a reason that is too large to send back, the exception's name is kept. */
+static void put_reason(struct buf *out, struct slice reason)
+{
+    struct slice error, frame, name;
+    if (reason.len <= REASON_BYTES_MAX) {
+        term_put_raw(out, reason);
+        return;
+    }
+    term_put_tagged(out, "too_large", 2);
+    term_put_binary(out, read_raised(reason, &error, &frame) && read_name(error, &name) ? name : SLICE_LIT(""));
+}
+
+void exception_report(const struct request *r, struct slice reason)
+{
+    const struct gateway_options *o = &r->gw->o;
+    struct buf args = {0}, id = {0};
+    uint64_t suppressed = 0;
+    if (!o->report_exception || !reason.len || !may_report(r, &suppressed))
+        return;
+    struct slice raw_id = request_text(r, r->request_id);
+    put_reason(&args, reason);
+    term_put_binary(&args, json_kind(raw_id) == JSON_STRING ? json_string_in(raw_id, &id) : raw_id);
+    term_put_binary(&args, r->fc->service);
+    term_put_binary(&args, r->fc->request_type);
+    term_put_int(&args, (int64_t)suppressed);
+    if (buf_ok(&args) && buf_ok(&id))
+        o->report_exception(o->report_ctx, call_node_now(r), buf_slice(&args));
+    buf_fini(&args);
+    buf_fini(&id);
+}
+
+void exception_report_unencodable(const struct request *r, const char *why)
+{
+    struct buf reason = {0};
+    term_put_tagged(&reason, "$unencodable", 2);
+    term_put_binary(&reason, slice_make(why, utf8_valid_prefix(why, strlen(why))));
+    if (buf_ok(&reason) && r->tries.was_sent)
+        exception_report(r, buf_slice(&reason));
+    buf_fini(&reason);
+}
