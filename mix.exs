@@ -14,7 +14,7 @@ defmodule Beamgate.MixProject do
         "A gateway in front of your Elixir nodes. It holds the clients' connections, lets clients call the " <>
           "functions that you mark, and replaces nginx for a Phoenix application.",
       # The rest of erl_src/ is the demo and what the program carries inside it.
-      elixirc_paths: ["erl_src/mix"],
+      elixirc_paths: ["erl_src/lib"],
       compilers: compilers(Mix.env()),
       deps: deps(Mix.env()),
       aliases: [test: &test/1],

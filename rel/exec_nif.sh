@@ -5,4 +5,4 @@ set -eu
 compiler=$1 file=$2
 shift 2
 erlang=$(erl -noinput -boot no_dot_erlang -eval 'io:put_chars(code:root_dir()), halt().')
-exec "$compiler" "$@" -O2 -s -shared -fPIC -isystem "$erlang/usr/include" -o "$file" erl_src/mix/beamgate_exec.c
+exec "$compiler" "$@" -O2 -s -shared -fPIC -isystem "$erlang/usr/include" -o "$file" erl_src/lib/mix/tasks/beamgate_exec.c

@@ -67,7 +67,7 @@ async function main() {
   try {
     const [, web] = await Promise.all([run.beam("svc"), run.beam("web")]);
     const gateway = await run.gateway(gatewayConfig(LIMITS));
-    await web.run(`Code.require_file("${path.join(ROOT, "erl_src/mix/dashboard/tables.ex")}")`);
+    await web.run(`Code.require_file("${path.join(ROOT, "erl_src/lib/beamgate/dashboard/tables.ex")}")`);
     const load = `--port ${gateway.port} --mode idle --connections ${CLIENTS} --seconds 600 --warmup 0 --setup 120`;
     const loadgen = path.join(path.dirname(BINARY), "bench", "loadgen");
     idle = spawn(loadgen, load.split(" "), { stdio: ["ignore", "ignore", "inherit"] });

@@ -10,7 +10,7 @@ const RATIO_MAX = 1.1;
 measure(async (run) => {
   const service = await startService(run);
   execFileSync("erlc", ["+debug_info", "-o", run.dir, `${__dirname}/bench_service.erl`]);
-  const macro = ["service.ex", "service"].map((name) => `${ROOT}/erl_src/mix/${name}`);
+  const macro = ["service.ex", "service"].map((name) => `${ROOT}/erl_src/lib/beamgate/${name}`);
   execFileSync("elixirc", ["-pa", run.dir, "-o", run.dir, ...macro, `${__dirname}/bench_exposed.ex`]);
   await service.run(`Code.prepend_path("${run.dir}")`);
   const supporter = "module: BenchExposed\n    function: get_config";

@@ -4,7 +4,7 @@ defmodule Watch.MixProject do
 
   def project do
     # The gateway's page is taken as source, since the package as a dependency would build the program once more.
-    paths = ["lib", Path.expand("../../erl_src/mix/dashboard", __DIR__)]
+    paths = ["lib" | Path.wildcard(Path.expand("../../erl_src/lib/beamgate/dashboard{,.ex}", __DIR__))]
     [app: :watch, version: "1.0.0", elixir: "~> 1.15", elixirc_paths: paths, deps: deps()]
   end
 

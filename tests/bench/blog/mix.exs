@@ -6,7 +6,7 @@ defmodule Blog.MixProject do
 
   def project do
     # The macro is taken as source, since the package as a dependency would build the program once more.
-    macro = for name <- ~w(service.ex service), do: Path.expand("../../../erl_src/mix/#{name}", __DIR__)
+    macro = for name <- ~w(service.ex service), do: Path.expand("../../../erl_src/lib/beamgate/#{name}", __DIR__)
     by_hand = if(@nestru, do: ["nestru", Path.expand("../../gen_api/lib/blog_user.ex", __DIR__)], else: [])
     paths = ["lib" | macro] ++ by_hand
     releases = [blog: [include_erts: false, strip_beams: [keep: ["Docs", "Dbgi"]]]]

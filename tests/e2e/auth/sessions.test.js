@@ -41,7 +41,7 @@ const opened = [];
 
 // A newer Elixir does not load all that the system's has compiled.
 function compileService() {
-  const mix = `${ROOT}/erl_src/mix`;
+  const mix = `${ROOT}/erl_src/lib/beamgate`;
   const sources = [`${mix}/service.ex`, `${mix}/service`, `${ROOT}/tests/support/elixir/session_service.ex`];
   execFileSync("elixirc", ["-o", `${run.dir}/ebin`, ...sources]);
 }

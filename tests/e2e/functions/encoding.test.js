@@ -36,8 +36,8 @@ async function startNode(name, loadMacro) {
 }
 
 const compileMacro = (root) =>
-  `{:ok, _, _} = Kernel.ParallelCompiler.compile(["${root}/erl_src/mix/service.ex" |
-    Path.wildcard("${root}/erl_src/mix/service/**/*.ex")])`;
+  `{:ok, _, _} = Kernel.ParallelCompiler.compile(Path.wildcard("${root}/erl_src/**/service.ex") ++
+    Path.wildcard("${root}/erl_src/**/service/**/*.ex"))`;
 
 async function startGateway(name, { way = "batch", node = svc, more = "", binary } = {}) {
   const head = settings("").split("  - path: /remote")[0];

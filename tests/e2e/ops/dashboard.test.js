@@ -18,7 +18,8 @@ let run, gateway, clients, web;
 before(async () => {
   run = await Run.start();
   [{ gateway, clients }, web] = await Promise.all([startScene(run), run.beam("web")]);
-  const files = [CALLS, ...["tables.ex", "page.ex"].map((file) => path.join(ROOT, "erl_src/mix/dashboard", file))];
+  const page = ["dashboard/tables.ex", "dashboard.ex"].map((file) => path.join(ROOT, "erl_src/lib/beamgate", file));
+  const files = [CALLS, ...page];
   await web.run(`Enum.each(${JSON.stringify(files)}, &Code.require_file/1); true = Node.connect(${GW})`);
 });
 after(async () => {

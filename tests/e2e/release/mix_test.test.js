@@ -51,7 +51,7 @@ it("serves several VMs at once, with and without names of their own", async () =
 
 // Returns a copy of the project, whose dependency takes the system for macOS.
 function copyForMac(name) {
-  const onMac = path.join(run.dir, name), file = "vendor/beamgate/erl_src/mix/platform.ex";
+  const onMac = path.join(run.dir, name), file = "vendor/beamgate/erl_src/lib/beamgate/platform.ex";
   fs.cpSync(project, onMac, { recursive: true });
   const text = fs.readFileSync(path.join(onMac, file), "utf8");
   write(onMac, file, text.replace(":os.type()", "Function.identity({:unix, :darwin})"));

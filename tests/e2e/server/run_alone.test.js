@@ -274,7 +274,8 @@ describe("an application under beamgate run", () => {
   // The task is the real one. Only the path of the program is given.
   const asMixTask = () => {
     const code = `defmodule Mix.Tasks.Compile.Beamgate, do: def(program, do: "${run.dir}/program")
-      Mix.start(); for file <- ~w(platform beamgate), do: Code.require_file("${ROOT}/erl_src/mix/#{file}.ex")
+      Mix.start()
+      for file <- ~w(beamgate/platform mix/tasks/beamgate), do: Code.require_file("${ROOT}/erl_src/lib/#{file}.ex")
       Mix.Tasks.Beamgate.run(System.argv())`;
     fs.copyFileSync(BINARY, path.join(run.dir, "program"));
     return ["elixir", "-e", code, "--"];

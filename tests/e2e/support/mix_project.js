@@ -18,7 +18,7 @@ end
 // Puts the Hex package's files into the project, with the program under test. Returns the entry for `deps`.
 function dependency(project, options = "runtime: false", tree = ROOT) {
   const vendor = path.join(project, "vendor/beamgate"), machine = process.arch === "x64" ? "amd64" : process.arch;
-  for (const name of ["Makefile", "mix.exs", "erl_src/mix"])
+  for (const name of ["Makefile", "mix.exs", "erl_src"])
     fs.cpSync(path.join(tree, name), path.join(vendor, name), { recursive: true });
   fs.cpSync(BINARY, path.join(vendor, "programs", machine, "beamgate"));
   write(vendor, `programs/exec/${machine}.so`, "");
