@@ -121,7 +121,7 @@ $(BUILD)/node_code.o: $(BUILD)/node_code.c
 	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
 $(patsubst c_src/%.c,$(BUILD)/%.o,$(shell grep -l BEAMGATE_VERSION $(SRC))): Makefile
-$(BUILD)/ops/ctl/ctl_types.o: c_src/ops/ctl/typed_client.ts
+$(BUILD)/ops/ctl/ctl_types.o: rel/client/typed_client.ts
 $(BUILD)/edge/console_assets.o: $(wildcard $(addprefix c_src/edge/console*.,html js css))
 
 # The earlier releases, from the history of this clone, for the tests of upgrades and of calls that they answered.

@@ -12,7 +12,7 @@
 #include "ops/facts/facts.h"
 #include "system/embed.h"
 
-EMBED("typed_client_source", "c_src/ops/ctl/typed_client.ts");
+EMBED("typed_client_source", "rel/client/typed_client.ts");
 extern const char typed_client_source[];
 
 struct ctl_types {

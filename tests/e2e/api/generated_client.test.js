@@ -546,7 +546,7 @@ it("compiles without the types of the DOM or of Node.js", () => {
   const ts = require("typescript");
   const options = { strict: true, skipLibCheck: true, types: [], lib: ["lib.es2020.d.ts"] };
   Object.assign(options, { target: ts.ScriptTarget.ES2020, module: ts.ModuleKind.NodeNext });
-  const program = ts.createProgram([`${ROOT}/c_src/ops/ctl/typed_client.ts`], options);
+  const program = ts.createProgram([`${ROOT}/rel/client/typed_client.ts`], options);
   assert.deepEqual(ts.getPreEmitDiagnostics(program).map((problem) => problem.messageText), []);
 });
 

@@ -26,7 +26,7 @@ async function visit(api, settings, v) {
 
 // Visits the gateways in turn, until over() says so.
 async function callAsGuests(ledger, over) {
-  const source = fs.readFileSync(`${ROOT}/c_src/ops/ctl/typed_client.ts`, "utf8");
+  const source = fs.readFileSync(`${ROOT}/rel/client/typed_client.ts`, "utf8");
   const { createHttpClient } = runInThisContext(compileClient(source));
   for (let n = 0; !over(); n++, await pause(1000)) {
     const { name, port, settings } = ledger.gateways[n % ledger.gateways.length];
