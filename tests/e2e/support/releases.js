@@ -10,6 +10,7 @@ const COMMITS = {
   "6ce210b1": "0.7.0",
   "0c8fe466": "0.8.0",
   "1e889ad3": "0.9.0",
+  "54f238a2": "1.0.0",
 };
 
 // skip is the reason to skip a test that needs the program, or false.
