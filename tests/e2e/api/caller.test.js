@@ -19,7 +19,7 @@ const NOBODY = { ip_address: "127.0.0.1", roles: [], claims: {}, assigns: {} };
 
 let run;
 
-function start(name, socket, requests = manual.block("services.md", "yaml", "claims")) {
+function start(name, socket, requests = manual.block("expose.md", "yaml", "claims")) {
   const more = `http_api: {path: /api, socket: ${socket}}\nmcp: {path: /mcp, socket: ${socket}, functions: ["*/*"]}\n`;
   const text = settings(more + requests).replace("services:", SOCKET);
   return run.gateway(text.replace("{topic: staff, roles: [admin]}", ROOMS), { name });

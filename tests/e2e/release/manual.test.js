@@ -61,7 +61,7 @@ describe("the guide to functions", () => {
 
   const mix = (line, more) => start(run, line, { cwd: dir, env: { ...env, MIX_ENV: "dev", ...more } });
   const edit = (values) => editFile(path.join(dir, "lib/users.ex"), values);
-  const add = (text) => edit({ "\nend\n": `\n${block(page, "elixir", text)}end\n` });
+  const add = (text, from = page) => edit({ "\nend\n": `\n${block(from, "elixir", text)}end\n` });
   const curl = (line, more) =>
     output(start(run, `${fill(line, { 4000: ports[4000] })} -s`, { env: { NO_PROXY: "*", ...more } }), 300000);
 
@@ -92,7 +92,7 @@ describe("the guide to functions", () => {
 
   it("F-206: takes a new function, an edit at the next call, and a mended mistake", async () => {
     add("def delete");
-    add("def countdown");
+    add("def countdown", "expose.md");
     const deletion = command("delete?");
     await eventually(async () => /"reason":"request"/.test(await curl(deletion)), "the new function", 300000);
     edit({ '["admin"]}': '["admin"]}, timeuot: 1' });

@@ -13,7 +13,7 @@ const { block, fill, read, start, write } = require("../support/manual");
 const { JSON_STAND_IN, dependency } = require("../support/mix_project");
 
 const EXAMPLES = [
-  ["services.md", "report"], ["services.md", "whoami"], ["openapi.md", "get_user"], ["openapi.md", "order"],
+  ["services.md", "report"], ["expose.md", "whoami"], ["openapi.md", "get_user"], ["expose.md", "order"],
   ["http.md", "words"], ["mcp.md", "cancel"],
 ];
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
@@ -29,7 +29,7 @@ services:
   - {service: chat, nodes: [app@127.0.0.1], module: MyApp.Chat, function: get_config}
 http_api: {path: /api}
 mcp: {path: /mcp, functions: ["shop/*"]}
-${block("services.md", "yaml", "claims")}`;
+${block("expose.md", "yaml", "claims")}`;
 
 let run, gateway;
 const call = (name, args, claims) => post(gateway, `/api/${name}`, args, bearer(jwt("ada", claims)));
@@ -53,17 +53,17 @@ before(async () => {
 });
 after(() => run?.stop());
 
-it("services.md: the options of a FunConfig, and the caller", async () => {
+it("services.md and expose.md: the options of a FunConfig, and the caller", async () => {
   assert.equal((await call("shop/report", { shop_id: 7 }, { scope: "admin" })).json, "report of shop 7");
   assert.equal((await call("shop/report", { shop_id: 7 })).status, 403);
   const { json } = await call("shop/whoami", {}, { scope: "admin", tenant: "t", org: { id: 3 } });
   assert.deepEqual(json, { roles: ["admin"], tenant: "t", org: 3 });
 });
 
-it("openapi.md: maps have atom keys, and wrong values are refused", async () => {
+it("expose.md: maps have atom keys, and wrong values are refused", async () => {
   const order = (item) => call("shop/order", { shop: 1, items: [{ sku: "a", count: 2, ...item }] });
   assert.deepEqual((await order({})).json, { shop: 1, skus: ["a"] });
-  assert.equal((await order({ count: 1.5 })).json.message, /^ {4}(invalid argument.*)/m.exec(read("openapi.md"))[1]);
+  assert.equal((await order({ count: 1.5 })).json.message, /^ {4}(invalid argument.*)/m.exec(read("expose.md"))[1]);
   for (const wrong of [{ count: "4" }, { colour: "red" }, { sku: null }])
     assert.equal((await order(wrong)).status, 400);
   assert.deepEqual((await call("shop/get_user", { id: "1" })).json, { id: "1", name: "Ada" });
