@@ -15,16 +15,6 @@ const { health, importing, page, supervised, typed } = require("./own_gateways")
 const STANDIN = path.join(ROOT, "tests", "hosted", "standin.exs");
 const SERVICE = "svc@127.0.0.1";
 
-// ---- the record: each probe on a line, and its results indented below ----
-
-function parseRecord(text) {
-  const blocks = text.split(/^(?=\S)/m).filter((block) => !block.startsWith("#"));
-  const lines = blocks.map((block) => block.trimEnd().split("\n  "));
-  return new Map(lines.map(([probe, ...results]) => [probe, results]));
-}
-
-const printRecord = (record) => [...record].map(([probe, results]) => `${[probe, ...results].join("\n  ")}\n`).join("");
-
 // "PATH: TYPE" of everything in a JSON value. Of a null only the presence is told.
 function fields(value, at = "") {
   if (value === null) return [at];
@@ -309,4 +299,4 @@ const OBSERVERS = {
   },
 };
 
-module.exports = { SERVICE, Subject, merged, parseRecord, printRecord };
+module.exports = { SERVICE, Subject, merged };

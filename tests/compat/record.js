@@ -1,10 +1,11 @@
-// Records what a release offers in tests/compat/releases/NAME: `make record-release`.
+// Records what a release offers in offers.txt, and its files in releases/NAME: `make record-release`.
 // Usage: node record.js NAME TREE PROGRAM, where TREE has the sources from which PROGRAM was built.
 "use strict";
 const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
-const { Subject, printRecord } = require("./probes");
+const { addLastRelease } = require("./offers");
+const { Subject } = require("./probes");
 const { optionProbes, optionRows } = require("./record_options");
 
 const [name, tree, binary] = process.argv.slice(2);
@@ -230,8 +231,7 @@ async function main() {
       if (kept.length && !kept.includes("exit 2")) record.set(probe, kept);
     }
     for (const probe of await options) record.set(probe, ["exit 0"]);
-    const head = `# What release ${name} offers, written by \`make record-release\`. Do not edit it.\n`;
-    fs.writeFileSync(path.join(dir, "offers.txt"), head + printRecord(record));
+    addLastRelease(record);
   } catch (error) {
     fs.rmSync(dir, { recursive: true });
     throw error;

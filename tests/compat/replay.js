@@ -1,11 +1,11 @@
-// What a release offered keeps working: today's program must give every result that tests/compat/releases has recorded.
+// What a release offered keeps working: today's program must give every result that offers.txt has recorded.
 "use strict";
 const assert = require("node:assert/strict");
-const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const exceptions = require("./exceptions");
-const { Subject, parseRecord } = require("./probes");
+const { parseRecord, readOffers, recordIn, recordedReleases } = require("./offers");
+const { Subject } = require("./probes");
 const { BINARY, LINUX_ONLY } = require("../e2e/harness");
 
 const RELEASES = path.join(__dirname, "releases");
@@ -94,8 +94,10 @@ async function breaks(subject, record) {
 }
 
 const kindOf = ({ probe }) => probe.split(" ")[0];
-const releases = fs.readdirSync(RELEASES);
-const recordOf = (release) => parseRecord(fs.readFileSync(path.join(RELEASES, release, "offers.txt"), "utf8"));
+const releases = recordedReleases();
+const offers = readOffers(releases);
+const records = new Map(releases.map((release) => [release, recordIn(offers, release)]));
+const recordOf = (release) => records.get(release);
 
 // Releases share most of their options, so each is observed only for the first that has it.
 function optionsBefore(release) {
