@@ -39,8 +39,14 @@ defmodule Phoenix.Socket do
   defstruct [:channel, :endpoint, :handler, :id, :join_ref, :ref, :serializer, :topic, :transport, :transport_pid] ++
               [assigns: %{}]
 
+  @callback connect(map, %__MODULE__{}, map) :: term
+  @callback connect(map, %__MODULE__{}) :: term
+  @callback id(%__MODULE__{}) :: String.t() | nil
+  @optional_callbacks connect: 2, connect: 3
+
   defmacro __using__(_) do
     quote do
+      @behaviour Phoenix.Socket
       import Phoenix.Socket, only: [channel: 2, channel: 3, assign: 2, assign: 3]
       Module.register_attribute(__MODULE__, :channels, accumulate: true)
       @before_compile Phoenix.Socket
