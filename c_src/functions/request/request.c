@@ -28,8 +28,8 @@
 #include "nodes/request_choice.h"
 #include "checks/request_code.h"
 #include "admission/request_early.h"
-#include "answer/request_encoding.h"
 #include "checks/request_exposed.h"
+#include "checks/request_producer.h"
 #include "admission/request_function.h"
 #include "request_hook.h"
 #include "record/request_interrupt.h"
@@ -435,8 +435,7 @@ static void put_request_info(struct request *r, const struct asked *a)
     const struct gateway *gw = r->gw;
     struct buf *out = &r->args;
     uint32_t about_caller = caller_key_count(&gw->o, a->who);
-    bool has_encoder = encoding_suits_stream(r);
-    term_put_map(out, 3 + about_caller + (request_has_stream(r)) + has_encoder + (r->span != 0));
+    term_put_map(out, 3 + about_caller + (request_has_stream(r)) + producer_key_count(r) + (r->span != 0));
     if (about_caller)
         caller_put_pairs(out, &gw->o, a->who);
     put_asked(out, a, "request_id", a->f.request_id, &gw->o.json);
@@ -448,8 +447,7 @@ static void put_request_info(struct request *r, const struct asked *a)
     }
     if (!request_has_stream(r))
         return;
-    if (has_encoder)
-        encoding_put_stream_pair(r, out);
+    producer_put_pairs(r, out);
     term_put_atom(out, "stream_pid"); /* It must be the last of all arguments: see stream_calling(). */
     gw->o.stream.put_pid(gw->o.stream.ctx, r->stream.process, out);
 }

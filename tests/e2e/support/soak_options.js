@@ -69,6 +69,7 @@ const DRAWN = {
   "requests.strict_stream_encoders": SWITCH,
   "requests.exposed_guests": SWITCH,
   "requests.refuse_extra_arguments": SWITCH,
+  "requests.scope_check_interval_ms": [100, 1000, 0],
   "requests.field_errors": SWITCH,
   "requests.final_rejections": SWITCH,
   "requests.auto_limit": SWITCH,
