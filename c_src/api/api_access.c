@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "cluster/discovery/node_pattern.h"
 #include "codec/gzip.h"
+#include "functions/rules/twin.h"
 
 enum { KEEP_BYTES = 16 * 1024, DRY_RUN_TIMES = 4 };
 
@@ -338,7 +339,7 @@ struct api_marks api_marks_of(const struct server_config *c, struct slice servic
 
 bool api_is_read_only(const struct server_config *c, const struct fun_config *fc)
 {
-    return api_marks_of(c, fc->service, fc->request_type).read_only;
+    return api_marks_of(c, fc->service, twin_listed_name(fc)).read_only;
 }
 
 uint64_t api_hash_text(uint64_t hash, const char *text)

@@ -5,6 +5,7 @@
 #include "api_query.h"
 #include "api_request.h"
 #include "base/text.h"
+#include "functions/rules/twin.h"
 #include "functions/services/executor.h"
 
 /* The id of the last event of a stream by GET. */
@@ -190,8 +191,8 @@ static bool find_function(const struct api_visit *v, struct slice path, struct a
         return api_refuse(v, API_NOT_FOUND, "the path must end in SERVICE/FUNCTION");
     order->service = buf_slice(&api->service);
     order->function = buf_slice(&api->function);
-    if (live->functions_count &&
-        !api_is_listed(live->functions, live->functions_count, order->service, order->function))
+    const struct slice listed = twin_listed_name_in(api->o.db, order->service, order->function, order->version);
+    if (live->functions_count && !api_is_listed(live->functions, live->functions_count, order->service, listed))
         return api_refuse(v, API_NOT_FOUND, failure_rows[FAILURE_UNSUPPORTED].text);
     struct slice version = config_db_client_version(api->o.db, order->version);
     if (config_db_find(api->o.db, order->service, order->function, version, &fc) == CONFIG_FOUND)
@@ -302,8 +303,11 @@ static bool takes_get(const struct api_endpoint *endpoint, const struct http_hea
 {
     struct api *api = endpoint->api;
     struct slice path = h->path;
-    return http_path_take(&path, endpoint->path) && api_request_names(path, &api->service, &api->function) &&
-           api_marks_of(*api->o.live, buf_slice(&api->service), buf_slice(&api->function)).read_only;
+    if (!http_path_take(&path, endpoint->path) || !api_request_names(path, &api->service, &api->function))
+        return false;
+    const struct slice service = buf_slice(&api->service);
+    const struct slice listed = twin_listed_name_in(api->o.db, service, buf_slice(&api->function), SLICE_NONE);
+    return api_marks_of(*api->o.live, service, listed).read_only;
 }
 
 static bool takes_guest(const struct api_endpoint *endpoint, const struct http_head *h)

@@ -7,6 +7,7 @@
 #include "functions/rules/json_schema.h"
 #include "functions/rules/permission.h"
 #include "functions/rules/tool_arg.h"
+#include "functions/rules/twin.h"
 #include "functions/services/config_puller.h"
 #include "mcp_name.h"
 
@@ -23,9 +24,15 @@ static bool is_listed(const struct api *api, struct slice service, struct slice 
     return api_is_listed(live->functions, live->functions_count, service, function);
 }
 
+/* A twin never ends, and tells an assistant nothing. */
+static bool is_tool(const struct api *api, const struct fun_config *fc)
+{
+    return !twin_is(fc) && is_listed(api, fc->service, fc->request_type);
+}
+
 bool api_offers_tool(const struct api *api, const struct fun_config *fc)
 {
-    return api && api->o.config->mcp.path && is_listed(api, fc->service, fc->request_type);
+    return api && api->o.config->mcp.path && is_tool(api, fc);
 }
 
 static bool is_portable(const struct api *api)
@@ -36,8 +43,7 @@ static bool is_portable(const struct api *api)
 static const struct fun_config *find_listed(const struct api *api, struct slice service, struct slice function)
 {
     struct fun_config *fc;
-    bool found = is_listed(api, service, function) &&
-                 config_db_find(api->o.db, service, function, SLICE_NONE, &fc) == CONFIG_FOUND;
+    bool found = config_db_find(api->o.db, service, function, SLICE_NONE, &fc) == CONFIG_FOUND && is_tool(api, fc);
     return found ? fc : NULL;
 }
 
@@ -125,7 +131,7 @@ bool mcp_tools_awaited(const struct api *api)
         if (s.config->start == PULL_CONFIGURED && (s.config->required || s.failures == 0))
             return true;
     for (size_t pos = 0; awaited && (fc = config_db_next(api->o.db, &pos)) != NULL;)
-        awaited = !is_listed(api, fc->service, fc->request_type);
+        awaited = !is_tool(api, fc);
     return awaited;
 }
 
@@ -137,7 +143,7 @@ static struct slice name_of(const struct tool *t)
 /* Returns false unless the function is listed and has a name that a tool can have. */
 static bool name_tool(const struct api *api, const struct fun_config *fc, struct tool *t)
 {
-    if (!is_listed(api, fc->service, fc->request_type))
+    if (!is_tool(api, fc))
         return false;
     t->fc = fc;
     if (is_portable(api)) {
@@ -318,7 +324,7 @@ static bool tools_have_changed(struct api *api)
     if (inputs == api->tools_inputs)
         return false;
     for (size_t pos = 0; (fc = config_db_next(api->o.db, &pos)) != NULL;)
-        if (!fc->disabled && is_listed(api, fc->service, fc->request_type) && !function_docs_leave_out(api->o.docs, fc))
+        if (!fc->disabled && is_tool(api, fc) && !function_docs_leave_out(api->o.docs, fc))
             hash += hash_bytes(fc->term_head.ptr, fc->term_head.len);
     bool changed = hash != api->tools_hash;
     api->tools_inputs = inputs;

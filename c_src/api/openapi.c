@@ -11,6 +11,7 @@
 #include "api_internal.h"
 #include "base/text.h"
 #include "functions/rules/config_walk.h"
+#include "functions/rules/twin.h"
 #include "openapi_document.h"
 #include "openapi_types.h"
 
@@ -163,7 +164,8 @@ static void serve(struct openapi *api, struct reader *r)
 bool openapi_offers(const void *openapi, const struct fun_config *fc)
 {
     const struct http_api_settings *s = &(*((const struct openapi *)openapi)->o.live)->http_api;
-    return s->functions_count == 0 || api_is_listed(s->functions, s->functions_count, fc->service, fc->request_type);
+    return s->functions_count == 0 ||
+           api_is_listed(s->functions, s->functions_count, fc->service, twin_listed_name(fc));
 }
 
 static uint64_t hash_info(uint64_t hash, const struct openapi_settings *s)

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "codec/url_encode.h"
 #include "functions/rules/json_schema.h"
+#include "functions/rules/twin.h"
 #include "openapi_types.h"
 
 #define STRING "{\"type\":\"string\"}"
@@ -205,7 +206,7 @@ void openapi_put_path(struct buf *out, const struct openapi_options *o, const st
                       struct named_schemas *named)
 {
     const struct function_types types = named_schemas_take(named, o->docs, fc);
-    const struct api_marks marks = api_marks_of(*o->live, fc->service, fc->request_type);
+    const struct api_marks marks = api_marks_of(*o->live, fc->service, twin_listed_name(fc));
     struct slice base = slice_str(o->path);
     buf_puts(out, "\"/");
     for (struct slice part; (part = http_path_part(&base)).len; buf_putc(out, '/'))

@@ -9,12 +9,13 @@
 
 #include <stdio.h>
 
+#include "functions/rules/twin.h"
 #include "request_report.h"
 
 static struct rate_subject subject_of(const struct request *r, const struct asked *a)
 {
     return (struct rate_subject){
-        .function = {r->fc->service, r->fc->request_type},
+        .function = {r->fc->service, twin_listed_name(r->fc)},
         .user_id = request_user(r->gw, a),
         .device_id = a->f.device_id,
         .ip_address = a->who->ip_address,

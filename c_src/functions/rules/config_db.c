@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #include "base/list.h"
+#include "functions/rules/twin.h"
 
 /* {service, request_type}: length of the service, service, request type; a word's key may go on with a version. */
 enum { KEY_MAX = 2 + 2 * FUN_CONFIG_NAME_MAX, WORD_KEY_MAX = KEY_MAX + 3 + FUN_CONFIG_NAME_MAX };
@@ -266,13 +267,34 @@ static int word_set(struct config_db *db, struct slice group_key, struct slice v
     return BG_ENOMEM;
 }
 
-/* The word on the version goes before the word on the function, and both before the service's own. */
+/* The word on the version goes before the word on the function. */
+static const struct word *word_on(const struct config_db *db, struct slice group_key, struct slice version)
+{
+    const struct word *w = version.ptr ? word_find(db, group_key, version) : NULL;
+    return w ? w : word_find(db, group_key, SLICE_NONE);
+}
+
+/* An operator's word goes before the service's own. A twin follows its function, and can also be disabled alone. */
 static void entry_apply_words(const struct config_db *db, struct entry *e)
 {
-    const struct word *w = e->fc->version.ptr ? word_find(db, e->group->key, e->fc->version) : NULL;
-    if (!w)
-        w = word_find(db, e->group->key, SLICE_NONE);
-    e->fc->disabled = w ? w->disabled : e->declared_disabled;
+    const struct slice key = e->group->key;
+    const size_t suffix_len = e->fc->request_type.len - twin_listed_name(e->fc).len;
+    const struct word *listed = word_on(db, slice_make(key.ptr, key.len - suffix_len), e->fc->version);
+    const struct word *own = suffix_len > 0 ? word_on(db, key, e->fc->version) : NULL;
+    e->fc->disabled = (listed ? listed->disabled : e->declared_disabled) || (own && own->disabled);
+}
+
+static void group_apply_words(const struct config_db *db, struct group *g)
+{
+    for (struct list *it = g->entries.next; it != &g->entries; it = it->next)
+        entry_apply_words(db, in_group(it));
+    group_choose(g);
+}
+
+static struct group *twin_group(const struct config_db *db, struct slice service, struct slice request_type)
+{
+    struct twin_name name;
+    return group_find(db, service, twin_name_of(request_type, &name));
 }
 
 /* ---- sources ---- */
@@ -647,9 +669,10 @@ int config_db_set_disabled(struct config_db *db, struct slice service, struct sl
     } else {
         rc = set_disabled_all(db, g, disabled);
     }
-    for (struct list *it = g->entries.next; it != &g->entries; it = it->next)
-        entry_apply_words(db, in_group(it));
-    group_choose(g);
+    group_apply_words(db, g);
+    struct group *twin = twin_group(db, service, request_type);
+    if (twin)
+        group_apply_words(db, twin);
     db->generation++;
     return rc;
 }
@@ -661,6 +684,7 @@ int config_db_delete(struct config_db *db, struct slice service, struct slice re
         return BG_EGONE;
     bool found = false;
     struct list *it, *next;
+    struct group *twin = twin_group(db, service, request_type);
     list_each_safe (it, next, &g->entries) {
         struct entry *e = in_group(it);
         if (version.ptr && !same_version(e->fc->version, version))
@@ -676,6 +700,8 @@ int config_db_delete(struct config_db *db, struct slice service, struct slice re
         if (last)
             break; /* the group is gone, and the list's head with it */
     }
+    if (twin)
+        group_apply_words(db, twin);
     return found ? BG_OK : BG_EGONE;
 }
 

@@ -23,10 +23,11 @@ static const char *const unless_listed[] = {
     "socket", "supervisor", "sys", "zip",
 };
 
-/* The name of an exposed function's wrapper also stands for that name with the suffixes of its protections (F-215). */
+/* The name of an exposed function's wrapper also stands for that name with the suffixes of its protections (F-215),
+ * and for its twin's. */
 static bool names_function(struct slice listed, struct slice function)
 {
-    static const char *const suffixes[] = {"+fields", "+encoder", "+scope"};
+    static const char *const suffixes[] = {"+fields", "+encoder", "+scope", "+changes"};
     if (!slice_take(&function, listed))
         return false;
     for (size_t i = 0; i < ARRAY_SIZE(suffixes) && slice_begins(listed, SLICE_LIT("exposed_")); i++)

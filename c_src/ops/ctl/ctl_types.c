@@ -7,6 +7,7 @@
 #include "codec/url_encode.h"
 #include "functions/rules/config_walk.h"
 #include "functions/rules/json_schema.h"
+#include "functions/rules/twin.h"
 #include "functions/services/config_puller.h"
 #include "functions/services/named_schemas.h"
 #include "ops/facts/facts.h"
@@ -75,6 +76,8 @@ static void put_member(struct ctl_types *t, const struct fun_config *fc, bool wi
         buf_puts(out, ";\n    chunk: ");
         typescript_put_type(out, types.chunk);
     }
+    if (twin_is_offered(t->job->o->facts->db, fc))
+        buf_puts(out, ";\n    live: true");
     if (function_docs_options(t->job->o->docs).typed_errors)
         put_errors(out, types.errors);
     buf_puts(out, ";\n  };\n");
@@ -89,7 +92,7 @@ static void put_function(void *ctx, const struct fun_config *fc, bool latest)
 {
     struct ctl_types *t = ctx;
     const struct args_limits limits = {0}; /* TypeScript has no bounds. */
-    if (!is_wanted(t->job, fc->service))
+    if (!is_wanted(t->job, fc->service) || twin_is(fc))
         return;
     buf_reset(&t->schema);
     json_schema_put_args(&t->schema, fc, function_docs_find(t->job->o->docs, fc).parameters, &limits, false);

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "cluster/discovery/node_pattern.h"
 #include "functions/request/request_load.h"
+#include "functions/rules/twin.h"
 
 /* Hooks may make up any number of names, so idle records are dropped when there are this many. */
 enum { FUNCTIONS_KEPT = 16384, FUNCTIONS_MAX = 1 << 24 };
@@ -121,7 +122,7 @@ static bool add_new_bounds(const struct gateway *gw, struct function_load *f, co
 {
     for (; f->bounds_seen < gw->bounds_count; f->bounds_seen++) {
         struct bound *b = gw->bounds[f->bounds_seen];
-        if (function_filter_fits(&b->functions, fc->service, fc->request_type) && !add_places(f, &b->places))
+        if (function_filter_fits(&b->functions, fc->service, twin_listed_name(fc)) && !add_places(f, &b->places))
             return false;
     }
     return true;
