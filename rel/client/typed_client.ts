@@ -20,6 +20,7 @@ type NamesOf<F extends Signatures<F>, Kind> = {
 }[keyof F];
 type NamesWithoutArgs<F extends Signatures<F>, Kind> = NamesOf<F, Kind> &
   { [Name in keyof F]: Record<never, never> extends F[Name]["args"] ? Name : never }[keyof F];
+type LiveNames<F> = { [Name in keyof F]: F[Name] extends { live: true } ? Name : never }[keyof F];
 type CallKind = "sync" | "async" | "none";
 type Stream<Item> = AsyncGenerator<Awaited<Item>, void, unknown>;
 type Chunk<Signature extends { result: unknown }> = Signature extends { chunk: infer Own } ? Own : Signature["result"];
@@ -186,6 +187,13 @@ export interface StreamOptions extends CallOptions {
   onStart?: (() => unknown) | undefined;
 }
 
+export interface LiveOptions {
+  /** Ends the loop with the error `canceled`. */
+  signal?: AbortSignal | undefined;
+  /** Is called at each failure that is tried again. The page's result may be out of date until the next one comes. */
+  onStale?: ((error: CallError) => void) | undefined;
+}
+
 interface GatewayRequest {
   service: string;
   request_type: string;
@@ -212,7 +220,7 @@ interface GatewayResponse {
 // phoenix.js has these members, but @types/phoenix does not declare them.
 type PhoenixPush = Push & { ref: string; cancelTimeout(): void; cancelRefEvent(): void };
 type PhoenixChannel = Channel & {
-  socket: Socket;
+  socket: Socket & { conn: object };
   rejoinTimer: { reset(): void };
   canPush(): boolean;
   joinRef(): string | null;
@@ -224,6 +232,8 @@ const DEFAULT_TIMEOUT_MS = 60_000;
 const MAX_SILENCE_MS = 45_000; // A quiet stream by HTTP gets a comment every 15 s.
 const FIRST_BACKOFF_MS = 200;
 const MAX_BACKOFF_MS = 10_000;
+const FIRST_LIVE_PAUSE_MS = 50;
+const MAX_LIVE_PAUSE_MS = 2_000;
 const MIN_RENEWAL_PAUSE_MS = 100;
 const TOKEN_FETCH_PAUSE_MS = 2_000;
 const FAILED_CONNECTS_PER_FETCH = 5;
@@ -401,6 +411,9 @@ class Dispatcher {
   private readonly idPrefix = `${Math.random().toString(36).slice(2)}-`;
   private count = 0;
   private joinRefusal: string | undefined;
+  private hasJoined = false;
+  /** The connection whose server does not know the topic. It will refuse each further join too. */
+  private unmatchedOn: object | undefined;
   private handoverListeners: string[] = [];
 
   constructor(channel: Channel, options: ClientOptions) {
@@ -410,8 +423,7 @@ class Dispatcher {
     this.timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
     channel.on(this.resultEvent, (response: GatewayResponse) => this.onResponse(response));
     channel.on("phx_reply", (reply: { status: string; response: unknown }, ref?: string) => {
-      if (ref === this.channel.joinRef())
-        this.joinRefusal = reply.status === "ok" ? undefined : JSON.stringify(reply.response);
+      if (ref === this.channel.joinRef()) this.onJoinReply(reply.status === "ok", reply.response);
       this.flush();
     });
     channel.onError((error) => (error?.reason === "restart" ? this.followHandover() : this.loseSent("loss")));
@@ -436,6 +448,9 @@ class Dispatcher {
         this.unsent.delete(exchange);
         this.sent.set(exchange.id, exchange);
         exchange.send();
+      } else if (this.isTopicUnmatched()) {
+        // A page that has had a gateway may find one again at its next connect.
+        exchange.giveUp(this.whyUnsent().message, this.hasJoined ? "timeout" : "final");
       }
     });
   }
@@ -448,6 +463,10 @@ class Dispatcher {
   whyUnsent(): { message: string; cause?: unknown } {
     const { socket } = this.channel;
     const cause = renewals.get(socket)?.failure;
+    if (this.isTopicUnmatched()) {
+      const remedy = `Is beamgate running in front of the application, with a channel for ${this.channel.topic}?`;
+      return { message: `the join was refused: ${this.joinRefusal}. ${remedy}` };
+    }
     if (socket.isConnected())
       return {
         message: this.joinRefusal ? `the join was refused: ${this.joinRefusal}` : "the channel has not joined in time",
@@ -467,6 +486,18 @@ class Dispatcher {
     const { socket, topic, state } = this.channel;
     if (!socket.isConnected() || state === "closed") return;
     socket.push({ topic, event: `${this.event}:stop`, payload: { request_id }, ref: socket.makeRef(), join_ref: null });
+  }
+
+  private onJoinReply(isOk: boolean, response: unknown) {
+    const isUnmatched = !isOk && isObject(response) && response["reason"] === "unmatched topic";
+    this.hasJoined ||= isOk;
+    this.joinRefusal = isOk ? undefined : JSON.stringify(response);
+    this.unmatchedOn = isUnmatched ? this.channel.socket.conn : undefined;
+  }
+
+  private isTopicUnmatched() {
+    const { socket } = this.channel;
+    return socket.isConnected() && socket.conn === this.unmatchedOn;
   }
 
   // A stop may reach the gateway before its stream has begun, so it is repeated at the acknowledgement.
@@ -609,17 +640,22 @@ function onAbort(signals: AbortSignal[], listener: () => void) {
   return () => signals.forEach((signal) => signal.removeEventListener("abort", listener));
 }
 
-/** Waits before a retry, or until an abort. The jitter keeps clients that were refused together apart. */
-async function backOff(tries: number, error: CallError, signals: AbortSignal[]) {
-  const backoffMs = Math.min(FIRST_BACKOFF_MS * 2 ** tries, MAX_BACKOFF_MS) * (0.5 + Math.random() / 2);
+/** Waits for that long, or until an abort. */
+async function sleep(ms: number, signals: AbortSignal[]) {
   let timer: ReturnType<typeof setTimeout> | undefined;
   let unlisten = () => {};
   await new Promise<void>((resolve) => {
-    timer = setTimeout(resolve, Math.min((error.retryAfterMs ?? 0) + backoffMs, MAX_TIMER_MS));
+    timer = setTimeout(resolve, Math.min(ms, MAX_TIMER_MS));
     unlisten = onAbort(signals, () => resolve());
   });
   clearTimeout(timer);
   unlisten();
+}
+
+/** Waits before a retry. The jitter keeps clients that were refused together apart. */
+function backOff(tries: number, error: CallError, signals: AbortSignal[]) {
+  const backoffMs = Math.min(FIRST_BACKOFF_MS * 2 ** tries, MAX_BACKOFF_MS) * (0.5 + Math.random() / 2);
+  return sleep((error.retryAfterMs ?? 0) + backoffMs, signals);
 }
 
 interface StreamMode {
@@ -666,6 +702,13 @@ export interface Client<F extends Signatures<F>> {
     args: F[Name]["args"],
     options?: StreamOptions,
   ): Stream<Chunk<F[Name]>>;
+
+  live<Name extends LiveNames<F> & NamesWithoutArgs<F, "sync">>(name: Name): Stream<F[Name]["result"]>;
+  /**
+   * Yields the result of a function with `live:`, and again after each change. It outlasts the failures that may pass,
+   * and throws any other. Leaving the loop, or `return()`, stops it.
+   */
+  live<Name extends LiveNames<F>>(name: Name, args: F[Name]["args"], options?: LiveOptions): Stream<F[Name]["result"]>;
 }
 
 /** Tells whether a stream has ended for a reason that passes. That includes an expiry, as there may be a new token. */
@@ -674,9 +717,162 @@ function isTransient(error: CallError) {
   return error.interrupted || error.canRetry || error.code === "unavailable" || hasNoAnswer;
 }
 
+/** Tells whether a function that is safe to repeat may succeed later, as when its database is back. */
+function mayPass(error: unknown): error is CallError {
+  if (!(error instanceof CallError)) return false;
+  // Without `requests.typed_errors`, only the text tells of a crash.
+  const hasCrashed = error.code ? error.code === "internal" : error.message.startsWith("Internal Server Error");
+  return isTransient(error) || hasCrashed || error.code === "deadline_exceeded" || error.code === "resource_exhausted";
+}
+
+/**
+ * Keeps a follower's calls apart. Each call doubles the pause, and each MAX_LIVE_PAUSE_MS that passes halves it. So
+ * single changes show at once, while no rhythm of changes causes more than 40 calls in a minute.
+ */
+class Pace {
+  private doublings = 0;
+  private lastCallAt = 0;
+
+  wait(signals: AbortSignal[]) {
+    const pauseMs = Math.min(FIRST_LIVE_PAUSE_MS * 2 ** (this.doublings - 1), MAX_LIVE_PAUSE_MS);
+    const leftMs = pauseMs * (1 + Math.random() / 4) - this.sinceLastCallMs();
+    return leftMs > 0 ? sleep(leftMs, signals) : undefined;
+  }
+
+  countCall() {
+    this.doublings = Math.max(this.doublings - this.sinceLastCallMs() / MAX_LIVE_PAUSE_MS, 0) + 1;
+    this.lastCallAt = Date.now();
+  }
+
+  // The clock may have been set back.
+  private sinceLastCallMs() {
+    return Math.max(Date.now() - this.lastCallAt, 0);
+  }
+}
+
+/** One loop of `live()`. It reads the notices of the function's twin stream, and calls the function after them. */
+class Follower {
+  private readonly pace = new Pace();
+  private hasChanged = false;
+  /** Why the twin is not running. Its first notice ends an outage. */
+  private outage: CallError | undefined;
+  /** What has ended the twin for good. */
+  private failure: { error: unknown } | undefined;
+  private wake = () => {};
+  private readonly signals: AbortSignal[];
+  private readonly transport: Transport;
+  private readonly request: GatewayRequest;
+  private readonly options: LiveOptions;
+  private readonly stop: Stop;
+
+  constructor(transport: Transport, request: GatewayRequest, options: LiveOptions, stop: Stop) {
+    this.transport = transport;
+    this.request = request;
+    this.options = options;
+    this.stop = stop;
+    this.signals = options.signal ? [options.signal, stop.signal] : [stop.signal];
+  }
+
+  async *results() {
+    this.watch().catch((error: unknown) => this.onTwinEnded(error));
+    try {
+      for (;;) {
+        yield await this.nextResult();
+        // The page takes a result as current, but this one may have been on its way when the twin failed.
+        if (this.outage && !this.stop.signal.aborted) this.options.onStale?.(this.outage);
+      }
+    } catch (error) {
+      if (this.failure) throw this.failure.error;
+      if (!this.stop.signal.aborted) throw error;
+    } finally {
+      this.stop.abort();
+    }
+  }
+
+  private async nextResult() {
+    for (let tries = 0; ; tries++) {
+      await this.awaitChange();
+      await this.pace.wait(this.signals);
+      this.hasChanged = false;
+      try {
+        let last: unknown;
+        for await (const result of this.transport(this.request, this.signals)) last = result;
+        return last;
+      } catch (error) {
+        if (!mayPass(error)) throw error;
+        this.hasChanged = true;
+        this.options.onStale?.(error);
+        await backOff(tries, error, this.signals);
+      } finally {
+        this.pace.countCall();
+      }
+    }
+  }
+
+  // After a stop, the transport refuses the call.
+  private async awaitChange() {
+    const isDue = () => this.hasChanged && !this.outage;
+    while (!isDue() && !this.stop.signal.aborted) await new Promise<void>((resolve) => (this.wake = resolve));
+  }
+
+  /** Keeps the twin running. It sends a notice once it has subscribed, so a restart misses no change. */
+  private async watch() {
+    const twin = { ...this.request, request_type: `${this.request.request_type}:changes` };
+    for (let tries = 0; ; tries++) {
+      const triedAt = Date.now();
+      const outage = await this.readNotices(twin);
+      this.outage = outage;
+      this.options.onStale?.(outage);
+      if (Date.now() - triedAt > MAX_BACKOFF_MS) tries = 0;
+      await backOff(tries, outage, this.signals);
+    }
+  }
+
+  /** Runs the twin once. Returns what has ended it if that may pass, and else throws it. */
+  private async readNotices(twin: GatewayRequest) {
+    try {
+      const notices = this.transport(twin, this.signals, { stop: this.stop.signal, withReturned: false });
+      while (!(await notices.next()).done) {
+        this.outage = undefined;
+        this.hasChanged = true;
+        this.wake();
+      }
+      return new CallError("the stream of changes has ended", true, { outcome: "answered", interrupted: true });
+    } catch (error) {
+      if (mayPass(error)) return error;
+      throw error;
+    }
+  }
+
+  private onTwinEnded(error: unknown) {
+    if (!this.stop.signal.aborted) this.failure = { error };
+    this.stop.abort();
+    this.wake();
+  }
+}
+
+type Stop = InstanceType<typeof AbortController>;
+
+/** Starts a generator whose `return()` aborts the signal. Its own would wait for the next value. */
+function stoppable(start: (stop: Stop) => Stream<unknown>) {
+  const stop = new AbortController();
+  const values = start(stop);
+  const finish = values.return.bind(values);
+  values.return = (value) => {
+    stop.abort();
+    return finish(value);
+  };
+  return values;
+}
+
+function requestOf(name: PropertyKey, args: object): GatewayRequest {
+  const [service = "", request_type = "", version] = String(name).split(/[/@]/).map(decodeURIComponent);
+  return { service, request_type, version, args };
+}
+
 function clientOf<F extends Signatures<F>>(transport: Transport, options: CommonOptions) {
   async function* results(name: PropertyKey, args: object, callOptions: StreamOptions, stream?: StreamMode) {
-    const [service = "", request_type = "", version] = String(name).split(/[/@]/).map(decodeURIComponent);
+    const request = requestOf(name, args);
     const signals = [callOptions.signal, stream?.stop].filter((signal): signal is AbortSignal => Boolean(signal));
     const retries = callOptions.retries ?? options.retries ?? 0;
     let hasStarted = false;
@@ -691,7 +887,7 @@ function clientOf<F extends Signatures<F>>(transport: Transport, options: Common
       const triedAt = Date.now();
       const earlierStarts = completedStarts;
       try {
-        return yield* transport({ service, request_type, version, args }, signals, mode);
+        return yield* transport(request, signals, mode);
       } catch (error) {
         if (stream?.stop.aborted) return;
         if (!(error instanceof CallError)) throw error;
@@ -727,15 +923,18 @@ function clientOf<F extends Signatures<F>>(transport: Transport, options: Common
   }
 
   function openStream(withReturned: boolean, name: PropertyKey, args: object = {}, callOptions: StreamOptions = {}) {
-    const stop = new AbortController();
-    const chunks = results(name, args, callOptions, { stop: stop.signal, withReturned });
-    // A generator's own return() would wait for the next chunk.
-    const finish = chunks.return.bind(chunks);
-    chunks.return = (value) => {
-      stop.abort();
-      return finish(value);
-    };
-    return chunks;
+    return stoppable((stop) => results(name, args, callOptions, { stop: stop.signal, withReturned }));
+  }
+
+  function follow(name: PropertyKey, args: object = {}, liveOptions: LiveOptions = {}) {
+    return stoppable(async function* (stop) {
+      try {
+        yield* new Follower(transport, requestOf(name, args), liveOptions, stop).results();
+      } catch (error) {
+        if (error instanceof CallError && error.code === "unauthenticated") options.onUnauthenticated?.(error);
+        throw error;
+      }
+    });
   }
 
   return {
@@ -743,6 +942,7 @@ function clientOf<F extends Signatures<F>>(transport: Transport, options: Common
     attempt: resultOrError,
     stream: openStream.bind(undefined, true),
     chunks: openStream.bind(undefined, false),
+    live: follow,
   } as Client<F>;
 }
 

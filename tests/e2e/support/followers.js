@@ -1,0 +1,55 @@
+// Tabs that follow a live result with the generated client, and remember what they would show.
+"use strict";
+const { Socket } = require("phoenix");
+const { WebSocket } = require("ws");
+const { eventually } = require("../harness");
+
+// Returns a client of the gateway on this port, by "channel" or by "fetch". It has a close().
+function connect({ createClient, createHttpClient }, way, port, token, topic = "api") {
+  if (way === "fetch")
+    return { ...createHttpClient(`http://127.0.0.1:${port}/api`, { token: () => token }), close() {} };
+  const socket = new Socket(`ws://127.0.0.1:${port}/socket`, { transport: WebSocket, params: { token } });
+  const channel = socket.channel(topic);
+  socket.connect();
+  channel.join();
+  function close() {
+    channel.leave(1);
+    socket.disconnect();
+  }
+  return { ...createClient(channel), close };
+}
+
+class Tab {
+  results = [];
+  isStale = false;
+
+  constructor(api, name, args) {
+    this.loop = api.live(name, args, { onStale: () => (this.isStale = true) });
+    this.ended = this.read().catch((error) => (this.error = error));
+  }
+
+  async read() {
+    for await (const result of this.loop) {
+      this.results.push(result);
+      this.isStale = false;
+    }
+  }
+
+  get shown() {
+    return this.results.at(-1);
+  }
+
+  close() {
+    return this.loop.return();
+  }
+}
+
+// Waits until each tab has a result that fits, and takes it as current. A loop that has ended fails at once.
+async function allShow(tabs, fits, what, ms) {
+  const failed = () => tabs.find((tab) => tab.error);
+  const isCurrent = (tab, index) => !tab.isStale && tab.results.length > 0 && fits(tab.shown, index);
+  await eventually(() => failed() || tabs.every(isCurrent), what, ms);
+  if (failed()) throw failed().error;
+}
+
+module.exports = { Tab, allShow, connect };
