@@ -180,6 +180,7 @@ void term_inspect(struct slice term, struct buf *out, size_t max);
 /* The same for readers who may not see everything. */
 enum term_shown {
     TERM_SHOWN,        /* all of it */
+    TERM_SHOWN_REDACTED, /* as the next, but exceptions have all their fields: for a developer's log (F-5206) */
     TERM_SHOWN_CLOSED, /* structs without a form of their own are %Mod{...}, exceptions with their message: for clients */
     TERM_SHOWN_SHAPE   /* what the code names, with _ for each value: atoms, structs, their keys, and of a stack trace
                         * functions and lines. For logs */

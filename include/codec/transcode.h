@@ -32,6 +32,7 @@ struct term_structs {
      * It is called only when the term has a struct with a form, and must say the same in both passes. NULL: none. */
     unsigned (*overridden)(void *ctx);
     void *ctx;
+    bool plain_decimals; /* decimals have no exponent, as Jason writes them (F-5200) */
 };
 
 /* The forms are dates, times, decimals and sets. Returns the module of one, such as "Date". */

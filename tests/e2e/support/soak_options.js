@@ -79,6 +79,7 @@ const DRAWN = {
   "requests.nodes_cache_ms": [50, DEFAULT],
   "requests.sort_nodes": SWITCH,
   "requests.ash_errors": SWITCH,
+  "requests.plain_decimals": SWITCH,
   "requests.max_sticky": [8, 0, DEFAULT],
   "requests.hook_node": [DEFAULT, DEFAULT, ({ steadyNode }) => steadyNode],
   "requests.code_nodes": [({ steadyNode }) => [steadyNode], DEFAULT, DEFAULT],
