@@ -2,7 +2,7 @@
 # Checks the layers. Every folder of c_src/ and include/ is a layer, and a file includes only headers of its own layer and
 # of lower ones. Its object refers to no symbol of a higher layer, wherever that is declared. A pure source reaches neither
 # libuv nor libwebsockets, also not through other headers.
-# In functions/, at most six files call each other in a cycle.
+# At most six files call each other in a cycle. The folders in `larger` have older cycles, which may not grow.
 # Usage: tests/layers.sh "LAYER..." "PURE_SOURCE..." BUILD_FOLDER (the lowest layer first; `make layers` gives both)
 cd "$(dirname "$0")/.." || exit 1
 find c_src include -name '*.[ch]' -print0 | xargs -0 awk -v layers="$1" -v pure="$2" '
@@ -56,6 +56,8 @@ function rank_of(file) {
 BEGIN {
     count = split(layers, name, " ")
     for (i = 1; i <= count; i++) rank[name[i]] = i
+    count = split("net 9 edge 7 pages 10 config 8 ops/ctl 9 server 8", word, " ")
+    for (i = 1; i < count; i += 2) larger[rank[word[i]]] = word[i + 1]
 }
 { sub(/\.o:$/, ".c", $1) }
 $3 == "U" { user[++uses] = $1; used[uses] = $2; next }
@@ -67,13 +69,25 @@ END {
             print "c_src/" user[i] " uses " used[i] " of c_src/" home[used[i]] ", which is in a higher layer"
             failed = 1
         }
+    # A cycle stays within a layer, or the check above has failed.
     for (i = 1; i <= uses; i++)
-        if (user[i] ~ /^functions\// && used[i] in home) files[user[i]] = reaches[user[i], home[used[i]]] = 1
-    for (via in files) for (a in files) if ((a, via) in reaches) for (b in files) if ((via, b) in reaches) reaches[a, b] = 1
-    for (a in files) {
-        size = 0
-        for (b in files) size += (a, b) in reaches && (b, a) in reaches
-        if (size > 6) { print "c_src/" a " is in a cycle of " size " files"; failed = 1 }
-    }
+        if (used[i] in home && rank_of(home[used[i]]) == rank_of(user[i])) {
+            if (!(user[i] in is_listed)) files[rank_of(user[i]), ++files_count[rank_of(user[i])]] = user[i]
+            is_listed[user[i]] = reaches[user[i], home[used[i]]] = 1
+        }
+    for (layer in files_count) check_cycles(layer, files_count[layer], layer in larger ? larger[layer] : 6)
     exit failed
+}
+function check_cycles(layer, count, most,    via, a, b, size) {
+    for (via = 1; via <= count; via++)
+        for (a = 1; a <= count; a++)
+            if ((files[layer, a], files[layer, via]) in reaches)
+                for (b = 1; b <= count; b++)
+                    if ((files[layer, via], files[layer, b]) in reaches) reaches[files[layer, a], files[layer, b]] = 1
+    for (a = 1; a <= count; a++) {
+        size = 0
+        for (b = 1; b <= count; b++)
+            size += (files[layer, a], files[layer, b]) in reaches && (files[layer, b], files[layer, a]) in reaches
+        if (size > most) { print "c_src/" files[layer, a] " is in a cycle of " size " files"; failed = 1 }
+    }
 }'

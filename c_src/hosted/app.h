@@ -101,6 +101,8 @@ struct app_node *node_named(const struct app *app, struct slice name);
 bool app_is_available(const struct app *app);
 /* Tells whether it has no such node, but is likely to have one in a moment. */
 bool app_expects_node(const struct app *app);
+/* Gives out the free places for admissions in the next turn of the loop. */
+void app_give_soon(struct app *app);
 /* Lets the clients go on that wait for a node, since one may take them now. */
 void app_wake_clients(struct app *app);
 /* Looks for its nodes and asks them without the usual pauses, while clients wait or a node drains. */

@@ -74,14 +74,15 @@ bool exchange_send(struct exchange *x, struct app_node *n) MUST_CHECK;
 void exchange_end(struct exchange *x);
 /* Ends it because its client has left the edge before the answer. */
 void exchange_abandon(struct exchange *x);
-/* Takes an item that is no frame. x is NULL if the Id is not known. */
+/* Takes it off a node where it has had no effect, and sends it to another. If it cannot, it fails. */
+void exchange_try_another(struct exchange *x);
+/* Takes an item that is no frame, nor ITEM_UNAVAILABLE. x is NULL if the Id is not known. */
 void exchange_item(struct exchange *x, struct app_node *n, const struct item *it);
 /* Fails those that have no answer from the node yet; with polls_only, only those that are no admissions. */
 void exchanges_fail(struct app_node *n, bool polls_only);
 /* Ends the process of an upgrade that no client waits for. */
 void exchange_dismiss(const struct app_node *n, const struct item *upgraded);
-/* Gives out the free places in the next turn of the loop, by app_give_places(). */
-void app_give_soon(struct app *app);
+/* The callback of app->give. */
 void app_give_places(struct timer *t);
 /* Reports that a limit refuses its client. t is the client's transport, or NULL. */
 void exchange_report(const struct exchange *x, const struct transport *t, enum limit which);

@@ -99,7 +99,6 @@ static void on_item(struct exchange *x, struct app_node *n, const struct item *i
         return;
     } else if (settled) {
         client_lose_node(c);
-        node_closes(n, "it is stopping");
     } else if (it->kind == ITEM_RESPONSE) {
         admit_refused(c, n, it);
     } else {

@@ -107,6 +107,28 @@ static void deliver(struct known_frames *known, struct known_frame *f, struct ex
     transports_fan_out(all, false);
 }
 
+/* Nothing of the request has run, so another node may get it. */
+static void on_unavailable(struct exchange *x, struct app_node *n)
+{
+    handle_t id = x->id;
+    list_remove(&x->link); /* So node_closes() does not fail it. */
+    node_closes(n, "its endpoint does not run");
+    if (slots_get(&n->app->h->exchanges, id))
+        exchange_try_another(x);
+}
+
+/* Gives an item that is no frame to its exchange, which may be NULL. Some also show that the node has closed. */
+static void pass_item(struct exchange *x, struct app_node *n, const struct item *it)
+{
+    bool is_socket = x && x->upgraded;
+    if (it->kind != ITEM_UNAVAILABLE)
+        exchange_item(x, n, it);
+    else if (x && !is_socket)
+        on_unavailable(x, n);
+    if (is_socket && it->kind == ITEM_LEAVING)
+        node_closes(n, "it is stopping");
+}
+
 static bool take_item(struct app_node *n, const struct item *it)
 {
     struct known_frames *known = n->known;
@@ -122,7 +144,7 @@ static bool take_item(struct app_node *n, const struct item *it)
     if (x && x->node != n)
         x = NULL;
     if (it->kind != ITEM_FRAME && it->kind != ITEM_REPEAT) {
-        exchange_item(x, n, it);
+        pass_item(x, n, it);
         return true;
     }
     struct known_frame *f = NULL;

@@ -32,12 +32,6 @@ void exchange_report(const struct exchange *x, const struct transport *t, enum l
         limit_report(part_of(x)->o.limits, which, &hit);
 }
 
-void app_give_soon(struct app *app)
-{
-    if (!list_empty(&app->waiting) && !timer_armed(&app->give))
-        timer_arm_in(app->h->o.timers, &app->give, 0);
-}
-
 static void give_place_back(struct exchange *x)
 {
     struct app_node *n = x->node;
@@ -224,7 +218,7 @@ bool exchange_send(struct exchange *x, struct app_node *n)
     return n && send_to(x, n);
 }
 
-static void try_another(struct exchange *x)
+void exchange_try_another(struct exchange *x)
 {
     leave_node(x);
     bool may = !x->pinned && ++x->tries < TRIES_MAX;
@@ -250,7 +244,7 @@ void exchanges_fail(struct app_node *n, bool polls_only)
     while ((it = list_pop(&due)) != NULL) {
         struct exchange *x = container_of(it, struct exchange, link);
         if (x->admits)
-            try_another(x);
+            exchange_try_another(x);
         else
             fail(x);
     }
@@ -273,15 +267,6 @@ void exchange_item(struct exchange *x, struct app_node *n, const struct item *it
     if (!x)
         return;
     switch (it->kind) {
-    case ITEM_UNAVAILABLE:
-        if (x->upgraded)
-            return;
-        list_remove(&x->link); /* So node_closes() does not fail it. */
-        handle_t id = x->id;
-        node_closes(n, "its endpoint does not run");
-        if (slots_get(&n->app->h->exchanges, id))
-            try_another(x);
-        return;
     case ITEM_UPGRADED:
         if (x->upgraded)
             return;

@@ -8,14 +8,6 @@
 
 enum { SWEEP_US = 1000 * 1000, HASTEN_US = 50 * 1000 };
 
-struct app_node *node_named(const struct app *app, struct slice name)
-{
-    for (uint32_t i = 0; i < app->nodes_count; i++)
-        if (slice_is(name, app->nodes[i]->at.name))
-            return app->nodes[i];
-    return NULL;
-}
-
 /* Returns NULL without memory. */
 static struct app_node *node_add(struct app *app, struct slice name)
 {
@@ -108,42 +100,6 @@ static void on_node(void *owner, uint32_t index, bool up, struct dist_link *link
         node_link_down(n);
 }
 
-bool node_by_pattern(const struct app_node *n)
-{
-    const struct node_set *members = n->app->members;
-    uint32_t index = node_set_find(members, slice_str(n->at.name));
-    return index < members->count && node_set_by_pattern(members, index);
-}
-
-bool app_is_available(const struct app *app)
-{
-    for (uint32_t i = 0; i < app->nodes_count; i++)
-        if (app_node_takes_clients(app->nodes[i]))
-            return true;
-    return false;
-}
-
-bool app_expects_node(const struct app *app)
-{
-    uint64_t until_us = app->grace_until_us;
-    for (uint32_t i = 0; i < app->nodes_count; i++) {
-        const struct app_node *n = app->nodes[i];
-        if (app_node_takes_clients(n))
-            return false;
-        if (n->member && !n->cordoned && !n->stopping && n->expected_until_us > until_us)
-            until_us = n->expected_until_us;
-    }
-    return app->h->o.timers->now_us < until_us;
-}
-
-void app_wake_clients(struct app *app)
-{
-    app_give_soon(app);
-    if (app->delays)
-        edge_resume_delayed(app->h->o.edge);
-    app->delays = false;
-}
-
 static bool is_draining(const struct app_node *n)
 {
     return n->link != HANDLE_NONE && n->stopping;
@@ -168,12 +124,6 @@ static void hasten(struct timer *t)
     }
     if (urgent)
         timer_arm_in(app->h->o.timers, t, HASTEN_US);
-}
-
-void app_hasten(struct app *app)
-{
-    if (!timer_armed(&app->hasten))
-        timer_arm_in(app->h->o.timers, &app->hasten, 0);
 }
 
 void hosted_node_down(struct hosted *h, struct slice node)

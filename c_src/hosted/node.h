@@ -123,6 +123,8 @@ void node_serves_on(struct app_node *n);
 void node_closes(struct app_node *n, const char *why);
 /* Ends the collector, so that all clients lose the node, and starts another soon. */
 void node_restart(struct app_node *n, const char *why);
+/* Returns its link, or NULL once that has closed. */
+struct dist_link *node_link(const struct app_node *n);
 /* Returns false once the link has closed, which is before its clients lose the node. */
 bool node_is_linked(const struct app_node *n);
 /* Opens a message to a process of the node, for node_commit(). Returns NULL if the link takes none. */
