@@ -39,10 +39,10 @@ module.exports = [
     result: /^(status 500|code internal)$/,
     why: "no break: such a denial is a 403 again, as in 0.3.0",
   },
-  ...["0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"].map((release) => ({
+  ...["0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "1.0.0"].map((release) => ({
     release,
     probe: /^import /,
-    result: /^defaults: 0\.\d$/,
+    result: /^defaults: \d\.\d$/,
     why: "no break: a new file gets the newest defaults, and a file that was written earlier keeps its own",
   })),
   ...["0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"].flatMap((release) => [

@@ -1,0 +1,15 @@
+defmodule Shop.Info do
+  use Beamgate.Service, name: "info"
+
+  @spec who(Beamgate.Service.caller()) :: map()
+  @expose allow: :anyone
+  def who(caller), do: Map.take(caller, [:user_id, :roles])
+
+  @spec plan(%{due: Date.t()}) :: term()
+  @expose allow: :anyone
+  def plan(attrs), do: {:error, {:invalid_argument, "no", %{due: ["#{attrs.due} is a holiday"]}}}
+
+  @spec fail() :: term()
+  @expose allow: :any_authenticated
+  def fail, do: {:error, "The board is full"}
+end
