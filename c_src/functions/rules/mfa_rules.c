@@ -23,6 +23,13 @@ static const char *const unless_listed[] = {
     "socket", "supervisor", "sys", "zip",
 };
 
+/* A suffix may have a list, as that of a scope has its arguments (F-5403). */
+static struct slice after_parentheses(struct slice text)
+{
+    const char *end = slice_begins(text, SLICE_LIT("(")) ? memchr(text.ptr, ')', text.len) : NULL;
+    return end ? slice_make(end + 1, text.len - (size_t)(end + 1 - text.ptr)) : text;
+}
+
 /* The name of an exposed function's wrapper also stands for that name with the suffixes of its protections (F-215),
  * and for its twin's. */
 static bool names_function(struct slice listed, struct slice function)
@@ -31,7 +38,8 @@ static bool names_function(struct slice listed, struct slice function)
     if (!slice_take(&function, listed))
         return false;
     for (size_t i = 0; i < ARRAY_SIZE(suffixes) && slice_begins(listed, SLICE_LIT("exposed_")); i++)
-        (void)slice_take(&function, slice_str(suffixes[i]));
+        if (slice_take(&function, slice_str(suffixes[i])))
+            function = after_parentheses(function);
     return function.len == 0;
 }
 

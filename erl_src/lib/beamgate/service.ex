@@ -23,13 +23,16 @@ defmodule Beamgate.Service do
     * `:scope` - the struct that stands for the caller, and the function that builds it from a `t:caller/0` for each
       call: `{Scope, :for_caller}`, or `{Scope, {module, function}}`. An argument of the type `%Scope{}` or `Scope.t()`
       gets it, and does not exist for clients. Any other result refuses the call as `unauthenticated`, except that
-      `allow: :anyone` lets `nil` through.
+      `allow: :anyone` lets `nil` through. A stream builds its scope again every five minutes, and ends without one.
+    * `:scope_args` - arguments that each function gains for the scope, with their types: `[org: String.t()]`. The
+      scope's function then gets them as a map after the caller, and refuses a stranger by `{:error, :not_found}` or
+      `{:error, :permission_denied}`.
 
   ## Options of `@expose`
 
     * `:allow` - who may call: `:anyone`, `:any_authenticated`, `{:role, roles}`, `{:arg, name}` for the user whose id
-      is in that argument, or `{:callback, {module, function, args}}`. Required. The callback's `request.args` has the
-      values that the function gets, with defaults and atoms. A call with a wrong argument is refused before that.
+      is in that argument, `{:callback, {module, function, args}}`, or `:nobody`. Required. The callback's `request.args`
+      has the values that the function gets, with defaults and atoms. A call with a wrong argument is refused before that.
     * `:fields` - what clients get of each map or struct in the result, as in `[:id, :title, author: [:name]]`. It
       replaces the record's encoder, and does not apply to errors.
     * `:request_type` - the name that clients use, in place of the function's.
@@ -71,7 +74,7 @@ defmodule Beamgate.Service do
     quote do
       Module.register_attribute(__MODULE__, :expose, accumulate: true)
       Module.register_attribute(__MODULE__, :beamgate_clauses, accumulate: true)
-      @beamgate_service Options.of_module!(unquote(options), __ENV__)
+      @beamgate_service Options.of_module!(unquote(Options.with_quoted_types(options)), __ENV__)
       @on_definition Beamgate.Service
       @before_compile Beamgate.Service
       @after_compile Beamgate.Service

@@ -98,6 +98,15 @@ defmodule Beamgate.Service.Definition do
     :ok
   end
 
+  @doc "Returns all that clients send: the scope's arguments, and then the function's."
+  @spec arguments(t()) :: [argument()]
+  def arguments(definition), do: scope_arguments(definition.scope) ++ Enum.filter(definition.parameters, &is_map/1)
+
+  @doc "Returns the arguments that each function of a module gains from its scope (F-5400)."
+  @spec scope_arguments(Options.scope() | nil) :: [argument()]
+  def scope_arguments(nil), do: []
+  def scope_arguments(scope), do: for({name, type} <- scope.args, do: %{name: "#{name}", type: type, default: :none})
+
   @doc "Tells whether a function is a stream whose wrapper selects from its items, or encodes them."
   @spec changes_items?(t()) :: boolean()
   def changes_items?(definition),
@@ -111,7 +120,8 @@ defmodule Beamgate.Service.Definition do
     {items, others} = result |> alternatives() |> Enum.split_with(&(item(&1, env) != :none))
     fields = service.fields |> Map.merge(if items == [], do: %{}, else: %{response_type: :stream}) |> Map.merge(own)
     arguments = Enum.filter(parameters, &is_map/1)
-    check_arguments!(arguments, fields, marked)
+    check_scope_arguments!(arguments, service.scope, marked)
+    check_arguments!(scope_arguments(service.scope) ++ arguments, fields, marked)
     check_selection!(selection, fields, marked)
     defaults = if fields[:permission_callback], do: constant_defaults!(arguments, marked), else: %{}
 
@@ -210,7 +220,7 @@ defmodule Beamgate.Service.Definition do
     for exposed <- description.functions,
         {{name, _}, [copy]} when name == exposed.wrapper <- specs,
         {function, [spec]} when function == exposed.function <- specs,
-        argument_modules(copy) -- argument_modules(spec) != [] do
+        argument_modules(copy, description.scope_args) -- argument_modules(spec, []) != [] do
       text = "an alias changes between #{label(exposed)} and its @spec. Put the @spec right before the def"
       fail!(%{file: description.file, line: exposed.line}, text)
     end
@@ -218,9 +228,12 @@ defmodule Beamgate.Service.Definition do
     :ok
   end
 
-  @spec argument_modules(tuple()) :: [module()]
-  defp argument_modules({:type, _, :fun, [arguments, _]}), do: Enum.uniq(modules(arguments))
-  defp argument_modules({:type, _, :bounded_fun, [fun, bounds]}), do: argument_modules(fun) ++ modules(bounds)
+  @spec argument_modules(tuple(), skipped :: [atom()]) :: [module()]
+  defp argument_modules({:type, _, :fun, [{:type, _, :product, arguments}, _]}, skipped),
+    do: arguments |> Enum.drop(length(skipped)) |> modules() |> Enum.uniq()
+
+  defp argument_modules({:type, _, :bounded_fun, [fun, bounds]}, skipped),
+    do: argument_modules(fun, skipped) ++ modules(bounds)
 
   @spec modules(term()) :: [module()]
   defp modules({:remote_type, _, [{:atom, _, module}, _, args]}), do: [module | modules(args)]
@@ -339,6 +352,16 @@ defmodule Beamgate.Service.Definition do
       end
 
       {name, elem(Code.eval_quoted(expanded), 0)}
+    end
+  end
+
+  @spec check_scope_arguments!([argument()], Options.scope() | nil, clause()) :: []
+  defp check_scope_arguments!(arguments, scope, marked) do
+    for %{name: name} <- scope_arguments(scope), Enum.any?(arguments, &(&1.name == name)) do
+      fail!(
+        marked,
+        "#{label(marked)} has an argument #{name}, as scope_args: has. Read it from the scope, or rename it"
+      )
     end
   end
 

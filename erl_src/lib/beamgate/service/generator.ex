@@ -17,6 +17,8 @@ defmodule Beamgate.Service.Generator do
     description = %{
       name: service.name,
       include: service.include,
+      has_scope: service.scope != nil,
+      scope_args: scope_args(service.scope),
       functions: Enum.map(definitions, &describe/1),
       selection_check: if(selects, do: Module.concat(home, "SelectionCheck")),
       scalar_text: if(selects, do: Module.concat(home, "ScalarText")),
@@ -57,7 +59,7 @@ defmodule Beamgate.Service.Generator do
   @spec digest(module(), [Definition.t()]) :: non_neg_integer()
   defp digest(module, definitions) do
     types = for kind <- [:spec, :type, :typep, :opaque], {_, type, _} <- Module.get_attribute(module, kind), do: type
-    unaliased = for definition <- definitions, %{type: type} <- definition.parameters, do: type
+    unaliased = for definition <- definitions, %{type: type} <- Definition.arguments(definition), do: type
     without_places = Macro.prewalk(types ++ unaliased, &Macro.update_meta(&1, fn _ -> [] end))
     :erlang.phash2(without_places, 4_294_967_296)
   end
@@ -70,7 +72,7 @@ defmodule Beamgate.Service.Generator do
       types: types_name(definition),
       result_types: result_types_name(definition),
       selection: definition.selection,
-      arguments: for(%{} = argument <- definition.parameters, do: {argument.name, default(argument.default)}),
+      arguments: for(argument <- Definition.arguments(definition), do: {argument.name, default(argument.default)}),
       constant_defaults: definition.constant_defaults,
       request_info: request_info?(definition),
       fields: definition.fields,
@@ -96,8 +98,13 @@ defmodule Beamgate.Service.Generator do
   defp wrapper_name(%{fields: fields} = definition) do
     protections = [fields: definition.selection, encoder: definition.item_encoder, scope: definition.scope]
     suffix = for {name, given} <- protections, given != nil, do: "+#{name}"
-    :"exposed_#{Enum.join([fields.request_type | List.wrap(fields[:version])], "@")}#{suffix}"
+    scope_args = with [_ | _] = names <- scope_args(definition.scope), do: "(#{Enum.join(names, ",")})"
+    :"exposed_#{Enum.join([fields.request_type | List.wrap(fields[:version])], "@")}#{suffix}#{scope_args}"
   end
+
+  @spec scope_args(Options.scope() | nil) :: [atom()]
+  defp scope_args(nil), do: []
+  defp scope_args(scope), do: Keyword.keys(scope.args)
 
   @spec types_name(Definition.t()) :: atom()
   defp types_name(definition), do: :"#{wrapper_name(definition)}_arguments"
@@ -111,19 +118,14 @@ defmodule Beamgate.Service.Generator do
   defp wrapper(%{function: {function, arity}} = definition, home, digest) do
     name = wrapper_name(definition)
     parameters = Enum.zip(definition.parameters, Macro.generate_arguments(arity, __MODULE__))
-    given = for {%{}, variable} <- parameters, do: variable
+    given = Keyword.values(scope_variables(definition.scope)) ++ for({%{}, variable} <- parameters, do: variable)
     info = if request_info?(definition), do: [quote(do: info)], else: []
-    given_types = for %{type: type} <- definition.parameters, do: type
+    given_types = for %{type: type} <- Definition.arguments(definition), do: type
     types = given_types ++ for(_ <- info, do: quote(do: map()))
     # This compiles to a plain call, but does not warn of a function that is @deprecated.
     call = quote(do: apply(__MODULE__, unquote(function), unquote(Enum.map(parameters, &value(&1, home)))))
 
-    converted =
-      quote generated: true do
-        with {:ok, unquote(given)} <- unquote(Module.concat(home, "Cast")).arguments(rules, unquote(given)) do
-          unquote(shaped(call, definition, home))
-        end
-      end
+    body = call |> shaped(definition, home) |> checked(definition, home) |> admitted(given, definition, home)
 
     quote line: definition.line, generated: true do
       unquote(item_type(if(changes_items?(definition), do: {:ok, quote(do: term())}, else: definition.item), name))
@@ -136,7 +138,23 @@ defmodule Beamgate.Service.Generator do
       @spec unquote(name)(unquote_splicing(types)) :: unquote(wrapper_result(definition))
       def unquote(name)(unquote_splicing(given ++ info)) do
         rules = unquote(Module.concat(home, "Supporter")).rules(__MODULE__, unquote(digest), unquote(name))
-        unquote(converted |> scoped(definition, home) |> run(definition.item, home))
+        unquote(run(body, definition.item, home))
+      end
+    end
+  end
+
+  # The scope comes first, unless it needs converted arguments.
+  @spec admitted(Macro.t(), [Macro.t()], Definition.t(), module()) :: Macro.t()
+  defp admitted(call, given, %{scope: %{args: [_ | _]}} = definition, home),
+    do: call |> scoped(definition, home) |> converted(given, home)
+
+  defp admitted(call, given, definition, home), do: call |> converted(given, home) |> scoped(definition, home)
+
+  @spec converted(Macro.t(), [Macro.t()], module()) :: Macro.t()
+  defp converted(call, given, home) do
+    quote generated: true do
+      with {:ok, unquote(given)} <- unquote(Module.concat(home, "Cast")).arguments(rules, unquote(given)) do
+        unquote(call)
       end
     end
   end
@@ -147,21 +165,57 @@ defmodule Beamgate.Service.Generator do
 
   defp scoped(call, %{scope: %{struct: struct, builder: {module, function}}} = definition, home) do
     admits_guests = definition.fields.beamgate_expose == :anyone
+    # The client's values never mix with the caller (F-5401).
+    arguments = for [_ | _] = pairs <- [scope_variables(definition.scope)], do: {:%{}, [], pairs}
 
     quote line: definition.line, generated: true do
       # A gateway would take a thrown value for the function's result.
       scope =
         try do
-          unquote(module).unquote(function)(unquote(caller(home)))
+          unquote(module).unquote(function)(unquote(caller(home)), unquote_splicing(arguments))
         catch
           _ -> :thrown
         end
 
       if match?(%unquote(struct){}, scope) or (unquote(admits_guests) and match?(nil, scope)),
         do: unquote(call),
-        else: {:error, %{code: :unauthenticated, message: "Authentication required", beamgate_not_run: true}}
+        else: unquote(refusal(definition.scope))
     end
   end
+
+  @spec scope_variables(Options.scope() | nil) :: keyword(Macro.t())
+  defp scope_variables(scope), do: for(name <- scope_args(scope), do: {name, Macro.var(:"scope_#{name}", __MODULE__)})
+
+  @spec refusal(Options.scope()) :: Macro.t()
+  defp refusal(%{args: []}),
+    do: quote(do: {:error, %{code: :unauthenticated, message: "Authentication required", beamgate_not_run: true}})
+
+  defp refusal(scope) do
+    quote generated: true do
+      case scope do
+        {:error, code} when code in [:not_found, :permission_denied] ->
+          {:error, %{code: code, message: Atom.to_string(code), beamgate_not_run: true}}
+
+        _ ->
+          unquote(refusal(%{scope | args: []}))
+      end
+    end
+  end
+
+  # Notes how a stream's scope is built again, and then evaluates `call` (F-5410).
+  @spec checked(Macro.t(), Definition.t(), module()) :: Macro.t()
+  defp checked(call, %{scope: %{}, item: {:ok, _}} = definition, home) do
+    check = Module.concat(home, "ScopeCheck")
+    again = scoped(quote(do: unquote(check).compare(had_scope, scope)), definition, home)
+
+    quote generated: true do
+      had_scope = scope != nil
+      unquote(check).keep(fn -> unquote(again) end)
+      unquote(call)
+    end
+  end
+
+  defp checked(call, _, _), do: call
 
   @spec caller(module()) :: Macro.t()
   defp caller(home), do: quote(do: unquote(Module.concat(home, "Cast")).caller(info))
@@ -217,8 +271,11 @@ defmodule Beamgate.Service.Generator do
 
   # For a gateway that does not know `fields`, the wrapper returns anything, and still has its declared errors.
   @spec wrapper_result(Definition.t()) :: Macro.t()
-  defp wrapper_result(%{selection: nil, result: result}), do: union(result)
-  defp wrapper_result(%{result: result}), do: union(result ++ [quote(do: term())])
+  defp wrapper_result(definition) do
+    refusals = if scope_args(definition.scope) == [], do: [], else: [error: :not_found, error: :permission_denied]
+    anything = if definition.selection, do: [quote(do: term())], else: []
+    union(definition.result ++ refusals ++ anything)
+  end
 
   # ResultTypes and beamgate_docs_fields.erl read this tuple of the result, a stream's item and the selection.
   @spec result_types(Definition.t()) :: Macro.t()

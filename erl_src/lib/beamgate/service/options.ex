@@ -7,11 +7,11 @@ defmodule Beamgate.Service.Options do
              result_encoder hook_timeout)a
   @of_macro ~w(mfa arg_types arg_orders request_info service)a
   @of_permission ~w(allow check_permission permission_callback)a
-  @permissions ":anyone, :any_authenticated, {:role, [\"admin\"]}, {:arg, :user_id} or " <>
-                 "{:callback, {module, function, args}}"
+  @permissions ":anyone, :any_authenticated, {:role, [\"admin\"]}, {:arg, :user_id}, " <>
+                 "{:callback, {module, function, args}} or :nobody"
 
-  @typedoc "The struct that stands for a caller, and the function that builds it."
-  @type scope :: %{struct: module(), builder: {module(), atom()}}
+  @typedoc "The struct that stands for a caller, the function that builds it, and the types of that function's arguments."
+  @type scope :: %{struct: module(), builder: {module(), atom()}, args: keyword(Macro.t())}
   @type service :: %{
           name: String.t(),
           include: [module() | {module(), atom(), [term()]}],
@@ -24,10 +24,17 @@ defmodule Beamgate.Service.Options do
 
   defguardp is_field(name) when is_atom(name) and name not in [nil, true, false, :__struct__]
 
+  @doc "Takes the code of the options of `use`, and keeps the types in it from being evaluated."
+  @spec with_quoted_types(Macro.t()) :: Macro.t()
+  def with_quoted_types(options) when is_list(options),
+    do: Enum.map(options, &with({:scope_args, types} <- &1, do: {:scope_args, Macro.escape(types)}))
+
+  def with_quoted_types(options), do: options
+
   @doc "Takes the options of `use`."
   @spec of_module!(term(), Macro.Env.t()) :: service()
   def of_module!(options, env) do
-    check_keys!(options, [:name, :include, :scope | @fields], "use Beamgate.Service", env)
+    check_keys!(options, [:name, :include, :scope, :scope_args | @fields], "use Beamgate.Service", env)
     include = List.wrap(options[:include])
 
     for supporter <- include, not supporter?(supporter) do
@@ -35,7 +42,8 @@ defmodule Beamgate.Service.Options do
     end
 
     name = name!(options[:name], ~s(name the service, as in: use Beamgate.Service, name: "users"), env)
-    %{name: name, include: include, scope: scope!(options[:scope], env), fields: fields!(options, env), line: env.line}
+    scope = options[:scope] |> scope!(env) |> with_scope_args!(Keyword.get(options, :scope_args, []), env)
+    %{name: name, include: include, scope: scope, fields: fields!(options, env), line: env.line}
   end
 
   @doc "Takes the `@expose` of the function `name`. All but `:max_bytes` and `:selection` are fields of a FunConfig."
@@ -72,6 +80,7 @@ defmodule Beamgate.Service.Options do
   defp remedy(key, _) when key in @of_permission, do: "Each function states its own permission, by @expose allow: ..."
   defp remedy(:fields, _), do: "Each function chooses its own, by @expose fields: ..."
   defp remedy(:scope, _), do: "A module has one, by use Beamgate.Service, scope: ..."
+  defp remedy(:scope_args, _), do: "They hold for a whole module, by use Beamgate.Service, scope_args: ..."
   defp remedy(_, known), do: "Its options are #{Enum.join(known, ", ")}"
 
   @spec scope!(term(), place()) :: scope() | nil
@@ -79,10 +88,26 @@ defmodule Beamgate.Service.Options do
   defp scope!({struct, function}, place) when is_atom(function), do: scope!({struct, {struct, function}}, place)
 
   defp scope!({struct, {module, function}}, _) when is_atom(struct) and is_atom(module) and is_atom(function),
-    do: %{struct: struct, builder: {module, function}}
+    do: %{struct: struct, builder: {module, function}, args: []}
 
   defp scope!(_, place),
     do: fail!(place, "scope: takes a struct and its function, as in {Scope, :for_caller} or {Scope, {Auth, :scope}}")
+
+  @spec with_scope_args!(scope() | nil, term(), Macro.Env.t()) :: scope() | nil
+  defp with_scope_args!(scope, [], _), do: scope
+  defp with_scope_args!(nil, _, env), do: fail!(env, "scope_args: needs a scope:, whose function gets them")
+
+  defp with_scope_args!(scope, args, env) do
+    unless Keyword.keyword?(args) and Enum.all?(Keyword.keys(args), &("#{&1}" =~ ~r/\A[[:alpha:]]\w*\z/u)) do
+      fail!(env, "scope_args: takes names and types, written in place, as in scope_args: [org: String.t()]")
+    end
+
+    names = Keyword.keys(args)
+    with [name | _] <- names -- Enum.uniq(names), do: fail!(env, "scope_args: has #{name} twice. Remove one")
+    # In a function, an alias is no dependency at compile time.
+    in_function = %{env | function: {:get_config, 0}}
+    %{scope | args: Macro.prewalk(args, &with({:__aliases__, _, _} <- &1, do: Macro.expand(&1, in_function)))}
+  end
 
   @spec supporter?(term()) :: boolean()
   defp supporter?({module, function, args}), do: is_atom(module) and is_atom(function) and is_list(args)
@@ -149,6 +174,8 @@ defmodule Beamgate.Service.Options do
   @spec permission(term()) :: map() | nil
   defp permission(:anyone), do: %{check_permission: false}
   defp permission(:any_authenticated), do: %{check_permission: :any_authenticated}
+  # Every gateway knows that no caller has one of no roles.
+  defp permission(:nobody), do: %{check_permission: {:role, []}}
   defp permission({:arg, name}), do: if(name?(name), do: %{check_permission: {:arg, "#{name}"}})
 
   defp permission({:role, [_ | _] = roles}) do

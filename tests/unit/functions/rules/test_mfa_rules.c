@@ -62,6 +62,10 @@ static void a_listed_wrapper_stays_allowed_with_its_protections(void **state)
     const struct mfa_rules rules = {true, &rule, 1};
     assert_true(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows+encoder")));
     assert_true(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows+fields+scope")));
+    assert_true(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows+scope(org,project)")));
+    assert_true(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows+scope(org)+changes")));
+    assert_false(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows+scope(org")));
+    assert_false(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows(org)")));
     assert_false(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows+all")));
     assert_false(mfa_rules_allow(&rules, rule.module, SLICE_LIT("exposed_rows2+fields")));
 }
