@@ -9,6 +9,7 @@ const http = require("node:http");
 const net = require("node:net");
 const os = require("node:os");
 const path = require("node:path");
+const { ALL_WATCHERS, isWatched, tracingVariables, withAllWatchers } = require("./support/watchers");
 
 const ROOT = path.resolve(__dirname, "..", "..");
 const BEAM_CODE = path.join(ROOT, "build", "erl");
@@ -29,12 +30,14 @@ const LINUX_ONLY = POSIX && "the portable forms lack this: run it without SYSTEM
 // Upper bounds on time are checked only with TIMED=1, which says that the test has the machine to itself.
 const TIMED = Boolean(process.env.TIMED);
 
-const versionOf = (binary) => execFileSync(binary, ["--version"], { encoding: "utf8" });
+const askVersion = (binary) => execFileSync(binary, ["--version"], { encoding: "utf8" });
 let ownVersion;
+const versionOf = (binary) => (binary === BINARY ? (ownVersion ??= askVersion(binary)) : askVersion(binary));
+const isThisRelease = (binary) => binary === BINARY || versionOf(binary) === versionOf(BINARY);
 
 // The newest value of `defaults` that a program knows, or null before 0.4.
 function newestDefaults(binary = BINARY) {
-  const [release] = /\d+\.\d+/.exec(binary === BINARY ? (ownVersion ??= versionOf(binary)) : versionOf(binary));
+  const [release] = /\d+\.\d+/.exec(versionOf(binary));
   return /^0\.[123]$/.test(release) ? null : release;
 }
 
@@ -427,6 +430,9 @@ class Run {
     const release = defaults === "newest" ? newestDefaults(binary) : defaults;
     if (release && !/^defaults:/m.test(text)) text += `\ndefaults: ${release}\n`;
     if (this.borrows && /^defaults: (?!0\.[1-6]$)/m.test(text)) text = withRequests(text, "borrow_configs: true");
+    // Earlier releases can crash with traces on.
+    const watched = isWatched(text, { env: { ...this.env, ...env }, via }) && isThisRelease(binary);
+    if (watched && ALL_WATCHERS) text = withAllWatchers(text);
     fs.writeFileSync(file, WORKERS && !/^workers:/m.test(text) ? `${text}\nworkers: ${WORKERS}\n` : text);
     const sanitizerLog = path.join(this.dir, `sanitizer-${name}-${port}`);
     const options = {
@@ -434,6 +440,7 @@ class Run {
         ...this.env,
         ASAN_OPTIONS: `log_path=${sanitizerLog}:detect_leaks=1:abort_on_error=0:verify_asan_link_order=0`,
         UBSAN_OPTIONS: `log_path=${sanitizerLog}:print_stacktrace=1`,
+        ...(watched && (await tracingVariables())),
         ...env,
       },
       cwd: this.dir,
@@ -442,7 +449,14 @@ class Run {
     const gateway = this.add(new Gateway(name, program, rest, options));
     Object.assign(gateway, { port, file, node: `${name}@127.0.0.1`, sanitizerLog });
     if (wait) await gateway.ready();
+    if (wait && watched && ALL_WATCHERS) await this.followTrace(gateway);
     return gateway;
+  }
+
+  // Runs `ctl trace` until the gateway ends. Its rows are not kept.
+  async followTrace(gateway) {
+    const args = ["ctl", "-s", await controlSocket(gateway), "trace"];
+    this.add(new Child("trace", BINARY, args, { env: this.env })).line = () => {};
   }
 
   // Ends everything, gateways first and properly.

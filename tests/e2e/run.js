@@ -21,11 +21,11 @@ const CASE = process.env.CASE;
 const END_AFTER_FAILURE_MS = 5000;
 // These variables change what a file does, so the command that repeats it has them too.
 const SETTINGS = ["E2E_WORKERS", "E2E_SLOW", "SOAK_SECONDS", "PHOENIX_APP", "PHOENIX_GEN_API", "SEED", "ROUNDS",
-  "TIMED"];
+  "TIMED", "E2E_WATCHERS"];
 // These take minutes, although they are small.
 const LONG_FILES = ["compat", "compat_early", "soak"];
 const PLACES = ["@check", "@slow", "@timed", "@containers", "@clients"];
-const TAGS = [...PLACES, "@partly-timed", "@again", "@sanitized", "@portable", "@posix"];
+const TAGS = [...PLACES, "@partly-timed", "@again", "@sanitized", "@portable", "@posix", "@unwatched"];
 
 const nameOf = (file) => path.basename(file, ".test.js");
 const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;

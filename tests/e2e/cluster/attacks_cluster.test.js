@@ -1,6 +1,7 @@
 // Attacks from the side of the cluster, and what running out of file descriptors does: the node's port, peers that have
 // the cookie and mean ill, results that are bombs, an epmd that lies. Bounds as in attacks.test.js.
 // @partly-timed
+// @unwatched it counts descriptors, and takes them away
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");

@@ -1,5 +1,6 @@
 // `call_way: batch` beside `erpc` on one node (E-188).
 // @slow takes much CPU, and needs the program of 0.3.0
+// @unwatched it looks into the messages that carry calls, and has traces of its own
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -1,6 +1,7 @@
 // Gives the table of calls, and hooks that return all kinds of terms, to the real programs of the earlier releases.
 // A call that one of them has answered may fail today only as one of CORRECTIONS.
 // @slow needs the programs of earlier releases
+// @unwatched it compares with releases that have no watchers
 "use strict";
 const assert = require("node:assert/strict");
 const path = require("node:path");

@@ -1,5 +1,6 @@
 // The files of the Hex package, as `make package` leaves them: its portable programs, and its use by a Mix project.
 // @slow needs `make package`
+// @unwatched it tests when libcurl is loaded
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync, spawnSync } = require("node:child_process");

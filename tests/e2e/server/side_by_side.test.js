@@ -1,5 +1,6 @@
 // A gateway of the first release beside one of today, as during an upgrade. A hidden Elixir node stands in for the old
 // one: it has Beamgate.disconnect/1 and no other function of that module. OLD_BEAMGATE names a real one instead.
+// @unwatched it compares with a release that has no watchers
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");

@@ -3,6 +3,7 @@
 // SOAK_SECONDS=600 makes ten rounds of a minute, from SEED on. tests/README.md says how to add to it.
 // @check
 // @posix
+// @unwatched it draws its own watchers
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
