@@ -1,7 +1,7 @@
-// `make bench ONLY=moves`, a part of ONLY=deploys: what phoenix.js clients lose when their node is replaced or
-// restarts, behind this program, behind 0.9.0, and with Phoenix alone behind nginx. The argument is the release's start
-// script. It rewrites its table in docs/performance.md, unless CASE=text chooses rows.
-// CLIENTS=3000 RUNS=3 RELEASED=program
+// `make bench ONLY=moves`, a part of ONLY=deploys: what phoenix.js clients lose when their node is replaced, crashes or
+// restarts, behind this program, and with Phoenix alone behind nginx. The argument is the release's start script.
+// It rewrites its table in docs/performance.md, unless CASE=text chooses scenes or BASELINE=program adds a third front.
+// CLIENTS=3000 RUNS=5
 "use strict";
 const { once } = require("node:events");
 const fs = require("node:fs");
@@ -9,16 +9,26 @@ const path = require("node:path");
 const { Worker, isMainThread, parentPort } = require("node:worker_threads");
 const { Socket } = require("phoenix");
 const WebSocket = require("ws");
-const { Run, eventually, freePort, httpGet, sleep } = require("../e2e/harness");
+const { Run, eventually, freePort, httpGet, sleep, within } = require("../e2e/harness");
 const { server, startNginx } = require("../e2e/support/servers");
-const { buildRelease, measure, publish, startRelease } = require("./call_rig");
+const { slowLink } = require("../hosted/slow_link");
+const { measure, median, publish, startRelease } = require("./call_rig");
 const { overwrites } = require("./overwrites");
 
 const CLIENTS = Number(process.env.CLIENTS || 3000);
-const RUNS = Number(process.env.RUNS || (process.env.QUICK ? 1 : 3));
-const PACED_S = 20;
-const DEPLOY = { clients: CLIENTS, writers: 40, everyMs: 1000 };
-const RESTART = { clients: 4, writers: 4, everyMs: 500, restarts: true };
+const RUNS = Number(process.env.RUNS || (process.env.QUICK ? 1 : 5));
+
+// `clients` includes the writers, who push once a second. `rate` is the pace at which the node's clients leave.
+const SCENES = {
+  "a deploy, 3,000 clients": { clients: CLIENTS },
+  "a deploy, 120 clients paced over 20 s": { clients: 120, rate: 6 },
+  "a deploy, 100 ms round trip": { roundTripMs: 100 },
+  "the same, handlers of 1.5 s": { roundTripMs: 100, handlerMs: 1500 },
+  "a crash, 120 clients": { clients: 120, rate: 6, signal: "SIGKILL" },
+  "the only node restarts": { restarts: true },
+  "a deploy without channel clients": { clients: 0, writers: 0 },
+};
+const USUAL = { clients: 40, writers: 40, handlerMs: 0, signal: "SIGTERM" };
 
 // ---- the fronts, which resolve with their port and a function that waits until they know a node ----
 
@@ -52,9 +62,9 @@ const serves = (port) => eventually(async () => (await httpGet(port, "/")).statu
 // ---- the clients ----
 
 // Resolves with a joined channel, whose `joins` counts how often it has joined.
-function join(port) {
+function join(port, topic) {
   const socket = new Socket(`ws://127.0.0.1:${port}/live`, { transport: WebSocket });
-  const channel = Object.assign(socket.channel("notes"), { joins: 0 });
+  const channel = Object.assign(socket.channel(topic), { joins: 0 });
   socket.connect();
   return new Promise((resolve) =>
     channel.join().receive("ok", () => {
@@ -70,28 +80,46 @@ const haveRejoined = (channels) => eventually(() => channels.every((c) => c.join
 function serveAsCrowd() {
   const channels = [];
   parentPort.on("message", async ({ port, more }) => {
-    if (port) channels.push(...(await Promise.all(Array.from({ length: more }, () => join(port)))));
+    if (port) channels.push(...(await Promise.all(Array.from({ length: more }, () => join(port, "idle")))));
     else await haveRejoined(channels);
     parentPort.postMessage("done");
   });
 }
 
-// Resolves with the ids of its pushes, once each has had its reply or its timeout.
-async function write(channel, name, everyMs, isOver) {
+// Resolves with the number of its pushes, once each has had its reply or its timeout.
+async function write(channel, name, ms, isOver) {
   const pushes = [];
-  for (await sleep(Math.random() * everyMs); !isOver(); await sleep(everyMs)) {
-    const id = `${name}-${pushes.length}`;
-    const push = channel.push("note", { id });
-    pushes.push(new Promise((end) => ["ok", "error", "timeout"].forEach((how) => push.receive(how, () => end(id)))));
+  for (await sleep(Math.random() * 1000); !isOver(); await sleep(1000)) {
+    const push = channel.push("note", { id: `${name} ${pushes.length}`, ms });
+    pushes.push(new Promise((end) => ["ok", "error", "timeout"].forEach((how) => push.receive(how, end))));
   }
-  return Promise.all(pushes).finally(() => channel.socket.disconnect());
+  return (await Promise.all(pushes)).length;
 }
 
-// Resolves with the number of each writer's pushes that have not run.
-async function losses(run, crowd, startFront, { clients, writers, everyMs, rate, restarts }) {
+// Returns the list to which the numbers of the channel's broadcasts are added.
+function hear(channel) {
+  const ticks = [];
+  channel.on("tick", ({ n }) => ticks.push(n));
+  return ticks;
+}
+
+const missedOf = (ticks) => (ticks.length ? ticks.at(-1) - ticks[0] + 1 - new Set(ticks).size : 0);
+const disorderOf = (numbers) => numbers.filter((n, i) => i > 0 && n <= numbers[i - 1]).length;
+const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);
+
+// Returns the numbers of each writer's pushes, in the order in which they have run.
+function runsOf(run, writers) {
+  const lines = writers ? fs.readFileSync(path.join(run.dir, "ledger"), "utf8").split("\n") : [];
+  const ofWriter = (i) => lines.filter((line) => line.startsWith(`w${i} `)).map((line) => Number(line.split(" ")[1]));
+  return Array.from({ length: writers }, (_, i) => ofWriter(i));
+}
+
+// Plays a scene. Resolves with the writers who have lost a push, the pushes and broadcasts that came twice or out of
+// order, the median of missed broadcasts, and the seconds that the node's stop has taken.
+async function play(run, crowd, startFront, { clients, writers, rate, roundTripMs, handlerMs, signal, restarts }) {
   const nodePorts = [await freePort(), await freePort()];
   async function startNode(n) {
-    const env = { DEPLOYED_PORT: `${nodePorts[n]}` };
+    const env = { DEPLOYED_PORT: `${nodePorts[n]}`, DEPLOYED_CHANNELS: "1", ...(n === 1 && { DEPLOYED_TICKS: "1" }) };
     if (rate && startFront === nginx) env.DEPLOYED_DRAIN_RATE = `${rate}`;
     const node = startRelease(run, process.argv[2], `app${n}`, env);
     await serves(nodePorts[n]);
@@ -102,61 +130,88 @@ async function losses(run, crowd, startFront, { clients, writers, everyMs, rate,
     return once(crowd, "message");
   }
   const old = await startNode(0);
-  const { port, knows } = await startFront(run, nodePorts, rate);
-  await knows(0);
-  const channels = [];
-  while (channels.length < writers) {
-    await askCrowd({ port, more: clients / writers - 1 });
-    channels.push(await join(port));
+  const front = await startFront(run, nodePorts, rate);
+  await front.knows(0);
+  const link = roundTripMs && (await slowLink(() => front.port, roundTripMs));
+  const joining = [];
+  while (joining.length < writers) {
+    await askCrowd({ port: front.port, more: clients / writers - 1 });
+    joining.push(join((link || front).port, "notes"));
   }
-  if (!restarts) await Promise.all([startNode(1), knows(1)]);
+  const channels = await Promise.all(joining), ticks = channels.map(hear);
+  if (!restarts) {
+    await Promise.all([startNode(1), front.knows(1)]);
+    await eventually(() => ticks.every((own) => own.length), "all hear the broadcasts");
+  }
+
   let isOver = false;
-  const written = channels.map((channel, i) => write(channel, `w${i}`, everyMs, () => isOver));
-  await sleep(2 * everyMs);
-  await old.kill("SIGTERM");
+  const written = channels.map((channel, i) => write(channel, `w${i}`, handlerMs, () => isOver));
+  await sleep(2000);
+  const signalledAt = Date.now();
+  await old.kill(signal);
+  const stopS = (Date.now() - signalledAt) / 1000;
   if (restarts) await startNode(0);
   await haveRejoined(channels);
   if (startFront !== nginx) await askCrowd({}); // A gateway must also bring back all idle clients.
+  await sleep(1000);
   isOver = true;
   const sent = await Promise.all(written);
-  const noted = new Set(fs.readFileSync(path.join(run.dir, "ledger"), "utf8").split("\n"));
-  return sent.map((ids) => ids.filter((id) => !noted.has(`began ${id}`)).length);
+  // A push whose reply has timed out may still wait in its channel's mailbox, in front of this one.
+  const flush = (channel) => new Promise((end) => channel.push("note", { id: "end", ms: 0 }, 60000).receive("ok", end));
+  await within(60000, Promise.all(channels.map(flush)), "the channels have no work left");
+  for (const channel of channels) channel.socket.disconnect();
+  if (link) link.close();
+
+  const runs = runsOf(run, writers);
+  const losers = sent.filter((count, i) => new Set(runs[i]).size < count).length;
+  return { losers, disorder: sum([...runs, ...ticks].map(disorderOf)), missed: median(ticks.map(missedOf)), stopS };
 }
 
-const ofChannels = (scene) => async (run, binary) => {
-  const crowd = new Worker(__filename);
-  const lost = await losses(run, crowd, binary ? beamgate(binary) : nginx, scene).finally(() => crowd.terminate());
-  return scene.restarts ? lost.reduce((a, b) => a + b) : lost.filter(Boolean).length;
-};
-
-// Each takes a run and the gateway's program, which is null for Phoenix alone, and resolves with its figure.
-const CASES = {
-  "writers of 40 who lose a message in a deploy": ofChannels(DEPLOY),
-  "the same, paced over 20 s": ofChannels({ ...DEPLOY, rate: Math.ceil(CLIENTS / PACED_S) }),
-  "pushes lost while the only node restarts": ofChannels(RESTART),
-  "HTTP users of 30 whose confirmed write is overwritten": overwrites,
-};
-
-async function figure(what, name, binary) {
+async function inNewRun(work) {
   const run = await Run.start({ defaults: null });
-  const result = await CASES[what](run, binary).finally(() => run.stop());
-  console.log(`moves: ${what}, ${name}: ${result}`);
-  return result;
+  return work(run).finally(() => run.stop());
+}
+
+// Resolves with each front's results. A front's program is null for Phoenix alone.
+async function inTurns(what, fronts, work) {
+  const results = fronts.map(() => []);
+  for (let n = 0; n < RUNS; n++)
+    for (const [i, [name, binary]] of fronts.entries()) {
+      results[i].push(await inNewRun((run) => work(run, binary)));
+      console.log(`moves: ${what}, ${name}: ${JSON.stringify(results[i].at(-1))}`);
+    }
+  return results;
+}
+
+async function rowOf(what, fronts) {
+  const scene = { ...USUAL, ...SCENES[what] };
+  const results = await inTurns(what, fronts, (run, binary) => {
+    const crowd = new Worker(__filename);
+    return play(run, crowd, binary ? beamgate(binary) : nginx, scene).finally(() => crowd.terminate());
+  });
+  const disorder = sum(results[0].map((result) => result.disorder));
+  if (disorder) throw new Error(`${what}: ${disorder} pushes or broadcasts came twice or out of order`);
+  const cells = (applies, cell) => results.map((runs) => (applies ? cell(runs) : "–"));
+  const middle = (runs, key) => median(runs.map((result) => result[key]));
+  return [
+    what,
+    ...cells(scene.writers, (runs) => runs.map((result) => result.losers).join(", ")),
+    cells(scene.writers && !scene.restarts, (runs) => middle(runs, "missed")).join("; "),
+    cells(scene.signal === "SIGTERM", (runs) => `${middle(runs, "stopS").toFixed(1)}`).join("; "),
+  ];
 }
 
 async function main() {
-  const released = process.env.RELEASED || buildRelease("0.9.0");
-  if (!server("nginx") || !released) return console.log("moves: not measured; it needs nginx and git's history");
-  const fronts = Object.entries({ beamgate: process.env.BEAMGATE, "0.9.0": released, "Phoenix alone": null });
+  if (!server("nginx")) return console.log("moves: not measured; it needs nginx");
+  const { BASELINE, BEAMGATE, CASE = "" } = process.env;
+  const fronts = Object.entries({ beamgate: BEAMGATE, "Phoenix alone": null, ...(BASELINE && { baseline: BASELINE }) });
   const rows = [];
-  for (const what of Object.keys(CASES).filter((name) => name.includes(process.env.CASE ?? ""))) {
-    const cells = fronts.map(() => []);
-    for (let n = 0; n < RUNS; n++)
-      for (const [i, front] of fronts.entries()) cells[i].push(await figure(what, ...front));
-    rows.push([what, ...cells.map((figures) => figures.join(", "))]);
-  }
-  console.log("moves: the rows' budgets are Phoenix alone plus 2, 0.9.0, 0 and 0\n");
-  return process.env.CASE || publish(["in each run", ...fronts.map(([name]) => name)], rows);
+  for (const what of Object.keys(SCENES).filter((name) => name.includes(CASE))) rows.push(await rowOf(what, fronts));
+  const overwritten = "HTTP users of 30 whose confirmed write a `none` call overwrites";
+  if (overwritten.includes(CASE)) await inTurns(overwritten, fronts, overwrites);
+  const head = ["scene", ...fronts.map(([name]) => `writers who lose a push: ${name}`), "missed broadcasts", "stop, s"];
+  if (CASE || BASELINE) console.log([head, ...rows].map((cells) => `| ${cells.join(" | ")} |`).join("\n"));
+  else publish(head, rows);
 }
 
 if (isMainThread) measure(main);

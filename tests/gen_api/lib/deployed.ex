@@ -15,8 +15,11 @@ defmodule Deployed do
     pubsub = {Phoenix.PubSub, name: Deployed.PubSub}
     children = if System.get_env("DEPLOYED_PORT"), do: [ledger, pubsub, Deployed.Endpoint, {Task, &join/0}], else: []
     shop = if System.get_env("SHOP_LEDGER"), do: [{Task, &push/0}], else: []
-    Supervisor.start_link(children ++ shop ++ pooled(), strategy: :one_for_one)
+    ticker = if System.get_env("DEPLOYED_TICKS"), do: [Supervisor.child_spec({Task, &tick/0}, id: Ticker)], else: []
+    Supervisor.start_link(children ++ shop ++ ticker ++ pooled(), strategy: :one_for_one)
   end
+
+  defp tick, do: Enum.each(Stream.interval(50), &Deployed.Endpoint.broadcast("notes", "tick", %{n: &1}))
 
   defp pooled do
     case System.get_env() do
@@ -73,8 +76,10 @@ defmodule Deployed.Channel do
   def join(_topic, _params, socket), do: {:ok, socket}
 
   @impl true
-  def handle_in("note", %{"id" => id}, socket),
-    do: {:reply, File.write!("ledger", "began #{id}\n", [:append, :raw]), socket}
+  def handle_in("note", %{"id" => id, "ms" => ms}, socket) do
+    Process.sleep(ms)
+    {:reply, File.write!("ledger", "#{id}\n", [:append, :raw]), socket}
+  end
 end
 
 defmodule Deployed.Socket do
@@ -82,6 +87,7 @@ defmodule Deployed.Socket do
   use Phoenix.Socket
 
   channel("notes", Deployed.Channel)
+  channel("idle", Deployed.Channel)
 
   @impl true
   def connect(_params, socket), do: {:ok, socket}
