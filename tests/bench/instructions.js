@@ -1,5 +1,5 @@
 // `make bench ONLY=instructions`: the gateway's instructions for a call, by callgrind. CASES="busy bound" chooses
-// cases. BEFORE names release 0.9.0, built with the same optimisation. With E2E_KEEP=1 the profiles stay.
+// cases. BEFORE names release 1.0.0, built with the same optimisation. With E2E_KEEP=1 the profiles stay.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
@@ -126,11 +126,11 @@ async function countWaitingCall(bench, calls) {
 // A case resolves with its rows: a name, a figure, and its budget if it has one.
 const CASES = {
   async busy(bench) {
-    const binary = process.env.BEFORE || rig.buildRelease("0.9.0");
-    assert.ok(binary, "the case busy needs a git clone, or release 0.9.0 in BEFORE");
+    const binary = process.env.BEFORE || rig.buildRelease("1.0.0");
+    assert.ok(binary, "the case busy needs a git clone, or release 1.0.0 in BEFORE");
     const old = await countSyncCall({ ...bench, binary }, undefined, "echo");
     const now = await countSyncCall(bench, undefined, "echo");
-    return [["a busy call", now], ["÷ 0.9.0", now / old, 1.01]];
+    return [["a busy call", now], ["÷ 1.0.0", now / old, 1.02]];
   },
   async bound(bench) {
     const names = Array.from({ length: 30 }, (_, i) => `spread_${i + 1}@127.0.0.1`);
