@@ -1,4 +1,5 @@
-# Each change passes the gate. The weekly jobs find what new releases of the libraries or of macOS have broken.
+# Each change passes the gate, and the package's tests on the newest Elixir. The weekly jobs run the long checks, and
+# find what new releases of the libraries or of macOS have broken.
 name: CI
 
 on:
@@ -30,15 +31,49 @@ jobs:
     steps:
       # Without git, the checkout would be no clone. The checks read earlier commits.
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with: {fetch-depth: 0, persist-credentials: false}
       - run: .ci/run
+
+  # The gate has Debian's Elixir, which is older than Phoenix 1.8 allows.
+  package:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v6
+        with: {fetch-depth: 0, persist-credentials: false}
+      - uses: erlef/setup-beam@v1
+        with: {otp-version: "> 0", elixir-version: "> 0"}
+      - run: sh tests/setup.sh test
+      - run: mix test
+      - run: make e2e T="generated_app compat_project manual_exposed"
+
+  more:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    container:
+      image: debian:12
+      # Some steps make network namespaces, build an image, or boot systemd.
+      options: --init --shm-size 1g --privileged
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make
+      - uses: actions/checkout@v6
+        with: {fetch-depth: 0, persist-credentials: false}
+      - run: git config --global --add safe.directory "$PWD"
+      # The job `libraries` runs the steps that need Hex.
+      - run: HEX_OFFLINE=1 make test-more
 
   libraries:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      # 0: the releases of PhoenixGenApi, ToonEx and LiveDashboard that the manual names
+      matrix: {newest: ["0", "1"]}
     env:
+      NEWEST: ${{ matrix.newest }}
       CHROMIUM: /usr/bin/google-chrome
     services:
       postgres:
@@ -46,7 +81,7 @@ jobs:
         env: {POSTGRES_PASSWORD: postgres}
         ports: ["5432:5432"]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with: {fetch-depth: 0, persist-credentials: false}
       # PhoenixGenApi needs a newer Elixir than Debian 12 has.
       - uses: erlef/setup-beam@v1
@@ -66,7 +101,7 @@ jobs:
     env:
       LANG: en_US.UTF-8
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with: {persist-credentials: false}
       - run: brew install elixir pkgconf libwebsockets libuv jansson libnghttp2 openssl@3 libyaml
       - name: Run the self-test in a new project

@@ -13,7 +13,8 @@ defmodule Watch.MixProject do
   # DEPS_DIR=/some/dir takes every package from a folder of that name instead of from hex. DASHBOARD_DIR names a checkout
   # of another LiveDashboard.
   defp deps do
-    packages = [phoenix: "~> 1.8.0", phoenix_live_dashboard: "0.8.7", bandit: "~> 1.5", jason: "~> 1.4"]
+    dashboard = if System.get_env("NEWEST") == "1", do: ">= 0.8.7", else: "0.8.7"
+    packages = [phoenix: "~> 1.8.0", phoenix_live_dashboard: dashboard, bandit: "~> 1.5", jason: "~> 1.4"]
 
     for {name, version} <- packages do
       if dir = folder(name), do: {name, path: dir, override: true}, else: {name, version}

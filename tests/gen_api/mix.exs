@@ -13,7 +13,9 @@ defmodule Compatibility.MixProject do
 
   # DEPS_DIR=/some/dir takes every package from a folder of that name instead of from hex.
   defp deps do
-    packages = [phoenix_gen_api: "~> 2.22.0", nestru: "~> 1.0", phoenix: "~> 1.8.0", bandit: "~> 1.5", jason: "~> 1.4"]
+    # The recorded answers are those of 2.22. NEWEST=1 takes the newest release, as the weekly workflow does.
+    gen_api = if System.get_env("NEWEST") == "1", do: ">= 2.22.0", else: "~> 2.22.0"
+    packages = [phoenix_gen_api: gen_api, nestru: "~> 1.0", phoenix: "~> 1.8.0", bandit: "~> 1.5", jason: "~> 1.4"]
 
     case System.get_env("DEPS_DIR") do
       nil -> packages

@@ -6,7 +6,8 @@ defmodule Libraries.MixProject do
 
   # DEPS_DIR=/some/dir takes every package from a folder of that name instead of from hex.
   defp deps do
-    packages = [toon_ex: "~> 1.1.0", cluster_helper: "~> 1.0"]
+    toon_ex = if System.get_env("NEWEST") == "1", do: ">= 1.1.0", else: "~> 1.1.0"
+    packages = [toon_ex: toon_ex, cluster_helper: "~> 1.0"]
 
     case System.get_env("DEPS_DIR") do
       nil -> packages
