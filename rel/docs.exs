@@ -55,8 +55,15 @@ defmodule Beamgate.Docs do
       end
 
     listed = start ++ Enum.flat_map(rows, &elem(&1, 1))
-    [{"Introduction", start}] ++ rows ++ [{"Details", ["SECURITY.md" | Path.wildcard("docs/**/*.md")] -- listed}]
+    details = ["SECURITY.md" | Path.wildcard("docs/**/*.md")] -- listed
+
+    for {title, pages} <- [{"Introduction", start}] ++ rows ++ [{"Details", details}],
+        do: {title, Enum.reject(pages, &for_maintainers?/1)}
   end
+
+  # The specification would be a third of the sidebar. Only its details of operation are for users.
+  @spec for_maintainers?(Path.t()) :: boolean()
+  defp for_maintainers?(page), do: page =~ "docs/internals/spec/" and Path.basename(page) != "operating.md"
 
   @spec with_new_links(Path.t(), [Path.t()]) :: String.t()
   defp with_new_links(page, pages) do
@@ -67,6 +74,7 @@ defmodule Beamgate.Docs do
         target in pages -> "[#{text}](#{name(target)}#{new_anchor(target, anchor)})"
         # The package does not have the tests.
         String.starts_with?(target, "tests/") -> text
+        for_maintainers?(target) -> "#{text} (`#{target}` in the package)"
         true -> "[#{text}](#{add_asset(target)})"
       end
     end)
