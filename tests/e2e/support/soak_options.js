@@ -40,6 +40,7 @@ const DRAWN = {
   "sockets[1].auth[0].cache_ms": [1000, 0],
   "sockets[].channels[0].require_user": [false, true], // The gateway with all features takes guests.
   "sockets[].channels[0].require_verified_user_id": SWITCH,
+  "sockets[].channels[].functions": [["absent/*", "s*/*", "*/*"], DEFAULT], // Each gateway must offer every function.
 
   "applications[].require_endpoint": SWITCH,
   "applications[].await_paths": SWITCH,
