@@ -577,6 +577,7 @@ static int start_gateway(struct server *s, struct err *e)
         o.client = executor_client_ops(s->executor);
     s->streams = (struct streams){
         .self = &s->self,
+        .cluster = s->cluster,
         .calls = s->calls,
         .processes = {.processes = s->processes, .timers = &s->timers, .grace_us = (uint64_t)r->stream_grace_ms * 1000},
     };

@@ -541,7 +541,7 @@ static void op_stream_close(void *ctx, handle_t stream)
 
 struct stream_ops sim_stream_ops(struct sim *s)
 {
-    return (struct stream_ops){s, op_stream_open, op_stream_put_pid, op_stream_told, op_stream_close};
+    return (struct stream_ops){s, op_stream_open, op_stream_put_pid, op_stream_told, op_stream_close, NULL};
 }
 
 /* ---- begin and end ---- */

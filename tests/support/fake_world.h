@@ -248,7 +248,7 @@ static inline void fake_world_init(struct fake_world *w, void (*adjust)(struct g
                                fake_label, fake_node_ready, fake_load, NULL, NULL, NULL, NULL, NULL};
     o.client = (struct client_ops){
         .ctx = w, .session = fake_session, .push_begin = fake_push_begin, .push_end = fake_push_end, .reply = fake_reply};
-    o.stream = (struct stream_ops){w, fake_stream_open, fake_stream_put_pid, fake_stream_told, fake_stream_close};
+    o.stream = (struct stream_ops){w, fake_stream_open, fake_stream_put_pid, fake_stream_told, fake_stream_close, NULL};
     o.service_node = fake_service_node;
     o.service_ctx = w;
     if (adjust)

@@ -654,7 +654,7 @@ static void world_up(void)
         .session = client_session, .push_begin = push_begin, .push_end = push_end, .reply = client_reply,
         .push_form = push_form, .push_packed = push_packed};
     o.large = (struct large_ops){.from_bytes = 1, .offload = all_large ? offload : NULL};
-    o.stream = (struct stream_ops){NULL, stream_open, stream_put_pid, stream_told, stream_told};
+    o.stream = (struct stream_ops){NULL, stream_open, stream_put_pid, stream_told, stream_told, NULL};
     o.set.typed_errors = typed_errors ? TOGGLE_ON : TOGGLE_OFF;
     world.gw = gateway_new(&o);
     assert_non_null(world.gw);

@@ -12,6 +12,7 @@
 #include "cluster/discovery/node_exports.h"
 #include "request_answer.h"
 #include "answer/request_backlog.h"
+#include "answer/request_credit.h"
 #include "answer/request_encoding.h"
 #include "answer/request_error.h"
 #include "record/request_held.h"
@@ -146,7 +147,10 @@ static enum delivery push_message(struct request *r, struct slice msg)
         return DELIVERY_ENDED;
     }
     default:
-        return DELIVERED;
+        if (credit_answer(r, msg) == BG_OK)
+            return DELIVERED;
+        finish_failure(r, &(struct failure){.kind = FAILURE_INTERNAL, .what = "no memory for a stream's credit"});
+        return DELIVERY_ENDED;
     }
 }
 

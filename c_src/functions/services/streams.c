@@ -4,6 +4,8 @@
  */
 #include "functions/services/streams.h"
 
+#include "cluster/dist/cluster.h"
+#include "cluster/dist/dist_send.h"
 #include "cluster/otp/process_state.h"
 
 /* ---- from the processes to the pipeline ---------------------------------------------------------------- */
@@ -72,8 +74,19 @@ static void stream_close(void *ctx, handle_t stream)
     stream_process_close(&st->processes, stream);
 }
 
+/* A link that refuses LINK_PROTOCOL is closed, which ends the streams of its node. */
+static void stream_send(void *ctx, struct slice pid, struct slice msg)
+{
+    const struct streams *st = ctx;
+    struct term_reader t = term_reader(pid);
+    struct term_pid to;
+    struct dist_link *l = term_read_pid(&t, &to) == BG_OK ? cluster_link(st->cluster, to.node) : NULL;
+    if (l)
+        (void)dist_send_pid(l, LINK_PROTOCOL, pid, msg);
+}
+
 struct stream_ops streams_ops(struct streams *st)
 {
     st->processes.sink = (struct stream_sink){st, on_message, on_orphaned, show_row, show_state};
-    return (struct stream_ops){st, stream_open, stream_put_pid, stream_called, stream_close};
+    return (struct stream_ops){st, stream_open, stream_put_pid, stream_called, stream_close, stream_send};
 }

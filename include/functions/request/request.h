@@ -151,6 +151,8 @@ struct stream_ops {
     void (*called)(void *ctx, handle_t stream);
     /* Afterwards messages to the pid are dropped. Harmless on a stale handle. */
     void (*close)(void *ctx, handle_t stream);
+    /* Sends a message term to a producer's pid term. It is lost only with the link to that node. May be NULL. */
+    void (*send)(void *ctx, struct slice pid, struct slice msg);
 };
 
 /* A call of a function that runs on this gateway and on no node. */

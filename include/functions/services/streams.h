@@ -10,6 +10,7 @@
 
 struct streams {
     const struct node_identity *self;
+    const struct cluster *cluster;
     struct remote_calls *calls;
     struct gateway *gateway; /* given when it has been made with streams_ops() */
     struct stream_processes processes; /* all but the sink is filled */

@@ -4,10 +4,17 @@ defmodule Beamgate.Service.Runtime.Producer do
   #
   # The gateway holds chunks back until the call has returned, so a process of its own, the producer, calls the function
   # and reads the Enumerable. A subscription that the function makes thus belongs to the reader. A second process, the
-  # relay, watches the client, since the producer's mailbox is the application's.
+  # relay, watches the client, since the producer's mailbox is the application's. It lets the producer go on item by
+  # item, and holds it while the gateway gives no credit (E-5500).
+
+  alias Beamgate.Service.Runtime.Credit
 
   # The time for the next item after the client has left. Only an Enumerable that yields one can run its cleanup.
   @halt_timeout_ms 1000
+  # A stream without an item for so long gives up its garbage (E-5504).
+  @rest_after_ms 5000
+  # How often the mailbox of a held producer is looked at, and the time of its wait is reported.
+  @held_interval_ms 50
 
   @doc "Calls `function`. Returns its error, raises its exception, or returns once its items are about to be sent."
   @spec start(%{:stream_pid => pid(), optional(atom()) => term()}, (() -> term())) :: tuple()
@@ -58,12 +65,15 @@ defmodule Beamgate.Service.Runtime.Producer do
   @spec send_items(Enumerable.t(), pid(), map()) :: no_return()
   defp send_items(items, call, info) do
     producer = self()
-    relay = spawn(fn -> begin_relay(producer, info.stream_pid, info[:item_encoder]) end)
+    relay = spawn(fn -> begin_relay(producer, info) end)
     receive do: ({^relay, :cont} -> send(call, {producer, :streams}))
+    :erlang.garbage_collect()
 
     Enumerable.reduce(items, {:cont, nil}, fn item, _ ->
-      send(relay, {:result, item})
-      receive do: ({^relay, next} -> {next, nil})
+      # With a new reference, the receive skips the messages of a subscription that have gathered.
+      tag = make_ref()
+      send(relay, {:result, item, tag})
+      receive do: ({^tag, next} -> {next, nil})
     end)
 
     send(relay, :complete)
@@ -84,36 +94,89 @@ defmodule Beamgate.Service.Runtime.Producer do
 
   defp without_token(term, _), do: term
 
-  @spec begin_relay(pid(), pid(), encoder()) :: term()
-  defp begin_relay(producer, client, encoder) do
+  # `held` has the tag of the answer that the producer waits for, and the time up to which that wait is reported.
+  @typep relay :: %{
+           producer: pid(),
+           client: pid(),
+           encoder: encoder(),
+           credit: Credit.t(),
+           held: {reference(), reported_us :: integer()} | nil
+         }
+
+  @spec begin_relay(pid(), map()) :: term()
+  defp begin_relay(producer, %{stream_pid: client} = info) do
     Process.monitor(producer)
     Process.monitor(client)
     send(producer, {self(), :cont})
-    relay(producer, client, encoder)
+    credit = Credit.new(info[:stream_credit])
+    relay(%{producer: producer, client: client, encoder: info[:item_encoder], credit: credit, held: nil})
   end
 
-  @spec relay(pid(), pid(), encoder()) :: term()
-  defp relay(producer, client, encoder) do
+  @doc "The relay's loop, which is public so that it can wake from hibernation."
+  @spec relay(relay()) :: term()
+  def relay(%{held: nil} = state) do
     receive do
-      {:result, item} ->
-        {item, encoder} = encode(item, client, encoder)
-        send(client, {:result, item})
-        send(producer, {self(), :cont})
-        relay(producer, client, encoder)
-
-      :complete ->
-        send(client, :complete)
-
-      {:DOWN, _, _, ^producer, {%{__exception__: true} = exception, _stack}} ->
-        send(client, {:error, exception})
-
-      {:DOWN, _, _, ^producer, reason} ->
-        send(client, {:error, {:exit, reason}})
-
-      {:DOWN, _, _, ^client, _} ->
-        halt(producer)
+      message -> handle(message, state)
+    after
+      @rest_after_ms ->
+        :erlang.garbage_collect(state.producer)
+        :erlang.hibernate(__MODULE__, :relay, [state])
     end
   end
+
+  def relay(state) do
+    receive do
+      message -> handle(message, state)
+    after
+      @held_interval_ms -> state |> hold() |> relay()
+    end
+  end
+
+  @spec handle(term(), relay()) :: term()
+  defp handle({:result, item, tag}, %{client: client} = state) do
+    {item, encoder} = encode(item, client, state.encoder)
+    send(client, {:result, item})
+    state = %{state | encoder: encoder, credit: Credit.spend(state.credit, item, client)}
+
+    if Credit.spent?(state.credit) do
+      %{state | held: {tag, now_us()}} |> hold() |> relay()
+    else
+      send(state.producer, {tag, :cont})
+      relay(state)
+    end
+  end
+
+  defp handle({:"$credit", bytes}, state), do: %{state | credit: Credit.add(state.credit, bytes)} |> hold() |> relay()
+  defp handle(:complete, state), do: send(state.client, :complete)
+
+  defp handle({:DOWN, _, _, producer, {%{__exception__: true} = exception, _stack}}, %{producer: producer} = state),
+    do: send(state.client, {:error, exception})
+
+  defp handle({:DOWN, _, _, producer, reason}, %{producer: producer} = state),
+    do: send(state.client, {:error, {:exit, reason}})
+
+  defp handle({:DOWN, _, _, client, _}, %{client: client} = state), do: halt(state)
+  defp handle(_late_answer_of_an_encoder, state), do: relay(state)
+
+  # Lets a held producer go on if it may. The gateway moves the stream's timeout by the time of the wait (E-5501).
+  @spec hold(relay()) :: relay()
+  defp hold(%{held: nil} = state), do: state
+
+  defp hold(%{held: {tag, reported_us}, credit: credit} = state) do
+    now = now_us()
+    send(state.client, {:"$encoding_us", now - reported_us})
+    credit = if Credit.spent?(credit), do: Credit.check_mailbox(credit, state.producer), else: credit
+
+    if Credit.spent?(credit) do
+      %{state | credit: credit, held: {tag, now}}
+    else
+      send(state.producer, {tag, :cont})
+      %{state | credit: credit, held: nil}
+    end
+  end
+
+  @spec now_us() :: integer()
+  defp now_us, do: :erlang.monotonic_time(:microsecond)
 
   # Only a gateway that can read encoded items names an encoder (E-2364). It loads that module when it first gets a struct.
   @typep encoder :: {module(), state :: term()} | nil
@@ -126,11 +189,14 @@ defmodule Beamgate.Service.Runtime.Producer do
     {item, {module, state}}
   end
 
-  @spec halt(pid()) :: term()
-  defp halt(producer) do
+  @spec halt(relay()) :: term()
+  defp halt(%{producer: producer, held: {tag, _}}), do: send(producer, {tag, :halt})
+
+  defp halt(%{producer: producer}) do
     receive do
-      {:result, _} -> send(producer, {self(), :halt})
-      _ended -> :ok
+      {:result, _, tag} -> send(producer, {tag, :halt})
+      :complete -> :ok
+      {:DOWN, _, _, ^producer, _} -> :ok
     after
       @halt_timeout_ms -> Process.exit(producer, :kill)
     end

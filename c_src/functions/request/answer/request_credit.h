@@ -1,0 +1,15 @@
+/* request_credit.h: lets the producer of an exposed stream go at its reader's pace (E-5500). */
+#ifndef BEAMGATE_REQUEST_CREDIT_H
+#define BEAMGATE_REQUEST_CREDIT_H
+
+#include "../record/request_record.h"
+
+/* Returns whether the request is a stream whose producer is given credit. */
+bool credit_applies(const struct request *r);
+/* Writes the key and the value that tell the producer so, for its request_info. */
+void credit_put_pair(const struct request *r, struct buf *out);
+/* Takes a message of the stream whose turn has come. Answers it if it asks for credit, and ignores any other. Returns
+ * BG_OK, or BG_ENOMEM if the producer would wait in vain. */
+int credit_answer(const struct request *r, struct slice msg) MUST_CHECK;
+
+#endif
