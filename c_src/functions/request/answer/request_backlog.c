@@ -1,7 +1,7 @@
 /*
  * request_backlog.c: the messages of a stream that cannot be passed on yet (E-154): its first call has not returned, an
- * earlier piece waits for its JSON, or the client reads more slowly than the producer sends. Nothing can slow a
- * producer down, so they wait here, as they do in the mailbox of the library's process.
+ * earlier piece waits for its JSON, or the client reads more slowly than the producer sends. They wait here, as
+ * they do in the mailbox of the library's process. Only an exposed stream's producer slows down (request_credit.c).
  *
  * A backlog is a chain of blocks, each freed when it has been passed on. Its memory counts in the share of its asker.
  * A large message has a block of its own, which only refers to the packet that brought it.

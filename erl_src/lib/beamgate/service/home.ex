@@ -9,7 +9,7 @@ defmodule Beamgate.Service.Home do
   for file <- @files, do: @external_resource(file)
   @sources Enum.map(@files, &{Path.basename(&1, ".ex"), File.read!(&1)})
   @for_selections ~w(selection selection_check scalar_text result_types)
-  @for_streams ~w(producer credit)
+  @for_streams ~w(producer credit scope_check)
 
   @doc "Defines the modules that a service needs beside itself, and returns the prefix of the runtime's names."
   @spec provide(Macro.Env.t(), [Definition.t()]) :: module()

@@ -7,7 +7,7 @@ defmodule Beamgate.Service.Runtime.Producer do
   # relay, watches the client, since the producer's mailbox is the application's. It lets the producer go on item by
   # item, and holds it while the gateway gives no credit (E-5500).
 
-  alias Beamgate.Service.Runtime.Credit
+  alias Beamgate.Service.Runtime.{Credit, ScopeCheck}
 
   # The time for the next item after the client has left. Only an Enumerable that yields one can run its cleanup.
   @halt_timeout_ms 1000
@@ -67,6 +67,7 @@ defmodule Beamgate.Service.Runtime.Producer do
     producer = self()
     relay = spawn(fn -> begin_relay(producer, info) end)
     receive do: ({^relay, :cont} -> send(call, {producer, :streams}))
+    ScopeCheck.start(relay, info)
     :erlang.garbage_collect()
 
     Enumerable.reduce(items, {:cont, nil}, fn item, _ ->
@@ -148,6 +149,11 @@ defmodule Beamgate.Service.Runtime.Producer do
 
   defp handle({:"$credit", bytes}, state), do: %{state | credit: Credit.add(state.credit, bytes)} |> hold() |> relay()
   defp handle(:complete, state), do: send(state.client, :complete)
+
+  defp handle({ScopeCheck, due}, state) do
+    ScopeCheck.run(due)
+    relay(state)
+  end
 
   defp handle({:DOWN, _, _, producer, {%{__exception__: true} = exception, _stack}}, %{producer: producer} = state),
     do: send(state.client, {:error, exception})
