@@ -2,6 +2,7 @@ defmodule Beamgate.Project do
   @moduledoc false
   # Finds the services of the Mix project, for its tasks, tests and releases.
 
+  alias Beamgate.Project.ScopeWarning
   alias Beamgate.Test.ConfigFile
 
   @type service :: {String.t(), {module(), atom(), []}}
@@ -63,13 +64,18 @@ defmodule Beamgate.Project do
   @spec service_modules() :: [module()]
   def service_modules, do: modules_with(:__exposed__, 1)
 
-  @doc "Warns of each of these modules whose functions a gateway with the file would not find."
-  @spec warn_of_unlisted(Path.t() | nil, [module()]) :: :ok
-  def warn_of_unlisted(nil, _), do: :ok
+  @doc "Warns of each of these modules that a gateway with the file would not find, or that needs a scope."
+  @spec warn_of_modules(Path.t() | nil, [module()]) :: :ok
+  def warn_of_modules(nil, _), do: :ok
 
-  def warn_of_unlisted(path, modules) do
-    entries = entries(path)
+  def warn_of_modules(path, modules) do
+    file = ConfigFile.whole!(path)
+    warn_of_unlisted(path, entries(file), modules)
+    ScopeWarning.print(file, modules)
+  end
 
+  @spec warn_of_unlisted(Path.t(), [map()], [module()]) :: :ok
+  defp warn_of_unlisted(path, entries, modules) do
     for module <- without_included(modules), not Enum.any?(entries, &may_offer?(&1, module)) do
       Mix.shell().error("""
       warning: #{path} lacks #{inspect(module)}, so its functions answer 404 in production. Add to services:
@@ -88,13 +94,14 @@ defmodule Beamgate.Project do
     entry["service"] == service_name(module) and (supporter == module or is_hand_written)
   end
 
-  @spec entries(Path.t() | nil) :: [map()]
-  defp entries(nil), do: []
-  defp entries(path), do: Enum.filter(List.wrap(ConfigFile.whole!(path)["services"]), &is_map/1)
+  @spec entries(map() | nil) :: [map()]
+  defp entries(file), do: Enum.filter(List.wrap(file["services"]), &is_map/1)
 
   @spec listed_services() :: [service()]
   defp listed_services do
-    for %{"service" => name, "module" => module, "function" => function} = entry <- entries(Beamgate.Settings.file!()),
+    file = if path = Beamgate.Settings.file!(), do: ConfigFile.whole!(path)
+
+    for %{"service" => name, "module" => module, "function" => function} = entry <- entries(file),
         {module, function} = {module(module), String.to_atom(function)},
         entry["args"] in [nil, []] and Code.ensure_loaded?(module) and function_exported?(module, function, 0),
         do: {name, {module, function, []}}

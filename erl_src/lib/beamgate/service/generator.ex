@@ -18,6 +18,7 @@ defmodule Beamgate.Service.Generator do
       name: service.name,
       include: service.include,
       has_scope: service.scope != nil,
+      states_scope: service.states_scope,
       scope_args: scope_args(service.scope),
       functions: Enum.map(definitions, &describe/1),
       selection_check: if(selects, do: Module.concat(home, "SelectionCheck")),

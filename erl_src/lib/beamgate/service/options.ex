@@ -16,6 +16,7 @@ defmodule Beamgate.Service.Options do
           name: String.t(),
           include: [module() | {module(), atom(), [term()]}],
           scope: scope() | nil,
+          states_scope: boolean(),
           fields: map(),
           line: integer()
         }
@@ -43,7 +44,15 @@ defmodule Beamgate.Service.Options do
 
     name = name!(options[:name], ~s(name the service, as in: use Beamgate.Service, name: "users"), env)
     scope = options[:scope] |> scope!(env) |> with_scope_args!(Keyword.get(options, :scope_args, []), env)
-    %{name: name, include: include, scope: scope, fields: fields!(options, env), line: env.line}
+
+    %{
+      name: name,
+      include: include,
+      scope: scope,
+      states_scope: Keyword.has_key?(options, :scope),
+      fields: fields!(options, env),
+      line: env.line
+    }
   end
 
   @doc "Takes the `@expose` of the function `name`. All but `:max_bytes` and `:selection` are fields of a FunConfig."

@@ -49,7 +49,7 @@ defmodule Mix.Tasks.Beamgate.Dev do
     facts = facts(options)
     path = options[:config] || Settings.file!()
     config = Config.build(facts, if(path, do: ConfigFile.whole!(program(), path), else: %{}))
-    Project.warn_of_unlisted(path, Project.service_modules())
+    Project.warn_of_modules(path, Project.service_modules())
     provide_variables!(config, path, facts.endpoint)
     ConsoleSocket.prepare()
     file = write!("#{facts.port}.yml", Json.encode!(config))
