@@ -27,6 +27,16 @@ function publish(head, rows) {
   fs.writeFileSync(page, blocks.join("\n\n"));
 }
 
+// Prints the row of a table of costs, and puts it in the place of that workload's row in one of these pages.
+function publishCost(workload, ours, theirs, share) {
+  const start = `| ${workload} |`, row = `${start} ${ours} | ${theirs} | ${share.toFixed(2)} |`;
+  console.log(row);
+  const linesOf = (page) => fs.readFileSync(page, "utf8").split("\n");
+  const page = PAGES.find((each) => linesOf(each).some((line) => line.startsWith(start)));
+  if (!page) throw new Error(`none of ${PAGES.join(", ")} has a row for this workload`);
+  fs.writeFileSync(page, linesOf(page).map((line) => (line.startsWith(start) ? row : line)).join("\n"));
+}
+
 function loadCommand(server, args) {
   const port = args.includes("--tls") ? server.securePort : server.port;
   const where = ["--port", `${port}`, "--pid", `gateway=${server.process.pid}`, "--service", "bench_service"];
@@ -131,6 +141,7 @@ module.exports = {
   measure,
   median,
   publish,
+  publishCost,
   startBeamgate,
   startElixir,
   startRelease,

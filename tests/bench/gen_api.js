@@ -9,7 +9,8 @@ const rig = require("./call_rig");
 const { chart } = require("./chart");
 const manyNodes = require("./many_nodes");
 
-const { ROUNDS, certificate, inTurns, load, measure, median, publish, startBeamgate, startElixir, startService } = rig;
+const { ROUNDS, certificate, inTurns, load, measure, median, publish, publishCost } = rig;
+const { startBeamgate, startElixir, startService } = rig;
 const IDLE_CLIENTS = Number(process.env.CLIENTS || 3000);
 const CHART = path.join(ROOT, "docs", "images", "call-cost.svg");
 
@@ -69,26 +70,23 @@ async function main(run) {
   const [plain, secure] = [servers.map((s) => idle(s)), fresh.map((s) => idle(s, "--tls"))];
   await Promise.all([fresh[0].stop(), fresh[1].kill()]);
 
-  const both = ([ours, theirs], unit) => [
-    ...[ours, theirs].map((value) => `${value.toFixed(value < 10 && unit !== "µs" ? 1 : 0)} ${unit}`),
-    (theirs / ours).toFixed(1),
-  ];
+  const publishBoth = (what, [ours, theirs], unit) => {
+    const text = (value) => `${value.toFixed(value < 10 && unit !== "µs" ? 1 : 0)} ${unit}`;
+    publishCost(what, text(ours), `Elixir gateway: ${text(theirs)}`, ours / theirs);
+  };
   console.log(`gen_api: beamgate and the Elixir gateway as a release, medians of ${ROUNDS} rounds\n`);
   const groups = [...LOADS, MAPS].map(([what, args]) => ({ load: what, bars: callCosts(servers, service, args) }));
-  const costs = groups.map(({ load: what, bars }) => {
-    const [alone, whole] = [bars.map((bar) => bar.gateway), bars.map((bar) => bar.gateway + bar.node)];
-    return [what, ...both(alone, "µs"), ...both(whole, "µs")];
-  });
-  publish(["CPU for a call", "beamgate", "Elixir", "ratio", "beamgate and node", "Elixir and node", "ratio"], costs);
+  for (const { load: what, bars } of groups)
+    publishBoth(`CPU for a call, ${what}`, bars.map((bar) => bar.gateway + bar.node), "µs");
   fs.writeFileSync(CHART, chart(groups.slice(0, LOADS.length)));
-  const others = [
-    ["memory at rest", plain, "rss_before_kb", 1024, "MB"],
-    ["memory of an idle client", plain, "bytes_per_connection", 1024, "KB"],
-    ["the same with TLS", secure, "bytes_per_connection", 1024, "KB"],
-    ["CPU to connect and join", plain, "us_per_join", 1, "µs"],
-    ["the same with TLS", secure, "us_per_join", 1, "µs"],
-  ].map(([what, results, key, divisor, unit]) => [what, ...both(results.map((r) => r[key] / divisor), unit)]);
-  publish(["", "beamgate", "Elixir", "ratio"], others);
+  for (const [what, results, key, divisor, unit] of [
+    ["the gateway's memory at rest", plain, "rss_before_kb", 1024, "MB"],
+    ["the gateway's memory for an idle client", plain, "bytes_per_connection", 1024, "KB"],
+    ["the gateway's memory for an idle client with TLS", secure, "bytes_per_connection", 1024, "KB"],
+    ["the gateway's CPU to connect and join", plain, "us_per_join", 1, "µs"],
+    ["the gateway's CPU to connect and join with TLS", secure, "us_per_join", 1, "µs"],
+  ])
+    publishBoth(what, results.map((result) => result[key] / divisor), unit);
   const [ours, theirs] = groups[0].bars.map((bar) => bar.gateway + bar.node);
   console.log(`A busy call: ${(theirs / ours).toFixed(1)} (budget 8 or more${theirs < 8 * ours ? ": MISSED" : ""})\n`);
   publishTimes(servers, service);

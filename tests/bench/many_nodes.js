@@ -64,9 +64,9 @@ function publishCosts(cluster) {
     const [growth, ratio] = [ours / costs[0][0], theirs / ours];
     if (mostGrowth) printBudget(`${what} ÷ one`, growth, `${mostGrowth} or less`, growth <= mostGrowth);
     if (leastRatio) printBudget(`Elixir ÷ beamgate, ${what}`, ratio, `${leastRatio} or more`, ratio >= leastRatio);
-    return [what, `${ours} µs`, growth.toFixed(2), `${theirs} µs`, ratio.toFixed(1)];
+    return [what, `${ours} µs`, growth.toFixed(2), `${theirs} µs`, (ours / theirs).toFixed(2)];
   });
-  publish(["CPU for a busy call", "beamgate and nodes", "÷ one node", "Elixir and nodes", "ratio"], rows);
+  publish(["CPU for a busy call", "beamgate and nodes", "÷ one node", "Elixir and nodes", "share"], rows);
 }
 
 function compareTimes(cluster) {

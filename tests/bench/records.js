@@ -1,6 +1,6 @@
 // `make bench ONLY=records`: Ecto records through the gateway, beside a controller on the application's own port. The
 // arguments are the start scripts of three releases: tests/gen_api, and tests/bench/blog without and with Nestru. It
-// rewrites its table in docs/performance.md, unless CASE names a part of some rows' text. ROUNDS=5
+// rewrites its rows in the manual. CASE=text chooses rows. ROUNDS=5
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
@@ -9,6 +9,7 @@ const rig = require("./call_rig");
 const { startPosters } = require("./posters");
 const { withPostgres } = require("./postgres");
 
+const LAST_RELEASE = "1.0.0";
 const { ROUNDS, median } = rig;
 const [PLAIN, WITH_NESTRU] = process.argv.slice(3);
 const SERVICE = /service: bench_service\n(.*\n){4}/;
@@ -85,7 +86,7 @@ async function besideElixir(run) {
 }
 
 async function besideLastRelease(run, name) {
-  const binary = process.env.BASELINE || rig.buildRelease("0.9.0");
+  const binary = process.env.BASELINE || rig.buildRelease(LAST_RELEASE);
   assert.ok(binary, "this needs a git clone, or release 0.9.0 in BASELINE");
   const blog = await startBlog(run, PLAIN);
   const gateways = [await startGateway(run, blog), await startGateway(run, blog, { binary })];
@@ -118,27 +119,29 @@ const ONE = { name: "post", count: 1, calls: 8000 };
 const onPostgres = (run) =>
   withPostgres((dir) => besideController(run, { ...fifty("stored"), calls: 600 }, PLAIN, { BLOG_DATABASE: dir }));
 
+const beside = (load, release) => (run) => besideController(run, load, release);
+
+// A workload, the alternative, the budget, how to measure, and the unit.
 const ROWS = [
-  ["50 records by `fields`", "controller", 0.55, (run) => besideController(run, fifty("selected"))],
-  ["50 records by `fields`, from PostgreSQL", "controller", null, onPostgres],
-  ["50 records by their encoder", "controller", 0.9, (run) => besideController(run, fifty("posts"))],
-  ["the same with Nestru installed", "controller", null, (run) => besideController(run, fifty("posts"), WITH_NESTRU)],
-  ["50 maps with dates and decimals", "controller", 0.75, (run) => besideController(run, fifty("maps"))],
-  ["one record", "controller", 0.35, (run) => besideController(run, ONE)],
-  ["one record, one client", "controller", 0.9, (run) => besideController(run, { ...ONE, calls: 3000, clients: 1 })],
-  ["50 Nestru structs of a FunConfig", "Elixir gateway", 0.35, besideElixir],
+  ["CPU for 50 Ecto records by `fields`", "controller", 0.5, beside(fifty("selected"))],
+  ["CPU for 50 Ecto records by `fields`, with their query", "controller", null, onPostgres],
+  ["CPU for 50 Ecto records by their JSON encoder", "controller", 0.85, beside(fifty("posts"))],
+  ["CPU for 50 Ecto records by their encoder, beside Nestru", "controller", null, beside(fifty("posts"), WITH_NESTRU)],
+  ["CPU for 50 maps with dates and decimals", "controller", 0.75, beside(fifty("maps"))],
+  ["CPU for one Ecto record", "controller", 0.35, beside(ONE)],
+  ["CPU for one Ecto record, one busy client", "controller", 0.9, beside({ ...ONE, calls: 3000, clients: 1 })],
+  ["CPU for 50 Nestru structs of a FunConfig", "Elixir gateway", 0.35, besideElixir],
   ...[["selected", "`fields`"], ["posts", "its encoder"]].flatMap(([name, way]) => [
-    [`a record among 5,000, by ${way}`, "among 500", 1.3, (run) => besideShorterList(run, name, "us")],
+    [`CPU for a record among 5,000, by ${way}`, "among 500", 1.3, (run) => besideShorterList(run, name, "us")],
     [`peak memory of one among 5,000, by ${way}`, "among 500", 1.3, (run) => besideShorterList(run, name, "kb"), "KB"],
   ]),
-  ["an echo", "0.9.0", 1.03, (run) => besideLastRelease(run, "echo")],
-  ["50 maps of strings", "0.9.0", 1.03, (run) => besideLastRelease(run, "list_users")],
+  ["an echo", LAST_RELEASE, 1.03, (run) => besideLastRelease(run, "echo")],
+  ["50 maps of strings", LAST_RELEASE, 1.03, (run) => besideLastRelease(run, "list_users")],
 ];
 
 rig.measure(async (run) => {
   run.pair = rig.certificate(run);
   console.log(`records: CPU of gateway and node for a call, 64 busy clients, medians of ${ROUNDS} rounds in turns\n`);
-  const rows = [];
   for (const [what, control, budget, compare, unit = "µs"] of ROWS) {
     if (!what.includes(process.env.CASE ?? "")) continue;
     const firstChild = run.children.length;
@@ -150,7 +153,6 @@ rig.measure(async (run) => {
     const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`;
     const verdict = budget ? `; budget ${budget}${ratio > budget ? ": MISSED" : ""}` : "";
     console.log(`  ${what}: ${ours}, ${ratio.toFixed(2)} (${range}${verdict})`);
-    rows.push([what, ours, `${control}: ${theirs}`, ratio.toFixed(2)]);
+    if (control !== LAST_RELEASE) rig.publishCost(what, ours, `${control}: ${theirs}`, ratio);
   }
-  if (!process.env.CASE) rig.publish(["result", "beamgate and node", "control", "ratio"], rows);
 });
