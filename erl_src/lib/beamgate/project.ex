@@ -40,16 +40,20 @@ defmodule Beamgate.Project do
 
   @doc """
   Returns the services that `--service` names, those of the file in mix.exs whose supporter the project has, and those of
-  the other modules that use `Beamgate.Service`. It raises if there is none.
+  the other modules that use `Beamgate.Service`. It raises if there is none, unless mix.exs names a file.
   """
-  @spec services!([String.t()]) :: [service(), ...]
+  @spec services!([String.t()]) :: [service()]
   def services!(flags) do
     named = Enum.map(flags, &named!/1)
     listed = for {name, _} = service <- listed_services(), not List.keymember?(named, name, 0), do: service
 
-    with [] <- Enum.sort(named ++ listed ++ exposed_services!(named ++ listed)) do
-      Mix.raise("No module uses Beamgate.Service. Name a hand-written supporter by --service NAME=MODULE")
-    end
+    services = Enum.sort(named ++ listed ++ exposed_services!(named ++ listed))
+
+    # After `mix beamgate.install` there is none yet, and the usual commands must go on working.
+    if services == [] and Beamgate.Settings.file!() == nil,
+      do: Mix.raise("No module uses Beamgate.Service. Name a hand-written supporter by --service NAME=MODULE")
+
+    services
   end
 
   @doc "Returns the services of the modules that use `Beamgate.Service`, except those with a name of `known`."
