@@ -295,13 +295,17 @@ enum api_code api_read_json(const struct api_visit *v, struct slice text, struct
 {
     struct api *api = v->endpoint->api;
     struct json_limits limits = api->o.json;
-    int rc = api_check_json(text, &limits, json, e);
-    bool deep = rc == BG_ELIMIT && strstr(e->text, json_too_deep);
-    if ((deep || (rc == BG_ELIMIT && strstr(e->text, json_too_many_keys))) &&
-        !limit_refuse(api->o.limits, deep ? LIMIT_BODY_DEPTH : LIMIT_BODY_KEYS, 0, v->who.ip_address)) {
-        limits.max_depth = deep ? JSON_DEPTH_MAX : limits.max_depth;
-        limits.max_keys = deep ? limits.max_keys : 0;
-        rc = api_check_json(text, &limits, json, e);
+    int rc;
+    while ((rc = api_check_json(text, &limits, json, e)) == BG_ELIMIT) {
+        const bool is_deep = strstr(e->text, json_too_deep) && limits.max_depth < JSON_DEPTH_MAX;
+        const bool is_wide = strstr(e->text, json_too_many_keys) != NULL;
+        const enum limit which = is_deep ? LIMIT_BODY_DEPTH : LIMIT_BODY_KEYS;
+        if (!(is_deep || is_wide) || limit_refuse(api->o.limits, which, 0, v->who.ip_address))
+            break;
+        if (is_deep)
+            limits.max_depth = JSON_DEPTH_MAX;
+        else
+            limits.max_keys = 0;
     }
     return rc == BG_OK ? API_OK : API_INVALID;
 }

@@ -9,16 +9,14 @@
 
 #include "codec/term_pairs.h"
 
-/* When a value cannot be converted, the part of it that is written must go: half a term in
- * a packet makes a node give up the whole link. Where out itself is full it stays failed, and nothing is sent. */
+/* Nothing may stand in for a value that cannot be converted: a callback would judge other arguments than the function
+ * gets. So out fails, and nothing is sent. */
 void put_raw_or_nil(struct buf *out, struct slice raw, const struct json_limits *lim)
 {
-    size_t before = out->len;
-    if (raw.ptr && json_to_term(raw, out, lim, NULL) == BG_OK)
-        return;
-    if (buf_ok(out))
-        buf_truncate(out, before);
-    term_put_atom(out, "nil");
+    if (raw.len == 0)
+        term_put_atom(out, "nil");
+    else if (json_to_term(raw, out, lim, NULL) != BG_OK)
+        out->failed = true;
 }
 
 void put_field(struct buf *out, const char *key, struct slice raw, const struct json_limits *lim)

@@ -4,7 +4,7 @@
 
 #include "record/request_record.h"
 
-/* The value as a term, nil when there is none or it cannot be one. */
+/* The value as a term, or nil when there is none. If it cannot be converted, out fails. */
 void put_raw_or_nil(struct buf *out, struct slice raw, const struct json_limits *lim);
 /* The pair user_id, with the session's user where that overrides the payload's (E-002). */
 void put_user(struct buf *out, const struct asked *a, const struct json_limits *lim);

@@ -81,14 +81,13 @@ int response_put(struct buf *out, struct slice request_id, const struct response
 
 /* ---- the same as a struct, for other nodes -------------------------------------------------------------- */
 
+/* A value that cannot be converted makes out fail, so that the receiver does not take nil for it. */
 static void put_json(struct buf *out, struct slice raw)
 {
-    size_t before = out->len;
-    if (json_to_term(raw, out, &json_limits_checked, NULL) == BG_OK)
-        return;
-    if (buf_ok(out))
-        buf_truncate(out, before); /* half a term makes a node give up the whole link */
-    term_put_atom(out, "nil");
+    if (raw.len == 0)
+        term_put_atom(out, "nil");
+    else if (json_to_term(raw, out, &json_limits_checked, NULL) != BG_OK)
+        out->failed = true;
 }
 
 /* Up to the key of the result... */
