@@ -133,6 +133,14 @@ static void put_reason(const struct ctl_job *job, const struct response *resp, s
 
 /* ---- what the pipeline says ---------------------------------------------------------------------------- */
 
+/* A line end can only be a blank that an application's own encoder has written. It would end the row. */
+static void join_lines(struct buf *b, size_t from)
+{
+    for (size_t i = from; i < b->len; i++)
+        if (b->data[i] == '\n')
+            b->data[i] = ' ';
+}
+
 /* A result that has no JSON is what a client would be told, too (E-010). */
 static int on_response(void *owner, struct slice request_id, const struct response *resp, struct term_structs *structs)
 {
@@ -150,6 +158,7 @@ static int on_response(void *owner, struct slice request_id, const struct respon
         buf_putc(&job->later, '}');
     }
     buf_fini(&reason);
+    join_lines(&job->later, start);
     if (rc == BG_OK)
         buf_puts(&job->later, "}\n");
     else

@@ -10,6 +10,7 @@
 #include "ctl_path.h"
 #include "ctl_lost.h"
 #include "ctl_print.h"
+#include "ctl_raw.h"
 #include "ctl_table.h"
 #include "ops/ctl/ctl.h"
 
@@ -344,12 +345,45 @@ static void take_row(struct answer *a, json_t *row)
     buf_fini(&out);
 }
 
+/* A function's result may be JSON that jansson cannot hold, and is then shown as it came. Any other loss is told. */
+static void take_unparsed(struct answer *a, struct slice line)
+{
+    struct ctl_raw_row row;
+    struct buf out = {0};
+    if (a->in->command->view != VIEW_RESPONSES || !ctl_raw_read_row(line, &row)) {
+        tell_error(a, "a part of the answer cannot be read", NULL);
+        return;
+    }
+    const struct slice shown = a->in->json || row.result.len == 0 ? row.whole : row.result;
+    if (a->in->json && !isatty(STDOUT_FILENO))
+        buf_add_slice(&out, shown);
+    else
+        ctl_put_safe(shown, &out);
+    buf_putc(&out, '\n');
+    a->responses++;
+    if (row.has_failed)
+        a->exit_code = CTL_EXIT_REFUSED;
+    if (show(&out) != CTL_EXIT_OK)
+        a->exit_code = CTL_EXIT_BROKEN;
+    buf_fini(&out);
+}
+
+static void tell_warning(const json_t *warning)
+{
+    struct buf b = {0};
+    ctl_put_safe(slice_make(json_string_value(warning), json_string_length(warning)), &b);
+    fprintf(stderr, "beamgate ctl: %.*s\n", (int)b.len, b.data ? (char *)b.data : "");
+    buf_fini(&b);
+}
+
 static void take_line(struct answer *a, const char *text, size_t n)
 {
-    json_t *line = json_loadb(text, n, JSON_DECODE_ANY, NULL);
+    json_t *line = json_loadb(text, n, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
     json_t *row = json_object_get(line, "row"), *value = json_object_get(line, "value");
     const char *error = json_string_value(json_object_get(line, "error"));
-    if (row) {
+    if (!line) {
+        take_unparsed(a, slice_make(text, n));
+    } else if (row) {
         take_row(a, row);
     } else if (value) {
         json_decref(a->value);
@@ -359,7 +393,7 @@ static void take_line(struct answer *a, const char *text, size_t n)
         tell_error(a, error, is_older ? "the gateway was started by an earlier release; restart it" : NULL);
         a->ended = true;
     } else if (json_is_string(json_object_get(line, "warning"))) {
-        fprintf(stderr, "beamgate ctl: %s\n", json_string_value(json_object_get(line, "warning")));
+        tell_warning(json_object_get(line, "warning"));
     } else {
         a->ended = json_is_true(json_object_get(line, "end"));
     }

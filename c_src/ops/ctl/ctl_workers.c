@@ -251,7 +251,7 @@ static bool take_line(struct question *q, struct slice text)
     struct ctl_fanout *f = q->fanout;
     json_t *line = json_loadb(text.ptr, text.len, JSON_ALLOW_NUL, NULL);
     json_t *row = json_object_get(line, "row"), *value = json_object_get(line, "value");
-    bool passes = f->job->command->workers.whom == CTL_ASK_ONE && (!line || row || value);
+    bool passes = !line || (f->job->command->workers.whom == CTL_ASK_ONE && (row || value));
     if (passes) { /* The line stays as it is, also with numbers that jansson cannot hold. */
         buf_add_slice(&f->job->later, text);
         buf_putc(&f->job->later, '\n');

@@ -157,6 +157,12 @@ void trace_put_term(const struct node_identity *self, const struct trace_event *
 
 /* ---- JSON ---------------------------------------------------------------------------------------------- */
 
+/* A request is traced before its fields are checked. Of a client's JSON, only a string is sure to have no line end. */
+static bool stays_raw(const struct fact *f)
+{
+    return f->kind == FACT_JSON && (json_kind(f->text) == JSON_STRING || json_kind(f->text) == JSON_NULL);
+}
+
 static void put_fact_json(const struct fact *f, struct buf *out)
 {
     buf_printf(out, ",\"%s\":", f->name);
@@ -166,7 +172,7 @@ static void put_fact_json(const struct fact *f, struct buf *out)
         buf_puts(out, f->number ? "true" : "false");
     else if (!f->text.len)
         buf_puts(out, "null");
-    else if (f->kind == FACT_JSON)
+    else if (stays_raw(f))
         buf_add_slice(out, f->text);
     else
         json_put_text(out, f->text);
