@@ -44,8 +44,8 @@ void api_call_send(struct api_call *c)
 static bool settle_key(struct api_call *c, const struct api_outcome *outcome)
 {
     struct api *api = api_of(c);
-    bool may_have_run = outcome->code < API_INVALID || outcome->code >= API_INTERNAL;
-    if (outcome->can_retry || !may_have_run)
+    const bool is_refusal = outcome->code >= API_INVALID && outcome->code < API_INTERNAL;
+    if (outcome->can_retry || is_refusal || c->has_not_run)
         idempotency_forget(&api->keys, &c->key);
     else if (!idempotency_finish(&api->keys, &c->key, api->o.timers->now_us, (uint8_t)outcome->code, outcome->json))
         return false;
@@ -185,6 +185,7 @@ static int on_response(void *owner, struct slice request_id, const struct respon
     if (resp->error.ptr) {
         buf_reset(&c->result);
         c->is_final = is_final(c, resp);
+        c->has_not_run = resp->has_not_run;
         set_outcome(c, api_take_error(resp, &c->result), resp->can_retry);
         if (resp->failure == FAILURE_ARGUMENTS && resp->code == API_OK)
             c->state = CALL_BAD_ARGUMENTS;

@@ -194,6 +194,7 @@ struct api_call {
     bool may_become_stream, has_become_stream;
     bool token_expired;
     bool is_final;              /* whether its error would come again, so that a reconnect is of no use */
+    bool has_not_run;           /* whether its error came before the function could run */
     bool is_open;               /* whether the head of a streamed response has been sent */
     struct idempotency_key key; /* name 0 unless entered as running or being replayed */
     struct slice id, headers;

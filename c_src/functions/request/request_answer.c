@@ -56,7 +56,7 @@ static int push(const struct request *r, const struct response *resp, struct err
         explained.reason = request_cause(r);
         resp = &explained;
     }
-    if (resp->error.ptr && r->wants_outcome) {
+    if (resp->error.ptr) {
         judged = *resp;
         fate_tell(r, &judged);
         resp = &judged;

@@ -31,6 +31,7 @@ struct response {
     struct slice details; /* This is raw JSON, or empty. */
     struct slice declared; /* the atom that takes the place of the code's name (E-3201), or empty */
     enum run_outcome outcome;
+    bool has_not_run;    /* whether an error's function is known not to have run, even if `outcome` is untold */
     bool is_interrupted; /* whether a deploy, a lost node or an expiry has ended the stream */
     bool is_start;       /* whether it only tells that a stream's function has returned (F-264) */
 };

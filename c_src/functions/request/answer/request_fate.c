@@ -45,6 +45,10 @@ static bool is_interrupted(const struct request *r, const struct response *error
 
 void fate_tell(const struct request *r, struct response *error)
 {
-    error->outcome = outcome_of(r, error->failure);
+    const enum run_outcome outcome = outcome_of(r, error->failure);
+    error->has_not_run = outcome == RUN_NEVER;
+    if (!r->wants_outcome)
+        return;
+    error->outcome = outcome;
     error->is_interrupted = is_interrupted(r, error);
 }

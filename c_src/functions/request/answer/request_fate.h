@@ -6,7 +6,7 @@
 
 /* Tells whether a call that has ended so was ended by its function, which has returned or raised. */
 bool fate_is_own_end(enum call_outcome outcome, struct slice value);
-/* Fills in `outcome` and `is_interrupted` of the request's error. */
+/* Fills in `has_not_run` of the request's error, and for a client that has asked `outcome` and `is_interrupted`. */
 void fate_tell(const struct request *r, struct response *error);
 
 #endif
