@@ -13,6 +13,7 @@
 #include "functions/rules/permission.h"
 #include "cluster/discovery/node_exports.h"
 #include "checks/hook_view.h"
+#include "nodes/request_balance.h"
 #include "nodes/request_choice.h"
 #include "checks/request_code.h"
 #include "answer/request_error.h"
@@ -136,7 +137,19 @@ static bool ask_commit(struct request *r, struct buf *out, const struct mfa *mfa
 {
     const struct call_ops *call = &r->gw->o.call;
     buf_add_slice(out, mfa->args);
-    return wait_for_answer(r, call->commit(call->ctx, (uint64_t)timeout_ms * 1000, done, r->gw, r->self));
+    if (!wait_for_answer(r, call->commit(call->ctx, (uint64_t)timeout_ms * 1000, done, r->gw, r->self)))
+        return false;
+    balance_note_asked(r);
+    return true;
+}
+
+/* Returns the request whose question of ask_commit() has been answered, or NULL if it has gone. */
+static struct request *ask_answered(void *owner, uint64_t tag)
+{
+    struct request *r = wait_answered(owner, tag);
+    if (r)
+        balance_note_answered(r);
+    return r;
 }
 
 /* Returns r, which may be NULL. A request that has stayed only to keep its place ends here instead (E-3104). */
@@ -332,7 +345,8 @@ static const char *take_fun_config(struct request *r, struct slice term)
     if (!same_nodes || (r->route.nodes && !r->route.is_mixed && !stays_pinned))
         route_set_nodes(&r->route, NULL);
     fc->given_digest = hook_config_digest(r->fc);
-    fun_config_unref(r->fc);
+    fc->given = r->fc;
+    fc->encoding_calls_left = r->fc->encoding_calls_left;
     r->fc = fc;
     return NULL;
 }
@@ -401,7 +415,7 @@ static void on_hook_status(void *owner, uint64_t tag, enum call_outcome outcome,
 
 static void on_before_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = wait_answered(owner, tag);
+    struct request *r = ask_answered(owner, tag);
     struct asked a;
     enum call_outcome why;
     if (r && r->telemetry.is_on)
@@ -508,7 +522,7 @@ static void on_callback_status(void *owner, uint64_t tag, enum call_outcome outc
 /* E-055: only exactly true allows. */
 static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = unless_abandoned(wait_answered(owner, tag));
+    struct request *r = unless_abandoned(ask_answered(owner, tag));
     struct asked a;
     enum call_outcome why;
     if (!r)

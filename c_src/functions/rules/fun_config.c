@@ -775,14 +775,16 @@ int fun_config_set_origin(struct fun_config *fc, struct slice node)
 
 void fun_config_unref(struct fun_config *fc)
 {
-    if (!fc)
-        return;
-    assert_always(fc->refs > 0);
-    if (--fc->refs > 0)
-        return;
-    arg_shapes_free(fc->shapes);
-    arena_fini(&fc->memory);
-    free(fc);
+    while (fc) {
+        assert_always(fc->refs > 0);
+        if (--fc->refs > 0)
+            return;
+        struct fun_config *given = fc->given;
+        arg_shapes_free(fc->shapes);
+        arena_fini(&fc->memory);
+        free(fc);
+        fc = given;
+    }
 }
 
 void fun_config_put_term(const struct fun_config *fc, struct buf *out)

@@ -101,6 +101,7 @@ struct fun_config {
     uint64_t digest;       /* of its definition among the offers; 0: not from an offer */
     uint64_t hooked_digest; /* that of the FunConfig in which a hook has named other nodes, to make this one; or 0 */
     uint64_t given_digest; /* of a hook's FunConfig: hook_config_digest() of the one that the hook was given; else 0 */
+    struct fun_config *given; /* of a hook's FunConfig: a reference to the one that the hook was given; else NULL */
     struct slice term_head; /* private: term without its last value, which is that of `disabled` */
     struct arena memory;    /* private: owns every slice above */
 

@@ -131,6 +131,7 @@ it("the structs of calls and streams cross the link once (E-236, E-2364)", async
   assert.equal(await callsForEach(quick, "retried"), 2);
   for (const name of ["given", "own", "locking"]) assert.equal(await callsForEach(quick, name), 1, name);
   assert.equal(await callsForEach(quick, "given_items", EVENTS), 1);
+  assert.equal(await callsForEach(quick, "adjusted"), 2, "the hook that changes its FunConfig, and the function");
 });
 
 it("a hook, a result_encoder and a caller by rpc get the struct (E-2361)", async () => {

@@ -187,6 +187,7 @@ defmodule Drawn.ByHand do
        config("impatient", hook_timeout: 1000),
        config("retried", retry: {:same_node, 2}),
        config("locking", mfa: {__MODULE__, :locking, []}),
+       config("adjusted", before_execute: {__MODULE__, :adjust}),
        config("hooked", after_execute: {__MODULE__, :hook}),
        Map.put(config("recoded", []), :result_encoder, {__MODULE__, :recode, []})
      ]}
@@ -199,6 +200,7 @@ defmodule Drawn.ByHand do
   end
 
   def locking(seed), do: with(true <- Process.register(self(), :lock), do: Drawn.given(seed))
+  def adjust(request, config), do: {:ok, request, %{config | timeout: config.timeout + 1}}
   def hook(_request, _config, response), do: %{response | result: recode(response.result)}
   def recode(%Drawn.Record{} = record), do: %{record | id: byte_size(record.hash)}
 

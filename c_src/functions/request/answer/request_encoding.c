@@ -14,9 +14,15 @@ enum {
     KEPT_FRACTION = 64
 };
 
+/* A hook's FunConfig ends with its call, so what the call shows is noted on the one that the hook was given. */
+static struct fun_config *lasting_config(const struct request *r)
+{
+    return r->fc->given ? r->fc->given : r->fc;
+}
+
 void encoding_note_structs(const struct request *r)
 {
-    r->fc->encoding_calls_left = CALLS_AFTER_STRUCTS;
+    lasting_config(r)->encoding_calls_left = CALLS_AFTER_STRUCTS;
 }
 
 static bool can_take_json(const struct request *r)
@@ -56,8 +62,8 @@ bool encoding_take_result(const struct request *r, struct slice value, struct sl
     bool is_encoded = term_read_tagged_of(&t, "$encoded", 2) && term_read_last(&t, result) == BG_OK;
     if (is_encoded)
         encoding_note_structs(r);
-    else if (r->fc->encoding_calls_left > 0)
-        r->fc->encoding_calls_left--;
+    else if (lasting_config(r)->encoding_calls_left > 0)
+        lasting_config(r)->encoding_calls_left--;
     return is_encoded;
 }
 

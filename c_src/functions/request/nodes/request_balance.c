@@ -24,6 +24,7 @@ enum {
 struct node_load {
     struct outlier outlier;
     uint32_t running;
+    uint32_t asked;       /* calls that will run here once their hook or callback has agreed */
     uint64_t progress_us; /* time of its last answer, or of the call with which it became busy */
     bool has_erred;       /* whether its last answer was an error of any kind */
     uint32_t errors;      /* share of such answers among its recent ones, of ALL_ANSWERS */
@@ -56,6 +57,11 @@ void balance_fini(struct balance *b)
 
 /* ---- nodes ---- */
 
+static uint32_t load_of(const struct node_load *n)
+{
+    return n->running + n->asked;
+}
+
 static struct node_load *node_find(struct balance *b, struct slice name)
 {
     if (!b->last || !slice_eq(b->last->name, name))
@@ -69,7 +75,7 @@ static void forget_idle_nodes(struct balance *b, uint64_t now_us)
     struct list *it, *next;
     list_each_safe (it, next, &b->outliers.nodes) {
         struct node_load *n = container_of(it, struct node_load, outlier.link);
-        if (n->running == 0 && now_us - n->progress_us >= FORGET_US)
+        if (load_of(n) == 0 && now_us - n->progress_us >= FORGET_US)
             node_free(b, n);
     }
 }
@@ -183,7 +189,7 @@ static uint32_t put_avoided_last(struct balance *b, const struct balance_choice 
 /* Quick calls share a draw, so that they share a write (E-1631). They leave it only for a node that has stalled. */
 static bool is_worth_comparing(const struct node_load *first, const struct fun_config *fc, uint64_t now_us)
 {
-    if (!first || first->running == 0)
+    if (!first || load_of(first) == 0)
         return false;
     return !node_selector_is_quick(fc) || now_us - first->progress_us >= STALL_US;
 }
@@ -209,7 +215,7 @@ static void prefer_less_busy(const struct request *r, struct balance *b, const s
     if (!is_worth_comparing(first, c->fc, r->gw->o.timers->now_us))
         return;
     const struct node_load *second = node_find(b, candidate_name(c, 1));
-    bool is_less_busy = !second || (second->running < first->running && !errs_more(second, first));
+    bool is_less_busy = !second || (load_of(second) < load_of(first) && !errs_more(second, first));
     if (!is_less_busy || !c->is_first_choice(c->ctx, candidate_name(c, 1)))
         return;
     move_candidate(c, 1, 0);
@@ -241,6 +247,30 @@ void balance_order(struct request *r, const struct balance_choice *choice)
 }
 
 /* ---- calls ---- */
+
+static struct slice asked_node(const struct request *r)
+{
+    return call_node_name(r, r->hook.asked - 1U);
+}
+
+void balance_note_asked(struct request *r)
+{
+    struct function_load *f = r->balancing.applies && r->hook.asked > 0 ? function_of(r->gw, r->fc) : NULL;
+    struct node_load *n = f ? node_of(&f->balance, asked_node(r), r->gw->o.timers->now_us) : NULL;
+    r->balancing.is_asking = n != NULL;
+    if (n)
+        n->asked++;
+}
+
+/* The request has no place of its function yet, so that record may have been dropped, or made anew. */
+void balance_note_answered(struct request *r)
+{
+    struct function_load *f = r->balancing.is_asking ? slots_get(&r->gw->function_slots, r->fc->load) : NULL;
+    struct node_load *n = f ? node_find(&f->balance, asked_node(r)) : NULL;
+    r->balancing.is_asking = false;
+    if (n && n->asked > 0)
+        n->asked--;
+}
 
 void balance_note_sent(struct request *r)
 {

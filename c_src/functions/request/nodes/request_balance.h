@@ -50,6 +50,11 @@ static inline bool balance_watches(const struct request *r)
     return r->balancing.applies || r->admission.need.nodes != 0;
 }
 
+/* A call stays with the node that runs its hook or callback (F-260), so it counts there from the question to the
+ * answer. balance_note_answered() does nothing for a request that does not count. */
+void balance_note_asked(struct request *r);
+void balance_note_answered(struct request *r);
+
 /* What the end of a call says about its node. */
 enum node_verdict {
     NODE_SUCCEEDED,

@@ -285,6 +285,7 @@ struct request_balancing {
     bool applies;    /* whether its node was chosen by load */
     bool is_counted; /* whether its call counts as running on its node */
     bool is_probe;   /* whether it was drawn to try a node that is avoided */
+    bool is_asking;  /* whether it counts on the node that runs its hook or callback */
 };
 
 /* What the nodes have said in one round of tries. */

@@ -178,6 +178,51 @@ static void thirty_equal_nodes_share_evenly(void **state)
     model_fini();
 }
 
+static void balance_and_take_ok(struct gateway_options *o)
+{
+    o->set.avoid_bad_nodes = o->set.before_hook_ok = TOGGLE_ON;
+}
+
+static unsigned calls_on(const struct fake_world *w, const char *node, const char *function)
+{
+    unsigned count = 0;
+    for (uint32_t i = 0; i < FAKE_CALLS; i++)
+        count += w->call[i].open && strcmp(w->call[i].node, node) == 0 && strstr(w->call[i].function, function);
+    return count;
+}
+
+static void ask_many(struct fake_world *w, unsigned count)
+{
+    while (count--)
+        fake_request(w, "1", "{\"service\":\"svc\",\"request_type\":\"f\",\"request_id\":\"r\"}");
+}
+
+/* E-5101. A first call runs, so that the other node looks idle until the burst's functions are sent. */
+static void a_burst_is_shared_while_its_callbacks_or_hooks_run(void **state)
+{
+    (void)state;
+    static const char *const rows[][2] = {
+        {", nodes: [:a@h, :b@h], timeout: 5000, permission_callback: {M, :asked, []}", "true"},
+        {", nodes: [:a@h, :b@h], timeout: 5000, before_execute: {M, :asked}", ":ok"},
+    };
+    static struct fake_world w;
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        fake_world_init(&w, balance_and_take_ok);
+        w.up[0] = "a@h";
+        w.up[1] = "b@h";
+        fake_function(&w, "f", rows[i][0]);
+        ask_many(&w, 1);
+        fake_answer(&w, 0, CALL_RETURN, rows[i][1]);
+        w.timers.now_us += 600 * MS;
+        ask_many(&w, 21);
+        for (uint32_t n = 2; n < 23; n++)
+            fake_answer(&w, n, CALL_RETURN, rows[i][1]);
+        assert_int_equal(calls_on(&w, "a@h", ":f"), 11);
+        assert_int_equal(calls_on(&w, "b@h", ":f"), 11);
+        fake_world_fini(&w);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -191,6 +236,7 @@ int main(void)
         cmocka_unit_test(a_node_that_joins_while_calls_fail_gets_its_share),
         cmocka_unit_test(hash_and_sticky_calls_never_move),
         cmocka_unit_test(thirty_equal_nodes_share_evenly),
+        cmocka_unit_test(a_burst_is_shared_while_its_callbacks_or_hooks_run),
     };
     return cmocka_run_group_tests_name("request_balance", tests, NULL, NULL);
 }
