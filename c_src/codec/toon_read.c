@@ -27,7 +27,7 @@ struct reader {
     struct err *e;
     unsigned max_depth;
     unsigned depth;
-    bool has_comments; /* whether a line that begins with # is a comment, as from TOON 4 on */
+    bool is_strict; /* TOON 4: a line that begins with # is a comment, and no level of indentation is skipped */
     struct scope stack[JSON_DEPTH_MAX];
 };
 
@@ -69,7 +69,7 @@ static int next_line(struct reader *r, struct slice *text, unsigned *indent)
         r->line++;
         line.len -= line.len > 0 && line.ptr[line.len - 1] == '\r';
         *text = slice_trim(line);
-        if (text->len == 0 || (r->has_comments && text->ptr[0] == '#'))
+        if (text->len == 0 || (r->is_strict && text->ptr[0] == '#'))
             continue;
         size_t spaces = (size_t)(text->ptr - line.ptr);
         if (spaces % 2 || text->ptr[0] == '\t' || spaces > 2 * (size_t)JSON_DEPTH_MAX)
@@ -315,6 +315,9 @@ static int put_value(struct reader *r, struct slice text, unsigned members, unsi
 
 static int put_line(struct reader *r, struct slice text, unsigned indent)
 {
+    struct scope *inner = r->depth > 0 ? &r->stack[r->depth - 1] : NULL;
+    if (!r->is_strict && inner && inner->count == 0 && inner->indent < indent)
+        inner->indent = indent;
     while (r->depth > 0 && r->stack[r->depth - 1].indent > indent)
         if (close_scope(r) != BG_OK)
             return BG_EINVAL;
@@ -346,9 +349,9 @@ static int put_document(struct reader *r)
     return rc == BG_EGONE ? BG_OK : rc;
 }
 
-static int convert(struct slice toon, bool has_comments, unsigned max_depth, struct buf *out, struct err *e)
+static int convert(struct slice toon, bool is_strict, unsigned max_depth, struct buf *out, struct err *e)
 {
-    struct reader r = {.rest = toon, .out = out, .e = e, .has_comments = has_comments};
+    struct reader r = {.rest = toon, .out = out, .e = e, .is_strict = is_strict};
     r.max_depth = max_depth < JSON_DEPTH_MAX ? max_depth : JSON_DEPTH_MAX;
     buf_init(&r.row, out->limit);
     int rc = put_document(&r);
@@ -356,7 +359,8 @@ static int convert(struct slice toon, bool has_comments, unsigned max_depth, str
     return buf_ok(out) ? rc : err_set(e, BG_ELIMIT, r.line, "TOON: the document is too large");
 }
 
-/* Encoders before TOON 4 write rows such as `#fff,1`. With that as a comment, the table lacks a row and is invalid. */
+/* Encoders before TOON 4 write rows such as `#fff,1`. With that as a comment, the table lacks a row and is invalid.
+ * ToonEx 1.1 also indents an object too far if it lies within two lists. */
 int toon_to_json(struct slice toon, unsigned max_depth, struct buf *out, struct err *e)
 {
     if (utf8_valid_prefix(toon.ptr, toon.len) != toon.len)
@@ -364,7 +368,7 @@ int toon_to_json(struct slice toon, unsigned max_depth, struct buf *out, struct 
     slice_take(&toon, SLICE_LIT("\xef\xbb\xbf"));
     size_t start = out->len;
     int rc = convert(toon, true, max_depth, out, e);
-    if (rc != BG_EINVAL || !memchr(toon.ptr, '#', toon.len))
+    if (rc != BG_EINVAL)
         return rc;
     buf_truncate(out, start);
     return convert(toon, false, max_depth, out, NULL) == BG_OK ? BG_OK : rc;

@@ -108,6 +108,15 @@ describe("TOON frames", () => {
     await conn.close();
   });
 
+  it("may have an object that is indented too far, as ToonEx writes it within two lists (P-3500)", async () => {
+    const conn = await joined();
+    const v = [{ items: [{ product: { id: 1, kind: "a" }, count: 2 }] }];
+    const frame = toon.encode(["1", "2", "api:lobby", "api", request("same", { v })]);
+    conn.send(frame.replace(/^ +(id|kind):/gm, "  $&"));
+    assert.deepEqual(toon.decode(await conn.recv())[4].result, v);
+    await conn.close();
+  });
+
   it("close the socket when they are malformed or too large", async () => {
     const payload = (text) => `[5]:\n  - "1"\n  - "2"\n  - "api:lobby"\n  - api\n  - ${text}`;
     const nested = Array.from({ length: 600 }, (_, i) => `${"  ".repeat(i + 3)}a:`).join("\n");
