@@ -76,6 +76,7 @@ static bool fraction(struct slice *s, struct date_time *dt)
 /* :05, and its fraction. */
 static bool seconds(struct slice *s, enum iso8601_seconds need, struct date_time *dt)
 {
+    dt->may_be_range = s->len > 0 && s->ptr[0] == '-';
     if (!one_of(s, ':', ':'))
         return need == SECONDS_OPTIONAL;
     return pair(s, &dt->second) && fraction(s, dt);

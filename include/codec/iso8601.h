@@ -13,7 +13,8 @@ struct date_time {
     int microsecond;
     int precision; /* digits given of the fraction, 0..6 */
     bool has_offset;
-    int offset_s; /* seconds east of UTC */
+    bool may_be_range; /* a minus follows the minutes, as in 09:00-17:00 */
+    int offset_s;      /* seconds east of UTC */
 };
 
 /* Elixir requires the seconds, but a browser's inputs leave them out. */

@@ -305,6 +305,8 @@ static int check_datetime(const struct build *b, const struct arg_spec *spec, st
     const char *why = iso8601_parse(arg_text(b->terms, raw, &room), need, &dt);
     buf_fini(&room);
     bool naive = spec->type == ARG_NAIVE_DATETIME;
+    if (!why && naive && dt.may_be_range) /* F-5204 */
+        why = "invalid_format";
     if (!why && !naive && !dt.has_offset)
         why = "missing_offset";
     if (!why && !naive && !date_time_to_utc(&dt))

@@ -26,6 +26,10 @@ defmodule Forms do
   @expose allow: :any_authenticated
   def plan(time, local, moment), do: [time, local, moment]
 
+  @spec hours([Time.t() | NaiveDateTime.t() | DateTime.t() | String.t()]) :: list()
+  @expose allow: :any_authenticated
+  def hours(texts), do: texts
+
   @spec remind(DateTime.t(), NaiveDateTime.t()) :: list()
   @expose allow: :any_authenticated, response_type: :none
   def remind(moment, local), do: [moment, local]

@@ -137,6 +137,24 @@ it("takes times without seconds, but no DateTime without an offset (F-202)", asy
   assert.deepEqual(Object.keys(json.details), ["local", "moment", "time"]);
 });
 
+it("takes no range of hours for a time (F-5204)", async () => {
+  const ranges = ["09:00-17:00", "09:00-17", "2026-03-01 10:00-12:00", "2026-03-01T10:00-12"];
+  const times = { "09:00": "09:00:00", "09:00Z": "09:00:00", "2026-03-01 10:00+02:00": "2026-03-01T08:00:00Z" };
+  for (const gateway of [older, newest]) {
+    const { json } = await call("hours", { texts: [...ranges, ...Object.keys(times)] }, gateway);
+    assert.deepEqual(json, [...ranges, ...Object.values(times)]);
+  }
+  const sound = { time: "09:00:00-05:00", local: "2026-03-01T10:00+02:00", moment: "2026-03-01T10:00-05:00" };
+  assert.deepEqual((await call("plan", sound)).json, ["09:00:00", "2026-03-01T10:00:00", "2026-03-01T15:00:00Z"]);
+  const validate = new AjvJsonSchemaValidator().getValidator(bodyOf("plan"));
+  const moment = "2026-03-01T10:00:00Z";
+  assert.ok(validate({ ...sound, moment }).valid);
+  for (const fault of [{ time: ranges[0] }, { local: ranges[2] }]) {
+    assert.deepEqual(Object.keys((await call("plan", { ...sound, ...fault })).json.details), Object.keys(fault));
+    assert.ok(!validate({ ...sound, moment, ...fault }).valid);
+  }
+});
+
 it("refuses wrong arguments before an acknowledgement that is the only answer (F-201, F-221)", async () => {
   const sound = { moment: "2026-03-01T10:00Z", local: "2026-03-01T10:00" };
   const faults = [{ moment: sound.local }, { moment: "" }, { moment: null }, { local: "2026-02-30T10:00" }];

@@ -103,7 +103,11 @@ defmodule Beamgate.Service.Runtime.Cast do
   def cast(:uuid, value) when is_binary(value), do: if(uuid?(value), do: {:ok, value}, else: expected(:uuid))
   def cast(:decimal, value) when is_binary(value), do: decimal(value)
   def cast({:calendar, module}, %{__struct__: module} = value), do: {:ok, value}
-  def cast({:calendar, module}, value) when is_binary(value), do: calendar(module, with_seconds(value))
+
+  def cast({:calendar, module} = rule, value) when is_binary(value) do
+    if module != DateTime and range_of_hours?(value), do: expected(rule), else: calendar(module, with_seconds(value))
+  end
+
   def cast({:list, min, rule}, value) when length(value) >= min, do: items(rule, value, 0, [], [])
 
   def cast({:keyword, min, fields}, value) when map_size(value) >= min,
@@ -112,7 +116,7 @@ defmodule Beamgate.Service.Runtime.Cast do
   def cast({:map, fields, others}, value) when is_map(value), do: map(value, fields, others)
 
   def cast({:union, rules} = union, value) do
-    if is_float(value) and :float in rules, do: {:ok, value}, else: first_fit(rules, value, union, [])
+    if is_float(value) and :float in rules, do: {:ok, value}, else: first_fit(readings(rules, value), value, union, [])
   end
 
   def cast(rule, value), do: mismatch(rule, value)
@@ -125,6 +129,14 @@ defmodule Beamgate.Service.Runtime.Cast do
   defp expected(rule), do: {:error, [{[], {:wrong, rule}}]}
 
   ## Unions
+
+  # Returns the alternatives to try. A range of hours is a DateTime only where it cannot stay a text.
+  @spec readings([rule()], term()) :: [rule()]
+  defp readings(rules, value) do
+    if range_of_hours?(value) and Enum.any?(rules, &(&1 in [{:string, 0}, {:string, 1}, :any])),
+      do: List.delete(rules, {:calendar, DateTime}),
+      else: rules
+  end
 
   # `entered` has the faults of each alternative that has got into the value, the last one first.
   @spec first_fit([rule()], term(), rule(), [[fault()]]) :: result(term())
@@ -183,7 +195,13 @@ defmodule Beamgate.Service.Runtime.Cast do
     end
   end
 
-  # A browser's inputs leave them out.
+  # In "09:00-17:00", the end of the range would pass for an offset (F-5204).
+  @spec range_of_hours?(term()) :: boolean()
+  defp range_of_hours?(<<_::2*8, ?:, _::2*8, ?-, _::binary>>), do: true
+  defp range_of_hours?(<<_::4*8, ?-, _::8*8, ?:, _::2*8, ?-, _::binary>>), do: true
+  defp range_of_hours?(_), do: false
+
+  # A browser's inputs leave the seconds out.
   @spec with_seconds(String.t()) :: String.t()
   defp with_seconds(text) do
     case text do

@@ -7,8 +7,9 @@ defmodule Beamgate.Service.Runtime.Schema do
   @typedoc "Some assistants refuse a `:tool` with an `enum` of numbers."
   @type reader :: :program | :tool
 
-  # JSON Schema has no format for a time without an offset.
-  @time "([01][0-9]|2[0-3]):[0-5][0-9](:[0-5][0-9](\\.[0-9]+)?)?(Z|[+-][0-9]{2}:[0-9]{2})?"
+  # JSON Schema has no format for a time without an offset. A negative offset needs the seconds (F-5204).
+  @offset "[0-9]{2}:[0-9]{2}"
+  @time "([01][0-9]|2[0-3]):[0-5][0-9](:[0-5][0-9](\\.[0-9]+)?(Z|[+-]#{@offset})?|Z|[+]#{@offset})?"
   @date "[0-9]{4}-(0[1-9]|1[0-2])-(0[1-9]|[12][0-9]|3[01])"
 
   @doc "Returns the schema of a rule."
