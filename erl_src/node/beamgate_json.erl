@@ -79,20 +79,24 @@ are_names(Keys) -> Keys =:= [].
 item({key, Key}, Libraries) -> json(to_string(Key), Libraries);
 item({error, #{'__struct__' := 'Elixir.Ecto.Changeset'} = Changeset}, _) ->
     beamgate_json_plain:encode('Elixir.Ecto.Changeset':traverse_errors(Changeset, fun message/1));
-item({ash, Invalid}, Libraries) ->
-    case beamgate_json_ash:field_errors(Invalid, fun message/1) of
-        None when map_size(None) =:= 0 -> item({error, Invalid}, Libraries);
-        Fields -> beamgate_json_plain:encode(Fields)
-    end;
-item({error, Exception}, _) ->
-    beamgate_json_plain:encode(case available('Elixir.Plug.Exception') of
-        true -> 'Elixir.Plug.Exception':status(Exception);
-        false -> maps:get(plug_status, Exception, nil)
+item({ash, Error}, _) ->
+    beamgate_json_plain:encode(case beamgate_json_ash:field_errors(Error, fun message/1) of
+        None when map_size(None) =:= 0 -> beamgate_json_ash:status(Error, fun plug_status/1);
+        Fields -> Fields
     end);
+item({error, Exception}, _) ->
+    beamgate_json_plain:encode(plug_status(Exception));
 item(Struct, Libraries) ->
     case available(?NESTRU) of
         true -> with_nestru(fun json/2, Struct, Libraries);
         false -> json(Struct, Libraries)
+    end.
+
+-spec plug_status(map()) -> term().
+plug_status(Exception) ->
+    case available('Elixir.Plug.Exception') of
+        true -> 'Elixir.Plug.Exception':status(Exception);
+        false -> maps:get(plug_status, Exception, nil)
     end.
 
 message({Text, Options}) ->

@@ -1,20 +1,53 @@
-%% Gives the errors of an Ash.Error.Invalid the shape of Ecto.Changeset.traverse_errors/2 (E-3550). Only errors that Ash
-%% has for the inputs of an action count. Exception.message/1 is not used, since it shows the value.
+%% Says what a client is told of Ash's errors: the messages of fields, in the shape of Ecto.Changeset.traverse_errors/2
+%% (E-3550), or a status (E-5205). Exception.message/1 is not used, since it shows the value.
 -module(beamgate_json_ash).
 
--export([field_errors/2]).
+-export([field_errors/2, status/2]).
 
 -type path() :: [binary() | non_neg_integer()].
 
 %% A list is padded up to its last wrong element, and longer details are dropped anyway.
 -define(INDEX_MAX, 30000).
 
-%% Fill puts the variables into a message. The result is empty if no error is about a field.
+%% Returns the status that the application gives an error by OwnStatus, or in place of 500 that of the error's kind.
+-spec status(map(), OwnStatus :: fun((map()) -> term())) -> integer().
+status(#{'__struct__' := Module} = Error, OwnStatus) ->
+    case OwnStatus(Error) of
+        Own when is_integer(Own), Own =/= 500 -> Own;
+        _ when Module =:= 'Elixir.Ash.Error.Invalid' ->
+            worst([status(Inner, OwnStatus) || Inner <- maps:get(errors, Error, [])]);
+        _ -> status_of_kind(atom_to_binary(Module), Error)
+    end.
+
+-spec worst([integer()]) -> integer().
+worst([]) -> 500;
+worst(Statuses) -> lists:max(Statuses).
+
+%% Ash's own class `invalid` also has timeouts and the programmer's mistakes, so its errors count only by name.
+-spec status_of_kind(Module :: binary(), map()) -> integer().
+status_of_kind(<<"Elixir.Ash.Error.", Kind/bits>> = Module, Error) ->
+    case Kind of
+        <<"Forbidden", _/bits>> -> 403;
+        <<"Query.NotFound">> -> 404;
+        <<"Changes.StaleRecord">> -> 409;
+        <<"Invalid.InvalidPrimaryKey">> -> 400;
+        <<"Page.InvalidKeyset">> -> 400;
+        <<"Query.InvalidCalculationArgument">> -> 400;
+        <<"Query.InvalidFilterValue">> -> 400;
+        _ -> case messages(Module, Error) of [] -> 500; _ -> 422 end
+    end;
+status_of_kind(_, #{class := forbidden}) -> 403;
+status_of_kind(_, #{class := invalid}) -> 422;
+status_of_kind(_, _) -> 500.
+
+%% Fill puts the variables into a message. The result is empty if no error of an action's inputs is about a field.
 -spec field_errors(map(), Fill :: fun(({binary(), list()}) -> binary())) -> map().
-field_errors(#{errors := Errors}, Fill) ->
+field_errors(#{'__struct__' := 'Elixir.Ash.Error.Invalid', errors := Errors}, Fill) ->
     by_key([{path(Path, Field), Fill({Text, all_vars(Vars)})}
             || #{'__struct__' := Module, path := Path, vars := Vars} = Error <- Errors,
-               {Field, Text} <- messages(atom_to_binary(Module), Error), is_name(Field)]).
+               {Field, Text} <- messages(atom_to_binary(Module), Error), is_name(Field)]);
+field_errors(_, _) ->
+    #{}.
 
 %% Ash makes a validation's whole keyword list the vars of its error, so the validation's own are one level down.
 all_vars(Vars) ->

@@ -116,13 +116,28 @@ it("shows the field errors of Ash's invalid inputs as a changeset's, without val
     for (const name of ["run", "later"]) await assertEverywhere(name, { code }, 422, { ...INVALID, details });
 });
 
+const NO_FIELD = ash("Changes.InvalidChanges", 'message: "secret"');
+const NOT_FOUND = ash("Query.NotFound", 'primary_key: %{id: "secret"}');
+
+it("gives Ash's refusals their statuses, without values (E-5205)", async () => {
+  for (const [error, status, code] of [
+    [ashInvalid(NOT_FOUND), 404, "not_found"],
+    [NOT_FOUND, 404, "not_found"],
+    [ashInvalid(ash("Invalid.InvalidPrimaryKey", 'value: "secret"')), 400, "invalid_argument"],
+    [ash("Forbidden", `errors: [${REQUIRED}]`), 403, "permission_denied"],
+    [ashInvalid(NO_FIELD), 422, INVALID.code],
+    [ashInvalid("%{__struct__: Shop.TooYoung, __exception__: true, class: :invalid}"), 422, INVALID.code],
+  ])
+    for (const form of [`{:error, ${error}}`, `raise ${error}`])
+      await assertEverywhere("run", { code: form }, status, { code, message: code });
+});
+
 it("hides Ash's other errors, and with older defaults all of them", async () => {
-  const noField = ash("Changes.InvalidChanges", 'message: "secret"');
-  for (const error of [ashInvalid(HIDDEN, noField), ash("Forbidden", `errors: [${REQUIRED}]`)])
+  for (const error of [ashInvalid(HIDDEN, NO_FIELD), ashInvalid(), ash("Unknown", `errors: [${NOT_FOUND}]`)])
     await assertEverywhere("run", { code: `{:error, ${error}}` }, 500, INTERNAL);
   const older = await run.gateway(settings(`${MORE}http_api: {path: /api}`), { name: "before_ash", defaults: "0.9" });
-  const { json } = await post(older, "/api/typed/run", { code: `{:error, ${ashInvalid(REQUIRED)}}` });
-  assert.deepEqual(typed(json), INTERNAL);
+  for (const error of [ashInvalid(REQUIRED), NOT_FOUND])
+    assert.deepEqual(typed((await post(older, "/api/typed/run", { code: `{:error, ${error}}` })).json), INTERNAL);
   await older.stop();
 });
 

@@ -8,6 +8,7 @@
 #include "../checks/request_spec.h"
 #include "../request_answer.h"
 #include "../request_report.h"
+#include "base/text.h"
 #include "functions/rules/term_pattern.h"
 #include "request_structs.h"
 
@@ -178,11 +179,13 @@ static void consult_spec(struct request *r, struct reason *reason)
         reason->details = SLICE_NONE;
 }
 
-/* For such a reason the node gives the messages of its fields, or if it has none, its status (E-3550). */
-static bool may_have_ash_fields(const struct request *r, const struct reason *reason)
+/* For such a reason the node gives the messages of its fields, or if it has none, its status (E-3550, E-5205). */
+static bool is_ash_error(const struct request *r, const struct reason *reason)
 {
+    struct slice atom, module;
     return reason->is_exception && is_on(r->gw->o.set.ash_errors) &&
-           term_map_has_atom(reason->details, "__struct__", "Elixir.Ash.Error.Invalid");
+           term_map_get(reason->details, "__struct__", &atom) && term_as_atom(atom, &module) &&
+           slice_begins(module, slice_str("Elixir.Ash.Error."));
 }
 
 /* Appends what beamgate_json.erl says about an exception or a changeset. It returns as term_to_json() does. */
@@ -236,7 +239,7 @@ static int put_details(struct request *r, const struct reason *reason, struct bu
     const struct term_to_json_options options = {.structs = structs};
     struct buf room = {0};
     const struct slice details = details_to_send(reason, &room);
-    const char *tag = may_have_ash_fields(r, reason) ? "ash" : "error";
+    const char *tag = is_ash_error(r, reason) ? "ash" : "error";
     structs_ready(r);
     int rc = reason->is_exception || is_changeset(details) ? put_node_text(structs, tag, details, out)
                                                            : term_to_json(details, out, &options, e);
@@ -343,7 +346,7 @@ enum error_form error_read(struct request *r, enum error_origin origin, struct s
     }
     /* No status is too large, so BG_ELIMIT means fields too. */
     bool has_fields = rc == BG_ELIMIT || (rc == BG_OK && json_kind(buf_slice(&json)) == JSON_OBJECT);
-    if (has_fields && may_have_ash_fields(r, &reason))
+    if (has_fields && is_ash_error(r, &reason))
         reason = reason_of_fields(reason.details);
     if (reason.has_wrong_message)
         request_log(r, &wrong_message, NULL);
