@@ -12,6 +12,11 @@ defmodule Beamgate.Service.Runtime.ScalarText do
   @max_places 6
   @max_coefficient 10 ** 38
 
+  defguardp is_date(year, month, day) when year in 0..9999 and month in 1..12 and day in 1..31
+
+  defguardp is_time(hour, minute, second, micro, precision)
+            when hour in 0..23 and minute in 0..59 and second in 0..59 and micro in 0..999_999 and precision in 0..6
+
   @doc "Returns the modules whose structs may be converted, as `refresh/0` has found them."
   @spec modules() :: modules()
   def modules, do: :persistent_term.get(__MODULE__, %{})
@@ -38,29 +43,45 @@ defmodule Beamgate.Service.Runtime.ScalarText do
 
   defp text(%{__struct__: Decimal, sign: sign, coef: coefficient, exp: exponent})
        when sign in [1, -1] and coefficient in 0..@max_coefficient and -exponent in 0..@max_places do
-    IO.iodata_to_binary([if(sign == 1, do: "", else: "-"), with_point(Integer.to_string(coefficient), -exponent)])
+    unsigned = with_point(Integer.to_string(coefficient), -exponent)
+    if sign == 1, do: unsigned, else: "-" <> unsigned
   end
 
   defp text(_), do: nil
 
-  # Without a size, the first segment would be appended to, which allocates a large binary outside the heap.
+  # Most records have two of these, so their text is built at once.
   @spec date_and_time(struct(), String.t()) :: String.t() | nil
   defp date_and_time(moment, zone) do
-    date = date(moment)
-    time = time(moment)
-    date && time && <<date::binary-size(10), ?T, time::binary, zone::binary>>
+    case moment do
+      %{
+        calendar: Calendar.ISO,
+        year: y,
+        month: mo,
+        day: d,
+        hour: h,
+        minute: mi,
+        second: s,
+        microsecond: {us, precision}
+      }
+      when is_date(y, mo, d) and is_time(h, mi, s, us, precision) ->
+        <<two(div(y, 100))::16, two(rem(y, 100))::16, ?-, two(mo)::16, ?-, two(d)::16, ?T, two(h)::16, ?:, two(mi)::16,
+          ?:, two(s)::16, fraction(us, precision)::binary, zone::binary>>
+
+      _ ->
+        nil
+    end
   end
 
   @spec date(struct()) :: String.t() | nil
   defp date(%{calendar: Calendar.ISO, year: year, month: month, day: day})
-       when year in 0..9999 and month in 1..12 and day in 1..31,
+       when is_date(year, month, day),
        do: <<two(div(year, 100))::16, two(rem(year, 100))::16, ?-, two(month)::16, ?-, two(day)::16>>
 
   defp date(_), do: nil
 
   @spec time(struct()) :: String.t() | nil
   defp time(%{calendar: Calendar.ISO, hour: hour, minute: minute, second: second, microsecond: {micro, precision}})
-       when hour in 0..23 and minute in 0..59 and second in 0..59 and micro in 0..999_999 and precision in 0..6,
+       when is_time(hour, minute, second, micro, precision),
        do: <<two(hour)::16, ?:, two(minute)::16, ?:, two(second)::16, fraction(micro, precision)::binary>>
 
   defp time(_), do: nil
@@ -73,13 +94,14 @@ defmodule Beamgate.Service.Runtime.ScalarText do
   @spec two(0..99) :: pos_integer()
   defp two(number), do: elem(@digit_pairs, number)
 
-  @spec with_point(String.t(), non_neg_integer()) :: iodata()
+  # Without a size, the first segment would be appended to, which allocates a large binary outside the heap.
+  @spec with_point(String.t(), non_neg_integer()) :: String.t()
   defp with_point(digits, 0), do: digits
 
   defp with_point(digits, places) do
     case byte_size(digits) - places do
-      whole when whole > 0 -> [binary_part(digits, 0, whole), ?., binary_part(digits, whole, places)]
-      whole -> ["0.", String.duplicate("0", -whole), digits]
+      whole when whole > 0 -> <<digits::binary-size(whole), ?., binary_part(digits, whole, places)::binary>>
+      whole -> "0." <> String.duplicate("0", -whole) <> digits
     end
   end
 end
