@@ -144,6 +144,7 @@ const MORE = [
   { name: "docs", what: "the documentation for Hex, by ExDoc", run: "make docs", needs: realPeers },
   { name: "phoenix-gen-api", what: "the real PhoenixGenApi", run: "make phoenix-gen-api", needs: realPeers },
   { name: "phoenix-libraries", what: "ToonEx and ClusterHelper", run: "make phoenix-libraries", needs: realPeers },
+  { name: "phoenix-ecto", what: "the real Ecto and Jason", run: "make phoenix-ecto", needs: realPeers },
   { name: "phoenix-api", what: "the guide to a typed API", run: "make phoenix-api", needs: realPeers, minutes: 60 },
   { name: "phoenix-dashboard", what: "the real LiveDashboard", run: "make phoenix-dashboard", needs: realPeers },
   {

@@ -195,7 +195,7 @@ phoenix-app bench: export MIX_ENV := prod
 phoenix-app bench: export MIX_BUILD_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/app
 phoenix-app bench: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/deps
 phoenix: phoenix-app ## a real Phoenix application, PHOENIX=1.5 to 1.8, behind the gateway, and its Phoenix.Tracker (needs hex, or DEPS_DIR)
-	$(Q)$(if $(filter 1.8,$(PHOENIX)),$(MAKE) --no-print-directory phoenix-gen-api phoenix-dashboard phoenix-libraries phoenix-api)
+	$(Q)$(if $(filter 1.8,$(PHOENIX)),$(MAKE) --no-print-directory phoenix-gen-api phoenix-dashboard phoenix-libraries phoenix-ecto phoenix-api)
 phoenix-app: all erl_src
 	$(Q)$(PEER_PATH) cd tests/hosted/phoenix_app && $(GET_DEPS) && mix compile
 	$(Q)$(PEER_PATH) PHOENIX_APP=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js endpoint_table pages/ application_stop start_and_stop code_reloader outages sessions hosted_bridge lost_packets \
@@ -255,6 +255,15 @@ phoenix-libraries: export MIX_DEPS_PATH := $(CURDIR)/build/libraries/deps
 phoenix-libraries: all erl_src ## the part of `make phoenix` with the real ToonEx and ClusterHelper
 	$(Q)$(PEER_PATH) cd tests/libraries && $(GET_DEPS) && mix compile
 	$(Q)$(PEER_PATH) LIBRARIES=$(MIX_BUILD_PATH)/lib BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js libraries
+
+# RECORD=1 writes Jason's text for `make check` into tests/data/exposed/bank_by_jason.json.
+.PHONY: phoenix-ecto
+phoenix-ecto: export MIX_ENV := prod
+phoenix-ecto: export MIX_BUILD_PATH := $(CURDIR)/build/ecto/app
+phoenix-ecto: export MIX_DEPS_PATH := $(CURDIR)/build/ecto/deps
+phoenix-ecto: all erl_src ## the part of `make phoenix` that compares `fields` with the real Ecto and Jason
+	$(Q)$(PEER_PATH) cd tests/ecto && $(GET_DEPS) && mix compile
+	$(Q)$(PEER_PATH) ECTO_LIBRARIES=$(MIX_BUILD_PATH)/lib BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js fields_values
 
 # One case of these runs may take longer than the five minutes that a test otherwise has.
 fuzz-e2e soak deploys page-ports workers interop observer observer-clicks: export E2E_TIMEOUT := 14400

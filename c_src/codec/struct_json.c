@@ -296,7 +296,7 @@ static int put_datetime_key(const struct fields *f, struct buf *out)
 
 /* ---- decimal ---- */
 
-enum { EXPONENT_MAX = 1000000000 };
+enum { EXPONENT_MAX = 1000000000, PLAIN_DIGITS_MAX = 100 };
 
 /* The digits of a non-negative integer term; 0 when it is none or too large. */
 static size_t term_digits(struct slice term, char *text)
@@ -311,13 +311,16 @@ static size_t term_digits(struct slice term, char *text)
     return big_to_decimal(big.bytes, big.len, text);
 }
 
-/* 0.00123 or 1.23 or 123, all digits shown; exp <= 0. */
-static void put_plain(struct buf *out, const char *digits, size_t n, size_t fraction)
+/* 0.00123 or 1.23 or 12300, all digits shown. */
+static void put_plain(struct buf *out, const char *digits, size_t n, int exponent)
 {
+    size_t fraction = exponent < 0 ? (size_t)-exponent : 0;
     size_t whole = n > fraction ? n - fraction : 0;
     if (whole)
         buf_add(out, digits, whole);
     else
+        buf_putc(out, '0');
+    for (int i = 0; i < exponent; i++)
         buf_putc(out, '0');
     if (fraction == 0)
         return;
@@ -348,8 +351,16 @@ static const char *decimal_special(struct slice coef)
     return NULL;
 }
 
-/* Decimal.to_string/2 in its default form :scientific. */
-static int put_decimal(const struct fields *f, struct buf *out)
+/* Tells whether a decimal with n digits in its coefficient is written without an exponent. */
+static bool is_plain(enum decimal_form form, int n, int exponent)
+{
+    const bool is_plain_in_each_form = exponent == 0 || (exponent < 0 && exponent + n - 1 >= -6);
+    const int digits = exponent > 0 ? n + exponent : 1 - exponent; /* of those that have an exponent otherwise */
+    return is_plain_in_each_form || (form == DECIMAL_PLAIN && digits <= PLAIN_DIGITS_MAX);
+}
+
+/* Decimal.to_string/2 with :scientific or :normal. */
+static int put_decimal_as(enum decimal_form form, const struct fields *f, struct buf *out)
 {
     struct slice coef = f->value[COEF];
     char digits[BIG_DIGITS_MAX];
@@ -361,15 +372,24 @@ static int put_decimal(const struct fields *f, struct buf *out)
     if (!special && (n == 0 || !field_int(f, EXP, -EXPONENT_MAX, EXPONENT_MAX, &exponent)))
         return BG_EINVAL;
     buf_puts(out, sign < 0 ? "\"-" : "\"");
-    int adjusted = exponent + (int)n - 1;
     if (special)
         buf_puts(out, special);
-    else if (exponent <= 0 && (exponent == 0 || adjusted >= -6))
-        put_plain(out, digits, n, (size_t)-exponent);
+    else if (is_plain(form, (int)n, exponent))
+        put_plain(out, digits, n, exponent);
     else
-        put_scientific(out, digits, n, adjusted);
+        put_scientific(out, digits, n, exponent + (int)n - 1);
     buf_putc(out, '"');
     return BG_OK;
+}
+
+static int put_decimal(const struct fields *f, struct buf *out)
+{
+    return put_decimal_as(DECIMAL_SCIENTIFIC, f, out);
+}
+
+static int put_plain_decimal(const struct fields *f, struct buf *out)
+{
+    return put_decimal_as(DECIMAL_PLAIN, f, out);
 }
 
 /* ---- which is which ---- */
@@ -418,11 +438,11 @@ static int put_read(put_fn put, struct term_reader *r, struct buf *out)
 }
 
 /* Only for modules that struct_form() calls STRUCT_TEXT: anything else is our own mistake. */
-int struct_put_text(struct slice module, struct term_reader *r, struct buf *out)
+int struct_put_text(struct slice module, struct term_reader *r, enum decimal_form decimals, struct buf *out)
 {
     const struct known_struct *k = known(module);
     assert_always(k && k->put);
-    return put_read(k->put, r, out);
+    return put_read(k->put == put_decimal && decimals == DECIMAL_PLAIN ? put_plain_decimal : k->put, r, out);
 }
 
 int struct_put_key(struct slice module, struct term_reader *r, struct buf *out)

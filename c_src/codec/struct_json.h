@@ -17,9 +17,14 @@ enum struct_form {
 /* What becomes of a struct whose module is `module` ("Elixir.Date"). */
 enum struct_form struct_form(struct slice module);
 
+enum decimal_form {
+    DECIMAL_SCIENTIFIC, /* as Decimal.to_string/1 writes it (E-230) */
+    DECIMAL_PLAIN       /* without an exponent, unless that takes over 100 digits (F-5200) */
+};
+
 /* Appends the string of the struct at the cursor, whose form is STRUCT_TEXT, and steps over it. BG_EINVAL when a field
  * is missing or not what the module keeps there (then out holds nothing new, and the cursor stays). */
-int struct_put_text(struct slice module, struct term_reader *r, struct buf *out);
+int struct_put_text(struct slice module, struct term_reader *r, enum decimal_form decimals, struct buf *out);
 
 /* The same with the text that String.Chars gives, which is what a map key needs (E-227). */
 int struct_put_key(struct slice module, struct term_reader *r, struct buf *out);

@@ -581,7 +581,7 @@ static bool put_sigil(struct inspector *in, const char *module, struct slice who
     struct buf text;
     buf_init(&text, 0);
     struct term_reader r = term_reader(whole);
-    bool ok = struct_put_text(slice_str(module), &r, &text) == BG_OK && text.len > 2;
+    bool ok = struct_put_text(slice_str(module), &r, DECIMAL_SCIENTIFIC, &text) == BG_OK && text.len > 2;
     ok = ok && (sigil != 'U' || text.data[text.len - 2] == 'Z');
     if (ok) {
         uint8_t *t = memchr(text.data, 'T', text.len);
@@ -626,6 +626,14 @@ static void put_closed(struct inspector *in, struct slice module, struct slice w
     }
 }
 
+/* Only its application knows which fields of a struct are redacted, so none is shown in their place. */
+static bool is_closed(const struct inspector *in, struct slice module, struct slice whole)
+{
+    if (in->how == TERM_SHOWN_REDACTED)
+        return struct_form(module) == STRUCT_OBJECT && !term_map_has_atom(whole, "__exception__", "true");
+    return in->how == TERM_SHOWN_CLOSED && struct_form(module) == STRUCT_OBJECT;
+}
+
 /* A struct of a module without a form of its own: its fields. */
 static void open_struct(struct inspector *in, struct slice module, uint32_t n)
 {
@@ -648,7 +656,7 @@ static void open_map(struct inspector *in)
         struct term_reader start = in->r;
         if (term_skip(&in->r, &whole) || put_known(in, module, whole))
             return;
-        if (in->how == TERM_SHOWN_CLOSED && struct_form(module) == STRUCT_OBJECT) {
+        if (is_closed(in, module, whole)) {
             put_closed(in, module, whole);
             return;
         }

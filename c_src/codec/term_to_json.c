@@ -460,7 +460,8 @@ static int open_set(struct decoder *d, struct slice whole)
 static int put_text_struct(struct decoder *d, struct slice module)
 {
     char what[80], name[48];
-    if (struct_put_text(module, &d->r, d->out) == BG_OK)
+    const enum decimal_form decimals = d->structs && d->structs->plain_decimals ? DECIMAL_PLAIN : DECIMAL_SCIENTIFIC;
+    if (struct_put_text(module, &d->r, decimals, d->out) == BG_OK)
         return BG_OK;
     slice_cstr(slice_make(module.ptr + 7, module.len - 7), name, sizeof(name)); /* without "Elixir." */
     snprintf(what, sizeof(what), "a malformed %s", name);

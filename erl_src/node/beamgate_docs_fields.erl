@@ -61,7 +61,7 @@ ecto_field(Module, Key) ->
         {#{through := _, cardinality := many}, _} -> {type, 0, list, [beamgate_docs_struct:remote(related(Key, Module))]};
         {#{through := _}, _} -> beamgate_docs_struct:or_nil(beamgate_docs_struct:remote(related(Key, Module)));
         {_, nil} -> beamgate_docs_struct:ecto_field(Module, Key);
-        {_, Virtual} -> beamgate_docs_struct:or_nil(beamgate_docs_struct:ecto_type(Virtual))
+        {_, Virtual} -> beamgate_docs_struct:or_nil(beamgate_docs_struct:ecto_type(Module, Key, Virtual))
     end.
 
 -spec related(atom(), module()) -> module() | nil.

@@ -15,6 +15,8 @@
 -define(MAX_EXPANSIONS, 200).
 -define(MAX_NAMED, 500).
 -define(STRING, #{type => <<"string">>}).
+%% A result with an association that is not loaded cannot be encoded, so no client sees one.
+-define(NOT_LOADED, 'Elixir.Ecto.Association.NotLoaded').
 
 -spec scope(module(), plain | structs | named) -> scope().
 scope(Module, Detail) -> #{module => Module, detail => Detail, variables => #{}, depth => 0, open => [], chain => []}.
@@ -66,12 +68,11 @@ choices({remote_type, _, [{atom, _, Module}, {atom, _, Name}, Arguments]}, Scope
 choices({var, _, Name}, #{variables := Variables}, MayName) when is_map_key(Name, Variables) ->
     {Type, Outer} = map_get(Name, Variables),
     choices(Type, Outer, MayName);
-choices(Type, Scope, _) -> [{Type, Scope}].
+choices(Type, Scope, _) -> [{Type, Scope} || struct_of(Type) =/= ?NOT_LOADED].
 
 expand('Elixir.MapSet', t, Arguments, Scope, _) -> [{{type, 0, list, Arguments}, Scope}];
 expand('Elixir.Ecto.Changeset' = Module, t, _, Scope, _) -> [{struct_type(Module), Scope}];
-%% A result with an association that is not loaded cannot be encoded, so no client sees one.
-expand('Elixir.Ecto.Association.NotLoaded', t, [], _, _) -> [];
+expand(?NOT_LOADED, t, [], _, _) -> [];
 expand(Module, Name, Arguments, #{detail := Detail} = Scope, MayName) ->
     case {Name, Arguments} =:= {t, []} andalso form(Module) of
         {_, _} -> [{{form, Module}, Scope}];

@@ -4,7 +4,7 @@
 %% tried with each kind of value in each field.
 -module(beamgate_docs_struct).
 
--export([schema/3, is_term/1, remote/1, ecto_field/2, ecto_type/1, or_nil/1]).
+-export([schema/3, is_term/1, remote/1, ecto_field/2, ecto_type/3, or_nil/1]).
 -import(beamgate_docs_schema, [budgeted/1, choices/3, union/1, exports/3, sample/1]).
 
 -define(MARKER, <<"beamgate_field">>).
@@ -117,8 +117,8 @@ ecto_field(Module, Key) ->
             Type ->
                 %% An embedded schema has no source, and no id before its parent is stored.
                 case lists:member(Key, Module:'__schema__'(primary_key)) andalso Module:'__schema__'(source) =/= nil of
-                    true -> ecto_type(Type);
-                    false -> or_nil(ecto_type(Type))
+                    true -> ecto_type(Module, Key, Type);
+                    false -> or_nil(ecto_type(Module, Key, Type))
                 end
         end
     catch error:function_clause -> ?TERM % Another library has a function of that name.
@@ -131,11 +131,31 @@ ecto_answer(Module, Key, [Question | Rest]) ->
 -spec or_nil(beamgate_docs_schema:type()) -> beamgate_docs_schema:type().
 or_nil(Type) -> {type, 0, union, [Type, {atom, 0, nil}]}.
 
+%% Returns the type of a field with this Ecto type. A new record has the field's default as it was written, such as the
+%% number 0 for a decimal (F-5202).
+-spec ecto_type(module(), atom(), EctoType :: term()) -> beamgate_docs_schema:type().
+ecto_type(Module, Key, Type) -> with_defaults(Type, [maps:get(Key, Module:'__struct__'(), nil)]).
+
+-spec with_defaults(EctoType :: term(), Defaults :: list()) -> beamgate_docs_schema:type().
+with_defaults({array, Type}, Defaults) ->
+    {type, 0, list, [with_defaults(Type, [Item || List <- Defaults, is_list(List), Item <- List])]};
+with_defaults({map, Type}, Defaults) ->
+    Values = with_defaults(Type, [Value || Map <- Defaults, is_map(Map), Value <- maps:values(Map)]),
+    {type, 0, map, [{type, 0, map_field_assoc, [remote('Elixir.String'), or_nil(Values)]}]};
+with_defaults(Type, Defaults) ->
+    %% The declared type comes last, since marked/3 gives an encoder the last sample.
+    {type, 0, union, [Other || Default <- Defaults, Other <- default_type(Type, Default)] ++ [ecto_type(Type)]}.
+
+-spec default_type(EctoType :: term(), Default :: term()) -> [beamgate_docs_schema:type()].
+default_type(Type, Default) when is_integer(Default), Type =/= float -> [{type, 0, integer, []}];
+default_type(_, Default) when is_float(Default) -> [{type, 0, float, []}];
+default_type(_, Default) when is_binary(Default) -> [remote('Elixir.String')];
+default_type(_, _) -> [].
+
 -spec ecto_type(term()) -> beamgate_docs_schema:type().
 ecto_type(id) -> {type, 0, integer, []};
 ecto_type(Name) when Name =:= integer; Name =:= float; Name =:= boolean -> {type, 0, Name, []};
 ecto_type(map) -> {type, 0, map, any};
-ecto_type({array, Type}) -> {type, 0, list, [ecto_type(Type)]};
 ecto_type({parameterized, Module, Options}) -> ecto_type({parameterized, {Module, Options}});
 ecto_type({parameterized, {'Elixir.Ecto.Enum', #{mappings := Mappings}}}) ->
     {type, 0, union, [{atom, 0, Name} || {Name, _} <- Mappings]};

@@ -115,7 +115,7 @@ void request_log_ended(const struct request *r)
 /* In development, the log and the console have only the developer as a reader (F-243). */
 static enum term_shown failure_shown(void)
 {
-    return is_development() ? TERM_SHOWN : TERM_SHOWN_SHAPE;
+    return is_development() ? TERM_SHOWN_REDACTED : TERM_SHOWN_SHAPE;
 }
 
 static void put_shown_reason(const struct failure *f, struct buf *out)

@@ -115,7 +115,8 @@ describe("development without a file", () => {
 
   it("F-243: shows real reasons in the log and the console, while clients get production's answer", async (t) => {
     assert.equal((await rpc("info/fail?user_id=7")).json.message, "Internal Server Error");
-    await isShown("The board is full");
+    await isShown("The board is full.*lane");
+    await isShown("term: %URI\\{\\.{3}\\}"); // F-5206
     const broken = write(cwd, "lib/broken.ex", "defmodule Broken do\n");
     t.after(() => fs.rmSync(broken));
     assert.equal((await rpc("info/who?user_id=7")).status, 500);

@@ -250,7 +250,8 @@ static bool take_structs(struct conversion *c, struct request *r)
 {
     const struct term_structs *structs = &r->gw->structs;
     struct work *w = &c->work;
-    w->structs = (struct term_structs){.known = structs->known, .overridden = overridden, .ctx = w};
+    w->structs = (struct term_structs){
+        .known = structs->known, .overridden = overridden, .ctx = w, .plain_decimals = structs->plain_decimals};
     w->overrides = structs->overridden(structs->ctx);
     if (!structs->known)
         return true;

@@ -8,6 +8,7 @@ defmodule Beamgate.Service.Notes do
 
   @written_by_gateway [Date, Time, NaiveDateTime, DateTime, Decimal, PhoenixGenApi.Structs.Response]
   @without_json [:pid, :port, :reference, :fun, :function]
+  @numbers [:integer, :pos_integer, :non_neg_integer, :neg_integer, :range, :float, :number]
   # Types that refer to each other have very many paths.
   @max_depth 5
 
@@ -60,7 +61,7 @@ defmodule Beamgate.Service.Notes do
 
   @spec tagged(ResultTypes.shape(), [ResultTypes.t()]) :: [String.t()]
   defp tagged({:atom, :error}, [reason]) do
-    for :text <- shapes(reason) do
+    for text when text in [:text, :binary] <- shapes(reason) do
       "may return {:error, text}, which clients get as an internal error without the text. " <>
         "Give it a code, as in {:error, {:failed_precondition, text}}"
     end
@@ -84,17 +85,49 @@ defmodule Beamgate.Service.Notes do
   defp selected(shapes, selection) do
     Enum.flat_map(ResultTypes.without_lists(shapes), fn
       {kind, _, _} = record when kind in [:map, :struct] ->
-        Enum.flat_map(selection, fn {name, inner} -> selected(ResultTypes.field(record, name), inner) end)
+        number_keys(record) ++ Enum.flat_map(selection, fn {name, inner} -> field(record, name, inner) end)
 
       other ->
         whole(other, @max_depth)
     end)
   end
 
+  @spec number_keys(ResultTypes.shape()) :: [String.t()]
+  defp number_keys({:map, fields, [_ | _] = others}) when fields == %{} do
+    keys = Enum.flat_map(others, fn {key, _} -> shapes(key) end)
+
+    if Enum.all?(keys, &match?({:builtin, name} when name in @numbers, &1)),
+      do: ["has fields: for a map whose keys are numbers, so clients get {}. Return a list"],
+      else: []
+  end
+
+  defp number_keys(_), do: []
+
+  @spec field(ResultTypes.shape(), atom(), Selection.t() | nil) :: [String.t()]
+  defp field({:struct, module, _} = record, name, nil) do
+    shapes = ResultTypes.field(record, name)
+    declares_text? = :text in ResultTypes.without_lists(shapes)
+    selected(shapes, nil) ++ if declares_text?, do: [], else: column(ResultTypes.column_type(module, name), name)
+  end
+
+  defp field(record, name, inner), do: selected(ResultTypes.field(record, name), inner)
+
+  # Judges a field by its Ecto type (F-5203).
+  @spec column(term(), atom()) :: [String.t()]
+  defp column({container, type}, name) when container in [:array, :map], do: column(type, name)
+  defp column(:duration, _), do: whole({:struct, Duration, %{}}, @max_depth)
+
+  defp column(type, name) when type in [:binary, :bitstring] do
+    remedy = "Leave it out, or if it is always text, give it the type String.t() in the schema's t"
+    [failing("bytes that are no UTF-8, in the field #{name}", remedy)]
+  end
+
+  defp column(_, _), do: []
+
   @spec whole(ResultTypes.shape(), non_neg_integer()) :: [String.t()]
   defp whole(_, 0), do: []
   defp whole({:list, item}, depth), do: parts([item], depth)
-  defp whole({:map, fields, others}, depth), do: parts(Map.values(fields) ++ others, depth)
+  defp whole({:map, fields, others}, depth), do: parts(Map.values(fields) ++ Enum.map(others, &elem(&1, 1)), depth)
   defp whole({:tuple, _}, _), do: [failing("a tuple or a keyword list inside its result", "Use a map")]
   defp whole({:builtin, name}, _) when name in @without_json, do: [failing("a #{name}", "Leave it out by fields:")]
 

@@ -11,5 +11,5 @@ defmodule Shop.Info do
 
   @spec fail() :: term()
   @expose allow: :any_authenticated
-  def fail, do: {:error, "The board is full"}
+  def fail, do: {:error, {"The board is full", %KeyError{key: "lane", term: %URI{userinfo: "secret"}}}}
 end

@@ -5,16 +5,17 @@ defmodule Beamgate.Service.Runtime.ResultTypes do
 
   @typedoc "A type in Erlang's abstract format, with what its names mean."
   @type t :: {tuple(), scope()}
-  @typedoc "A map's `others` are the values of the keys that its type does not list."
+  @typedoc "A map's `others` are the keys that its type does not list, each with its value."
   @type shape ::
           :unknown
           | :text
+          | :binary
           | :enumerable
           | {:atom, atom()}
           | {:builtin, atom()}
           | {:list, t()}
           | {:tuple, [t()]}
-          | {:map, %{atom() => t()}, others :: [t()]}
+          | {:map, %{atom() => t()}, others :: [{t(), t()}]}
           | {:struct, module(), %{atom() => t()}}
 
   # `open` has the named types that are being read, and `cache` the types of each module.
@@ -58,19 +59,23 @@ defmodule Beamgate.Service.Runtime.ResultTypes do
   def shapes({{:atom, _, atom}, _}), do: [{:atom, atom}]
   def shapes({{:type, _, list, [item]}, scope}) when list in [:list, :nonempty_list], do: [{:list, {item, scope}}]
   def shapes({{:type, _, :tuple, types}, scope}) when is_list(types), do: [{:tuple, Enum.map(types, &{&1, scope})}]
-  def shapes({{:type, _, :map, [_ | _] = pairs}, scope}), do: [map(pairs, scope)]
-  def shapes({{:type, _, text, []}, _}) when text in [:binary, :nonempty_binary], do: [:text]
+  def shapes({{:type, _, :map, [_ | _] = pairs}, scope}), do: map(pairs, scope)
+  def shapes({{:type, _, binary, []}, _}) when binary in [:binary, :nonempty_binary], do: [:binary]
   def shapes({{:type, _, any, _}, _}) when any in [:term, :any, :map, :list, :nonempty_list], do: [:unknown]
   def shapes({{:type, _, name, _}, _}), do: [{:builtin, name}]
   def shapes(_literal), do: [{:builtin, :integer}]
 
-  @spec map([tuple()], scope()) :: shape()
+  # No client sees an association that is not loaded (F-212), so that is no alternative.
+  @spec map([tuple()], scope()) :: [shape()]
   defp map(pairs, scope) do
+    others = for {:type, _, _, [key, type]} <- pairs, elem(key, 0) != :atom, do: {{key, scope}, {type, scope}}
+
     case for({:type, _, _, [{:atom, _, key}, type]} <- pairs, into: %{}, do: {key, {type, scope}}) do
-      %{__struct__: {{:atom, _, MapSet}, _}} -> :unknown
-      %{__struct__: {{:atom, _, module}, _}} = fields -> {:struct, module, fields}
-      %{__struct__: _} -> :unknown
-      fields -> {:map, fields, for({:type, _, _, [key, type]} <- pairs, elem(key, 0) != :atom, do: {type, scope})}
+      %{__struct__: {{:atom, _, Ecto.Association.NotLoaded}, _}} -> []
+      %{__struct__: {{:atom, _, MapSet}, _}} -> [:unknown]
+      %{__struct__: {{:atom, _, module}, _}} = fields -> [{:struct, module, fields}]
+      %{__struct__: _} -> [:unknown]
+      fields -> [{:map, fields, others}]
     end
   end
 
@@ -112,7 +117,7 @@ defmodule Beamgate.Service.Runtime.ResultTypes do
   @doc "Returns the shapes of a field of a map or struct. An Ecto schema knows the records that its type leaves open."
   @spec field(shape(), atom()) :: [shape()]
   def field({:map, fields, _}, name) when is_map_key(fields, name), do: shapes(fields[name])
-  def field({:map, _, others}, _), do: Enum.flat_map(others, &shapes/1)
+  def field({:map, _, others}, _), do: Enum.flat_map(others, fn {_, value} -> shapes(value) end)
 
   def field({:struct, module, fields}, name) do
     with [:unknown] <- if(is_map_key(fields, name), do: shapes(fields[name]), else: [:unknown]) do
@@ -125,11 +130,20 @@ defmodule Beamgate.Service.Runtime.ResultTypes do
 
   @spec related(atom(), module() | nil) :: module() | nil
   defp related(name, module) do
-    case exports?(module, :__schema__, 2) && (module.__schema__(:association, name) || module.__schema__(:embed, name)) do
+    case ask_ecto(module, :association, name) || ask_ecto(module, :embed, name) do
       %{related: related} -> related
       %{through: steps} -> Enum.reduce(steps, module, &related/2)
       _ -> nil
     end
+  end
+
+  @doc "Returns the Ecto type of a struct's field if that is stored, and is no embed."
+  @spec column_type(module(), atom()) :: term() | nil
+  def column_type(module, name), do: unless(ask_ecto(module, :embed, name), do: ask_ecto(module, :type, name))
+
+  @spec ask_ecto(module() | nil, atom(), atom()) :: term() | nil
+  defp ask_ecto(module, question, name) do
+    if exports?(module, :__schema__, 2), do: module.__schema__(question, name)
   rescue
     # Another library has a function of that name.
     FunctionClauseError -> nil

@@ -2,7 +2,7 @@ defmodule Beamgate.Service.Runtime.Selection do
   @moduledoc false
   # Applies the option `fields` to a result (F-210).
 
-  alias Beamgate.Service.Runtime.ScalarText
+  alias Beamgate.Service.Runtime.{ResultTypes, ScalarText}
 
   @typedoc "Each field has `nil` if its value is taken as it is, or the selection of its own fields."
   @type t :: [{atom(), t() | nil}]
@@ -11,8 +11,8 @@ defmodule Beamgate.Service.Runtime.Selection do
   @typedoc "The path is for gateways that log only a term's atoms."
   @type failure :: {:"$unsendable", path :: [atom()], String.t()}
 
-  # The innermost field comes first.
-  @typep path :: [atom()]
+  # The innermost field comes first. A struct's field is followed by the struct's module.
+  @typep path :: [atom() | {:struct, module()}]
 
   @doc """
   Calls `function`, and selects from what it returns or throws. A failure is returned as a tuple that is no error, since
@@ -62,6 +62,9 @@ defmodule Beamgate.Service.Runtime.Selection do
   defp select(set, fields, path, as_text) when is_struct(set, MapSet),
     do: select(Enum.to_list(set), fields, path, as_text)
 
+  defp select(%module{} = record, fields, path, as_text),
+    do: :maps.from_list(pairs(record, fields, [{:struct, module} | path], as_text))
+
   defp select(%{} = record, fields, path, as_text), do: :maps.from_list(pairs(record, fields, path, as_text))
   defp select([_ | _] = items, fields, path, as_text), do: select_items(items, fields, path, as_text, [])
   defp select(tuple, _, path, _) when is_tuple(tuple), do: fail(path, "it has a tuple. Return a map in its place")
@@ -95,15 +98,22 @@ defmodule Beamgate.Service.Runtime.Selection do
     end
   end
 
-  # A string key may be a user's text, as after `Enum.group_by/2`. So it never sends a map whole.
+  # A string key may be a user's text, as after `Enum.group_by/2`. So it sends a map whole only inside a column.
   @spec fetch_by_string(map(), atom(), t() | nil, path()) :: {:ok, term()} | :error
   defp fetch_by_string(map, name, inner, path) do
     with {:ok, value} <- Map.fetch(map, Atom.to_string(name)) do
-      if inner == nil and has_fields?(value),
+      if inner == nil and has_fields?(value) and not in_column?(path),
         do: fail([name | path], "a map under a string key needs a list of its own fields"),
         else: {:ok, value}
     end
   end
+
+  @spec in_column?(path()) :: boolean()
+  defp in_column?([name, {:struct, module} | path]),
+    do: ResultTypes.column_type(module, name) != nil or in_column?(path)
+
+  defp in_column?([_ | path]), do: in_column?(path)
+  defp in_column?([]), do: false
 
   @spec has_fields?(term()) :: boolean()
   defp has_fields?([item | items]), do: has_fields?(item) or has_fields?(items)
@@ -113,5 +123,5 @@ defmodule Beamgate.Service.Runtime.Selection do
 
   @dialyzer {:no_return, fail: 2}
   @spec fail(path(), String.t()) :: no_return()
-  defp fail(path, reason), do: throw({Enum.reverse(path), reason})
+  defp fail(path, reason), do: throw({for(name when is_atom(name) <- Enum.reverse(path), do: name), reason})
 end

@@ -11,31 +11,37 @@ defmodule Beamgate.Service.Runtime.SelectionCheck do
     ResultTypes.flat_map(module, beam, Enum.filter(functions, & &1.selection), fn exposed, sent, _ ->
       {function, arity} = exposed.function
 
-      for {path, owner} <- unknown(sent, exposed.selection) do
+      for {path, owner} <- unknown(sent, exposed.selection, false) do
         {exposed.line, "fields: of #{function}/#{arity} names #{Enum.join(path, ".")}, but #{owner} has no such field"}
       end
     end)
   end
 
-  @spec unknown([ResultTypes.shape()], Selection.t()) :: [{[atom()], owner :: String.t()}]
-  defp unknown(shapes, selection) do
+  @spec unknown([ResultTypes.shape()], Selection.t(), in_column? :: boolean()) :: [{[atom()], owner :: String.t()}]
+  defp unknown(shapes, selection, in_column?) do
     records = ResultTypes.without_lists(shapes)
-    Enum.flat_map(selection, fn {name, inner} -> unknown(records, name, inner) end)
+    Enum.flat_map(selection, fn {name, inner} -> unknown(records, name, inner, in_column?) end)
   end
 
   # Each struct of a union needs the field, while one of its plain maps is enough.
-  @spec unknown([ResultTypes.shape()], atom(), Selection.t() | nil) :: [{[atom()], owner :: String.t()}]
-  defp unknown(records, name, inner) do
+  @spec unknown([ResultTypes.shape()], atom(), Selection.t() | nil, boolean()) :: [{[atom()], owner :: String.t()}]
+  defp unknown(records, name, inner, in_column?) do
     lacking = for {:struct, module, _} <- records, lacks?(module, name), do: module
     values = Enum.flat_map(records, &ResultTypes.field(&1, name))
+    sends_records? = inner == nil and not in_column? and Enum.any?(records, &map_of_records?(&1, name))
+    stored? = in_column? or Enum.any?(records, &column?(&1, name))
 
     cond do
       lacking != [] -> [{[name], "%#{inspect(hd(lacking))}{}"}]
-      inner == nil and Enum.any?(records, &map_of_records?(&1, name)) -> [{[name], "a map of records (return a list)"}]
+      sends_records? -> [{[name], "a map of records (return a list)"}]
       values == [] -> [{[name], "the type in its @spec"}]
-      true -> for {path, owner} <- unknown(values, inner || []), do: {[name | path], owner}
+      true -> for {path, owner} <- unknown(values, inner || [], stored?), do: {[name | path], owner}
     end
   end
+
+  @spec column?(ResultTypes.shape(), atom()) :: boolean()
+  defp column?({:struct, module, _}, name), do: ResultTypes.column_type(module, name) != nil
+  defp column?(_, _), do: false
 
   # The name would be taken for one of the map's open keys, and send that key's records whole.
   @spec map_of_records?(ResultTypes.shape(), atom()) :: boolean()

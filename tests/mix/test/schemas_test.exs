@@ -1,0 +1,69 @@
+# What the compiler says about `fields` and the records of Ecto.
+defmodule SchemasTest do
+  use ExUnit.Case
+
+  @records """
+  defmodule Ecto.Association.NotLoaded, do: defstruct([:__field__])
+
+  defmodule Schemas.Post do
+    defstruct [:user, :likers, :settings, :groups, :length, :pauses, :avatar, :photo, :token]
+
+    @type t :: %__MODULE__{
+            user: Blog.Author.t() | %Ecto.Association.NotLoaded{},
+            likers: [Blog.Author.t()] | %Ecto.Association.NotLoaded{},
+            settings: %{String.t() => %{name: String.t()}},
+            groups: %{String.t() => [%{name: String.t()}]},
+            photo: binary() | nil,
+            token: String.t()
+          }
+
+    @types [settings: :map, length: :duration, pauses: {:array, :duration}, avatar: :binary, photo: :binary, token: :binary]
+    def __schema__(:type, field), do: @types[field]
+    def __schema__(_, _), do: nil
+  end
+  """
+
+  setup_all do
+    folder = Path.join(System.tmp_dir!(), "schemas#{System.unique_integer([:positive])}")
+    File.mkdir_p!(folder)
+    Code.prepend_path(folder)
+    Code.put_compiler_option(:debug_info, true)
+    for {module, beam} <- Code.compile_string(@records), do: File.write!(Path.join(folder, "#{module}.beam"), beam)
+    on_exit(fn -> Code.delete_path(folder) && File.rm_rf!(folder) end)
+  end
+
+  # Returns what the compiler prints.
+  defp compile(fields, type \\ "[Schemas.Post.t()]") do
+    source = """
+    defmodule Schemas.M#{System.unique_integer([:positive])} do
+      use Beamgate.Service, name: "m"
+      @spec f() :: #{type}
+      @expose allow: :anyone, fields: #{inspect(fields)}
+      def f, do: Process.get(:result)
+    end
+    """
+
+    ExUnit.CaptureIO.capture_io(:stderr, fn -> Code.compile_string(source) end)
+  end
+
+  test "F-211: an association's type may have the struct of one that is not loaded" do
+    assert compile(user: [:name], likers: [:name]) == ""
+    assert catch_error(compile(user: [:nmae])).description =~ "names user.nmae, but %Blog.Author{}"
+  end
+
+  test "F-5201: only a column may be a map of records" do
+    assert compile(settings: [:theme]) == ""
+    assert catch_error(compile(groups: [:theme])).description =~ "a map of records"
+  end
+
+  test "F-5203: a column without JSON has a note, unless its type says that it is text" do
+    for field <- [:length, :pauses], do: assert(compile([field]) =~ "%Duration{}, which has no JSON encoder")
+    for field <- [:avatar, :photo], do: assert(compile([field]) =~ "no UTF-8, in the field #{field}")
+    assert compile([:token, length: [:hour]]) == ""
+  end
+
+  test "F-5203: a map whose keys no name can fit has a note" do
+    assert compile([user: [:token]], "%{integer() => [Schemas.Post.t()]}") =~ "keys are numbers"
+    assert compile([user: [:name]], "%{String.t() => [Blog.Author.t()]}") == ""
+  end
+end
