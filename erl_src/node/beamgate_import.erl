@@ -12,8 +12,9 @@
 -define(JOIN_FUNCTION, <<"gateway_join">>).
 -define(LOST, "The checks in that channel's join/3, handle_in/3 and handle_info/2 would be lost, so first move them "
               "into a join function, hooks or permissions.").
--define(REFUSED, "is not served by the old gateway, which has refused it or never got it. Unless clients may call it, "
-                 "remove it from the service.").
+-define(REFUSED, "is not served by the old gateway.").
+-define(WHY_REFUSED, " That gateway has refused what it does not serve, or never got it. Unless clients may call such a "
+                     "function, remove it from the service.").
 
 -include("beamgate_import_yaml.hrl").
 -include("beamgate_import_proof.hrl").
@@ -391,7 +392,8 @@ changes(Configs, Pushed, Allowlist) ->
     [{note, [Text, " beamgate will follow the service."]} || {harmless, Text} <- Found]
     ++ [{note, [Text, " beamgate refuses it too."]} || {forbidden, Text} <- Found]
     ++ [E || [_ | _] = Guards <- ['Elixir.Enum':uniq([iolist_to_binary(Text) || {guard, Text} <- Found])],
-             E <- shut([lists:join(" ", Guards), " beamgate serves what a service offers, so check that."])].
+             Why <- [[?WHY_REFUSED || binary:match(iolist_to_binary(Guards), <<?REFUSED>>) =/= nomatch]],
+             E <- shut([lists:join(" ", Guards), Why, " beamgate serves what a service offers, so check that."])].
 
 %% A push that the library has refused as a whole shows only here, and the service will repeat it to beamgate.
 -spec refused_pushes([map()]) -> [{guard, iodata()}].

@@ -5,9 +5,10 @@
 serializer(Path, Options, HasLongPoll) ->
     Socket = ["The socket ", quoted(Path)],
     Own = lists:append(find([websocket, serializer], Options)),
+    Libraries = [Library || Own =:= [], {ok, Library} <- [application:get_env(phoenix, json_library)]],
     Formats = [format_of(fun() -> frame_by_serializer(Module) end) || {Module, _} <- Own]
         ++ [format_of(fun() -> Library:'encode_to_iodata!'([nil, nil, <<"t">>, <<"e">>, #{}]) end)
-            || Own =:= [], {ok, Library} <- [application:get_env(phoenix, json_library)]],
+            || Library <- Libraries],
     case lists:usort(Formats) of
         [] ->
             [];
@@ -18,8 +19,10 @@ serializer(Path, Options, HasLongPoll) ->
             [{serializer, <<"toon">>}
              | [{note, [Socket, " speaks TOON, with which beamgate has no long polling."]} || HasLongPoll]];
         _ ->
-            shut([Socket, " speaks neither only JSON nor only TOON, so beamgate would close clients. Set its "
-                  "`serializer`, or delete it here and list it in `applications`, where it keeps any serializer."])
+            Writers = lists:join(", ", [quoted(name(Module)) || Module <- [M || {M, _} <- Own] ++ Libraries]),
+            shut([Socket, " speaks neither only JSON nor only TOON, so beamgate would close clients. Its frames come "
+                  "from ", Writers, ". Set its `serializer`, or delete it here and list it in `applications`, where it "
+                  "keeps any serializer."])
     end.
 
 -spec frame_by_serializer(module()) -> iodata().

@@ -59,7 +59,8 @@ it("writes TOON for a JSON library or a serializer that speaks it, and shuts a s
     assert.doesNotMatch(socket(path), /remove_this_line/);
   }
   assert.match(notes, /"\/library" speaks TOON, with which beamgate has no long polling/);
-  assert.match(socket("/binary"), /keeps any serializer.\n +remove_this_line/);
+  assert.match(socket("/binary"), /remove_this_line/);
+  assert.match(notes, /"\/binary" speaks neither.* come from "Shop.Binary".*keeps any serializer/);
 });
 
 it("names the modules that call the library's state, also those that are not loaded", () => {
@@ -75,6 +76,7 @@ it("proposes `relay` for a channel that joins a group, and gives clients no new 
 
 it("shuts the file for a function that the library has refused, and names a version that would be lost", () => {
   assert.match(notes, /"read" of the service "shop" is not served by the old gateway.*refused until you remove/);
+  assert.equal(notes.match(/Unless clients may call such a function/g).length, 1);
   assert.match(notes, /Only the gateway has version "2.0.0" of "get"/);
 });
 
