@@ -175,6 +175,14 @@ it("keeps the zone of a DateTime that a before hook gives (F-201)", async () => 
   for (const gateway of [older, newest]) assert.equal((await call("zone_of", {}, gateway)).json, "Europe/Berlin");
 });
 
+it("leaves the Idempotency-Key free after a wrapper's refusal, but not after the function's own (E-206)", async () => {
+  const keyed = (key, name, args) => call(name, args, newest, { "idempotency-key": key });
+  assert.equal((await keyed("a", "create", { attrs: { title: "a", due: "2026-02-30" } })).status, 400);
+  assert.equal((await keyed("a", "create", { attrs: { title: "a", due: "2026-02-28" } })).status, 200);
+  await keyed("b", "search", { tags: [], options: {} });
+  assert.equal((await keyed("b", "search", { tags: [], options: {} })).headers["idempotent-replayed"], "true");
+});
+
 it("tells a wrapper's refusal from the function's own (F-202, E-3200)", async (t) => {
   const { socket } = spySocket(newest, { params: { user: "ada" } });
   t.after(() => socket.disconnect());
