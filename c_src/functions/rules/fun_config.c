@@ -17,6 +17,7 @@
 #include "codec/term_pairs.h"
 #include "functions/rules/arg_shape.h"
 #include "functions/rules/arg_spec.h"
+#include "functions/rules/scope_check.h"
 #include "functions/rules/twin.h"
 
 /* The keys in the order in which they are written. `disabled` comes last: fun_config_put_term() replaces it. */
@@ -150,7 +151,8 @@ static bool names_function(struct slice value)
 /* The known keys that the copy has only if the service has sent them. */
 static bool is_optional_key(struct slice name)
 {
-    return slice_is(name, result_encoder) || slice_is(name, expose_mark) || slice_is(name, TWIN_MARK);
+    return slice_is(name, result_encoder) || slice_is(name, expose_mark) || slice_is(name, TWIN_MARK) ||
+           slice_is(name, SCOPE_CHECK_MARK);
 }
 
 /* A field that is set and not known is told of, since it may be there to hide something (F-020). */

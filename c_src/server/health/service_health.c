@@ -9,6 +9,7 @@
 #include "api/openapi.h"
 #include "base/map.h"
 #include "functions/offers/offer_report.h"
+#include "functions/rules/scope_check.h"
 #include "health_checks.h"
 
 #define MINUTE_US UINT64_C(60000000)
@@ -205,6 +206,39 @@ void check_stream_encoders(const struct server *s, struct health *h)
                        "The stream %.*s/%.*s %s, since its items do not pass its module's result_encoder. Give its "
                        "@expose a result_encoder for one item, or result_encoder: nil.",
                        SLICE_ARGS(fc->service), SLICE_ARGS(fc->request_type), effect);
+    }
+}
+
+/* The package 1.0.0 tells of a scope only by the end of the wrapper's name (F-215). */
+static bool has_scope_suffix(struct slice wrapper)
+{
+    const struct slice suffix = SLICE_LIT("+scope");
+    return wrapper.len > suffix.len && slice_eq(slice_make(wrapper.ptr + wrapper.len - suffix.len, suffix.len), suffix);
+}
+
+static bool lacks_scope_check(const struct fun_config *fc)
+{
+    const bool is_exposed_stream = fc->exposure != NOT_EXPOSED && fc->response_type == RESPONSE_STREAM;
+    return is_exposed_stream && has_scope_suffix(fc->mfa.function) &&
+           !term_map_has_atom(fc->term, SCOPE_CHECK_MARK, "true");
+}
+
+void check_unchecked_scopes(const struct server *s, struct health *h)
+{
+    const struct fun_config *fc;
+    struct slice reported = SLICE_NONE;
+    if (s->config->requests.scope_check_interval_ms == 0)
+        return;
+    for (size_t pos = 0; (fc = config_db_next(s->db, &pos)) != NULL;) {
+        if (fc->disabled || !lacks_scope_check(fc) || slice_eq(fc->mfa.module, reported))
+            continue;
+        reported = fc->mfa.module;
+        struct slice name = fc->mfa.module;
+        (void)slice_take(&name, SLICE_LIT("Elixir."));
+        health_warning(h, name,
+                       "The streams of %.*s outlive their session, since they do not build their scope again. Compile "
+                       "it with the package beamgate 1.1 or later.",
+                       SLICE_ARGS(name));
     }
 }
 

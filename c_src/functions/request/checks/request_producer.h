@@ -1,5 +1,5 @@
-/* request_producer.h: the keys of request_info that tell the producer of an exposed stream what the gateway wants of it.
- * A package of an earlier release ignores them. */
+/* request_producer.h: the keys of request_info that tell the producer of an exposed stream what the gateway wants of
+ * it. A package of an earlier release ignores them. */
 #ifndef BEAMGATE_REQUEST_PRODUCER_H
 #define BEAMGATE_REQUEST_PRODUCER_H
 

@@ -62,7 +62,7 @@ defmodule Beamgate.Service.Runtime.Supporter do
     description = module.__exposed__(:description)
 
     with {:ok, rules} <- keep_rules(module, description) do
-      {:ok, Enum.map(description.functions, &fun_config(&1, rules[&1.wrapper], module, description.name))}
+      {:ok, Enum.map(description.functions, &fun_config(&1, rules[&1.wrapper], module, description))}
     end
   end
 
@@ -240,8 +240,8 @@ defmodule Beamgate.Service.Runtime.Supporter do
 
   ## FunConfigs
 
-  @spec fun_config(exposed(), rules(), module(), String.t()) :: map()
-  defp fun_config(exposed, rules, module, service) do
+  @spec fun_config(exposed(), rules(), module(), map()) :: map()
+  defp fun_config(exposed, rules, module, %{name: service} = description) do
     {max_bytes, fields} = Map.pop!(exposed.fields, :max_bytes)
 
     types =
@@ -258,8 +258,16 @@ defmodule Beamgate.Service.Runtime.Supporter do
       arg_orders: if(types != [], do: Enum.map(types, &elem(&1, 0))),
       request_info: exposed.request_info
     })
+    |> with_scope_check_mark(description)
     |> with_permission_precheck(module, exposed.wrapper, :erlang.phash2({rules, exposed.constant_defaults}))
   end
+
+  # Health names a module whose streams have a scope and lack this mark (F-5412).
+  @spec with_scope_check_mark(map(), map()) :: map()
+  defp with_scope_check_mark(%{response_type: :stream} = config, %{has_scope: true}),
+    do: Map.put(config, :beamgate_checks_scope, true)
+
+  defp with_scope_check_mark(config, _), do: config
 
   # The digest tells releases with other types or defaults apart, so that one's callback permits no call of the other.
   @spec with_permission_precheck(map(), module(), atom(), non_neg_integer()) :: map()
