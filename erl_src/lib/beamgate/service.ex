@@ -35,6 +35,9 @@ defmodule Beamgate.Service do
       has the values that the function gets, with defaults and atoms. A call with a wrong argument is refused before that.
     * `:fields` - what clients get of each map or struct in the result, as in `[:id, :title, author: [:name]]`. It
       replaces the record's encoder, and does not apply to errors.
+    * `:live` - the function that subscribes to changes of the result: `{module, function}`, or
+      `{module, function, [:id]}` with names of arguments. It gets the scope or caller, if this function takes one, and
+      then those arguments. Clients can then follow the result by `live()`.
     * `:request_type` - the name that clients use, in place of the function's.
     * `:max_bytes` - the size of string arguments, as in `[body: 100_000]`, in place of `requests.string_max_bytes`.
 

@@ -4,7 +4,7 @@ defmodule Beamgate.Service.Definition do
 
   import Beamgate.Service.Options, only: [fail!: 2]
 
-  alias Beamgate.Service.Options
+  alias Beamgate.Service.{Options, Twin}
   alias Beamgate.Service.Runtime.{Selection, Supporter}
 
   @typedoc "One `def` or the like. `marks` has the options of each `@expose` before it."
@@ -24,7 +24,8 @@ defmodule Beamgate.Service.Definition do
   @typedoc """
   `result` has the alternatives of the result, for a stream only those that are no stream. Only a function with a
   permission callback has `constant_defaults`. `fields` are those of the FunConfig, while `selection` is the option
-  of that name. The wrapper applies an `item_encoder`, so the FunConfig lacks it.
+  of that name. The wrapper applies an `item_encoder`, so the FunConfig lacks it. Only the stream that `live:` adds has
+  a `twin`.
   """
   @type t :: %{
           function: {atom(), arity()},
@@ -35,6 +36,7 @@ defmodule Beamgate.Service.Definition do
           item: :none | {:ok, Macro.t()},
           item_encoder: tuple() | nil,
           selection: Selection.t() | nil,
+          twin: Twin.t() | nil,
           fields: map(),
           line: integer()
         }
@@ -82,7 +84,13 @@ defmodule Beamgate.Service.Definition do
     end
 
     by_function = Enum.group_by(clauses, & &1.function)
-    all = for %{marks: [_ | _]} = marked <- clauses, do: read!(marked, by_function[marked.function], service, env)
+
+    all =
+      for %{marks: [_ | _]} = marked <- clauses,
+          function = read!(marked, by_function[marked.function], service, env),
+          definition <- [function | Twin.of!(function, hd(marked.marks)[:live], errors(function), marked)],
+          do: definition
+
     check_names!(Enum.map(all, &Map.put(&1, :file, env.file)))
     all
   end
@@ -132,6 +140,7 @@ defmodule Beamgate.Service.Definition do
       constant_defaults: defaults,
       item_encoder: nil,
       selection: selection,
+      twin: nil,
       fields: fields,
       line: marked.line
     }
@@ -263,6 +272,12 @@ defmodule Beamgate.Service.Definition do
   @spec alternatives(Macro.t()) :: [Macro.t()]
   defp alternatives({:|, _, both}), do: Enum.flat_map(both, &alternatives/1)
   defp alternatives(type), do: [type]
+
+  @spec errors(t()) :: [Macro.t()]
+  defp errors(function) do
+    alternatives = Enum.flat_map(function.result, &alternatives/1)
+    Enum.filter(alternatives, &(match?({:error, _}, &1) or match?({:{}, _, [:error | _]}, &1)))
+  end
 
   # Returns the module, name and arguments of a type of another module.
   @spec remote(Macro.t(), Macro.Env.t()) :: {module(), atom(), [Macro.t()]} | nil

@@ -4,7 +4,7 @@ defmodule Beamgate.Service.Generator do
 
   import Beamgate.Service.Definition, only: [changes_items?: 1]
 
-  alias Beamgate.Service.{Definition, Home, Options, Runtime}
+  alias Beamgate.Service.{Definition, Home, Options, Runtime, Twin}
   alias Beamgate.Service.Runtime.Cast
 
   @doc "Defines what the module needs beside itself, and returns its own further code."
@@ -100,7 +100,8 @@ defmodule Beamgate.Service.Generator do
     protections = [fields: definition.selection, encoder: definition.item_encoder, scope: definition.scope]
     suffix = for {name, given} <- protections, given != nil, do: "+#{name}"
     scope_args = with [_ | _] = names <- scope_args(definition.scope), do: "(#{Enum.join(names, ",")})"
-    :"exposed_#{Enum.join([fields.request_type | List.wrap(fields[:version])], "@")}#{suffix}#{scope_args}"
+    name = Enum.join([Twin.function_name(definition) | List.wrap(fields[:version])], "@")
+    :"exposed_#{name}#{suffix}#{scope_args}#{if definition.twin, do: "+changes"}"
   end
 
   @spec scope_args(Options.scope() | nil) :: [atom()]
@@ -123,10 +124,14 @@ defmodule Beamgate.Service.Generator do
     info = if request_info?(definition), do: [quote(do: info)], else: []
     given_types = for %{type: type} <- Definition.arguments(definition), do: type
     types = given_types ++ for(_ <- info, do: quote(do: map()))
+    values = Enum.map(parameters, &value(&1, home))
     # This compiles to a plain call, but does not warn of a function that is @deprecated.
-    call = quote(do: apply(__MODULE__, unquote(function), unquote(Enum.map(parameters, &value(&1, home)))))
+    call = quote(do: apply(__MODULE__, unquote(function), unquote(values)))
 
-    body = call |> shaped(definition, home) |> checked(definition, home) |> admitted(given, definition, home)
+    work =
+      if definition.twin,
+        do: followed(call, values, definition, home),
+        else: call |> shaped(definition, home) |> checked(definition, home)
 
     quote line: definition.line, generated: true do
       unquote(item_type(if(changes_items?(definition), do: {:ok, quote(do: term())}, else: definition.item), name))
@@ -139,7 +144,7 @@ defmodule Beamgate.Service.Generator do
       @spec unquote(name)(unquote_splicing(types)) :: unquote(wrapper_result(definition))
       def unquote(name)(unquote_splicing(given ++ info)) do
         rules = unquote(Module.concat(home, "Supporter")).rules(__MODULE__, unquote(digest), unquote(name))
-        unquote(run(body, definition.item, home))
+        unquote(work |> admitted(given, definition, home) |> run(definition, home))
       end
     end
   end
@@ -218,6 +223,35 @@ defmodule Beamgate.Service.Generator do
 
   defp checked(call, _, _), do: call
 
+  # A twin evaluates `call` only to learn whether its caller may hear of the changes of a named record (F-5803).
+  @spec followed(Macro.t(), [Macro.t()], Definition.t(), module()) :: Macro.t()
+  defp followed(call, values, definition, home) do
+    [changes, check] = [Module.concat(home, "Changes"), Module.concat(home, "ScopeCheck")]
+
+    admit =
+      if definition.twin.arguments == [], do: :ok, else: quote(do: unquote(changes).admit(fn -> unquote(call) end))
+
+    scope = if definition.scope, do: quote(do: scope)
+
+    again =
+      quote generated: true do
+        with :ok <- unquote(check).compare(had_scope, unquote(scope)), do: unquote(admit)
+      end
+
+    quote generated: true do
+      had_scope = unquote(scope) != nil
+      twin = self()
+
+      unquote(check).keep(fn ->
+        # This makes up for a broadcast that was lost.
+        send(twin, :checked)
+        unquote(scoped(again, definition, home))
+      end)
+
+      with :ok <- unquote(admit), do: unquote(changes).follow(unquote(Twin.subscription(definition, values)))
+    end
+  end
+
   @spec caller(module()) :: Macro.t()
   defp caller(home), do: quote(do: unquote(Module.concat(home, "Cast")).caller(info))
 
@@ -256,9 +290,13 @@ defmodule Beamgate.Service.Generator do
     quote(do: unquote(Module.concat(home, "Items")).map(unquote(call), unquote(select)))
   end
 
-  @spec run(Macro.t(), :none | {:ok, Macro.t()}, module()) :: Macro.t()
-  defp run(call, :none, _), do: call
-  defp run(call, _, home), do: quote(do: unquote(Module.concat(home, "Producer")).start(info, fn -> unquote(call) end))
+  @spec run(Macro.t(), Definition.t(), module()) :: Macro.t()
+  defp run(call, %{item: :none}, _), do: call
+
+  defp run(call, %{twin: twin}, home) do
+    info = if twin, do: quote(do: unquote(Module.concat(home, "Changes")).with_checks(info)), else: quote(do: info)
+    quote(do: unquote(Module.concat(home, "Producer")).start(unquote(info), fn -> unquote(call) end))
+  end
 
   @spec item_type(:none | {:ok, Macro.t()}, atom()) :: Macro.t()
   defp item_type(:none, _), do: nil

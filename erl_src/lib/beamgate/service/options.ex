@@ -58,7 +58,7 @@ defmodule Beamgate.Service.Options do
   @doc "Takes the `@expose` of the function `name`. All but `:max_bytes` and `:selection` are fields of a FunConfig."
   @spec of_function!(term(), atom(), place()) :: map()
   def of_function!(options, name, place) do
-    check_keys!(options, [:allow, :request_type, :max_bytes, :fields | @fields], "@expose", place)
+    check_keys!(options, [:allow, :request_type, :max_bytes, :fields, :live | @fields], "@expose", place)
     request_type = name!(Keyword.get(options, :request_type, name), "request_type: must be a string", place)
 
     options
@@ -88,6 +88,7 @@ defmodule Beamgate.Service.Options do
 
   defp remedy(key, _) when key in @of_permission, do: "Each function states its own permission, by @expose allow: ..."
   defp remedy(:fields, _), do: "Each function chooses its own, by @expose fields: ..."
+  defp remedy(:live, _), do: "Each function names its own subscription, by @expose live: ..."
   defp remedy(:scope, _), do: "A module has one, by use Beamgate.Service, scope: ..."
   defp remedy(:scope_args, _), do: "They hold for a whole module, by use Beamgate.Service, scope_args: ..."
   defp remedy(_, known), do: "Its options are #{Enum.join(known, ", ")}"

@@ -1,0 +1,69 @@
+defmodule Beamgate.Service.Twin do
+  @moduledoc false
+  # Derives the twin of a function with `live:`, the stream that tells of its changes (F-5800).
+
+  import Beamgate.Service.Options, only: [fail!: 2]
+
+  alias Beamgate.Service.{Definition, Options}
+
+  @typedoc "The subscribing function, and the names of the arguments that it gets."
+  @type t :: %{subscriber: {module(), atom()}, arguments: [String.t()]}
+
+  # The gateway and the generated client have this text too.
+  @suffix ":changes"
+  @only_for_results [:timeout, :retry, :after_execute, :result_encoder]
+
+  @doc "Returns the twin that the value of `live:` asks for, if any. `errors` are the function's error types."
+  @spec of!(Definition.t(), term(), [Macro.t()], Options.place()) :: [Definition.t()]
+  def of!(_, nil, _, _), do: []
+
+  def of!(function, live, errors, place) do
+    twin = read!(live, place)
+    check!(twin, function, place)
+    own = %{request_type: function.fields.request_type <> @suffix, response_type: :stream, beamgate_twin: true}
+    fields = function.fields |> Map.drop(@only_for_results) |> Map.merge(own)
+    [%{function | twin: twin, fields: fields, selection: nil, result: errors, item: {:ok, true}}]
+  end
+
+  @doc "Returns the request type of a function, also when it is given that function's twin."
+  @spec function_name(Definition.t()) :: String.t()
+  def function_name(%{twin: nil, fields: fields}), do: fields.request_type
+  def function_name(%{fields: fields}), do: String.replace_suffix(fields.request_type, @suffix, "")
+
+  @doc "Returns the code that subscribes. `values` has the code for each of the function's parameters (F-5801)."
+  @spec subscription(Definition.t(), [Macro.t()]) :: Macro.t()
+  def subscription(%{twin: %{subscriber: {module, function}, arguments: names}} = definition, values) do
+    by_name = Map.new(Enum.zip(Enum.map(definition.parameters, &with(%{name: name} <- &1, do: name)), values))
+    who = Enum.find([:scope, :caller], &is_map_key(by_name, &1))
+    arguments = Enum.map(List.wrap(who) ++ names, &Map.fetch!(by_name, &1))
+    # The compiler warns if that function is undefined.
+    quote line: definition.line, do: unquote(module).unquote(function)(unquote_splicing(arguments))
+  end
+
+  @spec read!(term(), Options.place()) :: t()
+  defp read!({module, function}, place), do: read!({module, function, []}, place)
+
+  defp read!({module, function, names} = live, place) when is_atom(module) and is_atom(function) and is_list(names) do
+    unless Enum.all?(names, &is_atom/1), do: refuse!(live, place)
+    %{subscriber: {module, function}, arguments: Enum.map(names, &Atom.to_string/1)}
+  end
+
+  defp read!(live, place), do: refuse!(live, place)
+
+  @spec refuse!(term(), Options.place()) :: no_return()
+  defp refuse!(live, place) do
+    forms = "{Blog, :subscribe_posts}, or {Chat, :subscribe, [:room_id]} with names of arguments"
+    fail!(place, "live: takes the function that subscribes, as in #{forms}, not #{inspect(live)}")
+  end
+
+  @spec check!(t(), Definition.t(), Options.place()) :: :ok
+  defp check!(twin, %{function: {name, arity}} = function, place) do
+    unless function.fields[:response_type] in [nil, :sync],
+      do: fail!(place, "only a :sync function can be live, and #{name}/#{arity} is none")
+
+    with [unknown | _] <- Enum.uniq(twin.arguments) -- for(%{name: name} <- function.parameters, do: name),
+         do: fail!(place, "live: must name arguments of #{name}/#{arity}, and #{unknown} is none")
+
+    :ok
+  end
+end

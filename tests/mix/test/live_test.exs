@@ -1,0 +1,78 @@
+# The twins of live functions, called as the gateway does. tests/e2e/api/live_results.test.js has them with clients.
+defmodule LiveTest do
+  use ExUnit.Case, async: true
+
+  @wait_ms 60_000
+  @messages ["red", "2026-03-01", {:default}]
+
+  defp config(name), do: Enum.find(elem(Rooms.get_config(), 1), &(&1.request_type == name))
+
+  defp start(name, args, user \\ "ada") do
+    {module, wrapper, []} = config("#{name}:changes").mfa
+    apply(module, wrapper, args ++ [%{stream_pid: self(), user_id: user}])
+  end
+
+  test "F-5800: a twin has its function's arguments and protections, and nothing that shapes a result" do
+    [function, twin] = [config("messages"), config("messages:changes")]
+    same = ~w(arg_types arg_orders check_permission beamgate_expose version nodes before_execute disabled)a
+    assert Map.take(twin, same) == Map.take(function, same)
+    assert %{response_type: :stream, beamgate_twin: true, timeout: :infinity, retry: nil, after_execute: nil} = twin
+    assert twin.mfa == {Rooms, :"exposed_messages@2.0.0+scope(team)+changes", []}
+  end
+
+  test "F-5801: the subscribing function gets the scope or caller, and only the named arguments" do
+    assert {:ok, _} = start("messages", @messages)
+    assert_received {:subscribed, _, [%Rooms.Scope{user: "ada", team: "red"}, ~D[2026-03-01], :asc]}
+    assert {:ok, _} = start("unread", ["red", "lobby"])
+    assert_received {:subscribed, _, [%{user_id: "ada"}]}
+    assert start("crowded", ["red"]) == {:error, :resource_exhausted}
+  end
+
+  test "F-5802: a burst causes at most one notice in 50 ms, and the last change has one" do
+    started_ms = System.monotonic_time(:millisecond)
+    {:ok, _} = start("unread", ["red", "lobby"])
+    assert_received {:subscribed, twin, _}
+    assert_receive {:result, true}, @wait_ms
+
+    for notices <- 1..4 do
+      for n <- 1..1000, do: send(twin, {:secret, n})
+      assert_receive {:result, true}, @wait_ms
+      assert System.monotonic_time(:millisecond) - started_ms >= 50 * notices
+    end
+  end
+
+  test "F-5803: whom the function refuses is not subscribed" do
+    assert start("messages", @messages, "banned") == {:error, :banned}
+    assert start("messages", @messages, "nothing") == {:error, :not_found}
+    assert start("messages", @messages, "bare") == {:error, :not_found}
+    assert start("messages", @messages, "thrown") == {:error, {:permission_denied, "no member"}}
+    refute_received {:subscribed, _, _}
+  end
+
+  defp compile(options, result, more) do
+    Code.compile_string("""
+    defmodule LiveTest.M#{System.unique_integer([:positive])} do
+      use Beamgate.Service, name: "m"
+      @spec f(integer) :: #{result}
+      @expose allow: :anyone, #{options}
+      def f(a), do: a
+      #{more}
+    end
+    """)
+  end
+
+  test "F-5800: a mistake is a compile error" do
+    namesake = ~s[@spec g() :: 1\n@expose allow: :anyone, request_type: "f:changes"\ndef g, do: 1]
+
+    for {options, result, more, remedy} <- [
+          {"live: true", ":ok", "", "takes the function that subscribes"},
+          {~s(live: {M, :f, ["a"]}), ":ok", "", "takes the function that subscribes"},
+          {"live: {M, :f, [:b]}", ":ok", "", "b is none"},
+          {"live: {M, :f}, response_type: :async", ":ok", "", "only a :sync function"},
+          {"live: {M, :f}", "Enumerable.t()", "", "only a :sync function"},
+          {"live: {M, :f}", ":ok", namesake, "f:changes is exposed twice"}
+        ] do
+      assert catch_error(compile(options, result, more)).description =~ remedy
+    end
+  end
+end
