@@ -127,7 +127,7 @@ describe("development without a file", () => {
 it("F-244: the generator writes a sound file without HTTP or MCP, and overwrites nothing", async () => {
   const printed = await succeeds("beamgate.gen.api Blog");
   const written = text(FILE);
-  assert.deepEqual(written.match(/^\w+/gm), ["defaults", "listen", "sockets", "services"]);
+  assert.deepEqual(written.match(/^\w+/gm), ["defaults", "listen", "sockets", "functions", "services"]);
   assert.match(written, /^ {2}trusted_proxies: \[.+\]/m, "force_ssl would redirect for ever behind a router");
   const addedByRun = `node: {name: a@127.0.0.1, cookie_file: ${run.cookieFile}}
 applications: [{nodes: [b@127.0.0.1], endpoint: ShopWeb.Endpoint}]
@@ -139,9 +139,13 @@ listen:
   followSteps(cwd, printed);
   const attributes = "@spec author(%Scope{}) :: String.t()\n@expose allow: :any_authenticated";
   edit(cwd, "lib/shop/blog.ex", "def author", `${attributes}\n$&`);
-  edit(cwd, FILE, /services:\n.*Shop.Info.*\n/, () => `${TOKEN_SOCKET}services:\n`);
+  edit(cwd, FILE, /^functions:/m, () => `${TOKEN_SOCKET}functions:`);
+  edit(cwd, FILE, /.*Shop.Info.*\n/, "");
   const edited = text(FILE);
-  assert.equal((await succeeds("beamgate.gen.api Blog")).match(/\* keeping/g).length, 3);
+  const further = await succeeds("beamgate.gen.api Accounts");
+  assert.equal(further.match(/\* keeping/g).length, 3);
+  assert.deepEqual(further.match(/(?<=^Add to )[^,]+/gm), [FILE, "lib/shop/accounts.ex"]);
+  assert.match(further, /- \{service: "accounts", module: Shop.Accounts,/);
   assert.equal(text(FILE), edited);
 });
 
@@ -164,6 +168,14 @@ describe("F-240: development with the file of mix.exs", () => {
     await httpGet(port, `/log-out/${token}`);
     await tab.closed();
     assert.equal(await author(await open("/api_socket", session)), "unauthenticated");
+  });
+
+  it("F-5603: closes the sockets of a token that a new one replaces", async () => {
+    const token = (await httpGet(port, "/log-in/2")).body;
+    const tab = await open("/api_socket", { cookie: `session:user_token=${token}`, csrf: "csrf" });
+    assert.equal(await author(tab), "bob@example.com");
+    await httpGet(port, `/log-in/2/${token}`);
+    await tab.closed();
   });
 
   it("F-242: gives the console's user a session", async () => {
@@ -208,4 +220,26 @@ it("F-245: a release packs the file, warns of what it lacks, and fails if a serv
   write(cwd, "lib/user.ex", "defmodule User do\ndefstruct [:id]\n@type t :: %User{}\nend");
   edit(cwd, "lib/shop/info.ex", "Beamgate.Service.caller()", "User.t()");
   assert.match(await fails("release --overwrite", "prod"), /\(Mix\) Shop.Info would offer nothing: .*info.ex:\d/);
+});
+
+it("F-5600, F-5605, F-5607: one command for each schema writes formatted code that passes its tests", async () => {
+  for (const name of ["config", "lib", "test"]) fs.rmSync(path.join(cwd, name), { recursive: true });
+  for (const tree of ["generated_app", "data/generated_schemas"])
+    fs.cpSync(path.join(ROOT, "tests", tree), cwd, { recursive: true });
+  for (const name of ["test/blog_test.exs", "lib/shop/info.ex"]) fs.rmSync(path.join(cwd, name));
+  write(cwd, "lib/json.ex", JSON_STAND_IN.slice(JSON_STAND_IN.indexOf("defmodule Jason")));
+  edit(cwd, "config/config.exs", /$/, 'import_config "scopes.exs"\n');
+  edit(cwd, "lib/shop/accounts.ex", "[:user]", "[:user, :organization]");
+  edit(cwd, "mix.exs", "deps:", 'elixirc_paths: ["lib", "test/support"],\n      deps:');
+
+  const notes = await succeeds("beamgate.gen.api Notes.Note");
+  assert.doesNotMatch(notes, /^Add to/m);
+  assert.match(notes, /Not offered.*: photo\.\n.*redacted: pin\.\n.*foreign key.*: folder_id\./);
+  assert.match(await succeeds("beamgate.gen.api Notes.Label"), /Nothing is live.*\n.*Nobody may call yet/);
+  assert.match(await succeeds("beamgate.gen.api Notes.Draft"), /Nobody may call yet/);
+  assert.match(await succeeds("beamgate.gen.api Notes.Board"), /Fill in .*organization_caller.ex/);
+  const written = "mix.exs '{lib,test}/shop_web/{api,channels}/*' 'lib/shop/accounts/*' lib/shop_web/user_auth.ex";
+  const again = `beamgate.gen.api Notes.Note + format --check-formatted ${written}`;
+  assert.doesNotMatch(await succeeds(`do compile --warnings-as-errors + ${again}`), /creating|injecting|note:/);
+  assert.match(await succeeds("test", "test"), /^22 tests, 0 failures/m);
 });

@@ -9,7 +9,7 @@ const { after, before, describe, it } = require("node:test");
 const yaml = require("js-yaml");
 const { ROOT, Run, eventually, freePort, httpGet } = require("../harness");
 const { launchBrowser, needsBrowser } = require("../support/browser");
-const { followSteps } = require("../support/generator_steps");
+const { withoutRuntime } = require("../support/generator_steps");
 const { DATABASE, GUIDE_AUTH, GuideApp, STEP_MS, command } = require("../support/guide_app");
 const { block, blocks, fill, read, write } = require("../support/manual");
 const { Tab } = require("../support/sessions");
@@ -27,14 +27,13 @@ const skip =
   needsBrowser.skip;
 let run, app, port, browser;
 
-const elixir = (text) => block(PAGE, "elixir", text);
 const titles = (page) => page.locator("#post li").allTextContents();
 const shows = (page, title) => eventually(async () => `${await titles(page)}` === title, title, WAIT_MS);
 const isLoggedOut = (page) => page.locator("#post").waitFor({ state: "detached" });
 
 async function newBrowser(t) {
   browser ??= await launchBrowser();
-  const context = await browser.newContext({ baseURL: `http://localhost:${port}`, timezoneId: "Asia/Tokyo" });
+  const context = await browser.newContext({ baseURL: `http://localhost:${port}` });
   context.setDefaultTimeout(WAIT_MS);
   t.after(() => context.close());
   return context;
@@ -81,9 +80,8 @@ async function logIn(t, email) {
 
 const setPassword = (page) => submit(page, "/users/settings", { password: PASSWORD, password_confirmation: PASSWORD });
 
-async function save(page, title, time) {
+async function save(page, title) {
   await page.fill("[name=title]", title);
-  if (time) await page.fill("[name=publish_at]", time);
   await page.click("#post button");
 }
 
@@ -97,38 +95,39 @@ async function credentials(page) {
 async function listAs(client) {
   const tab = await Tab.open({ port }, "websocket", client);
   await tab.join();
-  const request = { service: "blog", request_type: "list_posts", request_id: "9" };
+  const request = { service: "posts", request_type: "list", request_id: "9" };
   tab.conn.send(["1", "9", "api:lobby", "phoenix_gen_api", request]);
   const answer = await tab.next(({ payload }) => payload.request_id === "9");
   tab.conn.terminate();
-  return answer.code ?? answer.result;
+  return answer.code ?? answer.result.map(({ id, title }) => ({ id, title }));
 }
 
 // Ada has one post and Bob another. She edits hers, which her other tabs follow, until she logs out.
 async function editAndLogOut(ada, bob, title) {
   const tabs = [await openTab(ada.context()), await openTab(ada.context(), { polls: true })];
-  for (const tab of tabs) await tab.locator("#post li").waitFor();
+  const uncaught = [];
+  for (const tab of tabs) await tab.on("pageerror", (error) => uncaught.push(error)).locator("#post li").waitFor();
   await ada.click("#post li");
-  assert.equal(await ada.inputValue("[name=publish_at]"), "2030-01-02T09:30");
   await save(ada, title);
   for (const tab of [ada, ...tabs]) await shows(tab, title);
 
   const client = await credentials(ada);
-  assert.deepEqual(await listAs(client), [{ id: 1, title, publish_at: "2030-01-02T00:30:00Z" }]);
+  assert.deepEqual(await listAs(client), [{ id: 1, title }]);
   assert.equal(await listAs({ ...client, csrf: null }), "unauthenticated");
   await assert.rejects(listAs({ ...client, origin: "https://other.test" }), /403/);
 
   await ada.click("text=Log out");
   for (const tab of tabs) await isLoggedOut(tab);
+  assert.deepEqual(uncaught, []);
   assert.equal(await listAs(client), "unauthenticated");
   await shows(bob, "Bob's");
-  assert.deepEqual(await listAs(await credentials(bob)), [{ id: 2, title: "Bob's", publish_at: null }]);
+  assert.deepEqual(await listAs(await credentials(bob)), [{ id: 2, title: "Bob's" }]);
 }
 
 async function startDev(t) {
   port = await freePort();
   const adminPort = await freePort();
-  const dev = app.start(`${command("beamgate.dev")} --admin-port ${adminPort}`, { PORT: port });
+  const dev = app.start(`${command("phx.server")} --admin-port ${adminPort}`, { PORT: port });
   t.after(() => dev.kill("SIGTERM", WAIT_MS));
   await dev.waitLine(/ready for pages/, STEP_MS);
   await dev.waitLine(/msg="ready"/, WAIT_MS);
@@ -142,7 +141,7 @@ async function curl(name, values = {}) {
 }
 
 const followAsPhone = (token) =>
-  fetch(`http://127.0.0.1:${port}/rpc/blog/follow_posts`, {
+  fetch(`http://127.0.0.1:${port}/rpc/posts/list:changes`, {
     method: "POST",
     headers: { "content-type": "application/json", accept: "text/event-stream", authorization: `Bearer ${token}` },
     body: "{}",
@@ -153,10 +152,10 @@ function addPhones() {
   const withoutLive = /by `(Enum.each.*)`/.exec(read("phones.md"))[1];
   const changes = IS_LIVE ? {} : { "ShopWeb.UserAuth.disconnect_sessions(expired)": withoutLive };
   write(app.dir, "lib/shop_web/login.ex", fill(block("phones.md", "elixir"), changes));
-  const file = yaml.load(fs.readFileSync(`${app.dir}/config/beamgate.yml`, "utf8"));
+  const file = yaml.load(fs.readFileSync(`${app.dir}/rel/beamgate.yml`, "utf8"));
   const more = yaml.load(block("phones.md", "yaml"));
   for (const list of ["sockets", "services"]) more[list].unshift(file[list][0]);
-  write(app.dir, "config/beamgate.yml", yaml.dump({ ...file, ...more }));
+  write(app.dir, "rel/beamgate.yml", yaml.dump({ ...file, ...more }));
 }
 
 describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip }, () => {
@@ -171,42 +170,33 @@ describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip }, () => {
 
   it("step 1 generates the application", async () => {
     await app.generate();
-    app.edit("lib/shop/blog/post.ex", /\|> validate_required.*\n/, elixir("validate_required"));
+    await app.succeeds("mix format");
   });
 
-  it("step 2 adds beamgate", async () => {
-    app.edit("mix.exs", "{:bandit,", `{:beamgate, path: "${ROOT}"},\n$&`);
-    followSteps(app.dir, await app.succeeds(command("gen.api")));
+  it("step 2 adds beamgate by one command, whose code is formatted and has no warning", async () => {
+    app.edit("mix.exs", "{:bandit,", `{:beamgate, path: "${ROOT}"},\n      $&`);
+    assert.doesNotMatch(await app.succeeds(command("gen.api")), /^Add to|^Fill in/m);
+    const checks = "mix do compile --warnings-as-errors + format --check-formatted + beamgate.install";
+    assert.doesNotMatch(await app.succeeds(checks), /^note:|creating|injecting|^Add to/m);
+    withoutRuntime(app.dir);
+    assert.deepEqual(blocks(PAGE, "elixir"), []);
   });
 
-  it("step 3 exposes the context, in at most 15 formatted lines and without a warning", async (t) => {
-    for (const name of ["list_posts", "create_post"])
-      app.edit("lib/shop/blog.ex", `def ${name}`, `${elixir(`@spec ${name}`)}$&`);
-    app.edit("lib/shop/blog.ex", /end\n$/, `\n${elixir("def edit_post")}end\n`);
-    assert.doesNotMatch(await app.succeeds("mix do compile --warnings-as-errors + format"), /^note:/m);
-    const code = blocks(PAGE, "elixir").filter((text) => !text.includes("Beamgate.Test"));
-    const lines = code.join("").match(/^(?!@type|@spec|@expose).+/gm);
-    const formatted = ["blog", "blog/post"].map((name) => fs.readFileSync(`${app.dir}/lib/shop/${name}.ex`)).join("");
-    for (const line of lines) assert.ok(formatted.includes(`  ${line}\n`), line);
-    const count = lines.length + block(PAGE, "heex").match(/.+/g).length + ["the dependency"].length;
-    t.diagnostic(`${count} lines on the server, with the template`);
-    assert.ok(count <= 15, `${count} lines`);
-  });
-
-  it("step 4 writes a page that tsc accepts", async () => {
-    assert.doesNotMatch(await app.succeeds(command("beamgate.types")), /\[error\]/);
+  it("step 4 writes a page of at most 25 lines", () => {
     app.edit("lib/shop_web/controllers/page_html/home.html.heex", /^[^]*?(?=<Layouts)/, block(PAGE, "heex"));
     app.edit("assets/js/app.js", /$/, `${/`(import ".*?")`/.exec(read(PAGE))[1]}\n`);
     write(app.dir, "assets/js/posts.ts", block(PAGE, "ts"));
-    await app.bundle();
+    assert.ok(block(PAGE, "ts").match(/\n/g).length <= 25);
   });
 
-  it("step 5 keeps two users apart, and a logout or new password ends the other tabs", async (t) => {
+  it("step 5 writes the types, keeps two users apart, and a logout or new password ends the other tabs", async (t) => {
     const adminPort = await startDev(t);
+    await eventually(() => fs.existsSync(`${app.dir}/assets/js/beamgate.ts`), "the types", WAIT_MS);
+    await app.bundle();
     const [ada, bob] = [await register(t, "ada@example.com"), await register(t, "bob@example.com")];
     await save(ada, "");
-    await ada.getByText("title: can't be blank").waitFor();
-    await save(ada, "<b>Ada's</b>", "2030-01-02T09:30");
+    await ada.getByText("can't be blank").waitFor();
+    await save(ada, "<b>Ada's</b>");
     await shows(ada, "<b>Ada's</b>");
     await save(bob, "Bob's");
     await editAndLogOut(ada, bob, "Edited");
@@ -214,11 +204,19 @@ describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip }, () => {
     await setPassword(await logIn(t, "bob@example.com"));
     await isLoggedOut(bob);
 
+    // F-5603: a second login, as for sudo mode, gives the cookie a new token.
+    const again = await logIn(t, "bob@example.com");
+    const earlier = await openTab(again.context());
+    await shows(earlier, "Bob's");
+    await submit(again, "/users/log-in", { password: PASSWORD });
+    await again.click("text=Log out");
+    await isLoggedOut(earlier);
+
     await ada.goto(`http://127.0.0.1:${adminPort}/`);
     await ada.click("#tab-calls");
     await ada.getByTestId("param-user_id").fill("ada@example.com");
     await ada.click("#join");
-    await ada.locator("#list").getByText("list_posts").click();
+    await ada.locator("#list").getByText("list", { exact: true }).click();
     await ada.click("#send");
     await ada.getByText("Edited").first().waitFor();
   });
@@ -232,12 +230,12 @@ describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip }, () => {
     const LINK = (await mailedLinks("ada@"))[0].split("/").at(-1);
     const [, { token: TOKEN }] = await curl("log_in", { LINK });
     for (const bad of [LINK, "?"]) assert.equal((await curl("log_in", { LINK: bad }))[0], 404);
-    const [, posts] = await curl("list_posts", { TOKEN });
+    const [, posts] = await curl("posts/list", { TOKEN });
     assert.deepEqual(posts.map(({ id }) => id), [1]);
     const stream = await followAsPhone(TOKEN);
     assert.equal((await curl("log_out", { TOKEN }))[0], 200);
     assert.match(await stream.text(), /user was disconnected/);
-    assert.equal((await curl("list_posts", { TOKEN }))[0], 401);
+    assert.equal((await curl("posts/list", { TOKEN }))[0], 401);
 
     await curl("send_link", { ada: "bob" });
     await eventually(async () => (await mailedLinks("bob@")).length === 1, "Bob's mail", WAIT_MS);
@@ -261,13 +259,12 @@ describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip }, () => {
     const [module, test] = blocks("../usage-rules.md", "elixir");
     const files = [write(app.dir, "lib/shop/drafts.ex", module), write(app.dir, "test/shop/drafts_test.exs", test)];
     t.after(() => files.forEach((file) => fs.rmSync(file)));
-    write(app.dir, "test/shop/blog_api_test.exs", elixir("Beamgate.Test"));
     await app.succeeds("MIX_ENV=test mix ecto.drop");
     assert.match(await app.succeeds(command("mix test")), /^\d{3} tests, 0 failures$/m);
   });
 
   it("step 7 serves from a release, also behind a router", async (t) => {
-    for (const old of ["_build/prod/rel", "rel", "lib/shop/release.ex"])
+    for (const old of ["_build/prod/rel", "rel/overlays", "lib/shop/release.ex"])
       fs.rmSync(`${app.dir}/${old}`, { recursive: true, force: true });
     for (const text of ["phx.gen.release", "prod mix compile"]) await app.succeeds(command(text));
     assert.doesNotMatch(await app.succeeds(command("mix release")), /warning/);
@@ -276,7 +273,7 @@ describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip }, () => {
     const env = { DATABASE_URL, SECRET_KEY_BASE: "s".repeat(64), PHX_HOST: "localhost", PORT: port };
     const release = [env, `${app.dir}/_build/prod/rel/shop`];
     await app.succeeds(command("bin/migrate"), ...release);
-    const gateway = app.start(command("beamgate run"), ...release);
+    const gateway = app.start(command("bin/server"), ...release);
     t.after(() => gateway.kill("SIGTERM", WAIT_MS));
     await gateway.waitLine(/the port is open/, STEP_MS);
 
@@ -285,7 +282,7 @@ describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip }, () => {
     assert.equal((await httpGet(port, "/", routed("http"))).status, 301);
     await editAndLogOut(await logIn(t, "ada@example.com"), await logIn(t, "bob@example.com"), "Released");
     await assert.rejects(listAs({ socket: "/beamgate_dev", params: "&user_id=1" }), /404/);
-    assert.equal((await curl("list_posts"))[0], 401);
+    assert.equal((await curl("posts/list"))[0], 401);
     const hasLogIn = "IO.inspect(Shop.Accounts.Caller.__info__(:functions)[:log_in])";
     assert.equal(await app.succeeds(`bin/shop rpc '${hasLogIn}'`, ...release), "nil");
   });

@@ -12,29 +12,34 @@ function edit(project, name, pattern, replacement) {
   fs.writeFileSync(file, text.replace(pattern, replacement));
 }
 
-// Each row has words of an instruction, its file, and the text after which its code belongs.
+// Each row has words of an instruction, and the text after which its code belongs.
 const INSERTIONS = [
-  ["in mix.exs", "mix.exs", "app: :shop,\n"],
-  ["ShopWeb.Endpoint", "lib/shop_web/endpoint.ex", /@session_options \[[^\]]*\]\n/],
-  ["test_helper.exs", "test/test_helper.exs", /$/],
-  ["Shop.Blog", "lib/shop/blog.ex", "alias Shop.Accounts.Scope\n"],
-  ["log_out_user/1", "lib/shop_web/user_auth.ex", "delete_user_session_token(user_token)\n"],
+  ["in project/0", /app: :\w+,\n|apps_path: "apps",\n/],
+  ["in the aliases", /defp aliases do\s+\[\n/],
+  ["below @session_options", /@session_options \[[^\]]*\]\n/],
+  ["at the end", /$/],
+  ["below its aliases", "alias Shop.Accounts.Scope\n"],
+  ["in log_out_user/1", "delete_user_session_token(user_token)\n"],
 ];
 
-function followSteps(project, printed) {
-  const steps = printed.slice(printed.indexOf("Add to")).matchAll(/((?:^\S.*\n)+)\n((?: {4}.*\n)+)/gm);
-  for (const [, instruction, code] of steps) {
-    if (instruction.includes("controller")) {
-      const files = ["settings", "session"].map((name) => `lib/shop_web/controllers/user_${name}_controller.ex`);
-      for (const file of files.filter((name) => fs.existsSync(path.join(project, name))))
-        edit(project, file, /\{:ok, \{user, _\w*\}\} ->\n/, code);
-    } else {
-      const [, file, place] = INSERTIONS.find(([words]) => instruction.includes(words));
-      edit(project, file, place, (found) => found + code);
-    }
+function follow(project, file, instruction, code) {
+  if (instruction.includes("in place of the line")) {
+    edit(project, file, /\{:ok, \{user, _\w*\}\} ->\n/, () => code);
+  } else if (instruction.includes("|> renew_session")) {
+    const [step, ...definition] = code.split("\n");
+    edit(project, file, /( +\|> renew_session\(user\)[^]*?\n {2}end\n)/, `${step}\n$1${definition.join("\n")}`);
+  } else {
+    edit(project, file, INSERTIONS.find(([words]) => instruction.includes(words))[1], (found) => found + code);
   }
-  // A copy of the runtime from conda-forge would not find its OpenSSL.
-  edit(project, "mix.exs", "steps:", "include_erts: false, steps:");
 }
 
-module.exports = { edit, followSteps };
+function followSteps(project, printed) {
+  for (const [, file, instruction, code] of printed.matchAll(/^Add to (\S+), (.*)\n\n((?:\n? {4}.*\n)+)/gm))
+    follow(project, file, instruction, code);
+  withoutRuntime(project);
+}
+
+// A copy of the runtime from conda-forge would not find its OpenSSL.
+const withoutRuntime = (project) => edit(project, "mix.exs", "steps:", "include_erts: false, steps:");
+
+module.exports = { edit, followSteps, withoutRuntime };

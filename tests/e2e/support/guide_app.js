@@ -8,8 +8,8 @@ const { edit } = require("./generator_steps");
 const { fill, output, read, start, write } = require("./manual");
 const { QUICK } = require("./run_rig");
 
-const { DEPS_DIR, GUIDE_DIR = "", GUIDE_AUTH = "--live" } = process.env;
-const DATABASE = GUIDE_AUTH === "--live" ? "beamgate_guide" : "beamgate_guide_no_live";
+const { DEPS_DIR, GUIDE_DIR = "", GUIDE_AUTH = "--live", GUIDE_DATABASE } = process.env;
+const DATABASE = GUIDE_DATABASE || (GUIDE_AUTH === "--live" ? "beamgate_guide" : "beamgate_guide_no_live");
 const STEP_MS = 3600000;
 const APP_JS = `import "phoenix_html";
 import { Socket } from "phoenix";
@@ -65,6 +65,8 @@ class GuideApp {
     write(this.dir, "assets/js/app.js", APP_JS);
     for (const env of ["dev", "test"]) this.edit(`config/${env}.exs`, `shop_${env}`, `${DATABASE}_${env}`);
     this.edit("config/runtime.exs", "ip: {0, 0, 0, 0, 0, 0, 0, 0}", "ip: {127, 0, 0, 1}");
+    // In a container, phx.new lets development listen on all addresses.
+    this.edit("config/dev.exs", /ip: \{[^}]*\}/, "ip: {127, 0, 0, 1}");
     await this.getDeps();
     await this.succeeds(fill(command("phx.gen.auth"), { "--live": GUIDE_AUTH }));
     await this.getDeps();

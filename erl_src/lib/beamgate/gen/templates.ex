@@ -1,42 +1,36 @@
 defmodule Beamgate.Gen.Templates do
   @moduledoc false
-  # What `mix beamgate.gen.api` writes and prints.
+  # The files that prepare an application for calls.
 
-  @typedoc "`new` is true for a module that does not use `Beamgate.Service` yet."
-  @type service :: %{name: String.t(), module: module(), new: boolean()}
-  @typedoc "`user` is the schema's singular. `disconnects` is false after `mix phx.gen.auth --no-live`."
-  @type names :: %{
-          app: atom(),
-          defaults: String.t(),
-          services: [service()],
-          user: atom(),
-          id: String.t(),
-          table: atom(),
-          scope: module(),
-          accounts: module(),
-          caller: module(),
-          auth: module(),
-          disconnects: boolean(),
-          endpoint: module(),
-          socket: module(),
-          path: String.t()
-        }
+  alias Beamgate.Gen.{App, ElixirEdits, Login}
 
-  @doc "Returns config/beamgate.yml."
-  @spec config(names()) :: String.t()
-  def config(names) do
+  @type service :: %{name: String.t(), module: module()}
+
+  @doc "Returns the gateway's file."
+  @spec config(Login.t(), [service()]) :: String.t()
+  def config(login, services) do
     """
     # The gateway's configuration, for development, tests, types and the release.
-    defaults: #{names.defaults}
+    defaults: #{Beamgate.Project.newest_defaults()}
     listen:
       # Your platform's router. Remove `listen` if clients reach this port directly.
       trusted_proxies: [private]
     sockets:
-      - path: #{names.path}
-        auth: [{type: application}] # #{inspect(names.socket)} names the caller.
-        channels: [{topic: "api:*"}]
-    services:
-    #{Enum.map_join(names.services, "\n", &service(&1.name, &1.module))}
+    #{ElixirEdits.indent(socket_entry(login, nil), "  ")}
+    functions:
+      # Twice Ecto's pool_size. Further calls wait here, so a burst does not overrun the pool.
+      - {match: "*/*", max_running_per_node: 20}
+    """ <>
+      if(services == [], do: "", else: "services:\n#{Enum.map_join(services, &"#{service(&1.name, &1.module)}\n")}")
+  end
+
+  @doc "Returns an entry of `sockets`. Its channel has the functions of these patterns, or with `nil` all."
+  @spec socket_entry(Login.t(), [String.t()] | nil) :: String.t()
+  def socket_entry(login, patterns) do
+    """
+    - path: #{login.path}
+      auth: [{type: application}] # #{inspect(login.socket.module)} names the caller.
+      channels: [{topic: "api:*"#{if patterns, do: ", functions: #{inspect(patterns, limit: :infinity)}"}}]
     """
   end
 
@@ -47,142 +41,204 @@ defmodule Beamgate.Gen.Templates do
       ~s(  - {service: #{inspect(name)}, module: #{inspect(module)}, function: get_config, nodes: ["${BEAMGATE_NODE}"]})
 
   @doc "Returns the source of the socket."
-  @spec socket(names()) :: String.t()
-  def socket(names) do
+  @spec socket(App.t(), Login.t()) :: String.t()
+  def socket(app, login) do
+    session = if login.accounts, do: ~s(session["#{login.user}_token"]), else: "session"
+
     """
-    defmodule #{inspect(names.socket)} do
+    defmodule #{inspect(login.socket.module)} do
       @moduledoc "Tells beamgate who calls. The gateway itself serves this socket's channels."
       use Phoenix.Socket
 
-      alias #{inspect(names.caller)}
+      alias #{inspect(login.caller.module)}
 
       # Without the right CSRF token there is no session, and the client is a guest.
       @impl true
       def connect(_params, socket, %{session: session}) do
-        caller = Caller.for_session(session["#{names.user}_token"])
-    #{socket_id(names)}
+        caller = #{short(login.caller.module)}.for_session(#{session})
+    #{socket_id(app, login)}
     end
     """
   end
 
-  @spec socket_id(names()) :: String.t()
-  defp socket_id(%{disconnects: true}) do
-    """
-      {:ok, assign(socket, caller: caller, id: session["live_socket_id"])}
+  @spec socket_id(App.t(), Login.t()) :: String.t()
+  defp socket_id(app, login) do
+    if Login.live_socket_id?(login) do
+      """
+        {:ok, assign(socket, caller: caller, id: session["live_socket_id"])}
+      end
+
+      # A logout #{if login.auth, do: "broadcasts", else: "must broadcast"} "disconnect" to this id, which ends the session's streams.
+      @impl true
+      def id(socket), do: socket.assigns.id
+      """
+    else
+      """
+        {:ok, assign(socket, caller: caller)}
+      end
+
+      @impl true
+      def id(%{assigns: %{caller: caller}}), do: caller && topic(caller.session)
+
+      @doc "Closes the sockets of a session, and so ends its streams."
+      def disconnect(token), do: #{inspect(app.endpoint.module)}.broadcast(topic(token), "disconnect", %{})
+
+      defp topic(token), do: "#{login.table}_sessions:" <> Base.url_encode64(token)
+      """
     end
-
-    # A logout broadcasts "disconnect" to this id, which ends the session's streams.
-    @impl true
-    def id(socket), do: socket.assigns.id
-    """
-  end
-
-  defp socket_id(names) do
-    """
-      {:ok, assign(socket, caller: caller)}
-    end
-
-    @impl true
-    def id(%{assigns: %{caller: caller}}), do: caller && topic(caller.session)
-
-    @doc "Closes the sockets of a session, and so ends its streams."
-    def disconnect(token), do: #{inspect(names.endpoint)}.broadcast(topic(token), "disconnect", %{})
-
-    defp topic(token), do: "#{names.table}_sessions:" <> Base.url_encode64(token)
-    """
   end
 
   @doc "Returns the source of the module with the scope's function."
-  @spec caller(names()) :: String.t()
-  def caller(%{user: user} = names) do
-    [accounts, scope] = for module <- [names.accounts, names.scope], do: List.last(Module.split(module))
+  @spec caller(Login.t()) :: String.t()
+  def caller(login) do
+    has_scope = login.scope != login.caller.module
+    aliases = for module <- [login.accounts && login.accounts.module, has_scope && login.scope], module, do: module
 
     """
-    defmodule #{inspect(names.caller)} do
+    defmodule #{inspect(login.caller.module)} do
       @moduledoc "Connects the callers of exposed functions with sessions and scopes."
 
-      alias #{inspect(names.accounts)}
-      alias #{inspect(names.scope)}
+      #{Enum.map_join(aliases, "\n", &"alias #{inspect(&1)}")}
 
-      @doc "Returns the caller with this session token, or nil. The map may also have `:roles`."
-      def for_session(token) do
-        if #{user} = find_#{user}(token), do: %{user_id: #{user}.#{names.id}, session: token}
+      #{unless has_scope, do: "# This struct is the scope of exposed functions.\ndefstruct [:#{login.user}]"}
+
+    #{if login.accounts, do: with_tokens(login), else: with_own_login(login)}
+    end
+    """
+  end
+
+  @spec with_tokens(Login.t()) :: String.t()
+  defp with_tokens(%{user: user} = login) do
+    accounts = short(login.accounts.module)
+
+    """
+    @doc "Returns the caller with this session token, or nil. The map may also have `:roles`."
+    def for_session(token) do
+      if #{user} = find_#{user}(token), do: %{user_id: #{user_id(login)}, session: token}
+    end
+
+    @doc "Returns the caller's scope, or nil. It runs for each call, so a logout applies at once."
+    #{scope(login, "get_token", "get_token.()")}
+
+    if Mix.env() in [:dev, :test] do
+      @doc "Returns a caller with a new session, for the console and for tests."
+      def log_in(email_or_id) do
+        #{user} = #{accounts}.get_#{user}_by_email(email_or_id) || #{accounts}.get_#{user}!(email_or_id)
+        for_session(#{accounts}.generate_#{user}_session_token(#{user}))
+      end
+    end
+
+    defp find_#{user}(nil), do: nil
+
+    #{ban(login)}
+    defp find_#{user}(token) do
+      with {#{user}, _inserted_at} <- #{accounts}.get_#{user}_by_session_token(token), do: #{user}
+    end
+    """
+  end
+
+  @spec with_own_login(Login.t()) :: String.t()
+  defp with_own_login(%{user: user} = login) do
+    """
+    @doc "Returns the caller with this session, or nil. The map may also have `:roles`."
+    def for_session(session) do
+      with %{} = #{user} <- session && find_#{user}(session) do
+        %{user_id: #{user_id(login)}, session: :erlang.term_to_binary(session)}
+      end
+    end
+
+    @doc "Returns the caller's scope, or nil. It runs for each call."
+    #{scope(login, "get_session", ":erlang.binary_to_term(get_session.(), [:safe])")}
+
+    # Fill this in: return the session's #{user}, or nil. Until then, everybody is a guest. For example:
+    #
+    #     if token = session["token"], do: Accounts.get_#{user}_by_token(token)
+    #
+    # The session is that of the connect. So a logout must delete what this looks up, or close the socket by its id.
+    #{ban(login)}
+    defp find_#{user}(_session) do
+      nil
+    end
+    """
+  end
+
+  # The gateway has one range of ids, for limits and for `ctl`.
+  @spec user_id(Login.t()) :: String.t()
+  defp user_id(%{other_paths: []} = login), do: "#{login.user}.#{login.id}"
+  defp user_id(login), do: ~s("#{login.user}:\#{#{login.user}.#{login.id}}")
+
+  @spec scope(Login.t(), String.t(), String.t()) :: String.t()
+  defp scope(%{user: user} = login, getter, session) do
+    struct = if login.scope == login.caller.module, do: "__MODULE__", else: short(login.scope)
+
+    if login.accounts && struct != "__MODULE__" do
+      """
+      def scope(%{session: #{getter}}), do: #{struct}.for_#{user}(find_#{user}(#{session}))
+      def scope(_guest), do: #{struct}.for_#{user}(nil)
+      """
+    else
+      """
+      def scope(%{session: #{getter}}) do
+        if #{user} = find_#{user}(#{session}), do: %#{struct}{#{user}: #{user}}
       end
 
-      @doc "Returns the caller's scope, or nil. It runs for each call, so a logout applies at once."
-      def scope(%{session: get_token}), do: #{scope}.for_#{user}(find_#{user}(get_token.()))
-      def scope(_guest), do: #{scope}.for_#{user}(nil)
+      def scope(_guest), do: nil
+      """
+    end
+  end
 
-      if Mix.env() in [:dev, :test] do
-        @doc "Returns a caller with a new session, for the console and for tests."
-        def log_in(email_or_id) do
-          #{user} = #{accounts}.get_#{user}_by_email(email_or_id) || #{accounts}.get_#{user}!(email_or_id)
-          for_session(#{accounts}.generate_#{user}_session_token(#{user}))
-        end
+  @spec ban(Login.t()) :: String.t()
+  defp ban(login),
+    do: "# No plug or on_mount hook runs for a call. Return nil here for a #{login.user} who is banned, for example."
+
+  @doc "Returns the source of the module that adds a team to the scope."
+  @spec team_caller(Login.t()) :: String.t()
+  def team_caller(%{team: %{key: key, argument: argument} = team} = login) do
+    scope = short(login.scope)
+
+    """
+    defmodule #{inspect(team.caller.module)} do
+      @moduledoc "Adds the #{key} that a client names to the caller's scope."
+
+      #{Enum.map_join(Enum.sort([login.caller.module, login.scope]), "\n", &"alias #{inspect(&1)}")}
+
+      @doc "Returns the scope, nil for a guest, or an error for a stranger. It runs for each call."
+      def scope(caller, %{#{argument}: #{argument}}) do
+        with %#{scope}{} = scope <- #{short(login.caller.module)}.scope(caller), do: put_#{key}(scope, #{argument})
       end
 
-      defp find_#{user}(nil), do: nil
-
-      defp find_#{user}(token) do
-        with {#{user}, _inserted_at} <- #{accounts}.get_#{user}_by_session_token(token), do: #{user}
+      # Fill this in: the client may name any #{key}, so check that scope.#{login.user} is a member.
+      # Until then, everybody is refused. For example, with a query that finds only the #{login.user}'s own:
+      #
+      #     %{scope | #{key}: #{inspect((login.accounts || login.caller).module)}.get_#{key}_by_slug!(scope, #{argument})}
+      defp put_#{key}(_scope, _#{argument}) do
+        {:error, :not_found}
       end
     end
     """
   end
 
-  @doc "Returns the instructions. Each is a paragraph, followed by indented code."
-  @spec steps(names()) :: String.t()
-  def steps(names) do
+  @doc "Returns the module from which a page imports its client."
+  @spec client(Login.t()) :: String.t()
+  def client(login) do
+    page = login.auth && Regex.run(~r/~p"(\/[\w\/-]*log[-_]in)"/, login.auth.text, capture: :all_but_first)
+    options = if page, do: ~s[, {\n  onUnauthenticated: () => location.assign("#{hd(page)}"),\n}]
+
     """
+    import { Socket } from "phoenix";
+    import { createClient, type Functions } from "./beamgate";
 
-    Add to project/0 in mix.exs, after `app:`. If it has `releases`, merge the two:
+    // The session is the login. Without its CSRF token, the client is a guest.
+    const _csrf_token = document.querySelector("meta[name=csrf-token]")?.getAttribute("content");
+    const socket = new Socket("#{login.path}", { params: { _csrf_token }, longPollFallbackMs: 2500 });
+    const channel = socket.channel("api:lobby");
+    socket.connect();
+    channel.join();
 
-        beamgate: [config: "config/beamgate.yml", log_in: {#{inspect(names.caller)}, :log_in}],
-        releases: [
-          #{names.app}: [steps: [:assemble, &Beamgate.Release.copy/1], strip_beams: [keep: ["Docs", "Dbgi"]]]
-        ],
-
-    Add to #{inspect(names.endpoint)}, below @session_options:
-
-        socket "#{names.path}", #{inspect(names.socket)},
-          websocket: [connect_info: [session: @session_options]],
-          longpoll: [connect_info: [session: @session_options]]
-
-    Add to the end of test/test_helper.exs:
-
-        Beamgate.Test.start!()
-    #{for service <- names.services, service.new, do: use_step(service, names)}#{disconnect_steps(names)}
-    Then mark functions with @expose, and run mix beamgate.dev in place of mix phx.server.
+    export const api = createClient<Functions>(channel#{options});
     """
   end
 
-  @spec use_step(service(), names()) :: String.t()
-  defp use_step(service, names) do
-    """
-
-    Add to #{inspect(service.module)}, below its aliases:
-
-        use Beamgate.Service,
-          name: #{inspect(service.name)},
-          scope: {#{inspect(names.scope)}, {#{inspect(names.caller)}, :scope}}
-    """
-  end
-
-  @spec disconnect_steps(names()) :: String.t()
-  defp disconnect_steps(%{disconnects: true}), do: ""
-
-  defp disconnect_steps(%{user: user} = names) do
-    """
-
-    Add to log_out_#{user}/1 in #{inspect(names.auth)}, after the token is deleted, so that a logout ends streams:
-
-        #{user}_token && #{inspect(names.socket)}.disconnect(#{user}_token)
-
-    The settings controller calls update_#{user}_password, and the session controller login_#{user}_by_magic_link.
-    In both, replace the line that begins with `{:ok, {#{user}, _` by:
-
-        {:ok, {#{user}, expired_tokens}} ->
-          Enum.each(expired_tokens, &#{inspect(names.socket)}.disconnect(&1.token))
-    """
-  end
+  @spec short(module()) :: String.t()
+  defp short(module), do: List.last(Module.split(module))
 end

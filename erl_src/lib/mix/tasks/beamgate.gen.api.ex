@@ -1,124 +1,98 @@
 defmodule Mix.Tasks.Beamgate.Gen.Api do
-  @shortdoc "Lets the signed-in users of a Phoenix application call its contexts"
+  @shortdoc "Gives a schema of a Phoenix application a live, typed API"
   @moduledoc """
-  Prepares a Phoenix 1.8 application with `mix phx.gen.auth`, so that signed-in browsers can call its contexts.
+  Lets the signed-in users of a Phoenix application list, get, create, update and delete the records of a schema.
+
+      mix beamgate.gen.api Blog.Post
+
+  The task does what is missing of `mix beamgate.install`. Then it writes `lib/my_app_web/api/post_api.ex` and its test.
+  That module calls the context, which stays as it is. `list` and `get` are live if the context has a subscription.
+
+  Clients cannot write keys, foreign keys or timestamps, and get no redacted field. If the context has no scope for the
+  schema, each function has `allow: :nobody` until you choose.
+
+  ## With a context
 
       mix beamgate.gen.api Blog Billing
 
-  Each context becomes a service, beside the modules that already use `Beamgate.Service`. The task writes:
-
-    * `config/beamgate.yml` - for development, tests, types and the release. It turns on neither HTTP nor MCP.
-    * `lib/my_app_web/channels/api_socket.ex` - a socket that takes the caller from the session.
-    * `lib/my_app/accounts/caller.ex` - turns that caller into your scope.
-
-  It overwrites nothing, and prints the lines to add to your own files. It does not work in an umbrella.
+  Each context becomes a service, whose functions you mark with `@expose`. The task writes `config/beamgate.yml`, the
+  socket and the `Caller`, unless they exist. It changes no file, and prints the lines to add.
 
   ## Options
 
-    * `--scope NAME` - one of the application's `:scopes`, in place of the default one.
+    * `--scope NAME` - one of the application's `:scopes`, in place of the schema's or the default one.
     * `--endpoint MODULE` - the Phoenix endpoint, if there are several.
   """
   use Mix.Task
 
-  alias Beamgate.Gen.Templates
+  alias Beamgate.Gen.{App, Installer, Login, Resource, ResourceModule, ResourceTest, Step}
   alias Beamgate.Project
-
-  @socket_path "/api_socket"
 
   @impl true
   @spec run([String.t()]) :: :ok
   def run(args) do
-    {options, contexts} = OptionParser.parse!(args, strict: [scope: :string, endpoint: :string])
-    if Mix.Project.umbrella?(), do: Mix.raise("mix beamgate.gen.api does not work in an umbrella. #{by_hand()}")
+    {options, names} = OptionParser.parse!(args, strict: [scope: :string, endpoint: :string])
     Mix.Task.run("app.config")
-    app = Mix.Project.config()[:app]
-    names = Map.merge(accounts!(app, options[:scope]), web!(options[:endpoint]))
-    names = Map.merge(names, %{app: app, defaults: Project.newest_defaults(), services: services!(contexts)})
 
-    create("config/beamgate.yml", Templates.config(names))
-    create(Path.join(Path.dirname(source(names.endpoint)), "channels/api_socket.ex"), Templates.socket(names))
-    create(Path.join(Path.rootname(source(names.accounts)), "caller.ex"), Templates.caller(names))
-    Mix.shell().info(Templates.steps(names))
-  end
-
-  @spec by_hand() :: String.t()
-  defp by_hand, do: "docs/authentication.md shows how to use the application's session without it"
-
-  @spec accounts!(atom(), String.t() | nil) :: map()
-  defp accounts!(app, name) do
-    scopes = Application.get_env(app, :scopes, [])
-
-    {_, scope} =
-      Enum.find(scopes, fn {key, scope} -> if name, do: "#{key}" == name, else: scope[:default] end) ||
-        Mix.raise(
-          "config :#{app}, :scopes has no #{name || "default"} scope. Run mix phx.gen.auth of Phoenix 1.8 first"
-        )
-
-    [user | id_path] = scope[:access_path]
-    accounts = module_with!(:"get_#{user}_by_session_token")
-    auth = module_with!(:"log_out_#{user}")
-
-    %{
-      user: user,
-      id: Enum.join(id_path, "."),
-      table: scope[:schema_table],
-      scope: scope[:module],
-      accounts: accounts,
-      caller: Module.concat(accounts, Caller),
-      auth: auth,
-      disconnects: auth in Project.modules_with(:disconnect_sessions, 1)
-    }
-  end
-
-  @spec module_with!(atom()) :: module()
-  defp module_with!(function) do
-    case Project.modules_with(function, 1) do
-      [module] -> module
-      _ -> Mix.raise("Exactly one module must have #{function}/1, as after mix phx.gen.auth. #{by_hand()}")
+    case names |> Enum.map(&module!/1) |> Enum.uniq() |> Enum.split_with(&schema?/1) do
+      {[], contexts} -> prepare_contexts(contexts, options)
+      {[schema], []} -> expose_schema(schema, options)
+      _ -> Mix.raise("Name one schema at a time, or only contexts")
     end
-  end
-
-  @spec web!(String.t() | nil) :: map()
-  defp web!(name) do
-    endpoint = Beamgate.Dev.Endpoint.find!(name) || Mix.raise("The project has no Phoenix endpoint")
-    socket = endpoint |> Module.split() |> List.replace_at(-1, "APISocket") |> Module.concat()
-
-    for {@socket_path, other, _} <- endpoint.__sockets__(), other != socket do
-      Mix.raise("#{inspect(other)} already has the path #{@socket_path}. #{by_hand()}")
-    end
-
-    %{endpoint: endpoint, socket: socket, path: @socket_path}
-  end
-
-  @spec services!([String.t()]) :: [Templates.service(), ...]
-  defp services!(contexts) do
-    existing =
-      for {name, {module, _, _}} <- Project.exposed_services!([]), do: %{name: name, module: module, new: false}
-
-    new =
-      for module <- Enum.uniq(Enum.map(contexts, &context!/1)) -- Project.service_modules() do
-        %{name: module |> Module.split() |> List.last() |> Macro.underscore(), module: module, new: true}
-      end
-
-    with [] <- existing ++ new, do: Mix.raise("Name the contexts that clients will call: mix beamgate.gen.api Blog")
   end
 
   # As for Phoenix's generators, a name lacks the application's namespace. The whole name works too.
-  @spec context!(String.t()) :: module()
-  defp context!(name) do
+  @spec module!(String.t()) :: module()
+  defp module!(name) do
     Enum.find(Project.modules(), &(inspect(&1) =~ ~r/\A(\w+\.)?#{Regex.escape(name)}\z/)) ||
-      Mix.raise("The project has no context #{name}. mix phx.gen.context writes one")
+      Mix.raise("The project has no schema or context #{name}. mix phx.gen.context writes both")
   end
 
-  @spec source(module()) :: Path.t()
-  defp source(module), do: Path.relative_to_cwd("#{module.module_info(:compile)[:source]}")
+  # A schema that has the functions itself is a context too.
+  @spec schema?(module()) :: boolean()
+  defp schema?(module) do
+    Code.ensure_loaded?(module) and function_exported?(module, :__schema__, 2) and module.__schema__(:source) != nil and
+      module not in Project.service_modules()
+  end
 
-  @spec create(Path.t(), String.t()) :: term()
-  defp create(path, text) do
-    cond do
-      File.exists?(path) -> Mix.shell().info([:yellow, "* keeping ", :reset, path, ", which exists"])
-      Path.extname(path) == ".ex" -> Mix.Generator.create_file(path, [Code.format_string!(text), "\n"])
-      true -> Mix.Generator.create_file(path, text)
-    end
+  @spec expose_schema(module(), keyword()) :: :ok
+  defp expose_schema(schema, options) do
+    app = Installer.app!(options[:endpoint])
+    resource = Resource.read!(app, schema, options[:scope])
+    is_new = not File.exists?(resource.target.path)
+    Step.create(resource.target.path, ResourceModule.source(resource))
+    if is_new, do: Step.create(ResourceTest.path(resource), ResourceTest.source(resource))
+    Installer.install(app, resource.login, [%{name: resource.name, module: resource.target.module}])
+    if is_new, do: Mix.shell().info(Resource.summary(resource)), else: :ok
+  end
+
+  @spec prepare_contexts([module()], keyword()) :: :ok
+  defp prepare_contexts(contexts, options) do
+    app = App.read!(options[:endpoint], "config/beamgate.yml")
+    login = Login.read(app, Login.scope!(app, options[:scope]))
+
+    if contexts == [] and Project.service_modules() == [],
+      do: Mix.raise("Name a schema or a context: mix beamgate.gen.api Blog.Post")
+
+    services =
+      for module <- contexts -- Project.service_modules(),
+          do: %{name: module |> Module.split() |> List.last() |> Macro.underscore(), module: module}
+
+    Installer.instruct(app, login, services, Enum.map(services, &use_step(&1, login)))
+    has_alias = Keyword.has_key?(Mix.Project.config()[:aliases], :"phx.server")
+    command = if has_alias, do: "", else: ", and run mix beamgate.dev in place of mix phx.server"
+    Mix.shell().info("\nThen mark functions with @expose#{command}.")
+  end
+
+  @spec use_step(Beamgate.Gen.Templates.service(), Login.t()) :: Step.t()
+  defp use_step(service, login) do
+    options = String.replace("name: #{inspect(service.name)},\n#{Login.scope_options(login)}", "\n", "\n  ")
+
+    %Step{
+      path: Path.relative_to_cwd("#{service.module.module_info(:compile)[:source]}"),
+      place: "in #{inspect(service.module)} below its aliases",
+      code: "use Beamgate.Service,\n  #{options}",
+      done?: fn _ -> false end
+    }
   end
 end

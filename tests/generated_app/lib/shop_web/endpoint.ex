@@ -25,7 +25,7 @@ defmodule ShopWeb.Endpoint do
 
   defp page(conn, _) do
     case conn.path_info do
-      ["log-in", id] -> send_resp(conn, 200, Accounts.generate_user_session_token(Accounts.get_user!(id)))
+      ["log-in", id | _] -> ShopWeb.UserAuth.log_in_user(conn, Accounts.get_user!(id))
       ["log-out", _token] -> ShopWeb.UserAuth.log_out_user(conn)
       _ -> send_resp(conn, 200, "a page")
     end

@@ -1,0 +1,90 @@
+defmodule Beamgate.Gen.Context do
+  @moduledoc false
+  # Finds the functions that a compiled context has for a schema, by the names of Phoenix's generator (F-5605).
+
+  @type action :: :list | :get | :create | :update | :delete | :subscribe
+  @typedoc "`struct` is the one that the first argument of each clause matches, or nil."
+  @type call :: %{name: atom(), takes_scope: boolean(), struct: module() | nil}
+  @type t :: %{module: module(), one: String.t(), many: String.t(), calls: %{optional(action()) => call()}}
+
+  @doc "Returns the nearest module above the schema that lists or gets it. `structs` are those of the scopes."
+  @spec find!(module(), [module()]) :: t()
+  def find!(schema, structs) do
+    parts = Module.split(schema)
+    one = Macro.underscore(List.last(parts))
+    plurals = [schema.__schema__(:source), one <> "s", one <> "es", String.replace_suffix(one, "y", "ies")]
+
+    candidates =
+      for count <- (length(parts) - 1)..1//-1,
+          module = Module.concat(Enum.take(parts, count)),
+          Code.ensure_loaded?(module) do
+        many = Enum.find(plurals, hd(plurals), &Keyword.has_key?(module.__info__(:functions), :"list_#{&1}"))
+        %{module: module, one: one, many: many, calls: calls(module, one, many, structs)}
+      end
+
+    Enum.find(candidates, &(&1.calls[:list] || &1.calls[:get])) ||
+      Mix.raise("No context of #{inspect(schema)} has list_#{hd(plurals)} or get_#{one}!. See docs/expose.md")
+  end
+
+  @spec calls(module(), String.t(), String.t(), [module()]) :: %{optional(action()) => call()}
+  defp calls(module, one, many, structs) do
+    definitions = definitions(module)
+
+    unscoped = [
+      list: {:"list_#{many}", 0},
+      get: {:"get_#{one}!", 1},
+      create: {:"create_#{one}", 1},
+      update: {:"update_#{one}", 2},
+      delete: {:"delete_#{one}", 1},
+      subscribe: {:"subscribe_#{many}", 0}
+    ]
+
+    for {action, {name, arity}} <- unscoped,
+        [is_plain, is_longer] = Enum.map([arity, arity + 1], &function_exported?(module, name, &1)),
+        is_plain or is_longer,
+        into: %{} do
+      struct = first_struct(definitions, name, arity + 1)
+      {action, %{name: name, takes_scope: struct in structs or not is_plain, struct: struct}}
+    end
+  end
+
+  # Without debug info no head is known, and so nothing counts as scoped.
+  @spec definitions(module()) :: [tuple()]
+  defp definitions(module) do
+    with {_, beam, _} <- :code.get_object_code(module),
+         {:ok, {_, [debug_info: {:debug_info_v1, backend, data}]}} <- :beam_lib.chunks(beam, [:debug_info]),
+         {:ok, %{definitions: definitions}} <- backend.debug_info(:elixir_v1, module, data, []) do
+      definitions
+    else
+      _ -> []
+    end
+  end
+
+  # A function with defaults has its heads at its highest arity.
+  @spec first_struct([tuple()], atom(), arity()) :: module() | nil
+  defp first_struct(definitions, name, arity) do
+    found =
+      for {{^name, highest}, :def, meta, clauses} <- definitions,
+          arity in (highest - Keyword.get(meta, :defaults, 0))..highest,
+          do: {highest, clauses}
+
+    {_, clauses} = Enum.max_by(found, &elem(&1, 0), fn -> {arity, []} end)
+
+    case Enum.uniq(for {_, [first | _], _, _} <- clauses, do: matched_struct(first)) do
+      [struct] -> struct
+      _ -> nil
+    end
+  end
+
+  @spec matched_struct(Macro.t()) :: module() | nil
+  defp matched_struct({:%, _, [struct, _]}) when is_atom(struct), do: struct
+  defp matched_struct({:=, _, [left, right]}), do: matched_struct(left) || matched_struct(right)
+  defp matched_struct(_), do: nil
+
+  @doc "Tells whether the context keeps the records of this scope apart: by all its heads, and by the schema's key."
+  @spec scoped?(t(), module(), keyword()) :: boolean()
+  def scoped?(context, schema, scope) do
+    scope[:schema_key] in schema.__schema__(:fields) and
+      Enum.all?(Map.values(context.calls), &(&1.struct == scope[:module]))
+  end
+end

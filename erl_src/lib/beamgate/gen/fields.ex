@@ -1,0 +1,82 @@
+defmodule Beamgate.Gen.Fields do
+  @moduledoc false
+  # Decides which fields of an Ecto schema clients read and write (F-5606).
+
+  # A larger id would make the database's driver raise.
+  @id "1..9_223_372_036_854_775_807"
+  @types %{
+    :id => "integer",
+    :integer => "integer",
+    :float => "float",
+    :boolean => "boolean",
+    :string => "String.t()",
+    :map => "map",
+    :binary_id => "Ecto.UUID.t()",
+    Ecto.UUID => "Ecto.UUID.t()",
+    :decimal => "Decimal.t()",
+    :date => "Date.t()",
+    :time => "Time.t()",
+    :time_usec => "Time.t()",
+    :naive_datetime => "NaiveDateTime.t()",
+    :naive_datetime_usec => "NaiveDateTime.t()",
+    :utc_datetime => "DateTime.t()",
+    :utc_datetime_usec => "DateTime.t()"
+  }
+
+  @typedoc "`written` has each field's type. `notes` say what is withheld from clients, and why."
+  @type t :: %{key: atom(), key_type: String.t(), read: [atom()], written: keyword(String.t()), notes: [String.t()]}
+
+  @doc "Reads the schema. `owner_keys` are the `schema_key`s of the application's scopes."
+  @spec read!(module(), [atom()]) :: t()
+  def read!(schema, owner_keys) do
+    key = key!(schema)
+    {offered, untyped} = Enum.split_with(schema.__schema__(:fields) -- owner_keys, &field_type(schema, &1))
+    redacted = Enum.filter(offered, &(&1 in schema.__schema__(:redact_fields)))
+    automatic = [key, :inserted_at, :updated_at | schema.__schema__(:autogenerate_fields)]
+    {foreign, written} = Enum.split_with(offered -- automatic, &foreign_key?(schema, &1))
+
+    notes =
+      for {[_ | _] = names, reason} <- [
+            {untyped, "Not offered, since JSON has no such type"},
+            {redacted, "Not sent, since redacted"},
+            {foreign, "Not writable, since a foreign key could name another user's record"}
+          ],
+          do: "#{reason}: #{Enum.join(names, ", ")}."
+
+    %{
+      key: key,
+      key_type: if(field_type(schema, key) == "integer", do: @id, else: field_type(schema, key)),
+      read: Enum.uniq([key | offered -- redacted]),
+      written: Enum.map(written, &{&1, field_type(schema, &1)}),
+      notes: notes
+    }
+  end
+
+  @spec key!(module()) :: atom()
+  defp key!(schema) do
+    with [key] <- schema.__schema__(:primary_key),
+         true <- field_type(schema, key) != nil and key not in schema.__schema__(:redact_fields) do
+      key
+    else
+      _ -> Mix.raise("#{inspect(schema)} needs one primary key: an integer, a UUID or a string. See docs/expose.md")
+    end
+  end
+
+  # Phoenix's generator declares a reference as a plain field.
+  @spec foreign_key?(module(), atom()) :: boolean()
+  defp foreign_key?(schema, field) do
+    owner_keys = for name <- schema.__schema__(:associations), do: schema.__schema__(:association, name).owner_key
+    field in owner_keys or schema.__schema__(:type, field) in [:id, :binary_id] or "#{field}" =~ ~r/_(uu)?ids?\z/
+  end
+
+  @spec field_type(module(), atom()) :: String.t() | nil
+  defp field_type(schema, field), do: type(schema.__schema__(:type, field))
+
+  @spec type(term()) :: String.t() | nil
+  defp type({:array, inner}), do: type(inner) && "[#{type(inner)}]"
+  defp type({:map, inner}), do: type(inner) && "%{optional(String.t()) => #{type(inner)}}"
+  defp type({:parameterized, {Ecto.Enum, %{mappings: all}}}), do: Enum.map_join(all, " | ", &inspect(elem(&1, 0)))
+  # This is the form before Ecto 3.12.
+  defp type({:parameterized, module, parameters}), do: type({:parameterized, {module, parameters}})
+  defp type(other), do: @types[other]
+end

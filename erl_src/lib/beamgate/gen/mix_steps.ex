@@ -1,0 +1,125 @@
+defmodule Beamgate.Gen.MixSteps do
+  @moduledoc false
+  # The steps in mix.exs: the settings, the alias of `mix phx.server`, and the release (F-5600).
+
+  alias Beamgate.Gen.{App, ElixirEdits, Login, Step}
+
+  @keep_specs ~s([keep: ["Docs", "Dbgi"]])
+
+  @doc "Returns the installer's steps, after which Phoenix's usual commands start the gateway."
+  @spec usual_commands(App.t(), Login.t(), Path.t() | nil) :: [Step.t()]
+  def usual_commands(app, login, types), do: settings(app, login, types) ++ [server_alias(app), serving_release(app)]
+
+  @doc "Returns the steps for `mix beamgate.dev` and `beamgate run`."
+  @spec own_commands(App.t(), Login.t()) :: [Step.t()]
+  def own_commands(app, login),
+    do: settings(app, login, nil) ++ [%{release(app, "copy") | done?: &(&1 =~ "Beamgate.Release.")}]
+
+  # In an umbrella, tasks read the root's settings, and tests those of their own application.
+  @spec settings(App.t(), Login.t(), Path.t() | nil) :: [Step.t()]
+  defp settings(%{root: ""} = app, login, types), do: [settings("mix.exs", app.file, login, types)]
+
+  defp settings(app, login, types) do
+    up = String.duplicate("../", length(Path.split(app.root)))
+    [settings("mix.exs", app.file, login, types), settings(Path.join(app.root, "mix.exs"), up <> app.file, login, nil)]
+  end
+
+  @spec settings(Path.t(), Path.t(), Login.t(), Path.t() | nil) :: Step.t()
+  defp settings(path, file, login, types) do
+    log_in = login.accounts && "{#{inspect(login.caller.module)}, :log_in}"
+
+    entries =
+      for {key, value} <- [config: inspect(file), types: types && inspect(types), log_in: log_in],
+          value,
+          do: {key, value}
+
+    value = "[\n#{Enum.map_join(entries, ",\n", fn {key, value} -> "  #{key}: #{value}" end)}\n]"
+
+    %Step{
+      path: path,
+      place: "in project/0",
+      code: "beamgate: #{value},",
+      done?: &(&1 =~ ~r/^[^#\n]*\bbeamgate: [^\]]*\bconfig: /m or ElixirEdits.project_key?(&1, [:beamgate, :config])),
+      edit: &ElixirEdits.put_in_project(&1, [:beamgate], value)
+    }
+  end
+
+  @spec server_alias(App.t()) :: Step.t()
+  defp server_alias(app) do
+    flags = if match?([_], app.endpoints), do: "", else: " --endpoint #{inspect(app.endpoint.module)}"
+    task = ~s("beamgate.server#{flags}")
+
+    %Step{
+      path: "mix.exs",
+      place: "in the aliases. If they have phx.server, let this task end it",
+      code: ~s("phx.server": #{task},),
+      done?: &(&1 =~ ~r/^[^#\n]*"beamgate\.server/m),
+      edit: &ElixirEdits.put_in_project(&1, [:aliases, :"phx.server"], task)
+    }
+  end
+
+  @spec serving_release(App.t()) :: Step.t()
+  defp serving_release(app) do
+    step = release(app, "serve")
+
+    case obstacle(app) do
+      nil -> %{step | edit: &add_release(&1, app)}
+      obstacle -> %{step | place: "#{step.place}. #{obstacle}"}
+    end
+  end
+
+  @spec release(App.t(), String.t()) :: Step.t()
+  defp release(app, function) do
+    applications = if app.root != "", do: "applications: [#{app.name}: :permanent], "
+
+    %Step{
+      path: "mix.exs",
+      place: "in project/0. If it has `releases`, merge the two",
+      code: "releases: [\n  #{app.name}: [#{applications}steps: #{steps(function)}, strip_beams: #{@keep_specs}]\n],",
+      done?: &(&1 =~ ~r/^[^#\n]*Beamgate\.Release\.#{function}/m)
+    }
+  end
+
+  @spec steps(String.t()) :: String.t()
+  defp steps(function), do: "[:assemble, &Beamgate.Release.#{function}/1]"
+
+  @spec add_release(String.t(), App.t()) :: ElixirEdits.result()
+  defp add_release(text, app) do
+    if ElixirEdits.project_key?(text, [:releases]) do
+      with {:ok, text} <- ElixirEdits.put_in_project(text, [:releases, :only, :steps], steps("serve")),
+           do: ElixirEdits.put_in_project(text, [:releases, :only, :strip_beams], @keep_specs)
+    else
+      options = "    steps: #{steps("serve")},\n    strip_beams: #{@keep_specs}"
+      ElixirEdits.put_in_project(text, [:releases], "[\n  #{app.name}: [\n#{options}\n  ]\n]")
+    end
+  end
+
+  # Says why the step might break a release that works today.
+  @spec obstacle(App.t()) :: String.t() | nil
+  defp obstacle(app) do
+    release_files =
+      ~w(rel/**/env* rel/**/vm.args* Dockerfile* fly.toml)
+      |> Enum.flat_map(&Path.wildcard/1)
+      |> Enum.map_join("\n", &read/1)
+
+    cond do
+      read("mix.exs") =~ "Beamgate.Release.copy" ->
+        "This is optional: serve/1 in place of copy/1 lets bin/server start the gateway"
+
+      Application.get_env(app.name, app.endpoint.module)[:adapter] != Bandit.PhoenixAdapter ->
+        "The endpoint does not use Bandit, so first read docs/phoenix.md"
+
+      length(app.endpoints) > 1 ->
+        "The project has several endpoints, so first read docs/phoenix.md"
+
+      release_files =~ ~r/^[^#\n]*(RELEASE_DISTRIBUTION\W+none|inet6?_tls)/m ->
+        "The gateway needs plain Erlang distribution, which this release turns off or encrypts"
+
+      true ->
+        nil
+    end
+  end
+
+  @spec read(Path.t()) :: String.t()
+  defp read(path), do: if(File.regular?(path), do: File.read!(path), else: "")
+end

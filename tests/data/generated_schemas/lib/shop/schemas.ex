@@ -1,0 +1,49 @@
+# What the generator asks of Ecto's schemas.
+defmodule Shop.Schema do
+  defmacro __using__(options) do
+    quote bind_quoted: [source: options[:source], types: options[:fields], redacted: options[:redact] || []] do
+      @types [id: :id] ++ types
+      defstruct Keyword.keys(@types)
+
+      def __schema__(:source), do: unquote(source)
+      def __schema__(:primary_key), do: [:id]
+      def __schema__(:fields), do: Keyword.keys(@types)
+      def __schema__(:redact_fields), do: unquote(redacted)
+      def __schema__(list) when list in [:autogenerate_fields, :associations], do: []
+      def __schema__(:type, field), do: @types[field]
+    end
+  end
+end
+
+defmodule Ecto.NoResultsError do
+  defexception message: "no results", plug_status: 404
+end
+
+defmodule Shop.Notes.Note do
+  use Shop.Schema,
+    source: "notes",
+    redact: [:pin],
+    fields: [
+      title: :string,
+      state: {:parameterized, {Ecto.Enum, %{mappings: [draft: "draft", done: "done"]}}},
+      pin: :string,
+      photo: :binary,
+      folder_id: :id,
+      user_id: :id,
+      inserted_at: :utc_datetime
+    ]
+end
+
+# Its context takes the scope, but the records have no owner.
+defmodule Shop.Notes.Label do
+  use Shop.Schema, source: "labels", fields: [name: :string]
+end
+
+# The records have an owner, but one function ignores it.
+defmodule Shop.Notes.Draft do
+  use Shop.Schema, source: "drafts", fields: [user_id: :id]
+end
+
+defmodule Shop.Notes.Board do
+  use Shop.Schema, source: "boards", fields: [org_id: :id]
+end

@@ -1,0 +1,196 @@
+# Runs the installer on the sources of small projects, which it does not compile.
+defmodule Shop.InstallerTest do
+  use ExUnit.Case
+
+  @moduletag :tmp_dir
+  @endpoint "lib/store_web/endpoint.ex"
+  @config "rel/beamgate.yml"
+
+  setup do
+    Mix.shell(Mix.Shell.Process)
+    Code.put_compiler_option(:ignore_module_conflict, true)
+    Application.put_env(:store, StoreWeb.Endpoint, adapter: Bandit.PhoenixAdapter)
+    on_exit(fn -> Mix.shell(Mix.Shell.IO) end)
+  end
+
+  defp project(options, rest \\ "") do
+    "defmodule Store.MixProject do\n  use Mix.Project\n\n  def project do\n    #{options}\n  end\n#{rest}end\n"
+  end
+
+  defp endpoint(body),
+    do: "defmodule StoreWeb.Endpoint do\n  use Phoenix.Endpoint, otp_app: :store\n#{body}\n  plug :session\nend\n"
+
+  # What `mix phx.gen.auth --no-live` writes.
+  defp login(user, context) do
+    functions = ~w(get_#{user}_by_session_token generate_#{user}_session_token get_#{user}_by_email get_#{user}!)
+
+    %{
+      "lib/store/#{user}s.ex" =>
+        "defmodule #{context} do\n#{Enum.map_join(functions, &"  def #{&1}(x), do: x\n")}end\n",
+      "lib/store_web/#{user}_auth.ex" => """
+      defmodule #{context}Auth do
+        def log_out_#{user}(conn) do
+          #{user}_token && #{context}.delete_#{user}_session_token(#{user}_token)
+          redirect(conn, to: ~p"/#{user}s/log-in")
+        end
+
+        defp create_or_extend_session(conn, #{user}) do
+          conn
+          |> renew_session(#{user})
+        end
+      end
+      """,
+      "lib/store_web/controllers/#{user}_settings_controller.ex" => """
+      defmodule #{context}Controller do
+        def update(conn, #{user}) do
+          case #{context}.update_#{user}_password(#{user}, %{}) do
+            {:ok, {#{user}, _}} ->
+              conn
+          end
+        end
+      end
+      """
+    }
+  end
+
+  defp write(dir, files) do
+    usual = %{
+      "mix.exs" => project("[app: :store, version: \"1.0.0\"]"),
+      @endpoint => endpoint("  @session_options []"),
+      "test/test_helper.exs" => "ExUnit.start()"
+    }
+
+    for {path, text} <- Map.merge(usual, files), do: Mix.Generator.create_file("#{dir}/#{path}", text, quiet: true)
+    dir
+  end
+
+  defp files(dir) do
+    for path <- Path.wildcard("#{dir}/**"), File.regular?(path), into: %{} do
+      {Path.relative_to(path, dir), File.read!(path)}
+    end
+  end
+
+  defp run(dir, args) do
+    # Mix would remember the project under its name.
+    name = :"store#{System.unique_integer([:positive])}"
+    Mix.Project.in_project(name, dir, fn _ -> Mix.Tasks.Beamgate.Install.run(args) end)
+    printed()
+  end
+
+  defp printed, do: receive(do: ({:mix_shell, _, [text]} -> text <> "\n" <> printed()), after: (0 -> ""))
+
+  # Returns the files and the output.
+  defp install(dir, args \\ []) do
+    output = run(dir, args)
+    installed = files(dir)
+    refute run(dir, args) =~ ~r/creating|injecting/
+    assert files(dir) == installed
+    {installed, output}
+  end
+
+  defp settings(dir),
+    do: Mix.Project.in_project(:"store#{System.unique_integer()}", dir, fn _ -> Mix.Project.config() end)
+
+  defp sockets(dir) do
+    for %{"path" => path, "channels" => [channel]} <- Beamgate.Test.ConfigFile.whole!("#{dir}/#{@config}")["sockets"],
+        do: {path, channel["functions"]}
+  end
+
+  test "F-5600: it completes a project on one line", %{tmp_dir: dir} do
+    {files, output} = dir |> write(%{"assets/js/api.js" => ""}) |> install()
+    refute output =~ "Add to"
+    assert settings(dir)[:beamgate] == [config: @config, types: "assets/js/beamgate.ts"]
+    assert settings(dir)[:aliases] == ["phx.server": "beamgate.server"]
+    assert [store: [steps: [:assemble, _], strip_beams: _]] = settings(dir)[:releases]
+    assert files["test/test_helper.exs"] == "ExUnit.start()\nBeamgate.Test.start!()\n"
+    assert files["assets/js/api_client.ts"] =~ ~s(new Socket("/api_socket")
+  end
+
+  test "F-5601: it keeps each line of a file that is not formatted, and its line breaks", %{tmp_dir: dir} do
+    options = "[\n app: :store,   version: \"1.0.0\", # é\n releases: releases(),\n # The last\n aliases: []\n]"
+    old = String.replace(project(options, "defp releases, do: [web: [\n  path: \"x\"\n]]\n"), "\n", "\r\n")
+    {%{"mix.exs" => new}, _} = dir |> write(%{"mix.exs" => old}) |> install()
+    assert String.split(old, "\r\n") -- String.split(new, "\r\n") == [" aliases: []"]
+    assert new =~ "# The last\r\n aliases: [\"phx.server\""
+    refute new =~ ~r/[^\r]\n/
+    assert Keyword.keys(settings(dir)[:releases][:web]) == [:steps, :strip_beams, :path]
+  end
+
+  for {name, options} <- [
+        {"a computed list", "[app: :store] ++ []"},
+        {"taken keys",
+         ~s([app: :store, beamgate: [], aliases: ["phx.server": "x"], releases: [a: [strip_beams: true]]])},
+        {"two releases", "[app: :store, beamgate: [], aliases: [] ++ [], releases: [a: [], b: []]]"}
+      ] do
+    test "F-5601: it prints the lines for #{name}", %{tmp_dir: dir} do
+      given = %{"mix.exs" => project(unquote(options)), @endpoint => endpoint("")}
+      {files, output} = dir |> write(given) |> install()
+      assert Map.take(files, Map.keys(given)) == given
+      for line <- ["beamgate: [", ~s("phx.server": ), "releases: [", "socket "], do: assert(output =~ "\n    " <> line)
+    end
+  end
+
+  for {reason, files} <- [
+        {"distribution", %{"rel/env.sh.eex" => "export RELEASE_DISTRIBUTION=none"}},
+        {"distribution, which", %{"rel/vm.args.eex" => "-proto_dist inet_tls"}},
+        {"several endpoints", %{"lib/other.ex" => "defmodule Other do\nuse Phoenix.Endpoint\nend"}},
+        {"Bandit", %{}}
+      ] do
+    test "F-5600: it only prints the release's step, because of: #{reason}", %{tmp_dir: dir} do
+      if unquote(reason == "Bandit"), do: Application.delete_env(:store, StoreWeb.Endpoint)
+      {_, output} = dir |> write(unquote(Macro.escape(files))) |> install(~w(--endpoint StoreWeb.Endpoint))
+      assert output =~ unquote(reason)
+      assert settings(dir)[:releases] == nil
+    end
+  end
+
+  test "F-5602: it avoids a socket's name and path", %{tmp_dir: dir} do
+    taken = %{
+      "lib/store_web/api_socket.ex" => "defmodule StoreWeb.APISocket do\nuse Phoenix.Socket\nend",
+      @endpoint => endpoint(~s(  @session_options []\n  socket "/api_socket", StoreWeb.APISocket))
+    }
+
+    {files, _} = dir |> write(taken) |> install()
+    assert files[@endpoint] =~ ~s(socket "/call_socket", StoreWeb.CallSocket,)
+    assert sockets(dir) == [{"/call_socket", nil}]
+  end
+
+  test "F-5602: without phx.gen.auth, everybody is a guest until one function is filled in", %{tmp_dir: dir} do
+    {%{"lib/store_web/caller.ex" => source}, output} = dir |> write(%{}) |> install()
+    assert output =~ "Fill in one function of lib/store_web/caller.ex"
+    [{caller, _}] = Code.compile_string(source)
+    assert caller.for_session(%{"user_id" => 1}) == nil
+
+    Code.compile_string(Regex.replace(~r/(defp find_user)\(_?session\) do.*?  end/s, source, ~s/\\1(s), do: s["user"]/))
+    assert caller.for_session(nil) == nil
+    assert %{user_id: 1, session: token} = caller.for_session(%{"user" => %{id: 1}})
+    assert caller.scope(%{session: fn -> token end}) == struct!(caller, user: %{id: 1})
+  end
+
+  test "F-5603: it closes the sockets of a session that ends", %{tmp_dir: dir} do
+    {files, output} = dir |> write(login("user", "Store.Users")) |> install()
+    refute output =~ ~r/Add to|Fill in/
+    assert files["lib/store_web/user_auth.ex"] =~ "|> disconnect_previous_session()\n    |> renew_session"
+    assert files["lib/store_web/user_auth.ex"] =~ "(user_token)\n    user_token && StoreWeb.APISocket.disconnect("
+
+    assert files["lib/store_web/controllers/user_settings_controller.ex"] =~
+             "{user, expired_tokens}} ->\n        Enum.each(expired_tokens, &StoreWeb.APISocket.disconnect(&1.token))"
+  end
+
+  test "F-5604: a second login gets its own socket, ids and functions", %{tmp_dir: dir} do
+    dir |> write(Map.merge(login("user", "Store.Users"), login("admin", "Store.Admins"))) |> install()
+    File.write!("#{dir}/#{@config}", "services:\n#{Beamgate.Gen.Templates.service("posts", Posts)}", [:append])
+    {files, _} = install(dir, ~w(--scope admin))
+    assert files[@endpoint] =~ ~s(socket "/admin_api_socket", StoreWeb.AdminAPISocket,)
+    assert files["lib/store/admins/caller.ex"] =~ ~S(user_id: "admin:#{admin.id}")
+    assert sockets(dir) == [{"/api_socket", ["posts/*"]}, {"/admin_api_socket", ["no/function"]}]
+
+    Mix.Project.in_project(:store_of_admins, dir, fn _ ->
+      app = Beamgate.Gen.Installer.app!(nil)
+      login = Beamgate.Gen.Login.read(app, access_path: [:admin, :id])
+      Beamgate.Gen.Installer.install(app, login, [%{name: "audits", module: Audits}])
+    end)
+
+    assert sockets(dir) == [{"/api_socket", ["posts/*"]}, {"/admin_api_socket", ["no/function", "audits/*"]}]
+  end
+end
