@@ -10,11 +10,10 @@ static void endpoint_init(struct api_endpoint *ep, struct api *api, const char *
     ep->socket = api->o.sockets;
     while (socket && strcmp(ep->socket->path, socket) != 0)
         ep->socket++;
-    ep->channel = ep->socket->channels;
-    while (topic && strcmp(ep->channel->topic, topic) != 0)
-        ep->channel++;
+    ep->channel = socket_channel(ep->socket, topic);
     ep->rules = (struct channel_rules){.override_user_id = true,
-                                       .require_verified_user_id = ep->channel->rules.require_verified_user_id};
+                                       .require_verified_user_id = ep->channel->rules.require_verified_user_id,
+                                       .functions = &ep->channel->functions};
     buf_puts(&ep->challenge, "www-authenticate: Bearer\r\n");
 }
 

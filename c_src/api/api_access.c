@@ -316,15 +316,6 @@ size_t api_max_body(const struct api_endpoint *endpoint)
     return endpoint->socket->max_frame_bytes < payload ? endpoint->socket->max_frame_bytes : payload;
 }
 
-/* The two halves are matched apart, so a star never stands for the slash between them. */
-bool api_is_listed(char *const *patterns, uint32_t count, struct slice service, struct slice function)
-{
-    for (uint32_t i = 0; i < count; i++)
-        if (function_glob(patterns[i], service, function))
-            return true;
-    return false;
-}
-
 /* An entry that says false wins, so that the order of the entries cannot expose a function by mistake. */
 struct api_marks api_marks_of(const struct server_config *c, struct slice service, struct slice function)
 {

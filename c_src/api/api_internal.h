@@ -99,8 +99,6 @@ void api_put_on_one_line(struct buf *out, struct slice json);
 size_t api_max_body(const struct api_endpoint *endpoint);
 /* Tells whether the caller has the role. */
 bool api_has_role(const struct api_visit *v, struct slice role);
-/* Tells whether SERVICE/FUNCTION fits one of the patterns. */
-bool api_is_listed(char *const *patterns, uint32_t count, struct slice service, struct slice function);
 
 /* What the section `functions` of the file says about one function. */
 struct api_marks {

@@ -181,18 +181,27 @@ static bool enter_key(const struct api_visit *v, const struct api_order *order, 
 
 /* ---- the route ---- */
 
+/* Returns whether both the API's list and its channel's have the function that api_request_names() has read. */
+static bool is_offered(const struct api_endpoint *endpoint, struct slice version)
+{
+    const struct api *api = endpoint->api;
+    const struct http_api_settings *live = &(*api->o.live)->http_api;
+    const struct function_list own = {live->functions, live->functions_count};
+    const struct slice service = buf_slice(&api->service), function = buf_slice(&api->function);
+    return function_list_has_name(&own, api->o.db, service, function, version) &&
+           function_list_has_name(&endpoint->channel->functions, api->o.db, service, function, version);
+}
+
 /* The pipeline says what is wrong with a function that the store does not have. */
 static bool find_function(const struct api_visit *v, struct slice path, struct api_order *order)
 {
     struct api *api = v->endpoint->api;
-    const struct http_api_settings *live = &(*api->o.live)->http_api;
     struct fun_config *fc = NULL;
     if (!api_request_names(path, &api->service, &api->function))
         return api_refuse(v, API_NOT_FOUND, "the path must end in SERVICE/FUNCTION");
     order->service = buf_slice(&api->service);
     order->function = buf_slice(&api->function);
-    const struct slice listed = twin_listed_name_in(api->o.db, order->service, order->function, order->version);
-    if (live->functions_count && !api_is_listed(live->functions, live->functions_count, order->service, listed))
+    if (!is_offered(v->endpoint, order->version))
         return api_refuse(v, API_NOT_FOUND, failure_rows[FAILURE_UNSUPPORTED].text);
     struct slice version = config_db_client_version(api->o.db, order->version);
     if (config_db_find(api->o.db, order->service, order->function, version, &fc) == CONFIG_FOUND)
@@ -318,8 +327,12 @@ static bool takes_guest(const struct api_endpoint *endpoint, const struct http_h
     bool names_function = http_path_take(&path, endpoint->path) &&
                           api_request_names(path, &api->service, &api->function) &&
                           !api_request_read(h, &r, &api->version);
-    return names_function && executor_admits_guest(api->o.executor, buf_slice(&api->service), buf_slice(&api->function),
-                                                   r.has_version ? buf_slice(&api->version) : SLICE_NONE);
+    if (!names_function)
+        return false;
+    const struct slice service = buf_slice(&api->service), function = buf_slice(&api->function);
+    const struct slice version = r.has_version ? buf_slice(&api->version) : SLICE_NONE;
+    return function_list_has_name(&endpoint->channel->functions, api->o.db, service, function, version) &&
+           executor_admits_guest(api->o.executor, service, function, version);
 }
 
 static bool is_call(void *ctx, const struct http_head *h)

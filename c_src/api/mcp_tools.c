@@ -18,10 +18,18 @@ struct tool {
     struct mcp_name name;
 };
 
-static bool is_listed(const struct api *api, struct slice service, struct slice function)
+static struct function_list own_list(const struct api *api)
 {
     const struct mcp_settings *live = &(*api->o.live)->mcp;
-    return api_is_listed(live->functions, live->functions_count, service, function);
+    return (struct function_list){live->functions, live->functions_count};
+}
+
+/* A reload that removes the section leaves no pattern, and then no tool. */
+static bool is_listed(const struct api *api, struct slice service, struct slice function)
+{
+    const struct function_list own = own_list(api);
+    return function_list_limits(&own) && function_list_has_name(&own, api->o.db, service, function, SLICE_NONE) &&
+           function_list_has_name(&api->mcp.channel->functions, api->o.db, service, function, SLICE_NONE);
 }
 
 /* A twin never ends, and tells an assistant nothing. */
@@ -314,13 +322,11 @@ bool mcp_tools_put(const struct api_call *c, struct buf *out)
 /* Tells whether the listed functions differ from those of the last look. Other functions are nobody's business here. */
 static bool tools_have_changed(struct api *api)
 {
-    const struct mcp_settings *live = &(*api->o.live)->mcp;
+    const struct function_list own = own_list(api);
     const struct fun_config *fc;
     uint64_t inputs = function_docs_generation(api->o.docs);
     uint64_t hash = api_marks_hash(*api->o.live);
-    inputs += hash;
-    for (uint32_t i = 0; i < live->functions_count; i++)
-        inputs += hash_bytes(live->functions[i], strlen(live->functions[i]));
+    inputs += function_list_hash(&own, function_list_hash(&api->mcp.channel->functions, hash));
     if (inputs == api->tools_inputs)
         return false;
     for (size_t pos = 0; (fc = config_db_next(api->o.db, &pos)) != NULL;)

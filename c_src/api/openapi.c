@@ -11,7 +11,6 @@
 #include "api_internal.h"
 #include "base/text.h"
 #include "functions/rules/config_walk.h"
-#include "functions/rules/twin.h"
 #include "openapi_document.h"
 #include "openapi_types.h"
 
@@ -49,6 +48,7 @@ struct reader {
 
 struct openapi {
     struct openapi_options o;
+    const struct channel_config *channel; /* whose rules the HTTP API has */
     struct document current;
     struct document next;
     struct config_walk walk;
@@ -161,11 +161,17 @@ static void serve(struct openapi *api, struct reader *r)
 
 /* ---- the document ---- */
 
+static struct function_list own_list(const struct openapi *api)
+{
+    const struct http_api_settings *s = &(*api->o.live)->http_api;
+    return (struct function_list){s->functions, s->functions_count};
+}
+
 bool openapi_offers(const void *openapi, const struct fun_config *fc)
 {
-    const struct http_api_settings *s = &(*((const struct openapi *)openapi)->o.live)->http_api;
-    return s->functions_count == 0 ||
-           api_is_listed(s->functions, s->functions_count, fc->service, twin_listed_name(fc));
+    const struct openapi *api = openapi;
+    const struct function_list own = own_list(api);
+    return function_list_has(&own, fc) && function_list_has(&api->channel->functions, fc);
 }
 
 static uint64_t hash_info(uint64_t hash, const struct openapi_settings *s)
@@ -177,10 +183,9 @@ static uint64_t hash_info(uint64_t hash, const struct openapi_settings *s)
 static uint64_t current_key(const struct openapi *api)
 {
     const struct http_api_settings *s = &(*api->o.live)->http_api;
+    const struct function_list own = own_list(api);
     uint64_t key = hash_info(function_docs_generation(api->o.docs) + api_marks_hash(*api->o.live), &s->openapi);
-    for (uint32_t i = 0; i < s->functions_count; i++)
-        key = hash_keyed((const uint64_t[]){key, 0}, s->functions[i], strlen(s->functions[i]));
-    return key;
+    return function_list_hash(&own, function_list_hash(&api->channel->functions, key));
 }
 
 static void add_function(void *ctx, const struct fun_config *fc, bool latest)
@@ -376,6 +381,7 @@ struct openapi *openapi_new(const struct openapi_options *o, struct http_routes 
     if (!api)
         return NULL;
     api->o = *o;
+    api->channel = socket_channel(o->socket, (*o->live)->http_api.channel);
     api->docs_waiter.ready = on_docs;
     api->work.fn = on_work;
     api->expiry.fn = on_expiry;

@@ -631,6 +631,31 @@ static void warn_of_open_pushes(const struct whole *w)
                        "false to refuse them, or push.token to guard them");
 }
 
+static bool asks_application(const struct socket_settings *s)
+{
+    for (uint32_t i = 0; i < s->auth_count; i++)
+        if (strcmp(s->auth[i].type, "application") == 0)
+            return true;
+    return false;
+}
+
+/* F-5703: each login numbers its users by itself, so admin 1 would pass for user 1. */
+static void warn_of_shared_functions(const struct whole *w)
+{
+    uint32_t logins = 0;
+    for (uint32_t i = 0; i < w->c->sockets_count; i++)
+        logins += asks_application(&w->c->sockets[i]);
+    for (uint32_t i = 0; logins > 1 && i < w->c->sockets_count; i++) {
+        const struct socket_settings *s = &w->c->sockets[i];
+        for (uint32_t k = 0; asks_application(s) && k < s->channels_count; k++)
+            if (s->channels[k].functions_count == 0)
+                config_warning(w->report, w->name, line_at(w, "sockets", i, "channels"),
+                               "sockets[%u].channels[%u] offers every function, also those of another socket's login, "
+                               "whose users may have the same ids. List its own, as in functions: [\"posts/*\"]",
+                               i, k);
+    }
+}
+
 static void warn_of_tiny_budget(const struct whole *w)
 {
     enum { ONE_ANSWER_BYTES = 1024 };
@@ -685,6 +710,7 @@ static struct server_config *parse(struct config_source source, struct slice tex
         check_endpoints(&whole);
         check_pages(&whole);
         warn_of_open_pushes(&whole);
+        warn_of_shared_functions(&whole);
         warn_of_tiny_budget(&whole);
         check_whole(&whole);
     }

@@ -140,6 +140,39 @@ static void put_for_operators(struct buf *out, const struct console *c, const st
     }
 }
 
+static bool socket_offers(const struct socket_config *s, const struct fun_config *fc)
+{
+    for (uint32_t i = 0; i < s->channels_count; i++)
+        if (function_list_has(&s->channels[i].functions, fc))
+            return true;
+    return false;
+}
+
+static uint32_t count_offering(const struct console *c, const struct fun_config *fc)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < c->sockets_count; i++)
+        count += socket_offers(&c->sockets[i], fc);
+    return count;
+}
+
+/* Lists the paths of the sockets that offer the function, unless all do. */
+static void put_offering(struct buf *out, const struct console *c, const struct fun_config *fc)
+{
+    const char *comma = "";
+    if (count_offering(c, fc) == c->sockets_count)
+        return;
+    buf_puts(out, ",\"sockets\":[");
+    for (uint32_t i = 0; i < c->sockets_count; i++) {
+        if (!socket_offers(&c->sockets[i], fc))
+            continue;
+        buf_puts(out, comma);
+        json_put_text(out, slice_str(c->sockets[i].path));
+        comma = ",";
+    }
+    buf_putc(out, ']');
+}
+
 static void put_function(struct buf *out, const struct console *c, const struct fun_config *fc, bool is_admin)
 {
     put_member(out, '{', "service", fc->service);
@@ -147,6 +180,7 @@ static void put_function(struct buf *out, const struct console *c, const struct 
     put_member(out, ',', "version", fc->version);
     if (is_admin)
         put_for_operators(out, c, fc);
+    put_offering(out, c, fc);
     if (c->http_api.path && c->http_api.offers(c->http_api.ctx, fc))
         buf_puts(out, ",\"http\":true");
     buf_printf(out, ",\"response_type\":\"%s\",\"args\":[", response_type_name(fc->response_type));
@@ -217,7 +251,8 @@ static void get_functions(void *ctx, const struct http_request *req, struct http
     }
     buf_puts(out, "],\"functions\":[");
     while (c->db && pos < end && (fc = config_db_next(c->db, &pos)) != NULL) {
-        if (fc->disabled)
+        bool is_hidden = !req->from->admin && c->sockets_count > 0 && count_offering(c, fc) == 0;
+        if (fc->disabled || is_hidden)
             continue;
         buf_puts(out, comma);
         put_function(out, c, fc, req->from->admin);

@@ -18,6 +18,14 @@ bool socket_has_auth(const struct socket_config *c, enum auth_type type)
     return false;
 }
 
+const struct channel_config *socket_channel(const struct socket_config *c, const char *topic)
+{
+    const struct channel_config *channel = c->channels;
+    while (topic && strcmp(channel->topic, topic) != 0)
+        channel++;
+    return channel;
+}
+
 bool socket_config_believes_users(const struct socket_config *c)
 {
     return socket_has_auth(c, AUTH_PARAM) || c->user_id_param != NULL;

@@ -1,7 +1,7 @@
 /*
  * sockets.c: what the configuration says about sockets, in the form in which the edge wants it: one array each of
  * sockets, channels and refusals. Built once at start; texts stay the configuration's, which
- * outlives the server. Only lists of nodes change later, and what socket_auth.c keeps.
+ * outlives the server. Only lists of nodes and of functions change later, and what socket_auth.c keeps.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -124,6 +124,11 @@ static int ask_join(struct server *s, const struct channel_settings *from, struc
 
 /* ---- sockets ------------------------------------------------------------------------------------------- */
 
+static int take_functions(struct channel_config *to, const struct channel_settings *from)
+{
+    return function_list_copy(&to->functions, &(struct function_list){from->functions, from->functions_count});
+}
+
 static int edge_channels(struct server *s, const struct socket_settings *from, struct channel_config *to, struct err *e)
 {
     int rc = BG_OK;
@@ -135,7 +140,8 @@ static int edge_channels(struct server *s, const struct socket_settings *from, s
             .result_event = ch->result_event,
             .rules = {.override_user_id = is_on(ch->override_user_id),
                       .require_verified_user_id = is_on(ch->require_verified_user_id),
-                      .in_order = is_on(ch->in_order)},
+                      .in_order = is_on(ch->in_order),
+                      .functions = &to[i].functions},
             .require_user = is_on(ch->require_user),
             .roles = ch->roles,
             .roles_count = ch->roles_count,
@@ -146,6 +152,8 @@ static int edge_channels(struct server *s, const struct socket_settings *from, s
             .history_ttl_s = ch->history.ttl_s,
             .history_last_only = is_on(ch->history.last_only),
         };
+        if (take_functions(&to[i], ch) != BG_OK)
+            return err_set(e, BG_ENOMEM, 0, "no memory for the functions of a channel");
         rc = ask_join(s, ch, &to[i], e);
     }
     return rc;
@@ -255,6 +263,15 @@ int server_make_sockets(struct server *s, struct err *e)
     return rc == BG_OK ? make_auth(s, e) : rc;
 }
 
+static void free_channels(struct server *s)
+{
+    struct channel_config *next = s->channels;
+    for (uint32_t i = 0; next && i < s->config->sockets_count; i++)
+        for (uint32_t k = 0; k < s->config->sockets[i].channels_count; k++)
+            function_list_fini(&next++->functions);
+    free(s->channels);
+}
+
 /* All links have ended by now, so no node is being asked whether it has a function. */
 void server_free_sockets(struct server *s)
 {
@@ -264,7 +281,7 @@ void server_free_sockets(struct server *s)
     }
     socket_auth_end(s);
     free(s->sockets);
-    free(s->channels);
+    free_channels(s);
     free(s->refusals);
 }
 
@@ -296,9 +313,35 @@ static void reload_socket(struct server *s, const struct socket_config *to, cons
     }
 }
 
+static const struct channel_settings *find_channel(const struct server_config *c, const char *path, const char *topic)
+{
+    for (uint32_t i = 0; i < c->sockets_count; i++) {
+        const struct socket_settings *socket = &c->sockets[i];
+        for (uint32_t k = 0; strcmp(socket->path, path) == 0 && k < socket->channels_count; k++)
+            if (strcmp(socket->channels[k].topic, topic) == 0)
+                return &socket->channels[k];
+    }
+    return NULL;
+}
+
+/* F-5702: a channel is known by its path and topic, so that a file in another order gives none the list of another. */
+static void reload_functions(struct server *s, const struct server_config *now)
+{
+    struct channel_config *to = s->channels;
+    for (uint32_t i = 0; i < s->config->sockets_count; i++) {
+        for (uint32_t k = 0; k < s->sockets[i].channels_count; k++, to++) {
+            const struct channel_settings *from = find_channel(now, s->sockets[i].path, to->topic);
+            if (from && take_functions(to, from) != BG_OK)
+                log_error("server", "no memory for the functions of a channel", "path=%s topic=%s", s->sockets[i].path,
+                          to->topic);
+        }
+    }
+}
+
 void sockets_reload(struct server *s, const struct server_config *before, const struct server_config *now)
 {
     (void)before;
+    reload_functions(s, now);
     for (uint32_t i = 0; i < s->config->sockets_count && i < now->sockets_count; i++)
         if (strcmp(s->sockets[i].path, now->sockets[i].path) == 0)
             reload_socket(s, &s->sockets[i], &now->sockets[i]);

@@ -5,6 +5,7 @@
 #include "auth/jwt.h"
 #include "auth/phoenix_token.h"
 #include "functions/request/request.h"
+#include "functions/rules/function_list.h"
 
 /* A function of the services that decides about clients. Its texts are borrowed. */
 struct remote_function {
@@ -20,6 +21,7 @@ struct channel_config {
     const char *event;        /* phoenix_gen_api by default */
     const char *result_event; /* the event of results, or NULL for the same */
     struct channel_rules rules;
+    struct function_list functions; /* what it offers; a reload replaces the patterns */
     /* who may join; each of these checks refuses with unauthorized */
     bool require_user;
     char *const *roles; /* roles of which the client needs one, if there are any */
@@ -126,6 +128,8 @@ struct socket_config {
 bool socket_config_believes_users(const struct socket_config *c);
 /* Whether one of the entries of `auth` is of that type. */
 bool socket_has_auth(const struct socket_config *c, enum auth_type type);
+/* Returns the channel whose pattern is this text, which must exist. With NULL, it returns the first. */
+const struct channel_config *socket_channel(const struct socket_config *c, const char *topic);
 
 /* Fill in the defaults (P-150). */
 void socket_config_default(struct socket_config *c);

@@ -17,6 +17,7 @@
 #include "functions/offers/offer_query.h"
 #include "functions/rules/args.h"
 #include "functions/rules/breaker.h"
+#include "functions/rules/function_list.h"
 #include "functions/rules/permission.h"
 #include "cluster/discovery/node_exports.h"
 #include "admission/request_admit.h"
@@ -214,21 +215,29 @@ static bool names_function(const struct request_fields *f)
     return json_kind(f->service) == JSON_STRING && (!f->version.ptr || json_kind(f->version) == JSON_STRING);
 }
 
-/* Returns whether a request that has not begun names a function of that type. */
-static bool names_type(struct gateway *gw, const struct request_fields *f, enum response_type type)
+/* F-5700: returns whether the channel's list lacks the function. An acknowledged call has passed the list. */
+static bool is_unlisted(const struct request *r, struct slice service, struct slice type, struct slice version)
 {
+    return function_list_limits(r->offered) && !r->progress.is_acknowledged &&
+           !function_list_has_name(r->offered, r->gw->o.db, service, type, version);
+}
+
+/* Returns whether a request that has not begun names a function of that type. */
+static bool names_type(const struct request *r, const struct request_fields *f, enum response_type type)
+{
+    struct gateway *gw = r->gw;
     struct fun_config *fc = NULL;
     return names_function(f) &&
            config_db_find(gw->o.db, raw_text(f->service, &gw->service), raw_text(f->request_type, &gw->type),
                           config_db_client_version(gw->o.db, raw_text(f->version, &gw->version)), &fc) == CONFIG_FOUND &&
-           fc->response_type == type;
+           fc->response_type == type && function_list_has(r->offered, fc);
 }
 
 static bool names_stream(const struct request *r)
 {
     struct request_fields f;
     request_fields_read(request_text(r, r->payload), &f);
-    return names_type(r->gw, &f, RESPONSE_STREAM);
+    return names_type(r, &f, RESPONSE_STREAM);
 }
 
 /* E-013: no call is begun whose result would only have to wait. */
@@ -236,7 +245,7 @@ static enum step stage_client(struct request *r, struct asked *a, struct failure
 {
     (void)f;
     bool is_full = pace_is_full(r);
-    if (!pace_may_wait(r, is_full) || names_type(r->gw, &a->f, RESPONSE_NONE))
+    if (!pace_may_wait(r, is_full) || names_type(r, &a->f, RESPONSE_NONE))
         return STEP_NEXT;
     if (!pace_wait_slowly(r, is_full, resume))
         return STEP_NEXT;
@@ -265,11 +274,14 @@ bool gateway_admits_guest(const struct gateway *gw, struct slice service, struct
     return found == CONFIG_FOUND && fc->exposure == EXPOSED_TO_ANYONE;
 }
 
-static bool names_function_for_guests(struct gateway *gw, const struct request_fields *f)
+static bool names_function_for_guests(const struct request *r, const struct request_fields *f)
 {
-    return names_function(f) && json_kind(f->request_type) == JSON_STRING &&
-           gateway_admits_guest(gw, raw_text(f->service, &gw->service), raw_text(f->request_type, &gw->type),
-                                raw_text(f->version, &gw->version));
+    struct gateway *gw = r->gw;
+    if (!names_function(f) || json_kind(f->request_type) != JSON_STRING)
+        return false;
+    struct slice service = raw_text(f->service, &gw->service), type = raw_text(f->request_type, &gw->type);
+    struct slice version = raw_text(f->version, &gw->version);
+    return !is_unlisted(r, service, type, version) && gateway_admits_guest(gw, service, type, version);
 }
 
 /* Its FunConfig may change while it waits (S-206). */
@@ -289,6 +301,12 @@ static enum step stage_config(struct request *r, struct asked *a, struct failure
     struct fun_config *fc = NULL;
     bool named = names_function(&a->f);
     r->progress.is_permitted = false;
+    if (is_unlisted(r, service, type, version)) {
+        *f = no_function(CONFIG_NOT_FOUND, type, version, &gw->message);
+        f->service = service;
+        f->words = "the `functions` of its channel lack it";
+        return STEP_FAILED;
+    }
     enum config_lookup found = named ? config_db_find(gw->o.db, service, type, version, &fc) : CONFIG_NOT_FOUND;
     if (found == CONFIG_NOT_FOUND && named && (fc = native_find(gw, service, type)) != NULL)
         found = CONFIG_FOUND;
@@ -674,7 +692,7 @@ static bool refuse_undecodable(struct request *r, const struct asked *a, const s
 {
     struct gateway *gw = r->gw;
     struct slice user = a->overridden ? a->who->user_id : SLICE_NONE;
-    if (r->is_only_for_anyone && !names_function_for_guests(gw, &a->f)) {
+    if (r->is_only_for_anyone && !names_function_for_guests(r, &a->f)) {
         finish_not_run(r, (struct failure){.kind = FAILURE_NO_USER, .text = slice_str(failure_rows[FAILURE_NO_USER].text)});
         return true;
     }
@@ -732,6 +750,7 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
     r->wants_outcome = slice_is(a.f.with_outcome, "true");
     r->null_is_absent = rules->null_is_absent;
     r->may_detach = rules->may_detach;
+    r->offered = rules->functions;
     r->go_on = resume;
     request_take_session(r, &a);
     r->ref = request_keep(r, ref);

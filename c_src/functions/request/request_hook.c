@@ -9,6 +9,7 @@
 #include "request_hook.h"
 
 #include "base/text.h"
+#include "functions/rules/function_list.h"
 #include "functions/rules/mfa_rules.h"
 #include "functions/rules/permission.h"
 #include "cluster/discovery/node_exports.h"
@@ -283,6 +284,7 @@ static const char no_answer[] = "before_execute returned neither {:ok, request, 
 static const char request_not_valid[] = "before_execute returned a Request that is not valid";
 static const char config_not_valid[] = "before_execute returned a FunConfig that is not valid";
 static const char config_not_allowed[] = "before_execute returned a FunConfig that is not allowed";
+static const char config_not_listed[] = "before_execute returned a function that the `functions` of the channel lack";
 
 /* The hook's Request takes the payload's place; its user and its roles are the hook's word, which may be believed: it runs
  * on the service's side and was shown the session's. Without a key user_roles (no %Request{}) the session's stay. NULL,
@@ -320,6 +322,9 @@ static const char *judge_config(const struct request *r, struct fun_config *fc)
         return config_not_valid;
     if (!request_may_take(r, fc))
         return config_not_valid; /* The request has begun again, and the client has had its acknowledgement. */
+    bool is_renamed = !slice_eq(fc->service, r->fc->service) || !slice_eq(fc->request_type, r->fc->request_type);
+    if (is_renamed && !function_list_has(r->offered, fc))
+        return config_not_listed;
     return mfa_rules_refused(r->gw->o.rules, fc) ? config_not_allowed : NULL;
 }
 
@@ -366,6 +371,18 @@ static const char *take_answer(struct request *r, struct slice value)
     return refused ? refused : take_fun_config(r, config);
 }
 
+/* F-5701: the client hears of the function that it has named, and nothing of the hook's. */
+static struct failure not_listed(const struct request *r)
+{
+    struct buf *text = &r->gw->message;
+    buf_reset(text);
+    buf_add_slice(text, r->fc->request_type);
+    buf_puts(text, " version ");
+    buf_add_slice(text, r->is_latest || !r->fc->version.ptr ? SLICE_LIT("latest") : r->fc->version);
+    return (struct failure){
+        .kind = FAILURE_UNSUPPORTED, .ending = ENDING_MORE, .text = buf_slice(text), .what = config_not_listed};
+}
+
 /* E-042: {ok, Request, FunConfig} replaces both, {error, R} rejects, and so does anything else. */
 static void go_on_with(struct request *r, struct slice value)
 {
@@ -381,6 +398,8 @@ static void go_on_with(struct request *r, struct slice value)
     else if ((f.what = take_answer(r, value)) != NULL)
         buf_printf(text, "\"%s\"", f.what);
     f.text = buf_slice(text);
+    if (f.what == config_not_listed)
+        f = not_listed(r);
     r->go_on(r, rejected || f.what ? &f : NULL);
 }
 

@@ -20,6 +20,7 @@
 #include "functions/request/request_settings.h"
 
 struct blob;
+struct function_list;
 struct gateway;
 struct response;
 struct term_structs;
@@ -65,6 +66,7 @@ struct channel_rules {
     bool null_is_absent;           /* E-2302: for an optional field of a @spec that may not be nil */
     bool may_detach;               /* F-221: the client of an async call leaves with its acknowledgement */
     struct slice readings;         /* S-206: the payload as each of several FunConfigs reads it; empty: all alike */
+    const struct function_list *functions; /* F-5700: those that exist for it; it outlives the requests; NULL: all */
 };
 
 /* Appends to such readings the payload for this FunConfig, which is empty if that cannot read the request. */

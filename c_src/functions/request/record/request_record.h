@@ -386,9 +386,10 @@ struct request {
     /* Who asks. */
     handle_t channel;
     struct list in_channel;
-    struct request_list *waiting; /* the list of its channel, which outlives it */
-    struct asker *asker;          /* its asker, who outlives it too */
-    uint64_t since_us;            /* time of its arrival, by the loop's clock */
+    struct request_list *waiting;        /* the list of its channel, which outlives it */
+    struct asker *asker;                 /* its asker, who outlives it too */
+    uint64_t since_us;                   /* time of its arrival, by the loop's clock */
+    const struct function_list *offered; /* see channel_rules.functions */
 
     /* What is asked. */
     struct buf text; /* raw JSON and terms that must outlive the frame; the spans refer to it */
@@ -407,8 +408,10 @@ struct request {
     bool wants_start : 1;        /* F-264, the client's wish */
     bool may_detach : 1;         /* F-221, the client's wish */
     bool is_only_for_anyone : 1; /* F-261, whether it is a guest's, on a channel that requires a user */
-    bool asks_encoding;          /* E-236, whether its last call has asked the node to encode structs */
+    bool failed : 1;             /* whether it was answered with an error */
+    bool asks_encoding : 1;      /* E-236, whether its last call has asked the node to encode structs */
     bool is_latest;              /* whether the client has named no version */
+    enum order order;
 
     /* Where it goes. */
     struct route route;
@@ -422,12 +425,10 @@ struct request {
     uint64_t link_until_us;  /* end of its wait for a connection; 0: it has not waited */
     struct backlog *backlog; /* NULL: no message of its stream waits */
     struct large *large;     /* a large value that is held, see request_large.c; NULL: none */
-    enum order order;
     struct request_balancing balancing;
 
     /* How it ends, and who is told. */
     uint8_t result;       /* enum request_result; while it runs, what it would be if it ended now */
-    bool failed;          /* whether it was answered with an error */
     enum verdict verdict; /* written by request_outcome.c */
     uint16_t span;        /* its place in gateway.spans; 0: it is not sampled */
     uint32_t traced;      /* a bit for each trace that wants to see it */
