@@ -176,6 +176,12 @@ defmodule SoakService.Marked do
   @expose allow: :anyone
   def guest_stream(caller, v), do: [[v, caller.user_id]]
 
+  @spec alarm(String.t(), integer()) :: [term()]
+  @expose allow: :any_authenticated, live: {__MODULE__, :set_alarm, [:at]}
+  def alarm(v, at), do: [v, System.system_time(:millisecond) >= at]
+
+  def set_alarm(at), do: Process.send_after(self(), :rings, max(at - System.system_time(:millisecond) + 1, 0))
+
   # Its items are what the hand-written streams return and send.
   @spec exposed_stream(String.t(), non_neg_integer() | :endless, non_neg_integer()) :: Enumerable.t()
   @expose allow: :any_authenticated, max_bytes: [v: 10_000], result_encoder: {Function, :identity}
