@@ -32,6 +32,32 @@ defmodule Demo do
   end
 end
 
+defmodule Demo.Votes do
+  @moduledoc false
+  use Beamgate.Service, name: "votes"
+
+  # An application has its database and Phoenix.PubSub in place of these.
+  def start do
+    {:ok, _} = :pg.start_link(Demo.Followers)
+    Agent.start_link(fn -> 0 end, name: __MODULE__)
+  end
+
+  def subscribe, do: :pg.join(Demo.Followers, :votes, self())
+
+  @doc "Returns the number of votes."
+  @spec count() :: non_neg_integer
+  @expose allow: :any_authenticated, live: {__MODULE__, :subscribe}
+  def count, do: Agent.get(__MODULE__, & &1)
+
+  @doc "Adds a vote."
+  @spec vote() :: :ok
+  @expose allow: :any_authenticated
+  def vote do
+    Agent.update(__MODULE__, &(&1 + 1))
+    Enum.each(:pg.get_members(Demo.Followers, :votes), &send(&1, :voted))
+  end
+end
+
 defmodule DemoService.Users do
   @moduledoc false
   @count 50
@@ -154,6 +180,7 @@ defmodule DemoService do
 
   # Runs until the standard input closes: the node ends with whoever started it.
   def main do
+    {:ok, _} = Demo.Votes.start()
     {:ok, configs} = DemoService.Supporter.get_config(nil)
     IO.puts("demo_service: node #{node()} offers #{length(configs)} functions of service demo")
     wait_for_end()

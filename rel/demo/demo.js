@@ -10,6 +10,7 @@ const net = require("node:net");
 const path = require("node:path");
 const { Socket, WebSocket, file: PHOENIX_JS, name: CLIENT } = require("./client");
 const { deploy } = require("./demo_deploy");
+const { followVotes } = require("./demo_live");
 const { BINARY, BeamNode, Child, ROOT, eventually, freePort, httpGet, within } = require("../../tests/e2e/harness");
 
 // Tests give their demo another folder and other ports, so that they can run beside this one.
@@ -204,6 +205,7 @@ async function main() {
   await startService();
   const { port, admin } = await startGateway();
   const wrong = (await makeCalls(port)) + (await callByHttp(port));
+  await followVotes(() => connect(port), say);
   await deploy({ start, say, env, dir: DIR, cookieFile: cookie() });
   if (ONCE) return stop(wrong ? 1 : 0);
   whatNext(port, admin);

@@ -30,3 +30,4 @@ services:
     args: [demo]
     version_module: DemoService.Supporter
     version_function: get_config_version
+  - {service: votes, nodes: [demo_service@127.0.0.1], module: Demo.Votes, function: get_config}
