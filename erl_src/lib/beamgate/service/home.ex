@@ -48,6 +48,7 @@ defmodule Beamgate.Service.Home do
   defp needed?(name, definitions) when name in @for_selections, do: Enum.any?(definitions, & &1.selection)
   defp needed?("items", definitions), do: Enum.any?(definitions, &Definition.changes_items?/1)
   defp needed?(name, definitions) when name in @for_streams, do: Enum.any?(definitions, &(&1.item != :none))
+  defp needed?("changes", definitions), do: Enum.any?(definitions, & &1.twin)
   defp needed?("precheck", definitions), do: Enum.any?(definitions, & &1.fields[:permission_callback])
   defp needed?(_, _), do: true
 
