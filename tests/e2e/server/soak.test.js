@@ -12,6 +12,7 @@ const { eventually, patience, sleep } = require("../harness");
 const { random } = require("../support/attack");
 const { CLUB, Client, live } = require("../support/soak");
 const { Events, tick } = require("../support/soak_events");
+const { followAlarms } = require("../support/soak_followers");
 const { callAsGuests } = require("../support/soak_guests");
 const { visitApplication } = require("../support/soak_hosted");
 const { callByHttp } = require("../support/soak_http");
@@ -52,6 +53,7 @@ async function shake(world, newRandom) {
     clients: clients.map((client) => live(client, gateways, over, SECONDS ? 100 : 600).then(() => client.answers())),
     callers: [0, 1, 2].map((i) => callByHttp(ledger, newRandom(), `u${i}`, over)),
     guests: [callAsGuests(ledger, over)],
+    followers: [followAlarms(ledger, over)],
     visitors: [0, 1, 2].map((i) => visitApplication(ledger, hosted, i, newRandom(), over)),
     strangers: gateways.map(strangers),
     events: [world.events.run(newRandom, SECONDS > 0)],

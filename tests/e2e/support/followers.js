@@ -8,7 +8,7 @@ const { eventually } = require("../harness");
 function connect({ createClient, createHttpClient }, way, port, token, topic = "api") {
   if (way === "fetch")
     return { ...createHttpClient(`http://127.0.0.1:${port}/api`, { token: () => token }), close() {} };
-  const socket = new Socket(`ws://127.0.0.1:${port}/socket`, { transport: WebSocket, params: { token } });
+  const socket = new Socket(`ws://127.0.0.1:${port}/socket`, { transport: WebSocket, params: token ? { token } : {} });
   const channel = socket.channel(topic);
   socket.connect();
   channel.join();
@@ -22,10 +22,16 @@ function connect({ createClient, createHttpClient }, way, port, token, topic = "
 class Tab {
   results = [];
   isStale = false;
+  failures = 0;
 
   constructor(api, name, args) {
-    this.loop = api.live(name, args, { onStale: () => (this.isStale = true) });
+    this.loop = api.live(name, args, { onStale: () => this.onStale() });
     this.ended = this.read().catch((error) => (this.error = error));
+  }
+
+  onStale() {
+    this.isStale = true;
+    this.failures++;
   }
 
   async read() {

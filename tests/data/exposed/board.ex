@@ -1,0 +1,56 @@
+# The service of live_results.test.js. Files stand for a database that all nodes share: each user has one, with a title.
+defmodule Board.Scope do
+  @moduledoc false
+  defstruct [:user]
+  @type t :: %__MODULE__{}
+
+  def for_caller(%{user_id: user}) do
+    if File.exists?("database/down"), do: raise("the database is away")
+    %__MODULE__{user: user}
+  end
+end
+
+defmodule Board do
+  @moduledoc false
+  alias Board.Scope
+  use Beamgate.Service, name: "board", scope: {Scope, :for_caller}, timeout: 60_000
+
+  def subscribe(%Scope{user: user}), do: :pg.join(user, self())
+  def subscribe(%Scope{}, owner), do: :pg.join(owner, self())
+
+  @spec mine(Scope.t()) :: %{title: String.t(), secret: true}
+  @expose allow: :any_authenticated, fields: [:title], live: {Board, :subscribe}
+  def mine(scope), do: %{title: File.read!("database/#{scope.user}"), secret: true}
+
+  # The owner lets in a reader by a file. `refusal` chooses among the ways in which contexts refuse.
+  @spec get(Scope.t(), String.t(), :error | :none) :: String.t() | nil | {:error, :permission_denied}
+  @expose allow: :any_authenticated, live: {Board, :subscribe, [:owner]}
+  def get(scope, owner, refusal \\ :error) do
+    cond do
+      scope.user == owner or File.exists?("database/#{owner}+#{scope.user}") -> File.read!("database/#{owner}")
+      refusal == :error -> {:error, :permission_denied}
+      refusal == :none -> nil
+    end
+  end
+
+  @spec unlisted(Scope.t()) :: true
+  @expose allow: :any_authenticated, live: {Board, :subscribe}
+  def unlisted(_scope), do: true
+
+  @spec put(Scope.t(), String.t()) :: :ok
+  @expose allow: :any_authenticated
+  def put(scope, title) do
+    File.write!("database/#{scope.user}.new", title)
+    File.rename!("database/#{scope.user}.new", "database/#{scope.user}")
+    Enum.each(:pg.get_members(scope.user), &send(&1, {:updated, title}))
+  end
+
+  @spec followers(String.t()) :: non_neg_integer()
+  @expose allow: :any_authenticated
+  def followers(owner), do: length(:pg.get_members(owner))
+
+  # It only has the name of a twin.
+  @spec history() :: Enumerable.t(true)
+  @expose allow: :any_authenticated, request_type: "put:changes"
+  def history, do: [true]
+end

@@ -1,0 +1,67 @@
+# What live_phoenix.test.js adds to the generated application. All users follow the posts of the user 1.
+defmodule ShopWeb.FrontAPI do
+  @moduledoc false
+  use Beamgate.Service, name: "front"
+
+  @spec list() :: [%{title: String.t()}]
+  @expose allow: :anyone
+  def list, do: for(post <- Shop.Blog.list_posts(owner()), do: %{title: post.title})
+
+  def owner, do: Shop.Accounts.Scope.for_user(%Shop.Accounts.User{id: 1})
+end
+
+defmodule ShopWeb.CrowdAPI do
+  @moduledoc false
+  alias Shop.{Accounts.Caller, Accounts.Scope, Blog, Blog.Post}
+  alias ShopWeb.FrontAPI
+  use Beamgate.Service, name: "crowd", scope: {Scope, {Caller, :scope}}
+
+  def subscribe, do: Blog.subscribe_posts(FrontAPI.owner())
+  def subscribe(_id), do: subscribe()
+  def subscribe(_scope, id), do: subscribe(id)
+
+  @spec list() :: [%Post{}]
+  @expose allow: :any_authenticated, fields: [:id, :title], live: {__MODULE__, :subscribe}
+  def list, do: Blog.list_posts(FrontAPI.owner())
+
+  @spec get(%Scope{}, pos_integer) :: %Post{}
+  @expose allow: :any_authenticated, fields: [:title], live: {__MODULE__, :subscribe, [:id]}
+  def get(scope, id), do: Blog.get_post!(scope, id)
+
+  @spec create(%Scope{}, String.t()) :: {:ok, %Post{}} | {:error, Ecto.Changeset.t()}
+  @expose allow: :any_authenticated, fields: [:id]
+  def create(scope, title), do: Blog.create_post(scope, %{title: title})
+end
+
+defmodule ShopWeb.CrowdController do
+  @moduledoc false
+  use ShopWeb, :controller
+  alias Shop.{Accounts, Blog}
+  alias ShopWeb.FrontAPI
+
+  # Logs a new user in, who needs no password unless one is given.
+  def run(conn, %{"action" => "join", "email" => email} = params) do
+    {:ok, user} = Accounts.register_user(%{email: email})
+    if params["password"], do: {:ok, _} = Accounts.update_user_password(user, params)
+    conn |> put_session(:user_token, Accounts.generate_user_session_token(user)) |> text(get_csrf_token())
+  end
+
+  def run(conn, %{"action" => "rename", "title" => title}) do
+    owner = FrontAPI.owner()
+    {:ok, _} = Blog.update_post(owner, Blog.get_post!(owner, 1), %{title: title})
+    text(conn, "")
+  end
+
+  def run(conn, %{"action" => "announce"}) do
+    Phoenix.PubSub.broadcast(Shop.PubSub, "user:1:posts", :changed)
+    text(conn, "")
+  end
+
+  def run(conn, %{"action" => "followers", "email" => email}),
+    do: text(conn, "#{length(Registry.lookup(Shop.PubSub, "user:#{Accounts.get_user_by_email(email).id}:posts"))}")
+
+  def run(conn, %{"action" => "publish"}) do
+    # The manual's broadcast
+    text(conn, "")
+  end
+end

@@ -1,0 +1,231 @@
+// `@expose live:` with the generated client's live(), by channel and by fetch. live_pace.test.js has the pauses.
+"use strict";
+const assert = require("node:assert/strict");
+const { execFile } = require("node:child_process");
+const { randomUUID } = require("node:crypto");
+const fs = require("node:fs");
+const { after, before, describe, it } = require("node:test");
+const { promisify } = require("node:util");
+const { runInThisContext } = require("node:vm");
+const { LINUX_ONLY, ROOT, Run, ctl, eventually } = require("../harness");
+const { Tab, allShow, connect } = require("../support/followers");
+const { SECRET, compileClient, jwt, startLine } = require("../support/till");
+
+const WAYS = ["channel", "fetch"];
+const settings = (checkMs, more = "") => `
+node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
+listen: {address: 127.0.0.1, port: @PORT@}
+control: {socket: ${run.dir}/@PORT@.sock}
+drain: {timeout_ms: 2000, stream_timeout_ms: 100}
+requests: {scope_check_interval_ms: ${checkMs}}
+services: [{service: board, nodes: [old@127.0.0.1, new@127.0.0.1], module: Board, function: get_config}]
+sockets:
+  - path: /socket
+    channels: [{topic: api}]
+    auth: [{type: jwt, algorithm: HS256, secret: "${SECRET}", audience: web}, {type: none}]
+http_api: {path: /api, functions: [board/mine, board/get, board/put, board/followers]}
+${more}
+`;
+// Its streams are never checked while a test runs, so each result comes from a broadcast or a restart.
+const startGateway = () => run.gateway(settings(86400000, LINUX_ONLY ? "" : "workers: 2"));
+let run, node, gateway, checking, source, generated;
+
+async function startNode(name) {
+  const started = await run.beam(name);
+  await started.run(`Code.prepend_path("${run.dir}"); :pg.start(:pg)`);
+  return started;
+}
+
+const file = (name) => `${run.dir}/database/${name}`;
+
+// Returns the client of a new user, whose title is "first".
+function newUser(t, way, port = gateway.port, user = randomUUID()) {
+  const api = connect(generated, way, port, jwt(user));
+  fs.writeFileSync(file(user), "first");
+  t.after(() => api.close());
+  return Object.assign(api, { user });
+}
+
+function open(t, api, name, args = {}) {
+  const tab = new Tab(api, name, args);
+  t.after(() => tab.close());
+  return tab;
+}
+
+const shows = (tab, title) => allShow([tab], (shown) => (shown.title ?? shown) === title, `the tab shows ${title}`);
+const firstNotice = async (api, name, args) => {
+  for await (const notice of api.chunks(`${name}:changes`, args)) return notice;
+};
+
+before(async () => {
+  run = await Run.start();
+  fs.mkdirSync(file(""));
+  const compile = ["-pa", `${ROOT}/build/service`, "-o", run.dir, `${ROOT}/tests/data/exposed/board.ex`];
+  await promisify(execFile)("elixirc", ["--warnings-as-errors", ...compile]);
+  node = await startNode("old");
+  const more = `mcp: {path: /mcp, functions: ["board/*"], tool_names: portable}
+functions: [{match: "board/*", except: board/get, read_only: true}]
+rate_limiter:
+  api_limits: [{service: board, request_type: unlisted, key: user_id, max_requests: 1, window_ms: 600000}]`;
+  [gateway, checking] = await Promise.all([startGateway(), run.gateway(settings(200, more), { name: "checking" })]);
+  source = (await ctl(gateway, "types", "--client")).out;
+  generated = runInThisContext(compileClient(source));
+});
+after(() => run?.stop());
+
+for (const way of WAYS) {
+  describe(`by ${way}`, { concurrency: true }, () => {
+    it("yields the result and each change, and stops its twin when it is left (F-5800, F-5810)", async (t) => {
+      const api = newUser(t, way);
+      const tab = open(t, api, "board/mine");
+      await shows(tab, "first");
+      await api.call("board/put", { title: "second" });
+      await shows(tab, "second");
+      assert.deepEqual(tab.results, [{ title: "first" }, { title: "second" }]);
+      assert.equal(await api.call("board/followers", { owner: api.user }), 1);
+      await tab.close();
+      assert.equal(await tab.ended, undefined);
+      await eventually(async () => (await api.call("board/followers", { owner: api.user })) === 0, "the twin ends");
+    });
+
+    it("does not follow another user's record (F-5803)", async (t) => {
+      const [owner, stranger] = [newUser(t, way).user, newUser(t, way)];
+      for (const [refusal, code] of Object.entries({ error: "permission_denied", none: "not_found" })) {
+        await assert.rejects(stranger.live("board/get", { owner, refusal }).next(), { code });
+        await assert.rejects(firstNotice(stranger, "board/get", { owner, refusal }), { code });
+      }
+      assert.equal(await stranger.call("board/followers", { owner }), 0);
+    });
+
+    it("ends the notices of a reader who has lost access, but not while the database is away (F-5803)", async (t) => {
+      const [owner, reader] = [newUser(t, way).user, newUser(t, way, checking.port)];
+      fs.writeFileSync(file(`${owner}+${reader.user}`), "");
+      const notices = reader.chunks("board/get:changes", { owner });
+      await notices.next();
+      fs.rmSync(file(owner));
+      for (let periods = 0; periods < 3; periods++) assert.equal((await notices.next()).value, true);
+      fs.rmSync(file(`${owner}+${reader.user}`));
+      await assert.rejects(
+        async () => {
+          while (!(await notices.next()).done);
+        },
+        { code: "permission_denied" },
+      );
+    });
+
+    it("makes up for a lost broadcast (F-5802)", async (t) => {
+      const api = newUser(t, way, checking.port);
+      const tab = open(t, api, "board/mine");
+      await shows(tab, "first");
+      fs.writeFileSync(file(api.user), "unannounced");
+      await shows(tab, "unannounced");
+    });
+
+    it("ends at an abort, a wrong argument, and for a guest (F-5812)", async (t) => {
+      const [api, abort] = [newUser(t, way), new AbortController()];
+      const loop = api.live("board/mine", {}, { signal: abort.signal });
+      await loop.next();
+      const waiting = loop.next();
+      abort.abort();
+      await assert.rejects(waiting, { code: "canceled" });
+      await assert.rejects(api.live("board/get", { owner: 1 }).next(), { code: "invalid_argument" });
+      const guest = connect(generated, way, gateway.port, null);
+      t.after(() => guest.close());
+      await assert.rejects(guest.live("board/mine").next(), { code: "unauthenticated" });
+    });
+  });
+}
+
+it("treats a twin as its function in lists, marks and rate limits (F-5805)", async (t) => {
+  const [byFetch, byChannel] = [newUser(t, "fetch"), newUser(t, "channel", checking.port)];
+  await assert.rejects(firstNotice(byFetch, "board/unlisted"), { code: "not_found" });
+  await assert.rejects(firstNotice(byFetch, "board/put"), { code: "not_found" });
+  assert.equal(await firstNotice(byChannel, "board/put"), true);
+  assert.equal(await firstNotice(byChannel, "board/unlisted"), true);
+  await assert.rejects(byChannel.call("board/unlisted"), { code: "resource_exhausted" });
+  const statusOfGet = async (name) => (await checking.get(`/api/board/${name}%3Achanges`)).status;
+  assert.deepEqual([await statusOfGet("mine"), await statusOfGet("get")], [401, 405]);
+});
+
+it("disables a twin with its function (F-5805)", async (t) => {
+  const api = newUser(t, "channel", checking.port);
+  const tell = (what) =>
+    node.run(`:ok = :rpc.call(:"${checking.node}", PhoenixGenApi.ConfigDb, :${what}, ["board", "mine"])`);
+  await tell("disable");
+  await assert.rejects(firstNotice(api, "board/mine"), /disabled function/);
+  await tell("enable");
+  assert.equal(await firstNotice(api, "board/mine"), true);
+});
+
+it("offers no twin as a tool (F-5806)", async () => {
+  const headers = {
+    "content-type": "application/json",
+    accept: "application/json, text/event-stream",
+    authorization: `Bearer ${jwt("ann")}`,
+  };
+  const body = JSON.stringify({ jsonrpc: "2.0", id: 1, method: "tools/list" });
+  const { tools } = JSON.parse((await checking.get("/mcp", { method: "POST", headers, body })).body).result;
+  const names = tools.map(({ name }) => /^board_+([a-z]+(_changes)?)/.exec(name)[1]);
+  assert.deepEqual(names.sort(), ["followers", "get", "mine", "put", "put_changes", "unlisted"]);
+});
+
+it("types live() for live functions only (F-5806)", () => {
+  const ts = require("typescript");
+  fs.symlinkSync(`${ROOT}/node_modules`, `${run.dir}/node_modules`);
+  fs.writeFileSync(`${run.dir}/beamgate.ts`, source);
+  fs.copyFileSync(`${__dirname}/../support/typescript/live.ts`, `${run.dir}/live.ts`);
+  const language = { target: ts.ScriptTarget.ES2020, lib: ["lib.es2020.d.ts"], module: ts.ModuleKind.NodeNext };
+  const options = { ...language, strict: true, skipLibCheck: true, types: [] };
+  const program = ts.createProgram([`${run.dir}/live.ts`], options);
+  assert.equal(ts.formatDiagnostics(ts.getPreEmitDiagnostics(program), ts.createCompilerHost({})), "");
+});
+
+it("fails at once where no gateway has the topic, and names beamgate (F-5813)", async (t) => {
+  const api = connect(generated, "channel", gateway.port, jwt("ann"), "other");
+  t.after(() => api.close());
+  const refusal = { message: /unmatched topic.*beamgate/, outcome: "not_run", canRetry: false };
+  await assert.rejects(api.call("board/mine", {}, { retries: Infinity }), refusal);
+  await assert.rejects(api.live("board/mine").next(), refusal);
+});
+
+it("leaves no follower stale after an outage, a deploy, an upgrade and a restart (F-5812)", async (t) => {
+  const line = await startLine(gateway.port, 0);
+  const port = new URL(line.url).port;
+  const users = Array.from({ length: 20 }, (_, index) => newUser(t, WAYS[index % 2], port));
+  const tabs = users.map((api) => open(t, api, "board/mine"));
+  const allHave = (title) => allShow(tabs, (shown, index) => shown.title === `${title} ${index}`, title);
+  const announce = (title) =>
+    Promise.all(users.map((api, index) => api.call("board/put", { title: `${title} ${index}` }, { retries: 99 })));
+  // Nobody hears of these writes, as when they fall between two subscriptions.
+  const write = (title) => users.forEach(({ user }, index) => fs.writeFileSync(file(user), `${title} ${index}`));
+  await announce("start");
+  await allHave("start");
+
+  fs.writeFileSync(file("down"), "");
+  write("outage");
+  await node.run("for group <- :pg.which_groups(), pid <- :pg.get_members(group), do: send(pid, :changed)");
+  const late = open(t, users[0], "board/mine");
+  await eventually(() => [...tabs, late].every((tab) => tab.isStale), "each page knows that it is stale");
+  fs.rmSync(file("down"));
+  await allHave("outage");
+  await shows(late, "outage 0");
+
+  await startNode("new");
+  write("deploy");
+  await node.kill("SIGTERM");
+  await allHave("deploy");
+
+  if (!LINUX_ONLY) {
+    write("upgrade");
+    assert.equal((await ctl(gateway, "upgrade")).code, 0);
+    await allHave("upgrade");
+  }
+
+  write("restart");
+  await gateway.stop();
+  gateway = await startGateway();
+  line.port = gateway.port;
+  await allHave("restart");
+  await announce("end");
+  await allHave("end");
+});
