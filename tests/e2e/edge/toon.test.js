@@ -110,7 +110,7 @@ describe("TOON frames", () => {
 
   it("may have an object that is indented too far, as ToonEx writes it within two lists (P-3500)", async () => {
     const conn = await joined();
-    const v = [{ items: [{ product: { id: 1, kind: "a" }, count: 2 }] }];
+    const v = [{ items: [{ product: { id: 1, kind: "a" }, count: 2 }, 3] }, 4]; // Mixed lists are no tables.
     const frame = toon.encode(["1", "2", "api:lobby", "api", request("same", { v })]);
     conn.send(frame.replace(/^ +(id|kind):/gm, "  $&"));
     assert.deepEqual(toon.decode(await conn.recv())[4].result, v);
