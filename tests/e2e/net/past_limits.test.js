@@ -37,7 +37,7 @@ const SERVICE = `defmodule Past do
   defp common, do: [service: "past", mfa: {Past, :echo, []}, timeout: 60_000, hook_timeout: 60_000]
 end`;
 
-// The defaults of requests.max_payload_bytes, of what is still read, and of sockets[].max_frame_bytes lie between these.
+// Between these lie requests.max_payload_bytes, the most that is still read, and sockets[].max_frame_bytes.
 const [READ, UNREAD, HUGE, NO_FRAME] = [1100000, 2100000, 5000000, 10100000];
 const TOO_LARGE = /^Invalid request: Request payload exceeds maximum size of 1000000 bytes/;
 const CLOSED = /close code=1009/;

@@ -6,7 +6,8 @@ const { Conn } = require("../client");
 const { BINARY, Child, LINUX_ONLY, Run, config, ctl, eventually } = require("../harness");
 
 const SERVICE = `defmodule Odd do
-  def get_config, do: {:ok, [TestService.Supporter.fun("give", nil, [{"v", :string}], service: "odd", mfa: {Odd, :give, []})]}
+  def get_config, do: {:ok, [TestService.Supporter.fun("give", nil, [{"v", :string}], options())]}
+  defp options, do: [service: "odd", mfa: {Odd, :give, []}, timeout: 60_000]
   def give("large"), do: {:ok, %{id: 18_446_744_073_709_551_615}}
   def give("zero"), do: {:ok, "a\\0b"}
   def give("key"), do: {:ok, %{"a\\0b" => "\\u009b"}}
