@@ -195,7 +195,7 @@ phoenix-app bench: export MIX_ENV := prod
 phoenix-app bench: export MIX_BUILD_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/app
 phoenix-app bench: export MIX_DEPS_PATH := $(CURDIR)/build/phoenix-$(PHOENIX)/deps
 phoenix: phoenix-app ## a real Phoenix application, PHOENIX=1.5 to 1.8, behind the gateway, and its Phoenix.Tracker (needs hex, or DEPS_DIR)
-	$(Q)$(if $(filter 1.8,$(PHOENIX)),$(MAKE) --no-print-directory phoenix-gen-api phoenix-dashboard phoenix-libraries phoenix-ecto phoenix-api phoenix-live)
+	$(Q)$(if $(filter 1.8,$(PHOENIX)),$(MAKE) --no-print-directory phoenix-gen-api phoenix-dashboard phoenix-libraries phoenix-ecto phoenix-api phoenix-live phoenix-teams)
 phoenix-app: all erl_src
 	$(Q)$(PEER_PATH) cd tests/hosted/phoenix_app && $(GET_DEPS) && mix compile
 	$(Q)$(PEER_PATH) PHOENIX_APP=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js endpoint_table pages/ application_stop start_and_stop code_reloader outages sessions hosted_bridge lost_packets \
@@ -254,6 +254,12 @@ phoenix-live: export GUIDE_DATABASE := beamgate_guide_live
 phoenix-live: export E2E_TIMEOUT := 3600
 phoenix-live: all ## the part of `make phoenix` with 500 followers and docs/live.md (needs phx.new, PostgreSQL and npm)
 	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js live_phoenix
+
+.PHONY: phoenix-teams
+phoenix-teams: export GUIDE_DIR := $(CURDIR)/build/phoenix-teams
+phoenix-teams: export E2E_TIMEOUT := 3600
+phoenix-teams: all ## the part of `make phoenix` with two teams and an admin (needs phx.new and PostgreSQL)
+	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js phoenix_teams
 
 .PHONY: phoenix-libraries
 phoenix-libraries: export MIX_ENV := prod
