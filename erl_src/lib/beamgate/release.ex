@@ -4,6 +4,8 @@ defmodule Beamgate.Release do
 
       releases: [myapp: [steps: [:assemble, &Beamgate.Release.copy/1], strip_beams: [keep: ["Docs", "Dbgi"]]]]
 
+  With `serve/1` in place of `copy/1`, Phoenix's `bin/server` starts the gateway too.
+
   Without that `:strip_beams`, the release has no specs, and a module with `@expose` offers nothing.
 
   If mix.exs has `beamgate: [config: path]`, that file becomes the release's `beamgate.yml`.
@@ -12,6 +14,54 @@ defmodule Beamgate.Release do
   alias Beamgate.{Project, Settings}
   alias Beamgate.Service.Runtime.Supporter
   alias Mix.Tasks.Compile.Beamgate, as: Compiler
+
+  # `beamgate run` sets BEAMGATE_RUN, so a command that already has it gets no second gateway.
+  @server ~S"""
+  #!/bin/sh
+  # Written by Beamgate.Release.serve/1. It starts the application behind the gateway, unless BEAMGATE_DISABLE is 1.
+  set -eu
+
+  bin=$(CDPATH='' cd -P -- "$(dirname -- "$0")" && pwd)
+  case "${BEAMGATE_DISABLE:-}" in 1 | true) exec "$bin/server_alone" "$@" ;; esac
+  [ -z "${BEAMGATE_RUN:-}" ] || exec "$bin/server_alone" "$@"
+  exec "$bin/beamgate" run --config "$bin/../beamgate.yml" -- "$bin/server_alone" "$@"
+  """
+
+  @doc """
+  Does what `copy/1` does, and makes `bin/server` start the application behind the gateway, with the file that mix.exs
+  names. Phoenix's own script becomes `bin/server_alone`.
+
+  Under `beamgate run`, or with `BEAMGATE_DISABLE=1`, `bin/server` starts only the application. A release without a
+  `bin/server`, which `mix phx.gen.release` adds, only gets the copies.
+  """
+  @spec serve(Mix.Release.t()) :: Mix.Release.t()
+  def serve(%Mix.Release{} = release) do
+    server = Path.join(release.path, "bin/server")
+    release = copy(release)
+
+    case File.read(server) do
+      {:ok, @server} ->
+        :ok
+
+      {:ok, _} ->
+        wrap!(server)
+
+      {:error, _} ->
+        Mix.shell().info("The release has no bin/server to start the gateway; mix phx.gen.release adds one")
+    end
+
+    release
+  end
+
+  # Without a file, the gateway would have to guess its `defaults`, and whether to trust a router in front.
+  @spec wrap!(Path.t()) :: :ok
+  defp wrap!(server) do
+    unless Settings.file!(), do: Mix.raise("Beamgate.Release.serve/1 needs beamgate: [config: PATH] in mix.exs")
+    File.rename!(server, server <> "_alone")
+    File.write!(server, @server)
+    File.chmod!(server, 0o755)
+    Mix.shell().info([:green, "* wrapping ", :reset, Path.relative_to_cwd(server)])
+  end
 
   @doc """
   Copies the program into an assembled release. It belongs after `:assemble` and before `:tar`.

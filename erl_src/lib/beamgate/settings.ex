@@ -18,6 +18,10 @@ defmodule Beamgate.Settings do
   @spec log_in!() :: {module(), atom()} | nil
   def log_in!, do: all!()[:log_in]
 
+  @doc "Returns the path of the TypeScript client, which follows each edit in development, or `nil`."
+  @spec types!() :: Path.t() | nil
+  def types!, do: all!()[:types]
+
   # Beamgate.Test also runs in scripts, without Mix.
   @spec all!() :: keyword()
   defp all! do
@@ -25,7 +29,9 @@ defmodule Beamgate.Settings do
     settings = if has_mix, do: List.wrap(Mix.Project.config()[:beamgate]), else: []
 
     for setting <- settings, not valid?(setting) do
-      Mix.raise("beamgate: in mix.exs takes config: PATH and log_in: {Module, :function}, not #{inspect(setting)}")
+      Mix.raise(
+        "beamgate: in mix.exs takes config: PATH, types: PATH.ts and log_in: {Module, :function}, not #{inspect(setting)}"
+      )
     end
 
     settings
@@ -33,6 +39,7 @@ defmodule Beamgate.Settings do
 
   @spec valid?(term()) :: boolean()
   defp valid?({:config, path}), do: is_binary(path)
+  defp valid?({:types, path}), do: is_binary(path) and Path.extname(path) == ".ts"
   defp valid?({:log_in, {module, function}}), do: is_atom(module) and is_atom(function)
   defp valid?(_), do: false
 end

@@ -1,6 +1,6 @@
 defmodule Beamgate.Dev.Compiler do
   @moduledoc false
-  # Compiles the running project again, for `mix beamgate.dev`.
+  # Compiles the running project again, in development.
 
   @doc "Returns `:ok`, or the compiler's errors, which the terminal shows too."
   @spec recompile(module() | nil) :: :ok | {:error, String.t()}
@@ -44,7 +44,7 @@ defmodule Beamgate.Dev.Compiler do
   defp kept_errors do
     case Process.delete(__MODULE__) do
       [first | _] -> "#{Path.relative_to_cwd("#{first.file}")}: #{first.message}"
-      _ -> "see the terminal of mix beamgate.dev"
+      _ -> "see the server's terminal"
     end
   end
 end

@@ -1,13 +1,14 @@
 defmodule Beamgate.Dev.Config do
   @moduledoc false
-  # The configuration of the gateway of `mix beamgate.dev`, to be written as JSON, which is YAML too.
+  # The configuration of the gateway of development, to be written as JSON, which is YAML too.
 
-  alias Beamgate.Dev.{ConsoleSocket, Reloader}
+  alias Beamgate.Dev.{ConsoleSocket, Reach, Reloader}
 
   @type facts :: %{
           name: node(),
           cookie_file: Path.t(),
           node_port: :inet.port_number() | :epmd,
+          address: :inet.ip_address(),
           port: :inet.port_number(),
           admin_port: :inet.port_number(),
           services: [Beamgate.Project.service()],
@@ -40,12 +41,30 @@ defmodule Beamgate.Dev.Config do
     |> Map.put_new("defaults", Beamgate.Project.newest_defaults())
     |> Map.merge(fixed(facts, nodes))
     |> Map.update!("sockets", fn sockets -> Enum.map(sockets, &with_local_origins/1) end)
+    |> for_address(facts.address)
+  end
+
+  @spec for_address(map(), :inet.ip_address()) :: map()
+  defp for_address(config, address) do
+    {config, left_out} =
+      if Reach.loopback?(address), do: {config, []}, else: Reach.without_claims(config, @console_path)
+
+    if left_out != [] do
+      Mix.shell().error(
+        "warning: other machines may reach #{:inet.ntoa(address)}, so beamgate leaves out what believes a claimed " <>
+          "user: #{Enum.join(left_out, ", ")}"
+      )
+    end
+
+    config
   end
 
   @doc "Says where clients find what."
   @spec summary(map()) :: String.t()
   def summary(config) do
-    at = "#{@loopback}:#{config["listen"]["port"]}"
+    host = url_host(config["listen"]["address"])
+    at = "#{host}:#{config["listen"]["port"]}"
+    services = if config["services"] == [], do: ["no service yet"], else: Enum.map(config["services"], & &1["service"])
 
     channels =
       for %{"path" => path, "channels" => [%{"topic" => topic} | _]} <- config["sockets"],
@@ -53,8 +72,8 @@ defmodule Beamgate.Dev.Config do
           do: "channel  ws://#{at}#{path}, topic #{topic}"
 
     lines = [
-      "beamgate offers #{Enum.map_join(config["services"], ", ", & &1["service"])}, for development:",
-      config["applications"] && "pages    http://localhost:#{config["listen"]["port"]}/",
+      "beamgate offers #{Enum.join(services, ", ")}, for development:",
+      config["applications"] && "pages    http://#{String.replace_prefix(at, "#{@loopback}:", "localhost:")}/",
       channels,
       config["http_api"] && "HTTP     http://#{at}#{config["http_api"]["path"]}/SERVICE/FUNCTION",
       config["mcp"] && "MCP      http://#{at}#{config["mcp"]["path"]}",
@@ -63,6 +82,10 @@ defmodule Beamgate.Dev.Config do
 
     lines |> List.flatten() |> Enum.reject(&is_nil/1) |> Enum.join("\n  ")
   end
+
+  @spec url_host(String.t()) :: String.t()
+  defp url_host(any) when any in ["0.0.0.0", "::"], do: @loopback
+  defp url_host(address), do: if(address =~ ":", do: "[#{address}]", else: address)
 
   @doc "Returns the variables in a text that have neither a value nor a default."
   @spec unset_variables(String.t()) :: [String.t()]
@@ -121,7 +144,7 @@ defmodule Beamgate.Dev.Config do
 
     Map.merge(if(facts.endpoint, do: %{"applications" => [application]}, else: %{}), %{
       "node" => Map.merge(name, %{"listen_address" => @loopback, "epmd" => facts.node_port == :epmd}),
-      "listen" => %{"address" => @loopback, "port" => facts.port},
+      "listen" => %{"address" => "#{:inet.ntoa(facts.address)}", "port" => facts.port},
       "admin" => %{"address" => @loopback, "port" => facts.admin_port},
       "services" => services,
       "pull" => %{"interval_ms" => 1000, "timeout_ms" => Reloader.compile_timeout_ms()},

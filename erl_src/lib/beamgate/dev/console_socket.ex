@@ -1,6 +1,6 @@
 defmodule Beamgate.Dev.ConsoleSocket do
   @moduledoc false
-  # The socket of `mix beamgate.dev` on which a client is whoever it claims to be (F-241).
+  # The socket of development on which a client is whoever it claims to be (F-241).
 
   @claimed %{"type" => "param", "param" => "user_id", "roles_path" => "roles"}
 

@@ -1,12 +1,13 @@
 defmodule Beamgate.Dev.Reloader do
   @moduledoc false
-  # Compiles the project again when a source has changed, before each pull and each call of `mix beamgate.dev` (F-206).
+  # Compiles the project again when a source has changed, before each pull and each call in development (F-206).
   #
   # Each FunConfig gets a before hook, which answers with the FunConfig of the present code. So even the first call
   # after an edit has the new arguments and permission.
 
   use GenServer
 
+  alias Beamgate.Dev.Types
   alias Beamgate.Project
   alias Beamgate.Test.Gateway
 
@@ -16,6 +17,7 @@ defmodule Beamgate.Dev.Reloader do
 
   # `offers` has the last FunConfigs that each service has given. `sources` is what was found at the time `checked_s`,
   # which is `scanned_us` on the monotonic clock. The offers of the services in `cached` hold until the next compilation.
+  # `builds` counts the compilations.
   @typep state :: %{
            services: [Project.service()],
            endpoint: module() | nil,
@@ -24,6 +26,7 @@ defmodule Beamgate.Dev.Reloader do
            checked_s: integer(),
            scanned_us: integer(),
            compiled: outcome(),
+           builds: non_neg_integer(),
            cached: [non_neg_integer()],
            offers: %{non_neg_integer() => [map()]}
          }
@@ -34,29 +37,26 @@ defmodule Beamgate.Dev.Reloader do
   @spec compile_timeout_ms() :: pos_integer()
   def compile_timeout_ms, do: @compile_timeout_ms
 
-  @doc "Starts the server. It raises if a supporter fails."
-  @spec start!([Project.service()], module() | nil) :: :ok
-  def start!(services, endpoint) do
+  @doc "Starts the server. Returns the errors of the supporters that fail."
+  @spec start([Project.service()], module() | nil) :: [String.t()]
+  def start(services, endpoint) do
     {:ok, _} = GenServer.start(__MODULE__, {services, endpoint, folders()}, name: __MODULE__)
-
-    for index <- 0..(length(services) - 1),
-        {{:error, text}, _} <- [current(index, @pull_scan_age_us)],
-        do: Mix.raise(text)
-
-    :ok
+    check(services)
   end
 
   @doc "The supporter that the gateway pulls. It never fails, since the gateway would then pull less often."
   @spec offer(non_neg_integer()) :: {:ok, [map()]}
   def offer(index) do
     {_, configs} = current(index, @pull_scan_age_us)
-    hook = %{before_execute: {__MODULE__, :before_execute, [index]}, hook_timeout: @compile_timeout_ms}
+    # An edit of a result's type changes no FunConfig by itself, and the gateway would keep its old description.
+    build = GenServer.call(__MODULE__, :builds, :infinity)
+    hook = %{before_execute: {__MODULE__, :before_execute, [index, build]}, hook_timeout: @compile_timeout_ms}
     {:ok, Enum.map(configs, &Map.merge(&1, hook))}
   end
 
   @doc "The hook of each offered FunConfig. It ends with the function's own hook. A refusal would read as a denial."
-  @spec before_execute(map(), map(), non_neg_integer()) :: term()
-  def before_execute(request, pulled, index) do
+  @spec before_execute(map(), map(), non_neg_integer(), non_neg_integer()) :: term()
+  def before_execute(request, pulled, index, _build) do
     with {:ok, configs} <- current(index, 0),
          %{} = config <- Enum.find(configs, &(name(&1) == name(pulled))) do
       case Map.get(config, :before_execute) do
@@ -100,11 +100,15 @@ defmodule Beamgate.Dev.Reloader do
   @spec init({[Project.service()], module() | nil, [Path.t()]}) :: {:ok, state()}
   def init({services, endpoint, folders}) do
     state = %{services: services, endpoint: endpoint, folders: folders, compiled: :ok, cached: [], offers: %{}}
-    {:ok, Map.merge(state, %{scanned_us: now_us(), sources: sources(folders), checked_s: System.os_time(:second)})}
+    scan = %{scanned_us: now_us(), sources: sources(folders), checked_s: System.os_time(:second)}
+    {:ok, state |> Map.merge(scan) |> Map.put(:builds, 0)}
   end
 
   @impl true
-  @spec handle_call({:current, non_neg_integer(), integer()}, GenServer.from(), state()) :: {:reply, term(), state()}
+  @spec handle_call({:current, non_neg_integer(), integer()} | :builds, GenServer.from(), state()) ::
+          {:reply, term(), state()}
+  def handle_call(:builds, _, state), do: {:reply, state.builds, state}
+
   def handle_call({:current, index, since_us}, _, state) do
     state = if state.scanned_us > since_us, do: state, else: refresh(%{state | scanned_us: now_us()})
     {outcome, state} = if index in state.cached, do: {:ok, state}, else: update_offer(state, index)
@@ -146,7 +150,7 @@ defmodule Beamgate.Dev.Reloader do
     sources = sources(state.folders)
 
     if sources != state.sources or Enum.any?(sources, &(elem(&1, 1) in state.checked_s..now_s//1)),
-      do: %{state | sources: sources, checked_s: now_s, compiled: compile(state), cached: []},
+      do: %{state | sources: sources, checked_s: now_s, compiled: compile(state), builds: state.builds + 1, cached: []},
       else: state
   end
 
@@ -164,9 +168,17 @@ defmodule Beamgate.Dev.Reloader do
 
     with :ok <- Beamgate.Dev.Compiler.recompile(state.endpoint) do
       unload_replaced()
-      for service <- state.services, {:error, text} <- [ask(service)], do: Mix.shell().error(text)
+      Enum.each(check(state.services), &Mix.shell().error/1)
       warn_of_new_services(Project.service_modules() -- before, state.services)
     end
+  end
+
+  # Returns the errors of the supporters. The client's file waits until there is none, so that it loses no service.
+  @spec check([Project.service()]) :: [String.t()]
+  defp check(services) do
+    errors = for service <- services, {:error, text} <- [ask(service)], do: text
+    if errors == [], do: Types.update()
+    errors
   end
 
   # Another Mix task may have compiled the change first, and this VM then has the old modules.
@@ -183,7 +195,7 @@ defmodule Beamgate.Dev.Reloader do
   @spec warn_of_new_services([module()], [Project.service()]) :: :ok
   defp warn_of_new_services(modules, services) do
     for module <- modules, name <- [module.__exposed__(:description).name], not List.keymember?(services, name, 0) do
-      Mix.shell().error("Start mix beamgate.dev again to offer the new service #{name}")
+      Mix.shell().error("Start the server again to offer the new service #{name}")
     end
 
     :ok

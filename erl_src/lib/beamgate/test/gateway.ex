@@ -97,7 +97,7 @@ defmodule Beamgate.Test.Gateway do
 
     try do
       log = Path.join(folder, "log")
-      port = await_link(log, System.monotonic_time(:millisecond) + @start_timeout_ms)
+      port = await_link(log, offers != [], System.monotonic_time(:millisecond) + @start_timeout_ms)
       check_functions!(facts.control)
       warn_of_other_services(log)
       unless Callers.in_use?(), do: IO.warn("#{program} is too old to give functions their test in $callers", [])
@@ -197,9 +197,9 @@ defmodule Beamgate.Test.Gateway do
 
   defp on_this_node(config), do: config
 
-  # Returns the port for clients.
-  @spec await_link(Path.t(), integer()) :: :inet.port_number()
-  defp await_link(log, deadline_ms) do
+  # Returns the port for clients. A gateway without services connects to no node.
+  @spec await_link(Path.t(), boolean(), integer()) :: :inet.port_number()
+  defp await_link(log, connects, deadline_ms) do
     has_ended = GenServer.call(__MODULE__, :has_ended)
     lines = Map.new(Log.lines(log, 0, ["listening for clients", "link up", "cannot connect"]), &{&1["msg"], &1})
 
@@ -207,12 +207,12 @@ defmodule Beamgate.Test.Gateway do
       has_ended or lines["cannot connect"] != nil or System.monotonic_time(:millisecond) > deadline_ms ->
         raise "the gateway has not started:\n\n#{File.read!(log)}"
 
-      lines["listening for clients"] && lines["link up"] ->
+      lines["listening for clients"] && (lines["link up"] || not connects) ->
         lines["listening for clients"]["port"]
 
       true ->
         Process.sleep(@poll_ms)
-        await_link(log, deadline_ms)
+        await_link(log, connects, deadline_ms)
     end
   end
 

@@ -12,7 +12,8 @@ defmodule Mix.Tasks.Beamgate.Types do
 
   ## Options
 
-    * `--output FILE` - a `.ts` file gets the client, a `.json` file the document. May be repeated.
+    * `--output FILE` - a `.ts` file gets the client, a `.json` file the document. May be repeated. The default is
+      the file of `beamgate: [types: FILE]` in mix.exs.
     * `--check` - writes nothing, and fails if a file is not up to date.
     * `--service NAME=MODULE` - a hand-written supporter, with `get_config/0` or as `MODULE.FUNCTION`. May be repeated.
       Modules that use `Beamgate.Service` are found without it.
@@ -21,6 +22,7 @@ defmodule Mix.Tasks.Beamgate.Types do
   """
   use Mix.Task
 
+  alias Beamgate.Dev.Output
   alias Beamgate.Test.{ConfigFile, Gateway, Http}
 
   @switches [output: :keep, check: :boolean, service: :keep, config: :string]
@@ -32,7 +34,7 @@ defmodule Mix.Tasks.Beamgate.Types do
   @spec run([String.t()]) :: :ok
   def run(args) do
     {options, rest} = OptionParser.parse!(args, strict: @switches)
-    files = Keyword.get_values(options, :output)
+    files = with [] <- Keyword.get_values(options, :output), do: List.wrap(Beamgate.Settings.types!())
 
     if rest != [] or files == [] or Enum.any?(files, &(Path.extname(&1) not in [".ts", ".json"])) do
       Mix.raise("Name the file by --output: a .ts file for the client, or a .json file for the OpenAPI document")
@@ -72,44 +74,33 @@ defmodule Mix.Tasks.Beamgate.Types do
   defp client!(attempts) do
     gateway = Gateway.info!()
 
-    case System.cmd(gateway.program, ["ctl", "-s", gateway.control, "types", "--client"]) do
-      {text, 0} ->
-        String.replace(text, "`beamgate ctl types`", "`mix beamgate.types`", global: false)
+    case Output.client(gateway.program, gateway.control) do
+      {:ok, text} ->
+        text
 
-      {_, _} when attempts > 1 ->
+      {:error, _} when attempts > 1 ->
         Process.sleep(@pause_ms)
         client!(attempts - 1)
 
-      {_, _} ->
+      {:error, _} ->
         Mix.raise("The gateway has not described the functions; its reason stands above")
     end
   end
 
-  # Git may have changed the line ends.
-  @spec current?({Path.t(), binary()}) :: boolean()
-  defp current?({file, text}) do
-    with({:ok, old} <- File.read(file), do: String.replace(old, "\r\n", "\n") == text, else: (_ -> false))
-  end
-
   @spec check!([{Path.t(), binary()}], [String.t()]) :: :ok
   defp check!(texts, args) do
-    case for({file, _} = text <- texts, not current?(text), do: file) do
-      [] -> :ok
-      files -> Mix.raise("Not up to date: #{Enum.join(files, ", ")}. Run mix beamgate.types #{Enum.join(args, " ")}")
+    case for({file, text} <- texts, not Output.current?(file, text), do: file) do
+      [] ->
+        :ok
+
+      files ->
+        Mix.raise("Not up to date: #{Enum.join(files, ", ")}. Run #{Enum.join(["mix beamgate.types" | args], " ")}")
     end
   end
 
-  # A watcher of the front end must see neither half a file nor a change that is none.
+  # A watcher of the front end must see no change that is none.
   @spec write!({Path.t(), binary()}) :: :ok
   defp write!({file, text}) do
-    if current?({file, text}) do
-      Mix.shell().info("#{file} is up to date")
-    else
-      new = "#{file}.#{System.pid()}"
-      File.mkdir_p!(Path.dirname(file))
-      File.write!(new, text)
-      File.rename!(new, file)
-      Mix.shell().info([:green, "* writing ", :reset, file])
-    end
+    if Output.current?(file, text), do: Mix.shell().info("#{file} is up to date"), else: Output.write!(file, text)
   end
 end
