@@ -3,6 +3,7 @@
 # Sources that need no event loop. `make layers` checks that, and `make torture` fails each of their allocations.
 PURE := $(wildcard $(foreach l,base codec auth functions/rules functions/offers functions/routes $(REQUEST) fleet,c_src/$(l)/*.c)) \
         c_src/cluster/discovery/node_exports.c c_src/cluster/discovery/node_pattern.c c_src/edge/handover_rule.c \
+        c_src/hosted/join_ref.c c_src/hosted/move_rule.c \
         $(addprefix c_src/messaging/presence/presence_,hear.c replica.c store.c tell.c text.c) \
         $(addprefix c_src/messaging/relay/relay,.c _records.c _store.c)
 LIB_OBJ := $(patsubst c_src/%.c,$(BUILD)/%.o,$(filter-out c_src/server/main.c,$(SRC))) $(BUILD)/node_code.o
@@ -199,7 +200,7 @@ phoenix: phoenix-app ## a real Phoenix application, PHOENIX=1.5 to 1.8, behind t
 phoenix-app: all erl_src
 	$(Q)$(PEER_PATH) cd tests/hosted/phoenix_app && $(GET_DEPS) && mix compile
 	$(Q)$(PEER_PATH) PHOENIX_APP=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js endpoint_table pages/ application_stop start_and_stop code_reloader outages sessions hosted_bridge lost_packets \
-		host_module phoenix_app hosted_sockets hosted_nodes presence gaps presence_options manual mix_test exposed_project phoenix_guide phoenix_functions
+		host_module phoenix_app hosted_sockets hosted_nodes moves moves_limits presence gaps presence_options manual mix_test exposed_project phoenix_guide phoenix_functions
 
 # DASHBOARD_MAIN: a checkout of LiveDashboard's main branch, which is driven after the release. RECORD=1 writes the calls
 # for `make test` into tests/dashboard/recorded.json.

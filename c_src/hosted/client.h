@@ -4,20 +4,11 @@
 #define BEAMGATE_HOSTED_CLIENT_H
 
 #include "exchange.h"
-
-enum hosted_client_state {
-    CLIENT_ASKING, /* before its first admission */
-    CLIENT_SETTLED,
-    CLIENT_LOST,   /* in app->lost */
-    CLIENT_TOLD,   /* in app->told */
-    CLIENT_QUEUED, /* in app->queued */
-    CLIENT_MOVING, /* waiting for an admission on another node */
-    CLIENT_CLOSING
-};
+#include "hosted/move_rule.h"
 
 struct hosted_client {
     struct exchange x;
-    struct app_node *node; /* NULL unless the client is settled */
+    struct app_node *node; /* NULL unless the client has a socket */
     struct list of_node;   /* in node->clients, or in the list of its state */
     struct transport *transport;
     struct saved_request *request;   /* NULL if the client will never move */
@@ -25,8 +16,8 @@ struct hosted_client {
     struct client_buf *held;         /* the client's messages that wait to be sent, or NULL */
     struct poll_bridge *bridge;      /* set if the gateway polls the application for the client */
     struct poll_session *session;    /* set if the client polls the application itself */
+    struct move *move;               /* NULL unless its node stops or is lost, or it owes joins since then */
     uint64_t ticket;
-    uint64_t join_due_us; /* in CLIENT_TOLD: when it is queued although it has not joined */
     handle_t asked;
     struct remote_pid pid; /* the client's process on the node */
     uint32_t unacked;      /* size of the client's frames for which the node owes credit */
@@ -36,7 +27,7 @@ struct hosted_client {
     uint16_t joins_pending;
     uint16_t replies_due;    /* channels with an unanswered push */
     char heartbeat[14];      /* ref of an unanswered heartbeat as JSON, or "" */
-    uint8_t state;           /* enum hosted_client_state */
+    uint8_t state;           /* enum move_state */
     uint8_t serializer;      /* SERIALIZER_OWN until the client has shown that it speaks V1 or V2 */
     uint8_t told_serializer; /* the serializer that the node has named */
     uint8_t backoff;
@@ -57,6 +48,11 @@ static inline struct hosted *client_part(const struct hosted_client *c)
     return c->x.host->app->h;
 }
 
+static inline bool client_has_socket(const struct hosted_client *c)
+{
+    return move_has_socket((enum move_state)c->state);
+}
+
 /* Returns a client on no node, or NULL without memory. */
 struct hosted_client *client_new(struct hosted_path *host, uint64_t address) MUST_CHECK;
 /* Implement guest_ops.begin, .end, .show and .state. */
@@ -66,6 +62,10 @@ void client_show(const struct hosted_client *c, struct edge_client *to);
 void client_put_state(const struct hosted_client *c, struct process_state *st);
 /* Implements guest_ops.take_turn. */
 bool drain_take_turn(struct hosted_client *c);
+/* Finds the `drainer` in a socket's description. Returns false if it has none. */
+bool drain_find_drainer(const struct node_socket *socket, struct slice *drainer);
+/* Sets the batch and the interval for one of so many processes that share that drainer's pace; sharers is above 0. */
+void drain_set_pace(struct drain_pace *pace, struct slice drainer, uint32_t sharers);
 /* Implements exchange_ops.forget for a client. */
 void client_forget(struct exchange *x);
 /* Counts it among the clients of that node. */
@@ -89,15 +89,5 @@ void admit_unanswered(struct hosted_client *c, struct app_node *n, unsigned stat
 
 /* The client has lost its node. It is moved or closed in a later turn of the loop. */
 void client_lose_node(struct hosted_client *c);
-/* Takes a message of a client that is between two nodes. c may have ended when this returns. */
-void move_take_message(struct hosted_client *c, enum frame_type type, struct slice payload);
-/* Counts and logs a message that no node will get, if it is a push. */
-void move_note_dropped(struct hosted_client *c, enum frame_type type, struct slice payload);
-/* Ends the move, if there is one, of a client that is ending. */
-void move_cancel(struct hosted_client *c);
-/* Another node has admitted it. c may have ended when this returns. */
-void client_moved(struct hosted_client *c);
-/* The callback of app->pace. */
-void app_pace_moves(struct timer *t);
 
 #endif

@@ -55,6 +55,7 @@ struct exchange {
     uint8_t tries, waited;
     bool admits;    /* whether the request runs the socket's connect, and so needs one of the node's places */
     bool patient;   /* whether that admission may wait for a node to restart */
+    bool moves;     /* whether that admission is of a client that has lost its node */
     bool placed;    /* whether it holds such a place */
     bool counted;   /* whether the admission's outcome has been counted */
     bool anonymous; /* whether the request shows no credentials */

@@ -20,9 +20,17 @@ void flow_take_credit(struct hosted_client *c, size_t len);
 void flow_give_credit(struct hosted_client *c, uint64_t credit);
 /* Counts a frame to the client, for which the node gets credit once it is written. */
 void flow_count_frame(struct hosted_client *c, size_t len);
+/* Counts and logs a message that no node will get, if it is a push. */
+void flow_note_dropped(struct hosted_client *c, enum frame_type type, struct slice payload);
+/* Returns to whom the memory of the client's waiting messages is charged. */
+struct asker *flow_asker(const struct hosted_client *c);
+/* Appends a message for flow_next(). Returns false if there is no room. */
+bool flow_put(struct buf *messages, enum frame_type type, struct slice payload) MUST_CHECK;
+/* Reads the message at *at, and moves *at behind it. Returns false at the end. */
+bool flow_next(struct slice messages, size_t *at, enum frame_type *type, struct slice *payload);
 /* Keeps a message in c->held. Returns false if c has ended for lack of room. */
 bool flow_hold(struct hosted_client *c, enum frame_type type, struct slice payload);
-/* Reads the held message at *at, and moves *at behind it. Returns false at the end. */
+/* Does flow_next() for held messages; held may be NULL. */
 bool flow_next_held(const struct client_buf *held, size_t *at, enum frame_type *type, struct slice *payload);
 /* Closes a client for which too much waits, and returns false. */
 bool flow_overflow(struct hosted_client *c);

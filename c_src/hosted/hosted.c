@@ -1,7 +1,7 @@
 /* hosted.c: starts and ends the applications, and takes the requests that the edge has for them. */
 #include "frames.h"
+#include "move.h"
 #include "polling.h"
-#include "topics.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -158,7 +158,7 @@ static void app_fini(struct app *app)
 
 static bool awaits_reply(const struct hosted_client *c)
 {
-    return c->session ? session_awaits_reply(c->session) : topics_await_reply(c);
+    return c->session ? session_awaits_reply(c->session) : topics_await_reply(c) || move_has_pushes(c);
 }
 
 struct hosted *hosted_new(const struct hosted_options *o, struct err *e)

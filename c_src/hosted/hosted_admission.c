@@ -1,4 +1,5 @@
 /* hosted_admission.c: asks a node to admit a client, and applies the answer and the socket's options. */
+#include "move.h"
 #include "outcome.h"
 #include "polling.h"
 

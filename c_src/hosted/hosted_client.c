@@ -1,5 +1,6 @@
 /* hosted_client.c: the life of a client, from its first request to its end, and its place on a node. */
 #include "frames.h"
+#include "move.h"
 #include "outcome.h"
 #include "polling.h"
 
@@ -80,7 +81,7 @@ static void on_close(struct hosted_client *c, const struct item *it)
 static void on_item(struct exchange *x, struct app_node *n, const struct item *it)
 {
     struct hosted_client *c = container_of(x, struct hosted_client, x);
-    bool settled = c->state == CLIENT_SETTLED;
+    bool settled = client_has_socket(c);
     if (it->kind == ITEM_CREDIT && settled) {
         flow_give_credit(c, (uint64_t)it->number);
     } else if (it->kind == ITEM_IDLE) {
@@ -97,6 +98,8 @@ static void on_item(struct exchange *x, struct app_node *n, const struct item *i
         on_close(c, it);
     } else if (it->kind == ITEM_CREDIT || it->kind == ITEM_SESSION) {
         return;
+    } else if (it->kind == ITEM_LEFT && c->state == CLIENT_EMPTYING) {
+        move_socket_ended(c);
     } else if (settled) {
         client_lose_node(c);
     } else if (it->kind == ITEM_RESPONSE) {

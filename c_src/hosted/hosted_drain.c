@@ -17,23 +17,28 @@ static void count_channels(struct app *app)
             c->x.host->drain.channels += channels_of(c);
 }
 
+bool drain_find_drainer(const struct node_socket *socket, struct slice *drainer)
+{
+    return term_map_get(socket->term, "drainer", drainer) && item_number(*drainer, "batch_size", 0) > 0;
+}
+
 static bool find_drainer(const struct hosted_path *host, struct slice *drainer)
 {
     for (uint32_t i = 0; i < host->app->nodes_count; i++) {
         const struct node_socket *socket = node_socket(host->app->nodes[i], host);
-        if (socket && term_map_get(socket->term, "drainer", drainer) && item_number(*drainer, "batch_size", 0) > 0)
+        if (socket && drain_find_drainer(socket, drainer))
             return true;
     }
     return false;
 }
 
-/* The workers' batches may not add up to the application's. The interval makes up for that. */
-static void set_pace(struct drain_pace *pace, struct slice drainer, uint32_t workers)
+/* The sharers' batches may not add up to the application's. The interval makes up for that. */
+void drain_set_pace(struct drain_pace *pace, struct slice drainer, uint32_t sharers)
 {
     uint64_t size = item_number(drainer, "batch_size", 1);
     uint64_t interval_us = (uint64_t)item_number(drainer, "batch_interval", 0) * 1000;
-    pace->batch = size > workers ? size / workers : 1;
-    pace->interval_us = (uint64_t)((double)interval_us * (double)(pace->batch * workers) / (double)size);
+    pace->batch = size > sharers ? size / sharers : 1;
+    pace->interval_us = (uint64_t)((double)interval_us * (double)(pace->batch * sharers) / (double)size);
 }
 
 /* To hurry all batches spares the application more than to close the rest at once when the time is over. */
@@ -59,7 +64,7 @@ void hosted_begin_drain(struct hosted *h, const struct hosted_drain *drain)
             if (host->drain.channels == 0 || !find_drainer(host, &drainer))
                 continue;
             host->drain.begun_us = h->o.timers->now_us;
-            set_pace(&host->drain, drainer, drain->workers);
+            drain_set_pace(&host->drain, drainer, drain->workers);
             fit_into_window(host, drain);
         }
     }

@@ -2,6 +2,7 @@
  * hosted_exchange.c: one request on one node. An admission runs the application's connect/3, which takes as long as it
  * likes, so a node gets a bounded number at a time, and an address only its share of these (H-093).
  */
+#include "move.h"
 #include "outcome.h"
 
 enum {
@@ -94,8 +95,10 @@ static uint64_t load_of(void *exchange, uint32_t index)
     const struct app *app = x->host->app;
     const struct app_node *n = index < app->nodes_count ? app->nodes[index] : NULL;
     bool usable = n && app_node_takes_clients(n) && (!x->admits || n->busy < NODE_BUSY_MAX) && host_is_on(x->host, n);
-    return usable ? ((uint64_t)(x->admits ? app_node_rank(n) : n->slow) << 32) + n->clients_count + n->busy
-                  : NODE_UNUSABLE;
+    bool would_move_twice = usable && x->moves && n->stop;
+    return usable && !would_move_twice
+               ? ((uint64_t)(x->admits ? app_node_rank(n) : n->slow) << 32) + n->clients_count + n->busy
+               : NODE_UNUSABLE;
 }
 
 /* Returns the node with the fewest clients among those of the lowest rank, or NULL if none is ready and has room. */
@@ -161,9 +164,23 @@ static bool may_get_node(const struct exchange *x)
     return awaits_restart || app_is_available(x->host->app) || app_expects_node(x->host->app);
 }
 
+/* A node cannot restart while it waits for other clients' channels, so that time is not counted against a move. */
+static bool awaits_other_clients(const struct exchange *x)
+{
+    const struct app *app = x->host->app;
+    for (uint32_t i = 0; x->moves && !x->node && i < app->nodes_count; i++)
+        if (app->nodes[i]->stop && app->nodes[i]->stop->is_last && !list_empty(&app->nodes[i]->stop->parting))
+            return true;
+    return false;
+}
+
 static void on_waited(struct timer *t)
 {
     struct exchange *x = container_of(t, struct exchange, timer);
+    if (awaits_other_clients(x)) {
+        timer_arm_in(part_of(x)->o.timers, t, WAIT_US);
+        return;
+    }
     bool late = ++x->waited >= PLACE_WAITS;
     if (x->waited * (uint64_t)WAIT_US >= outcome_late_us(part_of(x)->o.metrics->outcomes))
         count_late_connect(x);
@@ -288,6 +305,7 @@ void exchange_item(struct exchange *x, struct app_node *n, const struct item *it
     case ITEM_RESPONSE:
     case ITEM_CLOSE:
     case ITEM_LEAVING:
+    case ITEM_LEFT:
         exchange_end(x);
         break;
     default:

@@ -3,6 +3,7 @@
  * (A-081), and the process stops sending while the gateway has not written its frames (A-083).
  */
 #include "frames.h"
+#include "topics.h"
 
 enum {
     IN_WINDOW = 64 * 1024,
@@ -42,37 +43,66 @@ bool flow_overflow(struct hosted_client *c)
     return false;
 }
 
+void flow_note_dropped(struct hosted_client *c, enum frame_type type, struct slice payload)
+{
+    struct channel_frame f;
+    bool is_data = type == FRAME_TEXT || type == FRAME_BINARY;
+    if (!is_data || (topics_read_head(c, type == FRAME_BINARY, payload, &f) && topics_kind_of(&f) != MESSAGE_PUSH))
+        return;
+    metric_inc(client_part(c)->o.metrics, METRIC_HOSTED_DROPPED);
+    log_limited(LOG_WARNING, "hosted", "a client's message is dropped, since its node was lost", "conn=%u path=%s",
+                c->transport->id, c->x.host->path);
+}
+
+struct asker *flow_asker(const struct hosted_client *c)
+{
+    return c->transport->asker ? c->transport->asker : &c->transport->shared->others;
+}
+
+bool flow_put(struct buf *messages, enum frame_type type, struct slice payload)
+{
+    uint8_t head[HELD_HEAD] = {(uint8_t)type};
+    if (!buf_reserve(messages, HELD_HEAD + payload.len))
+        return false;
+    put_be32(head + 1, (uint32_t)payload.len);
+    buf_add(messages, head, sizeof(head));
+    buf_add_slice(messages, payload);
+    return true;
+}
+
 bool flow_hold(struct hosted_client *c, enum frame_type type, struct slice payload)
 {
     struct transports *all = c->transport->shared;
-    uint8_t head[HELD_HEAD] = {(uint8_t)type};
     if (!c->held)
         c->held = client_buf_get(&all->bufs, HELD_MAX);
     if (!c->held)
         return flow_overflow(c);
-    c->held->asker = c->transport->asker ? c->transport->asker : &all->others;
+    c->held->asker = flow_asker(c);
     if (!asker_fits(c->held->asker, &all->bufs.kept, payload.len)) {
         exchange_report(&c->x, c->transport, LIMIT_MEMORY);
         return flow_overflow(c);
     }
     if (c->held->b.len + HELD_HEAD + payload.len > HELD_MAX)
         exchange_report(&c->x, c->transport, LIMIT_HELD_BYTES);
-    put_be32(head + 1, (uint32_t)payload.len);
-    buf_add(&c->held->b, head, sizeof(head));
-    buf_add_slice(&c->held->b, payload);
+    bool is_held = flow_put(&c->held->b, type, payload);
     client_buf_count(&all->bufs, c->held);
-    return buf_ok(&c->held->b) || flow_overflow(c);
+    return is_held || flow_overflow(c);
 }
 
-bool flow_next_held(const struct client_buf *held, size_t *at, enum frame_type *type, struct slice *payload)
+bool flow_next(struct slice messages, size_t *at, enum frame_type *type, struct slice *payload)
 {
-    if (!held || *at >= held->b.len)
+    if (*at >= messages.len)
         return false;
-    const uint8_t *head = held->b.data + *at;
+    const uint8_t *head = (const uint8_t *)messages.ptr + *at;
     *type = (enum frame_type)head[0];
     *payload = slice_make(head + HELD_HEAD, get_be32(head + 1));
     *at += HELD_HEAD + payload->len;
     return true;
+}
+
+bool flow_next_held(const struct client_buf *held, size_t *at, enum frame_type *type, struct slice *payload)
+{
+    return held && flow_next(buf_slice(&held->b), at, type, payload);
 }
 
 void flow_look_later(struct hosted_client *c, timer_fn *fn)

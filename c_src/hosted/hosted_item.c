@@ -104,8 +104,11 @@ bool item_read(struct term_reader *r, struct item *to)
         to->kind = term_read_is_atom(r, "too_large") ? ITEM_TOO_LARGE : ITEM_IDLE;
         if (to->kind == ITEM_TOO_LARGE || term_read_is_atom(r, "idle"))
             return true;
-        to->kind = term_read_is_atom(r, "leaving") ? ITEM_LEAVING : ITEM_UNAVAILABLE;
-        return to->kind == ITEM_LEAVING || term_read_is_atom(r, "unavailable");
+        to->kind = term_read_is_atom(r, "leaving") ? ITEM_LEAVING : ITEM_LEFT;
+        if (to->kind == ITEM_LEAVING || term_read_is_atom(r, "left"))
+            return true;
+        to->kind = ITEM_UNAVAILABLE;
+        return term_read_is_atom(r, "unavailable");
     default:
         return read_tagged(r, to);
     }

@@ -19,7 +19,8 @@ enum item_kind {
     ITEM_RESPONSE,    /* with the status in number, headers, and the body in bytes; ends its request */
     ITEM_UNAVAILABLE, /* nothing has run, so another node may be asked; ends its request */
     ITEM_CLOSE,       /* with the code in number and the reason in bytes; ends its request */
-    ITEM_LEAVING      /* the endpoint stops; ends its request */
+    ITEM_LEAVING,     /* the endpoint stops; ends its request */
+    ITEM_LEFT         /* the socket has ended as the gateway has asked, after its channels; ends its request */
 };
 
 /* One element of a batch. Its slices point into the batch. */

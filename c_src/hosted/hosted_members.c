@@ -2,7 +2,7 @@
  * hosted_members.c: which nodes an application has. Members come and go with deploys and reloads (N-040, N-053). A node
  * that is no longer a member gets no new clients, and is forgotten when its last one has left.
  */
-#include "exchange.h"
+#include "move.h"
 
 #include <stdlib.h>
 
@@ -147,6 +147,17 @@ void hosted_node_stops(struct hosted *h, struct slice node)
         else
             node_serves_on(n);
     }
+}
+
+bool hosted_awaits_clients(struct hosted *h, struct slice node, const struct hosted_wait *wait)
+{
+    bool awaits_clients = false;
+    for (uint32_t i = 0; h && i < h->o.applications_count; i++) {
+        struct app_node *n = node_named(&h->apps[i], node);
+        if (n && n->link != HANDLE_NONE && stop_awaits_clients(n, wait))
+            awaits_clients = true;
+    }
+    return awaits_clients;
 }
 
 static bool shares_entry(const struct node_set *members, const struct application_settings *set)

@@ -1,18 +1,52 @@
 /*
- * hosted_move.c: a client that loses its node is closed with 1012, or keeps its connection and is admitted by another
- * node with its original request (A-057). applications[].on_node_loss chooses.
+ * hosted_move.c: takes a client from one node to the next. It keeps its connection and is admitted by another node with
+ * its original request, or is closed with 1012 (A-057). applications[].on_node_loss chooses. move_rule.c decides each
+ * step of a client that has a socket, and where each message goes.
  *
- *   settled -> lost -> told -> queued -> moving -> settled
+ *   in a planned stop   settled -> due -> warned -> emptying -> moving -> settled
+ *   after a loss        settled -> lost -> told -> queued -> moving -> settled
  *
  * phoenix.js buffers its pushes once it has had phx_error, but discards them after 10 s. So a client is told at the
  * loss, unless its turn is more than NOTICE_S away.
  */
 #include "frames.h"
+#include "move.h"
 #include "polling.h"
-#include "topics.h"
+
+#include <stdlib.h>
 
 enum { PACE_US = 10000, CLIENTS_AT_ONCE = 500, NOTICE_S = 5 };
-enum { REJOIN_US = 1000000 }; /* phoenix.js's pause between phx_error and its join */
+enum { REJOIN_US = 1000000 };          /* phoenix.js's pause between phx_error and its join */
+enum { RECONNECT_PATIENCE_MS = 5000 }; /* how long a client that must connect again is served while it is busy */
+
+static void on_look(struct timer *t);
+
+static struct timers *timers_of(const struct hosted_client *c)
+{
+    return client_part(c)->o.timers;
+}
+
+/* Returns false without memory. */
+static bool need_move(struct hosted_client *c)
+{
+    if (c->move)
+        return true;
+    c->move = malloc(sizeof(*c->move));
+    if (!c->move)
+        return false;
+    *c->move = (struct move){.client = c, .timer = {.fn = on_look}};
+    list_init(&c->move->of_stop);
+    return true;
+}
+
+static void free_move(struct hosted_client *c)
+{
+    rejoin_forget(c);
+    timer_disarm(timers_of(c), &c->move->timer);
+    list_remove(&c->move->of_stop);
+    free(c->move);
+    c->move = NULL;
+}
 
 static bool has_live_view(const struct hosted_client *c)
 {
@@ -31,22 +65,57 @@ static bool may_stay(const struct hosted_client *c)
     return c->quick || strcmp(policy, "keep") == 0 || !has_live_view(c);
 }
 
+/* A LiveView's client buffers no events, so an early phx_error would only lengthen its pause. */
+static bool may_part(const struct hosted_client *c)
+{
+    return c->x.upgraded && may_stay(c) && !has_live_view(c);
+}
+
+/* */
+static void announce(struct hosted_client *c)
+{
+    if (c->quick && !c->move->is_announced)
+        topics_push(c, SLICE_LIT("null"), SLICE_LIT("\"beamgate\""), "moved", SLICE_LIT("{}"));
+    c->move->is_announced = true;
+}
+
+/* The old socket owes no more credit, but what is held still counts. */
+static void reset_credit(struct hosted_client *c)
+{
+    struct slice payload;
+    enum frame_type type;
+    flow_give_credit(c, c->unacked);
+    for (size_t at = 0; flow_next_held(c->held, &at, &type, &payload);)
+        flow_take_credit(c, payload.len);
+}
+
+static void drop_held(struct hosted_client *c)
+{
+    struct slice payload;
+    enum frame_type type;
+    for (size_t at = 0; flow_next_held(c->held, &at, &type, &payload);)
+        flow_note_dropped(c, type, payload);
+}
+
 void client_lose_node(struct hosted_client *c)
 {
     struct app *app = c->x.host->app;
-    bool stays = may_stay(c);
+    bool stays = may_stay(c) && need_move(c);
+    if (c->bridge) /* What it holds may have reached the node. */
+        client_buf_put(&c->transport->shared->bufs, &c->held);
     client_leave_node(c);
     c->state = stays ? CLIENT_LOST : CLIENT_CLOSING;
     list_append(stays ? &app->lost : &app->closing, &c->of_node);
     timer_arm_in(app->h->o.timers, &app->pace, 0);
+    if (c->move)
+        list_remove(&c->move->of_stop);
     if (!stays)
         return;
-    client_buf_put(&c->transport->shared->bufs, &c->held);
-    flow_give_credit(c, c->unacked);
+    reset_credit(c);
     topics_answer_heartbeat(c);
 }
 
-/* ---- turns ---- */
+/* ---- turns after a loss ---- */
 
 static bool awaits_turn(const struct hosted_client *c)
 {
@@ -74,19 +143,18 @@ static void tell_of_loss(struct hosted_client *c)
     app->told_count++;
     c->state = CLIENT_TOLD;
     c->rejoins = false;
-    if (c->quick) /* */
-        topics_push(c, SLICE_LIT("null"), SLICE_LIT("\"beamgate\""), "moved", SLICE_LIT("{}"));
+    announce(c);
     for (struct hosted_channel *ch = c->channels, *next; ch; ch = next) {
         next = ch->next;
         if (!ch->join) {
             c->rejoins = true;
-            channel_lost(ch);
+            rejoin_lose(ch);
         }
     }
     /* A turn that came before the client's join would not pace that join. */
-    bool pauses = c->rejoins && !c->quick && !c->channels;
+    bool pauses = c->rejoins && !c->quick && !c->channels && !c->held;
     if (pauses)
-        c->join_due_us = app->h->o.timers->now_us + REJOIN_US;
+        c->move->join_end_us = app->h->o.timers->now_us + REJOIN_US;
     else
         queue_for_turn(c);
 }
@@ -98,6 +166,7 @@ static void begin_move(struct hosted_client *c)
     list_remove(&c->of_node);
     c->x.host->app->told_count--;
     c->state = CLIENT_MOVING;
+    c->x.moves = true;
     c->x.patient = !c->channels; /* A client buffers its pushes only for topics that it knows to be lost. */
     exchange_admit(&c->x);
 }
@@ -117,90 +186,298 @@ void app_pace_moves(struct timer *t)
         transport_close(container_of(it, struct hosted_client, of_node)->transport, CLOSE_RESTART);
     for (uint32_t n = 0; n < CLIENTS_AT_ONCE && is_notice_due(app); n++)
         tell_of_loss(first_of(&app->lost));
-    while (!list_empty(&app->told) && now_us >= first_of(&app->told)->join_due_us)
+    while (!list_empty(&app->told) && now_us >= first_of(&app->told)->move->join_end_us)
         queue_for_turn(first_of(&app->told));
     if (now_us >= app->next_moves_us) {
         uint32_t rate = app->set->rejoin_rate, most = rate / (1000000 / PACE_US) + 1, moved = 0;
         for (; moved < most && !list_empty(&app->queued); moved++)
             begin_move(first_of(&app->queued));
-        app->next_moves_us = now_us + (uint64_t)moved * 1000000 / rate;
+        if (moved > 0)
+            app->next_moves_us = now_us + (uint64_t)moved * 1000000 / rate;
     }
     if (!list_empty(&app->closing) || is_notice_due(app))
         timer_arm_in(app->h->o.timers, t, 0);
     else if (!list_empty(&app->queued))
         timer_arm(app->h->o.timers, t, app->next_moves_us);
     else if (!list_empty(&app->told))
-        timer_arm(app->h->o.timers, t, first_of(&app->told)->join_due_us);
+        timer_arm(app->h->o.timers, t, first_of(&app->told)->move->join_end_us);
 }
 
-/* ---- messages between two nodes ---- */
+/* ---- the steps of a client that has a socket ---- */
 
-static bool is_heartbeat(const struct channel_frame *f)
+static struct move_facts facts_of(const struct hosted_client *c)
 {
-    return slice_is(f->topic, "\"phoenix\"");
+    const struct move *m = c->move;
+    return (struct move_facts){.state = (enum move_state)c->state,
+                               .turn = m->turn,
+                               .now_us = timers_of(c)->now_us,
+                               .join_end_us = m->join_end_us,
+                               .stop_end_us = c->node->stop ? c->node->stop->end_us : 0,
+                               .rejoin_end_us = m->rejoin_end_us,
+                               .may_part = may_part(c),
+                               .has_unwarned = parting_has_unwarned(c),
+                               .awaits_join = parting_awaits_join(c),
+                               .owes_joins = m->rejoins.lost != NULL};
 }
 
-static bool is_join(const struct channel_frame *f)
+static void enter(struct hosted_client *c, enum move_state state)
 {
-    return slice_is(f->event, "\"phx_join\"");
+    if (state == c->state)
+        return;
+    list_remove(&c->move->of_stop);
+    if (move_is_parting(state))
+        list_append(&c->node->stop->parting, &c->move->of_stop);
+    c->state = (uint8_t)state;
 }
 
-static bool is_push(const struct channel_frame *f)
+/* Some clients join only on a new connection, and would hear nothing more (H-5312). */
+static void reconnect(struct hosted_client *c)
 {
-    return !is_heartbeat(f) && !is_join(f) && !slice_is(f->event, "\"phx_leave\"");
+    struct transport *t = c->transport;
+    log_limited(LOG_INFO, "hosted", "a client has not joined again after its move, closing", "conn=%u path=%s", t->id,
+                c->x.host->path);
+    rejoin_forget(c);
+    move_look_soon(c);
+    if (t->state == TRANSPORT_OPEN)
+        (void)t->shared->o.handlers.leave(t->socket, RECONNECT_PATIENCE_MS);
 }
 
-void move_note_dropped(struct hosted_client *c, enum frame_type type, struct slice payload)
+static void give_up(struct hosted_client *c)
+{
+    log_limited(LOG_WARNING, "hosted", "a node stops although a client's channels are still busy there",
+                "conn=%u node=%s hint=\"%s\"", c->transport->id, c->node->at.name,
+                "with a successor, raise drain.node_timeout_ms to give them more time");
+    move_socket_ended(c);
+}
+
+/* c may have ended when this returns. */
+static void take_step(struct hosted_client *c)
+{
+    const struct move_facts facts = facts_of(c);
+    const struct move_step step = move_decide(&facts);
+    enter(c, step.state);
+    c->move->join_end_us = step.join_end_us;
+    if (step.until_us)
+        timer_arm(timers_of(c), &c->move->timer, step.until_us);
+    if (step.warns) {
+        announce(c);
+        parting_warn(c);
+    }
+    if (step.action == MOVE_FENCE)
+        (void)node_tell(c->node, c->pid, "leave", 0); /* If that fails the link is closed, and the node lost. */
+    else if (step.action == MOVE_GIVE_UP)
+        give_up(c);
+    else if (step.action == MOVE_RECONNECT)
+        reconnect(c);
+    else if (step.state == CLIENT_SETTLED && !facts.owes_joins)
+        free_move(c);
+}
+
+static void on_look(struct timer *t)
+{
+    struct hosted_client *c = container_of(t, struct move, timer)->client;
+    if (client_has_socket(c))
+        take_step(c);
+}
+
+void move_look_soon(struct hosted_client *c)
+{
+    timer_arm_in(timers_of(c), &c->move->timer, 0);
+}
+
+void move_enlist(struct hosted_client *c)
+{
+    struct node_stop *stop = c->node->stop;
+    if (!stop || c->state != CLIENT_SETTLED || !c->channels || !may_part(c) || !need_move(c))
+        return;
+    c->state = CLIENT_DUE;
+    c->move->turn = TURN_AWAITED;
+    list_append(&stop->arrived, &c->move->of_stop);
+    if (!timer_armed(&stop->timer))
+        timer_arm_in(timers_of(c), &stop->timer, 0);
+}
+
+void move_take_turn(struct hosted_client *c, enum move_turn turn)
+{
+    c->move->turn = turn;
+    take_step(c);
+}
+
+bool move_has_pushes(const struct hosted_client *c)
+{
+    /* A client that restarts sends no join for a kept push to follow. */
+    return c->move && (c->state == CLIENT_EMPTYING || c->move->holds_push || (c->move->rejoins.pushes && !c->restarts));
+}
+
+/* As after a loss, a client whose user expects an answer does not wait for its turn. */
+void move_socket_ended(struct hosted_client *c)
+{
+    client_lose_node(c);
+    if (c->state == CLIENT_LOST && (c->move->turn == TURN_GIVEN || c->held || c->move->rejoins.pushes))
+        begin_move(c);
+}
+
+/* ---- messages ---- */
+
+/* Sends a message to the client's socket. Returns false if c has ended. */
+typedef bool send_fn(struct hosted_client *c, const struct channel_frame *f, enum frame_type type,
+                     struct slice payload);
+
+static bool send_all(struct hosted_client *c, struct slice messages, send_fn *send)
 {
     struct channel_frame f;
-    bool is_data = type == FRAME_TEXT || type == FRAME_BINARY;
-    if (!is_data || (topics_read_head(c, type == FRAME_BINARY, payload, &f) && !is_push(&f)))
-        return;
-    metric_inc(client_part(c)->o.metrics, METRIC_HOSTED_DROPPED);
-    log_limited(LOG_WARNING, "hosted", "a client's message is dropped, since its node was lost", "conn=%u path=%s",
-                c->transport->id, c->x.host->path);
+    struct slice payload;
+    enum frame_type type;
+    for (size_t at = 0; flow_next(messages, &at, &type, &payload);) {
+        bool is_read = topics_read_head(c, type == FRAME_BINARY, payload, &f);
+        if (!(is_read ? send(c, &f, type, payload) : frames_send(c, type, payload)))
+            return false;
+    }
+    return true;
+}
+
+static bool send_plain(struct hosted_client *c, const struct channel_frame *f, enum frame_type type,
+                       struct slice payload)
+{
+    topics_note(c, f, payload);
+    return frames_send(c, type, payload);
+}
+
+static bool send_message(struct hosted_client *c, const struct channel_frame *f, enum frame_type type,
+                         struct slice payload)
+{
+    enum move_message message = topics_kind_of(f);
+    struct buf replays;
+    if (message != MESSAGE_JOIN && message != MESSAGE_LEAVE)
+        return send_plain(c, f, type, payload);
+    if (message == MESSAGE_JOIN && c->restarts) /* The client joins again on its next connection (P-085). */
+        return true;
+    buf_init(&replays, 0);
+    topics_note(c, f, payload);
+    if (c->move) {
+        rejoin_settle(c, f->topic, message == MESSAGE_JOIN ? channel_of(c, f->topic) : NULL, &replays);
+        move_look_soon(c);
+    }
+    move_enlist(c);
+    bool lives = frames_send(c, type, payload) && send_all(c, buf_slice(&replays), send_plain);
+    buf_fini(&replays);
+    return lives;
+}
+
+/* Phoenix would answer that the topic of a push without a channel is unmatched. */
+static bool send_held(struct hosted_client *c, const struct channel_frame *f, enum frame_type type,
+                      struct slice payload)
+{
+    if (topics_kind_of(f) != MESSAGE_PUSH || channel_of(c, f->topic))
+        return send_message(c, f, type, payload);
+    flow_note_dropped(c, type, payload);
+    return true;
+}
+
+/* ch is the topic's channel, or else its lost one, or NULL. */
+static enum move_topic topic_of(const struct hosted_channel *ch, bool is_lost)
+{
+    if (!ch)
+        return MOVE_TOPIC_UNKNOWN;
+    if (ch->is_superseded)
+        return MOVE_TOPIC_SUPERSEDED;
+    if (is_lost)
+        return MOVE_TOPIC_LOST;
+    return ch->join ? MOVE_TOPIC_REPEATED : MOVE_TOPIC_SERVED;
 }
 
 /* Only a client's reaction to phx_error waits for its turn. Any other message has a user who expects an answer. */
-static bool starts_move(const struct hosted_client *c, const struct channel_frame *f)
+static void hasten_move(struct hosted_client *c, bool has_channel)
 {
-    bool reacts_to_error = c->rejoins && !channel_of(c, f->topic);
-    return c->state == CLIENT_LOST || (awaits_turn(c) && !reacts_to_error);
+    bool reacts_to_error = c->rejoins && !has_channel;
+    if (c->state == CLIENT_LOST || (awaits_turn(c) && !reacts_to_error)) {
+        begin_move(c);
+    } else if (c->state == CLIENT_TOLD) {
+        queue_for_turn(c);
+        timer_arm_in(timers_of(c), &c->x.host->app->pace, 0);
+    }
+}
+
+/* ch is as for topic_of(). Returns false if c has ended. */
+static bool hold(struct hosted_client *c, struct hosted_channel *ch, enum move_message message, enum frame_type type,
+                 struct slice payload)
+{
+    if (!flow_hold(c, type, payload))
+        return false;
+    bool supersedes = ch && !ch->is_superseded && message != MESSAGE_PUSH;
+    /* The fence needs a join for each channel, so these must not stop the reading. */
+    if (!supersedes || c->state != CLIENT_WARNED)
+        flow_take_credit(c, payload.len);
+    if (supersedes)
+        ch->is_superseded = true;
+    c->move->holds_push = c->move->holds_push || message == MESSAGE_PUSH;
+    if (c->state == CLIENT_WARNED)
+        move_look_soon(c);
+    return true;
+}
+
+static void route_message(struct hosted_client *c, const struct channel_frame *f, enum frame_type type,
+                          struct slice payload)
+{
+    struct hosted_channel *live = channel_of(c, f->topic), *ch = live ? live : rejoin_find(c, f->topic);
+    bool is_replayable = ch && !channel_is_live_view(ch) && slice_eq(f->join_ref, channel_join_ref(ch));
+    enum move_message message = topics_kind_of(f);
+    switch (move_route((enum move_state)c->state, message, topic_of(ch, !live), is_replayable)) {
+    case ROUTE_SEND:
+        (void)send_message(c, f, type, payload);
+        return;
+    case ROUTE_HOLD:
+        if (hold(c, ch, message, type, payload))
+            hasten_move(c, live != NULL);
+        return;
+    case ROUTE_KEEP:
+        if (!rejoin_keep(c, type, payload))
+            flow_note_dropped(c, type, payload);
+        hasten_move(c, live != NULL);
+        return;
+    case ROUTE_ANSWER:
+        topics_note_heartbeat(c, f);
+        topics_answer_heartbeat(c);
+        return;
+    case ROUTE_DROP:
+        flow_note_dropped(c, type, payload);
+        return;
+    }
+}
+
+/* A client whose frames cannot be read cannot move. */
+static void take_unread(struct hosted_client *c, enum frame_type type, struct slice payload)
+{
+    if (c->state == CLIENT_CLOSING)
+        flow_note_dropped(c, type, payload);
+    else if (c->state >= CLIENT_EMPTYING)
+        transport_close(c->transport, CLOSE_RESTART);
+    else
+        (void)frames_send(c, type, payload);
 }
 
 void move_take_message(struct hosted_client *c, enum frame_type type, struct slice payload)
 {
     struct channel_frame f;
-    if (c->state == CLIENT_CLOSING) {
-        move_note_dropped(c, type, payload);
-    } else if (!topics_read_head(c, type == FRAME_BINARY, payload, &f)) {
-        transport_close(c->transport, CLOSE_RESTART);
-    } else if (is_heartbeat(&f)) { /* */
-        topics_note_heartbeat(c, &f);
-        topics_answer_heartbeat(c);
-    } else if (flow_hold(c, type, payload)) {
-        flow_take_credit(c, payload.len);
-        if (starts_move(c, &f)) {
-            begin_move(c);
-        } else if (c->state == CLIENT_TOLD) {
-            queue_for_turn(c);
-            timer_arm_in(client_part(c)->o.timers, &c->x.host->app->pace, 0);
-        }
-    }
+    if (!topics_read_head(c, type == FRAME_BINARY, payload, &f))
+        take_unread(c, type, payload);
+    else if (c->state == CLIENT_SETTLED && !c->move)
+        (void)send_message(c, &f, type, payload);
+    else
+        route_message(c, &f, type, payload);
 }
 
 /* ---- the end of a move ---- */
 
 void move_cancel(struct hosted_client *c)
 {
-    struct slice payload;
-    enum frame_type type;
-    if (!awaits_turn(c) && c->state != CLIENT_MOVING)
+    if (!c->move)
         return;
     if (awaits_turn(c))
         c->x.host->app->told_count--;
-    for (size_t at = 0; flow_next_held(c->held, &at, &type, &payload);)
-        move_note_dropped(c, type, payload);
+    if (!c->bridge || !client_has_socket(c))
+        drop_held(c);
+    free_move(c);
 }
 
 /* Sends the joins that had no reply and those of rejoin_topics (H-091). Returns false if c has ended. */
@@ -208,6 +485,7 @@ static bool repeat_joins(struct hosted_client *c)
 {
     for (struct hosted_channel *ch = c->channels; ch; ch = ch->next) {
         ch->closes_due = 0;
+        ch->is_superseded = false;
         if (ch->state == TOPIC_JOINED) {
             channel_enter(ch, TOPIC_REJOINING);
             metric_inc(client_part(c)->o.metrics, METRIC_HOSTED_REJOINS);
@@ -218,37 +496,22 @@ static bool repeat_joins(struct hosted_client *c)
     return true;
 }
 
-/* A push for a topic that has had phx_error is dropped: Phoenix would answer that the topic is unmatched. */
-static void send_held(struct hosted_client *c, const struct client_buf *held)
-{
-    struct channel_frame f;
-    struct slice payload;
-    enum frame_type type;
-    for (size_t at = 0; flow_next_held(held, &at, &type, &payload);) {
-        if (topics_read_head(c, type == FRAME_BINARY, payload, &f)) {
-            if (c->restarts && is_join(&f)) /* The client joins again on its next connection (P-085). */
-                continue;
-            if (is_push(&f) && !channel_of(c, f.topic)) {
-                move_note_dropped(c, type, payload);
-                continue;
-            }
-            topics_note(c, &f, payload);
-        }
-        if (!frames_send(c, type, payload))
-            return;
-    }
-}
-
 void client_moved(struct hosted_client *c)
 {
     struct client_bufs *bufs = &c->transport->shared->bufs;
     struct client_buf *held = c->held;
+    struct move *m = c->move;
     metric_inc(client_part(c)->o.metrics, METRIC_HOSTED_MOVES);
     c->held = NULL;
+    m->turn = TURN_AWAITED;
+    m->holds_push = m->is_announced = false;
+    m->rejoin_end_us = timers_of(c)->now_us + MOVE_REJOIN_US;
+    move_look_soon(c);
+    move_enlist(c);
     flow_give_credit(c, c->unacked);
     if (c->bridge)
         bridge_poll_soon(c);
-    if (repeat_joins(c))
-        send_held(c, held);
+    if (repeat_joins(c) && held)
+        (void)send_all(c, buf_slice(&held->b), send_held);
     client_buf_put(bufs, &held);
 }

@@ -1,6 +1,6 @@
 /*
  * hosted_topics.c: follows which topics a client has joined, for operators and for the day that it loses its node. It
- * reads the head of a V1 or V2 frame and a reply's status, and changes no frame (A-012). It refuses nothing: a client
+ * reads the head of a V1 or V2 frame and a reply's status, (A-012). It refuses nothing: a client
  * that it cannot follow becomes opaque, and is closed if it loses its node.
  */
 #define _GNU_SOURCE /* memmem */
@@ -11,6 +11,7 @@
 #include "codec/json.h"
 #include "codec/json_skim.h"
 #include "codec/topic.h"
+#include "hosted/join_ref.h"
 
 enum {
     CHANNELS_MAX = 1024,
@@ -18,9 +19,7 @@ enum {
     TOPIC_BYTES_MAX = 256 * 1024, /* limit of the names and joins that are kept for one client */
     JOIN_MAX = 64 * 1024,
     END_FRAME_MAX = 8 * 1024,
-    REPLY_MS = 10000, /* phoenix.js's timeout for a push; some pushes never get a reply */
-    BINARY_REPLY = 1,
-    BINARY_REPLY_HEAD = 5
+    REPLY_MS = 10000 /* phoenix.js's timeout for a push; some pushes never get a reply */
 };
 
 static const struct json_limits head_only = {.max_depth = JSON_DEPTH_MAX, .max_payload = 1};
@@ -31,7 +30,7 @@ struct slice channel_topic(const struct hosted_channel *ch)
     return slice_make(ch->text, ch->topic_len);
 }
 
-static struct slice channel_join_ref(const struct hosted_channel *ch)
+struct slice channel_join_ref(const struct hosted_channel *ch)
 {
     return slice_make(ch->text + ch->topic_len, ch->join_ref_len);
 }
@@ -105,7 +104,7 @@ static void drop_join(struct hosted_channel *ch)
     ch->join_len = 0;
 }
 
-void channel_forget(struct hosted_channel *ch)
+void channel_detach(struct hosted_channel *ch)
 {
     struct hosted_client *c = ch->client;
     struct hosted_channel **at = &c->channels;
@@ -120,6 +119,11 @@ void channel_forget(struct hosted_channel *ch)
     c->channels_count--;
     metric_dec(client_part(c)->o.metrics, METRIC_CHANNEL_JOINED);
     slots_remove(&client_part(c)->topics, ch->self);
+}
+
+void channel_forget(struct hosted_channel *ch)
+{
+    channel_detach(ch);
     free(ch);
 }
 
@@ -136,11 +140,11 @@ void topics_push(struct hosted_client *c, struct slice ref, struct slice topic, 
     transport_frame_end(c->transport, FRAME_TEXT);
 }
 
-void channel_lost(struct hosted_channel *ch)
+void channel_warn(struct hosted_channel *ch, struct slice payload)
 {
-    topics_push(ch->client, channel_join_ref(ch), channel_topic(ch), "phx_error",
-                SLICE_LIT("{\"reason\":\"channel_crash\"}"));
-    channel_forget(ch);
+    if (!ch->is_warned)
+        topics_push(ch->client, channel_join_ref(ch), channel_topic(ch), "phx_error", payload);
+    ch->is_warned = true;
 }
 
 void topics_answer_heartbeat(struct hosted_client *c)
@@ -189,6 +193,15 @@ bool topics_read_head(struct hosted_client *c, bool binary, struct slice message
     else
         become_opaque(c);
     return !c->opaque;
+}
+
+enum move_message topics_kind_of(const struct channel_frame *f)
+{
+    if (slice_is(f->event, "\"phx_join\""))
+        return MESSAGE_JOIN;
+    if (slice_is(f->event, "\"phx_leave\""))
+        return MESSAGE_LEAVE;
+    return slice_is(f->topic, "\"phoenix\"") ? MESSAGE_HEARTBEAT : MESSAGE_PUSH;
 }
 
 static bool is_rejoined_by_gateway(const struct hosted_channel *ch)
@@ -258,6 +271,8 @@ static void note_join(struct hosted_client *c, const struct channel_frame *f, st
         become_opaque(c);
         return;
     }
+    const struct slice payload = f->unread.ptr ? f->unread : f->payload;
+    ch->payload_hash = channel_is_live_view(ch) ? 0 : hash_bytes(payload.ptr, payload.len);
     ch->closes_due = closes_due;
     count_join_begun(ch);
     if (f->binary)
@@ -291,9 +306,10 @@ void topics_note_heartbeat(struct hosted_client *c, const struct channel_frame *
 
 void topics_note(struct hosted_client *c, const struct channel_frame *f, struct slice message)
 {
-    if (slice_is(f->event, "\"phx_join\"")) {
+    enum move_message kind = topics_kind_of(f);
+    if (kind == MESSAGE_JOIN) {
         note_join(c, f, message);
-    } else if (slice_is(f->event, "\"phx_leave\"")) {
+    } else if (kind == MESSAGE_LEAVE) {
         struct hosted_channel *ch = channel_of(c, f->topic);
         bool meant = ch && (slice_eq(f->join_ref, channel_join_ref(ch)) || slice_eq(f->join_ref, json_null) ||
                             slice_eq(channel_join_ref(ch), json_null));
@@ -301,7 +317,7 @@ void topics_note(struct hosted_client *c, const struct channel_frame *f, struct 
             drop_join(ch);
         if (meant && ch->state == TOPIC_JOINED)
             channel_enter(ch, TOPIC_LEAVING);
-    } else if (slice_is(f->topic, "\"phoenix\"")) {
+    } else if (kind == MESSAGE_HEARTBEAT) {
         topics_note_heartbeat(c, f);
     } else {
         note_push(c, f);
@@ -324,10 +340,10 @@ bool topics_announce_restart(struct hosted_client *c)
 {
     bool told = false;
     c->restarts = true;
-    for (const struct hosted_channel *ch = c->channels; ch; ch = ch->next) {
+    for (struct hosted_channel *ch = c->channels; ch; ch = ch->next) {
         if (channel_is_live_view(ch))
             continue;
-        topics_push(c, channel_join_ref(ch), channel_topic(ch), "phx_error", SLICE_LIT("{\"reason\":\"restart\"}"));
+        channel_warn(ch, SLICE_LIT("{\"reason\":\"restart\"}"));
         told = true;
     }
     return told;
@@ -354,14 +370,23 @@ bool topics_may_reply(struct slice frame)
     return frame.len && memmem(frame.ptr, frame.len < HEAD_BYTES ? frame.len : HEAD_BYTES, name.ptr, name.len);
 }
 
-/* Reads a binary reply (P-032), whose status goes into f->event. */
-static bool read_binary_reply(const struct hosted_client *c, struct slice frame, struct channel_frame *f)
+/* The kind is followed by the length of each name, and then by the names (P-031 to P-033). */
+static bool read_binary(const struct hosted_client *c, struct slice frame, struct channel_frame *f)
 {
-    struct slice *const names[] = {&f->join_ref, &f->ref, &f->topic, &f->event};
-    size_t at = BINARY_REPLY_HEAD;
-    if (frame.len < at || frame.ptr[0] != BINARY_REPLY)
+    struct slice *const by_kind[][5] = {[BINARY_KIND_PUSH] = {&f->join_ref, &f->topic, &f->event},
+                                        [BINARY_KIND_REPLY] = {&f->join_ref, &f->ref, &f->topic, &f->event},
+                                        [BINARY_KIND_BROADCAST] = {&f->topic, &f->event}};
+    if (frame.len == 0 || (uint8_t)frame.ptr[0] >= ARRAY_SIZE(by_kind))
         return false;
-    for (size_t i = 0; i < ARRAY_SIZE(names); i++) {
+    struct slice *const *names = by_kind[(uint8_t)frame.ptr[0]];
+    size_t count = 0;
+    while (names[count])
+        count++;
+    size_t at = 1 + count;
+    if (frame.len < at)
+        return false;
+    f->join_ref = f->ref = SLICE_LIT("");
+    for (size_t i = 0; i < count; i++) {
         size_t len = (uint8_t)frame.ptr[1 + i];
         if (len > frame.len - at)
             return false;
@@ -370,6 +395,13 @@ static bool read_binary_reply(const struct hosted_client *c, struct slice frame,
     }
     f->binary = true;
     return channel_frame_normalize(f, &client_part(c)->names) == BG_OK;
+}
+
+bool topics_read_answer(const struct hosted_client *c, bool binary, struct slice frame, struct channel_frame *f)
+{
+    if (c->opaque || c->serializer == SERIALIZER_OWN)
+        return false;
+    return binary ? read_binary(c, frame, f) : read_head(c, (enum serializer)c->serializer, false, frame, f);
 }
 
 /* The client never hears the reply to a join of the gateway; if that is refused, it hears of the loss (H-091). */
@@ -385,9 +417,9 @@ static bool on_join_reply(struct hosted_channel *ch, const struct channel_frame 
         channel_enter(ch, TOPIC_JOINED);
         if (!is_rejoined_by_gateway(ch))
             drop_join(ch);
-    } else if (again) {
-        channel_lost(ch);
     } else {
+        if (again)
+            channel_warn(ch, CHANNEL_CRASH);
         channel_forget(ch);
     }
     return !again;
@@ -407,8 +439,7 @@ static bool is_error_reply(const struct channel_frame *f, struct slice frame)
 bool topics_watch(struct hosted_client *c, bool binary, struct slice frame)
 {
     struct channel_frame f;
-    if (c->opaque || c->serializer == SERIALIZER_OWN ||
-        !(binary ? read_binary_reply(c, frame, &f) : read_head(c, (enum serializer)c->serializer, false, frame, &f)))
+    if ((binary && (frame.len == 0 || frame.ptr[0] != BINARY_KIND_REPLY)) || !topics_read_answer(c, binary, frame, &f))
         return true;
     bool reply = binary || slice_is(f.event, "\"phx_reply\""), closes = slice_is(f.event, "\"phx_close\"");
     if (reply && slice_is(f.topic, "\"phoenix\"") && slice_is(f.ref, c->heartbeat))

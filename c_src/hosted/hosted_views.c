@@ -14,7 +14,7 @@ enum { VIEWS_MAX = 1024, VIEW_NAME_BYTES = 96 };
 void view_ask(const struct hosted_channel *ch, struct slice session, struct slice redirect)
 {
     const struct hosted_client *c = ch->client;
-    if (c->state != CLIENT_SETTLED || !c->x.upgraded || !node_is_linked(c->node) || json_kind(session) != JSON_STRING)
+    if (!client_has_socket(c) || !c->x.upgraded || !node_is_linked(c->node) || json_kind(session) != JSON_STRING)
         return;
     struct buf *out = node_begin_client(c->node, c->pid, "view", LINK_DATA);
     if (!out)

@@ -5,7 +5,7 @@
  * it is not ready or has polling clients (A-022), and else once a second, since a node that hangs breaks no connection.
  * The collector answers these probes. Only the description comes through rex, which anybody on the node can hold up.
  */
-#include "client.h"
+#include "move.h"
 
 #include <stdlib.h>
 
@@ -137,6 +137,7 @@ static void stop_collector(struct app_node *n, enum app_node_state state)
     set_state(n, state);
     tell_watcher(n, HOSTED_NODE_GONE);
     lose_clients(n, false);
+    stop_free(n);
     collector_forget(n);
 }
 

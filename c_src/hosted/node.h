@@ -95,6 +95,7 @@ struct app_node {
     bool member;             /* false once the application's list has dropped the node */
     uint64_t quiet_until_us; /* end of the time in which its closing is not logged */
     bool stopping;           /* whether the node has announced its stop on this link (N-049) */
+    struct node_stop *stop;  /* NULL unless the node waits for its clients (H-5300) */
     bool bystander;          /* fits a pattern, but has not shown that it serves clients (N-046) */
     bool admits_browsers;    /* whether a WebSocket with an Origin was admitted on this link */
     struct refused_origin refused;

@@ -11,7 +11,8 @@ struct hosted_channel {
     struct hosted_client *client;
     struct hosted_channel *next;
     handle_t self;
-    char *join; /* the client's join, if another node may get it, or NULL */
+    char *join;            /* the client's join, if another node may get it, or NULL */
+    uint64_t payload_hash; /* of that join, kept or not */
     uint32_t join_len;
     uint32_t push_ref; /* hash of the ref of the last push; 0 once that has its reply */
     uint32_t push_ms;  /* time of that push or of the join; wraps around */
@@ -26,10 +27,14 @@ struct hosted_channel {
     bool has_replied : 1;        /* whether the application has replied to a push on this channel */
     bool is_running : 1;         /* whether it has been joined, and its end has yet to be counted */
     bool navigates : 1;          /* whether its join is a LiveView's live navigation */
+    bool is_warned : 1;          /* whether the client has had the gateway's phx_error for it */
+    bool is_superseded : 1;      /* whether a later join or leave of its topic is held */
     char text[];                 /* topic, join_ref and ref, as JSON */
 };
 
+/* Both are JSON. */
 struct slice channel_topic(const struct hosted_channel *ch);
+struct slice channel_join_ref(const struct hosted_channel *ch);
 /* Returns joining, joined or leaving. */
 const char *channel_state(const struct hosted_channel *ch);
 void channel_enter(struct hosted_channel *ch, enum topic_state state);
@@ -37,11 +42,18 @@ void channel_enter(struct hosted_channel *ch, enum topic_state state);
 struct hosted_channel *channel_of(const struct hosted_client *c, struct slice topic);
 /* Frees it. Nobody is told. */
 void channel_forget(struct hosted_channel *ch);
-/* Sends the client phx_error for it, and frees it. */
-void channel_lost(struct hosted_channel *ch);
+/* Ends it like channel_forget(), but leaves the record with its names to the caller's free(). */
+void channel_detach(struct hosted_channel *ch);
+/* Sends the client phx_error with this JSON payload, unless it has had that: a second one would crash Slipstream. */
+void channel_warn(struct hosted_channel *ch, struct slice payload);
+#define CHANNEL_CRASH SLICE_LIT("{\"reason\":\"channel_crash\"}")
 /* Reads the head of a client's message. If it is neither V1 nor V2, the client becomes opaque and this returns false.
  */
 bool topics_read_head(struct hosted_client *c, bool binary, struct slice message, struct channel_frame *f);
+enum move_message topics_kind_of(const struct channel_frame *f);
+/* Reads the head of a frame of the application, and returns false if it cannot. Of a binary frame, f has the names that
+ * its kind has, with a reply's status as the event. */
+bool topics_read_answer(const struct hosted_client *c, bool binary, struct slice frame, struct channel_frame *f);
 /* Returns whether it is the channel of a LiveView. */
 bool channel_is_live_view(const struct hosted_channel *ch);
 /* Returns the module of its LiveView, or NULL if none is known. It is valid until the loop turns. */

@@ -65,6 +65,14 @@ static bool has_streams(void *server, struct slice node)
     return s->gateway && gateway_has_streams_on(s->gateway, node);
 }
 
+static bool has_clients(void *server, struct slice node, uint64_t since_us, bool is_last)
+{
+    const struct server *s = server;
+    const struct drain_settings *d = &s->config->drain;
+    const struct hosted_wait wait = {since_us, d->node_timeout_ms, d->node_channel_timeout_ms, is_last};
+    return d->node_channel_timeout_ms > 0 && hosted_awaits_clients(s->hosted, node, &wait);
+}
+
 static bool is_listed(void *server, struct slice node)
 {
     return node_registry_lists(&((struct server *)server)->nodes, node);
@@ -105,6 +113,7 @@ int server_start_deploys(struct server *s, struct err *e)
         .settled = on_node_settled,
         .is_last_choice = is_last_choice,
         .has_streams = has_streams,
+        .has_clients = has_clients,
         .is_listed = is_listed,
         .is_member = is_member,
         .own_node = getenv("BEAMGATE_NODE"),

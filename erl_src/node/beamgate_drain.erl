@@ -1,4 +1,4 @@
-%% Makes a node that stops in order wait for the gateways' calls, before its applications stop (E-2210).
+%% Makes a node that stops in order wait for the gateways' calls and clients, before its applications stop (E-2210).
 %% call_drain.c is the other side.
 %%
 %% The wait is the kernel's shutdown_func, which covers each way to init:stop/0. But that runs in the application
@@ -11,10 +11,11 @@
 -export([enlist/3, announce/0, stop/1, on_signal_event/3]).
 -export_type([to_gateway/0, to_node/0]).
 
-%% The gateway answers each question at once. During `finish` it still sends calls that no other node can take.
+%% The gateway answers each question at once. During `finish` it still sends calls that no other node can take. In `last`
+%% it ends the sockets that have no other node to go to (H-5305); releases up to 1.0.0 take that for `finish`.
 -type to_gateway() :: {tag(), {phase(), pid(), reference()}}.
 -type to_node() :: {reference(), busy | done}.
--type phase() :: soon | finish | close.
+-type phase() :: soon | finish | close | last.
 -type tag() :: non_neg_integer().
 -type gateway() :: {pid(), tag(), TimeoutMs :: pos_integer(), link()}.
 -type link() :: {node(), Controller :: pid() | port()} | false.
@@ -134,7 +135,7 @@ drain() ->
     Start = now_ms(),
     _ = put(beamgate_waits_since, Start),
     Deadline = Start + lists:max([0 | [Ms || {_, _, Ms, _} <- gateways()]]) + ?SPARE_MS,
-    _ = await(close, await(finish, [], Deadline), Deadline),
+    _ = lists:foldl(fun(Phase, Silent) -> await(Phase, Silent, Deadline) end, [], [finish, close, last]),
     ok.
 
 %% Asks until no gateway is busy, and returns those that have fallen silent. Gateways may enlist meanwhile.
@@ -154,7 +155,7 @@ await(Phase, Silent, Deadline) ->
 %% Logs once. A handler of the log may block, or call the process that this wait blocks.
 -spec tell(Awaited :: [node()], Deadline :: integer()) -> ok.
 tell(Awaited, Deadline) ->
-    Text = "beamgate: the shutdown waits up to ~.1f s for the calls and streams of ~ts (drain.node_timeout_ms)",
+    Text = "beamgate: the shutdown waits up to ~.1f s for the calls, streams and clients of ~ts (drain.node_timeout_ms)",
     Start = get(beamgate_waits_since),
     _ = Awaited =/= [] andalso now_ms() - Start >= ?QUIET_MS andalso put(?MODULE, has_told) =:= undefined andalso
         try

@@ -29,6 +29,7 @@
                    | {beamgate, written, pos_integer()}         % Credit for frames to the client (A-083).
                    | {beamgate, idle, Ms :: pos_integer()}      % The client has sent nothing for so long (A-088).
                    | {beamgate, view, {Tag :: integer(), Session :: binary(), Url :: binary()}} % See O-2701.
+                   | {beamgate, leave, 0}                       % End behind the frames so far, with `left` (A-5320).
                    | {beamgate, gone, remote | timeout | draining | {error, term()}}. % The connection has ended.
 
 -type to_gateway() :: {beamgate, Collector :: pid(), [item()]}. % Each client's items are in order.
@@ -48,6 +49,7 @@
               | unavailable                                     % Nothing has run, so another node may be asked.
               | {close, 1000..4999, binary()}                   % 1006: no close frame, or status 500 before `upgraded`.
               | crashed                                         % As a close with 1011, but the handler has raised.
+              | left                                            % The socket and its channels have ended, as asked.
               | leaving.                                        % The endpoint stops.
 -type options() :: #{handler := module(), timeout => timeout(), timeout_code := 1000 | 1002, compress := boolean(),
                      validate_text := boolean(), max_frame_size => limit(), max_fragmented_message_size => limit(),

@@ -90,18 +90,26 @@ socket({Path, Module, Options}, Endpoint) ->
 
 %% The socket is asked as its endpoint asks it, since the option may be a function, or stand in `use Phoenix.Socket`.
 %% Early releases of Phoenix 1.7 give the drainer's options alone. What is left out has Phoenix's default.
--spec drainer(module(), list()) -> #{batch_size := term(), batch_interval := term()} | nil.
+-spec drainer(module(), list()) ->
+          #{batch_size := term(), batch_interval := term(), gateways := non_neg_integer()} | nil.
 drainer(Module, Options) ->
     try Module:drainer_spec(Options) of
         {'Elixir.Phoenix.Socket.PoolDrainer', {_, _, All}} ->
             case option([drainer], All, All) of
                 [] -> nil;
                 Own -> #{batch_size => option([batch_size], Own, 10000),
-                         batch_interval => option([batch_interval], Own, 2000)}
+                         batch_interval => option([batch_interval], Own, 2000), gateways => waiting_gateways()}
             end;
         _ -> nil
     catch _:_ -> nil % The callback is optional.
     end.
+
+%% Counts the gateways and workers that share a drainer's pace when this node stops. The table is beamgate_drain's, which
+%% has this name and form in every release.
+-spec waiting_gateways() -> non_neg_integer().
+waiting_gateways() ->
+    length([Pid || {_, {Pid, _, _, _}} <- application:get_all_env(beamgate_drain_14329b06),
+                   lists:member(node(Pid), nodes(connected))]).
 
 origins(false, _) -> <<"any">>;
 origins(true, Endpoint) -> Endpoint:host();

@@ -14,6 +14,7 @@
 -define(IDLE_MS, 5000).
 -define(CLOSE_REASON_BYTES, 123).
 -define(EMPTY_PING, <<"beamgate:empty">>).
+-define(DRAINED, {shutdown, draining}). % the reason of a channel that Phoenix's drainer ends
 -define(DRAINER, 'Elixir.Phoenix.Socket.PoolDrainer').
 
 -spec run(module(), beamgate_host:request(), beamgate_host:headers(), {module(), term(), list()}, #client{}) ->
@@ -106,6 +107,14 @@ handle_info({beamgate, gone, draining}, C) ->
     finish(normal, nothing, C);
 handle_info({beamgate, gone, Why}, C) ->
     finish(Why, nothing, C);
+handle_info({beamgate, leave, _}, C) ->
+    await_channels(maps:from_list([{end_channel(Pid), Pid} || Pid <- channels(C#client.state)]), C);
+handle_info({beamgate_ending, ok}, C) ->
+    {noreply, C};
+handle_info({'DOWN', Monitor, _, _, _}, #client{ending = Ending} = C) when is_map_key(Monitor, Ending) ->
+    await_channels(maps:remove(Monitor, Ending), C);
+handle_info({'DOWN', _, _, _, ?DRAINED}, #client{ending = Ending} = C) when map_size(Ending) > 0 ->
+    {noreply, C}; % Phoenix would report a crash, but the gateway tells the client what it has to know.
 handle_info({beamgate, idle, Ms}, #client{handled_at = At} = C) ->
     erlang:send_after(max(0, At + Ms - erlang:monotonic_time(millisecond)), self(), {beamgate, idle_since, At}),
     {noreply, C};
@@ -232,12 +241,32 @@ send_frames({Opcode, Data}, #client{collector = Collector, id = Id, max_bytes = 
     end.
 
 %% Under `beamgate run` the clients have gone before Phoenix's drainer runs, so their channels get its message here.
-drain_channels({#{channels := Channels}, #{'__struct__' := 'Elixir.Phoenix.Socket'}}) when is_map(Channels) ->
-    HasDrainer = code:ensure_loaded(?DRAINER) =:= {module, ?DRAINER},
-    Drain = 'Elixir.Kernel':struct('Elixir.Phoenix.Socket.Broadcast', [{event, <<"phx_drain">>}]),
-    lists:foreach(fun(Pid) -> Pid ! Drain end, [Pid || HasDrainer, {Pid, _, _} <- maps:values(Channels)]);
-drain_channels(_) ->
-    ok.
+drain_channels(State) ->
+    case channels(State) =/= [] andalso code:ensure_loaded(?DRAINER) of
+        {module, _} ->
+            Drain = 'Elixir.Kernel':struct('Elixir.Phoenix.Socket.Broadcast', [{event, <<"phx_drain">>}]),
+            lists:foreach(fun(Pid) -> Pid ! Drain end, channels(State));
+        _ ->
+            ok
+    end.
+
+-spec channels(term()) -> [pid()].
+channels({#{channels := Channels}, #{'__struct__' := 'Elixir.Phoenix.Socket'}}) when is_map(Channels) ->
+    [element(1, Channel) || Channel <- maps:values(Channels)];
+channels(_) ->
+    [].
+
+%% This is the request of sys:terminate/2, which unlike `phx_drain` every Phoenix knows. It follows this process's pushes
+%% into the channel's mailbox, and the channel's end follows its replies (A-5320).
+-spec end_channel(pid()) -> reference().
+end_channel(Pid) ->
+    Pid ! {system, {self(), beamgate_ending}, {terminate, ?DRAINED}},
+    monitor(process, Pid).
+
+%% The process goes on forwarding the frames of those channels that have yet to end.
+-spec await_channels(#{reference() => pid()}, #client{}) -> {noreply, #client{}} | {stop, term(), finished}.
+await_channels(Ending, C) when map_size(Ending) =:= 0 -> finish(normal, left, C);
+await_channels(Ending, C) -> {noreply, C#client{ending = Ending}}.
 
 %% After live navigation the session is still that of the first page, and the URL names the LiveView.
 view({_, #{endpoint := Endpoint}}, Session, Url) ->

@@ -44,6 +44,17 @@ void hosted_free(struct hosted *h);
 void hosted_node_down(struct hosted *h, struct slice node);
 /* The node has begun to stop: it gets no new client on this link (N-049), except as in E-2251. */
 void hosted_node_stops(struct hosted *h, struct slice node);
+
+/* The wait of a node that stops in order (E-2210). */
+struct hosted_wait {
+    uint64_t since_us;
+    uint32_t timeout_ms;         /* drain.node_timeout_ms */
+    uint32_t channel_timeout_ms; /* drain.node_channel_timeout_ms, above 0 */
+    bool is_last;                /* whether the node waits for nothing but clients */
+};
+
+/* Takes a question of a waiting node; the first begins its clients' moves (H-5300). Returns whether it must wait on. */
+bool hosted_awaits_clients(struct hosted *h, struct slice node, const struct hosted_wait *wait);
 /* An operator has taken the node out of service, or put it back (H-094). */
 void hosted_set_cordoned(struct hosted *h, struct slice node, bool cordoned);
 /* Tells whether the node is an application's, and does not answer. */

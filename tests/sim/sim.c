@@ -563,6 +563,8 @@ int main(int argc, char **argv)
             run_other(first + i, one, "relay groups", sim_groups_run);
         if (one || (first + i) % 8 == 2)
             run_other(first + i, one, "hosted application", sim_hosted_run);
+        if (one || (first + i) % 8 == 6)
+            run_other(first + i, one, "moves", sim_moves_run);
         if (one || (first + i) % 4 == 1)
             run_other(first + i, one, "fleet", sim_fleet_run);
         if (one || all_offers || (first + i) % 32 == 3)

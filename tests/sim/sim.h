@@ -380,6 +380,8 @@ int64_t sim_groups_clock(int64_t now_us);
 
 /* sim_hosted.c: the same. */
 void sim_hosted_run(struct sim *s);
+/* The same world with deploys that must lose nothing; see sim_moves.c. */
+void sim_moves_run(struct sim *s);
 
 /* sim_told.c */
 void sim_told_init(struct sim *s);

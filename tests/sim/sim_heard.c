@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "c_src/edge/phoenix_internal.h"
 #include "sim_hosted.h"
 
 enum { TRACED_BYTES = 160 };
@@ -238,6 +239,19 @@ void heard_close(struct hosting *w, struct visitor *v)
             justified = justified || has_reason_for(w, v, w->proc[i]);
     }
     sim_rule(w->s, justified, "client %u is closed with %u for no reason", visitor_index(w, v), v->close_code);
+}
+
+/* A client that does not read may not have heard of its loss yet. */
+bool heard_leave(struct phoenix_socket *socket, uint32_t patience_ms)
+{
+    struct visitor_conn *conn = container_of(socket->transport, struct visitor_conn, t);
+    struct hosting *w = container_of(conn->t.shared, struct hosting, edge.transports);
+    const struct visitor *v = conn->visitor;
+    bool may_owe_join = transport_unsent(&conn->t) > 0 || !v->join[TOPIC_PLAIN] || !v->join[TOPIC_KEPT];
+    (void)patience_ms;
+    sim_rule(w->s, may_owe_join && lost_sockets(w, v) > 0, "client %u is taken for deaf", visitor_index(w, v));
+    transport_close(&conn->t, CLOSE_RESTART);
+    return true;
 }
 
 static void check_answered(struct hosting *w, uint32_t number)

@@ -239,6 +239,11 @@ void host_push(struct proc *p, bool binary, struct slice frame, uint32_t join)
     send_blocked(p);
 }
 
+void host_leave(struct proc *p)
+{
+    tell_last(p, ":left");
+}
+
 void host_close(struct proc *p)
 {
     p->close_code = APP_CLOSE_CODE;
@@ -275,6 +280,11 @@ void host_judge_sent(struct proc *p, struct slice message)
     if (!slice_is(open_message(p, message, &r), "text"))
         return;
     assert_always(term_read_binary(&r, &frame) == BG_OK);
+    if (w->moves) {
+        p->unacked += frame.len + IN_FRAME_COST;
+        moves_judge_sent(p, frame);
+        return;
+    }
     uint32_t number = number_after(frame, "\"said\":");
     struct said *what = said(w, number);
     sim_rule(w->s, what && what->visitor == p->visitor && what->visit == p->visit && what->topic != TOPIC_FUNCTIONS,
@@ -298,7 +308,7 @@ static void take_frame(struct proc *p, struct slice frame)
         p->unacked -= p->taken;
         p->taken = 0;
     }
-    app_handle_in(p, frame);
+    (p->beam->w->moves ? moves_handle_in : app_handle_in)(p, frame);
 }
 
 static void take_message(struct proc *p, struct slice message)
@@ -308,6 +318,8 @@ static void take_message(struct proc *p, struct slice message)
     int64_t bytes;
     if (slice_is(what, "gone")) {
         proc_end(p, "its client has gone");
+    } else if (slice_is(what, "leave")) {
+        moves_leave(p);
     } else if (slice_is(what, "written")) {
         if (term_read_int(&r, &bytes) != BG_OK || bytes <= 0 || (size_t)bytes > p->unwritten)
             sim_violation(p->beam->w->s, "process %u gets credit for what it has not sent (A-083)", p->number);

@@ -19,8 +19,8 @@ enum { EVENTS = 400, QUIET_ROUNDS = 20000 };
 
 /* ---- links ---- */
 
-/* link_up() and link_down() keep the server's order. */
-static void link_up(struct beam *b)
+/* hosting_link_up() and hosting_link_down() keep the server's order. */
+void hosting_link_up(struct beam *b)
 {
     struct hosting *w = b->w;
     struct slice name = slice_str(sim_node_name(b->link->node));
@@ -32,7 +32,7 @@ static void link_up(struct beam *b)
     gateway_node_up(w->s->gw, name);
 }
 
-static void link_down(struct beam *b)
+void hosting_link_down(struct beam *b)
 {
     struct hosting *w = b->w;
     if (!b->link->up)
@@ -133,7 +133,7 @@ static void event_node(struct hosting *w)
         beam_start(b);
         b->open = sim_chance(w->s, 60);
     } else if (!b->link->up) {
-        link_up(b);
+        hosting_link_up(b);
     } else if (b->hangs || what == 0) {
         sim_trace(w->s, "%s %s", name, b->hangs ? "goes on" : "hangs");
         b->hangs = !b->hangs;
@@ -142,14 +142,14 @@ static void event_node(struct hosting *w)
         b->open = true;
     } else if (what < 3) {
         sim_trace(w->s, "%s dies", name);
-        link_down(b);
+        hosting_link_down(b);
         beam_die(b);
     } else if (what < 5) {
         sim_trace(w->s, "%s stops", name);
         host_stop_endpoint(b);
     } else if (what < 8) {
         sim_trace(w->s, "%s is cut off", name);
-        link_down(b);
+        hosting_link_down(b);
     } else {
         b->link->busy = !b->link->busy;
     }
@@ -206,8 +206,7 @@ static bool work_is_left(struct hosting *w)
     return left;
 }
 
-/* Everything that is under way arrives, and the time passes that anybody could wait for. */
-static void pass_time(struct hosting *w, uint64_t us, uint64_t step)
+void hosting_pass_time(struct hosting *w, uint64_t us, uint64_t step)
 {
     for (uint64_t passed = 0; passed < us; passed += step) {
         for (uint32_t rounds = 0; work_is_left(w); rounds++)
@@ -242,19 +241,19 @@ static void settle(struct hosting *w)
         b->hangs = b->link->busy = false;
         b->open = true;
         if (!b->link->up)
-            link_up(b);
+            hosting_link_up(b);
     }
     for (uint32_t i = 0; i < VISITORS; i++)
         set_reading(&w->visitor[i], true);
-    pass_time(w, 70000000, 1000000);
+    hosting_pass_time(w, 70000000, 1000000);
     for (uint32_t i = 0; i < VISITORS; i++)
         if (!w->visitor[i].conn)
             visitor_come(w, &w->visitor[i]);
-    pass_time(w, 2000000, 500000);
+    hosting_pass_time(w, 2000000, 500000);
     for (uint32_t i = 0; i < VISITORS * TOPICS; i++)
         if (i % TOPICS == TOPIC_PLAIN || sim_chance(w->s, 40))
             visitor_want(w, &w->visitor[i / TOPICS], i % TOPICS);
-    pass_time(w, 2000000, 500000);
+    hosting_pass_time(w, 2000000, 500000);
     for (uint32_t i = 0; i < VISITORS; i++) {
         const struct visitor *v = &w->visitor[i];
         sim_rule(w->s, v->conn && (!v->hosted || v->join[TOPIC_PLAIN]), "client %u cannot come back", i);
@@ -270,14 +269,14 @@ static void broadcast_to_slow_clients(struct hosting *w, struct beam *b)
     for (uint32_t i = 0; i < VISITORS; i++)
         set_reading(&w->visitor[i], false);
     app_broadcast(b, TOPIC_PLAIN, LARGE_BYTES);
-    pass_time(w, 1000, 1000);
+    hosting_pass_time(w, 1000, 1000);
     for (uint32_t i = 0; i < VISITORS; i++) {
         struct visitor *v = &w->visitor[i];
         copies[v->v] += v->conn->t.out && v->conn->t.out->b.len >= LARGE_BYTES;
         sim_rule(w->s, copies[v->v] <= 1, "a broadcast is copied for each client (A-031)");
         set_reading(v, true);
     }
-    pass_time(w, 1000, 1000);
+    hosting_pass_time(w, 1000, 1000);
     check_all(w);
 }
 
@@ -294,16 +293,16 @@ static void lose_node(struct hosting *w, struct beam *b)
     uint32_t how = sim_random(w->s, 3);
     sim_trace(w->s, "%s is lost in way %u", sim_node_name(b->link->node), how);
     if (how == 0) {
-        link_down(b);
+        hosting_link_down(b);
         beam_die(b);
     } else if (how == 1) {
         host_stop_endpoint(b);
     } else {
         b->hangs = true;
     }
-    pass_time(w, 20000000, 500000);
+    hosting_pass_time(w, 14000000, 250000); /* After 15 s, a client that has not joined again is closed (H-5312). */
     b->hangs = false;
-    pass_time(w, 1000000, 500000);
+    hosting_pass_time(w, 500000, 250000);
 }
 
 static void check_node_loss(struct hosting *w, struct beam *b)
@@ -341,11 +340,11 @@ static void check_outage(struct hosting *w)
 {
     sim_trace(w->s, "all nodes of the application die");
     for (uint32_t i = 0; i < HOSTING; i++) {
-        link_down(&w->beam[i]);
+        hosting_link_down(&w->beam[i]);
         if (w->beam[i].runs)
             beam_die(&w->beam[i]);
     }
-    pass_time(w, 2500000, 100000);
+    hosting_pass_time(w, 2500000, 100000);
     for (uint32_t i = 0; i < VISITORS; i++)
         for (uint32_t topic = 0; topic < TOPIC_FUNCTIONS; topic++)
             sim_rule(w->s, !w->visitor[i].conn || !w->visitor[i].join[topic],
@@ -495,7 +494,7 @@ static void start(struct hosting *w)
         sim_link_init(s, i);
         beam_init(&w->beam[i], w, &s->cluster.link[i]);
         beam_start(&w->beam[i]);
-        link_up(&w->beam[i]);
+        hosting_link_up(&w->beam[i]);
     }
 }
 
@@ -520,21 +519,47 @@ static void end(struct hosting *w)
         buf_fini(&s->cluster.link[i].out);
     }
     host_free(w);
+    moves_free(w);
     sim_rule(s, timers_next(&s->timers) == UINT64_MAX, "a timer is armed after the end");
     buf_fini(&s->term);
     free(w->said);
     free(w);
 }
 
-void sim_hosted_run(struct sim *s)
+static struct hosting *new_world(struct sim *s)
 {
     struct hosting *w = s->hosting = calloc(1, sizeof(*w));
     assert_always(w);
     w->s = s;
     s->sent = beam_sent;
     start(w);
+    return w;
+}
+
+static void let_all_go(struct hosting *w)
+{
+    w->calm = false;
+    for (uint32_t i = 0; i < VISITORS; i++)
+        visitor_go(w, &w->visitor[i]);
+    turn(w, 0);
+}
+
+void sim_moves_run(struct sim *s)
+{
+    struct hosting *w = new_world(s);
+    moves_play(w);
+    let_all_go(w);
+    hosting_pass_time(w, 20000000, 1000000);
+    check_empty(w);
+    end(w);
+}
+
+void sim_hosted_run(struct sim *s)
+{
+    struct hosting *w = new_world(s);
+    w->edge.transports.o.handlers.leave = heard_leave;
     if (sim_chance(s, 80))
-        pass_time(w, 4000, 1000);
+        hosting_pass_time(w, 4000, 1000);
     s->memory_ends = sim_chance(s, 25);
     for (uint32_t n = 0; n < EVENTS; n++) {
         uint32_t i = 0;
@@ -552,12 +577,9 @@ void sim_hosted_run(struct sim *s)
         if (w->settings.rejoin_rate >= VISITORS)
             check_outage(w);
     }
-    w->calm = false;
-    for (uint32_t i = 0; i < VISITORS; i++)
-        visitor_go(w, &w->visitor[i]);
-    turn(w, 0);
+    let_all_go(w);
     if (!forced) {
-        pass_time(w, 20000000, 1000000);
+        hosting_pass_time(w, 20000000, 1000000);
         check_empty(w);
     }
     end(w);

@@ -7,6 +7,7 @@
  *   sim_visitor.c  the clients, their connections, and what they send
  *   sim_heard.c    the oracle for what a client is told
  *   sim_hosted.c   the gateway, what happens around it, and what must hold when all is quiet
+ *   sim_moves.c    other clients, another application and another oracle, for deploys that must lose nothing
  *
  * Each message of a client has a number of its own, which is its ref, and for a join also the join_ref. Each frame of
  * the application has the key "app", which no frame of the gateway has.
@@ -150,8 +151,9 @@ struct hosting {
     uint32_t says;
     uint32_t fed[FEEDS]; /* messages so far */
     uint32_t broadcasts;
-    bool tight; /* with a very small limit on what clients leave unread */
-    bool calm;  /* no refusals, no delays by the application, and no lack of memory */
+    struct moves *moves; /* set if sim_moves.c plays the clients and the application */
+    bool tight;          /* with a very small limit on what clients leave unread */
+    bool calm;           /* no refusals, no delays by the application, and no lack of memory */
 };
 
 static inline struct slice letter_bytes(const struct letter *letter)
@@ -174,6 +176,27 @@ static inline bool policy_is(const struct hosting *w, const char *on_node_loss)
 {
     return strcmp(w->settings.on_node_loss, on_node_loss) == 0;
 }
+
+/* ---- sim_hosted.c ---- */
+
+void hosting_link_up(struct beam *b);
+/* It does nothing if the link is down. */
+void hosting_link_down(struct beam *b);
+/* Lets everything arrive that is under way, before each step of that time. */
+void hosting_pass_time(struct hosting *w, uint64_t us, uint64_t step);
+
+/* ---- sim_moves.c ---- */
+
+/* Plays its rounds in a world that has just started, and leaves all nodes running. */
+void moves_play(struct hosting *w);
+void moves_free(struct hosting *w);
+/* These take the place of host_judge_sent() for a client's frame, app_handle_in(), heard() and heard_close(). */
+void moves_judge_sent(struct proc *p, struct slice frame);
+void moves_handle_in(struct proc *p, struct slice frame);
+void moves_heard(struct hosting *w, struct visitor *v, struct slice message);
+void moves_closed(struct hosting *w, struct visitor *v);
+/* The socket is asked to end behind its channels (A-5320). */
+void moves_leave(struct proc *p);
 
 /* ---- sim_beam.c ---- */
 
@@ -215,6 +238,8 @@ void host_end_collector(struct proc *collector);
 void host_stop_endpoint(struct beam *b);
 /* Sends a frame to the socket's client once there is credit. join is the join that it answers, or 0. */
 void host_push(struct proc *p, bool binary, struct slice frame, uint32_t join);
+/* Ends the socket with `left`. */
+void host_leave(struct proc *p);
 /* Ends the socket with APP_CLOSE_CODE. */
 void host_close(struct proc *p);
 /* Adds an item that is about nobody, or one that cannot be read. */
@@ -251,6 +276,8 @@ void visitors_part(struct hosting *w);
 void heard(struct hosting *w, struct visitor *v, bool binary, struct slice message);
 /* Judges v->close_code, after the client has read all that came before. */
 void heard_close(struct hosting *w, struct visitor *v);
+/* Serves transport_handlers.leave: judges the close of a client that has not joined again (H-5312), and closes it. */
+bool heard_leave(struct phoenix_socket *socket, uint32_t patience_ms);
 /* Returns the client's living socket with the highest number, or NULL. */
 struct proc *socket_of(const struct hosting *w, const struct visitor *v);
 /* Checks that the client has got everything. All must be quiet. */

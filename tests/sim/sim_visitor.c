@@ -135,7 +135,10 @@ static void read_frame(struct visitor_conn *c)
     client_buf_sent(c->t.out, f.whole.len);
     if (!(f.first & FINAL))
         return;
-    heard(world_of(c), c->visitor, c->binary, buf_slice(&c->message));
+    if (world_of(c)->moves)
+        moves_heard(world_of(c), c->visitor, buf_slice(&c->message));
+    else
+        heard(world_of(c), c->visitor, c->binary, buf_slice(&c->message));
     buf_reset(&c->message);
 }
 
@@ -362,7 +365,7 @@ void visitors_part(struct hosting *w)
         struct visitor *v = &w->visitor[i];
         if (!v->conn || v->conn->t.state == TRANSPORT_OPEN)
             continue;
-        heard_close(w, v);
+        (w->moves ? moves_closed : heard_close)(w, v);
         part(v);
     }
 }

@@ -162,6 +162,13 @@ static inline void rig_ended(struct phoenix_socket *s)
     rig.ops->end(g);
 }
 
+static inline bool rig_reconnect(struct phoenix_socket *s, uint32_t patience_ms)
+{
+    (void)patience_ms;
+    transport_close(((struct rig_client *)s)->transport, CLOSE_RESTART);
+    return true;
+}
+
 static inline void rig_release(struct phoenix_socket *s)
 {
     ((struct rig_client *)s)->transport = NULL;
@@ -398,15 +405,16 @@ static inline void rig_begin(struct cluster *c, const struct node_identity *self
     rig = (struct rig){.settings = set};
     timers_init(&rig.timers, 1);
     limit_init(&rig.limits, &rig.metrics);
-    transports_init(&rig.transports,
-                    &(struct transport_options){.timers = &rig.timers,
-                                                .metrics = &rig.metrics,
-                                                .limits = &rig.limits,
-                                                .max_buffered_bytes = 1 << 23,
-                                                .max_frame_bytes = 1 << 23,
-                                                .max_unread_us = 1000000,
-                                                .max_held_bytes = 1 << 26,
-                                                .handlers = {.ended = rig_ended, .release = rig_release}});
+    transports_init(
+        &rig.transports,
+        &(struct transport_options){.timers = &rig.timers,
+                                    .metrics = &rig.metrics,
+                                    .limits = &rig.limits,
+                                    .max_buffered_bytes = 1 << 23,
+                                    .max_frame_bytes = 1 << 23,
+                                    .max_unread_us = 1000000,
+                                    .max_held_bytes = 1 << 26,
+                                    .handlers = {.ended = rig_ended, .leave = rig_reconnect, .release = rig_release}});
     rig.processes = process_table_new(self, c, &rig.metrics, 16);
     node_registry_init(&rig.registry, NULL, NULL, NULL);
     rig.h = hosted_new(&(struct hosted_options){.cluster = c,

@@ -25,7 +25,7 @@ const ENLISTING = `Enum.any?(Process.list(), fn pid ->
   Enum.any?(stack, &(elem(&1, 1) in [:enlist, :watch_signals]))
 end)`;
 const STOPPING = /node is stopping.*node="old@/;
-const WAITS = /beamgate: the shutdown waits up to [\d.]+ s for the calls and streams of /;
+const WAITS = /beamgate: the shutdown waits up to [\d.]+ s for the calls(, streams and clients| and streams) of /;
 const ONLY_CALLS = "drain: {node_timeout_ms: 600000}\n";
 const LONG = "drain: {node_timeout_ms: 600000, node_stream_timeout_ms: 600000}\n";
 const APIS = `http_api: {path: /api, socket: /socket}\nmcp: {path: /mcp, socket: /socket, functions: ["*/*"]}\n`;

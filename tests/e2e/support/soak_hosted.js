@@ -48,8 +48,9 @@ class Visit {
       this.moved = true;
       return this.next();
     }
-    // The next node knows no channel for what was on its way.
-    if (Number(ref ?? Infinity) < Number(this.joinRef) && payload.status === "error") return this.next();
+    // The next node knows no channel for what was on its way, and a stopping one still answers it (H-5302).
+    const isLateReply = Number(ref ?? Infinity) < Number(this.joinRef) && (payload.status === "error" || !joinRef);
+    if (isLateReply) return this.next();
     assert.deepEqual([joinRef, topic], [this.joinRef, this.kind.topic], text);
     if (event !== "phx_error") return { ref, event, payload };
     // In a handover the channel goes on answering what has crossed this notice (P-085).
@@ -90,9 +91,9 @@ class Visit {
     }
   }
 
-  // Joins, and works until the channel is lost or the visit ends.
+  // Joins, and works until the channel is lost or the visit ends. The payload changes, so no push is replayed (H-5310).
   async work(r, over) {
-    await this.expectReply(this.send("phx_join", {}));
+    await this.expectReply(this.send("phx_join", { after: this.count }));
     while (!over() && !this.isSentAway && !r.chance(0.15)) {
       await (r.chance(0.5) ? this.upload(r) : this.download(r));
       await pause(r.below(2000));

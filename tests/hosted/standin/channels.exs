@@ -214,6 +214,11 @@ defmodule Phoenix.Channel do
         send(transport, :socket_drain)
         stop({:shutdown, :draining}, socket)
 
+      # A real channel is a GenServer, and takes all requests of :sys.
+      {:system, from, {:terminate, reason}} ->
+        GenServer.reply(from, :ok)
+        stop(reason, socket)
+
       %Message{event: "phx_leave", ref: ref} ->
         reply(%{socket | ref: ref}, {:ok, %{}})
         continue({:stop, {:shutdown, :left}, socket})

@@ -339,7 +339,6 @@ static void a_move_repeats_joins_and_drops_messages_for_lost_topics(void **state
     expect_heard(ann, LOST("room:1"));
     tell(id, UPGRADED);
     expect_heard(ann, "");
-    assert_int_equal(rig.metrics.value[METRIC_HOSTED_DROPPED], 1);
     static const char *const order[] = {"feed:1", "room:unanswered", "kept"};
     for (size_t i = 0; i < ARRAY_SIZE(order); i++) {
         char *packet = fake_sent(wire);
@@ -350,6 +349,109 @@ static void a_move_repeats_joins_and_drops_messages_for_lost_topics(void **state
     tell_frame(id, SLICE_LIT(REPLY("feed:1", "error")));
     tell_frame(id, SLICE_LIT(REPLY("room:unanswered", "ok")));
     expect_heard(ann, LOST("feed:1") REPLY("room:unanswered", "ok") "\n");
+    say(ann, "[\"1\",\"4\",\"room:1\",\"phx_leave\",{}]");
+    assert_int_equal(sent("dropped"), 0);
+    assert_int_equal(rig.metrics.value[METRIC_HOSTED_DROPPED], 1);
+}
+
+#define CROSSED(join_ref) "[\"" join_ref "\",\"2\",\"room:1\",\"crossed\",{}]"
+#define REJOIN(payload) "[\"3\",\"3\",\"room:1\",\"phx_join\"," payload "]"
+
+/* ann has lost room:1, and has a socket again. */
+static void ann_moves(void)
+{
+    handle_t id = connect_client(0);
+    say(ann, JOIN("room:1"));
+    tell_frame(id, SLICE_LIT(REPLY("room:1", "ok")));
+    tell(id, "leaving");
+    pass_seconds(2, 0);
+    tell(newest_id(), UPGRADED);
+    (void)sent("");
+}
+
+static void expect_dropped_at_the_join(const char *join, unsigned count)
+{
+    say(ann, join);
+    assert_int_equal(sent("crossed"), 0);
+    assert_int_equal(rig.metrics.value[METRIC_HOSTED_DROPPED], count);
+}
+
+/* H-5310 */
+static void a_push_after_the_move_follows_the_next_join_once(void **state)
+{
+    (void)state;
+    ann_moves();
+    say(ann, CROSSED("1"));
+    pass_seconds(7, 0);
+    assert_int_equal(sent("crossed"), 0);
+    say(ann, REJOIN("{}"));
+    static const char *const order[] = {"phx_join", "crossed"};
+    for (size_t i = 0; i < ARRAY_SIZE(order); i++) {
+        char *packet = fake_sent(wire);
+        assert_non_null(strstr(packet, order[i]));
+        free(packet);
+    }
+    expect_dropped_at_the_join(REJOIN("{}"), 0);
+}
+
+static void a_push_does_not_follow_a_join_with_another_payload(void **state)
+{
+    (void)state;
+    ann_moves();
+    say(ann, CROSSED("1"));
+    expect_dropped_at_the_join(REJOIN("{\"doc\":2}"), 1);
+}
+
+static void a_push_does_not_follow_a_join_after_eight_seconds(void **state)
+{
+    (void)state;
+    ann_moves();
+    say(ann, CROSSED("1"));
+    pass_seconds(8, 0);
+    expect_dropped_at_the_join(REJOIN("{}"), 1);
+}
+
+static void a_push_of_another_join_is_not_kept(void **state)
+{
+    (void)state;
+    ann_moves();
+    say(ann, CROSSED("0"));
+    assert_int_equal(sent("crossed"), 1); /* Phoenix answers that the topic is unmatched. */
+    expect_dropped_at_the_join(REJOIN("{}"), 0);
+}
+
+static void no_more_than_64_kb_of_pushes_are_kept(void **state)
+{
+    (void)state;
+    enum { PUSHES = 2000 };
+    ann_moves();
+    for (unsigned i = 0; i < PUSHES; i++)
+        say(ann, CROSSED("1"));
+    say(ann, REJOIN("{}"));
+    unsigned replayed = sent("crossed");
+    assert_in_range(replayed * strlen(CROSSED("1")), 32 * 1024, 64 * 1024);
+    assert_int_equal(replayed + rig.metrics.value[METRIC_HOSTED_DROPPED], PUSHES);
+}
+
+/* H-5312 */
+static void a_client_that_does_not_join_again_is_closed_after_15_seconds(void **state)
+{
+    (void)state;
+    ann_moves();
+    say(ann, JOIN("room:other"));
+    pass_seconds(14, 0);
+    assert_int_equal(ann->close_code, 0);
+    pass_seconds(1, 0);
+    assert_int_equal(ann->close_code, CLOSE_RESTART);
+}
+
+static void a_client_that_leaves_its_lost_topic_stays(void **state)
+{
+    (void)state;
+    ann_moves();
+    say(ann, "[\"1\",\"4\",\"room:1\",\"phx_leave\",{}]");
+    pass_seconds(20, 0);
+    assert_int_equal(ann->close_code, 0);
 }
 
 /* All clients have room:1 and feed:1, and lose their node. One moves in a second, and ann has just begun to. */
@@ -720,6 +822,13 @@ int main(void)
         TEST(credit_waits_for_the_client_and_a_broadcast_is_kept_once),
         TEST(a_large_fan_out_is_written_in_slices_and_in_order),
         TEST(a_move_repeats_joins_and_drops_messages_for_lost_topics),
+        TEST(a_push_after_the_move_follows_the_next_join_once),
+        TEST(a_push_does_not_follow_a_join_with_another_payload),
+        TEST(a_push_does_not_follow_a_join_after_eight_seconds),
+        TEST(a_push_of_another_join_is_not_kept),
+        TEST(no_more_than_64_kb_of_pushes_are_kept),
+        TEST(a_client_that_does_not_join_again_is_closed_after_15_seconds),
+        TEST(a_client_that_leaves_its_lost_topic_stays),
         TEST(a_client_is_told_five_seconds_before_its_turn_for_which_its_join_waits),
         TEST(a_client_that_takes_its_topic_for_joined_moves_at_once),
         TEST(a_client_that_ends_frees_its_turn_and_its_pushes_are_counted),

@@ -1,0 +1,225 @@
+/*
+ * hosted_stop.c: gives the clients of a stopping node their turns (H-5300), and tells whether the node must wait for
+ * them.
+ *
+ * Each socket has a queue, so that the pace of its `drainer` holds up no other. All share the application's
+ * rejoin_rate.
+ */
+#include "move.h"
+
+#include <stdlib.h>
+
+enum { TICK_US = 10000, CLIENTS_AT_ONCE = 500 };
+/* Without a successor, each moment that the node waits for a busy channel is downtime for all other clients. */
+enum { LAST_US = 2000000 };
+
+struct turn_queue {
+    struct turn_queue *next;
+    struct hosted_path *host;
+    struct list clients;
+    struct move_batches batches;
+};
+
+static struct timers *timers_of(const struct node_stop *stop)
+{
+    return stop->node->app->h->o.timers;
+}
+
+static struct hosted_client *first_of(const struct list *clients)
+{
+    return container_of(clients->next, struct move, of_stop)->client;
+}
+
+/* ---- queues ---- */
+
+static struct move_batches batches_of(const struct node_stop *stop, const struct hosted_path *host)
+{
+    const struct node_socket *socket = node_socket(stop->node, host);
+    struct drain_pace pace = {0};
+    struct slice drainer;
+    if (!socket || !drain_find_drainer(socket, &drainer))
+        return (struct move_batches){0};
+    uint32_t gateways = item_number(drainer, "gateways", 1);
+    drain_set_pace(&pace, drainer, gateways ? gateways : 1);
+    list_each (c, struct hosted_client, of_node, &stop->node->clients)
+        pace.channels += c->x.host == host ? c->channels_count : 0;
+    return (struct move_batches){
+        .size = pace.batch, .interval_us = pace.interval_us, .channels = pace.channels, .next_us = stop->since_us};
+}
+
+/* Returns NULL without memory. */
+static struct turn_queue *queue_of(struct node_stop *stop, struct hosted_path *host)
+{
+    struct turn_queue *q = stop->queues;
+    while (q && q->host != host)
+        q = q->next;
+    if (q)
+        return q;
+    q = malloc(sizeof(*q));
+    if (!q)
+        return NULL;
+    *q = (struct turn_queue){.next = stop->queues, .host = host, .batches = batches_of(stop, host)};
+    list_init(&q->clients);
+    return stop->queues = q;
+}
+
+static void queue_arrived(struct node_stop *stop)
+{
+    while (!list_empty(&stop->arrived)) {
+        struct hosted_client *c = first_of(&stop->arrived);
+        struct turn_queue *q = queue_of(stop, c->x.host);
+        list_remove(&c->move->of_stop);
+        if (q)
+            list_append(&q->clients, &c->move->of_stop);
+        else
+            move_take_turn(c, TURN_NONE);
+    }
+}
+
+static bool has_successor(const struct node_stop *stop, const struct hosted_path *host)
+{
+    const struct app *app = stop->node->app;
+    for (uint32_t i = 0; i < app->nodes_count; i++) {
+        const struct app_node *n = app->nodes[i];
+        if (!n->stopping && !n->stop && app_node_takes_clients(n) && host_is_on(host, n))
+            return true;
+    }
+    return false;
+}
+
+static enum move_turns turns_of(const struct node_stop *stop, const struct turn_queue *q)
+{
+    uint64_t now_us = timers_of(stop)->now_us;
+    bool is_time_over = now_us >= stop->turns_end_us || !move_batches_remain(&q->batches, now_us, stop->turns_end_us);
+    return move_turns(has_successor(stop, q->host), is_time_over, stop->is_last);
+}
+
+/* ---- turns ---- */
+
+static bool give_turn(struct node_stop *stop, struct turn_queue *q)
+{
+    struct app *app = stop->node->app;
+    uint64_t now_us = timers_of(stop)->now_us;
+    if (list_empty(&q->clients) || now_us < app->next_moves_us || turns_of(stop, q) != TURNS_RUNNING)
+        return false;
+    struct hosted_client *c = first_of(&q->clients);
+    if (!move_batches_take(&q->batches, c->channels_count, now_us, stop->turns_end_us))
+        return false;
+    app->next_moves_us = move_next_turn_us(app->next_moves_us, now_us, 1000000 / app->set->rejoin_rate);
+    move_take_turn(c, TURN_GIVEN);
+    return true;
+}
+
+/* The queues take turns. Returns how many clients have had theirs. */
+static uint32_t give_turns(struct node_stop *stop)
+{
+    uint32_t given = 0, before;
+    do {
+        before = given;
+        for (struct turn_queue *q = stop->queues; q; q = q->next)
+            given += give_turn(stop, q);
+    } while (given > before && given < CLIENTS_AT_ONCE);
+    return given;
+}
+
+static void warn_of_missed(struct node_stop *stop, const struct turn_queue *q)
+{
+    const struct move_batches *b = &q->batches;
+    uint64_t clients = 0, spent_us = timers_of(stop)->now_us - stop->since_us;
+    for (const struct turn_queue *other = stop->queues; other; other = other->next)
+        list_each (m, struct move, of_stop, &other->clients)
+            clients++;
+    uint64_t by_rate_us = clients * 1000000 / stop->node->app->set->rejoin_rate;
+    uint64_t by_drainer_us = b->interval_us ? (b->channels + b->size - 1) / b->size * b->interval_us : 0;
+    uint64_t needed_us = spent_us + (by_rate_us > by_drainer_us ? by_rate_us : by_drainer_us);
+    stop->has_warned = true;
+    log_warning("hosted", "a stopping node has too little time for its clients' turns, so some will miss broadcasts",
+                "node=%s clients=%llu needed_ms=%llu hint=\"%s\"", stop->node->at.name, (unsigned long long)clients,
+                (unsigned long long)(needed_us / 1000 + 1),
+                "raise drain.node_channel_timeout_ms to needed_ms, and drain.node_timeout_ms to 3000 more");
+}
+
+/* Returns how many clients have missed their turn. */
+static uint32_t end_turns(struct node_stop *stop, struct turn_queue *q)
+{
+    enum move_turn turn = move_batches_take_all(&q->batches) ? TURN_MISSED : TURN_NONE;
+    uint32_t missed = 0;
+    if (list_empty(&q->clients) || turns_of(stop, q) != TURNS_OVER)
+        return 0;
+    if (!stop->is_last && !stop->has_warned)
+        warn_of_missed(stop, q);
+    for (; missed < CLIENTS_AT_ONCE && !list_empty(&q->clients); missed++)
+        move_take_turn(first_of(&q->clients), turn);
+    return missed;
+}
+
+static void on_tick(struct timer *t)
+{
+    struct node_stop *stop = container_of(t, struct node_stop, timer);
+    bool has_queued = false;
+    queue_arrived(stop);
+    uint32_t served = give_turns(stop);
+    for (struct turn_queue *q = stop->queues; q; q = q->next) {
+        served += end_turns(stop, q);
+        has_queued = has_queued || !list_empty(&q->clients);
+    }
+    if (has_queued)
+        timer_arm_in(timers_of(stop), t, served >= CLIENTS_AT_ONCE ? 0 : TICK_US);
+}
+
+/* ---- the node's questions ---- */
+
+static void stop_begin(struct app_node *n, const struct hosted_wait *wait)
+{
+    struct node_stop *stop = n->stop = malloc(sizeof(*stop));
+    if (!stop)
+        return;
+    uint64_t turns_us = (uint64_t)move_turns_ms(wait->channel_timeout_ms, wait->timeout_ms) * 1000;
+    *stop = (struct node_stop){.node = n,
+                               .timer = {.fn = on_tick},
+                               .since_us = wait->since_us,
+                               .turns_end_us = wait->since_us + turns_us,
+                               .end_us = wait->since_us + (uint64_t)wait->timeout_ms * 1000};
+    list_init(&stop->arrived);
+    list_init(&stop->parting);
+    list_each (c, struct hosted_client, of_node, &n->clients)
+        move_enlist(c);
+}
+
+static void begin_last_phase(struct node_stop *stop)
+{
+    uint64_t end_us = timers_of(stop)->now_us + LAST_US;
+    stop->is_last = true;
+    if (end_us < stop->end_us)
+        stop->end_us = end_us;
+    timer_arm_in(timers_of(stop), &stop->timer, 0);
+}
+
+bool stop_awaits_clients(struct app_node *n, const struct hosted_wait *wait)
+{
+    if (!n->stop)
+        stop_begin(n, wait);
+    struct node_stop *stop = n->stop;
+    if (!stop)
+        return false;
+    if (wait->is_last && !stop->is_last)
+        begin_last_phase(stop);
+    queue_arrived(stop);
+    bool awaits_clients = !list_empty(&stop->parting);
+    for (const struct turn_queue *q = stop->queues; q; q = q->next)
+        awaits_clients = awaits_clients || (!list_empty(&q->clients) && turns_of(stop, q) != TURNS_PAUSED);
+    return awaits_clients && timers_of(stop)->now_us < stop->end_us;
+}
+
+void stop_free(struct app_node *n)
+{
+    if (!n->stop)
+        return;
+    timer_disarm(timers_of(n->stop), &n->stop->timer);
+    for (struct turn_queue *q = n->stop->queues, *next; q; q = next) {
+        next = q->next;
+        free(q);
+    }
+    free(n->stop);
+    n->stop = NULL;
+}

@@ -1,0 +1,159 @@
+/*
+ * move_rule.c: see move_rule.h.
+ *
+ * Invariants: a push goes to one node, once, and in order. A client has one socket at a time. No pace is raised.
+ */
+#include "hosted/move_rule.h"
+
+#define LATE_US UINT64_C(20000) /* how much of a timer's delay is made up for */
+
+enum { LAST_CLIENT_MS = 3000 };
+
+static uint64_t at_most(uint64_t value, uint64_t bound)
+{
+    return value < bound ? value : bound;
+}
+
+/* --- steps -------------------------------------------------------------------------------------------------------- */
+
+static void decide_settled(const struct move_facts *f, struct move_step *step)
+{
+    if (!f->owes_joins)
+        return;
+    if (f->now_us >= f->rejoin_end_us)
+        step->action = MOVE_RECONNECT;
+    else
+        step->until_us = f->rejoin_end_us;
+}
+
+static void fence(const struct move_facts *f, struct move_step *step)
+{
+    step->state = CLIENT_EMPTYING;
+    step->action = MOVE_FENCE;
+    step->until_us = f->stop_end_us;
+}
+
+/* TCP puts all pushes to the old channel in front of its topic's new join, so that join is the fence. */
+static void decide_warned(const struct move_facts *f, struct move_step *step)
+{
+    step->warns = f->has_unwarned;
+    if (step->warns || f->state == CLIENT_DUE)
+        step->join_end_us = f->now_us + MOVE_JOIN_US;
+    bool has_joined_all = !f->has_unwarned && !f->awaits_join;
+    if (has_joined_all || f->now_us >= step->join_end_us) {
+        fence(f, step);
+        return;
+    }
+    step->state = CLIENT_WARNED;
+    step->until_us = at_most(step->join_end_us, f->stop_end_us);
+}
+
+static void decide_due(const struct move_facts *f, struct move_step *step)
+{
+    bool is_left_to_phoenix = f->turn == TURN_NONE || !f->may_part || f->now_us >= f->stop_end_us;
+    if (f->turn == TURN_AWAITED) {
+        decide_settled(f, step);
+    } else if (is_left_to_phoenix) {
+        step->state = CLIENT_SETTLED;
+        decide_settled(f, step);
+    } else if (f->turn == TURN_MISSED) {
+        fence(f, step);
+    } else {
+        decide_warned(f, step);
+    }
+}
+
+struct move_step move_decide(const struct move_facts *f)
+{
+    struct move_step step = {.state = f->state, .action = MOVE_WAIT, .join_end_us = f->join_end_us};
+    if (move_is_parting(f->state) && f->now_us >= f->stop_end_us)
+        step.action = MOVE_GIVE_UP;
+    else if (f->state == CLIENT_SETTLED)
+        decide_settled(f, &step);
+    else if (f->state == CLIENT_DUE)
+        decide_due(f, &step);
+    else if (f->state == CLIENT_WARNED)
+        decide_warned(f, &step);
+    else if (f->state == CLIENT_EMPTYING)
+        step.until_us = f->stop_end_us;
+    return step;
+}
+
+/* --- messages ----------------------------------------------------------------------------------------------------- */
+
+enum move_route move_route(enum move_state state, enum move_message message, enum move_topic topic, bool is_replayable)
+{
+    if (state == CLIENT_CLOSING)
+        return ROUTE_DROP;
+    if (message == MESSAGE_HEARTBEAT)
+        return move_has_socket(state) ? ROUTE_SEND : ROUTE_ANSWER;
+    bool is_fenced = state >= CLIENT_EMPTYING;
+    bool lacks_channel = topic == MOVE_TOPIC_LOST || (topic == MOVE_TOPIC_SERVED && is_fenced);
+    if (message == MESSAGE_PUSH && lacks_channel && is_replayable)
+        return ROUTE_KEEP;
+    if (state != CLIENT_WARNED)
+        return is_fenced ? ROUTE_HOLD : ROUTE_SEND;
+    bool is_for_old_channel = message != MESSAGE_JOIN && (topic == MOVE_TOPIC_SERVED || topic == MOVE_TOPIC_REPEATED);
+    return is_for_old_channel ? ROUTE_SEND : ROUTE_HOLD;
+}
+
+/* --- turns -------------------------------------------------------------------------------------------------------- */
+
+/* Without a successor, a client is served for as long as the node waits for anything else. Told early, it would use up
+ * its patience before the node has even stopped. */
+enum move_turns move_turns(bool has_successor, bool is_time_over, bool is_last)
+{
+    if (is_last)
+        return TURNS_OVER;
+    if (!has_successor)
+        return TURNS_PAUSED;
+    return is_time_over ? TURNS_OVER : TURNS_RUNNING;
+}
+
+uint32_t move_turns_ms(uint32_t channel_timeout_ms, uint32_t node_timeout_ms)
+{
+    return (uint32_t)at_most(channel_timeout_ms, node_timeout_ms - at_most(node_timeout_ms / 2, LAST_CLIENT_MS));
+}
+
+/* Returns the time at which something counts as done that was due at due_us. */
+static uint64_t counted_us(uint64_t due_us, uint64_t now_us)
+{
+    return now_us > due_us + LATE_US ? now_us - LATE_US : due_us;
+}
+
+uint64_t move_next_turn_us(uint64_t due_us, uint64_t now_us, uint64_t interval_us)
+{
+    return counted_us(due_us, now_us) + interval_us;
+}
+
+bool move_batches_take_all(const struct move_batches *b)
+{
+    return b->interval_us == 0 || b->channels <= b->size;
+}
+
+static bool may_begin_batch(const struct move_batches *b, uint64_t now_us, uint64_t end_us)
+{
+    return move_batches_take_all(b) || move_next_turn_us(b->next_us, now_us, b->interval_us) <= end_us;
+}
+
+bool move_batches_remain(const struct move_batches *b, uint64_t now_us, uint64_t end_us)
+{
+    bool is_pausing = now_us < b->next_us;
+    return b->room > 0 || is_pausing || may_begin_batch(b, now_us, end_us);
+}
+
+bool move_batches_take(struct move_batches *b, uint32_t channels, uint64_t now_us, uint64_t end_us)
+{
+    if (b->interval_us == 0)
+        return true;
+    if (now_us >= b->next_us) {
+        b->room = may_begin_batch(b, now_us, end_us) ? b->size : 0;
+        if (b->room > 0)
+            b->next_us = move_next_turn_us(b->next_us, now_us, b->interval_us);
+    }
+    if (b->room == 0)
+        return false;
+    b->room -= at_most(channels, b->room);
+    b->channels -= at_most(channels, b->channels);
+    return true;
+}

@@ -1,0 +1,138 @@
+/*
+ * move_rule.h: how a client of an application gets from one node to the next. A stopping node serves each client until
+ * that client has joined again (H-5300). The rule only reads its arguments; hosted_move.c and hosted_stop.c gather them
+ * and take the steps.
+ */
+#ifndef BEAMGATE_MOVE_RULE_H
+#define BEAMGATE_MOVE_RULE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* A move leads down this list, may skip states, and ends with CLIENT_SETTLED or CLIENT_CLOSING. */
+enum move_state {
+    CLIENT_ASKING,   /* before its first admission */
+    CLIENT_SETTLED,  /* served by a node */
+    CLIENT_DUE,      /* served by a node that stops, until its turn */
+    CLIENT_WARNED,   /* it has had phx_error, and is served by that node until it joins again */
+    CLIENT_EMPTYING, /* its old channels work off their mailboxes, and get no more messages */
+    CLIENT_LOST,     /* without a node, but not told of that */
+    CLIENT_TOLD,     /* told, and without use for a node until it joins again */
+    CLIENT_QUEUED,   /* told, and waiting for its turn */
+    CLIENT_MOVING,   /* waiting for an admission on another node */
+    CLIENT_CLOSING   /* without a node, and about to be closed */
+};
+
+/* What the stop of its node has for a client. */
+enum move_turn {
+    TURN_AWAITED,
+    TURN_GIVEN,  /* it may join on another node now */
+    TURN_MISSED, /* its old socket ends in order, and it then waits as after a crash */
+    TURN_NONE    /* the application's own drainer will end its socket */
+};
+
+#define MOVE_JOIN_US UINT64_C(2000000)    /* time to join after phx_error; phoenix.js pauses for a second */
+#define MOVE_REJOIN_US UINT64_C(15000000) /* time to join after the move; Dart's client pauses for 10 s */
+#define MOVE_REPLAY_US UINT64_C(8000000)  /* age at which a kept push is dropped; phoenix.js gives it up after 10 s */
+
+static inline bool move_has_socket(enum move_state state)
+{
+    return state >= CLIENT_SETTLED && state <= CLIENT_EMPTYING;
+}
+
+/* Returns whether the client has begun to part from a socket that still runs. */
+static inline bool move_is_parting(enum move_state state)
+{
+    return state == CLIENT_WARNED || state == CLIENT_EMPTYING;
+}
+
+/* ---- the next step of a client that has a socket ---- */
+
+struct move_facts {
+    enum move_state state;
+    enum move_turn turn;
+    uint64_t now_us;
+    uint64_t join_end_us;   /* end of the wait for its joins in CLIENT_WARNED */
+    uint64_t stop_end_us;   /* end of its node's wait, unless it is settled */
+    uint64_t rejoin_end_us; /* end of the wait for the joins that it owes since its last move */
+    bool may_part;          /* whether it is a WebSocket that may keep its connection, and has no LiveView */
+    bool has_unwarned;      /* whether it has a channel that it must join again, and knows nothing of that */
+    bool awaits_join;       /* whether a warned channel lacks its new join, or a join on the old socket its reply */
+    bool owes_joins;        /* whether it has neither joined nor left a topic that a move has cost it */
+};
+
+enum move_action {
+    MOVE_WAIT,
+    MOVE_FENCE,    /* let the old socket end behind the messages that it has been sent */
+    MOVE_GIVE_UP,  /* take the old socket for lost */
+    MOVE_RECONNECT /* close the connection, as Phoenix would have, once its calls have their answers */
+};
+
+struct move_step {
+    enum move_state state;
+    enum move_action action;
+    bool warns;           /* whether its unwarned channels get phx_error, before the action */
+    uint64_t join_end_us; /* the new value of that time */
+    uint64_t until_us;    /* when to decide again; 0 if only an event changes the result */
+};
+
+/* Returns the next step. It may be asked at any time, and leaves a client without a socket as it is. */
+struct move_step move_decide(const struct move_facts *f);
+
+/* ---- where a client's message goes ---- */
+
+enum move_message { MESSAGE_HEARTBEAT, MESSAGE_JOIN, MESSAGE_LEAVE, MESSAGE_PUSH };
+
+/* What the gateway knows of the message's topic. */
+enum move_topic {
+    MOVE_TOPIC_UNKNOWN,
+    MOVE_TOPIC_SERVED,    /* joined, and after a move the client has to join it again */
+    MOVE_TOPIC_REPEATED,  /* the gateway repeats its join after a move (H-091) */
+    MOVE_TOPIC_LOST,      /* it has ended with the old socket */
+    MOVE_TOPIC_SUPERSEDED /* a later join or leave is held */
+};
+
+enum move_route {
+    ROUTE_SEND,   /* to its socket */
+    ROUTE_HOLD,   /* to its next socket, as soon as there is one */
+    ROUTE_KEEP,   /* to its next socket, behind the topic's next join (H-5310) */
+    ROUTE_ANSWER, /* the gateway answers */
+    ROUTE_DROP
+};
+
+/* is_replayable says that the message bears the join_ref of the topic's channel, which is no LiveView. */
+enum move_route move_route(enum move_state state, enum move_message message, enum move_topic topic, bool is_replayable);
+
+/* ---- the turns of a stopping node's clients ---- */
+
+enum move_turns {
+    TURNS_PAUSED, /* nobody is told, and the node does not wait for them */
+    TURNS_RUNNING,
+    TURNS_OVER
+};
+
+/* is_last says that the node waits for nothing but clients. */
+enum move_turns move_turns(bool has_successor, bool is_time_over, bool is_last);
+/* Returns how long the turns may take. The rest of the node's wait is for the last client's join and mailboxes. */
+uint32_t move_turns_ms(uint32_t channel_timeout_ms, uint32_t node_timeout_ms);
+/* Returns the time of the next turn, after one that was due at due_us. A late timer is made up for, a pause is not. */
+uint64_t move_next_turn_us(uint64_t due_us, uint64_t now_us, uint64_t interval_us);
+
+/* The pace of a socket's own `drainer`, which counts channels. */
+struct move_batches {
+    uint64_t size;
+    uint64_t interval_us; /* 0: no pace */
+    uint64_t channels;    /* those that are still on the node, LiveViews too */
+    uint64_t room;        /* what is left of the current batch */
+    uint64_t next_us;     /* time of the next batch */
+};
+
+/* Returns whether the drainer would end all that are left at once. */
+bool move_batches_take_all(const struct move_batches *b);
+/* Returns whether a batch has room now or may still begin. Phoenix begins its own batches when the node's wait ends, so
+ * the pause behind a batch must end by end_us. */
+bool move_batches_remain(const struct move_batches *b, uint64_t now_us, uint64_t end_us);
+/* Counts a client with so many channels and returns true, if the pace lets it have its turn now. */
+bool move_batches_take(struct move_batches *b, uint32_t channels, uint64_t now_us, uint64_t end_us);
+
+#endif

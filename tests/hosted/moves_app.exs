@@ -1,0 +1,93 @@
+# The application of moves.exs. Each push that has run is a line of the file `ledger`, which all nodes share.
+
+defmodule Moves.Socket do
+  use Phoenix.Socket
+
+  channel("room:*", Moves.Channel)
+  channel("kept:*", Moves.Channel)
+  channel("lv:*", Moves.Channel)
+
+  def connect(_params, socket, _info), do: {:ok, socket}
+  def id(_socket), do: nil
+end
+
+if Code.ensure_loaded?(Phoenix.Presence) do
+  defmodule Moves.Presence do
+    use Phoenix.Presence, otp_app: :moves, pubsub_server: :moves_pubsub
+  end
+end
+
+defmodule Moves.Channel do
+  use Phoenix.Channel
+
+  @compile {:no_warn_undefined, Moves.Presence}
+
+  def join(_topic, payload, socket) do
+    if payload["present"], do: send(self(), :track)
+    socket = assign(socket, :join, payload)
+    note(socket, "joined")
+    {:ok, %{node: node()}, socket}
+  end
+
+  def handle_info(:track, socket) do
+    {:ok, _} = Moves.Presence.track(socket, socket.assigns.join["writer"], %{node: node()})
+    push(socket, "presence_state", Moves.Presence.list(socket))
+    {:noreply, socket}
+  end
+
+  def handle_in("write", {:binary, n}, socket) do
+    note(socket, n)
+    {:reply, {:ok, {:binary, "#{node()}"}}, socket}
+  end
+
+  # With "gate", the push runs once the process of that name has ended.
+  def handle_in("write", %{"n" => n} = payload, socket) do
+    Process.sleep(payload["ms"] || 0)
+
+    if gate = payload["gate"] do
+      monitor = Process.monitor(String.to_atom(gate))
+      receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
+    end
+
+    note(socket, n)
+    {:reply, {:ok, %{node: node()}}, socket}
+  end
+
+  def terminate(reason, socket), do: note(socket, "ended:#{inspect(reason) |> String.replace(" ", "")}")
+
+  defp note(%{assigns: %{join: join}} = socket, what),
+    do: File.write!("ledger", "#{join["writer"]} #{socket.topic} #{what} #{join["doc"]} #{node()}\n", [:append, :raw])
+end
+
+defmodule Moves.Endpoint do
+  use Phoenix.Endpoint, otp_app: :moves
+
+  socket("/socket", Moves.Socket, longpoll: true)
+  socket("/paced", Moves.Socket, drainer: [batch_size: 2, batch_interval: 1000])
+end
+
+defmodule Moves do
+  use Application
+
+  @impl true
+  def start(_type, _arguments) do
+    real = Code.ensure_loaded?(Moves.Presence)
+    children = if real, do: [{Phoenix.PubSub, name: :moves_pubsub}, Moves.Presence], else: []
+    Supervisor.start_link(children ++ [Moves.Endpoint], strategy: :one_for_one)
+  end
+
+  # Broadcasts a number every 50 ms: as text on room:1, and as bytes on room:bytes.
+  def tick do
+    spawn(fn ->
+      for n <- Stream.iterate(1, &(&1 + 1)) do
+        Moves.Endpoint.broadcast("room:1", "tick", %{n: n})
+        Moves.Endpoint.broadcast("room:bytes", "tick", {:binary, "#{n}"})
+        Process.sleep(50)
+      end
+    end)
+  end
+
+  def shut(gate), do: Process.register(spawn(Process, :sleep, [:infinity]), gate)
+  def open(gate), do: Process.exit(Process.whereis(gate), :kill)
+  def waiting(gate), do: length(elem(Process.info(Process.whereis(gate), :monitored_by), 1))
+end

@@ -1,0 +1,564 @@
+/*
+ * sim_moves.c: deploys and crashes in the world of sim_hosted.h, with clients that behave like phoenix.js and check
+ * each push. It draws the clients' habits and delays, the handlers' times, the pace, and how the nodes go.
+ *
+ *   a push       runs once at most, in its topic's order, and under the payload that it was meant for (H-5310)
+ *   a lost push  was sent to a node that ended out of order, or is counted as dropped; a planned stop loses none
+ * (H-5300) a reply      reaches its push, whatever the client's join_ref is by then (H-5302) a broadcast  comes once at
+ * most a join       gets phx_error once at most a client     has all its topics in the end, and is closed only if it
+ * does not join or has no node (H-5312)
+ */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "sim_hosted.h"
+
+enum { ROOMS = 3, ROUNDS = 2, STEP_MS = 25, BUSY_MS = 9000, NODE_TIMEOUT_MS = 7000, HANDLER_MAX_MS = 1500 };
+
+static const char *const room_names[ROOMS] = {"room:1", "room:2", "room:kept"};
+
+enum habit {
+    HABIT_PAUSES,  /* phoenix.js: joins again after a second */
+    HABIT_QUICK,   /* at once */
+    HABIT_CHANGES, /* after a second, with another payload */
+    HABIT_SLOW,    /* Dart's client: after 10 s */
+    HABIT_DEAF,    /* only on a new connection */
+    HABITS
+};
+
+enum fate {
+    FATE_STOP,       /* a planned stop with a successor */
+    FATE_CRASH,      /* likewise, but the node dies */
+    FATE_BOTH_STOP,  /* the successor stops too, and a third node comes */
+    FATE_STOP_CRASH, /* the node dies in its planned stop */
+    FATE_LONE,       /* the only node restarts */
+    FATES
+};
+
+enum room_state { ROOM_UNWANTED, ROOM_ERRORED, ROOM_JOINING, ROOM_JOINED };
+
+struct room {
+    enum room_state state;
+    uint32_t join_ref, told_join_ref, doc, last_run, last_tick;
+    uint32_t join_at_ms;
+};
+
+struct writer {
+    enum habit habit;
+    uint32_t delay_ms; /* of each direction */
+    struct mail to_gateway, to_client;
+    struct room room[ROOMS];
+    uint32_t closes;
+};
+
+struct push {
+    uint32_t writer, room, doc;
+    uint32_t join_ref; /* 0 while it is in its client's buffer */
+    uint32_t due_ms;   /* when its handler ends */
+    struct proc *sent_to;
+    bool has_arrived, is_in_mailbox, has_run, is_answered;
+};
+
+/* A channel of a socket. */
+struct channel_state {
+    uint32_t join_ref, doc, busy_until_ms;
+};
+
+struct socket_state {
+    struct channel_state channel[ROOMS];
+    bool is_leaving;
+};
+
+struct node_wait {
+    enum { NODE_SERVES, NODE_WAITS, NODE_WAITS_LAST, NODE_ENDS } phase;
+    uint64_t since_us;
+};
+
+struct moves {
+    struct hosting *w;
+    struct writer writer[VISITORS];
+    struct node_wait wait[HOSTING];
+    struct push *push; /* number i at index i - 1; they have the numbers from FIRST_PUSH_REF on as refs */
+    uint32_t pushes, first_of_round, joins, ticks;
+    struct socket_state *socket; /* by the number of the process */
+    uint32_t sockets;
+    bool has_slow_handlers;
+};
+
+enum { FIRST_PUSH_REF = 1000000 };
+
+static uint32_t now_ms(const struct moves *m)
+{
+    return (uint32_t)(m->w->s->timers.now_us / 1000);
+}
+
+static void parse(const struct moves *m, uint32_t writer, struct slice frame, struct channel_frame *f)
+{
+    if (channel_frame_parse(m->w->visitor[writer].v, false, frame, &json_limits_default, f, NULL) != BG_OK)
+        sim_violation(m->w->s, "a frame of client %u cannot be read", writer);
+}
+
+static uint32_t room_of(const struct moves *m, const struct channel_frame *f)
+{
+    for (uint32_t i = 0; i < ROOMS; i++)
+        if (slice_is(json_unquoted(f->topic), room_names[i]))
+            return i;
+    sim_violation(m->w->s, "a frame has an unknown topic");
+}
+
+struct frame {
+    uint32_t join_ref, ref, room; /* 0: null */
+    const char *event, *payload;
+};
+
+static void put_ref(struct buf *out, const char *before, uint32_t ref)
+{
+    if (ref)
+        buf_printf(out, "%s\"%u\"", before, ref);
+    else
+        buf_printf(out, "%snull", before);
+}
+
+/* The server's frames of V1 have no join_ref. */
+static void put_frame(struct buf *out, enum serializer v, const struct frame *f, bool is_of_client)
+{
+    if (v == SERIALIZER_V2) {
+        put_ref(out, "[", f->join_ref);
+        put_ref(out, ",", f->ref);
+        buf_printf(out, ",\"%s\",\"%s\",%s]", room_names[f->room], f->event, f->payload);
+        return;
+    }
+    buf_printf(out, "{\"topic\":\"%s\",\"event\":\"%s\",\"payload\":%s", room_names[f->room], f->event, f->payload);
+    put_ref(out, ",\"ref\":", f->ref);
+    if (is_of_client)
+        put_ref(out, ",\"join_ref\":", f->join_ref);
+    buf_putc(out, '}');
+}
+
+/* ---- the application ---- */
+
+static struct socket_state *socket_state(struct moves *m, const struct proc *p)
+{
+    for (; m->sockets <= p->number; m->sockets++) {
+        m->socket = sim_grow(m->socket, m->sockets, sizeof(*m->socket));
+        m->socket[m->sockets] = (struct socket_state){0};
+    }
+    return &m->socket[p->number];
+}
+
+static void app_send(struct moves *m, struct proc *p, const struct frame *f)
+{
+    struct buf out = {0};
+    put_frame(&out, m->w->visitor[p->visitor].v, f, false);
+    host_push(p, false, buf_slice(&out), 0);
+    buf_fini(&out);
+}
+
+static struct push *push_of(struct moves *m, const struct channel_frame *f)
+{
+    uint32_t ref = number_after(f->ref, "\"");
+    return ref > FIRST_PUSH_REF ? &m->push[ref - FIRST_PUSH_REF - 1] : NULL;
+}
+
+void moves_judge_sent(struct proc *p, struct slice frame)
+{
+    struct moves *m = p->beam->w->moves;
+    struct channel_frame f;
+    parse(m, p->visitor, frame, &f);
+    struct push *push = push_of(m, &f);
+    sim_rule(m->w->s, !socket_state(m, p)->is_leaving, "a message follows the fence");
+    if (!push)
+        return;
+    sim_rule(m->w->s, !push->sent_to, "a push is sent twice");
+    push->sent_to = p;
+}
+
+void moves_handle_in(struct proc *p, struct slice frame)
+{
+    struct moves *m = p->beam->w->moves;
+    struct channel_frame f;
+    parse(m, p->visitor, frame, &f);
+    uint32_t room = room_of(m, &f), join_ref = number_after(f.join_ref, "\"");
+    struct channel_state *channel = &socket_state(m, p)->channel[room];
+    struct push *push = push_of(m, &f);
+    if (!push) {
+        *channel = (struct channel_state){.join_ref = join_ref, .doc = number_after(f.payload, "\"doc\":")};
+        app_send(m, p, &(struct frame){join_ref, join_ref, room, "phx_reply", "{\"status\":\"ok\"}"});
+        return;
+    }
+    sim_rule(m->w->s, channel->join_ref == join_ref, "a push does not bear the join_ref of a channel");
+    sim_rule(m->w->s, channel->doc == push->doc, "a push runs under another join's payload");
+    if (m->has_slow_handlers && sim_chance(m->w->s, 30))
+        push->due_ms = now_ms(m) + sim_random(m->w->s, HANDLER_MAX_MS);
+    if (push->due_ms < channel->busy_until_ms)
+        push->due_ms = channel->busy_until_ms;
+    channel->busy_until_ms = push->due_ms;
+    push->is_in_mailbox = true;
+}
+
+void moves_leave(struct proc *p)
+{
+    socket_state(p->beam->w->moves, p)->is_leaving = true;
+}
+
+static void run_push(struct moves *m, struct push *push)
+{
+    uint32_t number = (uint32_t)(push - m->push) + 1;
+    struct room *room = &m->writer[push->writer].room[push->room];
+    sim_rule(m->w->s, number > room->last_run, "push %u runs after %u", number, room->last_run);
+    room->last_run = number;
+    push->is_in_mailbox = false;
+    push->has_run = true;
+    uint32_t join_ref = socket_state(m, push->sent_to)->channel[push->room].join_ref;
+    app_send(m, push->sent_to,
+             &(struct frame){join_ref, FIRST_PUSH_REF + number, push->room, "phx_reply", "{\"status\":\"ok\"}"});
+}
+
+static void run_sockets(struct moves *m)
+{
+    char tick[32];
+    bool broadcasts = sim_chance(m->w->s, 20);
+    (void)snprintf(tick, sizeof(tick), "{\"n\":%u}", m->ticks += broadcasts);
+    for (struct push *push = m->push + m->first_of_round; m->push && push < m->push + m->pushes; push++)
+        if (push->is_in_mailbox && push->sent_to->alive && push->due_ms <= now_ms(m))
+            run_push(m, push);
+    for (uint32_t i = 0; i < m->w->procs; i++) {
+        struct proc *p = m->w->proc[i];
+        bool is_idle = true;
+        if (!p->alive || p->kind != PROC_SOCKET)
+            continue;
+        for (uint32_t room = 0; room < ROOMS; room++) {
+            const struct channel_state channel = socket_state(m, p)->channel[room];
+            if (broadcasts && channel.join_ref)
+                app_send(m, p, &(struct frame){0, 0, room, "tick", tick});
+            is_idle = is_idle && channel.busy_until_ms <= now_ms(m);
+        }
+        if (socket_state(m, p)->is_leaving && is_idle)
+            host_leave(p);
+    }
+}
+
+/* ---- the clients ---- */
+
+static void client_send(struct moves *m, uint32_t writer, const struct frame *f)
+{
+    struct buf out = {0};
+    put_frame(&out, m->w->visitor[writer].v, f, true);
+    mail_put(&m->writer[writer].to_gateway, buf_slice(&out))->number = now_ms(m) + m->writer[writer].delay_ms;
+    buf_fini(&out);
+}
+
+static void send_buffered(struct moves *m, uint32_t writer, uint32_t in)
+{
+    const struct room *room = &m->writer[writer].room[in];
+    for (uint32_t i = m->first_of_round; room->state == ROOM_JOINED && i < m->pushes; i++) {
+        struct push *push = &m->push[i];
+        if (push->writer != writer || push->room != in || push->join_ref)
+            continue;
+        push->join_ref = room->join_ref;
+        push->doc = room->doc;
+        client_send(m, writer, &(struct frame){room->join_ref, FIRST_PUSH_REF + i + 1, in, "write", "{}"});
+    }
+}
+
+static void join(struct moves *m, uint32_t writer, uint32_t in)
+{
+    struct room *room = &m->writer[writer].room[in];
+    char payload[32];
+    room->state = ROOM_JOINING;
+    room->join_ref = ++m->joins;
+    room->doc += m->writer[writer].habit == HABIT_CHANGES;
+    (void)snprintf(payload, sizeof(payload), "{\"doc\":%u}", room->doc);
+    client_send(m, writer, &(struct frame){room->join_ref, room->join_ref, in, "phx_join", payload});
+}
+
+static void take_error(struct moves *m, struct writer *writer, struct room *room, uint32_t join_ref)
+{
+    static const uint32_t pause_ms[HABITS] = {1000, 0, 1000, 10000, 1000000};
+    sim_rule(m->w->s, join_ref != room->told_join_ref, "join %u gets phx_error twice", join_ref);
+    room->told_join_ref = join_ref;
+    room->state = ROOM_ERRORED;
+    room->join_at_ms = now_ms(m) + pause_ms[writer->habit];
+}
+
+static void client_read(struct moves *m, uint32_t writer, struct slice frame)
+{
+    struct channel_frame f;
+    parse(m, writer, frame, &f);
+    if (slice_is(f.event, "\"moved\""))
+        return;
+    uint32_t in = room_of(m, &f), join_ref = number_after(f.join_ref, "\""), ref = number_after(f.ref, "\"");
+    struct room *room = &m->writer[writer].room[in];
+    struct push *push = push_of(m, &f);
+    if (slice_is(f.event, "\"phx_error\"")) {
+        take_error(m, &m->writer[writer], room, ref);
+    } else if (join_ref && join_ref != room->join_ref) { /* phoenix.js drops it. */
+        return;
+    } else if (slice_is(f.event, "\"tick\"")) {
+        bool can_tell = m->w->visitor[writer].v == SERIALIZER_V2;
+        sim_rule(m->w->s, number_after(f.payload, "\"n\":") > room->last_tick, "a broadcast comes twice");
+        sim_rule(m->w->s, !can_tell || room->state != ROOM_JOINING, "a broadcast of the old socket follows a join");
+        room->last_tick = number_after(f.payload, "\"n\":");
+    } else if (push) {
+        push->is_answered = true;
+    } else if (ref == room->join_ref) {
+        room->state = ROOM_JOINED;
+        send_buffered(m, writer, in);
+    }
+}
+
+void moves_heard(struct hosting *w, struct visitor *v, struct slice message)
+{
+    struct writer *writer = &w->moves->writer[visitor_index(w, v)];
+    sim_trace(w->s, "  to client %u: %.*s", visitor_index(w, v), (int)message.len, message.ptr);
+    if (message.ptr[0] == '[' || message.ptr[0] == '{') /* Else it is a ping. */
+        mail_put(&writer->to_client, message)->number = now_ms(w->moves) + writer->delay_ms;
+}
+
+void moves_closed(struct hosting *w, struct visitor *v)
+{
+    struct writer *writer = &w->moves->writer[visitor_index(w, v)];
+    sim_rule(w->s, v->close_code == CLOSE_RESTART || !w->calm, "a client is closed with %u", v->close_code);
+    writer->closes++;
+    mail_drop(&writer->to_gateway);
+    mail_drop(&writer->to_client);
+    for (struct room *room = writer->room; room < writer->room + ROOMS; room++) {
+        room->state = room->state == ROOM_UNWANTED ? ROOM_UNWANTED : ROOM_ERRORED;
+        room->join_at_ms = 0;
+    }
+}
+
+static bool is_due(const struct moves *m, const struct mail *mail)
+{
+    return mail->count && mail_at(mail, 0)->number <= now_ms(m);
+}
+
+static void deliver(struct moves *m, uint32_t writer)
+{
+    struct letter *letter = mail_take(&m->writer[writer].to_gateway, 0);
+    struct channel_frame f;
+    parse(m, writer, letter_bytes(letter), &f);
+    sim_trace(m->w->s, "client %u: %.*s", writer, (int)letter->len, letter->bytes);
+    if (push_of(m, &f))
+        push_of(m, &f)->has_arrived = true;
+    transport_deliver(&m->w->visitor[writer].conn->t, false, letter_bytes(letter));
+    free(letter);
+}
+
+static void run_client(struct moves *m, uint32_t index, bool writes)
+{
+    struct writer *writer = &m->writer[index];
+    struct visitor *v = &m->w->visitor[index];
+    if (!v->conn && v->asked == HANDLE_NONE)
+        visitor_come(m->w, v);
+    if (!v->conn)
+        return;
+    while (is_due(m, &writer->to_client)) {
+        struct letter *letter = mail_take(&writer->to_client, 0);
+        client_read(m, index, letter_bytes(letter));
+        free(letter);
+    }
+    for (uint32_t in = 0; in < ROOMS; in++) {
+        const struct room *room = &writer->room[in];
+        if (room->state == ROOM_ERRORED && room->join_at_ms <= now_ms(m))
+            join(m, index, in);
+        if (room->state == ROOM_UNWANTED || !writes || !sim_chance(m->w->s, 8))
+            continue;
+        m->push = sim_grow(m->push, m->pushes, sizeof(*m->push));
+        m->push[m->pushes++] = (struct push){.writer = index, .room = in};
+        send_buffered(m, index, in);
+    }
+    while (v->conn->t.state == TRANSPORT_OPEN && !v->conn->t.paused && is_due(m, &writer->to_gateway))
+        deliver(m, index);
+}
+
+/* ---- the nodes ---- */
+
+static void start_node(struct moves *m, uint32_t i)
+{
+    struct beam *b = &m->w->beam[i];
+    if (b->runs)
+        return;
+    beam_start(b);
+    b->open = true;
+    hosting_link_up(b);
+}
+
+static void kill_node(struct moves *m, uint32_t i)
+{
+    m->wait[i].phase = NODE_SERVES;
+    hosting_link_down(&m->w->beam[i]);
+    if (m->w->beam[i].runs)
+        beam_die(&m->w->beam[i]);
+}
+
+static void stop_node(struct moves *m, uint32_t i)
+{
+    sim_trace(m->w->s, "%s begins to stop", sim_node_name(i));
+    m->wait[i] = (struct node_wait){NODE_WAITS, m->w->s->timers.now_us};
+    hosted_node_stops(m->w->hosted, slice_str(sim_node_name(i)));
+}
+
+/* Does what beamgate_drain.erl and call_drain.c do. */
+static void run_node(struct moves *m, uint32_t i)
+{
+    struct node_wait *wait = &m->wait[i];
+    if (wait->phase == NODE_ENDS)
+        kill_node(m, i);
+    while (wait->phase == NODE_WAITS || wait->phase == NODE_WAITS_LAST) {
+        const struct hosted_wait question = {wait->since_us, NODE_TIMEOUT_MS, 3000, wait->phase == NODE_WAITS_LAST};
+        if (hosted_awaits_clients(m->w->hosted, slice_str(sim_node_name(i)), &question)) {
+            sim_rule(m->w->s, m->w->s->timers.now_us - wait->since_us < NODE_TIMEOUT_MS * UINT64_C(1000),
+                     "a node waits beyond its time");
+            return;
+        }
+        wait->phase = wait->phase == NODE_WAITS ? NODE_WAITS_LAST : NODE_ENDS;
+    }
+    if (wait->phase == NODE_ENDS)
+        host_stop_endpoint(&m->w->beam[i]);
+}
+
+static void pass(struct moves *m, uint32_t ms, uint32_t step_ms, bool writes)
+{
+    for (uint32_t passed = 0; passed < ms; passed += step_ms) {
+        for (uint32_t i = 0; i < VISITORS; i++)
+            run_client(m, i, writes);
+        run_sockets(m);
+        for (uint32_t i = 0; i < HOSTING; i++)
+            run_node(m, i);
+        hosting_pass_time(m->w, step_ms * UINT64_C(1000), step_ms * UINT64_C(1000));
+    }
+}
+
+/* ---- a round ---- */
+
+static void befall(struct moves *m, enum fate fate, uint32_t old)
+{
+    uint32_t next = (old + 1) % HOSTING, third = (old + 2) % HOSTING;
+    sim_trace(m->w->s, "%s has fate %d", sim_node_name(old), fate);
+    if (fate != FATE_LONE)
+        start_node(m, next);
+    pass(m, 1000, STEP_MS, true);
+    if (fate == FATE_CRASH)
+        kill_node(m, old);
+    else
+        stop_node(m, old);
+    pass(m, fate == FATE_LONE ? 3000 : sim_random(m->w->s, 2500), STEP_MS, true);
+    if (fate == FATE_STOP_CRASH)
+        kill_node(m, old);
+    if (fate == FATE_BOTH_STOP) {
+        stop_node(m, next);
+        pass(m, sim_random(m->w->s, 1000), STEP_MS, true);
+    }
+    if (fate == FATE_BOTH_STOP || fate == FATE_LONE)
+        start_node(m, third);
+    pass(m, BUSY_MS / 2, STEP_MS, true);
+    pass(m, BUSY_MS / 2, 4 * STEP_MS, false);
+    pass(m, 30000, 500, false);
+}
+
+/* Tells whether the rule promises that the gateway drops none of this client's pushes. */
+static bool is_promised_all(const struct moves *m, const struct writer *writer, enum fate fate)
+{
+    bool has_its_turn = fate == FATE_STOP && m->w->settings.rejoin_rate >= VISITORS;
+    bool is_replayed = writer->habit == HABIT_PAUSES || writer->habit == HABIT_QUICK;
+    return writer->closes == 0 && (has_its_turn || (is_replayed && fate != FATE_BOTH_STOP));
+}
+
+static void check_pushes(struct moves *m, enum fate fate, uint64_t counted)
+{
+    bool is_orderly = fate == FATE_STOP || fate == FATE_LONE;
+    uint64_t dropped = 0;
+    for (uint32_t i = m->first_of_round; i < m->pushes; i++) {
+        const struct push *push = &m->push[i];
+        const struct writer *writer = &m->writer[push->writer];
+        dropped += push->has_arrived && !push->sent_to;
+        sim_rule(m->w->s, push->sent_to || !is_promised_all(m, writer, fate), "push %u is dropped", i + 1);
+        sim_rule(m->w->s, !push->sent_to || push->has_run || !is_orderly, "push %u ends with its node", i + 1);
+        sim_rule(m->w->s, !push->has_run || push->is_answered || !is_orderly || writer->closes,
+                 "push %u has run without a reply", i + 1);
+    }
+    sim_rule(m->w->s, dropped == counted, "%llu pushes are dropped, and %llu counted", (unsigned long long)dropped,
+             (unsigned long long)counted);
+}
+
+static void check_client(struct moves *m, uint32_t index, enum fate fate)
+{
+    const struct writer *writer = &m->writer[index];
+    const struct proc *p = socket_of(m->w, &m->w->visitor[index]);
+    bool may_lack_node = fate == FATE_LONE || fate == FATE_BOTH_STOP;
+    sim_rule(m->w->s, writer->closes == 0 || writer->habit == HABIT_DEAF || may_lack_node, "client %u is closed",
+             index);
+    for (uint32_t in = 0; in < ROOMS; in++) {
+        const struct room *room = &writer->room[in];
+        bool hears = p && room->state == ROOM_JOINED && socket_state(m, p)->channel[in].join_ref == room->join_ref;
+        sim_rule(m->w->s, room->state == ROOM_UNWANTED || hears, "client %u is deaf to %s", index, room_names[in]);
+    }
+}
+
+/* All clients are on the node `old`, which runs alone. Returns the node that has them afterwards. */
+static uint32_t play_round(struct moves *m, uint32_t old)
+{
+    enum fate fate = sim_chance(m->w->s, 30) ? FATE_STOP : (enum fate)sim_random(m->w->s, FATES);
+    const uint64_t *dropped = &m->w->s->metrics.value[METRIC_HOSTED_DROPPED], before = *dropped;
+    m->first_of_round = m->pushes;
+    m->has_slow_handlers = sim_chance(m->w->s, 50);
+    for (uint32_t i = 0; i < VISITORS; i++)
+        m->writer[i].closes = 0;
+    befall(m, fate, old);
+    check_pushes(m, fate, *dropped - before);
+    for (uint32_t i = 0; i < VISITORS; i++)
+        check_client(m, i, fate);
+    return (old + (fate == FATE_BOTH_STOP || fate == FATE_LONE ? 2 : 1)) % HOSTING;
+}
+
+static void draw_clients(struct moves *m)
+{
+    struct sim *s = m->w->s;
+    for (uint32_t i = 0; i < VISITORS; i++) {
+        struct writer *writer = &m->writer[i];
+        uint32_t rooms = 1 + sim_random(s, (1 << ROOMS) - 1);
+        m->w->visitor[i].v = sim_chance(s, 70) ? SERIALIZER_V2 : SERIALIZER_V1;
+        writer->habit = sim_chance(s, 30) ? HABIT_PAUSES : (enum habit)sim_random(s, HABITS);
+        writer->delay_ms = sim_chance(s, 50) ? 0 : sim_random(s, 400);
+        mail_init(&writer->to_gateway);
+        mail_init(&writer->to_client);
+        for (uint32_t in = 0; in < ROOMS; in++)
+            writer->room[in].state = rooms >> in & 1 ? ROOM_ERRORED : ROOM_UNWANTED;
+        sim_trace(s, "client %u has habit %d and a delay of %u ms", i, writer->habit, writer->delay_ms);
+    }
+}
+
+void moves_play(struct hosting *w)
+{
+    static char policy[] = "auto";
+    struct moves *m = w->moves = calloc(1, sizeof(*m));
+    assert_always(m);
+    m->w = w;
+    w->calm = true;
+    w->settings.on_node_loss = policy;
+    w->settings.rejoin_topics_count = 1;
+    w->settings.rejoin_rate = sim_chance(w->s, 60) ? 1000 : 1;
+    draw_clients(m);
+    for (uint32_t i = 1; i < HOSTING; i++)
+        kill_node(m, i);
+    hosting_pass_time(w, 1000000, 100000);
+    pass(m, 2000, 100, false);
+    for (uint32_t round = 0, node = 0; round < ROUNDS; round++)
+        node = play_round(m, node);
+    for (uint32_t i = 0; i < HOSTING; i++)
+        start_node(m, i);
+}
+
+void moves_free(struct hosting *w)
+{
+    for (uint32_t i = 0; w->moves && i < VISITORS; i++) {
+        mail_drop(&w->moves->writer[i].to_gateway);
+        mail_drop(&w->moves->writer[i].to_client);
+    }
+    if (w->moves) {
+        free(w->moves->push);
+        free(w->moves->socket);
+    }
+    free(w->moves);
+}

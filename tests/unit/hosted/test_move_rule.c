@@ -1,0 +1,191 @@
+/* test_move_rule.c: the tables of H-5300 to H-5312, for a client's next step, its messages, and the turns of a stop. */
+#include "unit.h"
+
+#include "hosted/move_rule.h"
+
+#define MS(n) ((uint64_t)(n)*1000)
+/* The client's state, so many milliseconds into its node's wait of 7 s. */
+#define AT(ms, name) .now_us = MS(ms), .state = CLIENT_##name, .stop_end_us = MS(7000)
+#define GIVEN .turn = TURN_GIVEN, .may_part = true
+#define WARNED_AT(ms) GIVEN, .join_end_us = MS((ms) + 2000)
+#define OWES(end_ms) .owes_joins = true, .rejoin_end_us = MS(end_ms)
+#define DO(name, what, ms) .state = CLIENT_##name, .action = MOVE_##what, .until_us = MS(ms)
+#define JOIN_END(ms) .join_end_us = MS(ms)
+
+static const struct {
+    const char *name;
+    struct move_facts facts;
+    struct move_step step;
+} steps[] = {
+    {"before its turn", {AT(100, DUE), .may_part = true, .has_unwarned = true}, {DO(DUE, WAIT, 0)}},
+    {"its turn", {AT(100, DUE), GIVEN, .has_unwarned = true}, {DO(WARNED, WAIT, 2100), JOIN_END(2100), .warns = true}},
+    {"only rejoin_topics", {AT(100, DUE), GIVEN}, {DO(EMPTYING, FENCE, 7000), JOIN_END(2100)}},
+    {"a join runs", {AT(100, DUE), GIVEN, .awaits_join = true}, {DO(WARNED, WAIT, 2100), JOIN_END(2100)}},
+    {"that join has its reply",
+     {AT(900, WARNED), WARNED_AT(100), .has_unwarned = true},
+     {DO(WARNED, WAIT, 2900), JOIN_END(2900), .warns = true}},
+    {"a join is missing",
+     {AT(2099, WARNED), WARNED_AT(100), .awaits_join = true},
+     {DO(WARNED, WAIT, 2100), JOIN_END(2100)}},
+    {"all have joined", {AT(1100, WARNED), WARNED_AT(100)}, {DO(EMPTYING, FENCE, 7000), JOIN_END(2100)}},
+    {"it does not join",
+     {AT(2100, WARNED), WARNED_AT(100), .awaits_join = true},
+     {DO(EMPTYING, FENCE, 7000), JOIN_END(2100)}},
+    {"a late turn",
+     {AT(6000, DUE), GIVEN, .has_unwarned = true},
+     {DO(WARNED, WAIT, 7000), JOIN_END(8000), .warns = true}},
+    {"the wait ends before its join",
+     {AT(7000, WARNED), WARNED_AT(6000), .awaits_join = true},
+     {DO(WARNED, GIVE_UP, 0), JOIN_END(8000)}},
+    {"mailboxes", {AT(6999, EMPTYING), GIVEN}, {DO(EMPTYING, WAIT, 7000)}},
+    {"a channel hangs", {AT(7000, EMPTYING), GIVEN}, {DO(EMPTYING, GIVE_UP, 0)}},
+    {"no turn in time",
+     {AT(3000, DUE), .turn = TURN_MISSED, .may_part = true, .has_unwarned = true},
+     {DO(EMPTYING, FENCE, 7000)}},
+    {"left to the drainer", {AT(3000, DUE), .turn = TURN_NONE, .may_part = true}, {DO(SETTLED, WAIT, 0)}},
+    {"it has joined a LiveView", {AT(100, DUE), .turn = TURN_GIVEN, .has_unwarned = true}, {DO(SETTLED, WAIT, 0)}},
+    {"it came after the wait", {AT(7000, DUE), .turn = TURN_MISSED, .may_part = true}, {DO(SETTLED, WAIT, 0)}},
+
+    {"settled", {AT(20000, SETTLED), .rejoin_end_us = MS(15000)}, {DO(SETTLED, WAIT, 0)}},
+    {"it owes a join", {AT(14999, SETTLED), OWES(15000)}, {DO(SETTLED, WAIT, 15000)}},
+    {"it is deaf", {AT(15000, SETTLED), OWES(15000)}, {DO(SETTLED, RECONNECT, 0)}},
+    {"deaf before its turn", {AT(100, DUE), OWES(100), .may_part = true}, {DO(DUE, RECONNECT, 0)}},
+    {"deaf, and about to move", {AT(100, EMPTYING), GIVEN, OWES(100)}, {DO(EMPTYING, WAIT, 7000)}},
+    {"without a socket", {AT(20000, MOVING), OWES(15000)}, {DO(MOVING, WAIT, 0)}},
+};
+
+static void each_step_is_as_in_the_table(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(steps); i++) {
+        const struct move_step got = move_decide(&steps[i].facts), *want = &steps[i].step;
+        if (got.state != want->state || got.action != want->action || got.warns != want->warns ||
+            got.join_end_us != want->join_end_us || got.until_us != want->until_us)
+            fail_msg("%s: state %d, action %d, warns %d, join end %llu, until %llu", steps[i].name, got.state,
+                     got.action, got.warns, (unsigned long long)got.join_end_us, (unsigned long long)got.until_us);
+    }
+}
+
+/* A letter for each move_topic: unknown, served, repeated, lost, superseded. The letters are those of the routes. */
+static const struct {
+    enum move_state state;
+    const char *replayable_push, *other_push, *join, *leave, *heartbeat;
+} routes[] = {
+    {CLIENT_SETTLED, "SSSKS", "SSSSS", "SSSSS", "SSSSS", "SSSSS"},
+    {CLIENT_DUE, "SSSKS", "SSSSS", "SSSSS", "SSSSS", "SSSSS"},
+    {CLIENT_WARNED, "HSSKH", "HSSHH", "HHHHH", "HSSHH", "SSSSS"},
+    {CLIENT_EMPTYING, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "SSSSS"},
+    {CLIENT_LOST, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
+    {CLIENT_TOLD, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
+    {CLIENT_QUEUED, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
+    {CLIENT_MOVING, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
+    {CLIENT_CLOSING, "DDDDD", "DDDDD", "DDDDD", "DDDDD", "DDDDD"},
+};
+
+static void expect_routes(enum move_state state, enum move_message message, bool is_replayable, const char *expected)
+{
+    static const char letters[] = {
+        [ROUTE_SEND] = 'S', [ROUTE_HOLD] = 'H', [ROUTE_KEEP] = 'K', [ROUTE_ANSWER] = 'A', [ROUTE_DROP] = 'D'};
+    char got[MOVE_TOPIC_SUPERSEDED + 2] = "";
+    for (unsigned topic = 0; topic <= MOVE_TOPIC_SUPERSEDED; topic++)
+        got[topic] = letters[move_route(state, message, (enum move_topic)topic, is_replayable)];
+    if (strcmp(got, expected) != 0)
+        fail_msg("state %d, message %d: %s, not %s", state, message, got, expected);
+}
+
+static void each_message_goes_as_in_the_table(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(routes); i++) {
+        expect_routes(routes[i].state, MESSAGE_PUSH, true, routes[i].replayable_push);
+        expect_routes(routes[i].state, MESSAGE_PUSH, false, routes[i].other_push);
+        for (unsigned is_replayable = 0; is_replayable < 2; is_replayable++) {
+            expect_routes(routes[i].state, MESSAGE_JOIN, is_replayable, routes[i].join);
+            expect_routes(routes[i].state, MESSAGE_LEAVE, is_replayable, routes[i].leave);
+            expect_routes(routes[i].state, MESSAGE_HEARTBEAT, is_replayable, routes[i].heartbeat);
+        }
+    }
+}
+
+static void without_a_successor_nobody_is_told_until_the_node_waits_for_nothing_else(void **state)
+{
+    (void)state;
+    assert_int_equal(move_turns(true, false, false), TURNS_RUNNING);
+    assert_int_equal(move_turns(true, true, false), TURNS_OVER);
+    assert_int_equal(move_turns(false, false, false), TURNS_PAUSED);
+    assert_int_equal(move_turns(false, true, false), TURNS_PAUSED);
+    assert_int_equal(move_turns(false, false, true), TURNS_OVER);
+    assert_int_equal(move_turns(true, false, true), TURNS_OVER);
+}
+
+static void the_turns_leave_time_for_the_last_client(void **state)
+{
+    (void)state;
+    assert_int_equal(move_turns_ms(3000, 7000), 3000);
+    assert_int_equal(move_turns_ms(20000, 7000), 4000);
+    assert_int_equal(move_turns_ms(3000, 1000), 500);
+}
+
+static void a_late_timer_is_made_up_for_and_a_pause_is_not(void **state)
+{
+    (void)state;
+    assert_int_equal(move_next_turn_us(MS(100), MS(115), MS(1)), MS(101));
+    assert_int_equal(move_next_turn_us(MS(100), MS(900), MS(1)), MS(881));
+}
+
+/* Returns how many clients of one channel get their turn at that time, of turns that end after 3 s. */
+static unsigned batch_at(struct move_batches *b, uint64_t ms)
+{
+    unsigned count = 0;
+    while (b->channels > 0 && move_batches_take(b, 1, MS(ms), MS(3000)))
+        count++;
+    return count;
+}
+
+static void a_drainers_batch_begins_only_if_its_pause_fits(void **state)
+{
+    (void)state;
+    struct move_batches b = {.size = 10, .interval_us = MS(1200), .channels = 100};
+    assert_int_equal(batch_at(&b, 0), 10);
+    assert_int_equal(batch_at(&b, 1199), 0);
+    assert_int_equal(batch_at(&b, 1205), 10);
+    assert_true(move_batches_remain(&b, MS(2399), MS(3000)));
+    assert_false(move_batches_remain(&b, MS(2400), MS(3000)));
+    assert_int_equal(batch_at(&b, 2400), 0);
+    assert_false(move_batches_take_all(&b));
+}
+
+static void the_last_batch_needs_no_pause(void **state)
+{
+    (void)state;
+    struct move_batches b = {.size = 10, .interval_us = MS(60000), .channels = 11};
+    assert_false(move_batches_remain(&b, 0, MS(3000)));
+    b.channels = 10;
+    assert_true(move_batches_take_all(&b));
+    assert_int_equal(batch_at(&b, 0), 10);
+}
+
+static void a_batch_counts_channels(void **state)
+{
+    (void)state;
+    struct move_batches b = {.size = 10, .interval_us = MS(1000), .channels = 100}, no_pace = {0};
+    assert_true(move_batches_take(&b, 7, 0, MS(3000)));
+    assert_true(move_batches_take(&b, 7, 0, MS(3000)));
+    assert_false(move_batches_take(&b, 1, 0, MS(3000)));
+    assert_true(move_batches_take(&no_pace, 7, 0, MS(3000)) && move_batches_remain(&no_pace, 0, MS(3000)));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(each_step_is_as_in_the_table),
+        cmocka_unit_test(each_message_goes_as_in_the_table),
+        cmocka_unit_test(without_a_successor_nobody_is_told_until_the_node_waits_for_nothing_else),
+        cmocka_unit_test(the_turns_leave_time_for_the_last_client),
+        cmocka_unit_test(a_late_timer_is_made_up_for_and_a_pause_is_not),
+        cmocka_unit_test(a_drainers_batch_begins_only_if_its_pause_fits),
+        cmocka_unit_test(the_last_batch_needs_no_pause),
+        cmocka_unit_test(a_batch_counts_channels),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
