@@ -148,6 +148,34 @@ it("only the assign `caller` reaches functions, and the socket's own channels wo
   }
 });
 
+it("the gateway answers the heartbeats of a tab without a channel of the application (A-5510)", async () => {
+  const sockets = `for(pid <- Process.list(), {_, keys} <- [Process.info(pid, :dictionary)],
+    {_, {:beamgate, :socket, Sessions.Socket}} <- keys, do: pid)`;
+  await a.run(`:persistent_term.put(:earlier, ${sockets})`);
+  const tab = await open(single, "websocket", await logIn("ann"));
+  await a.run(`[pid] = ${sockets} -- :persistent_term.get(:earlier); Process.register(pid, :tab)`);
+  const assertAnsweredAlone = async () => {
+    await a.run(":sys.suspend(:tab)");
+    await tab.conn.fence();
+    await a.run(":sys.resume(:tab)");
+  };
+  await assertAnsweredAlone();
+
+  assert.equal(await tab.join("room:1"), "ok");
+  await a.run(":sys.suspend(:tab)");
+  const answered = tab.conn.fence();
+  const mailbox = () => a.run("inspect(Process.info(Process.whereis(:tab), :messages))");
+  await eventually(async () => /heartbeat/.test(await mailbox()), "the heartbeat at the node");
+  await a.run(":sys.resume(:tab)");
+  await answered;
+
+  tab.conn.send(["1", "leave", "room:1", "phx_leave", {}]);
+  await tab.next(({ event }) => event === "phx_close");
+  await assertAnsweredAlone();
+  await a.run("Process.exit(Process.whereis(:tab), :kill)");
+  await tab.closed();
+});
+
 it("without a CSRF token or a cookie the client is a guest, whatever it claims", async () => {
   const session = await logIn("ann");
   await assertGuest({ ...session, csrf: null, params: "&user_id=ann&caller[user_id]=ann" });
