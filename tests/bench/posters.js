@@ -5,9 +5,8 @@ const assert = require("node:assert/strict");
 const net = require("node:net");
 
 // Resolves with a function that sends the request and resolves with the answer's body. It has a method close().
-async function connect(port, path, token, body) {
-  const request = `POST ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer ${token}\r\n` +
-    `Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
+async function connect(port, request) {
+  const [, path] = request.split(" ");
   const socket = net.connect({ port, host: "127.0.0.1", noDelay: true });
   let answer;
   socket.on("close", () => answer?.reject(new Error(`the server of ${path} has closed the connection`)));
@@ -33,7 +32,10 @@ async function connect(port, path, token, body) {
 // Connects a client for each token. Resolves with the first answer's JSON, and with load(calls), which checks that each
 // answer has the same.
 async function startPosters(port, path, tokens, args) {
-  const posters = await Promise.all(tokens.map((token) => connect(port, path, token, JSON.stringify(args))));
+  const sent = JSON.stringify(args);
+  const requestOf = (token) => `POST ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: Bearer ${token}\r\n` +
+    `Content-Type: application/json\r\nContent-Length: ${sent.length}\r\n\r\n${sent}`;
+  const posters = await Promise.all(tokens.map((token) => connect(port, requestOf(token))));
   let known = await posters[0]();
   const json = JSON.parse(known);
   const load = (calls) => Promise.all(posters.map(async (post) => {
@@ -46,4 +48,4 @@ async function startPosters(port, path, tokens, args) {
   return { json, load, close: () => posters.forEach((post) => post.close()) };
 }
 
-module.exports = { startPosters };
+module.exports = { connect, startPosters };

@@ -4,30 +4,17 @@
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
-const { freePort, sleep } = require("../e2e/harness");
+const { freePort } = require("../e2e/harness");
 const rig = require("./call_rig");
+const { cpuUs, inTurns, peakKb, proc, report, sum, untilIdle } = require("./costs");
 const { startPosters } = require("./posters");
 const { withPostgres } = require("./postgres");
 
 const LAST_RELEASE = "1.0.0";
-const { ROUNDS, median } = rig;
+const { ROUNDS } = rig;
 const [PLAIN, WITH_NESTRU] = process.argv.slice(3);
 const SERVICE = /service: bench_service\n(.*\n){4}/;
-const IDLE_US = 10000;
 let started = 0;
-
-const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);
-const rounded = (number) => number.toFixed(number < 20 ? 1 : 0);
-const proc = (child, name) => `/proc/${child.process.pid}/${name}`;
-const threadsUs = (child) => fs.readdirSync(proc(child, "task"))
-  .map((thread) => parseInt(fs.readFileSync(proc(child, `task/${thread}/schedstat`), "utf8")) / 1000);
-const cpuUs = (children) => sum(children.flatMap(threadsUs));
-const peakKb = (child) => Number(/VmHWM:\s+(\d+)/.exec(fs.readFileSync(proc(child, "status"), "utf8"))[1]);
-
-// A node compiles the gateway's code at the first calls, which is no cost of a call.
-async function untilIdle(processes) {
-  for (let before = 0; cpuUs(processes) - before > IDLE_US; await sleep(300)) before = cpuUs(processes);
-}
 
 async function startBlog(run, script, env = {}) {
   const [name, port] = [`blog${++started}`, await freePort()];
@@ -55,13 +42,6 @@ async function costOfPost(processes, blog, { name, count, calls, clients = 64 })
 }
 
 // Each of the following comparisons resolves with a list of rounds, [ours, the control's].
-async function inTurns(ours, control) {
-  const rounds = [];
-  for (let n = 0; n < ROUNDS; n++)
-    rounds.push(n % 2 ? [await control(), await ours()].reverse() : [await ours(), await control()]);
-  return rounds;
-}
-
 async function besideController(run, load, script = PLAIN, env = {}) {
   const blog = await startBlog(run, script, env);
   const gateway = await startGateway(run, blog);
@@ -148,11 +128,7 @@ rig.measure(async (run) => {
     const rounds = await compare(run);
     for (const child of run.children.slice(firstChild).reverse().filter(({ exit }) => !exit))
       await (child.stop ? child.stop() : child.kill());
-    const [ours, theirs] = [0, 1].map((i) => `${rounded(median(rounds.map((round) => round[i])))} ${unit}`);
-    const ratios = rounds.map(([a, b]) => a / b), ratio = median(ratios);
-    const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`;
-    const verdict = budget ? `; budget ${budget}${ratio > budget ? ": MISSED" : ""}` : "";
-    console.log(`  ${what}: ${ours}, ${ratio.toFixed(2)} (${range}${verdict})`);
+    const { ours, theirs, ratio } = report(what, rounds, budget, unit);
     if (control !== LAST_RELEASE) rig.publishCost(what, ours, `${control}: ${theirs}`, ratio);
   }
 });

@@ -12,6 +12,7 @@
 #                start broadcast tls crowds edge large workers wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys moves releases phoenix pages
 #   ONLY=overload   needs PostgreSQL, and runs only when it is named; overload.js and database.js list its settings
 #   ONLY=records    needs PostgreSQL, and runs only when it is named; CASE=text chooses rows
+#   ONLY=guide      needs PostgreSQL, and runs only when it is named; guide.js lists its settings
 #   ONLY=soak_memory   takes MINUTES=30, and runs only when it is named
 #   ONLY=instructions   needs valgrind, and runs only when it is named
 #   PEER=program  with ONLY=peer: another server to compare with (docs/internals/benchmarks.md)
@@ -604,6 +605,25 @@ if wants records; then
         die "the releases need Elixir 1.18, and hex or DEPS_DIR: $(tail -n 20 "$dir/release.txt")"
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/records.js" "$gen_api/release/bin/compatibility" \
         "$blog/plain/release/bin/blog" "$blog/nestru/release/bin/blog" || die "case records failed"
+fi
+guide_release() ( # NAME [PACKAGE]
+    export MIX_ENV=prod MIX_BUILD_PATH="$guide/app" MIX_DEPS_PATH="$guide/deps" HOME="$home"
+    [ -z "${2:-}" ] || export GUIDE_PACKAGE="$2"
+    cd "$here/guide" || exit 1
+    rm -rf "$guide/app/lib/guide" "$guide/$1"
+    { [ -n "${DEPS_DIR:-}" ] || mix deps.get </dev/null; } && mix release --path "$guide/$1"
+)
+guide_release_of_1_0() {
+    mkdir -p "$guide/package-1.0.0" &&
+        git -C "$here/../.." archive 54f238a2 erl_src/mix | tar -x -C "$guide/package-1.0.0" &&
+        guide_release 1.0.0 "$guide/package-1.0.0/erl_src/mix"
+}
+if wants guide; then
+    guide=$(dirname "$build")/guide
+    { guide_release_of_1_0 && guide_release now; } > "$dir/release.txt" 2>&1 ||
+        die "the releases need a git clone, Elixir 1.18, and hex or DEPS_DIR: $(tail -n 20 "$dir/release.txt")"
+    (ulimit -n "$(ulimit -Hn)" && BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/guide.js" \
+        "$guide/now/bin/guide" "$guide/1.0.0/bin/guide") || die "case guide failed"
 fi
 if wants phoenix && [ -d "$MIX_BUILD_PATH" ]; then
     echo

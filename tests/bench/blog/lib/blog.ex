@@ -1,9 +1,11 @@
 defmodule Blog do
-  @moduledoc "The same posts in several forms. Only `stored/1` asks the database."
+  @moduledoc "The same posts in several forms. Each call builds them anew, and only `stored/1` asks the database."
   use Beamgate.Service, name: "blog", timeout: 25_000
 
   import Ecto.Query
-  alias Blog.Post
+  alias Blog.{Author, Post}
+
+  @hash String.duplicate("x", 60)
 
   @spec post(pos_integer) :: %Post{}
   @expose allow: :any_authenticated
@@ -11,7 +13,7 @@ defmodule Blog do
 
   @spec posts(pos_integer) :: [%Post{}]
   @expose allow: :any_authenticated
-  def posts(count), do: :persistent_term.get({:posts, count})
+  def posts(count), do: Enum.map(1..count, &build/1)
 
   @spec selected(pos_integer) :: [%Post{}]
   @expose allow: :any_authenticated,
@@ -25,7 +27,7 @@ defmodule Blog do
 
   @spec maps(pos_integer) :: [map]
   @expose allow: :any_authenticated
-  def maps(count), do: :persistent_term.get({:maps, count})
+  def maps(count), do: Enum.map(posts(count), &plain/1)
 
   @spec echo(String.t()) :: String.t()
   @expose allow: :any_authenticated
@@ -34,4 +36,27 @@ defmodule Blog do
   @spec list_users() :: [map]
   @expose allow: :any_authenticated
   def list_users, do: :persistent_term.get(:users)
+
+  # Calendar arithmetic and parsing are avoided, since they would add the same to both sides.
+  defp build(n) do
+    time = %{~U[2026-03-01 10:00:00Z] | minute: rem(n, 60), second: rem(n * 7, 60)}
+    times = %{inserted_at: time, updated_at: %{time | hour: 11}}
+    author = %Author{id: n, name: "Author Number #{n}", email: "author#{n}@example.com", hashed_password: @hash}
+
+    post = %Post{
+      id: n,
+      title: "The title of post #{n}",
+      body: "A sentence or two, which say what post #{n} is about.",
+      price: Decimal.new(1, n * 100 + 90, -2),
+      status: :published,
+      author_id: n,
+      author: Map.merge(author, times)
+    }
+
+    Map.merge(post, times)
+  end
+
+  defp plain(post) do
+    %{Map.drop(post, [:__struct__, :__meta__, :author_id]) | author: Map.take(post.author, [:id, :name])}
+  end
 end

@@ -1,0 +1,277 @@
+// `make bench ONLY=guide`: the guide's application with its session and PostgreSQL, beside a controller, a channel and
+// a LiveView. The arguments are the start scripts of tests/bench/guide with this package and with that of 1.0.0.
+// With the default sizes, it rewrites its rows in the manual.
+//   CASE=text          only the rows that contain the text
+//   ROUNDS=5           of each row of CPU or time
+//   TABS=5000          idle tabs
+//   FOLLOWERS=10000    tabs that hear of a change
+//   CALLS=2000         calls in a round
+//   EXPORT=1500000     rows of the large export; the others have a tenth
+//   BASELINE=program   release 1.0.0, which is built otherwise
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const { freePort, httpGet, sleep } = require("../e2e/harness");
+const rig = require("./call_rig");
+const { cpuUs, inTurns, peakKb, report, sum, untilIdle } = require("./costs");
+const { USERS, logIn, openTabs } = require("./guide_tabs");
+const { connect } = require("./posters");
+const { withPostgres } = require("./postgres");
+
+const SIZES = { TABS: 5000, FOLLOWERS: 10000, CALLS: 2000, EXPORT: 1500000 };
+const [TABS, FOLLOWERS, CALLS, EXPORT] = Object.entries(SIZES).map(([name, size]) => Number(process.env[name] || size));
+const [NOW, OLD] = process.argv.slice(2);
+const REST_MS = 17000; // A channel and a LiveView hibernate after 15 s.
+const SLOW_BYTES_PER_S = 2e6;
+const LIMITS = fs.readFileSync(`${__dirname}/beamgate-bench.yml`, "utf8").match(/^limits:[^]*/m)[0];
+let started = 0;
+
+function settings(node, script) {
+  const modules = { blog: "Guide.Blog", ...(script === NOW && { reports: "Guide.Reports" }) };
+  const services = Object.entries(modules).map(([service, module]) =>
+    `{service: ${service}, module: ${module}, function: get_config, nodes: [${node}]}`);
+  return `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
+listen: {address: 127.0.0.1, port: @PORT@}
+applications: [{nodes: [${node}], endpoint: Guide.Endpoint}]
+sockets:
+  - {path: /socket, auth: [{type: application}], timeout_ms: 3600000, channels: [{topic: "api:*", event: api}]}
+services: [${services.join(", ")}]
+${LIMITS}`;
+}
+
+// Starts a node and its gateway. `ours` and `own` each have a port, and the processes that serve it.
+async function startSite(run, { script = NOW, binary } = {}) {
+  const [name, port] = [`guide${++started}`, await freePort()];
+  const node = rig.startRelease(run, script, name, { GUIDE_PORT: port, GUIDE_DATABASE: run.database });
+  await node.waitLine(/the guide is ready/, 300000);
+  const options = { name: `gateway${started}`, binary, defaults: "newest" };
+  const gateway = await run.gateway(settings(`${name}@127.0.0.1`, script), options);
+  await gateway.waitLine(/ready for clients/);
+  const site = { node, gateway, tabs: [], sessions: await logIn(port) };
+  site.get = async (path) => JSON.parse((await httpGet(port, path, { ms: 60000 })).body);
+  site.ours = { site, port: gateway.port, processes: [gateway, node] };
+  site.own = { site, port, processes: [node] };
+  run.sites.push(site);
+  return site;
+}
+
+async function stopSites(run) {
+  for (const { tabs, gateway, node } of run.sites.splice(0)) {
+    for (const tab of tabs) tab.close();
+    await gateway.stop();
+    await node.kill();
+  }
+}
+
+async function open(side, kind, count, sessions = side.site.sessions) {
+  const tabs = await openTabs(kind, side.port, sessions, count);
+  side.site.tabs.push(...tabs);
+  return tabs;
+}
+
+// Resolves with the CPU time of a side for one of so many things that the work does.
+async function cpuOf({ processes }, count, work) {
+  const before = cpuUs(processes);
+  await work();
+  return (cpuUs(processes) - before) / count;
+}
+
+// Starts step(n) at a steady rate, and resolves when all have ended.
+async function paced(count, perSecond, step) {
+  const [begun, steps] = [performance.now(), []];
+  for (let n = 0; n < count; n++) {
+    const earlyMs = begun + (n * 1000) / perSecond - performance.now();
+    if (earlyMs > 0) await sleep(earlyMs);
+    steps.push(step(n));
+  }
+  await Promise.all(steps);
+}
+
+// ---- Tabs
+
+// The first tabs load code and fill caches, so they are not counted.
+async function measureTabKb(run, kind, where) {
+  const site = await startSite(run);
+  const usedKb = async () => (await site.get("/memory")) / 1024 + (where === "ours" ? site.gateway.rss() : 0);
+  await open(site[where], kind, 200);
+  await sleep(REST_MS);
+  const before = await usedKb();
+  await open(site[where], kind, TABS);
+  await sleep(REST_MS);
+  const kb = ((await usedKb()) - before) / TABS;
+  await stopSites(run);
+  return kb;
+}
+
+const tabKb = new Map();
+async function tabMemory(run, ...sides) {
+  for (const side of sides) if (!tabKb.has(`${side}`)) tabKb.set(`${side}`, await measureTabKb(run, ...side));
+  return [sides.map((side) => tabKb.get(`${side}`))];
+}
+
+// A tab's process has hibernated before its next heartbeat, and a round includes as many hibernations as wakings.
+async function heartbeatsOf(side, kind) {
+  const tabs = await open(side, kind, TABS);
+  const perSecond = Math.min(333, TABS / 7);
+  let beaten = 0;
+  const beat = (count) => paced(count, perSecond, () => tabs[beaten++ % TABS].push("phoenix", "heartbeat"));
+  return async () => {
+    await beat(perSecond * 6);
+    return cpuOf(side, Math.ceil(perSecond * 4), () => beat(perSecond * 4));
+  };
+}
+
+async function heartbeats(run) {
+  const ours = await heartbeatsOf((await startSite(run)).ours, "stream");
+  const control = await heartbeatsOf((await startSite(run)).own, "channel");
+  await sleep(REST_MS);
+  return inTurns(ours, control);
+}
+
+// The sides follow each other, since the sockets of both might exceed the limit of open files.
+async function changesOf(run, kind, where, pauseMs) {
+  const site = await startSite(run);
+  const tabs = await open(site[where], kind, FOLLOWERS);
+  const change = async () => {
+    await Promise.all([...tabs.map((tab) => tab.next(() => true)), site.get(`/change/${kind}`)]);
+    await sleep(pauseMs);
+  };
+  await sleep(REST_MS);
+  await change();
+  const costs = [];
+  while (costs.length < rig.ROUNDS) costs.push(await cpuOf(site[where], FOLLOWERS, change));
+  await stopSites(run);
+  return costs;
+}
+
+const changes = (pauseMs) => async (run) => {
+  const ours = await changesOf(run, "stream", "ours", pauseMs);
+  return (await changesOf(run, "channel", "own", pauseMs)).map((control, n) => [ours[n], control]);
+};
+
+// ---- Calls
+
+// Each resolves with a function for each session, which lists its posts.
+const CALLERS = {
+  exposed: async (site, sessions) =>
+    (await open(site.ours, "caller", USERS, sessions)).map((tab) => () => tab.call("blog/list_posts")),
+  channel: async (site, sessions) =>
+    (await open(site.own, "channel", USERS, sessions))
+      .map((tab, n) => () => tab.push(`posts:${sessions[n].id}`, "list_posts")),
+  controller: (site, sessions) => Promise.all(sessions.map(async ({ cookie }) => {
+    const request = `GET /list_posts HTTP/1.1\r\nHost: localhost\r\nCookie: ${cookie}\r\n\r\n`;
+    const get = await connect(site.own.port, request);
+    site.tabs.push(get);
+    return async () => JSON.parse(await get());
+  })),
+};
+
+function busy(callers) {
+  let left = CALLS;
+  return Promise.all(callers.map(async (call) => {
+    while (left-- > 0) await call();
+  }));
+}
+
+// A caller has one call under way at a time.
+function steady(callers) {
+  const last = [];
+  return paced(CALLS, 200, (n) => (last[n % USERS] = Promise.resolve(last[n % USERS]).then(callers[n % USERS])));
+}
+
+const calls = (posts, load, control) => async (run) => {
+  const site = await startSite(run);
+  const sessions = await logIn(site.own.port, posts);
+  const [ours, theirs] = [await CALLERS.exposed(site, sessions), await CALLERS[control](site, sessions)];
+  for (const [n, call] of ours.entries()) assert.deepEqual(await call(), await theirs[n]());
+  assert.equal((await ours[0]()).length, posts);
+  await busy([...ours, ...theirs]);
+  await untilIdle(site.ours.processes);
+  return inTurns(() => cpuOf(site.ours, CALLS, () => load(ours)), () => cpuOf(site.own, CALLS, () => load(theirs)));
+};
+
+// ---- Exports
+
+// Resolves with the number of rows that arrive. Parsing each would make a quick reader the slowest part.
+function read(tab, rows, bytesPerSecond = Infinity) {
+  const begun = performance.now();
+  let [count, bytes] = [0, 0];
+  tab.request("blog/export", { rows });
+  return new Promise((resolve) => {
+    tab.listener = (data) => {
+      if (data.includes("The title of post")) count++;
+      else if (JSON.parse(data)[4].has_more === false) resolve(count);
+      bytes += data.length;
+      const earlyMs = begun + (bytes * 1000) / bytesPerSecond - performance.now();
+      if (earlyMs > 20 && !tab.ws.isPaused) {
+        tab.ws.pause();
+        setTimeout(() => tab.ws.resume(), earlyMs);
+      }
+    };
+  });
+}
+
+async function slowExport(run, rows) {
+  const site = await startSite(run);
+  const [tab] = await open(site.ours, "caller", 1);
+  const arrived = await read(tab, rows, SLOW_BYTES_PER_S);
+  const mb = sum(site.ours.processes.map(peakKb)) / 1024;
+  await stopSites(run);
+  console.log(`  ${arrived} of ${rows} rows reach a reader of 2 MB/s${arrived < rows ? ": MISSED" : ""}`);
+  return mb;
+}
+
+async function quickExportOf(site) {
+  const [tab] = await open(site.ours, "caller", 1);
+  const rows = EXPORT / 10;
+  await read(tab, rows / 10);
+  await untilIdle(site.ours.processes);
+  return async () => {
+    const begun = performance.now();
+    const cpu = await cpuOf(site.ours, rows, async () => assert.equal(await read(tab, rows), rows));
+    return { cpu, time: ((performance.now() - begun) * 1000) / rows };
+  };
+}
+
+let quickRounds;
+const quickExport = (figure) => async (run) => {
+  if (!quickRounds) {
+    const old = await startSite(run, { script: OLD, binary: process.env.BASELINE || rig.buildRelease("1.0.0") });
+    quickRounds = await inTurns(await quickExportOf(await startSite(run)), await quickExportOf(old));
+  }
+  return quickRounds.map((round) => round.map((cost) => cost[figure]));
+};
+
+const [STREAM, LIVE, CHANNEL] = [["stream", "ours"], ["live", "ours"], ["channel", "own"]];
+const memory = (...sides) => (run) => tabMemory(run, ...sides);
+const largeExport = async (run) => [[await slowExport(run, EXPORT), await slowExport(run, EXPORT / 10)]];
+
+// A workload, the alternative, the budget, how to measure, and the unit.
+const ROWS = [
+  ["memory of an idle tab with a stream", "channel", 0.7, memory(STREAM, CHANNEL), "KB"],
+  ["memory of an idle tab with a live result", "channel", 0.7, memory(LIVE, CHANNEL), "KB"],
+  ["memory of that tab, beside a LiveView", "LiveView", null, memory(LIVE, ["view", "own"]), "KB"],
+  ["memory of that tab, beside a LiveView behind beamgate", "LiveView", null, memory(LIVE, ["view", "ours"]), "KB"],
+  ["CPU for an idle tab's heartbeat", "channel", 0.4, heartbeats],
+  ["CPU for each follower of a change", "broadcast", 0.96, changes(1000)],
+  ["CPU for each follower of a rare change", "broadcast", null, changes(6000)],
+  ["CPU for 5 posts with the session", "controller", null, calls(5, busy, "controller")],
+  ["CPU for 50 posts with the session", "controller", null, calls(50, busy, "controller")],
+  ["CPU for 50 posts, beside a channel", "channel", null, calls(50, busy, "channel")],
+  ["CPU for 5 posts, 200 calls a second", "controller", null, calls(5, steady, "controller")],
+  ["peak memory of a large export to a slow reader", "a tenth of it", 1.2, largeExport, "MB"],
+  ["CPU for a row of an export to a quick reader", "1.0.0", 1.1, quickExport("cpu")],
+  ["time for a row of an export to a quick reader", "1.0.0", 1.1, quickExport("time")],
+];
+
+rig.measure((run) => withPostgres(async (database) => {
+  Object.assign(run, { database, sites: [] });
+  const hasDefaultSizes = Object.keys(SIZES).every((name) => !process.env[name]);
+  console.log(`guide: gateway and node together, medians of ${rig.ROUNDS} rounds\n`);
+  for (const [what, control, budget, compare, unit = "µs"] of ROWS) {
+    if (!what.includes(process.env.CASE ?? "")) continue;
+    const { ours, theirs, ratio } = report(what, await compare(run), budget, unit);
+    await stopSites(run);
+    if (hasDefaultSizes) rig.publishCost(what, ours, `${control}: ${theirs}`, ratio);
+  }
+}));
