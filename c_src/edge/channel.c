@@ -14,7 +14,6 @@
 #include <stdlib.h>
 
 #include "base/recent_failures.h"
-#include "codec/json_skim.h"
 #include "codec/term.h"
 #include "codec/toon.h"
 #include "codec/transcode.h"
@@ -346,20 +345,10 @@ void channel_leave(struct phoenix_socket *s, struct channel *ch, const struct ch
     channel_end(ch, EXIT_LEFT);
 }
 
-/* Of a payload that is too long to be read, the refusal needs the request id (E-020). */
-static const struct json_members *id_alone(struct slice unread, struct json_members *m)
-{
-    m->at[0].key = SLICE_LIT("\"request_id\"");
-    m->at[0].value = json_skim(unread, SLICE_LIT("request_id"));
-    m->count = m->at[0].value.ptr ? 1 : 0;
-    m->whole = true;
-    return m;
-}
-
 /* L-053: a browser repeats a POST by itself when its connection is reset. Returns false if the request must not run. */
 static bool take_sequence(struct phoenix_socket *s, const struct channel_frame *f)
 {
-    if (f->binary || !f->payload.ptr || json_kind(f->payload) != JSON_OBJECT)
+    if (f->binary || f->unread.ptr || json_kind(f->payload) != JSON_OBJECT)
         return true;
     const struct slice given = json_member(f->payload, SLICE_LIT("sequence"));
     const double sequence = json_kind(given) == JSON_NUMBER ? json_number_double(given) : 0;
@@ -380,7 +369,6 @@ static bool take_sequence(struct phoenix_socket *s, const struct channel_frame *
 static void request(struct channel *ch, const struct channel_frame *f)
 {
     struct phoenix *px = ch->socket->px;
-    struct json_members id;
     if (client_polls(ch->socket) && !take_sequence(ch->socket, f))
         return;
     if (!px->gateway) {
@@ -389,8 +377,11 @@ static void request(struct channel *ch, const struct channel_frame *f)
     }
     const struct session *who = client_session(ch->socket, ch);
     px->session.topic = topic_of(ch);
-    gateway_request(px->gateway, ch->process, &ch->waiting, who, &ch->config->rules, f->ref,
-                    f->binary ? SLICE_NONE : f->payload, f->unread.ptr ? id_alone(f->unread, &id) : &f->members);
+    if (f->unread.ptr)
+        gateway_refuse_unread(px->gateway, ch->process, &ch->waiting, who, &ch->config->rules, f->ref, f->unread);
+    else
+        gateway_request(px->gateway, ch->process, &ch->waiting, who, &ch->config->rules, f->ref,
+                        f->binary ? SLICE_NONE : f->payload, &f->members);
 }
 
 /* Beyond the library (E-152 want): the event EVENT:stop with {"request_id": id} ends a stream of this channel; its last

@@ -177,6 +177,13 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
     gw->client.reply(gw->client.ctx, channel, ref, "ok", SLICE_LIT("\"done\""));
 }
 
+void gateway_refuse_unread(struct gateway *gw, handle_t channel, struct request_list *waiting, const struct session *who,
+                           const struct channel_rules *rules, struct slice ref, struct slice unread)
+{
+    (void)unread;
+    gateway_request(gw, channel, waiting, who, rules, ref, SLICE_LIT("\"unread\""), NULL);
+}
+
 static inline void fake_answer(struct gateway *gw)
 {
     fake_push(gw, gw->waiting, SLICE_LIT("\"late\""), SLICE_NONE);

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #include "base/text.h"
+#include "codec/json_skim.h"
 #include "functions/offers/offer_query.h"
 #include "functions/rules/args.h"
 #include "functions/rules/breaker.h"
@@ -696,7 +697,12 @@ static bool refuse_undecodable(struct request *r, const struct asked *a, const s
         finish_not_run(r, (struct failure){.kind = FAILURE_NO_USER, .text = slice_str(failure_rows[FAILURE_NO_USER].text)});
         return true;
     }
-    if (a->payload.ptr ? json_kind(a->payload) != JSON_OBJECT : a->payload.len == 0) {
+    if (a->unread_bytes > 0) {
+        request_put_too_large(gw->o.set.max_payload_bytes, a->unread_bytes, &gw->message);
+        finish_not_run(r, (struct failure){.kind = FAILURE_UNDECODED, .text = buf_slice(&gw->message)});
+        return true;
+    }
+    if (json_kind(a->payload) != JSON_OBJECT) {
         finish_not_run(r, (struct failure){.kind = FAILURE_UNDECODED, .text = SLICE_LIT("the payload must be a JSON object")});
         return true;
     }
@@ -727,36 +733,27 @@ static void refuse_without_record(struct request *r, const struct asked *a)
     finish_failure(r, &f);
 }
 
-void gateway_request(struct gateway *gw, handle_t channel, struct request_list *waiting, const struct session *who,
-                     const struct channel_rules *rules, struct slice ref, struct slice payload,
-                     const struct json_members *members)
+/* Takes a request whose payload and fields are in *a. */
+static void enter(struct gateway *gw, handle_t channel, struct request_list *waiting, const struct channel_rules *rules,
+                  struct slice ref, struct asked *a)
 {
-    struct asked a; /* all of it is set below, and once: it is long */
+    const struct session *who = a->who;
     struct failure f;
-    struct request *r = request_take(gw, channel, waiting, who, payload.ptr ? payload.len : 0);
+    struct request *r = request_take(gw, channel, waiting, who, a->payload.len);
     metric_inc(gw->o.metrics, METRIC_REQUESTS);
-    a.who = who;
-    a.payload = payload;
-    a.hooked = SLICE_NONE;
-    if (members && members->whole)
-        request_fields_take(members, &a.f);
-    else if (payload.ptr && json_kind(payload) == JSON_OBJECT)
-        request_fields_read(payload, &a.f);
-    else
-        a.f = (struct request_fields){0};
     r->is_only_for_anyone = rules->require_verified_user_id && who->user_id.len == 0;
     r->override = rules->override_user_id || r->is_only_for_anyone; /* There only users may name a user. */
-    r->wants_start = slice_is(a.f.with_start, "true");
-    r->wants_outcome = slice_is(a.f.with_outcome, "true");
+    r->wants_start = slice_is(a->f.with_start, "true");
+    r->wants_outcome = slice_is(a->f.with_outcome, "true");
     r->null_is_absent = rules->null_is_absent;
     r->may_detach = rules->may_detach;
     r->offered = rules->functions;
     r->go_on = resume;
-    request_take_session(r, &a);
+    request_take_session(r, a);
     r->ref = request_keep(r, ref);
     struct slice no_id = rules->decoded ? SLICE_LIT("null") : SLICE_LIT("\"unknown\"");
-    r->request_id = request_keep(r, a.f.request_id.ptr ? a.f.request_id : no_id);
-    r->request_type = request_keep(r, a.f.request_type.ptr ? a.f.request_type : SLICE_LIT("null"));
+    r->request_id = request_keep(r, a->f.request_id.ptr ? a->f.request_id : no_id);
+    r->request_type = request_keep(r, a->f.request_type.ptr ? a->f.request_type : SLICE_LIT("null"));
     if (rules->readings.len > 0)
         r->readings = request_keep(r, rules->readings);
     if (!buf_ok(&r->text)) {
@@ -764,17 +761,46 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
         return;
     }
     if (gw->traces_on)
-        r->traced = trace_match(r, &a);
+        r->traced = trace_match(r, a);
     if (gw->spans && r->self != HANDLE_NONE)
-        r->span = span_begin(r, &a);
-    if (refuse_undecodable(r, &a, rules))
+        r->span = span_begin(r, a);
+    if (refuse_undecodable(r, a, rules))
         return;
     if (gw->telemetry->wanted)
-        tell_start(r, &a);
+        tell_start(r, a);
     if (r->self == HANDLE_NONE)
-        refuse_without_record(r, &a);
+        refuse_without_record(r, a);
     else
-        advance(r, &a, rules->in_order ? enter_line(r, who, &f) : STEP_NEXT, &f);
+        advance(r, a, rules->in_order ? enter_line(r, who, &f) : STEP_NEXT, &f);
+}
+
+void gateway_request(struct gateway *gw, handle_t channel, struct request_list *waiting, const struct session *who,
+                     const struct channel_rules *rules, struct slice ref, struct slice payload,
+                     const struct json_members *members)
+{
+    struct asked a; /* all of it is set here or in enter(), and once: it is long */
+    a.who = who;
+    a.payload = payload;
+    a.unread_bytes = 0;
+    a.hooked = SLICE_NONE;
+    if (members && members->whole)
+        request_fields_take(members, &a.f);
+    else if (json_kind(payload) == JSON_OBJECT)
+        request_fields_read(payload, &a.f);
+    else
+        a.f = (struct request_fields){0};
+    enter(gw, channel, waiting, rules, ref, &a);
+}
+
+void gateway_refuse_unread(struct gateway *gw, handle_t channel, struct request_list *waiting, const struct session *who,
+                           const struct channel_rules *rules, struct slice ref, struct slice unread)
+{
+    const struct json_members id = {.whole = true, .count = 1,
+                                    .at = {{SLICE_LIT("\"request_id\""), json_skim(unread, SLICE_LIT("request_id"))}}};
+    struct asked a = {.who = who, .unread_bytes = unread.len};
+    if (id.at[0].value.ptr)
+        request_fields_take(&id, &a.f);
+    enter(gw, channel, waiting, rules, ref, &a);
 }
 
 void gateway_channel_closed(struct gateway *gw, struct request_list *waiting)

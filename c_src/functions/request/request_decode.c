@@ -157,10 +157,15 @@ int request_size_check(struct slice payload, const struct request_fields *f, str
     enum { WORST_GROWTH = 3, ROOM = 64 };
     if (payload.len * WORST_GROWTH + user.len + ROOM <= max)
         return BG_OK;
-    size_t size = payload.ptr && payload.len <= request_length_max(max) ? term_size(payload, f, user, lim) : payload.len;
+    size_t size = payload.len <= request_length_max(max) ? term_size(payload, f, user, lim) : payload.len;
     if (size <= max)
         return BG_OK;
+    request_put_too_large(max, size, message);
+    return BG_ELIMIT;
+}
+
+void request_put_too_large(size_t max, size_t size, struct buf *message)
+{
     buf_reset(message);
     buf_printf(message, "Request payload exceeds maximum size of %zu bytes (got %zu bytes)", max, size);
-    return BG_ELIMIT;
 }

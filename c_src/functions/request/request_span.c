@@ -69,8 +69,7 @@ static bool find_own_parent(struct slice payload, struct trace_context *c)
 /* Of whom the request is a part, if it says so, or its client did when it connected. */
 static bool find_parent(const struct asked *a, struct trace_context *c)
 {
-    const bool has_object = a->payload.ptr && json_kind(a->payload) == JSON_OBJECT;
-    return (has_object && find_own_parent(a->payload, c)) ||
+    return (json_kind(a->payload) == JSON_OBJECT && find_own_parent(a->payload, c)) ||
            (a->who->traceparent.len && traceparent_parse(a->who->traceparent, c) == BG_OK);
 }
 

@@ -72,7 +72,7 @@ static void tell_receive(const struct request *r, const struct asked *a, uint32_
     e.service = json_unquoted(a->f.service);
     e.user_id = user_of(a);
     e.topic = json_unquoted(a->who->topic);
-    e.bytes = a->payload.len;
+    e.bytes = a->payload.len + a->unread_bytes;
     tell(r, traces, &e);
 }
 

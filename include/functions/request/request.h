@@ -249,12 +249,14 @@ static inline void request_list_init(struct request_list *l)
 }
 
 /* A message with the channel's event. ref and payload are raw JSON, checked; payload may be any kind (E-009); a
- * binary frame comes with payload.ptr NULL, and so does, with its length, what is too long even to be looked at. members: of
- * the payload, where they are known, or NULL; of one that is too long, its request_id alone.
+ * binary frame comes with SLICE_NONE. members: of the payload, where they are known, or NULL.
  * The answers come through client_ops, now or later. */
 void gateway_request(struct gateway *gw, handle_t channel, struct request_list *waiting, const struct session *who,
                      const struct channel_rules *rules, struct slice ref, struct slice payload,
                      const struct json_members *members);
+/* The same for a payload that is longer than request_length_max(), and has not been checked. It is refused (E-020). */
+void gateway_refuse_unread(struct gateway *gw, handle_t channel, struct request_list *waiting, const struct session *who,
+                           const struct channel_rules *rules, struct slice ref, struct slice unread);
 /* F-261: returns whether a guest may ask for this function on a channel that requires a user. version is the client's. */
 bool gateway_admits_guest(const struct gateway *gw, struct slice service, struct slice type, struct slice version);
 /* The channel ends: the requests in its list are dropped, and their results ignored. A function that runs keeps its

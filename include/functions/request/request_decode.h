@@ -43,5 +43,7 @@ static inline size_t request_length_max(size_t max)
  * overridden by user (empty: not), is over max bytes. */
 int request_size_check(struct slice payload, const struct request_fields *f, struct slice user, size_t max,
                        const struct json_limits *lim, struct buf *message) MUST_CHECK;
+/* Replaces message by that text. */
+void request_put_too_large(size_t max, size_t size, struct buf *message);
 
 #endif

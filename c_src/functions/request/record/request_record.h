@@ -566,6 +566,7 @@ struct gateway {
 struct asked {
     struct request_fields f;
     struct slice payload;
+    size_t unread_bytes; /* the length of a payload that is too long to be read, which is then empty; else 0 */
     struct slice hooked; /* if not empty, the request as a term; payload then only shows it to the rules */
     const struct session *who;
     bool overridden; /* E-002: the session's user id takes the place of the payload's */

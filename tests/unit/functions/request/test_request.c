@@ -327,11 +327,12 @@ static void no_node_at_all_is_an_error(void **state)
     assert_frame(w, 1, "reply 7 1 ok \"echo\"");
 }
 
-/* E-020: of such a payload only the length is there */
+/* E-020: such a payload need not even be JSON */
 static void a_payload_too_long_to_be_looked_at_is_refused(void **state)
 {
     struct fake_world *w = *state;
-    gateway_request(w->gw, 7, &w->waiting, &w->session, &w->rules, SLICE_LIT("1"), (struct slice){NULL, 5000000}, NULL);
+    static char unread[5000000];
+    gateway_refuse_unread(w->gw, 7, &w->waiting, &w->session, &w->rules, SLICE_LIT("1"), slice_make(unread, sizeof(unread)));
     assert_frame(w, 0, ERROR_PUSH("unknown", "Invalid request: Request payload exceeds maximum size of 1000000 bytes (got 5000000 bytes)", "false"));
     assert_frame(w, 1, "reply 7 1 error \"Request payload exceeds maximum size of 1000000 bytes (got 5000000 bytes)\"");
 }
