@@ -14,12 +14,16 @@ const SEED = Number(process.env.SEED || 1);
 const ROUNDS = Number(process.env.ROUNDS || 8);
 const CLIENTS = 50;
 
+// Much of what the clients send passes these limits.
+const TIGHT = "requests: {max_payload_bytes: 1024, max_depth: 8, max_keys: 16}\n";
+const DRY_RUN = "limits: {dry_run: [requests.max_depth, requests.max_keys]}\n";
+const LIMITS = { usual: "", tight: TIGHT, dry: TIGHT + DRY_RUN };
+
 let run, gateway, svc;
 
 before(async () => {
   run = await Run.start();
   svc = await run.beam("svc");
-  gateway = await run.gateway(config());
 });
 after(() => run?.stop());
 
@@ -36,10 +40,12 @@ async function round(seed) {
   }
 }
 
-it("hostile clients by seed: others are answered, nothing is left, and the cluster's atoms are not theirs", async () => {
+async function attack(name) {
+  await gateway?.stop();
+  gateway = await run.gateway(config() + LIMITS[name], { name });
   // Code brings atoms of its own, so the node first loads what there is to load.
   const conn = await (await Conn.open(gateway)).join();
-  await awaitRunner(svc, "beamgate", () => conn.call("echo", { msg: "x" }));
+  await awaitRunner(svc, name, () => conn.call("echo", { msg: "x" }));
   await conn.call("fail_raise");
   await conn.close();
   await round(SEED + 1000000);
@@ -57,6 +63,12 @@ it("hostile clients by seed: others are answered, nothing is left, and the clust
   assert.ok(growth <= patience(24 * 1024), `memory grew by ${growth} kB`);
   if (!process.env.ROUNDS) return;
   const state = await gateway.state();
-  const reached = ["channel_joins_total", "requests_total", "requests_ok_total", "requests_error_total", "client_bad_frames_total"];
+  const reached = ["channel_joins_total", "requests_total", "requests_ok_total", "requests_error_total", "client_bad_frames_total",
+    "limit_depth_total", "limit_keys_total"];
   console.log(`seeds ${SEED}..${SEED + ROUNDS - 1}: ${sent} packets, ${more} atoms, ${growth} kB`, Object.fromEntries(reached.map((n) => [n, state.get(n) || 0])));
-});
+}
+
+it("hostile clients by seed: others are answered, nothing is left, and the cluster's atoms are not theirs", () =>
+  attack("usual"));
+it("likewise if their input passes the limits", () => attack("tight"));
+it("likewise in a dry run of those limits", () => attack("dry"));

@@ -16,7 +16,7 @@ function text(r) {
   return r.pick([
     () => fresh(r),
     () => r.pick(TYPES),
-    () => "x".repeat(r.below(300)),
+    () => "x".repeat(r.below(r.chance(0.1) ? 10000 : 300)),
     () => String.fromCharCode(...Array.from({ length: r.below(20) }, () => r.below(0x3000))),
     () => "\\u" + r.below(65536).toString(16).padStart(4, "0"),
     () => "'; drop table users; --",
@@ -33,8 +33,8 @@ function value(r, depth = 0) {
   ];
   const node = [
     () => `[${Array.from({ length: r.below(5) }, () => value(r, depth + 1)).join()}]`,
-    () => `{${Array.from({ length: r.below(5) }, () => `${JSON.stringify(text(r))}:${value(r, depth + 1)}`).join()}}`,
-    () => ((n) => "[".repeat(n) + "]".repeat(n))(r.below(40)),
+    () => `{${Array.from({ length: r.below(depth > 2 && r.chance(0.2) ? 40 : 5) }, () => `${JSON.stringify(text(r))}:${value(r, depth + 1)}`).join()}}`,
+    () => ((n) => "[".repeat(n) + "]".repeat(n))(r.below(r.chance(0.03) ? 600 : 40)),
   ];
   // What is no JSON at all comes seldom enough that most messages get further than the scanner.
   const kinds = depth > 3 ? leaf.slice(0, 3) : [...leaf.slice(0, 3), ...node];

@@ -9,6 +9,7 @@ const { POSIX, ctl, eventually, httpGet, sleep } = require("../harness");
 const { runnersOf } = require("./runners");
 const { CLUB, Client, live } = require("./soak");
 const { describe } = require("./soak_ledger");
+const { sendPastLimits } = require("./soak_limits");
 const { pause } = require("./soak_pace");
 const { metricsOf } = require("./soak_world");
 
@@ -170,6 +171,8 @@ const RARE = {
       client.conn.ws.resume();
       await client.answers(calls.slice(0, 10 + r.below(50)));
     }),
+  "a client sends input past the limits": async (world, r) =>
+    (await Promise.all(world.gateways.map((gateway) => visit(world, r, gateway, {}, sendPastLimits)))).every(Boolean),
   "a client takes all that it may, and leaves": async (world, r) => {
     const take = async (client) => {
       times(20, () => client.send("bounded_none", { service: "steady", args: { ms: 100 } }));

@@ -32,6 +32,12 @@ const INTERNAL = /^Internal Server Error/;
 const NOT_FOUND = /^(not_found|no such thing|Internal Server Error)/;
 const WRONG_ARGUMENT = /"ms"|^Request processing failed/;
 
+// These pass each value that is drawn for requests.max_depth and max_keys.
+const PAST_JSON_LIMITS = {
+  too_deep: JSON.parse("[".repeat(70) + "]".repeat(70)),
+  too_wide: Object.fromEntries(Array.from({ length: 1100 }, (_, i) => [`k${i}`, i])),
+};
+
 const KINDS = {
   echo: { ok: own },
   echo_async: { type: "async", ok: own },
@@ -106,6 +112,11 @@ const KINDS = {
   exposed_stream: { type: "stream", isBare: true, args: few, last: (q) => last(q) + 1 },
   exposed_endless: { name: "exposed_stream", type: "stream", isBare: true, args: endless, stop: true },
 
+  too_long: { name: "echo", isSpecial: true, error: /^Invalid request: Request payload exceeds maximum size/ },
+  // Only a dry run lets these through.
+  too_deep: { name: "asked", isSpecial: true, ok: own, fields: { padding: PAST_JSON_LIMITS.too_deep } },
+  too_wide: { name: "asked", isSpecial: true, ok: own, fields: { padding: PAST_JSON_LIMITS.too_wide } },
+
   // These wait until the test lets them go.
   held: { service: "steady", isSpecial: true, ok: hooked },
   held_async: { service: "steady", isSpecial: true, type: "async", ok: own },
@@ -116,4 +127,4 @@ const KINDS = {
 const kindsFor = (services) =>
   Object.keys(KINDS).filter((name) => !KINDS[name].isSpecial && services.includes(KINDS[name].service ?? "steady"));
 
-module.exports = { KINDS, kindsFor };
+module.exports = { KINDS, PAST_JSON_LIMITS, kindsFor };

@@ -60,6 +60,9 @@ const DRAWN = {
   "security.mfa_allowlist": [["SoakService", "SoakService.Marked", "SessionService"], DEFAULT],
   "presence[].fetch": SWITCH,
 
+  "requests.max_payload_bytes": [300000, 1000000],
+  "requests.max_depth": [32, DEFAULT],
+  "requests.max_keys": [100, 1000],
   "requests.max_in_flight": [600, DEFAULT],
   "requests.max_in_flight_per_client": [100, DEFAULT],
   "requests.max_kept_bytes": [16 * MiB, DEFAULT],
@@ -114,6 +117,7 @@ const DRAWN = {
   "rate_limiter.api_limits[].dry_run": [false, true],
   "limits.max_connections_per_user": [200, 0],
   "limits.max_unsent_bytes": [2 * MiB, 0, DEFAULT],
+  "limits.dry_run": [["requests.max_depth", "requests.max_keys"], DEFAULT],
   "limits.messages_per_s": [DEFAULT, 10000],
 
   "http_api.idempotency_by_value": SWITCH,
@@ -188,13 +192,13 @@ const EXCUSED = {
     "requests.{max_result_bytes max_stream_backlog_bytes}",
     "rate_limiter.max_bytes",
     "limits.{max_connections max_connections_per_address max_requests_per_address connects_per_s}",
-    "limits.{connects_per_s_per_address bytes_per_s bytes_per_s_per_address joins_per_s dry_run}",
+    "limits.{connects_per_s_per_address bytes_per_s bytes_per_s_per_address joins_per_s}",
     "limits.{max_buffered_bytes max_history_bytes max_presence_bytes max_functions max_processes}",
     "http_api.idempotency_max_bytes",
     "control.max_clients",
   ],
   "It is a check of one message, which keeps no state.": [
-    "requests.{max_payload_bytes max_depth max_keys string_max_bytes list_max_items map_max_items}",
+    "requests.{string_max_bytes list_max_items map_max_items}",
     "sockets[].channels[].{roles override_user_id}",
     "push.{token token_file allow[].service allow[].nodes}",
     "relay_groups.{trust_mode client_functions}",
