@@ -52,7 +52,6 @@ static int parse_v2(struct slice message, const struct json_limits *lim, struct 
         struct slice *into = n < V2_ELEMENTS ? element[n] : &ignored;
         if (into == &f->payload && lim->max_payload && (size_t)(r.end - r.p) > lim->max_payload) {
             f->unread = slice_make(r.p, (size_t)(r.end - r.p));
-            f->payload.len = f->unread.len;
             return BG_OK;
         }
         int rc = into == &f->payload ? json_value_members(&r, lim, into, &f->members, e) : json_value(&r, lim, into, e);

@@ -348,7 +348,7 @@ void channel_leave(struct phoenix_socket *s, struct channel *ch, const struct ch
 /* L-053: a browser repeats a POST by itself when its connection is reset. Returns false if the request must not run. */
 static bool take_sequence(struct phoenix_socket *s, const struct channel_frame *f)
 {
-    if (f->binary || f->unread.ptr || json_kind(f->payload) != JSON_OBJECT)
+    if (f->binary || json_kind(f->payload) != JSON_OBJECT)
         return true;
     const struct slice given = json_member(f->payload, SLICE_LIT("sequence"));
     const double sequence = json_kind(given) == JSON_NUMBER ? json_number_double(given) : 0;

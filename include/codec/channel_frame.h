@@ -16,8 +16,8 @@ enum serializer {
 
 /* One message from a client. For text frames every field is the raw JSON of that element (strings
  * with their quotes; refs may be any JSON value, P-025). For binary frames (P-030) the four names are
- * bare bytes and payload is the data. A missing V1 join_ref is the raw text null. A payload beyond json_limits.max_payload has
- * no ptr and its length, with what follows it. */
+ * bare bytes and payload is the data. A missing V1 join_ref is the raw text null. Beyond json_limits.max_payload, payload is
+ * SLICE_NONE and unread has its bytes. */
 struct channel_frame {
     bool binary;
     struct slice join_ref;

@@ -326,7 +326,8 @@ static void a_payload_that_is_too_long_is_not_looked_at(void **state)
     assert_int_equal(channel_frame_parse(SERIALIZER_V2, false, SLICE_LIT("[1,2,\"t\",\"e\",{no JSON at all"), &lim, &f, NULL), BG_OK);
     assert_slice_is(f.event, "\"e\"");
     assert_null(f.payload.ptr);
-    assert_int_equal(f.payload.len, 15);
+    assert_int_equal(f.payload.len, 0);
+    assert_slice_is(f.unread, "{no JSON at all");
     assert_false(f.members.whole);
 }
 
