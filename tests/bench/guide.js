@@ -192,7 +192,7 @@ const calls = (posts, load, control) => async (run) => {
 
 // ---- Exports
 
-// Resolves with the number of rows that arrive. Parsing each would make a quick reader the slowest part.
+// Resolves with the count of the rows that arrive, and the stream's error. Parsing each would make a quick reader the slowest part.
 function read(tab, rows, bytesPerSecond = Infinity) {
   const begun = performance.now();
   let [count, bytes] = [0, 0];
@@ -200,7 +200,7 @@ function read(tab, rows, bytesPerSecond = Infinity) {
   return new Promise((resolve) => {
     tab.listener = (data) => {
       if (data.includes("The title of post")) count++;
-      else if (JSON.parse(data)[4].has_more === false) resolve(count);
+      else if (JSON.parse(data)[4].has_more === false) resolve({ count, error: JSON.parse(data)[4].error });
       bytes += data.length;
       const earlyMs = begun + (bytes * 1000) / bytesPerSecond - performance.now();
       if (earlyMs > 20 && !tab.ws.isPaused) {
@@ -214,10 +214,10 @@ function read(tab, rows, bytesPerSecond = Infinity) {
 async function slowExport(run, rows) {
   const site = await startSite(run);
   const [tab] = await open(site.ours, "caller", 1);
-  const arrived = await read(tab, rows, SLOW_BYTES_PER_S);
+  const { count, error } = await read(tab, rows, SLOW_BYTES_PER_S);
   const mb = sum(site.ours.processes.map(peakKb)) / 1024;
   await stopSites(run);
-  console.log(`  ${arrived} of ${rows} rows reach a reader of 2 MB/s${arrived < rows ? ": MISSED" : ""}`);
+  console.log(`  ${count} of ${rows} rows reach a reader of 2 MB/s${count < rows ? `: MISSED, ${error}` : ""}`);
   return mb;
 }
 
@@ -228,7 +228,7 @@ async function quickExportOf(site) {
   await untilIdle(site.ours.processes);
   return async () => {
     const begun = performance.now();
-    const cpu = await cpuOf(site.ours, rows, async () => assert.equal(await read(tab, rows), rows));
+    const cpu = await cpuOf(site.ours, rows, async () => assert.equal((await read(tab, rows)).count, rows));
     return { cpu, time: ((performance.now() - begun) * 1000) / rows };
   };
 }
@@ -264,7 +264,7 @@ const ROWS = [
   ["time for a row of an export to a quick reader", "1.0.0", 1.1, quickExport("time")],
 ];
 
-rig.measure((run) => withPostgres(async (database) => {
+async function measureRows(run, database) {
   Object.assign(run, { database, sites: [] });
   const hasDefaultSizes = Object.keys(SIZES).every((name) => !process.env[name]);
   console.log(`guide: gateway and node together, medians of ${rig.ROUNDS} rounds\n`);
@@ -274,4 +274,8 @@ rig.measure((run) => withPostgres(async (database) => {
     await stopSites(run);
     if (hasDefaultSizes) rig.publishCost(what, ours, `${control}: ${theirs}`, ratio);
   }
-}));
+}
+
+// A tab's listener throws when it gets an error, and the servers must end then too.
+const failed = new Promise((_, reject) => process.on("uncaughtException", reject));
+rig.measure((run) => withPostgres((database) => Promise.race([measureRows(run, database), failed])));

@@ -12,12 +12,12 @@ end
 
 defmodule Guide.Blog do
   @moduledoc "The guide's context, and an export."
-  use Beamgate.Service, name: "blog", timeout: 25_000, scope: {Guide.Scope, {Guide.Scope, :for_caller}}
+  use Beamgate.Service, name: "blog", scope: {Guide.Scope, {Guide.Scope, :for_caller}}
 
   alias Guide.{Post, Repo, Scope}
 
   @spec list_posts(%Scope{}) :: [%Post{}]
-  @expose allow: :any_authenticated, fields: [:id, :title, :publish_at]
+  @expose allow: :any_authenticated, timeout: 25_000, fields: [:id, :title, :publish_at]
   def list_posts(scope), do: Repo.all_by(Post, user_id: scope.user.id)
 
   @spec follow_posts(%Scope{}) :: Enumerable.t(%Post{})
