@@ -197,8 +197,8 @@ defmodule Beamgate.Service.Runtime.Cast do
 
   # In "09:00-17:00", the end of the range would pass for an offset (F-5204).
   @spec range_of_hours?(term()) :: boolean()
-  defp range_of_hours?(<<_::2*8, ?:, _::2*8, ?-, _::binary>>), do: true
-  defp range_of_hours?(<<_::4*8, ?-, _::8*8, ?:, _::2*8, ?-, _::binary>>), do: true
+  defp range_of_hours?(<<_::2*8, ?:, _::2*8, rest::binary>>), do: String.starts_with?(rest, "-")
+  defp range_of_hours?(<<_::4*8, ?-, _::8*8, ?:, _::2*8, rest::binary>>), do: String.starts_with?(rest, "-")
   defp range_of_hours?(_), do: false
 
   # A browser's inputs leave the seconds out.
