@@ -14,6 +14,8 @@ defmodule Beamgate.Service.Runtime.Selection do
   # The innermost field comes first. A struct's field is followed by the struct's module.
   @typep path :: [atom() | {:struct, module()}]
 
+  @scalars [Date, DateTime, Decimal, NaiveDateTime, Time]
+
   @doc """
   Calls `function`, and selects from what it returns or throws. A failure is returned as a tuple that is no error, since
   gateways may repeat a call after an error or an exception.
@@ -62,8 +64,12 @@ defmodule Beamgate.Service.Runtime.Selection do
   defp select(set, fields, path, as_text) when is_struct(set, MapSet),
     do: select(Enum.to_list(set), fields, path, as_text)
 
-  defp select(%module{} = record, fields, path, as_text),
-    do: :maps.from_list(pairs(record, fields, [{:struct, module} | path], as_text))
+  # A record that has just been inserted may have a date in its JSON, where a loaded one has a text without fields.
+  defp select(%module{} = record, fields, path, as_text) do
+    if module in @scalars and in_column?(Enum.drop(path, 1)),
+      do: select(record, nil, path, as_text),
+      else: :maps.from_list(pairs(record, fields, [{:struct, module} | path], as_text))
+  end
 
   defp select(%{} = record, fields, path, as_text), do: :maps.from_list(pairs(record, fields, path, as_text))
   defp select([_ | _] = items, fields, path, as_text), do: select_items(items, fields, path, as_text, [])
@@ -118,7 +124,7 @@ defmodule Beamgate.Service.Runtime.Selection do
   @spec has_fields?(term()) :: boolean()
   defp has_fields?([item | items]), do: has_fields?(item) or has_fields?(items)
   defp has_fields?(set) when is_struct(set, MapSet), do: has_fields?(Enum.to_list(set))
-  defp has_fields?(%module{}), do: module not in [Date, DateTime, Decimal, NaiveDateTime, Time]
+  defp has_fields?(%module{}), do: module not in @scalars
   defp has_fields?(value), do: is_map(value) and map_size(value) > 0
 
   @dialyzer {:no_return, fail: 2}
