@@ -41,7 +41,12 @@ defmodule Beamgate.Dev.Reloader do
   @spec start([Project.service()], module() | nil) :: [String.t()]
   def start(services, endpoint) do
     {:ok, _} = GenServer.start(__MODULE__, {services, endpoint, folders()}, name: __MODULE__)
-    check(services)
+
+    errors =
+      for index <- 0..(length(services) - 1)//1, {{:error, text}, _} <- [current(index, @pull_scan_age_us)], do: text
+
+    update_types(errors)
+    errors
   end
 
   @doc "The supporter that the gateway pulls. It never fails, since the gateway would then pull less often."
@@ -168,18 +173,17 @@ defmodule Beamgate.Dev.Reloader do
 
     with :ok <- Beamgate.Dev.Compiler.recompile(state.endpoint) do
       unload_replaced()
-      Enum.each(check(state.services), &Mix.shell().error/1)
+      errors = for service <- state.services, {:error, text} <- [ask(service)], do: text
+      for text <- errors, do: Mix.shell().error(text)
+      update_types(errors)
       warn_of_new_services(Project.service_modules() -- before, state.services)
     end
   end
 
-  # Returns the errors of the supporters. The client's file waits until there is none, so that it loses no service.
-  @spec check([Project.service()]) :: [String.t()]
-  defp check(services) do
-    errors = for service <- services, {:error, text} <- [ask(service)], do: text
-    if errors == [], do: Types.update()
-    errors
-  end
+  # The client's file waits until no supporter has an error, so that it loses no service.
+  @spec update_types([String.t()]) :: :ok
+  defp update_types([]), do: Types.update()
+  defp update_types(_errors), do: :ok
 
   # Another Mix task may have compiled the change first, and this VM then has the old modules.
   @spec unload_replaced() :: :ok

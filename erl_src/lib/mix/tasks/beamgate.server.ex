@@ -114,7 +114,7 @@ defmodule Mix.Tasks.Beamgate.Server do
     own_config = Endpoint.config(facts.endpoint)
     Endpoint.prepare(facts.endpoint, facts.port)
     run_phoenix(args -- ["--open"])
-    Enum.each(Gateway.follow_sources(gateway), &Mix.shell().error/1)
+    for problem <- Gateway.follow_sources(gateway), do: Mix.shell().error(problem)
     Mix.shell().info(Config.summary(gateway.config))
     runner = spawn(fn -> run_gateway(gateway, own_config) end)
     if "--open" in args, do: spawn(fn -> open_when_served(facts, runner) end)
