@@ -1,5 +1,5 @@
-// The demo's live result: one socket follows the count of votes, while another votes. It does by hand what the generated
-// client's live() does, since the demo must run without TypeScript.
+// The demo's live result: one socket follows the count of votes, while another votes. It does by hand what the
+// generated client's live() does, since the demo must run without TypeScript.
 "use strict";
 const { eventually } = require("../../tests/e2e/harness");
 

@@ -53,7 +53,7 @@ async function renameForAll(t, title) {
 const MAIN_TS = `import { QueryObserver } from "@tanstack/query-core";
 import { api, connect, logIn, postsQuery, queries, socket } from "./api";
 
-const show = (posts: { title: string | null }[]) => (document.title = \`\${posts.map(({ title }) => title).sort()[0]}\`);
+const show = (posts: { title: string }[]) => (document.title = posts.map(({ title }) => title).sort()[0]);
 const stop = new QueryObserver(queries, postsQuery).subscribe(({ data, error }) => {
   document.body.textContent = error ? error.message : data ? \`[\${data.map((post) => post.title)}]\` : "loading";
 });
@@ -139,7 +139,7 @@ describe("live results in a Phoenix application", { skip }, () => {
     await eventually(async () => (await streams()) === 0, "a query without observers has stopped its twin");
   });
 
-  it("costs a tab at most 40 calls a minute on a topic that never rests, and its user can write (F-5811)", async (t) => {
+  it("calls at most 40 times a minute on a topic that never rests, and lets its user write (F-5811)", async (t) => {
     const { api, channel } = await newUser({ email: "busy@example.com" });
     const push = t.mock.method(channel, "push");
     const tab = new Tab(api, "crowd/list");

@@ -123,10 +123,8 @@ static void the_allow_list_covers_the_twin_of_a_wrapper(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_twin_follows_each_version_of_its_function),
-        TEST(a_twin_can_be_disabled_alone),
-        TEST(deleting_a_function_forgets_the_word_for_its_twin_too),
-        TEST(only_the_mark_makes_a_stored_stream_a_twin),
+        TEST(a_twin_follows_each_version_of_its_function),           TEST(a_twin_can_be_disabled_alone),
+        TEST(deleting_a_function_forgets_the_word_for_its_twin_too), TEST(only_the_mark_makes_a_stored_stream_a_twin),
         TEST(the_allow_list_covers_the_twin_of_a_wrapper),
     };
     return cmocka_run_group_tests_name("twin", tests, NULL, NULL);
