@@ -19,9 +19,10 @@ defmodule Beamgate.Gen.ConfigSteps do
     sockets ++ Enum.map(services, &service(app, &1))
   end
 
+  # The file's services were meant for its other sockets, so this one gets only the new ones.
   @spec socket(App.t(), Login.t(), [String.t()]) :: Step.t()
   defp socket(app, login, names) do
-    entry = Templates.socket_entry(login, if(login.other_paths != [], do: patterns(names)))
+    entry = Templates.socket_entry(login, patterns(names))
 
     %Step{
       path: app.file,

@@ -21,7 +21,7 @@ defmodule Beamgate.Gen.Installer do
     scripts = Path.join(app.root, "assets/js")
     types = if File.dir?(scripts), do: Path.join(scripts, "beamgate.ts")
     if types && client_fits?(types), do: create_client(login, scripts)
-    steps = MixSteps.usual_commands(app, login, types) ++ common_steps(app, login, services)
+    steps = MixSteps.usual_commands(app, login, types) ++ common_steps(app, login, services) ++ packages()
     steps |> Step.take(if(Mix.Project.umbrella?(), do: :print, else: :edit)) |> Step.print()
     print_gaps(login)
   end
@@ -103,6 +103,21 @@ defmodule Beamgate.Gen.Installer do
       done?: &(&1 =~ ~r/^[^#\n]*Beamgate\.Test\.start!/m),
       edit: &{:ok, String.replace(&1, ~r/(?<!\n)\z/, "\n") <> code}
     }
+  end
+
+  # Which command installs packages, and for which system, is the Dockerfile's own business.
+  @spec packages() :: [Step.t()]
+  defp packages do
+    code = """
+    builder: pkg-config libwebsockets-dev libuv1-dev libjansson-dev libssl-dev libyaml-dev zlib1g-dev \
+    libcurl4-openssl-dev libnghttp2-dev
+    runner: libwebsockets19t64 libuv1t64 libjansson4 libssl3t64 libyaml-0-2 zlib1g libcurl4t64 libnghttp2-14 \
+    ca-certificates
+    """
+
+    place = "in the packages of these stages. The names are Debian 13's; docs/install.md has others"
+    step = %Step{path: "Dockerfile", place: place, code: code, done?: &(&1 =~ "libwebsockets")}
+    if File.regular?(step.path), do: [step], else: []
   end
 
   @spec print_gaps(Login.t()) :: :ok

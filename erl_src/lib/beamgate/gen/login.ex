@@ -80,23 +80,26 @@ defmodule Beamgate.Gen.Login do
     [user | id] = scope[:access_path]
     {accounts, auth} = generated(app, user) || {nil, nil}
     caller = caller(app, user, accounts)
+    {socket, path, other_paths} = socket(app, user, caller.module)
 
-    login = %__MODULE__{
+    %__MODULE__{
       user: user,
       id: Enum.join(id, "."),
       table: "#{scope[:schema_table] || "#{user}s"}",
       scope: scope[:module] || caller.module,
       accounts: accounts,
       auth: auth,
-      caller: caller
+      caller: caller,
+      socket: socket,
+      path: path,
+      other_paths: other_paths
     }
-
-    with_socket(login, app)
   end
 
   @spec caller(App.t(), atom(), Source.t() | nil) :: App.target()
   defp caller(app, user, accounts) do
-    is_ours = &(Source.defines?(&1, :for_session) and Source.defines?(&1, :scope) and &1.text =~ ~r/_#{user}[_(]/)
+    finds_user = ~r/\b(find_#{user}|get_#{user}_by_session_token)\(/
+    is_ours = &(Source.defines?(&1, :for_session) and Source.defines?(&1, :scope) and &1.text =~ finds_user)
     names = ["Caller", "#{Macro.camelize("#{user}")}Caller"]
 
     cond do
@@ -106,11 +109,11 @@ defmodule Beamgate.Gen.Login do
     end
   end
 
-  @spec with_socket(t(), App.t()) :: t()
-  defp with_socket(login, app) do
+  @spec socket(App.t(), atom(), module()) :: {App.target(), path :: String.t(), other_paths :: [String.t()]}
+  defp socket(app, user, caller) do
     sockets = Enum.filter(app.sources, &(Source.uses?(&1, [:Phoenix, :Socket]) and &1.text =~ "Caller.for_session("))
-    {ours, others} = Enum.split_with(sockets, &Source.names?(&1, login.caller.module))
-    prefix = if others == [], do: "", else: "#{login.user}_"
+    {ours, others} = Enum.split_with(sockets, &Source.names?(&1, caller))
+    prefix = if others == [], do: "", else: "#{user}_"
     names = for name <- ~w(APISocket CallSocket), do: Macro.camelize(prefix) <> name
 
     socket =
@@ -122,7 +125,7 @@ defmodule Beamgate.Gen.Login do
     taken = for {path, _} <- Source.sockets(app.endpoint), do: path
     free = Enum.find(App.numbered(["/#{prefix}api_socket", "/#{prefix}call_socket"]), &(&1 not in taken))
     other_paths = for other <- others, do: mounted(app, other.module) || "/api_socket"
-    %{login | socket: socket, path: mounted(app, socket.module) || free, other_paths: other_paths}
+    {socket, mounted(app, socket.module) || free, other_paths}
   end
 
   @doc "Returns the path on which the endpoint has this socket, or nil."

@@ -4,6 +4,8 @@ defmodule Beamgate.Gen.Resource do
 
   alias Beamgate.Gen.{App, Context, Fields, Installer, Login, Source, YamlEdits}
 
+  @actions [:list, :get, :create, :update, :delete]
+
   @enforce_keys [:schema, :context, :fields, :scope, :scoped, :login, :target, :name]
   defstruct @enforce_keys
 
@@ -73,12 +75,12 @@ defmodule Beamgate.Gen.Resource do
     end
   end
 
-  @doc "Returns the actions that the module has. A change needs the record, and so the context's `get`."
+  @doc "Returns the actions that the module has."
   @spec actions(t()) :: [Context.action()]
-  def actions(%{context: %{calls: calls}}) do
-    for action <- [:list, :get, :create, :update, :delete],
-        is_map_key(calls, action) and (action in [:list, :create] or is_map_key(calls, :get)),
-        do: action
+  def actions(%{context: %{calls: calls}, fields: fields}) do
+    needs_record = if is_map_key(calls, :get), do: [], else: [:update, :delete]
+    needs_attrs = if fields.written == [], do: [:create, :update], else: []
+    Enum.filter(@actions, &(is_map_key(calls, &1) and &1 not in (needs_record ++ needs_attrs)))
   end
 
   @doc "Tells whether `list` and `get` are live."
@@ -88,14 +90,14 @@ defmodule Beamgate.Gen.Resource do
   @doc "Says what clients may do, and what is left out."
   @spec summary(t()) :: String.t()
   def summary(%{context: context, fields: fields} = resource) do
-    missing = [:list, :get, :create, :update, :delete] -- actions(resource)
+    missing = @actions -- actions(resource)
 
     lines = [
       "#{resource.target.path} offers #{Enum.map_join(actions(resource), ", ", &"#{resource.name}/#{&1}")}.",
       "Clients read: #{Enum.join(fields.read, ", ")}.",
       fields.written != [] && "Clients write: #{Enum.join(Keyword.keys(fields.written), ", ")}.",
       fields.notes,
-      missing != [] && "Left out, since the context lacks their functions: #{Enum.join(missing, ", ")}.",
+      missing != [] && "Left out, for lack of a context function or a writable field: #{Enum.join(missing, ", ")}.",
       !live?(resource) && "Nothing is live, since #{inspect(context.module)} has no subscribe_#{context.many}.",
       !resource.scoped && "Nobody may call yet, since the context has no scope for #{context.many}. Choose each allow:."
     ]

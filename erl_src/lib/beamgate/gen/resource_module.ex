@@ -48,9 +48,8 @@ defmodule Beamgate.Gen.ResourceModule do
     end)
   end
 
-  # `%{}` is no type for clients. This key is none that a changeset casts.
   @spec attrs(keyword(String.t())) :: String.t()
-  defp attrs([]), do: "@type attrs :: %{optional(:none) => nil}"
+  defp attrs([]), do: ""
 
   defp attrs(written) do
     "@type attrs :: %{\n#{Enum.map_join(written, ",\n", fn {name, type} -> "optional(#{inspect(name)}) => #{type} | nil" end)}\n}"

@@ -179,7 +179,9 @@ defmodule Beamgate.Gen.Templates do
     else
       """
       def scope(%{session: #{getter}}) do
-        if #{user} = find_#{user}(#{session}), do: %#{struct}{#{user}: #{user}}
+        with %{} = #{user} <- find_#{user}(#{session}) do
+          %#{struct}{#{user}: #{user}}
+        end
       end
 
       def scope(_guest), do: nil

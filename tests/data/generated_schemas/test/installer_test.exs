@@ -144,6 +144,26 @@ defmodule Shop.InstallerTest do
     end
   end
 
+  test "F-5600: it names the packages that a Dockerfile lacks", %{tmp_dir: dir} do
+    {%{"Dockerfile" => "FROM debian"}, output} = dir |> write(%{"Dockerfile" => "FROM debian"}) |> install()
+    manual = File.read!(Path.join(System.fetch_env!("STAND_IN"), "../../../../docs/install.md") |> Path.expand())
+    assert [_, _] = lists = Regex.scan(~r/^    (?:builder|runner): (.*)/m, output, capture: :all_but_first)
+    for [packages] <- lists, do: assert(manual =~ "`#{packages}`")
+  end
+
+  test "F-5604: a socket that joins a file gets none of its services", %{tmp_dir: dir} do
+    file = ~s(sockets:\n- path: /socket\n  channels: [{topic: "api:*"}]\n# The end)
+    dir |> write(%{@config => file}) |> install()
+    assert sockets(dir) == [{"/socket", nil}, {"/api_socket", ["no/function"]}]
+  end
+
+  test "F-5602: a login does not take the Caller of one with a longer name", %{tmp_dir: dir} do
+    logins = Map.merge(login("user", "Store.Users"), login("admin_user", "Store.Admins"))
+    dir |> write(logins) |> install(~w(--scope admin_user))
+    {files, _} = install(dir)
+    assert files["lib/store_web/channels/user_api_socket.ex"] =~ "alias Store.Users.Caller"
+  end
+
   test "F-5602: it avoids a socket's name and path", %{tmp_dir: dir} do
     taken = %{
       "lib/store_web/api_socket.ex" => "defmodule StoreWeb.APISocket do\nuse Phoenix.Socket\nend",
