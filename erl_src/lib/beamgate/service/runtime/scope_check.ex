@@ -52,7 +52,7 @@ defmodule Beamgate.Service.Runtime.ScopeCheck do
 
   @spec watch(state()) :: term()
   defp watch(state) do
-    {checker, monitor} = spawn_monitor(fn -> check_and_exit(state) end)
+    {checker, monitor} = spawn_monitor(__MODULE__, :check_and_exit, [state])
 
     receive do
       {:DOWN, ^monitor, _, _, {:shutdown, {__MODULE__, verdict}}} -> act(verdict, state)
@@ -64,9 +64,9 @@ defmodule Beamgate.Service.Runtime.ScopeCheck do
     end
   end
 
-  # The exit also ends the processes that the check has linked.
+  @doc "The process of one check. Its exit also ends the processes that the check has linked."
   @spec check_and_exit(state()) :: no_return()
-  defp check_and_exit(state) do
+  def check_and_exit(state) do
     Process.put(:"$callers", state.callers)
     exit({:shutdown, {__MODULE__, judge(state.check)}})
   end
