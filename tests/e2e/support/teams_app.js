@@ -114,6 +114,9 @@ class TeamsApp extends GuideApp {
     // It asks whether a second scope is meant.
     const admins = "mix phx.gen.auth Backoffice Admin admins --no-live --assign-key current_admin_scope";
     await this.succeeds(`sh -c 'echo y | ${admins}'`);
+    // It does not know its dependency again if that has a path.
+    if (process.env.DEPS_DIR) this.edit("mix.exs", /.*:bcrypt_elixir, "~>.*\n/, "");
+    this.edit("lib/shop_web/components/layouts.ex", "  attr :flash", "  attr :current_admin_scope, :map\n$&");
     await this.succeeds("mix phx.gen.context Audit Entry entries note:string --scope admin");
     write(this.dir, "priv/repo/seeds.exs", SEEDS);
   }
