@@ -217,6 +217,7 @@ static struct move_facts facts_of(const struct hosted_client *c)
                                .may_part = may_part(c),
                                .has_unwarned = parting_has_unwarned(c),
                                .awaits_join = parting_awaits_join(c),
+                               .has_kept_push = m->rejoins.pushes != NULL,
                                .owes_joins = m->rejoins.lost != NULL};
 }
 
@@ -395,6 +396,8 @@ static void hasten_move(struct hosted_client *c, bool has_channel)
     } else if (c->state == CLIENT_TOLD) {
         queue_for_turn(c);
         timer_arm_in(timers_of(c), &c->x.host->app->pace, 0);
+    } else if (move_is_parting((enum move_state)c->state)) {
+        move_look_soon(c);
     }
 }
 
@@ -411,8 +414,6 @@ static bool hold(struct hosted_client *c, struct hosted_channel *ch, enum move_m
     if (supersedes)
         ch->is_superseded = true;
     c->move->holds_push = c->move->holds_push || message == MESSAGE_PUSH;
-    if (c->state == CLIENT_WARNED)
-        move_look_soon(c);
     return true;
 }
 

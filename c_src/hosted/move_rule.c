@@ -48,6 +48,13 @@ static void decide_warned(const struct move_facts *f, struct move_step *step)
     step->until_us = at_most(step->join_end_us, f->stop_end_us);
 }
 
+/* A client that has missed its turn is told at its first push, as after a loss. It then buffers the others itself. */
+static void decide_emptying(const struct move_facts *f, struct move_step *step)
+{
+    step->warns = f->has_unwarned && f->has_kept_push;
+    step->until_us = f->stop_end_us;
+}
+
 static void decide_due(const struct move_facts *f, struct move_step *step)
 {
     bool is_left_to_phoenix = f->turn == TURN_NONE || !f->may_part || f->now_us >= f->stop_end_us;
@@ -75,7 +82,7 @@ struct move_step move_decide(const struct move_facts *f)
     else if (f->state == CLIENT_WARNED)
         decide_warned(f, &step);
     else if (f->state == CLIENT_EMPTYING)
-        step.until_us = f->stop_end_us;
+        decide_emptying(f, &step);
     return step;
 }
 

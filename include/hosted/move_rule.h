@@ -58,6 +58,7 @@ struct move_facts {
     bool may_part;          /* whether it is a WebSocket that may keep its connection, and has no LiveView */
     bool has_unwarned;      /* whether it has a channel that it must join again, and knows nothing of that */
     bool awaits_join;       /* whether a warned channel lacks its new join, or a join on the old socket its reply */
+    bool has_kept_push;     /* whether a push waits for its topic's next join */
     bool owes_joins;        /* whether it has neither joined nor left a topic that a move has cost it */
 };
 

@@ -120,18 +120,14 @@ it("a client that has been told does not move to a node that stops meanwhile (H-
   for (const writer of writersOf(clients)) assert.ok(rig.ledger(writer).every(({ node }) => node !== next.node));
 });
 
-it("a lone node tells nobody early, finishes its pushes, and its clients outlast the restart (H-5305)", async (t) => {
-  const old = await rig.onlyNode();
-  const gateway = await rig.gateway(t, { more: "" });
-  const clients = await rig.clients(t, gateway, many(10));
-  await enlisted(old, gateway);
-  const [slow] = clients[0].writers;
-  slow.channel.onError(() => (slow.repliesBeforeError ??= [...slow.replies]));
-  slow.push({ ms: 1000 });
-  const next = await whileWriting(clients, () => old.kill("SIGTERM").then(() => rig.successor(gateway)));
+// The next node is out of service until the old one has gone. So its start does not count against the clients' wait.
+it("a lone node finishes its pushes, and its clients outlast the restart (H-5305)", async (t) => {
+  const { old, next, gateway, clients } = await deploy(t, many(10), { more: "" });
+  assert.equal((await ctl(gateway, "cordon", next.node)).code, 0);
+  clients[0].writers[0].push({ ms: 1000 });
+  await whileWriting(clients, () => old.kill("SIGTERM").then(() => ctl(gateway, "uncordon", next.node)));
   await rig.checkPushes(clients, next);
   checkMoved(clients);
-  assert.equal(slow.repliesBeforeError[0], 1);
 });
 
 it("a channel that hangs holds up neither its client nor its node beyond the wait (H-5303)", async (t) => {
