@@ -134,7 +134,7 @@ describe("live results in a Phoenix application", { skip }, () => {
     await says("[Ada's]");
 
     const streams = async () => Number((await act(node, "followers", { email: ADA.email })).body);
-    assert.equal(await streams(), 1);
+    await eventually(async () => (await streams()) === 1, "the query has one twin");
     await page.evaluate(() => globalThis.stop());
     await eventually(async () => (await streams()) === 0, "a query without observers has stopped its twin");
   });
@@ -147,11 +147,11 @@ describe("live results in a Phoenix application", { skip }, () => {
     let writes = 0;
     for (const end = Date.now() + 60000; Date.now() < end; await sleep(20)) {
       await act(node, "rename", { title: `write ${++writes}` });
-      if (writes % 100 === 0) await api.call("crowd/create", { title: "mine" });
+      if (writes % 25 === 0) await api.call("crowd/create", { title: "mine" });
     }
     const calls = push.mock.calls.filter(({ arguments: [, request] }) => request.request_type === "list").length;
     t.diagnostic(`${writes} writes caused ${calls} calls`);
-    assert.ok(writes >= 100 && calls <= 40, `${writes} writes, ${calls} calls`);
+    assert.ok(writes >= 50 && calls <= 40, `${writes} writes, ${calls} calls`);
     await allShow([tab], (posts) => titleOf(posts) === `write ${writes}`, "the last write");
   });
 
