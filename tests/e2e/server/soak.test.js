@@ -118,6 +118,8 @@ async function round(world) {
   world.noteProgress("all has happened");
 
   for (const client of clients) if (client.hasToken || client.isSentAway) await client.leave();
+  // No client stays stalled, by WebSocket or long polling: it gets an answer, or its close.
+  await Promise.all(clients.filter((client) => client.isOpen()).map((client) => client.answers([client.send("echo")])));
   await Promise.all(gateways.map(async (gateway) => {
     const client = new Client(ledger, newRandom(), "calm");
     clients.push(client);

@@ -179,9 +179,14 @@ class Client {
       this.echoes.delete(ref);
       if (!state) this.wrong("a second reply of the room, or one to nobody", text);
       else if (payload.status === "ok" && payload.response.v === ref) this.echoed++;
-      else if (payload.status === "ok" || state === "due")
+      else if (payload.status === "ok" || (state === "due" && !this.isLockedOut(payload)))
         this.wrong(`no echo of the room (token: ${this.hasToken}, sent away: ${this.isSentAway})`, text);
     }
+  }
+
+  // After its token has expired, a slow call keeps the socket open, but its channels have ended (P-086).
+  isLockedOut(payload) {
+    return this.hasToken && this.isSentAway && payload.response?.reason === "unmatched topic";
   }
 
   say() {

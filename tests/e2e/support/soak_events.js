@@ -8,6 +8,7 @@ const path = require("node:path");
 const { POSIX, ctl, eventually, httpGet, sleep } = require("../harness");
 const { runnersOf } = require("./runners");
 const { CLUB, Client, live } = require("./soak");
+const { deployUnderWriters } = require("./soak_deploys");
 const { describe } = require("./soak_ledger");
 const { sendPastLimits } = require("./soak_limits");
 const { pause } = require("./soak_pace");
@@ -144,6 +145,17 @@ async function callByRpc({ gateways, ledger, nodes }, r) {
   return true;
 }
 
+// A deploy promises nothing if its successor fails meanwhile, so the application's nodes have one event at a time.
+async function onApplication(world, event) {
+  while (world.isDeploying) await sleep(200);
+  world.isDeploying = true;
+  try {
+    return await event(world);
+  } finally {
+    world.isDeploying = false;
+  }
+}
+
 // These cost much CPU, so each happens once in a round of the gate.
 const RARE = {
   ...(!POSIX && { "a worker is killed, and all are upgraded": replaceWorkers }),
@@ -154,12 +166,14 @@ const RARE = {
     return visit(world, r, gateway, { lifeS: 2 ** tries }, (client) => interruptStreams(world, client, () => {}));
   },
   "a node is killed, and boots slowly": killNode,
-  "a node of the application is deployed, or dies": async (world, r) => {
-    if (r.chance(0.7)) await world.nodes.app2.run("App.Endpoint.stop()").catch(() => {});
-    await sleep(r.below(1000));
-    await world.nodes.app2.kill();
-    await world.startNode("app2");
-  },
+  "a node of the application stops in order under writers": (world) => onApplication(world, deployUnderWriters),
+  "a node of the application ends its channels, or dies": (world, r) =>
+    onApplication(world, async () => {
+      if (r.chance(0.7)) await world.nodes.app2.run("App.Endpoint.stop()").catch(() => {});
+      await sleep(r.below(1000));
+      await world.nodes.app2.kill();
+      await world.startNode("app2");
+    }),
   "a client does not read for a while": (world, r) =>
     visit(world, r, r.pick(world.gateways), { compresses: false }, async (client) => {
       client.conn.ws.pause();
@@ -194,7 +208,8 @@ const RARE = {
 // These happen again and again.
 const FREQUENT = {
   "a link is cut": ({ nodes, gateways }, r) => disconnect(r.pick([nodes.s1, nodes.s2]), r.pick(gateways)),
-  "the link to a node of the application is cut": ({ nodes, gateways }, r) => disconnect(nodes.app1, r.pick(gateways)),
+  "the link to a node of the application is cut": (world, r) =>
+    !world.isDeploying && disconnect(world.nodes.app1, r.pick(world.gateways)),
   "a runner is killed": async ({ nodes }, r) =>
     (await r.pick([nodes.s1, nodes.s2]).run(`for pid <- ${runnersOf("")}, do: Process.exit(pid, :kill)`)) !== "[]",
   "a node hangs while calls time out": (world, r) =>

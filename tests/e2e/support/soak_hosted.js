@@ -50,7 +50,8 @@ class Visit {
     }
     // The next node knows no channel for what was on its way, and a stopping one still answers it (H-5302).
     const isLateReply = Number(ref ?? Infinity) < Number(this.joinRef) && (payload.status === "error" || !joinRef);
-    if (isLateReply) return this.next();
+    const isOfStoppingNode = event === "flood" && Number(joinRef) < Number(this.joinRef);
+    if (isLateReply || isOfStoppingNode) return this.next();
     assert.deepEqual([joinRef, topic], [this.joinRef, this.kind.topic], text);
     if (event !== "phx_error") return { ref, event, payload };
     // In a handover the channel goes on answering what has crossed this notice (P-085).

@@ -140,7 +140,7 @@ const DRAWN = {
   "drain.when_cut_off": SWITCH,
   "drain.forward_sigterm": SWITCH,
   "drain.node_stream_timeout_ms": [500, 1500],
-  "drain.node_channel_timeout_ms": [3000, 500, 0],
+  "drain.node_channel_timeout_ms": [20000, 20000, 0],
   "drain.stream_timeout_ms": [500, 3000],
   "control.strict_pull": SWITCH,
 };

@@ -29,6 +29,7 @@ class World {
   ticks = 0;
   busy = new Set(); // the kinds of traffic that have not ended
   hasEnded = false;
+  isDeploying = false;
   runs = 0; // gateways that were started under `beamgate run`
 
   constructor(seed) {

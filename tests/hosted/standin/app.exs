@@ -94,6 +94,11 @@ defmodule App.RoomChannel do
   def handle_in("stop", %{"why" => "normal"}, s), do: {:stop, :normal, s}
   def handle_in("stop", _, s), do: {:stop, :odd, s}
 
+  def handle_in("note", %{"line" => line}, s) do
+    File.write!("notes", line <> "\n", [:append, :raw])
+    {:reply, {:ok, %{node: node()}}, s}
+  end
+
   def handle_in("silent", _, s), do: {:noreply, s}
 
   def handle_in("later", %{"ms" => ms} = payload, s) do

@@ -1,0 +1,101 @@
+// The soak's deploy of the application, under writers of phoenix.js on each gateway. No push may run twice or out of
+// order. A writer who has kept its connection loses none, and gets each reply (H-5300, H-5310).
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const { ctl, eventually, sleep } = require("../harness");
+const { spySocket } = require("./phoenix_client");
+
+const PUSH_MS = 100;
+const NEVER_MS = 1e9;
+const CONNECTS_MAX = 12;
+
+class Writer {
+  sent = 0;
+  pushes = [];
+  replies = [];
+  hasClosed = false;
+
+  constructor(gateway, name) {
+    Object.assign(this, { gateway, name });
+    this.socket = spySocket(gateway, { params: { user_id: name }, timeout: NEVER_MS }).socket;
+    this.socket.onClose(() => (this.hasClosed = true));
+    this.channel = this.socket.channel("room:writers");
+    this.channel.join();
+  }
+
+  push() {
+    const n = ++this.sent;
+    const push = this.channel.push("note", { line: `${this.name} ${n}` });
+    push.receive("ok", ({ node }) => {
+      this.replies.push(n);
+      this.node = node;
+    });
+    this.pushes.push(push);
+  }
+
+  // Resolves once a further push has its reply, unless the connection ends first.
+  async confirm() {
+    await eventually(() => this.hasClosed || this.channel.isJoined(), `${this.name} has joined`);
+    this.push();
+    const isOver = () => this.hasClosed || this.replies.includes(this.sent) || !this.channel.isJoined();
+    await eventually(isOver, `the last push of ${this.name} has its reply`);
+  }
+
+  leave() {
+    this.channel.leave(1);
+    for (const push of this.pushes) push.cancelTimeout();
+    this.socket.disconnect();
+  }
+}
+
+// Returns a writer on this node, or nothing if the gateway has chosen the other each time.
+async function writerOn(world, gateway, node) {
+  for (let n = 0; n < CONNECTS_MAX; n++) {
+    const writer = new Writer(gateway, `writer${world.ledger.clients++}`);
+    await writer.confirm();
+    if (writer.node === node.node && !writer.hasClosed) return writer;
+    writer.leave();
+  }
+}
+
+function check(world, writer) {
+  const lines = fs.readFileSync(`${world.run.dir}/notes`, "utf8").split("\n");
+  const ran = lines.filter((line) => line.startsWith(`${writer.name} `)).map((line) => Number(line.split(" ")[1]));
+  const all = Array.from({ length: writer.sent }, (_, i) => i + 1);
+  const who = `${writer.name} on ${writer.gateway.name}`;
+  assert.deepEqual(ran, all.filter((n) => ran.includes(n)), `a push of ${who} has run twice, or out of order`);
+  if (writer.hasClosed || !waitsForClients(writer.gateway)) return;
+  assert.deepEqual(ran, all, `the pushes of ${who} that have run`);
+  assert.deepEqual(writer.replies, all, `the replies that ${who} has got`);
+}
+
+const waitsForClients = (gateway) => gateway.settings.drain.node_channel_timeout_ms !== 0;
+
+async function hasBothNodes(gateway) {
+  const rows = (await ctl(gateway, "--json", "applications")).json ?? [];
+  const statesOf = (name) => new Set(rows.filter(({ node }) => node?.startsWith(`${name}@`)).map(({ state }) => state));
+  return ["app1", "app2"].every((name) => [...statesOf(name)].join() === "ready");
+}
+
+// Stops the node app2 by SIGTERM, and starts it again. Returns whether a writer was promised all its pushes.
+async function deployUnderWriters(world) {
+  const { gateways, nodes } = world;
+  for (const gateway of gateways) await eventually(() => hasBothNodes(gateway), `${gateway.name} has both nodes`);
+  const writers = (await Promise.all(gateways.map((gateway) => writerOn(world, gateway, nodes.app2)))).filter(Boolean);
+  const timer = setInterval(() => writers.forEach((writer) => writer.push()), PUSH_MS);
+  try {
+    await sleep(5 * PUSH_MS);
+    assert.equal((await nodes.app2.kill("SIGTERM")).code, 0, nodes.app2.log());
+    clearInterval(timer);
+    await Promise.all(writers.map((writer) => writer.confirm()));
+    for (const writer of writers) check(world, writer);
+    return writers.some((writer) => !writer.hasClosed && waitsForClients(writer.gateway));
+  } finally {
+    clearInterval(timer);
+    for (const writer of writers) writer.leave();
+    await world.startNode("app2");
+  }
+}
+
+module.exports = { deployUnderWriters };
