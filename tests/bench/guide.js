@@ -1,6 +1,6 @@
 // `make bench ONLY=guide`: the guide's application with its session and PostgreSQL, beside a controller, a channel and
 // a LiveView. The arguments are the start scripts of tests/bench/guide with this package and with that of 1.0.0.
-// With the default sizes, it rewrites its rows in the manual.
+//   PUBLISH=1          rewrites the rows in the manual, which must have them
 //   CASE=text          only the rows that contain the text
 //   ROUNDS=5           of each row of CPU or time
 //   TABS=5000          idle tabs
@@ -266,13 +266,12 @@ const ROWS = [
 
 async function measureRows(run, database) {
   Object.assign(run, { database, sites: [] });
-  const hasDefaultSizes = Object.keys(SIZES).every((name) => !process.env[name]);
   console.log(`guide: gateway and node together, medians of ${rig.ROUNDS} rounds\n`);
   for (const [what, control, budget, compare, unit = "µs"] of ROWS) {
     if (!what.includes(process.env.CASE ?? "")) continue;
     const { ours, theirs, ratio } = report(what, await compare(run), budget, unit);
     await stopSites(run);
-    if (hasDefaultSizes) rig.publishCost(what, ours, `${control}: ${theirs}`, ratio);
+    if (process.env.PUBLISH) rig.publishCost(what, ours, `${control}: ${theirs}`, ratio);
   }
 }
 
