@@ -209,6 +209,7 @@ describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip }, () => {
     const earlier = await openTab(again.context());
     await shows(earlier, "Bob's");
     await submit(again, "/users/log-in", { password: PASSWORD });
+    await again.goto("/");
     await again.click("text=Log out");
     await isLoggedOut(earlier);
 
