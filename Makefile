@@ -28,7 +28,7 @@ SYSTEM_SUFFIX := $(if $(filter posix,$(SYSTEM)),-posix)
 
 # Most of a build's time is the optimiser's. So the demo and the everyday tests use an unoptimised program, unless the
 # optimised one exists, or another goal or a variable asks for more.
-EVERYDAY_GOALS := demo test check unit e2e ex-unit cli layers tidy demo-build test-build unit-build bench-build erl_src
+EVERYDAY_GOALS := demo test check unit e2e ex-unit cli layers tidy citations demo-build test-build unit-build bench-build erl_src
 OTHER_GOALS := $(filter-out $(EVERYDAY_GOALS),$(or $(MAKECMDGOALS),all))
 CHOICES := $(OPTIMIZE)$(TIMED)$(SANITIZE)$(CFLAGS)$(BUILD)$(filter-out gcc,$(CC))
 UNOPTIMIZED := $(if $(wildcard build/gcc/beamgate)$(OTHER_GOALS)$(CHOICES),,1)

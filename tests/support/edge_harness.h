@@ -244,6 +244,27 @@ struct fun_config *config_db_next(const struct config_db *db, size_t *pos)
     return list[*pos] ? list[(*pos)++] : NULL;
 }
 
+/* No channel of these tests has a list of functions, which would look into the store. */
+enum config_lookup config_db_find(const struct config_db *db, struct slice service, struct slice request_type,
+                                  struct slice version, struct fun_config **fc)
+{
+    (void)db, (void)service, (void)request_type, (void)version, (void)fc;
+    abort();
+}
+
+const struct fun_config *config_db_get(const struct config_db *db, struct slice service, struct slice request_type,
+                                       struct slice version)
+{
+    (void)db, (void)service, (void)request_type, (void)version;
+    abort();
+}
+
+struct slice config_db_client_version(const struct config_db *db, struct slice version)
+{
+    (void)db, (void)version;
+    abort();
+}
+
 /* The console of these tests has no documentation, and the real functions would link the real store. */
 bool function_docs_refresh(struct function_docs *d, struct docs_waiter *w)
 {
