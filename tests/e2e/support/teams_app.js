@@ -105,6 +105,7 @@ class TeamsApp extends GuideApp {
     // Without this import, phx.gen.auth asks whether it should go on.
     write(this.dir, "assets/js/app.js", 'import "phoenix_html";\n');
     this.edit("config/dev.exs", "shop_dev", DATABASE);
+    this.edit("config/dev.exs", "  hostname:", '  port: String.to_integer(System.get_env("PGPORT", "5432")),\n$&');
     this.edit("config/dev.exs", /ip: \{[^}]*\}/, "ip: {127, 0, 0, 1}");
     await this.getDeps();
     await this.succeeds("mix phx.gen.auth Accounts User users --live");
