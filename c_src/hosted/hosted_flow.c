@@ -47,7 +47,7 @@ void flow_note_dropped(struct hosted_client *c, enum frame_type type, struct sli
 {
     struct channel_frame f;
     bool is_data = type == FRAME_TEXT || type == FRAME_BINARY;
-    if (!is_data || (topics_read_head(c, type == FRAME_BINARY, payload, &f) && topics_kind_of(&f) != MESSAGE_PUSH))
+    if (!is_data || (topics_read_head(c, type == FRAME_BINARY, payload, &f) && topics_kind_of(&f) != SENT_PUSH))
         return;
     metric_inc(client_part(c)->o.metrics, METRIC_HOSTED_DROPPED);
     log_limited(LOG_WARNING, "hosted", "a client's message is dropped, since its node was lost", "conn=%u path=%s",

@@ -37,7 +37,7 @@ bool frames_send(struct hosted_client *c, enum frame_type type, struct slice pay
 static void follow_session(struct hosted_client *c, enum frame_type type, struct slice payload)
 {
     struct channel_frame f;
-    if (topics_read_head(c, type == FRAME_BINARY, payload, &f) && !(c->restarts && topics_kind_of(&f) == MESSAGE_JOIN))
+    if (topics_read_head(c, type == FRAME_BINARY, payload, &f) && !(c->restarts && topics_kind_of(&f) == SENT_JOIN))
         topics_note(c, &f, payload);
 }
 

@@ -349,14 +349,14 @@ static bool send_message(struct hosted_client *c, const struct channel_frame *f,
 {
     enum move_message message = topics_kind_of(f);
     struct buf replays;
-    if (message != MESSAGE_JOIN && message != MESSAGE_LEAVE)
+    if (message != SENT_JOIN && message != SENT_LEAVE)
         return send_plain(c, f, type, payload);
-    if (message == MESSAGE_JOIN && c->restarts) /* The client joins again on its next connection (P-085). */
+    if (message == SENT_JOIN && c->restarts) /* The client joins again on its next connection (P-085). */
         return true;
     buf_init(&replays, 0);
     topics_note(c, f, payload);
     if (c->move) {
-        rejoin_settle(c, f->topic, message == MESSAGE_JOIN ? channel_of(c, f->topic) : NULL, &replays);
+        rejoin_settle(c, f->topic, message == SENT_JOIN ? channel_of(c, f->topic) : NULL, &replays);
         move_look_soon(c);
     }
     move_enlist(c);
@@ -369,7 +369,7 @@ static bool send_message(struct hosted_client *c, const struct channel_frame *f,
 static bool send_held(struct hosted_client *c, const struct channel_frame *f, enum frame_type type,
                       struct slice payload)
 {
-    if (topics_kind_of(f) != MESSAGE_PUSH || channel_of(c, f->topic))
+    if (topics_kind_of(f) != SENT_PUSH || channel_of(c, f->topic))
         return send_message(c, f, type, payload);
     flow_note_dropped(c, type, payload);
     return true;
@@ -407,13 +407,13 @@ static bool hold(struct hosted_client *c, struct hosted_channel *ch, enum move_m
 {
     if (!flow_hold(c, type, payload))
         return false;
-    bool supersedes = ch && !ch->is_superseded && message != MESSAGE_PUSH;
+    bool supersedes = ch && !ch->is_superseded && message != SENT_PUSH;
     /* The fence needs a join for each channel, so these must not stop the reading. */
     if (!supersedes || c->state != CLIENT_WARNED)
         flow_take_credit(c, payload.len);
     if (supersedes)
         ch->is_superseded = true;
-    c->move->holds_push = c->move->holds_push || message == MESSAGE_PUSH;
+    c->move->holds_push = c->move->holds_push || message == SENT_PUSH;
     return true;
 }
 

@@ -198,10 +198,10 @@ bool topics_read_head(struct hosted_client *c, bool binary, struct slice message
 enum move_message topics_kind_of(const struct channel_frame *f)
 {
     if (slice_is(f->event, "\"phx_join\""))
-        return MESSAGE_JOIN;
+        return SENT_JOIN;
     if (slice_is(f->event, "\"phx_leave\""))
-        return MESSAGE_LEAVE;
-    return slice_is(f->topic, "\"phoenix\"") ? MESSAGE_HEARTBEAT : MESSAGE_PUSH;
+        return SENT_LEAVE;
+    return slice_is(f->topic, "\"phoenix\"") ? SENT_HEARTBEAT : SENT_PUSH;
 }
 
 static bool is_rejoined_by_gateway(const struct hosted_channel *ch)
@@ -307,9 +307,9 @@ void topics_note_heartbeat(struct hosted_client *c, const struct channel_frame *
 void topics_note(struct hosted_client *c, const struct channel_frame *f, struct slice message)
 {
     enum move_message kind = topics_kind_of(f);
-    if (kind == MESSAGE_JOIN) {
+    if (kind == SENT_JOIN) {
         note_join(c, f, message);
-    } else if (kind == MESSAGE_LEAVE) {
+    } else if (kind == SENT_LEAVE) {
         struct hosted_channel *ch = channel_of(c, f->topic);
         bool meant = ch && (slice_eq(f->join_ref, channel_join_ref(ch)) || slice_eq(f->join_ref, json_null) ||
                             slice_eq(channel_join_ref(ch), json_null));
@@ -317,7 +317,7 @@ void topics_note(struct hosted_client *c, const struct channel_frame *f, struct 
             drop_join(ch);
         if (meant && ch->state == TOPIC_JOINED)
             channel_enter(ch, TOPIC_LEAVING);
-    } else if (kind == MESSAGE_HEARTBEAT) {
+    } else if (kind == SENT_HEARTBEAT) {
         topics_note_heartbeat(c, f);
     } else {
         note_push(c, f);

@@ -92,15 +92,15 @@ enum move_route move_route(enum move_state state, enum move_message message, enu
 {
     if (state == CLIENT_CLOSING)
         return ROUTE_DROP;
-    if (message == MESSAGE_HEARTBEAT)
+    if (message == SENT_HEARTBEAT)
         return move_has_socket(state) ? ROUTE_SEND : ROUTE_ANSWER;
     bool is_fenced = state >= CLIENT_EMPTYING;
     bool lacks_channel = topic == MOVE_TOPIC_LOST || (topic == MOVE_TOPIC_SERVED && is_fenced);
-    if (message == MESSAGE_PUSH && lacks_channel && is_replayable)
+    if (message == SENT_PUSH && lacks_channel && is_replayable)
         return ROUTE_KEEP;
     if (state != CLIENT_WARNED)
         return is_fenced ? ROUTE_HOLD : ROUTE_SEND;
-    bool is_for_old_channel = message != MESSAGE_JOIN && (topic == MOVE_TOPIC_SERVED || topic == MOVE_TOPIC_REPEATED);
+    bool is_for_old_channel = message != SENT_JOIN && (topic == MOVE_TOPIC_SERVED || topic == MOVE_TOPIC_REPEATED);
     return is_for_old_channel ? ROUTE_SEND : ROUTE_HOLD;
 }
 

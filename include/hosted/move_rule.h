@@ -82,7 +82,7 @@ struct move_step move_decide(const struct move_facts *f);
 
 /* ---- where a client's message goes ---- */
 
-enum move_message { MESSAGE_HEARTBEAT, MESSAGE_JOIN, MESSAGE_LEAVE, MESSAGE_PUSH };
+enum move_message { SENT_HEARTBEAT, SENT_JOIN, SENT_LEAVE, SENT_PUSH };
 
 /* What the gateway knows of the message's topic. */
 enum move_topic {

@@ -103,12 +103,12 @@ static void each_message_goes_as_in_the_table(void **state)
 {
     (void)state;
     for (size_t i = 0; i < ARRAY_SIZE(routes); i++) {
-        expect_routes(routes[i].state, MESSAGE_PUSH, true, routes[i].replayable_push);
-        expect_routes(routes[i].state, MESSAGE_PUSH, false, routes[i].other_push);
+        expect_routes(routes[i].state, SENT_PUSH, true, routes[i].replayable_push);
+        expect_routes(routes[i].state, SENT_PUSH, false, routes[i].other_push);
         for (unsigned is_replayable = 0; is_replayable < 2; is_replayable++) {
-            expect_routes(routes[i].state, MESSAGE_JOIN, is_replayable, routes[i].join);
-            expect_routes(routes[i].state, MESSAGE_LEAVE, is_replayable, routes[i].leave);
-            expect_routes(routes[i].state, MESSAGE_HEARTBEAT, is_replayable, routes[i].heartbeat);
+            expect_routes(routes[i].state, SENT_JOIN, is_replayable, routes[i].join);
+            expect_routes(routes[i].state, SENT_LEAVE, is_replayable, routes[i].leave);
+            expect_routes(routes[i].state, SENT_HEARTBEAT, is_replayable, routes[i].heartbeat);
         }
     }
 }
