@@ -147,6 +147,7 @@ const MORE = [
   { name: "phoenix-ecto", what: "the real Ecto and Jason", run: "make phoenix-ecto", needs: realPeers },
   { name: "phoenix-api", what: "the guide to a typed API", run: "make phoenix-api", needs: realPeers, minutes: 60 },
   { name: "phoenix-live", what: "live results, with Vite", run: "make phoenix-live", needs: realPeers, minutes: 60 },
+  { name: "phoenix-teams", what: "two teams and an admin", run: "make phoenix-teams", needs: realPeers, minutes: 60 },
   { name: "phoenix-dashboard", what: "the real LiveDashboard", run: "make phoenix-dashboard", needs: realPeers },
   {
     name: "clients", what: "clients from OpenAPI generators, and the official MCP SDKs",
