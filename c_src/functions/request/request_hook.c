@@ -145,11 +145,11 @@ static bool ask_commit(struct request *r, struct buf *out, const struct mfa *mfa
 }
 
 /* Returns the request whose question of ask_commit() has been answered, or NULL if it has gone. */
-static struct request *ask_answered(void *owner, uint64_t tag)
+static struct request *ask_answered(void *owner, uint64_t tag, bool has_agreed)
 {
     struct request *r = wait_answered(owner, tag);
     if (r)
-        balance_note_answered(r);
+        balance_note_answered(r, has_agreed ? QUESTION_AGREED : QUESTION_DECLINED);
     return r;
 }
 
@@ -356,13 +356,25 @@ static const char *take_fun_config(struct request *r, struct slice term)
     return NULL;
 }
 
+static bool is_bare_ok(const struct gateway *gw, struct slice value)
+{
+    return is_on(gw->o.set.before_hook_ok) && term_is_atom(value, "ok");
+}
+
+/* Tells whether a hook has said yes, whatever its Request and FunConfig are worth. */
+static bool hook_agrees(const struct gateway *gw, enum call_outcome outcome, struct slice value)
+{
+    struct term_reader t = term_reader(value);
+    return outcome == CALL_RETURN && (is_bare_ok(gw, value) || term_read_tagged_of(&t, "ok", 3));
+}
+
 /* Takes over {ok, Request, FunConfig}. NULL, or why not. */
 static const char *take_answer(struct request *r, struct slice value)
 {
     struct term_reader t = term_reader(value);
     struct slice request, config;
     uint32_t arity;
-    if (is_on(r->gw->o.set.before_hook_ok) && term_is_atom(value, "ok"))
+    if (is_bare_ok(r->gw, value))
         return NULL;
     if (term_read_tagged(&t, "ok", &arity) != BG_OK || arity != 3 || term_skip(&t, &request) != BG_OK ||
         term_skip(&t, &config) != BG_OK)
@@ -434,7 +446,7 @@ static void on_hook_status(void *owner, uint64_t tag, enum call_outcome outcome,
 
 static void on_before_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = ask_answered(owner, tag);
+    struct request *r = ask_answered(owner, tag, hook_agrees(owner, outcome, value));
     struct asked a;
     enum call_outcome why;
     if (r && r->telemetry.is_on)
@@ -541,7 +553,8 @@ static void on_callback_status(void *owner, uint64_t tag, enum call_outcome outc
 /* E-055: only exactly true allows. */
 static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
-    struct request *r = unless_abandoned(ask_answered(owner, tag));
+    const bool is_allowed = outcome == CALL_RETURN && term_is_atom(value, "true");
+    struct request *r = unless_abandoned(ask_answered(owner, tag, is_allowed));
     struct asked a;
     enum call_outcome why;
     if (!r)
@@ -552,7 +565,7 @@ static void on_permission_done(void *owner, uint64_t tag, enum call_outcome outc
     }
     if (outcome == CALL_RETURN)
         r->fc->callback_lacked_since_us = 0;
-    if (outcome == CALL_RETURN && term_is_atom(value, "true")) {
+    if (is_allowed) {
         pin_to_asked_node(r);
         r->go_on(r, NULL);
         return;

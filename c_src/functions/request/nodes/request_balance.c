@@ -248,6 +248,12 @@ void balance_order(struct request *r, const struct balance_choice *choice)
 
 /* ---- calls ---- */
 
+static void count_answer(struct node_load *n, bool is_error)
+{
+    n->has_erred = is_error;
+    n->errors = (n->errors * (RECENT_ANSWERS - 1) + (is_error ? ALL_ANSWERS : 0)) / RECENT_ANSWERS;
+}
+
 static struct slice asked_node(const struct request *r)
 {
     return call_node_name(r, r->hook.asked - 1U);
@@ -263,13 +269,15 @@ void balance_note_asked(struct request *r)
 }
 
 /* The request has no place of its function yet, so that record may have been dropped, or made anew. */
-void balance_note_answered(struct request *r)
+void balance_note_answered(struct request *r, enum question_end end)
 {
     struct function_load *f = r->balancing.is_asking ? slots_get(&r->gw->function_slots, r->fc->load) : NULL;
     struct node_load *n = f ? node_find(&f->balance, asked_node(r)) : NULL;
     r->balancing.is_asking = false;
     if (n && n->asked > 0)
         n->asked--;
+    if (n && end == QUESTION_DECLINED) /* After a yes, the end of the function is counted. */
+        count_answer(n, true);
 }
 
 void balance_note_sent(struct request *r)
@@ -321,10 +329,8 @@ void balance_judge(const struct request *r, enum node_verdict verdict)
         n->progress_us = now_us;
         n->was_passed_over = false;
     }
-    if (verdict != NODE_UNJUDGED) {
-        n->has_erred = verdict != NODE_SUCCEEDED;
-        n->errors = (n->errors * (RECENT_ANSWERS - 1) + (n->has_erred ? ALL_ANSWERS : 0)) / RECENT_ANSWERS;
-    }
+    if (verdict != NODE_UNJUDGED)
+        count_answer(n, verdict != NODE_SUCCEEDED);
     if (!r->balancing.applies)
         return;
     if (verdict == NODE_FAILED || verdict == NODE_TIMED_OUT)

@@ -51,9 +51,11 @@ static inline bool balance_watches(const struct request *r)
 }
 
 /* A call stays with the node that runs its hook or callback (F-260), so it counts there from the question to the
- * answer. balance_note_answered() does nothing for a request that does not count. */
+ * answer. Any answer but a yes is an error of that node (E-5150). balance_note_answered() does nothing for a request
+ * that does not count. */
+enum question_end { QUESTION_AGREED, QUESTION_DECLINED, QUESTION_CANCELLED };
 void balance_note_asked(struct request *r);
-void balance_note_answered(struct request *r);
+void balance_note_answered(struct request *r, enum question_end end);
 
 /* What the end of a call says about its node. */
 enum node_verdict {

@@ -129,7 +129,7 @@ void request_cancel_call(struct request *r)
 {
     if (r->call == HANDLE_NONE)
         return;
-    balance_note_answered(r);
+    balance_note_answered(r, QUESTION_CANCELLED);
     if (!after_leave(r))
         r->gw->o.call.cancel(r->gw->o.call.ctx, r->call);
     r->call = HANDLE_NONE;

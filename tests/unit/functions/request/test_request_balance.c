@@ -223,6 +223,59 @@ static void a_burst_is_shared_while_its_callbacks_or_hooks_run(void **state)
     }
 }
 
+struct question {
+    const char *fields;
+    const char *yes;
+    enum call_outcome outcome; /* on the broken node */
+    const char *no;
+};
+
+/* Returns how many calls go to b@h, which declines at once. On a@h each question lasts until the next has come. */
+static unsigned calls_declined(const struct question *q, unsigned calls)
+{
+    static struct fake_world w;
+    unsigned declined = 0;
+    uint32_t open = UINT32_MAX;
+    fake_world_init(&w, balance_and_take_ok);
+    w.up[0] = "a@h";
+    w.up[1] = "b@h";
+    fake_function(&w, "f", q->fields);
+    for (unsigned i = 0; i < calls; i++) {
+        w.timers.now_us += 30 * MS;
+        ask_many(&w, 1);
+        const uint32_t newest = w.calls - 1;
+        if (strcmp(w.call[newest % FAKE_CALLS].node, "b@h") == 0) {
+            fake_answer(&w, newest, q->outcome, q->no);
+            declined++;
+            continue;
+        }
+        if (open != UINT32_MAX) {
+            fake_answer(&w, open, CALL_RETURN, q->yes);
+            fake_answer(&w, w.calls - 1, CALL_RETURN, "{:ok, 1}");
+        }
+        open = newest;
+    }
+    fake_world_fini(&w);
+    return declined;
+}
+
+/* E-5150 */
+static void a_node_whose_callback_or_hook_declines_at_once_gets_no_more_than_its_share(void **state)
+{
+    (void)state;
+    static const char callback[] = ", nodes: [:a@h, :b@h], timeout: 5000, permission_callback: {M, :asked, []}";
+    static const char hook[] = ", nodes: [:a@h, :b@h], timeout: 5000, before_execute: {M, :asked}";
+    static const struct question questions[] = {
+        {callback, "true", CALL_EXIT, ":no_database"},
+        {callback, "true", CALL_RETURN, "false"},
+        {hook, ":ok", CALL_EXIT, ":no_database"},
+        {hook, ":ok", CALL_RETURN, "{:error, :no_database}"},
+        {hook, ":ok", CALL_RETURN, "nil"},
+    };
+    for (size_t i = 0; i < ARRAY_SIZE(questions); i++)
+        assert_in_range(calls_declined(&questions[i], 60), 15, 42);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -237,6 +290,7 @@ int main(void)
         cmocka_unit_test(hash_and_sticky_calls_never_move),
         cmocka_unit_test(thirty_equal_nodes_share_evenly),
         cmocka_unit_test(a_burst_is_shared_while_its_callbacks_or_hooks_run),
+        cmocka_unit_test(a_node_whose_callback_or_hook_declines_at_once_gets_no_more_than_its_share),
     };
     return cmocka_run_group_tests_name("request_balance", tests, NULL, NULL);
 }
