@@ -15,7 +15,7 @@
 -define(PLAIN_DEPTH, 32).
 -define(IS_STRUCT(Term), is_atom(map_get('__struct__', Term))).
 
-%% Encodes a payload as Phoenix does, or a list of structs, {key, Key} and {error | ash, Struct}.
+%% Encodes a payload as Phoenix does, or a list of structs, {key, Key} and {error | ash | ash_status, Struct}.
 -spec encode(payload | result, term()) -> binary() | {error, binary()}.
 encode(Kind, Value) ->
     Libraries = libraries(),
@@ -84,6 +84,8 @@ item({ash, Error}, _) ->
         None when map_size(None) =:= 0 -> beamgate_json_ash:status(Error, fun plug_status/1);
         Fields -> Fields
     end);
+item({ash_status, Error}, _) ->
+    beamgate_json_plain:encode(beamgate_json_ash:status(Error, fun plug_status/1));
 item({error, Exception}, _) ->
     beamgate_json_plain:encode(plug_status(Exception));
 item(Struct, Libraries) ->

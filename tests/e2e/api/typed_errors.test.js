@@ -185,7 +185,7 @@ end
 defimpl Plug.Exception, for: Any, do: def(status(exception), do: Map.get(exception, :plug_status, 500))
 defimpl Plug.Exception, for: NotYours, do: def(status(_), do: 403)`;
 
-it("keeps the 4xx status of what a before hook or a permission callback raises (E-2300)", async () => {
+it("keeps the 4xx status of what a before hook or a permission callback raises (E-2300, E-5151)", async () => {
   const fresh = await run.beam("guards"); // It has none of the gateway's code yet.
   const guarded = (name, more) =>
     `TestPusher.fun("guards", "${name}", :run, [{"code", :string}], mfa: {TypedService, :run, []}, timeout: 60_000,
@@ -198,6 +198,10 @@ it("keeps the 4xx status of what a before hook or a permission callback raises (
     {:ok, _} = TestPusher.push(:"${gateway.node}", TestPusher.config("guards", "1", [${functions}]))`);
   for (const [code, status, expected] of [
     ["raise NotYours", 403, "permission_denied"],
+    [`raise ${ash("Forbidden", `errors: [${REQUIRED}]`)}`, 403, "permission_denied"],
+    [`raise ${ashInvalid(NOT_FOUND)}`, 404, "not_found"],
+    [`raise ${ashInvalid(ash("Changes.Required", "field: :secret"))}`, 422, INVALID.code],
+    [`raise ${ashInvalid(HIDDEN)}`, 500, "internal"],
     ["raise TypedService.Gone, plug_status: 404", 404, "not_found"],
     ["raise TypedService.Gone, plug_status: 503", 500, "internal"],
     ['raise "secret"', 500, "internal"],

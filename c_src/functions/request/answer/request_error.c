@@ -5,10 +5,10 @@
  */
 #include "request_error.h"
 
+#include "../checks/request_raised.h"
 #include "../checks/request_spec.h"
 #include "../request_answer.h"
 #include "../request_report.h"
-#include "base/text.h"
 #include "functions/rules/term_pattern.h"
 #include "request_structs.h"
 
@@ -182,10 +182,7 @@ static void consult_spec(struct request *r, struct reason *reason)
 /* For such a reason the node gives the messages of its fields, or if it has none, its status (E-3550, E-5205). */
 static bool is_ash_error(const struct request *r, const struct reason *reason)
 {
-    struct slice atom, module;
-    return reason->is_exception && is_on(r->gw->o.set.ash_errors) &&
-           term_map_get(reason->details, "__struct__", &atom) && term_as_atom(atom, &module) &&
-           slice_begins(module, slice_str("Elixir.Ash.Error."));
+    return reason->is_exception && raised_is_of_ash(r, reason->details);
 }
 
 /* Appends what beamgate_json.erl says about an exception or a changeset. It returns as term_to_json() does. */

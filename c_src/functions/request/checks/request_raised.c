@@ -3,6 +3,7 @@
 
 #include "../record/request_wait.h"
 #include "../request_share.h"
+#include "base/text.h"
 
 static bool read_exception(struct slice reason, struct slice *exception)
 {
@@ -20,6 +21,13 @@ static bool keep_reason(struct request *r, struct slice reason)
     return r->raised.reason.len > 0 && buf_ok(&r->text);
 }
 
+bool raised_is_of_ash(const struct request *r, struct slice exception)
+{
+    struct slice atom, module;
+    return is_on(r->gw->o.set.ash_errors) && term_map_get(exception, "__struct__", &atom) &&
+           term_as_atom(atom, &module) && slice_begins(module, slice_str("Elixir.Ash.Error."));
+}
+
 bool raised_ask(struct request *r, struct slice node, struct slice reason, call_done_fn *done)
 {
     struct slice exception;
@@ -27,7 +35,7 @@ bool raised_ask(struct request *r, struct slice node, struct slice reason, call_
     if (!is_on(r->gw->o.set.typed_errors) || !node.len || !read_exception(reason, &exception) ||
         !keep_reason(r, reason))
         return false;
-    term_put_tagged(&question, "error", 2);
+    term_put_tagged(&question, raised_is_of_ash(r, exception) ? "ash_status" : "error", 2);
     term_put_raw(&question, exception);
     const struct node_json_call call = {.kind = NODE_JSON_RESULT,
                                         .terms = buf_slice(&question),

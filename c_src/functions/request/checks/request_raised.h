@@ -4,6 +4,9 @@
 
 #include "../record/request_record.h"
 
+/* Tells whether an exception is one of Ash's, and ash_errors gives it a status (E-5205). */
+bool raised_is_of_ash(const struct request *r, struct slice exception);
+
 /* Asks the node for the status of the exception in the reason of an exit, and keeps a copy of the reason. Returns false
  * without typed errors, for any other reason, and if the node cannot be asked. Otherwise done is called with the
  * gateway and the request's handle, and must pass its outcome and value to raised_read(). */
