@@ -306,16 +306,21 @@ static void tell_error(struct answer *a, const char *error, const char *reason)
     a->exit_code = CTL_EXIT_REFUSED;
 }
 
+/* Tells the members of a Response that has failed. Each may be NULL. */
+static void tell_failure(struct answer *a, const json_t *error, const json_t *reason)
+{
+    tell_error(a, json_is_string(error) ? json_string_value(error) : "the request failed", json_string_value(reason));
+}
+
 /* The result of a Response, as JSON, since it is the service's own; what only says that more will come is left out. */
 static void put_response(struct answer *a, const json_t *row, struct buf *out)
 {
-    const char *error = json_string_value(json_object_get(row, "error"));
     const json_t *result = json_object_get(row, "result");
     bool first = a->responses++ == 0;
     bool ack = first && json_is_true(json_object_get(row, "async")) &&
                (json_is_null(result) || (json_is_string(result) && strcmp(json_string_value(result), "init") == 0));
     if (json_is_false(json_object_get(row, "success")))
-        tell_error(a, error ? error : "the request failed", json_string_value(json_object_get(row, "reason")));
+        tell_failure(a, json_object_get(row, "error"), json_object_get(row, "reason"));
     else if (!ack)
         put_json_lines(result, out);
 }
@@ -345,6 +350,15 @@ static void take_row(struct answer *a, json_t *row)
     buf_fini(&out);
 }
 
+static void tell_raw_failure(struct answer *a, const struct ctl_raw_row *row)
+{
+    json_t *error = json_loadb((const char *)row->error.ptr, row->error.len, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
+    json_t *reason = json_loadb((const char *)row->reason.ptr, row->reason.len, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
+    tell_failure(a, error, reason);
+    json_decref(error);
+    json_decref(reason);
+}
+
 /* A function's result may be JSON that jansson cannot hold, and is then shown as it came. Any other loss is told. */
 static void take_unparsed(struct answer *a, struct slice line)
 {
@@ -354,13 +368,17 @@ static void take_unparsed(struct answer *a, struct slice line)
         tell_error(a, "a part of the answer cannot be read", NULL);
         return;
     }
+    a->responses++;
+    if (row.has_failed && !a->in->json) {
+        tell_raw_failure(a, &row);
+        return;
+    }
     const struct slice shown = a->in->json || row.result.len == 0 ? row.whole : row.result;
     if (a->in->json && !isatty(STDOUT_FILENO))
         buf_add_slice(&out, shown);
     else
         ctl_put_safe(shown, &out);
     buf_putc(&out, '\n');
-    a->responses++;
     if (row.has_failed)
         a->exit_code = CTL_EXIT_REFUSED;
     if (show(&out) != CTL_EXIT_OK)

@@ -14,5 +14,7 @@ bool ctl_raw_read_row(struct slice line, struct ctl_raw_row *row)
         return false;
     row->has_failed = json_kind(json_member(row->whole, SLICE_LIT("success"))) == JSON_FALSE;
     row->result = row->has_failed ? SLICE_NONE : json_member(row->whole, SLICE_LIT("result"));
+    row->error = json_member(row->whole, SLICE_LIT("error"));
+    row->reason = json_member(row->whole, SLICE_LIT("reason"));
     return true;
 }

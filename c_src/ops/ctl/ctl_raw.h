@@ -9,6 +9,8 @@ struct ctl_raw_row {
     struct slice whole;
     struct slice result; /* of a Response that has succeeded, or else empty */
     bool has_failed;     /* whether it is a Response with an error */
+    struct slice error;  /* of such a Response, or empty */
+    struct slice reason; /* likewise */
 };
 
 /* Reads a line {"row": {...}}. Returns false if the line is anything else. */

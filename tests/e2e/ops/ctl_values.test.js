@@ -9,6 +9,7 @@ const SERVICE = `defmodule Odd do
   def get_config, do: {:ok, [TestService.Supporter.fun("give", nil, [{"v", :string}], options())]}
   defp options, do: [service: "odd", mfa: {Odd, :give, []}, timeout: 60_000]
   def give("large"), do: {:ok, %{id: 18_446_744_073_709_551_615}}
+  def give("gone"), do: {:error, {:not_found, "gone", %{id: 18_446_744_073_709_551_615}}}
   def give("zero"), do: {:ok, "a\\0b"}
   def give("key"), do: {:ok, %{"a\\0b" => "\\u009b"}}
 end`;
@@ -42,6 +43,15 @@ for (const [name, more, skip] of [["alone", "", false], ["workers", "workers: 2"
       }
       const { json } = await ctl(gateway, "--json", "call", "odd", "give", '{"v":"key"}', "--user=u1");
       assert.deepEqual(json.result, { "a\0b": "\u009b" });
+    });
+
+    it("call tells a failure with such an integer as any other", async () => {
+      const call = ["call", "odd", "give", '{"v":"gone"}', "--user=u1"];
+      const { code, out, err } = await ctl(gateway, ...call);
+      assert.deepEqual([code, out, err], [1, "", "beamgate ctl: gone\n"]);
+      const asJson = await ctl(gateway, "--json", ...call);
+      assert.equal(asJson.code, 1);
+      assert.match(asJson.out, /"id":18446744073709551615/);
     });
 
     it("a table has the row of a client whose name has U+0000", async () => {
