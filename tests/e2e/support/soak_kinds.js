@@ -25,6 +25,8 @@ const onDay = (day) => () => ({ lines: [{ day, order: "desc" }] });
 const few = (r) => ({ n: r.below(10), ms: r.below(3) });
 const endless = () => ({ n: "endless", ms: 50 });
 const selected = (q, result) => isDeepStrictEqual(result, [{ v: q.v, day: "2024-01-01", link: { host: "shown" } }]);
+const decimal = (q, result) =>
+  isDeepStrictEqual(result, [q.v, q.gateway.settings.requests.plain_decimals ? "1500" : "1.5E+3"]);
 const last = (q) => q.args.n + 1;
 
 // Which of these texts a client gets depends on the drawn options.
@@ -109,6 +111,8 @@ const KINDS = {
   },
   selected: { ok: selected, args: () => ({ is_loaded: true }) },
   selected_unloaded: { name: "selected", error: INTERNAL, args: () => ({ is_loaded: false }) },
+  exposed_decimal: { ok: decimal },
+  exposed_export: { type: "stream", isBare: true, args: () => ({ n: 6 }), last: (q) => last(q) + 1 },
   exposed_stream: { type: "stream", isBare: true, args: few, last: (q) => last(q) + 1 },
   exposed_endless: { name: "exposed_stream", type: "stream", isBare: true, args: endless, stop: true },
 

@@ -164,6 +164,13 @@ defmodule SoakService.Marked do
     [%{v: v, day: ~D[2024-01-01], link: link, hidden: true}]
   end
 
+  @spec exposed_decimal(String.t()) :: [term()]
+  @expose allow: :any_authenticated, max_bytes: [v: 10_000]
+  def exposed_decimal(v) do
+    {:ok, v} = SoakService.echo(v)
+    [v, %{__struct__: Decimal, sign: 1, coef: 15, exp: 2}]
+  end
+
   @spec for_users() :: true
   @expose allow: :any_authenticated
   def for_users, do: true
@@ -189,6 +196,14 @@ defmodule SoakService.Marked do
     {:ok, v} = SoakService.echo(v)
     numbers = if n == :endless, do: Stream.iterate(1, &(&1 + 1)), else: 1..(n + 1)
     Stream.concat([v], Stream.map(numbers, &(Process.sleep(ms * &1) && [v, &1, %SoakService.Row{v: &1}])))
+  end
+
+  # Six of its items spend a whole credit (E-5500), so the later ones need the gateway's answer.
+  @spec exposed_export(String.t(), non_neg_integer()) :: Enumerable.t()
+  @expose allow: :any_authenticated, max_bytes: [v: 10_000], result_encoder: {Function, :identity}
+  def exposed_export(v, n) do
+    {:ok, v} = SoakService.echo(v)
+    Stream.concat([v], Stream.map(1..(n + 1), &[v, &1, String.duplicate("x", 50_000)]))
   end
 end
 
