@@ -23,6 +23,10 @@ http_api: {path: /api, openapi: {public: true}}
 mcp: {path: /mcp, functions: ["forms/*"]}
 `;
 const WRONG = { title: null, due: "2026-02-30", lines: [{ price: "1", count: 1 }, { price: "secret" }] };
+const UNIONS = `@spec unions([DateTime.t()] | [String.t()], %{at: DateTime.t()} | %{at: String.t()},
+  %{at: DateTime.t() | String.t()}) :: list()
+@expose allow: :any_authenticated
+def unions(lists, maps, field), do: lists ++ [maps.at, field.at]`;
 let run, newest, older, paths, tools;
 
 // A connection for each call would exceed limits.connects_per_s_per_address on a fast machine.
@@ -39,7 +43,7 @@ before(async () => {
     ({ source }, n) => `@spec f${n}(${source}) :: term\n@expose allow: :any_authenticated\ndef f${n}(x), do: !x`,
   );
   const source = fs.readFileSync(`${ROOT}/tests/data/exposed/forms.ex`, "utf8");
-  fs.writeFileSync(`${run.dir}/forms.ex`, source.replace("# DRAWN", drawn.join("\n")));
+  fs.writeFileSync(`${run.dir}/forms.ex`, source.replace("# DRAWN", [...drawn, UNIONS].join("\n")));
   await exec("elixirc", ["-pa", `${ROOT}/build/service`, "-o", run.dir, `${run.dir}/forms.ex`]);
   await run.beam("svc", { flags: `-pa ${run.dir}` });
   newest = await run.gateway(`${SETTINGS}control: {socket: ${run.dir}/ctl.sock}\n`, { name: "newest" });
@@ -153,6 +157,11 @@ it("takes no range of hours for a time (F-5204)", async () => {
     assert.deepEqual(Object.keys((await call("plan", { ...sound, ...fault })).json.details), Object.keys(fault));
     assert.ok(!validate({ ...sound, moment, ...fault }).valid);
   }
+});
+
+it("sees a range only beside a string of the same union (F-5150)", async () => {
+  const [at, moment] = ["2026-03-01 10:00-12:00", "2026-03-01T22:00:00Z"];
+  assert.deepEqual((await call("unions", { lists: [at], maps: { at }, field: { at } })).json, [moment, moment, at]);
 });
 
 it("refuses wrong arguments before an acknowledgement that is the only answer (F-201, F-221)", async () => {

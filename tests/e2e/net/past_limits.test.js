@@ -159,4 +159,10 @@ describe("in a dry run of the limits on JSON (E-5100)", () => {
       }
     });
   }
+
+  it("an argument that is too deep for a hook's answer fails its call (E-5152)", async () => {
+    const statusAt = async (depth) =>
+      (await post(lenient, "/api/past/hooked", { v: "guest", more: nested(depth) }, GUEST)).status;
+    assert.deepEqual([await statusAt(253), await statusAt(254)], [200, 500]);
+  });
 });
