@@ -39,7 +39,8 @@ services:
       test: [CMD, /app/bin/myapp, rpc, "{_, :started} = :init.get_status()"]
       interval: 10s
       start_period: 60s
-    # Docker kills 10 s after SIGTERM, and calls take up to 7 of them. For a longer shutdown, set stop_grace_period.
+    # Calls and channels take up to 7 s before the shutdown begins, and Docker would kill after 10.
+    stop_grace_period: 30s
 
   beamgate:
     profiles: [functions]

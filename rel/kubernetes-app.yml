@@ -7,7 +7,7 @@ spec:
   minReadySeconds: 40
   template:
     spec:
-      # The default grace period of 30 s suffices: 7 s for calls, 15 s for pages, and the application's own shutdown.
+      # The default grace period of 30 s suffices: 7 s for calls and channels, 15 s for pages, and its own shutdown.
       containers:
         - name: myapp
           # Without a probe, a pod is ready while it still boots. compose.yml has a command for a service with no port.

@@ -90,6 +90,7 @@ struct app {
     struct list closing; /* clients that have lost their node and are about to be closed */
     struct timer pace;
     uint64_t next_moves_us;
+    uint64_t next_arrival_us; /* of a client that has had its turn on a stopping node */
 };
 
 /* Returns BG_OK, BG_ENOMEM, or BG_EINVAL with *e. app_members_fini() is due in any case. */

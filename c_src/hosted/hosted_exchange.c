@@ -2,7 +2,6 @@
  * hosted_exchange.c: one request on one node. An admission runs the application's connect/3, which takes as long as it
  * likes, so a node gets a bounded number at a time, and an address only its share of these (H-093).
  */
-#include "move.h"
 #include "outcome.h"
 
 enum {
@@ -164,23 +163,9 @@ static bool may_get_node(const struct exchange *x)
     return awaits_restart || app_is_available(x->host->app) || app_expects_node(x->host->app);
 }
 
-/* A node cannot restart while it waits for other clients' channels, so that time is not counted against a move. */
-static bool awaits_other_clients(const struct exchange *x)
-{
-    const struct app *app = x->host->app;
-    for (uint32_t i = 0; x->moves && !x->node && i < app->nodes_count; i++)
-        if (app->nodes[i]->stop && app->nodes[i]->stop->is_last && !list_empty(&app->nodes[i]->stop->parting))
-            return true;
-    return false;
-}
-
 static void on_waited(struct timer *t)
 {
     struct exchange *x = container_of(t, struct exchange, timer);
-    if (awaits_other_clients(x)) {
-        timer_arm_in(part_of(x)->o.timers, t, WAIT_US);
-        return;
-    }
     bool late = ++x->waited >= PLACE_WAITS;
     if (x->waited * (uint64_t)WAIT_US >= outcome_late_us(part_of(x)->o.metrics->outcomes))
         count_late_connect(x);

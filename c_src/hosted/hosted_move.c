@@ -245,9 +245,9 @@ static void reconnect(struct hosted_client *c)
 
 static void give_up(struct hosted_client *c)
 {
-    log_limited(LOG_WARNING, "hosted", "a node stops although a client's channels are still busy there",
+    log_limited(LOG_WARNING, "hosted", "a client leaves a stopping node although its channels are still busy there",
                 "conn=%u node=%s hint=\"%s\"", c->transport->id, c->node->at.name,
-                "with a successor, raise drain.node_timeout_ms to give them more time");
+                "handlers get 7 s at most, within drain.node_timeout_ms; do longer work in a job");
     move_socket_ended(c);
 }
 
@@ -310,11 +310,18 @@ bool move_has_pushes(const struct hosted_client *c)
     return c->move && (c->state == CLIENT_EMPTYING || c->move->holds_push || (c->move->rejoins.pushes && !c->restarts));
 }
 
-/* As after a loss, a client whose user expects an answer does not wait for its turn. */
+/* As after a loss, a client whose user expects an answer does not wait for a turn. Nor does one that has had its turn,
+ * unless too many come at once. */
 void move_socket_ended(struct hosted_client *c)
 {
+    struct app *app = c->x.host->app;
     client_lose_node(c);
-    if (c->state == CLIENT_LOST && (c->move->turn == TURN_GIVEN || c->held || c->move->rejoins.pushes))
+    if (c->state != CLIENT_LOST)
+        return;
+    const bool had_turn = c->move->turn == TURN_GIVEN;
+    const bool expects_answer = c->move->holds_push || c->move->rejoins.pushes || (!had_turn && c->held);
+    const uint64_t interval_us = 1000000 / app->set->rejoin_rate;
+    if (expects_answer || (had_turn && move_take_arrival(&app->next_arrival_us, timers_of(c)->now_us, interval_us)))
         begin_move(c);
 }
 

@@ -10,8 +10,6 @@
 #include <stdlib.h>
 
 enum { TICK_US = 10000, CLIENTS_AT_ONCE = 500 };
-/* Without a successor, each moment that the node waits for a busy channel is downtime for all other clients. */
-enum { LAST_US = 2000000 };
 
 struct turn_queue {
     struct turn_queue *next;
@@ -91,7 +89,7 @@ static enum move_turns turns_of(const struct node_stop *stop, const struct turn_
 {
     uint64_t now_us = timers_of(stop)->now_us;
     bool is_time_over = now_us >= stop->turns_end_us || !move_batches_remain(&q->batches, now_us, stop->turns_end_us);
-    return move_turns(has_successor(stop, q->host), is_time_over, stop->is_last);
+    return move_turns(has_successor(stop, q->host), is_time_over);
 }
 
 /* ---- turns ---- */
@@ -146,7 +144,7 @@ static uint32_t end_turns(struct node_stop *stop, struct turn_queue *q)
     uint32_t missed = 0;
     if (list_empty(&q->clients) || turns_of(stop, q) != TURNS_OVER)
         return 0;
-    if (!stop->is_last && !stop->has_warned)
+    if (!stop->has_warned)
         warn_of_missed(stop, q);
     for (; missed < CLIENTS_AT_ONCE && !list_empty(&q->clients); missed++)
         move_take_turn(first_of(&q->clients), turn);
@@ -186,15 +184,6 @@ static void stop_begin(struct app_node *n, const struct hosted_wait *wait)
         move_enlist(c);
 }
 
-static void begin_last_phase(struct node_stop *stop)
-{
-    uint64_t end_us = timers_of(stop)->now_us + LAST_US;
-    stop->is_last = true;
-    if (end_us < stop->end_us)
-        stop->end_us = end_us;
-    timer_arm_in(timers_of(stop), &stop->timer, 0);
-}
-
 bool stop_awaits_clients(struct app_node *n, const struct hosted_wait *wait)
 {
     if (!n->stop)
@@ -202,8 +191,6 @@ bool stop_awaits_clients(struct app_node *n, const struct hosted_wait *wait)
     struct node_stop *stop = n->stop;
     if (!stop)
         return false;
-    if (wait->is_last && !stop->is_last)
-        begin_last_phase(stop);
     queue_arrived(stop);
     bool awaits_clients = !list_empty(&stop->parting);
     for (const struct turn_queue *q = stop->queues; q; q = q->next)

@@ -24,7 +24,7 @@ struct move {
     struct timer timer;
     struct list of_stop; /* in a list of its node's stop, from CLIENT_DUE to CLIENT_EMPTYING */
     struct rejoins rejoins;
-    uint64_t join_end_us;   /* in CLIENT_WARNED as in move_facts; in CLIENT_TOLD, when it is queued without a join */
+    uint64_t join_end_us;   /* while it parts, as in move_facts; in CLIENT_TOLD, when it is queued without a join */
     uint64_t rejoin_end_us; /* as in move_facts */
     enum move_turn turn;
     bool holds_push;   /* whether client->held has a push */
@@ -39,7 +39,6 @@ struct node_stop {
     struct list parting; /* clients in CLIENT_WARNED and CLIENT_EMPTYING */
     struct turn_queue *queues;
     uint64_t since_us, turns_end_us, end_us;
-    bool is_last;    /* whether the node waits for nothing else */
     bool has_warned; /* whether the log has said that the time is too short */
 };
 

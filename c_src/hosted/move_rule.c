@@ -5,7 +5,8 @@
  */
 #include "hosted/move_rule.h"
 
-#define LATE_US UINT64_C(20000) /* how much of a timer's delay is made up for */
+#define LATE_US UINT64_C(20000)   /* how much of a timer's delay is made up for */
+#define BUNCH_US UINT64_C(250000) /* how far the arrivals at the next node may be ahead of their pace */
 
 enum { LAST_CLIENT_MS = 3000 };
 
@@ -26,11 +27,17 @@ static void decide_settled(const struct move_facts *f, struct move_step *step)
         step->until_us = f->rejoin_end_us;
 }
 
+/* phoenix.js gives up its join and its buffered pushes after 10 s, however long the node would wait. */
+static uint64_t give_up_us(const struct move_facts *f, uint64_t join_end_us)
+{
+    return at_most(join_end_us + MOVE_PART_US - MOVE_JOIN_US, f->stop_end_us);
+}
+
 static void fence(const struct move_facts *f, struct move_step *step)
 {
     step->state = CLIENT_EMPTYING;
     step->action = MOVE_FENCE;
-    step->until_us = f->stop_end_us;
+    step->until_us = give_up_us(f, step->join_end_us);
 }
 
 /* TCP puts all pushes to the old channel in front of its topic's new join, so that join is the fence. */
@@ -52,7 +59,7 @@ static void decide_warned(const struct move_facts *f, struct move_step *step)
 static void decide_emptying(const struct move_facts *f, struct move_step *step)
 {
     step->warns = f->has_unwarned && f->has_kept_push;
-    step->until_us = f->stop_end_us;
+    step->until_us = give_up_us(f, f->join_end_us);
 }
 
 static void decide_due(const struct move_facts *f, struct move_step *step)
@@ -64,6 +71,7 @@ static void decide_due(const struct move_facts *f, struct move_step *step)
         step->state = CLIENT_SETTLED;
         decide_settled(f, step);
     } else if (f->turn == TURN_MISSED) {
+        step->join_end_us = f->now_us + MOVE_JOIN_US;
         fence(f, step);
     } else {
         decide_warned(f, step);
@@ -73,7 +81,7 @@ static void decide_due(const struct move_facts *f, struct move_step *step)
 struct move_step move_decide(const struct move_facts *f)
 {
     struct move_step step = {.state = f->state, .action = MOVE_WAIT, .join_end_us = f->join_end_us};
-    if (move_is_parting(f->state) && f->now_us >= f->stop_end_us)
+    if (move_is_parting(f->state) && f->now_us >= give_up_us(f, f->join_end_us))
         step.action = MOVE_GIVE_UP;
     else if (f->state == CLIENT_SETTLED)
         decide_settled(f, &step);
@@ -106,12 +114,10 @@ enum move_route move_route(enum move_state state, enum move_message message, enu
 
 /* --- turns -------------------------------------------------------------------------------------------------------- */
 
-/* Without a successor, a client is served for as long as the node waits for anything else. Told early, it would use up
- * its patience before the node has even stopped. */
-enum move_turns move_turns(bool has_successor, bool is_time_over, bool is_last)
+/* Without a successor, a client is served for as long as the endpoint runs, which may be long after the node's wait.
+ * Told early, it would use up its patience before the node has even stopped. */
+enum move_turns move_turns(bool has_successor, bool is_time_over)
 {
-    if (is_last)
-        return TURNS_OVER;
     if (!has_successor)
         return TURNS_PAUSED;
     return is_time_over ? TURNS_OVER : TURNS_RUNNING;
@@ -131,6 +137,14 @@ static uint64_t counted_us(uint64_t due_us, uint64_t now_us)
 uint64_t move_next_turn_us(uint64_t due_us, uint64_t now_us, uint64_t interval_us)
 {
     return counted_us(due_us, now_us) + interval_us;
+}
+
+bool move_take_arrival(uint64_t *next_us, uint64_t now_us, uint64_t interval_us)
+{
+    if (*next_us > now_us + BUNCH_US)
+        return false;
+    *next_us = (*next_us > now_us ? *next_us : now_us) + interval_us;
+    return true;
 }
 
 bool move_batches_take_all(const struct move_batches *b)

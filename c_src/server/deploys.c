@@ -65,11 +65,11 @@ static bool has_streams(void *server, struct slice node)
     return s->gateway && gateway_has_streams_on(s->gateway, node);
 }
 
-static bool has_clients(void *server, struct slice node, uint64_t since_us, bool is_last)
+static bool has_clients(void *server, struct slice node, uint64_t since_us)
 {
     const struct server *s = server;
     const struct drain_settings *d = &s->config->drain;
-    const struct hosted_wait wait = {since_us, d->node_timeout_ms, d->node_channel_timeout_ms, is_last};
+    const struct hosted_wait wait = {since_us, d->node_timeout_ms, d->node_channel_timeout_ms};
     return d->node_channel_timeout_ms > 0 && hosted_awaits_clients(s->hosted, node, &wait);
 }
 

@@ -11,11 +11,10 @@
 -export([enlist/3, announce/0, stop/1, on_signal_event/3]).
 -export_type([to_gateway/0, to_node/0]).
 
-%% The gateway answers each question at once. During `finish` it still sends calls that no other node can take. In `last`
-%% it ends the sockets that have no other node to go to (H-5305); releases up to 1.0.0 take that for `finish`.
+%% The gateway answers each question at once. During `finish` it still sends calls that no other node can take.
 -type to_gateway() :: {tag(), {phase(), pid(), reference()}}.
 -type to_node() :: {reference(), busy | done}.
--type phase() :: soon | finish | close | last.
+-type phase() :: soon | finish | close.
 -type tag() :: non_neg_integer().
 -type gateway() :: {pid(), tag(), TimeoutMs :: pos_integer(), link()}.
 -type link() :: {node(), Controller :: pid() | port()} | false.
@@ -135,7 +134,7 @@ drain() ->
     Start = now_ms(),
     _ = put(beamgate_waits_since, Start),
     Deadline = Start + lists:max([0 | [Ms || {_, _, Ms, _} <- gateways()]]) + ?SPARE_MS,
-    _ = lists:foldl(fun(Phase, Silent) -> await(Phase, Silent, Deadline) end, [], [finish, close, last]),
+    _ = await(close, await(finish, [], Deadline), Deadline),
     ok.
 
 %% Asks until no gateway is busy, and returns those that have fallen silent. Gateways may enlist meanwhile.

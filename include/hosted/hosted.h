@@ -50,7 +50,6 @@ struct hosted_wait {
     uint64_t since_us;
     uint32_t timeout_ms;         /* drain.node_timeout_ms */
     uint32_t channel_timeout_ms; /* drain.node_channel_timeout_ms, above 0 */
-    bool is_last;                /* whether the node waits for nothing but clients */
 };
 
 /* Takes a question of a waiting node; the first begins its clients' moves (H-5300). Returns whether it must wait on. */

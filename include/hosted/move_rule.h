@@ -32,6 +32,7 @@ enum move_turn {
 };
 
 #define MOVE_JOIN_US UINT64_C(2000000)    /* time to join after phx_error; phoenix.js pauses for a second */
+#define MOVE_PART_US UINT64_C(7000000)    /* time for its old channels to end; its other topics wait for them */
 #define MOVE_REJOIN_US UINT64_C(15000000) /* time to join after the move; Dart's client pauses for 10 s */
 #define MOVE_REPLAY_US UINT64_C(8000000)  /* age at which a kept push is dropped; phoenix.js gives it up after 10 s */
 
@@ -52,7 +53,7 @@ struct move_facts {
     enum move_state state;
     enum move_turn turn;
     uint64_t now_us;
-    uint64_t join_end_us;   /* end of the wait for its joins in CLIENT_WARNED */
+    uint64_t join_end_us;   /* end of the wait for its joins, once it parts */
     uint64_t stop_end_us;   /* end of its node's wait, unless it is settled */
     uint64_t rejoin_end_us; /* end of the wait for the joins that it owes since its last move */
     bool may_part;          /* whether it is a WebSocket that may keep its connection, and has no LiveView */
@@ -112,12 +113,16 @@ enum move_turns {
     TURNS_OVER
 };
 
-/* is_last says that the node waits for nothing but clients. */
-enum move_turns move_turns(bool has_successor, bool is_time_over, bool is_last);
+/* Returns how the turns of one socket's clients stand. */
+enum move_turns move_turns(bool has_successor, bool is_time_over);
 /* Returns how long the turns may take. The rest of the node's wait is for the last client's join and mailboxes. */
 uint32_t move_turns_ms(uint32_t channel_timeout_ms, uint32_t node_timeout_ms);
 /* Returns the time of the next turn, after one that was due at due_us. A late timer is made up for, a pause is not. */
 uint64_t move_next_turn_us(uint64_t due_us, uint64_t now_us, uint64_t interval_us);
+
+/* Counts a client's arrival at its next node and returns true, if that keeps the pace. Turns are paced, but the old
+ * sockets may end together, as when their handlers wait for one lock. *next_us begins as 0. */
+bool move_take_arrival(uint64_t *next_us, uint64_t now_us, uint64_t interval_us);
 
 /* The pace of a socket's own `drainer`, which counts channels. */
 struct move_batches {

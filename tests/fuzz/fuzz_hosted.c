@@ -55,7 +55,7 @@ static void happen(unsigned what)
     } else if (what == 26) {
         rig.clients[0].deaf = !rig.clients[0].deaf;
     } else if (what == 30) { /* The only node stops, so its sockets are fenced at once. */
-        const struct hosted_wait wait = {rig.timers.now_us, 7000, 3000, true};
+        const struct hosted_wait wait = {rig.timers.now_us, 7000, 3000};
         (void)hosted_awaits_clients(rig.h, SLICE_LIT("svc@h"), &wait);
     } else if (what == 31) {
         rig.wants_caller = !rig.wants_caller;

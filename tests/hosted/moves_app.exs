@@ -11,6 +11,16 @@ defmodule Moves.Socket do
   def id(_socket), do: nil
 end
 
+# A drainer belongs to a socket's module, on whichever path.
+defmodule Moves.PacedSocket do
+  use Phoenix.Socket
+
+  channel("room:*", Moves.Channel)
+
+  def connect(_params, socket, _info), do: {:ok, socket}
+  def id(_socket), do: nil
+end
+
 if Code.ensure_loaded?(Phoenix.Presence) do
   defmodule Moves.Presence do
     use Phoenix.Presence, otp_app: :moves, pubsub_server: :moves_pubsub
@@ -63,7 +73,27 @@ defmodule Moves.Endpoint do
   use Phoenix.Endpoint, otp_app: :moves
 
   socket("/socket", Moves.Socket, longpoll: true)
-  socket("/paced", Moves.Socket, drainer: [batch_size: 2, batch_interval: 1000])
+  socket("/paced", Moves.PacedSocket, drainer: [batch_size: 2, batch_interval: 1000])
+end
+
+# An application that stops before the endpoint's, once the gate :late has opened.
+defmodule Moves.Late do
+  use Application
+
+  def start do
+    Moves.shut(:late)
+    :ok = :application.load({:application, :late, mod: {__MODULE__, []}})
+    Application.start(:late)
+  end
+
+  @impl true
+  def start(_type, _arguments), do: Supervisor.start_link([], strategy: :one_for_one)
+
+  @impl true
+  def prep_stop(state) do
+    monitor = Process.monitor(:late)
+    receive do: ({:DOWN, ^monitor, _, _, _} -> state)
+  end
 end
 
 defmodule Moves do

@@ -2,11 +2,12 @@
  * sim_moves.c: deploys and crashes in the world of sim_hosted.h, with clients that behave like phoenix.js and check
  * each push. It draws the clients' habits and delays, the handlers' times, the pace, and how the nodes go.
  *
- *   a push       runs once at most, in its topic's order, and under the payload that it was meant for (H-5310)
- *   a lost push  was sent to a node that ended out of order, or is counted as dropped; a planned stop loses none
- * (H-5300) a reply      reaches its push, whatever the client's join_ref is by then (H-5302) a broadcast  comes once at
- * most a join       gets phx_error once at most a client     has all its topics in the end, and is closed only if it
- * does not join or has no node (H-5312)
+ * - A push runs once at most, in its topic's order, and under the payload that it was meant for (H-5310).
+ * - A lost push was sent to a node that ended out of order, or is counted as dropped. A stop with a successor loses
+ *   none (H-5300).
+ * - A reply reaches its push, whatever the client's join_ref is by then (H-5302).
+ * - A broadcast comes once at most, and a join gets phx_error once at most.
+ * - A client has all its topics in the end, and is closed only if it does not join or has no node (H-5312).
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -70,7 +71,7 @@ struct socket_state {
 };
 
 struct node_wait {
-    enum { NODE_SERVES, NODE_WAITS, NODE_WAITS_LAST, NODE_ENDS } phase;
+    enum { NODE_SERVES, NODE_WAITS, NODE_ENDS } phase;
     uint64_t since_us;
 };
 
@@ -405,14 +406,14 @@ static void run_node(struct moves *m, uint32_t i)
     struct node_wait *wait = &m->wait[i];
     if (wait->phase == NODE_ENDS)
         kill_node(m, i);
-    while (wait->phase == NODE_WAITS || wait->phase == NODE_WAITS_LAST) {
-        const struct hosted_wait question = {wait->since_us, NODE_TIMEOUT_MS, 3000, wait->phase == NODE_WAITS_LAST};
+    if (wait->phase == NODE_WAITS) {
+        const struct hosted_wait question = {wait->since_us, NODE_TIMEOUT_MS, 3000};
         if (hosted_awaits_clients(m->w->hosted, slice_str(sim_node_name(i)), &question)) {
             sim_rule(m->w->s, m->w->s->timers.now_us - wait->since_us < NODE_TIMEOUT_MS * UINT64_C(1000),
                      "a node waits beyond its time");
             return;
         }
-        wait->phase = wait->phase == NODE_WAITS ? NODE_WAITS_LAST : NODE_ENDS;
+        wait->phase = NODE_ENDS;
     }
     if (wait->phase == NODE_ENDS)
         host_stop_endpoint(&m->w->beam[i]);
@@ -467,7 +468,7 @@ static bool is_promised_all(const struct moves *m, const struct writer *writer, 
 
 static void check_pushes(struct moves *m, enum fate fate, uint64_t counted)
 {
-    bool is_orderly = fate == FATE_STOP || fate == FATE_LONE;
+    bool is_orderly = fate == FATE_STOP; /* A lone node does not wait for its channels (H-5305). */
     uint64_t dropped = 0;
     for (uint32_t i = m->first_of_round; i < m->pushes; i++) {
         const struct push *push = &m->push[i];

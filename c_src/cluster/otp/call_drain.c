@@ -1,7 +1,6 @@
 /*
  * call_drain.c: has a node that stops in order wait for our calls (E-2210). beamgate_drain.erl has the protocol: the
- * node asks again and again whether we are done, first in the phase `finish` and then in `close`. In `last`, only
- * the clients of its channels count.
+ * node asks again and again whether we are done, first in the phase `finish` and then in `close`.
  *
  * At the start of each phase, the calls in flight become awaited. So does a call that the callback of an awaited one
  * makes to the same node, such as its after hook. A node that is nobody's last choice is done after the first phase.
@@ -168,10 +167,10 @@ static bool is_own_node(const struct node_watcher *w, struct slice node)
 }
 
 /* Under `beamgate run`, the gateway's own drain moves the clients of its node. */
-static bool has_clients(const struct callee *callee, struct slice node, bool is_last)
+static bool has_clients(const struct callee *callee, struct slice node)
 {
     const struct node_watcher *w = &callee->code.calls->watcher;
-    return !is_own_node(w, node) && w->has_clients(w->ctx, node, callee->drain.since_us, is_last);
+    return !is_own_node(w, node) && w->has_clients(w->ctx, node, callee->drain.since_us);
 }
 
 /* The first phase ends by this gateway's time, although the node may stay in it for a gateway that has more. */
@@ -184,7 +183,7 @@ static bool is_busy(struct callee *callee, struct slice node, enum drain_phase a
         begin_phase(callee, DRAIN_CLOSE);
     if (drain->phase != asked)
         return false;
-    if (has_clients(callee, node, false))
+    if (has_clients(callee, node))
         return true;
     bool with_streams = waited_ms < rc->watcher.drain_streams_ms;
     uint32_t calls = count_awaited(callee, with_streams);
@@ -216,15 +215,13 @@ bool call_drain_on_message(struct callee *callee, struct dist_link *l, struct sl
         return term_is_atom(message, "ok");
     if (slice_is(word, "soon") && !heeds_soon(callee, l))
         return true;
-    bool is_last = slice_is(word, "last");
-    enum drain_phase phase = is_last || slice_is(word, "close") ? DRAIN_CLOSE : DRAIN_FINISH;
+    enum drain_phase phase = slice_is(word, "close") ? DRAIN_CLOSE : DRAIN_FINISH;
     begin_phase(callee, phase);
     callee->drain.waits_until_us = callee->code.calls->timers->now_us + NEXT_QUESTION_US;
-    bool waits = is_last ? has_clients(callee, dist_link_node(l), true) : is_busy(callee, dist_link_node(l), phase);
     struct buf answer = {0};
     term_put_tuple(&answer, 2);
     term_put_raw(&answer, ref);
-    term_put_atom(&answer, waits ? "busy" : "done");
+    term_put_atom(&answer, is_busy(callee, dist_link_node(l), phase) ? "busy" : "done");
     if (buf_ok(&answer))
         (void)dist_send_pid(l, LINK_PROTOCOL, pid, buf_slice(&answer));
     buf_fini(&answer);

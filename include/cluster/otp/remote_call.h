@@ -77,9 +77,9 @@ struct node_watcher {
     bool (*is_last_choice)(void *ctx, struct slice node);
     /* Whether a stream that was begun on the node is still open. */
     bool (*has_streams)(void *ctx, struct slice node);
-    /* Whether a node that has waited since that time must wait on for clients of its channels (H-5300). is_last says
-     * that it waits for nothing else. It is asked at each of the node's questions. */
-    bool (*has_clients)(void *ctx, struct slice node, uint64_t since_us, bool is_last);
+    /* Whether a node that has waited since that time must wait on for clients of its channels (H-5300). It is asked
+     * at each of the node's questions. */
+    bool (*has_clients)(void *ctx, struct slice node, uint64_t since_us);
     /* Whether a hidden node belongs in call_ops.nodes() (N-059). */
     bool (*is_listed)(void *ctx, struct slice node);
     /* Whether a list of the configuration has the node. Any other is asked to wait only once it has served a client. */

@@ -121,13 +121,47 @@ it("a client that has been told does not move to a node that stops meanwhile (H-
 });
 
 // The next node is out of service until the old one has gone. So its start does not count against the clients' wait.
-it("a lone node finishes its pushes, and its clients outlast the restart (H-5305)", async (t) => {
+it("a lone node serves its clients until its endpoint stops, and they outlast the restart (H-5305)", async (t) => {
   const { old, next, gateway, clients } = await deploy(t, many(10), { more: "" });
   assert.equal((await ctl(gateway, "cordon", next.node)).code, 0);
-  clients[0].writers[0].push({ ms: 1000 });
-  await whileWriting(clients, () => old.kill("SIGTERM").then(() => ctl(gateway, "uncordon", next.node)));
+  await old.run("Moves.Late.start()");
+  old.process.kill("SIGTERM");
+  await eventually(async () => (await old.run("Moves.waiting(:late)")) === "1", "the node's wait is over");
+  await rig.checkPushes(clients, old);
+  checkMoved(clients, 0);
+  await old.run("spawn(fn -> Process.sleep(100); Moves.open(:late) end)");
+  await old.exited;
+  await whileWriting(clients, () => ctl(gateway, "uncordon", next.node));
   await rig.checkPushes(clients, next);
   checkMoved(clients);
+});
+
+it("clients whose old sockets end together reach the next node at the pace (H-5300)", async (t) => {
+  const { old, next, clients } = await deploy(t, many(10), { application: ", rejoin_rate: 5" });
+  await old.run("Moves.shut(:lock)");
+  const joined = [];
+  for (const writer of writersOf(clients)) {
+    writer.push({ gate: "lock" });
+    writer.channel.joinPush.receive("ok", ({ node }) => node === next.node && joined.push(Date.now()));
+  }
+  old.process.kill("SIGTERM");
+  await eventually(() => writersOf(clients).every(({ channel }) => channel.isJoining()), "all wait for their joins");
+  const opened = Date.now();
+  await old.run("Moves.open(:lock)");
+  await old.exited;
+  await rig.checkPushes(clients, next);
+  assert.ok(joined.at(-1) - opened >= 1000, `ten joins have taken ${joined.at(-1) - opened} ms`);
+});
+
+it("a slow channel costs its client's other topics no push, however long the node would wait (H-5303)", async (t) => {
+  const { old, next, gateway, clients } = await deploy(t, [{ topics: ["room:1", "room:2"], timeout: 10000 }]);
+  const [quick, slow] = clients[0].writers;
+  await old.run("Moves.shut(:never)");
+  slow.push({ gate: "never" });
+  const others = [{ writers: [quick] }];
+  await whileWriting(others, () => old.kill("SIGTERM"), { everyMs: 500 });
+  await gateway.waitLine(/channels are still busy/);
+  await rig.checkPushes(others, next);
 });
 
 it("a channel that hangs holds up neither its client nor its node beyond the wait (H-5303)", async (t) => {

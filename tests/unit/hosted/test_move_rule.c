@@ -6,6 +6,7 @@
 #define MS(n) ((uint64_t)(n)*1000)
 /* The client's state, so many milliseconds into its node's wait of 7 s. */
 #define AT(ms, name) .now_us = MS(ms), .state = CLIENT_##name, .stop_end_us = MS(7000)
+#define LONG_AT(ms, name) .now_us = MS(ms), .state = CLIENT_##name, .stop_end_us = MS(25000)
 #define GIVEN .turn = TURN_GIVEN, .may_part = true
 #define WARNED_AT(ms) GIVEN, .join_end_us = MS((ms) + 2000)
 #define OWES(end_ms) .owes_joins = true, .rejoin_end_us = MS(end_ms)
@@ -37,17 +38,22 @@ static const struct {
     {"the wait ends before its join",
      {AT(7000, WARNED), WARNED_AT(6000), .awaits_join = true},
      {DO(WARNED, GIVE_UP, 0), JOIN_END(8000)}},
-    {"mailboxes", {AT(6999, EMPTYING), GIVEN}, {DO(EMPTYING, WAIT, 7000)}},
+    {"mailboxes", {AT(6999, EMPTYING), WARNED_AT(100)}, {DO(EMPTYING, WAIT, 7000), JOIN_END(2100)}},
     {"mailboxes, not told",
-     {AT(3100, EMPTYING), .turn = TURN_MISSED, .has_unwarned = true},
-     {DO(EMPTYING, WAIT, 7000)}},
+     {AT(3100, EMPTYING), .turn = TURN_MISSED, JOIN_END(5000), .has_unwarned = true},
+     {DO(EMPTYING, WAIT, 7000), JOIN_END(5000)}},
     {"it pushes meanwhile",
-     {AT(3100, EMPTYING), .turn = TURN_MISSED, .has_unwarned = true, .has_kept_push = true},
-     {DO(EMPTYING, WAIT, 7000), .warns = true}},
-    {"a channel hangs", {AT(7000, EMPTYING), GIVEN}, {DO(EMPTYING, GIVE_UP, 0)}},
+     {AT(3100, EMPTYING), .turn = TURN_MISSED, JOIN_END(5000), .has_unwarned = true, .has_kept_push = true},
+     {DO(EMPTYING, WAIT, 7000), JOIN_END(5000), .warns = true}},
+    {"a channel hangs", {AT(7000, EMPTYING), WARNED_AT(100)}, {DO(EMPTYING, GIVE_UP, 0), JOIN_END(2100)}},
+    {"a patient node", {LONG_AT(1100, WARNED), WARNED_AT(100)}, {DO(EMPTYING, FENCE, 7100), JOIN_END(2100)}},
+    {"its client is not", {LONG_AT(7100, EMPTYING), WARNED_AT(100)}, {DO(EMPTYING, GIVE_UP, 0), JOIN_END(2100)}},
+    {"nor one without a turn",
+     {LONG_AT(3000, DUE), .turn = TURN_MISSED, .may_part = true},
+     {DO(EMPTYING, FENCE, 10000), JOIN_END(5000)}},
     {"no turn in time",
      {AT(3000, DUE), .turn = TURN_MISSED, .may_part = true, .has_unwarned = true},
-     {DO(EMPTYING, FENCE, 7000)}},
+     {DO(EMPTYING, FENCE, 7000), JOIN_END(5000)}},
     {"left to the drainer", {AT(3000, DUE), .turn = TURN_NONE, .may_part = true}, {DO(SETTLED, WAIT, 0)}},
     {"it has joined a LiveView", {AT(100, DUE), .turn = TURN_GIVEN, .has_unwarned = true}, {DO(SETTLED, WAIT, 0)}},
     {"it came after the wait", {AT(7000, DUE), .turn = TURN_MISSED, .may_part = true}, {DO(SETTLED, WAIT, 0)}},
@@ -56,7 +62,9 @@ static const struct {
     {"it owes a join", {AT(14999, SETTLED), OWES(15000)}, {DO(SETTLED, WAIT, 15000)}},
     {"it is deaf", {AT(15000, SETTLED), OWES(15000)}, {DO(SETTLED, RECONNECT, 0)}},
     {"deaf before its turn", {AT(100, DUE), OWES(100), .may_part = true}, {DO(DUE, RECONNECT, 0)}},
-    {"deaf, and about to move", {AT(100, EMPTYING), GIVEN, OWES(100)}, {DO(EMPTYING, WAIT, 7000)}},
+    {"deaf, and about to move",
+     {AT(100, EMPTYING), WARNED_AT(0), OWES(100)},
+     {DO(EMPTYING, WAIT, 7000), JOIN_END(2000)}},
     {"without a socket", {AT(20000, MOVING), OWES(15000)}, {DO(MOVING, WAIT, 0)}},
 };
 
@@ -113,15 +121,25 @@ static void each_message_goes_as_in_the_table(void **state)
     }
 }
 
-static void without_a_successor_nobody_is_told_until_the_node_waits_for_nothing_else(void **state)
+static void without_a_successor_nobody_is_told(void **state)
 {
     (void)state;
-    assert_int_equal(move_turns(true, false, false), TURNS_RUNNING);
-    assert_int_equal(move_turns(true, true, false), TURNS_OVER);
-    assert_int_equal(move_turns(false, false, false), TURNS_PAUSED);
-    assert_int_equal(move_turns(false, true, false), TURNS_PAUSED);
-    assert_int_equal(move_turns(false, false, true), TURNS_OVER);
-    assert_int_equal(move_turns(true, false, true), TURNS_OVER);
+    assert_int_equal(move_turns(true, false), TURNS_RUNNING);
+    assert_int_equal(move_turns(true, true), TURNS_OVER);
+    assert_int_equal(move_turns(false, false), TURNS_PAUSED);
+    assert_int_equal(move_turns(false, true), TURNS_PAUSED);
+}
+
+static void clients_arrive_at_their_pace_even_if_their_sockets_end_together(void **state)
+{
+    uint64_t next_us = 0;
+    unsigned arrived = 0;
+    (void)state;
+    for (unsigned i = 0; i < 100; i++)
+        assert_true(move_take_arrival(&next_us, MS(1000 + 100 * i), MS(100)));
+    for (unsigned i = 0; i < 100; i++)
+        arrived += move_take_arrival(&next_us, MS(20000), MS(100));
+    assert_int_equal(arrived, 3);
 }
 
 static void the_turns_leave_time_for_the_last_client(void **state)
@@ -186,7 +204,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_step_is_as_in_the_table),
         cmocka_unit_test(each_message_goes_as_in_the_table),
-        cmocka_unit_test(without_a_successor_nobody_is_told_until_the_node_waits_for_nothing_else),
+        cmocka_unit_test(without_a_successor_nobody_is_told),
+        cmocka_unit_test(clients_arrive_at_their_pace_even_if_their_sockets_end_together),
         cmocka_unit_test(the_turns_leave_time_for_the_last_client),
         cmocka_unit_test(a_late_timer_is_made_up_for_and_a_pause_is_not),
         cmocka_unit_test(a_drainers_batch_begins_only_if_its_pause_fits),
