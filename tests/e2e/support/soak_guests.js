@@ -13,6 +13,17 @@ function mayGuestsCall({ requests, sockets }) {
   return !channel.require_user && (requests.exposed_guests || !channel.require_verified_user_id);
 }
 
+// The stream ends only by the check of its scope (F-5410).
+async function leaveTeam(api, team) {
+  let seen = [];
+  const follow = async () => {
+    const options = { restart: true, onStart: () => (seen = []) };
+    for await (const item of api.chunks("steady/leaving_stream", { team }, options)) seen.push(item);
+  };
+  await assert.rejects(follow, { code: "permission_denied" });
+  assert.deepEqual(seen, [team]);
+}
+
 async function visit(api, settings, v) {
   assert.ok((await api.attempt("steady/for_users")).error, "a function for users has answered");
   const { error } = await api.attempt("steady/for_guests", { stray: 1 });
@@ -22,6 +33,8 @@ async function visit(api, settings, v) {
   for await (const item of api.chunks("steady/guest_stream", { v }, options)) seen.push(item);
   assert.deepEqual(seen, ["start", [v, null]]);
   assert.ok(mayGuestsCall(settings), "a guest was admitted");
+  const { scope_check_interval_ms: intervalMs, typed_errors: hasCodes } = settings.requests;
+  if (intervalMs && hasCodes) await leaveTeam(api, v);
 }
 
 // Visits the gateways in turn, until over() says so.

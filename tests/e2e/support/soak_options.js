@@ -57,7 +57,7 @@ const DRAWN = {
   "pull.node_allowlist": [["*@127.0.0.1"], DEFAULT],
   "push.reject_downgrades": SWITCH,
   "push.snapshot_file": [({ dir, name }) => `${dir}/${name}.pushed`, DEFAULT],
-  "security.mfa_allowlist": [["SoakService", "SoakService.Marked", "SessionService"], DEFAULT],
+  "security.mfa_allowlist": [["SoakService", "SoakService.Marked", "SoakService.Team", "SessionService"], DEFAULT],
   "presence[].fetch": SWITCH,
 
   "requests.max_payload_bytes": [300000, 1000000],

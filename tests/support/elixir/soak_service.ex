@@ -140,9 +140,30 @@ defmodule SoakService do
   def after_slowly(request, config, result), do: with(:ok <- Process.sleep(50), do: after_changing(request, config, result))
 end
 
+defmodule SoakService.Team do
+  @moduledoc false
+  use Beamgate.Service, name: "soak", scope: {__MODULE__, :for_caller}, scope_args: [team: String.t()]
+
+  defstruct [:team]
+
+  # Only a check has the stream's process as its caller, where it finds that the member has left.
+  def for_caller(_, %{team: team}) do
+    [caller | _] = Process.get(:"$callers")
+    has_left = {:has_left, team} in elem(Process.info(caller, :dictionary) || {:dictionary, []}, 1)
+    if has_left, do: {:error, :permission_denied}, else: %__MODULE__{team: team}
+  end
+
+  @spec leaving_stream(%__MODULE__{}) :: Enumerable.t(String.t())
+  @expose allow: :anyone
+  def leaving_stream(%{team: team}) do
+    leave = Stream.repeatedly(fn -> with _ <- Process.put(:has_left, team), do: Process.sleep(:infinity) end)
+    Stream.concat([team], leave)
+  end
+end
+
 defmodule SoakService.Marked do
   @moduledoc false
-  use Beamgate.Service, name: "soak", scope: {__MODULE__, :for_caller}
+  use Beamgate.Service, name: "soak", scope: {__MODULE__, :for_caller}, include: [SoakService.Team]
 
   defstruct [:user_id]
 
