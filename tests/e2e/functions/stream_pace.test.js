@@ -192,7 +192,17 @@ describe("a busy subscription with a slow reader (E-5502)", () => {
     poller.close();
   });
 
-  it("ends with an error beyond that, although large binaries lie outside the mailbox", async () => {
+  it("keeps no more than a window on the node, where no limit would count it", async () => {
+    const poller = await (await new Poller(gateway).open()).join();
+    await poller.send([request("follow", { name: "slow", is_brief: false })]);
+    await stands("slow");
+    await svc.run('Exports.publish("slow", 1..120, 10_000)');
+    const waiting = () => svc.run("Process.info(Process.whereis(:slow), :message_queue_len)");
+    await eventually(async () => /, 0\}/.test(await waiting()), "an empty mailbox");
+    poller.close();
+  });
+
+  it("ends with an error beyond the backlog, although large binaries lie outside the mailbox", async () => {
     const conn = await stalled("follow", { name: "busy", is_brief: false });
     await stands("busy");
     await svc.run('Exports.publish("busy", 1..300, 100_000)');

@@ -17,12 +17,9 @@ bool credit_applies(const struct request *r)
 
 void credit_put_pair(const struct request *r, struct buf *out)
 {
-    size_t limit = r->gw->o.set.max_stream_backlog_bytes;
-    size_t part = limit / BACKLOG_FRACTION + 1;
+    size_t part = r->gw->o.set.max_stream_backlog_bytes / BACKLOG_FRACTION + 1;
     term_put_atom(out, "stream_credit");
-    term_put_tuple(out, 2);
     term_put_uint(out, part < WINDOW_BYTES ? part : WINDOW_BYTES);
-    term_put_uint(out, limit);
 }
 
 int credit_answer(const struct request *r, struct slice msg)

@@ -9,25 +9,17 @@ defmodule Beamgate.Service.Runtime.Credit do
   @item_overhead 16
 
   @typedoc """
-  `unasked` is what was sent since the last request. `weighed` has the length and the bytes of the producer's mailbox
-  when it was last weighed. A stream with `:unlimited` is never held.
+  `unasked` is what was sent since the last request, and `weighed_length` the length of the producer's mailbox when it
+  was last weighed. A stream with `:unlimited` is never held.
   """
   @type t ::
           :unlimited
-          | %{
-              left: integer(),
-              unasked: non_neg_integer(),
-              ask_after: non_neg_integer(),
-              mailbox_limit: pos_integer(),
-              weighed: {non_neg_integer(), non_neg_integer()}
-            }
+          | %{window: pos_integer(), left: integer(), unasked: non_neg_integer(), weighed_length: non_neg_integer()}
 
   @doc "Takes the `stream_credit` of a `request_info`, which gateways up to 1.0.0 do not give."
-  @spec new({pos_integer(), pos_integer()} | nil) :: t()
+  @spec new(pos_integer() | nil) :: t()
   def new(nil), do: :unlimited
-
-  def new({window, mailbox_limit}),
-    do: %{left: window, unasked: 0, ask_after: div(window, 2), mailbox_limit: mailbox_limit, weighed: {0, 0}}
+  def new(window), do: %{window: window, left: window, unasked: 0, weighed_length: 0}
 
   @doc "Pays for an item that has been sent to `client`, and asks for more credit once half of the window is spent."
   @spec spend(t(), term(), pid()) :: t()
@@ -37,7 +29,7 @@ defmodule Beamgate.Service.Runtime.Credit do
     bytes = :erlang.external_size(item) + @item_overhead
     unasked = credit.unasked + bytes
 
-    if unasked >= credit.ask_after do
+    if unasked >= div(credit.window, 2) do
       send(client, {:"$credit", self(), unasked})
       %{credit | left: credit.left - bytes, unasked: 0}
     else
@@ -55,31 +47,26 @@ defmodule Beamgate.Service.Runtime.Credit do
   def spent?(credit), do: credit != :unlimited and credit.left <= 0
 
   @doc """
-  Returns `:unlimited` if the mailbox of the held producer has passed the limit. Its items then go to the gateway's
-  backlog, which ends the stream unless they fit (E-5502).
+  Returns `:unlimited` if the mailbox of the held producer has more than a window. Its items then go to the gateway's
+  backlog, which counts them for their client, and ends the stream unless they fit (E-5502).
   """
   @spec check_mailbox(t(), pid()) :: t()
-  def check_mailbox(%{weighed: {weighed_length, _}} = credit, producer) do
-    case Process.info(producer, :message_queue_len) do
-      # Weighing copies the mailbox, so it is repeated only when the length has changed by a quarter.
-      {_, length} when abs(length - weighed_length) * 4 > weighed_length -> judge(credit, length, weigh(producer))
-      {_, length} -> judge(credit, length, credit.weighed)
-      nil -> credit
+  def check_mailbox(credit, producer) do
+    {_, length} = Process.info(producer, :message_queue_len) || {:message_queue_len, 0}
+
+    cond do
+      length == credit.weighed_length -> credit
+      weigh(producer) > credit.window -> :unlimited
+      true -> %{credit | weighed_length: length}
     end
   end
 
-  @spec judge(t(), non_neg_integer(), {non_neg_integer(), non_neg_integer()}) :: t()
-  defp judge(credit, length, {weighed_length, bytes} = weighed) do
-    estimate = div(bytes * length, max(weighed_length, 1))
-    if estimate > credit.mailbox_limit, do: :unlimited, else: %{credit | weighed: weighed}
-  end
-
   # The memory of a process would leave out the large binaries in its messages.
-  @spec weigh(pid()) :: {non_neg_integer(), non_neg_integer()}
+  @spec weigh(pid()) :: non_neg_integer()
   defp weigh(producer) do
     {_, messages} = Process.info(producer, :messages) || {:messages, []}
-    weighed = {length(messages), :erlang.external_size(messages)}
+    bytes = :erlang.external_size(messages)
     :erlang.garbage_collect()
-    weighed
+    bytes
   end
 end
