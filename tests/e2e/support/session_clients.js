@@ -63,8 +63,11 @@ class HttpClient {
     return async () => (await events.next()).value;
   }
 
+  // A worker that has not cached the token asks the connect function, whose 401 has no outcome (F-265).
   async call(name, args = {}) {
-    return (await this.post(`/api/${name}`, args)).json();
+    const response = await this.post(`/api/${name}`, args);
+    const answer = await response.json();
+    return response.status === 401 ? { outcome: "not_run", ...answer } : answer;
   }
 
   close() {
