@@ -236,10 +236,13 @@ it("F-5600, F-5605, F-5607: one command for each schema writes formatted code th
   assert.doesNotMatch(notes, /^Add to/m);
   assert.match(notes, /Not offered.*: photo\.\n.*redacted: pin\.\n.*foreign key.*: folder_id\./);
   assert.match(await succeeds("beamgate.gen.api Notes.Label"), /Nothing is live.*\n.*Nobody may call yet/);
+  assert.match(notes, /scope's key: user_id\./);
+  assert.doesNotMatch(notes, /only a guest/);
   assert.match(await succeeds("beamgate.gen.api Notes.Draft"), /Nobody may call yet/);
-  assert.match(await succeeds("beamgate.gen.api Notes.Board"), /Fill in .*organization_caller.ex/);
+  assert.match(text("lib/shop_web/api/draft_api.ex"), /# .*every user's changes.*\n.*\n *def subscribe/);
+  assert.match(await succeeds("beamgate.gen.api Notes.Board"), /Fill in .*organization_caller.ex[^]*only a guest/);
   const written = "mix.exs '{lib,test}/shop_web/{api,channels}/*' 'lib/shop/accounts/*' lib/shop_web/user_auth.ex";
   const again = `beamgate.gen.api Notes.Note + format --check-formatted ${written}`;
   assert.doesNotMatch(await succeeds(`do compile --warnings-as-errors + ${again}`), /creating|injecting|note:/);
-  assert.match(await succeeds("test", "test"), /^25 tests, 0 failures/m);
+  assert.match(await succeeds("test", "test"), /^38 tests, 0 failures/m);
 });

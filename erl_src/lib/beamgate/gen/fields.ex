@@ -2,6 +2,8 @@ defmodule Beamgate.Gen.Fields do
   @moduledoc false
   # Decides which fields of an Ecto schema clients read and write (F-5606).
 
+  alias Beamgate.Gen.Secrets
+
   # A larger id would make the database's driver raise.
   @id "1..9_223_372_036_854_775_807"
   @types %{
@@ -23,32 +25,45 @@ defmodule Beamgate.Gen.Fields do
     :utc_datetime_usec => "DateTime.t()"
   }
 
-  @typedoc "`written` has each field's type. `notes` say what is withheld from clients, and why."
-  @type t :: %{key: atom(), key_type: String.t(), read: [atom()], written: keyword(String.t()), notes: [String.t()]}
+  @typedoc "`written` has each field's type. `notes` say what is withheld from clients beside `owners`, and why."
+  @type t :: %{
+          key: atom(),
+          key_type: String.t(),
+          owners: [atom()],
+          read: [atom()],
+          written: keyword(String.t()),
+          notes: [String.t()]
+        }
 
   @doc "Reads the schema. `owner_keys` are the `schema_key`s of the application's scopes."
   @spec read!(module(), [atom()]) :: t()
   def read!(schema, owner_keys) do
     key = key!(schema)
-    {offered, untyped} = Enum.split_with(schema.__schema__(:fields) -- owner_keys, &field_type(schema, &1))
-    redacted = Enum.filter(offered, &(&1 in schema.__schema__(:redact_fields)))
+    {owners, others} = Enum.split_with(schema.__schema__(:fields), &(&1 in owner_keys))
+    {offered, untyped} = Enum.split_with(others, &field_type(schema, &1))
+    secrets = Secrets.find(schema, offered -- [key])
     automatic = [key, :inserted_at, :updated_at | schema.__schema__(:autogenerate_fields)]
-    {foreign, written} = Enum.split_with(offered -- automatic, &foreign_key?(schema, &1))
+    {foreign, own} = Enum.split_with(offered -- automatic, &foreign_key?(schema, &1))
+    {hashes, written} = Enum.split_with(own, &Secrets.hash?/1)
 
-    notes =
-      for {[_ | _] = names, reason} <- [
-            {untyped, "Not offered, since JSON has no such type"},
-            {redacted, "Not sent, since redacted"},
-            {foreign, "Not writable, since a foreign key could name another user's record"}
-          ],
-          do: "#{reason}: #{Enum.join(names, ", ")}."
+    withheld =
+      Enum.concat([
+        [{untyped, "Not offered, since JSON has no such type"}],
+        for({names, reason} <- secrets, do: {names, "Not sent, since #{reason}"}),
+        [
+          {foreign, "Not writable, since a foreign key could name another user's record"},
+          {hashes, "Not writable, since named like a hash"},
+          {schema.__schema__(:virtual_fields), "Not offered, since virtual. Add to attrs what the changeset casts"}
+        ]
+      ])
 
     %{
       key: key,
       key_type: if(field_type(schema, key) == "integer", do: @id, else: field_type(schema, key)),
-      read: Enum.uniq([key | offered -- redacted]),
+      owners: owners,
+      read: Enum.uniq([key | offered -- Enum.flat_map(secrets, &elem(&1, 0))]),
       written: Enum.map(written, &{&1, field_type(schema, &1)}),
-      notes: notes
+      notes: for({[_ | _] = names, reason} <- withheld, do: "#{reason}: #{Enum.join(names, ", ")}.")
     }
   end
 

@@ -44,10 +44,8 @@ defmodule Beamgate.Gen.Login do
   def read(app, nil), do: read(app, access_path: [:user, :id])
 
   def read(app, scope) do
-    case Enum.find([scope | relatives(app, scope)], &generated(app, key(&1))) || default_relative(app, scope) do
-      ^scope -> of_user(app, scope)
-      users -> with_team(of_user(app, users), app, scope)
-    end
+    users = Enum.find([scope | relatives(app, scope)], &generated(app, key(&1))) || own_login(app, scope)
+    if key(users) == key(scope), do: of_user(app, scope), else: with_team(of_user(app, users), app, scope)
   end
 
   @spec key(keyword()) :: atom()
@@ -59,8 +57,12 @@ defmodule Beamgate.Gen.Login do
     for({_, other} <- app.scopes, other[:module] == scope[:module], do: other) |> Enum.sort_by(&(!&1[:default]))
   end
 
-  @spec default_relative(App.t(), keyword()) :: keyword()
-  defp default_relative(app, scope), do: Enum.find(relatives(app, scope), scope, & &1[:default])
+  # The default scope may be a tenant's.
+  @spec own_login(App.t(), keyword()) :: keyword()
+  defp own_login(app, scope) do
+    relatives = relatives(app, scope)
+    Enum.find(relatives, &(key(&1) == :user)) || Enum.find(relatives, scope, & &1[:default])
+  end
 
   # Returns the context and the web module of `phx.gen.auth` for this user, or nil.
   @spec generated(App.t(), atom()) :: {Source.t(), Source.t()} | nil
@@ -77,15 +79,17 @@ defmodule Beamgate.Gen.Login do
 
   @spec of_user(App.t(), keyword()) :: t()
   defp of_user(app, scope) do
-    [user | id] = scope[:access_path]
+    user = key(scope)
+    id = user_key(app, user)
+    own_scope = Enum.find(Keyword.values(app.scopes), [], &(&1[:access_path] == [user, id]))
     {accounts, auth} = generated(app, user) || {nil, nil}
     caller = caller(app, user, accounts)
     {socket, path, other_paths} = socket(app, user, caller.module)
 
     %__MODULE__{
       user: user,
-      id: Enum.join(id, "."),
-      table: "#{scope[:schema_table] || "#{user}s"}",
+      id: "#{id}",
+      table: "#{own_scope[:schema_table] || "#{user}s"}",
       scope: scope[:module] || caller.module,
       accounts: accounts,
       auth: auth,
@@ -94,6 +98,28 @@ defmodule Beamgate.Gen.Login do
       path: path,
       other_paths: other_paths
     }
+  end
+
+  # A scope's path may lead through the user to a tenant, as `[:user, :account_id]` does (F-5650).
+  @spec user_key(App.t(), atom()) :: atom()
+  defp user_key(app, user) do
+    name = Macro.camelize("#{user}")
+    schema = Enum.find(app.sources, &(List.last(Module.split(&1.module)) == name and Source.uses?(&1, [:Schema])))
+
+    cond do
+      Enum.any?(Keyword.values(app.scopes), &(&1[:access_path] == [user, :id])) -> :id
+      schema -> primary_key(schema)
+      match?([^user, _], app.scopes[user][:access_path]) -> List.last(app.scopes[user][:access_path])
+      true -> :id
+    end
+  end
+
+  @spec primary_key(Source.t()) :: atom()
+  defp primary_key(schema) do
+    case Regex.run(~r/^ *(?|@primary_key \{:(\w+)|field\W+(\w+).*primary_key: true)/m, schema.text) do
+      [_, name] -> String.to_atom(name)
+      nil -> :id
+    end
   end
 
   @spec caller(App.t(), atom(), Source.t() | nil) :: App.target()

@@ -115,9 +115,18 @@ defmodule Beamgate.Gen.MixSteps do
       release_files =~ ~r/^[^#\n]*(RELEASE_DISTRIBUTION\W+none|inet6?_tls)/m ->
         "The gateway needs plain Erlang distribution, which this release turns off or encrypts"
 
+      own_port?() ->
+        "The gateway takes its port from PORT, and the endpoint has another port, so first read docs/run.md"
+
       true ->
         nil
     end
+  end
+
+  @spec own_port?() :: boolean()
+  defp own_port? do
+    production = Enum.map_join(~w(config prod runtime), "\n", &read("config/#{&1}.exs"))
+    production =~ ~r/^[^#\n]*\bhttp: \[[^\]]*\bport:/m and not (production =~ ~r/^[^#\n]*"PORT"/m)
   end
 
   @spec read(Path.t()) :: String.t()

@@ -97,6 +97,7 @@ defmodule Beamgate.Gen.Resource do
       "Clients read: #{Enum.join(fields.read, ", ")}.",
       fields.written != [] && "Clients write: #{Enum.join(Keyword.keys(fields.written), ", ")}.",
       fields.notes,
+      fields.owners != [] && "Not offered, since a scope's key: #{Enum.join(fields.owners, ", ")}.",
       missing != [] && "Left out, for lack of a context function or a writable field: #{Enum.join(missing, ", ")}.",
       !live?(resource) && "Nothing is live, since #{inspect(context.module)} has no subscribe_#{context.many}.",
       !resource.scoped && "Nobody may call yet, since the context has no scope for #{context.many}. Choose each allow:."

@@ -101,8 +101,14 @@ defmodule Beamgate.Gen.ResourceModule do
 
   @spec subscription(Resource.t(), names()) :: String.t()
   defp subscription(resource, names) do
-    if match?(%{takes_scope: false}, resource.context.calls[:subscribe]),
-      do: "@doc false\ndef subscribe(_scope), do: #{call(:subscribe, resource, names, [])}",
-      else: ""
+    if match?(%{takes_scope: false}, resource.context.calls[:subscribe]) do
+      """
+      # The live list and get tell of every user's changes, so check the scope here too.
+      @doc false
+      def subscribe(_scope), do: #{call(:subscribe, resource, names, [])}
+      """
+    else
+      ""
+    end
   end
 end

@@ -26,6 +26,14 @@ defmodule Beamgate.Gen.ResourceTest do
     """
   end
 
+  @doc "Says so if users may call, but the test has none."
+  @spec gap(Resource.t()) :: String.t()
+  def gap(resource) do
+    if resource.scoped and fixtures(resource, App.test_support()) == nil,
+      do: "\n  The test has only a guest. Add a case in which another #{resource.login.user} is refused.",
+      else: ""
+  end
+
   @typep fixtures :: %{imports: [module()], scope: atom(), record: atom()}
 
   # Returns nil unless the test can make users and records, and call each function.

@@ -221,14 +221,14 @@ defmodule Beamgate.Gen.Templates do
   end
 
   @doc "Returns the module from which a page imports its client."
-  @spec client(Login.t()) :: String.t()
-  def client(login) do
+  @spec client(Login.t(), String.t()) :: String.t()
+  def client(login, types_import) do
     page = login.auth && Regex.run(~r/~p"(\/[\w\/-]*log[-_]in)"/, login.auth.text, capture: :all_but_first)
     options = if page, do: ~s[, {\n  onUnauthenticated: () => location.assign("#{hd(page)}"),\n}]
 
     """
     import { Socket } from "phoenix";
-    import { createClient, type Functions } from "./beamgate";
+    import { createClient, type Functions } from "#{types_import}";
 
     // The session is the login. Without its CSRF token, the client is a guest.
     const _csrf_token = document.querySelector("meta[name=csrf-token]")?.getAttribute("content");

@@ -12,10 +12,10 @@ defmodule Beamgate.Gen.YamlEdits do
   def append(text, key, entry) do
     text = if String.ends_with?(text, "\n"), do: text, else: text <> "\n"
 
-    case Regex.scan(~r/^#{key}: *(?:#.*)?\n(?:(?:(?: *#.*| *)\n)*(?: +[^#\s]|- ).*\n)*/m, text) do
+    case Regex.scan(~r/^#{key}: *(?:#.*)?\n(?:(?:(?: *#.*| *)\n)*(?: +[^#\s]|-(?=\s)).*\n)*/m, text) do
       [[list]] ->
-        [margin] = Regex.run(~r/^ *(?=- )/m, list) || ["  "]
-        {:ok, replace(text, list, list <> ElixirEdits.indent(entry, margin) <> "\n")}
+        with {:ok, margin} <- margin(list),
+             do: {:ok, replace(text, list, list <> ElixirEdits.indent(entry, margin) <> "\n")}
 
       [] ->
         is_block_map = text =~ ~r/^\w+:/m and not (text =~ ~r/^(["']?#{key}["']? *:|\.\.\.)/m)
@@ -23,6 +23,16 @@ defmodule Beamgate.Gen.YamlEdits do
 
       _ ->
         :unsure
+    end
+  end
+
+  # The first line below the key shows the list's form. After a flow list or a lone dash, other dashes would mislead.
+  @spec margin(String.t()) :: {:ok, String.t()} | :unsure
+  defp margin(list) do
+    case Regex.run(~r/\n( *)([^#\s].?)/, list, capture: :all_but_first) do
+      nil -> {:ok, "  "}
+      [margin, "- "] -> {:ok, margin}
+      _ -> :unsure
     end
   end
 

@@ -8,7 +8,7 @@ defmodule Mix.Tasks.Beamgate.Gen.Api do
   The task does what is missing of `mix beamgate.install`. Then it writes `lib/my_app_web/api/post_api.ex` and its test.
   That module calls the context, which stays as it is. `list` and `get` are live if the context has a subscription.
 
-  Clients cannot write keys, foreign keys or timestamps, and get no redacted field. If the context has no scope for the
+  Clients cannot write keys, foreign keys or timestamps, and get no hidden field. If the context has no scope for the
   schema, each function has `allow: :nobody` until you choose.
 
   ## With a context
@@ -63,7 +63,7 @@ defmodule Mix.Tasks.Beamgate.Gen.Api do
     Step.create(resource.target.path, ResourceModule.source(resource))
     if is_new, do: Step.create(ResourceTest.path(resource), ResourceTest.source(resource))
     Installer.install(app, resource.login, [%{name: resource.name, module: resource.target.module}])
-    if is_new, do: Mix.shell().info(Resource.summary(resource)), else: :ok
+    if is_new, do: Mix.shell().info(Resource.summary(resource) <> ResourceTest.gap(resource)), else: :ok
   end
 
   @spec prepare_contexts([module()], keyword()) :: :ok

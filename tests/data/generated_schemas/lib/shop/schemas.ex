@@ -1,13 +1,16 @@
 # What the generator asks of Ecto's schemas.
 defmodule Shop.Schema do
   defmacro __using__(options) do
-    quote bind_quoted: [source: options[:source], types: options[:fields], redacted: options[:redact] || []] do
+    quote bind_quoted: [source: options[:source], types: options[:fields], options: options] do
+      [redacted, virtual, unloaded] = for key <- [:redact, :virtual, :unloaded], do: options[key] || []
       @types [id: :id] ++ types
-      defstruct Keyword.keys(@types)
+      defstruct Keyword.keys(@types) ++ virtual
 
       def __schema__(:source), do: unquote(source)
       def __schema__(:primary_key), do: [:id]
       def __schema__(:fields), do: Keyword.keys(@types)
+      def __schema__(:query_fields), do: Keyword.keys(@types) -- unquote(unloaded)
+      def __schema__(:virtual_fields), do: unquote(virtual)
       def __schema__(:redact_fields), do: unquote(redacted)
       def __schema__(list) when list in [:autogenerate_fields, :associations], do: []
       def __schema__(:type, field), do: @types[field]
@@ -46,4 +49,23 @@ end
 
 defmodule Shop.Notes.Board do
   use Shop.Schema, source: "boards", fields: [org_id: :id]
+end
+
+# It has each kind of secret but a redacted field.
+defmodule Shop.Notes.Hook do
+  @derive {Inspect, except: [:code]}
+  use Shop.Schema,
+    source: "hooks",
+    virtual: [:password],
+    unloaded: [:signature],
+    fields: [
+      url: :string,
+      used_tokens: :integer,
+      code: :string,
+      signature: :string,
+      provider_token: :string,
+      client_secret: :string,
+      password_hash: :string,
+      hashed_pin: :string
+    ]
 end
