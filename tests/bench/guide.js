@@ -192,7 +192,8 @@ const calls = (posts, load, control) => async (run) => {
 
 // ---- Exports
 
-// Resolves with the count of the rows that arrive, and the stream's error. Parsing each would make a quick reader the slowest part.
+// Resolves with the count of the rows that arrive, and the stream's error. Parsing each would make a quick reader
+// the slowest part.
 function read(tab, rows, bytesPerSecond = Infinity) {
   const begun = performance.now();
   let [count, bytes] = [0, 0];
