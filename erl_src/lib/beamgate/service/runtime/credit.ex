@@ -8,18 +8,16 @@ defmodule Beamgate.Service.Runtime.Credit do
   # What an item takes in the gateway beside its own bytes.
   @item_overhead 16
 
-  @typedoc """
-  `unasked` is what was sent since the last request, and `weighed_length` the length of the producer's mailbox when it
-  was last weighed. A stream with `:unlimited` is never held.
-  """
-  @type t ::
-          :unlimited
-          | %{window: pos_integer(), left: integer(), unasked: non_neg_integer(), weighed_length: non_neg_integer()}
+  # An Enumerable that fetches ahead, as Task.async_stream does, leaves a few messages in the mailbox.
+  @held_messages_max 16
+
+  @typedoc "`unasked` is what was sent since the last request. A stream with `:unlimited` is never held."
+  @type t :: :unlimited | %{window: pos_integer(), left: integer(), unasked: non_neg_integer()}
 
   @doc "Takes the `stream_credit` of a `request_info`, which gateways up to 1.0.0 do not give."
   @spec new(pos_integer() | nil) :: t()
   def new(nil), do: :unlimited
-  def new(window), do: %{window: window, left: window, unasked: 0, weighed_length: 0}
+  def new(window), do: %{window: window, left: window, unasked: 0}
 
   @doc "Pays for an item that has been sent to `client`, and asks for more credit once half of the window is spent."
   @spec spend(t(), term(), pid()) :: t()
@@ -42,31 +40,15 @@ defmodule Beamgate.Service.Runtime.Credit do
   def add(:unlimited, _), do: :unlimited
   def add(credit, bytes), do: %{credit | left: credit.left + bytes}
 
-  @doc "Tells whether the producer has to wait."
-  @spec spent?(t()) :: boolean()
-  def spent?(credit), do: credit != :unlimited and credit.left <= 0
-
   @doc """
-  Returns `:unlimited` if the mailbox of the held producer has more than a window. Its items then go to the gateway's
-  backlog, which counts them for their client, and ends the stream unless they fit (E-5502).
+  Tells whether the producer has to wait. One whose mailbox fills goes on without credit. Its items then gather in the
+  gateway's backlog, which counts them for their client, and ends the stream unless they fit (E-5502).
   """
-  @spec check_mailbox(t(), pid()) :: t()
-  def check_mailbox(credit, producer) do
+  @spec holds?(t(), pid()) :: boolean()
+  def holds?(%{left: left}, producer) when left <= 0 do
     {_, length} = Process.info(producer, :message_queue_len) || {:message_queue_len, 0}
-
-    cond do
-      length == credit.weighed_length -> credit
-      weigh(producer) > credit.window -> :unlimited
-      true -> %{credit | weighed_length: length}
-    end
+    length <= @held_messages_max
   end
 
-  # The memory of a process would leave out the large binaries in its messages.
-  @spec weigh(pid()) :: non_neg_integer()
-  defp weigh(producer) do
-    {_, messages} = Process.info(producer, :messages) || {:messages, []}
-    bytes = :erlang.external_size(messages)
-    :erlang.garbage_collect()
-    bytes
-  end
+  def holds?(_, _), do: false
 end

@@ -139,7 +139,7 @@ defmodule Beamgate.Service.Runtime.Producer do
     send(client, {:result, item})
     state = %{state | encoder: encoder, credit: Credit.spend(state.credit, item, client)}
 
-    if Credit.spent?(state.credit) do
+    if Credit.holds?(state.credit, state.producer) do
       %{state | held: {tag, now_us()}} |> hold() |> relay()
     else
       send(state.producer, {tag, :cont})
@@ -168,16 +168,15 @@ defmodule Beamgate.Service.Runtime.Producer do
   @spec hold(relay()) :: relay()
   defp hold(%{held: nil} = state), do: state
 
-  defp hold(%{held: {tag, reported_us}, credit: credit} = state) do
+  defp hold(%{held: {tag, reported_us}} = state) do
     now = now_us()
     send(state.client, {:"$encoding_us", now - reported_us})
-    credit = if Credit.spent?(credit), do: Credit.check_mailbox(credit, state.producer), else: credit
 
-    if Credit.spent?(credit) do
-      %{state | credit: credit, held: {tag, now}}
+    if Credit.holds?(state.credit, state.producer) do
+      %{state | held: {tag, now}}
     else
       send(state.producer, {tag, :cont})
-      %{state | credit: credit, held: nil}
+      %{state | held: nil}
     end
   end
 
