@@ -167,8 +167,35 @@ static void begin_move(struct hosted_client *c)
     c->x.host->app->told_count--;
     c->state = CLIENT_MOVING;
     c->x.moves = true;
+    c->x.has_parted = c->move->turn == TURN_GIVEN || c->move->turn == TURN_MISSED;
     c->x.patient = !c->channels; /* A client buffers its pushes only for topics that it knows to be lost. */
     exchange_admit(&c->x);
+}
+
+/* The turns had the pace, and each old socket ends within MOVE_PART_US of its turn. So in the order of the turns, no
+ * client waits much longer than that. */
+static void queue_arrival(struct hosted_client *c)
+{
+    struct list *arrivals = &c->x.host->app->arrivals, *before = arrivals;
+    const uint64_t join_end_us = c->move->join_end_us;
+    tell_of_loss(c);
+    list_remove(&c->of_node);
+    c->state = CLIENT_QUEUED;
+    c->move->join_end_us = join_end_us;
+    while (before->prev != arrivals &&
+           container_of(before->prev, struct hosted_client, of_node)->move->join_end_us > join_end_us)
+        before = before->prev;
+    list_append(before, &c->of_node);
+}
+
+static void admit_arrivals(struct app *app, uint64_t now_us)
+{
+    const uint64_t interval_us = 1000000 / app->set->rejoin_rate;
+    for (uint32_t n = 0; n < CLIENTS_AT_ONCE && !list_empty(&app->arrivals); n++) {
+        if (!move_take_arrival(&app->next_arrival_us, now_us, interval_us))
+            return;
+        begin_move(first_of(&app->arrivals));
+    }
 }
 
 static bool is_notice_due(const struct app *app)
@@ -188,7 +215,8 @@ void app_pace_moves(struct timer *t)
         tell_of_loss(first_of(&app->lost));
     while (!list_empty(&app->told) && now_us >= first_of(&app->told)->move->join_end_us)
         queue_for_turn(first_of(&app->told));
-    if (now_us >= app->next_moves_us) {
+    admit_arrivals(app, now_us);
+    if (list_empty(&app->arrivals) && now_us >= app->next_moves_us) {
         uint32_t rate = app->set->rejoin_rate, most = rate / (1000000 / PACE_US) + 1, moved = 0;
         for (; moved < most && !list_empty(&app->queued); moved++)
             begin_move(first_of(&app->queued));
@@ -197,6 +225,8 @@ void app_pace_moves(struct timer *t)
     }
     if (!list_empty(&app->closing) || is_notice_due(app))
         timer_arm_in(app->h->o.timers, t, 0);
+    else if (!list_empty(&app->arrivals))
+        timer_arm_in(app->h->o.timers, t, PACE_US);
     else if (!list_empty(&app->queued))
         timer_arm(app->h->o.timers, t, app->next_moves_us);
     else if (!list_empty(&app->told))
@@ -247,7 +277,8 @@ static void give_up(struct hosted_client *c)
 {
     log_limited(LOG_WARNING, "hosted", "a client leaves a stopping node although its channels are still busy there",
                 "conn=%u node=%s hint=\"%s\"", c->transport->id, c->node->at.name,
-                "handlers get 7 s at most, within drain.node_timeout_ms; do longer work in a job");
+                "a channel gets 7 s at most, within drain.node_timeout_ms; do longer work in a job");
+    (void)node_tell(c->node, c->pid, "abort", 0); /* Else older pushes could run after those on the next node. */
     move_socket_ended(c);
 }
 
@@ -310,19 +341,18 @@ bool move_has_pushes(const struct hosted_client *c)
     return c->move && (c->state == CLIENT_EMPTYING || c->move->holds_push || (c->move->rejoins.pushes && !c->restarts));
 }
 
-/* As after a loss, a client whose user expects an answer does not wait for a turn. Nor does one that has had its turn,
- * unless too many come at once. */
+/* As after a loss, a client whose user expects an answer does not wait for the pace. */
 void move_socket_ended(struct hosted_client *c)
 {
-    struct app *app = c->x.host->app;
     client_lose_node(c);
     if (c->state != CLIENT_LOST)
         return;
     const bool had_turn = c->move->turn == TURN_GIVEN;
     const bool expects_answer = c->move->holds_push || c->move->rejoins.pushes || (!had_turn && c->held);
-    const uint64_t interval_us = 1000000 / app->set->rejoin_rate;
-    if (expects_answer || (had_turn && move_take_arrival(&app->next_arrival_us, timers_of(c)->now_us, interval_us)))
+    if (expects_answer)
         begin_move(c);
+    else if (had_turn)
+        queue_arrival(c);
 }
 
 /* ---- messages ---- */

@@ -109,6 +109,9 @@ handle_info({beamgate, gone, Why}, C) ->
     finish(Why, nothing, C);
 handle_info({beamgate, leave, _}, C) ->
     await_channels(maps:from_list([{end_channel(Pid), Pid} || Pid <- channels(C#client.state)]), C);
+handle_info({beamgate, abort, _}, C) ->
+    lists:foreach(fun(Pid) -> exit(Pid, kill) end, channels(C#client.state)),
+    {noreply, C};
 handle_info({beamgate_ending, ok}, C) ->
     {noreply, C};
 handle_info({'DOWN', Monitor, _, _, _}, #client{ending = Ending} = C) when is_map_key(Monitor, Ending) ->

@@ -197,6 +197,8 @@ void moves_heard(struct hosting *w, struct visitor *v, struct slice message);
 void moves_closed(struct hosting *w, struct visitor *v);
 /* The socket is asked to end behind its channels (A-5320). */
 void moves_leave(struct proc *p);
+/* The socket kills its channels. */
+void moves_abort(struct proc *p);
 
 /* ---- sim_beam.c ---- */
 

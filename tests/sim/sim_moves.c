@@ -5,6 +5,8 @@
  * - A push runs once at most, in its topic's order, and under the payload that it was meant for (H-5310).
  * - A lost push was sent to a node that ended out of order, or is counted as dropped. A stop with a successor loses
  *   none (H-5300).
+ * - No push begins on the old node after the new join, although a channel's mailbox outlives its socket (H-5303).
+ * - A client that was told and joins again has its reply within the 10 s of phoenix.js, while any endpoint runs.
  * - A reply reaches its push, whatever the client's join_ref is by then (H-5302).
  * - A broadcast comes once at most, and a join gets phx_error once at most.
  * - A client has all its topics in the end, and is closed only if it does not join or has no node (H-5312).
@@ -15,6 +17,7 @@
 #include "sim_hosted.h"
 
 enum { ROOMS = 3, ROUNDS = 2, STEP_MS = 25, BUSY_MS = 9000, NODE_TIMEOUT_MS = 7000, HANDLER_MAX_MS = 1500 };
+enum { PATIENCE_MS = 10000, LATE_SHUTDOWN_MS = 12000 };
 
 static const char *const room_names[ROOMS] = {"room:1", "room:2", "room:kept"};
 
@@ -33,6 +36,8 @@ enum fate {
     FATE_BOTH_STOP,  /* the successor stops too, and a third node comes */
     FATE_STOP_CRASH, /* the node dies in its planned stop */
     FATE_LONE,       /* the only node restarts */
+    FATE_LOCKED,     /* a planned stop, in which all handlers wait for one lock, and the endpoint outlives the wait */
+    FATE_ALL_STOP,   /* the successor stops too, both endpoints outlive the wait, and a third node comes late */
     FATES
 };
 
@@ -41,7 +46,7 @@ enum room_state { ROOM_UNWANTED, ROOM_ERRORED, ROOM_JOINING, ROOM_JOINED };
 struct room {
     enum room_state state;
     uint32_t join_ref, told_join_ref, doc, last_run, last_tick;
-    uint32_t join_at_ms;
+    uint32_t join_at_ms, told_at_ms;
 };
 
 struct writer {
@@ -67,12 +72,13 @@ struct channel_state {
 
 struct socket_state {
     struct channel_state channel[ROOMS];
-    bool is_leaving;
+    bool is_leaving, is_aborted;
 };
 
 struct node_wait {
-    enum { NODE_SERVES, NODE_WAITS, NODE_ENDS } phase;
+    enum { NODE_SERVES, NODE_WAITS, NODE_SHUTS_DOWN, NODE_ENDS } phase;
     uint64_t since_us;
+    uint32_t endpoint_until_ms;
 };
 
 struct moves {
@@ -84,6 +90,8 @@ struct moves {
     struct socket_state *socket; /* by the number of the process */
     uint32_t sockets;
     bool has_slow_handlers;
+    enum fate fate;
+    uint32_t locked_until_ms; /* of the handlers on a stopping node */
 };
 
 enum { FIRST_PUSH_REF = 1000000 };
@@ -191,6 +199,8 @@ void moves_handle_in(struct proc *p, struct slice frame)
     sim_rule(m->w->s, channel->doc == push->doc, "a push runs under another join's payload");
     if (m->has_slow_handlers && sim_chance(m->w->s, 30))
         push->due_ms = now_ms(m) + sim_random(m->w->s, HANDLER_MAX_MS);
+    if (m->wait[p->beam - m->w->beam].phase != NODE_SERVES && push->due_ms < m->locked_until_ms)
+        push->due_ms = m->locked_until_ms;
     if (push->due_ms < channel->busy_until_ms)
         push->due_ms = channel->busy_until_ms;
     channel->busy_until_ms = push->due_ms;
@@ -202,6 +212,19 @@ void moves_leave(struct proc *p)
     socket_state(p->beam->w->moves, p)->is_leaving = true;
 }
 
+void moves_abort(struct proc *p)
+{
+    socket_state(p->beam->w->moves, p)->is_aborted = true;
+}
+
+/* A channel learns of its socket's end only behind its mailbox. */
+static bool has_channels(struct moves *m, const struct proc *p)
+{
+    const struct socket_state *socket = socket_state(m, p);
+    const bool outlives_socket = socket->is_leaving && m->wait[p->beam - m->w->beam].phase == NODE_SHUTS_DOWN;
+    return !socket->is_aborted && (p->alive || outlives_socket);
+}
+
 static void run_push(struct moves *m, struct push *push)
 {
     uint32_t number = (uint32_t)(push - m->push) + 1;
@@ -210,6 +233,8 @@ static void run_push(struct moves *m, struct push *push)
     room->last_run = number;
     push->is_in_mailbox = false;
     push->has_run = true;
+    if (!push->sent_to->alive)
+        return;
     uint32_t join_ref = socket_state(m, push->sent_to)->channel[push->room].join_ref;
     app_send(m, push->sent_to,
              &(struct frame){join_ref, FIRST_PUSH_REF + number, push->room, "phx_reply", "{\"status\":\"ok\"}"});
@@ -221,7 +246,7 @@ static void run_sockets(struct moves *m)
     bool broadcasts = sim_chance(m->w->s, 20);
     (void)snprintf(tick, sizeof(tick), "{\"n\":%u}", m->ticks += broadcasts);
     for (struct push *push = m->push + m->first_of_round; m->push && push < m->push + m->pushes; push++)
-        if (push->is_in_mailbox && push->sent_to->alive && push->due_ms <= now_ms(m))
+        if (push->is_in_mailbox && has_channels(m, push->sent_to) && push->due_ms <= now_ms(m))
             run_push(m, push);
     for (uint32_t i = 0; i < m->w->procs; i++) {
         struct proc *p = m->w->proc[i];
@@ -279,7 +304,17 @@ static void take_error(struct moves *m, struct writer *writer, struct room *room
     sim_rule(m->w->s, join_ref != room->told_join_ref, "join %u gets phx_error twice", join_ref);
     room->told_join_ref = join_ref;
     room->state = ROOM_ERRORED;
+    room->told_at_ms = now_ms(m);
     room->join_at_ms = now_ms(m) + pause_ms[writer->habit];
+}
+
+static void check_patience(const struct moves *m, uint32_t index, const struct room *room)
+{
+    const struct writer *writer = &m->writer[index];
+    const bool has_endpoint = m->fate != FATE_LONE && m->fate != FATE_BOTH_STOP;
+    const bool joins_soon = writer->habit != HABIT_SLOW && writer->habit != HABIT_DEAF;
+    if (room->told_at_ms && has_endpoint && joins_soon)
+        sim_rule(m->w->s, now_ms(m) - room->told_at_ms <= PATIENCE_MS, "client %u has given up its join", index);
 }
 
 static void client_read(struct moves *m, uint32_t writer, struct slice frame)
@@ -303,6 +338,8 @@ static void client_read(struct moves *m, uint32_t writer, struct slice frame)
     } else if (push) {
         push->is_answered = true;
     } else if (ref == room->join_ref) {
+        check_patience(m, writer, room);
+        room->told_at_ms = 0;
         room->state = ROOM_JOINED;
         send_buffered(m, writer, in);
     }
@@ -325,7 +362,7 @@ void moves_closed(struct hosting *w, struct visitor *v)
     mail_drop(&writer->to_client);
     for (struct room *room = writer->room; room < writer->room + ROOMS; room++) {
         room->state = room->state == ROOM_UNWANTED ? ROOM_UNWANTED : ROOM_ERRORED;
-        room->join_at_ms = 0;
+        room->join_at_ms = room->told_at_ms = 0;
     }
 }
 
@@ -396,7 +433,9 @@ static void kill_node(struct moves *m, uint32_t i)
 static void stop_node(struct moves *m, uint32_t i)
 {
     sim_trace(m->w->s, "%s begins to stop", sim_node_name(i));
-    m->wait[i] = (struct node_wait){NODE_WAITS, m->w->s->timers.now_us};
+    m->wait[i] = (struct node_wait){NODE_WAITS, m->w->s->timers.now_us, 0};
+    if (m->fate == FATE_LOCKED || m->fate == FATE_ALL_STOP)
+        m->wait[i].endpoint_until_ms = now_ms(m) + LATE_SHUTDOWN_MS;
     hosted_node_stops(m->w->hosted, slice_str(sim_node_name(i)));
 }
 
@@ -413,10 +452,12 @@ static void run_node(struct moves *m, uint32_t i)
                      "a node waits beyond its time");
             return;
         }
-        wait->phase = NODE_ENDS;
+        wait->phase = NODE_SHUTS_DOWN;
     }
-    if (wait->phase == NODE_ENDS)
+    if (wait->phase == NODE_SHUTS_DOWN && now_ms(m) >= wait->endpoint_until_ms) {
+        wait->phase = NODE_ENDS;
         host_stop_endpoint(&m->w->beam[i]);
+    }
 }
 
 static void pass(struct moves *m, uint32_t ms, uint32_t step_ms, bool writes)
@@ -433,6 +474,11 @@ static void pass(struct moves *m, uint32_t ms, uint32_t step_ms, bool writes)
 
 /* ---- a round ---- */
 
+static bool needs_third_node(enum fate fate)
+{
+    return fate == FATE_BOTH_STOP || fate == FATE_ALL_STOP || fate == FATE_LONE;
+}
+
 static void befall(struct moves *m, enum fate fate, uint32_t old)
 {
     uint32_t next = (old + 1) % HOSTING, third = (old + 2) % HOSTING;
@@ -440,6 +486,7 @@ static void befall(struct moves *m, enum fate fate, uint32_t old)
     if (fate != FATE_LONE)
         start_node(m, next);
     pass(m, 1000, STEP_MS, true);
+    m->locked_until_ms = fate == FATE_LOCKED ? now_ms(m) + sim_random(m->w->s, LATE_SHUTDOWN_MS) : 0;
     if (fate == FATE_CRASH)
         kill_node(m, old);
     else
@@ -451,7 +498,13 @@ static void befall(struct moves *m, enum fate fate, uint32_t old)
         stop_node(m, next);
         pass(m, sim_random(m->w->s, 1000), STEP_MS, true);
     }
-    if (fate == FATE_BOTH_STOP || fate == FATE_LONE)
+    if (fate == FATE_ALL_STOP) {
+        stop_node(m, next);
+        pass(m, LATE_SHUTDOWN_MS - 2500, 4 * STEP_MS, true);
+    }
+    if (fate == FATE_LOCKED)
+        pass(m, BUSY_MS / 2, 4 * STEP_MS, true);
+    if (needs_third_node(fate))
         start_node(m, third);
     pass(m, BUSY_MS / 2, STEP_MS, true);
     pass(m, BUSY_MS / 2, 4 * STEP_MS, false);
@@ -502,6 +555,7 @@ static uint32_t play_round(struct moves *m, uint32_t old)
 {
     enum fate fate = sim_chance(m->w->s, 30) ? FATE_STOP : (enum fate)sim_random(m->w->s, FATES);
     const uint64_t *dropped = &m->w->s->metrics.value[METRIC_HOSTED_DROPPED], before = *dropped;
+    m->fate = fate;
     m->first_of_round = m->pushes;
     m->has_slow_handlers = sim_chance(m->w->s, 50);
     for (uint32_t i = 0; i < VISITORS; i++)
@@ -510,7 +564,7 @@ static uint32_t play_round(struct moves *m, uint32_t old)
     check_pushes(m, fate, *dropped - before);
     for (uint32_t i = 0; i < VISITORS; i++)
         check_client(m, i, fate);
-    return (old + (fate == FATE_BOTH_STOP || fate == FATE_LONE ? 2 : 1)) % HOSTING;
+    return (old + (needs_third_node(fate) ? 2 : 1)) % HOSTING;
 }
 
 static void draw_clients(struct moves *m)

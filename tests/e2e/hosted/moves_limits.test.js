@@ -104,20 +104,21 @@ it("clients move once more when the successor stops too", async (t) => {
   checkMoved(clients, 2);
 });
 
-it("a client that has been told does not move to a node that stops meanwhile (H-5301)", async (t) => {
-  const { old, next, gateway, clients } = await deploy(t, many(4));
-  const [staying] = await rig.clients(t, gateway, [{}]);
-  assert.equal(staying.writers[0].node, next.node);
+it("a client that has been told returns to a stopping node if there is no other (H-5301)", async (t) => {
+  const { old, next, gateway, clients } = await deploy(t, [{}]);
+  const [writer] = clients[0].writers;
   await enlisted(next, gateway);
-  await next.run("Moves.shut(:slow)");
-  staying.writers[0].push({ gate: "slow" });
+  await Promise.all([old.run("Moves.shut(:lock); Moves.Late.start()"), next.run("Moves.Late.start()")]);
+  writer.push({ gate: "lock" });
   old.process.kill("SIGTERM");
-  await eventually(() => clients[0].writers[0].errors.length > 0, "a client is told");
+  await eventually(() => writer.errors.length > 0, "it is told");
   next.process.kill("SIGTERM");
-  const last = await whileWriting(clients, () => rig.successor(gateway));
-  await Promise.all([old.exited, next.exited]);
-  await rig.checkPushes(clients, last);
-  for (const writer of writersOf(clients)) assert.ok(rig.ledger(writer).every(({ node }) => node !== next.node));
+  await gateway.waitLine(new RegExp(`takes no new clients.* node="?${next.node}`));
+  await old.run("Moves.open(:lock)");
+  await eventually(() => writer.channel.isJoined(), "it has joined again");
+  await rig.checkPushes(clients, writer.node === old.node ? old : next);
+  checkMoved(clients);
+  await Promise.all([old.kill(), next.kill()]);
 });
 
 // The next node is out of service until the old one has gone. So its start does not count against the clients' wait.
@@ -153,6 +154,24 @@ it("clients whose old sockets end together reach the next node at the pace (H-53
   assert.ok(joined.at(-1) - opened >= 1000, `ten joins have taken ${joined.at(-1) - opened} ms`);
 });
 
+it("a client that has had its turn goes before those that have missed theirs (H-5300)", async (t) => {
+  const options = { application: ", rejoin_rate: 2", more: "drain: {node_channel_timeout_ms: 1900}\n" };
+  const old = await rig.onlyNode();
+  const gateway = await rig.gateway(t, options);
+  const first = await rig.clients(t, gateway, many(3));
+  const others = await rig.clients(t, gateway, many(20));
+  const next = await rig.successor(gateway);
+  await enlisted(old, gateway);
+  await old.run("Moves.shut(:lock)");
+  for (const writer of writersOf(first)) writer.push({ gate: "lock" });
+  old.process.kill("SIGTERM");
+  await gateway.waitLine(/too little time/);
+  await old.run("Moves.open(:lock)");
+  await rig.checkPushes(first, next);
+  assert.ok(writersOf(others).filter(({ node }) => node === next.node).length < 10);
+  await old.exited;
+});
+
 it("a slow channel costs its client's other topics no push, however long the node would wait (H-5303)", async (t) => {
   const { old, next, gateway, clients } = await deploy(t, [{ topics: ["room:1", "room:2"], timeout: 10000 }]);
   const [quick, slow] = clients[0].writers;
@@ -164,14 +183,18 @@ it("a slow channel costs its client's other topics no push, however long the nod
   await rig.checkPushes(others, next);
 });
 
-it("a channel that hangs holds up neither its client nor its node beyond the wait (H-5303)", async (t) => {
+it("a channel that hangs holds up neither its client nor its node, and runs no push later (H-5303)", async (t) => {
   const { old, next, gateway, clients } = await deploy(t, [{}], { more: "drain: {node_timeout_ms: 3000}\n" });
-  await old.run("Moves.shut(:never)");
-  clients[0].writers[0].push({ gate: "never" });
-  await old.kill("SIGTERM");
-  await movedTo(clients, next);
+  const [writer] = clients[0].writers;
+  await old.run("Moves.shut(:lock); Moves.Late.start()");
+  writer.push({ gate: "lock" });
+  old.process.kill("SIGTERM");
   await gateway.waitLine(/channels are still busy/);
+  await movedTo(clients, next);
+  await eventually(async () => (await old.run("Moves.waiting(:lock)")) === "0", "the old channel has ended");
+  assert.deepEqual(rig.ran(writer), []);
   checkMoved(clients);
+  await old.kill();
 });
 
 it("LiveViews and long polling are neither told early nor awaited", async (t) => {
