@@ -53,13 +53,12 @@ struct exchange {
     uint64_t sent_us; /* time at which an admission went to its node */
     struct timer timer;
     uint8_t tries, waited;
-    bool admits;     /* whether the request runs the socket's connect, and so needs one of the node's places */
-    bool patient;    /* whether that admission may wait for a node to restart */
-    bool moves;      /* whether that admission is of a client that has lost its node */
-    bool has_parted; /* whether the gateway has ended a socket of it that still worked */
-    bool placed;     /* whether it holds such a place */
-    bool counted;    /* whether the admission's outcome has been counted */
-    bool anonymous;  /* whether the request shows no credentials */
+    bool admits;    /* whether the request runs the socket's connect, and so needs one of the node's places */
+    bool patient;   /* whether that admission may wait for a node to restart */
+    bool moves;     /* whether that admission is of a client that has lost its node */
+    bool placed;    /* whether it holds such a place */
+    bool counted;   /* whether the admission's outcome has been counted */
+    bool anonymous; /* whether the request shows no credentials */
     bool lacks_cookie;
     bool pinned;   /* bound to one node */
     bool upgraded; /* embedded in a client as its x, and receiving frames */
@@ -88,7 +87,5 @@ void exchange_dismiss(const struct app_node *n, const struct item *upgraded);
 void app_give_places(struct timer *t);
 /* Reports that a limit refuses its client. t is the client's transport, or NULL. */
 void exchange_report(const struct exchange *x, const struct transport *t, enum limit which);
-/* Tells whether a node that has the socket takes clients, and is not stopping. */
-bool app_has_successor(const struct app *app, const struct hosted_path *host);
 
 #endif

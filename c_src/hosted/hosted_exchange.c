@@ -88,36 +88,16 @@ static bool send_to(struct exchange *x, struct app_node *n)
     return true;
 }
 
-bool app_has_successor(const struct app *app, const struct hosted_path *host)
-{
-    for (uint32_t i = 0; i < app->nodes_count; i++) {
-        const struct app_node *n = app->nodes[i];
-        if (!n->stopping && !n->stop && app_node_takes_clients(n) && host_is_on(host, n))
-            return true;
-    }
-    return false;
-}
-
-/* A client that has parted from its socket for a successor that is now gone is owed another. A stopping node's endpoint
- * may run for long. It is asked only once, since it may also have stopped (H-5301). */
-static bool may_return_to(const struct exchange *x, const struct app_node *n)
-{
-    const bool serves_on = n->state == NODE_READY || n->state == NODE_CLOSED;
-    const bool has_endpoint = serves_on && !n->cordoned && n->collector.creation;
-    return x->has_parted && x->tries == 0 && has_endpoint && !app_has_successor(n->app, x->host);
-}
-
 static uint64_t load_of(void *exchange, uint32_t index)
 {
     const struct exchange *x = exchange;
     const struct app *app = x->host->app;
     const struct app_node *n = index < app->nodes_count ? app->nodes[index] : NULL;
-    if (!n || (x->admits && n->busy >= NODE_BUSY_MAX) || !host_is_on(x->host, n))
-        return NODE_UNUSABLE;
-    const bool would_move_twice = x->moves && n->stop;
-    if (would_move_twice ? !may_return_to(x, n) : !app_node_takes_clients(n))
-        return NODE_UNUSABLE;
-    return ((uint64_t)(x->admits ? app_node_rank(n) : n->slow) << 32) + n->clients_count + n->busy;
+    bool usable = n && app_node_takes_clients(n) && (!x->admits || n->busy < NODE_BUSY_MAX) && host_is_on(x->host, n);
+    bool would_move_twice = usable && x->moves && n->stop;
+    return usable && !would_move_twice
+               ? ((uint64_t)(x->admits ? app_node_rank(n) : n->slow) << 32) + n->clients_count + n->busy
+               : NODE_UNUSABLE;
 }
 
 /* Returns the node with the fewest clients among those of the lowest rank, or NULL if none is ready and has room. */
@@ -206,7 +186,7 @@ static void on_waited(struct timer *t)
 static void enqueue(struct exchange *x)
 {
     struct app *app = x->host->app;
-    if ((list_empty(&app->waiting) || x->has_parted) && try_admit(x))
+    if (list_empty(&app->waiting) && try_admit(x))
         return;
     list_append(&app->waiting, &x->link);
     if (has_room(app))

@@ -167,7 +167,6 @@ static void begin_move(struct hosted_client *c)
     c->x.host->app->told_count--;
     c->state = CLIENT_MOVING;
     c->x.moves = true;
-    c->x.has_parted = c->move->turn == TURN_GIVEN || c->move->turn == TURN_MISSED;
     c->x.patient = !c->channels; /* A client buffers its pushes only for topics that it knows to be lost. */
     exchange_admit(&c->x);
 }

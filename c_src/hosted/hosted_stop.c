@@ -74,11 +74,22 @@ static void queue_arrived(struct node_stop *stop)
     }
 }
 
+static bool has_successor(const struct node_stop *stop, const struct hosted_path *host)
+{
+    const struct app *app = stop->node->app;
+    for (uint32_t i = 0; i < app->nodes_count; i++) {
+        const struct app_node *n = app->nodes[i];
+        if (!n->stopping && !n->stop && app_node_takes_clients(n) && host_is_on(host, n))
+            return true;
+    }
+    return false;
+}
+
 static enum move_turns turns_of(const struct node_stop *stop, const struct turn_queue *q)
 {
     uint64_t now_us = timers_of(stop)->now_us;
     bool is_time_over = now_us >= stop->turns_end_us || !move_batches_remain(&q->batches, now_us, stop->turns_end_us);
-    return move_turns(app_has_successor(stop->node->app, q->host), is_time_over);
+    return move_turns(has_successor(stop, q->host), is_time_over);
 }
 
 /* ---- turns ---- */

@@ -6,7 +6,7 @@
  * - A lost push was sent to a node that ended out of order, or is counted as dropped. A stop with a successor loses
  *   none (H-5300).
  * - No push begins on the old node after the new join, although a channel's mailbox outlives its socket (H-5303).
- * - A client that was told and joins again has its reply within the 10 s of phoenix.js, while any endpoint runs.
+ * - A client that was told and joins again has its reply within the 10 s of phoenix.js, while a successor serves.
  * - A reply reaches its push, whatever the client's join_ref is by then (H-5302).
  * - A broadcast comes once at most, and a join gets phx_error once at most.
  * - A client has all its topics in the end, and is closed only if it does not join or has no node (H-5312).
@@ -37,7 +37,6 @@ enum fate {
     FATE_STOP_CRASH, /* the node dies in its planned stop */
     FATE_LONE,       /* the only node restarts */
     FATE_LOCKED,     /* a planned stop, in which all handlers wait for one lock, and the endpoint outlives the wait */
-    FATE_ALL_STOP,   /* the successor stops too, both endpoints outlive the wait, and a third node comes late */
     FATES
 };
 
@@ -311,9 +310,9 @@ static void take_error(struct moves *m, struct writer *writer, struct room *room
 static void check_patience(const struct moves *m, uint32_t index, const struct room *room)
 {
     const struct writer *writer = &m->writer[index];
-    const bool has_endpoint = m->fate != FATE_LONE && m->fate != FATE_BOTH_STOP;
+    const bool has_successor = m->fate != FATE_LONE && m->fate != FATE_BOTH_STOP;
     const bool joins_soon = writer->habit != HABIT_SLOW && writer->habit != HABIT_DEAF;
-    if (room->told_at_ms && has_endpoint && joins_soon)
+    if (room->told_at_ms && has_successor && joins_soon)
         sim_rule(m->w->s, now_ms(m) - room->told_at_ms <= PATIENCE_MS, "client %u has given up its join", index);
 }
 
@@ -434,7 +433,7 @@ static void stop_node(struct moves *m, uint32_t i)
 {
     sim_trace(m->w->s, "%s begins to stop", sim_node_name(i));
     m->wait[i] = (struct node_wait){NODE_WAITS, m->w->s->timers.now_us, 0};
-    if (m->fate == FATE_LOCKED || m->fate == FATE_ALL_STOP)
+    if (m->fate == FATE_LOCKED)
         m->wait[i].endpoint_until_ms = now_ms(m) + LATE_SHUTDOWN_MS;
     hosted_node_stops(m->w->hosted, slice_str(sim_node_name(i)));
 }
@@ -476,7 +475,7 @@ static void pass(struct moves *m, uint32_t ms, uint32_t step_ms, bool writes)
 
 static bool needs_third_node(enum fate fate)
 {
-    return fate == FATE_BOTH_STOP || fate == FATE_ALL_STOP || fate == FATE_LONE;
+    return fate == FATE_BOTH_STOP || fate == FATE_LONE;
 }
 
 static void befall(struct moves *m, enum fate fate, uint32_t old)
@@ -497,10 +496,6 @@ static void befall(struct moves *m, enum fate fate, uint32_t old)
     if (fate == FATE_BOTH_STOP) {
         stop_node(m, next);
         pass(m, sim_random(m->w->s, 1000), STEP_MS, true);
-    }
-    if (fate == FATE_ALL_STOP) {
-        stop_node(m, next);
-        pass(m, LATE_SHUTDOWN_MS - 2500, 4 * STEP_MS, true);
     }
     if (fate == FATE_LOCKED)
         pass(m, BUSY_MS / 2, 4 * STEP_MS, true);

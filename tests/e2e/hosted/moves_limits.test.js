@@ -104,21 +104,20 @@ it("clients move once more when the successor stops too", async (t) => {
   checkMoved(clients, 2);
 });
 
-it("a client that has been told returns to a stopping node if there is no other (H-5301)", async (t) => {
-  const { old, next, gateway, clients } = await deploy(t, [{}]);
-  const [writer] = clients[0].writers;
+it("a client that has been told does not move to a node that stops meanwhile (H-5301)", async (t) => {
+  const { old, next, gateway, clients } = await deploy(t, many(4));
+  const [staying] = await rig.clients(t, gateway, [{}]);
+  assert.equal(staying.writers[0].node, next.node);
   await enlisted(next, gateway);
-  await Promise.all([old.run("Moves.shut(:lock); Moves.Late.start()"), next.run("Moves.Late.start()")]);
-  writer.push({ gate: "lock" });
+  await next.run("Moves.shut(:slow)");
+  staying.writers[0].push({ gate: "slow" });
   old.process.kill("SIGTERM");
-  await eventually(() => writer.errors.length > 0, "it is told");
+  await eventually(() => clients[0].writers[0].errors.length > 0, "a client is told");
   next.process.kill("SIGTERM");
-  await gateway.waitLine(new RegExp(`takes no new clients.* node="?${next.node}`));
-  await old.run("Moves.open(:lock)");
-  await eventually(() => writer.channel.isJoined(), "it has joined again");
-  await rig.checkPushes(clients, writer.node === old.node ? old : next);
-  checkMoved(clients);
-  await Promise.all([old.kill(), next.kill()]);
+  const last = await whileWriting(clients, () => rig.successor(gateway));
+  await Promise.all([old.exited, next.exited]);
+  await rig.checkPushes(clients, last);
+  for (const writer of writersOf(clients)) assert.ok(rig.ledger(writer).every(({ node }) => node !== next.node));
 });
 
 // The next node is out of service until the old one has gone. So its start does not count against the clients' wait.
