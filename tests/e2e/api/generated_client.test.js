@@ -3,6 +3,8 @@
 const assert = require("node:assert/strict");
 const { randomUUID } = require("node:crypto");
 const fs = require("node:fs");
+const http = require("node:http");
+const { json } = require("node:stream/consumers");
 const { after, before, describe, it } = require("node:test");
 const { runInThisContext } = require("node:vm");
 const { LongPoll, Socket } = require("phoenix");
@@ -390,13 +392,31 @@ it("long polling: runs a call once whose POST is repeated, and does not refuse t
   assert.deepEqual([await end, await runsOf(limited), await runsOf(plain)], [{ data: limited.id }, 1, 1]);
 });
 
+// A stop closes the ports, so a client is served only on connections that it has kept (P-4240). Whether fetch() keeps
+// and reuses one depends on timing. This transport has one for its polls and one for its messages.
+class KeptLongPoll extends LongPoll {
+  agents = { GET: new http.Agent({ keepAlive: true }), POST: new http.Agent({ keepAlive: true }) };
+
+  ajax(method, headers, body, _onTimeout, callback) {
+    const answer = (response) => this.isActive() && callback(response);
+    const request = http.request(this.endpointURL(), { method, headers, agent: this.agents[method] });
+    request.on("response", (response) => json(response).then(answer, () => answer(null)));
+    request.on("error", () => answer(null)).end(body);
+  }
+
+  stop(readyState) {
+    super.stop(readyState);
+    for (const agent of Object.values(this.agents)) agent.destroy();
+  }
+}
+
 // The call leaves before the notice is read. The client has no earlier call, by which the gateway could know its kind.
 for (const [name, end] of Object.entries({ "a stop": (at) => at.stop(), "an upgrade": (at) => at.ctl("upgrade") }))
   it(`long polling: ${name} waits until a slow client has read its notice (P-085)`, async (t) => {
     const at = await startGateway(run, "workers: 1", { name: name.replace(" ", "_") });
     const args = job();
     let cross, answer;
-    class Slow extends LongPoll {
+    class Slow extends KeptLongPoll {
       ajax(method, headers, body, onTimeout, callback) {
         super.ajax(method, headers, body, onTimeout, async (response) => {
           if (method === "GET" && cross) await cross();
@@ -404,8 +424,8 @@ for (const [name, end] of Object.entries({ "a stop": (at) => at.stop(), "an upgr
         });
       }
     }
-    const { client, channel } = await connect(t, { at, transport: Slow });
-    await eventually(() => channel.state === "joined", "the join");
+    const { client, channel, socket } = await connect(t, { at, transport: Slow });
+    await eventually(() => channel.state === "joined" && !socket.conn.awaitingBatchAck, "the join");
     cross = async () => {
       cross = null;
       await sleep(800);
