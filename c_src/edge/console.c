@@ -105,13 +105,15 @@ static void put_schema(struct buf *out, const struct arg_shape *shape)
     buf_putc(out, '}');
 }
 
+/* Lists the arguments in the order of the call, or by their names if the FunConfig gives none. */
 static void put_args(struct buf *out, const struct console *c, const struct fun_config *fc)
 {
     struct slice parameters = c->docs ? function_docs_find(c->docs, fc).parameters : SLICE_NONE;
     struct arg_shapes *shapes = parameters.len ? arg_shapes_new(fc, parameters) : NULL;
-    for (uint32_t i = 0; i < fc->args_count; i++) {
+    for (uint32_t place = 0; place < fc->args_count; place++) {
+        const uint32_t i = fc->order_count ? fc->order[place] : place;
         const struct arg_spec *arg = &fc->args[i];
-        buf_puts(out, i ? "," : "");
+        buf_puts(out, place ? "," : "");
         put_member(out, '{', "name", arg->name);
         buf_printf(out, ",\"type\":\"%s\",\"required\":%s", arg_type_name(arg->type),
                    arg->allow_nil || arg->default_term.ptr ? "false" : "true");

@@ -174,9 +174,11 @@ describe("the console of a developer", needsBrowser, () => {
     @doc "Clears the <b>desk</b>."
     def clear, do: {:error, :not_found}
     def count(info), do: (send(info.stream_pid, :complete); {:ok, "begun"})
+    def order(shop, items), do: {:ok, [shop, items]}
     def fun(type, name, more), do: TestPusher.fun("desk", type, name, [], [mfa: {Desk, name, []}] ++ more)
 
     def configs, do: {:ok, [fun("clear", :clear, []), fun("guarded", :clear, check_permission: {:role, [:admin, "a"]}),
+      fun("order", :order, arg_types: %{"shop" => :string, "items" => :num}, arg_orders: ["shop", "items"]),
       fun("count", :count, response_type: :stream, request_info: true), fun("odd", :"a\`b\\u202ec", [])]}
   end
   """)
@@ -211,6 +213,11 @@ services: [{service: desk, nodes: [desk@127.0.0.1], module: Desk, function: conf
     await picture("about");
     assert.match((await ctl(gateway, "flows")).out, /^desk +guarded .* role admin or a$/m);
     assert.doesNotMatch((await httpGet(gateway.port, "/functions.json")).body, /admin|Clears/);
+  });
+
+  it("shows the arguments in the function's order, each with its own type", async () => {
+    await choose("order");
+    assert.match(await page.locator("#args").innerText(), /^shop string.*\bitems num/s);
   });
 
   it("shows the first piece of a stream without its envelope", async () => {
