@@ -37,7 +37,6 @@
 #include "record/request_interrupt.h"
 #include "record/request_kept.h"
 #include "answer/request_large.h"
-#include "record/request_kept.h"
 #include "record/request_lifecycle.h"
 #include "request_limit.h"
 #include "request_link.h"

@@ -48,6 +48,13 @@ static void each_occurrence_is_overwritten_and_a_term_remains(void **state)
     expect_hidden(SLICE_LIT("m\0\0\0\20" TOKEN), "{<<\"" TOKEN "\">>}", "hidden"); /* with the binary's tag */
 }
 
+/* The atom has 50 bytes, and "2" is that length. A star makes it 42, so the copy is a term with bytes left over. */
+static void a_term_that_the_stars_shorten_is_hidden_whole(void **state)
+{
+    (void)state;
+    expect_hidden(SLICE_LIT("2" TOKEN), "'" TOKEN TOKEN TOKEN "01'", "hidden");
+}
+
 static void an_id_is_cut_only_if_it_could_hold_a_token(void **state)
 {
     static const char by_uuid[] = "users_socket:01234567-0123-0123-0123-0123456789ab";
@@ -62,6 +69,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_a_binary_under_the_atom_is_a_token),
         cmocka_unit_test(each_occurrence_is_overwritten_and_a_term_remains),
+        cmocka_unit_test(a_term_that_the_stars_shorten_is_hidden_whole),
         cmocka_unit_test(an_id_is_cut_only_if_it_could_hold_a_token),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

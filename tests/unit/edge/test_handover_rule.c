@@ -64,6 +64,8 @@ static const struct {
      {DO(REFUSING, END_APPLICATION, 3420), ENDS, RELEASES}},
 
     {"stop: idle", {STOP, AT(0, STAYING)}, {DO(REFUSING, CLOSE, 0)}},
+    {"stop: idle with a channel", {STOP, AT(0, STAYING), .has_channels = true}, {DO(REFUSING, CLOSE, 0)}},
+    {"stop: polling without a channel", {STOP, AT(0, STAYING), .polls = true}, {DO(REFUSING, CLOSE, 0)}},
     {"stop: an application's idle client", {STOP, AT(0, STAYING), .has_application = true}, {DO(REFUSING, CLOSE, 0)}},
     {"stop: a call", {STOP, AT(0, STAYING), CALL}, {DO(REFUSING, WAIT, 0)}},
     {"stop: a none call", {STOP, AT(20000, REFUSING), .has_calls = true}, {DO(REFUSING, WAIT, 0)}},
