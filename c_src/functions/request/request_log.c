@@ -37,7 +37,8 @@ static struct slice node_of(const struct request *r, const struct failure *f)
 /* A refusal that the function has chosen needs no operator, so it has no `what`. */
 static const char *headline_of(const struct failure *f)
 {
-    return f->what ? f->what : f->answer != ANSWER_NONE ? "function returned an error" : failure_rows[f->kind].text;
+    const bool is_of_function = f->answer != ANSWER_NONE && f->reason.len;
+    return f->what ? f->what : is_of_function ? "function returned an error" : failure_rows[f->kind].text;
 }
 
 /* Returns what the gateway has found wrong with a request, without the client's values. */

@@ -7,7 +7,7 @@ const http = require("node:http");
 const { after, before, it } = require("node:test");
 const { promisify } = require("node:util");
 const { AjvJsonSchemaValidator } = require("@modelcontextprotocol/client/validators/ajv");
-const { BINARY, ROOT, Run } = require("../harness");
+const { BINARY, ROOT, Run, freePort, httpGet } = require("../harness");
 const { damage, drawTypes } = require("../support/drawn_arguments");
 const { post } = require("../support/http_client");
 const { spySocket } = require("../support/phoenix_client");
@@ -27,7 +27,7 @@ const UNIONS = `@spec unions([DateTime.t()] | [String.t()], %{at: DateTime.t()} 
   %{at: DateTime.t() | String.t()}) :: list()
 @expose allow: :any_authenticated
 def unions(lists, maps, field), do: lists ++ [maps.at, field.at]`;
-let run, newest, older, paths, tools;
+let run, admin, newest, older, paths, tools;
 
 // A connection for each call would exceed limits.connects_per_s_per_address on a fast machine.
 const agent = new http.Agent({ keepAlive: true });
@@ -46,7 +46,9 @@ before(async () => {
   fs.writeFileSync(`${run.dir}/forms.ex`, source.replace("# DRAWN", [...drawn, UNIONS].join("\n")));
   await exec("elixirc", ["-pa", `${ROOT}/build/service`, "-o", run.dir, `${run.dir}/forms.ex`]);
   await run.beam("svc", { flags: `-pa ${run.dir}` });
-  newest = await run.gateway(`${SETTINGS}control: {socket: ${run.dir}/ctl.sock}\n`, { name: "newest" });
+  admin = await freePort();
+  const forOperators = `control: {socket: ${run.dir}/ctl.sock}\nadmin: {port: ${admin}}\n`;
+  newest = await run.gateway(SETTINGS + forOperators, { name: "newest" });
   older = await run.gateway(SETTINGS, { name: "older", defaults: "0.9" });
   ({ paths } = JSON.parse((await newest.get("/api/openapi.json")).body));
   const message = { jsonrpc: "2.0", id: 1, method: "tools/list" };
@@ -54,6 +56,17 @@ before(async () => {
   ({ tools } = json.result);
 });
 after(() => run?.stop());
+
+// This comes first, since the lines about refusals have a rate limit.
+it("names a wrong argument in the log and the console, and does not blame the function (F-202)", async () => {
+  assert.equal((await call("create", { attrs: WRONG })).status, 400);
+  const { refused } = JSON.parse((await httpGet(admin, "/failures.json")).body);
+  const rows = refused.map((row) => [row.class, row.reason]);
+  assert.deepEqual(rows, [["invalid_argument", 'invalid argument value for "attrs.due"']]);
+  const line = await newest.waitLine(/request_type="create"/);
+  assert.match(line, /reason="invalid argument value for \\"attrs.due\\""/);
+  assert.doesNotMatch(line, /function returned/);
+});
 
 it("accepts what OpenAPI and MCP describe, for drawn types (F-222)", async () => {
   const ajv = new AjvJsonSchemaValidator();

@@ -9,6 +9,7 @@
 #include "../checks/request_spec.h"
 #include "../request_answer.h"
 #include "../request_report.h"
+#include "base/development.h"
 #include "functions/rules/term_pattern.h"
 #include "request_structs.h"
 
@@ -398,6 +399,9 @@ void error_finish(struct request *r, const struct typed_error *error, struct sli
     const bool is_detailed = error->declared.len && is_on(r->gw->o.set.detail_error);
     struct failure f = error_failure(error, value);
     r->error = error->type;
+    /* The message of a wrapper names the wrong argument, which its term does not. Development shows all details. */
+    if (error->type.code == API_INVALID && error_says_not_run(r, value) && !is_development())
+        f.reason = SLICE_NONE;
     if (error->declared.len) {
         const struct span name = request_keep(r, error->declared);
         r->error.declared = buf_ok(&r->text) ? name : (struct span){0, 0};
