@@ -57,6 +57,9 @@ defmodule SchemasTest do
   end
 
   test "F-5203: a column without JSON has a note, unless its type says that it is text" do
+    # Elixir's own JSON, which counts if no library is named, can encode a duration.
+    Application.put_env(:phoenix, :json_library, Jason)
+    on_exit(fn -> Application.delete_env(:phoenix, :json_library) end)
     for field <- [:length, :pauses], do: assert(compile([field]) =~ "%Duration{}, which has no JSON encoder")
     for field <- [:avatar, :photo], do: assert(compile([field]) =~ "no UTF-8, in the field #{field}")
     assert compile([:token, length: [:hour]]) == ""

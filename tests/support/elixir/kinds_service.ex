@@ -71,9 +71,9 @@ defmodule KindsService do
   # Hooks
   def before_change(request, config), do: {:ok, put_in(request.args["v"], "changed"), config}
   def before_changing(request, config, to), do: {:ok, put_in(request.args["v"], to), config}
-  def before_config(request, config), do: {:ok, request, %FunConfig{config | mfa: {KindsService, :where, []}}}
-  def before_user(request, config), do: {:ok, %Request{request | user_id: "somebody"}, config}
-  def before_forbidden(request, config), do: {:ok, request, %FunConfig{config | mfa: {:os, :cmd, [~c"true"]}}}
+  def before_config(request, config), do: {:ok, request, %{config | mfa: {KindsService, :where, []}}}
+  def before_user(request, config), do: {:ok, %{request | user_id: "somebody"}, config}
+  def before_forbidden(request, config), do: {:ok, request, %{config | mfa: {:os, :cmd, [~c"true"]}}}
   def before_reject(_, _), do: {:error, :not_today}
   def before_other(_, _), do: :whatever
   def before_raise(_, _), do: raise("no \"luck\"")
