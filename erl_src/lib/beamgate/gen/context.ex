@@ -19,15 +19,15 @@ defmodule Beamgate.Gen.Context do
           module = Module.concat(Enum.take(parts, count)),
           Code.ensure_loaded?(module) do
         many = Enum.find(plurals, hd(plurals), &Keyword.has_key?(module.__info__(:functions), :"list_#{&1}"))
-        %{module: module, one: one, many: many, calls: calls(module, one, many, structs)}
+        %{module: module, one: one, many: many, calls: calls(module, schema, {one, many}, structs)}
       end
 
     Enum.find(candidates, &(&1.calls[:list] || &1.calls[:get])) ||
       Mix.raise("No context of #{inspect(schema)} has list_#{hd(plurals)} or get_#{one}!. See docs/expose.md")
   end
 
-  @spec calls(module(), String.t(), String.t(), [module()]) :: %{optional(action()) => call()}
-  defp calls(module, one, many, structs) do
+  @spec calls(module(), module(), {String.t(), String.t()}, [module()]) :: %{optional(action()) => call()}
+  defp calls(module, schema, {one, many}, structs) do
     definitions = definitions(module)
 
     unscoped = [
@@ -44,7 +44,9 @@ defmodule Beamgate.Gen.Context do
         is_plain or is_longer,
         into: %{} do
       struct = first_struct(definitions, name, arity + 1)
-      {action, %{name: name, takes_scope: struct in structs or not is_plain, struct: struct}}
+      # A default at the end gives `create_post(%User{}, attrs \\ %{})` the plain arity too (F-5653).
+      begins_with_owner = is_longer and arity > 0 and first_struct(definitions, name, arity) not in [nil, schema]
+      {action, %{name: name, takes_scope: struct in structs or not is_plain or begins_with_owner, struct: struct}}
     end
   end
 

@@ -91,6 +91,7 @@ defmodule Beamgate.Gen.Resource do
   @spec summary(t()) :: String.t()
   def summary(%{context: context, fields: fields} = resource) do
     missing = @actions -- actions(resource)
+    unsure = Enum.join(unsure_calls(resource), ", ")
 
     lines = [
       "#{resource.target.path} offers #{Enum.map_join(actions(resource), ", ", &"#{resource.name}/#{&1}")}.",
@@ -100,9 +101,19 @@ defmodule Beamgate.Gen.Resource do
       fields.owners != [] && "Not offered, since a scope's key: #{Enum.join(fields.owners, ", ")}.",
       missing != [] && "Left out, for lack of a context function or a writable field: #{Enum.join(missing, ", ")}.",
       !live?(resource) && "Nothing is live, since #{inspect(context.module)} has no subscribe_#{context.many}.",
+      unsure != "" && "Check the first argument of these, which get a %#{inspect(resource.login.scope)}{}: #{unsure}.",
       !resource.scoped && "Nobody may call yet, since the context has no scope for #{context.many}. Choose each allow:."
     ]
 
     "\n" <> (lines |> List.flatten() |> Enum.filter(& &1) |> Enum.join("\n  "))
+  end
+
+  # These functions get the scope, but their heads do not ask for its struct (F-5653).
+  @spec unsure_calls(t()) :: [atom()]
+  defp unsure_calls(%{context: context, login: login} = resource) do
+    for action <- actions(resource) ++ [:subscribe],
+        %{takes_scope: true} = call <- [context.calls[action]],
+        call.struct != login.scope,
+        do: call.name
   end
 end

@@ -167,13 +167,17 @@ defmodule Beamgate.Gen.Templates do
   defp user_id(%{other_paths: []} = login), do: "#{login.user}.#{login.id}"
   defp user_id(login), do: ~s("#{login.user}:\#{#{login.user}.#{login.id}}")
 
+  # An application may give guests a struct, with which an ended session would pass for a user (F-5654).
   @spec scope(Login.t(), String.t(), String.t()) :: String.t()
   defp scope(%{user: user} = login, getter, session) do
     struct = if login.scope == login.caller.module, do: "__MODULE__", else: short(login.scope)
 
     if login.accounts && struct != "__MODULE__" do
       """
-      def scope(%{session: #{getter}}), do: #{struct}.for_#{user}(find_#{user}(#{session}))
+      def scope(%{session: #{getter}}) do
+        if #{user} = find_#{user}(#{session}), do: #{struct}.for_#{user}(#{user})
+      end
+
       def scope(_guest), do: #{struct}.for_#{user}(nil)
       """
     else

@@ -1,7 +1,20 @@
 defmodule Shop.GeneratorTest do
   use ExUnit.Case
 
-  alias Beamgate.Gen.{Fields, YamlEdits}
+  alias Beamgate.Gen.{App, Fields, Resource, ResourceModule, YamlEdits}
+
+  defp tasks, do: Resource.read!(App.read!(nil, "rel/beamgate.yml"), Shop.Notes.Task, nil)
+
+  test "F-5653: a default does not put a client's argument in the place of a struct" do
+    source = ResourceModule.source(tasks())
+
+    for call <- ["create_task(scope, attrs)", "list_tasks()", "update_task(get(scope, id), attrs)"],
+        do: assert(source =~ call)
+  end
+
+  test "F-5653: it names the functions that may take something else than the scope" do
+    assert Resource.summary(tasks()) =~ ~r/Check the first argument.*: get_task!, create_task, delete_task\./
+  end
 
   test "F-5651: clients read no secret and write no hash, and each is named" do
     fields = Fields.read!(Shop.Notes.Hook, [])

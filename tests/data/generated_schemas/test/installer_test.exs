@@ -234,6 +234,17 @@ defmodule Shop.InstallerTest do
     assert caller.scope(%{session: fn -> token end}) == struct!(caller, user: %{id: 1})
   end
 
+  test "F-5654: an ended session has no scope, also if guests have one", %{tmp_dir: dir} do
+    Application.put_env(:store, :scopes, user: @user)
+    {files, _} = dir |> write(login("user", "Store.Users")) |> install()
+    scope = "defmodule Store.Scope do\ndefstruct [:user]\ndef for_user(user), do: %__MODULE__{user: user}\nend\n"
+    Code.compile_string(scope <> files["lib/store/users.ex"])
+    [{caller, _}] = Code.compile_string(files["lib/store/users/caller.ex"])
+    assert %{user: %{id: 1}} = caller.scope(%{session: fn -> %{id: 1} end})
+    assert %{user: nil} = caller.scope(%{})
+    assert caller.scope(%{session: fn -> nil end}) == nil
+  end
+
   test "F-5603: it closes the sockets of a session that ends", %{tmp_dir: dir} do
     {files, output} = dir |> write(login("user", "Store.Users")) |> install()
     refute output =~ ~r/Add to|Fill in/

@@ -1,6 +1,6 @@
 defmodule Shop.Notes do
   alias Shop.Accounts.Scope
-  alias Shop.Notes.{Board, Draft, Label, Note}
+  alias Shop.Notes.{Board, Draft, Label, Note, Task}
 
   def subscribe_notes(%Scope{}), do: :ok
 
@@ -27,4 +27,11 @@ defmodule Shop.Notes do
   def get_draft!(id), do: %Draft{id: id}
 
   def list_boards(%Scope{}), do: [%Board{id: 1}]
+
+  # These take a struct that is none of the application's :scopes, as contexts before Phoenix 1.8 do.
+  def list_tasks(%Board{} \\ %Board{}), do: []
+  def get_task!(%Board{}, id), do: %Task{id: id}
+  def create_task(%Board{}, attrs \\ %{}), do: {:ok, struct!(Task, attrs)}
+  def update_task(%Task{} = task, attrs, _options \\ []), do: {:ok, struct!(task, attrs)}
+  def delete_task(_user, task), do: {:ok, task}
 end

@@ -51,6 +51,10 @@ defmodule Shop.Notes.Board do
   use Shop.Schema, source: "boards", fields: [org_id: :id]
 end
 
+defmodule Shop.Notes.Task do
+  use Shop.Schema, source: "tasks", fields: [name: :string]
+end
+
 # It has each kind of secret but a redacted field.
 defmodule Shop.Notes.Hook do
   @derive {Inspect, except: [:code]}
