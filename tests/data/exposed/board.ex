@@ -22,13 +22,16 @@ defmodule Board do
   @expose allow: :any_authenticated, fields: [:title], live: {Board, :subscribe}
   def mine(scope), do: %{title: File.read!("database/#{scope.user}"), secret: true}
 
+  @type found(value) :: value | nil | {:error, :permission_denied | :no_reader}
+
   # The owner lets in a reader by a file. `refusal` chooses among the ways in which contexts refuse.
-  @spec get(Scope.t(), String.t(), :error | :none) :: String.t() | nil | {:error, :permission_denied}
+  @spec get(Scope.t(), String.t(), :error | :declared | :none) :: found(String.t())
   @expose allow: :any_authenticated, live: {Board, :subscribe, [:owner]}
   def get(scope, owner, refusal \\ :error) do
     cond do
       scope.user == owner or File.exists?("database/#{owner}+#{scope.user}") -> File.read!("database/#{owner}")
       refusal == :error -> {:error, :permission_denied}
+      refusal == :declared -> {:error, :no_reader}
       refusal == :none -> nil
     end
   end

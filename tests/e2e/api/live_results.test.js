@@ -1,4 +1,4 @@
-// `@expose live:` with the generated client's live(), by channel and by fetch. live_pace.test.js has the pauses.
+// `@expose live:` with the generated client's live(), by each transport. live_pace.test.js has the pauses.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
@@ -11,19 +11,19 @@ const { LINUX_ONLY, ROOT, Run, ctl, eventually } = require("../harness");
 const { Tab, allShow, connect } = require("../support/followers");
 const { SECRET, compileClient, jwt, startLine } = require("../support/till");
 
-const WAYS = ["channel", "fetch"];
+const WAYS = ["channel", "polling", "fetch"];
 const settings = (checkMs, more = "") => `
 node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
 control: {socket: ${run.dir}/@PORT@.sock}
 drain: {timeout_ms: 2000, stream_timeout_ms: 100}
-requests: {scope_check_interval_ms: ${checkMs}}
+requests: {scope_check_interval_ms: ${checkMs}, declared_errors: true, named_types: true}
 services: [{service: board, nodes: [old@127.0.0.1, new@127.0.0.1], module: Board, function: get_config}]
 sockets:
   - path: /socket
     channels: [{topic: api}]
     auth: [{type: jwt, algorithm: HS256, secret: "${SECRET}", audience: web}, {type: none}]
-http_api: {path: /api, functions: [board/mine, board/get, board/put, board/followers]}
+http_api: {path: /api, functions: [board/mine, board/get, board/put, board/followers], openapi: {public: true}}
 ${more}
 `;
 // Its streams are never checked while a test runs, so each result comes from a broadcast or a restart.
@@ -56,6 +56,10 @@ const shows = (tab, title) => allShow([tab], (shown) => (shown.title ?? shown) =
 const firstNotice = async (api, name, args) => {
   for await (const notice of api.chunks(`${name}:changes`, args)) return notice;
 };
+
+async function drain(notices) {
+  while (!(await notices.next()).done);
+}
 
 before(async () => {
   run = await Run.start();
@@ -90,9 +94,10 @@ for (const way of WAYS) {
 
     it("does not follow another user's record (F-5803)", async (t) => {
       const [owner, stranger] = [newUser(t, way).user, newUser(t, way)];
-      for (const [refusal, code] of Object.entries({ error: "permission_denied", none: "not_found" })) {
-        await assert.rejects(stranger.live("board/get", { owner, refusal }).next(), { code });
+      const codes = { error: "permission_denied", declared: "no_reader", none: "not_found" };
+      for (const [refusal, code] of Object.entries(codes)) {
         await assert.rejects(firstNotice(stranger, "board/get", { owner, refusal }), { code });
+        await assert.rejects(stranger.live("board/get", { owner, refusal }).next(), { code });
       }
       assert.equal(await stranger.call("board/followers", { owner }), 0);
     });
@@ -105,12 +110,16 @@ for (const way of WAYS) {
       fs.rmSync(file(owner));
       for (let periods = 0; periods < 3; periods++) assert.equal((await notices.next()).value, true);
       fs.rmSync(file(`${owner}+${reader.user}`));
-      await assert.rejects(
-        async () => {
-          while (!(await notices.next()).done);
-        },
-        { code: "permission_denied" },
-      );
+      await assert.rejects(drain(notices), { code: "permission_denied" });
+    });
+
+    it("keeps the code of a declared error at a check (F-5803)", async (t) => {
+      const [owner, reader] = [newUser(t, way).user, newUser(t, way, checking.port)];
+      fs.writeFileSync(file(`${owner}+${reader.user}`), "");
+      const notices = reader.chunks("board/get:changes", { owner, refusal: "declared" });
+      await notices.next();
+      fs.rmSync(file(`${owner}+${reader.user}`));
+      await assert.rejects(drain(notices), { code: "no_reader" });
     });
 
     it("makes up for a lost broadcast (F-5802)", async (t) => {
@@ -169,6 +178,15 @@ it("offers no twin as a tool (F-5806)", async () => {
   assert.deepEqual(names.sort(), ["followers", "get", "mine", "put", "put_changes", "unlisted"]);
 });
 
+it("describes a twin's notices and errors, but nothing of its function's result (F-5806)", async () => {
+  const { paths } = JSON.parse((await gateway.get("/api/openapi.json")).body);
+  for (const name of ["mine", "get"]) {
+    const { content } = paths[`/api/board/${name}%3Achanges`].post.responses[200];
+    assert.deepEqual(content["text/event-stream"].schema, { const: true, type: "boolean" });
+  }
+  assert.match(JSON.stringify(paths["/api/board/get%3Achanges"].post.responses[422]), /"no_reader"/);
+});
+
 it("types live() for live functions only (F-5806)", () => {
   const ts = require("typescript");
   fs.symlinkSync(`${ROOT}/node_modules`, `${run.dir}/node_modules`);
@@ -191,7 +209,7 @@ it("fails at once where no gateway has the topic, and names beamgate (F-5813)", 
 it("leaves no follower stale after an outage, a deploy, an upgrade and a restart (F-5812)", async (t) => {
   const line = await startLine(gateway.port, 0);
   const port = new URL(line.url).port;
-  const users = Array.from({ length: 20 }, (_, index) => newUser(t, WAYS[index % 2], port));
+  const users = Array.from({ length: 21 }, (_, index) => newUser(t, WAYS[index % WAYS.length], port));
   const tabs = users.map((api) => open(t, api, "board/mine"));
   const allHave = (title) => allShow(tabs, (shown, index) => shown.title === `${title} ${index}`, title);
   const announce = (title) =>

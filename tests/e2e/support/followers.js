@@ -1,14 +1,15 @@
 // Tabs that follow a live result with the generated client, and remember what they would show.
 "use strict";
-const { Socket } = require("phoenix");
+const { LongPoll, Socket } = require("phoenix");
 const { WebSocket } = require("ws");
 const { eventually } = require("../harness");
 
-// Returns a client of the gateway on this port, by "channel" or by "fetch". It has a close().
+// Returns a client of the gateway on this port, by "channel", "polling" or "fetch". It has a close().
 function connect({ createClient, createHttpClient }, way, port, token, topic = "api") {
   if (way === "fetch")
     return { ...createHttpClient(`http://127.0.0.1:${port}/api`, { token: () => token }), close() {} };
-  const socket = new Socket(`ws://127.0.0.1:${port}/socket`, { transport: WebSocket, params: token ? { token } : {} });
+  const transport = way === "polling" ? LongPoll : WebSocket;
+  const socket = new Socket(`ws://127.0.0.1:${port}/socket`, { transport, params: token ? { token } : {} });
   const channel = socket.channel(topic);
   socket.connect();
   channel.join();

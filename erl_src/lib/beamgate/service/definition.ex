@@ -88,7 +88,7 @@ defmodule Beamgate.Service.Definition do
     all =
       for %{marks: [_ | _]} = marked <- clauses,
           function = read!(marked, by_function[marked.function], service, env),
-          definition <- [function | Twin.of!(function, hd(marked.marks)[:live], errors(function), marked)],
+          definition <- [function | Twin.of!(function, hd(marked.marks)[:live], marked)],
           do: definition
 
     check_names!(Enum.map(all, &Map.put(&1, :file, env.file)))
@@ -272,12 +272,6 @@ defmodule Beamgate.Service.Definition do
   @spec alternatives(Macro.t()) :: [Macro.t()]
   defp alternatives({:|, _, both}), do: Enum.flat_map(both, &alternatives/1)
   defp alternatives(type), do: [type]
-
-  @spec errors(t()) :: [Macro.t()]
-  defp errors(function) do
-    alternatives = Enum.flat_map(function.result, &alternatives/1)
-    Enum.filter(alternatives, &(match?({:error, _}, &1) or match?({:{}, _, [:error | _]}, &1)))
-  end
 
   # Returns the module, name and arguments of a type of another module.
   @spec remote(Macro.t(), Macro.Env.t()) :: {module(), atom(), [Macro.t()]} | nil

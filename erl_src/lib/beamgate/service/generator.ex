@@ -312,7 +312,7 @@ defmodule Beamgate.Service.Generator do
   @spec wrapper_result(Definition.t()) :: Macro.t()
   defp wrapper_result(definition) do
     refusals = if scope_args(definition.scope) == [], do: [], else: [error: :not_found, error: :permission_denied]
-    anything = if definition.selection, do: [quote(do: term())], else: []
+    anything = if definition.selection || definition.twin, do: [quote(do: term())], else: []
     union(definition.result ++ refusals ++ anything)
   end
 
@@ -320,7 +320,9 @@ defmodule Beamgate.Service.Generator do
   @spec result_types(Definition.t()) :: Macro.t()
   defp result_types(definition) do
     items = for %{item: {:ok, item}, item_encoder: nil} <- [definition], do: item
-    types = [union(definition.result), union(items), selection_type(definition.selection)]
+    # A twin sends nothing of its function's result. Only with a selection is this tuple read in place of the spec.
+    {result, selection} = if definition.twin, do: {[], []}, else: {definition.result, definition.selection}
+    types = [union(result), union(items), selection_type(selection)]
 
     quote do
       @typedoc false

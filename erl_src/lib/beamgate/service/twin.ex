@@ -13,16 +13,16 @@ defmodule Beamgate.Service.Twin do
   @suffix ":changes"
   @only_for_results [:timeout, :retry, :after_execute, :result_encoder]
 
-  @doc "Returns the twin that the value of `live:` asks for, if any. `errors` are the function's error types."
-  @spec of!(Definition.t(), term(), [Macro.t()], Options.place()) :: [Definition.t()]
-  def of!(_, nil, _, _), do: []
+  @doc "Returns the twin that the value of `live:` asks for, if any. It keeps `result`, for the errors in it."
+  @spec of!(Definition.t(), term(), Options.place()) :: [Definition.t()]
+  def of!(_, nil, _), do: []
 
-  def of!(function, live, errors, place) do
+  def of!(function, live, place) do
     twin = read!(live, place)
     check!(twin, function, place)
     own = %{request_type: function.fields.request_type <> @suffix, response_type: :stream, beamgate_twin: true}
     fields = function.fields |> Map.drop(@only_for_results) |> Map.merge(own)
-    [%{function | twin: twin, fields: fields, selection: nil, result: errors, item: {:ok, true}}]
+    [%{function | twin: twin, fields: fields, selection: nil, item: {:ok, true}}]
   end
 
   @doc "Returns the request type of a function, also when it is given that function's twin."
