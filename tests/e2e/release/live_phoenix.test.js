@@ -28,8 +28,8 @@ const users = [];
 const tabs = [];
 let run, shop, node, port, gateway, source, createClient, owner;
 
-async function newUser(params) {
-  const { socket, channel } = await signUp(node, port, params);
+async function newUser(params, options) {
+  const { socket, channel } = await signUp(node, port, params, options);
   const user = { socket, channel, api: createClient(channel) };
   users.push(user);
   return user;
@@ -155,9 +155,10 @@ describe("live results in a Phoenix application", { skip }, () => {
     await allShow([tab], (posts) => titleOf(posts) === `write ${writes}`, "the last write");
   });
 
-  it("leaves none of 500 followers stale after single writes and a burst", async (t) => {
+  it("leaves none of 500 followers stale, a fifth of whom poll, after single writes and a burst", async (t) => {
     const crowd = [];
-    for (let n = 0; n < FOLLOWERS; n++) crowd.push(await newUser({ email: `follower${n}@example.com` }));
+    for (let n = 0; n < FOLLOWERS; n++)
+      crowd.push(await newUser({ email: `follower${n}@example.com` }, { polls: n % 5 === 0 }));
     tabs.push(...crowd.map(({ api }) => new Tab(api, "crowd/list")));
     await allShow(tabs, (posts) => posts.length === POSTS, "the first list", WAIT_MS);
     await renameForAll(t, "one");

@@ -4,7 +4,7 @@ const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
 const fs = require("node:fs");
 const { promisify } = require("node:util");
-const { Socket } = require("phoenix");
+const { LongPoll, Socket } = require("phoenix");
 const { WebSocket } = require("ws");
 const { ROOT, freePort, httpGet } = require("../harness");
 const { followSteps } = require("./generator_steps");
@@ -78,7 +78,7 @@ async function act(node, action, params = {}) {
 }
 
 // Returns a socket of a new user's browser, with the channel for calls.
-async function signUp(node, port, params) {
+async function signUp(node, port, params, { polls = false } = {}) {
   const { body, headers } = await act(node, "join", params);
   const own = { cookie: headers["set-cookie"][0].split(";")[0], origin: `http://127.0.0.1:${port}` };
   class WithCookie extends WebSocket {
@@ -86,8 +86,13 @@ async function signUp(node, port, params) {
       super(url, { headers: own });
     }
   }
+  class PollWithCookie extends LongPoll {
+    ajax(method, usual, ...rest) {
+      super.ajax(method, { ...usual, ...own }, ...rest);
+    }
+  }
   const socket = new Socket(`ws://127.0.0.1:${port}/api_socket`, {
-    transport: WithCookie,
+    transport: polls ? PollWithCookie : WithCookie,
     params: { _csrf_token: body },
   });
   const channel = socket.channel("api:lobby");
