@@ -16,7 +16,7 @@ const settings = (checkMs, more = "") => `
 node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
 control: {socket: ${run.dir}/@PORT@.sock}
-drain: {timeout_ms: 2000, stream_timeout_ms: 100}
+drain: {timeout_ms: 6000, stream_timeout_ms: 100}
 requests: {scope_check_interval_ms: ${checkMs}, declared_errors: true, named_types: true}
 services: [{service: board, nodes: [old@127.0.0.1, new@127.0.0.1], module: Board, function: get_config}]
 sockets:

@@ -13,8 +13,12 @@ function connect({ createClient, createHttpClient }, way, port, token, topic = "
   const channel = socket.channel(topic);
   socket.connect();
   channel.join();
-  function close() {
+  // The gateway does not notice the end of long polling, and its stop would wait with the streams' messages.
+  async function close() {
+    const mustWait = transport === LongPoll && channel.state === "joined";
+    const left = new Promise((resolve) => socket.onMessage(({ event }) => event === "phx_close" && resolve()));
     channel.leave(1);
+    if (mustWait) await left;
     socket.disconnect();
   }
   return { ...createClient(channel), close };
