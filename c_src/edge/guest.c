@@ -162,8 +162,10 @@ void guests_end_polls(struct edge *ed)
 void edge_respond(struct edge *ed, uint64_t ticket, const struct http_response *res)
 {
     struct app_waiting *w = slots_remove(&ed->guests.waiting, ticket);
+    /* phoenix.js stops polling for ever at JSON without a status, such as Phoenix's error page (L-032). */
+    const struct http_response bare = {.status = res->status};
     if (w)
-        http_exchange_answer(ed->http, w->client, res);
+        http_exchange_answer(ed->http, w->client, w->up.polls && res->status >= 400 ? &bare : res);
     waiting_free(w);
 }
 

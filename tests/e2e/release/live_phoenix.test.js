@@ -7,6 +7,7 @@ const { spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const { runInThisContext } = require("node:vm");
+const { LongPoll } = require("phoenix");
 const { ROOT, Run, ctl, eventually, freePort, sleep } = require("../harness");
 const { launchBrowser, needsBrowser } = require("../support/browser");
 const install = require("../support/clients/install");
@@ -178,6 +179,12 @@ describe("live results in a Phoenix application", { skip }, () => {
     await writeUnannounced("outage");
     await act(node, "announce");
     await eventually(() => tabs.every((tab) => tab.isStale || tab.error), "each page knows that it is stale", WAIT_MS);
+    // Its connect/3 raises, and Phoenix renders that as JSON (L-032).
+    const { socket } = users.findLast((user) => user.socket.transport.prototype instanceof LongPoll);
+    let failedConnects = 0;
+    socket.onError(() => failedConnects++);
+    socket.disconnect(() => socket.connect());
+    await eventually(() => failedConnects > 0, "a tab that polls knows that its connect has failed");
     shop.line.isDown = false;
     await allHave(t, "outage");
   });
