@@ -16,7 +16,7 @@ const settings = (checkMs, more = "") => `
 node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
 control: {socket: ${run.dir}/@PORT@.sock}
-drain: {timeout_ms: 6000, stream_timeout_ms: 100}
+drain: {timeout_ms: 2000, stream_timeout_ms: 100}
 requests: {scope_check_interval_ms: ${checkMs}, declared_errors: true, named_types: true}
 services: [{service: board, nodes: [old@127.0.0.1, new@127.0.0.1], module: Board, function: get_config}]
 sockets:
@@ -209,7 +209,8 @@ it("fails at once where no gateway has the topic, and names beamgate (F-5813)", 
 it("leaves no follower stale after an outage, a deploy, an upgrade and a restart (F-5812)", async (t) => {
   const line = await startLine(gateway.port, 0);
   const port = new URL(line.url).port;
-  const users = Array.from({ length: 21 }, (_, index) => newUser(t, WAYS[index % WAYS.length], port));
+  // A stop waits long for clients that poll, so live_phoenix.test.js has those.
+  const users = Array.from({ length: 20 }, (_, index) => newUser(t, index % 2 ? "fetch" : "channel", port));
   const tabs = users.map((api) => open(t, api, "board/mine"));
   const allHave = (title) => allShow(tabs, (shown, index) => shown.title === `${title} ${index}`, title);
   const announce = (title) =>

@@ -79,12 +79,23 @@ it("binary broadcasts on the gateway's own topics are left out without long_poll
   assert.deepEqual(await Promise.all(pollers.map(frames)), [[{ binary }], []]);
 });
 
+// Compiles the stand-in's long polling again, from a source that this pipe has changed.
+const compile = (change) =>
+  a.run(`Code.put_compiler_option(:ignore_module_conflict, true)
+    file = File.read!("${ROOT}/tests/hosted/standin/endpoint.exs")
+    [source] = Regex.run(~r/^defmodule StandIn.LongPoll do.*?^end/ms, file)
+    source ${change} |> Code.compile_string() |> length()`);
+
+it("a client gets no error page of the application, at which phoenix.js would stop (L-032)", async (t) => {
+  t.after(() => compile(""));
+  // Phoenix answers so when connect/3 raises.
+  await compile(`|> String.replace(":gone -> open(conn, route)",
+    ":gone -> if route, do: send_resp(conn, 500, StandIn.Json.encode(%{errors: %{}})), else: open(conn, route)")`);
+  const { status, text } = await new Poller(gateway, "vsn=2.0.0").request("GET");
+  assert.deepEqual([status, text], [500, ""]);
+});
+
 it("health names a Phoenix that refuses polls without a number, until a poll succeeds (A-3000)", async () => {
-  const compile = (change) =>
-    a.run(`Code.put_compiler_option(:ignore_module_conflict, true)
-      file = File.read!("${ROOT}/tests/hosted/standin/endpoint.exs")
-      [source] = Regex.run(~r/^defmodule StandIn.LongPoll do.*?^end/ms, file)
-      source ${change} |> Code.compile_string() |> length()`);
   const isNamed = async () => /Long polling fails on \/socket/.test((await ctl(gateway, "health")).out);
   await compile(`|> String.replace("messages: []}", "messages: [], last: 0}")
     |> String.replace("case ask(token, :poll) do",
