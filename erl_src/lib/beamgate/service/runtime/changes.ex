@@ -36,11 +36,18 @@ defmodule Beamgate.Service.Runtime.Changes do
     pause = :erlang.start_timer(@pause_ms, self(), :pause)
 
     unless drop_until(pause, false) do
-      :erlang.garbage_collect()
+      shrink()
       receive do: (_change -> :ok)
     end
 
     true
+  end
+
+  # From OTP 28 on, a process can hibernate with its stack. That leaves half of the heap that a collection leaves.
+  @dialyzer {:no_missing_calls, shrink: 0}
+  @spec shrink() :: term()
+  defp shrink do
+    if function_exported?(:erlang, :hibernate, 0), do: apply(:erlang, :hibernate, []), else: :erlang.garbage_collect()
   end
 
   # Tells whether any message has come before the timer's. That one queues with the others, so a flood cannot delay it.
