@@ -1,7 +1,7 @@
 // `make bench ONLY=guide`: the guide's application with its session and PostgreSQL, beside a controller, a channel and
 // a LiveView. The arguments are the start scripts of tests/bench/guide with this package and with that of 1.0.0.
 //   PUBLISH=1          rewrites the rows in the manual, which must have them
-//   CASE=text          only the rows that contain the text
+//   CASE=pattern       only the rows that match this regular expression
 //   ROUNDS=5           of each row of CPU or time
 //   TABS=5000          idle tabs
 //   FOLLOWERS=10000    tabs that hear of a change
@@ -22,6 +22,7 @@ const SIZES = { TABS: 5000, FOLLOWERS: 10000, CALLS: 2000, EXPORT: 1500000 };
 const [TABS, FOLLOWERS, CALLS, EXPORT] = Object.entries(SIZES).map(([name, size]) => Number(process.env[name] || size));
 const [NOW, OLD] = process.argv.slice(2);
 const REST_MS = 17000; // A channel and a LiveView hibernate after 15 s.
+const RECEIVE_BUFFER_BYTES = 9216; // Each socket of the node has one.
 const SLOW_BYTES_PER_S = 2e6;
 const LIMITS = fs.readFileSync(`${__dirname}/beamgate-bench.yml`, "utf8").match(/^limits:[^]*/m)[0];
 let started = 0;
@@ -44,7 +45,7 @@ async function startSite(run, { script = NOW, binary } = {}) {
   const [name, port] = [`guide${++started}`, await freePort()];
   const node = rig.startRelease(run, script, name, { GUIDE_PORT: port, GUIDE_DATABASE: run.database });
   await node.waitLine(/the guide is ready/, 300000);
-  const options = { name: `gateway${started}`, binary, defaults: "newest" };
+  const options = { name: `${name}_gateway`, binary, defaults: "newest" };
   const gateway = await run.gateway(settings(`${name}@127.0.0.1`, script), options);
   await gateway.waitLine(/ready for clients/);
   const site = { node, gateway, tabs: [], sessions: await logIn(port) };
@@ -89,18 +90,26 @@ async function paced(count, perSecond, step) {
 
 // ---- Tabs
 
+// A control that takes more than it has to would flatter the gateway. Both figures are for one tab.
+function assertLeanControl({ hibernating, binary }) {
+  assert.ok(hibernating >= 1.99, `only ${hibernating} of a control's two processes hibernate`);
+  assert.ok(binary < 1.5 * RECEIVE_BUFFER_BYTES, `a control keeps ${binary} bytes in binaries`);
+}
+
 // The first tabs load code and fill caches, so they are not counted.
 async function measureTabKb(run, kind, where) {
   const site = await startSite(run);
-  const usedKb = async () => (await site.get("/memory")) / 1024 + (where === "ours" ? site.gateway.rss() : 0);
+  const used = async () => ({ ...(await site.get("/memory")), gateway: site.gateway.rss() * 1024 });
   await open(site[where], kind, 200);
   await sleep(REST_MS);
-  const before = await usedKb();
+  const before = await used();
   await open(site[where], kind, TABS);
   await sleep(REST_MS);
-  const kb = ((await usedKb()) - before) / TABS;
+  const after = await used();
+  const tab = Object.fromEntries(Object.keys(after).map((key) => [key, (after[key] - before[key]) / TABS]));
   await stopSites(run);
-  return kb;
+  if (where === "own") assertLeanControl(tab);
+  return (tab.total + (where === "ours" ? tab.gateway : 0)) / 1024;
 }
 
 const tabKb = new Map();
@@ -244,15 +253,16 @@ const quickExport = (figure) => async (run) => {
 };
 
 const [STREAM, LIVE, CHANNEL] = [["stream", "ours"], ["live", "ours"], ["channel", "own"]];
+const LIVE_TAB = "memory of an idle tab with a live result";
 const memory = (...sides) => (run) => tabMemory(run, ...sides);
 const largeExport = async (run) => [[await slowExport(run, EXPORT), await slowExport(run, EXPORT / 10)]];
 
 // A workload, the alternative, the budget, how to measure, and the unit.
 const ROWS = [
   ["memory of an idle tab with a stream", "channel", 0.7, memory(STREAM, CHANNEL), "KB"],
-  ["memory of an idle tab with a live result", "channel", 0.7, memory(LIVE, CHANNEL), "KB"],
-  ["memory of that tab, beside a LiveView", "LiveView", null, memory(LIVE, ["view", "own"]), "KB"],
-  ["memory of that tab, beside a LiveView behind beamgate", "LiveView", null, memory(LIVE, ["view", "ours"]), "KB"],
+  [LIVE_TAB, "channel", 0.7, memory(LIVE, CHANNEL), "KB"],
+  [`${LIVE_TAB}, beside a LiveView`, "LiveView", null, memory(LIVE, ["view", "own"]), "KB"],
+  [`${LIVE_TAB}, beside a LiveView behind beamgate`, "LiveView", null, memory(LIVE, ["view", "ours"]), "KB"],
   ["CPU for an idle tab's heartbeat", "channel", 0.4, heartbeats],
   ["CPU for each follower of a change", "broadcast", 0.96, changes(1000)],
   ["CPU for each follower of a rare change", "broadcast", null, changes(6000)],
@@ -269,7 +279,7 @@ async function measureRows(run, database) {
   Object.assign(run, { database, sites: [] });
   console.log(`guide: gateway and node together, medians of ${rig.ROUNDS} rounds\n`);
   for (const [what, control, budget, compare, unit = "µs"] of ROWS) {
-    if (!what.includes(process.env.CASE ?? "")) continue;
+    if (!new RegExp(process.env.CASE ?? "").test(what)) continue;
     const { ours, theirs, ratio } = report(what, await compare(run), budget, unit);
     await stopSites(run);
     if (process.env.PUBLISH) rig.publishCost(what, ours, `${control}: ${theirs}`, ratio);

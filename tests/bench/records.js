@@ -67,7 +67,7 @@ async function besideElixir(run) {
 
 async function besideLastRelease(run, name) {
   const binary = process.env.BASELINE || rig.buildRelease(LAST_RELEASE);
-  assert.ok(binary, "this needs a git clone, or release 0.9.0 in BASELINE");
+  assert.ok(binary, `this needs a git clone, or release ${LAST_RELEASE} in BASELINE`);
   const blog = await startBlog(run, PLAIN);
   const gateways = [await startGateway(run, blog), await startGateway(run, blog, { binary })];
   return byChannel(gateways, blog, ["--service", "blog", "--payload-template", name]);

@@ -72,7 +72,15 @@ defmodule Guide.Controller do
   end
 
   @spec memory(Plug.Conn.t(), map()) :: Plug.Conn.t()
-  def memory(conn, _params), do: json(conn, :erlang.memory(:total))
+  def memory(conn, _params) do
+    bytes = Map.new(:erlang.memory([:total, :binary]))
+    json(conn, Map.put(bytes, :hibernating, Enum.count(Process.list(), &hibernates?/1)))
+  end
+
+  @spec hibernates?(pid()) :: boolean()
+  defp hibernates?(pid) do
+    match?({_, {_, name, _}} when name in [:hibernate, :loop_hibernate], Process.info(pid, :current_function))
+  end
 
   @doc "Tells each user's streams, or its channels, of a change."
   @spec change(Plug.Conn.t(), map()) :: Plug.Conn.t()
