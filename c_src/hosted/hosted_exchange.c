@@ -2,6 +2,7 @@
  * hosted_exchange.c: one request on one node. An admission runs the application's connect/3, which takes as long as it
  * likes, so a node gets a bounded number at a time, and an address only its share of these (H-093).
  */
+#include "move.h"
 #include "outcome.h"
 
 enum {
@@ -88,16 +89,28 @@ static bool send_to(struct exchange *x, struct app_node *n)
     return true;
 }
 
+/* Only its own node knows that the client has pushes to send, and waits for them (H-5301). */
+static bool may_return(const struct exchange *x)
+{
+    return x->origin && part_of(x)->o.timers->now_us + MOVE_RETURN_US <= x->origin->stop->end_us &&
+           !app_has_successor(x->host);
+}
+
+static bool may_go_to(const struct exchange *x, const struct app_node *n)
+{
+    if (x->moves && n->stop)
+        return n == x->origin && may_return(x);
+    return app_node_takes_clients(n);
+}
+
 static uint64_t load_of(void *exchange, uint32_t index)
 {
     const struct exchange *x = exchange;
     const struct app *app = x->host->app;
     const struct app_node *n = index < app->nodes_count ? app->nodes[index] : NULL;
-    bool usable = n && app_node_takes_clients(n) && (!x->admits || n->busy < NODE_BUSY_MAX) && host_is_on(x->host, n);
-    bool would_move_twice = usable && x->moves && n->stop;
-    return usable && !would_move_twice
-               ? ((uint64_t)(x->admits ? app_node_rank(n) : n->slow) << 32) + n->clients_count + n->busy
-               : NODE_UNUSABLE;
+    bool usable = n && may_go_to(x, n) && (!x->admits || n->busy < NODE_BUSY_MAX) && host_is_on(x->host, n);
+    return usable ? ((uint64_t)(x->admits ? app_node_rank(n) : n->slow) << 32) + n->clients_count + n->busy
+                  : NODE_UNUSABLE;
 }
 
 /* Returns the node with the fewest clients among those of the lowest rank, or NULL if none is ready and has room. */
@@ -128,9 +141,12 @@ static bool try_admit(struct exchange *x)
 
 static bool has_room(const struct app *app)
 {
-    for (uint32_t i = 0; i < app->nodes_count; i++)
-        if (app_node_takes_clients(app->nodes[i]) && app->nodes[i]->busy < NODE_BUSY_MAX)
+    for (uint32_t i = 0; i < app->nodes_count; i++) {
+        const struct app_node *n = app->nodes[i];
+        bool may_take_back = n->stop && !list_empty(&n->stop->parting) && !app_is_available(app);
+        if ((app_node_takes_clients(n) || may_take_back) && n->busy < NODE_BUSY_MAX)
             return true;
+    }
     return false;
 }
 
@@ -160,7 +176,7 @@ static bool is_held_back(const struct exchange *x)
 static bool may_get_node(const struct exchange *x)
 {
     bool awaits_restart = x->patient && x->waited < RESTART_WAITS && !edge_is_draining(part_of(x)->o.edge);
-    return awaits_restart || app_is_available(x->host->app) || app_expects_node(x->host->app);
+    return awaits_restart || may_return(x) || app_is_available(x->host->app) || app_expects_node(x->host->app);
 }
 
 static void on_waited(struct timer *t)
@@ -222,6 +238,8 @@ bool exchange_send(struct exchange *x, struct app_node *n)
 
 void exchange_try_another(struct exchange *x)
 {
+    if (x->node == x->origin) /* It does not take the client back after all. */
+        x->origin = NULL;
     leave_node(x);
     bool may = !x->pinned && ++x->tries < TRIES_MAX;
     if (may && x->admits)
@@ -283,6 +301,7 @@ void exchange_item(struct exchange *x, struct app_node *n, const struct item *it
         exchange_report(x, NULL, LIMIT_PACKET_BYTES);
         return;
     case ITEM_IDLE:
+    case ITEM_PREPARED:
     case ITEM_VIEW:
         if (!x->upgraded)
             return;

@@ -3,7 +3,7 @@
  * its original request, or is closed with 1012 (A-057). applications[].on_node_loss chooses. move_rule.c decides each
  * step of a client that has a socket, and where each message goes.
  *
- *   in a planned stop   settled -> due -> warned -> emptying -> moving -> settled
+ *   in a planned stop   settled -> due -> preparing -> warned -> emptying -> moving -> settled
  *   after a loss        settled -> lost -> told -> queued -> moving -> settled
  *
  * phoenix.js buffers its pushes once it has had phx_error, but discards them after 10 s. So a client is told at the
@@ -39,11 +39,17 @@ static bool need_move(struct hosted_client *c)
     return true;
 }
 
+static void leave_stop(struct hosted_client *c)
+{
+    list_remove(&c->move->of_stop);
+    c->x.origin = NULL;
+}
+
 static void free_move(struct hosted_client *c)
 {
     rejoin_forget(c);
     timer_disarm(timers_of(c), &c->move->timer);
-    list_remove(&c->move->of_stop);
+    leave_stop(c);
     free(c->move);
     c->move = NULL;
 }
@@ -108,7 +114,7 @@ void client_lose_node(struct hosted_client *c)
     list_append(stays ? &app->lost : &app->closing, &c->of_node);
     timer_arm_in(app->h->o.timers, &app->pace, 0);
     if (c->move)
-        list_remove(&c->move->of_stop);
+        leave_stop(c);
     if (!stays)
         return;
     reset_credit(c);
@@ -171,8 +177,7 @@ static void begin_move(struct hosted_client *c)
     exchange_admit(&c->x);
 }
 
-/* The turns had the pace, and each old socket ends within MOVE_PART_US of its turn. So in the order of the turns, no
- * client waits much longer than that. */
+/* Clients are told at the pace, so in that order none waits much longer than for the slowest old socket. */
 static void queue_arrival(struct hosted_client *c)
 {
     struct list *arrivals = &c->x.host->app->arrivals, *before = arrivals;
@@ -240,24 +245,39 @@ static struct move_facts facts_of(const struct hosted_client *c)
     return (struct move_facts){.state = (enum move_state)c->state,
                                .turn = m->turn,
                                .now_us = timers_of(c)->now_us,
+                               .prepared_us = m->prepared_us,
                                .join_end_us = m->join_end_us,
                                .stop_end_us = c->node->stop ? c->node->stop->end_us : 0,
                                .rejoin_end_us = m->rejoin_end_us,
                                .may_part = may_part(c),
+                               .has_successor = app_has_successor(c->x.host),
                                .has_unwarned = parting_has_unwarned(c),
                                .awaits_join = parting_awaits_join(c),
                                .has_kept_push = m->rejoins.pushes != NULL,
                                .owes_joins = m->rejoins.lost != NULL};
 }
 
+static void await_turn(struct hosted_client *c)
+{
+    struct node_stop *stop = c->node->stop;
+    c->move->turn = TURN_AWAITED;
+    c->move->prepared_us = 0;
+    list_append(&stop->arrived, &c->move->of_stop);
+    if (!timer_armed(&stop->timer))
+        timer_arm_in(timers_of(c), &stop->timer, 0);
+}
+
+/* The state is one with a socket. */
 static void enter(struct hosted_client *c, enum move_state state)
 {
     if (state == c->state)
         return;
-    list_remove(&c->move->of_stop);
-    if (move_is_parting(state))
-        list_append(&c->node->stop->parting, &c->move->of_stop);
     c->state = (uint8_t)state;
+    leave_stop(c);
+    if (state == CLIENT_DUE)
+        await_turn(c);
+    else if (state != CLIENT_SETTLED)
+        list_append(&c->node->stop->parting, &c->move->of_stop);
 }
 
 /* Some clients join only on a new connection, and would hear nothing more (H-5312). */
@@ -272,16 +292,7 @@ static void reconnect(struct hosted_client *c)
         (void)t->shared->o.handlers.leave(t->socket, RECONNECT_PATIENCE_MS);
 }
 
-static void give_up(struct hosted_client *c)
-{
-    log_limited(LOG_WARNING, "hosted", "a client leaves a stopping node although its channels are still busy there",
-                "conn=%u node=%s hint=\"%s\"", c->transport->id, c->node->at.name,
-                "a channel gets 7 s at most, within drain.node_timeout_ms; do longer work in a job");
-    (void)node_tell(c->node, c->pid, "abort", 0); /* Else older pushes could run after those on the next node. */
-    move_socket_ended(c);
-}
-
-/* c may have ended when this returns. */
+/* If the link takes no message it is closed, and the node lost. c may have ended when this returns. */
 static void take_step(struct hosted_client *c)
 {
     const struct move_facts facts = facts_of(c);
@@ -294,10 +305,10 @@ static void take_step(struct hosted_client *c)
         announce(c);
         parting_warn(c);
     }
-    if (step.action == MOVE_FENCE)
-        (void)node_tell(c->node, c->pid, "leave", 0); /* If that fails the link is closed, and the node lost. */
-    else if (step.action == MOVE_GIVE_UP)
-        give_up(c);
+    if (step.action == MOVE_PREPARE)
+        (void)node_tell(c->node, c->pid, "prepare", 0);
+    else if (step.action == MOVE_FENCE)
+        (void)node_tell(c->node, c->pid, "leave", 0);
     else if (step.action == MOVE_RECONNECT)
         reconnect(c);
     else if (step.state == CLIENT_SETTLED && !facts.owes_joins)
@@ -318,20 +329,24 @@ void move_look_soon(struct hosted_client *c)
 
 void move_enlist(struct hosted_client *c)
 {
-    struct node_stop *stop = c->node->stop;
-    if (!stop || c->state != CLIENT_SETTLED || !c->channels || !may_part(c) || !need_move(c))
-        return;
-    c->state = CLIENT_DUE;
-    c->move->turn = TURN_AWAITED;
-    list_append(&stop->arrived, &c->move->of_stop);
-    if (!timer_armed(&stop->timer))
-        timer_arm_in(timers_of(c), &stop->timer, 0);
+    if (c->node->stop && c->state == CLIENT_SETTLED && c->channels && may_part(c) && need_move(c))
+        enter(c, CLIENT_DUE);
 }
 
 void move_take_turn(struct hosted_client *c, enum move_turn turn)
 {
     c->move->turn = turn;
     take_step(c);
+}
+
+/* A client without a turn is paced later, like one that has lost its node. */
+void move_socket_prepared(struct hosted_client *c)
+{
+    struct move *m = c->move;
+    const uint64_t now_us = timers_of(c)->now_us, interval_us = 1000000 / c->x.host->app->set->rejoin_rate;
+    m->prepared_us =
+        m->turn == TURN_GIVEN ? move_reserve(&c->node->stop->next_prepared_us, now_us, interval_us) : now_us;
+    move_look_soon(c);
 }
 
 bool move_has_pushes(const struct hosted_client *c)
@@ -343,14 +358,19 @@ bool move_has_pushes(const struct hosted_client *c)
 /* As after a loss, a client whose user expects an answer does not wait for the pace. */
 void move_socket_ended(struct hosted_client *c)
 {
+    struct app_node *old = c->node;
     client_lose_node(c);
     if (c->state != CLIENT_LOST)
         return;
     const bool had_turn = c->move->turn == TURN_GIVEN;
     const bool expects_answer = c->move->holds_push || c->move->rejoins.pushes || (!had_turn && c->held);
+    if (!expects_answer && !had_turn)
+        return;
+    c->x.origin = old;
+    list_append(&old->stop->parting, &c->move->of_stop);
     if (expects_answer)
         begin_move(c);
-    else if (had_turn)
+    else
         queue_arrival(c);
 }
 
@@ -539,6 +559,9 @@ void client_moved(struct hosted_client *c)
     struct client_buf *held = c->held;
     struct move *m = c->move;
     metric_inc(client_part(c)->o.metrics, METRIC_HOSTED_MOVES);
+    if (c->node == c->x.origin)
+        c->node->stop->has_taken_back = true;
+    leave_stop(c);
     c->held = NULL;
     m->turn = TURN_AWAITED;
     m->holds_push = m->is_announced = false;

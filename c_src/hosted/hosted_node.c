@@ -90,6 +90,16 @@ bool node_by_pattern(const struct app_node *n)
     return index < members->count && node_set_by_pattern(members, index);
 }
 
+bool app_has_successor(const struct hosted_path *host)
+{
+    for (uint32_t i = 0; i < host->app->nodes_count; i++) {
+        const struct app_node *n = host->app->nodes[i];
+        if (!n->stopping && !n->stop && app_node_takes_clients(n) && host_is_on(host, n))
+            return true;
+    }
+    return false;
+}
+
 bool app_is_available(const struct app *app)
 {
     for (uint32_t i = 0; i < app->nodes_count; i++)

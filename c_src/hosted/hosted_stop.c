@@ -74,22 +74,11 @@ static void queue_arrived(struct node_stop *stop)
     }
 }
 
-static bool has_successor(const struct node_stop *stop, const struct hosted_path *host)
-{
-    const struct app *app = stop->node->app;
-    for (uint32_t i = 0; i < app->nodes_count; i++) {
-        const struct app_node *n = app->nodes[i];
-        if (!n->stopping && !n->stop && app_node_takes_clients(n) && host_is_on(host, n))
-            return true;
-    }
-    return false;
-}
-
 static enum move_turns turns_of(const struct node_stop *stop, const struct turn_queue *q)
 {
     uint64_t now_us = timers_of(stop)->now_us;
     bool is_time_over = now_us >= stop->turns_end_us || !move_batches_remain(&q->batches, now_us, stop->turns_end_us);
-    return move_turns(has_successor(stop, q->host), is_time_over);
+    return move_turns(app_has_successor(q->host), is_time_over);
 }
 
 /* ---- turns ---- */
@@ -130,7 +119,7 @@ static void warn_of_missed(struct node_stop *stop, const struct turn_queue *q)
     uint64_t by_rate_us = clients * 1000000 / stop->node->app->set->rejoin_rate;
     uint64_t by_drainer_us = b->interval_us ? (b->channels + b->size - 1) / b->size * b->interval_us : 0;
     uint64_t needed_us = spent_us + (by_rate_us > by_drainer_us ? by_rate_us : by_drainer_us);
-    stop->has_warned = true;
+    stop->has_warned_of_turns = true;
     log_warning("hosted", "a stopping node has too little time for its clients' turns, so some will miss broadcasts",
                 "node=%s clients=%llu needed_ms=%llu hint=\"%s\"", stop->node->at.name, (unsigned long long)clients,
                 (unsigned long long)(needed_us / 1000 + 1),
@@ -144,7 +133,7 @@ static uint32_t end_turns(struct node_stop *stop, struct turn_queue *q)
     uint32_t missed = 0;
     if (list_empty(&q->clients) || turns_of(stop, q) != TURNS_OVER)
         return 0;
-    if (!stop->has_warned)
+    if (!stop->has_warned_of_turns)
         warn_of_missed(stop, q);
     for (; missed < CLIENTS_AT_ONCE && !list_empty(&q->clients); missed++)
         move_take_turn(first_of(&q->clients), turn);
@@ -184,6 +173,24 @@ static void stop_begin(struct app_node *n, const struct hosted_wait *wait)
         move_enlist(c);
 }
 
+static void end_wait(struct node_stop *stop)
+{
+    uint64_t busy = 0;
+    list_each (m, struct move, of_stop, &stop->parting)
+        busy += m->client->state == CLIENT_PREPARING || m->client->state == CLIENT_EMPTYING;
+    stop->has_ended = true;
+    if (busy > 0)
+        log_warning("hosted", "a node stops although channels are still busy there", "node=%s clients=%llu hint=\"%s\"",
+                    stop->node->at.name, (unsigned long long)busy,
+                    "raise drain.node_timeout_ms and the node's time until SIGKILL, or do long work in a job");
+}
+
+/* A client that has returned sends all that it has buffered, so its node must not stop just then. */
+static bool awaits_queue(const struct node_stop *stop, const struct turn_queue *q)
+{
+    return !list_empty(&q->clients) && (turns_of(stop, q) != TURNS_PAUSED || stop->has_taken_back);
+}
+
 bool stop_awaits_clients(struct app_node *n, const struct hosted_wait *wait)
 {
     if (!n->stop)
@@ -191,11 +198,13 @@ bool stop_awaits_clients(struct app_node *n, const struct hosted_wait *wait)
     struct node_stop *stop = n->stop;
     if (!stop)
         return false;
+    if (!stop->has_ended && timers_of(stop)->now_us >= stop->end_us)
+        end_wait(stop);
     queue_arrived(stop);
     bool awaits_clients = !list_empty(&stop->parting);
     for (const struct turn_queue *q = stop->queues; q; q = q->next)
-        awaits_clients = awaits_clients || (!list_empty(&q->clients) && turns_of(stop, q) != TURNS_PAUSED);
-    return awaits_clients && timers_of(stop)->now_us < stop->end_us;
+        awaits_clients = awaits_clients || awaits_queue(stop, q);
+    return awaits_clients && !stop->has_ended;
 }
 
 void stop_free(struct app_node *n)
@@ -203,6 +212,8 @@ void stop_free(struct app_node *n)
     if (!n->stop)
         return;
     timer_disarm(timers_of(n->stop), &n->stop->timer);
+    for (struct list *it; (it = list_pop(&n->stop->parting)) != NULL;)
+        container_of(it, struct move, of_stop)->client->x.origin = NULL;
     for (struct turn_queue *q = n->stop->queues, *next; q; q = next) {
         next = q->next;
         free(q);

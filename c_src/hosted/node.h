@@ -118,6 +118,8 @@ void node_probed(struct app_node *n, bool ready);
 void node_hasten(struct app_node *n);
 /* Whether the node stops, and gets no more clients. While it waits for its calls, it is the last choice (E-2251). */
 bool node_has_retired(const struct app_node *n);
+/* Returns whether a node that is ready, in service and not stopping has that socket. */
+bool app_has_successor(const struct hosted_path *host);
 /* Looks out for the end of that wait, and for a successor. */
 void node_serves_on(struct app_node *n);
 /* Gives it no new clients until it says again that it is ready. */

@@ -120,4 +120,14 @@ defmodule Moves do
   def shut(gate), do: Process.register(spawn(Process, :sleep, [:infinity]), gate)
   def open(gate), do: Process.exit(Process.whereis(gate), :kill)
   def waiting(gate), do: length(elem(Process.info(Process.whereis(gate), :monitored_by), 1))
+
+  # Counts the channels at the gate that their socket has asked whether they have caught up.
+  def probed(gate) do
+    {_, channels} = Process.info(Process.whereis(gate), :monitored_by)
+
+    Enum.count(channels, fn channel ->
+      {_, messages} = Process.info(channel, :messages)
+      List.keymember?(messages, :system, 0)
+    end)
+  end
 end

@@ -6,7 +6,9 @@
  * - A lost push was sent to a node that ended out of order, or is counted as dropped. A stop with a successor loses
  *   none (H-5300).
  * - No push begins on the old node after the new join, although a channel's mailbox outlives its socket (H-5303).
- * - A client that was told and joins again has its reply within the 10 s of phoenix.js, while a successor serves.
+ * - A client that was told and joins again has its reply within the 10 s of phoenix.js, while an endpoint serves. A
+ *   handler that hangs does not change that, unless it has begun after the client's turn (A-5321).
+ * - A node that has taken a client back waits for it, since the client sends all that it has buffered (H-5301).
  * - A reply reaches its push, whatever the client's join_ref is by then (H-5302).
  * - A broadcast comes once at most, and a join gets phx_error once at most.
  * - A client has all its topics in the end, and is closed only if it does not join or has no node (H-5312).
@@ -36,7 +38,9 @@ enum fate {
     FATE_BOTH_STOP,  /* the successor stops too, and a third node comes */
     FATE_STOP_CRASH, /* the node dies in its planned stop */
     FATE_LONE,       /* the only node restarts */
-    FATE_LOCKED,     /* a planned stop, in which all handlers wait for one lock, and the endpoint outlives the wait */
+    FATE_LOCKED,     /* a planned stop, before which handlers wait for one lock; the endpoint outlives the wait */
+    FATE_LOCKS,      /* likewise, but the lock closes during the stop */
+    FATE_ALL_STOP,   /* the successor stops too, both endpoints outlive the wait, and a third node comes late */
     FATES
 };
 
@@ -67,11 +71,13 @@ struct push {
 /* A channel of a socket. */
 struct channel_state {
     uint32_t join_ref, doc, busy_until_ms;
+    uint32_t probed_at_ms;      /* when it will have taken the probe of `prepare` */
+    bool has_grown, has_shrunk; /* whether its mailbox has, since that probe */
 };
 
 struct socket_state {
     struct channel_state channel[ROOMS];
-    bool is_leaving, is_aborted;
+    bool is_preparing, is_leaving;
 };
 
 struct node_wait {
@@ -90,7 +96,8 @@ struct moves {
     uint32_t sockets;
     bool has_slow_handlers;
     enum fate fate;
-    uint32_t locked_until_ms; /* of the handlers on a stopping node */
+    const struct beam *locked; /* the node whose handlers wait for a lock, or NULL */
+    uint32_t locked_until_ms;
 };
 
 enum { FIRST_PUSH_REF = 1000000 };
@@ -198,11 +205,12 @@ void moves_handle_in(struct proc *p, struct slice frame)
     sim_rule(m->w->s, channel->doc == push->doc, "a push runs under another join's payload");
     if (m->has_slow_handlers && sim_chance(m->w->s, 30))
         push->due_ms = now_ms(m) + sim_random(m->w->s, HANDLER_MAX_MS);
-    if (m->wait[p->beam - m->w->beam].phase != NODE_SERVES && push->due_ms < m->locked_until_ms)
+    if (p->beam == m->locked && push->due_ms < m->locked_until_ms)
         push->due_ms = m->locked_until_ms;
     if (push->due_ms < channel->busy_until_ms)
         push->due_ms = channel->busy_until_ms;
     channel->busy_until_ms = push->due_ms;
+    channel->has_grown = true;
     push->is_in_mailbox = true;
 }
 
@@ -211,17 +219,30 @@ void moves_leave(struct proc *p)
     socket_state(p->beam->w->moves, p)->is_leaving = true;
 }
 
-void moves_abort(struct proc *p)
+void moves_prepare(struct proc *p)
 {
-    socket_state(p->beam->w->moves, p)->is_aborted = true;
+    struct socket_state *socket = socket_state(p->beam->w->moves, p);
+    sim_rule(p->beam->w->s, !socket->is_preparing && !socket->is_leaving, "a socket is asked to prepare out of turn");
+    socket->is_preparing = true;
+    for (struct channel_state *channel = socket->channel; channel < socket->channel + ROOMS; channel++) {
+        channel->probed_at_ms = channel->busy_until_ms;
+        channel->has_grown = channel->has_shrunk = false;
+    }
+}
+
+static bool is_prepared(const struct moves *m, const struct socket_state *socket)
+{
+    for (const struct channel_state *channel = socket->channel; channel < socket->channel + ROOMS; channel++)
+        if (channel->probed_at_ms > now_ms(m) && !(channel->has_grown && channel->has_shrunk))
+            return false;
+    return socket->is_preparing;
 }
 
 /* A channel learns of its socket's end only behind its mailbox. */
-static bool has_channels(struct moves *m, const struct proc *p)
+static bool has_channels(const struct moves *m, const struct proc *p)
 {
-    const struct socket_state *socket = socket_state(m, p);
-    const bool outlives_socket = socket->is_leaving && m->wait[p->beam - m->w->beam].phase == NODE_SHUTS_DOWN;
-    return !socket->is_aborted && (p->alive || outlives_socket);
+    const struct node_wait *wait = &m->wait[p->beam - m->w->beam];
+    return p->alive || (!p->collector->torn && (wait->phase == NODE_WAITS || wait->phase == NODE_SHUTS_DOWN));
 }
 
 static void run_push(struct moves *m, struct push *push)
@@ -232,6 +253,7 @@ static void run_push(struct moves *m, struct push *push)
     room->last_run = number;
     push->is_in_mailbox = false;
     push->has_run = true;
+    socket_state(m, push->sent_to)->channel[push->room].has_shrunk = true;
     if (!push->sent_to->alive)
         return;
     uint32_t join_ref = socket_state(m, push->sent_to)->channel[push->room].join_ref;
@@ -257,6 +279,10 @@ static void run_sockets(struct moves *m)
             if (broadcasts && channel.join_ref)
                 app_send(m, p, &(struct frame){0, 0, room, "tick", tick});
             is_idle = is_idle && channel.busy_until_ms <= now_ms(m);
+        }
+        if (is_prepared(m, socket_state(m, p))) {
+            socket_state(m, p)->is_preparing = false;
+            host_prepared(p);
         }
         if (socket_state(m, p)->is_leaving && is_idle)
             host_leave(p);
@@ -310,9 +336,10 @@ static void take_error(struct moves *m, struct writer *writer, struct room *room
 static void check_patience(const struct moves *m, uint32_t index, const struct room *room)
 {
     const struct writer *writer = &m->writer[index];
-    const bool has_successor = m->fate != FATE_LONE && m->fate != FATE_BOTH_STOP;
+    const bool has_endpoint = m->fate != FATE_LONE && m->fate != FATE_BOTH_STOP;
+    const bool may_hang_after_turn = m->fate == FATE_LOCKS;
     const bool joins_soon = writer->habit != HABIT_SLOW && writer->habit != HABIT_DEAF;
-    if (room->told_at_ms && has_successor && joins_soon)
+    if (room->told_at_ms && has_endpoint && !may_hang_after_turn && joins_soon)
         sim_rule(m->w->s, now_ms(m) - room->told_at_ms <= PATIENCE_MS, "client %u has given up its join", index);
 }
 
@@ -429,13 +456,43 @@ static void kill_node(struct moves *m, uint32_t i)
         beam_die(&m->w->beam[i]);
 }
 
+static bool has_late_endpoints(enum fate fate)
+{
+    return fate == FATE_LOCKED || fate == FATE_LOCKS || fate == FATE_ALL_STOP;
+}
+
 static void stop_node(struct moves *m, uint32_t i)
 {
     sim_trace(m->w->s, "%s begins to stop", sim_node_name(i));
     m->wait[i] = (struct node_wait){NODE_WAITS, m->w->s->timers.now_us, 0};
-    if (m->fate == FATE_LOCKED)
+    if (has_late_endpoints(m->fate))
         m->wait[i].endpoint_until_ms = now_ms(m) + LATE_SHUTDOWN_MS;
     hosted_node_stops(m->w->hosted, slice_str(sim_node_name(i)));
+}
+
+static bool has_channel(const struct socket_state *socket)
+{
+    for (uint32_t room = 0; room < ROOMS; room++)
+        if (socket->channel[room].join_ref)
+            return true;
+    return false;
+}
+
+/* Tells whether the node has channels of a client that has left an earlier socket there. */
+static bool has_taken_back(struct moves *m, const struct beam *b)
+{
+    for (uint32_t i = 0; i < m->w->procs; i++) {
+        const struct proc *p = m->w->proc[i];
+        if (p->beam != b || !p->alive || p->kind != PROC_SOCKET || !has_channel(socket_state(m, p)))
+            continue;
+        for (uint32_t k = 0; k < i; k++) {
+            const struct proc *earlier = m->w->proc[k];
+            if (earlier->collector == p->collector && earlier->visitor == p->visitor && earlier->visit == p->visit &&
+                socket_state(m, earlier)->is_leaving)
+                return true;
+        }
+    }
+    return false;
 }
 
 /* Does what beamgate_drain.erl and call_drain.c do. */
@@ -446,12 +503,14 @@ static void run_node(struct moves *m, uint32_t i)
         kill_node(m, i);
     if (wait->phase == NODE_WAITS) {
         const struct hosted_wait question = {wait->since_us, NODE_TIMEOUT_MS, 3000};
+        const bool has_time = m->w->s->timers.now_us - wait->since_us < NODE_TIMEOUT_MS * UINT64_C(1000);
         if (hosted_awaits_clients(m->w->hosted, slice_str(sim_node_name(i)), &question)) {
-            sim_rule(m->w->s, m->w->s->timers.now_us - wait->since_us < NODE_TIMEOUT_MS * UINT64_C(1000),
-                     "a node waits beyond its time");
+            sim_rule(m->w->s, has_time, "a node waits beyond its time");
             return;
         }
+        sim_rule(m->w->s, !has_time || !has_taken_back(m, &m->w->beam[i]), "a node leaves a client that has returned");
         wait->phase = NODE_SHUTS_DOWN;
+        m->w->beam[i].open = false; /* It admits nobody after its wait. */
     }
     if (wait->phase == NODE_SHUTS_DOWN && now_ms(m) >= wait->endpoint_until_ms) {
         wait->phase = NODE_ENDS;
@@ -475,7 +534,15 @@ static void pass(struct moves *m, uint32_t ms, uint32_t step_ms, bool writes)
 
 static bool needs_third_node(enum fate fate)
 {
-    return fate == FATE_BOTH_STOP || fate == FATE_LONE;
+    return fate == FATE_BOTH_STOP || fate == FATE_ALL_STOP || fate == FATE_LONE;
+}
+
+/* Handlers that begin on that node from now on wait for a lock, which opens before its endpoint stops. */
+static void lock(struct moves *m, uint32_t i)
+{
+    m->locked = &m->w->beam[i];
+    m->locked_until_ms =
+        now_ms(m) + (sim_chance(m->w->s, 50) ? LATE_SHUTDOWN_MS : sim_random(m->w->s, LATE_SHUTDOWN_MS));
 }
 
 static void befall(struct moves *m, enum fate fate, uint32_t old)
@@ -484,8 +551,12 @@ static void befall(struct moves *m, enum fate fate, uint32_t old)
     sim_trace(m->w->s, "%s has fate %d", sim_node_name(old), fate);
     if (fate != FATE_LONE)
         start_node(m, next);
+    if (fate == FATE_LOCKED)
+        lock(m, old);
     pass(m, 1000, STEP_MS, true);
-    m->locked_until_ms = fate == FATE_LOCKED ? now_ms(m) + sim_random(m->w->s, LATE_SHUTDOWN_MS) : 0;
+    m->locked = NULL;
+    if (fate == FATE_LOCKS)
+        lock(m, old);
     if (fate == FATE_CRASH)
         kill_node(m, old);
     else
@@ -497,7 +568,11 @@ static void befall(struct moves *m, enum fate fate, uint32_t old)
         stop_node(m, next);
         pass(m, sim_random(m->w->s, 1000), STEP_MS, true);
     }
-    if (fate == FATE_LOCKED)
+    if (fate == FATE_ALL_STOP) {
+        stop_node(m, next);
+        pass(m, LATE_SHUTDOWN_MS - 2500, 4 * STEP_MS, true);
+    }
+    if (fate == FATE_LOCKED || fate == FATE_LOCKS)
         pass(m, BUSY_MS / 2, 4 * STEP_MS, true);
     if (needs_third_node(fate))
         start_node(m, third);
@@ -552,7 +627,7 @@ static uint32_t play_round(struct moves *m, uint32_t old)
     const uint64_t *dropped = &m->w->s->metrics.value[METRIC_HOSTED_DROPPED], before = *dropped;
     m->fate = fate;
     m->first_of_round = m->pushes;
-    m->has_slow_handlers = sim_chance(m->w->s, 50);
+    m->has_slow_handlers = fate != FATE_LOCKED && sim_chance(m->w->s, 50);
     for (uint32_t i = 0; i < VISITORS; i++)
         m->writer[i].closes = 0;
     befall(m, fate, old);
