@@ -244,5 +244,5 @@ it("F-5600, F-5605, F-5607: one command for each schema writes formatted code th
   const written = "mix.exs '{lib,test}/shop_web/{api,channels}/*' 'lib/shop/accounts/*' lib/shop_web/user_auth.ex";
   const again = `beamgate.gen.api Notes.Note + format --check-formatted ${written}`;
   assert.doesNotMatch(await succeeds(`do compile --warnings-as-errors + ${again}`), /creating|injecting|note:/);
-  assert.match(await succeeds("test", "test"), /^41 tests, 0 failures/m);
+  assert.match(await succeeds("test", "test"), /^44 tests, 0 failures/m);
 });

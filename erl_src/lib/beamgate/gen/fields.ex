@@ -44,7 +44,8 @@ defmodule Beamgate.Gen.Fields do
     secrets = Secrets.find(schema, offered -- [key])
     automatic = [key, :inserted_at, :updated_at | schema.__schema__(:autogenerate_fields)]
     {foreign, own} = Enum.split_with(offered -- automatic, &foreign_key?(schema, &1))
-    {hashes, written} = Enum.split_with(own, &Secrets.hash?/1)
+    {read_only, stored} = Enum.split_with(own, &(&1 in never_written(schema)))
+    {hashes, written} = Enum.split_with(stored, &Secrets.hash?/1)
 
     withheld =
       Enum.concat([
@@ -52,6 +53,7 @@ defmodule Beamgate.Gen.Fields do
         for({names, reason} <- secrets, do: {names, "Not sent, since #{reason}"}),
         [
           {foreign, "Not writable, since a foreign key could name another user's record"},
+          {read_only, "Not writable, since Ecto never writes it"},
           {hashes, "Not writable, since named like a hash"},
           {schema.__schema__(:virtual_fields), "Not offered, since virtual. Add to attrs what the changeset casts"}
         ]
@@ -75,6 +77,15 @@ defmodule Beamgate.Gen.Fields do
     else
       _ -> Mix.raise("#{inspect(schema)} needs one primary key: an integer, a UUID or a string. See docs/expose.md")
     end
+  end
+
+  # Returns the fields with `writable: :never`. Before 3.12, Ecto has neither that option nor this question.
+  @spec never_written(module()) :: [atom()]
+  defp never_written(schema) do
+    {_inserted, dropped} = schema.__schema__(:insertable_fields)
+    dropped
+  rescue
+    FunctionClauseError -> []
   end
 
   # Phoenix's generator declares a reference as a plain field.

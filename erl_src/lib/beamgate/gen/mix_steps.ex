@@ -5,6 +5,7 @@ defmodule Beamgate.Gen.MixSteps do
   alias Beamgate.Gen.{App, ElixirEdits, Login, Step}
 
   @keep_specs ~s([keep: ["Docs", "Dbgi"]])
+  @without_serve "Without serve/1, bin/server serves no calls, unless `beamgate run` starts it"
 
   @doc "Returns the installer's steps, after which Phoenix's usual commands start the gateway."
   @spec usual_commands(App.t(), Login.t(), Path.t() | nil) :: [Step.t()]
@@ -64,7 +65,7 @@ defmodule Beamgate.Gen.MixSteps do
 
     case obstacle(app) do
       nil -> %{step | edit: &add_release(&1, app)}
-      obstacle -> %{step | place: "#{step.place}. #{obstacle}"}
+      obstacle -> %{step | place: "#{step.place}. #{obstacle}. #{@without_serve}"}
     end
   end
 
@@ -104,7 +105,7 @@ defmodule Beamgate.Gen.MixSteps do
 
     cond do
       read("mix.exs") =~ "Beamgate.Release.copy" ->
-        "This is optional: serve/1 in place of copy/1 lets bin/server start the gateway"
+        "Write serve/1 in place of copy/1"
 
       Application.get_env(app.name, app.endpoint.module)[:adapter] != Bandit.PhoenixAdapter ->
         "The endpoint does not use Bandit, so first read docs/phoenix.md"

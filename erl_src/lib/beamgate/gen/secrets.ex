@@ -2,6 +2,10 @@ defmodule Beamgate.Gen.Secrets do
   @moduledoc false
   # Finds the fields that an Ecto schema hides, or that are named like a secret (F-5651).
 
+  # The short words count only whole, since others contain them.
+  @secret_name ~S"password|passphrase|passcode|secret|token|credential|(api|private)_?key|(recovery|backup)_code" <>
+                 ~S"|_keys?\z|(\A|_)(salt|otp|totp|encrypted)(_|\z)"
+
   @doc "Returns those of the fields that clients must not read, in groups with a reason. A field is in one group."
   @spec find(module(), [atom()]) :: [{[atom()], reason :: String.t()}]
   def find(schema, fields) do
@@ -23,14 +27,14 @@ defmodule Beamgate.Gen.Secrets do
 
   @doc "Tells whether the field is named like a hash, which the application computes."
   @spec hash?(atom()) :: boolean()
-  def hash?(field), do: "#{field}" =~ ~r/_(hash|digest)\z|\Ahashed_|crypted_password/
+  def hash?(field), do: "#{field}" =~ ~r/(\A|_)hash\z|_digest\z|\Ahashed_|crypted_password/
 
   # A count of tokens, or the time of a new password, is no secret.
   @spec secret_name?(module(), atom()) :: boolean()
   defp secret_name?(schema, field) do
     is_count_or_flag = schema.__schema__(:type, field) in [:integer, :float, :boolean]
     is_time = String.ends_with?("#{field}", "_at")
-    hash?(field) or ("#{field}" =~ ~r/password|secret|token|(api|private)_key/ and not is_count_or_flag and not is_time)
+    hash?(field) or ("#{field}" =~ ~r/#{@secret_name}/ and not is_count_or_flag and not is_time)
   end
 
   # A derived list is gone after compilation, so each protocol is given a record whose values are the fields' names.

@@ -25,6 +25,17 @@ defmodule Shop.GeneratorTest do
         do: assert(Enum.join(fields.notes, "\n") =~ ~r/^Not sent.*\b#{name}\b/m)
   end
 
+  test "F-5651: a key, a salt and their like are secrets, but not a word that contains one" do
+    assert Fields.read!(Shop.Notes.Vault, []).read == [:id, :keywords, :monkey, :basalt, :hashtag]
+  end
+
+  test "F-5606: clients read a field that Ecto never writes, but do not write it" do
+    fields = Fields.read!(Shop.Notes.Order, [])
+    assert fields.read == [:id, :amount, :total]
+    assert Keyword.keys(fields.written) == [:amount]
+    assert fields.notes == ["Not writable, since Ecto never writes it: total."]
+  end
+
   test "F-5651: a virtual field is named" do
     assert Enum.join(Fields.read!(Shop.Notes.Hook, []).notes, "\n") =~ ~r/virtual.*: password\./
   end

@@ -142,8 +142,17 @@ defmodule Shop.InstallerTest do
       if unquote(reason == "Bandit"), do: Application.delete_env(:store, StoreWeb.Endpoint)
       {_, output} = dir |> write(unquote(Macro.escape(files))) |> install(~w(--endpoint StoreWeb.Endpoint))
       assert output =~ unquote(reason)
+      assert output =~ "bin/server serves no calls"
       assert settings(dir)[:releases] == nil
     end
+  end
+
+  test "F-5600: it leaves copy/1, and says what that means for bin/server", %{tmp_dir: dir} do
+    given = project("[app: :store, releases: [store: [steps: [:assemble, &Beamgate.Release.copy/1]]]]")
+    {files, output} = dir |> write(%{"mix.exs" => given}) |> install()
+    assert files["mix.exs"] =~ "Release.copy/1"
+    assert output =~ ~r/serve\/1 in place of copy\/1.*bin\/server serves no calls/
+    refute output =~ "optional"
   end
 
   test "F-5600: it names the packages that a Dockerfile lacks", %{tmp_dir: dir} do

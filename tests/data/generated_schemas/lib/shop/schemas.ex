@@ -12,6 +12,12 @@ defmodule Shop.Schema do
       def __schema__(:query_fields), do: Keyword.keys(@types) -- unquote(unloaded)
       def __schema__(:virtual_fields), do: unquote(virtual)
       def __schema__(:redact_fields), do: unquote(redacted)
+
+      # The other schemas are those of an Ecto before 3.12, which has no `writable`.
+      if never = options[:never_writable] do
+        def __schema__(:insertable_fields), do: {Keyword.keys(@types) -- unquote(never), unquote(never)}
+      end
+
       def __schema__(list) when list in [:autogenerate_fields, :associations], do: []
       def __schema__(:type, field), do: @types[field]
     end
@@ -72,4 +78,15 @@ defmodule Shop.Notes.Hook do
       password_hash: :string,
       hashed_pin: :string
     ]
+end
+
+# Only their names tell the secrets from the first four fields.
+defmodule Shop.Notes.Vault do
+  @names ~w(keywords monkey basalt hashtag signing_key access_key apikey otp_seed salt pin_salt passphrase passcode
+            credentials recovery_codes backup_codes encrypted_ssn hash)a
+  use Shop.Schema, source: "vaults", fields: Enum.map(@names, &{&1, :string})
+end
+
+defmodule Shop.Notes.Order do
+  use Shop.Schema, source: "orders", never_writable: [:total], fields: [amount: :integer, total: :integer]
 end
