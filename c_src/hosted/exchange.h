@@ -50,8 +50,9 @@ struct exchange {
     const struct app_node *origin; /* the stopping node that waits for this move, or NULL */
     struct list link;              /* in app->waiting or node->exchanges until the answer */
     handle_t id;
-    uint64_t address; /* request_address() of the client */
-    uint64_t sent_us; /* time at which an admission went to its node */
+    uint64_t address;       /* request_address() of the client */
+    uint64_t sent_us;       /* time at which an admission went to its node */
+    uint64_t return_end_us; /* end of the time in which it may go back to its origin */
     struct timer timer;
     uint8_t tries, waited;
     bool admits;    /* whether the request runs the socket's connect, and so needs one of the node's places */

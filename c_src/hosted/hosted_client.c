@@ -96,11 +96,9 @@ static void on_item(struct exchange *x, struct app_node *n, const struct item *i
         admit_upgraded(c, n, it);
     } else if (it->kind == ITEM_CLOSE && settled) {
         on_close(c, it);
-    } else if (it->kind == ITEM_PREPARED && c->state == CLIENT_PREPARING) {
-        move_socket_prepared(c);
-    } else if (it->kind == ITEM_CREDIT || it->kind == ITEM_SESSION || it->kind == ITEM_PREPARED) {
+    } else if (it->kind == ITEM_CREDIT || it->kind == ITEM_SESSION) {
         return;
-    } else if (it->kind == ITEM_LEFT && c->state == CLIENT_EMPTYING) {
+    } else if (it->kind == ITEM_LEFT && settled && c->state >= CLIENT_EMPTYING) {
         move_socket_ended(c);
     } else if (settled) {
         client_lose_node(c);

@@ -92,8 +92,7 @@ static bool send_to(struct exchange *x, struct app_node *n)
 /* Only its own node knows that the client has pushes to send, and waits for them (H-5301). */
 static bool may_return(const struct exchange *x)
 {
-    return x->origin && part_of(x)->o.timers->now_us + MOVE_RETURN_US <= x->origin->stop->end_us &&
-           !app_has_successor(x->host);
+    return x->origin && part_of(x)->o.timers->now_us < x->return_end_us && !app_has_successor(x->host);
 }
 
 static bool may_go_to(const struct exchange *x, const struct app_node *n)
@@ -301,7 +300,6 @@ void exchange_item(struct exchange *x, struct app_node *n, const struct item *it
         exchange_report(x, NULL, LIMIT_PACKET_BYTES);
         return;
     case ITEM_IDLE:
-    case ITEM_PREPARED:
     case ITEM_VIEW:
         if (!x->upgraded)
             return;

@@ -107,8 +107,8 @@ bool item_read(struct term_reader *r, struct item *to)
         to->kind = term_read_is_atom(r, "leaving") ? ITEM_LEAVING : ITEM_LEFT;
         if (to->kind == ITEM_LEAVING || term_read_is_atom(r, "left"))
             return true;
-        to->kind = term_read_is_atom(r, "prepared") ? ITEM_PREPARED : ITEM_UNAVAILABLE;
-        return to->kind == ITEM_PREPARED || term_read_is_atom(r, "unavailable");
+        to->kind = ITEM_UNAVAILABLE;
+        return term_read_is_atom(r, "unavailable");
     default:
         return read_tagged(r, to);
     }

@@ -12,7 +12,6 @@ enum item_kind {
     ITEM_REPEAT,      /* an earlier frame again, by its number */
     ITEM_CREDIT,      /* the number of bytes that the client's process has taken */
     ITEM_IDLE,        /* no frame handled by the client's process within the timeout */
-    ITEM_PREPARED,    /* the answer to `prepare`: no channel is held up by one handler */
     ITEM_VIEW,        /* the module of a LiveView in bytes, with its channel */
     ITEM_TOO_LARGE,   /* a frame or response above node.max_packet_bytes; the request's end follows */
     ITEM_UPGRADED,    /* with pid, headers and options */

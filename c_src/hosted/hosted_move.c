@@ -3,7 +3,7 @@
  * its original request, or is closed with 1012 (A-057). applications[].on_node_loss chooses. move_rule.c decides each
  * step of a client that has a socket, and where each message goes.
  *
- *   in a planned stop   settled -> due -> preparing -> warned -> emptying -> moving -> settled
+ *   in a planned stop   settled -> due -> warned -> emptying -> moving -> settled
  *   after a loss        settled -> lost -> told -> queued -> moving -> settled
  *
  * phoenix.js buffers its pushes once it has had phx_error, but discards them after 10 s. So a client is told at the
@@ -177,7 +177,8 @@ static void begin_move(struct hosted_client *c)
     exchange_admit(&c->x);
 }
 
-/* Clients are told at the pace, so in that order none waits much longer than for the slowest old socket. */
+/* The turns had the pace, and an old socket has MOVE_PART_US from its turn. So in the order of the turns, no client
+ * waits much longer than that. */
 static void queue_arrival(struct hosted_client *c)
 {
     struct list *arrivals = &c->x.host->app->arrivals, *before = arrivals;
@@ -245,12 +246,10 @@ static struct move_facts facts_of(const struct hosted_client *c)
     return (struct move_facts){.state = (enum move_state)c->state,
                                .turn = m->turn,
                                .now_us = timers_of(c)->now_us,
-                               .prepared_us = m->prepared_us,
                                .join_end_us = m->join_end_us,
                                .stop_end_us = c->node->stop ? c->node->stop->end_us : 0,
                                .rejoin_end_us = m->rejoin_end_us,
                                .may_part = may_part(c),
-                               .has_successor = app_has_successor(c->x.host),
                                .has_unwarned = parting_has_unwarned(c),
                                .awaits_join = parting_awaits_join(c),
                                .has_kept_push = m->rejoins.pushes != NULL,
@@ -261,7 +260,6 @@ static void await_turn(struct hosted_client *c)
 {
     struct node_stop *stop = c->node->stop;
     c->move->turn = TURN_AWAITED;
-    c->move->prepared_us = 0;
     list_append(&stop->arrived, &c->move->of_stop);
     if (!timer_armed(&stop->timer))
         timer_arm_in(timers_of(c), &stop->timer, 0);
@@ -292,6 +290,15 @@ static void reconnect(struct hosted_client *c)
         (void)t->shared->o.handlers.leave(t->socket, RECONNECT_PATIENCE_MS);
 }
 
+/* The next node is asked only after the socket's answer, so that no older push runs after a newer one. */
+static void abort_socket(struct hosted_client *c)
+{
+    log_limited(LOG_WARNING, "hosted", "killing a client's channels that are still busy on a stopping node",
+                "conn=%u node=%s hint=\"%s\"", c->transport->id, c->node->at.name,
+                "a channel gets 7 s at most, within drain.node_timeout_ms; do longer work in a job");
+    (void)node_tell(c->node, c->pid, "abort", 0);
+}
+
 /* If the link takes no message it is closed, and the node lost. c may have ended when this returns. */
 static void take_step(struct hosted_client *c)
 {
@@ -305,10 +312,10 @@ static void take_step(struct hosted_client *c)
         announce(c);
         parting_warn(c);
     }
-    if (step.action == MOVE_PREPARE)
-        (void)node_tell(c->node, c->pid, "prepare", 0);
-    else if (step.action == MOVE_FENCE)
+    if (step.action == MOVE_FENCE)
         (void)node_tell(c->node, c->pid, "leave", 0);
+    else if (step.action == MOVE_ABORT)
+        abort_socket(c);
     else if (step.action == MOVE_RECONNECT)
         reconnect(c);
     else if (step.state == CLIENT_SETTLED && !facts.owes_joins)
@@ -339,26 +346,18 @@ void move_take_turn(struct hosted_client *c, enum move_turn turn)
     take_step(c);
 }
 
-/* A client without a turn is paced later, like one that has lost its node. */
-void move_socket_prepared(struct hosted_client *c)
-{
-    struct move *m = c->move;
-    const uint64_t now_us = timers_of(c)->now_us, interval_us = 1000000 / c->x.host->app->set->rejoin_rate;
-    m->prepared_us =
-        m->turn == TURN_GIVEN ? move_reserve(&c->node->stop->next_prepared_us, now_us, interval_us) : now_us;
-    move_look_soon(c);
-}
-
 bool move_has_pushes(const struct hosted_client *c)
 {
+    const bool is_ending = c->state == CLIENT_EMPTYING || c->state == CLIENT_ABORTING;
     /* A client that restarts sends no join for a kept push to follow. */
-    return c->move && (c->state == CLIENT_EMPTYING || c->move->holds_push || (c->move->rejoins.pushes && !c->restarts));
+    return c->move && (is_ending || c->move->holds_push || (c->move->rejoins.pushes && !c->restarts));
 }
 
 /* As after a loss, a client whose user expects an answer does not wait for the pace. */
 void move_socket_ended(struct hosted_client *c)
 {
     struct app_node *old = c->node;
+    const uint64_t join_end_us = c->move->join_end_us;
     client_lose_node(c);
     if (c->state != CLIENT_LOST)
         return;
@@ -367,6 +366,7 @@ void move_socket_ended(struct hosted_client *c)
     if (!expects_answer && !had_turn)
         return;
     c->x.origin = old;
+    c->x.return_end_us = move_return_end_us(join_end_us, old->stop->end_us);
     list_append(&old->stop->parting, &c->move->of_stop);
     if (expects_answer)
         begin_move(c);

@@ -119,7 +119,7 @@ static void warn_of_missed(struct node_stop *stop, const struct turn_queue *q)
     uint64_t by_rate_us = clients * 1000000 / stop->node->app->set->rejoin_rate;
     uint64_t by_drainer_us = b->interval_us ? (b->channels + b->size - 1) / b->size * b->interval_us : 0;
     uint64_t needed_us = spent_us + (by_rate_us > by_drainer_us ? by_rate_us : by_drainer_us);
-    stop->has_warned_of_turns = true;
+    stop->has_warned = true;
     log_warning("hosted", "a stopping node has too little time for its clients' turns, so some will miss broadcasts",
                 "node=%s clients=%llu needed_ms=%llu hint=\"%s\"", stop->node->at.name, (unsigned long long)clients,
                 (unsigned long long)(needed_us / 1000 + 1),
@@ -133,7 +133,7 @@ static uint32_t end_turns(struct node_stop *stop, struct turn_queue *q)
     uint32_t missed = 0;
     if (list_empty(&q->clients) || turns_of(stop, q) != TURNS_OVER)
         return 0;
-    if (!stop->has_warned_of_turns)
+    if (!stop->has_warned)
         warn_of_missed(stop, q);
     for (; missed < CLIENTS_AT_ONCE && !list_empty(&q->clients); missed++)
         move_take_turn(first_of(&q->clients), turn);
@@ -177,12 +177,12 @@ static void end_wait(struct node_stop *stop)
 {
     uint64_t busy = 0;
     list_each (m, struct move, of_stop, &stop->parting)
-        busy += m->client->state == CLIENT_PREPARING || m->client->state == CLIENT_EMPTYING;
+        busy += m->client->state == CLIENT_EMPTYING;
     stop->has_ended = true;
     if (busy > 0)
         log_warning("hosted", "a node stops although channels are still busy there", "node=%s clients=%llu hint=\"%s\"",
                     stop->node->at.name, (unsigned long long)busy,
-                    "raise drain.node_timeout_ms and the node's time until SIGKILL, or do long work in a job");
+                    "a channel gets 7 s at most, within drain.node_timeout_ms; do longer work in a job");
 }
 
 /* A client that has returned sends all that it has buffered, so its node must not stop just then. */

@@ -24,7 +24,6 @@ struct move {
     struct timer timer;
     struct list of_stop; /* in a list of its node's stop, while that waits for the client */
     struct rejoins rejoins;
-    uint64_t prepared_us;   /* as in move_facts */
     uint64_t join_end_us;   /* while it parts, as in move_facts; in CLIENT_TOLD, when it is queued without a join */
     uint64_t rejoin_end_us; /* as in move_facts */
     enum move_turn turn;
@@ -37,13 +36,12 @@ struct node_stop {
     struct app_node *node;
     struct timer timer;
     struct list arrived; /* clients in CLIENT_DUE that are in no queue yet */
-    struct list parting; /* clients from CLIENT_PREPARING until they have their next socket */
+    struct list parting; /* clients from CLIENT_WARNED until they have their next socket */
     struct turn_queue *queues;
     uint64_t since_us, turns_end_us, end_us;
-    uint64_t next_prepared_us; /* for move_reserve() */
-    bool has_taken_back;       /* whether a client has returned to the node, for want of a successor */
-    bool has_warned_of_turns;  /* whether the log has said that the time for turns is too short */
-    bool has_ended;            /* whether the node's time is over */
+    bool has_taken_back; /* whether a client has returned to the node, for want of a successor */
+    bool has_warned;     /* whether the log has said that the time for turns is too short */
+    bool has_ended;      /* whether the node's time is over */
 };
 
 /* ---- hosted_stop.c ---- */
@@ -61,8 +59,6 @@ void move_enlist(struct hosted_client *c);
 void move_take_turn(struct hosted_client *c, enum move_turn turn);
 /* Decides the client's next step in the next turn of the loop. It must have a move. */
 void move_look_soon(struct hosted_client *c);
-/* The old socket has answered MOVE_PREPARE. */
-void move_socket_prepared(struct hosted_client *c);
 /* The old socket has ended behind the fence. c may have ended when this returns. */
 void move_socket_ended(struct hosted_client *c);
 /* Takes a text or binary message of a client that is no long-polling session. c may have ended when this returns. */

@@ -1,13 +1,13 @@
 /*
  * move_rule.c: see move_rule.h.
  *
- * Invariants: a push goes to one node, once, and in order. A client has one socket at a time. No pace is raised.
- * No timer ends an old channel: it ends behind its mailbox, or with its endpoint.
+ * Invariants: a push goes to one node, once, and in order. A client has one socket at a time: only the old one's end,
+ * and no timer, lets it go on. No pace is raised.
  */
 #include "hosted/move_rule.h"
 
 #define LATE_US UINT64_C(20000)   /* how much of a timer's delay is made up for */
-#define BUNCH_US UINT64_C(250000) /* how far clients may be ahead of their pace */
+#define BUNCH_US UINT64_C(250000) /* how far the arrivals at the next node may be ahead of their pace */
 
 enum { LAST_CLIENT_MS = 3000 };
 
@@ -28,17 +28,24 @@ static void decide_settled(const struct move_facts *f, struct move_step *step)
         step->until_us = f->rejoin_end_us;
 }
 
+/* For a client without a turn, the fence takes the place of phx_error. */
+static uint64_t told_us(uint64_t join_end_us)
+{
+    return join_end_us - MOVE_JOIN_US;
+}
+
 static void fence(struct move_step *step)
 {
     step->state = CLIENT_EMPTYING;
     step->action = MOVE_FENCE;
+    step->until_us = told_us(step->join_end_us) + MOVE_PART_US;
 }
 
 /* TCP puts all pushes to the old channel in front of its topic's new join, so that join is the fence. */
 static void decide_warned(const struct move_facts *f, struct move_step *step)
 {
     step->warns = f->has_unwarned;
-    if (step->warns || f->state == CLIENT_PREPARING)
+    if (step->warns || f->state == CLIENT_DUE)
         step->join_end_us = f->now_us + MOVE_JOIN_US;
     bool has_joined_all = !f->has_unwarned && !f->awaits_join;
     if (has_joined_all || f->now_us >= step->join_end_us) {
@@ -50,41 +57,31 @@ static void decide_warned(const struct move_facts *f, struct move_step *step)
 }
 
 /* A client that has missed its turn is told at its first push, as after a loss. It then buffers the others itself. */
-static void decide_emptying(const struct move_facts *f, struct move_step *step)
+static void warn_at_push(const struct move_facts *f, struct move_step *step)
 {
     step->warns = f->has_unwarned && f->has_kept_push;
 }
 
-static bool is_left_to_phoenix(const struct move_facts *f)
+/* phoenix.js gives up its join and its buffered pushes after 10 s, however long the node would wait. */
+static void decide_emptying(const struct move_facts *f, struct move_step *step)
 {
-    return f->turn == TURN_NONE || !f->may_part || f->now_us >= f->stop_end_us;
+    const uint64_t abort_us = told_us(f->join_end_us) + MOVE_PART_US;
+    warn_at_push(f, step);
+    if (f->now_us < abort_us) {
+        step->until_us = abort_us;
+    } else {
+        step->state = CLIENT_ABORTING;
+        step->action = MOVE_ABORT;
+    }
 }
 
 static void decide_due(const struct move_facts *f, struct move_step *step)
 {
+    bool is_left_to_phoenix = f->turn == TURN_NONE || !f->may_part || f->now_us >= f->stop_end_us;
     if (f->turn == TURN_AWAITED) {
         decide_settled(f, step);
-    } else if (is_left_to_phoenix(f)) {
+    } else if (is_left_to_phoenix) {
         step->state = CLIENT_SETTLED;
-        decide_settled(f, step);
-    } else {
-        step->state = CLIENT_PREPARING;
-        step->action = MOVE_PREPARE;
-    }
-}
-
-/* Once it is told, phoenix.js keeps its pushes for only 10 s. Until then a client can stay at no cost. */
-static void decide_preparing(const struct move_facts *f, struct move_step *step)
-{
-    if (is_left_to_phoenix(f)) {
-        step->state = CLIENT_SETTLED;
-        decide_settled(f, step);
-    } else if (f->prepared_us == 0) {
-        decide_settled(f, step);
-    } else if (f->now_us < f->prepared_us) {
-        step->until_us = f->prepared_us;
-    } else if (!f->has_successor) {
-        step->state = CLIENT_DUE;
         decide_settled(f, step);
     } else if (f->turn == TURN_MISSED) {
         step->join_end_us = f->now_us + MOVE_JOIN_US;
@@ -101,13 +98,19 @@ struct move_step move_decide(const struct move_facts *f)
         decide_settled(f, &step);
     else if (f->state == CLIENT_DUE)
         decide_due(f, &step);
-    else if (f->state == CLIENT_PREPARING)
-        decide_preparing(f, &step);
     else if (f->state == CLIENT_WARNED)
         decide_warned(f, &step);
     else if (f->state == CLIENT_EMPTYING)
         decide_emptying(f, &step);
+    else if (f->state == CLIENT_ABORTING)
+        warn_at_push(f, &step);
     return step;
+}
+
+/* The client will send all that it has buffered. A channel that keeps up with it works that off in the same time. */
+uint64_t move_return_end_us(uint64_t join_end_us, uint64_t stop_end_us)
+{
+    return (told_us(join_end_us) + stop_end_us) / 2;
 }
 
 /* --- messages ----------------------------------------------------------------------------------------------------- */
@@ -155,16 +158,12 @@ uint64_t move_next_turn_us(uint64_t due_us, uint64_t now_us, uint64_t interval_u
     return counted_us(due_us, now_us) + interval_us;
 }
 
-uint64_t move_reserve(uint64_t *next_us, uint64_t now_us, uint64_t interval_us)
-{
-    const uint64_t due_us = *next_us > now_us ? *next_us : now_us;
-    *next_us = due_us + interval_us;
-    return due_us > now_us + BUNCH_US ? due_us - BUNCH_US : now_us;
-}
-
 bool move_take_arrival(uint64_t *next_us, uint64_t now_us, uint64_t interval_us)
 {
-    return *next_us <= now_us + BUNCH_US && move_reserve(next_us, now_us, interval_us) == now_us;
+    if (*next_us > now_us + BUNCH_US)
+        return false;
+    *next_us = (*next_us > now_us ? *next_us : now_us) + interval_us;
+    return true;
 }
 
 bool move_batches_take_all(const struct move_batches *b)

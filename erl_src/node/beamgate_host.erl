@@ -29,8 +29,8 @@
                    | {beamgate, written, pos_integer()}         % Credit for frames to the client (A-083).
                    | {beamgate, idle, Ms :: pos_integer()}      % The client has sent nothing for so long (A-088).
                    | {beamgate, view, {Tag :: integer(), Session :: binary(), Url :: binary()}} % See O-2701.
-                   | {beamgate, prepare, 0}                     % One `prepared` follows (A-5321).
                    | {beamgate, leave, 0}                       % End behind the frames so far, with `left` (A-5320).
+                   | {beamgate, abort, 0}                       % After `leave`: kill the channels (H-5303).
                    | {beamgate, gone, remote | timeout | draining | {error, term()}}. % The connection has ended.
 
 -type to_gateway() :: {beamgate, Collector :: pid(), [item()]}. % Each client's items are in order.
@@ -43,7 +43,6 @@
               | ready | not_ready                               % The answer to a probe.
               | {id(), {credit, pos_integer()}}                 % Credit for frames from the client (A-081).
               | {id(), idle}                                    % The process has handled no frame for that time either.
-              | {id(), prepared}                                % No channel is held up by one handler. It may follow last().
               | {id(), {view, Tag :: integer(), binary()}}      % The module of the LiveView that is joined next.
               | {id(), too_large}                               % A frame or response exceeds max_frame_bytes.
               | {id(), last()}.                                 % Nothing follows for this Id.

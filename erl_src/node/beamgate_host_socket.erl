@@ -12,7 +12,6 @@
 -define(OUT_WINDOW, 1048576).
 -define(OUT_FRAME_COST, 64).
 -define(IDLE_MS, 5000).
--define(LOOK_MS, 20).
 -define(CLOSE_REASON_BYTES, 123).
 -define(EMPTY_PING, <<"beamgate:empty">>).
 -define(DRAINED, {shutdown, draining}). % the reason of a channel that Phoenix's drainer ends
@@ -108,17 +107,17 @@ handle_info({beamgate, gone, draining}, C) ->
     finish(normal, nothing, C);
 handle_info({beamgate, gone, Why}, C) ->
     finish(Why, nothing, C);
-handle_info({beamgate, prepare, _}, #client{collector = Collector, id = Id} = C) ->
-    Channels = channels(C#client.state),
-    _ = spawn(fun() -> lists:foreach(fun await_progress/1, Channels), Collector ! {tell, Id, prepared} end),
-    {noreply, C};
 handle_info({beamgate, leave, _}, C) ->
     await_channels(maps:from_list([{end_channel(Pid), Pid} || Pid <- channels(C#client.state)]), C);
+handle_info({beamgate, abort, _}, C) ->
+    lists:foreach(fun(Pid) -> exit(Pid, kill) end, maps:values(C#client.ending)),
+    {noreply, C};
 handle_info({beamgate_ending, ok}, C) ->
     {noreply, C};
 handle_info({'DOWN', Monitor, _, _, _}, #client{ending = Ending} = C) when is_map_key(Monitor, Ending) ->
     await_channels(maps:remove(Monitor, Ending), C);
-handle_info({'DOWN', _, _, _, ?DRAINED}, #client{ending = Ending} = C) when map_size(Ending) > 0 ->
+handle_info({'DOWN', _, _, _, Reason}, #client{ending = Ending} = C)
+  when map_size(Ending) > 0, Reason =:= ?DRAINED orelse Reason =:= killed ->
     {noreply, C}; % Phoenix would report a crash, but the gateway tells the client what it has to know.
 handle_info({beamgate, idle, Ms}, #client{handled_at = At} = C) ->
     erlang:send_after(max(0, At + Ms - erlang:monotonic_time(millisecond)), self(), {beamgate, idle_since, At}),
@@ -260,33 +259,6 @@ channels({#{channels := Channels}, #{'__struct__' := 'Elixir.Phoenix.Socket'}}) 
     [element(1, Channel) || Channel <- maps:values(Channels)];
 channels(_) ->
     [].
-
-%% Returns once the channel has taken all that it has been sent, by the request of sys:statistics/2. One that works but
-%% gets more meanwhile may never catch up, unless its client is told to stop sending. So that will do too (A-5321).
--spec await_progress(pid()) -> ok.
-await_progress(Pid) ->
-    Monitor = monitor(process, Pid),
-    Pid ! {system, {self(), Monitor}, {debug, {statistics, get}}},
-    watch_mailbox(Pid, Monitor, mailbox_length(Pid), false, false).
-
--spec watch_mailbox(pid(), reference(), non_neg_integer(), HasGrown :: boolean(), HasShrunk :: boolean()) -> ok.
-watch_mailbox(_, _, _, true, true) ->
-    ok;
-watch_mailbox(Pid, Monitor, Before, HasGrown, HasShrunk) ->
-    receive
-        {Monitor, _} -> ok;
-        {'DOWN', Monitor, _, _, _} -> ok
-    after ?LOOK_MS ->
-        Now = mailbox_length(Pid),
-        watch_mailbox(Pid, Monitor, Now, HasGrown orelse Now > Before, HasShrunk orelse Now < Before)
-    end.
-
--spec mailbox_length(pid()) -> non_neg_integer().
-mailbox_length(Pid) ->
-    case process_info(Pid, message_queue_len) of
-        {_, Length} -> Length;
-        undefined -> 0
-    end.
 
 %% This is the request of sys:terminate/2, which unlike `phx_drain` every Phoenix knows. It follows this process's pushes
 %% into the channel's mailbox, and the channel's end follows its replies (A-5320).

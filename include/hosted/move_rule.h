@@ -11,17 +11,17 @@
 
 /* A move leads down this list, may skip states, and ends with CLIENT_SETTLED or CLIENT_CLOSING. */
 enum move_state {
-    CLIENT_ASKING,    /* before its first admission */
-    CLIENT_SETTLED,   /* served by a node */
-    CLIENT_DUE,       /* served by a node that stops, until its turn */
-    CLIENT_PREPARING, /* served by that node, until no channel of it is held up by one handler */
-    CLIENT_WARNED,    /* it has had phx_error, and is served by that node until it joins again */
-    CLIENT_EMPTYING,  /* its old channels work off their mailboxes, and get no more messages */
-    CLIENT_LOST,      /* without a node, but not told of that */
-    CLIENT_TOLD,      /* told, and without use for a node until it joins again */
-    CLIENT_QUEUED,    /* told, and waiting for its turn */
-    CLIENT_MOVING,    /* waiting for an admission on another node */
-    CLIENT_CLOSING    /* without a node, and about to be closed */
+    CLIENT_ASKING,   /* before its first admission */
+    CLIENT_SETTLED,  /* served by a node */
+    CLIENT_DUE,      /* served by a node that stops, until its turn */
+    CLIENT_WARNED,   /* it has had phx_error, and is served by that node until it joins again */
+    CLIENT_EMPTYING, /* its old channels work off their mailboxes, and get no more messages */
+    CLIENT_ABORTING, /* they have taken too long, and their socket has been asked to kill them */
+    CLIENT_LOST,     /* without a node, but not told of that */
+    CLIENT_TOLD,     /* told, and without use for a node until it joins again */
+    CLIENT_QUEUED,   /* told, and waiting for its turn */
+    CLIENT_MOVING,   /* waiting for an admission on another node */
+    CLIENT_CLOSING   /* without a node, and about to be closed */
 };
 
 /* What the stop of its node has for a client. */
@@ -33,19 +33,19 @@ enum move_turn {
 };
 
 #define MOVE_JOIN_US UINT64_C(2000000)    /* time to join after phx_error; phoenix.js pauses for a second */
-#define MOVE_RETURN_US UINT64_C(1000000)  /* least time that a node must still wait to take a client back */
+#define MOVE_PART_US UINT64_C(7000000)    /* time for its old channels to end; its other topics wait for them */
 #define MOVE_REJOIN_US UINT64_C(15000000) /* time to join after the move; Dart's client pauses for 10 s */
 #define MOVE_REPLAY_US UINT64_C(8000000)  /* age at which a kept push is dropped; phoenix.js gives it up after 10 s */
 
 static inline bool move_has_socket(enum move_state state)
 {
-    return state >= CLIENT_SETTLED && state <= CLIENT_EMPTYING;
+    return state >= CLIENT_SETTLED && state <= CLIENT_ABORTING;
 }
 
 /* Returns whether the client has begun to part from a socket that still runs. */
 static inline bool move_is_parting(enum move_state state)
 {
-    return state == CLIENT_WARNED || state == CLIENT_EMPTYING;
+    return state >= CLIENT_WARNED && state <= CLIENT_ABORTING;
 }
 
 /* ---- the next step of a client that has a socket ---- */
@@ -54,12 +54,10 @@ struct move_facts {
     enum move_state state;
     enum move_turn turn;
     uint64_t now_us;
-    uint64_t prepared_us;   /* time from which it may part, or 0 until its socket has said that it is prepared */
     uint64_t join_end_us;   /* end of the wait for its joins, once it parts */
     uint64_t stop_end_us;   /* end of its node's wait, unless it is settled */
     uint64_t rejoin_end_us; /* end of the wait for the joins that it owes since its last move */
     bool may_part;          /* whether it is a WebSocket that may keep its connection, and has no LiveView */
-    bool has_successor;     /* whether a node that does not stop would take it */
     bool has_unwarned;      /* whether it has a channel that it must join again, and knows nothing of that */
     bool awaits_join;       /* whether a warned channel lacks its new join, or a join on the old socket its reply */
     bool has_kept_push;     /* whether a push waits for its topic's next join */
@@ -68,8 +66,8 @@ struct move_facts {
 
 enum move_action {
     MOVE_WAIT,
-    MOVE_PREPARE,  /* ask the old socket to say when its client can be told (A-5321) */
     MOVE_FENCE,    /* let the old socket end behind the messages that it has been sent */
+    MOVE_ABORT,    /* have the old socket kill its channels, and end */
     MOVE_RECONNECT /* close the connection, as Phoenix would have, once its calls have their answers */
 };
 
@@ -83,6 +81,9 @@ struct move_step {
 
 /* Returns the next step. It may be asked at any time, and leaves a client without a socket as it is. */
 struct move_step move_decide(const struct move_facts *f);
+
+/* Returns until when a client that parts may return to its own node, for want of a successor (H-5301). */
+uint64_t move_return_end_us(uint64_t join_end_us, uint64_t stop_end_us);
 
 /* ---- where a client's message goes ---- */
 
@@ -123,12 +124,8 @@ uint32_t move_turns_ms(uint32_t channel_timeout_ms, uint32_t node_timeout_ms);
 /* Returns the time of the next turn, after one that was due at due_us. A late timer is made up for, a pause is not. */
 uint64_t move_next_turn_us(uint64_t due_us, uint64_t now_us, uint64_t interval_us);
 
-/* Turns are paced, but sockets may become prepared together or end together, as when their handlers wait for one lock.
- * These two keep the pace of such events. *next_us begins as 0. */
-
-/* Counts a client, and returns the time at which it may go on. */
-uint64_t move_reserve(uint64_t *next_us, uint64_t now_us, uint64_t interval_us);
-/* Counts a client and returns true, if it may go on now. */
+/* Counts a client's arrival at its next node and returns true, if that keeps the pace. Turns are paced, but the old
+ * sockets may end together, as when their handlers wait for one lock. *next_us begins as 0. */
 bool move_take_arrival(uint64_t *next_us, uint64_t now_us, uint64_t interval_us);
 
 /* The pace of a socket's own `drainer`, which counts channels. */

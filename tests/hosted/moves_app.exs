@@ -33,6 +33,7 @@ defmodule Moves.Channel do
   @compile {:no_warn_undefined, Moves.Presence}
 
   def join(_topic, payload, socket) do
+    pass(payload["gate"])
     if payload["present"], do: send(self(), :track)
     socket = assign(socket, :join, payload)
     note(socket, "joined")
@@ -53,17 +54,19 @@ defmodule Moves.Channel do
   # With "gate", the push runs once the process of that name has ended.
   def handle_in("write", %{"n" => n} = payload, socket) do
     Process.sleep(payload["ms"] || 0)
-
-    if gate = payload["gate"] do
-      monitor = Process.monitor(String.to_atom(gate))
-      receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
-    end
-
+    pass(payload["gate"])
     note(socket, n)
     {:reply, {:ok, %{node: node()}}, socket}
   end
 
   def terminate(reason, socket), do: note(socket, "ended:#{inspect(reason) |> String.replace(" ", "")}")
+
+  defp pass(nil), do: :ok
+
+  defp pass(gate) do
+    monitor = Process.monitor(String.to_atom(gate))
+    receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
+  end
 
   defp note(%{assigns: %{join: join}} = socket, what),
     do: File.write!("ledger", "#{join["writer"]} #{socket.topic} #{what} #{join["doc"]} #{node()}\n", [:append, :raw])
@@ -120,14 +123,4 @@ defmodule Moves do
   def shut(gate), do: Process.register(spawn(Process, :sleep, [:infinity]), gate)
   def open(gate), do: Process.exit(Process.whereis(gate), :kill)
   def waiting(gate), do: length(elem(Process.info(Process.whereis(gate), :monitored_by), 1))
-
-  # Counts the channels at the gate that their socket has asked whether they have caught up.
-  def probed(gate) do
-    {_, channels} = Process.info(Process.whereis(gate), :monitored_by)
-
-    Enum.count(channels, fn channel ->
-      {_, messages} = Process.info(channel, :messages)
-      List.keymember?(messages, :system, 0)
-    end)
-  end
 end

@@ -239,11 +239,6 @@ void host_push(struct proc *p, bool binary, struct slice frame, uint32_t join)
     send_blocked(p);
 }
 
-void host_prepared(struct proc *p)
-{
-    tell(p, ":prepared");
-}
-
 void host_leave(struct proc *p)
 {
     tell_last(p, ":left");
@@ -325,8 +320,8 @@ static void take_message(struct proc *p, struct slice message)
         proc_end(p, "its client has gone");
     } else if (slice_is(what, "leave")) {
         moves_leave(p);
-    } else if (slice_is(what, "prepare")) {
-        moves_prepare(p);
+    } else if (slice_is(what, "abort")) {
+        moves_abort(p);
     } else if (slice_is(what, "written")) {
         if (term_read_int(&r, &bytes) != BG_OK || bytes <= 0 || (size_t)bytes > p->unwritten)
             sim_violation(p->beam->w->s, "process %u gets credit for what it has not sent (A-083)", p->number);

@@ -6,8 +6,8 @@
  * - A lost push was sent to a node that ended out of order, or is counted as dropped. A stop with a successor loses
  *   none (H-5300).
  * - No push begins on the old node after the new join, although a channel's mailbox outlives its socket (H-5303).
- * - A client that was told and joins again has its reply within the 10 s of phoenix.js, while an endpoint serves. A
- *   handler that hangs does not change that, unless it has begun after the client's turn (A-5321).
+ * - A client that was told and joins again has its reply within the 10 s of phoenix.js, while a successor serves,
+ *   or its own node can take it back.
  * - A node that has taken a client back waits for it, since the client sends all that it has buffered (H-5301).
  * - A reply reaches its push, whatever the client's join_ref is by then (H-5302).
  * - A broadcast comes once at most, and a join gets phx_error once at most.
@@ -38,8 +38,7 @@ enum fate {
     FATE_BOTH_STOP,  /* the successor stops too, and a third node comes */
     FATE_STOP_CRASH, /* the node dies in its planned stop */
     FATE_LONE,       /* the only node restarts */
-    FATE_LOCKED,     /* a planned stop, before which handlers wait for one lock; the endpoint outlives the wait */
-    FATE_LOCKS,      /* likewise, but the lock closes during the stop */
+    FATE_LOCKED,     /* a planned stop, in which all handlers wait for one lock, and the endpoint outlives the wait */
     FATE_ALL_STOP,   /* the successor stops too, both endpoints outlive the wait, and a third node comes late */
     FATES
 };
@@ -71,13 +70,11 @@ struct push {
 /* A channel of a socket. */
 struct channel_state {
     uint32_t join_ref, doc, busy_until_ms;
-    uint32_t probed_at_ms;      /* when it will have taken the probe of `prepare` */
-    bool has_grown, has_shrunk; /* whether its mailbox has, since that probe */
 };
 
 struct socket_state {
     struct channel_state channel[ROOMS];
-    bool is_preparing, is_leaving;
+    bool is_leaving, is_aborted;
 };
 
 struct node_wait {
@@ -210,7 +207,6 @@ void moves_handle_in(struct proc *p, struct slice frame)
     if (push->due_ms < channel->busy_until_ms)
         push->due_ms = channel->busy_until_ms;
     channel->busy_until_ms = push->due_ms;
-    channel->has_grown = true;
     push->is_in_mailbox = true;
 }
 
@@ -219,30 +215,19 @@ void moves_leave(struct proc *p)
     socket_state(p->beam->w->moves, p)->is_leaving = true;
 }
 
-void moves_prepare(struct proc *p)
+void moves_abort(struct proc *p)
 {
     struct socket_state *socket = socket_state(p->beam->w->moves, p);
-    sim_rule(p->beam->w->s, !socket->is_preparing && !socket->is_leaving, "a socket is asked to prepare out of turn");
-    socket->is_preparing = true;
-    for (struct channel_state *channel = socket->channel; channel < socket->channel + ROOMS; channel++) {
-        channel->probed_at_ms = channel->busy_until_ms;
-        channel->has_grown = channel->has_shrunk = false;
-    }
-}
-
-static bool is_prepared(const struct moves *m, const struct socket_state *socket)
-{
-    for (const struct channel_state *channel = socket->channel; channel < socket->channel + ROOMS; channel++)
-        if (channel->probed_at_ms > now_ms(m) && !(channel->has_grown && channel->has_shrunk))
-            return false;
-    return socket->is_preparing;
+    sim_rule(p->beam->w->s, socket->is_leaving && !socket->is_aborted, "a socket is aborted out of turn");
+    socket->is_aborted = true;
 }
 
 /* A channel learns of its socket's end only behind its mailbox. */
-static bool has_channels(const struct moves *m, const struct proc *p)
+static bool has_channels(struct moves *m, const struct proc *p)
 {
     const struct node_wait *wait = &m->wait[p->beam - m->w->beam];
-    return p->alive || (!p->collector->torn && (wait->phase == NODE_WAITS || wait->phase == NODE_SHUTS_DOWN));
+    const bool outlives_socket = !p->collector->torn && (wait->phase == NODE_WAITS || wait->phase == NODE_SHUTS_DOWN);
+    return !socket_state(m, p)->is_aborted && (p->alive || outlives_socket);
 }
 
 static void run_push(struct moves *m, struct push *push)
@@ -253,7 +238,6 @@ static void run_push(struct moves *m, struct push *push)
     room->last_run = number;
     push->is_in_mailbox = false;
     push->has_run = true;
-    socket_state(m, push->sent_to)->channel[push->room].has_shrunk = true;
     if (!push->sent_to->alive)
         return;
     uint32_t join_ref = socket_state(m, push->sent_to)->channel[push->room].join_ref;
@@ -280,11 +264,7 @@ static void run_sockets(struct moves *m)
                 app_send(m, p, &(struct frame){0, 0, room, "tick", tick});
             is_idle = is_idle && channel.busy_until_ms <= now_ms(m);
         }
-        if (is_prepared(m, socket_state(m, p))) {
-            socket_state(m, p)->is_preparing = false;
-            host_prepared(p);
-        }
-        if (socket_state(m, p)->is_leaving && is_idle)
+        if (socket_state(m, p)->is_aborted || (socket_state(m, p)->is_leaving && is_idle))
             host_leave(p);
     }
 }
@@ -337,9 +317,8 @@ static void check_patience(const struct moves *m, uint32_t index, const struct r
 {
     const struct writer *writer = &m->writer[index];
     const bool has_endpoint = m->fate != FATE_LONE && m->fate != FATE_BOTH_STOP;
-    const bool may_hang_after_turn = m->fate == FATE_LOCKS;
     const bool joins_soon = writer->habit != HABIT_SLOW && writer->habit != HABIT_DEAF;
-    if (room->told_at_ms && has_endpoint && !may_hang_after_turn && joins_soon)
+    if (room->told_at_ms && has_endpoint && joins_soon)
         sim_rule(m->w->s, now_ms(m) - room->told_at_ms <= PATIENCE_MS, "client %u has given up its join", index);
 }
 
@@ -458,7 +437,7 @@ static void kill_node(struct moves *m, uint32_t i)
 
 static bool has_late_endpoints(enum fate fate)
 {
-    return fate == FATE_LOCKED || fate == FATE_LOCKS || fate == FATE_ALL_STOP;
+    return fate == FATE_LOCKED || fate == FATE_ALL_STOP;
 }
 
 static void stop_node(struct moves *m, uint32_t i)
@@ -551,11 +530,9 @@ static void befall(struct moves *m, enum fate fate, uint32_t old)
     sim_trace(m->w->s, "%s has fate %d", sim_node_name(old), fate);
     if (fate != FATE_LONE)
         start_node(m, next);
-    if (fate == FATE_LOCKED)
-        lock(m, old);
     pass(m, 1000, STEP_MS, true);
     m->locked = NULL;
-    if (fate == FATE_LOCKS)
+    if (fate == FATE_LOCKED)
         lock(m, old);
     if (fate == FATE_CRASH)
         kill_node(m, old);
@@ -572,7 +549,7 @@ static void befall(struct moves *m, enum fate fate, uint32_t old)
         stop_node(m, next);
         pass(m, LATE_SHUTDOWN_MS - 2500, 4 * STEP_MS, true);
     }
-    if (fate == FATE_LOCKED || fate == FATE_LOCKS)
+    if (fate == FATE_LOCKED)
         pass(m, BUSY_MS / 2, 4 * STEP_MS, true);
     if (needs_third_node(fate))
         start_node(m, third);
@@ -627,7 +604,7 @@ static uint32_t play_round(struct moves *m, uint32_t old)
     const uint64_t *dropped = &m->w->s->metrics.value[METRIC_HOSTED_DROPPED], before = *dropped;
     m->fate = fate;
     m->first_of_round = m->pushes;
-    m->has_slow_handlers = fate != FATE_LOCKED && sim_chance(m->w->s, 50);
+    m->has_slow_handlers = fate != FATE_ALL_STOP && sim_chance(m->w->s, 50); /* Only a quick client returns. */
     for (uint32_t i = 0; i < VISITORS; i++)
         m->writer[i].closes = 0;
     befall(m, fate, old);

@@ -45,38 +45,26 @@ it("a planned stop loses no push and no reply, of any kind of client (H-5300, H-
   assert.doesNotMatch(old.log(), /error/i);
 });
 
-it("a client stays while a handler runs, and moves once its old channels have ended (A-5320, A-5321)", async (t) => {
+it("the next node is asked only when the old channels have ended, and the node waits for that (A-5320)", async (t) => {
   const old = await rig.onlyNode();
   const gateway = await rig.gateway(t);
   const clients = await rig.clients(t, gateway, [{ ...SOON, topics: ["room:1", "room:2"] }, { topics: ["kept:1"] }]);
-  const [late] = await rig.clients(t, gateway, [{ ...SOON, topics: ["room:1", "room:2"] }]);
   const [quick] = await rig.clients(t, gateway, [SOON]);
   const next = await rig.successor(gateway);
   await enlisted(old, gateway);
   await old.run("Moves.shut(:slow)");
-  for (const client of clients) client.writers[0].push({ gate: "slow" });
+  const busy = clients.map((client) => client.writers[0]);
+  for (const writer of busy) writer.push({ gate: "slow" });
   await eventually(async () => (await old.run("Moves.waiting(:slow)")) === "2", "the pushes run");
-  // This push crosses phx_error, so its handler begins after the client's turn.
-  const send = late.socket.conn.send.bind(late.socket.conn);
-  late.socket.conn.send = (frame) => {
-    late.socket.conn.send = send;
-    late.writers[0].channel.onError(() => send(frame));
-  };
-  late.writers[0].push({ gate: "slow" });
 
   await whileWriting(clients, async () => {
     old.process.kill("SIGTERM");
     await eventually(() => quick.writers[0].node === next.node, "an idle client has moved");
-    await eventually(() => rig.ledger(late.writers[1]).at(-1).what.startsWith("ended"), "an idle channel ends");
-    const sibling = clients[0].writers[1];
-    const sent = sibling.sent;
-    await eventually(() => sibling.replies.includes(sent + 1), "the busy client's other topic is served");
-    for (const { errors } of writersOf(clients)) assert.deepEqual(errors, []);
-    for (const writer of late.writers) assert.ok(rig.ledger(writer).every(({ node }) => node === old.node));
+    await eventually(() => rig.ledger(clients[0].writers[1]).at(-1).what.startsWith("ended"), "an idle channel ends");
+    for (const writer of writersOf(clients)) assert.ok(rig.ledger(writer).every(({ node }) => node === old.node));
     await old.run("Moves.open(:slow)");
     await old.exited;
   });
-  clients.push(late);
   await rig.checkPushes(clients, next);
   checkMoved(clients);
   for (const writer of writersOf(clients)) {

@@ -104,6 +104,22 @@ it("clients move once more when the successor stops too", async (t) => {
   checkMoved(clients, 2);
 });
 
+it("a client that has been told does not move to a node that stops meanwhile (H-5301)", async (t) => {
+  const { old, next, gateway, clients } = await deploy(t, many(4));
+  const [staying] = await rig.clients(t, gateway, [{}]);
+  assert.equal(staying.writers[0].node, next.node);
+  await enlisted(next, gateway);
+  await next.run("Moves.shut(:slow)");
+  staying.writers[0].push({ gate: "slow" });
+  old.process.kill("SIGTERM");
+  await eventually(() => clients[0].writers[0].errors.length > 0, "a client is told");
+  next.process.kill("SIGTERM");
+  const last = await whileWriting(clients, () => rig.successor(gateway));
+  await Promise.all([old.exited, next.exited]);
+  await rig.checkPushes(clients, last);
+  for (const writer of writersOf(clients)) assert.ok(rig.ledger(writer).every(({ node }) => node !== next.node));
+});
+
 it("a client that has been told returns to its node if the successor stops, and is awaited (H-5301)", async (t) => {
   const { old, next, gateway, clients } = await deploy(t, many(4, { rejoinAfterMs: () => NEVER_MS }));
   const writers = writersOf(clients);
@@ -142,7 +158,7 @@ it("a lone node serves its clients until its endpoint stops, and they outlast th
   checkMoved(clients);
 });
 
-it("clients whose handlers end together reach the next node at the pace (H-5300)", async (t) => {
+it("clients whose old sockets end together reach the next node at the pace (H-5300)", async (t) => {
   const { old, next, clients } = await deploy(t, many(10), { application: ", rejoin_rate: 5" });
   await old.run("Moves.shut(:lock)");
   const joined = [];
@@ -150,13 +166,13 @@ it("clients whose handlers end together reach the next node at the pace (H-5300)
     writer.push({ gate: "lock" });
     writer.channel.joinPush.receive("ok", ({ node }) => node === next.node && joined.push(Date.now()));
   }
-  await eventually(async () => (await old.run("Moves.waiting(:lock)")) === "10", "all handlers wait");
   old.process.kill("SIGTERM");
-  await eventually(async () => (await old.run("Moves.probed(:lock)")) === "10", "all have had their turns");
+  await eventually(() => writersOf(clients).every(({ channel }) => channel.isJoining()), "all wait for their joins");
+  const opened = Date.now();
   await old.run("Moves.open(:lock)");
   await old.exited;
   await rig.checkPushes(clients, next);
-  assert.ok(joined.at(-1) - joined[0] >= 1000, `ten joins have taken ${joined.at(-1) - joined[0]} ms`);
+  assert.ok(joined.at(-1) - opened >= 1000, `ten joins have taken ${joined.at(-1) - opened} ms`);
 });
 
 it("a client that has had its turn goes before those that have missed theirs (H-5300)", async (t) => {
@@ -172,44 +188,57 @@ it("a client that has had its turn goes before those that have missed theirs (H-
   old.process.kill("SIGTERM");
   await gateway.waitLine(/too little time/);
   await old.run("Moves.open(:lock)");
-  await movedTo(first, next);
   await rig.checkPushes(first, next);
   assert.ok(writersOf(others).filter(({ node }) => node === next.node).length < 10);
   await old.exited;
 });
 
-it("a channel that outlasts its node's wait keeps its client until the endpoint stops (H-5303)", async (t) => {
+it("a slow channel costs its client's other topics no push, however long the node would wait (H-5303)", async (t) => {
+  const { old, next, gateway, clients } = await deploy(t, [{ topics: ["room:1", "room:2"], timeout: 10000 }]);
+  const [quick, slow] = clients[0].writers;
+  await old.run("Moves.shut(:never)");
+  slow.push({ gate: "never" });
+  const others = [{ writers: [quick] }];
+  await whileWriting(others, () => old.kill("SIGTERM"), { everyMs: 500 });
+  await gateway.waitLine(/killing a client's channels/);
+  await rig.checkPushes(others, next);
+});
+
+it("a channel that hangs holds up neither its client nor its node, and runs no push later (H-5303)", async (t) => {
   const { old, next, gateway, clients } = await deploy(t, [{}], { more: "drain: {node_timeout_ms: 3000}\n" });
   const [writer] = clients[0].writers;
   await old.run("Moves.shut(:lock); Moves.Late.start()");
   writer.push({ gate: "lock" });
-  writer.push();
-  await eventually(async () => (await old.run("Moves.waiting(:lock)")) === "1", "the handler waits");
   old.process.kill("SIGTERM");
   await gateway.waitLine(/channels are still busy/);
-  await old.run("Moves.open(:lock)");
-  await rig.checkPushes(clients, old);
-  checkMoved(clients, 0);
-  await old.run("spawn(fn -> Process.sleep(100); Moves.open(:late) end)");
-  await old.exited;
   await movedTo(clients, next);
+  await eventually(async () => (await old.run("Moves.waiting(:lock)")) === "0", "the old channel has ended");
+  assert.deepEqual(rig.ran(writer), []);
   checkMoved(clients);
+  await old.kill();
 });
 
-it("a channel that falls ever further behind does not keep its client from moving (A-5321)", async (t) => {
-  const { old, next, clients } = await deploy(t, [{}]);
+it("a socket inside a join/3 lets no older push run after a newer one (H-5303)", async (t) => {
+  const { old, next, gateway, clients } = await deploy(t, [{}]);
   const [writer] = clients[0].writers;
-  await old.run("Moves.shut(:lock)");
-  for (let i = 0; i < 20; i++) writer.push({ ms: 150 });
+  await old.run("Moves.shut(:lock); Moves.shut(:join)");
   writer.push({ gate: "lock" });
-  await whileWriting(clients, async () => {
-    old.process.kill("SIGTERM");
-    await eventually(() => writer.errors.length > 0, "it is told");
-    await old.run("Moves.open(:lock)");
-    await old.exited;
-  });
-  await rig.checkPushes(clients, next);
-  checkMoved(clients);
+  writer.push();
+  const slow = clients[0].socket.channel("room:2", { gate: "join" });
+  t.after(() => slow.leave(1));
+  slow.join();
+  await eventually(async () => (await old.run("Moves.waiting(:join)")) === "1", "the join runs");
+  old.process.kill("SIGTERM");
+  await eventually(() => writer.errors.length > 0, "it is told");
+  writer.push();
+  await gateway.waitLine(/killing a client's channels/);
+  await old.run("Moves.open(:lock)");
+  await eventually(() => rig.ran(writer).includes(2), "the old channel has run on");
+  assert.ok(rig.ledger(writer).every(({ node }) => node === old.node));
+  await old.run("Moves.open(:join)");
+  await eventually(() => writer.replies.includes(3), "the buffered push has its reply");
+  assert.deepEqual([rig.ran(writer), writer.node], [[1, 2, 3], next.node]);
+  await old.exited;
 });
 
 it("LiveViews and long polling are neither told early nor awaited", async (t) => {

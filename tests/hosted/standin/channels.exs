@@ -219,10 +219,6 @@ defmodule Phoenix.Channel do
         GenServer.reply(from, :ok)
         stop(reason, socket)
 
-      {:system, from, {:debug, {:statistics, :get}}} ->
-        GenServer.reply(from, {:ok, :no_statistics})
-        loop(socket)
-
       %Message{event: "phx_leave", ref: ref} ->
         reply(%{socket | ref: ref}, {:ok, %{}})
         continue({:stop, {:shutdown, :left}, socket})

@@ -6,9 +6,8 @@
 #define MS(n) ((uint64_t)(n)*1000)
 /* The client's state, so many milliseconds into its node's wait of 7 s. */
 #define AT(ms, name) .now_us = MS(ms), .state = CLIENT_##name, .stop_end_us = MS(7000)
+#define LONG_AT(ms, name) .now_us = MS(ms), .state = CLIENT_##name, .stop_end_us = MS(25000)
 #define GIVEN .turn = TURN_GIVEN, .may_part = true
-#define MISSED .turn = TURN_MISSED, .may_part = true
-#define PREPARED(ms) .prepared_us = MS(ms), .has_successor = true
 #define WARNED_AT(ms) GIVEN, .join_end_us = MS((ms) + 2000)
 #define OWES(end_ms) .owes_joins = true, .rejoin_end_us = MS(end_ms)
 #define DO(name, what, ms) .state = CLIENT_##name, .action = MOVE_##what, .until_us = MS(ms)
@@ -20,53 +19,49 @@ static const struct {
     struct move_step step;
 } steps[] = {
     {"before its turn", {AT(100, DUE), .may_part = true, .has_unwarned = true}, {DO(DUE, WAIT, 0)}},
-    {"its turn", {AT(100, DUE), GIVEN, .has_unwarned = true}, {DO(PREPARING, PREPARE, 0)}},
-    {"a handler runs", {AT(6999, PREPARING), GIVEN, .has_successor = true}, {DO(PREPARING, WAIT, 0)}},
-    {"it outlasts the wait", {AT(7000, PREPARING), GIVEN, PREPARED(7000)}, {DO(SETTLED, WAIT, 0)}},
-    {"many are prepared at once", {AT(100, PREPARING), GIVEN, PREPARED(900)}, {DO(PREPARING, WAIT, 900)}},
-    {"its successor has gone", {AT(100, PREPARING), GIVEN, .prepared_us = MS(100)}, {DO(DUE, WAIT, 0)}},
-    {"it is prepared",
-     {AT(100, PREPARING), GIVEN, PREPARED(100), .has_unwarned = true},
-     {DO(WARNED, WAIT, 2100), JOIN_END(2100), .warns = true}},
-    {"only rejoin_topics", {AT(100, PREPARING), GIVEN, PREPARED(100)}, {DO(EMPTYING, FENCE, 0), JOIN_END(2100)}},
-    {"a join runs",
-     {AT(100, PREPARING), GIVEN, PREPARED(100), .awaits_join = true},
-     {DO(WARNED, WAIT, 2100), JOIN_END(2100)}},
+    {"its turn", {AT(100, DUE), GIVEN, .has_unwarned = true}, {DO(WARNED, WAIT, 2100), JOIN_END(2100), .warns = true}},
+    {"only rejoin_topics", {AT(100, DUE), GIVEN}, {DO(EMPTYING, FENCE, 7100), JOIN_END(2100)}},
+    {"a join runs", {AT(100, DUE), GIVEN, .awaits_join = true}, {DO(WARNED, WAIT, 2100), JOIN_END(2100)}},
     {"that join has its reply",
      {AT(900, WARNED), WARNED_AT(100), .has_unwarned = true},
      {DO(WARNED, WAIT, 2900), JOIN_END(2900), .warns = true}},
     {"a join is missing",
      {AT(2099, WARNED), WARNED_AT(100), .awaits_join = true},
      {DO(WARNED, WAIT, 2100), JOIN_END(2100)}},
-    {"all have joined", {AT(1100, WARNED), WARNED_AT(100)}, {DO(EMPTYING, FENCE, 0), JOIN_END(2100)}},
+    {"all have joined", {AT(1100, WARNED), WARNED_AT(100)}, {DO(EMPTYING, FENCE, 7100), JOIN_END(2100)}},
     {"it does not join",
      {AT(2100, WARNED), WARNED_AT(100), .awaits_join = true},
-     {DO(EMPTYING, FENCE, 0), JOIN_END(2100)}},
+     {DO(EMPTYING, FENCE, 7100), JOIN_END(2100)}},
     {"the wait ends before its join",
      {AT(7000, WARNED), WARNED_AT(6000), .awaits_join = true},
      {DO(WARNED, WAIT, 8000), JOIN_END(8000)}},
-    {"mailboxes", {AT(6999, EMPTYING), WARNED_AT(100)}, {DO(EMPTYING, WAIT, 0), JOIN_END(2100)}},
-    {"they outlast the wait", {AT(60000, EMPTYING), WARNED_AT(100)}, {DO(EMPTYING, WAIT, 0), JOIN_END(2100)}},
-    {"no turn in time", {AT(3000, DUE), MISSED, .has_unwarned = true}, {DO(PREPARING, PREPARE, 0)}},
-    {"prepared without a turn",
-     {AT(3000, PREPARING), MISSED, PREPARED(3000), .has_unwarned = true},
-     {DO(EMPTYING, FENCE, 0), JOIN_END(5000)}},
+    {"mailboxes", {AT(7099, EMPTYING), WARNED_AT(100)}, {DO(EMPTYING, WAIT, 7100), JOIN_END(2100)}},
+    {"a channel hangs", {AT(7100, EMPTYING), WARNED_AT(100)}, {DO(ABORTING, ABORT, 0), JOIN_END(2100)}},
+    {"also on a patient node", {LONG_AT(7100, EMPTYING), WARNED_AT(100)}, {DO(ABORTING, ABORT, 0), JOIN_END(2100)}},
+    {"its socket hangs too", {AT(60000, ABORTING), WARNED_AT(100)}, {DO(ABORTING, WAIT, 0), JOIN_END(2100)}},
+    {"no turn in time",
+     {AT(3000, DUE), .turn = TURN_MISSED, .may_part = true, .has_unwarned = true},
+     {DO(EMPTYING, FENCE, 10000), JOIN_END(5000)}},
     {"mailboxes, not told",
-     {AT(3100, EMPTYING), MISSED, JOIN_END(5000), .has_unwarned = true},
-     {DO(EMPTYING, WAIT, 0), JOIN_END(5000)}},
+     {AT(3100, EMPTYING), .turn = TURN_MISSED, JOIN_END(5000), .has_unwarned = true},
+     {DO(EMPTYING, WAIT, 10000), JOIN_END(5000)}},
     {"it pushes meanwhile",
-     {AT(3100, EMPTYING), MISSED, JOIN_END(5000), .has_unwarned = true, .has_kept_push = true},
-     {DO(EMPTYING, WAIT, 0), JOIN_END(5000), .warns = true}},
+     {AT(3100, EMPTYING), .turn = TURN_MISSED, JOIN_END(5000), .has_unwarned = true, .has_kept_push = true},
+     {DO(EMPTYING, WAIT, 10000), JOIN_END(5000), .warns = true}},
+    {"or later",
+     {AT(11000, ABORTING), .turn = TURN_MISSED, JOIN_END(5000), .has_unwarned = true, .has_kept_push = true},
+     {DO(ABORTING, WAIT, 0), JOIN_END(5000), .warns = true}},
     {"left to the drainer", {AT(3000, DUE), .turn = TURN_NONE, .may_part = true}, {DO(SETTLED, WAIT, 0)}},
     {"it has joined a LiveView", {AT(100, DUE), .turn = TURN_GIVEN, .has_unwarned = true}, {DO(SETTLED, WAIT, 0)}},
-    {"or does so later", {AT(100, PREPARING), .turn = TURN_GIVEN, PREPARED(100)}, {DO(SETTLED, WAIT, 0)}},
     {"it came after the wait", {AT(7000, DUE), .turn = TURN_MISSED, .may_part = true}, {DO(SETTLED, WAIT, 0)}},
 
     {"settled", {AT(20000, SETTLED), .rejoin_end_us = MS(15000)}, {DO(SETTLED, WAIT, 0)}},
     {"it owes a join", {AT(14999, SETTLED), OWES(15000)}, {DO(SETTLED, WAIT, 15000)}},
     {"it is deaf", {AT(15000, SETTLED), OWES(15000)}, {DO(SETTLED, RECONNECT, 0)}},
     {"deaf before its turn", {AT(100, DUE), OWES(100), .may_part = true}, {DO(DUE, RECONNECT, 0)}},
-    {"deaf, and about to move", {AT(100, EMPTYING), WARNED_AT(0), OWES(100)}, {DO(EMPTYING, WAIT, 0), JOIN_END(2000)}},
+    {"deaf, and about to move",
+     {AT(100, EMPTYING), WARNED_AT(0), OWES(100)},
+     {DO(EMPTYING, WAIT, 7000), JOIN_END(2000)}},
     {"without a socket", {AT(20000, MOVING), OWES(15000)}, {DO(MOVING, WAIT, 0)}},
 };
 
@@ -89,9 +84,9 @@ static const struct {
 } routes[] = {
     {CLIENT_SETTLED, "SSSKS", "SSSSS", "SSSSS", "SSSSS", "SSSSS"},
     {CLIENT_DUE, "SSSKS", "SSSSS", "SSSSS", "SSSSS", "SSSSS"},
-    {CLIENT_PREPARING, "SSSKS", "SSSSS", "SSSSS", "SSSSS", "SSSSS"},
     {CLIENT_WARNED, "HSSKH", "HSSHH", "HHHHH", "HSSHH", "SSSSS"},
     {CLIENT_EMPTYING, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "SSSSS"},
+    {CLIENT_ABORTING, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "SSSSS"},
     {CLIENT_LOST, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
     {CLIENT_TOLD, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
     {CLIENT_QUEUED, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
@@ -145,13 +140,11 @@ static void clients_arrive_at_their_pace_even_if_their_sockets_end_together(void
     assert_int_equal(arrived, 3);
 }
 
-static void clients_that_are_prepared_together_are_told_at_their_pace(void **state)
+static void a_client_returns_only_while_its_node_has_the_time_for_its_buffer(void **state)
 {
-    static const uint64_t expected_ms[] = {5000, 5000, 5000, 5050, 5150};
-    uint64_t next_us = 0;
     (void)state;
-    for (size_t i = 0; i < ARRAY_SIZE(expected_ms); i++)
-        assert_int_equal(move_reserve(&next_us, MS(5000), MS(100)), MS(expected_ms[i]));
+    assert_int_equal(move_return_end_us(MS(2000), MS(7000)), MS(3500));
+    assert_int_equal(move_return_end_us(MS(5000), MS(7000)), MS(5000));
 }
 
 static void the_turns_leave_time_for_the_last_client(void **state)
@@ -218,7 +211,7 @@ int main(void)
         cmocka_unit_test(each_message_goes_as_in_the_table),
         cmocka_unit_test(without_a_successor_nobody_is_told),
         cmocka_unit_test(clients_arrive_at_their_pace_even_if_their_sockets_end_together),
-        cmocka_unit_test(clients_that_are_prepared_together_are_told_at_their_pace),
+        cmocka_unit_test(a_client_returns_only_while_its_node_has_the_time_for_its_buffer),
         cmocka_unit_test(the_turns_leave_time_for_the_last_client),
         cmocka_unit_test(a_late_timer_is_made_up_for_and_a_pause_is_not),
         cmocka_unit_test(a_drainers_batch_begins_only_if_its_pause_fits),
