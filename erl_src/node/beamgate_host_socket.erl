@@ -110,7 +110,7 @@ handle_info({beamgate, gone, Why}, C) ->
 handle_info({beamgate, leave, _}, C) ->
     await_channels(maps:from_list([{end_channel(Pid), Pid} || Pid <- channels(C#client.state)]), C);
 handle_info({beamgate, abort, _}, C) ->
-    lists:foreach(fun(Pid) -> exit(Pid, kill) end, maps:values(C#client.ending)),
+    kill_ending(C),
     {noreply, C};
 handle_info({beamgate_ending, ok}, C) ->
     {noreply, C};
@@ -267,6 +267,9 @@ end_channel(Pid) ->
     Pid ! {system, {self(), beamgate_ending}, {terminate, ?DRAINED}},
     monitor(process, Pid).
 
+-spec kill_ending(#client{}) -> ok.
+kill_ending(#client{ending = Ending}) -> lists:foreach(fun(Pid) -> exit(Pid, kill) end, maps:values(Ending)).
+
 %% The process goes on forwarding the frames of those channels that have yet to end.
 -spec await_channels(#{reference() => pid()}, #client{}) -> {noreply, #client{}} | {stop, term(), finished}.
 await_channels(Ending, C) when map_size(Ending) =:= 0 -> finish(normal, left, C);
@@ -299,6 +302,7 @@ taken(Data, #client{collector = Collector, id = Id, taken = Before} = C) ->
 finish(Why, Last, #client{server = phoenix_cowboy} = C) when Why =:= remote; Why =:= {error, closed} ->
     finish(closed, Last, C);
 finish(Why, Last, #client{server = Server, handler = H, state = S} = C) ->
+    _ = Last =:= leaving andalso kill_ending(C), % The client moves on now, and older pushes must not follow its next.
     _ = try erlang:function_exported(H, terminate, 2) andalso H:terminate(Why, S)
         catch Kind:Reason:Stack -> log(Kind, Reason, Stack, #{})
         end,

@@ -34,6 +34,7 @@ defmodule Moves.Channel do
 
   def join(_topic, payload, socket) do
     pass(payload["gate"])
+    if payload["traps_exits"], do: Process.flag(:trap_exit, true)
     if payload["present"], do: send(self(), :track)
     socket = assign(socket, :join, payload)
     note(socket, "joined")

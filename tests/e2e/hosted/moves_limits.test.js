@@ -218,6 +218,17 @@ it("a channel that hangs holds up neither its client nor its node, and runs no p
   await old.kill();
 });
 
+// Its supervisor gives such a channel five more seconds.
+it("nor does one that traps exits, when its endpoint stops (H-5303)", { skip: NEEDS_PHOENIX }, async (t) => {
+  const kinds = [{ payload: () => ({ traps_exits: true }) }];
+  const { old, next, clients } = await deploy(t, kinds, { more: "drain: {node_timeout_ms: 3000}\n" });
+  const [writer] = clients[0].writers;
+  writer.push({ ms: 6000 });
+  await old.kill("SIGTERM");
+  await movedTo(clients, next);
+  assert.deepEqual(rig.ran(writer), []);
+});
+
 it("a socket inside a join/3 lets no older push run after a newer one (H-5303)", async (t) => {
   const { old, next, gateway, clients } = await deploy(t, [{}]);
   const [writer] = clients[0].writers;
