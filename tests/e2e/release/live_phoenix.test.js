@@ -112,7 +112,7 @@ describe("live results in a Phoenix application", { skip }, () => {
   });
 
   it("serves a single-page front end through Vite, and a public list", needsBrowser, async (t) => {
-    const modules = await install.npm(t, "vite", ["vite", "@tanstack/query-core", "phoenix", "@types/phoenix"]);
+    const modules = await install.npm(t, "spa", ["vite", "@tanstack/query-core", "phoenix", "@types/phoenix"]);
     if (!modules) return;
     const ada = await newUser(ADA);
     const browser = await launchBrowser();
