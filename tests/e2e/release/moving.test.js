@@ -137,7 +137,7 @@ it("the import prints a file that passes the check, shows no secret and changes 
     Node.list(),
     (for {module, _} <- :code.all_loaded(), to_string(module) =~ "beamgate", do: module)}`;
   const state = await old.run(STATE);
-  const result = await shell(command("--import"));
+  const result = await shell(`${command("--import")}\n${command("--check")}`);
   assert.deepEqual([result.code, result.stdout], [0, "beamgate.yml: good\n"], result.stderr);
   file = fs.readFileSync(path.join(run.dir, "beamgate.yml"), "utf8");
   notes = result.stderr;
