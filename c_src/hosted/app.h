@@ -89,9 +89,10 @@ struct app {
     uint32_t told_count;  /* of these three lists */
     struct list lost;     /* clients whose turns follow, and that do not know yet */
     struct list closing;  /* clients that have lost their node and are about to be closed */
+    struct list releases; /* topics that have waited for their old channels, in the order of their clients' turns */
     struct timer pace;
     uint64_t next_moves_us;
-    uint64_t next_arrival_us; /* the pace of `arrivals` */
+    uint64_t next_arrival_us; /* the pace of `arrivals` and `releases` */
 };
 
 /* Returns BG_OK, BG_ENOMEM, or BG_EINVAL with *e. app_members_fini() is due in any case. */

@@ -75,6 +75,8 @@ void exchange_admit(struct exchange *x);
 bool exchange_send(struct exchange *x, struct app_node *n) MUST_CHECK;
 /* Ends it without a callback; later items of its Id are dropped. It may be started again. */
 void exchange_end(struct exchange *x);
+/* Lets x have the items of an upgraded exchange, which ends. x is not upgraded, and goes to no other node. */
+void exchange_take_over(struct exchange *x, struct exchange *upgraded);
 /* Ends it because its client has left the edge before the answer. */
 void exchange_abandon(struct exchange *x);
 /* Takes it off a node where it has had no effect, and sends it to another. If it cannot, it fails. */
@@ -83,8 +85,8 @@ void exchange_try_another(struct exchange *x);
 void exchange_item(struct exchange *x, struct app_node *n, const struct item *it);
 /* Fails those that have no answer from the node yet; with polls_only, only those that are no admissions. */
 void exchanges_fail(struct app_node *n, bool polls_only);
-/* Ends the process of an upgrade that no client waits for. */
-void exchange_dismiss(const struct app_node *n, const struct item *upgraded);
+/* Ends the process of an upgrade that no client has use for. */
+void exchange_dismiss(const struct app_node *n, struct remote_pid pid);
 /* The callback of app->give. */
 void app_give_places(struct timer *t);
 /* Reports that a limit refuses its client. t is the client's transport, or NULL. */

@@ -1,4 +1,4 @@
-/* frames.h: passes a client's frames unchanged in both directions (hosted_frames.c), under flow control
+/* frames.h: passes a client's frames to its node (hosted_route.c) and back (hosted_frames.c), under flow control
  * (hosted_flow.c). */
 #ifndef BEAMGATE_HOSTED_FRAMES_H
 #define BEAMGATE_HOSTED_FRAMES_H
@@ -8,8 +8,6 @@
 /* Implement guest_ops.message and .idle. */
 void frames_from_client(struct hosted_client *c, enum frame_type type, struct slice payload);
 bool frames_idle(struct hosted_client *c, uint32_t timeout_ms);
-/* Sends a message of the client to its node. Returns false if c has ended. */
-bool frames_send(struct hosted_client *c, enum frame_type type, struct slice payload);
 /* Writes a frame of the application to the client. shared may be NULL. may_end is topics_may_end() of it. */
 void frames_to_client(struct hosted_client *c, enum frame_type type, struct slice payload, struct shared_frames *shared,
                       bool may_end);
@@ -18,6 +16,8 @@ void frames_to_client(struct hosted_client *c, enum frame_type type, struct slic
 void flow_take_credit(struct hosted_client *c, size_t len);
 /* Gives the client up to so much of its window back. */
 void flow_give_credit(struct hosted_client *c, uint64_t credit);
+/* Returns how much of its window a process spends on a frame to the client. */
+uint32_t flow_frame_cost(size_t len);
 /* Counts a frame to the client, for which the node gets credit once it is written. */
 void flow_count_frame(struct hosted_client *c, size_t len);
 /* Counts and logs a message that no node will get, if it is a push. */

@@ -123,6 +123,7 @@ static int app_init(struct app *app, struct hosted *h, const struct application_
     list_init(&app->waiting);
     list_init(&app->queued);
     list_init(&app->arrivals);
+    list_init(&app->releases);
     list_init(&app->told);
     list_init(&app->lost);
     list_init(&app->closing);

@@ -98,7 +98,10 @@ static void on_item(struct exchange *x, struct app_node *n, const struct item *i
         on_close(c, it);
     } else if (it->kind == ITEM_CREDIT || it->kind == ITEM_SESSION) {
         return;
-    } else if (it->kind == ITEM_LEFT && settled && c->state >= CLIENT_EMPTYING) {
+    } else if (it->kind == ITEM_BUSY) {
+        if (c->state == CLIENT_EMPTYING && linger_begin(c, it->bytes)) /* Without memory, the next report is taken. */
+            move_socket_ended(c);
+    } else if (it->kind == ITEM_LEFT && c->state == CLIENT_EMPTYING) {
         move_socket_ended(c);
     } else if (settled) {
         client_lose_node(c);

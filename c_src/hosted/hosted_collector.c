@@ -4,7 +4,7 @@
  * A frame that is named again is a broadcast, which is written in slices (W-072).
  */
 #include "frames.h"
-#include "topics.h"
+#include "move.h"
 
 #include <stdlib.h>
 
@@ -92,10 +92,14 @@ static struct shared_frames *share(struct known_frames *known, struct known_fram
 
 static void deliver(struct known_frames *known, struct known_frame *f, struct exchange *x, bool repeated)
 {
-    if (!x || !x->upgraded)
+    if (!x)
         return;
-    struct hosted_client *c = container_of(x, struct hosted_client, x);
     struct slice payload = f->len ? slice_make(known->bytes.data + f->at, f->len) : SLICE_NONE;
+    if (!x->upgraded) {
+        linger_take_frame(x, f->type, payload);
+        return;
+    }
+    struct hosted_client *c = container_of(x, struct hosted_client, x);
     if (f->type >= FRAME_CLOSE && f->len > CONTROL_MAX) {
         transport_close(c->transport, CLOSE_SERVER_ERROR);
         return;

@@ -60,6 +60,16 @@ void exchange_end(struct exchange *x)
     timer_disarm(part_of(x)->o.timers, &x->timer);
 }
 
+void exchange_take_over(struct exchange *x, struct exchange *upgraded)
+{
+    x->id = upgraded->id;
+    x->node = upgraded->node;
+    x->pinned = true;
+    slots_replace(&part_of(x)->exchanges, x->id, x);
+    upgraded->id = HANDLE_NONE;
+    exchange_end(upgraded);
+}
+
 static void fail(struct exchange *x)
 {
     exchange_end(x);
@@ -269,9 +279,9 @@ void exchanges_fail(struct app_node *n, bool polls_only)
     }
 }
 
-void exchange_dismiss(const struct app_node *n, const struct item *upgraded)
+void exchange_dismiss(const struct app_node *n, struct remote_pid pid)
 {
-    struct buf *out = node_begin_client(n, item_pid(upgraded), "gone", LINK_PROTOCOL);
+    struct buf *out = node_begin_client(n, pid, "gone", LINK_PROTOCOL);
     if (!out)
         return;
     term_put_tagged(out, "error", 2);
@@ -282,7 +292,7 @@ void exchange_dismiss(const struct app_node *n, const struct item *upgraded)
 void exchange_item(struct exchange *x, struct app_node *n, const struct item *it)
 {
     if (it->kind == ITEM_UPGRADED && (!x || x->upgraded))
-        exchange_dismiss(n, it);
+        exchange_dismiss(n, item_pid(it));
     if (!x)
         return;
     switch (it->kind) {

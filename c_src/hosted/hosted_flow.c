@@ -113,7 +113,7 @@ void flow_look_later(struct hosted_client *c, timer_fn *fn)
         c->backoff++;
 }
 
-static void return_credit(struct timer *t)
+static void report_written(struct timer *t)
 {
     struct hosted_client *c = container_of(t, struct hosted_client, x.timer);
     size_t unsent = transport_unsent(c->transport);
@@ -122,12 +122,17 @@ static void return_credit(struct timer *t)
         c->backoff = 0;
     }
     if (c->unwritten >= 2 * OUT_CREDIT)
-        flow_look_later(c, return_credit);
+        flow_look_later(c, report_written);
+}
+
+uint32_t flow_frame_cost(size_t len)
+{
+    return (uint32_t)len + OUT_FRAME_COST;
 }
 
 void flow_count_frame(struct hosted_client *c, size_t len)
 {
-    c->unwritten += (uint32_t)len + OUT_FRAME_COST;
+    c->unwritten += flow_frame_cost(len);
     if (c->unwritten >= 2 * OUT_CREDIT && !timer_armed(&c->x.timer))
-        return_credit(&c->x.timer);
+        report_written(&c->x.timer);
 }

@@ -13,6 +13,7 @@ enum item_kind {
     ITEM_CREDIT,      /* the number of bytes that the client's process has taken */
     ITEM_IDLE,        /* no frame handled by the client's process within the timeout */
     ITEM_VIEW,        /* the module of a LiveView in bytes, with its channel */
+    ITEM_BUSY,        /* the socket has ended as asked; bytes lists the topics of the channels that run on */
     ITEM_TOO_LARGE,   /* a frame or response above node.max_packet_bytes; the request's end follows */
     ITEM_UPGRADED,    /* with pid, headers and options */
     ITEM_SESSION,     /* with the pid of a long-polling session, and the socket's id in bytes */
@@ -20,7 +21,7 @@ enum item_kind {
     ITEM_UNAVAILABLE, /* nothing has run, so another node may be asked; ends its request */
     ITEM_CLOSE,       /* with the code in number and the reason in bytes; ends its request */
     ITEM_LEAVING,     /* the endpoint stops; ends its request */
-    ITEM_LEFT         /* the socket has ended as the gateway has asked, after its channels; ends its request */
+    ITEM_LEFT         /* the socket and its channels have ended as the gateway has asked; ends its request */
 };
 
 /* One element of a batch. Its slices point into the batch. */

@@ -1,7 +1,7 @@
 /*
  * hosted_move.c: takes a client from one node to the next. It keeps its connection and is admitted by another node with
  * its original request, or is closed with 1012 (A-057). applications[].on_node_loss chooses. move_rule.c decides each
- * step of a client that has a socket, and where each message goes.
+ * step of a client that has a socket.
  *
  *   in a planned stop   settled -> due -> warned -> emptying -> moving -> settled
  *   after a loss        settled -> lost -> told -> queued -> moving -> settled
@@ -36,6 +36,7 @@ static bool need_move(struct hosted_client *c)
         return false;
     *c->move = (struct move){.client = c, .timer = {.fn = on_look}};
     list_init(&c->move->of_stop);
+    list_init(&c->move->lingers);
     return true;
 }
 
@@ -47,6 +48,7 @@ static void leave_stop(struct hosted_client *c)
 
 static void free_move(struct hosted_client *c)
 {
+    linger_cancel(c);
     rejoin_forget(c);
     timer_disarm(timers_of(c), &c->move->timer);
     leave_stop(c);
@@ -177,8 +179,7 @@ static void begin_move(struct hosted_client *c)
     exchange_admit(&c->x);
 }
 
-/* The turns had the pace, and an old socket has MOVE_PART_US from its turn. So in the order of the turns, no client
- * waits much longer than that. */
+/* The turns had the pace, so in their order no client waits much longer than for its own old socket. */
 static void queue_arrival(struct hosted_client *c)
 {
     struct list *arrivals = &c->x.host->app->arrivals, *before = arrivals;
@@ -193,13 +194,29 @@ static void queue_arrival(struct hosted_client *c)
     list_append(before, &c->of_node);
 }
 
+static void release_topics(struct app *app)
+{
+    struct hosted_client *c = linger_release_next(app);
+    move_look_soon(c);
+    if (c->state == CLIENT_SETTLED || c->state == CLIENT_DUE)
+        route_resume(c);
+}
+
+static bool has_arrivals(const struct app *app)
+{
+    return !list_empty(&app->arrivals) || !list_empty(&app->releases);
+}
+
 static void admit_arrivals(struct app *app, uint64_t now_us)
 {
     const uint64_t interval_us = 1000000 / app->set->rejoin_rate;
-    for (uint32_t n = 0; n < CLIENTS_AT_ONCE && !list_empty(&app->arrivals); n++) {
+    for (uint32_t n = 0; n < CLIENTS_AT_ONCE && has_arrivals(app); n++) {
         if (!move_take_arrival(&app->next_arrival_us, now_us, interval_us))
             return;
-        begin_move(first_of(&app->arrivals));
+        if (list_empty(&app->arrivals))
+            release_topics(app);
+        else
+            begin_move(first_of(&app->arrivals));
     }
 }
 
@@ -221,7 +238,7 @@ void app_pace_moves(struct timer *t)
     while (!list_empty(&app->told) && now_us >= first_of(&app->told)->move->join_end_us)
         queue_for_turn(first_of(&app->told));
     admit_arrivals(app, now_us);
-    if (list_empty(&app->arrivals) && now_us >= app->next_moves_us) {
+    if (!has_arrivals(app) && now_us >= app->next_moves_us) {
         uint32_t rate = app->set->rejoin_rate, most = rate / (1000000 / PACE_US) + 1, moved = 0;
         for (; moved < most && !list_empty(&app->queued); moved++)
             begin_move(first_of(&app->queued));
@@ -230,7 +247,7 @@ void app_pace_moves(struct timer *t)
     }
     if (!list_empty(&app->closing) || is_notice_due(app))
         timer_arm_in(app->h->o.timers, t, 0);
-    else if (!list_empty(&app->arrivals))
+    else if (has_arrivals(app))
         timer_arm_in(app->h->o.timers, t, PACE_US);
     else if (!list_empty(&app->queued))
         timer_arm(app->h->o.timers, t, app->next_moves_us);
@@ -253,7 +270,7 @@ static struct move_facts facts_of(const struct hosted_client *c)
                                .has_unwarned = parting_has_unwarned(c),
                                .awaits_join = parting_awaits_join(c),
                                .has_kept_push = m->rejoins.pushes != NULL,
-                               .owes_joins = m->rejoins.lost != NULL};
+                               .owes_joins = rejoin_is_owed(c)};
 }
 
 static void await_turn(struct hosted_client *c)
@@ -290,15 +307,6 @@ static void reconnect(struct hosted_client *c)
         (void)t->shared->o.handlers.leave(t->socket, RECONNECT_PATIENCE_MS);
 }
 
-/* The next node is asked only after the socket's answer, so that no older push runs after a newer one. */
-static void abort_socket(struct hosted_client *c)
-{
-    log_limited(LOG_WARNING, "hosted", "killing a client's channels that are still busy on a stopping node",
-                "conn=%u node=%s hint=\"%s\"", c->transport->id, c->node->at.name,
-                "a channel gets 7 s at most, within drain.node_timeout_ms; do longer work in a job");
-    (void)node_tell(c->node, c->pid, "abort", 0);
-}
-
 /* If the link takes no message it is closed, and the node lost. c may have ended when this returns. */
 static void take_step(struct hosted_client *c)
 {
@@ -314,11 +322,9 @@ static void take_step(struct hosted_client *c)
     }
     if (step.action == MOVE_FENCE)
         (void)node_tell(c->node, c->pid, "leave", 0);
-    else if (step.action == MOVE_ABORT)
-        abort_socket(c);
     else if (step.action == MOVE_RECONNECT)
         reconnect(c);
-    else if (step.state == CLIENT_SETTLED && !facts.owes_joins)
+    else if (step.state == CLIENT_SETTLED && !facts.owes_joins && list_empty(&c->move->lingers))
         free_move(c);
 }
 
@@ -327,11 +333,6 @@ static void on_look(struct timer *t)
     struct hosted_client *c = container_of(t, struct move, timer)->client;
     if (client_has_socket(c))
         take_step(c);
-}
-
-void move_look_soon(struct hosted_client *c)
-{
-    timer_arm_in(timers_of(c), &c->move->timer, 0);
 }
 
 void move_enlist(struct hosted_client *c)
@@ -348,9 +349,11 @@ void move_take_turn(struct hosted_client *c, enum move_turn turn)
 
 bool move_has_pushes(const struct hosted_client *c)
 {
-    const bool is_ending = c->state == CLIENT_EMPTYING || c->state == CLIENT_ABORTING;
+    if (!c->move)
+        return false;
+    const bool is_ending = c->state == CLIENT_EMPTYING || !list_empty(&c->move->lingers);
     /* A client that restarts sends no join for a kept push to follow. */
-    return c->move && (is_ending || c->move->holds_push || (c->move->rejoins.pushes && !c->restarts));
+    return is_ending || c->move->holds_push || (c->move->rejoins.pushes && !c->restarts);
 }
 
 /* As after a loss, a client whose user expects an answer does not wait for the pace. */
@@ -374,77 +377,8 @@ void move_socket_ended(struct hosted_client *c)
         queue_arrival(c);
 }
 
-/* ---- messages ---- */
-
-/* Sends a message to the client's socket. Returns false if c has ended. */
-typedef bool send_fn(struct hosted_client *c, const struct channel_frame *f, enum frame_type type,
-                     struct slice payload);
-
-static bool send_all(struct hosted_client *c, struct slice messages, send_fn *send)
-{
-    struct channel_frame f;
-    struct slice payload;
-    enum frame_type type;
-    for (size_t at = 0; flow_next(messages, &at, &type, &payload);) {
-        bool is_read = topics_read_head(c, type == FRAME_BINARY, payload, &f);
-        if (!(is_read ? send(c, &f, type, payload) : frames_send(c, type, payload)))
-            return false;
-    }
-    return true;
-}
-
-static bool send_plain(struct hosted_client *c, const struct channel_frame *f, enum frame_type type,
-                       struct slice payload)
-{
-    topics_note(c, f, payload);
-    return frames_send(c, type, payload);
-}
-
-static bool send_message(struct hosted_client *c, const struct channel_frame *f, enum frame_type type,
-                         struct slice payload)
-{
-    enum move_message message = topics_kind_of(f);
-    struct buf replays;
-    if (message != SENT_JOIN && message != SENT_LEAVE)
-        return send_plain(c, f, type, payload);
-    if (message == SENT_JOIN && c->restarts) /* The client joins again on its next connection (P-085). */
-        return true;
-    buf_init(&replays, 0);
-    topics_note(c, f, payload);
-    if (c->move) {
-        rejoin_settle(c, f->topic, message == SENT_JOIN ? channel_of(c, f->topic) : NULL, &replays);
-        move_look_soon(c);
-    }
-    move_enlist(c);
-    bool lives = frames_send(c, type, payload) && send_all(c, buf_slice(&replays), send_plain);
-    buf_fini(&replays);
-    return lives;
-}
-
-/* Phoenix would answer that the topic of a push without a channel is unmatched. */
-static bool send_held(struct hosted_client *c, const struct channel_frame *f, enum frame_type type,
-                      struct slice payload)
-{
-    if (topics_kind_of(f) != SENT_PUSH || channel_of(c, f->topic))
-        return send_message(c, f, type, payload);
-    flow_note_dropped(c, type, payload);
-    return true;
-}
-
-/* ch is the topic's channel, or else its lost one, or NULL. */
-static enum move_topic topic_of(const struct hosted_channel *ch, bool is_lost)
-{
-    if (!ch)
-        return MOVE_TOPIC_UNKNOWN;
-    if (ch->is_superseded)
-        return MOVE_TOPIC_SUPERSEDED;
-    if (is_lost)
-        return MOVE_TOPIC_LOST;
-    return ch->join ? MOVE_TOPIC_REPEATED : MOVE_TOPIC_SERVED;
-}
-
 /* Only a client's reaction to phx_error waits for its turn. Any other message has a user who expects an answer. */
-static void hasten_move(struct hosted_client *c, bool has_channel)
+void move_hasten(struct hosted_client *c, bool has_channel)
 {
     bool reacts_to_error = c->rejoins && !has_channel;
     if (c->state == CLIENT_LOST || (awaits_turn(c) && !reacts_to_error)) {
@@ -455,73 +389,6 @@ static void hasten_move(struct hosted_client *c, bool has_channel)
     } else if (move_is_parting((enum move_state)c->state)) {
         move_look_soon(c);
     }
-}
-
-/* ch is as for topic_of(). Returns false if c has ended. */
-static bool hold(struct hosted_client *c, struct hosted_channel *ch, enum move_message message, enum frame_type type,
-                 struct slice payload)
-{
-    if (!flow_hold(c, type, payload))
-        return false;
-    bool supersedes = ch && !ch->is_superseded && message != SENT_PUSH;
-    /* The fence needs a join for each channel, so these must not stop the reading. */
-    if (!supersedes || c->state != CLIENT_WARNED)
-        flow_take_credit(c, payload.len);
-    if (supersedes)
-        ch->is_superseded = true;
-    c->move->holds_push = c->move->holds_push || message == SENT_PUSH;
-    return true;
-}
-
-static void route_message(struct hosted_client *c, const struct channel_frame *f, enum frame_type type,
-                          struct slice payload)
-{
-    struct hosted_channel *live = channel_of(c, f->topic), *ch = live ? live : rejoin_find(c, f->topic);
-    bool is_replayable = ch && !channel_is_live_view(ch) && slice_eq(f->join_ref, channel_join_ref(ch));
-    enum move_message message = topics_kind_of(f);
-    switch (move_route((enum move_state)c->state, message, topic_of(ch, !live), is_replayable)) {
-    case ROUTE_SEND:
-        (void)send_message(c, f, type, payload);
-        return;
-    case ROUTE_HOLD:
-        if (hold(c, ch, message, type, payload))
-            hasten_move(c, live != NULL);
-        return;
-    case ROUTE_KEEP:
-        if (!rejoin_keep(c, type, payload))
-            flow_note_dropped(c, type, payload);
-        hasten_move(c, live != NULL);
-        return;
-    case ROUTE_ANSWER:
-        topics_note_heartbeat(c, f);
-        topics_answer_heartbeat(c);
-        return;
-    case ROUTE_DROP:
-        flow_note_dropped(c, type, payload);
-        return;
-    }
-}
-
-/* A client whose frames cannot be read cannot move. */
-static void take_unread(struct hosted_client *c, enum frame_type type, struct slice payload)
-{
-    if (c->state == CLIENT_CLOSING)
-        flow_note_dropped(c, type, payload);
-    else if (c->state >= CLIENT_EMPTYING)
-        transport_close(c->transport, CLOSE_RESTART);
-    else
-        (void)frames_send(c, type, payload);
-}
-
-void move_take_message(struct hosted_client *c, enum frame_type type, struct slice payload)
-{
-    struct channel_frame f;
-    if (!topics_read_head(c, type == FRAME_BINARY, payload, &f))
-        take_unread(c, type, payload);
-    else if (c->state == CLIENT_SETTLED && !c->move)
-        (void)send_message(c, &f, type, payload);
-    else
-        route_message(c, &f, type, payload);
 }
 
 /* ---- the end of a move ---- */
@@ -537,41 +404,23 @@ void move_cancel(struct hosted_client *c)
     free_move(c);
 }
 
-/* Sends the joins that had no reply and those of rejoin_topics (H-091). Returns false if c has ended. */
-static bool repeat_joins(struct hosted_client *c)
-{
-    for (struct hosted_channel *ch = c->channels; ch; ch = ch->next) {
-        ch->closes_due = 0;
-        ch->is_superseded = false;
-        if (ch->state == TOPIC_JOINED) {
-            channel_enter(ch, TOPIC_REJOINING);
-            metric_inc(client_part(c)->o.metrics, METRIC_HOSTED_REJOINS);
-        }
-        if (!frames_send(c, FRAME_TEXT, slice_make(ch->join, ch->join_len)))
-            return false;
-    }
-    return true;
-}
-
 void client_moved(struct hosted_client *c)
 {
-    struct client_bufs *bufs = &c->transport->shared->bufs;
-    struct client_buf *held = c->held;
     struct move *m = c->move;
     metric_inc(client_part(c)->o.metrics, METRIC_HOSTED_MOVES);
     if (c->node == c->x.origin)
         c->node->stop->has_taken_back = true;
     leave_stop(c);
-    c->held = NULL;
     m->turn = TURN_AWAITED;
-    m->holds_push = m->is_announced = false;
+    m->is_announced = false;
+    m->held_credit = 0;
     m->rejoin_end_us = timers_of(c)->now_us + MOVE_REJOIN_US;
     move_look_soon(c);
     move_enlist(c);
     flow_give_credit(c, c->unacked);
     if (c->bridge)
         bridge_poll_soon(c);
-    if (repeat_joins(c) && held)
-        (void)send_all(c, buf_slice(&held->b), send_held);
-    client_buf_put(bufs, &held);
+    for (struct hosted_channel *ch = c->channels; ch; ch = ch->next)
+        ch->is_absent = true;
+    route_resume(c);
 }

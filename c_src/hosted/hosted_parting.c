@@ -40,6 +40,15 @@ void parting_warn(struct hosted_client *c)
             channel_warn(ch, CHANNEL_CRASH);
 }
 
+static void write_frame(struct hosted_client *c, enum frame_type type, struct slice frame)
+{
+    struct buf *out = transport_frame_begin(c->transport);
+    if (!out)
+        return;
+    buf_add_slice(out, frame);
+    transport_frame_end(c->transport, type);
+}
+
 /* Returns false if the frame cannot bear that join_ref. */
 static bool write_with(struct hosted_client *c, enum frame_type type, struct slice payload, struct slice join_ref)
 {
@@ -47,25 +56,31 @@ static bool write_with(struct hosted_client *c, enum frame_type type, struct sli
     buf_init(&frame, 0);
     bool is_made =
         join_ref_put(&frame, (enum serializer)c->serializer, type == FRAME_BINARY, payload, join_ref) && buf_ok(&frame);
-    struct buf *out = is_made ? transport_frame_begin(c->transport) : NULL;
-    if (out) {
-        buf_add_slice(out, buf_slice(&frame));
-        transport_frame_end(c->transport, type);
-    }
+    if (is_made)
+        write_frame(c, type, buf_slice(&frame));
     buf_fini(&frame);
     return is_made;
+}
+
+static bool read_frame(const struct hosted_client *c, enum frame_type type, struct slice payload,
+                       struct channel_frame *f)
+{
+    bool is_data = type == FRAME_TEXT || type == FRAME_BINARY;
+    return is_data && topics_read_answer(c, type == FRAME_BINARY, payload, f);
+}
+
+static bool is_reply(const struct channel_frame *f, struct slice payload)
+{
+    return f->binary ? payload.ptr[0] == BINARY_KIND_REPLY : slice_is(f->event, "\"phx_reply\"");
 }
 
 bool parting_take_frame(struct hosted_client *c, enum frame_type type, struct slice payload)
 {
     struct channel_frame f;
-    bool is_data = type == FRAME_TEXT || type == FRAME_BINARY;
-    const struct hosted_channel *ch =
-        is_data && topics_read_answer(c, type == FRAME_BINARY, payload, &f) ? channel_of(c, f.topic) : NULL;
+    const struct hosted_channel *ch = read_frame(c, type, payload, &f) ? channel_of(c, f.topic) : NULL;
     if (!ch || !ch->is_warned)
         return false;
-    bool is_reply = f.binary ? payload.ptr[0] == BINARY_KIND_REPLY : slice_is(f.event, "\"phx_reply\"");
-    if (is_reply)
+    if (is_reply(&f, payload))
         return write_with(c, type, payload, SLICE_LIT("null"));
     bool is_second_error = slice_is(f.event, "\"phx_error\"");
     bool answers_leave = ch->state == TOPIC_LEAVING && slice_is(f.event, "\"phx_close\"");
@@ -73,4 +88,16 @@ bool parting_take_frame(struct hosted_client *c, enum frame_type type, struct sl
         return true;
     bool is_broadcast = f.binary ? payload.ptr[0] == BINARY_KIND_BROADCAST : slice_is(f.join_ref, "null");
     return is_broadcast && payload.len <= COPIED_BROADCAST_MAX && write_with(c, type, payload, channel_join_ref(ch));
+}
+
+void parting_take_late_frame(struct hosted_client *c, enum frame_type type, struct slice payload)
+{
+    struct channel_frame f;
+    if (!read_frame(c, type, payload, &f) || !is_reply(&f, payload))
+        return;
+    const struct hosted_channel *ch = channel_of(c, f.topic);
+    bool keeps_join_ref = ch && !ch->is_warned;
+    if (keeps_join_ref || !write_with(c, type, payload, SLICE_LIT("null")))
+        write_frame(c, type, payload);
+    (void)topics_watch(c, type == FRAME_BINARY, payload);
 }

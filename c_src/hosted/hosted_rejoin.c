@@ -59,6 +59,14 @@ struct hosted_channel *rejoin_find(const struct hosted_client *c, struct slice t
     return c->move ? *place_of(&c->move->rejoins, topic) : NULL;
 }
 
+bool rejoin_is_owed(const struct hosted_client *c)
+{
+    for (const struct hosted_channel *ch = c->move->rejoins.lost; ch; ch = ch->next)
+        if (!ch->is_superseded)
+            return true;
+    return false;
+}
+
 static void free_lost(struct rejoins *r, struct hosted_channel **at)
 {
     struct hosted_channel *ch = *at;

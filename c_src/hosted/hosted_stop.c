@@ -123,7 +123,9 @@ static void warn_of_missed(struct node_stop *stop, const struct turn_queue *q)
     log_warning("hosted", "a stopping node has too little time for its clients' turns, so some will miss broadcasts",
                 "node=%s clients=%llu needed_ms=%llu hint=\"%s\"", stop->node->at.name, (unsigned long long)clients,
                 (unsigned long long)(needed_us / 1000 + 1),
-                "raise drain.node_channel_timeout_ms to needed_ms, and drain.node_timeout_ms to 3000 more");
+                stop->has_paused
+                    ? "stop a node only when its successor is ready"
+                    : "raise drain.node_channel_timeout_ms to needed_ms, and drain.node_timeout_ms to 3000 more");
 }
 
 /* Returns how many clients have missed their turn. */
@@ -148,7 +150,10 @@ static void on_tick(struct timer *t)
     uint32_t served = give_turns(stop);
     for (struct turn_queue *q = stop->queues; q; q = q->next) {
         served += end_turns(stop, q);
-        has_queued = has_queued || !list_empty(&q->clients);
+        if (list_empty(&q->clients))
+            continue;
+        has_queued = true;
+        stop->has_paused = stop->has_paused || turns_of(stop, q) == TURNS_PAUSED;
     }
     if (has_queued)
         timer_arm_in(timers_of(stop), t, served >= CLIENTS_AT_ONCE ? 0 : TICK_US);
@@ -169,6 +174,7 @@ static void stop_begin(struct app_node *n, const struct hosted_wait *wait)
                                .end_us = wait->since_us + (uint64_t)wait->timeout_ms * 1000};
     list_init(&stop->arrived);
     list_init(&stop->parting);
+    list_init(&stop->lingers);
     list_each (c, struct hosted_client, of_node, &n->clients)
         move_enlist(c);
 }
@@ -178,11 +184,13 @@ static void end_wait(struct node_stop *stop)
     uint64_t busy = 0;
     list_each (m, struct move, of_stop, &stop->parting)
         busy += m->client->state == CLIENT_EMPTYING;
+    for (const struct list *it = stop->lingers.next; it != &stop->lingers; it = it->next)
+        busy++;
     stop->has_ended = true;
     if (busy > 0)
         log_warning("hosted", "a node stops although channels are still busy there", "node=%s clients=%llu hint=\"%s\"",
                     stop->node->at.name, (unsigned long long)busy,
-                    "a channel gets 7 s at most, within drain.node_timeout_ms; do longer work in a job");
+                    "raise drain.node_timeout_ms, or do long work in a job");
 }
 
 /* A client that has returned sends all that it has buffered, so its node must not stop just then. */
@@ -201,7 +209,7 @@ bool stop_awaits_clients(struct app_node *n, const struct hosted_wait *wait)
     if (!stop->has_ended && timers_of(stop)->now_us >= stop->end_us)
         end_wait(stop);
     queue_arrived(stop);
-    bool awaits_clients = !list_empty(&stop->parting);
+    bool awaits_clients = !list_empty(&stop->parting) || !list_empty(&stop->lingers);
     for (const struct turn_queue *q = stop->queues; q; q = q->next)
         awaits_clients = awaits_clients || awaits_queue(stop, q);
     return awaits_clients && !stop->has_ended;
@@ -212,6 +220,7 @@ void stop_free(struct app_node *n)
     if (!n->stop)
         return;
     timer_disarm(timers_of(n->stop), &n->stop->timer);
+    linger_lose_node(n->stop);
     for (struct list *it; (it = list_pop(&n->stop->parting)) != NULL;)
         container_of(it, struct move, of_stop)->client->x.origin = NULL;
     for (struct turn_queue *q = n->stop->queues, *next; q; q = next) {

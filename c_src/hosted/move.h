@@ -2,8 +2,10 @@
  * move.h: the parts of a move (hosted/move_rule.h has its rule).
  *
  *   hosted_stop.c     gives the clients of a stopping node their turns
- *   hosted_move.c     takes each client's steps, and routes its messages
+ *   hosted_move.c     takes each client's steps
+ *   hosted_route.c    sends, holds or keeps its messages meanwhile
  *   hosted_parting.c  tells a client while its old socket still runs, and adapts that socket's frames
+ *   hosted_linger.c   follows the channels that outlast that socket, and whose topics wait for them
  *   hosted_rejoin.c   remembers the joins that a move has cost a client, and the pushes that have missed them
  */
 #ifndef BEAMGATE_HOSTED_MOVE_H
@@ -23,9 +25,11 @@ struct move {
     struct hosted_client *client;
     struct timer timer;
     struct list of_stop; /* in a list of its node's stop, while that waits for the client */
+    struct list lingers; /* only hosted_linger.c writes it */
     struct rejoins rejoins;
     uint64_t join_end_us;   /* while it parts, as in move_facts; in CLIENT_TOLD, when it is queued without a join */
     uint64_t rejoin_end_us; /* as in move_facts */
+    uint32_t held_credit;   /* how much of its window the held messages have taken since it got its socket */
     enum move_turn turn;
     bool holds_push;   /* whether client->held has a push */
     bool is_announced; /* whether it has had the event `moved` for this move */
@@ -37,9 +41,11 @@ struct node_stop {
     struct timer timer;
     struct list arrived; /* clients in CLIENT_DUE that are in no queue yet */
     struct list parting; /* clients from CLIENT_WARNED until they have their next socket */
+    struct list lingers; /* former sockets whose channels are still busy */
     struct turn_queue *queues;
     uint64_t since_us, turns_end_us, end_us;
     bool has_taken_back; /* whether a client has returned to the node, for want of a successor */
+    bool has_paused;     /* whether a client has waited for its turn for want of a successor */
     bool has_warned;     /* whether the log has said that the time for turns is too short */
     bool has_ended;      /* whether the node's time is over */
 };
@@ -58,11 +64,12 @@ void move_enlist(struct hosted_client *c);
 /* Takes a client in CLIENT_DUE out of its queue. */
 void move_take_turn(struct hosted_client *c, enum move_turn turn);
 /* Decides the client's next step in the next turn of the loop. It must have a move. */
-void move_look_soon(struct hosted_client *c);
+static inline void move_look_soon(struct hosted_client *c)
+{
+    timer_arm_in(client_part(c)->o.timers, &c->move->timer, 0);
+}
 /* The old socket has ended behind the fence. c may have ended when this returns. */
 void move_socket_ended(struct hosted_client *c);
-/* Takes a text or binary message of a client that is no long-polling session. c may have ended when this returns. */
-void move_take_message(struct hosted_client *c, enum frame_type type, struct slice payload);
 /* Tells whether a push of the client is still on its way to a channel, or through one that is ending. */
 bool move_has_pushes(const struct hosted_client *c);
 /* Ends the move, if there is one, of a client that is ending. */
@@ -71,6 +78,30 @@ void move_cancel(struct hosted_client *c);
 void client_moved(struct hosted_client *c);
 /* The callback of app->pace. */
 void app_pace_moves(struct timer *t);
+/* Lets a client without a socket go on, since it has sent a message that waits. has_channel is for its topic. */
+void move_hasten(struct hosted_client *c, bool has_channel);
+
+/* ---- hosted_route.c ---- */
+
+/* Sends a settled or due client's socket the joins that the gateway repeats and the held messages, except those of
+ * topics that wait for an old channel. c may have ended when this returns. */
+void route_resume(struct hosted_client *c);
+
+/* ---- hosted_linger.c ---- */
+
+/* Takes over the request of a client in CLIENT_EMPTYING, whose socket has ended. topics is the term of ITEM_BUSY.
+ * Returns false without memory. */
+bool linger_begin(struct hosted_client *c, struct slice topics) MUST_CHECK;
+/* Tells whether the messages of a topic, which is JSON, wait for an old channel. The client must have a move. */
+bool linger_has_topic(const struct hosted_client *c, struct slice topic);
+/* Takes a frame for an exchange that is not upgraded. It is dropped unless that is of a former socket. */
+void linger_take_frame(struct exchange *x, enum frame_type type, struct slice payload);
+/* Ends the wait of the first topics in app->releases, which must not be empty. Returns their client. */
+struct hosted_client *linger_release_next(struct app *app);
+/* The node of this stop is lost, and with it all its channels. */
+void linger_lose_node(struct node_stop *stop);
+/* Forgets the old channels of a client that is ending. It must have a move. */
+void linger_cancel(struct hosted_client *c);
 
 /* ---- hosted_parting.c ---- */
 
@@ -81,6 +112,8 @@ bool parting_awaits_join(const struct hosted_client *c);
 void parting_warn(struct hosted_client *c);
 /* Writes or drops a frame of the old socket that a parting client must not get as it is, and then returns true. */
 bool parting_take_frame(struct hosted_client *c, enum frame_type type, struct slice payload);
+/* Takes a frame of a channel whose socket has ended. The client gets only the replies. */
+void parting_take_late_frame(struct hosted_client *c, enum frame_type type, struct slice payload);
 
 /* ---- hosted_rejoin.c ---- */
 
@@ -88,6 +121,8 @@ bool parting_take_frame(struct hosted_client *c, enum frame_type type, struct sl
 void rejoin_lose(struct hosted_channel *ch);
 /* Returns the lost channel of a topic, or NULL. */
 struct hosted_channel *rejoin_find(const struct hosted_client *c, struct slice topic);
+/* Tells whether the client has sent neither a join nor a leave for one of its lost channels. It must have a move. */
+bool rejoin_is_owed(const struct hosted_client *c);
 /* Keeps a push for its topic's next join. Returns false if there is no room. */
 bool rejoin_keep(struct hosted_client *c, enum frame_type type, struct slice push) MUST_CHECK;
 /* Takes a join or a leave of a topic, after topics_note(). joined is the new channel, or NULL for a leave. Appends the

@@ -1,8 +1,8 @@
 /*
  * move_rule.c: see move_rule.h.
  *
- * Invariants: a push goes to one node, once, and in order. A client has one socket at a time: only the old one's end,
- * and no timer, lets it go on. No pace is raised.
+ * Invariants: a push goes to one node, once, and in order. A client has one socket at a time. Only the end of a topic's
+ * old channel, and no timer, lets that topic go on. No pace is raised.
  */
 #include "hosted/move_rule.h"
 
@@ -28,17 +28,10 @@ static void decide_settled(const struct move_facts *f, struct move_step *step)
         step->until_us = f->rejoin_end_us;
 }
 
-/* For a client without a turn, the fence takes the place of phx_error. */
-static uint64_t told_us(uint64_t join_end_us)
-{
-    return join_end_us - MOVE_JOIN_US;
-}
-
 static void fence(struct move_step *step)
 {
     step->state = CLIENT_EMPTYING;
     step->action = MOVE_FENCE;
-    step->until_us = told_us(step->join_end_us) + MOVE_PART_US;
 }
 
 /* TCP puts all pushes to the old channel in front of its topic's new join, so that join is the fence. */
@@ -60,19 +53,6 @@ static void decide_warned(const struct move_facts *f, struct move_step *step)
 static void warn_at_push(const struct move_facts *f, struct move_step *step)
 {
     step->warns = f->has_unwarned && f->has_kept_push;
-}
-
-/* phoenix.js gives up its join and its buffered pushes after 10 s, however long the node would wait. */
-static void decide_emptying(const struct move_facts *f, struct move_step *step)
-{
-    const uint64_t abort_us = told_us(f->join_end_us) + MOVE_PART_US;
-    warn_at_push(f, step);
-    if (f->now_us < abort_us) {
-        step->until_us = abort_us;
-    } else {
-        step->state = CLIENT_ABORTING;
-        step->action = MOVE_ABORT;
-    }
 }
 
 static void decide_due(const struct move_facts *f, struct move_step *step)
@@ -101,8 +81,6 @@ struct move_step move_decide(const struct move_facts *f)
     else if (f->state == CLIENT_WARNED)
         decide_warned(f, &step);
     else if (f->state == CLIENT_EMPTYING)
-        decide_emptying(f, &step);
-    else if (f->state == CLIENT_ABORTING)
         warn_at_push(f, &step);
     return step;
 }
@@ -110,10 +88,16 @@ struct move_step move_decide(const struct move_facts *f)
 /* The client will send all that it has buffered. A channel that keeps up with it works that off in the same time. */
 uint64_t move_return_end_us(uint64_t join_end_us, uint64_t stop_end_us)
 {
-    return (told_us(join_end_us) + stop_end_us) / 2;
+    const uint64_t told_us = join_end_us - MOVE_JOIN_US; /* For a client without a turn, that is its fence. */
+    return (told_us + stop_end_us) / 2;
 }
 
 /* --- messages ----------------------------------------------------------------------------------------------------- */
+
+enum move_state move_state_of_topic(enum move_state state, bool awaits_channel)
+{
+    return awaits_channel && move_has_socket(state) ? CLIENT_EMPTYING : state;
+}
 
 enum move_route move_route(enum move_state state, enum move_message message, enum move_topic topic, bool is_replayable)
 {

@@ -30,7 +30,6 @@
                    | {beamgate, idle, Ms :: pos_integer()}      % The client has sent nothing for so long (A-088).
                    | {beamgate, view, {Tag :: integer(), Session :: binary(), Url :: binary()}} % See O-2701.
                    | {beamgate, leave, 0}                       % End behind the frames so far, with `left` (A-5320).
-                   | {beamgate, abort, 0}                       % After `leave`: kill the channels (H-5303).
                    | {beamgate, gone, remote | timeout | draining | {error, term()}}. % The connection has ended.
 
 -type to_gateway() :: {beamgate, Collector :: pid(), [item()]}. % Each client's items are in order.
@@ -44,6 +43,7 @@
               | {id(), {credit, pos_integer()}}                 % Credit for frames from the client (A-081).
               | {id(), idle}                                    % The process has handled no frame for that time either.
               | {id(), {view, Tag :: integer(), binary()}}      % The module of the LiveView that is joined next.
+              | {id(), {busy, Topics :: [binary()]}}            % After `leave`: these channels outlast the socket.
               | {id(), too_large}                               % A frame or response exceeds max_frame_bytes.
               | {id(), last()}.                                 % Nothing follows for this Id.
 -type last() :: {response, 100..999, headers(), binary()}

@@ -12,10 +12,13 @@
 -define(OUT_WINDOW, 1048576).
 -define(OUT_FRAME_COST, 64).
 -define(IDLE_MS, 5000).
+-define(BUSY_MS, 250). % how long a socket waits for its channels' ends, and the pause between its reports of the rest
 -define(CLOSE_REASON_BYTES, 123).
 -define(EMPTY_PING, <<"beamgate:empty">>).
 -define(DRAINED, {shutdown, draining}). % the reason of a channel that Phoenix's drainer ends
 -define(DRAINER, 'Elixir.Phoenix.Socket.PoolDrainer').
+
+-type channel() :: {Topic :: binary(), pid()}.
 
 -spec run(module(), beamgate_host:request(), beamgate_host:headers(), {module(), term(), list()}, #client{}) ->
           no_return().
@@ -108,14 +111,23 @@ handle_info({beamgate, gone, draining}, C) ->
 handle_info({beamgate, gone, Why}, C) ->
     finish(Why, nothing, C);
 handle_info({beamgate, leave, _}, C) ->
-    await_channels(maps:from_list([{end_channel(Pid), Pid} || Pid <- channels(C#client.state)]), C);
-handle_info({beamgate, abort, _}, C) ->
-    kill_ending(C),
-    {noreply, C};
+    erlang:send_after(?BUSY_MS, self(), {beamgate, report, busy}),
+    await_channels(maps:from_list([{end_channel(Pid), Channel} || {_, Pid} = Channel <- channels(C#client.state)]), C);
+handle_info({beamgate, report, busy}, #client{ending = Ending} = C) ->
+    Ended = end_handler(normal, C),
+    tell({busy, [Topic || {Topic, _} <- maps:values(Ending)]}, C),
+    erlang:send_after(?BUSY_MS, self(), {beamgate, report, busy}),
+    {noreply, Ended#client{unwritten = 0}}; % From now on the gateway returns each frame's credit at once.
 handle_info({beamgate_ending, ok}, C) ->
     {noreply, C};
 handle_info({'DOWN', Monitor, _, _, _}, #client{ending = Ending} = C) when is_map_key(Monitor, Ending) ->
     await_channels(maps:remove(Monitor, Ending), C);
+handle_info({'EXIT', Owner, _}, #client{owner = Owner} = C) ->
+    finish(shutdown, leaving, C);
+handle_info({socket_push, Opcode, Data}, #client{handler = ended} = C) ->
+    {noreply, send_frames({Opcode, Data}, C)};
+handle_info(_, #client{handler = ended} = C) ->
+    {noreply, C};
 handle_info({'DOWN', _, _, _, Reason}, #client{ending = Ending} = C)
   when map_size(Ending) > 0, Reason =:= ?DRAINED orelse Reason =:= killed ->
     {noreply, C}; % Phoenix would report a crash, but the gateway tells the client what it has to know.
@@ -146,8 +158,6 @@ handle_info({beamgate, Opcode, Data}, #client{handler = H, state = S} = C) when 
         false ->
             {noreply, taken(Data, C)}
     end;
-handle_info({'EXIT', Owner, _}, #client{owner = Owner} = C) ->
-    finish(shutdown, leaving, C);
 handle_info({plug_conn, sent}, C) ->
     {noreply, C};
 handle_info(Message, #client{handler = H, state = S} = C) ->
@@ -249,14 +259,14 @@ drain_channels(State) ->
     case channels(State) =/= [] andalso code:ensure_loaded(?DRAINER) of
         {module, _} ->
             Drain = 'Elixir.Kernel':struct('Elixir.Phoenix.Socket.Broadcast', [{event, <<"phx_drain">>}]),
-            lists:foreach(fun(Pid) -> Pid ! Drain end, channels(State));
+            lists:foreach(fun({_, Pid}) -> Pid ! Drain end, channels(State));
         _ ->
             ok
     end.
 
--spec channels(term()) -> [pid()].
+-spec channels(term()) -> [channel()].
 channels({#{channels := Channels}, #{'__struct__' := 'Elixir.Phoenix.Socket'}}) when is_map(Channels) ->
-    [element(1, Channel) || Channel <- maps:values(Channels)];
+    [{Topic, element(1, Channel)} || {Topic, Channel} <- maps:to_list(Channels)];
 channels(_) ->
     [].
 
@@ -268,10 +278,10 @@ end_channel(Pid) ->
     monitor(process, Pid).
 
 -spec kill_ending(#client{}) -> ok.
-kill_ending(#client{ending = Ending}) -> lists:foreach(fun(Pid) -> exit(Pid, kill) end, maps:values(Ending)).
+kill_ending(#client{ending = Ending}) -> lists:foreach(fun({_, Pid}) -> exit(Pid, kill) end, maps:values(Ending)).
 
 %% The process goes on forwarding the frames of those channels that have yet to end.
--spec await_channels(#{reference() => pid()}, #client{}) -> {noreply, #client{}} | {stop, term(), finished}.
+-spec await_channels(#{reference() => channel()}, #client{}) -> {noreply, #client{}} | {stop, term(), finished}.
 await_channels(Ending, C) when map_size(Ending) =:= 0 -> finish(normal, left, C);
 await_channels(Ending, C) -> {noreply, C#client{ending = Ending}}.
 
@@ -301,13 +311,21 @@ taken(Data, #client{collector = Collector, id = Id, taken = Before} = C) ->
 %% The client learns of the end only after terminate/2 has run.
 finish(Why, Last, #client{server = phoenix_cowboy} = C) when Why =:= remote; Why =:= {error, closed} ->
     finish(closed, Last, C);
-finish(Why, Last, #client{server = Server, handler = H, state = S} = C) ->
+finish(Why, Last, #client{server = Server} = C) ->
     _ = Last =:= leaving andalso kill_ending(C), % The client moves on now, and older pushes must not follow its next.
+    _ = end_handler(Why, C),
+    last(Last, C),
+    {stop, exit_reason(Why, Server), finished}.
+
+%% The socket ends here. Its process may stay for the last replies of its channels (A-5320).
+-spec end_handler(term(), #client{}) -> #client{}.
+end_handler(_, #client{handler = ended} = C) ->
+    C;
+end_handler(Why, #client{handler = H, state = S} = C) ->
     _ = try erlang:function_exported(H, terminate, 2) andalso H:terminate(Why, S)
         catch Kind:Reason:Stack -> log(Kind, Reason, Stack, #{})
         end,
-    last(Last, C),
-    {stop, exit_reason(Why, Server), finished}.
+    C#client{handler = ended}.
 
 exit_reason(shutdown, _) -> shutdown;
 exit_reason(timeout, bandit) -> {shutdown, read_timeout};

@@ -1,7 +1,7 @@
 /*
  * move_rule.h: how a client of an application gets from one node to the next. A stopping node serves each client until
- * that client has joined again (H-5300). The rule only reads its arguments; hosted_move.c and hosted_stop.c gather them
- * and take the steps.
+ * that client has joined again (H-5300). The rule only reads its arguments; the files that hosted/move.h names gather
+ * them and take the steps.
  */
 #ifndef BEAMGATE_MOVE_RULE_H
 #define BEAMGATE_MOVE_RULE_H
@@ -16,7 +16,6 @@ enum move_state {
     CLIENT_DUE,      /* served by a node that stops, until its turn */
     CLIENT_WARNED,   /* it has had phx_error, and is served by that node until it joins again */
     CLIENT_EMPTYING, /* its old channels work off their mailboxes, and get no more messages */
-    CLIENT_ABORTING, /* they have taken too long, and their socket has been asked to kill them */
     CLIENT_LOST,     /* without a node, but not told of that */
     CLIENT_TOLD,     /* told, and without use for a node until it joins again */
     CLIENT_QUEUED,   /* told, and waiting for its turn */
@@ -33,19 +32,18 @@ enum move_turn {
 };
 
 #define MOVE_JOIN_US UINT64_C(2000000)    /* time to join after phx_error; phoenix.js pauses for a second */
-#define MOVE_PART_US UINT64_C(7000000)    /* time for its old channels to end; its other topics wait for them */
 #define MOVE_REJOIN_US UINT64_C(15000000) /* time to join after the move; Dart's client pauses for 10 s */
 #define MOVE_REPLAY_US UINT64_C(8000000)  /* age at which a kept push is dropped; phoenix.js gives it up after 10 s */
 
 static inline bool move_has_socket(enum move_state state)
 {
-    return state >= CLIENT_SETTLED && state <= CLIENT_ABORTING;
+    return state >= CLIENT_SETTLED && state <= CLIENT_EMPTYING;
 }
 
 /* Returns whether the client has begun to part from a socket that still runs. */
 static inline bool move_is_parting(enum move_state state)
 {
-    return state >= CLIENT_WARNED && state <= CLIENT_ABORTING;
+    return state == CLIENT_WARNED || state == CLIENT_EMPTYING;
 }
 
 /* ---- the next step of a client that has a socket ---- */
@@ -67,7 +65,6 @@ struct move_facts {
 enum move_action {
     MOVE_WAIT,
     MOVE_FENCE,    /* let the old socket end behind the messages that it has been sent */
-    MOVE_ABORT,    /* have the old socket kill its channels, and end */
     MOVE_RECONNECT /* close the connection, as Phoenix would have, once its calls have their answers */
 };
 
@@ -106,6 +103,8 @@ enum move_route {
     ROUTE_DROP
 };
 
+/* Returns the state by which a topic's messages go. One that awaits its old channel's end stays behind (H-5307). */
+enum move_state move_state_of_topic(enum move_state state, bool awaits_channel);
 /* is_replayable says that the message bears the join_ref of the topic's channel, which is no LiveView. */
 enum move_route move_route(enum move_state state, enum move_message message, enum move_topic topic, bool is_replayable);
 

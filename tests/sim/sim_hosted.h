@@ -197,8 +197,6 @@ void moves_heard(struct hosting *w, struct visitor *v, struct slice message);
 void moves_closed(struct hosting *w, struct visitor *v);
 /* The socket is asked to end behind its channels (A-5320). */
 void moves_leave(struct proc *p);
-/* The socket kills its channels. */
-void moves_abort(struct proc *p);
 
 /* ---- sim_beam.c ---- */
 
@@ -242,6 +240,8 @@ void host_stop_endpoint(struct beam *b);
 void host_push(struct proc *p, bool binary, struct slice frame, uint32_t join);
 /* Ends the socket with `left`. */
 void host_leave(struct proc *p);
+/* Names the channels that outlast the socket. topics are strings with commas between them. */
+void host_tell_busy(struct proc *p, const char *topics);
 /* Ends the socket with APP_CLOSE_CODE. */
 void host_close(struct proc *p);
 /* Adds an item that is about nobody, or one that cannot be read. */

@@ -5,9 +5,9 @@
  * - A push runs once at most, in its topic's order, and under the payload that it was meant for (H-5310).
  * - A lost push was sent to a node that ended out of order, or is counted as dropped. A stop with a successor loses
  *   none (H-5300).
- * - No push begins on the old node after the new join, although a channel's mailbox outlives its socket (H-5303).
- * - A client that was told and joins again has its reply within the 10 s of phoenix.js, while a successor serves,
- *   or its own node can take it back.
+ * - No push begins on the old node after its topic's new join, although a mailbox outlives its socket (H-5307).
+ * - A topic waits for no other topic's channel. While a successor serves, or its own node can take the client back, its
+ *   new join has its reply soon after its own old channel's end.
  * - A node that has taken a client back waits for it, since the client sends all that it has buffered (H-5301).
  * - A reply reaches its push, whatever the client's join_ref is by then (H-5302).
  * - A broadcast comes once at most, and a join gets phx_error once at most.
@@ -19,7 +19,7 @@
 #include "sim_hosted.h"
 
 enum { ROOMS = 3, ROUNDS = 2, STEP_MS = 25, BUSY_MS = 9000, NODE_TIMEOUT_MS = 7000, HANDLER_MAX_MS = 1500 };
-enum { PATIENCE_MS = 10000, LATE_SHUTDOWN_MS = 12000 };
+enum { PATIENCE_MS = 10000, UNPACED_PATIENCE_MS = 3500, LATE_SHUTDOWN_MS = 12000, REPORT_MS = 250 };
 
 static const char *const room_names[ROOMS] = {"room:1", "room:2", "room:kept"};
 
@@ -38,7 +38,7 @@ enum fate {
     FATE_BOTH_STOP,  /* the successor stops too, and a third node comes */
     FATE_STOP_CRASH, /* the node dies in its planned stop */
     FATE_LONE,       /* the only node restarts */
-    FATE_LOCKED,     /* a planned stop, in which all handlers wait for one lock, and the endpoint outlives the wait */
+    FATE_LOCKED,     /* a planned stop, in which some rooms wait for one lock, and the endpoint outlives the wait */
     FATE_ALL_STOP,   /* the successor stops too, both endpoints outlive the wait, and a third node comes late */
     FATES
 };
@@ -48,7 +48,7 @@ enum room_state { ROOM_UNWANTED, ROOM_ERRORED, ROOM_JOINING, ROOM_JOINED };
 struct room {
     enum room_state state;
     uint32_t join_ref, told_join_ref, doc, last_run, last_tick;
-    uint32_t join_at_ms, told_at_ms;
+    uint32_t join_at_ms, told_at_ms, worked_at_ms; /* the last is when an old channel was last seen busy */
 };
 
 struct writer {
@@ -74,7 +74,8 @@ struct channel_state {
 
 struct socket_state {
     struct channel_state channel[ROOMS];
-    bool is_leaving, is_aborted;
+    bool is_leaving, has_ended; /* the process of a socket that has ended passes on its channels' replies */
+    uint32_t report_at_ms;
 };
 
 struct node_wait {
@@ -94,6 +95,7 @@ struct moves {
     bool has_slow_handlers;
     enum fate fate;
     const struct beam *locked; /* the node whose handlers wait for a lock, or NULL */
+    uint32_t locked_rooms;     /* a bit for each room whose handlers do that */
     uint32_t locked_until_ms;
 };
 
@@ -185,6 +187,20 @@ void moves_judge_sent(struct proc *p, struct slice frame)
     push->sent_to = p;
 }
 
+/* A client has one socket at a time, and a topic one channel. A new connection knows nothing of the old ones. */
+static void check_one_channel(struct moves *m, const struct proc *p, uint32_t room)
+{
+    for (uint32_t i = 0; i < m->w->procs; i++) {
+        const struct proc *other = m->w->proc[i];
+        if (other == p || !other->alive || other->kind != PROC_SOCKET || other->visitor != p->visitor ||
+            other->visit != p->visit)
+            continue;
+        const struct socket_state *socket = socket_state(m, other);
+        sim_rule(m->w->s, socket->has_ended, "client %u has two sockets", p->visitor);
+        sim_rule(m->w->s, socket->channel[room].busy_until_ms <= now_ms(m), "a join passes its topic's old channel");
+    }
+}
+
 void moves_handle_in(struct proc *p, struct slice frame)
 {
     struct moves *m = p->beam->w->moves;
@@ -194,6 +210,7 @@ void moves_handle_in(struct proc *p, struct slice frame)
     struct channel_state *channel = &socket_state(m, p)->channel[room];
     struct push *push = push_of(m, &f);
     if (!push) {
+        check_one_channel(m, p, room);
         *channel = (struct channel_state){.join_ref = join_ref, .doc = number_after(f.payload, "\"doc\":")};
         app_send(m, p, &(struct frame){join_ref, join_ref, room, "phx_reply", "{\"status\":\"ok\"}"});
         return;
@@ -202,7 +219,7 @@ void moves_handle_in(struct proc *p, struct slice frame)
     sim_rule(m->w->s, channel->doc == push->doc, "a push runs under another join's payload");
     if (m->has_slow_handlers && sim_chance(m->w->s, 30))
         push->due_ms = now_ms(m) + sim_random(m->w->s, HANDLER_MAX_MS);
-    if (p->beam == m->locked && push->due_ms < m->locked_until_ms)
+    if (p->beam == m->locked && (m->locked_rooms >> room & 1) && push->due_ms < m->locked_until_ms)
         push->due_ms = m->locked_until_ms;
     if (push->due_ms < channel->busy_until_ms)
         push->due_ms = channel->busy_until_ms;
@@ -212,14 +229,9 @@ void moves_handle_in(struct proc *p, struct slice frame)
 
 void moves_leave(struct proc *p)
 {
-    socket_state(p->beam->w->moves, p)->is_leaving = true;
-}
-
-void moves_abort(struct proc *p)
-{
-    struct socket_state *socket = socket_state(p->beam->w->moves, p);
-    sim_rule(p->beam->w->s, socket->is_leaving && !socket->is_aborted, "a socket is aborted out of turn");
-    socket->is_aborted = true;
+    struct moves *m = p->beam->w->moves;
+    socket_state(m, p)->is_leaving = true;
+    socket_state(m, p)->report_at_ms = now_ms(m) + REPORT_MS;
 }
 
 /* A channel learns of its socket's end only behind its mailbox. */
@@ -227,7 +239,7 @@ static bool has_channels(struct moves *m, const struct proc *p)
 {
     const struct node_wait *wait = &m->wait[p->beam - m->w->beam];
     const bool outlives_socket = !p->collector->torn && (wait->phase == NODE_WAITS || wait->phase == NODE_SHUTS_DOWN);
-    return !socket_state(m, p)->is_aborted && (p->alive || outlives_socket);
+    return p->alive || outlives_socket;
 }
 
 static void run_push(struct moves *m, struct push *push)
@@ -245,6 +257,28 @@ static void run_push(struct moves *m, struct push *push)
              &(struct frame){join_ref, FIRST_PUSH_REF + number, push->room, "phx_reply", "{\"status\":\"ok\"}"});
 }
 
+/* Does what the process of a socket does after `leave`. */
+static void await_channels(struct moves *m, struct proc *p)
+{
+    struct socket_state *socket = socket_state(m, p);
+    struct buf busy = {0};
+    for (uint32_t room = 0; room < ROOMS; room++) {
+        if (socket->channel[room].busy_until_ms <= now_ms(m))
+            continue;
+        buf_printf(&busy, "%s\"%s\"", busy.len ? ", " : "", room_names[room]);
+        m->writer[p->visitor].room[room].worked_at_ms = now_ms(m);
+    }
+    if (!busy.len) {
+        host_leave(p);
+    } else if (now_ms(m) >= socket->report_at_ms) {
+        socket->has_ended = true;
+        socket->report_at_ms = now_ms(m) + REPORT_MS;
+        buf_putc(&busy, '\0');
+        host_tell_busy(p, (const char *)busy.data);
+    }
+    buf_fini(&busy);
+}
+
 static void run_sockets(struct moves *m)
 {
     char tick[32];
@@ -255,17 +289,13 @@ static void run_sockets(struct moves *m)
             run_push(m, push);
     for (uint32_t i = 0; i < m->w->procs; i++) {
         struct proc *p = m->w->proc[i];
-        bool is_idle = true;
         if (!p->alive || p->kind != PROC_SOCKET)
             continue;
-        for (uint32_t room = 0; room < ROOMS; room++) {
-            const struct channel_state channel = socket_state(m, p)->channel[room];
-            if (broadcasts && channel.join_ref)
+        for (uint32_t room = 0; room < ROOMS; room++)
+            if (broadcasts && socket_state(m, p)->channel[room].join_ref)
                 app_send(m, p, &(struct frame){0, 0, room, "tick", tick});
-            is_idle = is_idle && channel.busy_until_ms <= now_ms(m);
-        }
-        if (socket_state(m, p)->is_aborted || (socket_state(m, p)->is_leaving && is_idle))
-            host_leave(p);
+        if (socket_state(m, p)->is_leaving)
+            await_channels(m, p);
     }
 }
 
@@ -318,8 +348,11 @@ static void check_patience(const struct moves *m, uint32_t index, const struct r
     const struct writer *writer = &m->writer[index];
     const bool has_endpoint = m->fate != FATE_LONE && m->fate != FATE_BOTH_STOP;
     const bool joins_soon = writer->habit != HABIT_SLOW && writer->habit != HABIT_DEAF;
+    const bool is_paced = m->w->settings.rejoin_rate < VISITORS || m->fate == FATE_ALL_STOP;
+    const uint32_t free_at_ms = room->worked_at_ms > room->told_at_ms ? room->worked_at_ms : room->told_at_ms;
     if (room->told_at_ms && has_endpoint && joins_soon)
-        sim_rule(m->w->s, now_ms(m) - room->told_at_ms <= PATIENCE_MS, "client %u has given up its join", index);
+        sim_rule(m->w->s, now_ms(m) - free_at_ms <= (is_paced ? PATIENCE_MS : UNPACED_PATIENCE_MS),
+                 "client %u has waited %u ms for a join", index, now_ms(m) - free_at_ms);
 }
 
 static void client_read(struct moves *m, uint32_t writer, struct slice frame)
@@ -520,6 +553,7 @@ static bool needs_third_node(enum fate fate)
 static void lock(struct moves *m, uint32_t i)
 {
     m->locked = &m->w->beam[i];
+    m->locked_rooms = 1 + sim_random(m->w->s, (1 << ROOMS) - 1);
     m->locked_until_ms =
         now_ms(m) + (sim_chance(m->w->s, 50) ? LATE_SHUTDOWN_MS : sim_random(m->w->s, LATE_SHUTDOWN_MS));
 }
@@ -604,7 +638,7 @@ static uint32_t play_round(struct moves *m, uint32_t old)
     const uint64_t *dropped = &m->w->s->metrics.value[METRIC_HOSTED_DROPPED], before = *dropped;
     m->fate = fate;
     m->first_of_round = m->pushes;
-    m->has_slow_handlers = fate != FATE_ALL_STOP && sim_chance(m->w->s, 50); /* Only a quick client returns. */
+    m->has_slow_handlers = sim_chance(m->w->s, 50);
     for (uint32_t i = 0; i < VISITORS; i++)
         m->writer[i].closes = 0;
     befall(m, fate, old);

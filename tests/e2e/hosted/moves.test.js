@@ -45,7 +45,7 @@ it("a planned stop loses no push and no reply, of any kind of client (H-5300, H-
   assert.doesNotMatch(old.log(), /error/i);
 });
 
-it("the next node is asked only when the old channels have ended, and the node waits for that (A-5320)", async (t) => {
+it("the next node gets a join only when the old channel has ended, and the node waits for that (A-5320)", async (t) => {
   const old = await rig.onlyNode();
   const gateway = await rig.gateway(t);
   const clients = await rig.clients(t, gateway, [{ ...SOON, topics: ["room:1", "room:2"] }, { topics: ["kept:1"] }]);

@@ -6,13 +6,13 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { Presence } = require("phoenix");
-const { ctl, eventually } = require("../harness");
+const { ctl, eventually, sleep } = require("../harness");
 const { PollConn } = require("../support/poller");
 const { RELEASES } = require("../support/releases");
 const { slowLink } = require("../../hosted/slow_link");
 const moves = require("../support/moves_rig");
 
-const { MovesRig, NEVER_MS, REAL, checkMoved, enlisted, whileWriting, writersOf } = moves;
+const { MovesRig, NEVER_MS, REAL, V1, checkMoved, enlisted, whileWriting, writersOf } = moves;
 const RELEASE = RELEASES.find(({ version }) => version === "1.0.0");
 const NEEDS_PHOENIX = !REAL && "needs the real Phoenix: make phoenix";
 const HAS_COWBOY = REAL && fs.existsSync(path.join(process.env.MIX_BUILD_PATH, "lib/plug_cowboy"));
@@ -158,8 +158,8 @@ it("a lone node serves its clients until its endpoint stops, and they outlast th
   checkMoved(clients);
 });
 
-it("clients whose old sockets end together reach the next node at the pace (H-5300)", async (t) => {
-  const { old, next, clients } = await deploy(t, many(10), { application: ", rejoin_rate: 5" });
+it("clients whose old channels end together join the next node at the pace (H-5307)", async (t) => {
+  const { old, next, gateway, clients } = await deploy(t, many(10), { application: ", rejoin_rate: 5" });
   await old.run("Moves.shut(:lock)");
   const joined = [];
   for (const writer of writersOf(clients)) {
@@ -167,7 +167,7 @@ it("clients whose old sockets end together reach the next node at the pace (H-53
     writer.channel.joinPush.receive("ok", ({ node }) => node === next.node && joined.push(Date.now()));
   }
   old.process.kill("SIGTERM");
-  await eventually(() => writersOf(clients).every(({ channel }) => channel.isJoining()), "all wait for their joins");
+  await eventually(async () => (await gateway.metric("hosted_moves_total")) === 10, "all have their next socket");
   const opened = Date.now();
   await old.run("Moves.open(:lock)");
   await old.exited;
@@ -193,27 +193,97 @@ it("a client that has had its turn goes before those that have missed theirs (H-
   await old.exited;
 });
 
-it("a slow channel costs its client's other topics no push, however long the node would wait (H-5303)", async (t) => {
-  const { old, next, gateway, clients } = await deploy(t, [{ topics: ["room:1", "room:2"], timeout: 10000 }]);
-  const [quick, slow] = clients[0].writers;
-  await old.run("Moves.shut(:never)");
-  slow.push({ gate: "never" });
-  const others = [{ writers: [quick] }];
-  await whileWriting(others, () => old.kill("SIGTERM"), { everyMs: 500 });
-  await gateway.waitLine(/killing a client's channels/);
-  await rig.checkPushes(others, next);
+// Each client has two topics whose handlers wait at a gate. Its other topics must not wait with them.
+async function deployBehindGate(t, options) {
+  const topics = ["room:1", "room:bytes", "kept:1", "room:slow", "kept:slow"];
+  const kinds = [...many(4, { topics }), { topics: topics.filter((topic) => topic !== "room:bytes"), ...V1 }];
+  const scene = await deploy(t, kinds, options);
+  const isSlow = ({ topic }) => topic.endsWith(":slow");
+  const slow = writersOf(scene.clients).filter(isSlow);
+  const quick = [{ writers: writersOf(scene.clients).filter((writer) => !isSlow(writer)) }];
+  await scene.old.run("Moves.shut(:lock)");
+  for (const writer of slow) writer.push({ gate: "lock" });
+  return { ...scene, slow, quick };
+}
+
+for (const workers of [1, 2])
+  it(`a busy channel holds up only its own topic, with ${workers} workers (H-5307)`, async (t) => {
+    const { old, next, clients, slow, quick } = await deployBehindGate(t, { workers });
+    await whileWriting(clients, async () => {
+      old.process.kill("SIGTERM");
+      await movedTo(quick, next);
+      const sent = slow[0].sent;
+      await eventually(() => quick[0].writers.every(({ replies }) => replies.length > sent + 40), "the others go on");
+      for (const writer of slow) assert.ok(rig.ledger(writer).every(({ node }) => node === old.node));
+      await old.run("Moves.open(:lock)");
+      await old.exited;
+    });
+    await rig.checkPushes(clients, next);
+    checkMoved(clients);
+  });
+
+it("its topic waits on through another move, and the first node for it (H-5307)", async (t) => {
+  const { old, next, gateway, clients, quick } = await deployBehindGate(t);
+  await enlisted(next, gateway);
+  const last = await rig.successor(gateway);
+  assert.equal((await ctl(gateway, "cordon", last.node)).code, 0);
+  await whileWriting(clients, async () => {
+    old.process.kill("SIGTERM");
+    await movedTo(quick, next);
+    await ctl(gateway, "uncordon", last.node);
+    await next.kill("SIGTERM");
+    await movedTo(quick, last);
+    await old.run("Moves.open(:lock)");
+    await old.exited;
+  });
+  await rig.checkPushes(clients, last);
+  checkMoved([{ closes: clients.flatMap(({ closes }) => closes), writers: quick[0].writers, isV1: true }], 2);
 });
 
-it("a channel that hangs holds up neither its client nor its node, and runs no push later (H-5303)", async (t) => {
+it("its topic goes on when the old node dies, with the pushes that have waited (H-5307)", async (t) => {
+  const { old, next, clients, slow, quick } = await deployBehindGate(t);
+  old.process.kill("SIGTERM");
+  await whileWriting(quick, () => movedTo(quick, next));
+  for (const writer of slow) writer.push();
+  await old.kill();
+  await eventually(() => slow.every(({ replies }) => replies.length > 0), "the later pushes have their replies");
+  for (const writer of slow) assert.deepEqual([rig.ran(writer), writer.replies, writer.node], [[2], [2], next.node]);
+  checkMoved(clients);
+});
+
+it("an upgrade awaits the replies of a channel that has outlasted its socket (H-5306)", async (t) => {
+  const { old, next, gateway, clients, slow, quick } = await deployBehindGate(t, { workers: 2 });
+  old.process.kill("SIGTERM");
+  await whileWriting(quick, () => movedTo(quick, next));
+  const upgraded = ctl(gateway, "upgrade");
+  await gateway.waitLine(/closing clients/);
+  await sleep(1000); // A worker that did not wait would close its clients now.
+  await old.run("Moves.open(:lock)");
+  await Promise.all([upgraded, old.exited]);
+  await eventually(() => clients.every(({ closes }) => closes.length > 0), "all are closed");
+  for (const writer of slow) assert.deepEqual([writer.replies, rig.ran(writer)], [[1], [1]]);
+});
+
+it("a channel that hangs holds up its node until the timeout, and ends with its endpoint (H-5303)", async (t) => {
   const { old, next, gateway, clients } = await deploy(t, [{}], { more: "drain: {node_timeout_ms: 3000}\n" });
   const [writer] = clients[0].writers;
-  await old.run("Moves.shut(:lock); Moves.Late.start()");
+  await old.run("Moves.shut(:lock)");
   writer.push({ gate: "lock" });
-  old.process.kill("SIGTERM");
+  await old.kill("SIGTERM");
   await gateway.waitLine(/channels are still busy/);
   await movedTo(clients, next);
-  await eventually(async () => (await old.run("Moves.waiting(:lock)")) === "0", "the old channel has ended");
   assert.deepEqual(rig.ran(writer), []);
+  checkMoved(clients);
+});
+
+it("a channel finishes after its node's wait, while its endpoint runs on (H-5307)", async (t) => {
+  const { old, next, gateway, clients } = await deploy(t, [{}], { more: "drain: {node_timeout_ms: 3000}\n" });
+  await old.run("Moves.Late.start()");
+  clients[0].writers[0].push({ ms: 9000 });
+  old.process.kill("SIGTERM");
+  await gateway.waitLine(/channels are still busy/);
+  await whileWriting(clients, () => movedTo(clients, next));
+  await rig.checkPushes(clients, next);
   checkMoved(clients);
   await old.kill();
 });
@@ -242,11 +312,11 @@ it("a socket inside a join/3 lets no older push run after a newer one (H-5303)",
   old.process.kill("SIGTERM");
   await eventually(() => writer.errors.length > 0, "it is told");
   writer.push();
-  await gateway.waitLine(/killing a client's channels/);
-  await old.run("Moves.open(:lock)");
-  await eventually(() => rig.ran(writer).includes(2), "the old channel has run on");
-  assert.ok(rig.ledger(writer).every(({ node }) => node === old.node));
+  await eventually(() => writer.channel.isJoining(), "it joins again");
   await old.run("Moves.open(:join)");
+  await eventually(async () => (await gateway.metric("hosted_moves_total")) === 1, "the next node has the client");
+  assert.ok(rig.ledger(writer).every(({ node }) => node === old.node));
+  await old.run("Moves.open(:lock)");
   await eventually(() => writer.replies.includes(3), "the buffered push has its reply");
   assert.deepEqual([rig.ran(writer), writer.node], [[1, 2, 3], next.node]);
   await old.exited;

@@ -7,6 +7,7 @@ const { ctl, eventually, sleep } = require("../harness");
 const { spySocket } = require("./phoenix_client");
 
 const PUSH_MS = 100;
+const SLOW_MS = 2500; // Such a handler outlasts its socket (H-5307).
 const NEVER_MS = 1e9;
 const CONNECTS_MAX = 12;
 
@@ -24,9 +25,9 @@ class Writer {
     this.channel.join();
   }
 
-  push() {
+  push(ms = 0) {
     const n = ++this.sent;
-    const push = this.channel.push("note", { line: `${this.name} ${n}` });
+    const push = this.channel.push("note", { line: `${this.name} ${n}`, ms });
     push.receive("ok", ({ node }) => {
       this.replies.push(n);
       this.node = node;
@@ -86,6 +87,7 @@ async function deployUnderWriters(world) {
   const timer = setInterval(() => writers.forEach((writer) => writer.push()), PUSH_MS);
   try {
     await sleep(5 * PUSH_MS);
+    for (const writer of writers.filter(({ gateway }) => waitsForClients(gateway)).slice(0, 2)) writer.push(SLOW_MS);
     assert.equal((await nodes.app2.kill("SIGTERM")).code, 0, nodes.app2.log());
     clearInterval(timer);
     await Promise.all(writers.map((writer) => writer.confirm()));

@@ -94,7 +94,8 @@ defmodule App.RoomChannel do
   def handle_in("stop", %{"why" => "normal"}, s), do: {:stop, :normal, s}
   def handle_in("stop", _, s), do: {:stop, :odd, s}
 
-  def handle_in("note", %{"line" => line}, s) do
+  def handle_in("note", %{"line" => line} = note, s) do
+    Process.sleep(note["ms"] || 0)
     File.write!("notes", line <> "\n", [:append, :raw])
     {:reply, {:ok, %{node: node()}}, s}
   end

@@ -6,7 +6,6 @@
 #define MS(n) ((uint64_t)(n)*1000)
 /* The client's state, so many milliseconds into its node's wait of 7 s. */
 #define AT(ms, name) .now_us = MS(ms), .state = CLIENT_##name, .stop_end_us = MS(7000)
-#define LONG_AT(ms, name) .now_us = MS(ms), .state = CLIENT_##name, .stop_end_us = MS(25000)
 #define GIVEN .turn = TURN_GIVEN, .may_part = true
 #define WARNED_AT(ms) GIVEN, .join_end_us = MS((ms) + 2000)
 #define OWES(end_ms) .owes_joins = true, .rejoin_end_us = MS(end_ms)
@@ -20,7 +19,7 @@ static const struct {
 } steps[] = {
     {"before its turn", {AT(100, DUE), .may_part = true, .has_unwarned = true}, {DO(DUE, WAIT, 0)}},
     {"its turn", {AT(100, DUE), GIVEN, .has_unwarned = true}, {DO(WARNED, WAIT, 2100), JOIN_END(2100), .warns = true}},
-    {"only rejoin_topics", {AT(100, DUE), GIVEN}, {DO(EMPTYING, FENCE, 7100), JOIN_END(2100)}},
+    {"only rejoin_topics", {AT(100, DUE), GIVEN}, {DO(EMPTYING, FENCE, 0), JOIN_END(2100)}},
     {"a join runs", {AT(100, DUE), GIVEN, .awaits_join = true}, {DO(WARNED, WAIT, 2100), JOIN_END(2100)}},
     {"that join has its reply",
      {AT(900, WARNED), WARNED_AT(100), .has_unwarned = true},
@@ -28,29 +27,24 @@ static const struct {
     {"a join is missing",
      {AT(2099, WARNED), WARNED_AT(100), .awaits_join = true},
      {DO(WARNED, WAIT, 2100), JOIN_END(2100)}},
-    {"all have joined", {AT(1100, WARNED), WARNED_AT(100)}, {DO(EMPTYING, FENCE, 7100), JOIN_END(2100)}},
+    {"all have joined", {AT(1100, WARNED), WARNED_AT(100)}, {DO(EMPTYING, FENCE, 0), JOIN_END(2100)}},
     {"it does not join",
      {AT(2100, WARNED), WARNED_AT(100), .awaits_join = true},
-     {DO(EMPTYING, FENCE, 7100), JOIN_END(2100)}},
+     {DO(EMPTYING, FENCE, 0), JOIN_END(2100)}},
     {"the wait ends before its join",
      {AT(7000, WARNED), WARNED_AT(6000), .awaits_join = true},
      {DO(WARNED, WAIT, 8000), JOIN_END(8000)}},
-    {"mailboxes", {AT(7099, EMPTYING), WARNED_AT(100)}, {DO(EMPTYING, WAIT, 7100), JOIN_END(2100)}},
-    {"a channel hangs", {AT(7100, EMPTYING), WARNED_AT(100)}, {DO(ABORTING, ABORT, 0), JOIN_END(2100)}},
-    {"also on a patient node", {LONG_AT(7100, EMPTYING), WARNED_AT(100)}, {DO(ABORTING, ABORT, 0), JOIN_END(2100)}},
-    {"its socket hangs too", {AT(60000, ABORTING), WARNED_AT(100)}, {DO(ABORTING, WAIT, 0), JOIN_END(2100)}},
+    {"mailboxes", {AT(1200, EMPTYING), WARNED_AT(100)}, {DO(EMPTYING, WAIT, 0), JOIN_END(2100)}},
+    {"no timer ends a socket", {AT(60000, EMPTYING), WARNED_AT(100)}, {DO(EMPTYING, WAIT, 0), JOIN_END(2100)}},
     {"no turn in time",
      {AT(3000, DUE), .turn = TURN_MISSED, .may_part = true, .has_unwarned = true},
-     {DO(EMPTYING, FENCE, 10000), JOIN_END(5000)}},
+     {DO(EMPTYING, FENCE, 0), JOIN_END(5000)}},
     {"mailboxes, not told",
      {AT(3100, EMPTYING), .turn = TURN_MISSED, JOIN_END(5000), .has_unwarned = true},
-     {DO(EMPTYING, WAIT, 10000), JOIN_END(5000)}},
+     {DO(EMPTYING, WAIT, 0), JOIN_END(5000)}},
     {"it pushes meanwhile",
      {AT(3100, EMPTYING), .turn = TURN_MISSED, JOIN_END(5000), .has_unwarned = true, .has_kept_push = true},
-     {DO(EMPTYING, WAIT, 10000), JOIN_END(5000), .warns = true}},
-    {"or later",
-     {AT(11000, ABORTING), .turn = TURN_MISSED, JOIN_END(5000), .has_unwarned = true, .has_kept_push = true},
-     {DO(ABORTING, WAIT, 0), JOIN_END(5000), .warns = true}},
+     {DO(EMPTYING, WAIT, 0), JOIN_END(5000), .warns = true}},
     {"left to the drainer", {AT(3000, DUE), .turn = TURN_NONE, .may_part = true}, {DO(SETTLED, WAIT, 0)}},
     {"it has joined a LiveView", {AT(100, DUE), .turn = TURN_GIVEN, .has_unwarned = true}, {DO(SETTLED, WAIT, 0)}},
     {"it came after the wait", {AT(7000, DUE), .turn = TURN_MISSED, .may_part = true}, {DO(SETTLED, WAIT, 0)}},
@@ -59,9 +53,7 @@ static const struct {
     {"it owes a join", {AT(14999, SETTLED), OWES(15000)}, {DO(SETTLED, WAIT, 15000)}},
     {"it is deaf", {AT(15000, SETTLED), OWES(15000)}, {DO(SETTLED, RECONNECT, 0)}},
     {"deaf before its turn", {AT(100, DUE), OWES(100), .may_part = true}, {DO(DUE, RECONNECT, 0)}},
-    {"deaf, and about to move",
-     {AT(100, EMPTYING), WARNED_AT(0), OWES(100)},
-     {DO(EMPTYING, WAIT, 7000), JOIN_END(2000)}},
+    {"deaf, and about to move", {AT(100, EMPTYING), WARNED_AT(0), OWES(100)}, {DO(EMPTYING, WAIT, 0), JOIN_END(2000)}},
     {"without a socket", {AT(20000, MOVING), OWES(15000)}, {DO(MOVING, WAIT, 0)}},
 };
 
@@ -86,7 +78,6 @@ static const struct {
     {CLIENT_DUE, "SSSKS", "SSSSS", "SSSSS", "SSSSS", "SSSSS"},
     {CLIENT_WARNED, "HSSKH", "HSSHH", "HHHHH", "HSSHH", "SSSSS"},
     {CLIENT_EMPTYING, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "SSSSS"},
-    {CLIENT_ABORTING, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "SSSSS"},
     {CLIENT_LOST, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
     {CLIENT_TOLD, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
     {CLIENT_QUEUED, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
@@ -116,6 +107,15 @@ static void each_message_goes_as_in_the_table(void **state)
             expect_routes(routes[i].state, SENT_LEAVE, is_replayable, routes[i].leave);
             expect_routes(routes[i].state, SENT_HEARTBEAT, is_replayable, routes[i].heartbeat);
         }
+    }
+}
+
+static void a_topic_stays_behind_the_fence_until_its_old_channel_has_ended(void **state)
+{
+    (void)state;
+    for (enum move_state s = CLIENT_ASKING; s <= CLIENT_CLOSING; s++) {
+        assert_int_equal(move_state_of_topic(s, false), s);
+        assert_int_equal(move_state_of_topic(s, true), move_has_socket(s) ? CLIENT_EMPTYING : s);
     }
 }
 
@@ -209,6 +209,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_step_is_as_in_the_table),
         cmocka_unit_test(each_message_goes_as_in_the_table),
+        cmocka_unit_test(a_topic_stays_behind_the_fence_until_its_old_channel_has_ended),
         cmocka_unit_test(without_a_successor_nobody_is_told),
         cmocka_unit_test(clients_arrive_at_their_pace_even_if_their_sockets_end_together),
         cmocka_unit_test(a_client_returns_only_while_its_node_has_the_time_for_its_buffer),
