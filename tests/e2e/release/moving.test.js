@@ -281,7 +281,12 @@ it("after the switch beamgate has the old name, keeps the pushes and takes new o
   code = await startOld(run, "code", SETTINGS);
   await stopBeamgate();
   await old.kill();
-  await startBeamgate(command("OLD_GATEWAY="));
+  await startBeamgate(here("OLD_GATEWAY=code@10.0.0.4 beamgate --name gateway@10.0.0.4 beamgate.yml"));
+  await checkCalls(code.node);
+  await stopBeamgate();
+  const edited = file.replace("port: 4001", `port: ${port}`).replace(/\$\{OLD_GATEWAY:-[^}]*\}/g, code.node);
+  fs.writeFileSync(path.join(run.dir, "beamgate.yml"), edited.replace("beamgate@", "gateway@"));
+  await startBeamgate("beamgate beamgate.yml");
   await checkCalls(code.node);
   assert.equal(await svc.run('Shop.push("2", ["get", "find"])'), "{:ok, :accepted}");
   assert.deepEqual(await answers("ada", [["users", "find", { id: "1" }]]), ["Ada"]);
