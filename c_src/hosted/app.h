@@ -92,7 +92,8 @@ struct app {
     struct list releases; /* topics that have waited for their old channels, in the order of their clients' turns */
     struct timer pace;
     uint64_t next_moves_us;
-    uint64_t next_arrival_us; /* the pace of `arrivals` and `releases` */
+    uint64_t next_arrival_us; /* the pace of `arrivals` */
+    uint64_t next_release_us; /* the pace of clients that get their last topics, by an arrival or a release */
 };
 
 /* Returns BG_OK, BG_ENOMEM, or BG_EINVAL with *e. app_members_fini() is due in any case. */

@@ -42,7 +42,8 @@ static void move_to(struct app *app, const struct app_node *n, uint32_t place)
 
 static bool is_unused(const struct app_node *n)
 {
-    return !n->member && n->clients_count == 0 && list_empty(&n->exchanges);
+    bool has_busy_channels = n->stop && !list_empty(&n->stop->lingers);
+    return !n->member && n->clients_count == 0 && !has_busy_channels && list_empty(&n->exchanges);
 }
 
 static void sweep(struct timer *t)

@@ -207,16 +207,23 @@ static bool has_arrivals(const struct app *app)
     return !list_empty(&app->arrivals) || !list_empty(&app->releases);
 }
 
+/* A client whose topics wait for old channels counts against the releases' pace only when it gets those. Releases take
+ * what the arrivals leave, and the turns pause for them. */
 static void admit_arrivals(struct app *app, uint64_t now_us)
 {
     const uint64_t interval_us = 1000000 / app->set->rejoin_rate;
-    for (uint32_t n = 0; n < CLIENTS_AT_ONCE && has_arrivals(app); n++) {
+    for (uint32_t n = 0; n < CLIENTS_AT_ONCE && !list_empty(&app->arrivals); n++) {
+        struct hosted_client *c = first_of(&app->arrivals);
         if (!move_take_arrival(&app->next_arrival_us, now_us, interval_us))
-            return;
-        if (list_empty(&app->arrivals))
-            release_topics(app);
-        else
-            begin_move(first_of(&app->arrivals));
+            break;
+        if (list_empty(&c->move->lingers))
+            move_count_arrival(&app->next_release_us, now_us, interval_us);
+        begin_move(c);
+    }
+    for (uint32_t n = 0; n < CLIENTS_AT_ONCE && !list_empty(&app->releases); n++) {
+        if (!move_take_arrival(&app->next_release_us, now_us, interval_us))
+            break;
+        release_topics(app);
     }
 }
 

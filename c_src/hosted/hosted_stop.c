@@ -87,7 +87,8 @@ static bool give_turn(struct node_stop *stop, struct turn_queue *q)
 {
     struct app *app = stop->node->app;
     uint64_t now_us = timers_of(stop)->now_us;
-    if (list_empty(&q->clients) || now_us < app->next_moves_us || turns_of(stop, q) != TURNS_RUNNING)
+    bool is_pace_taken = now_us < app->next_moves_us || !list_empty(&app->releases);
+    if (list_empty(&q->clients) || is_pace_taken || turns_of(stop, q) != TURNS_RUNNING)
         return false;
     struct hosted_client *c = first_of(&q->clients);
     if (!move_batches_take(&q->batches, c->channels_count, now_us, stop->turns_end_us))

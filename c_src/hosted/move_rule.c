@@ -142,11 +142,16 @@ uint64_t move_next_turn_us(uint64_t due_us, uint64_t now_us, uint64_t interval_u
     return counted_us(due_us, now_us) + interval_us;
 }
 
+void move_count_arrival(uint64_t *next_us, uint64_t now_us, uint64_t interval_us)
+{
+    *next_us = (*next_us > now_us ? *next_us : now_us) + interval_us;
+}
+
 bool move_take_arrival(uint64_t *next_us, uint64_t now_us, uint64_t interval_us)
 {
     if (*next_us > now_us + BUNCH_US)
         return false;
-    *next_us = (*next_us > now_us ? *next_us : now_us) + interval_us;
+    move_count_arrival(next_us, now_us, interval_us);
     return true;
 }
 

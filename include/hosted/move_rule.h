@@ -126,6 +126,8 @@ uint64_t move_next_turn_us(uint64_t due_us, uint64_t now_us, uint64_t interval_u
 /* Counts a client's arrival at its next node and returns true, if that keeps the pace. Turns are paced, but the old
  * sockets may end together, as when their handlers wait for one lock. *next_us begins as 0. */
 bool move_take_arrival(uint64_t *next_us, uint64_t now_us, uint64_t interval_us);
+/* Counts one in any case. */
+void move_count_arrival(uint64_t *next_us, uint64_t now_us, uint64_t interval_us);
 
 /* The pace of a socket's own `drainer`, which counts channels. */
 struct move_batches {

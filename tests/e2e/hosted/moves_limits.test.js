@@ -175,6 +175,24 @@ it("clients whose old channels end together join the next node at the pace (H-53
   assert.ok(joined.at(-1) - opened >= 1000, `ten joins have taken ${joined.at(-1) - opened} ms`);
 });
 
+it("a topic that has waited for its channel does not wait for the other clients' turns (H-5307)", async (t) => {
+  const old = await rig.onlyNode();
+  const gateway = await rig.gateway(t, { application: ", rejoin_rate: 4" });
+  const first = await rig.clients(t, gateway, many(4));
+  const others = await rig.clients(t, gateway, many(36));
+  const next = await rig.successor(gateway);
+  await enlisted(old, gateway);
+  await old.run("Moves.shut(:lock)");
+  for (const writer of writersOf(first)) writer.push({ gate: "lock" });
+  old.process.kill("SIGTERM");
+  await eventually(() => writersOf(others).some(({ node }) => node === next.node), "the others begin to arrive");
+  await old.run("Moves.open(:lock)");
+  await movedTo(first, next);
+  assert.ok(writersOf(others).some(({ errors }) => errors.length === 0), "turns are still to come");
+  await old.exited;
+  await rig.checkPushes([...first, ...others], next);
+});
+
 it("a client that has had its turn goes before those that have missed theirs (H-5300)", async (t) => {
   const options = { application: ", rejoin_rate: 2", more: "drain: {node_channel_timeout_ms: 1900}\n" };
   const old = await rig.onlyNode();
@@ -238,6 +256,21 @@ it("its topic waits on through another move, and the first node for it (H-5307)"
   });
   await rig.checkPushes(clients, last);
   checkMoved([{ closes: clients.flatMap(({ closes }) => closes), writers: quick[0].writers, isV1: true }], 2);
+});
+
+it("a node that a reload has taken off the list keeps its busy channels (H-5307)", async (t) => {
+  const { old, next, gateway, clients, quick } = await deployBehindGate(t);
+  const { file } = gateway;
+  fs.writeFileSync(file, fs.readFileSync(file, "utf8").replace(/nodes: \[[^\]]*\]/, `nodes: [${next.node}]`));
+  assert.equal((await ctl(gateway, "reload")).code, 0);
+  await whileWriting(clients, async () => {
+    old.process.kill("SIGTERM");
+    await movedTo(quick, next);
+    await sleep(2500); // Nodes without use are forgotten each second.
+    await old.run("Moves.open(:lock)");
+    await old.exited;
+  });
+  await rig.checkPushes(clients, next);
 });
 
 it("its topic goes on when the old node dies, with the pushes that have waited (H-5307)", async (t) => {
