@@ -85,8 +85,8 @@ void exchange_try_another(struct exchange *x);
 void exchange_item(struct exchange *x, struct app_node *n, const struct item *it);
 /* Fails those that have no answer from the node yet; with polls_only, only those that are no admissions. */
 void exchanges_fail(struct app_node *n, bool polls_only);
-/* Ends the process of an upgrade that no client has use for. */
-void exchange_dismiss(const struct app_node *n, struct remote_pid pid);
+/* Ends the process of an upgrade that no client waits for. */
+void exchange_dismiss(const struct app_node *n, const struct item *upgraded);
 /* The callback of app->give. */
 void app_give_places(struct timer *t);
 /* Reports that a limit refuses its client. t is the client's transport, or NULL. */

@@ -163,6 +163,13 @@ static bool awaits_reply(const struct hosted_client *c)
     return c->session ? session_awaits_reply(c->session) : topics_await_reply(c) || move_has_pushes(c);
 }
 
+/* A client whose topics wait for old channels has had its phx_error already. */
+static bool announce_restart(struct hosted_client *c)
+{
+    bool is_told = topics_announce_restart(c);
+    return is_told || (c->move && !list_empty(&c->move->lingers));
+}
+
 struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
 {
     struct hosted *h = calloc(1, sizeof(*h));
@@ -195,7 +202,7 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
                                 .take_turn = drain_take_turn,
                                 .release = session_release,
                                 .awaits_reply = awaits_reply,
-                                .announce_restart = topics_announce_restart,
+                                .announce_restart = announce_restart,
                                 .has_pubsub = has_pubsub};
     h->apps = calloc(o->applications_count, sizeof(*h->apps));
     int rc = h->apps ? replies_due_init(&h->replies, o->workers, o->metrics, e) : BG_ENOMEM;

@@ -279,9 +279,9 @@ void exchanges_fail(struct app_node *n, bool polls_only)
     }
 }
 
-void exchange_dismiss(const struct app_node *n, struct remote_pid pid)
+void exchange_dismiss(const struct app_node *n, const struct item *upgraded)
 {
-    struct buf *out = node_begin_client(n, pid, "gone", LINK_PROTOCOL);
+    struct buf *out = node_begin_client(n, item_pid(upgraded), "gone", LINK_PROTOCOL);
     if (!out)
         return;
     term_put_tagged(out, "error", 2);
@@ -292,7 +292,7 @@ void exchange_dismiss(const struct app_node *n, struct remote_pid pid)
 void exchange_item(struct exchange *x, struct app_node *n, const struct item *it)
 {
     if (it->kind == ITEM_UPGRADED && (!x || x->upgraded))
-        exchange_dismiss(n, item_pid(it));
+        exchange_dismiss(n, it);
     if (!x)
         return;
     switch (it->kind) {

@@ -339,7 +339,7 @@ static void on_item(struct exchange *x, struct app_node *n, const struct item *i
         buf_reset(&f->id);
         buf_add_slice(&f->id, it->bytes);
     } else if (it->kind == ITEM_UPGRADED) { /* The request was no valid handshake. */
-        exchange_dismiss(n, item_pid(it));
+        exchange_dismiss(n, it);
         forward_fail(f, 400);
     } else if (it->kind != ITEM_CREDIT) {
         fail_on_node(f, n, it->kind == ITEM_CLOSE ? 500 : 503);

@@ -10,10 +10,10 @@
 
 #include "codec/json.h"
 
-/* The busy channels of one former socket. Its client's move owns it. */
+/* The busy channels of one former socket. It lasts while they run, and while their topics wait. */
 struct lingering {
-    struct exchange x; /* the socket's request; it has no node once all channels have ended */
-    struct hosted_client *client;
+    struct exchange x;            /* the socket's request; it has no node once all channels have ended */
+    struct hosted_client *client; /* NULL if that has ended */
     struct list of_move;
     struct list of_stop;     /* while channels run */
     struct list of_releases; /* while `waiting` has topics that `busy` lacks */
@@ -28,12 +28,23 @@ static struct lingering *linger_of(struct exchange *x)
     return container_of(x, struct lingering, x);
 }
 
+static void leave_client(struct lingering *l)
+{
+    struct app *app = l->x.host->app;
+    l->client = NULL;
+    list_remove(&l->of_move);
+    list_remove(&l->of_releases);
+    app->linger_count--;
+    if (!list_empty(&app->lost)) /* Another client may be told now. */
+        timer_arm_in(app->h->o.timers, &app->pace, 0);
+}
+
 static void linger_free(struct lingering *l)
 {
+    if (l->client)
+        leave_client(l);
     exchange_end(&l->x);
-    list_remove(&l->of_move);
     list_remove(&l->of_stop);
-    list_remove(&l->of_releases);
     buf_fini(&l->busy);
     buf_fini(&l->waiting);
     free(l);
@@ -61,7 +72,7 @@ static void release_in_turn(struct lingering *l)
 {
     struct app *app = l->x.host->app;
     struct list *before = &app->releases;
-    if (!client_has_socket(l->client)) {
+    if (!l->client || !client_has_socket(l->client)) {
         release(l);
         return;
     }
@@ -78,6 +89,11 @@ struct hosted_client *linger_release_next(struct app *app)
 {
     struct lingering *l = container_of(app->releases.next, struct lingering, of_releases);
     struct hosted_client *c = l->client;
+    const uint64_t waited_us = app->h->o.timers->now_us + MOVE_JOIN_US - l->join_end_us;
+    if (waited_us >= MOVE_REPLAY_US)
+        log_limited(LOG_WARNING, "hosted", "a topic has waited long for its old channel, so pushes may have timed out",
+                    "conn=%u waited_ms=%llu hint=\"do long work in a job\"", c->transport->id,
+                    (unsigned long long)(waited_us / 1000));
     release(l);
     return c;
 }
@@ -113,6 +129,7 @@ bool linger_begin(struct hosted_client *c, struct slice topics)
     list_init(&l->of_releases);
     list_append(&c->move->lingers, &l->of_move);
     list_append(&c->node->stop->lingers, &l->of_stop);
+    c->x.host->app->linger_count++;
     buf_init(&l->busy, 0);
     buf_init(&l->waiting, 0);
     set_topics(&l->busy, topics);
@@ -146,13 +163,14 @@ bool linger_has_topic(const struct hosted_client *c, struct slice topic)
     return false;
 }
 
-/* The client's pushes bound the replies, so the process gets its credit back at once. */
+/* The process gets its credit back at once. A client that does not read meets the limit of its unsent output. */
 void linger_take_frame(struct exchange *x, enum frame_type type, struct slice payload)
 {
     if (x->ops != &linger_ops)
         return;
     (void)node_tell(x->node, linger_of(x)->pid, "written", flow_frame_cost(payload.len));
-    parting_take_late_frame(linger_of(x)->client, type, payload);
+    if (linger_of(x)->client)
+        parting_take_late_frame(linger_of(x)->client, type, payload);
 }
 
 void linger_lose_node(struct node_stop *stop)
@@ -166,7 +184,8 @@ void linger_cancel(struct hosted_client *c)
     for (struct list *it; (it = list_pop(&c->move->lingers)) != NULL;) {
         struct lingering *l = container_of(it, struct lingering, of_move);
         if (l->x.node)
-            exchange_dismiss(l->x.node, l->pid);
-        linger_free(l);
+            leave_client(l);
+        else
+            linger_free(l);
     }
 }

@@ -229,7 +229,8 @@ static void admit_arrivals(struct app *app, uint64_t now_us)
 
 static bool is_notice_due(const struct app *app)
 {
-    return !list_empty(&app->lost) && app->told_count < NOTICE_S * app->set->rejoin_rate;
+    const uint32_t ahead = app->told_count + app->linger_count;
+    return !list_empty(&app->lost) && ahead < NOTICE_S * app->set->rejoin_rate;
 }
 
 /* Moves are paced, because phoenix.js rejoins after a fixed time, and all clients would do so at once (H-093). */

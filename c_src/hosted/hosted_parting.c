@@ -93,11 +93,17 @@ bool parting_take_frame(struct hosted_client *c, enum frame_type type, struct sl
 void parting_take_late_frame(struct hosted_client *c, enum frame_type type, struct slice payload)
 {
     struct channel_frame f;
-    if (!read_frame(c, type, payload, &f) || !is_reply(&f, payload))
+    if (!read_frame(c, type, payload, &f))
         return;
     const struct hosted_channel *ch = channel_of(c, f.topic);
-    bool keeps_join_ref = ch && !ch->is_warned;
-    if (keeps_join_ref || !write_with(c, type, payload, SLICE_LIT("null")))
+    bool is_clients_channel = ch && !ch->is_warned && (ch->is_absent || !client_has_socket(c));
+    bool is_end = slice_is(f.event, "\"phx_close\"") || slice_is(f.event, "\"phx_error\"");
+    if (!is_reply(&f, payload)) {
+        if (is_clients_channel && !is_end)
+            write_frame(c, type, payload);
+        return;
+    }
+    if (is_clients_channel || !write_with(c, type, payload, SLICE_LIT("null")))
         write_frame(c, type, payload);
     (void)topics_watch(c, type == FRAME_BINARY, payload);
 }

@@ -191,7 +191,7 @@ static void end_wait(struct node_stop *stop)
     if (busy > 0)
         log_warning("hosted", "a node stops although channels are still busy there", "node=%s clients=%llu hint=\"%s\"",
                     stop->node->at.name, (unsigned long long)busy,
-                    "raise drain.node_timeout_ms, or do long work in a job");
+                    "do long work in a job, or raise drain.node_timeout_ms and the time until SIGKILL");
 }
 
 /* A client that has returned sends all that it has buffered, so its node must not stop just then. */

@@ -100,7 +100,7 @@ void linger_take_frame(struct exchange *x, enum frame_type type, struct slice pa
 struct hosted_client *linger_release_next(struct app *app);
 /* The node of this stop is lost, and with it all its channels. */
 void linger_lose_node(struct node_stop *stop);
-/* Forgets the old channels of a client that is ending. It must have a move. */
+/* Takes a client that is ending from its old channels, for which their node waits on. It must have a move. */
 void linger_cancel(struct hosted_client *c);
 
 /* ---- hosted_parting.c ---- */
@@ -112,7 +112,8 @@ bool parting_awaits_join(const struct hosted_client *c);
 void parting_warn(struct hosted_client *c);
 /* Writes or drops a frame of the old socket that a parting client must not get as it is, and then returns true. */
 bool parting_take_frame(struct hosted_client *c, enum frame_type type, struct slice payload);
-/* Takes a frame of a channel whose socket has ended. The client gets only the replies. */
+/* Takes a frame of a channel whose socket has ended. The client gets only the replies, unless it has not been told
+ * of that channel's end. */
 void parting_take_late_frame(struct hosted_client *c, enum frame_type type, struct slice payload);
 
 /* ---- hosted_rejoin.c ---- */

@@ -79,7 +79,7 @@ struct guest_ops {
     bool (*release)(struct hosted_client *g);
     /* Tells whether the application owes the client a reply that is worth waiting for. */
     bool (*awaits_reply)(const struct hosted_client *g);
-    /* Sends phx_error for its channels, which stay, and takes no more joins. Returns whether any was sent. */
+    /* Sends phx_error for its channels, which stay, and takes no more joins. Returns whether the client is told. */
     bool (*announce_restart)(struct hosted_client *g);
 };
 

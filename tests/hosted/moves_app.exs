@@ -56,6 +56,7 @@ defmodule Moves.Channel do
   def handle_in("write", %{"n" => n} = payload, socket) do
     Process.sleep(payload["ms"] || 0)
     pass(payload["gate"])
+    if event = payload["pushes"], do: push(socket, event, %{})
     note(socket, n)
     {:reply, {:ok, %{node: node()}}, socket}
   end

@@ -20,6 +20,7 @@
 
 enum { ROOMS = 3, ROUNDS = 2, STEP_MS = 25, BUSY_MS = 9000, NODE_TIMEOUT_MS = 7000, HANDLER_MAX_MS = 1500 };
 enum { PATIENCE_MS = 10000, UNPACED_PATIENCE_MS = 3500, LATE_SHUTDOWN_MS = 12000, REPORT_MS = 250 };
+enum { KEPT_MS = 8000 }; /* H-5310 */
 
 static const char *const room_names[ROOMS] = {"room:1", "room:2", "room:kept"};
 
@@ -62,9 +63,11 @@ struct writer {
 struct push {
     uint32_t writer, room, doc;
     uint32_t join_ref; /* 0 while it is in its client's buffer */
-    uint32_t due_ms;   /* when its handler ends */
+    uint32_t arrived_ms;
+    uint32_t due_ms; /* when its handler ends */
     struct proc *sent_to;
     bool has_arrived, is_in_mailbox, has_run, is_answered;
+    bool is_outwaited; /* whether a lock has held its topic for as long as a push is kept */
 };
 
 /* A channel of a socket. */
@@ -174,6 +177,18 @@ static struct push *push_of(struct moves *m, const struct channel_frame *f)
     return ref > FIRST_PUSH_REF ? &m->push[ref - FIRST_PUSH_REF - 1] : NULL;
 }
 
+static void note_outwaited(struct moves *m, uint32_t writer, uint32_t room)
+{
+    if (!m->locked || !(m->locked_rooms >> room & 1))
+        return;
+    for (uint32_t i = m->first_of_round; i < m->pushes; i++) {
+        struct push *push = &m->push[i];
+        bool is_kept = push->writer == writer && push->room == room && push->has_arrived && !push->sent_to;
+        if (is_kept && now_ms(m) - push->arrived_ms >= KEPT_MS)
+            push->is_outwaited = true;
+    }
+}
+
 void moves_judge_sent(struct proc *p, struct slice frame)
 {
     struct moves *m = p->beam->w->moves;
@@ -181,8 +196,10 @@ void moves_judge_sent(struct proc *p, struct slice frame)
     parse(m, p->visitor, frame, &f);
     struct push *push = push_of(m, &f);
     sim_rule(m->w->s, !socket_state(m, p)->is_leaving, "a message follows the fence");
-    if (!push)
+    if (!push) {
+        note_outwaited(m, p->visitor, room_of(m, &f));
         return;
+    }
     sim_rule(m->w->s, !push->sent_to, "a push is sent twice");
     push->sent_to = p;
 }
@@ -415,8 +432,10 @@ static void deliver(struct moves *m, uint32_t writer)
     struct channel_frame f;
     parse(m, writer, letter_bytes(letter), &f);
     sim_trace(m->w->s, "client %u: %.*s", writer, (int)letter->len, letter->bytes);
-    if (push_of(m, &f))
+    if (push_of(m, &f)) {
         push_of(m, &f)->has_arrived = true;
+        push_of(m, &f)->arrived_ms = now_ms(m);
+    }
     transport_deliver(&m->w->visitor[writer].conn->t, false, letter_bytes(letter));
     free(letter);
 }
@@ -608,7 +627,8 @@ static void check_pushes(struct moves *m, enum fate fate, uint64_t counted)
         const struct push *push = &m->push[i];
         const struct writer *writer = &m->writer[push->writer];
         dropped += push->has_arrived && !push->sent_to;
-        sim_rule(m->w->s, push->sent_to || !is_promised_all(m, writer, fate), "push %u is dropped", i + 1);
+        sim_rule(m->w->s, push->sent_to || push->is_outwaited || !is_promised_all(m, writer, fate),
+                 "push %u is dropped", i + 1);
         sim_rule(m->w->s, !push->sent_to || push->has_run || !is_orderly, "push %u ends with its node", i + 1);
         sim_rule(m->w->s, !push->has_run || push->is_answered || !is_orderly || writer->closes,
                  "push %u has run without a reply", i + 1);

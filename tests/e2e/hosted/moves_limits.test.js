@@ -273,6 +273,56 @@ it("a node that a reload has taken off the list keeps its busy channels (H-5307)
   await rig.checkPushes(clients, next);
 });
 
+it("a topic of rejoin_topics hears its busy channel until that ends (H-5307)", async (t) => {
+  const { old, next, clients, slow, quick } = await deployBehindGate(t);
+  const kept = slow.filter(({ topic }) => topic === "kept:slow");
+  const heard = [];
+  for (const { channel } of kept) channel.on("result", () => heard.push(1));
+  for (const writer of kept) writer.push({ pushes: "result" });
+  old.process.kill("SIGTERM");
+  await whileWriting(quick, () => movedTo(quick, next));
+  await old.run("Moves.open(:lock)");
+  await old.exited;
+  await rig.checkPushes(clients, next);
+  assert.equal(heard.length, kept.length);
+  checkMoved(clients);
+});
+
+it("a node waits for a busy channel whose client has gone meanwhile (H-5307)", async (t) => {
+  const { old, next, clients, slow, quick } = await deployBehindGate(t);
+  await old.run("Moves.Late.start()");
+  old.process.kill("SIGTERM");
+  await whileWriting(quick, () => movedTo(quick, next));
+  for (const { socket } of clients) socket.disconnect();
+  await sleep(1500); // A node that did not wait would begin its shutdown now.
+  assert.equal(await old.run("Moves.waiting(:late)"), "0");
+  await old.run("Moves.open(:lock)");
+  await eventually(async () => (await old.run("Moves.waiting(:late)")) === "1", "the node's wait is over");
+  await old.kill();
+  for (const writer of slow) assert.deepEqual(rig.ran(writer), [1]);
+});
+
+it("clients without a turn are not told while held topics would keep them waiting (H-5307)", async (t) => {
+  const old = await rig.onlyNode();
+  const gateway = await rig.gateway(t, {
+    application: ", rejoin_rate: 1",
+    more: "drain: {node_timeout_ms: 600000, node_channel_timeout_ms: 5900}\n",
+  });
+  const first = await rig.clients(t, gateway, many(6));
+  const others = await rig.clients(t, gateway, many(3));
+  const next = await rig.successor(gateway);
+  await enlisted(old, gateway);
+  await old.run("Moves.shut(:lock)");
+  for (const writer of writersOf(first)) writer.push({ gate: "lock" });
+  old.process.kill("SIGTERM");
+  await gateway.waitLine(/too little time/);
+  await sleep(1000); // Their sockets end now.
+  assert.ok(writersOf(others).every(({ errors }) => errors.length === 0));
+  await old.run("Moves.open(:lock)");
+  await movedTo([...first, ...others], next);
+  await old.exited;
+});
+
 it("its topic goes on when the old node dies, with the pushes that have waited (H-5307)", async (t) => {
   const { old, next, clients, slow, quick } = await deployBehindGate(t);
   old.process.kill("SIGTERM");
@@ -297,6 +347,20 @@ it("an upgrade awaits the replies of a channel that has outlasted its socket (H-
   for (const writer of slow) assert.deepEqual([writer.replies, rig.ran(writer)], [[1], [1]]);
 });
 
+it("a client whose only topic is held gets the time for last replies, like any that is told (H-5306)", async (t) => {
+  const more = "drain: {node_timeout_ms: 600000, timeout_ms: 12000}\n";
+  const { old, gateway, clients } = await deploy(t, [{}], { more, workers: 2 });
+  await old.run("Moves.shut(:lock)");
+  clients[0].writers[0].push({ gate: "lock" });
+  old.process.kill("SIGTERM");
+  await eventually(async () => (await gateway.metric("hosted_moves_total")) === 1, "the next node has the client");
+  const began = Date.now();
+  const closed = new Promise((resolve) => clients[0].socket.onClose(() => resolve(Date.now() - began)));
+  await ctl(gateway, "upgrade");
+  assert.ok((await closed) >= 9000, `it is closed after ${await closed} ms`);
+  await old.kill();
+});
+
 it("a channel that hangs holds up its node until the timeout, and ends with its endpoint (H-5303)", async (t) => {
   const { old, next, gateway, clients } = await deploy(t, [{}], { more: "drain: {node_timeout_ms: 3000}\n" });
   const [writer] = clients[0].writers;
@@ -312,10 +376,11 @@ it("a channel that hangs holds up its node until the timeout, and ends with its 
 it("a channel finishes after its node's wait, while its endpoint runs on (H-5307)", async (t) => {
   const { old, next, gateway, clients } = await deploy(t, [{}], { more: "drain: {node_timeout_ms: 3000}\n" });
   await old.run("Moves.Late.start()");
-  clients[0].writers[0].push({ ms: 9000 });
+  clients[0].writers[0].push({ ms: 9500 });
   old.process.kill("SIGTERM");
   await gateway.waitLine(/channels are still busy/);
   await whileWriting(clients, () => movedTo(clients, next));
+  await gateway.waitLine(/a topic has waited long/);
   await rig.checkPushes(clients, next);
   checkMoved(clients);
   await old.kill();
