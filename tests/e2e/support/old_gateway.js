@@ -24,7 +24,7 @@ const support = (name) => fs.readFileSync(path.join(__dirname, name), "utf8");
 
 // As in the library, the macro stands far down in a file of its own.
 async function compileOld(run, node) {
-  const source = support("old_gateway.exs").replace("# GATEWAY_JOIN", block("moving.md", "elixir"));
+  const source = support("old_gateway.exs").replace("# GATEWAY_JOIN", block("moving.md", "elixir", "gateway_join"));
   const at = source.indexOf("defmodule Old.ApiChannel");
   await compileStripped(run, node, "\n".repeat(1000) + source.slice(0, at), "phoenix_gen_api.ex");
   await node.run(`Code.prepend_path("${run.dir}/old")`);
