@@ -19,8 +19,9 @@ struct lingering {
     struct list of_releases; /* while `waiting` has topics that `busy` lacks */
     struct remote_pid pid;
     uint64_t join_end_us; /* as in move_facts; it orders the releases */
-    struct buf busy;      /* the topics that the node has named last, as a term; empty for none */
-    struct buf waiting;   /* the topics whose messages are held, likewise */
+    bool had_turn;
+    struct buf busy;    /* the topics that the node has named last, as a term; empty for none */
+    struct buf waiting; /* the topics whose messages are held, likewise */
 };
 
 static struct lingering *linger_of(struct exchange *x)
@@ -66,8 +67,14 @@ static void release(struct lingering *l)
         linger_free(l);
 }
 
+static struct lingering *release_at(const struct list *it)
+{
+    return container_of(it, struct lingering, of_releases);
+}
+
 /* Many channels may end together, as when their handlers wait for one lock. So the joins that have waited for them keep
- * the pace, in the order of the turns. Without a socket, the client's arrival sees to that. */
+ * the pace of the turns, and their order. That bounds their wait by the lock's. Nothing would bound it for clients
+ * without a turn, so those go first and at once. Without a socket, the client's arrival sees to the pace. */
 static void release_in_turn(struct lingering *l)
 {
     struct app *app = l->x.host->app;
@@ -78,16 +85,21 @@ static void release_in_turn(struct lingering *l)
     }
     if (!list_empty(&l->of_releases))
         return;
-    while (before->prev != &app->releases &&
-           container_of(before->prev, struct lingering, of_releases)->join_end_us > l->join_end_us)
+    while (l->had_turn && before->prev != &app->releases && release_at(before->prev)->had_turn &&
+           release_at(before->prev)->join_end_us > l->join_end_us)
         before = before->prev;
-    list_append(before, &l->of_releases);
+    list_append(l->had_turn ? before : app->releases.next, &l->of_releases);
     timer_arm_in(app->h->o.timers, &app->pace, 0);
+}
+
+bool linger_next_keeps_pace(const struct app *app)
+{
+    return release_at(app->releases.next)->had_turn;
 }
 
 struct hosted_client *linger_release_next(struct app *app)
 {
-    struct lingering *l = container_of(app->releases.next, struct lingering, of_releases);
+    struct lingering *l = release_at(app->releases.next);
     struct hosted_client *c = l->client;
     const uint64_t waited_us = app->h->o.timers->now_us + MOVE_JOIN_US - l->join_end_us;
     if (waited_us >= MOVE_REPLAY_US)
@@ -125,6 +137,7 @@ bool linger_begin(struct hosted_client *c, struct slice topics)
     if (!l)
         return false;
     *l = (struct lingering){.client = c, .pid = c->pid, .join_end_us = c->move->join_end_us};
+    l->had_turn = c->move->turn == TURN_GIVEN;
     exchange_init(&l->x, &linger_ops, c->x.host, c->x.address);
     list_init(&l->of_releases);
     list_append(&c->move->lingers, &l->of_move);

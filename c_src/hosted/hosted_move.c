@@ -221,7 +221,7 @@ static void admit_arrivals(struct app *app, uint64_t now_us)
         begin_move(c);
     }
     for (uint32_t n = 0; n < CLIENTS_AT_ONCE && !list_empty(&app->releases); n++) {
-        if (!move_take_arrival(&app->next_release_us, now_us, interval_us))
+        if (linger_next_keeps_pace(app) && !move_take_arrival(&app->next_release_us, now_us, interval_us))
             break;
         release_topics(app);
     }

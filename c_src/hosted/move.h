@@ -96,7 +96,9 @@ bool linger_begin(struct hosted_client *c, struct slice topics) MUST_CHECK;
 bool linger_has_topic(const struct hosted_client *c, struct slice topic);
 /* Takes a frame for an exchange that is not upgraded. It is dropped unless that is of a former socket. */
 void linger_take_frame(struct exchange *x, enum frame_type type, struct slice payload);
-/* Ends the wait of the first topics in app->releases, which must not be empty. Returns their client. */
+/* These two are for the first topics in app->releases, which must not be empty. The second ends their wait, and returns
+ * their client. */
+bool linger_next_keeps_pace(const struct app *app);
 struct hosted_client *linger_release_next(struct app *app);
 /* The node of this stop is lost, and with it all its channels. */
 void linger_lose_node(struct node_stop *stop);

@@ -7,7 +7,7 @@
  *   none (H-5300).
  * - No push begins on the old node after its topic's new join, although a mailbox outlives its socket (H-5307).
  * - A topic waits for no other topic's channel. While a successor serves, or its own node can take the client back, its
- *   new join has its reply soon after its own old channel's end.
+ *   new join has its reply soon after its own old channel's end. It waits for the pace only if its client had a turn.
  * - A node that has taken a client back waits for it, since the client sends all that it has buffered (H-5301).
  * - A reply reaches its push, whatever the client's join_ref is by then (H-5302).
  * - A broadcast comes once at most, and a join gets phx_error once at most.
@@ -20,6 +20,7 @@
 
 enum { ROOMS = 3, ROUNDS = 2, STEP_MS = 25, BUSY_MS = 9000, NODE_TIMEOUT_MS = 7000, HANDLER_MAX_MS = 1500 };
 enum { PATIENCE_MS = 10000, UNPACED_PATIENCE_MS = 3500, LATE_SHUTDOWN_MS = 12000, REPORT_MS = 250 };
+enum { TURNS_MS = 3000, SECOND_WAIT_MS = 2500 };
 enum { KEPT_MS = 8000 }; /* H-5310 */
 
 static const char *const room_names[ROOMS] = {"room:1", "room:2", "room:kept"};
@@ -78,7 +79,7 @@ struct channel_state {
 struct socket_state {
     struct channel_state channel[ROOMS];
     bool is_leaving, has_ended; /* the process of a socket that has ended passes on its channels' replies */
-    uint32_t report_at_ms;
+    uint32_t since_ms, report_at_ms;
 };
 
 struct node_wait {
@@ -97,6 +98,7 @@ struct moves {
     uint32_t sockets;
     bool has_slow_handlers;
     enum fate fate;
+    uint32_t turns_end_ms;
     const struct beam *locked; /* the node whose handlers wait for a lock, or NULL */
     uint32_t locked_rooms;     /* a bit for each room whose handlers do that */
     uint32_t locked_until_ms;
@@ -308,6 +310,8 @@ static void run_sockets(struct moves *m)
         struct proc *p = m->w->proc[i];
         if (!p->alive || p->kind != PROC_SOCKET)
             continue;
+        if (!socket_state(m, p)->since_ms)
+            socket_state(m, p)->since_ms = now_ms(m);
         for (uint32_t room = 0; room < ROOMS; room++)
             if (broadcasts && socket_state(m, p)->channel[room].join_ref)
                 app_send(m, p, &(struct frame){0, 0, room, "tick", tick});
@@ -360,13 +364,25 @@ static void take_error(struct moves *m, struct writer *writer, struct room *room
     room->join_at_ms = now_ms(m) + pause_ms[writer->habit];
 }
 
-static void check_patience(const struct moves *m, uint32_t index, const struct room *room)
+/* A client without a turn has met the pace, if at all, on the way to its socket. Its topics do not meet it again. */
+static void check_no_second_wait(struct moves *m, uint32_t index, uint32_t free_at_ms)
+{
+    const struct proc *p = socket_of(m->w, &m->w->visitor[index]);
+    const uint32_t since_ms = p ? socket_state(m, p)->since_ms : 0;
+    const uint32_t waited_ms = now_ms(m) - (since_ms > free_at_ms ? since_ms : free_at_ms);
+    sim_rule(m->w->s, !since_ms || waited_ms <= SECOND_WAIT_MS, "client %u has waited twice, for %u ms", index,
+             waited_ms);
+}
+
+static void check_patience(struct moves *m, uint32_t index, const struct room *room)
 {
     const struct writer *writer = &m->writer[index];
     const bool has_endpoint = m->fate != FATE_LONE && m->fate != FATE_BOTH_STOP;
     const bool joins_soon = writer->habit != HABIT_SLOW && writer->habit != HABIT_DEAF;
     const bool is_paced = m->w->settings.rejoin_rate < VISITORS || m->fate == FATE_ALL_STOP;
     const uint32_t free_at_ms = room->worked_at_ms > room->told_at_ms ? room->worked_at_ms : room->told_at_ms;
+    if (m->fate == FATE_LOCKED && joins_soon && room->told_at_ms > m->turns_end_ms + writer->delay_ms + 100)
+        check_no_second_wait(m, index, free_at_ms);
     if (room->told_at_ms && has_endpoint && joins_soon)
         sim_rule(m->w->s, now_ms(m) - free_at_ms <= (is_paced ? PATIENCE_MS : UNPACED_PATIENCE_MS),
                  "client %u has waited %u ms for a join", index, now_ms(m) - free_at_ms);
@@ -533,7 +549,7 @@ static void run_node(struct moves *m, uint32_t i)
     if (wait->phase == NODE_ENDS)
         kill_node(m, i);
     if (wait->phase == NODE_WAITS) {
-        const struct hosted_wait question = {wait->since_us, NODE_TIMEOUT_MS, 3000};
+        const struct hosted_wait question = {wait->since_us, NODE_TIMEOUT_MS, TURNS_MS};
         const bool has_time = m->w->s->timers.now_us - wait->since_us < NODE_TIMEOUT_MS * UINT64_C(1000);
         if (hosted_awaits_clients(m->w->hosted, slice_str(sim_node_name(i)), &question)) {
             sim_rule(m->w->s, has_time, "a node waits beyond its time");
@@ -585,6 +601,7 @@ static void befall(struct moves *m, enum fate fate, uint32_t old)
         start_node(m, next);
     pass(m, 1000, STEP_MS, true);
     m->locked = NULL;
+    m->turns_end_ms = now_ms(m) + TURNS_MS;
     if (fate == FATE_LOCKED)
         lock(m, old);
     if (fate == FATE_CRASH)
