@@ -10,6 +10,8 @@
 
 #include "codec/json.h"
 
+enum { UNSENT_MAX = 256 * 1024, LOOK_US = 20000 }; /* Beyond that output, a client's old channels get no credit. */
+
 /* The busy channels of one former socket. It lasts while they run, and while their topics wait. */
 struct lingering {
     struct exchange x;            /* the socket's request; it has no node once all channels have ended */
@@ -19,6 +21,7 @@ struct lingering {
     struct list of_releases; /* while `waiting` has topics that `busy` lacks */
     struct remote_pid pid;
     uint64_t join_end_us; /* as in move_facts; it orders the releases */
+    uint64_t unwritten;   /* how much credit the process is owed */
     bool had_turn;
     struct buf busy;    /* the topics that the node has named last, as a term; empty for none */
     struct buf waiting; /* the topics whose messages are held, likewise */
@@ -31,19 +34,14 @@ static struct lingering *linger_of(struct exchange *x)
 
 static void leave_client(struct lingering *l)
 {
-    struct app *app = l->x.host->app;
     l->client = NULL;
     list_remove(&l->of_move);
     list_remove(&l->of_releases);
-    app->linger_count--;
-    if (!list_empty(&app->lost)) /* Another client may be told now. */
-        timer_arm_in(app->h->o.timers, &app->pace, 0);
 }
 
 static void linger_free(struct lingering *l)
 {
-    if (l->client)
-        leave_client(l);
+    leave_client(l);
     exchange_end(&l->x);
     list_remove(&l->of_stop);
     buf_fini(&l->busy);
@@ -129,6 +127,15 @@ static void on_item(struct exchange *x, struct app_node *n, const struct item *i
     }
 }
 
+static void report_written(struct timer *t)
+{
+    struct lingering *l = container_of(t, struct lingering, x.timer);
+    if (l->client && transport_unsent(l->client->transport) >= UNSENT_MAX)
+        timer_arm_in(l->x.host->app->h->o.timers, t, LOOK_US);
+    else if (node_tell(l->x.node, l->pid, "written", l->unwritten))
+        l->unwritten = 0;
+}
+
 static const struct exchange_ops linger_ops = {.item = on_item, .failed = on_ended};
 
 bool linger_begin(struct hosted_client *c, struct slice topics)
@@ -139,10 +146,10 @@ bool linger_begin(struct hosted_client *c, struct slice topics)
     *l = (struct lingering){.client = c, .pid = c->pid, .join_end_us = c->move->join_end_us};
     l->had_turn = c->move->turn == TURN_GIVEN;
     exchange_init(&l->x, &linger_ops, c->x.host, c->x.address);
+    l->x.timer.fn = report_written;
     list_init(&l->of_releases);
     list_append(&c->move->lingers, &l->of_move);
     list_append(&c->node->stop->lingers, &l->of_stop);
-    c->x.host->app->linger_count++;
     buf_init(&l->busy, 0);
     buf_init(&l->waiting, 0);
     set_topics(&l->busy, topics);
@@ -176,14 +183,16 @@ bool linger_has_topic(const struct hosted_client *c, struct slice topic)
     return false;
 }
 
-/* The process gets its credit back at once. A client that does not read meets the limit of its unsent output. */
 void linger_take_frame(struct exchange *x, enum frame_type type, struct slice payload)
 {
     if (x->ops != &linger_ops)
         return;
-    (void)node_tell(x->node, linger_of(x)->pid, "written", flow_frame_cost(payload.len));
-    if (linger_of(x)->client)
-        parting_take_late_frame(linger_of(x)->client, type, payload);
+    struct lingering *l = linger_of(x);
+    l->unwritten += flow_frame_cost(payload.len);
+    if (!timer_armed(&x->timer))
+        timer_arm_in(x->host->app->h->o.timers, &x->timer, 0);
+    if (l->client)
+        parting_take_late_frame(l->client, type, payload);
 }
 
 void linger_lose_node(struct node_stop *stop)

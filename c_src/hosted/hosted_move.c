@@ -202,11 +202,6 @@ static void release_topics(struct app *app)
         route_resume(c);
 }
 
-static bool has_arrivals(const struct app *app)
-{
-    return !list_empty(&app->arrivals) || !list_empty(&app->releases);
-}
-
 /* A client whose topics wait for old channels counts against the releases' pace only when it gets those. Releases take
  * what the arrivals leave, and the turns pause for them. */
 static void admit_arrivals(struct app *app, uint64_t now_us)
@@ -229,8 +224,7 @@ static void admit_arrivals(struct app *app, uint64_t now_us)
 
 static bool is_notice_due(const struct app *app)
 {
-    const uint32_t ahead = app->told_count + app->linger_count;
-    return !list_empty(&app->lost) && ahead < NOTICE_S * app->set->rejoin_rate;
+    return !list_empty(&app->lost) && app->told_count < NOTICE_S * app->set->rejoin_rate;
 }
 
 /* Moves are paced, because phoenix.js rejoins after a fixed time, and all clients would do so at once (H-093). */
@@ -246,7 +240,7 @@ void app_pace_moves(struct timer *t)
     while (!list_empty(&app->told) && now_us >= first_of(&app->told)->move->join_end_us)
         queue_for_turn(first_of(&app->told));
     admit_arrivals(app, now_us);
-    if (!has_arrivals(app) && now_us >= app->next_moves_us) {
+    if (list_empty(&app->arrivals) && now_us >= app->next_moves_us) {
         uint32_t rate = app->set->rejoin_rate, most = rate / (1000000 / PACE_US) + 1, moved = 0;
         for (; moved < most && !list_empty(&app->queued); moved++)
             begin_move(first_of(&app->queued));
@@ -255,7 +249,7 @@ void app_pace_moves(struct timer *t)
     }
     if (!list_empty(&app->closing) || is_notice_due(app))
         timer_arm_in(app->h->o.timers, t, 0);
-    else if (has_arrivals(app))
+    else if (!list_empty(&app->arrivals) || !list_empty(&app->releases))
         timer_arm_in(app->h->o.timers, t, PACE_US);
     else if (!list_empty(&app->queued))
         timer_arm(app->h->o.timers, t, app->next_moves_us);

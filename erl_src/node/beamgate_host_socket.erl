@@ -114,10 +114,10 @@ handle_info({beamgate, leave, _}, C) ->
     erlang:send_after(?BUSY_MS, self(), {beamgate, report, busy}),
     await_channels(maps:from_list([{end_channel(Pid), Channel} || {_, Pid} = Channel <- channels(C#client.state)]), C);
 handle_info({beamgate, report, busy}, #client{ending = Ending} = C) ->
-    Ended = end_handler(normal, C),
+    Ended = end_socket(C),
     tell({busy, [Topic || {Topic, _} <- maps:values(Ending)]}, C),
     erlang:send_after(?BUSY_MS, self(), {beamgate, report, busy}),
-    {noreply, Ended#client{unwritten = 0}}; % From now on the gateway returns each frame's credit at once.
+    {noreply, Ended};
 handle_info({beamgate_ending, ok}, C) ->
     {noreply, C};
 handle_info({'DOWN', Monitor, _, _, _}, #client{ending = Ending} = C) when is_map_key(Monitor, Ending) ->
@@ -317,7 +317,11 @@ finish(Why, Last, #client{server = Server} = C) ->
     last(Last, C),
     {stop, exit_reason(Why, Server), finished}.
 
-%% The socket ends here. Its process may stay for the last replies of its channels (A-5320).
+%% The process stays for the last frames of its channels (A-5320). The gateway gives credit only for those.
+-spec end_socket(#client{}) -> #client{}.
+end_socket(#client{handler = ended} = C) -> C;
+end_socket(C) -> end_handler(normal, C#client{unwritten = 0}).
+
 -spec end_handler(term(), #client{}) -> #client{}.
 end_handler(_, #client{handler = ended} = C) ->
     C;

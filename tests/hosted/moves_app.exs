@@ -56,7 +56,7 @@ defmodule Moves.Channel do
   def handle_in("write", %{"n" => n} = payload, socket) do
     Process.sleep(payload["ms"] || 0)
     pass(payload["gate"])
-    if event = payload["pushes"], do: push(socket, event, %{})
+    for size <- payload["results"] || [], do: push(socket, "result", %{text: String.duplicate("x", size)})
     note(socket, n)
     {:reply, {:ok, %{node: node()}}, socket}
   end

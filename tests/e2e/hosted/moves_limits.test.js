@@ -278,7 +278,7 @@ it("a topic of rejoin_topics hears its busy channel until that ends (H-5307)", a
   const kept = slow.filter(({ topic }) => topic === "kept:slow");
   const heard = [];
   for (const { channel } of kept) channel.on("result", () => heard.push(1));
-  for (const writer of kept) writer.push({ pushes: "result" });
+  for (const writer of kept) writer.push({ results: [1] });
   old.process.kill("SIGTERM");
   await whileWriting(quick, () => movedTo(quick, next));
   await old.run("Moves.open(:lock)");
@@ -302,7 +302,28 @@ it("a node waits for a busy channel whose client has gone meanwhile (H-5307)", a
   for (const writer of slow) assert.deepEqual(rig.ran(writer), [1]);
 });
 
-it("clients without a turn are not told while held topics would keep them waiting (H-5307)", async (t) => {
+it("such a channel waits for a client that does not read (A-083)", async (t) => {
+  const { old, next, gateway, clients } = await deploy(t, [{ topics: ["kept:1"] }]);
+  const [writer] = clients[0].writers;
+  const results = Array(400).fill(100000);
+  let heard = 0;
+  writer.channel.on("result", () => heard++);
+  await old.run("Moves.shut(:lock)");
+  writer.push({ gate: "lock", results });
+  old.process.kill("SIGTERM");
+  await eventually(async () => (await gateway.metric("hosted_moves_total")) === 1, "the next node has the client");
+  clients[0].socket.conn.pause();
+  await old.run("Moves.open(:lock)");
+  await eventually(() => rig.ran(writer).length === 1, "the handler has ended");
+  await sleep(1500); // Without flow control, all frames would pile up in the gateway now.
+  clients[0].socket.conn.resume();
+  await old.exited;
+  checkMoved(clients);
+  await rig.checkPushes(clients, next);
+  assert.equal(heard, results.length);
+});
+
+it("clients without a turn wait neither for busy channels nor for their topics' joins (H-5307)", async (t) => {
   const old = await rig.onlyNode();
   const gateway = await rig.gateway(t, {
     application: ", rejoin_rate: 1",
@@ -315,12 +336,12 @@ it("clients without a turn are not told while held topics would keep them waitin
   await old.run("Moves.shut(:lock)");
   for (const writer of writersOf(first)) writer.push({ gate: "lock" });
   old.process.kill("SIGTERM");
-  await gateway.waitLine(/too little time/);
-  await sleep(1000); // Their sockets end now.
-  assert.ok(writersOf(others).every(({ errors }) => errors.length === 0));
+  await movedTo(others.slice(0, 1), next);
   await old.run("Moves.open(:lock)");
-  await movedTo([...first, ...others], next);
+  await movedTo(others, next);
+  assert.ok(writersOf(first).some(({ channel }) => channel.isJoining()));
   await old.exited;
+  await rig.checkPushes([...first, ...others], next);
 });
 
 it("its topic goes on when the old node dies, with the pushes that have waited (H-5307)", async (t) => {
