@@ -93,7 +93,7 @@ struct app {
     struct timer pace;
     uint64_t next_moves_us;
     uint64_t next_arrival_us; /* the pace of `arrivals` */
-    uint64_t next_release_us; /* the pace of clients that get their last topics, by an arrival or a release */
+    uint64_t next_release_us; /* the pace of joins: a client counts at its arrival, or else at its first release */
 };
 
 /* Returns BG_OK, BG_ENOMEM, or BG_EINVAL with *e. app_members_fini() is due in any case. */

@@ -22,9 +22,9 @@ struct lingering {
     struct remote_pid pid;
     uint64_t join_end_us; /* as in move_facts; it orders the releases */
     uint64_t unwritten;   /* how much credit the process is owed */
-    bool had_turn;
-    struct buf busy;    /* the topics that the node has named last, as a term; empty for none */
-    struct buf waiting; /* the topics whose messages are held, likewise */
+    bool keeps_pace;      /* whether its client had a turn, and has not been counted since */
+    struct buf busy;      /* the topics that the node has named last, as a term; empty for none */
+    struct buf waiting;   /* the topics whose messages are held, likewise */
 };
 
 static struct lingering *linger_of(struct exchange *x)
@@ -59,6 +59,7 @@ static void set_topics(struct buf *to, struct slice topics)
 static void release(struct lingering *l)
 {
     list_remove(&l->of_releases);
+    l->keeps_pace = false;
     if (l->x.node)
         set_topics(&l->waiting, buf_slice(&l->busy));
     else
@@ -83,16 +84,16 @@ static void release_in_turn(struct lingering *l)
     }
     if (!list_empty(&l->of_releases))
         return;
-    while (l->had_turn && before->prev != &app->releases && release_at(before->prev)->had_turn &&
+    while (l->keeps_pace && before->prev != &app->releases && release_at(before->prev)->keeps_pace &&
            release_at(before->prev)->join_end_us > l->join_end_us)
         before = before->prev;
-    list_append(l->had_turn ? before : app->releases.next, &l->of_releases);
+    list_append(l->keeps_pace ? before : app->releases.next, &l->of_releases);
     timer_arm_in(app->h->o.timers, &app->pace, 0);
 }
 
 bool linger_next_keeps_pace(const struct app *app)
 {
-    return release_at(app->releases.next)->had_turn;
+    return release_at(app->releases.next)->keeps_pace;
 }
 
 struct hosted_client *linger_release_next(struct app *app)
@@ -144,7 +145,7 @@ bool linger_begin(struct hosted_client *c, struct slice topics)
     if (!l)
         return false;
     *l = (struct lingering){.client = c, .pid = c->pid, .join_end_us = c->move->join_end_us};
-    l->had_turn = c->move->turn == TURN_GIVEN;
+    l->keeps_pace = c->move->turn == TURN_GIVEN;
     exchange_init(&l->x, &linger_ops, c->x.host, c->x.address);
     l->x.timer.fn = report_written;
     list_init(&l->of_releases);

@@ -96,7 +96,8 @@ void parting_take_late_frame(struct hosted_client *c, enum frame_type type, stru
     if (!read_frame(c, type, payload, &f))
         return;
     const struct hosted_channel *ch = channel_of(c, f.topic);
-    bool is_clients_channel = ch && !ch->is_warned && (ch->is_absent || !client_has_socket(c));
+    bool is_on_no_socket = (ch && ch->is_absent) || !client_has_socket(c);
+    bool is_clients_channel = ch && !ch->is_warned && !ch->is_superseded && is_on_no_socket;
     bool is_end = slice_is(f.event, "\"phx_close\"") || slice_is(f.event, "\"phx_error\"");
     if (!is_reply(&f, payload)) {
         if (is_clients_channel && !is_end)

@@ -121,12 +121,14 @@ static void warn_of_missed(struct node_stop *stop, const struct turn_queue *q)
     uint64_t by_drainer_us = b->interval_us ? (b->channels + b->size - 1) / b->size * b->interval_us : 0;
     uint64_t needed_us = spent_us + (by_rate_us > by_drainer_us ? by_rate_us : by_drainer_us);
     stop->has_warned = true;
-    log_warning("hosted", "a stopping node has too little time for its clients' turns, so some will miss broadcasts",
-                "node=%s clients=%llu needed_ms=%llu hint=\"%s\"", stop->node->at.name, (unsigned long long)clients,
-                (unsigned long long)(needed_us / 1000 + 1),
-                stop->has_paused
-                    ? "stop a node only when its successor is ready"
-                    : "raise drain.node_channel_timeout_ms to needed_ms, and drain.node_timeout_ms to 3000 more");
+    log_warning(
+        "hosted", "a stopping node has too little time for its clients' turns, so some will miss broadcasts",
+        "node=%s clients=%llu needed_ms=%llu hint=\"%s\"", stop->node->at.name, (unsigned long long)clients,
+        (unsigned long long)(needed_us / 1000 + 1),
+        stop->has_paused
+            ? "stop a node only when its successor is ready"
+            : "raise drain.node_channel_timeout_ms to needed_ms, drain.node_timeout_ms to 3000 more, and the time "
+              "until SIGKILL");
 }
 
 /* Returns how many clients have missed their turn. */

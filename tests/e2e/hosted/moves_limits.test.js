@@ -288,6 +288,28 @@ it("a topic of rejoin_topics hears its busy channel until that ends (H-5307)", a
   checkMoved(clients);
 });
 
+// The stand-in's broadcasts wait in the busy channel.
+it("but not once its client has joined that topic anew (H-5302)", { skip: NEEDS_PHOENIX }, async (t) => {
+  const { old, next, gateway, clients } = await deploy(t, [{ topics: ["kept:1"] }]);
+  const [writer] = clients[0].writers;
+  await old.run("Moves.shut(:lock)");
+  writer.push({ gate: "lock" });
+  old.process.kill("SIGTERM");
+  await eventually(async () => (await gateway.metric("hosted_moves_total")) === 1, "the next node has the client");
+  writer.channel.leave(1);
+  const again = clients[0].socket.channel("kept:1", { writer: "again" });
+  t.after(() => again.leave(1));
+  again.join();
+  await new Promise((resolve) => clients[0].socket.ping(resolve));
+  let earlyTicks = 0;
+  again.on("tick", () => again.isJoining() && earlyTicks++);
+  await sleep(500); // Ten broadcasts come in that time.
+  await old.run("Moves.open(:lock)");
+  await eventually(() => again.isJoined(), `it has joined on ${next.name}`);
+  await old.exited;
+  assert.equal(earlyTicks, 0);
+});
+
 it("a node waits for a busy channel whose client has gone meanwhile (H-5307)", async (t) => {
   const { old, next, clients, slow, quick } = await deployBehindGate(t);
   await old.run("Moves.Late.start()");
