@@ -300,10 +300,10 @@ it("but not once its client has joined that topic anew (H-5302)", { skip: NEEDS_
   const again = clients[0].socket.channel("kept:1", { writer: "again" });
   t.after(() => again.leave(1));
   again.join();
-  await new Promise((resolve) => clients[0].socket.ping(resolve));
+  await new Promise((resolve) => clients[0].socket.ping(resolve)); // The gateway has the join now.
   let earlyTicks = 0;
   again.on("tick", () => again.isJoining() && earlyTicks++);
-  await sleep(500); // Ten broadcasts come in that time.
+  await old.run('Moves.Endpoint.broadcast("kept:1", "tick", %{n: 1})');
   await old.run("Moves.open(:lock)");
   await eventually(() => again.isJoined(), `it has joined on ${next.name}`);
   await old.exited;
