@@ -90,6 +90,7 @@ struct app {
     struct list lost;     /* clients whose turns follow, and that do not know yet */
     struct list closing;  /* clients that have lost their node and are about to be closed */
     struct list releases; /* topics that have waited for their old channels, in the order of their clients' turns */
+    uint32_t owed_count;  /* clients with held topics that have yet to count against the pace of `releases` */
     struct timer pace;
     uint64_t next_moves_us;
     uint64_t next_arrival_us; /* the pace of `arrivals` */

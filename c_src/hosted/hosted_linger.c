@@ -22,7 +22,7 @@ struct lingering {
     struct remote_pid pid;
     uint64_t join_end_us; /* as in move_facts; it orders the releases */
     uint64_t unwritten;   /* how much credit the process is owed */
-    bool keeps_pace;      /* whether its client had a turn, and has not been counted since */
+    bool keeps_pace;      /* whether it is in app->owed_count */
     struct buf busy;      /* the topics that the node has named last, as a term; empty for none */
     struct buf waiting;   /* the topics whose messages are held, likewise */
 };
@@ -32,8 +32,15 @@ static struct lingering *linger_of(struct exchange *x)
     return container_of(x, struct lingering, x);
 }
 
+static void leave_pace(struct lingering *l)
+{
+    l->x.host->app->owed_count -= l->keeps_pace;
+    l->keeps_pace = false;
+}
+
 static void leave_client(struct lingering *l)
 {
+    leave_pace(l);
     l->client = NULL;
     list_remove(&l->of_move);
     list_remove(&l->of_releases);
@@ -59,7 +66,7 @@ static void set_topics(struct buf *to, struct slice topics)
 static void release(struct lingering *l)
 {
     list_remove(&l->of_releases);
-    l->keeps_pace = false;
+    leave_pace(l);
     if (l->x.node)
         set_topics(&l->waiting, buf_slice(&l->busy));
     else
@@ -72,8 +79,8 @@ static struct lingering *release_at(const struct list *it)
 }
 
 /* Many channels may end together, as when their handlers wait for one lock. So the joins that have waited for them keep
- * the pace of the turns, and their order. That bounds their wait by the lock's. Nothing would bound it for clients
- * without a turn, so those go first and at once. Without a socket, the client's arrival sees to the pace. */
+ * the pace, in the order of the turns. A client counts once, and as after a loss, one whose user expects an answer does
+ * not wait. Without a socket, the client's arrival sees to the pace. */
 static void release_in_turn(struct lingering *l)
 {
     struct app *app = l->x.host->app;
@@ -84,6 +91,8 @@ static void release_in_turn(struct lingering *l)
     }
     if (!list_empty(&l->of_releases))
         return;
+    if (l->client->move->holds_push || l->client->move->rejoins.pushes)
+        leave_pace(l);
     while (l->keeps_pace && before->prev != &app->releases && release_at(before->prev)->keeps_pace &&
            release_at(before->prev)->join_end_us > l->join_end_us)
         before = before->prev;
@@ -93,7 +102,8 @@ static void release_in_turn(struct lingering *l)
 
 bool linger_next_keeps_pace(const struct app *app)
 {
-    return release_at(app->releases.next)->keeps_pace;
+    return release_at(app->releases.next)->keeps_pace &&
+           move_backlog_keeps_pace(app->owed_count, app->set->rejoin_rate);
 }
 
 struct hosted_client *linger_release_next(struct app *app)
@@ -145,7 +155,8 @@ bool linger_begin(struct hosted_client *c, struct slice topics)
     if (!l)
         return false;
     *l = (struct lingering){.client = c, .pid = c->pid, .join_end_us = c->move->join_end_us};
-    l->keeps_pace = c->move->turn == TURN_GIVEN;
+    l->keeps_pace = true;
+    c->x.host->app->owed_count++;
     exchange_init(&l->x, &linger_ops, c->x.host, c->x.address);
     l->x.timer.fn = report_written;
     list_init(&l->of_releases);

@@ -83,11 +83,17 @@ static enum move_turns turns_of(const struct node_stop *stop, const struct turn_
 
 /* ---- turns ---- */
 
+/* Clients that have been told need the pace, now or when their old channels end. */
+static bool has_backlog(const struct app *app)
+{
+    return !list_empty(&app->releases) || !move_backlog_has_room(app->owed_count, app->set->rejoin_rate);
+}
+
 static bool give_turn(struct node_stop *stop, struct turn_queue *q)
 {
     struct app *app = stop->node->app;
     uint64_t now_us = timers_of(stop)->now_us;
-    bool is_pace_taken = now_us < app->next_moves_us || !list_empty(&app->releases);
+    bool is_pace_taken = now_us < app->next_moves_us || has_backlog(app);
     if (list_empty(&q->clients) || is_pace_taken || turns_of(stop, q) != TURNS_RUNNING)
         return false;
     struct hosted_client *c = first_of(&q->clients);
@@ -110,6 +116,17 @@ static uint32_t give_turns(struct node_stop *stop)
     return given;
 }
 
+static const char *hint_for_missed(const struct node_stop *stop)
+{
+    const struct app *app = stop->node->app;
+    if (stop->has_paused)
+        return "stop a node only when its successor is ready";
+    if (!move_backlog_has_room(app->owed_count, app->set->rejoin_rate))
+        return "the turns have paused for busy channels; do long work in a job";
+    return "raise drain.node_channel_timeout_ms to needed_ms, drain.node_timeout_ms to 3000 more, and the time until "
+           "SIGKILL";
+}
+
 static void warn_of_missed(struct node_stop *stop, const struct turn_queue *q)
 {
     const struct move_batches *b = &q->batches;
@@ -121,14 +138,9 @@ static void warn_of_missed(struct node_stop *stop, const struct turn_queue *q)
     uint64_t by_drainer_us = b->interval_us ? (b->channels + b->size - 1) / b->size * b->interval_us : 0;
     uint64_t needed_us = spent_us + (by_rate_us > by_drainer_us ? by_rate_us : by_drainer_us);
     stop->has_warned = true;
-    log_warning(
-        "hosted", "a stopping node has too little time for its clients' turns, so some will miss broadcasts",
-        "node=%s clients=%llu needed_ms=%llu hint=\"%s\"", stop->node->at.name, (unsigned long long)clients,
-        (unsigned long long)(needed_us / 1000 + 1),
-        stop->has_paused
-            ? "stop a node only when its successor is ready"
-            : "raise drain.node_channel_timeout_ms to needed_ms, drain.node_timeout_ms to 3000 more, and the time "
-              "until SIGKILL");
+    log_warning("hosted", "a stopping node has too little time for its clients' turns, so some will miss broadcasts",
+                "node=%s clients=%llu needed_ms=%llu hint=\"%s\"", stop->node->at.name, (unsigned long long)clients,
+                (unsigned long long)(needed_us / 1000 + 1), hint_for_missed(stop));
 }
 
 /* Returns how many clients have missed their turn. */

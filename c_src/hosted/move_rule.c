@@ -10,6 +10,7 @@
 #define BUNCH_US UINT64_C(250000) /* how far the arrivals at the next node may be ahead of their pace */
 
 enum { LAST_CLIENT_MS = 3000 };
+enum { BACKLOG_FOR_TURNS_S = 3, BACKLOG_MAX_S = 5 }; /* Those who have had their turn arrive within the difference. */
 
 static uint64_t at_most(uint64_t value, uint64_t bound)
 {
@@ -153,6 +154,16 @@ bool move_take_arrival(uint64_t *next_us, uint64_t now_us, uint64_t interval_us)
         return false;
     move_count_arrival(next_us, now_us, interval_us);
     return true;
+}
+
+bool move_backlog_has_room(uint32_t clients, uint32_t rate)
+{
+    return clients < (uint64_t)BACKLOG_FOR_TURNS_S * rate;
+}
+
+bool move_backlog_keeps_pace(uint32_t clients, uint32_t rate)
+{
+    return clients <= (uint64_t)BACKLOG_MAX_S * rate;
 }
 
 bool move_batches_take_all(const struct move_batches *b)

@@ -129,6 +129,12 @@ bool move_take_arrival(uint64_t *next_us, uint64_t now_us, uint64_t interval_us)
 /* Counts one in any case. */
 void move_count_arrival(uint64_t *next_us, uint64_t now_us, uint64_t interval_us);
 
+/* So many clients have held topics, whose joins would wait for each other if their channels ended together. The first
+ * tells whether another client may have its turn. The second tells whether those joins can keep the pace, and still
+ * come within the 10 s of phoenix.js. Only clients without a turn can exceed that. */
+bool move_backlog_has_room(uint32_t clients, uint32_t rate);
+bool move_backlog_keeps_pace(uint32_t clients, uint32_t rate);
+
 /* The pace of a socket's own `drainer`, which counts channels. */
 struct move_batches {
     uint64_t size;

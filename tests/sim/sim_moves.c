@@ -7,7 +7,7 @@
  *   none (H-5300).
  * - No push begins on the old node after its topic's new join, although a mailbox outlives its socket (H-5307).
  * - A topic waits for no other topic's channel. While a successor serves, or its own node can take the client back, its
- *   new join has its reply soon after its own old channel's end. It waits for the pace only if its client had a turn.
+ *   new join has its reply soon after its own old channel's end. The pace adds 5 s at most.
  * - A node that has taken a client back waits for it, since the client sends all that it has buffered (H-5301).
  * - A reply reaches its push, whatever the client's join_ref is by then (H-5302).
  * - A broadcast comes once at most, and a join gets phx_error once at most.
@@ -20,7 +20,7 @@
 
 enum { ROOMS = 3, ROUNDS = 2, STEP_MS = 25, BUSY_MS = 9000, NODE_TIMEOUT_MS = 7000, HANDLER_MAX_MS = 1500 };
 enum { PATIENCE_MS = 10000, UNPACED_PATIENCE_MS = 3500, LATE_SHUTDOWN_MS = 12000, REPORT_MS = 250 };
-enum { TURNS_MS = 3000, SECOND_WAIT_MS = 2500 };
+enum { TURNS_MS = 3000, SECOND_WAIT_MS = 7500 };
 enum { KEPT_MS = 8000 }; /* H-5310 */
 
 static const char *const room_names[ROOMS] = {"room:1", "room:2", "room:kept"};
@@ -98,7 +98,6 @@ struct moves {
     uint32_t sockets;
     bool has_slow_handlers;
     enum fate fate;
-    uint32_t turns_end_ms;
     const struct beam *locked; /* the node whose handlers wait for a lock, or NULL */
     uint32_t locked_rooms;     /* a bit for each room whose handlers do that */
     uint32_t locked_until_ms;
@@ -364,7 +363,7 @@ static void take_error(struct moves *m, struct writer *writer, struct room *room
     room->join_at_ms = now_ms(m) + pause_ms[writer->habit];
 }
 
-/* A client without a turn has met the pace, if at all, on the way to its socket. Its topics do not meet it again. */
+/* Once it has its socket, a topic waits for the pace only as long as the backlog allows. */
 static void check_no_second_wait(struct moves *m, uint32_t index, uint32_t free_at_ms)
 {
     const struct proc *p = socket_of(m->w, &m->w->visitor[index]);
@@ -381,7 +380,7 @@ static void check_patience(struct moves *m, uint32_t index, const struct room *r
     const bool joins_soon = writer->habit != HABIT_SLOW && writer->habit != HABIT_DEAF;
     const bool is_paced = m->w->settings.rejoin_rate < VISITORS || m->fate == FATE_ALL_STOP;
     const uint32_t free_at_ms = room->worked_at_ms > room->told_at_ms ? room->worked_at_ms : room->told_at_ms;
-    if (m->fate == FATE_LOCKED && joins_soon && room->told_at_ms > m->turns_end_ms + writer->delay_ms + 100)
+    if (m->fate == FATE_LOCKED && joins_soon && room->told_at_ms)
         check_no_second_wait(m, index, free_at_ms);
     if (room->told_at_ms && has_endpoint && joins_soon)
         sim_rule(m->w->s, now_ms(m) - free_at_ms <= (is_paced ? PATIENCE_MS : UNPACED_PATIENCE_MS),
@@ -601,7 +600,6 @@ static void befall(struct moves *m, enum fate fate, uint32_t old)
         start_node(m, next);
     pass(m, 1000, STEP_MS, true);
     m->locked = NULL;
-    m->turns_end_ms = now_ms(m) + TURNS_MS;
     if (fate == FATE_LOCKED)
         lock(m, old);
     if (fate == FATE_CRASH)

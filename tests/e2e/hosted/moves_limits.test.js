@@ -193,6 +193,35 @@ it("a topic that has waited for its channel does not wait for the other clients'
   await rig.checkPushes([...first, ...others], next);
 });
 
+it("the turns pause while the held topics would take seconds to join (H-5307)", async (t) => {
+  const { old, next, gateway, clients } = await deploy(t, many(40), { application: ", rejoin_rate: 4" });
+  const writers = writersOf(clients);
+  await old.run("Moves.shut(:lock)");
+  for (const writer of writers) writer.push({ gate: "lock" });
+  old.process.kill("SIGTERM");
+  await eventually(async () => (await gateway.metric("hosted_moves_total")) >= 12, "three seconds' worth are held");
+  const told = writers.filter(({ errors }) => errors.length > 0).length;
+  await sleep(2000); // Eight more would have their turn.
+  assert.ok(writers.filter(({ errors }) => errors.length > 0).length <= told + 1);
+  await old.run("Moves.open(:lock)");
+  await old.exited;
+  await rig.checkPushes(clients, next);
+});
+
+it("held topics of idle clients keep the pace without a turn too (H-5307)", async (t) => {
+  const more = "drain: {node_timeout_ms: 600000, node_channel_timeout_ms: 1}\n";
+  const { old, next, gateway, clients } = await deploy(t, many(10), { application: ", rejoin_rate: 5", more });
+  await old.run("Moves.shut(:lock)");
+  for (const writer of writersOf(clients)) writer.push({ gate: "lock" });
+  old.process.kill("SIGTERM");
+  await eventually(async () => (await gateway.metric("hosted_moves_total")) === 10, "all have their next socket");
+  const opened = Date.now();
+  await old.run("Moves.open(:lock)");
+  await movedTo(clients, next);
+  assert.ok(Date.now() - opened >= 1300, `ten joins have taken ${Date.now() - opened} ms`);
+  await old.exited;
+});
+
 it("a client that has had its turn goes before those that have missed theirs (H-5300)", async (t) => {
   const options = { application: ", rejoin_rate: 2", more: "drain: {node_channel_timeout_ms: 1900}\n" };
   const old = await rig.onlyNode();

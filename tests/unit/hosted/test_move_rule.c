@@ -119,6 +119,16 @@ static void a_topic_stays_behind_the_fence_until_its_old_channel_has_ended(void 
     }
 }
 
+static void the_turns_pause_before_the_backlog_would_lose_its_pace(void **state)
+{
+    (void)state;
+    assert_true(move_backlog_has_room(2999, 1000));
+    assert_false(move_backlog_has_room(3000, 1000));
+    assert_true(move_backlog_keeps_pace(5000, 1000));
+    assert_false(move_backlog_keeps_pace(5001, 1000));
+    assert_true(move_backlog_has_room(UINT32_MAX, UINT32_MAX));
+}
+
 static void without_a_successor_nobody_is_told(void **state)
 {
     (void)state;
@@ -210,6 +220,7 @@ int main(void)
         cmocka_unit_test(each_step_is_as_in_the_table),
         cmocka_unit_test(each_message_goes_as_in_the_table),
         cmocka_unit_test(a_topic_stays_behind_the_fence_until_its_old_channel_has_ended),
+        cmocka_unit_test(the_turns_pause_before_the_backlog_would_lose_its_pace),
         cmocka_unit_test(without_a_successor_nobody_is_told),
         cmocka_unit_test(clients_arrive_at_their_pace_even_if_their_sockets_end_together),
         cmocka_unit_test(a_client_returns_only_while_its_node_has_the_time_for_its_buffer),
