@@ -137,6 +137,7 @@ static void warn_of_missed(struct node_stop *stop, const struct turn_queue *q)
     uint64_t by_rate_us = clients * 1000000 / stop->node->app->set->rejoin_rate;
     uint64_t by_drainer_us = b->interval_us ? (b->channels + b->size - 1) / b->size * b->interval_us : 0;
     uint64_t needed_us = spent_us + (by_rate_us > by_drainer_us ? by_rate_us : by_drainer_us);
+    needed_us += needed_us / 5; /* Turns also pause for held topics. */
     stop->has_warned = true;
     log_warning("hosted", "a stopping node has too little time for its clients' turns, so some will miss broadcasts",
                 "node=%s clients=%llu needed_ms=%llu hint=\"%s\"", stop->node->at.name, (unsigned long long)clients,

@@ -2,7 +2,7 @@
  * move_rule.c: see move_rule.h.
  *
  * Invariants: a push goes to one node, once, and in order. A client has one socket at a time. Only the end of a topic's
- * old channel, and no timer, lets that topic go on. No pace is raised.
+ * old channel, and no timer, lets that topic go on. The turns never raise a pace.
  */
 #include "hosted/move_rule.h"
 
