@@ -90,7 +90,7 @@ struct app {
     struct list lost;     /* clients whose turns follow, and that do not know yet */
     struct list closing;  /* clients that have lost their node and are about to be closed */
     struct list releases; /* topics that have waited for their old channels, in the order of their clients' turns */
-    uint32_t owed_count;  /* clients with held topics that have yet to count against the pace of `releases` */
+    uint32_t owed_count;  /* clients that have had a turn or have held topics, and have yet to meet the pace */
     struct timer pace;
     uint64_t next_moves_us;
     uint64_t next_arrival_us; /* the pace of `arrivals` */

@@ -46,8 +46,16 @@ static void leave_stop(struct hosted_client *c)
     c->x.origin = NULL;
 }
 
+static void set_owed(struct hosted_client *c, bool is_owed)
+{
+    struct app *app = c->x.host->app;
+    app->owed_count = app->owed_count - c->move->is_owed + is_owed;
+    c->move->is_owed = is_owed;
+}
+
 static void free_move(struct hosted_client *c)
 {
+    set_owed(c, false);
     linger_cancel(c);
     rejoin_forget(c);
     timer_disarm(timers_of(c), &c->move->timer);
@@ -179,7 +187,7 @@ static void begin_move(struct hosted_client *c)
     exchange_admit(&c->x);
 }
 
-/* The turns had the pace, so in their order no client waits much longer than for its own old socket. */
+/* The turns pause before this queue takes more than a few seconds (H-5308). */
 static void queue_arrival(struct hosted_client *c)
 {
     struct list *arrivals = &c->x.host->app->arrivals, *before = arrivals;
@@ -291,6 +299,7 @@ static void enter(struct hosted_client *c, enum move_state state)
         return;
     c->state = (uint8_t)state;
     leave_stop(c);
+    set_owed(c, move_is_parting(state) && c->move->turn == TURN_GIVEN);
     if (state == CLIENT_DUE)
         await_turn(c);
     else if (state != CLIENT_SETTLED)
@@ -412,6 +421,7 @@ void client_moved(struct hosted_client *c)
     metric_inc(client_part(c)->o.metrics, METRIC_HOSTED_MOVES);
     if (c->node == c->x.origin)
         c->node->stop->has_taken_back = true;
+    set_owed(c, false);
     leave_stop(c);
     m->turn = TURN_AWAITED;
     m->is_announced = false;

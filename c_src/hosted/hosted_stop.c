@@ -122,7 +122,7 @@ static const char *hint_for_missed(const struct node_stop *stop)
     if (stop->has_paused)
         return "stop a node only when its successor is ready";
     if (!move_backlog_has_room(app->owed_count, app->set->rejoin_rate))
-        return "the turns have paused for busy channels; do long work in a job";
+        return "the turns have paused for slow handlers or joins; do long work in a job";
     return "raise drain.node_channel_timeout_ms to needed_ms, drain.node_timeout_ms to 3000 more, and the time until "
            "SIGKILL";
 }

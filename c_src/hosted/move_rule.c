@@ -10,7 +10,7 @@
 #define BUNCH_US UINT64_C(250000) /* how far the arrivals at the next node may be ahead of their pace */
 
 enum { LAST_CLIENT_MS = 3000 };
-enum { BACKLOG_FOR_TURNS_S = 3, BACKLOG_MAX_S = 5 }; /* Those who have had their turn arrive within the difference. */
+enum { BACKLOG_FOR_TURNS_S = 4, BACKLOG_MAX_S = 5 };
 
 static uint64_t at_most(uint64_t value, uint64_t bound)
 {

@@ -129,9 +129,10 @@ bool move_take_arrival(uint64_t *next_us, uint64_t now_us, uint64_t interval_us)
 /* Counts one in any case. */
 void move_count_arrival(uint64_t *next_us, uint64_t now_us, uint64_t interval_us);
 
-/* So many clients have held topics, whose joins would wait for each other if their channels ended together. The first
- * tells whether another client may have its turn. The second tells whether those joins can keep the pace, and still
- * come within the 10 s of phoenix.js. Only clients without a turn can exceed that. */
+/* So many clients have been told and have yet to join, and would wait for each other if their old sockets or channels
+ * ended together (H-5308). The first tells whether another client may have its turn. The second tells whether held
+ * topics can keep the pace, and still join within the 10 s of phoenix.js. Only clients without a turn can exceed that.
+ */
 bool move_backlog_has_room(uint32_t clients, uint32_t rate);
 bool move_backlog_keeps_pace(uint32_t clients, uint32_t rate);
 

@@ -193,20 +193,31 @@ it("a topic that has waited for its channel does not wait for the other clients'
   await rig.checkPushes([...first, ...others], next);
 });
 
-it("the turns pause while the held topics would take seconds to join (H-5307)", async (t) => {
-  const { old, next, gateway, clients } = await deploy(t, many(40), { application: ", rejoin_rate: 4" });
-  const writers = writersOf(clients);
-  await old.run("Moves.shut(:lock)");
-  for (const writer of writers) writer.push({ gate: "lock" });
-  old.process.kill("SIGTERM");
-  await eventually(async () => (await gateway.metric("hosted_moves_total")) >= 12, "three seconds' worth are held");
-  const told = writers.filter(({ errors }) => errors.length > 0).length;
-  await sleep(2000); // Eight more would have their turn.
-  assert.ok(writers.filter(({ errors }) => errors.length > 0).length <= told + 1);
-  await old.run("Moves.open(:lock)");
-  await old.exited;
-  await rig.checkPushes(clients, next);
-});
+const STALLS = {
+  handlers: (t, writer) => writer.push({ gate: "lock" }),
+  joins(t, { client }) {
+    const channel = client.socket.channel("room:2", { gate: "lock" });
+    t.after(() => channel.leave(1));
+    channel.join();
+  },
+};
+
+for (const [what, stall] of Object.entries(STALLS))
+  it(`the turns pause while 4 s of told clients wait for stalled ${what} (H-5308)`, async (t) => {
+    const { old, next, clients } = await deploy(t, many(32), { application: ", rejoin_rate: 4" });
+    const writers = writersOf(clients);
+    const told = () => writers.filter(({ errors }) => errors.length > 0).length;
+    await old.run("Moves.shut(:lock)");
+    for (const writer of writers) stall(t, writer);
+    await eventually(async () => (await old.run("Moves.waiting(:lock)")) === "32", "all wait for the lock");
+    old.process.kill("SIGTERM");
+    await eventually(() => told() >= 16, "sixteen are told");
+    await sleep(2000); // Eight more would have their turn.
+    assert.equal(told(), 16);
+    await old.run("Moves.open(:lock)");
+    await old.exited;
+    await rig.checkPushes(clients, next);
+  });
 
 it("held topics of idle clients keep the pace without a turn too (H-5307)", async (t) => {
   const more = "drain: {node_timeout_ms: 600000, node_channel_timeout_ms: 1}\n";

@@ -122,8 +122,8 @@ static void a_topic_stays_behind_the_fence_until_its_old_channel_has_ended(void 
 static void the_turns_pause_before_the_backlog_would_lose_its_pace(void **state)
 {
     (void)state;
-    assert_true(move_backlog_has_room(2999, 1000));
-    assert_false(move_backlog_has_room(3000, 1000));
+    assert_true(move_backlog_has_room(3999, 1000));
+    assert_false(move_backlog_has_room(4000, 1000));
     assert_true(move_backlog_keeps_pace(5000, 1000));
     assert_false(move_backlog_keeps_pace(5001, 1000));
     assert_true(move_backlog_has_room(UINT32_MAX, UINT32_MAX));
