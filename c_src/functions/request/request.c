@@ -777,17 +777,11 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
                      const struct channel_rules *rules, struct slice ref, struct slice payload,
                      const struct json_members *members)
 {
-    struct asked a; /* all of it is set here or in enter(), and once: it is long */
-    a.who = who;
-    a.payload = payload;
-    a.unread_bytes = 0;
-    a.hooked = SLICE_NONE;
+    struct asked a = {.who = who, .payload = payload};
     if (members && members->whole)
         request_fields_take(members, &a.f);
     else if (json_kind(payload) == JSON_OBJECT)
         request_fields_read(payload, &a.f);
-    else
-        a.f = (struct request_fields){0};
     enter(gw, channel, waiting, rules, ref, &a);
 }
 
