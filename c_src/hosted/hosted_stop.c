@@ -86,7 +86,8 @@ static enum move_turns turns_of(const struct node_stop *stop, const struct turn_
 /* Clients that have been told need the pace, now or when their old channels end. */
 static bool has_backlog(const struct app *app)
 {
-    return !list_empty(&app->releases) || !move_backlog_has_room(app->owed_count, app->set->rejoin_rate);
+    bool is_awaited = !list_empty(&app->releases) || !list_empty(&app->queued);
+    return is_awaited || !move_backlog_has_room(app->owed_count, app->set->rejoin_rate);
 }
 
 static bool give_turn(struct node_stop *stop, struct turn_queue *q)

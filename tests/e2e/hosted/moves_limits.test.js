@@ -219,6 +219,23 @@ for (const [what, stall] of Object.entries(STALLS))
     await rig.checkPushes(clients, next);
   });
 
+it("the clients of a node that dies meanwhile go before further turns (H-5308)", async (t) => {
+  const { old, next, gateway, clients } = await deploy(t, many(60), { application: ", rejoin_rate: 4" });
+  const told = () => writersOf(clients).filter(({ errors }) => errors.length > 0).length;
+  const orphans = await rig.clients(t, gateway, many(3));
+  const last = await rig.successor(gateway);
+  await old.run("Moves.shut(:lock)");
+  for (const writer of writersOf(clients)) STALLS.joins(t, writer);
+  await eventually(async () => (await old.run("Moves.waiting(:lock)")) === "60", "all wait for the lock");
+  old.process.kill("SIGTERM");
+  await eventually(() => told() >= 12, "twelve are told");
+  await old.run("Moves.open(:lock)");
+  await next.kill();
+  await movedTo(orphans, last);
+  assert.ok(told() < 60, "turns are still to come");
+  await old.kill();
+});
+
 it("held topics of idle clients keep the pace without a turn too (H-5307)", async (t) => {
   const more = "drain: {node_timeout_ms: 600000, node_channel_timeout_ms: 1}\n";
   const { old, next, gateway, clients } = await deploy(t, many(10), { application: ", rejoin_rate: 5", more });
