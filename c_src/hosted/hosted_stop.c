@@ -83,10 +83,18 @@ static enum move_turns turns_of(const struct node_stop *stop, const struct turn_
 
 /* ---- turns ---- */
 
+/* A short wait for the pace is usual, and a pause would only cost the last clients their turns. */
+static bool has_late_arrival(const struct app *app)
+{
+    return !list_empty(&app->arrivals) &&
+           container_of(app->arrivals.next, struct hosted_client, of_node)->move->join_end_us <
+               app->h->o.timers->now_us;
+}
+
 /* Clients that have been told need the pace, now or when their old channels end. */
 static bool has_backlog(const struct app *app)
 {
-    bool is_awaited = !list_empty(&app->releases) || !list_empty(&app->queued);
+    bool is_awaited = !list_empty(&app->releases) || !list_empty(&app->queued) || has_late_arrival(app);
     return is_awaited || !move_backlog_has_room(app->owed_count, app->set->rejoin_rate);
 }
 

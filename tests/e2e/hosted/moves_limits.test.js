@@ -219,6 +219,23 @@ for (const [what, stall] of Object.entries(STALLS))
     await rig.checkPushes(clients, next);
   });
 
+it("the backlog of a stall does not stand for the later clients (H-5308)", async (t) => {
+  const { old, next, clients } = await deploy(t, many(40), { application: ", rejoin_rate: 4" });
+  const writers = writersOf(clients);
+  const told = () => writers.filter(({ errors }) => errors.length > 0);
+  let waiting;
+  writers.at(-1).channel.onError(() => (waiting ??= told().filter(({ node }) => node !== next.node).length));
+  await old.run("Moves.shut(:lock)");
+  for (const writer of writers) STALLS.joins(t, writer);
+  await eventually(async () => (await old.run("Moves.waiting(:lock)")) === "40", "all wait for the lock");
+  old.process.kill("SIGTERM");
+  await eventually(() => told().length >= 16, "sixteen are told");
+  await old.run("Moves.open(:lock)");
+  await old.exited;
+  await movedTo(clients, next);
+  assert.ok(waiting <= 12, `${waiting} have waited at the last turn`);
+});
+
 it("the clients of a node that dies meanwhile go before further turns (H-5308)", async (t) => {
   const { old, next, gateway, clients } = await deploy(t, many(60), { application: ", rejoin_rate: 4" });
   const told = () => writersOf(clients).filter(({ errors }) => errors.length > 0).length;
