@@ -248,7 +248,7 @@ void app_pace_moves(struct timer *t)
     while (!list_empty(&app->told) && now_us >= first_of(&app->told)->move->join_end_us)
         queue_for_turn(first_of(&app->told));
     admit_arrivals(app, now_us);
-    if (list_empty(&app->arrivals) && now_us >= app->next_moves_us) {
+    if (now_us >= app->next_moves_us) {
         uint32_t rate = app->set->rejoin_rate, most = rate / (1000000 / PACE_US) + 1, moved = 0;
         for (; moved < most && !list_empty(&app->queued); moved++)
             begin_move(first_of(&app->queued));

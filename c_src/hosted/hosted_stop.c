@@ -143,7 +143,10 @@ static void warn_of_missed(struct node_stop *stop, const struct turn_queue *q)
     for (const struct turn_queue *other = stop->queues; other; other = other->next)
         list_each (m, struct move, of_stop, &other->clients)
             clients++;
-    uint64_t by_rate_us = clients * 1000000 / stop->node->app->set->rejoin_rate;
+    uint64_t ahead = stop->node->app->told_count;
+    list_each (c, struct hosted_client, of_node, &stop->node->app->lost)
+        ahead++;
+    uint64_t by_rate_us = (ahead + clients) * 1000000 / stop->node->app->set->rejoin_rate;
     uint64_t by_drainer_us = b->interval_us ? (b->channels + b->size - 1) / b->size * b->interval_us : 0;
     uint64_t needed_us = spent_us + (by_rate_us > by_drainer_us ? by_rate_us : by_drainer_us);
     needed_us += needed_us / 5; /* Turns also pause for held topics. */
