@@ -83,14 +83,15 @@ struct app {
     struct hosted_path *router; /* with `pages`: the host that takes the WebSockets on all other paths */
     struct list waiting;        /* exchanges that wait for a node with room */
     struct timer give;
-    struct list queued;   /* clients that know of their node's loss, and wait for their turn to move */
-    struct list told;     /* clients that know of it, and have no use for a node until they join again */
-    struct list arrivals; /* clients that have had their turn on a stopping node, in the order of those turns */
-    uint32_t told_count;  /* of these three lists */
-    struct list lost;     /* clients whose turns follow, and that do not know yet */
-    struct list closing;  /* clients that have lost their node and are about to be closed */
-    struct list releases; /* topics that have waited for their old channels, in the order of their clients' turns */
-    uint32_t owed_count;  /* clients that have had a turn or have held topics, and have yet to meet the pace */
+    struct list queued;    /* clients that know of their node's loss, and wait for their turn to move */
+    struct list told;      /* clients that know of it, and have no use for a node until they join again */
+    struct list arrivals;  /* clients that have had their turn on a stopping node, in the order of those turns */
+    uint32_t told_count;   /* of these three lists */
+    struct list lost;      /* clients whose turns follow, and that do not know yet */
+    struct list closing;   /* clients that have lost their node and are about to be closed */
+    struct list releases;  /* topics that have waited for their old channels, in the order of their clients' turns */
+    uint32_t turned_count; /* clients that have had their turn on a stopping node, and lack their next socket */
+    uint32_t owed_count;   /* clients with held topics that have yet to count against the pace of `releases` */
     struct timer pace;
     uint64_t next_moves_us;
     uint64_t next_arrival_us; /* the pace of `arrivals` */

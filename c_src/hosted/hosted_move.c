@@ -46,16 +46,18 @@ static void leave_stop(struct hosted_client *c)
     c->x.origin = NULL;
 }
 
-static void set_owed(struct hosted_client *c, bool is_owed)
+static void set_turned(struct hosted_client *c, bool is_turned)
 {
     struct app *app = c->x.host->app;
-    app->owed_count = app->owed_count - c->move->is_owed + is_owed;
-    c->move->is_owed = is_owed;
+    app->turned_count = app->turned_count - c->move->is_turned + is_turned;
+    c->move->is_turned = is_turned;
+    if (!list_empty(&app->lost)) /* Another client may be told now. */
+        timer_arm_in(timers_of(c), &app->pace, 0);
 }
 
 static void free_move(struct hosted_client *c)
 {
-    set_owed(c, false);
+    set_turned(c, false);
     linger_cancel(c);
     rejoin_forget(c);
     timer_disarm(timers_of(c), &c->move->timer);
@@ -123,8 +125,10 @@ void client_lose_node(struct hosted_client *c)
     c->state = stays ? CLIENT_LOST : CLIENT_CLOSING;
     list_append(stays ? &app->lost : &app->closing, &c->of_node);
     timer_arm_in(app->h->o.timers, &app->pace, 0);
-    if (c->move)
+    if (c->move) {
         leave_stop(c);
+        set_turned(c, false);
+    }
     if (!stays)
         return;
     reset_credit(c);
@@ -230,9 +234,10 @@ static void admit_arrivals(struct app *app, uint64_t now_us)
     }
 }
 
+/* Clients that have had their turn go first, whenever their old sockets end. */
 static bool is_notice_due(const struct app *app)
 {
-    return !list_empty(&app->lost) && app->told_count < NOTICE_S * app->set->rejoin_rate;
+    return !list_empty(&app->lost) && app->told_count + app->turned_count < NOTICE_S * app->set->rejoin_rate;
 }
 
 /* Moves are paced, because phoenix.js rejoins after a fixed time, and all clients would do so at once (H-093). */
@@ -248,7 +253,7 @@ void app_pace_moves(struct timer *t)
     while (!list_empty(&app->told) && now_us >= first_of(&app->told)->move->join_end_us)
         queue_for_turn(first_of(&app->told));
     admit_arrivals(app, now_us);
-    if (now_us >= app->next_moves_us) {
+    if (list_empty(&app->arrivals) && now_us >= app->next_moves_us) {
         uint32_t rate = app->set->rejoin_rate, most = rate / (1000000 / PACE_US) + 1, moved = 0;
         for (; moved < most && !list_empty(&app->queued); moved++)
             begin_move(first_of(&app->queued));
@@ -299,7 +304,7 @@ static void enter(struct hosted_client *c, enum move_state state)
         return;
     c->state = (uint8_t)state;
     leave_stop(c);
-    set_owed(c, move_is_parting(state) && c->move->turn == TURN_GIVEN);
+    set_turned(c, move_is_parting(state) && c->move->turn == TURN_GIVEN);
     if (state == CLIENT_DUE)
         await_turn(c);
     else if (state != CLIENT_SETTLED)
@@ -379,6 +384,7 @@ void move_socket_ended(struct hosted_client *c)
     const bool expects_answer = c->move->holds_push || c->move->rejoins.pushes || (!had_turn && c->held);
     if (!expects_answer && !had_turn)
         return;
+    set_turned(c, had_turn);
     c->x.origin = old;
     c->x.return_end_us = move_return_end_us(join_end_us, old->stop->end_us);
     list_append(&old->stop->parting, &c->move->of_stop);
@@ -421,7 +427,7 @@ void client_moved(struct hosted_client *c)
     metric_inc(client_part(c)->o.metrics, METRIC_HOSTED_MOVES);
     if (c->node == c->x.origin)
         c->node->stop->has_taken_back = true;
-    set_owed(c, false);
+    set_turned(c, false);
     leave_stop(c);
     m->turn = TURN_AWAITED;
     m->is_announced = false;

@@ -95,7 +95,7 @@ static bool has_late_arrival(const struct app *app)
 static bool has_backlog(const struct app *app)
 {
     bool is_awaited = !list_empty(&app->releases) || !list_empty(&app->queued) || has_late_arrival(app);
-    return is_awaited || !move_backlog_has_room(app->owed_count, app->set->rejoin_rate);
+    return is_awaited || !move_backlog_has_room(app->turned_count + app->owed_count, app->set->rejoin_rate);
 }
 
 static bool give_turn(struct node_stop *stop, struct turn_queue *q)
@@ -130,7 +130,7 @@ static const char *hint_for_missed(const struct node_stop *stop)
     const struct app *app = stop->node->app;
     if (stop->has_paused)
         return "stop a node only when its successor is ready";
-    if (!move_backlog_has_room(app->owed_count, app->set->rejoin_rate))
+    if (!move_backlog_has_room(app->turned_count + app->owed_count, app->set->rejoin_rate))
         return "the turns have paused for slow handlers or joins; do long work in a job";
     return "raise drain.node_channel_timeout_ms to needed_ms, drain.node_timeout_ms to 3000 more, and the time until "
            "SIGKILL";

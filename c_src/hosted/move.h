@@ -31,7 +31,7 @@ struct move {
     uint64_t rejoin_end_us; /* as in move_facts */
     uint32_t held_credit;   /* how much of its window the held messages have taken since it got its socket */
     enum move_turn turn;
-    bool is_owed;      /* whether it is in app->owed_count, from its turn until it has its next socket */
+    bool is_turned;    /* whether it is in app->turned_count */
     bool holds_push;   /* whether client->held has a push */
     bool is_announced; /* whether it has had the event `moved` for this move */
 };

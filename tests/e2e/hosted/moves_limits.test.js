@@ -253,22 +253,21 @@ it("the clients of a node that dies meanwhile go before further turns (H-5308)",
   await old.kill();
 });
 
-it("nor do they wait behind the clients of a stall (H-5308)", async (t) => {
+it("they are told later if the clients of a stall may go before them (H-5308)", async (t) => {
   const { old, next, gateway, clients } = await deploy(t, many(16), { application: ", rejoin_rate: 4" });
-  const orphans = await rig.clients(t, gateway, many(2));
+  const orphans = await rig.clients(t, gateway, many(8));
   const last = await rig.successor(gateway);
   await old.run("Moves.shut(:lock)");
   for (const writer of writersOf(clients)) STALLS.joins(t, writer);
   await eventually(async () => (await old.run("Moves.waiting(:lock)")) === "16", "all wait for the lock");
   old.process.kill("SIGTERM");
   await eventually(() => writersOf(clients).every(({ channel }) => channel.isJoining()), "all join again");
-  await sleep(1200); // The last sockets are asked to end.
-  let waiting;
-  const countWaiting = () => (waiting ??= writersOf(clients).filter(({ node }) => node !== last.node).length);
-  orphans[0].writers[0].channel.joinPush.receive("ok", ({ node }) => node === last.node && countWaiting());
-  await Promise.all([next.kill(), old.run("Moves.open(:lock)")]);
+  const killed = Date.now();
+  await next.kill();
+  await eventually(() => writersOf(orphans).every(({ errors }) => errors.length > 0), "all are told");
+  assert.ok(Date.now() - killed >= 1500, `all are told after ${Date.now() - killed} ms`);
+  await old.run("Moves.open(:lock)");
   await movedTo([...orphans, ...clients], last);
-  assert.ok(waiting >= 4, `${waiting} were still waiting`);
   await old.exited;
 });
 
