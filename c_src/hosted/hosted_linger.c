@@ -92,12 +92,19 @@ static void on_ended(struct exchange *x)
         linger_free(l);
 }
 
+/* A client that no node takes waits with all its topics, and their buffered pushes would expire. */
+static bool is_overdue(const struct lingering *l, const struct node_stop *stop)
+{
+    return l->client && l->client->state == CLIENT_CLOSING && stop->has_ended;
+}
+
 static void on_item(struct exchange *x, struct app_node *n, const struct item *it)
 {
     struct lingering *l = linger_of(x);
-    (void)n;
     if (!x->node) {
         on_ended(x);
+    } else if (it->kind == ITEM_BUSY && is_overdue(l, n->stop)) {
+        (void)node_tell(n, l->pid, "kill", 0); /* If that fails the link is closed, and the node lost. */
     } else if (l->client && it->kind == ITEM_BUSY && it->bytes.len < l->busy.len) {
         set_topics(&l->busy, it->bytes);
         l->ended(l->client, l->join_end_us);

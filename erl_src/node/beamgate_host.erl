@@ -30,6 +30,7 @@
                    | {beamgate, idle, Ms :: pos_integer()}      % The client has sent nothing for so long (A-088).
                    | {beamgate, view, {Tag :: integer(), Session :: binary(), Url :: binary()}} % See O-2701.
                    | {beamgate, leave, 0}                       % End behind the frames so far, with `left` (A-5320).
+                   | {beamgate, kill, 0}                        % Kill the channels that are still busy since `leave`.
                    | {beamgate, gone, remote | timeout | draining | {error, term()}}. % The connection has ended.
 
 -type to_gateway() :: {beamgate, Collector :: pid(), [item()]}. % Each client's items are in order.

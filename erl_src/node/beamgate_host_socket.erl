@@ -113,6 +113,9 @@ handle_info({beamgate, gone, Why}, C) ->
 handle_info({beamgate, leave, _}, C) ->
     erlang:send_after(?BUSY_MS, self(), {beamgate, report, busy}),
     await_channels(maps:from_list([{end_channel(Pid), Channel} || {_, Pid} = Channel <- channels(C#client.state)]), C);
+handle_info({beamgate, kill, _}, C) ->
+    kill_ending(C),
+    {noreply, C};
 handle_info({beamgate, report, busy}, #client{ending = Ending} = C) ->
     Ended = end_handler(normal, C), % The process stays for the last frames of its channels (A-5320).
     tell({busy, [Topic || {Topic, _} <- maps:values(Ending)]}, C),

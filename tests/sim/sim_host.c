@@ -329,6 +329,8 @@ static void take_message(struct proc *p, struct slice message)
         proc_end(p, "its client has gone");
     } else if (slice_is(what, "leave")) {
         moves_leave(p);
+    } else if (slice_is(what, "kill")) {
+        moves_kill(p);
     } else if (slice_is(what, "written")) {
         if (term_read_int(&r, &bytes) != BG_OK || bytes <= 0 || (size_t)bytes > p->unwritten)
             sim_violation(p->beam->w->s, "process %u gets credit for what it has not sent (A-083)", p->number);

@@ -199,6 +199,8 @@ void moves_closed(struct hosting *w, struct visitor *v);
 bool moves_refuses(const struct proc *p);
 /* The socket is asked to end behind its channels (A-5320). */
 void moves_leave(struct proc *p);
+/* Its channels that are still busy are killed (H-5307). */
+void moves_kill(struct proc *p);
 
 /* ---- sim_beam.c ---- */
 

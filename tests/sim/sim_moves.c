@@ -12,7 +12,8 @@
  * - A reply reaches its push, whatever the client's join_ref is by then (H-5302).
  * - A broadcast comes once at most, and a join gets phx_error once at most.
  * - A client has all its topics in the end, and is closed only if it does not join or no node takes it (H-5312).
- * - That close does not let the pushes of its next connection pass those in an old mailbox (H-5307).
+ * - That close does not let the pushes of its next connection pass those in an old mailbox. Nor does it wait for that
+ *   mailbox beyond the node's wait (H-5307).
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,7 +22,7 @@
 
 enum { ROOMS = 3, ROUNDS = 2, STEP_MS = 25, BUSY_MS = 9000, NODE_TIMEOUT_MS = 7000, HANDLER_MAX_MS = 1500 };
 enum { PATIENCE_MS = 10000, UNPACED_PATIENCE_MS = 3500, LATE_SHUTDOWN_MS = 12000, REPORT_MS = 250 };
-enum { TURNS_MS = 3000, SECOND_WAIT_MS = 7500 };
+enum { TURNS_MS = 3000, SECOND_WAIT_MS = 7500, LATE_REPORTS_MAX = 4 };
 enum { KEPT_MS = 8000 }; /* H-5310 */
 
 static const char *const room_names[ROOMS] = {"room:1", "room:2", "room:kept"};
@@ -82,6 +83,7 @@ struct socket_state {
     struct channel_state channel[ROOMS];
     bool is_leaving, has_ended; /* the process of a socket that has ended passes on its channels' replies */
     uint32_t since_ms, report_at_ms;
+    uint32_t late_reports; /* those after its node's wait, while its client waits for its close */
 };
 
 struct node_wait {
@@ -260,6 +262,18 @@ void moves_leave(struct proc *p)
     socket_state(m, p)->report_at_ms = now_ms(m) + REPORT_MS;
 }
 
+void moves_kill(struct proc *p)
+{
+    struct moves *m = p->beam->w->moves;
+    sim_rule(m->w->s, m->wait[p->beam - m->w->beam].phase != NODE_WAITS, "channels are killed while their node waits");
+    sim_rule(m->w->s, m->writer[p->visitor].habit == HABIT_EXPIRES || m->fate != FATE_LOCKED,
+             "channels are killed although a node takes client %u", p->visitor);
+    for (uint32_t i = m->first_of_round; i < m->pushes; i++)
+        m->push[i].is_in_mailbox = m->push[i].is_in_mailbox && m->push[i].sent_to != p;
+    for (uint32_t room = 0; room < ROOMS; room++)
+        socket_state(m, p)->channel[room].busy_until_ms = 0;
+}
+
 /* A channel learns of its socket's end only behind its mailbox. */
 static bool has_channels(struct moves *m, const struct proc *p)
 {
@@ -283,6 +297,17 @@ static void run_push(struct moves *m, struct push *push)
              &(struct frame){join_ref, FIRST_PUSH_REF + number, push->room, "phx_reply", "{\"status\":\"ok\"}"});
 }
 
+static void check_refused_is_closed(struct moves *m, const struct proc *p)
+{
+    const struct visitor *v = &m->w->visitor[p->visitor];
+    const bool is_refused_at_once = m->writer[p->visitor].habit == HABIT_EXPIRES && m->fate == FATE_LOCKED &&
+                                    m->w->settings.rejoin_rate >= VISITORS;
+    const bool is_open = v->conn && v->visit == p->visit;
+    if (is_refused_at_once && is_open && m->wait[p->beam - m->w->beam].phase == NODE_SHUTS_DOWN)
+        sim_rule(m->w->s, ++socket_state(m, p)->late_reports <= LATE_REPORTS_MAX,
+                 "client %u waits for its close beyond its node's wait", p->visitor);
+}
+
 /* Does what the process of a socket does after `leave`. */
 static void await_channels(struct moves *m, struct proc *p)
 {
@@ -301,6 +326,7 @@ static void await_channels(struct moves *m, struct proc *p)
         socket->report_at_ms = now_ms(m) + REPORT_MS;
         buf_putc(&busy, '\0');
         host_tell_busy(p, (const char *)busy.data);
+        check_refused_is_closed(m, p);
     }
     buf_fini(&busy);
 }

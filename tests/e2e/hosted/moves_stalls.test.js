@@ -246,6 +246,25 @@ it("a client that the next node refuses is closed only behind its busy channels 
   assert.deepEqual(clients.flatMap(({ closes }) => closes), [1012, 1012]);
 });
 
+it("those channels end with the node's wait, so that its other topics lose no push (H-5307)", async (t) => {
+  const old = await rig.onlyNode();
+  const gateway = await rig.gateway(t, { more: "drain: {node_timeout_ms: 3000}\n" });
+  let token = old.node;
+  const clients = await rig.clients(t, gateway, [{ topics: ["room:1", "room:slow"], params: () => ({ token }) }]);
+  const [quick, slow] = clients[0].writers;
+  const next = await rig.successor(gateway);
+  await enlisted(old, gateway);
+  token = next.node;
+  t.after(() => old.kill());
+  await old.run("Moves.shut(:lock); Moves.Late.start()");
+  slow.push({ gate: "lock" });
+  old.process.kill("SIGTERM");
+  await whileWriting([{ writers: [quick] }], () => movedTo(clients, next));
+  await gateway.waitLine(/channels are still busy/);
+  assert.equal(await old.run("Moves.waiting(:lock)"), "0");
+  await rig.checkPushes([{ writers: [quick] }], next);
+});
+
 it("its topic waits on through another move, and the first node for it (H-5307)", async (t) => {
   const { old, next, gateway, clients, quick } = await deployBehindGate(t);
   await enlisted(next, gateway);
