@@ -20,7 +20,9 @@ class Writer {
 
   constructor(gateway, name) {
     Object.assign(this, { gateway, name });
-    this.socket = spySocket(gateway, { params: { user_id: name }, timeout: NEVER_MS }).socket;
+    // Like a token, `user` is another one for each connection.
+    const params = () => ({ user_id: name, user: this.hasClosed ? `${name}-again` : name });
+    this.socket = spySocket(gateway, { params, timeout: NEVER_MS }).socket;
     this.socket.onClose(() => (this.hasClosed = true));
     this.channel = this.socket.channel("room:writers");
     this.channel.join();
@@ -59,14 +61,27 @@ class Writer {
   }
 }
 
-// Returns a writer on this node, or nothing if the gateway has chosen the other each time.
+// Returns a writer on this node, or nothing if the gateway has chosen the other each time. Those on the other node stay
+// meanwhile, since the gateway prefers the node with fewer clients.
 async function writerOn(world, gateway, node) {
-  for (let n = 0; n < CONNECTS_MAX; n++) {
-    const writer = new Writer(gateway, `writer${world.ledger.clients++}`);
-    await writer.confirm();
-    if (writer.node === node.node && !writer.hasClosed) return writer;
-    writer.leave();
+  const others = [];
+  try {
+    while (others.length < CONNECTS_MAX) {
+      const writer = new Writer(gateway, `writer${world.ledger.clients++}`);
+      await writer.confirm();
+      if (writer.node === node.node && !writer.hasClosed) return writer;
+      others.push(writer);
+    }
+  } finally {
+    for (const writer of others) writer.leave();
   }
+}
+
+// Returns such a writer that the successor will refuse, and that is then closed behind its busy channel (H-5307).
+async function refusedWriter(world, gateway) {
+  const writer = await writerOn(world, gateway, world.nodes.app2);
+  if (writer) await world.nodes.app1.run(`:persistent_term.put(:banned, ["${writer.name}"])`);
+  return writer;
 }
 
 function check(world, writer) {
@@ -93,13 +108,18 @@ async function deployUnderWriters(world) {
   const { gateways, nodes } = world;
   for (const gateway of gateways) await eventually(() => hasBothNodes(gateway), `${gateway.name} has both nodes`);
   const writers = (await Promise.all(gateways.map((gateway) => writerOn(world, gateway, nodes.app2)))).filter(Boolean);
+  const stalled = writers.filter(({ gateway }) => waitsForClients(gateway)).slice(0, 2);
+  const refused = stalled[0] && (await refusedWriter(world, stalled[0].gateway));
+  if (refused) writers.push(refused);
   const timer = setInterval(() => writers.forEach((writer) => writer.push()), PUSH_MS);
   try {
     await sleep(5 * PUSH_MS);
-    for (const writer of writers.filter(({ gateway }) => waitsForClients(gateway)).slice(0, 2)) writer.stall();
+    for (const writer of stalled) writer.stall();
+    refused?.push(SLOW_MS);
     assert.equal((await nodes.app2.kill("SIGTERM")).code, 0, nodes.app2.log());
     clearInterval(timer);
     await Promise.all(writers.map((writer) => writer.confirm()));
+    if (refused) await eventually(() => refused.hasClosed && refused.channel.isJoined(), `${refused.name} is back`);
     for (const writer of writers) check(world, writer);
     return writers.some((writer) => !writer.hasClosed && waitsForClients(writer.gateway));
   } finally {
