@@ -449,12 +449,12 @@ static bool send_in_session(struct forward *f, struct poll_session *s)
 }
 
 /* Another worker or gateway has seen the session begin. Only its own node is sure to reach it, since the application's
- * nodes may not be connected (A-022). Returns NULL if that node serves no polls. */
+ * nodes may not be connected (A-022). Returns NULL if that node is not ready. */
 static struct app_node *node_of_token(const struct hosted_path *host, struct slice token)
 {
     struct slice name = session_token_node(token, &host->app->h->names);
     struct app_node *n = name.len ? node_named(host->app, name) : NULL;
-    return n && node_serves_polls(n) && host_is_on(host, n) ? n : NULL;
+    return n && n->state == NODE_READY && host_is_on(host, n) ? n : NULL;
 }
 
 handle_t forward_request(struct hosted *h, const struct app_request *req, bool *waits)

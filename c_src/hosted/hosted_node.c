@@ -73,11 +73,6 @@ bool node_has_retired(const struct app_node *n)
     return !remote_calls_node_waits(n->app->h->o.calls, n->link);
 }
 
-bool node_serves_polls(const struct app_node *n)
-{
-    return n->state == NODE_READY || n->wait_monitor != HANDLE_NONE;
-}
-
 /* ---- all nodes of an application ---- */
 
 struct app_node *node_named(const struct app *app, struct slice name)

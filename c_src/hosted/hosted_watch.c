@@ -102,26 +102,6 @@ static void set_state(struct app_node *n, enum app_node_state state)
     n->state = state;
 }
 
-/* A stopping endpoint tells its WebSockets by itself, but not those who poll (A-022). While the node waits for its
- * clients they stay, since their old channels would work on beside the new ones. That wait is one process there. */
-static void close_polls(struct app_node *n)
-{
-    struct buf *name = &n->app->h->text;
-    buf_reset(name);
-    term_put_atom(name, "beamgate_awaits_calls");
-    if (n->stop && n->wait_monitor == HANDLE_NONE && node_link(n) && buf_ok(name))
-        n->wait_monitor = process_monitor(options_of(n)->processes, n->pid, node_link(n), buf_slice(name));
-    if (!node_serves_polls(n))
-        lose_clients(n, true);
-}
-
-static void on_wait_ended(struct app_node *n)
-{
-    n->wait_monitor = HANDLE_NONE;
-    if (!node_serves_polls(n))
-        lose_clients(n, true);
-}
-
 static void enter(struct app_node *n, enum app_node_state state)
 {
     enum app_node_state was = n->state;
@@ -135,7 +115,7 @@ static void enter(struct app_node *n, enum app_node_state state)
         tell_ready(n);
         app_wake_clients(n->app);
     } else if (state == NODE_CLOSED) {
-        close_polls(n);
+        lose_clients(n, true); /* A stopping endpoint tells its WebSockets by itself, but not those who poll. */
     }
 }
 
@@ -149,7 +129,7 @@ static void look_in(struct app_node *n, uint32_t ms)
 static void stop_collector(struct app_node *n, enum app_node_state state)
 {
     process_end_atom(options_of(n)->processes, n->pid, "shutdown");
-    n->pid = n->wait_monitor = HANDLE_NONE;
+    n->pid = HANDLE_NONE;
     n->collector = (struct remote_pid){0};
     remote_call_cancel(options_of(n)->calls, n->starting);
     n->starting = HANDLE_NONE;
@@ -238,14 +218,10 @@ static void on_unread(void *owner, handle_t self)
 
 static void on_down(void *owner, handle_t self, handle_t monitor, struct slice reason)
 {
-    struct app_node *n = owner;
     (void)self;
-    if (term_is_atom(reason, "noconnection")) /* node_link_down() follows. */
-        return;
-    if (monitor == n->wait_monitor)
-        on_wait_ended(n);
-    else
-        node_restart(n, "the gateway's process there has ended");
+    (void)monitor;
+    if (!term_is_atom(reason, "noconnection")) /* Else node_link_down() follows. */
+        node_restart(owner, "the gateway's process there has ended");
 }
 
 static void put_row(void *owner, handle_t self, struct process_row *row)

@@ -96,7 +96,6 @@ struct app_node {
     uint64_t quiet_until_us; /* end of the time in which its closing is not logged */
     bool stopping;           /* whether the node has announced its stop on this link (N-049) */
     struct node_stop *stop;  /* NULL unless the node waits for its clients (H-5300) */
-    handle_t wait_monitor;   /* monitors that wait while the node is closed; HANDLE_NONE once it has ended */
     bool bystander;          /* fits a pattern, but has not shown that it serves clients (N-046) */
     bool admits_browsers;    /* whether a WebSocket with an Origin was admitted on this link */
     struct refused_origin refused;
@@ -119,8 +118,6 @@ void node_probed(struct app_node *n, bool ready);
 void node_hasten(struct app_node *n);
 /* Whether the node stops, and gets no more clients. While it waits for its calls, it is the last choice (E-2251). */
 bool node_has_retired(const struct app_node *n);
-/* Returns whether the node keeps its sessions of long polling: while it is ready, or waits for its clients. */
-bool node_serves_polls(const struct app_node *n);
 /* Returns whether a node that is ready, in service and not stopping has that socket. */
 bool app_has_successor(const struct hosted_path *host);
 /* Looks out for the end of that wait, and for a successor. */

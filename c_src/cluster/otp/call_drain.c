@@ -181,10 +181,9 @@ static bool is_busy(struct callee *callee, struct slice node, enum drain_phase a
     uint64_t waited_ms = (rc->timers->now_us - drain->since_us) / 1000;
     if (waited_ms >= rc->watcher.drain_ms / 2 || waited_ms + LAST_CALL_MS >= rc->watcher.drain_ms)
         begin_phase(callee, DRAIN_CLOSE);
-    const bool awaits_clients = has_clients(callee, node); /* They learn of the wait at its first question. */
     if (drain->phase != asked)
         return false;
-    if (awaits_clients)
+    if (has_clients(callee, node))
         return true;
     bool with_streams = waited_ms < rc->watcher.drain_streams_ms;
     uint32_t calls = count_awaited(callee, with_streams);

@@ -4,9 +4,10 @@
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
 const { eventually } = require("../harness");
-const { CALLS, MovesRig, PATIENT, V1, checkMoved, enlisted, whileWriting, writersOf } = require("../support/moves_rig");
+const { MovesRig, PATIENT, V1, checkMoved, enlisted, whileWriting, writersOf } = require("../support/moves_rig");
 const { settled } = require("../support/phoenix_client");
 
+const CALLS = 'sockets: [{path: /socket, user_id_param: user, channels: [{topic: "api:*", event: api}]}]\n';
 const SOON = { rejoinAfterMs: () => 100 };
 const NULL_JOIN_REFS = {
   encode: ({ join_ref: joinRef, ref, topic, event, payload }, done) =>

@@ -5,15 +5,14 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
-const { LongPoll, Presence } = require("phoenix");
+const { Presence } = require("phoenix");
 const { ctl, eventually, sleep } = require("../harness");
 const { PollConn } = require("../support/poller");
 const { RELEASES } = require("../support/releases");
 const { slowLink } = require("../../hosted/slow_link");
 const moves = require("../support/moves_rig");
 
-const { CALLS, MovesRig, NEEDS_PHOENIX, NEVER_MS, PATIENT, REAL } = moves;
-const { checkMoved, enlisted, many, movedTo, whileWriting, writersOf } = moves;
+const { MovesRig, NEEDS_PHOENIX, NEVER_MS, REAL, checkMoved, enlisted, many, movedTo, whileWriting, writersOf } = moves;
 const RELEASE = RELEASES.find(({ version }) => version === "1.0.0");
 const HAS_COWBOY = REAL && fs.existsSync(path.join(process.env.MIX_BUILD_PATH, "lib/plug_cowboy"));
 let rig;
@@ -173,35 +172,6 @@ it("LiveViews and long polling are neither told early nor awaited", async (t) =>
   assert.deepEqual(page.closes, [1012]);
   for (const { errors } of page.writers) assert.ok(errors.every((error) => error?.reason !== "channel_crash"));
 });
-
-// A session that ended earlier would leave its channels at work, beside those of the client's next one.
-const POLLED = {
-  "the application's own": { workers: 2 },
-  "on a path with calls": { more: PATIENT + CALLS },
-  "with a wait of 5 s": { more: "drain: {node_timeout_ms: 5000}\n" },
-};
-
-for (const [what, options] of Object.entries(POLLED))
-  it(`long polling is served until its node's wait ends: ${what} (H-5300)`, async (t) => {
-    const old = await rig.onlyNode();
-    const gateway = await rig.gateway(t, options);
-    const [busy] = await rig.clients(t, gateway, [{}]);
-    const pollers = await rig.clients(t, gateway, many(4, { transport: LongPoll }));
-    const writers = writersOf(pollers);
-    const next = await rig.successor(gateway);
-    await enlisted(old, gateway);
-    t.after(() => old.kill());
-    await old.run("Moves.shut(:lock); Moves.Late.start()");
-    busy.writers[0].push({ gate: "lock" });
-    old.process.kill("SIGTERM");
-    await eventually(() => busy.writers[0].errors.length > 0, "the node waits");
-    await rig.checkPushes(pollers, old);
-    assert.deepEqual(writers.flatMap(({ errors }) => errors), []);
-    await old.run("Moves.open(:lock)");
-    await movedTo(pollers, next);
-    assert.ok(!old.exit, "its shutdown goes on");
-    await rig.checkPushes([busy, ...pollers], next);
-  });
 
 it("a client that joins only on a new connection is closed, after a stop and after a crash (H-5312)", async (t) => {
   const kinds = [{ rejoinAfterMs: () => NEVER_MS }, { rejoinAfterMs: () => 10000 }, {}];

@@ -14,7 +14,6 @@ const PUSH_MS = 50;
 const NEVER_MS = 1e9;
 // No turn and no mailbox runs out of time on a slow machine.
 const PATIENT = "drain: {node_timeout_ms: 600000, node_channel_timeout_ms: 500000}\n";
-const CALLS = 'sockets: [{path: /socket, user_id_param: user, channels: [{topic: "api:*", event: api}]}]\n';
 const V1 = {
   vsn: "1.0.0",
   encode: (message, done) => done(JSON.stringify(message)),
@@ -220,6 +219,5 @@ function checkMoved(clients, moves = 1) {
 }
 
 module.exports = {
-  CALLS, MovesRig, NEEDS_PHOENIX, NEVER_MS, PATIENT, REAL, V1,
-  checkMoved, enlisted, many, movedTo, whileWriting, writersOf,
+  MovesRig, NEEDS_PHOENIX, NEVER_MS, PATIENT, REAL, V1, checkMoved, enlisted, many, movedTo, whileWriting, writersOf,
 };
