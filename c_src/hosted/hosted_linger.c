@@ -54,9 +54,15 @@ static void set_topics(struct buf *to, struct slice topics)
     buf_add_slice(to, topics);
 }
 
+/* Returns for how long the client has been buffering its pushes. */
+static uint64_t us_since_told(const struct lingering *l)
+{
+    return l->x.host->app->h->o.timers->now_us + MOVE_JOIN_US - l->join_end_us;
+}
+
 static void release(struct lingering *l)
 {
-    const uint64_t waited_us = l->x.host->app->h->o.timers->now_us + MOVE_JOIN_US - l->join_end_us;
+    const uint64_t waited_us = us_since_told(l);
     if (waited_us >= MOVE_REPLAY_US)
         log_limited(LOG_WARNING, "hosted", "a topic has waited long for its old channel, so pushes may have timed out",
                     "conn=%u waited_ms=%llu hint=\"do long work in a job\"", l->client->transport->id,
@@ -93,18 +99,26 @@ static void on_ended(struct exchange *x)
 }
 
 /* A client that no node takes waits with all its topics, and their buffered pushes would expire. */
-static bool is_overdue(const struct lingering *l, const struct node_stop *stop)
+static bool is_overdue(const struct lingering *l)
 {
-    return l->client && l->client->state == CLIENT_CLOSING && stop->has_ended;
+    return l->client && l->client->state == CLIENT_CLOSING && us_since_told(l) >= MOVE_REPLAY_US;
+}
+
+static void kill_channels(const struct lingering *l)
+{
+    log_limited(LOG_WARNING, "hosted", "killing the busy channels of a client that no node takes",
+                "conn=%u node=%s hint=\"do long work in a job\"", l->client->transport->id, l->x.node->at.name);
+    (void)node_tell(l->x.node, l->pid, "kill", 0); /* If that fails the link is closed, and the node lost. */
 }
 
 static void on_item(struct exchange *x, struct app_node *n, const struct item *it)
 {
     struct lingering *l = linger_of(x);
+    (void)n;
     if (!x->node) {
         on_ended(x);
-    } else if (it->kind == ITEM_BUSY && is_overdue(l, n->stop)) {
-        (void)node_tell(n, l->pid, "kill", 0); /* If that fails the link is closed, and the node lost. */
+    } else if (it->kind == ITEM_BUSY && is_overdue(l)) {
+        kill_channels(l);
     } else if (l->client && it->kind == ITEM_BUSY && it->bytes.len < l->busy.len) {
         set_topics(&l->busy, it->bytes);
         l->ended(l->client, l->join_end_us);

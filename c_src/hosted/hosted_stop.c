@@ -172,6 +172,21 @@ static void on_tick(struct timer *t)
 
 /* ---- the node's questions ---- */
 
+/* The warning needs a timer, since the questions end earlier for a gateway that has read the first one late. */
+static void on_deadline(struct timer *t)
+{
+    struct node_stop *stop = container_of(t, struct node_stop, deadline);
+    uint64_t busy = 0;
+    list_each (m, struct move, of_stop, &stop->parting)
+        busy += m->client->state == CLIENT_EMPTYING;
+    for (const struct list *it = stop->lingers.next; it != &stop->lingers; it = it->next)
+        busy++;
+    if (busy > 0)
+        log_warning("hosted", "a node stops although channels are still busy there", "node=%s clients=%llu hint=\"%s\"",
+                    stop->node->at.name, (unsigned long long)busy,
+                    "do long work in a job, or raise drain.node_timeout_ms and the time until SIGKILL");
+}
+
 static void stop_begin(struct app_node *n, const struct hosted_wait *wait)
 {
     struct node_stop *stop = n->stop = malloc(sizeof(*stop));
@@ -180,28 +195,16 @@ static void stop_begin(struct app_node *n, const struct hosted_wait *wait)
     uint64_t turns_us = (uint64_t)move_turns_ms(wait->channel_timeout_ms, wait->timeout_ms) * 1000;
     *stop = (struct node_stop){.node = n,
                                .timer = {.fn = on_tick},
+                               .deadline = {.fn = on_deadline},
                                .since_us = wait->since_us,
                                .turns_end_us = wait->since_us + turns_us,
                                .end_us = wait->since_us + (uint64_t)wait->timeout_ms * 1000};
     list_init(&stop->arrived);
     list_init(&stop->parting);
     list_init(&stop->lingers);
+    timer_arm(timers_of(stop), &stop->deadline, stop->end_us);
     list_each (c, struct hosted_client, of_node, &n->clients)
         move_enlist(c);
-}
-
-static void end_wait(struct node_stop *stop)
-{
-    uint64_t busy = 0;
-    list_each (m, struct move, of_stop, &stop->parting)
-        busy += m->client->state == CLIENT_EMPTYING;
-    for (const struct list *it = stop->lingers.next; it != &stop->lingers; it = it->next)
-        busy++;
-    stop->has_ended = true;
-    if (busy > 0)
-        log_warning("hosted", "a node stops although channels are still busy there", "node=%s clients=%llu hint=\"%s\"",
-                    stop->node->at.name, (unsigned long long)busy,
-                    "do long work in a job, or raise drain.node_timeout_ms and the time until SIGKILL");
 }
 
 /* A client that has returned sends all that it has buffered, so its node must not stop just then. */
@@ -217,13 +220,11 @@ bool stop_awaits_clients(struct app_node *n, const struct hosted_wait *wait)
     struct node_stop *stop = n->stop;
     if (!stop)
         return false;
-    if (!stop->has_ended && timers_of(stop)->now_us >= stop->end_us)
-        end_wait(stop);
     queue_arrived(stop);
     bool awaits_clients = !list_empty(&stop->parting) || !list_empty(&stop->lingers);
     for (const struct turn_queue *q = stop->queues; q; q = q->next)
         awaits_clients = awaits_clients || awaits_queue(stop, q);
-    return awaits_clients && !stop->has_ended;
+    return awaits_clients && timers_of(stop)->now_us < stop->end_us;
 }
 
 void stop_free(struct app_node *n)
@@ -231,6 +232,7 @@ void stop_free(struct app_node *n)
     if (!n->stop)
         return;
     timer_disarm(timers_of(n->stop), &n->stop->timer);
+    timer_disarm(timers_of(n->stop), &n->stop->deadline);
     linger_lose_node(n->stop);
     for (struct list *it; (it = list_pop(&n->stop->parting)) != NULL;)
         container_of(it, struct move, of_stop)->client->x.origin = NULL;

@@ -40,15 +40,15 @@ struct move {
 struct node_stop {
     struct app_node *node;
     struct timer timer;
-    struct list arrived; /* clients in CLIENT_DUE that are in no queue yet */
-    struct list parting; /* clients from CLIENT_WARNED until they have their next socket */
-    struct list lingers; /* former sockets whose channels are still busy */
+    struct timer deadline; /* at end_us */
+    struct list arrived;   /* clients in CLIENT_DUE that are in no queue yet */
+    struct list parting;   /* clients from CLIENT_WARNED until they have their next socket */
+    struct list lingers;   /* former sockets whose channels are still busy */
     struct turn_queue *queues;
     uint64_t since_us, turns_end_us, end_us;
     bool has_taken_back; /* whether a client has returned to the node, for want of a successor */
     bool has_paused;     /* whether a client has waited for its turn for want of a successor */
     bool has_warned;     /* whether the log has said that the time for turns is too short */
-    bool has_ended;      /* whether the node's time is over */
 };
 
 /* ---- hosted_stop.c ---- */

@@ -13,7 +13,7 @@
  * - A broadcast comes once at most, and a join gets phx_error once at most.
  * - A client has all its topics in the end, and is closed only if it does not join or no node takes it (H-5312).
  * - That close does not let the pushes of its next connection pass those in an old mailbox. Nor does it wait for that
- *   mailbox beyond the node's wait (H-5307).
+ *   mailbox until the client's buffered pushes expire (H-5307).
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,7 +22,7 @@
 
 enum { ROOMS = 3, ROUNDS = 2, STEP_MS = 25, BUSY_MS = 9000, NODE_TIMEOUT_MS = 7000, HANDLER_MAX_MS = 1500 };
 enum { PATIENCE_MS = 10000, UNPACED_PATIENCE_MS = 3500, LATE_SHUTDOWN_MS = 12000, REPORT_MS = 250 };
-enum { TURNS_MS = 3000, SECOND_WAIT_MS = 7500, LATE_REPORTS_MAX = 4 };
+enum { TURNS_MS = 3000, SECOND_WAIT_MS = 7500 };
 enum { KEPT_MS = 8000 }; /* H-5310 */
 
 static const char *const room_names[ROOMS] = {"room:1", "room:2", "room:kept"};
@@ -82,8 +82,7 @@ struct channel_state {
 struct socket_state {
     struct channel_state channel[ROOMS];
     bool is_leaving, has_ended; /* the process of a socket that has ended passes on its channels' replies */
-    uint32_t since_ms, report_at_ms;
-    uint32_t late_reports; /* those after its node's wait, while its client waits for its close */
+    uint32_t since_ms, left_at_ms, report_at_ms;
 };
 
 struct node_wait {
@@ -259,13 +258,14 @@ void moves_leave(struct proc *p)
 {
     struct moves *m = p->beam->w->moves;
     socket_state(m, p)->is_leaving = true;
+    socket_state(m, p)->left_at_ms = now_ms(m);
     socket_state(m, p)->report_at_ms = now_ms(m) + REPORT_MS;
 }
 
 void moves_kill(struct proc *p)
 {
     struct moves *m = p->beam->w->moves;
-    sim_rule(m->w->s, m->wait[p->beam - m->w->beam].phase != NODE_WAITS, "channels are killed while their node waits");
+    sim_rule(m->w->s, now_ms(m) - socket_state(m, p)->left_at_ms >= UNPACED_PATIENCE_MS, "channels are killed early");
     sim_rule(m->w->s, m->writer[p->visitor].habit == HABIT_EXPIRES || m->fate != FATE_LOCKED,
              "channels are killed although a node takes client %u", p->visitor);
     for (uint32_t i = m->first_of_round; i < m->pushes; i++)
@@ -303,9 +303,9 @@ static void check_refused_is_closed(struct moves *m, const struct proc *p)
     const bool is_refused_at_once = m->writer[p->visitor].habit == HABIT_EXPIRES && m->fate == FATE_LOCKED &&
                                     m->w->settings.rejoin_rate >= VISITORS;
     const bool is_open = v->conn && v->visit == p->visit;
-    if (is_refused_at_once && is_open && m->wait[p->beam - m->w->beam].phase == NODE_SHUTS_DOWN)
-        sim_rule(m->w->s, ++socket_state(m, p)->late_reports <= LATE_REPORTS_MAX,
-                 "client %u waits for its close beyond its node's wait", p->visitor);
+    if (is_refused_at_once && is_open)
+        sim_rule(m->w->s, now_ms(m) - socket_state(m, p)->left_at_ms <= KEPT_MS + 4 * REPORT_MS,
+                 "client %u waits for its close until its pushes expire", p->visitor);
 }
 
 /* Does what the process of a socket does after `leave`. */

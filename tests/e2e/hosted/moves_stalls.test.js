@@ -246,9 +246,9 @@ it("a client that the next node refuses is closed only behind its busy channels 
   assert.deepEqual(clients.flatMap(({ closes }) => closes), [1012, 1012]);
 });
 
-it("those channels end with the node's wait, so that its other topics lose no push (H-5307)", async (t) => {
+it("but those are killed before its other topics lose a push, however long the node waits (H-5307)", async (t) => {
   const old = await rig.onlyNode();
-  const gateway = await rig.gateway(t, { more: "drain: {node_timeout_ms: 3000}\n" });
+  const gateway = await rig.gateway(t);
   let token = old.node;
   const clients = await rig.clients(t, gateway, [{ topics: ["room:1", "room:slow"], params: () => ({ token }) }]);
   const [quick, slow] = clients[0].writers;
@@ -260,7 +260,7 @@ it("those channels end with the node's wait, so that its other topics lose no pu
   slow.push({ gate: "lock" });
   old.process.kill("SIGTERM");
   await whileWriting([{ writers: [quick] }], () => movedTo(clients, next));
-  await gateway.waitLine(/channels are still busy/);
+  await gateway.waitLine(/killing the busy channels/);
   assert.equal(await old.run("Moves.waiting(:lock)"), "0");
   await rig.checkPushes([{ writers: [quick] }], next);
 });
@@ -439,6 +439,20 @@ it("a channel that hangs holds up its node until the timeout, and ends with its 
   await movedTo(clients, next);
   assert.deepEqual(rig.ran(writer), []);
   checkMoved(clients);
+});
+
+it("the log says so too if the gateway has learnt of the stop late (H-5303)", async (t) => {
+  const { old, gateway, clients } = await rig.deploy(t, [{}], { more: "drain: {node_timeout_ms: 4000}\n" });
+  t.after(() => old.kill());
+  await old.run("Moves.shut(:lock); Moves.Late.start()");
+  clients[0].writers[0].push({ gate: "lock" });
+  await eventually(async () => (await old.run("Moves.waiting(:lock)")) === "1", "the push runs");
+  gateway.process.kill("SIGSTOP");
+  old.process.kill("SIGTERM");
+  await eventually(async () => (await old.run("Process.whereis(:beamgate_awaits_calls)")) !== "nil", "the node waits");
+  await sleep(400); // The node asks for 200 ms beyond its timeout.
+  gateway.process.kill("SIGCONT");
+  await gateway.waitLine(/channels are still busy/);
 });
 
 it("a channel finishes after its node's wait, while its endpoint runs on (H-5307)", async (t) => {
