@@ -22,11 +22,17 @@
  * tests behind it have their turn. */
 enum { UNIT_PATIENCE_S = 900 };
 
+/* Under valgrind the longest program computes for ten minutes. */
+static inline unsigned unit_patience_factor(void)
+{
+    return getenv("UNDER_VALGRIND") ? 4 : 1;
+}
+
 static inline void unit_on_alarm(int sig)
 {
     (void)sig;
-    alarm(UNIT_PATIENCE_S);
-    fail_msg("still waiting after %d s", UNIT_PATIENCE_S);
+    alarm(UNIT_PATIENCE_S * unit_patience_factor());
+    fail_msg("still waiting after %u s", UNIT_PATIENCE_S * unit_patience_factor());
 }
 
 /* How long a test waits for what should take ms: on a busy machine everything takes longer, and who waits for an event loses
@@ -34,7 +40,7 @@ static inline void unit_on_alarm(int sig)
 static inline uint64_t unit_patience_us(uint64_t ms)
 {
     enum { LEAST_MS = 60000 };
-    return (ms > LEAST_MS ? ms : LEAST_MS) * 1000;
+    return (ms > LEAST_MS ? ms : LEAST_MS) * 1000 * unit_patience_factor();
 }
 
 /* Tells whether upper bounds on time are checked. TIMED=1 says that the test has the machine to itself. */
@@ -62,7 +68,7 @@ __attribute__((constructor)) static inline void unit_begin(void)
 #ifndef WITH_LIBFUZZER /* libFuzzer needs SIGALRM for its own timeout. */
     const struct sigaction late = {.sa_handler = unit_on_alarm, .sa_flags = SA_NODEFER};
     sigaction(SIGALRM, &late, NULL);
-    alarm(UNIT_PATIENCE_S);
+    alarm(UNIT_PATIENCE_S * unit_patience_factor());
 #endif
 }
 
