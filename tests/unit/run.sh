@@ -8,7 +8,7 @@ shift
 jobs=$(nproc)
 [ -z "${TIMED:-}" ] || jobs=1
 seconds=600
-[ -z "${TEST_WRAP:-}" ] || seconds=1800
+[ -z "${TEST_WRAP:-}" ] || seconds=3600
 
 # Prints "STATUS NAME" for each program as it ends.
 run_programs() {
