@@ -64,8 +64,8 @@ it("the next node gets a join only when the old channel has ended, and the node 
   await whileWriting(clients, async () => {
     old.process.kill("SIGTERM");
     await eventually(() => quick.writers[0].node === next.node, "an idle client has moved");
-    await eventually(() => rig.ledger(clients[0].writers[1]).at(-1).what.startsWith("ended"), "an idle channel ends");
-    for (const writer of writersOf(clients)) assert.ok(rig.ledger(writer).every(({ node }) => node === old.node));
+    await eventually(() => clients[0].writers[1].node === next.node, "so has a busy client's idle topic (H-5307)");
+    for (const writer of busy) assert.ok(rig.ledger(writer).every(({ node }) => node === old.node));
     await old.run("Moves.open(:slow)");
     await old.exited;
   });
