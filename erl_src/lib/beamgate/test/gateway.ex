@@ -197,17 +197,18 @@ defmodule Beamgate.Test.Gateway do
 
   defp on_this_node(config), do: config
 
-  # Returns the port for clients. A gateway without services connects to no node.
+  # Returns the port for clients. The control socket opens later. A gateway without services connects to no node.
   @spec await_link(Path.t(), boolean(), integer()) :: :inet.port_number()
   defp await_link(log, connects, deadline_ms) do
     has_ended = GenServer.call(__MODULE__, :has_ended)
-    lines = Map.new(Log.lines(log, 0, ["listening for clients", "link up", "cannot connect"]), &{&1["msg"], &1})
+    awaited = ["listening for clients", "started", "link up", "cannot connect"]
+    lines = Map.new(Log.lines(log, 0, awaited), &{&1["msg"], &1})
 
     cond do
       has_ended or lines["cannot connect"] != nil or System.monotonic_time(:millisecond) > deadline_ms ->
         raise "the gateway has not started:\n\n#{File.read!(log)}"
 
-      lines["listening for clients"] && (lines["link up"] || not connects) ->
+      lines["started"] && (lines["link up"] || not connects) ->
         lines["listening for clients"]["port"]
 
       true ->
