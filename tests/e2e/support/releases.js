@@ -11,6 +11,7 @@ const COMMITS = {
   "0c8fe466": "0.8.0",
   "1e889ad3": "0.9.0",
   "54f238a2": "1.0.0",
+  c00ed367: "1.1.0",
 };
 
 // skip is the reason to skip a test that needs the program, or false.

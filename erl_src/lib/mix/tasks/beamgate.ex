@@ -3,9 +3,9 @@ defmodule Mix.Tasks.Beamgate do
   @moduledoc """
   Runs the gateway with the given arguments, and exits with its exit code.
 
-      mix beamgate run --defaults 1.1 -- mix phx.server
-      mix beamgate run --defaults 1.1 -- iex -S mix phx.server
-      mix beamgate --defaults 1.1 --application myapp@127.0.0.1 --endpoint MyappWeb.Endpoint --pages
+      mix beamgate run --defaults 1.2 -- mix phx.server
+      mix beamgate run --defaults 1.2 -- iex -S mix phx.server
+      mix beamgate --defaults 1.2 --application myapp@127.0.0.1 --endpoint MyappWeb.Endpoint --pages
       mix beamgate ctl health
       mix beamgate --help
 
