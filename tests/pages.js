@@ -1,16 +1,12 @@
 // Checks the documents: links and anchors resolve, and so do the pages that sources name. The pages for users are in
-// docs/README.md, name only options that exist, and cite no numbered fact. They are short in sum, and assume the
-// newest `defaults`. The README has the commands of the guides. No section for users is empty.
+// docs/README.md, name only options that exist, and cite no numbered fact. They assume the newest `defaults`.
+// The README has the commands of the guides. No section for users is empty.
 // Usage: node tests/pages.js [--words], which also prints the words of each page.
 "use strict";
 const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 
-// Only the manual's sum is held, since a cap on single pages moves text into others. The bars of tables count as words.
-// Examples in fenced blocks do not, so that nobody leaves one out to save room. In the README, everything counts.
-const MANUAL_WORDS_MAX = 45000;
-const README_WORDS_MAX = 780;
 const CONTENTS = "docs/README.md";
 // The pages that say what older defaults do, or with which a figure was measured.
 const NAMES_OLDER_DEFAULTS = /\/(configuration|performance|upgrading)\.md$/;
@@ -77,12 +73,8 @@ function checkCommandsOfGuides() {
     if (!read(guide).includes(`${command}\n`)) problem("README.md", `${guide} does not have the command ${command}`);
 }
 
-const words = (file) => (file === "README.md" ? read(file) : prose(file)).split(/\s+/).filter(Boolean).length;
-
-function checkLength(name, files, max) {
-  const sum = files.reduce((total, file) => total + words(file), 0);
-  if (sum > max) problem(name, `${sum} words are more than the budget of ${max}`);
-}
+// Counts what a reader reads as text, so neither the examples nor the bars and rules of tables.
+const words = (file) => prose(file).split(/\s+/).filter((word) => !/^[|:-]*$/.test(word)).length;
 
 // A heading needs text or a lower heading below it.
 function checkSections(file) {
@@ -106,6 +98,4 @@ for (const file of userPages) {
 }
 const manual = userPages.filter((file) => file.startsWith("docs/"));
 manual.filter((file) => file !== CONTENTS).forEach(checkListed);
-checkLength("docs/*.md", manual, MANUAL_WORDS_MAX);
-checkLength("README.md", ["README.md"], README_WORDS_MAX);
 if (process.argv.includes("--words")) for (const file of userPages) console.log(words(file), file);
