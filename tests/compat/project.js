@@ -47,6 +47,7 @@ function copyProject(run, release, tree = ROOT) {
 async function answerOf(client, [method, name, args]) {
   try {
     if (method === "call") return { result: await client.call(name, args) };
+    if (method === "live") for await (const first of client.live(name, args)) return { first };
     const items = [];
     for await (const item of client[method](name, args)) items.push(item);
     return { items };

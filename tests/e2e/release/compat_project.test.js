@@ -7,12 +7,14 @@ const { callsOf, copyProject, observe, releases } = require("../../compat/projec
 const { Run } = require("../harness");
 const { allPassed } = require("../support/mix_project");
 
+const TESTS = { "0.9.0": 1, "1.0.0": 1, "1.1.0": 4 };
+
 for (const release of releases)
-  it(`a project of ${release} compiles without a warning, passes its test, and answers its client alike`, async (t) => {
+  it(`a project of ${release} compiles without a warning, passes its tests, and answers its client alike`, async (t) => {
     const run = await Run.start();
     t.after(() => run.stop());
     const mix = copyProject(run, release);
     await mix("compile --warnings-as-errors");
-    assert.match(await mix("test"), allPassed(1));
+    assert.match(await mix("test"), allPassed(TESTS[release]));
     assert.deepEqual(await observe(run, release), callsOf(release));
   });
