@@ -34,6 +34,7 @@ static void fill_contexts(struct server *s)
                                       .processes = s->processes,
                                       .timers = &s->timers,
                                       .later = s->later,
+                                      .calls = s->calls,
                                       .diagnostics = s->diagnostics};
     s->relay_api = (struct relay_api){
         .groups = s->relay_groups, .config = s->config, .timers = &s->timers, .later = s->later};

@@ -9,6 +9,7 @@
  */
 #include <stdlib.h>
 
+#include "cluster/otp/remote_call.h"
 #include "codec/term_pairs.h"
 #include "ops/diagnostics/diagnostics.h"
 #include "ops/rpc/rpc_api.h"
@@ -340,11 +341,15 @@ struct page_waiter {
     struct timer timer;        /* while it is printed */
     struct cluster_view *view; /* that the page waits for, or NULL */
     struct buf group_leader;   /* pid term */
+    handle_t caller_link;
+    handle_t print_call; /* while the caller's node prints */
 };
 
 static void waiter_free(struct page_waiter *w)
 {
     timer_disarm(w->api->timers, &w->timer);
+    if (w->print_call != HANDLE_NONE)
+        remote_call_cancel(w->api->calls, w->print_call);
     list_remove(&w->all);
     buf_fini(&w->group_leader);
     free(w);
@@ -406,6 +411,7 @@ static struct page_waiter *wait_for_page(struct print_api *a, const struct rpc_c
     if (!w)
         return NULL;
     w->api = a;
+    w->caller_link = call->link ? dist_link_handle(call->link) : HANDLE_NONE;
     list_append(&a->waiting, &w->all);
     buf_init(&w->group_leader, 0);
     buf_add_slice(&w->group_leader, call->group_leader);
@@ -432,16 +438,49 @@ static bool send_text(const struct page_waiter *w, struct dist_link *l, struct s
     return sent;
 }
 
-/* Watches the group leader, whose node must be connected, and sends; false when nobody is there to print. */
+static void on_caller_printed(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
+{
+    (void)tag;
+    (void)value;
+    if (outcome == CALL_RETURN)
+        printed(owner, RPC_RETURN, SLICE_LIT("w\2ok"));
+    else
+        printed(owner, RPC_ERROR, outcome == CALL_TIMEOUT ? SLICE_LIT("w\7timeout") : SLICE_LIT("w\12terminated"));
+}
+
+/* In a release's remote shell, the screen belongs to a third node. That node may accept no connection from here, but
+ * the caller's node has one to it (O-7100). */
+static bool print_through_caller(struct page_waiter *w, struct slice text)
+{
+    const struct print_api *a = w->api;
+    const struct dist_link *caller = cluster_link_by_handle(a->cluster, w->caller_link);
+    enum call_outcome why;
+    if (!caller)
+        return false;
+    struct buf *args =
+        remote_call_begin(a->calls, dist_link_node(caller), CALL_REX, SLICE_LIT("io"), SLICE_LIT("put_chars"), 2, &why);
+    if (!args)
+        return false;
+    term_put_raw(args, buf_slice(&w->group_leader));
+    term_put_binary(args, text);
+    w->print_call = remote_call_commit(a->calls, PRINT_TIMEOUT_US, on_caller_printed, w, 0);
+    return w->print_call != HANDLE_NONE;
+}
+
+/* Watches the group leader, and sends; false when nobody is there to print. */
 static bool begin_printing(struct page_waiter *w, struct slice text)
 {
     const struct print_api *a = w->api;
     struct slice leader = buf_slice(&w->group_leader);
     struct term_reader r = term_reader(leader);
     struct term_pid pid;
-    struct dist_link *l = leader.len && term_read_pid(&r, &pid) == BG_OK ? cluster_link(a->cluster, pid.node) : NULL;
+    if (!leader.len || term_read_pid(&r, &pid) != BG_OK)
+        return false;
+    struct dist_link *l = cluster_link(a->cluster, pid.node);
+    if (!l)
+        return print_through_caller(w, text);
     w->timer.fn = on_timer;
-    return l && process_monitor(a->processes, w->waiter, l, leader) != HANDLE_NONE &&
+    return process_monitor(a->processes, w->waiter, l, leader) != HANDLE_NONE &&
            timer_arm_in(a->timers, &w->timer, PRINT_TIMEOUT_US) == BG_OK && send_text(w, l, text);
 }
 

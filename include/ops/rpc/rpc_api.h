@@ -62,6 +62,7 @@ struct print_api {
     struct process_table *processes;
     struct timers *timers;
     struct rpc_later *later;
+    struct remote_calls *calls;      /* reaches a screen through the caller's node */
     struct diagnostics *diagnostics; /* asks the other nodes */
     struct list waiting;             /* private: pages that wait to be made, or for a screen */
 };

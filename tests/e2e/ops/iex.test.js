@@ -6,6 +6,7 @@ const { spawn } = require("node:child_process");
 const { after, before, describe, it } = require("node:test");
 const { Run, atLast, config, eventually, within } = require("../harness");
 const { Conn } = require("../client");
+const { output, start } = require("../support/manual");
 
 // IEx on a pseudo-terminal made by script(1); type() gives what the screen shows between the line and the next prompt.
 class Iex {
@@ -162,3 +163,13 @@ describe("an operator at an IEx prompt", () => {
     assert.match(await iex.type(silent), /\{:badrpc,\s+\{:EXIT, \{:timeout, /);
   });
 });
+
+// `bin/my_app remote` and `rpc` run the code on the application's node, while a hidden node has the screen.
+for (const listens of [true, false])
+  it(`a release's shell gets the text, with dist_listen ${listens} (O-7100)`, async () => {
+    const asked = ["cache_status", "cluster_print"]
+      .map((name) => `:rpc.call(:"${gateway.node}", PhoenixGenApi, :${name}, [])`);
+    const flags = `--hidden --name rpc-${listens}@127.0.0.1 --erl '-start_epmd false -dist_listen ${listens}'`;
+    const text = await output(start(run, `elixir ${flags} --rpc-eval svc@127.0.0.1 'IO.inspect([${asked}])'`));
+    assert.match(text, /Services: \["user_service"\][^]*=== Cluster View ===[^]*\n\[:ok, :ok\]/);
+  });
