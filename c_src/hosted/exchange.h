@@ -16,6 +16,8 @@ struct saved_request {
 /* What a long-polling request of the gateway's own adds to a saved one. */
 struct request_extra {
     struct slice method, token, content_type, body;
+    const char *number_name; /* the query parameter that carries number behind the token, or NULL (A-7100) */
+    uint64_t number;
 };
 
 /* Returns the number that stands for the client's address in quotas. */

@@ -31,6 +31,8 @@ struct poll_bridge {
     uint64_t ended_us;
     bool is_numbered; /* as in the answer that has opened the session */
     bool has_polled;  /* whether the session's first poll has been answered */
+    /* A session that numbers its messages needs these counts in each request (A-7100). */
+    uint64_t messages_sent, messages_received;
 };
 
 static struct slice token_of(const struct hosted_client *c)
@@ -43,7 +45,11 @@ static struct slice token_of(const struct hosted_client *c)
 static void put_send(const struct exchange *x, struct buf *out)
 {
     const struct poll_bridge *b = container_of(x, const struct poll_bridge, send);
-    struct request_extra extra = {SLICE_LIT("POST"), token_of(b->client), SLICE_LIT("application/json"), SLICE_NONE};
+    struct request_extra extra = {.method = SLICE_LIT("POST"),
+                                  .token = token_of(b->client),
+                                  .content_type = SLICE_LIT("application/json"),
+                                  .number_name = b->is_numbered ? "phx:seq" : NULL,
+                                  .number = b->messages_sent + 1};
     struct buf line;
     enum frame_type type = FRAME_TEXT;
     size_t at = b->sent;
@@ -74,6 +80,7 @@ static void on_send_timer(struct timer *t)
         client_lose_node(c);
         return;
     }
+    b->messages_sent++;
     (void)flow_next_held(c->held, &b->sent, &type, &payload);
     if (2 * b->sent < c->held->b.len)
         return;
@@ -165,7 +172,11 @@ static const struct exchange_ops send_ops = {put_send, on_send_item, on_send_fai
 static void put_poll(const struct exchange *x, struct buf *out)
 {
     const struct hosted_client *c = container_of(x, const struct hosted_client, x);
-    request_put(out, c->request, &(struct request_extra){.method = SLICE_LIT("GET"), .token = token_of(c)});
+    const struct request_extra extra = {.method = SLICE_LIT("GET"),
+                                        .token = token_of(c),
+                                        .number_name = c->bridge->is_numbered ? "phx:ack" : NULL,
+                                        .number = c->bridge->messages_received};
+    request_put(out, c->request, &extra);
 }
 
 static void poll_now(struct timer *t)
@@ -203,6 +214,7 @@ static void take_messages(struct hosted_client *c, struct slice messages)
     struct json_iter it;
     json_iter_init(&it, messages);
     while (json_iter_next(&it, &key, &message)) {
+        c->bridge->messages_received++;
         if (take_binary(c, message))
             continue;
         struct slice text =
@@ -222,6 +234,7 @@ static void on_opened(struct hosted_client *c, struct app_node *n, const struct 
     } else {
         b->is_numbered = reply.is_numbered;
         b->has_polled = false;
+        b->messages_sent = b->messages_received = 0;
         b->token = slice_dup(reply.token);
         if (b->caller.len)
             b->watcher = session_watch(n, c->pid, &watcher_ops, c);
@@ -238,8 +251,8 @@ static void on_opened(struct hosted_client *c, struct app_node *n, const struct 
     }
 }
 
-/* A session that has only just been opened is seldom gone. A Phoenix that numbers its messages may say so because the
- * poll has no number (A-3000). */
+/* A session that has only just been opened is seldom gone. A Phoenix that numbers its messages may say so because its
+ * protocol has changed before its release (A-3000). */
 static void judge_first_poll(struct hosted_client *c, const struct item *it)
 {
     const struct slice path = slice_str(c->x.host->path);

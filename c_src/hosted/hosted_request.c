@@ -148,17 +148,19 @@ struct slice request_caller(const struct saved_request *saved)
     return slice_make(saved->bytes + caller_offset(saved), saved->caller_len);
 }
 
-static void put_query(struct buf *out, struct slice query, struct slice token)
+static void put_query(struct buf *out, struct slice query, const struct request_extra *extra)
 {
     struct buf whole;
-    if (!token.len) {
+    if (!extra->token.len) {
         term_put_binary(out, query);
         return;
     }
     buf_init(&whole, 0);
     buf_add_slice(&whole, query);
     buf_puts(&whole, query.len ? "&token=" : "token="); /* Of equal parameters Plug takes the last. */
-    buf_add_slice(&whole, token);
+    buf_add_slice(&whole, extra->token);
+    if (extra->number_name)
+        buf_printf(&whole, "&%s=%llu", extra->number_name, (unsigned long long)extra->number);
     term_put_binary(out, buf_slice(&whole));
     out->failed = out->failed || !buf_ok(&whole);
     buf_fini(&whole);
@@ -174,7 +176,7 @@ void request_put(struct buf *out, const struct saved_request *saved, const struc
     buf_add(out, saved->bytes, saved->pairs_len);
     pair_binary(out, "method", extra->method);
     pair_key(out, "query_string");
-    put_query(out, slice_make(headers + saved->headers_len, saved->query_len), extra->token);
+    put_query(out, slice_make(headers + saved->headers_len, saved->query_len), extra);
     pair_key(out, "body");
     term_put_binary(out, extra->body);
     pair_key(out, "req_headers");

@@ -95,7 +95,22 @@ it("a client gets no error page of the application, at which phoenix.js would st
   assert.deepEqual([status, text], [500, ""]);
 });
 
-it("health names a Phoenix that refuses polls without a number, until a poll succeeds (A-3000)", async () => {
+it("each client keeps one session with a Phoenix that numbers its messages (A-7100)", async (t) => {
+  t.after(() => compile(""));
+  await a.run(`Code.require_file("${ROOT}/tests/hosted/numbered_polls.exs"); apply(StandIn.NumberedPolls, :start, [])`);
+  await compile(`|> String.replace("encode(data)", "encode(StandIn.NumberedPolls.number(data))")
+    |> String.replace("Transport.origin_allowed?(conn, route)", "StandIn.NumberedPolls.accepts?(conn, token)")`);
+  const joinRooms = async (_, client) => {
+    const polling = await PollConn.open(gateway, "vsn=2.0.0&phx:ack=7&phx:seq=7"); // A client's numbers are its own.
+    t.after(() => polling.terminate());
+    const topics = Array.from({ length: 12 }, (_, room) => `room:${client}-${room}`);
+    for (const topic of topics) polling.send(["0", "0", topic, "phx_join", {}]);
+    for (const topic of topics) assert.match(await polling.inbox.take(), new RegExp(`"${topic}","phx_reply".*"ok"`));
+  };
+  await Promise.all(Array.from({ length: 10 }, joinRooms));
+});
+
+it("health names a Phoenix that refuses numbered polls, until a poll succeeds (A-3000)", async () => {
   const isNamed = async () => /Long polling fails on \/socket/.test((await ctl(gateway, "health")).out);
   await compile(`|> String.replace("messages: []}", "messages: [], last: 0}")
     |> String.replace("case ask(token, :poll) do",
