@@ -7,7 +7,7 @@ const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, ROOT, Run, freePort, httpGet } = require("../harness");
+const { BINARY, ROOT, Run, eventually, freePort, httpGet } = require("../harness");
 const { edit, followSteps } = require("../support/generator_steps");
 const { bearer, phoenixToken, post } = require("../support/http_client");
 const { output, start, write } = require("../support/manual");
@@ -121,6 +121,20 @@ describe("development without a file", () => {
     t.after(() => fs.rmSync(broken));
     assert.equal((await rpc("info/who?user_id=7")).status, 500);
     await isShown("lib/broken.ex.*missing terminator");
+  });
+
+  it("F-206: names a compile error however often it is pulled, and answers the first call after the mend", async () => {
+    const status = async () => (await rpc("info/who?user_id=7")).status;
+    const pulls = async () =>
+      Number(/^\w*pull_rounds_total (\d+)/m.exec((await httpGet(adminPort, "/metrics")).body)[1]);
+    const sound = text("lib/shop/info.ex");
+    assert.equal(await status(), 200); // This compiles, and the gateway has not pulled that build yet.
+    write(cwd, "lib/shop/info.ex", `${sound}typo(`);
+    const statuses = [await status()], pullsBefore = await pulls();
+    await eventually(async () => (await pulls()) >= pullsBefore + 4, "four pulls");
+    statuses.push(await status());
+    write(cwd, "lib/shop/info.ex", sound);
+    assert.deepEqual([...statuses, await status()], [500, 500, 200]);
   });
 });
 

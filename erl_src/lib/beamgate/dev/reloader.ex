@@ -17,7 +17,7 @@ defmodule Beamgate.Dev.Reloader do
 
   # `offers` has the last FunConfigs that each service has given. `sources` is what was found at the time `checked_s`,
   # which is `scanned_us` on the monotonic clock. The offers of the services in `cached` hold until the next compilation.
-  # `builds` counts the compilations.
+  # `builds` counts the compilations, and `pulled` has what the gateway got at its last pull of each service.
   @typep state :: %{
            services: [Project.service()],
            endpoint: module() | nil,
@@ -28,7 +28,8 @@ defmodule Beamgate.Dev.Reloader do
            compiled: outcome(),
            builds: non_neg_integer(),
            cached: [non_neg_integer()],
-           offers: %{non_neg_integer() => [map()]}
+           offers: %{non_neg_integer() => [map()]},
+           pulled: %{non_neg_integer() => [map()]}
          }
   @typep outcome :: :ok | {:error, String.t()}
   @typep sources :: [{Path.t(), modified_s :: integer(), size :: non_neg_integer()}]
@@ -51,13 +52,7 @@ defmodule Beamgate.Dev.Reloader do
 
   @doc "The supporter that the gateway pulls. It never fails, since the gateway would then pull less often."
   @spec offer(non_neg_integer()) :: {:ok, [map()]}
-  def offer(index) do
-    {_, configs} = current(index, @pull_scan_age_us)
-    # An edit of a result's type changes no FunConfig by itself, and the gateway would keep its old description.
-    build = GenServer.call(__MODULE__, :builds, :infinity)
-    hook = %{before_execute: {__MODULE__, :before_execute, [index, build]}, hook_timeout: @compile_timeout_ms}
-    {:ok, Enum.map(configs, &Map.merge(&1, hook))}
-  end
+  def offer(index), do: GenServer.call(__MODULE__, {:pull, index, now_us() - @pull_scan_age_us}, :infinity)
 
   @doc "The hook of each offered FunConfig. It ends with the function's own hook. A refusal would read as a denial."
   @spec before_execute(map(), map(), non_neg_integer(), non_neg_integer()) :: term()
@@ -106,24 +101,43 @@ defmodule Beamgate.Dev.Reloader do
   def init({services, endpoint, folders}) do
     state = %{services: services, endpoint: endpoint, folders: folders, compiled: :ok, cached: [], offers: %{}}
     scan = %{scanned_us: now_us(), sources: sources(folders), checked_s: System.os_time(:second)}
-    {:ok, state |> Map.merge(scan) |> Map.put(:builds, 0)}
+    {:ok, state |> Map.merge(scan) |> Map.merge(%{builds: 0, pulled: %{}})}
   end
 
   @impl true
-  @spec handle_call({:current, non_neg_integer(), integer()} | :builds, GenServer.from(), state()) ::
+  @spec handle_call({:current | :pull, non_neg_integer(), integer()}, GenServer.from(), state()) ::
           {:reply, term(), state()}
-  def handle_call(:builds, _, state), do: {:reply, state.builds, state}
-
   def handle_call({:current, index, since_us}, _, state) do
-    state = if state.scanned_us > since_us, do: state, else: refresh(%{state | scanned_us: now_us()})
-    {outcome, state} = if index in state.cached, do: {:ok, state}, else: update_offer(state, index)
+    {outcome, state} = update(state, index, since_us)
     {:reply, {outcome, Map.get(state.offers, index, [])}, state}
+  end
+
+  # While the project does not compile, its modules are not loaded. The gateway would check any changed FunConfig, and
+  # drop it for that reason, so it gets exactly its last list again.
+  def handle_call({:pull, index, since_us}, _, state) do
+    {_, state} = update(state, index, since_us)
+    configs = if state.compiled == :ok, do: with_hooks(state, index), else: Map.get(state.pulled, index, [])
+    {:reply, {:ok, configs}, put_in(state.pulled[index], configs)}
   end
 
   # The compiler leaves messages behind.
   @impl true
   @spec handle_info(term(), state()) :: {:noreply, state()}
   def handle_info(_, state), do: {:noreply, state}
+
+  @spec update(state(), non_neg_integer(), integer()) :: {outcome(), state()}
+  defp update(state, index, since_us) do
+    state = if state.scanned_us > since_us, do: state, else: refresh(%{state | scanned_us: now_us()})
+    if index in state.cached, do: {:ok, state}, else: update_offer(state, index)
+  end
+
+  # The hook names the build, since an edit of a result's type changes no FunConfig by itself, and the gateway would
+  # keep its old description.
+  @spec with_hooks(state(), non_neg_integer()) :: [map()]
+  defp with_hooks(state, index) do
+    hook = %{before_execute: {__MODULE__, :before_execute, [index, state.builds]}, hook_timeout: @compile_timeout_ms}
+    for config <- Map.get(state.offers, index, []), do: Map.merge(config, hook)
+  end
 
   # A hand-written supporter may change its answer while the code stays.
   @spec update_offer(state(), non_neg_integer()) :: {outcome(), state()}
