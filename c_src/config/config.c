@@ -378,9 +378,20 @@ static void check_presence(const struct whole *w, uint32_t i)
                          p->module);
 }
 
-/* The default differs from PhoenixGenApi, so the operator should choose (N-067). */
+static bool asks_application(const struct socket_settings *s)
+{
+    for (uint32_t i = 0; i < s->auth_count; i++)
+        if (strcmp(s->auth[i].type, "application") == 0)
+            return true;
+    return false;
+}
+
+/* The default differs from PhoenixGenApi, so the operator should choose (N-067). A socket with the application's
+ * session comes from the installer, whose users have never had that library's order. */
 static void advise_order(const struct whole *w, uint32_t i)
 {
+    if (asks_application(&w->c->sockets[i]))
+        return;
     for (uint32_t k = 0; k < w->c->sockets[i].channels_count; k++) {
         char order[48], topic[48];
         snprintf(order, sizeof(order), "channels[%u].in_order", k);
@@ -629,14 +640,6 @@ static void warn_of_open_pushes(const struct whole *w)
         config_warning(w->report, w->name, line,
                        "security.admin_actions lacks push_config, but does not restrict pushes. Set push.enabled to "
                        "false to refuse them, or push.token to guard them");
-}
-
-static bool asks_application(const struct socket_settings *s)
-{
-    for (uint32_t i = 0; i < s->auth_count; i++)
-        if (strcmp(s->auth[i].type, "application") == 0)
-            return true;
-    return false;
 }
 
 /* F-5703: each login numbers its users by itself, so admin 1 would pass for user 1. */

@@ -82,6 +82,14 @@ sockets:
     assert.equal(check([stated], env).stdout, `${stated}: good\n`);
   });
 
+  it("--check has no such note for a socket with the application's session (N-067)", () => {
+    const installed = write("installed.yml", `node: {name: gateway@127.0.0.1}
+listen: {port: 4000}
+applications: [{nodes: [shop@127.0.0.1], endpoint: ShopWeb.Endpoint}]
+sockets: [{path: /socket, auth: [{type: application}], channels: [{topic: "api:*"}]}]`);
+    assert.equal(check([installed], { BEAMGATE_COOKIE: "cookie" }).stdout.split("\n")[0], `${installed}: good`);
+  });
+
   it("systemd's credential is the cookie of a file that names none", () => {
     write("cookie", "");
     const { status, stderr } = check([write("plain.yml", file(""))], { CREDENTIALS_DIRECTORY: dir });
