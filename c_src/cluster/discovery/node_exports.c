@@ -327,6 +327,20 @@ enum export_state node_exports_find(struct node_exports *x, struct export_query 
     return state;
 }
 
+bool node_exports_has_other_arity(const struct node_exports *x, const struct export_query *q, int *arity)
+{
+    const struct node *n = map_get(&x->nodes, q->node);
+    const struct module *m = n ? map_get(&n->modules, q->module) : NULL;
+    struct export_query other = {.function = q->function, .arity = EXPORT_ANY_ARITY};
+    if (!m || !m->has_exports || exports(m, q) || !exports(m, &other))
+        return false;
+    other.arity = 0;
+    while (!exports(m, &other))
+        other.arity++;
+    *arity = other.arity;
+    return true;
+}
+
 bool node_exports_may_call(struct node_exports *x, struct slice node, struct slice module, enum call_outcome *why)
 {
     struct node *n = x->starting_count ? map_get(&x->nodes, node) : NULL;

@@ -449,7 +449,10 @@ static enum verdict rule_nodes(struct compiler *c, struct slice v)
     if (term_is_atom(v, "local")) {
         fc->nodes_kind = NODES_LOCAL;
         bool runs = accepts_local || is_native(c->field[FIELD_MFA]);
-        return runs ? RULE_KEPT : refuse(c, "nodes :local cannot run on a native gateway");
+        if (runs)
+            return RULE_KEPT;
+        return refuse(c,
+                      "nodes :local cannot run on a native gateway; write nodes: [node()], or set requests.code_nodes");
     }
     if (read_mfa(c, v, false, &fc->nodes_mfa)) {
         fc->nodes_kind = NODES_MFA;

@@ -98,6 +98,7 @@ static void release(struct node_pull *p)
 static void pull_free(struct node_pull *p)
 {
     release(p);
+    export_waiter_cancel(&p->supporter_waiter);
     list_remove(&p->link);
     buf_fini(&p->version);
     free(p);

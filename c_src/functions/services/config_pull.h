@@ -65,9 +65,10 @@ struct node_pull {
     bool has_changed;
 
     /* kept over pulls */
-    struct buf version;  /* term; empty: none stored */
-    uint64_t left_release; /* the release that this start has answered before its present one, or 0 */
-    uint64_t list_hash;  /* of the list stored last; 0: whatever comes next is read */
+    struct export_waiter supporter_waiter; /* for the exports of a supporter that was undefined */
+    struct buf version;                    /* term; empty: none stored */
+    uint64_t left_release;                 /* the release that this start has answered before its present one, or 0 */
+    uint64_t list_hash;                    /* of the list stored last; 0: whatever comes next is read */
     uint64_t asked_us;
     uint64_t retry_us;   /* when its timer asks it again, at the latest */
     uint64_t missed_us;  /* when its list lost a function */

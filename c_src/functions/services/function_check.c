@@ -22,6 +22,14 @@ enum field { MFA, BEFORE, AFTER, CALLBACK, ENCODER, NODES, FIELDS };
 static const char *const field_names[FIELDS] = {"mfa", "before_execute", "after_execute", "permission_callback",
                                                 "result_encoder", "nodes"};
 
+static const char *const field_arguments[FIELDS] = {
+    [MFA] = "the arguments in mfa, then those in arg_types, and with request_info: true the caller",
+    [BEFORE] = "the request and the FunConfig, then the arguments in its tuple",
+    [AFTER] = "the request, the FunConfig and the response, then the arguments in its tuple",
+    [CALLBACK] = "the request, then the arguments in its tuple, and must return true",
+    [ENCODER] = "the result, then the arguments in its tuple",
+    [NODES] = "the arguments in its tuple"};
+
 struct finding {
     struct finding *next;
     struct missing_function what;
@@ -110,7 +118,8 @@ static struct finding **find(struct finding **f, const struct missing_function *
 
 static struct finding *finding_new(const struct missing_function *m)
 {
-    struct finding *f = calloc(1, sizeof(*f) + m->request_type.len + m->name.len + m->elixir_name.len + m->node.len);
+    size_t text_len = m->request_type.len + m->name.len + m->elixir_name.len + m->node.len + m->arity_hint.len;
+    struct finding *f = calloc(1, sizeof(*f) + text_len);
     if (!f)
         return NULL;
     char *at = f->text;
@@ -119,18 +128,34 @@ static struct finding *finding_new(const struct missing_function *m)
     f->what.name = slice_keep(&at, m->name);
     f->what.elixir_name = slice_keep(&at, m->elixir_name);
     f->what.node = slice_keep(&at, m->node);
+    f->what.arity_hint = slice_keep(&at, m->arity_hint);
     return f;
+}
+
+static void put_arity_hint(const struct check *k, const struct fun_config *fc, const struct export_query *q,
+                           struct buf *out)
+{
+    bool is_ash_callback = k->pass.field == CALLBACK && fc->callback_of_args;
+    int arity = 0;
+    if (node_exports_has_other_arity(k->checks->o.exports, q, &arity))
+        buf_printf(out, "The module has %.*s/%d, but the function is called with %s", (int)q->function.len,
+                   q->function.ptr, arity,
+                   is_ash_callback ? "the request type and the args, then the arguments in its tuple"
+                                   : field_arguments[k->pass.field]);
 }
 
 static void add_finding(struct check *k, const struct fun_config *fc, const struct export_query *q)
 {
     struct pass *p = &k->pass;
-    struct buf name = {0}, elixir_name = {0};
-    buf_printf(&name, "%.*s:%.*s/%d", (int)q->module.len, q->module.ptr, (int)q->function.len, q->function.ptr, q->arity);
+    struct buf name = {0}, elixir_name = {0}, hint = {0};
+    put_arity_hint(k, fc, q, &hint);
+    buf_printf(&name, "%.*s:%.*s/%d", (int)q->module.len, q->module.ptr, (int)q->function.len, q->function.ptr,
+               q->arity);
     function_name_put(&elixir_name, q->module, q->function);
     buf_printf(&elixir_name, "/%d", q->arity);
     const struct missing_function m = {
-        k->service, fc->request_type, field_names[p->field], buf_slice(&name), buf_slice(&elixir_name), q->node, 1};
+        k->service, fc->request_type, field_names[p->field], buf_slice(&name), buf_slice(&elixir_name), q->node, 1,
+        buf_slice(&hint)};
     struct finding **f = find(&p->findings, &m);
     if (*f)
         (*f)->what.configs++;
@@ -138,6 +163,12 @@ static void add_finding(struct check *k, const struct fun_config *fc, const stru
         *f = finding_new(&m);
     buf_fini(&name);
     buf_fini(&elixir_name);
+    buf_fini(&hint);
+}
+
+static const char *logged_hint(const struct missing_function *m, const char *otherwise)
+{
+    return log_long_text(m->arity_hint.len ? m->arity_hint : slice_str(otherwise));
 }
 
 /* Each is logged once. The functions themselves get one line together. */
@@ -152,18 +183,19 @@ static void log_news(struct check *k, const struct finding *all)
             functions += m->configs;
             first = first || !is_new ? first : m;
         } else if (is_new) {
-            log_warning("config", "a FunConfig names a function that its node lacks",
-                        "service=%s request_type=%s field=%s function=%s node=%s count=%u hint=\"it runs on the service's "
-                        "node, so its module must be there; see beamgate ctl missing\"",
-                        log_text(m->service), log_text(m->request_type), m->field, log_text(m->elixir_name),
-                        log_text(m->node), m->configs);
+            log_warning(
+                "config", "a FunConfig names a function that its node lacks",
+                "service=%s request_type=%s field=%s function=%s node=%s count=%u hint=%s", log_text(m->service),
+                log_text(m->request_type), m->field, log_text(m->elixir_name), log_text(m->node), m->configs,
+                logged_hint(m, "it runs on the service's node, so its module must be there; see beamgate ctl missing"));
         }
     }
     if (first)
-        log_warning("config", "functions do not exist",
-                    "service=%s node=%s count=%u first=%s hint=\"requests for them will fail: check the name, and the "
-                    "arguments with request_info, against the module\"",
-                    log_text(k->service), log_text(first->node), functions, log_text(first->elixir_name));
+        log_warning("config", "functions do not exist", "service=%s node=%s count=%u first=%s hint=%s",
+                    log_text(k->service), log_text(first->node), functions, log_text(first->elixir_name),
+                    logged_hint(first,
+                                "requests for them will fail: check the name, and the arguments with request_info, "
+                                "against the module"));
 }
 
 /* ---- a pass ---- */

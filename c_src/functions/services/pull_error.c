@@ -2,6 +2,7 @@
 #include "config_pull.h"
 
 #include "base/text.h"
+#include "functions/rules/function_name.h"
 
 #include <stdio.h>
 
@@ -30,6 +31,53 @@ static bool read_expose_fault(struct slice value, struct slice *text)
            slice_begins(*text, SLICE_LIT("@expose: "));
 }
 
+/* Reads {undef, [{Module, Function, _, _} | _]}. The supporter may also have called something else that is undefined.
+ */
+static bool is_supporter_undefined(const struct service_config *c, enum call_outcome outcome, struct slice reason)
+{
+    struct term_reader r = term_reader(reason);
+    struct slice module, function;
+    uint32_t frames = 0;
+    if (outcome != CALL_EXIT || !term_read_tagged_of(&r, "undef", 2) || term_read_list(&r, &frames) != BG_OK ||
+        frames == 0)
+        return false;
+    bool is_frame =
+        term_read_tuple_of(&r, 4) && term_read_atom(&r, &module) == BG_OK && term_read_atom(&r, &function) == BG_OK;
+    return is_frame && slice_eq(module, c->module) && slice_eq(function, c->function);
+}
+
+static struct export_query supporter_of(const struct node_pull *p)
+{
+    const struct service_config *c = &p->s->config;
+    return (struct export_query){
+        .node = p->node, .module = c->module, .function = c->function, .arity = (int)p->args.count};
+}
+
+/* No pull waits for these exports. They are in the cache when the next pull fails, half a second after the first. */
+static void fetch_supporter_exports(struct export_waiter *waiter)
+{
+    const struct node_pull *p = container_of(waiter, struct node_pull, supporter_waiter);
+    struct export_query q = supporter_of(p);
+    waiter->fn = fetch_supporter_exports;
+    q.waiter = waiter;
+    (void)node_exports_find(p->s->o->exports, &q);
+}
+
+/* Appends the reason for a failed pull. A supporter that has another arity is named with the fix (S-7100). */
+static void put_reason(const struct node_pull *p, enum term_shown how, struct slice value, struct buf *out)
+{
+    const struct export_query q = supporter_of(p);
+    int arity = 0;
+    if (!is_supporter_undefined(&p->s->config, p->s->error_kind, value) ||
+        !node_exports_has_other_arity(p->s->o->exports, &q, &arity)) {
+        pull_inspect_outcome(how, p->s->error_kind, value, out);
+        return;
+    }
+    function_name_put(out, q.module, q.function);
+    buf_printf(out, "/%d does not exist, but %.*s/%d does; give the service's args %d value%s", q.arity,
+               (int)q.function.len, q.function.ptr, arity, arity, arity == 1 ? "" : "s");
+}
+
 static void put_error(const struct node_pull *p, const char *what, enum term_shown how, struct slice value,
                       char error[PULL_ERROR_MAX])
 {
@@ -41,7 +89,7 @@ static void put_error(const struct node_pull *p, const char *what, enum term_sho
     struct buf b;
     buf_init(&b, PULL_ERROR_MAX - 1);
     buf_printf(&b, "%.*s: %s", (int)p->node.len, p->node.ptr, what);
-    pull_inspect_outcome(how, p->s->error_kind, value, &b);
+    put_reason(p, how, value, &b);
     slice_cstr(buf_slice(&b), error, PULL_ERROR_MAX);
     buf_fini(&b);
 }
@@ -54,6 +102,8 @@ void pull_fail(struct node_pull *p, const char *what, enum call_outcome outcome,
         put_error(p, what, TERM_SHOWN, value, s->error);
         put_error(p, what, TERM_SHOWN_SHAPE, value, s->logged_error);
     }
+    if (is_supporter_undefined(&s->config, outcome, value))
+        fetch_supporter_exports(&p->supporter_waiter);
     pull_end(p, PULL_FAILED);
 }
 

@@ -220,7 +220,11 @@ static void check_missing_hooks(const struct server *s, struct health *h)
 {
     const struct missing_function *m;
     for (size_t i = 0; s->checks && (m = function_checks_missing(s->checks, i)); i++)
-        if (strcmp(m->field, "mfa") != 0)
+        if (m->arity_hint.len)
+            health_error(h, m->name, "The %s %.*s of %.*s is missing on %.*s. %.*s.",
+                         strcmp(m->field, "mfa") == 0 ? "function" : m->field, SLICE_ARGS(m->elixir_name),
+                         SLICE_ARGS(m->service), SLICE_ARGS(m->node), (int)m->arity_hint.len, m->arity_hint.ptr);
+        else if (strcmp(m->field, "mfa") != 0)
             health_error(h, m->name, "The %s %.*s of %.*s is missing on %.*s. Deploy it there.", m->field,
                          SLICE_ARGS(m->elixir_name), SLICE_ARGS(m->service), SLICE_ARGS(m->node));
         else

@@ -63,6 +63,9 @@ enum export_state node_exports_find(struct node_exports *x, struct export_query 
 /* Looks on the nodes of the set, and leaves q as for the node that decides: one that has the function, preferably a
  * ready one; else one that is being asked; else one that cannot be asked. An empty set gives EXPORT_NO_MODULE. */
 enum export_state node_exports_find_among(struct node_exports *x, const struct node_set *set, struct export_query *q);
+/* Returns whether the cached answer of q->node has q->function, but not with q->arity. *arity is then the lowest that
+ * it has. No question is sent. */
+bool node_exports_has_other_arity(const struct node_exports *x, const struct export_query *q, int *arity);
 /* Ends the waiting. It is harmless if the waiter does not wait. */
 void export_waiter_cancel(struct export_waiter *waiter);
 

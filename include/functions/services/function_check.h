@@ -27,7 +27,8 @@ struct missing_function {
     struct slice name;         /* Module:function/arity */
     struct slice elixir_name;  /* the same for messages: Module.function/arity */
     struct slice node;
-    uint32_t configs; /* So many FunConfigs name it. */
+    uint32_t configs;        /* So many FunConfigs name it. */
+    struct slice arity_hint; /* sentences with the fix, if the node has the function with another arity; else empty */
 };
 
 /* o is copied, what it points to is borrowed. NULL without memory. */

@@ -35,7 +35,8 @@ describe("the library's rules", () => {
     const inTurn = `elem(${selector("get_node", `${fun("choose_node_mode: :round_robin")}, ${REQ}`)}, 1)`;
     await is(`${inTurn}; ${selector("reset_round_robin")}; for _ <- 1..4, do: ${inTurn}`, "[:a@h, :b@h, :c@h, :a@h]");
     await is(`${reason(selector("get_node", `${fun("nodes: :local")}, ${REQ}`))}.message`,
-      '"invalid FunConfig: nodes :local cannot run on a native gateway"');
+      '"invalid FunConfig: nodes :local cannot run on a native gateway; ' +
+      'write nodes: [node()], or set requests.code_nodes"');
     await is(selector("resolve_nodes_list", fun("nodes: {M, :f, []}")),
       "{:error, {:dynamic_node_resolution_failed, :not_run_here}}");
     await is(selector("resolve_nodes_list", FUN), "{:ok, [:a@h, :b@h, :c@h]}");

@@ -438,7 +438,8 @@ static void node_lists(void **state)
                                       ":remote", "{M, :f}", "{M, :f, 1}", "\"a@h\""};
     for (size_t i = 0; i < ARRAY_SIZE(bad); i++)
         REFUSE("nodes must be a valid list, MFA tuple, or :local", "nodes", bad[i]);
-    REFUSE("nodes :local cannot run on a native gateway", "nodes", ":local");
+    REFUSE("nodes :local cannot run on a native gateway; write nodes: [node()], or set requests.code_nodes", "nodes",
+           ":local");
 }
 
 /* F-004, F-033. */
