@@ -240,7 +240,7 @@ phoenix-gen-api: ## the part of `make phoenix` that compares beamgate with the r
 phoenix-record: ## record that gateway's answers for `make test`, in tests/gen_api/recorded.json
 phoenix-gen-api phoenix-record: all
 	$(Q)$(PEER_PATH) cd tests/gen_api && $(GET_DEPS) && mix compile
-	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js gen_api moving_guide import_guards import_routes call_life overload lost_packets
+	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js gen_api gen_api_guide moving_guide import_guards import_routes call_life overload lost_packets
 
 .PHONY: phoenix-api
 phoenix-api: export GUIDE_DIR := $(CURDIR)/build/phoenix-api

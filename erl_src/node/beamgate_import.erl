@@ -30,7 +30,8 @@
 run(Flags) ->
     try whereis(?DB) =/= undefined andalso document(Flags) of
         false ->
-            {error, <<"it runs no PhoenixGenApi gateway; name the gateway's node, not a service's">>};
+            {error, <<"it runs no PhoenixGenApi gateway; name the gateway's node, not a service's. "
+                      "If you have only services, follow docs/phoenix-gen-api.md">>};
         Document ->
             Notes = [iolist_to_binary(["- ", Note, "\n"]) || {note, Note} <- entries(Document)],
             Repeated = Notes -- lists:usort(Notes),

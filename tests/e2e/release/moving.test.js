@@ -232,7 +232,7 @@ it("a node that is away, has another cookie or is no gateway gets an error and n
   for (const [args, more, exit, text] of [
     ["nobody@127.0.0.1", {}, 1, /cannot import from nobody@127.0.0.1: .*not registered[^]*Is the node running/],
     ["gateway@127.0.0.1", { RELEASE_COOKIE: "wrong-cookie" }, 1, /Is the cookie the node's/],
-    ["svc@127.0.0.1", {}, 1, /runs no PhoenixGenApi gateway/],
+    ["svc@127.0.0.1", {}, 1, /runs no PhoenixGenApi gateway.*phoenix-gen-api.md/],
     ["gateway@", {}, 2, /write --import as in/],
     ["gateway@127.0.0.1 --auth token", {}, 2, /write --auth as/],
     ["gateway@127.0.0.1 --workers 2", {}, 2, /--workers does not go with --import/],
