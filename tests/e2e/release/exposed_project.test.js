@@ -1,11 +1,11 @@
-// The ExUnit tests of tests/mix, which test `@expose` and its permissions through Beamgate.Test.
+// The ExUnit tests of tests/mix, which test `@expose` through Beamgate.Test, the installer and the generator.
 // @check
 // @posix
 "use strict";
 const assert = require("node:assert/strict");
 const { it } = require("node:test");
 const { Run } = require("../harness");
-const { allPassed } = require("../support/mix_project");
+const { passedCount } = require("../support/mix_project");
 const { output, start } = require("../support/manual");
 const { compileShop } = require("../support/shop_project");
 
@@ -14,6 +14,6 @@ it("passes the project's tests in a VM without a name or epmd, also under --cove
   t.after(() => run.stop());
   const { project, env, leavesNothing } = await compileShop(run);
   const printed = await output(start(run, "mix test --cover", { cwd: project, env }), 300000);
-  assert.match(printed, allPassed("\\d{2,}"));
+  assert.ok(passedCount(printed) >= 135, printed);
   await leavesNothing();
 });

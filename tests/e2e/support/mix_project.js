@@ -28,4 +28,7 @@ function dependency(project, options = "runtime: false", tree = ROOT) {
 // Matches ExUnit's last line if all tests have passed, in its forms before and since Elixir 1.20. count is a pattern.
 const allPassed = (count) => new RegExp(`^(${count} tests?, 0 failures|Result: ${count} passed)$`, "m");
 
-module.exports = { JSON_STAND_IN, allPassed, dependency };
+// Returns the number of tests that ExUnit has run, or 0 unless all of them have passed.
+const passedCount = (printed) => Number(/\d+/.exec(allPassed("\\d+").exec(printed)?.[0] ?? "0")[0]);
+
+module.exports = { JSON_STAND_IN, allPassed, dependency, passedCount };

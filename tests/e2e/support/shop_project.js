@@ -30,6 +30,9 @@ async function compileShop(run) {
   const project = path.join(run.dir, "my shop");
   fs.cpSync(path.join(ROOT, "tests/mix"), project, { recursive: true });
   fs.cpSync(path.join(ROOT, "tests/support/elixir/phoenix_gen_api.ex"), path.join(project, "lib/stand_in.ex"));
+  // The tests of the generator read these schemas and contexts.
+  fs.cpSync(path.join(ROOT, "tests/data/generated_schemas/lib"), path.join(project, "lib"), { recursive: true });
+  fs.cpSync(path.join(ROOT, "tests/generated_app/lib/shop/accounts.ex"), path.join(project, "lib/shop/accounts.ex"));
   if (!process.env.PHOENIX_APP) write(project, "lib/json.ex", JSON_STAND_IN);
   write(project, "mix.exs", `defmodule Shop.MixProject do
     use Mix.Project
@@ -40,7 +43,7 @@ async function compileShop(run) {
   const env = {
     ERL_EPMD_PORT: await freePort(), BEAMGATE_COOKIE: "another", MIX_ENV: "test", TMPDIR: `${run.dir}/tmp`,
   };
-  Object.assign(env, QUICK, { MIX_BUILD_PATH: undefined, MIX_DEPS_PATH: undefined });
+  Object.assign(env, QUICK, { CHECKOUT: ROOT, MIX_BUILD_PATH: undefined, MIX_DEPS_PATH: undefined });
   fs.mkdirSync(env.TMPDIR);
   await output(start(run, "mix compile", { cwd: project, env }), 300000);
   return { project, env, processes: () => processes(env), leavesNothing: () => leavesNothing(env) };

@@ -1,9 +1,33 @@
+# Runs the parts of the generator on the schemas and contexts of tests/data/generated_schemas/lib.
 defmodule Shop.GeneratorTest do
   use ExUnit.Case
 
-  alias Beamgate.Gen.{App, Fields, Resource, ResourceModule, YamlEdits}
+  alias Beamgate.Gen.{App, Fields, Resource, ResourceModule, Source, YamlEdits}
 
-  defp tasks, do: Resource.read!(App.read!(nil, "rel/beamgate.yml"), Shop.Notes.Task, nil)
+  # This project has no endpoint, so the web modules and the scopes are those of tests/generated_app.
+  defp app do
+    tests = Path.join(System.fetch_env!("CHECKOUT"), "tests")
+    sources = Source.all(["#{tests}/generated_app/lib"])
+
+    config =
+      Config.Reader.merge(
+        Config.Reader.read!("#{tests}/generated_app/config/config.exs"),
+        Config.Reader.read!("#{tests}/data/generated_schemas/config/scopes.exs")
+      )
+
+    %App{
+      name: :shop,
+      root: "",
+      endpoint: Enum.find(sources, &(&1.module == ShopWeb.Endpoint)),
+      endpoints: [ShopWeb.Endpoint],
+      web: ShopWeb,
+      sources: sources,
+      scopes: config[:shop][:scopes],
+      file: "rel/beamgate.yml"
+    }
+  end
+
+  defp tasks, do: Resource.read!(app(), Shop.Notes.Task, nil)
 
   test "F-5653: a default does not put a client's argument in the place of a struct" do
     source = ResourceModule.source(tasks())

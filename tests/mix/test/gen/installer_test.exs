@@ -157,7 +157,7 @@ defmodule Shop.InstallerTest do
 
   test "F-5600: it names the packages that a Dockerfile lacks", %{tmp_dir: dir} do
     {%{"Dockerfile" => "FROM debian"}, output} = dir |> write(%{"Dockerfile" => "FROM debian"}) |> install()
-    manual = File.read!(Path.join(System.fetch_env!("STAND_IN"), "../../../../docs/install.md") |> Path.expand())
+    manual = File.read!(Path.join(System.fetch_env!("CHECKOUT"), "docs/install.md"))
     assert [_, _] = lists = Regex.scan(~r/^    (?:builder|runner): (.*)/m, output, capture: :all_but_first)
     for [packages] <- lists, do: assert(manual =~ "`#{packages}`")
   end
