@@ -23,6 +23,13 @@ defmodule Exports do
   @expose allow: :any_authenticated, timeout: 3000
   def timed_rows(name, count, bytes), do: Stream.concat(rows(name, count, bytes), messages(false))
 
+  @spec rows_and_file(String.t(), pos_integer(), non_neg_integer()) :: Enumerable.t(row())
+  @expose allow: :any_authenticated
+  def rows_and_file(name, count, bytes) do
+    file = %{n: count + 1, of: name, day: ~D[2026-03-01], text: String.duplicate("x", 1_400_000)}
+    Stream.concat(rows(name, count, bytes), [file])
+  end
+
   @spec follow(String.t(), boolean()) :: Enumerable.t(map())
   @expose allow: :any_authenticated
   def follow(name, is_brief) do

@@ -25,6 +25,7 @@ http_api: {path: /api}
 mcp: {path: /mcp, functions: ["exports/*"]}
 ${more}
 `;
+const withRequests = (options) => settings().replace(/^requests: .*$/m, `requests: {${options}}`);
 const upTo = (count) => Array.from({ length: count }, (_, i) => i + 1);
 const request = (type, args) =>
   ["1", "2", "api:lobby", "api", { service: "exports", request_type: type, request_id: "r", args }];
@@ -42,6 +43,21 @@ async function stalled(type, args, to = gateway) {
   conn.ws.pause();
   conn.send(request(type, args));
   return conn;
+}
+
+// The same by long polling, where no buffer of the kernel takes items. `read` is itemsOf() for this client.
+async function unpolled(type, args, to = gateway) {
+  const poller = await (await new Poller(to).open()).join();
+  await poller.send([request(type, args)]);
+  async function read(most) {
+    const conn = Object.assign(new PollConn(to), { token: poller.token, through: [to] });
+    conn.fetch().catch(() => conn.end());
+    const outcome = await itemsOf(conn, most);
+    conn.end();
+    poller.close();
+    return outcome;
+  }
+  return { poller, read };
 }
 
 // Reads until the stream ends or has brought so many items. Returns those, and its error.
@@ -142,15 +158,18 @@ describe("an export waits for its reader (E-5500)", () => {
   });
 
   it("by long polling", async () => {
-    const poller = await (await new Poller(gateway).open()).join();
-    await poller.send([request("rows", { name: "polled", count: 300, bytes: ROWS.bytes })]);
+    const client = await unpolled("rows", { name: "polled", count: 300, bytes: ROWS.bytes });
     assert.ok((await stands("polled")) < 300);
     assert.ok((await gateway.metric("requests_kept_bytes")) < 400000);
-    const conn = Object.assign(new PollConn(gateway), { token: poller.token, through: [gateway] });
-    conn.fetch().catch(() => conn.end());
-    assertWhole(await itemsOf(conn), "polled", 300);
-    conn.end();
-    poller.close();
+    assertWhole(await client.read(), "polled", 300);
+  });
+
+  it("with a backlog that is smaller than the usual credit", async () => {
+    const small = await run.gateway(withRequests("max_stream_backlog_bytes: 10000"), { name: "small" });
+    const client = await unpolled("rows", { name: "narrow", count: 2000, bytes: 100 }, small);
+    assert.ok((await stands("narrow")) < 2000);
+    assertWhole(await client.read(), "narrow", 2000);
+    await small.stop();
   });
 
   it("by server-sent events", async () => {
@@ -179,6 +198,46 @@ describe("an export waits for its reader (E-5500)", () => {
     assertWhole({ items: JSON.parse(result.content[0].text), error: null }, "tool", 30);
     await ctl(gateway, "call", "--user=u", "exports", "rows", JSON.stringify(args("operator")));
     assert.equal(await noted("operator"), "30");
+  });
+});
+
+describe("before defaults 1.1, an export fills the backlog first (E-7600)", () => {
+  let buffering;
+  const start = (type, name, count) => unpolled(type, { name, count, bytes: ROWS.bytes }, buffering);
+  const hasPassed = (name, count) => eventually(async () => Number(await noted(name)) > count, `row ${count}`);
+
+  before(async () => {
+    const limits = withRequests(`max_stream_backlog_bytes: ${BACKLOG_BYTES}, max_kept_bytes: 12000000`);
+    buffering = await run.gateway(limits, { name: "buffering", defaults: "1.0" });
+  });
+  after(() => buffering?.stop());
+
+  it("one that fits closes what it has opened before its client reads", async () => {
+    const client = await start("rows", "fitting", 75);
+    await eventually(async () => (await noted("fitting cleanup")) === "true", "the cleanup");
+    assertWhole(await client.read(), "fitting", 75);
+  });
+
+  it("a large item may come when the backlog is nearly full", async () => {
+    const client = await start("rows_and_file", "mixed", 60);
+    await eventually(async () => (await noted("mixed cleanup")) === "true", "the last row");
+    assertWhole(await client.read(), "mixed", 61);
+  });
+
+  it("several that exceed max_kept_bytes together all arrive", async () => {
+    const names = upTo(5).map((n) => `sharing${n}`);
+    const clients = await Promise.all(names.map((name) => start("rows", name, 130)));
+    await Promise.all(names.map((name) => stands(name)));
+    for (const [i, client] of clients.entries()) assertWhole(await client.read(), names[i], 130);
+  });
+
+  it("a larger one is held, and goes on as soon as there is room", async () => {
+    const { poller } = await start("rows", "beyond", 1e9);
+    await hasPassed("beyond", 75);
+    const held = await stands("beyond");
+    for (let polls = 0; polls < 3; polls++) await poller.poll();
+    await hasPassed("beyond", held);
+    poller.close();
   });
 });
 

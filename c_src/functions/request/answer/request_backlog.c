@@ -44,9 +44,11 @@ struct backlog {
     struct block *first;
     struct block *last;
     const struct backlog_ops *ops;
-    size_t bytes;  /* of the messages */
-    size_t weight; /* bytes of memory that it takes */
+    size_t bytes;   /* of the messages */
+    size_t largest; /* bytes of the largest message so far */
+    size_t weight;  /* bytes of memory that it takes */
     struct encoded_ahead ahead;
+    struct credit_account credit;
     bool has_end;
     bool sending; /* send_slice() is at work */
 };
@@ -75,6 +77,11 @@ size_t backlog_weight(const struct request *r)
     return r->backlog->weight + r->backlog->ahead.counts.cap + r->backlog->ahead.json.cap;
 }
 
+size_t backlog_bytes(const struct request *r)
+{
+    return r->backlog->bytes;
+}
+
 bool backlog_has_room(const struct request *r, size_t bytes)
 {
     size_t twice = 2 * (bytes + (r->backlog ? r->backlog->bytes : 0));
@@ -89,6 +96,11 @@ bool backlog_has_end(const struct request *r)
 struct encoded_ahead *backlog_ahead(const struct request *r)
 {
     return &r->backlog->ahead;
+}
+
+struct credit_account *backlog_credit(const struct request *r)
+{
+    return &r->backlog->credit;
 }
 
 bool backlog_peek(const struct request *r, struct backlog_walk *w, struct slice *msg)
@@ -311,13 +323,23 @@ static struct backlog *backlog_of(struct request *r)
     return r->backlog;
 }
 
+/* Early credit has filled the room that the producer's next item may need, so one item may go beyond it (E-7600). */
+static size_t limit_of(const struct backlog *b)
+{
+    size_t limit = b->request->gw->o.set.max_stream_backlog_bytes;
+    bool had_early_credit = b->credit.owed < b->credit.queued;
+    return had_early_credit && b->largest <= limit ? limit + b->largest : limit;
+}
+
 const char *backlog_add(struct request *r, struct slice msg, bool last, const struct backlog_ops *ops)
 {
     struct backlog *b = backlog_of(r);
     if (!b)
         return no_memory;
     b->ops = ops;
-    if (b->bytes + msg.len > r->gw->o.set.max_stream_backlog_bytes)
+    if (msg.len > b->largest)
+        b->largest = msg.len;
+    if (b->bytes + msg.len > limit_of(b))
         return "more than requests.max_stream_backlog_bytes waits";
     const char *why = large_is(r->gw, msg) ? add_large(b, msg) : add_copy(b, msg);
     if (why)

@@ -21,6 +21,12 @@ struct encoded_ahead {
     bool one_by_one;       /* one call for each piece of this backlog, since such a call has failed */
 };
 
+/* The producer's requests for credit, in bytes. request_credit.c keeps this account. */
+struct credit_account {
+    uint64_t queued; /* what the requests in the backlog ask for */
+    uint64_t owed;   /* what has not been granted yet; less than queued after early credit */
+};
+
 /* A walk over the messages that wait, which begins all zero. The backlog must not change meanwhile. */
 struct backlog_walk {
     const struct block *block;
@@ -34,6 +40,8 @@ bool backlog_is_clear(const struct request *r);
 const char *backlog_add(struct request *r, struct slice msg, bool last, const struct backlog_ops *ops) MUST_CHECK;
 /* Returns the bytes of memory that it takes. There must be one. */
 size_t backlog_weight(const struct request *r);
+/* Returns the bytes of its messages, which max_stream_backlog_bytes limits. There must be one. */
+size_t backlog_bytes(const struct request *r);
 /* Whether so many bytes more would leave half of its limit free, and half of its asker's share. */
 bool backlog_has_room(const struct request *r, size_t bytes);
 /* Whether it holds the stream's last message. */
@@ -42,6 +50,8 @@ bool backlog_has_end(const struct request *r);
 bool backlog_peek(const struct request *r, struct backlog_walk *w, struct slice *msg);
 /* The request must have a backlog, which owns the result. */
 struct encoded_ahead *backlog_ahead(const struct request *r);
+/* The same holds for this one. */
+struct credit_account *backlog_credit(const struct request *r);
 /* Passes on some of what waits, and the rest later. The request may have ended afterwards. */
 void backlog_send(struct request *r);
 void backlog_forget(struct request *r);

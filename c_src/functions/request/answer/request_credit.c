@@ -1,13 +1,26 @@
 /*
  * request_credit.c: see request_credit.h. The producer keeps the account, in the package's credit.ex. Its
  * requests for credit wait in the backlog among its items, so one has its turn only when the client has taken what was
- * sent before it. The gateway therefore needs no state, and every transport that can be behind slows its producer down.
+ * sent before it. Every transport that can be behind therefore slows its producer down.
+ *
+ * With requests.buffer_streams, a request is granted before its turn while there is room (E-7600). The window itself
+ * stays small: a large one would promise memory that other streams may have taken by the time it is spent.
  */
 #include "request_credit.h"
 
+#include "request_backlog.h"
+
 enum {
     WINDOW_BYTES = 256 * 1024, /* enough to keep a quick reader busy while a request for credit is under way */
-    BACKLOG_FRACTION = 4       /* the rest of a small backlog is left for the item that overdraws the credit */
+    BACKLOG_FRACTION = 4,      /* the rest of a small backlog is left for the item that overdraws the credit */
+    SPARE_WINDOWS = 2,         /* early credit leaves so much of the backlog free */
+    SPARE_SHARE_FRACTION = 8,  /* and of its client's share, this part of max_kept_bytes */
+    SPARE_SHARE_WINDOWS = 16   /* and the windows of that client's other streams */
+};
+
+struct credit_request {
+    struct slice pid;
+    uint64_t bytes;
 };
 
 bool credit_applies(const struct request *r)
@@ -15,30 +28,84 @@ bool credit_applies(const struct request *r)
     return request_has_stream(r) && r->fc->exposure != NOT_EXPOSED;
 }
 
-void credit_put_pair(const struct request *r, struct buf *out)
+static size_t window_bytes(const struct request *r)
 {
     size_t part = r->gw->o.set.max_stream_backlog_bytes / BACKLOG_FRACTION + 1;
-    term_put_atom(out, "stream_credit");
-    term_put_uint(out, part < WINDOW_BYTES ? part : WINDOW_BYTES);
+    return part < WINDOW_BYTES ? part : WINDOW_BYTES;
 }
 
-int credit_answer(const struct request *r, struct slice msg)
+void credit_put_pair(const struct request *r, struct buf *out)
+{
+    term_put_atom(out, "stream_credit");
+    term_put_uint(out, window_bytes(r));
+}
+
+/* {'$credit', Pid, Bytes} */
+static bool read_request(struct slice msg, struct credit_request *asked)
+{
+    struct term_reader t = term_reader(msg);
+    int64_t bytes;
+    if (!term_read_tagged_of(&t, "$credit", 3) || term_skip(&t, &asked->pid) != BG_OK ||
+        term_read_int(&t, &bytes) != BG_OK)
+        return false;
+    asked->bytes = (uint64_t)bytes;
+    return bytes >= 0 && bytes <= UINT32_MAX;
+}
+
+static int grant(const struct request *r, struct slice pid, uint64_t bytes)
 {
     const struct stream_ops *ops = &r->gw->o.stream;
-    struct term_reader t = term_reader(msg);
-    struct slice pid, bytes;
-    bool asks =
-        term_read_tagged_of(&t, "$credit", 3) && term_skip(&t, &pid) == BG_OK && term_read_last(&t, &bytes) == BG_OK;
-    bool is_ending = r->stream.is_producer_gone || r->stream.has_timed_out; /* once the backlog is empty */
-    if (!asks || is_ending || !ops->send)
+    bool is_ending = r->stream.is_producer_gone || r->stream.has_timed_out || backlog_has_end(r);
+    if (bytes == 0 || is_ending || !ops->send)
         return BG_OK;
     struct buf answer;
     buf_init(&answer, 0);
     term_put_tagged(&answer, "$credit", 2);
-    term_put_raw(&answer, bytes);
+    term_put_uint(&answer, bytes);
     int rc = buf_ok(&answer) ? BG_OK : BG_ENOMEM;
     if (rc == BG_OK)
         ops->send(ops->ctx, pid, buf_slice(&answer));
     buf_fini(&answer);
     return rc;
+}
+
+static bool may_grant_early(const struct request *r)
+{
+    const struct common *kept = &r->gw->kept;
+    size_t spare_share = kept->total / SPARE_SHARE_FRACTION + SPARE_SHARE_WINDOWS * window_bytes(r);
+    bool fits_backlog = backlog_bytes(r) + SPARE_WINDOWS * window_bytes(r) <= r->gw->o.set.max_stream_backlog_bytes;
+    bool fits_share = asker_fits(r->asker, kept, spare_share);
+    bool leaves_half_to_others = kept->used < kept->total / 2;
+    return is_on(r->gw->o.set.buffer_streams) && fits_backlog && fits_share && leaves_half_to_others;
+}
+
+/* Grants what is owed. Without room, as much is withheld as the requests that still wait ask for. */
+static int settle(const struct request *r, struct slice pid)
+{
+    struct credit_account *account = backlog_credit(r);
+    uint64_t withheld = may_grant_early(r) ? 0 : account->queued;
+    uint64_t due = account->owed > withheld ? account->owed - withheld : 0;
+    account->owed -= due;
+    return grant(r, pid, due);
+}
+
+int credit_note_queued(const struct request *r, struct slice msg)
+{
+    struct credit_request asked;
+    if (!read_request(msg, &asked))
+        return BG_OK;
+    backlog_credit(r)->queued += asked.bytes;
+    backlog_credit(r)->owed += asked.bytes;
+    return settle(r, asked.pid);
+}
+
+int credit_answer(const struct request *r, struct slice msg)
+{
+    struct credit_request asked;
+    if (!read_request(msg, &asked))
+        return BG_OK;
+    if (!r->backlog)
+        return grant(r, asked.pid, asked.bytes);
+    backlog_credit(r)->queued -= asked.bytes;
+    return settle(r, asked.pid);
 }

@@ -11,5 +11,8 @@ void credit_put_pair(const struct request *r, struct buf *out);
 /* Takes a message of the stream whose turn has come. Answers it if it asks for credit, and ignores any other. Returns
  * BG_OK, or BG_ENOMEM if the producer would wait in vain. */
 int credit_answer(const struct request *r, struct slice msg) MUST_CHECK;
+/* Takes a message that has just joined the backlog. If it asks for credit, it may get that before its turn (E-7600).
+ * Returns as credit_answer(). */
+int credit_note_queued(const struct request *r, struct slice msg) MUST_CHECK;
 
 #endif
