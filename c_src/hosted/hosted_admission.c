@@ -54,7 +54,7 @@ static const char *take_caller(struct hosted_client *c, const struct app_admissi
         log_limited(LOG_WARNING, "hosted", "a signed-in socket has no id, so a logout does not close it",
                     "path=%s hint=\"let id/1 return the session's live_socket_id\"", c->x.host->path);
     identity_fini(&who);
-    if (why || c->state == CLIENT_MOVING)
+    if (why || c->state == CLIENT_CONNECTING)
         return why;
     return request_keep_caller(&c->request, a->caller) ? NULL : "there is no memory for the caller";
 }
@@ -70,7 +70,7 @@ static void refuse_caller(struct hosted_client *c, struct app_node *n, const cha
 
 void admit_accepted(struct hosted_client *c, struct app_node *n, struct app_admission *a)
 {
-    bool moves = c->state == CLIENT_MOVING;
+    bool moves = c->state == CLIENT_CONNECTING;
     const char *why = c->request->wants_caller ? take_caller(c, a) : NULL;
     if (why) {
         refuse_caller(c, n, why);

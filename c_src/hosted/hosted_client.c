@@ -99,9 +99,9 @@ static void on_item(struct exchange *x, struct app_node *n, const struct item *i
     } else if (it->kind == ITEM_CREDIT || it->kind == ITEM_SESSION) {
         return;
     } else if (it->kind == ITEM_BUSY) {
-        if (c->state == CLIENT_EMPTYING)
+        if (c->state == CLIENT_DRAINING)
             move_channels_busy(c, it->bytes);
-    } else if (it->kind == ITEM_LEFT && c->state == CLIENT_EMPTYING) {
+    } else if (it->kind == ITEM_LEFT && c->state == CLIENT_DRAINING) {
         move_socket_ended(c);
     } else if (settled) {
         client_lose_node(c);

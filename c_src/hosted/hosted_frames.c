@@ -24,7 +24,7 @@ void frames_to_client(struct hosted_client *c, enum frame_type type, struct slic
     bool is_shown = !watched || topics_watch(c, type == FRAME_BINARY, payload);
     if (is_shown && !is_taken)
         write_frame(c->transport, type, payload, shared);
-    if (watched && c->state == CLIENT_WARNED) /* A channel may have begun or ended. */
+    if (watched && c->state == CLIENT_AWAITING_REJOIN) /* A channel may have begun or ended. */
         move_look_soon(c);
     if (!c->bridge)
         flow_count_frame(c, payload.len);

@@ -2,9 +2,6 @@
  * hosted_move.c: takes a client from one node to the next. It keeps its connection and is admitted by another node with
  * its original request, or is closed with 1012 (A-057). applications[].on_node_loss chooses. move_rule.c decides each
  * step of a client that has a socket, and move_pace.c when one without a socket goes on.
- *
- *   in a planned stop   settled -> due -> warned -> emptying -> told -> moving -> settled
- *   after a loss        settled -> lost -> told -> moving -> settled
  */
 #include "frames.h"
 #include "move.h"
@@ -133,7 +130,7 @@ static bool expects_answer(const struct hosted_client *c)
 /* Sends phx_error in the order of joining, but not for the topics whose join the gateway will repeat. */
 static void tell_of_loss(struct hosted_client *c)
 {
-    c->state = CLIENT_TOLD;
+    c->state = CLIENT_QUEUED;
     c->rejoins = false;
     announce(c);
     for (struct hosted_channel *ch = c->channels, *next; ch; ch = next) {
@@ -191,7 +188,7 @@ static void queue_lost(struct hosted_client *c, bool was_parting)
         tell_of_loss(c);
         await_pace(c, PACE_ARRIVALS, c->move->join_end_us);
     } else {
-        c->state = CLIENT_LOST;
+        c->state = CLIENT_NODE_LOST;
         await_pace(c, PACE_UNTOLD, timers_of(c)->now_us);
     }
 }
@@ -230,10 +227,10 @@ static void give_notice(struct hosted_client *c)
 
 static void begin_move(struct hosted_client *c)
 {
-    if (c->state == CLIENT_LOST)
+    if (c->state == CLIENT_NODE_LOST)
         tell_of_loss(c);
     move_pace_leave(pace_of(c), &c->move->place);
-    c->state = CLIENT_MOVING;
+    c->state = CLIENT_CONNECTING;
     c->x.moves = true;
     c->x.patient = !c->channels; /* A client buffers its pushes only for topics that it knows to be lost. */
     exchange_admit(&c->x);
@@ -323,7 +320,7 @@ static void enter(struct hosted_client *c, enum move_state state)
     c->state = (uint8_t)state;
     leave_stop(c);
     move_pace_set_turn(pace_of(c), &c->move->place, move_is_parting(state) && c->move->turn == TURN_GIVEN);
-    if (state == CLIENT_DUE)
+    if (state == CLIENT_AWAITING_TURN)
         await_turn(c);
     else if (state != CLIENT_SETTLED)
         list_append(&c->node->stop->parting, &c->move->of_stop);
@@ -372,7 +369,7 @@ static void on_look(struct timer *t)
 void move_enlist(struct hosted_client *c)
 {
     if (c->node->stop && c->state == CLIENT_SETTLED && c->channels && may_part(c) && need_move(c))
-        enter(c, CLIENT_DUE);
+        enter(c, CLIENT_AWAITING_TURN);
 }
 
 void move_take_turn(struct hosted_client *c, enum move_turn turn)
@@ -385,7 +382,7 @@ bool move_has_pushes(const struct hosted_client *c)
 {
     if (!c->move)
         return false;
-    const bool is_ending = c->state == CLIENT_EMPTYING || has_held_topics(c);
+    const bool is_ending = c->state == CLIENT_DRAINING || has_held_topics(c);
     /* A client that restarts sends no join for a kept push to follow. */
     return is_ending || c->move->holds_push || (c->move->rejoins.pushes && !c->restarts);
 }
@@ -395,7 +392,7 @@ void move_socket_ended(struct hosted_client *c)
 {
     struct app_node *old = c->node;
     client_lose_node(c);
-    if (c->state != CLIENT_TOLD)
+    if (c->state != CLIENT_QUEUED)
         return;
     c->x.origin = old;
     c->x.return_end_us = move_return_end_us(c->move->join_end_us, old->stop->end_us);
@@ -430,7 +427,7 @@ void move_channels_busy(struct hosted_client *c, struct slice topics)
 void move_hasten(struct hosted_client *c, bool has_channel)
 {
     bool reacts_to_error = c->rejoins && !has_channel;
-    if (c->state == CLIENT_LOST || (c->state == CLIENT_TOLD && !reacts_to_error))
+    if (c->state == CLIENT_NODE_LOST || (c->state == CLIENT_QUEUED && !reacts_to_error))
         begin_move(c);
     else if (move_pace_is_in(&c->move->place, PACE_PAUSING))
         await_pace(c, PACE_REJOINS, timers_of(c)->now_us);

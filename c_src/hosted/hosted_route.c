@@ -108,7 +108,7 @@ static bool hold(struct hosted_client *c, struct hosted_channel *ch, enum move_m
         return false;
     bool supersedes = ch && !ch->is_superseded && message != SENT_PUSH;
     /* Neither the joins that the fence needs nor one topic's wait may stop the reading for the other topics. */
-    bool is_for_fence = supersedes && c->state == CLIENT_WARNED;
+    bool is_for_fence = supersedes && c->state == CLIENT_AWAITING_REJOIN;
     bool is_beside_others = !list_empty(&c->move->lingers) && c->held->b.len <= HELD_WITHOUT_CREDIT;
     if (!is_for_fence && !is_beside_others) {
         const uint32_t unacked = c->unacked;
@@ -133,11 +133,11 @@ static void route_message(struct hosted_client *c, const struct channel_frame *f
     case ROUTE_SEND:
         (void)send_message(c, f, type, payload);
         return;
-    case ROUTE_HOLD:
+    case ROUTE_AFTER_CONNECT:
         if (hold(c, ch, message, type, payload))
             move_hasten(c, live != NULL);
         return;
-    case ROUTE_KEEP:
+    case ROUTE_AFTER_JOIN:
         if (!rejoin_keep(c, type, payload))
             flow_note_dropped(c, type, payload);
         move_hasten(c, live != NULL);
@@ -157,7 +157,7 @@ static void take_unread(struct hosted_client *c, enum frame_type type, struct sl
 {
     if (c->state == CLIENT_CLOSING)
         flow_note_dropped(c, type, payload);
-    else if (c->state >= CLIENT_EMPTYING)
+    else if (c->state >= CLIENT_DRAINING)
         transport_close(c->transport, CLOSE_RESTART);
     else
         (void)send_frame(c, type, payload);

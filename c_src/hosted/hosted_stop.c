@@ -178,7 +178,7 @@ static void on_deadline(struct timer *t)
     struct node_stop *stop = container_of(t, struct node_stop, deadline);
     uint64_t busy = 0;
     list_each (m, struct move, of_stop, &stop->parting)
-        busy += m->client->state == CLIENT_EMPTYING;
+        busy += m->client->state == CLIENT_DRAINING;
     for (const struct list *it = stop->lingers.next; it != &stop->lingers; it = it->next)
         busy++;
     if (busy > 0)

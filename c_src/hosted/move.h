@@ -41,8 +41,8 @@ struct node_stop {
     struct app_node *node;
     struct timer timer;
     struct timer deadline; /* at end_us */
-    struct list arrived;   /* clients in CLIENT_DUE that are in no queue yet */
-    struct list parting;   /* clients from CLIENT_WARNED until they have their next socket */
+    struct list arrived;   /* clients in CLIENT_AWAITING_TURN that are in no queue yet */
+    struct list parting;   /* clients from CLIENT_AWAITING_REJOIN until they have their next socket */
     struct list lingers;   /* former sockets whose channels are still busy */
     struct turn_queue *queues;
     uint64_t since_us, turns_end_us, end_us;
@@ -62,14 +62,14 @@ void stop_free(struct app_node *n);
 
 /* Lets a settled client wait for its turn, if its node has a stop and the rule can serve it. */
 void move_enlist(struct hosted_client *c);
-/* Takes a client in CLIENT_DUE out of its queue. */
+/* Takes a client in CLIENT_AWAITING_TURN out of its queue. */
 void move_take_turn(struct hosted_client *c, enum move_turn turn);
 /* Decides the client's next step in the next turn of the loop. It must have a move. */
 static inline void move_look_soon(struct hosted_client *c)
 {
     timer_arm_in(client_part(c)->o.timers, &c->move->timer, 0);
 }
-/* The old socket of a client in CLIENT_EMPTYING has ended with all its channels. */
+/* The old socket of a client in CLIENT_DRAINING has ended with all its channels. */
 void move_socket_ended(struct hosted_client *c);
 /* It has ended, but the channels of these topics have not. topics is the term of ITEM_BUSY, which the node repeats. */
 void move_channels_busy(struct hosted_client *c, struct slice topics);
@@ -89,15 +89,15 @@ void move_hasten(struct hosted_client *c, bool has_channel);
 
 /* ---- hosted_route.c ---- */
 
-/* Sends a settled or due client's socket the joins that the gateway repeats and the held messages, except those of
- * topics that wait for an old channel. c may have ended when this returns. */
+/* Sends the socket of a client that is not parting the joins that the gateway repeats and the held messages, except
+ * those of topics that wait for an old channel. c may have ended when this returns. */
 void route_resume(struct hosted_client *c);
 
 /* ---- hosted_linger.c ---- */
 
 /* Hears that old channels of the client have ended. join_end_us is that of the move in which it has left them. */
 typedef void channels_ended_fn(struct hosted_client *c, uint64_t join_end_us);
-/* Takes over the request of a client in CLIENT_EMPTYING, whose socket has ended. topics is the term of ITEM_BUSY.
+/* Takes over the request of a client in CLIENT_DRAINING, whose socket has ended. topics is the term of ITEM_BUSY.
  * Returns false without memory. */
 bool linger_begin(struct hosted_client *c, struct slice topics, channels_ended_fn *ended) MUST_CHECK;
 /* Tells whether the messages of a topic, which is JSON, wait for an old channel. The client must have a move. */

@@ -30,15 +30,15 @@ static void decide_settled(const struct move_facts *f, struct move_step *step)
 
 static void fence(struct move_step *step)
 {
-    step->state = CLIENT_EMPTYING;
+    step->state = CLIENT_DRAINING;
     step->action = MOVE_FENCE;
 }
 
 /* TCP puts all pushes to the old channel in front of its topic's new join, so that join is the fence. */
-static void decide_warned(const struct move_facts *f, struct move_step *step)
+static void decide_awaiting_rejoin(const struct move_facts *f, struct move_step *step)
 {
     step->warns = f->has_unwarned;
-    if (step->warns || f->state == CLIENT_DUE)
+    if (step->warns || f->state == CLIENT_AWAITING_TURN)
         step->join_end_us = f->now_us + MOVE_JOIN_US;
     bool has_joined_all = !f->has_unwarned && !f->awaits_join;
     bool is_late = f->now_us >= step->join_end_us;
@@ -47,7 +47,7 @@ static void decide_warned(const struct move_facts *f, struct move_step *step)
         fence(step);
         return;
     }
-    step->state = CLIENT_WARNED;
+    step->state = CLIENT_AWAITING_REJOIN;
     step->until_us = is_late ? f->now_us + LOOK_US : step->join_end_us;
 }
 
@@ -57,7 +57,7 @@ static void warn_at_push(const struct move_facts *f, struct move_step *step)
     step->warns = f->has_unwarned && f->has_kept_push;
 }
 
-static void decide_due(const struct move_facts *f, struct move_step *step)
+static void decide_awaiting_turn(const struct move_facts *f, struct move_step *step)
 {
     bool is_left_to_phoenix = f->turn == TURN_NONE || !f->may_part || f->now_us >= f->stop_end_us;
     if (f->turn == TURN_AWAITED) {
@@ -69,7 +69,7 @@ static void decide_due(const struct move_facts *f, struct move_step *step)
         step->join_end_us = f->now_us + MOVE_JOIN_US;
         fence(step);
     } else {
-        decide_warned(f, step);
+        decide_awaiting_rejoin(f, step);
     }
 }
 
@@ -78,11 +78,11 @@ struct move_step move_decide(const struct move_facts *f)
     struct move_step step = {.state = f->state, .action = MOVE_WAIT, .join_end_us = f->join_end_us};
     if (f->state == CLIENT_SETTLED)
         decide_settled(f, &step);
-    else if (f->state == CLIENT_DUE)
-        decide_due(f, &step);
-    else if (f->state == CLIENT_WARNED)
-        decide_warned(f, &step);
-    else if (f->state == CLIENT_EMPTYING)
+    else if (f->state == CLIENT_AWAITING_TURN)
+        decide_awaiting_turn(f, &step);
+    else if (f->state == CLIENT_AWAITING_REJOIN)
+        decide_awaiting_rejoin(f, &step);
+    else if (f->state == CLIENT_DRAINING)
         warn_at_push(f, &step);
     return step;
 }
@@ -98,23 +98,23 @@ uint64_t move_return_end_us(uint64_t join_end_us, uint64_t stop_end_us)
 
 enum move_state move_state_of_topic(enum move_state state, bool awaits_channel)
 {
-    return awaits_channel && move_has_socket(state) ? CLIENT_EMPTYING : state;
+    return awaits_channel && move_has_socket(state) ? CLIENT_DRAINING : state;
 }
 
 enum move_route move_route(enum move_state state, enum move_message message, enum move_topic topic, bool is_replayable)
 {
-    bool is_fenced = state >= CLIENT_EMPTYING;
+    bool is_fenced = state >= CLIENT_DRAINING;
     if (message == SENT_HEARTBEAT)
         return is_fenced ? ROUTE_ANSWER : ROUTE_SEND;
     if (state == CLIENT_CLOSING)
         return ROUTE_DROP;
     bool lacks_channel = topic == MOVE_TOPIC_LOST || (topic == MOVE_TOPIC_SERVED && is_fenced);
     if (message == SENT_PUSH && lacks_channel && is_replayable)
-        return ROUTE_KEEP;
-    if (state != CLIENT_WARNED)
-        return is_fenced ? ROUTE_HOLD : ROUTE_SEND;
+        return ROUTE_AFTER_JOIN;
+    if (state != CLIENT_AWAITING_REJOIN)
+        return is_fenced ? ROUTE_AFTER_CONNECT : ROUTE_SEND;
     bool is_for_old_channel = message != SENT_JOIN && (topic == MOVE_TOPIC_SERVED || topic == MOVE_TOPIC_REPEATED);
-    return is_for_old_channel ? ROUTE_SEND : ROUTE_HOLD;
+    return is_for_old_channel ? ROUTE_SEND : ROUTE_AFTER_CONNECT;
 }
 
 /* --- turns -------------------------------------------------------------------------------------------------------- */

@@ -1,7 +1,30 @@
 /*
- * move_rule.h: how a client of an application gets from one node to the next. A stopping node serves each client until
- * that client has joined again (H-5300). The rule only reads its arguments; the files that hosted/move.h names gather
- * them and take the steps.
+ * move_rule.h: how a client of an application gets from one node to the next, while its connection stays open. The rule
+ * only reads its arguments; the files that hosted/move.h names gather them and take the steps.
+ *
+ * A client's "socket" is its Phoenix socket, a process on a node. To "warn" a client is to send it phx_error, after
+ * which it buffers its pushes and joins again. Its "turn" is the moment at which a stopping node's client is warned.
+ * The "fence" is the gateway's last message to the old socket, which ends when it has handled everything before that.
+ *
+ *   NEW --> SETTLED -------------------------------------------+
+ *              | the node stops in order                       | the node crashes or hangs
+ *              v                                               |
+ *        AWAITING_TURN ----------------+                       |
+ *              | warned                | no turn in time:      |
+ *              v                       | fenced, not warned    |
+ *        AWAITING_REJOIN               |                       |
+ *              | new join held, fenced |                       |
+ *              v                       |                       |
+ *           DRAINING <-----------------+                       |
+ *              | the old socket has ended                      v
+ *              +------------- not warned yet ------------> NODE_LOST
+ *              v                                               | warned, shortly before the pace reaches it
+ *            QUEUED <------------------------------------------+
+ *              | applications[].rejoin_rate allows it
+ *              v
+ *          CONNECTING --> SETTLED on the next node, which gets the held joins
+ *
+ * A client that may not keep its connection, or that no node accepts, ends in CLOSING.
  */
 #ifndef BEAMGATE_MOVE_RULE_H
 #define BEAMGATE_MOVE_RULE_H
@@ -11,18 +34,18 @@
 
 /* A move leads down this list, may skip states, and ends with CLIENT_SETTLED or CLIENT_CLOSING. */
 enum move_state {
-    CLIENT_ASKING,   /* before its first admission */
-    CLIENT_SETTLED,  /* served by a node */
-    CLIENT_DUE,      /* served by a node that stops, until its turn */
-    CLIENT_WARNED,   /* it has had phx_error, and is served by that node until it joins again */
-    CLIENT_EMPTYING, /* its old channels work off their mailboxes, and get no more messages */
-    CLIENT_LOST,     /* without a node, but not told of that */
-    CLIENT_TOLD,     /* told, and waiting for the pace (hosted/move_pace.h) */
-    CLIENT_MOVING,   /* waiting for an admission on another node */
-    CLIENT_CLOSING   /* without a node, and closed once its old channels have ended */
+    CLIENT_NEW,             /* no node has accepted it yet */
+    CLIENT_SETTLED,         /* a node serves it */
+    CLIENT_AWAITING_TURN,   /* its node is stopping, and serves it as usual */
+    CLIENT_AWAITING_REJOIN, /* it has been warned; the old socket takes the pushes that were already on their way */
+    CLIENT_DRAINING,        /* its old channels work off their mailboxes, and get no more messages */
+    CLIENT_NODE_LOST,       /* it has no socket, and has not been warned */
+    CLIENT_QUEUED,          /* it has been warned, and waits for the pace (hosted/move_pace.h) */
+    CLIENT_CONNECTING,      /* it waits for connect/3 on another node */
+    CLIENT_CLOSING          /* it has no socket, and is closed once its old channels have ended */
 };
 
-/* What the stop of its node has for a client. */
+/* Whether a client may leave its stopping node yet. */
 enum move_turn {
     TURN_AWAITED,
     TURN_GIVEN,  /* it may join on another node now */
@@ -36,13 +59,13 @@ enum move_turn {
 
 static inline bool move_has_socket(enum move_state state)
 {
-    return state >= CLIENT_SETTLED && state <= CLIENT_EMPTYING;
+    return state >= CLIENT_SETTLED && state <= CLIENT_DRAINING;
 }
 
 /* Returns whether the client has begun to part from a socket that still runs. */
 static inline bool move_is_parting(enum move_state state)
 {
-    return state == CLIENT_WARNED || state == CLIENT_EMPTYING;
+    return state == CLIENT_AWAITING_REJOIN || state == CLIENT_DRAINING;
 }
 
 /* ---- the next step of a client that has a socket ---- */
@@ -96,10 +119,10 @@ enum move_topic {
 };
 
 enum move_route {
-    ROUTE_SEND,   /* to its socket */
-    ROUTE_HOLD,   /* to its next socket, as soon as there is one */
-    ROUTE_KEEP,   /* to its next socket, behind the topic's next join (H-5310) */
-    ROUTE_ANSWER, /* the gateway answers */
+    ROUTE_SEND,          /* to its socket */
+    ROUTE_AFTER_CONNECT, /* to its next socket, as soon as there is one */
+    ROUTE_AFTER_JOIN,    /* to its next socket, behind the topic's next join (H-5310) */
+    ROUTE_ANSWER,        /* the gateway answers */
     ROUTE_DROP
 };
 

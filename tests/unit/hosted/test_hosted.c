@@ -263,7 +263,7 @@ static void an_unknown_number_takes_the_node_from_its_clients(void **state)
     (void)state;
     tell(connect_client(0), "0");
     assert_int_equal(rig_node()->state, NODE_CLOSED);
-    assert_int_equal(ann->hosted->state, CLIENT_LOST);
+    assert_int_equal(ann->hosted->state, CLIENT_NODE_LOST);
 }
 
 /* */

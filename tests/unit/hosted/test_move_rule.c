@@ -17,53 +17,61 @@ static const struct {
     struct move_facts facts;
     struct move_step step;
 } steps[] = {
-    {"before its turn", {AT(100, DUE), .may_part = true, .has_unwarned = true}, {DO(DUE, WAIT, 0)}},
-    {"its turn", {AT(100, DUE), GIVEN, .has_unwarned = true}, {DO(WARNED, WAIT, 2100), JOIN_END(2100), .warns = true}},
-    {"only rejoin_topics", {AT(100, DUE), GIVEN}, {DO(EMPTYING, FENCE, 0), JOIN_END(2100)}},
-    {"a join runs", {AT(100, DUE), GIVEN, .awaits_join = true}, {DO(WARNED, WAIT, 2100), JOIN_END(2100)}},
+    {"before its turn", {AT(100, AWAITING_TURN), .may_part = true, .has_unwarned = true}, {DO(AWAITING_TURN, WAIT, 0)}},
+    {"its turn",
+     {AT(100, AWAITING_TURN), GIVEN, .has_unwarned = true},
+     {DO(AWAITING_REJOIN, WAIT, 2100), JOIN_END(2100), .warns = true}},
+    {"only rejoin_topics", {AT(100, AWAITING_TURN), GIVEN}, {DO(DRAINING, FENCE, 0), JOIN_END(2100)}},
+    {"a join runs",
+     {AT(100, AWAITING_TURN), GIVEN, .awaits_join = true},
+     {DO(AWAITING_REJOIN, WAIT, 2100), JOIN_END(2100)}},
     {"that join has its reply",
-     {AT(900, WARNED), WARNED_AT(100), .has_unwarned = true},
-     {DO(WARNED, WAIT, 2900), JOIN_END(2900), .warns = true}},
+     {AT(900, AWAITING_REJOIN), WARNED_AT(100), .has_unwarned = true},
+     {DO(AWAITING_REJOIN, WAIT, 2900), JOIN_END(2900), .warns = true}},
     {"a join is missing",
-     {AT(2099, WARNED), WARNED_AT(100), .awaits_join = true},
-     {DO(WARNED, WAIT, 2100), JOIN_END(2100)}},
-    {"all have joined", {AT(1100, WARNED), WARNED_AT(100)}, {DO(EMPTYING, FENCE, 0), JOIN_END(2100)}},
+     {AT(2099, AWAITING_REJOIN), WARNED_AT(100), .awaits_join = true},
+     {DO(AWAITING_REJOIN, WAIT, 2100), JOIN_END(2100)}},
+    {"all have joined", {AT(1100, AWAITING_REJOIN), WARNED_AT(100)}, {DO(DRAINING, FENCE, 0), JOIN_END(2100)}},
     {"it does not join",
-     {AT(2100, WARNED), WARNED_AT(100), .awaits_join = true},
-     {DO(EMPTYING, FENCE, 0), JOIN_END(2100)}},
+     {AT(2100, AWAITING_REJOIN), WARNED_AT(100), .awaits_join = true},
+     {DO(DRAINING, FENCE, 0), JOIN_END(2100)}},
     {"its join is behind a long message",
-     {AT(2100, WARNED), WARNED_AT(100), .awaits_join = true, .is_sending = true},
-     {DO(WARNED, WAIT, 2350), JOIN_END(2100)}},
+     {AT(2100, AWAITING_REJOIN), WARNED_AT(100), .awaits_join = true, .is_sending = true},
+     {DO(AWAITING_REJOIN, WAIT, 2350), JOIN_END(2100)}},
     {"that message outlasts the wait",
-     {AT(7000, WARNED), WARNED_AT(100), .awaits_join = true, .is_sending = true},
-     {DO(EMPTYING, FENCE, 0), JOIN_END(2100)}},
+     {AT(7000, AWAITING_REJOIN), WARNED_AT(100), .awaits_join = true, .is_sending = true},
+     {DO(DRAINING, FENCE, 0), JOIN_END(2100)}},
     {"a long message follows its joins",
-     {AT(1100, WARNED), WARNED_AT(100), .is_sending = true},
-     {DO(EMPTYING, FENCE, 0), JOIN_END(2100)}},
+     {AT(1100, AWAITING_REJOIN), WARNED_AT(100), .is_sending = true},
+     {DO(DRAINING, FENCE, 0), JOIN_END(2100)}},
     {"the wait ends before its join",
-     {AT(7000, WARNED), WARNED_AT(6000), .awaits_join = true},
-     {DO(WARNED, WAIT, 8000), JOIN_END(8000)}},
-    {"mailboxes", {AT(1200, EMPTYING), WARNED_AT(100)}, {DO(EMPTYING, WAIT, 0), JOIN_END(2100)}},
-    {"no timer ends a socket", {AT(60000, EMPTYING), WARNED_AT(100)}, {DO(EMPTYING, WAIT, 0), JOIN_END(2100)}},
+     {AT(7000, AWAITING_REJOIN), WARNED_AT(6000), .awaits_join = true},
+     {DO(AWAITING_REJOIN, WAIT, 8000), JOIN_END(8000)}},
+    {"mailboxes", {AT(1200, DRAINING), WARNED_AT(100)}, {DO(DRAINING, WAIT, 0), JOIN_END(2100)}},
+    {"no timer ends a socket", {AT(60000, DRAINING), WARNED_AT(100)}, {DO(DRAINING, WAIT, 0), JOIN_END(2100)}},
     {"no turn in time",
-     {AT(3000, DUE), .turn = TURN_MISSED, .may_part = true, .has_unwarned = true},
-     {DO(EMPTYING, FENCE, 0), JOIN_END(5000)}},
+     {AT(3000, AWAITING_TURN), .turn = TURN_MISSED, .may_part = true, .has_unwarned = true},
+     {DO(DRAINING, FENCE, 0), JOIN_END(5000)}},
     {"mailboxes, not told",
-     {AT(3100, EMPTYING), .turn = TURN_MISSED, JOIN_END(5000), .has_unwarned = true},
-     {DO(EMPTYING, WAIT, 0), JOIN_END(5000)}},
+     {AT(3100, DRAINING), .turn = TURN_MISSED, JOIN_END(5000), .has_unwarned = true},
+     {DO(DRAINING, WAIT, 0), JOIN_END(5000)}},
     {"it pushes meanwhile",
-     {AT(3100, EMPTYING), .turn = TURN_MISSED, JOIN_END(5000), .has_unwarned = true, .has_kept_push = true},
-     {DO(EMPTYING, WAIT, 0), JOIN_END(5000), .warns = true}},
-    {"left to the drainer", {AT(3000, DUE), .turn = TURN_NONE, .may_part = true}, {DO(SETTLED, WAIT, 0)}},
-    {"it has joined a LiveView", {AT(100, DUE), .turn = TURN_GIVEN, .has_unwarned = true}, {DO(SETTLED, WAIT, 0)}},
-    {"it came after the wait", {AT(7000, DUE), .turn = TURN_MISSED, .may_part = true}, {DO(SETTLED, WAIT, 0)}},
+     {AT(3100, DRAINING), .turn = TURN_MISSED, JOIN_END(5000), .has_unwarned = true, .has_kept_push = true},
+     {DO(DRAINING, WAIT, 0), JOIN_END(5000), .warns = true}},
+    {"left to the drainer", {AT(3000, AWAITING_TURN), .turn = TURN_NONE, .may_part = true}, {DO(SETTLED, WAIT, 0)}},
+    {"it has joined a LiveView",
+     {AT(100, AWAITING_TURN), .turn = TURN_GIVEN, .has_unwarned = true},
+     {DO(SETTLED, WAIT, 0)}},
+    {"it came after the wait",
+     {AT(7000, AWAITING_TURN), .turn = TURN_MISSED, .may_part = true},
+     {DO(SETTLED, WAIT, 0)}},
 
     {"settled", {AT(20000, SETTLED), .rejoin_end_us = MS(15000)}, {DO(SETTLED, WAIT, 0)}},
     {"it owes a join", {AT(14999, SETTLED), OWES(15000)}, {DO(SETTLED, WAIT, 15000)}},
     {"it is deaf", {AT(15000, SETTLED), OWES(15000)}, {DO(SETTLED, RECONNECT, 0)}},
-    {"deaf before its turn", {AT(100, DUE), OWES(100), .may_part = true}, {DO(DUE, RECONNECT, 0)}},
-    {"deaf, and about to move", {AT(100, EMPTYING), WARNED_AT(0), OWES(100)}, {DO(EMPTYING, WAIT, 0), JOIN_END(2000)}},
-    {"without a socket", {AT(20000, MOVING), OWES(15000)}, {DO(MOVING, WAIT, 0)}},
+    {"deaf before its turn", {AT(100, AWAITING_TURN), OWES(100), .may_part = true}, {DO(AWAITING_TURN, RECONNECT, 0)}},
+    {"deaf, and about to move", {AT(100, DRAINING), WARNED_AT(0), OWES(100)}, {DO(DRAINING, WAIT, 0), JOIN_END(2000)}},
+    {"without a socket", {AT(20000, CONNECTING), OWES(15000)}, {DO(CONNECTING, WAIT, 0)}},
 };
 
 static void each_step_is_as_in_the_table(void **state)
@@ -78,25 +86,29 @@ static void each_step_is_as_in_the_table(void **state)
     }
 }
 
-/* A letter for each move_topic: unknown, served, repeated, lost, superseded. The letters are those of the routes. */
+/* A letter for each move_topic: unknown, served, repeated, lost, superseded. The message is Sent, Held for the
+ * connect, Kept for the join, Answered or Dropped. */
 static const struct {
     enum move_state state;
     const char *replayable_push, *other_push, *join, *leave, *heartbeat;
 } routes[] = {
     {CLIENT_SETTLED, "SSSKS", "SSSSS", "SSSSS", "SSSSS", "SSSSS"},
-    {CLIENT_DUE, "SSSKS", "SSSSS", "SSSSS", "SSSSS", "SSSSS"},
-    {CLIENT_WARNED, "HSSKH", "HSSHH", "HHHHH", "HSSHH", "SSSSS"},
-    {CLIENT_EMPTYING, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
-    {CLIENT_LOST, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
-    {CLIENT_TOLD, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
-    {CLIENT_MOVING, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
+    {CLIENT_AWAITING_TURN, "SSSKS", "SSSSS", "SSSSS", "SSSSS", "SSSSS"},
+    {CLIENT_AWAITING_REJOIN, "HSSKH", "HSSHH", "HHHHH", "HSSHH", "SSSSS"},
+    {CLIENT_DRAINING, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
+    {CLIENT_NODE_LOST, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
+    {CLIENT_QUEUED, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
+    {CLIENT_CONNECTING, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
     {CLIENT_CLOSING, "DDDDD", "DDDDD", "DDDDD", "DDDDD", "AAAAA"},
 };
 
 static void expect_routes(enum move_state state, enum move_message message, bool is_replayable, const char *expected)
 {
-    static const char letters[] = {
-        [ROUTE_SEND] = 'S', [ROUTE_HOLD] = 'H', [ROUTE_KEEP] = 'K', [ROUTE_ANSWER] = 'A', [ROUTE_DROP] = 'D'};
+    static const char letters[] = {[ROUTE_SEND] = 'S',
+                                   [ROUTE_AFTER_CONNECT] = 'H',
+                                   [ROUTE_AFTER_JOIN] = 'K',
+                                   [ROUTE_ANSWER] = 'A',
+                                   [ROUTE_DROP] = 'D'};
     char got[MOVE_TOPIC_SUPERSEDED + 2] = "";
     for (unsigned topic = 0; topic <= MOVE_TOPIC_SUPERSEDED; topic++)
         got[topic] = letters[move_route(state, message, (enum move_topic)topic, is_replayable)];
@@ -121,9 +133,9 @@ static void each_message_goes_as_in_the_table(void **state)
 static void a_topic_stays_behind_the_fence_until_its_old_channel_has_ended(void **state)
 {
     (void)state;
-    for (enum move_state s = CLIENT_ASKING; s <= CLIENT_CLOSING; s++) {
+    for (enum move_state s = CLIENT_NEW; s <= CLIENT_CLOSING; s++) {
         assert_int_equal(move_state_of_topic(s, false), s);
-        assert_int_equal(move_state_of_topic(s, true), move_has_socket(s) ? CLIENT_EMPTYING : s);
+        assert_int_equal(move_state_of_topic(s, true), move_has_socket(s) ? CLIENT_DRAINING : s);
     }
 }
 
