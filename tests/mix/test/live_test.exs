@@ -2,6 +2,8 @@
 defmodule LiveTest do
   use ExUnit.Case, async: true
 
+  alias Beamgate.Service.Runtime.Changes
+
   @wait_ms 60_000
   @messages ["red", "2026-03-01", {:default}]
 
@@ -18,6 +20,16 @@ defmodule LiveTest do
     assert Map.take(twin, same) == Map.take(function, same)
     assert %{response_type: :stream, beamgate_twin: true, timeout: :infinity, retry: nil, after_execute: nil} = twin
     assert twin.mfa == {Rooms, :"exposed_messages@2.0.0+scope(team)+changes", []}
+  end
+
+  test "F-5800: a twin has its function's permission callback" do
+    twin = Enum.find(elem(Desks.get_config(), 1), &(&1.request_type == "list:changes"))
+    assert {Desks.Exposed.Precheck, :allowed?, [Desks, _, {Desks, :allowed?, []}, _]} = twin.permission_callback
+  end
+
+  test "F-5802: a twin is checked every five minutes, unless the gateway names a period" do
+    assert Changes.with_checks(%{}) == %{scope_check_interval_ms: 300_000}
+    assert Changes.with_checks(%{scope_check_interval_ms: 7}) == %{scope_check_interval_ms: 7}
   end
 
   test "F-5801: the subscribing function gets the scope or caller, and only the named arguments" do

@@ -17,6 +17,20 @@ defmodule ScopeCheckTest do
     for tenth <- 0..9, do: assert(counts[tenth] in 700..1300)
   end
 
+  test "F-5411: a check that hangs is killed after its timeout, and ends no stream" do
+    test = self()
+    ScopeCheck.keep(fn -> Process.sleep(:infinity) end, test)
+    ScopeCheck.start(test, %{stream_pid: test, scope_check_interval_ms: 1})
+    assert_receive {ScopeCheck, %{timeout_ms: 30_000} = due}, 60_000
+    :erlang.trace(test, true, [:procs, :set_on_spawn, tracer: spawn_link(fn -> report_kill(test) end)])
+    ScopeCheck.run(%{due | timeout_ms: 1})
+    assert_receive {ScopeCheck, :ended, {:undecided, "a timeout"}}, 20_000
+    assert_receive :killed, 20_000
+    refute_received {:error, _}
+  end
+
+  defp report_kill(test), do: receive(do: ({:trace, _, :exit, :killed} -> send(test, :killed)))
+
   test "F-5410: a stream whose check has been purged is interrupted, and not left unchecked" do
     [{module, _}] = Code.compile_string("defmodule ScopeCheckTest.Old do def check, do: fn -> self() end end")
     start(module.check(), 1)

@@ -10,6 +10,7 @@ defmodule Beamgate.Service.Home do
   @sources Enum.map(@files, &{Path.basename(&1, ".ex"), File.read!(&1)})
   @for_selections ~w(selection selection_check scalar_text result_types)
   @for_streams ~w(producer credit scope_check)
+  @for_twins ~w(changes subscriber)
 
   @doc "Defines the modules that a service needs beside itself, and returns the prefix of the runtime's names."
   @spec provide(Macro.Env.t(), [Definition.t()]) :: module()
@@ -48,7 +49,7 @@ defmodule Beamgate.Service.Home do
   defp needed?(name, definitions) when name in @for_selections, do: Enum.any?(definitions, & &1.selection)
   defp needed?("items", definitions), do: Enum.any?(definitions, &Definition.changes_items?/1)
   defp needed?(name, definitions) when name in @for_streams, do: Enum.any?(definitions, &(&1.item != :none))
-  defp needed?("changes", definitions), do: Enum.any?(definitions, & &1.twin)
+  defp needed?(name, definitions) when name in @for_twins, do: Enum.any?(definitions, & &1.twin)
   defp needed?("precheck", definitions), do: Enum.any?(definitions, & &1.fields[:permission_callback])
   defp needed?(_, _), do: true
 
