@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/map.h"
+#include "system/system.h"
 
 /* Raise LAYOUT whenever the contents of a region change their form or meaning. Old and new workers then use different
  * parts of the file during an upgrade. */
@@ -107,6 +108,8 @@ void *shared_memory_map(const struct shared_memory *m, enum shared_region which,
         *size = h.size[which] ? (size_t)h.size[which] : *size;
         region = mmap(NULL, *size, PROT_READ | PROT_WRITE, MAP_SHARED, m->fd, offset_of(which));
     }
+    if (region != MAP_FAILED) /* A core dump would allocate every page of the sparse file (W-7500). */
+        system_exclude_from_core(region, *size);
     if (region != MAP_FAILED && h.size[which] == 0)
         init(region, *size);
     h.size[which] = *size;

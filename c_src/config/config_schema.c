@@ -330,8 +330,8 @@ static const char *check_port_range(const char *text)
 static const char *check_workers(const char *text)
 {
     unsigned n;
-    bool is_count = slice_decimal(slice_str(text), CONFIG_WORKERS_MAX, &n) && n > 0;
-    return is_count || strcmp(text, "auto") == 0 ? NULL : "is neither auto nor a number from 1 to 128";
+    bool is_count = slice_decimal(slice_str(text), CONFIG_WORKERS_MAX, &n);
+    return is_count || strcmp(text, "auto") == 0 ? NULL : "is neither auto nor a number from 0 to 128";
 }
 
 static const char *check_fleet(const char *text)

@@ -8,7 +8,9 @@
 #include <uv.h>
 
 #include "cluster/dist/node_identity.h"
+#include "config/config_files.h"
 #include "config_acme.h"
+#include "config_schema.h"
 #include "system/system.h"
 
 static const struct {
@@ -508,6 +510,13 @@ static bool serves_only_child(const struct server_config *c)
     return true;
 }
 
+/* A parent replaces a worker that crashes or hangs, so the application outlives both (N-7500). */
+static void set_default_workers(struct server_config *c)
+{
+    if (!c->workers && this_system.has_workers && config_release_rank(c->defaults) >= config_release_rank("1.2"))
+        config_replace_text(&c->workers, "1");
+}
+
 struct server_config *flags_run_config(const struct flags *f, const char *file, struct config_report *report)
 {
     const struct flags all = with_child(f);
@@ -526,6 +535,8 @@ struct server_config *flags_run_config(const struct flags *f, const char *file, 
         config_note(report, true, CONFIG_RUN_NAME, "there is no memory for the configuration");
     buf_fini(&below);
     buf_fini(&above);
+    if (c)
+        set_default_workers(c);
     if (!c || serves_only_child(c))
         return c;
     config_note(report, true, file ? file : CONFIG_RUN_NAME,

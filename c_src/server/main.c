@@ -75,7 +75,8 @@ static const char usage[] =
     "      --log-format FORMAT  logfmt or json (logfmt)\n"
     "      --admin-port N       the port for /metrics and the console (none)\n"
     "      --admin-address IP   its address (127.0.0.1)\n"
-    "      --workers N          the number of worker processes, or auto for one on each core (a single process)\n"
+    "      --workers N          the number of worker processes, auto for one on each core, or 0 for a single\n"
+    "                           process (0; with run and --defaults 1.2 or later, 1)\n"
     "NODE may be a pattern such as 'myapp*@*'; such nodes are found at the addresses of DNS_CLUSTER_QUERY. The cookie\n"
     "may also come from RELEASE_COOKIE, else from ~/.erlang.cookie. token: checks a Phoenix.Token with "
     "SECRET_KEY_BASE.\n"
@@ -457,9 +458,10 @@ static int serve(const struct server_config *c, const struct command *cmd, char 
                  log_text(slice_str(cmd->with.default_cookie_file)));
     if (cmd->run)
         run_defer_ports(c, !cmd->worker || cmd->worker->slot == 0);
-    if (c->workers && !this_system.has_workers)
+    bool wants_workers = !cmd->worker && worker_count(c) > 0;
+    if (wants_workers && !this_system.has_workers)
         log_warning("server", "workers need Linux, so one process serves", "option=workers");
-    else if (c->workers && !cmd->worker)
+    else if (wants_workers)
         return parent_run(c, cmd->files, cmd->argv);
     struct server *s = process_start_threads(&e) == BG_OK ? server_new_process(c, cookie, cmd->worker, &e) : NULL;
     file_use_set(NULL);

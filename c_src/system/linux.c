@@ -120,13 +120,18 @@ void *system_reserve(size_t size)
     if (base == MAP_FAILED)
         return NULL;
     madvise(base, size, MADV_NOHUGEPAGE);
-    madvise(base, size, MADV_DONTDUMP);
+    system_exclude_from_core(base, size);
     return base;
 }
 
 void system_include_in_core(void *pages, size_t size)
 {
     madvise(pages, size, MADV_DODUMP);
+}
+
+void system_exclude_from_core(void *pages, size_t size)
+{
+    madvise(pages, size, MADV_DONTDUMP);
 }
 
 struct process_memory system_memory(void)

@@ -146,6 +146,11 @@ void system_include_in_core(void *pages, size_t size)
     (void)pages, (void)size;
 }
 
+void system_exclude_from_core(void *pages, size_t size)
+{
+    (void)pages, (void)size;
+}
+
 struct process_memory system_memory(void)
 {
     size_t resident = 0;

@@ -63,6 +63,8 @@ int system_memory_file(const char *name);
 void *system_reserve(size_t size);
 /* Includes such pages in a core file, which leaves them out at first. */
 void system_include_in_core(void *pages, size_t size);
+/* Leaves mapped pages out of a core file, where that is possible. */
+void system_exclude_from_core(void *pages, size_t size);
 
 struct process_memory {
     uint64_t resident_bytes, text_bytes;

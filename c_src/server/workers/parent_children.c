@@ -7,6 +7,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "ops/run/run.h"
 #include "parent_state.h"
 #include "server/server.h"
 #include "system/children.h"
@@ -15,8 +16,11 @@
 
 /* Silence is counted in ticks of the parent, so a machine that was suspended does not make every worker look dead. */
 enum { HANG_TICKS = 10000000 / WORKER_BEAT_US, START_TICKS = 6 * HANG_TICKS };
+enum { REPORT_TICKS = 500000 / WORKER_BEAT_US }; /* time for a hanging worker to log its stack */
+enum { RUN_FAILED_STARTS_MAX = 10 };
 #define BACKOFF_MIN_US UINT64_C(100000)
 #define BACKOFF_MAX_US UINT64_C(10000000)
+#define RUN_BACKOFF_MAX_US UINT64_C(1000000)
 #define STEADY_US UINT64_C(10000000) /* age from which a worker is replaced at once */
 
 /* ---- releases ------------------------------------------------------------------------------------------ */
@@ -76,6 +80,15 @@ static void catch_up(struct child *c)
     c->reloads = UINT32_MAX;
 }
 
+static void take_state(struct child *c)
+{
+    if (child_entry(c)->state == WORKER_READY) {
+        c->was_ready = true;
+        c->failed_starts = 0;
+    }
+    catch_up(c);
+}
+
 static void read_messages(struct child *c)
 {
     int message, fd;
@@ -87,7 +100,7 @@ static void read_messages(struct child *c)
         else if (message == WORKER_OBJECTS)
             upgrade_take_objection(c->parent, fd);
         else if (message == WORKER_CHANGED)
-            catch_up(c);
+            take_state(c);
         else if (message == WORKER_WANT_METRICS)
             reports_want_metrics(c);
         else if (message == WORKER_METRICS)
@@ -193,7 +206,11 @@ static void clear(struct child *c)
     close(c->channel);
     child_entry(c)->state = WORKER_ABSENT;
     memset(child_entry(c), 0, sizeof(struct worker_entry));
-    *c = (struct child){.parent = c->parent, .slot = c->slot, .failures = c->failures, .restarts = c->restarts};
+    *c = (struct child){.parent = c->parent,
+                        .slot = c->slot,
+                        .failures = c->failures,
+                        .failed_starts = c->failed_starts,
+                        .restarts = c->restarts};
 }
 
 bool child_start(struct child *c, const struct release *r)
@@ -232,22 +249,38 @@ bool child_start(struct child *c, const struct release *r)
     return true;
 }
 
-/* Returns the pause before the next start in this slot. */
+/* Returns the pause before the next start in this slot. Under `beamgate run`, the whole site waits that long. */
 static uint64_t back_off(struct child *c)
 {
     uint64_t us = c->failures == 0 ? 0 : c->failures > 8 ? BACKOFF_MAX_US : BACKOFF_MIN_US << (c->failures - 1);
-    us = us < BACKOFF_MAX_US ? us : BACKOFF_MAX_US;
+    uint64_t max_us = run_is_gateway() ? RUN_BACKOFF_MAX_US : BACKOFF_MAX_US;
+    us = us < max_us ? us : max_us;
     c->failures++;
     c->next_start_us = c->parent->timers.now_us + us;
     return us;
 }
 
+static bool no_worker_can_start(const struct parent *p)
+{
+    for (uint32_t i = 0; i < p->board->count; i++)
+        if (p->children[i].failed_starts < RUN_FAILED_STARTS_MAX)
+            return false;
+    return true;
+}
+
 void children_fill(struct parent *p)
 {
+    if (no_worker_can_start(p) && run_is_gateway()) {
+        log_error("workers", "no worker can start, so the gateway stops", "attempts=%d hint=\"%s\"",
+                  RUN_FAILED_STARTS_MAX, "the errors above say why each worker ended before it was ready");
+        parent_quit(p, EXIT_FAILED);
+        return;
+    }
     for (struct child *c = p->children; c < p->children + p->board->count; c++) {
         if (c->pid || p->timers.now_us < c->next_start_us || child_start(c, &p->release))
             continue;
         log_error("workers", "cannot start a worker", "worker=%u reason=\"%s\"", c->slot + 1, strerror(errno));
+        c->failed_starts++;
         (void)back_off(c);
     }
 }
@@ -261,6 +294,14 @@ static void report_losses(const struct child *c, int pid)
         log_error("workers", "any acknowledged calls that waited in the worker are lost",
                   "worker=%u pid=%d hint=\"%s\"", c->slot + 1, pid,
                   "async and none calls wait there for a bound, a node or a retry; their number is unknown");
+}
+
+/* A worker that fails at the gateway's first start would fail again. But under `beamgate run`, the application has
+ * already started, so a crash is worth another attempt (N-7501). */
+static bool ends_gateway(const struct parent *p, int status)
+{
+    bool is_retried = WIFSIGNALED(status) && run_is_gateway();
+    return !p->started_told && !is_retried;
 }
 
 static void on_ended(struct child *c, int status)
@@ -278,6 +319,8 @@ static void on_ended(struct child *c, int status)
         report_losses(c, pid);
     if (retired || p->timers.now_us - c->started_us >= STEADY_US)
         c->failures = 0;
+    if (!c->was_ready)
+        c->failed_starts++;
     clear(c);
     if (p->board->stopping || retired || is_spare) {
         log_write(in_order ? LOG_INFO : LOG_ERROR, "workers", "worker ended", "worker=%u pid=%d %s=%d", c->slot + 1,
@@ -285,7 +328,7 @@ static void on_ended(struct child *c, int status)
         bool is_worse = p->exit_code == EXIT_STOPPED || (p->exit_code == EXIT_FORCED && !in_order);
         if (p->board->stopping && is_worse)
             p->exit_code = code;
-    } else if (!p->started_told && !in_order) {
+    } else if (!in_order && ends_gateway(p, status)) {
         log_error("workers", "a worker cannot start", "worker=%u %s=%d", c->slot + 1, how, number);
         parent_quit(p, code);
     } else {
@@ -306,16 +349,26 @@ void children_reap(struct parent *p)
                 on_ended(&p->children[i], status);
 }
 
-void children_watch(struct parent *p)
+/* SIGABRT makes the worker log where it hangs (W-7501). A worker that is stopped obeys only SIGKILL. */
+static void watch(struct child *c)
 {
-    for (struct child *c = p->children; c <= p->children + p->board->count; c++) {
-        uint64_t beat_us = child_entry(c)->beat_us;
-        c->silent_ticks = !c->pid || beat_us != c->seen_beat_us ? 0 : c->silent_ticks + 1;
-        c->seen_beat_us = beat_us;
-        if (c->killed || c->silent_ticks < (beat_us ? HANG_TICKS : START_TICKS))
-            continue;
+    uint64_t beat_us = child_entry(c)->beat_us;
+    c->silent_ticks = beat_us != c->seen_beat_us ? 0 : c->silent_ticks + 1;
+    c->seen_beat_us = beat_us;
+    if (c->aborted_ticks) {
+        if (c->aborted_ticks++ == REPORT_TICKS)
+            kill(c->pid, SIGKILL);
+    } else if (c->silent_ticks >= (beat_us ? HANG_TICKS : START_TICKS)) {
         log_error("workers", "worker hangs and is killed", "worker=%u pid=%d silent_s=%u", c->slot + 1, (int)c->pid,
                   c->silent_ticks / (1000000 / WORKER_BEAT_US));
-        c->killed = kill(c->pid, SIGKILL) == 0;
+        kill(c->pid, SIGABRT);
+        c->aborted_ticks = 1;
     }
+}
+
+void children_watch(struct parent *p)
+{
+    for (struct child *c = p->children; c <= p->children + p->board->count; c++)
+        if (c->pid)
+            watch(c);
 }

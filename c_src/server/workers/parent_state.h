@@ -29,13 +29,15 @@ struct child {
     uint32_t release;
     uint32_t reloads; /* of its release when it was started */
     bool retiring;
-    bool killed;
+    bool was_ready;
     bool wants_metrics;
     bool owes_metrics;
     uint64_t started_us;
     uint64_t seen_beat_us;
     uint32_t silent_ticks;
-    uint32_t failures; /* in a row, for the backoff */
+    uint32_t aborted_ticks; /* since the parent has sent SIGABRT for a hang, or 0 */
+    uint32_t failures;      /* in a row, for the backoff */
+    uint32_t failed_starts; /* since a worker was last ready in this slot */
     uint32_t restarts;
     uint64_t next_start_us;
 };
@@ -108,7 +110,7 @@ bool child_start(struct child *c, const struct release *r);
 void child_retire(struct child *c);
 /* Collects the workers that have ended. */
 void children_reap(struct parent *p);
-/* Starts the workers that are missing and due. */
+/* Starts the workers that are missing and due. Under `beamgate run`, it quits if none can start (N-7502). */
 void children_fill(struct parent *p);
 /* Kills the workers that hang. It is called every WORKER_BEAT_US. */
 void children_watch(struct parent *p);

@@ -1,0 +1,101 @@
+// The worker of `beamgate run` hangs, or dies during a start, an upgrade or a stop (N-7500 to N-7502).
+// run_crashes.test.js has the usual crash.
+// @slow waits ten seconds for a worker that hangs
+// @partly-timed
+"use strict";
+const assert = require("node:assert/strict");
+const net = require("node:net");
+const { after, before, it } = require("node:test");
+const { Run, TIMED, eventually, freePort } = require("../harness");
+const { parentOf, startSupervised } = require("../support/supervised");
+
+let run;
+
+before(async () => (run = await Run.start()));
+after(() => run?.stop());
+
+const startedWorker = async (app, number, from = 0) =>
+  Number(/pid=(\d+)/.exec(await app.waitLine(new RegExp(`worker started" worker=${number} `), 0, from))[1]);
+
+async function assertServesAndStops(app) {
+  assert.equal(await app.page(), "Shop.Endpoint");
+  assert.equal(app.starts(), 1);
+  assert.equal((await app.kill("SIGTERM")).code, 0, app.log());
+}
+
+for (const [signal, limitMs] of Object.entries({ SIGKILL: 1000, SIGSTOP: 12000 })) {
+  it(`pages are back within ${limitMs} ms of ${signal}`, async (t) => {
+    const app = await (await startSupervised(run)).open();
+    process.kill(await app.worker(), signal);
+    const began = Date.now();
+    await app.waitLine(/worker ended and is replaced/);
+    await app.page();
+    t.diagnostic(`${Date.now() - began} ms`);
+    if (TIMED) assert.ok(Date.now() - began < limitMs);
+    await assertServesAndStops(app);
+  });
+}
+
+it("workers that get ready may crash any number of times", async () => {
+  const app = await (await startSupervised(run)).open();
+  for (let round = 0; round < 12; round++) {
+    const pid = await app.worker();
+    process.kill(pid, "SIGKILL");
+    await app.waitLine(new RegExp(`worker ended.* pid=${pid} `));
+  }
+  await assertServesAndStops(app);
+});
+
+it("the first worker is replaced if it is killed during its start", async () => {
+  const app = await startSupervised(run);
+  process.kill(await startedWorker(app, 1), "SIGKILL");
+  await app.waitLine(/worker ended and is replaced/);
+  await assertServesAndStops(await app.open());
+});
+
+it("run fails when another program has taken the node port that each new worker needs", async (t) => {
+  const port = await freePort();
+  const app = await (await startSupervised(run, { node: { listen_port: port } })).open();
+  const worker = await app.worker();
+  const parent = parentOf(worker);
+  const other = net.createServer();
+  t.after(() => other.close());
+  process.kill(parent, "SIGSTOP");
+  process.kill(worker, "SIGKILL");
+  const listen = (resolve, reject) => other.once("error", reject).listen(port, "127.0.0.1", () => resolve(true));
+  await eventually(() => new Promise(listen), "the port is free");
+  process.kill(parent, "SIGCONT");
+  await app.waitLine(/no worker can start/);
+  assert.equal((await app.exited).code, 1);
+});
+
+for (const victim of ["old worker", "spare", "new worker"]) {
+  it(`the application outlives an upgrade whose ${victim} is killed`, async () => {
+    const app = await (await startSupervised(run)).open();
+    const old = await app.worker();
+    const from = app.lines.length;
+    const upgrade = app.ctl("upgrade");
+    const started = await startedWorker(app, victim === "new worker" ? 1 : 2, from);
+    process.kill(victim === "old worker" ? old : started, "SIGKILL");
+    await upgrade;
+    await app.waitLine(/worker ended.* signal=9/);
+    await assertServesAndStops(app);
+  });
+}
+
+it("a worker that is killed in its drain is not replaced, and the application stops", async () => {
+  const app = await (await startSupervised(run, { drain: { delay_ms: 600000 } })).open();
+  const worker = await app.worker();
+  app.process.kill("SIGTERM");
+  await app.waitLine(/stopping: \/ready answers 503/);
+  process.kill(worker, "SIGKILL");
+  assert.equal((await app.exited).code, 1);
+  assert.match(app.log(), /stopping the application/);
+  assert.equal(app.log(Infinity).match(/worker started/g).length, 1);
+});
+
+it("older defaults keep their single process", async () => {
+  const app = await (await startSupervised(run, { defaults: "1.1" })).open();
+  assert.doesNotMatch(app.log(Infinity), /worker/);
+  await assertServesAndStops(app);
+});
