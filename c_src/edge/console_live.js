@@ -128,20 +128,29 @@ function named(service, type) {
   return href ? make("a", { href }, name) : name || null;
 }
 
+// A node's refusal has its error code as the class, so a wrong argument would have two names, by who has found it.
+const classOf = (failure) => (failure.class === "invalid_argument" ? "invalid_request" : failure.class);
+
+function requestId(id) {
+  const element = make("code", { className: "request-id" }, id);
+  element.title = element.textContent;
+  return element;
+}
+
 // Equal rows are shown once, with the time and the request id of the newest.
 function showRecent({ failed, refused }) {
   const all = [...(kind.value === "refused" ? [] : failed), ...(kind.value === "failed" ? [] : refused)];
   const groups = new Map(), wanted = search.value.trim().toLowerCase();
   for (const f of all.sort((a, b) => b.at_ms - a.at_ms)) {
-    const texts = [f.class, f.service, f.function, f.node, f.reason], key = JSON.stringify(texts);
+    const texts = [classOf(f), f.service, f.function, f.node, f.reason], key = JSON.stringify(texts);
     if (![...texts, f.request_id].some((text) => text.toLowerCase().includes(wanted))) continue;
     if (!groups.has(key)) groups.set(key, { ...f, times: 0, tone: failed.includes(f) ? "bad" : "warn" });
     groups.get(key).times++;
   }
   const rows = [...groups.values()].slice(0, FAILURES_SHOWN).map((f) => [
     new Date(f.at_ms).toLocaleString([], Date.now() - f.at_ms < 864e5 ? { timeStyle: "medium" } : {}), `${f.times}×`,
-    pill(f.class, f.tone), named(f.service, f.function), f.node || null, code(f.request_id), f.reason]);
-  tables.recent.fill(rows, rows.length ? "" : wanted ? "None fits." : "None since the start.");
+    pill(classOf(f), f.tone), named(f.service, f.function), f.node || null, requestId(f.request_id), f.reason]);
+  tables.recent.fill(rows, rows.length ? "" : wanted ? "No matches." : "None since the start.");
 }
 
 const share = (part, all, tone) =>
@@ -204,7 +213,7 @@ function fillOrdered(id, things, cells) {
   const rest = things.length - first.length;
   tables[id].hidden &&= things.length === 0;
   tables[id].fill(first.map((thing) => [label(thing), ...cells(thing.rows)]),
-    rest ? `and ${rest} more` : first.length ? "" : "None of late.");
+    rest ? `and ${rest} more` : first.length ? "" : "None recently.");
 }
 
 // The gateway forgets a route after 20 s, which is too soon for somebody who clicks around and then looks.

@@ -157,7 +157,8 @@ static void put_clients(uint32_t clients, struct buf *out)
 {
     const char *about = clients >= OUTCOME_CLIENTS_MAX ? "more than " : clients >= OUTCOME_MANY_CLIENTS ? "about " : "";
     if (clients)
-        buf_printf(out, " This hits %s%u client%s.", about, clients, clients > 1 ? "s" : "");
+        buf_printf(out, " This affects %s%u %s.", about, clients,
+                   clients > 1 ? "users or addresses" : "user or address");
 }
 
 static void report(const struct server *s, struct health *h, enum outcome how, const struct outcome_verdict *v)

@@ -174,11 +174,14 @@ describe("the console of a developer", needsBrowser, () => {
     @doc "Clears the <b>desk</b>."
     def clear, do: {:error, :not_found}
     def count(info), do: (send(info.stream_pid, :complete); {:ok, "begun"})
+    def watch(_info), do: {:ok, "watching"}
+    def picky, do: {:error, {:invalid_argument, "that date does not exist"}}
     def order(shop, items), do: {:ok, [shop, items]}
     def fun(type, name, more), do: TestPusher.fun("desk", type, name, [], [mfa: {Desk, name, []}] ++ more)
 
     def configs, do: {:ok, [fun("clear", :clear, []), fun("guarded", :clear, check_permission: {:role, [:admin, "a"]}),
       fun("order", :order, arg_types: %{"shop" => :string, "items" => :num}, arg_orders: ["shop", "items"]),
+      fun("watch", :watch, response_type: :stream, request_info: true, timeout: :infinity), fun("picky", :picky, []),
       fun("count", :count, response_type: :stream, request_info: true), fun("odd", :"a\`b\\u202ec", [])]}
   end
   """)
@@ -225,6 +228,57 @@ services: [{service: desk, nodes: [desk@127.0.0.1], module: Desk, function: conf
     await at("send").click();
     const card = at("cards").locator("article[data-state=ok]");
     assert.equal(await card.locator("div > pre").innerText(), '"begun"');
+  });
+
+  it("stops one stream by its button, and the others when the results are cleared or the channel is left", async () => {
+    const cards = at("cards").locator("article"), buttons = at("cards").getByRole("button", { name: "Stop" });
+    const streams = async () =>
+      Number(/^beamgate_requests_in_flight (\d+)/m.exec((await httpGet(admin, "/metrics")).body)[1]);
+    const running = (n) =>
+      eventually(async () => (await buttons.count()) === n && (await streams()) === n, `${n} streams run`);
+    await choose("watch");
+    await at("send").click();
+    await at("send").click();
+    await running(2);
+    await picture("streams");
+    await buttons.last().click();
+    await cards.nth(1).getByText(/^stopped/).waitFor();
+    await running(1);
+    assert.equal(await cards.first().getAttribute("data-state"), "running");
+    await at("clear").click();
+    await running(0);
+    await at("send").click();
+    await running(1);
+    await at("leave").click();
+    await cards.first().getByText(/^ended: the channel was left/).waitFor();
+    await running(0);
+  });
+
+  it("gives a wrong argument one class, whether the gateway or the node has refused it (O-161)", async () => {
+    const conn = await (await Conn.open(gateway)).join();
+    for (const type of ["order", "picky"]) await conn.call(type, {}, { service: "desk" });
+    await conn.close();
+    await at("tab-live").click();
+    for (const type of ["order", "picky"]) {
+      const row = at("table-recent").locator("tr", { hasText: `desk · ${type}` });
+      assert.equal(await row.locator(".pill").innerText(), "invalid_request", type);
+    }
+  });
+
+  it("shortens a long request id to leave room for the reason, and still finds and copies all of it", async () => {
+    const id = "0123456789abcdef".repeat(2), conn = await (await Conn.open(gateway)).join();
+    await conn.call("clear", {}, { service: "desk", request_id: id });
+    await conn.close();
+    await page.setViewportSize({ width: 1300, height: 760 });
+    await at("tab-live").click();
+    await at("search-recent").fill(id);
+    const shown = at("table-recent").getByText(id);
+    await shown.click();
+    await picture("long-id");
+    const { width } = await shown.locator("..").boundingBox();
+    assert.ok(width < 150, `the column of ids has ${width} pixels`);
+    assert.equal(await page.evaluate("String(getSelection())"), id);
+    await at("search-recent").fill("");
   });
 
   it("keeps each function's totals when its rates have fallen to nothing", async () => {
