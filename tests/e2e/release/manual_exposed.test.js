@@ -38,8 +38,11 @@ before(async () => {
   run = await Run.start();
   const dir = path.join(run.dir, "shop");
   const functions = EXAMPLES.map(([page, name]) => block(page, "elixir", `def ${name}(`)).join("\n");
-  write(dir, "lib/shop.ex", `defmodule Shop do\nuse Beamgate.Service, name: "shop"\n${functions}end\n`);
+  const callback = /`allow: (.*may_delete.*?)`/.exec(read("expose.md"))[1];
+  const deletion = fill(block("functions.md", "elixir", "def delete"), { '{:role, ["admin"]}': callback });
+  write(dir, "lib/shop.ex", `defmodule Shop do\nuse Beamgate.Service, name: "shop"\n${functions}${deletion}end\n`);
   write(dir, "lib/chat.ex", fill(block("broadcasts.md", "elixir", "@expose"), { "10.0.0.5": "127.0.0.1" }));
+  write(dir, "lib/policy.ex", `defmodule MyApp.Policy do\n${block("expose.md", "elixir", "may_delete?")}end\n`);
   write(dir, "lib/json.ex", JSON_STAND_IN);
   write(dir, "mix.exs", `defmodule Shop.MixProject do
     use Mix.Project
@@ -58,6 +61,12 @@ it("services.md and expose.md: the options of a FunConfig, and the caller", asyn
   assert.equal((await call("shop/report", { shop_id: 7 })).status, 403);
   const { json } = await call("shop/whoami", {}, { scope: "admin", tenant: "t", org: { id: 3 } });
   assert.deepEqual(json, { roles: ["admin"], tenant: "t", org: 3 });
+});
+
+it("expose.md: the callback lets only a moderator delete a spammer", async () => {
+  assert.equal((await call("shop/delete", { id: 1 })).status, 200);
+  assert.equal((await call("shop/delete", { id: 1, reason: "spam" })).status, 403);
+  assert.equal((await call("shop/delete", { id: 1, reason: "spam" }, { scope: "moderator" })).status, 200);
 });
 
 it("expose.md: maps have atom keys, and wrong values are refused", async () => {
