@@ -249,7 +249,7 @@ const char *acme_chain_read(struct slice pem, const struct acme_target *t, struc
     X509 *each = NULL;
     for (bool is_leaf = true; !problem && next_block(in, &each); is_leaf = false) {
         if (!each || !PEM_write_bio_X509(out, each))
-            problem = "has a part that is no certificate";
+            problem = "has a part that is not a certificate";
         else if (is_leaf)
             problem = read_leaf(each, t, c);
         X509_free(each);

@@ -153,7 +153,8 @@ static int check_version(const json_t *all, struct err *e)
     if (!json_is_integer(version))
         return err_set(e, BG_EINVAL, 0, "it is damaged");
     if (json_integer_value(version) != FORMAT_VERSION)
-        return err_set(e, BG_EINVAL, 0, "it has format %lld, of a later release", json_integer_value(version));
+        return err_set(e, BG_EINVAL, 0, "it has format %lld, which only a later release can read",
+                       json_integer_value(version));
     return BG_OK;
 }
 

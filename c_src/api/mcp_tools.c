@@ -160,7 +160,8 @@ static bool name_tool(const struct api *api, const struct fun_config *fc, struct
     }
     if (mcp_name_dotted(fc->service, fc->request_type, &t->name))
         return true;
-    log_limited(LOG_WARNING, "api", "a function is no tool: its name must have at most 128 of A-Z a-z 0-9 _ . -",
+    log_limited(LOG_WARNING, "api",
+                "a function is not offered as a tool: expected a name of up to 128 characters from A-Z a-z 0-9 _ . -",
                 "service=%s request_type=%s hint=\"set mcp.tool_names: portable\"", log_text(fc->service),
                 log_text(fc->request_type));
     return false;

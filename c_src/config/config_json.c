@@ -56,7 +56,7 @@ static bool put_text(struct buf *out, const char *path, struct slice text, struc
     bool is_mapping = document.root && document.root->kind == NODE_MAPPING;
     bool is_written = is_mapping && put_document(out, document.root) && buf_ok(out);
     if (document.root && !is_written)
-        config_error(report, path, 0, "this is no configuration; `beamgate --check` says why");
+        config_error(report, path, 0, "this is not a valid configuration; run `beamgate --check` to see why");
     config_document_fini(&document);
     return is_written;
 }

@@ -108,7 +108,7 @@ static int take_metadata(struct key_fetch *f, const struct http_client_answer *a
         return e->code;
     if (!http_client_url_valid(url)) {
         free(url);
-        return err_set(e, BG_EINVAL, 0, "its jwks_uri is no valid URL");
+        return err_set(e, BG_EINVAL, 0, "its jwks_uri is not a valid URL");
     }
     free(f->discovered);
     f->discovered = url;

@@ -171,7 +171,7 @@ bool upgrade_check(const struct socket_paths *r, const struct http_head *h, stru
         return true;
     log_bad_handshake(up, res);
     edge_count(up->config, r->options->metrics, &up->who, OUTCOME_REFUSED,
-               "the request is no WebSocket handshake; let the proxy pass Upgrade and Connection on");
+               "the request is not a WebSocket handshake; the proxy must forward Upgrade and Connection");
     return false;
 }
 

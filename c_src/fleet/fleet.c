@@ -307,7 +307,7 @@ static void hear_change(const struct fleet *f, const struct peer *p, struct slic
     if (result == MERGE_NEW)
         f->o.ops->changed(f->o.ctx, kept);
     if (result == MERGE_FULL)
-        log_limited(LOG_ERROR, "fleet", "a member's change cannot be read or finds no room", "node=%s",
+        log_limited(LOG_ERROR, "fleet", "a member's change cannot be read, or there is no room to store it", "node=%s",
                     log_text(slice_str(p->node)));
 }
 

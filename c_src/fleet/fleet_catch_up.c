@@ -108,7 +108,7 @@ static void finish(struct fleet *f, bool is_whole)
         log_info("fleet", "caught up with the other members", "changes=%u", f->o.changes->count);
     else
         log_warning("fleet", "starting without an answer of all other gateways", "changes=%u hint=\"%s\"",
-                    f->o.changes->count, "what they have is taken when they answer");
+                    f->o.changes->count, "their state is copied when they answer");
 }
 
 /* Gateways are found through the nodes, so the wait for them begins when nodes are there. The tables are copied when

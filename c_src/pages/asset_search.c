@@ -60,7 +60,7 @@ static bool is_allowed(struct pages *pages, struct slice path, uint64_t client)
     if (all->found[hash % ASSET_SEARCH_SLOTS] == hash ||
         (all->spent_until_us <= limit_us && *spent_by(all, client) <= limit_us))
         return true;
-    log_limited(LOG_INFO, "pages", "too many assets are on no node, so other nodes are not asked", "path=%s",
+    log_limited(LOG_INFO, "pages", "too many requests for missing assets, so other nodes are not asked", "path=%s",
                 log_text(path));
     return false;
 }

@@ -113,7 +113,7 @@ void page_node_announce_stop(struct page_node *n)
     term_put_atom(message, "node_stops");
     if (link && buf_ok(message) && buf_ok(&n->owner) &&
         process_send_pid(options_of(n)->processes, n->pid, link, buf_slice(&n->owner), buf_slice(message)) != BG_OK)
-        log_info("pages", "cannot tell a node's pages of the stop", "node=%s", n->name);
+        log_info("pages", "cannot notify a node's running pages of the shutdown", "node=%s", n->name);
 }
 
 /* ---- its port ---- */

@@ -29,7 +29,7 @@ static void report_replaced(const struct offer_reader *o, const struct fun_confi
                     "service=%s node=%s request_type=%s serves=%s dropped=%s hint=\"%s\"", log_text(o->service->name),
                     log_text(o->sender), log_text(later->request_type), log_text(buf_slice(&serving)),
                     log_text(buf_slice(&dropped)),
-                    "the later one holds, with its permission; give it another request_type or version");
+                    "the later one is used, with its permission; give it another request_type or version");
     buf_fini(&dropped);
     buf_fini(&serving);
 }

@@ -134,7 +134,7 @@ void broadcast_forward(struct broadcast_forward *f, struct slice node, const str
     }
     n = n ? n : asked_node_new(f, node);
     if (!n || !keep(n, m))
-        log_loss(node, m, "too much waits until it has said whether it has Phoenix");
+        log_loss(node, m, "the queue filled up before the node said whether it has Phoenix");
     if (n)
         on_answer(&n->waiter);
 }

@@ -74,7 +74,7 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
     else if (outcome == CALL_RETURN && term_as_pair(value, "error", &why) && term_text(why, &why))
         fail(owner, why, "");
     else
-        fail(owner, SLICE_LIT("it cannot evaluate Erlang, so it is no PhoenixGenApi gateway"), "");
+        fail(owner, SLICE_LIT("it cannot evaluate Erlang, so it is not a PhoenixGenApi gateway"), "");
 }
 
 static void on_packet(void *ctx, struct dist_link *l, struct slice packet)

@@ -164,7 +164,7 @@ static void send_request(struct acme_client *c)
 {
     const struct acme_step *step = acme_attempt_step(c->attempt);
     if (!http_client_url_valid(step->url))
-        on_answer(c, &(struct http_client_answer){.error = "this is no usable URL"});
+        on_answer(c, &(struct http_client_answer){.error = "the URL is not valid"});
     else if (http_client_set_url(c->http, step->url) != BG_OK || http_client_send(c->http, step->body) != BG_OK)
         on_answer(c, &(struct http_client_answer){.error = "no memory"});
 }

@@ -116,7 +116,7 @@ static bool make(struct worker_changes *c, const struct change_topic *topic, con
     enum merge_result result =
         buf_ok(&text) ? change_set_make(&c->s->change_set, &change, (uint64_t)clock_wall_us(), on_news, c) : MERGE_FULL;
     if (result == MERGE_FULL)
-        log_limited(LOG_ERROR, "fleet", "a change finds no room, and holds for this gateway only", "function=%s",
+        log_limited(LOG_ERROR, "fleet", "no room to share a change, so it applies only to this gateway", "function=%s",
                     log_text(call->function));
     buf_fini(&text);
     return result != MERGE_FULL;

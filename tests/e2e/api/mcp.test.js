@@ -61,7 +61,7 @@ for (const revision of [MODERN, "2025-11-25"])
       const admin = await connect(revision, { token: jwt("a", { roles: "admin" }) });
       assert.ok((await names(admin)).includes("kinds.may_role"));
       assert.deepEqual([client.getServerVersion().name, client.getInstructions()], ["beamgate", "Ask."]);
-      await gateway.waitLine(/a function is no tool/);
+      await gateway.waitLine(/a function is not offered as a tool/);
       await gateway.waitLine(/the names of MCP tools have a dot/);
     });
 

@@ -647,7 +647,7 @@ describe("healthy use", () => {
       [(from) => call(from, "limited"), { addresses: rig.ADDRESSES.slice(0, 2) }],
       [(from) => request(from, "/shop/up"), ONE],
       [(from) => call(from, "pending")],
-    ], () => Promise.all([/\/jwt .*3 clients/, /\/shut/, /limited/, /GET \/shop\/up/, /pending. end with an/].map(
+    ], () => Promise.all([/\/jwt .*3 users/, /\/shut/, /limited/, /GET \/shop\/up/, /pending. end with an/].map(
       (finding) => awaitFinding(gateways, finding))));
     await set([a, b], "route up", "nil");
     assert.deepEqual(found.filter((text) => /^(\w+ error|avoided)/.test(text)), []);

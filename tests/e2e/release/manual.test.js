@@ -97,7 +97,7 @@ describe("the guide to functions", () => {
     await eventually(async () => /"reason":"request"/.test(await curl(deletion)), "the new function", 300000);
     edit({ '["admin"]}': '["admin"]}, timeuot: 1' });
     assert.match(await curl(`${deletion} -i`), /^HTTP\/1.1 500/);
-    await dev.waitLine(/lib\/users.ex:\d+: @expose does not take timeuot/);
+    await dev.waitLine(/lib\/users.ex:\d+: unknown option :timeuot in @expose/);
     edit({ '["admin"]}, timeuot: 1': '["manager"]}' });
     assert.match(await curl(`${deletion} -i`), /^HTTP\/1.1 403/);
     edit({ '["manager"]': '["admin"]' });
@@ -321,6 +321,7 @@ describe("clients of make demo", () => {
       return (await promisify(execFile)("sh", ["-c", line], { env: { ...run.env, no_proxy: "127.0.0.1" } })).stdout;
     };
     assert.deepEqual(JSON.parse(await curl("get_user?")), JSON.parse(block("http.md", "json", "email")));
+    assert.equal(JSON.parse(await curl("Idempotency-Key")), "hello");
     assert.equal(await curl("countdown"), `${block("http.md", "text")}\n`);
   });
 

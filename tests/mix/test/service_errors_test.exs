@@ -9,12 +9,12 @@ defmodule ServiceErrorsTest do
   # The line with the mistake has the comment.
   @mistakes [
     {"#{@spec1}\n@expose timeout: 100\ndef f(a), do: a #", "must say who may call"},
-    {"#{@spec1}\n@expose allow: {:role, \"admin\"}\ndef f(a), do: a #", "must say who may call"},
+    {"#{@spec1}\n@expose allow: {:role, \"admin\"}\ndef f(a), do: a #", ~s(:nobody, got: {:role, "admin"})},
     {"#{@spec1}\n@expose true\ndef f(a), do: a #", "takes a keyword list"},
     {"#{@spec1}\n#{@open}, allow: :any_authenticated\ndef f(a), do: a #", "has allow: twice"},
     {"#{@spec1}\n#{@open}, permission_callback: {M, :f}\ndef f(a), do: a #", "states its own permission"},
     {"#{@spec1}\n#{@open}, arg_types: %{}\ndef f(a), do: a #", "That field is generated"},
-    {"#{@spec1}\n#{@open}, timeuot: 1\ndef f(a), do: a #", "Its options are allow, request_type"},
+    {"#{@spec1}\n#{@open}, timeuot: 1\ndef f(a), do: a #", "Expected one of: allow, request_type"},
     {"#{@spec1}\n#{@open}\n#{@open}\ndef f(a), do: a #", "has several @expose"},
     {"#{@spec1}\n#{@open}\ndefp f(a), do: a #", "Only a def"},
     {"#{@spec1}\ndef f(1), do: 1\n#{@open}\ndef f(a), do: a #", "before the first"},
@@ -23,18 +23,19 @@ defmodule ServiceErrorsTest do
     {"#{@spec1}\n@spec f(float) :: :ok\n#{@open}\ndef f(a), do: a #", "has several @spec"},
     {"#{@spec1}\n#{@open}\ndef f(_a), do: 1 #", "argument 1 of f/1 has no name"},
     {"#{@spec1}\n#{@open}\ndef f(a) when a > 0, do: a #\ndef f(b), do: b", "has the names a, b"},
-    {"@spec f(integer, integer) :: :ok\n#{@open}\ndef f(a, a), do: a #", "has two arguments a"},
+    {"@spec f(integer, integer) :: :ok\n#{@open}\ndef f(a, a), do: a #", "has two arguments named a"},
     {"#{@spec1}\n@expose allow: {:arg, :b}\ndef f(a), do: a #", "must name an argument"},
     {"#{@spec1}\n@expose allow: {:arg, :a}\ndef f(a \\\\ 1), do: a #", "that has no default"},
-    {"#{@spec1}\n#{@open}, response_type: :stream\ndef f(a), do: a #", "returns one Enumerable.t"},
+    {"#{@spec1}\n#{@open}, response_type: :stream\ndef f(a), do: a #", "to return one Enumerable.t"},
     {"#{@spec1}\n#{@open}\ndef f(a), do: a\n@spec f() :: 1\n#{@open}\ndef f, do: 1 #", "f is exposed twice"},
-    {"@spec f(atom) :: :ok\n#{@open}\ndef f(a), do: a #", "the argument a of f/1: no atom"},
+    {"@spec f(atom) :: :ok\n#{@open}\ndef f(a), do: a #", "the argument a of f/1: clients cannot send arbitrary atoms"},
     {"@spec f(String.t() | nil) :: :ok\n@expose allow: {:arg, :a}\ndef f(a), do: a #", "without nil"},
-    {"#{@spec1}\n#{@open}, max_bytes: [b: 9]\ndef f(a), do: a #", "b is none"},
+    {"#{@spec1}\n#{@open}, max_bytes: [b: 9]\ndef f(a), do: a #",
+     "unknown argument :b in max_bytes: of f/1, expected one of [:a]"},
     {"#{@spec1}\n#{@open}, max_bytes: 9\ndef f(a), do: a #", "as in max_bytes: [body"},
     {"#{@spec1}\n@expose allow: {:callback, {M, :f, []}}\ndef f(a \\\\ System.os_time()), do: a #", "a constant"},
     {"#{@spec1}\n#{@open}, before_execute: &Map.put/3\ndef f(a), do: a #", "takes {module, function}"},
-    {"#{@spec1}\n#{@open}, version: 2\ndef f(a), do: a #", "version: takes a string"},
+    {"#{@spec1}\n#{@open}, version: 2\ndef f(a), do: a #", ~r/version: takes a string.*got: 2/},
     {"#{@spec1}\n#{@open}\ndef f(a), do: a\n@spec f() :: 1\n#{@open}, version: \"0.0.0\"\ndef f, do: 1 #", "twice"},
     {"#{@spec1}\n#{@open}, fields: [a: []]\ndef f(a), do: a #", "fields: takes names"},
     {"#{@spec1}\n#{@open}, fields: [:__struct__]\ndef f(a), do: a #", "fields: takes names"},
@@ -74,7 +75,7 @@ defmodule ServiceErrorsTest do
 
   test "a module has a name, and no permission" do
     for {options, remedy} <- [
-          {"[]", "name the service"},
+          {"[]", "expected a name for the service"},
           {~s(name: "m", allow: :anyone), "states its own permission"},
           {~s(name: "m", permission_callback: {M, :f, []}), "states its own permission"},
           {~s(name: "m", scope: URI), "scope: takes a struct"},
@@ -106,8 +107,8 @@ defmodule ServiceErrorsTest do
       {"%{optional(:__struct__ | :a) => :b}", "could forge a struct"},
       {"Hidden.t()", "is opaque"},
       {"tree", "is recursive"},
-      {"pid", "has no JSON"},
-      {"<<_::8>>", "has no JSON"},
+      {"pid", "cannot be sent as JSON"},
+      {"<<_::8>>", "cannot be sent as JSON"},
       {"%{}", "Write map()"},
       {"%{optional(integer) => integer}", "keys of a map"},
       {"[Beamgate.Service.caller()]", "no client can send a caller"},
@@ -216,9 +217,9 @@ defmodule ServiceErrorsTest do
     module = List.last(compile_to(folder, source(~s(name: "m"), body)))
     assert module.get_config() == {:error, "@expose: the argument id of f/1: there is no module Later (lib/m.ex:5)"}
     compile_to(folder, "defmodule Later, do: @type(t :: atom)")
-    assert {:error, "@expose: the argument id of f/1: no atom" <> _} = module.get_config()
+    assert {:error, "@expose: the argument id of f/1: clients cannot send arbitrary atoms" <> _} = module.get_config()
     warning = ExUnit.CaptureIO.capture_io(:stderr, fn -> Beamgate.Service.__after_verify__(module) end)
-    assert warning =~ ~r"offers nothing.*no atom.*lib/m.ex:5"s
+    assert warning =~ ~r"offers nothing.*arbitrary atoms.*lib/m.ex:5"s
 
     {:ok, _} = :beam_lib.strip(~c"#{folder}/#{module}.beam")
     assert {:error, text} = module.get_config()

@@ -62,8 +62,10 @@ defmodule TeamsTest do
           {"scope_args: [org: String.t()]", "", "needs a scope:"},
           {"#{scope}, scope_args: [:org]", "", "takes names and types"},
           {"#{scope}, scope_args: [org: integer(), org: integer()]", "", "has org twice"},
-          {"#{scope}, scope_args: [org: String.t()]", function.("org"), "f/1 has an argument org, as scope_args: has"},
-          {"#{scope}, scope_args: [org: atom()]", function.("a"), "the argument org of f/1: no atom"}
+          {"#{scope}, scope_args: [org: String.t()]", function.("org"),
+           "f/1 has an argument org that is also in scope_args"},
+          {"#{scope}, scope_args: [org: atom()]", function.("a"),
+           "the argument org of f/1: clients cannot send arbitrary atoms"}
         ] do
       assert Exception.message(assert_raise(CompileError, fn -> compile(options, function) end)) =~ text
     end

@@ -255,7 +255,7 @@ static void a_chain_with_a_key_or_other_names_is_refused(void **state)
     attempt(REQUESTS);
     slice_cstr(slice_str(disk.account_key), ca.chain + strlen(ca.chain), ACME_KEY_SIZE);
     attempt(NO_KILL);
-    assert_has(disk.attempts.reason, "no certificate");
+    assert_has(disk.attempts.reason, "not a certificate");
     attempt(REQUESTS);
     fake_issue(&ca, disk.order.key, "DNS:other.test");
     attempt(NO_KILL);
@@ -644,7 +644,7 @@ static void the_store_keeps_format_1_for_one_process(void **state)
     assert_int_equal(acme_store_save(&second, &disk, NULL), BG_OK);
     assert_int_not_equal(access("a/b/.well-known/acme-challenge/t0ken", F_OK), 0);
 
-    assert_refused(&second, "{\"version\": 2}", "of a later release");
+    assert_refused(&second, "{\"version\": 2}", "only a later release can read");
     assert_refused(&second, "{\"version\": 1}", "account_key is damaged");
     assert_refused(&second, "", "it is damaged");
     acme_store_close(&second);

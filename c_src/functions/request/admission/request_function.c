@@ -149,7 +149,7 @@ void function_change_limit(struct function_load *f)
                     "function=%s hint=\"functions[].max_running_per_node protects it from the start\"",
                     log_text(f->name));
     else if (f->overload.limit == OVERLOAD_NO_LIMIT)
-        log_info("request", "a function needs its limit no longer", "function=%s", log_text(f->name));
+        log_info("request", "a function no longer needs its automatic limit", "function=%s", log_text(f->name));
     places_set_max(&f->own, f->overload.limit);
 }
 

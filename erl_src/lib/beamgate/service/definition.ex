@@ -80,7 +80,7 @@ defmodule Beamgate.Service.Definition do
     end
 
     with %{} = clause <- Enum.find(clauses, &(&1.function == {:get_config, 0})) do
-      fail!(clause, "Beamgate.Service defines get_config/0. Rename yours, and name it in include:")
+      fail!(clause, "Beamgate.Service defines get_config/0. Rename yours, and list it in include:")
     end
 
     by_function = Enum.group_by(clauses, & &1.function)
@@ -150,7 +150,7 @@ defmodule Beamgate.Service.Definition do
         read |> Map.merge(%{result: others, item: item(stream, env)}) |> with_item_encoder(own[:result_encoder])
 
       {:stream, _} ->
-        fail!(marked, "the @spec of a stream returns one Enumerable.t(item), or {:ok, Enumerable.t(item)}")
+        fail!(marked, "expected the @spec of a stream to return one Enumerable.t(item), or {:ok, Enumerable.t(item)}")
 
       _ ->
         Map.merge(read, %{result: [result], item: :none})
@@ -168,7 +168,7 @@ defmodule Beamgate.Service.Definition do
   @spec check_selection!(Selection.t() | nil, map(), clause()) :: nil
   defp check_selection!(selection, fields, marked) do
     if selection && fields[:result_encoder] do
-      remedy = "Remove one. result_encoder: nil in its @expose turns the module's off"
+      remedy = "Remove one. To turn off the module's encoder for this function, add result_encoder: nil to @expose"
       fail!(marked, "#{label(marked)} has both fields: and a result_encoder:. #{remedy}")
     end
   end
@@ -177,13 +177,13 @@ defmodule Beamgate.Service.Definition do
   defp only_mark!(marked, [first | _]) do
     cond do
       marked.kind != :def ->
-        fail!(marked, "@expose stands before a #{marked.kind}. Only a def can be exposed")
+        fail!(marked, "expected a def after @expose, got a #{marked.kind}. Only a def can be exposed")
 
       marked != first ->
         fail!(marked, "@expose covers all clauses of #{label(marked)}. Write it once, before the first")
 
       length(marked.marks) > 1 ->
-        fail!(marked, "#{label(marked)} has several @expose. Write one, with its one permission")
+        fail!(marked, "#{label(marked)} has several @expose attributes. Merge them into one, with a single allow:")
 
       true ->
         hd(marked.marks)
@@ -206,7 +206,7 @@ defmodule Beamgate.Service.Definition do
     case specs do
       [spec] -> without_aliases(spec, marked.env)
       [] -> fail!(marked, "#{label(marked)} is exposed, and needs a @spec with all its #{arity} arguments")
-      _ -> fail!(marked, "#{label(marked)} is exposed, and has several @spec. Write one, with unions")
+      _ -> fail!(marked, "#{label(marked)} is exposed, and has several @spec attributes. Merge them with union types")
     end
   end
 
@@ -308,7 +308,8 @@ defmodule Beamgate.Service.Definition do
       end
 
     if Enum.count(parameters, &(&1 == :scope)) > 1 do
-      fail!(first, "#{label(first)} takes two %#{inspect(scope.struct)}{}, but has one caller. Take the other's id")
+      remedy = "Only one can be the caller's scope, so replace the other with an id"
+      fail!(first, "#{label(first)} takes two %#{inspect(scope.struct)}{} arguments. #{remedy}")
     end
 
     parameters
@@ -336,7 +337,7 @@ defmodule Beamgate.Service.Definition do
 
       names ->
         has = if names == [], do: "no name", else: "the names #{Enum.join(names, ", ")}"
-        remedy = "Clients need one: write a head without a body, def #{function}(...), with a plain name for each"
+        remedy = "Clients send arguments by name. Add a function head, def #{function}(...), that names each argument"
         fail!(first, "argument #{index + 1} of #{label(first)} has #{has}. #{remedy}")
     end
   end
@@ -356,7 +357,8 @@ defmodule Beamgate.Service.Definition do
       unless Macro.quoted_literal?(expanded) do
         fail!(
           marked,
-          "the callback judges the default of #{name}, which must be a constant. Compute it in the function"
+          "expected a constant as the default of #{name}, because the permission callback checks that value. " <>
+            "Compute the value inside the function instead"
         )
       end
 
@@ -369,7 +371,7 @@ defmodule Beamgate.Service.Definition do
     for %{name: name} <- scope_arguments(scope), Enum.any?(arguments, &(&1.name == name)) do
       fail!(
         marked,
-        "#{label(marked)} has an argument #{name}, as scope_args: has. Read it from the scope, or rename it"
+        "#{label(marked)} has an argument #{name} that is also in scope_args. Read it from the scope, or rename it"
       )
     end
   end
@@ -379,10 +381,11 @@ defmodule Beamgate.Service.Definition do
     names = Enum.map(arguments, & &1.name)
 
     with [name | _] <- names -- Enum.uniq(names),
-         do: fail!(marked, "#{label(marked)} has two arguments #{name}. Rename one")
+         do: fail!(marked, "#{label(marked)} has two arguments named #{name}. Rename one")
 
     with [name | _] <- Map.keys(fields.max_bytes) -- names do
-      fail!(marked, "max_bytes: must name arguments of #{label(marked)}, and #{name} is none")
+      known = Enum.map_join(names, ", ", &":#{&1}")
+      fail!(marked, "unknown argument :#{name} in max_bytes: of #{label(marked)}, expected one of [#{known}]")
     end
 
     with {:arg, name} <- fields[:check_permission],

@@ -26,8 +26,9 @@ defmodule Beamgate.Service.Notes do
   @spec skipped_encoder(map()) :: [String.t()]
   defp skipped_encoder(%{response_type: :stream, result_encoder: encoder}) when encoder != nil do
     [
-      "is a stream, whose items do not pass the module's result_encoder, so a gateway with defaults: 1.0 refuses it. " <>
-        "Give its @expose a result_encoder: for one item, or result_encoder: nil"
+      "is a stream, and the module's result_encoder is not applied to a stream's items. " <>
+        "A gateway with defaults: 1.0 or later therefore refuses its calls. " <>
+        "In its @expose, set a result_encoder: that takes one item, or result_encoder: nil"
     ]
   end
 
@@ -129,7 +130,7 @@ defmodule Beamgate.Service.Notes do
   defp whole({:list, item}, depth), do: parts([item], depth)
   defp whole({:map, fields, others}, depth), do: parts(Map.values(fields) ++ Enum.map(others, &elem(&1, 1)), depth)
   defp whole({:tuple, _}, _), do: [failing("a tuple or a keyword list inside its result", "Use a map")]
-  defp whole({:builtin, name}, _) when name in @without_json, do: [failing("a #{name}", "Leave it out by fields:")]
+  defp whole({:builtin, name}, _) when name in @without_json, do: [failing("a #{name}", "Use fields: to leave it out")]
 
   defp whole(:enumerable, _),
     do: [failing("a lazy enumerable", "Return a list, or write Enumerable.t(item) in the @spec itself for a stream")]
@@ -137,7 +138,7 @@ defmodule Beamgate.Service.Notes do
   defp whole({:struct, module, _}, _) when module not in @written_by_gateway do
     if Enum.any?(protocols(), &Code.ensure_loaded?(Module.concat(&1, module))),
       do: [],
-      else: [failing("%#{inspect(module)}{}, which has no JSON encoder", "List what clients get of it in fields:")]
+      else: [failing("%#{inspect(module)}{}, which has no JSON encoder", "List what clients may see in fields:")]
   end
 
   defp whole(_, _), do: []

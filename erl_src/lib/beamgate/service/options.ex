@@ -39,10 +39,10 @@ defmodule Beamgate.Service.Options do
     include = List.wrap(options[:include])
 
     for supporter <- include, not supporter?(supporter) do
-      fail!(env, "include: takes modules with get_config/0, or {module, function, args}, not #{inspect(supporter)}")
+      fail!(env, "include: takes modules with get_config/0, or {module, function, args}, got: #{inspect(supporter)}")
     end
 
-    name = name!(options[:name], ~s(name the service, as in: use Beamgate.Service, name: "users"), env)
+    name = name!(options[:name], ~s(expected a name for the service, as in use Beamgate.Service, name: "users"), env)
     scope = options[:scope] |> scope!(env) |> with_scope_args!(Keyword.get(options, :scope_args, []), env)
 
     %{
@@ -59,7 +59,7 @@ defmodule Beamgate.Service.Options do
   @spec of_function!(term(), atom(), place()) :: map()
   def of_function!(options, name, place) do
     check_keys!(options, [:allow, :request_type, :max_bytes, :fields, :live | @fields], "@expose", place)
-    request_type = name!(Keyword.get(options, :request_type, name), "request_type: must be a string", place)
+    request_type = name!(Keyword.get(options, :request_type, name), "request_type: takes a string", place)
 
     options
     |> fields!(place)
@@ -75,23 +75,27 @@ defmodule Beamgate.Service.Options do
 
   @spec check_keys!(term(), [atom()], String.t(), place()) :: :ok
   defp check_keys!(options, known, what, place) do
-    unless Keyword.keyword?(options), do: fail!(place, "#{what} takes a keyword list, not #{inspect(options)}")
+    unless Keyword.keyword?(options), do: fail!(place, "#{what} takes a keyword list, got: #{inspect(options)}")
     keys = Keyword.keys(options)
-    for key <- keys, key not in known, do: fail!(place, "#{what} does not take #{key}:. #{remedy(key, known)}")
+
+    for key <- keys,
+        key not in known,
+        do: fail!(place, "unknown option #{inspect(key)} in #{what}. #{remedy(key, known)}")
+
     with [key | _] <- keys -- Enum.uniq(keys), do: fail!(place, "#{what} has #{key}: twice. Remove one")
     :ok
   end
 
   @spec remedy(atom(), [atom()]) :: String.t()
   defp remedy(key, _) when key in @of_macro,
-    do: "That field is generated. To choose it, include: a hand-written FunConfig"
+    do: "That field is generated. To set it yourself, write a FunConfig by hand, and list its supporter in include:"
 
-  defp remedy(key, _) when key in @of_permission, do: "Each function states its own permission, by @expose allow: ..."
-  defp remedy(:fields, _), do: "Each function chooses its own, by @expose fields: ..."
-  defp remedy(:live, _), do: "Each function names its own subscription, by @expose live: ..."
-  defp remedy(:scope, _), do: "A module has one, by use Beamgate.Service, scope: ..."
-  defp remedy(:scope_args, _), do: "They hold for a whole module, by use Beamgate.Service, scope_args: ..."
-  defp remedy(_, known), do: "Its options are #{Enum.join(known, ", ")}"
+  defp remedy(key, _) when key in @of_permission, do: "Each function states its own permission with @expose allow: ..."
+  defp remedy(:fields, _), do: "Set it on each function, with @expose fields: ..."
+  defp remedy(:live, _), do: "Set it on each function, with @expose live: ..."
+  defp remedy(:scope, _), do: "Set it for the whole module, with use Beamgate.Service, scope: ..."
+  defp remedy(:scope_args, _), do: "Set it for the whole module, with use Beamgate.Service, scope_args: ..."
+  defp remedy(_, known), do: "Expected one of: #{Enum.join(known, ", ")}"
 
   @spec scope!(term(), place()) :: scope() | nil
   defp scope!(nil, _), do: nil
@@ -100,16 +104,21 @@ defmodule Beamgate.Service.Options do
   defp scope!({struct, {module, function}}, _) when is_atom(struct) and is_atom(module) and is_atom(function),
     do: %{struct: struct, builder: {module, function}, args: []}
 
-  defp scope!(_, place),
-    do: fail!(place, "scope: takes a struct and its function, as in {Scope, :for_caller} or {Scope, {Auth, :scope}}")
+  defp scope!(other, place) do
+    forms = "{Scope, :for_caller} or {Scope, {Auth, :scope}}"
+    fail!(place, "scope: takes a struct and the function that builds it, as in #{forms}, got: #{inspect(other)}")
+  end
 
   @spec with_scope_args!(scope() | nil, term(), Macro.Env.t()) :: scope() | nil
   defp with_scope_args!(scope, [], _), do: scope
-  defp with_scope_args!(nil, _, env), do: fail!(env, "scope_args: needs a scope:, whose function gets them")
+
+  defp with_scope_args!(nil, _, env),
+    do: fail!(env, "scope_args: needs a scope: option. Add one, whose function receives these arguments")
 
   defp with_scope_args!(scope, args, env) do
     unless Keyword.keyword?(args) and Enum.all?(Keyword.keys(args), &("#{&1}" =~ ~r/\A[[:alpha:]]\w*\z/u)) do
-      fail!(env, "scope_args: takes names and types, written in place, as in scope_args: [org: String.t()]")
+      expected = "names and types in a literal keyword list, as in scope_args: [org: String.t()]"
+      fail!(env, "scope_args: takes #{expected}, got: #{Macro.to_string(args)}")
     end
 
     names = Keyword.keys(args)
@@ -131,26 +140,32 @@ defmodule Beamgate.Service.Options do
   defp name?(name), do: (is_binary(name) or is_atom(name)) and name not in ["", nil, true, false]
 
   @spec name!(term(), String.t(), place()) :: String.t()
-  defp name!(name, remedy, place), do: if(name?(name), do: "#{name}", else: fail!(place, remedy))
+  defp name!(name, remedy, place),
+    do: if(name?(name), do: "#{name}", else: fail!(place, "#{remedy}, got: #{inspect(name)}"))
 
   @spec fields!(keyword(), place()) :: map()
   defp fields!(options, place) do
     if is_list(options[:nodes]) and node() in options[:nodes] and not Node.alive?() do
-      fail!(place, "node() is the compiler's node here. Leave out nodes:, or give it {module, function, args}")
+      fail!(
+        place,
+        "node() in nodes: is evaluated at compile time. Leave out nodes:, or give it {module, function, args}"
+      )
     end
 
     for {key, hook} <- Keyword.take(options, [:before_execute, :after_execute, :result_encoder]), not hook?(hook) do
-      fail!(place, "#{key}: takes {module, function} or {module, function, args}, not #{inspect(hook)}")
+      fail!(place, "#{key}: takes {module, function} or {module, function, args}, got: #{inspect(hook)}")
     end
 
-    unless is_binary(options[:version] || ""), do: fail!(place, ~s(version: takes a string, such as "2.0.0"))
+    unless is_binary(options[:version] || ""),
+      do: fail!(place, ~s(version: takes a string, such as "2.0.0", got: #{inspect(options[:version])}))
+
     Map.new(Keyword.take(options, @fields))
   end
 
   @spec max_bytes!(term(), place()) :: %{String.t() => pos_integer()}
   defp max_bytes!(limits, place) do
     unless Keyword.keyword?(limits) and Enum.all?(Keyword.values(limits), &(is_integer(&1) and &1 > 0)) do
-      fail!(place, "max_bytes: takes a size for each long string, as in max_bytes: [body: 100_000]")
+      fail!(place, "max_bytes: takes sizes in bytes, as in max_bytes: [body: 100_000], got: #{inspect(limits)}")
     end
 
     Map.new(limits, fn {name, bytes} -> {"#{name}", bytes} end)
@@ -174,11 +189,12 @@ defmodule Beamgate.Service.Options do
 
   @spec refuse_selection!(term(), place()) :: no_return()
   defp refuse_selection!(given, place),
-    do: fail!(place, "fields: takes names, as in fields: [:id, :title, author: [:name]], not #{inspect(given)}")
+    do: fail!(place, "fields: takes names, as in fields: [:id, :title, author: [:name]], got: #{inspect(given)}")
 
   @spec permission!(term(), place()) :: map()
   defp permission!(allow, place) do
-    permission(allow) || fail!(place, "@expose must say who may call, by allow: with #{@permissions}")
+    permission(allow) ||
+      fail!(place, "@expose must say who may call. Expected allow: to be #{@permissions}, got: #{inspect(allow)}")
   end
 
   @spec permission(term()) :: map() | nil

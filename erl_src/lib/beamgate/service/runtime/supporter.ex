@@ -228,7 +228,8 @@ defmodule Beamgate.Service.Runtime.Supporter do
 
     cond do
       fields[:check_permission] == {:arg, name} and not is_text ->
-        {:unsupported, "allow: {:arg, ...} needs String.t() or Ecto.UUID.t(), without nil. Or ask for the caller"}
+        {:unsupported,
+         "allow: {:arg, ...} needs String.t() or Ecto.UUID.t(), without nil. Or take a Beamgate.Service.caller()"}
 
       is_map_key(fields.max_bytes, name) and gateway_type(rule) != :string ->
         {:unsupported, "max_bytes: is only for strings. Leave this argument out of it"}
