@@ -24,11 +24,14 @@ sockets:
       - {type: jwt, algorithm: HS256, secret: ${"s".repeat(32)}, roles_path: scope}
       - {type: param, param: user_id}
     channels: [{topic: "api:*"}, {topic: "news:*", broadcasts: true}]
+  - path: /remote
+    auth: [{type: remote, module: MyApp.Auth, function: connect, nodes: [app@127.0.0.1]}]
+    channels: [{topic: "api:*"}]
 services:
   - {service: shop, nodes: [app@127.0.0.1], module: Shop, function: get_config}
   - {service: chat, nodes: [app@127.0.0.1], module: MyApp.Chat, function: get_config}
-http_api: {path: /api}
-mcp: {path: /mcp, functions: ["shop/*"]}
+http_api: {path: /api, socket: /socket}
+mcp: {path: /mcp, socket: /socket, functions: ["shop/*"]}
 ${block("expose.md", "yaml", "claims")}`;
 
 let run, gateway;
@@ -43,6 +46,8 @@ before(async () => {
   write(dir, "lib/shop.ex", `defmodule Shop do\nuse Beamgate.Service, name: "shop"\n${functions}${deletion}end\n`);
   write(dir, "lib/chat.ex", fill(block("broadcasts.md", "elixir", "@expose"), { "10.0.0.5": "127.0.0.1" }));
   write(dir, "lib/policy.ex", `defmodule MyApp.Policy do\n${block("expose.md", "elixir", "may_delete?")}end\n`);
+  write(dir, "lib/auth.ex", `defmodule MyApp.Auth do\n${block("authentication.md", "elixir", "banned?")}end
+  defmodule MyApp.Accounts, do: def(get_user_by_api_token(token), do: token && %{id: 7, banned?: token == "banned"})`);
   write(dir, "lib/json.ex", JSON_STAND_IN);
   write(dir, "mix.exs", `defmodule Shop.MixProject do
     use Mix.Project
@@ -67,6 +72,13 @@ it("expose.md: the callback lets only a moderator delete a spammer", async () =>
   assert.equal((await call("shop/delete", { id: 1 })).status, 200);
   assert.equal((await call("shop/delete", { id: 1, reason: "spam" })).status, 403);
   assert.equal((await call("shop/delete", { id: 1, reason: "spam" }, { scope: "moderator" })).status, 200);
+});
+
+it("authentication.md: the connect function admits a user, unless the user is banned", async () => {
+  const open = (query) => Conn.open(gateway, `${query}&vsn=2.0.0`, { path: "/remote/websocket" });
+  const conn = await (await open("token=good")).join();
+  await conn.close();
+  for (const query of ["token=banned", "other=1"]) await assert.rejects(open(query), /403/);
 });
 
 it("expose.md: maps have atom keys, and wrong values are refused", async () => {
