@@ -313,6 +313,10 @@ observer-clicks: all erl_src ## clicks through the real Observer for MINUTES=10,
 	$(Q)sh tests/interop/debian13.sh observer
 	$(Q)MINUTES=$(or $(MINUTES),10) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js observer_clicks
 
+.PHONY: coverage
+coverage: ## list the lines of C that the gate's tests never run (only some: UNITS as T for unit, and T as for e2e)
+	+$(Q)sh tests/coverage.sh "$(UNITS)" "$(T)"
+
 # ---- Other systems and machines
 
 .PHONY: systemd arm64 musl posix macos debian13
