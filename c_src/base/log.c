@@ -36,6 +36,7 @@ static int log_fd = 2;
 static int own_fd = -1; /* log_fd, when it was opened here */
 static bool to_journal;
 static bool to_socket;
+static bool to_file;
 static bool to_terminal;
 static _Atomic uint64_t quiet_until_us;
 static log_form_fn *form_now;
@@ -123,11 +124,12 @@ void log_open(int fd)
     if (own_fd >= 0)
         close(own_fd);
     own_fd = -1;
-    to_journal = to_socket = false;
+    to_journal = to_socket = to_file = false;
     to_terminal = isatty(fd);
     if (fstat(fd, &st) == 0) {
         to_journal = is_journal(&st);
         to_socket = S_ISSOCK(st.st_mode);
+        to_file = S_ISREG(st.st_mode);
         own_fd = open_again(fd, &st);
     }
     log_fd = own_fd >= 0 ? own_fd : fd;
@@ -260,7 +262,7 @@ static bool send_line(struct log_line *l)
     return system_write_now(log_fd, to_socket, line, n);
 }
 
-/* Before the next line that finds room: how many did not. */
+/* Before the next line that finds room: how many did not. A full disk has cut the last line of a file. */
 static bool tell_lost(void)
 {
     struct log_line line;
@@ -268,8 +270,10 @@ static bool tell_lost(void)
     if (lines == 0)
         return true;
     log_begin(&line, LOG_WARNING, "log", "lines lost");
-    log_add(&line, "lines=%lu hint=\"who reads the log was too slow\"", lines);
-    if (send_line(&line))
+    log_add(&line, "lines=%lu hint=\"%s\"", lines,
+            to_file ? "the log's file could not grow: check the free disk space" : "who reads the log was too slow");
+    bool is_at_line_start = !to_file || system_write_now(log_fd, false, "\n", 1);
+    if (is_at_line_start && send_line(&line))
         return true;
     atomic_fetch_add(&lost, lines);
     return false;

@@ -7,8 +7,10 @@
 #include "linux_only.h"
 
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -233,12 +235,43 @@ static void a_line_that_is_cut_is_still_json(void **state)
     }
 }
 
+static void json_has_no_character_that_a_terminal_obeys(void **state)
+{
+    (void)state;
+    ASSERT_LINE("path=\"\\xc2\\x9bm\\x7f\\x1b\\xc2\\xa0\"", "\"path\":\"\\u009bm\\u007f\\u001b\xc2\xa0\"}", "path=%s",
+                log_text(SLICE_LIT("\xc2\x9bm\x7f\x1b\xc2\xa0")));
+}
+
+static void a_full_file_is_named_on_a_line_of_its_own(void **state)
+{
+    enum { ROOM = 30 };
+    char text[1000] = "";
+    struct rlimit before;
+    FILE *file = tmpfile();
+    (void)state;
+    assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
+    (void)signal(SIGXFSZ, SIG_IGN);
+    log_open(fileno(file));
+    setrlimit(RLIMIT_FSIZE, &(struct rlimit){ROOM, before.rlim_max});
+    log_error("a", "cut", "");
+    log_error("a", "lost", "");
+    setrlimit(RLIMIT_FSIZE, &before);
+    log_error("a", "whole", "");
+    log_open(2);
+    assert_true(pread(fileno(file), text, sizeof(text) - 1, 0) > ROOM);
+    fclose(file);
+    assert_memory_equal(text + ROOM, "\n20", 3);
+    assert_non_null(strstr(text, "lines=2 hint=\"the log's file could not grow"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(as_json_a_line_keeps_its_fields),
         cmocka_unit_test(no_value_becomes_a_field_of_its_own),
         cmocka_unit_test(a_line_that_is_cut_is_still_json),
+        cmocka_unit_test(json_has_no_character_that_a_terminal_obeys),
+        cmocka_unit_test(a_full_file_is_named_on_a_line_of_its_own),
         cmocka_unit_test(a_pipe_that_nobody_reads_stops_nothing),
         cmocka_unit_test(a_socket_that_nobody_reads_stops_nothing),
         cmocka_unit_test(a_socket_is_filled_before_a_line_is_lost),
