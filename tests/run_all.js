@@ -128,8 +128,8 @@ const MORE = [
     ...e2e("@portable", 3, { BEAMGATE: "build/package/programs/amd64/beamgate" }),
   },
   {
-    name: "e2e-san", what: "end-to-end tests with ASan, UBSan and all watchers", prepare: `make ${SAN}`,
-    ...e2e("@sanitized", 2, { ...SANITIZED, E2E_WATCHERS: "1" }),
+    name: "e2e-san", what: "the end-to-end files under ASan and UBSan", prepare: `make released && make ${SAN}`,
+    ...e2e("@sanitized", 2, { ...SANITIZED, E2E_TIMEOUT: "900" }), minutes: 180,
   },
   {
     name: "soak", what: "everything at once against a build with ASan and UBSan", prepare: `make ${SAN}`,

@@ -27,6 +27,9 @@ const WORKERS = Number(process.env.E2E_WORKERS || 0);
 const POSIX = path.dirname(BINARY).endsWith("-posix");
 const LINUX_ONLY = POSIX && "the portable forms lack this: run it without SYSTEM=posix";
 
+// Whether the program has sanitizers. Their allocator keeps what was freed, so no bound on memory holds then.
+const SANITIZED = path.dirname(BINARY).endsWith("-san");
+
 // Upper bounds on time are checked only with TIMED=1, which says that the test has the machine to itself.
 const TIMED = Boolean(process.env.TIMED);
 
@@ -470,6 +473,11 @@ class Run {
       if (!child.exit) await child.stop().catch((e) => errors.push(e.message));
     }
     for (const child of this.children) await child.kill("SIGKILL").catch((e) => errors.push(e.message));
+    // A parent replaces a worker that crashes, so only the log shows it. A test that wants a crash sets mayCrash.
+    for (const child of this.children.filter((c) => !c.mayCrash)) {
+      const crashes = child.lines.filter((line) => /\bpart(=|":")crash\b|\.[ch]:\d+:\d+: runtime error:/.test(line));
+      if (crashes.length) errors.push(`${child.name} has crashed:\n${crashes.join("\n")}`);
+    }
     if (!process.env.E2E_KEEP) fs.rmSync(this.dir, { recursive: true, force: true });
     else console.error(`kept: ${this.dir}`);
     if (errors.length) throw new Error(errors.join("\n"));
@@ -487,4 +495,4 @@ function withRequests(text, setting) {
 // Returns the configuration with the errors of PhoenixGenApi, for tests that compare with that library's frames.
 const untypedErrors = (text) => withRequests(text, "typed_errors: false");
 
-module.exports = { BINARY, BeamNode, Child, LINUX_ONLY, POSIX, ROOT, Run, TIMED, WORKERS, atLast, config, ctl, eventually, freePort, httpGet, linesOf, newestDefaults, patience, promptly, sleep, untypedErrors, within };
+module.exports = { BINARY, BeamNode, Child, LINUX_ONLY, POSIX, ROOT, Run, SANITIZED, TIMED, WORKERS, atLast, config, ctl, eventually, freePort, httpGet, linesOf, newestDefaults, patience, promptly, sleep, untypedErrors, within };

@@ -9,6 +9,7 @@
 "use strict";
 const { spawn } = require("node:child_process");
 const fs = require("node:fs");
+const os = require("node:os");
 const path = require("node:path");
 const readline = require("node:readline");
 const { childrenOf, cpuSinceLastCall, killTree } = require("../process_tree");
@@ -25,7 +26,9 @@ const SETTINGS = ["E2E_WORKERS", "E2E_SLOW", "SOAK_SECONDS", "PHOENIX_APP", "PHO
 // These take minutes, although they are small.
 const LONG_FILES = ["compat", "compat_early", "soak"];
 const PLACES = ["@check", "@slow", "@timed", "@containers", "@clients"];
-const TAGS = [...PLACES, "@partly-timed", "@again", "@sanitized", "@portable", "@posix", "@unwatched"];
+const TAGS = [...PLACES, "@partly-timed", "@again", "@unsanitized", "@all-watchers", "@portable", "@posix",
+  "@unwatched"];
+const SANITIZED = /-san\//.test(process.env.BEAMGATE ?? "");
 
 const nameOf = (file) => path.basename(file, ".test.js");
 const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
@@ -46,7 +49,9 @@ const QUICK_FILES = quickFiles();
 
 // A file that names no place has the tag @test if quick.txt lists it, and else @check.
 function tagsOf(file) {
-  const tags = fs.readFileSync(file, "utf8").match(/(?<=^\/\/ )@\S+(?=[^]*^"use strict")/gm) ?? [];
+  const text = fs.readFileSync(file, "utf8");
+  if (/^\/\/ @unsanitized *$/m.test(text)) throw new Error(`${file}: write the reason after @unsanitized`);
+  const tags = text.match(/(?<=^\/\/ )@\S+(?=[^]*^"use strict")/gm) ?? [];
   const unknown = tags.find((tag) => !TAGS.includes(tag));
   if (unknown) throw new Error(`${file}: ${unknown} is none of ${TAGS.join(" ")}`);
   return tags.some((tag) => PLACES.includes(tag)) ? tags : [...tags, QUICK_FILES.includes(file) ? "@test" : "@check"];
@@ -61,6 +66,7 @@ function runsOnPosix(file) {
 
 function filesNamed(name) {
   if (name === "@posix") return allFiles().filter(runsOnPosix);
+  if (name === "@sanitized") return allFiles().filter((file) => !tagsOf(file).includes("@unsanitized"));
   if (["@test", ...TAGS].includes(name)) return allFiles().filter((file) => tagsOf(file).includes(name));
   if (name.endsWith(".test.js")) return [path.resolve(name)];
   const named = allFiles().filter((file) => nameOf(file) === name);
@@ -71,7 +77,7 @@ function filesNamed(name) {
 
 function repeatCommand(file, testCase) {
   const settings = SETTINGS.filter((name) => process.env[name]).map((name) => `${name}=${process.env[name]} `);
-  const build = /-san\//.test(process.env.BEAMGATE ?? "") ? " SANITIZE=address,undefined" : "";
+  const build = SANITIZED ? " SANITIZE=address,undefined" : "";
   const system = /-posix\//.test(process.env.BEAMGATE ?? "") ? " SYSTEM=posix" : "";
   const command = `${settings.join("")}make e2e T=${nameOf(file)}${build}${system}`;
   return `${testCase ? `CASE=${quoted(testCase)} ` : ""}${command}`;
@@ -119,12 +125,31 @@ class FileResult {
   }
 }
 
+// The sanitizers of every process that a file starts write into one folder, so a report fails the file even if no case
+// looks at that process. Returns the variables for the file, and a function that takes the reports at its end.
+function watchSanitizers(file) {
+  const folder = fs.mkdtempSync(path.join(os.tmpdir(), "beamgate-sanitizers-"));
+  const env = {
+    ASAN_OPTIONS: `log_path=${folder}/report:verify_asan_link_order=0`,
+    UBSAN_OPTIONS: `log_path=${folder}/report:print_stacktrace=1`,
+    ...(tagsOf(file).includes("@all-watchers") && { E2E_WATCHERS: "1" }),
+  };
+  const takeReports = () => {
+    const reports = fs.readdirSync(folder).map((name) => fs.readFileSync(path.join(folder, name), "utf8"));
+    fs.rmSync(folder, { recursive: true, force: true });
+    return reports.filter((text) => /ERROR: |runtime error:/.test(text));
+  };
+  return { env, takeReports };
+}
+
 const running = new Set();
 
 function runFile(file) {
   const args = [`--test-reporter=${path.join(__dirname, "support/reporter.js")}`, file];
   if (CASE) args.unshift(`--test-name-pattern=${CASE.replace(/[\\^$.*+?()[\]{}|/]/g, "\\$&")}`);
-  const child = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "pipe", "pipe"], detached: true });
+  const sanitizers = SANITIZED ? watchSanitizers(file) : null;
+  const env = { ...process.env, ...sanitizers?.env };
+  const child = spawn(process.execPath, args, { env, stdio: ["ignore", "pipe", "pipe", "pipe"], detached: true });
   const result = new FileResult(file);
   const output = [];
   let timer;
@@ -162,6 +187,7 @@ function runFile(file) {
     child.on("close", (code, signal) => {
       clearTimeout(timer);
       running.delete(child.pid);
+      for (const report of sanitizers?.takeReports() ?? []) result.fail("a sanitizer reports", report);
       if (!result.failures.length && (code !== 0 || result.failed))
         result.fail("the file", [`it ended with ${signal ?? code} after: ${result.last}`, ...output].join("\n"));
       resolve(result);

@@ -1,7 +1,7 @@
 // Certificates, CAs and secrets are renewed without a reload, and secrets are rotated by one. The cases mostly wait for
 // the next read, so they run side by side.
 // @check
-// @sanitized
+// @all-watchers
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -9,7 +9,7 @@ const fs = require("node:fs");
 const net = require("node:net");
 const zlib = require("node:zlib");
 const { after, before, describe, it } = require("node:test");
-const { Run, TIMED, config, eventually, patience, sleep, within } = require("../harness");
+const { Run, SANITIZED, TIMED, config, eventually, patience, sleep, within } = require("../harness");
 const { Conn } = require("../client");
 const { Stranger, address, cpu, withstand } = require("../support/attack");
 const { DistPeer, regSend } = require("../support/dist_peer");
@@ -226,7 +226,7 @@ describe("an epmd that lies", () => {
       await eventually(() => l.asked() >= 2, `${name}: asked`, 8000);
       await sleep(300);
       if (TIMED) assert.ok(cpu(gateway.process.pid) - used <= patience(500), `${name}: ${cpu(gateway.process.pid) - used} ms of CPU`);
-      assert.ok(gateway.rss() - rss <= 4096, name);
+      if (!SANITIZED) assert.ok(gateway.rss() - rss <= 4096, name);
       assert.equal((await gateway.get("/health")).status, 200, name);
       await l.stop();
     }

@@ -1,6 +1,6 @@
 // What clients see when parts of the cluster fail: killed, stopped and restarted nodes, a restarted epmd, a gateway that is
 // killed or told to stop. The rule throughout: every accepted request gets exactly one terminal answer, in time.
-// @sanitized
+// @all-watchers
 // @partly-timed
 "use strict";
 const assert = require("node:assert/strict");

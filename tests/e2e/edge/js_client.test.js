@@ -1,7 +1,7 @@
 // The official client, npm `phoenix`, against the gateway: the session of the recordings (section 0), call by call, and
 // what a client sees of a gateway that restarts.
 // @portable
-// @sanitized
+// @all-watchers
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");

@@ -1,6 +1,6 @@
 // The life of a call whose client leaves: an acknowledged one runs (E-216), and limits count what runs (E-217).
 // With PHOENIX_GEN_API (`make phoenix`) the same clients also use the library's own gateway.
-// @sanitized
+// @all-watchers
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, beforeEach, describe, it } = require("node:test");

@@ -2,7 +2,7 @@
 // upgrade, a plain HTTP request, or a session of steps on a bare socket: send (a message), frame (a raw frame), recv,
 // pong, close, nothing (no frame comes before the answer to a heartbeat).
 // @portable
-// @sanitized
+// @all-watchers
 "use strict";
 const assert = require("node:assert/strict");
 const path = require("node:path");

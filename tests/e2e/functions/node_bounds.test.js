@@ -1,5 +1,5 @@
 // The bound for each node with workers, through a reload and an upgrade, and health's advice to set one.
-// @sanitized
+// @all-watchers
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

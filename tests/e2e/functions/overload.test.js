@@ -1,5 +1,5 @@
 // Limits on running calls, and nodes that are avoided, as clients and operators see them (E-240 to E-249).
-// @sanitized
+// @all-watchers
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

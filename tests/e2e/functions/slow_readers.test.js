@@ -1,5 +1,5 @@
 // A client that asks for more than it can read at once (E-013).
-// @sanitized
+// @all-watchers
 // @posix
 // @partly-timed
 "use strict";

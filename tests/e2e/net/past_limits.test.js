@@ -1,6 +1,6 @@
 // A guest's message past the limits gets a clear refusal by each transport while everything watches, and the next call
 // succeeds. In a dry run it is served like any other.
-// @sanitized
+// @all-watchers
 "use strict";
 const assert = require("node:assert/strict");
 const http = require("node:http");

@@ -2,7 +2,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
-const { Run, config, eventually } = require("../harness");
+const { Run, SANITIZED, config, eventually } = require("../harness");
 const { Conn } = require("../client");
 
 const FOR_GOOD = { ms: 600000 };
@@ -120,5 +120,5 @@ it("memory once used for large messages goes back to the system", async () => {
     for (const c of conns) if (!early.has(c)) await result(c, `r${size}`);
   }
   for (const c of conns) await c.close();
-  await eventually(() => rss() < before + 5, `back from ${rss()} to about ${before} MB`);
+  if (!SANITIZED) await eventually(() => rss() < before + 5, `back from ${rss()} to about ${before} MB`);
 });

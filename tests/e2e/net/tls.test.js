@@ -12,7 +12,7 @@ const path = require("node:path");
 const tls = require("node:tls");
 const { after, before, describe, it } = require("node:test");
 const { WebSocket } = require("ws");
-const { Run, atLast, config, eventually, freePort, httpGet, patience, sleep, within, promptly } = require("../harness");
+const { Run, SANITIZED, atLast, config, eventually, freePort, httpGet, patience, promptly, sleep, within } = require("../harness");
 const { launchBrowser, needsBrowser } = require("../support/browser");
 const { Certs } = require("../certs");
 const { Conn, frame } = require("../client");
@@ -389,7 +389,7 @@ describe("strangers on a TLS port", () => {
     for (let i = 0; i < 20000; i++) greedy.send(["1", `${i}`, "api:lobby", "api", { ...payload, request_id: `g${i}` }]);
     const conn = await (await open()).join();
     for (let i = 0; i < 20; i++) assert.equal((await conn.call("add", { a: i, b: 1 })).push.result, i + 1);
-    assert.ok(gateway.rss() < rss + 60000, `${gateway.rss()} kB`);
+    if (!SANITIZED) assert.ok(gateway.rss() < rss + 60000, `${gateway.rss()} kB`);
     greedy.ws._socket.resume();
     greedy.terminate();
     await conn.close();

@@ -1,6 +1,6 @@
 // What the gateway answers to Phoenix LiveDashboard (O-2801..O-2807), without the dashboard: the calls that the real
 // one was seen to make, and the rows of the gateway's own page. The real one is driven by dashboard_browser.
-// @sanitized
+// @all-watchers
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -1,6 +1,6 @@
 // The cache compresses text files (U-2801), and a file stands in for an application that is down (U-2802).
 // @check
-// @sanitized
+// @all-watchers
 "use strict";
 const assert = require("node:assert/strict");
 const crypto = require("node:crypto");

@@ -1,6 +1,7 @@
 // The files of the Hex package, as `make package` leaves them: its portable programs, and its use by a Mix project.
 // @slow needs `make package`
 // @unwatched it tests when libcurl is loaded
+// @unsanitized it runs the package's own programs
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync, spawnSync } = require("node:child_process");

@@ -1,6 +1,7 @@
 // Builds the Dockerfile by the manual's line, and runs in that image each command that an example has for it.
 // examples.test.js has what buildah cannot give: process 1 and a read-only root. KEEP_IMAGE=1 uses the last image.
 // @containers
+// @unsanitized it runs the image's own program
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync, spawnSync } = require("node:child_process");

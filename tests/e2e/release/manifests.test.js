@@ -1,5 +1,6 @@
 // Docker Compose and a real kube-apiserver validate the examples of rel/, in a network that the test makes.
 // @containers
+// @unsanitized it starts no gateway
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync, spawnSync } = require("node:child_process");

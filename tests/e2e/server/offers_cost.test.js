@@ -1,6 +1,7 @@
 // After many node names have come and gone, an idle gateway costs about what release 0.5.0 did (S-201).
 // @timed needs the program of 0.5.0
 // @unwatched it compares costs with a release that has no watchers
+// @unsanitized it measures memory and CPU
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");

@@ -14,6 +14,7 @@ before(async () => (run = await Run.start()));
 after(() => run?.stop());
 
 async function crash(app, pid, signal) {
+  app.mayCrash = true;
   process.kill(pid, signal);
   await app.waitLine(new RegExp(`worker ended.* pid=${pid} `));
 }

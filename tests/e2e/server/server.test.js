@@ -4,7 +4,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, Child, Run, config, eventually, patience, sleep, within } = require("../harness");
+const { BINARY, Child, Run, SANITIZED, config, eventually, patience, sleep, within } = require("../harness");
 const { Conn, RawConn } = require("../client");
 
 let run, gateway, svc;
@@ -143,7 +143,7 @@ describe("limits and their answers", () => {
     }, "closed as too slow");
     assert.deepEqual([...answers], ["x"]);
     assert.equal(await small.metric("limit_unread_total"), 1);
-    assert.ok(small.rss() < 200000, `RSS ${small.rss()} kB`);
+    if (!SANITIZED) assert.ok(small.rss() < 200000, `RSS ${small.rss()} kB`);
     lazy.terminate();
     await other.close();
     await small.stop();

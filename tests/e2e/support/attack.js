@@ -5,7 +5,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const net = require("node:net");
 const { Conn } = require("../client");
-const { TIMED, atLast, eventually, patience, sleep, within } = require("../harness");
+const { SANITIZED, TIMED, atLast, eventually, patience, sleep, within } = require("../harness");
 
 const TICK_MS = 10; // CLK_TCK is 100 on every Linux that this runs on
 
@@ -117,7 +117,7 @@ async function withstand(gateway, { rssMb, cpuMs }, attack) {
   const during = witness.p99();
   await witness.stop();
   if (process.env.SHOW_ATTACKS) console.error({ before, during, rssMb: (peak - rss) / 1024, spent });
-  assert.ok(peak - rss <= patience(rssMb) * 1024, `memory grew by ${peak - rss} kB, more than ${rssMb} MB`);
+  if (!SANITIZED) assert.ok(peak - rss <= patience(rssMb) * 1024, `memory grew by ${peak - rss} kB, more than ${rssMb} MB`);
   if (TIMED) assert.ok(spent <= patience(cpuMs), `the gateway used ${spent} ms of CPU, more than ${cpuMs}`);
   if (TIMED) assert.ok(during <= Math.max(FACTOR * before, FLOOR_MS), `the witness waited ${during} ms, before the attack ${before}`);
   return result;
