@@ -15,6 +15,7 @@ RUN groupadd --gid 10001 beamgate && useradd --no-log-init --uid 10001 --gid 100
     install -d /etc/beamgate && install -d -o beamgate -g beamgate /run/beamgate /var/lib/beamgate
 COPY --from=build /src/build/gcc/portable/beamgate /src/build/epmd /usr/bin/
 COPY --from=build /src/build/gcc/portable/LICENSE /src/build/gcc/portable/*.json /src/build/gcc/portable/licenses /usr/share/doc/beamgate/
+COPY --from=build /src/build/gcc/portable.debug /usr/lib/debug/beamgate.debug
 # Where beamgate ctl finds the gateway.
 ENV RUNTIME_DIRECTORY=/run/beamgate
 USER 10001:10001

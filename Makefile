@@ -61,7 +61,7 @@ ifeq ($(SYSTEM),macos)
 SYSTEM_CFLAGS := $(MACOS_CFLAGS)
 else
 SYSTEM_CFLAGS := -fstack-clash-protection -fPIE
-SYSTEM_LDFLAGS := -pie -Wl,-z,relro,-z,now
+SYSTEM_LDFLAGS := -pie -Wl,-z,relro,-z,now,--build-id
 # GNU ld 2.40 turns a push into a call in a libei.a from a newer assembler, such as conda-forge's.
 EI_LDFLAGS := -Wl,--no-relax
 endif
@@ -169,7 +169,7 @@ clean: ## remove what was built
 define HELP_GROUPS
 Every day: all demo test unit e2e format clean help
 Before a commit: check lint-new layers tidy citations
-Single checks: cli valgrind sim torture fuzz fuzz-seeds fuzz-e2e soak lint cppcheck
+Single checks: cli valgrind sim torture fuzz fuzz-seeds fuzz-e2e soak coverage lint cppcheck
 Real peers and long runs: test-more phoenix phoenix-gen-api phoenix-record workers deploys page-ports interop observer observer-clicks systemd debian13 arm64 musl posix macos
 Measuring: bench bench-codec bench-scale observer-load observer-soak
 Installing and releasing: install uninstall portable deb package release record-release

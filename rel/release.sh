@@ -1,9 +1,9 @@
 #!/bin/sh
 # Makes all files of a release in build/release: the sources (of the last commit, or of an unpacked archive), the Debian
-# package and its SBOM, the Hex package, an archive of each portable program, and checksums.
-# Usage: release.sh VERSION DEBIAN_PACKAGE
+# package and its SBOM, the Hex package, an archive of each portable program, all their symbols, and checksums.
+# Usage: release.sh VERSION DEBIAN_PACKAGE BUILD_FOLDER
 set -eu
-version=$1 deb=$2
+version=$1 deb=$2 build=$3
 dir=$PWD/build/release
 refuse() { echo "release: $1" >&2 && exit 1; }
 
@@ -28,7 +28,9 @@ else
     find . \( -name build -o -name _build -o -name node_modules \) -prune -o ! -type d -printf '%P\n' | LC_ALL=C sort |
         tar -czf "$dir/beamgate-$version.tar.gz" --owner=0 --group=0 --transform "s|^|beamgate-$version/|S" -T -
 fi
-cp "$deb" "$dir/"
+cp "$deb" "${deb%.deb}.debug" "$dir/"
+cp "$build/portable.debug" "$dir/beamgate-$version-linux-amd64.debug"
+cp build/arm64/portable.debug "$dir/beamgate-$version-linux-arm64.debug"
 dpkg-deb --extract "$deb" "$dir/tree"
 sh rel/sbom.sh "$version" "$dir/tree/usr/bin/beamgate" >"$dir/beamgate-$version.cdx.json"
 rm -r "$dir/tree"

@@ -18,6 +18,7 @@
 #include "cluster/dist/node_identity.h"
 #include "config/config_files.h"
 #include "config/flag_config.h"
+#include "crash_report.h"
 #include "ops/ctl/ctl.h"
 #include "ops/import/import.h"
 #include "ops/run/run.h"
@@ -431,6 +432,16 @@ static void print_report(const struct config_report *r)
     }
 }
 
+/* Whoever reads a log in JSON expects no other lines. */
+static void show_warnings(const struct server_config *c, const struct config_report *r)
+{
+    server_apply_log(NULL, &c->log);
+    if (strcmp(c->log.format, "json") == 0)
+        server_log_warnings(r);
+    else
+        print_report(r);
+}
+
 /* What the file does not say is learned by a gateway that runs: a check needs no network. */
 static int tell_good(const struct server_config *c, const char *file, struct slice advice)
 {
@@ -533,6 +544,7 @@ int main(int argc, char **argv)
     struct err e;
     struct config_report report;
     process_prepare();
+    crash_report_install();
     if (argc > 1 && strcmp(argv[1], "ctl") == 0)
         return ctl_main(argc - 1, argv + 1);
     if (argc == 2 && strcmp(argv[1], "help") == 0 && access("help", F_OK) != 0)
@@ -565,8 +577,10 @@ int main(int argc, char **argv)
     }
     if (c && cmd.worker)
         worker_keep_options(cmd.worker, c);
-    if (!c || !cmd.worker) /* The parent has shown the warnings. */
+    if (!c || cmd.check)
         print_report(&report);
+    else if (!cmd.worker) /* The parent has shown the warnings. */
+        show_warnings(c, &report);
     if (c && cmd.check)
         rc = tell_good(c, cmd.file, buf_slice(&report.advice));
     config_report_fini(&report);

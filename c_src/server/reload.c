@@ -163,6 +163,16 @@ static void log_restart(struct slice line)
     log_warning("config", "option changed in the file only", "option=%s hint=\"takes effect at a restart\"", log_text(line));
 }
 
+static void log_warned_at_start(struct slice line)
+{
+    log_warning("config", "the configuration has a warning", "text=%s", log_long_text(line));
+}
+
+void server_log_warnings(const struct config_report *report)
+{
+    each_line(&report->text, log_warned_at_start);
+}
+
 static int refused(const struct reload_report *r, int rc)
 {
     each_line(&r->messages.text, log_refused);

@@ -46,6 +46,8 @@ int server_reload(struct server *s, struct reload_report *r);
 
 /* What the log is like: of the whole process. before: the settings that were applied last; NULL: none. */
 void server_apply_log(const struct log_settings *before, const struct log_settings *now);
+/* Logs the warnings about the configuration that the gateway starts with. */
+void server_log_warnings(const struct config_report *report);
 
 /* The port for clients, when the kernel chose it. */
 uint16_t server_port(const struct server *s);

@@ -1,13 +1,13 @@
 #!/bin/sh
 # Makes beamgate_VERSION_ARCH.deb in DIR: build.sh VERSION DIR. The libraries that it depends on are those that the
-# program uses, by their packages on this machine.
+# program uses, by their packages on this machine. The program's symbols go into a .debug file beside the package.
 set -eu
 version=$1 dir=$2
 root=$dir/deb
 arch=$(dpkg --print-architecture)
 rm -rf "$root"
 make -s install DESTDIR="$root" PREFIX=/usr BINDIR=/usr/bin MANDIR=/usr/share/man/man1 UNITDIR=/lib/systemd/system
-strip --strip-unneeded "$root/usr/bin/beamgate"
+sh rel/split_symbols.sh "$root/usr/bin/beamgate" "$dir/beamgate_${version}_$arch.debug"
 gzip -9n "$root"/usr/share/man/man1/*.1
 install -D -m 644 LICENSE "$root/usr/share/doc/beamgate/copyright"
 gzip -9nc CHANGELOG.md >"$root/usr/share/doc/beamgate/changelog.gz"

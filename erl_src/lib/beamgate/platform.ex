@@ -36,9 +36,12 @@ defmodule Beamgate.Platform do
     end
   end
 
-  @doc "Returns the flags by which the linker strips a program. Apple's has none."
+  @doc """
+  Returns the flags by which the linker strips a program. Apple's has none. The names of functions stay, since nobody
+  else has the symbols to resolve a crash report of this build.
+  """
   @spec strip_flags() :: String.t()
-  def strip_flags, do: if(current() == :macos, do: "", else: "-s ")
+  def strip_flags, do: if(current() == :macos, do: "", else: "-Wl,--strip-debug ")
 
   @doc "Returns the compiler's options for a NIF, whose calls into the VM stay open until it is loaded."
   @spec nif_options() :: [String.t()]

@@ -59,3 +59,10 @@ describe("a gateway without standard descriptors", () => {
       }
     });
 });
+
+it("a warning about the file is a line of JSON, if the log is", async () => {
+  const gateway = await run.gateway(`${SETTINGS}log: {format: json}\n`.replace(/cookie_file: \S+/, "cookie: secret,"));
+  await gateway.stop();
+  const lines = gateway.lines.map((line) => JSON.parse(line));
+  assert.ok(lines.some(({ level, part }) => level === "warning" && part === "config"), gateway.log());
+});
