@@ -13,16 +13,18 @@ const { startWorkers } = require("../support/workers_rig");
 
 const FRONT = 'functions: ["front/who", "front/count", "front/table", "twins/a", "aliases/*"]';
 const AUTH = `[{type: jwt, algorithm: HS256, secret: ${"s".repeat(32)}}, {type: none}]`;
-const socket = (path, list) =>
-  `  - {path: ${path}, auth: ${AUTH}, check_origin: "false", channels: [{topic: "api:*", event: api, ${list}}]}\n`;
-const USERS = socket("/users", FRONT);
-const ADMINS = socket("/admins", 'functions: ["office/*"]');
+const channel = (list, topic = "api:*") => `{topic: "${topic}", event: api, ${list}}`;
+const socket = (path, ...channels) =>
+  `  - {path: ${path}, auth: ${AUTH}, check_origin: "false", channels: [${channels.join(", ")}]}\n`;
+const USERS = socket("/users", channel(FRONT));
+const ADMINS = socket("/admins", channel('functions: ["office/*"]'));
+const MIXED = socket("/mixed", channel('functions: ["office/count"]', "staff:*"), channel('functions: ["twins/b"]'));
 const service = (name) =>
   `  - {service: ${name.toLowerCase()}, nodes: [svc@127.0.0.1], module: LoginsService.${name}, function: get_config}\n`;
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
 sockets:
-${USERS}${ADMINS}services:
+${USERS}${ADMINS}${MIXED}services:
 ${["Front", "Office", "Twins", "Aliases"].map(service).join("")}http_api: {path: /api}
 mcp: {path: /mcp, socket: /admins, functions: ["*/*"]}
 `;
@@ -169,6 +171,13 @@ describe("F-5702: a reload", () => {
     assert.deepEqual(await tools(), ["office_who"]);
     await gateway.replaceAll();
     assert.deepEqual(await answers(await some("/users"), "front/who"), Array(6).fill("not_found"));
+  });
+
+  it("gives each channel of a socket the list of its own topic", async () => {
+    const guests = await some("/mixed");
+    await reload((text) => text.replace('"twins/b"', '"front/count"'));
+    assert.deepEqual(await answers(guests, "office/count"), Array(6).fill("not_found"));
+    assert.deepEqual(await answers(guests, "front/count"), Array(6).fill("ok"));
   });
 
   it("gives no channel the list of another, if the sockets have changed places", async () => {
