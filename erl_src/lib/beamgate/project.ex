@@ -51,7 +51,7 @@ defmodule Beamgate.Project do
 
     # After `mix beamgate.install` there is none yet, and the usual commands must go on working.
     if services == [] and Beamgate.Settings.file!() == nil,
-      do: Mix.raise("No module uses Beamgate.Service. Name a hand-written supporter by --service NAME=MODULE")
+      do: Mix.raise("No module uses Beamgate.Service. For hand-written FunConfigs, pass --service NAME=MODULE")
 
     services
   end
@@ -68,13 +68,14 @@ defmodule Beamgate.Project do
   @spec service_modules() :: [module()]
   def service_modules, do: modules_with(:__exposed__, 1)
 
-  @doc "Warns of each of these modules that a gateway with the file would not find, or that needs a scope."
+  @doc "Warns of each of these modules that a gateway with the file would not find or offer, or that needs a scope."
   @spec warn_of_modules(Path.t() | nil, [module()]) :: :ok
   def warn_of_modules(nil, _), do: :ok
 
   def warn_of_modules(path, modules) do
     file = ConfigFile.whole!(path)
     warn_of_unlisted(path, entries(file), modules)
+    warn_of_unreachable(path, file, modules)
     ScopeWarning.print(file, modules)
   end
 
@@ -84,6 +85,26 @@ defmodule Beamgate.Project do
       Mix.shell().error("""
       warning: #{path} lacks #{inspect(module)}, so its functions answer 404 in production. Add to services:
       #{Beamgate.Gen.Templates.service(service_name(module), module)}
+      """)
+    end
+
+    :ok
+  end
+
+  # Tests ignore the channels' lists, so they pass while clients cannot call (F-7351).
+  @spec warn_of_unreachable(Path.t(), map(), [module()]) :: :ok
+  defp warn_of_unreachable(path, file, modules) do
+    offered =
+      for %{"channels" => channels} <- List.wrap(file["sockets"]),
+          %{} = channel <- List.wrap(channels),
+          pattern <- ConfigFile.function_patterns(channel),
+          do: if(pattern =~ "${", do: "*", else: hd(String.split(pattern, "/")))
+
+    for name <- Enum.uniq(Enum.map(modules, &service_name/1)),
+        offered != [] and not Enum.any?(offered, &ConfigFile.matches?(&1, name)) do
+      Mix.shell().error("""
+      warning: no channel in #{path} offers the service #{name}, so clients get not_found. \
+      Add "#{name}/*" to the `functions` of the channel that should offer it
       """)
     end
 
@@ -133,9 +154,14 @@ defmodule Beamgate.Project do
   @spec named!(String.t()) :: service()
   defp named!(flag) do
     case Regex.run(~r/\A([^=]+)=((?:[A-Z]\w*\.)*[A-Z]\w*|[a-z]\w*)(?:\.([a-z_]\w*))?\z/, flag) do
-      [_, name, module] -> {name, {module(module), :get_config, []}}
-      [_, name, module, function] -> {name, {module(module), String.to_atom(function), []}}
-      nil -> Mix.raise("--service takes NAME=MODULE or NAME=MODULE.FUNCTION, as in users=MyApp.Supporter, not #{flag}")
+      [_, name, module] ->
+        {name, {module(module), :get_config, []}}
+
+      [_, name, module, function] ->
+        {name, {module(module), String.to_atom(function), []}}
+
+      nil ->
+        Mix.raise("Expected --service NAME=MODULE or NAME=MODULE.FUNCTION, such as users=MyApp.Supporter, got: #{flag}")
     end
   end
 

@@ -60,12 +60,13 @@ defmodule Beamgate.Gen.App do
   end
 
   @spec endpoint!([Source.t()], String.t() | nil) :: Source.t()
-  defp endpoint!([], _), do: Mix.raise("The project has no Phoenix endpoint. docs/functions.md needs none")
+  defp endpoint!([], _),
+    do: Mix.raise("This task needs a Phoenix endpoint. Without Phoenix, follow beamgate's docs/functions.md")
 
   defp endpoint!(endpoints, name) do
     case Enum.filter(endpoints, &(name in [nil, inspect(&1.module)])) do
       [endpoint] -> endpoint
-      _ -> Mix.raise("Name one of the project's endpoints by --endpoint: #{inspect(Enum.map(endpoints, & &1.module))}")
+      _ -> Mix.raise("Choose an endpoint with --endpoint, expected one of #{inspect(Enum.map(endpoints, & &1.module))}")
     end
   end
 

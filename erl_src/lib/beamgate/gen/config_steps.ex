@@ -1,84 +1,129 @@
 defmodule Beamgate.Gen.ConfigSteps do
   @moduledoc false
   # The steps in the gateway's file: a login's socket, its services, and the lists that keep logins apart (F-5604).
+  # The file's content, as the gateway reads it, decides which steps are missing (F-7350).
 
   alias Beamgate.Gen.{App, Login, Step, Templates, YamlEdits}
+  alias Beamgate.Test.ConfigFile
 
-  @doc "Returns the steps that let this login call these services. The file must exist."
+  @typep channel :: {map(), YamlEdits.place()}
+
+  @doc "Returns the missing steps that let this login call these services. The file must exist."
   @spec all(App.t(), Login.t(), [Templates.service()]) :: [Step.t()]
   def all(app, login, services) do
-    text = String.replace(File.read!(app.file), "\r\n", "\n")
+    case ConfigFile.whole(app.file) do
+      {:ok, content} ->
+        socket_steps(app, login, content, Enum.map(services, & &1.name)) ++
+          for service <- services, not listed?(content, service), do: service(app, service)
+
+      {:error, why} ->
+        Mix.shell().error("warning: could not read #{app.file}, so make the edits below yourself. #{why}")
+        for step <- possible_steps(app, login, services), do: manual(step)
+    end
+  end
+
+  @spec possible_steps(App.t(), Login.t(), [Templates.service()]) :: [Step.t()]
+  defp possible_steps(app, login, services) do
     names = Enum.map(services, & &1.name)
 
-    sockets =
-      if YamlEdits.has?(text, "path", login.path),
-        do: allow(app, login, text, names -- YamlEdits.services(text)),
-        else:
-          Enum.map(login.other_paths, &limit(app, &1, YamlEdits.services(text) -- names)) ++ [socket(app, login, names)]
+    Enum.map(login.other_paths, &limit(app, &1, nil, ["SERVICE"])) ++
+      [socket(app, login, names)] ++
+      Enum.map(names, &allow(app, login, nil, &1)) ++ Enum.map(services, &service(app, &1))
+  end
 
-    sockets ++ Enum.map(services, &service(app, &1))
+  @spec manual(Step.t()) :: Step.t()
+  defp manual(step), do: %{step | edit: nil, place: "#{step.place}, unless it is already there"}
+
+  @spec socket_steps(App.t(), Login.t(), map(), [String.t()]) :: [Step.t()]
+  defp socket_steps(app, login, content, names) do
+    paths = for %{"path" => path} when is_binary(path) <- List.wrap(content["sockets"]), do: path
+    known = ConfigFile.service_names(content)
+    may_be_a_variable = Enum.any?(paths, &(&1 =~ "${"))
+
+    cond do
+      # A service that the file has is not added to a list, from which the user may have removed it.
+      login.path in paths -> Enum.flat_map(names -- known, &allow_steps(app, login, channels(content, login.path), &1))
+      may_be_a_variable -> limit_steps(app, login, content, known -- names) ++ [manual(socket(app, login, names))]
+      true -> limit_steps(app, login, content, known -- names) ++ [socket(app, login, names)]
+    end
+  end
+
+  @spec channels(map(), String.t()) :: [channel()]
+  defp channels(%{"sockets" => sockets}, path) when is_list(sockets) do
+    for {%{"path" => ^path, "channels" => [_ | _] = channels}, socket_index} <- Enum.with_index(sockets),
+        {%{} = channel, index} <- Enum.with_index(channels),
+        do: {channel, {socket_index, index}}
+  end
+
+  defp channels(_, _), do: []
+
+  # The socket of an earlier login keeps the services that it has had.
+  @spec limit_steps(App.t(), Login.t(), map(), [String.t()]) :: [Step.t()]
+  defp limit_steps(app, login, content, names) do
+    Enum.flat_map(login.other_paths, fn path ->
+      case channels(content, path) do
+        [] -> [manual(limit(app, path, nil, names))]
+        channels -> for {channel, place} <- channels, channel["functions"] == nil, do: limit(app, path, place, names)
+      end
+    end)
+  end
+
+  @spec allow_steps(App.t(), Login.t(), [channel()], String.t()) :: [Step.t()]
+  defp allow_steps(app, login, channels, name) do
+    joined = Enum.find(channels, fn {channel, _} -> ConfigFile.matches?(channel["topic"], Templates.topic()) end)
+    candidates = if joined, do: [joined], else: channels
+
+    case {candidates, Enum.reject(candidates, fn {channel, _} -> offers_all?(channel, name) end)} do
+      {[_ | _], []} -> []
+      {[_], [{_, place}]} -> [allow(app, login, place, name)]
+      _ -> [allow(app, login, nil, name)]
+    end
+  end
+
+  @spec offers_all?(map(), String.t()) :: boolean()
+  defp offers_all?(channel, name),
+    do: Enum.any?(ConfigFile.function_patterns(channel), &ConfigFile.matches?(&1, "#{name}/*"))
+
+  @spec listed?(map(), Templates.service()) :: boolean()
+  defp listed?(content, %{module: module}) do
+    modules = for %{"module" => name} <- List.wrap(content["services"]), do: name
+    inspect(module) in modules or "#{module}" in modules
   end
 
   # The file's services were meant for its other sockets, so this one gets only the new ones.
   @spec socket(App.t(), Login.t(), [String.t()]) :: Step.t()
-  defp socket(app, login, names) do
-    entry = Templates.socket_entry(login, patterns(names))
+  defp socket(app, login, names), do: append(app, "sockets", Templates.socket_entry(login, patterns(names)))
 
+  @spec service(App.t(), Templates.service()) :: Step.t()
+  defp service(app, service),
+    do: append(app, "services", String.trim_leading(Templates.service(service.name, service.module)))
+
+  @spec append(App.t(), String.t(), String.t()) :: Step.t()
+  defp append(app, key, entry),
+    do: %Step{path: app.file, place: "in `#{key}`", code: entry, edit: &YamlEdits.append(&1, key, entry)}
+
+  @spec limit(App.t(), String.t(), YamlEdits.place() | nil, [String.t()]) :: Step.t()
+  defp limit(app, path, place, names) do
     %Step{
       path: app.file,
-      place: "in `sockets`",
-      code: entry,
-      done?: &YamlEdits.has?(&1, "path", login.path),
-      edit: &YamlEdits.append(&1, "sockets", entry)
-    }
-  end
-
-  # The socket of an earlier login keeps the services that it has had.
-  @spec limit(App.t(), String.t(), [String.t()]) :: Step.t()
-  defp limit(app, path, names) do
-    %Step{
-      path: app.file,
-      place: "in the channel of #{path}, so that it has only its own functions",
+      place: "in each channel of #{path}, so that its users can call only their own services",
       code: "functions: #{inspect(patterns(names), limit: :infinity)}",
-      done?: &limited?(&1, path),
-      edit: &YamlEdits.allow(&1, path, patterns(names))
+      edit: place && (&YamlEdits.allow(&1, place, patterns(names)))
     }
   end
 
-  # A service that the file has is not added to a list, from which the user may have removed it.
-  @spec allow(App.t(), Login.t(), String.t(), [String.t()]) :: [Step.t()]
-  defp allow(app, login, text, names) do
-    for name <- names, limited?(text, login.path) do
-      [pattern] = patterns([name])
-
-      %Step{
-        path: app.file,
-        place: "in the `functions` of #{login.path}",
-        code: inspect(pattern),
-        done?: &(YamlEdits.socket(&1, login.path) =~ inspect(pattern)),
-        edit: &YamlEdits.allow(&1, login.path, [pattern])
-      }
-    end
+  @spec allow(App.t(), Login.t(), YamlEdits.place() | nil, String.t()) :: Step.t()
+  defp allow(app, login, place, name) do
+    %Step{
+      path: app.file,
+      place: "in the `functions` list, if any, of the channel that your client joins on #{login.path}",
+      code: inspect(hd(patterns([name]))),
+      edit: place && (&YamlEdits.allow(&1, place, patterns([name])))
+    }
   end
-
-  @spec limited?(String.t(), String.t()) :: boolean()
-  defp limited?(text, path), do: (YamlEdits.socket(text, path) || "") =~ ~r/^[^#\n]*\bfunctions:/m
 
   # The gateway refuses an empty list.
   @spec patterns([String.t()]) :: [String.t(), ...]
   defp patterns([]), do: ["no/function"]
   defp patterns(names), do: Enum.map(names, &"#{&1}/*")
-
-  @spec service(App.t(), Templates.service()) :: Step.t()
-  defp service(app, service) do
-    entry = String.trim_leading(Templates.service(service.name, service.module))
-
-    %Step{
-      path: app.file,
-      place: "in `services`",
-      code: entry,
-      done?: &YamlEdits.has?(&1, "module", inspect(service.module)),
-      edit: &YamlEdits.append(&1, "services", entry)
-    }
-  end
 end

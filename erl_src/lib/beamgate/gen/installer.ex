@@ -17,30 +17,43 @@ defmodule Beamgate.Gen.Installer do
   @doc "Edits the user's files, and prints the steps that it is unsure of. In an umbrella, it prints all."
   @spec install(App.t(), Login.t(), [Templates.service()]) :: :ok
   def install(app, login, services) do
-    create_files(app, login, services)
+    is_first_run = not File.exists?(login.socket.path)
+    config_steps = configure(app, login, services)
+    create_modules(app, login)
     scripts = Path.join(app.root, "assets/js")
     types = if File.dir?(scripts), do: types_file(scripts)
-    if types && client_fits?(types), do: create_client(login, types)
-    steps = MixSteps.usual_commands(app, login, types) ++ common_steps(app, login, services) ++ packages()
+    no_client = why_no_client(scripts, types)
+    unless no_client, do: create_client(login, types)
+    steps = MixSteps.usual_commands(app, login, types) ++ common_steps(app, login) ++ config_steps ++ packages()
     steps |> Step.take(if(Mix.Project.umbrella?(), do: :print, else: :edit)) |> Step.print()
+    if is_first_run and no_client, do: print_client_note(login, no_client)
+    if is_first_run, do: print_ci_note()
     print_gaps(login)
   end
 
   @doc "Writes the new files of the server, and prints the missing steps with these. It changes no existing file."
   @spec instruct(App.t(), Login.t(), [Templates.service()], [Step.t()]) :: :ok
   def instruct(app, login, services, more) do
-    create_files(app, login, services)
+    config_steps = configure(app, login, services)
+    create_modules(app, login)
 
-    (MixSteps.own_commands(app, login) ++ common_steps(app, login, services) ++ more)
+    (MixSteps.own_commands(app, login) ++ common_steps(app, login) ++ config_steps ++ more)
     |> Step.take(:print)
     |> Step.print()
 
     print_gaps(login)
   end
 
-  @spec create_files(App.t(), Login.t(), [Templates.service()]) :: term()
-  defp create_files(app, login, services) do
-    Step.create(app.file, Templates.config(login, if(File.exists?(app.file), do: [], else: existing(app) ++ services)))
+  # Writes the gateway's file, or returns the steps that an existing one needs.
+  @spec configure(App.t(), Login.t(), [Templates.service()]) :: [Step.t()]
+  defp configure(app, login, services) do
+    is_new = not File.exists?(app.file)
+    Step.create(app.file, Templates.config(login, if(is_new, do: Enum.uniq(existing(app) ++ services), else: [])))
+    if is_new, do: [], else: ConfigSteps.all(app, login, services)
+  end
+
+  @spec create_modules(App.t(), Login.t()) :: term()
+  defp create_modules(app, login) do
     Step.create(login.socket.path, Templates.socket(app, login))
     Step.create(login.caller.path, Templates.caller(login))
     if login.team, do: Step.create(login.team.caller.path, Templates.team_caller(login))
@@ -55,10 +68,14 @@ defmodule Beamgate.Gen.Installer do
   end
 
   # A project that has its settings already may keep its types elsewhere, and has a client of its own.
-  @spec client_fits?(Path.t()) :: boolean()
-  defp client_fits?(types) do
+  @spec why_no_client(Path.t(), Path.t() | nil) :: String.t() | nil
+  defp why_no_client(scripts, nil), do: "the project has no #{scripts} folder"
+
+  defp why_no_client(_, types) do
     settings = Mix.Project.config()[:beamgate]
-    settings == nil or settings[:types] == types
+
+    if settings != nil and settings[:types] != types,
+      do: "`beamgate:` in mix.exs does not have types: #{inspect(types)}"
   end
 
   @spec types_file(Path.t()) :: Path.t()
@@ -85,9 +102,8 @@ defmodule Beamgate.Gen.Installer do
     Enum.find(stems, &(has_our_file.(&1) or is_free.(&1))) <> ".ts"
   end
 
-  @spec common_steps(App.t(), Login.t(), [Templates.service()]) :: [Step.t()]
-  defp common_steps(app, login, services),
-    do: [socket(app, login), test_helper(app)] ++ SessionSteps.all(app, login) ++ ConfigSteps.all(app, login, services)
+  @spec common_steps(App.t(), Login.t()) :: [Step.t()]
+  defp common_steps(app, login), do: [socket(app, login), test_helper(app)] ++ SessionSteps.all(app, login)
 
   @spec socket(App.t(), Login.t()) :: Step.t()
   defp socket(app, login) do
@@ -129,16 +145,38 @@ defmodule Beamgate.Gen.Installer do
     ca-certificates
     """
 
-    place = "in the packages of these stages. The names are Debian 13's; docs/install.md has others"
+    place =
+      "in the package lists of these stages. The names are for Debian 13; see beamgate's docs/install.md for others"
+
     step = %Step{path: "Dockerfile", place: place, code: code, done?: &(&1 =~ "libwebsockets")}
     if File.regular?(step.path), do: [step], else: []
+  end
+
+  @spec print_client_note(Login.t(), String.t()) :: :ok
+  defp print_client_note(login, reason) do
+    Mix.shell().info("""
+
+    No TypeScript client was written, because #{reason}.
+    Generate one with `mix beamgate.types --output FILE.ts`. Connect it to #{login.path} with the page's
+    _csrf_token as a parameter, and join the topic #{Templates.topic()}.\
+    """)
+  end
+
+  @spec print_ci_note() :: :ok
+  defp print_ci_note do
+    Mix.shell().info("""
+
+    `mix test` now starts the gateway, so CI and your teammates need its libraries too (see beamgate's docs/testing.md).
+    Without them, `mix test --exclude beamgate` runs your other tests.\
+    """)
   end
 
   @spec print_gaps(Login.t()) :: :ok
   defp print_gaps(login) do
     gaps = [
-      {login.caller, "from the session to the #{login.user}. Until then, everybody is a guest"},
-      {login.team && login.team.caller, "the check of membership. Until then, everybody is refused"}
+      {login.caller, "it must find the #{login.user} of a session. Until then, everybody is a guest"},
+      {login.team && login.team.caller,
+       "it must check that the #{login.user} is a member. Until then, everybody is refused"}
     ]
 
     for {%{path: path}, gap} <- gaps, File.read!(path) =~ "# Fill this in" do

@@ -6,8 +6,8 @@ defmodule Beamgate.Gen.Login do
 
   defstruct [:user, :id, :table, :scope, :accounts, :auth, :caller, :socket, :path, :team, other_paths: []]
 
-  @typedoc "A scope that adds a team to a login's. Clients name the team by `argument`."
-  @type team :: %{key: atom(), argument: atom(), type: String.t(), caller: App.target()}
+  @typedoc "A scope that adds a team to a login's. Clients name the team by `argument`, and `getter` may load it."
+  @type team :: %{key: atom(), argument: atom(), type: String.t(), getter: String.t(), caller: App.target()}
   @typedoc """
   `user` is the schema's singular. `accounts` and `auth` are what `phx.gen.auth` has written, or nil. `scope` is the
   application's struct, or else the `Caller`. `other_paths` are the sockets of the other logins.
@@ -35,7 +35,7 @@ defmodule Beamgate.Gen.Login do
     cond do
       scope = app.scopes[String.to_atom(name)] -> scope
       generated(app, String.to_atom(name)) -> [access_path: [String.to_atom(name), :id]]
-      true -> Mix.raise("The application has no scope #{name}. Its :scopes are #{inspect(Keyword.keys(app.scopes))}")
+      true -> Mix.raise("Unknown scope #{name} in --scope, expected one of #{inspect(Keyword.keys(app.scopes))}")
     end
   end
 
@@ -168,8 +168,19 @@ defmodule Beamgate.Gen.Login do
     is_ours = &(inspect(&1.module) =~ name and Source.defines?(&1, :scope))
     found = Enum.find(app.sources, is_ours)
     caller = if found, do: target(found), else: App.free_target(app, namespace, Path.dirname(login.caller.path), [name])
-    %{login | team: %{key: key(scope), argument: argument(scope), type: argument_type(scope), caller: caller}}
+    team = %{key: key(scope), argument: argument(scope), type: argument_type(scope), getter: getter(scope)}
+    %{login | team: Map.put(team, :caller, caller)}
   end
+
+  @spec getter(keyword()) :: String.t()
+  defp getter(scope) do
+    if routes_by_key?(scope),
+      do: "get_#{key(scope)}!",
+      else: "get_#{key(scope)}_by_#{List.last(scope[:route_access_path])}!"
+  end
+
+  @spec routes_by_key?(keyword()) :: boolean()
+  defp routes_by_key?(scope), do: scope[:route_access_path] in [nil, scope[:access_path]]
 
   # Clients name a team as its routes do. Functions have an `id` of their own.
   @spec argument(keyword()) :: atom()
@@ -182,9 +193,7 @@ defmodule Beamgate.Gen.Login do
 
   @spec argument_type(keyword()) :: String.t()
   defp argument_type(scope) do
-    is_key = scope[:route_access_path] in [nil, scope[:access_path]]
-
-    case is_key && scope[:schema_type] do
+    case routes_by_key?(scope) && scope[:schema_type] do
       type when type in [:id, :integer] -> "1..9_223_372_036_854_775_807"
       :binary_id -> "Ecto.UUID.t()"
       _ -> "String.t()"

@@ -14,7 +14,7 @@ defmodule Beamgate.Gen.MixSteps do
   @doc "Returns the steps for `mix beamgate.dev` and `beamgate run`."
   @spec own_commands(App.t(), Login.t()) :: [Step.t()]
   def own_commands(app, login),
-    do: settings(app, login, nil) ++ [%{release(app, "copy") | done?: &(&1 =~ "Beamgate.Release.")}]
+    do: settings(app, login, nil) ++ [%{release(app, "copy") | done?: &has_release_step?/1}]
 
   # In an umbrella, tasks read the root's settings, and tests those of their own application.
   @spec settings(App.t(), Login.t(), Path.t() | nil) :: [Step.t()]
@@ -52,7 +52,7 @@ defmodule Beamgate.Gen.MixSteps do
 
     %Step{
       path: "mix.exs",
-      place: "in the aliases. If they have phx.server, let this task end it",
+      place: "in the aliases. If you already have a phx.server alias, make this its last task",
       code: ~s("phx.server": #{task},),
       done?: &(&1 =~ ~r/^[^#\n]*"beamgate\.server/m),
       edit: &ElixirEdits.put_in_project(&1, [:aliases, :"phx.server"], task)
@@ -61,7 +61,10 @@ defmodule Beamgate.Gen.MixSteps do
 
   @spec serving_release(App.t()) :: Step.t()
   defp serving_release(app) do
+    # A project that already has its settings and copy/1 starts its gateway in another way.
+    is_set_up = Mix.Project.config()[:beamgate][:config] != nil
     step = release(app, "serve")
+    step = if is_set_up, do: %{step | done?: &has_release_step?/1}, else: step
 
     case obstacle(app) do
       nil -> %{step | edit: &add_release(&1, app)}
@@ -69,13 +72,16 @@ defmodule Beamgate.Gen.MixSteps do
     end
   end
 
+  @spec has_release_step?(String.t()) :: boolean()
+  defp has_release_step?(text), do: text =~ ~r/^[^#\n]*Beamgate\.Release\./m
+
   @spec release(App.t(), String.t()) :: Step.t()
   defp release(app, function) do
     applications = if app.root != "", do: "applications: [#{app.name}: :permanent], "
 
     %Step{
       path: "mix.exs",
-      place: "in project/0. If it has `releases`, merge the two",
+      place: "in project/0. If you already have `releases`, add these options to your release",
       code: "releases: [\n  #{app.name}: [#{applications}steps: #{steps(function)}, strip_beams: #{@keep_specs}]\n],",
       done?: &(&1 =~ ~r/^[^#\n]*Beamgate\.Release\.#{function}/m)
     }

@@ -23,7 +23,7 @@ defmodule Beamgate.Gen.SessionSteps do
 
     %Step{
       path: auth.path,
-      place: "in #{function}: the first line above `|> renew_session`, and the rest below that function",
+      place: "in #{function}. Put the first line above `|> renew_session`, and the rest below that function",
       code: "#{step}\n\n#{definition}",
       done?: &(&1 =~ "disconnect_previous_session"),
       edit: &ElixirEdits.add_step(&1, function, :renew_session, step, definition)
@@ -71,14 +71,17 @@ defmodule Beamgate.Gen.SessionSteps do
   defp expired_tokens(app, %{user: user} = login) do
     code = "Enum.each(expired_tokens, &#{inspect(login.socket.module)}.disconnect(&1.token))"
 
-    for called <- [:"update_#{user}_password", :"login_#{user}_by_magic_link"],
-        source <- app.sources,
-        source.path =~ "controller" and source.text =~ ".#{called}(" do
+    expiring = [:"update_#{user}_password", :"login_#{user}_by_magic_link"]
+
+    for source <- Enum.uniq_by(app.sources, & &1.path),
+        source.path =~ "controller",
+        calls = Enum.filter(expiring, &(source.text =~ ".#{&1}(")),
+        called <- calls do
       %Step{
         path: source.path,
         place: "after #{called}, in place of the line that begins with `{:ok, {#{user}, _`",
         code: "{:ok, {#{user}, expired_tokens}} ->\n  #{code}",
-        done?: &(&1 =~ "Socket.disconnect(&1.token)"),
+        done?: &(length(:binary.matches(&1, "Socket.disconnect(&1.token)")) >= length(calls)),
         edit: &ElixirEdits.use_ignored(&1, called, "expired_tokens", code)
       }
     end

@@ -4,15 +4,18 @@ defmodule Beamgate.Gen.Step do
 
   alias Beamgate.Gen.{ElixirEdits, Source}
 
-  @enforce_keys [:path, :place, :code, :done?]
-  defstruct [:edit | @enforce_keys]
+  @enforce_keys [:path, :place, :code]
+  defstruct [:done?, :edit | @enforce_keys]
 
-  @typedoc "`place` continues the words \"Add to PATH, \". `done?` and `edit` get the file's text. No `edit`: printed."
+  @typedoc """
+  `place` continues the words "Add to PATH, ". `edit` gets the file's text, and `done?` the text without its comment
+  lines. A step without `done?` is known to be missing. A step without `edit` is printed.
+  """
   @type t :: %__MODULE__{
           path: Path.t(),
           place: String.t(),
           code: String.t(),
-          done?: (String.t() -> boolean()),
+          done?: (String.t() -> boolean()) | nil,
           edit: (String.t() -> ElixirEdits.result()) | nil
         }
 
@@ -30,7 +33,7 @@ defmodule Beamgate.Gen.Step do
     case File.read(step.path) do
       {:ok, stored} ->
         cond do
-          step.done?.(unix_text(stored)) -> :done
+          step.done? && step.done?.(without_comments(unix_text(stored))) -> :done
           mode == :edit and step.edit != nil -> edit(step, stored)
           true -> :left
         end
@@ -53,6 +56,9 @@ defmodule Beamgate.Gen.Step do
     end
   end
 
+  @spec without_comments(String.t()) :: String.t()
+  defp without_comments(text), do: String.replace(text, ~r/^[ \t]*#(?!\{).*/m, "")
+
   # A file with both kinds of line breaks keeps each.
   @spec unix_text(String.t()) :: String.t()
   defp unix_text(stored), do: if(stored =~ ~r/(?<!\r)\n/, do: stored, else: String.replace(stored, "\r\n", "\n"))
@@ -71,7 +77,7 @@ defmodule Beamgate.Gen.Step do
   @spec create(Path.t(), String.t()) :: term()
   def create(path, text) do
     cond do
-      File.exists?(path) -> Mix.shell().info([:yellow, "* keeping ", :reset, path, ", which exists"])
+      File.exists?(path) -> Mix.shell().info([:yellow, "* keeping ", :reset, path, ", which already exists"])
       elixir?(path) -> Mix.Generator.create_file(path, format(path, text))
       true -> Mix.Generator.create_file(path, text)
     end

@@ -217,13 +217,17 @@ defmodule Beamgate.Gen.Templates do
       # Fill this in: the client may name any #{key}, so check that scope.#{login.user} is a member.
       # Until then, everybody is refused. For example, with a query that finds only the #{login.user}'s own:
       #
-      #     %{scope | #{key}: #{inspect((login.accounts || login.caller).module)}.get_#{key}_by_slug!(scope, #{argument})}
+      #     %{scope | #{key}: #{inspect((login.accounts || login.caller).module)}.#{team.getter}(scope, #{argument})}
       defp put_#{key}(_scope, _#{argument}) do
         {:error, :not_found}
       end
     end
     """
   end
+
+  @doc "Returns the topic that the client joins."
+  @spec topic() :: String.t()
+  def topic, do: "api:lobby"
 
   @doc "Returns the module from which a page imports its client."
   @spec client(Login.t(), String.t()) :: String.t()
@@ -238,7 +242,7 @@ defmodule Beamgate.Gen.Templates do
     // The session is the login. Without its CSRF token, the client is a guest.
     const _csrf_token = document.querySelector("meta[name=csrf-token]")?.getAttribute("content");
     const socket = new Socket("#{login.path}", { params: { _csrf_token }, longPollFallbackMs: 2500 });
-    const channel = socket.channel("api:lobby");
+    const channel = socket.channel("#{topic()}");
     socket.connect();
     channel.join();
 

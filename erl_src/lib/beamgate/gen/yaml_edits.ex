@@ -1,77 +1,103 @@
 defmodule Beamgate.Gen.YamlEdits do
   @moduledoc false
-  # Adds entries to the text of the gateway's file (F-5601). It knows the forms that the installer writes, and returns
-  # `:unsure` for others.
+  # Edits the text of the gateway's file, so that its comments and layout stay (F-7350). Patterns only propose an edit.
+  # The gateway's own parser then reads the result, which must differ by exactly the intended change.
 
   alias Beamgate.Gen.ElixirEdits
+  alias Beamgate.Test.ConfigFile
 
-  @channel ~r/^ +channels: \[\{topic: "api:\*"(?:, functions: \[(?<list>[^\]\n]*)\])?\}\](?= *(#.*)?$)/m
+  @typedoc "A channel's place in the file: the index of its socket, and its own index there."
+  @type place :: {non_neg_integer(), non_neg_integer()}
+  @typep proposal :: {Regex.t(), insertion :: ([String.t()] -> String.t())}
+
+  @doc "Returns what the gateway reads in this text, or `:unsure` if it cannot read it or cannot run here."
+  @spec parse(String.t()) :: {:ok, map()} | :unsure
+  def parse(text) do
+    folder = Path.join(System.tmp_dir!(), "beamgate-edit-#{System.pid()}-#{System.os_time()}")
+    path = Path.join(folder, "beamgate.yml")
+    File.mkdir!(folder)
+
+    try do
+      # The text may contain secrets.
+      File.chmod!(folder, 0o700)
+      File.write!(path, text)
+      with {:error, _} <- ConfigFile.whole(path), do: :unsure
+    after
+      File.rm_rf!(folder)
+    end
+  end
+
+  @doc "Returns the names of the services, or none if the text cannot be read."
+  @spec services(String.t()) :: [String.t()]
+  def services(text) do
+    case parse(text) do
+      {:ok, content} -> ConfigFile.service_names(content)
+      :unsure -> []
+    end
+  end
 
   @doc "Appends an entry, which starts with its dash, to a list at the top level. A missing list is created."
   @spec append(String.t(), String.t(), String.t()) :: ElixirEdits.result()
   def append(text, key, entry) do
-    text = if String.ends_with?(text, "\n"), do: text, else: text <> "\n"
+    list = ~r/^#{key}:.*\n(?:(?:[ \t\r]*(?:#.*)?\n)*(?: +[^#\s]|-(?=\s)).*\n)*/m
+    new_list = "#{key}:\n#{ElixirEdits.indent(entry, "  ")}\n"
 
-    case Regex.scan(~r/^#{key}: *(?:#.*)?\n(?:(?:(?: *#.*| *)\n)*(?: +[^#\s]|-(?=\s)).*\n)*/m, text) do
-      [[list]] ->
-        with {:ok, margin} <- margin(list),
-             do: {:ok, replace(text, list, list <> ElixirEdits.indent(entry, margin) <> "\n")}
+    with {:ok, content} <- parse(text), {:ok, %{^key => added}} <- parse(new_list) do
+      wanted = Map.put(content, key, List.wrap(content[key]) ++ added)
 
-      [] ->
-        is_block_map = text =~ ~r/^\w+:/m and not (text =~ ~r/^(["']?#{key}["']? *:|\.\.\.)/m)
-        if is_block_map, do: {:ok, "#{text}#{key}:\n#{ElixirEdits.indent(entry, "  ")}\n"}, else: :unsure
+      proposal =
+        if is_map_key(content, key),
+          do: {list, fn [found] -> ElixirEdits.indent(entry, margin(found)) <> "\n" end},
+          else: {~r/\z/, fn _ -> new_list end}
 
-      _ ->
-        :unsure
+      text |> String.replace(~r/(?<!\n)\z/, "\n") |> choose([proposal], wanted)
     end
   end
 
-  # The first line below the key shows the list's form. After a flow list or a lone dash, other dashes would mislead.
-  @spec margin(String.t()) :: {:ok, String.t()} | :unsure
-  defp margin(list) do
-    case Regex.run(~r/\n( *)([^#\s].?)/, list, capture: :all_but_first) do
-      nil -> {:ok, "  "}
-      [margin, "- "] -> {:ok, margin}
-      _ -> :unsure
+  @spec margin(String.t()) :: String.t()
+  defp margin(list), do: hd(Regex.run(~r/^ *(?=- )/m, list) || ["  "])
+
+  @doc "Adds patterns to the functions of a channel. A channel without a list gets one."
+  @spec allow(String.t(), place(), [String.t(), ...]) :: ElixirEdits.result()
+  def allow(text, {socket, channel}, patterns) do
+    with {:ok, content} <- parse(text) do
+      keys = ["sockets", Access.at(socket), "channels", Access.at(channel)]
+      has_list = is_map_key(get_in(content, keys), "functions")
+      wanted = update_in(content, keys ++ ["functions"], &(List.wrap(&1) ++ patterns))
+      items = Enum.map(patterns, &inspect/1)
+      choose(text, if(has_list, do: longer_lists(items), else: new_lists(items)), wanted)
     end
   end
 
-  @doc "Tells whether the file has this key with this value, outside of comments."
-  @spec has?(String.t(), String.t(), String.t()) :: boolean()
-  def has?(text, key, value), do: text =~ ~r/^[^#\n]*\b#{key}: *["']?#{Regex.escape(value)}["']? *([,}#]|$)/m
-
-  @doc "Returns the names of the services."
-  @spec services(String.t()) :: [String.t()]
-  def services(text) do
-    list = List.first(Regex.run(~r/^services:.*\n(?:(?:[ #-].*)?(?:\n|\z))*/m, text) || [""])
-    for [_, name] <- Regex.scan(~r/^[^#\n]*\bservice: *["']?([\w.-]+)/m, list), uniq: true, do: name
+  # These insert after a pattern, in a list with brackets or in one with dashes.
+  @spec longer_lists([String.t()]) :: [proposal()]
+  defp longer_lists(items) do
+    [
+      {~r/\/[^\s,\]]+(?=(?:[\s,]|#.*)*+\])/, fn _ -> Enum.map_join(items, &", #{&1}") end},
+      {~r/^( *- )\S*\/[^\r\n]*/m, fn [_, dash] -> Enum.map_join(items, &"\n#{dash}#{&1}") end}
+    ]
   end
 
-  @doc "Returns the text of the entry of `sockets` with this path, or nil."
-  @spec socket(String.t(), String.t()) :: String.t() | nil
-  def socket(text, path) do
-    with [entry, _] <- Regex.run(~r/^( *)- path: ["']?#{Regex.escape(path)}["']?(?: .*)?\n(?:\1 .*(?:\n|\z))*/m, text),
-         do: entry
+  # These insert after a topic, in a channel with braces or in one with a line for each key.
+  @spec new_lists([String.t()]) :: [proposal()]
+  defp new_lists(items) do
+    list = "functions: [#{Enum.join(items, ", ")}]"
+
+    [
+      {~r/\btopic: +(?:"[^"]*"|'[^']*'|[^\s,}]+)/, fn _ -> ", #{list}" end},
+      {~r/^([ -]*)topic:[^\r\n]*/m, fn [_, margin] -> "\n#{String.replace(margin, "-", " ")}#{list}" end}
+    ]
   end
 
-  @doc "Adds patterns to the functions of a socket's only channel. A channel without a list gets one."
-  @spec allow(String.t(), String.t(), [String.t()]) :: ElixirEdits.result()
-  def allow(text, path, patterns) do
-    with entry when entry != nil <- socket(text, path),
-         [channel | _] <- Regex.run(@channel, entry) do
-      %{"list" => old} = Regex.named_captures(@channel, entry)
-      list = Enum.join(Enum.reject([String.trim(old) | Enum.map(patterns, &inspect/1)], &(&1 == "")), ", ")
-      [start, _] = String.split(channel, ~s("api:*"), parts: 2)
-      {:ok, replace(text, entry, replace(entry, channel, ~s(#{start}"api:*", functions: [#{list}]}])))}
-    else
-      nil -> :unsure
-    end
-  end
+  # Tries each proposal's insertion after each match of its pattern, until the text has the wanted content.
+  @spec choose(String.t(), [proposal()], map()) :: ElixirEdits.result()
+  defp choose(text, proposals, wanted) do
+    candidates =
+      for {pattern, insertion} <- proposals, [{start, size} | _] = parts <- Regex.scan(pattern, text, return: :index) do
+        {before, rest} = :erlang.split_binary(text, start + size)
+        before <> insertion.(Enum.map(parts, &:binary.part(text, &1))) <> rest
+      end
 
-  # A part is found at the start of a line only, since a comment may repeat it.
-  @spec replace(String.t(), String.t(), String.t()) :: String.t()
-  defp replace(text, old, new) do
-    "\n" <> replaced = String.replace("\n" <> text, "\n" <> old, "\n" <> new, global: false)
-    replaced
+    if new = Enum.find(candidates, &(parse(&1) == {:ok, wanted})), do: {:ok, new}, else: :unsure
   end
 end

@@ -32,6 +32,27 @@ defmodule Beamgate.Test.ConfigFile do
     end
   end
 
+  @doc "Like `whole!/1`, but returns the reason if the file is invalid, or the program or a JSON library is missing."
+  @spec whole(Path.t()) :: {:ok, map()} | {:error, String.t()}
+  def whole(path) do
+    {:ok, whole!(path)}
+  rescue
+    error in [ArgumentError, Mix.Error, RuntimeError] -> {:error, Exception.message(error)}
+  end
+
+  @doc "Returns the names of the services in a file's content."
+  @spec service_names(map()) :: [String.t()]
+  def service_names(content), do: for(%{"service" => name} <- List.wrap(content["services"]), uniq: true, do: name)
+
+  @doc "Returns the patterns of the functions that a channel offers. Without a list, it offers all."
+  @spec function_patterns(map()) :: [String.t()]
+  def function_patterns(channel), do: Enum.filter(List.wrap(channel["functions"] || "*/*"), &is_binary/1)
+
+  @doc "Tells whether a name matches a pattern of the file, in which `*` stands for any text."
+  @spec matches?(term(), String.t()) :: boolean()
+  def matches?(pattern, name),
+    do: is_binary(pattern) and name =~ ~r/\A#{String.replace(Regex.escape(pattern), "\\*", ".*")}\z/
+
   @doc "Returns those options of a channel that say who may call."
   @spec rules(map()) :: map()
   def rules(channel), do: Map.take(channel, @of_channel)

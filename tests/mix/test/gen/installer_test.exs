@@ -50,6 +50,16 @@ defmodule Shop.InstallerTest do
           end
         end
       end
+      """,
+      "lib/store_web/controllers/#{user}_session_controller.ex" => """
+      defmodule #{context}SessionController do
+        def create(conn, token) do
+          case #{context}.login_#{user}_by_magic_link(token) do
+            {:ok, {#{user}, _expired_tokens}} ->
+              conn
+          end
+        end
+      end
       """
     }
   end
@@ -91,6 +101,8 @@ defmodule Shop.InstallerTest do
 
   defp settings(dir),
     do: Mix.Project.in_project(:"store#{System.unique_integer()}", dir, fn _ -> Mix.Project.config() end)
+
+  defp manual, do: File.read!(Path.join(System.fetch_env!("CHECKOUT"), "docs/install.md"))
 
   defp sockets(dir) do
     for %{"path" => path, "channels" => [channel]} <- Beamgate.Test.ConfigFile.whole!("#{dir}/#{@config}")["sockets"],
@@ -155,11 +167,18 @@ defmodule Shop.InstallerTest do
     refute output =~ "optional"
   end
 
+  test "F-5600: a project that is already set up with copy/1 is not told to change", %{tmp_dir: dir} do
+    releases = "releases: [store: [steps: [:assemble, &Beamgate.Release.copy/1]]]"
+    given = project(~s([app: :store, beamgate: [config: "config/beamgate.yml"], #{releases}]))
+    {files, output} = dir |> write(%{"mix.exs" => given}) |> install()
+    assert files["mix.exs"] =~ releases
+    refute output =~ "Add to"
+  end
+
   test "F-5600: it names the packages that a Dockerfile lacks", %{tmp_dir: dir} do
     {%{"Dockerfile" => "FROM debian"}, output} = dir |> write(%{"Dockerfile" => "FROM debian"}) |> install()
-    manual = File.read!(Path.join(System.fetch_env!("CHECKOUT"), "docs/install.md"))
     assert [_, _] = lists = Regex.scan(~r/^    (?:builder|runner): (.*)/m, output, capture: :all_but_first)
-    for [packages] <- lists, do: assert(manual =~ "`#{packages}`")
+    for [packages] <- lists, do: assert(manual() =~ "`#{packages}`")
   end
 
   test "F-5604: a socket that joins a file gets none of its services", %{tmp_dir: dir} do
@@ -261,8 +280,67 @@ defmodule Shop.InstallerTest do
     assert files["lib/store_web/user_auth.ex"] =~ "|> disconnect_previous_session()\n    |> renew_session"
     assert files["lib/store_web/user_auth.ex"] =~ "(user_token)\n    user_token && StoreWeb.APISocket.disconnect("
 
-    assert files["lib/store_web/controllers/user_settings_controller.ex"] =~
-             "{user, expired_tokens}} ->\n        Enum.each(expired_tokens, &StoreWeb.APISocket.disconnect(&1.token))"
+    for controller <- ~w(settings session) do
+      assert files["lib/store_web/controllers/user_#{controller}_controller.ex"] =~
+               "{user, expired_tokens}} ->\n        Enum.each(expired_tokens, &StoreWeb.APISocket.disconnect(&1.token))"
+    end
+  end
+
+  test "F-5603: a password and a magic link in one file both close sockets", %{tmp_dir: dir} do
+    {session, given} = Map.pop!(login("user", "Store.Users"), "lib/store_web/controllers/user_session_controller.ex")
+    path = "lib/store_web/controllers/user_settings_controller.ex"
+    {files, output} = dir |> write(Map.update!(given, path, &(&1 <> session))) |> install()
+    assert [_, _] = Regex.scan(~r/APISocket.disconnect/, files[path])
+    refute output =~ "Add to"
+  end
+
+  test "F-5601: a comment does not count as a step that is done", %{tmp_dir: dir} do
+    comments = "# disconnect_previous_session\n# APISocket.disconnect(user_token)\n"
+    given = Map.update!(login("user", "Store.Users"), "lib/store_web/user_auth.ex", &(comments <> &1))
+    {files, output} = dir |> write(Map.put(given, "Dockerfile", "# RUN apt install libwebsockets-dev")) |> install()
+    assert files["lib/store_web/user_auth.ex"] =~ ~r/&& StoreWeb.APISocket.disconnect.*\|> disconnect_previous/s
+    assert output =~ "Add to Dockerfile"
+  end
+
+  test "F-7354: only the first run mentions CI, and a client that it cannot write", %{tmp_dir: dir} do
+    {_, output} = dir |> write(%{}) |> install()
+    assert output =~ ~r/no assets\/js.*mix beamgate.types --output/s
+    assert output =~ ~r/CI.*--exclude beamgate/s
+    refute run(dir, []) =~ ~r/assets|CI/
+  end
+
+  test "F-5602: the example of a team's check fits the key that clients send", %{tmp_dir: dir} do
+    team = [module: Store.Scope, access_path: [:org, :id], schema_type: :id]
+
+    for {route, getter} <- [{nil, "get_org!("}, {[:org, :handle], "get_org_by_handle!("}] do
+      Application.put_env(:store, :scopes, user: @user, org: [{:route_access_path, route} | team])
+      {files, _} = dir |> Path.join("#{length(route || [])}") |> write(%{}) |> install(~w(--scope org))
+      assert files["lib/store_web/org_caller.ex"] =~ getter
+    end
+  end
+
+  test "F-5600: the client connects with the page's CSRF token", %{tmp_dir: dir} do
+    {%{"assets/js/api.ts" => client}, _} = dir |> write(%{"assets/js/app.js" => ""}) |> install()
+
+    page = """
+    const meta = { getAttribute: (name) => ({ content: "secret" })[name] };
+    const document = { querySelector: (selector) => (selector === "meta[name=csrf-token]" ? meta : null) };
+    function Socket(path, { params }) {
+      return { channel: () => ({ join() {} }), connect: () => console.log(`${path}?${new URLSearchParams(params)}`) };
+    }
+    """
+
+    script = page <> String.replace(client, ~r/^(import|export) .*/m, "")
+    assert System.cmd("node", ["-e", script]) == {"/api_socket?_csrf_token=secret\n", 0}
+  end
+
+  test "the manual's steps to remove beamgate name each file that the installer writes", %{tmp_dir: dir} do
+    given = dir |> write(Map.put(login("user", "Store.Users"), "assets/js/app.js", "")) |> files()
+    {installed, _} = install(dir)
+    [_, steps] = Regex.run(~r/^## Removing beamgate$(.*?)^## /ms, manual())
+    changed = for {path, text} <- installed, given[path] != text, do: Path.basename(path)
+    assert length(changed) >= 10
+    assert Enum.reject(changed, &(steps =~ &1)) == []
   end
 
   test "F-5604: a second login gets its own socket, ids and functions", %{tmp_dir: dir} do
