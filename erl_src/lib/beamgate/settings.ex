@@ -8,7 +8,9 @@ defmodule Beamgate.Settings do
     path = all!()[:config]
 
     if path && not File.regular?(path) do
-      Mix.raise("mix.exs names #{path}, which does not exist. A Dockerfile needs: COPY #{path} #{Path.dirname(path)}/")
+      Mix.raise(
+        "mix.exs names #{path}, which does not exist. In a Dockerfile, add: COPY #{path} #{Path.dirname(path)}/"
+      )
     end
 
     path
@@ -22,6 +24,10 @@ defmodule Beamgate.Settings do
   @spec types!() :: Path.t() | nil
   def types!, do: all!()[:types]
 
+  @doc "Tells whether `BEAMGATE_DISABLE` asks to do without the gateway."
+  @spec disabled?() :: boolean()
+  def disabled?, do: System.get_env("BEAMGATE_DISABLE") in ["1", "true"]
+
   # Beamgate.Test also runs in scripts, without Mix.
   @spec all!() :: keyword()
   defp all! do
@@ -30,7 +36,8 @@ defmodule Beamgate.Settings do
 
     for setting <- settings, not valid?(setting) do
       Mix.raise(
-        "beamgate: in mix.exs takes config: PATH, types: PATH.ts and log_in: {Module, :function}, not #{inspect(setting)}"
+        "Expected config: PATH, types: PATH.ts or log_in: {Module, :function} under beamgate: in mix.exs, " <>
+          "got: #{inspect(setting)}"
       )
     end
 

@@ -27,7 +27,10 @@ defmodule Beamgate.Test do
   Like a `Task`, a function has its test in `$callers`, and so have its hooks and callbacks. They see the test's
   expectations and its transaction, also with `async: true`.
 
-  ## macOS and Windows
+  ## Machines without the gateway
+
+  On Linux, `start!/1` raises if the gateway cannot be built or lacks its libraries. To run your other tests there, use
+  `mix test --exclude beamgate` or set `BEAMGATE_DISABLE=1`.
 
   On macOS the gateway is experimental, and runs only with `macos: true`. Without that, and on Windows, `start!/1`
   excludes the tests that have the tag `:beamgate`, and says so.
@@ -143,7 +146,7 @@ defmodule Beamgate.Test do
     case options |> Keyword.validate!([:via | @call_options]) |> Keyword.pop(:via, :channel) do
       {:channel, options} -> call_by_channel(service, request_type, args, options)
       {:http, options} -> Http.call(service, request_type, args, options)
-      {other, _} -> raise ArgumentError, ":via is :channel or :http, not #{inspect(other)}"
+      {other, _} -> raise ArgumentError, "expected :via to be :channel or :http, got: #{inspect(other)}"
     end
   end
 
@@ -205,7 +208,7 @@ defmodule Beamgate.Test do
     case Channel.first_answer(channel) do
       :stream -> {[], {:more, channel}}
       {:error, _} = refusal -> {[refusal], {:done, channel}}
-      _ -> raise ArgumentError, "this function is no stream. Call it with Beamgate.Test.call/4"
+      _ -> raise ArgumentError, "expected a stream, but this function returns a single result. Use Beamgate.Test.call/4"
     end
   end
 

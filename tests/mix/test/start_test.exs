@@ -54,8 +54,8 @@ defmodule StartTest do
 
   test "wrong options fail the start" do
     assert refusal([], config: [requests: [typed_erors: true]]) =~ "typed_errors"
-    assert_raise ArgumentError, ~r/about discovery itself/, fn -> start([], config: [discovery: [dns: ["x"]]]) end
-    assert_raise ArgumentError, ~r/about join_module/, fn -> start([], channel: [join_module: Shop]) end
+    assert_raise ArgumentError, ~r/sets discovery itself/, fn -> start([], config: [discovery: [dns: ["x"]]]) end
+    assert_raise ArgumentError, ~r/sets join_module/, fn -> start([], channel: [join_module: Shop]) end
     assert_raise ArgumentError, ~r/name the services/, fn -> start!([]) end
     assert_raise ArgumentError, ~r/no program/, fn -> start([], program: "no-such-beamgate") end
   end

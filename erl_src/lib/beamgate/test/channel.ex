@@ -126,7 +126,7 @@ defmodule Beamgate.Test.Channel do
     case {session_caller(options, gateway), options[:claims]} do
       {nil, _} -> {"", credentials(options, gateway.secret)}
       {caller, nil} -> {"?#{caller_param()}=#{sign(:erlang.term_to_binary(caller), gateway.secret)}", []}
-      _ -> raise ArgumentError, "by HTTP, a caller has either :claims or a session. Add session: nil"
+      _ -> raise ArgumentError, "an HTTP call cannot have both :claims and a session. Add session: nil"
     end
   end
 

@@ -75,7 +75,7 @@ defmodule Beamgate.Test.Config do
     given = plain(options[name], %{})
 
     for key <- Map.keys(given), key in fixed do
-      raise ArgumentError, "Beamgate.Test decides about #{key} itself, so leave it out of #{inspect(name)}"
+      raise ArgumentError, "Beamgate.Test sets #{key} itself, so remove it from #{inspect(name)}"
     end
 
     given

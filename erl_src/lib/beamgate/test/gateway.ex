@@ -5,7 +5,7 @@ defmodule Beamgate.Test.Gateway do
   use GenServer
 
   alias Beamgate.{Platform, Project, Settings}
-  alias Beamgate.Test.{Callers, Config, ConfigFile, Distribution, Json, Log}
+  alias Beamgate.Test.{Callers, Config, ConfigFile, Distribution, Exclusion, Json, Log}
   alias Mix.Tasks.Compile.Beamgate, as: Compiler
 
   # Descriptor 3 is the port's input, which closes however the VM ends. The gateway keeps nothing that a graceful stop
@@ -43,7 +43,22 @@ defmodule Beamgate.Test.Gateway do
   @doc "Takes the options of `Beamgate.Test.start!/1`."
   @spec start!(keyword()) :: :ok
   def start!(options) do
-    if obstacle = Platform.test_obstacle(options), do: exclude_tests(obstacle), else: launch!(complete!(options))
+    cond do
+      obstacle = Platform.test_obstacle(options) -> Exclusion.exclude(obstacle)
+      problem = program_problem(options[:program]) -> Exclusion.exclude_or_raise!(problem)
+      true -> launch!(complete!(options))
+    end
+  end
+
+  # A cached build may contain the program on a machine that lacks its libraries.
+  @spec program_problem(Path.t() | nil) :: String.t() | nil
+  defp program_problem(given) do
+    case System.cmd(program(given), ["--version"], stderr_to_stdout: true) do
+      {_, 0} -> nil
+      {output, _} -> "beamgate does not start on this machine. Install the libraries in its docs/install.md.\n#{output}"
+    end
+  rescue
+    error in Mix.Error -> error.message
   end
 
   @spec complete!(keyword()) :: keyword()
@@ -72,13 +87,6 @@ defmodule Beamgate.Test.Gateway do
       do: raise(ArgumentError, "#{inspect(module)} does not use Beamgate.Service. Name its service, as in [shop: Shop]")
 
     {module.__exposed__(:description).name, module}
-  end
-
-  @spec exclude_tests(String.t()) :: :ok
-  defp exclude_tests(obstacle) do
-    excluded = Enum.uniq([:beamgate | List.wrap(Application.get_env(:ex_unit, :exclude))])
-    Application.put_env(:ex_unit, :exclude, excluded, persistent: true)
-    IO.puts("#{obstacle}, so the tests with the tag :beamgate are excluded.")
   end
 
   @doc "Starts the gateway or raises. Each service has its name."
@@ -125,8 +133,12 @@ defmodule Beamgate.Test.Gateway do
   @spec why_none() :: String.t()
   defp why_none do
     case Platform.test_obstacle([]) do
-      nil -> "no gateway runs. Start it in test/test_helper.exs, with Beamgate.Test.start!/1"
-      obstacle -> "no gateway runs. #{obstacle}. Exclude this test here, by `use Beamgate.Test` or `@tag :beamgate`"
+      nil ->
+        "no gateway runs. Call Beamgate.Test.start!/1 in test/test_helper.exs. " <>
+          "If that has excluded the tag :beamgate, add `use Beamgate.Test` or `@tag :beamgate` to this test"
+
+      obstacle ->
+        "no gateway runs. #{obstacle}. To exclude this test, add `use Beamgate.Test` or `@tag :beamgate`"
     end
   end
 
@@ -187,7 +199,7 @@ defmodule Beamgate.Test.Gateway do
   def ask(module) when is_atom(module), do: ask({module, :get_config, []})
 
   def ask(other),
-    do: raise(ArgumentError, "a supporter is a module or {module, function, args}, not #{inspect(other)}")
+    do: raise(ArgumentError, "expected a module or {module, function, args} as a service, got: #{inspect(other)}")
 
   @spec on_this_node(term()) :: term()
   defp on_this_node(%{nodes: [_ | _] = nodes} = config) do
@@ -206,7 +218,7 @@ defmodule Beamgate.Test.Gateway do
 
     cond do
       has_ended or lines["cannot connect"] != nil or System.monotonic_time(:millisecond) > deadline_ms ->
-        raise "the gateway has not started:\n\n#{File.read!(log)}"
+        raise "the gateway did not start:\n\n#{File.read!(log)}"
 
       lines["started"] && (lines["link up"] || not connects) ->
         lines["listening for clients"]["port"]

@@ -9,7 +9,7 @@ defmodule Beamgate.Test.Http do
           {:ok, term()} | {:error, Beamgate.Test.error()} | :ok
   def call(service, request_type, args, options) do
     for {key, _} <- Keyword.take(options, [:assigns, :device_id]),
-        do: raise(ArgumentError, "#{inspect(key)} belongs to a channel, and does not go with via: :http")
+        do: raise(ArgumentError, "#{inspect(key)} works only on a channel. Remove it, or remove via: :http")
 
     gateway = Gateway.info!()
     call = %{request_id: Callers.register(), log: gateway.log, log_position: Log.position(gateway.log)}
