@@ -115,7 +115,7 @@ int upgrade_check_origin(const struct socket_paths *r, const struct http_head *h
 bool upgrade_check_client(const struct socket_paths *r, const struct http_head *h, struct upgrade *up)
 {
     /* That socket believes any claim, and developers publish the clients' port by tunnels (F-241). */
-    const bool is_console_socket = strcmp(up->config->path, "/beamgate_dev") == 0 && is_development();
+    const bool is_console_socket = is_development_socket(up->config->path);
     if (is_console_socket && !up->admin) {
         edge_count(up->config, r->options->metrics, &up->who, OUTCOME_REFUSED,
                    "only the admin port serves this socket");

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/development.h"
 #include "base/log.h"
 #include "cluster/discovery/function_nodes.h"
 #include "codec/term.h"
@@ -223,6 +224,8 @@ static struct socket_config edge_socket(const struct server_config *c, const str
 /* Whoever runs a gateway that believes everybody should read it at each start. */
 static void tell_open(const struct socket_settings *from)
 {
+    if (is_development_socket(from->path)) /* F-7355: the developer has not configured it, and no client reaches it. */
+        return;
     const char *type = from->auth_count ? from->auth[from->auth_count - 1].type : from->user_id_param ? "param" : "none";
     if (strcmp(type, "none") == 0)
         log_warning("server", "this socket lets everybody in, without a user", "path=%s hint=\"sockets.auth says who may\"",

@@ -13,4 +13,10 @@ static inline bool is_development(void)
     return value && strcmp(value, "1") == 0;
 }
 
+/* Returns whether this is the path of the console's socket in development, which only the admin port serves. */
+static inline bool is_development_socket(const char *path)
+{
+    return strcmp(path, "/beamgate_dev") == 0 && is_development();
+}
+
 #endif

@@ -42,7 +42,7 @@ defmodule Beamgate.Build do
 
   @spec failure() :: {:error, String.t()}
   defp failure do
-    text = "beamgate could not be built; the compiler's messages stand above."
+    text = "beamgate could not be built. See the compiler's messages above."
     if Platform.experimental?(), do: {:error, text <> " On macOS it is experimental."}, else: Mix.raise(text)
   end
 

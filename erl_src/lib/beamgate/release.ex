@@ -27,17 +27,34 @@ defmodule Beamgate.Release do
   exec "$bin/beamgate" run --config "$bin/../beamgate.yml" -- "$bin/server_alone" "$@"
   """
 
+  # The release's own script reads env.sh before each command (F-7353).
+  @start_note ~S"""
+
+  # Added by Beamgate.Release.serve/1.
+  case "${RELEASE_COMMAND:-},${BEAMGATE_RUN:-},${BEAMGATE_DISABLE:-}" in
+  *,1 | *,true) ;;
+  start*,,* | daemon*,,*)
+    echo "beamgate: bin/$RELEASE_NAME $RELEASE_COMMAND does not start the gateway," \
+      "so calls fail with 'unmatched topic'. Use bin/server, which mix phx.gen.release adds." \
+      "If your gateway runs separately, set BEAMGATE_DISABLE=1." >&2
+    ;;
+  esac
+  """
+
   @doc """
   Does what `copy/1` does, and makes `bin/server` start the application behind the gateway, with the file that mix.exs
   names. Phoenix's own script becomes `bin/server_alone`.
 
-  Under `beamgate run`, or with `BEAMGATE_DISABLE=1`, `bin/server` starts only the application. A release without a
-  `bin/server`, which `mix phx.gen.release` adds, only gets the copies.
+  Under `beamgate run`, or with `BEAMGATE_DISABLE=1`, `bin/server` starts only the application. If the release has no
+  `bin/server`, which `mix phx.gen.release` adds, this step only copies the program and its file.
+
+  `bin/my_app start` does not start the gateway, and prints a note that says so. `BEAMGATE_DISABLE=1` hides the note.
   """
   @spec serve(Mix.Release.t()) :: Mix.Release.t()
   def serve(%Mix.Release{} = release) do
     server = Path.join(release.path, "bin/server")
     release = copy(release)
+    add_start_note(Path.join(release.version_path, "env.sh"))
 
     case File.read(server) do
       {:ok, @server} ->
@@ -47,10 +64,15 @@ defmodule Beamgate.Release do
         wrap!(server)
 
       {:error, _} ->
-        Mix.shell().info("The release has no bin/server to start the gateway; mix phx.gen.release adds one")
+        Mix.shell().info("The release has no bin/server to start the gateway. Run mix phx.gen.release to add one")
     end
 
     release
+  end
+
+  @spec add_start_note(Path.t()) :: term()
+  defp add_start_note(path) do
+    with {:ok, script} <- File.read(path), false <- script =~ @start_note, do: File.write!(path, script <> @start_note)
   end
 
   # Without a file, the gateway would have to guess its `defaults`, and whether to trust a router in front.
@@ -60,7 +82,14 @@ defmodule Beamgate.Release do
     File.rename!(server, server <> "_alone")
     File.write!(server, @server)
     File.chmod!(server, 0o755)
-    Mix.shell().info([:green, "* wrapping ", :reset, Path.relative_to_cwd(server)])
+
+    Mix.shell().info([
+      :green,
+      "* wrapping ",
+      :reset,
+      Path.relative_to_cwd(server),
+      " (use it to start with the gateway)"
+    ])
   end
 
   @doc """
@@ -100,7 +129,10 @@ defmodule Beamgate.Release do
     keeps_specs = strip == false or (is_list(strip) and "Dbgi" in Keyword.get(strip, :keep, []))
 
     unless keeps_specs do
-      Mix.shell().error(~s(warning: @expose offers nothing in a release without strip_beams: [keep: ["Docs", "Dbgi"]]))
+      Mix.shell().error(
+        ~s(warning: @expose offers nothing in a release without strip_beams: [keep: ["Docs", "Dbgi"]]. ) <>
+          "Add that option to your release in mix.exs"
+      )
     end
   end
 

@@ -16,7 +16,8 @@ const { QUICK } = require("../support/run_rig");
 const LONG_MS = 600000;
 const FILE = "rel/beamgate.yml";
 const CLIENT = "assets/beamgate.ts";
-const WARNING = /warning: beamgate does not run, so pages work and calls do not/;
+const WARNING = /warning: beamgate is not running, so pages work and calls do not/;
+const NOTE = /does not start the gateway/;
 const [ANSWER, PAGE] = ["42", "a page"];
 let run, cwd, env, server;
 
@@ -76,6 +77,7 @@ describe("mix phx.server", () => {
     await serve(`mix phx.server --open -e 'IO.puts(:evaluated)'`, more);
     await hasGateway();
     assert.match(printed(), /^evaluated$/m);
+    assert.deepEqual(printed().match(/(?<=msg="this socket .* path=)\S+/g), ["/calls"]); // F-7355
     assert.doesNotMatch(await server.waitLine(/console +http/), /:9568/);
     const has = (name, part) => fs.existsSync(path.join(cwd, name)) && text(name).includes(part);
     await eventually(() => has("opened", `http://localhost:${server.port}`), "the browser is opened");
@@ -108,9 +110,10 @@ describe("mix phx.server", () => {
     await server.waitLine(/666$/);
   });
 
-  it("F-5710: is Phoenix's task in another environment", async () => {
+  it("F-5710, F-7353: is Phoenix's task in another environment", async () => {
     await serve("mix phx.server", { MIX_ENV: "prod" });
     await isAlone();
+    await server.waitLine(/only in development.*mix beamgate run --config rel\/beamgate.yml -- mix phx.server/);
     assert.doesNotMatch(printed(), WARNING);
   });
 
@@ -118,7 +121,7 @@ describe("mix phx.server", () => {
     await serve(`${BINARY} run --config ${FILE} -- mix phx.server`);
     await server.waitLine(/the port is open/, LONG_MS);
     await hasGateway();
-    assert.doesNotMatch(printed(), /for development|does not run/);
+    assert.doesNotMatch(printed(), /(for|in) development|is not running/);
   });
 
   it("F-5711: warns and serves the pages, if there is no program", async () => {
@@ -151,6 +154,15 @@ describe("F-5720: a release's bin/server", () => {
     await server.waitLine(/the port is open/, LONG_MS);
     await hasGateway();
     assert.equal((await server.kill("SIGTERM", LONG_MS)).code, 0, server.log());
+    assert.doesNotMatch(printed(), NOTE);
+  });
+
+  it("F-7353: is named by the release's own start, unless a variable says that no gateway is wanted", async () => {
+    assert.equal(await succeeds(`${bin}/site version`), "site 0.1.0");
+    // The VM is not needed, so it ends as soon as it has started.
+    const brief = { ...NAME, ELIXIR_ERL_OPTIONS: "+V" };
+    assert.match(await succeeds(`${bin}/site start`, brief), /does not start the gateway.*bin\/server/);
+    assert.doesNotMatch(await succeeds(`${bin}/site start`, { ...brief, BEAMGATE_DISABLE: "1" }), NOTE);
   });
 
   it("starts only Phoenix's script under beamgate run, or if a variable says so", async () => {

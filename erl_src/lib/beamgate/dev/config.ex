@@ -51,8 +51,8 @@ defmodule Beamgate.Dev.Config do
 
     if left_out != [] do
       Mix.shell().error(
-        "warning: other machines may reach #{:inet.ntoa(address)}, so beamgate leaves out what believes a claimed " <>
-          "user: #{Enum.join(left_out, ", ")}"
+        "warning: other machines may reach #{:inet.ntoa(address)}, so beamgate turns off these routes, " <>
+          "which let a client choose its user: #{Enum.join(left_out, ", ")}"
       )
     end
 

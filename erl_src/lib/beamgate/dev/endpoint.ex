@@ -10,7 +10,7 @@ defmodule Beamgate.Dev.Endpoint do
     case Enum.filter(endpoints, &(name in [nil, inspect(&1)])) do
       [endpoint] -> endpoint
       [] when name == nil -> nil
-      _ -> Mix.raise("Name one of the project's endpoints by --endpoint: #{inspect(endpoints)}")
+      _ -> Mix.raise("Choose an endpoint with --endpoint, expected one of #{inspect(endpoints)}")
     end
   end
 
@@ -39,7 +39,7 @@ defmodule Beamgate.Dev.Endpoint do
       :loopback -> {127, 0, 0, 1}
       :any -> {0, 0, 0, 0}
       ip when tuple_size(ip) in [4, 8] -> ip
-      other -> Mix.raise("The gateway cannot listen on the endpoint's ip, #{inspect(other)}")
+      other -> Mix.raise("Expected an IP address as the endpoint's ip, got: #{inspect(other)}")
     end
   end
 

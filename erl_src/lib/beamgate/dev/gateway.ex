@@ -60,7 +60,7 @@ defmodule Beamgate.Dev.Gateway do
     known = %{"SECRET_KEY_BASE" => Endpoint.secret_key_base(endpoint), "BEAMGATE_NODE" => "#{node()}"}
 
     Enum.each(Config.unset_variables(Json.encode!(config)), fn name ->
-      System.put_env(name, known[name] || Mix.raise("#{path} needs the environment variable #{name}"))
+      System.put_env(name, known[name] || Mix.raise("#{path} needs the environment variable #{name}. Please set it"))
     end)
   end
 

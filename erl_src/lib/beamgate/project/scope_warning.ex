@@ -8,7 +8,7 @@ defmodule Beamgate.Project.ScopeWarning do
     for module <- modules, takes_sessions?(file), lacks_scope?(module.__exposed__(:description)) do
       Mix.shell().error("""
       warning: #{inspect(module)} has no scope:, so an open socket can call its functions after the session has expired, \
-      or its user is banned or deleted. Add scope: to its use Beamgate.Service, or write scope: nil if that is meant
+      or the user is banned or deleted. Add scope: to `use Beamgate.Service`, or write scope: nil to accept this
       """)
     end
 

@@ -6,11 +6,11 @@ defmodule Mix.Tasks.Beamgate.Dev do
       mix beamgate.dev
       iex -S mix beamgate.dev
 
-  In a Phoenix application it serves the pages on the same port; `mix beamgate.server` does so under Phoenix's command.
-  The project is compiled again before a call, if a source has changed. With `beamgate: [types: FILE]` in mix.exs, that
-  TypeScript client follows each edit.
+  In a Phoenix application the gateway serves your pages on the same port. To keep using `mix phx.server`, see
+  `mix beamgate.server`. If you have changed a source file, the project is recompiled before the next call. With
+  `beamgate: [types: FILE]` in mix.exs, that TypeScript client is updated too.
 
-  A client is whoever it claims to be, by the parameters `user_id` and `roles`, as in `?user_id=ada&roles=admin,staff`.
+  There is no login: the gateway trusts the parameters `user_id` and `roles`, as in `?user_id=ada&roles=admin,staff`.
   So the gateway listens only on 127.0.0.1, and the task refuses `MIX_ENV=prod`.
 
   With `beamgate: [config: "config/beamgate.yml"]` in mix.exs, clients get the sockets, HTTP and MCP of that file, as in
@@ -19,8 +19,8 @@ defmodule Mix.Tasks.Beamgate.Dev do
 
   ## Options
 
-    * `--port N` - for clients. The default is the endpoint's port, or else `PORT` or 4000.
-    * `--admin-port N` - for the console; 9568 by default.
+    * `--port N` - the port for clients. The default is the endpoint's port, or else `PORT` or 4000.
+    * `--admin-port N` - the port for the console; 9568 by default.
     * `--service NAME=MODULE` - a hand-written supporter, with `get_config/0` or as `MODULE.FUNCTION`. May be repeated.
       Modules that use `Beamgate.Service` are found without it.
     * `--endpoint MODULE` - the Phoenix endpoint to serve, if there are several.
@@ -37,7 +37,7 @@ defmodule Mix.Tasks.Beamgate.Dev do
   @spec run([String.t()]) :: :ok
   def run(args) do
     {options, rest} = OptionParser.parse!(args, strict: @switches)
-    if rest != [], do: Mix.raise("mix beamgate.dev takes no argument #{hd(rest)}; see mix help beamgate.dev")
+    if rest != [], do: Mix.raise("Expected only options, got: #{hd(rest)}. See mix help beamgate.dev")
 
     if Mix.env() == :prod do
       Mix.raise("mix beamgate.dev trusts every client, so it refuses MIX_ENV=prod. See docs/functions.md")

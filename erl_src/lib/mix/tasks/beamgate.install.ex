@@ -1,13 +1,13 @@
 defmodule Mix.Tasks.Beamgate.Install do
-  @shortdoc "Prepares a Phoenix application for calls from its signed-in users"
+  @shortdoc "Sets up beamgate in a Phoenix application"
   @moduledoc """
-  Prepares a Phoenix application, so that browsers call its functions with their session.
+  Prepares a Phoenix application, so that signed-in users can call your functions from the browser.
 
       mix beamgate.install
 
   `mix beamgate.gen.api Blog.Post` does this too, and then exposes that schema. The task writes:
 
-    * `rel/beamgate.yml` - for development, tests, types and the release. It turns on neither HTTP nor MCP.
+    * `rel/beamgate.yml` - configures the gateway in development, tests and the release. HTTP and MCP stay off.
     * `lib/my_app_web/channels/api_socket.ex` - a socket that takes the caller from the session.
     * `lib/my_app/accounts/caller.ex` - turns that caller into your scope. Without `mix phx.gen.auth`, you fill in one
       function, and until then everybody is a guest.
@@ -16,12 +16,13 @@ defmodule Mix.Tasks.Beamgate.Install do
   It adds lines to `mix.exs`, the endpoint, the test helper and the code of `mix phx.gen.auth`. After that,
   `mix phx.server`, `mix test` and a release's `bin/server` start the gateway.
 
-  It removes no line, and a second run changes nothing. Where it is unsure, and in an umbrella, it prints the lines.
+  The task never removes a line, and you can safely run it again. If it cannot make an edit, it prints the lines for you
+  to add. In an umbrella, it prints all edits. See also [how to remove beamgate](install.md#removing-beamgate).
 
   ## Options
 
     * `--scope NAME` - one of the application's `:scopes`, in place of the default one. A second login gets its own
-      socket. A scope with a team gets a check of membership, which you fill in.
+      socket. A scope with a team gets a membership check, which you fill in.
     * `--endpoint MODULE` - the Phoenix endpoint, if there are several.
   """
   use Mix.Task
@@ -34,10 +35,13 @@ defmodule Mix.Tasks.Beamgate.Install do
   @spec run([String.t()]) :: :ok
   def run(args) do
     {options, names} = OptionParser.parse!(args, strict: @switches)
-    if names != [], do: Mix.raise("mix beamgate.install takes no names. mix beamgate.gen.api #{hd(names)} exposes one")
+
+    if names != [],
+      do: Mix.raise("Expected only options, got: #{hd(names)}. To expose a schema, use mix beamgate.gen.api")
+
     app = Installer.app!(options[:endpoint])
     Installer.install(app, Login.read(app, Login.scope!(app, options[:scope])), [])
-    Mix.shell().info("\nNext, expose a schema by mix beamgate.gen.api Blog.Post, or functions as in docs/expose.md.")
+    Mix.shell().info("\nNext, expose a schema with `mix beamgate.gen.api Blog.Post`, or a function with @expose.")
   end
 
   # `mix igniter.install` looks for the functions below. Igniter is no dependency, so its names are resolved late.

@@ -1,12 +1,12 @@
 defmodule Mix.Tasks.Beamgate.SelfTest do
-  @shortdoc "Tries the gateway on this machine, and prints a report"
+  @shortdoc "Checks that the gateway works on this machine"
   @moduledoc """
-  Tries the gateway on this machine, with a small application of its own, on loopback.
+  Checks that the gateway works on this machine. The task starts a small application of its own, on loopback.
 
       mix beamgate.self_test
 
   It tries `run`, a call, a page, a slow reader, `ctl`, a reload and a stop, and exits with 1 if one of them fails. The
-  report names the versions, and has nothing of your project and no secret, so you can send it as it is.
+  report lists version numbers. It contains no secrets and nothing from your project, so you can share it.
   """
   use Mix.Task
 

@@ -1,21 +1,22 @@
 defmodule Mix.Tasks.Beamgate.Server do
-  @shortdoc "Is mix phx.server, with the gateway in development"
+  @shortdoc "Starts the Phoenix server behind the gateway, in development"
   @moduledoc """
   Makes `mix phx.server` and `iex -S mix phx.server` start the gateway too. It is meant as an alias in mix.exs:
 
       aliases: ["phx.server": "beamgate.server"]
 
   In development, the gateway takes the endpoint's `ip` and port, and serves the pages and the functions as
-  `mix beamgate.dev` does. If that `ip` is no loopback address, the sockets that believe a claimed user are left out.
+  `mix beamgate.dev` does. If that `ip` is not a loopback address, sockets that trust any `user_id` are turned off.
   If the gateway cannot start, or fails later, the task warns and Phoenix serves the pages alone.
 
-  It is just Phoenix's task in other environments, under `beamgate run`, and with `BEAMGATE_DISABLE=1`.
+  In other environments, under `beamgate run`, and with `BEAMGATE_DISABLE=1`, the task only runs `mix phx.server`.
+  In production, use `mix beamgate run --config rel/beamgate.yml -- mix phx.server`.
 
   ## Options
 
-  All others are those of `mix phx.server`, such as `--open`.
+  The task also accepts the options of `mix phx.server`, such as `--open`.
 
-    * `--admin-port N` - for the console. The default is 9568, or any free port if that is taken.
+    * `--admin-port N` - the port for the console. The default is 9568, or any free port if that is taken.
     * `--endpoint MODULE` - the Phoenix endpoint to serve, if there are several.
     * `--service NAME=MODULE` - a hand-written supporter, as for `mix beamgate.dev`.
   """
@@ -36,10 +37,26 @@ defmodule Mix.Tasks.Beamgate.Server do
     {own, others} = split(args, [], [])
     {options, []} = OptionParser.parse!(own, strict: @switches)
 
-    case wants_gateway?(others) && prepare(options, others) do
-      %{} = gateway -> serve(gateway, others)
-      _ -> run_phoenix(others)
-    end
+    gateway =
+      cond do
+        not wants_gateway?(others) -> nil
+        Mix.env() == :dev -> prepare(options, others)
+        true -> suggest_run()
+      end
+
+    if is_map(gateway), do: serve(gateway, others), else: run_phoenix(others)
+  end
+
+  # The gateway of development is not safe elsewhere, so this only names the right command (F-7353).
+  @spec suggest_run() :: :ok
+  defp suggest_run do
+    file = Mix.Project.config()[:beamgate][:config] || "FILE"
+
+    Mix.shell().info(
+      "beamgate: mix phx.server starts the gateway only in development, so calls fail with 'unmatched topic'. " <>
+        "Use `mix beamgate run --config #{file} -- mix phx.server`. " <>
+        "If your gateway runs separately, set BEAMGATE_DISABLE=1."
+    )
   end
 
   # OptionParser would have to know each flag of `mix run`.
@@ -57,8 +74,7 @@ defmodule Mix.Tasks.Beamgate.Server do
   @spec wants_gateway?([String.t()]) :: boolean()
   defp wants_gateway?(args) do
     is_under_run = System.get_env("BEAMGATE_RUN", "") != ""
-    is_disabled = System.get_env("BEAMGATE_DISABLE") in ["1", "true"]
-    Mix.env() == :dev and not is_under_run and not is_disabled and "--no-start" not in args
+    not is_under_run and not Beamgate.Settings.disabled?() and "--no-start" not in args
   end
 
   # Mix.Task.run/2 would find the alias.
@@ -82,7 +98,7 @@ defmodule Mix.Tasks.Beamgate.Server do
     endpoint = Endpoint.find!(options[:endpoint]) || Mix.raise("The project has no endpoint")
     address = Endpoint.address!(endpoint)
     port = Endpoint.public_port(endpoint)
-    with {:error, why} <- try_port(address, port), do: Mix.raise("Port #{port}: #{:inet.format_error(why)}")
+    with {:error, why} <- try_port(address, port), do: Mix.raise("Cannot use port #{port}: #{:inet.format_error(why)}")
 
     # N-3500: the gateway would give such an endpoint no pages.
     unless Reach.loopback?(address) or Endpoint.bandit?(endpoint) do
@@ -130,7 +146,7 @@ defmodule Mix.Tasks.Beamgate.Server do
       System.stop()
 
     :exit, {:shutdown, code} ->
-      warn("The gateway has ended with the code #{code}; its reason stands above")
+      warn("The gateway exited with code #{code}. See its messages above")
       Types.stop()
       Endpoint.restore(gateway.facts.endpoint, own_config)
   end
@@ -161,5 +177,5 @@ defmodule Mix.Tasks.Beamgate.Server do
   end
 
   @spec warn(String.t()) :: :ok
-  defp warn(why), do: Mix.shell().error("warning: beamgate does not run, so pages work and calls do not. #{why}")
+  defp warn(why), do: Mix.shell().error("warning: beamgate is not running, so pages work and calls do not. #{why}")
 end

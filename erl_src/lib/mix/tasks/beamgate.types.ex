@@ -7,7 +7,7 @@ defmodule Mix.Tasks.Beamgate.Types do
       mix beamgate.types --output openapi.json --config beamgate.yml
       mix beamgate.types --output assets/js/beamgate.ts --check
 
-  It compiles the project, and asks a gateway of its own. It does not start the application. The file is replaced only
+  It compiles the project and starts a temporary gateway, but not your application. The file is replaced only
   on success.
 
   ## Options
@@ -17,7 +17,7 @@ defmodule Mix.Tasks.Beamgate.Types do
     * `--check` - writes nothing, and fails if a file is not up to date.
     * `--service NAME=MODULE` - a hand-written supporter, with `get_config/0` or as `MODULE.FUNCTION`. May be repeated.
       Modules that use `Beamgate.Service` are found without it.
-    * `--config FILE` - your `beamgate.yml`, of which the same options are taken as by `Beamgate.Test`, and
+    * `--config FILE` - your `beamgate.yml`. The task uses the same options as `Beamgate.Test`, and also
       `http_api.path` and `http_api.openapi`. The default is the file that mix.exs names.
   """
   use Mix.Task
@@ -37,7 +37,7 @@ defmodule Mix.Tasks.Beamgate.Types do
     files = with [] <- Keyword.get_values(options, :output), do: List.wrap(Beamgate.Settings.types!())
 
     if rest != [] or files == [] or Enum.any?(files, &(Path.extname(&1) not in [".ts", ".json"])) do
-      Mix.raise("Name the file by --output: a .ts file for the client, or a .json file for the OpenAPI document")
+      Mix.raise("Expected --output with a .ts file for the client, or a .json file for the OpenAPI document")
     end
 
     Mix.Task.run("app.config")
@@ -83,7 +83,7 @@ defmodule Mix.Tasks.Beamgate.Types do
         client!(attempts - 1)
 
       {:error, _} ->
-        Mix.raise("The gateway has not described the functions; its reason stands above")
+        Mix.raise("The gateway could not describe your functions. See its messages above")
     end
   end
 

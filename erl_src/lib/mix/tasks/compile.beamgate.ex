@@ -1,15 +1,15 @@
 defmodule Mix.Tasks.Compile.Beamgate do
   @moduledoc """
-  Takes the gateway's program from the Hex package. Where none of those runs, or the sources are from git, it builds
-  the program with make, against the Erlang on the PATH.
+  Takes the gateway's program from the Hex package. If no prebuilt program runs here, or the dependency comes
+  from git, it builds the program with make, against the Erlang on the PATH.
 
   make honours `CC`, `CFLAGS` and `LDFLAGS`. It builds everything again when they, the compiler or the libraries have
   changed. All Mix environments share one build, in `_build/beamgate`.
 
   If `BEAMGATE_PROGRAM` names a ready program, by its path or a name on the PATH, nothing is built.
 
-  A machine that lacks what the build needs gets one warning, so that the application still compiles there. On such a
-  machine, `mix beamgate` and `mix release` fail. On macOS, any failure of the build is treated so.
+  If a tool or library for the build is missing, you get one warning, and your application still compiles.
+  `mix beamgate` and `mix release` then fail. On macOS, the same holds for any failure of the build.
   """
   use Mix.Task.Compiler
 
