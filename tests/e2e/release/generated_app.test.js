@@ -248,16 +248,20 @@ it("F-5600, F-5605, F-5607: one command for each schema writes formatted code th
 
   const notes = await succeeds("beamgate.gen.api Notes.Note");
   assert.doesNotMatch(notes, /^Add to/m);
-  assert.match(notes, /Not offered.*: photo\.\n.*redacted: pin\.\n.*foreign key.*: folder_id\./);
+  assert.match(notes, /photo is left out.*\n *pin is not sent.*redact.*\n *folder_id .*foreign key/);
   assert.match(await succeeds("beamgate.gen.api Notes.Label"), /Nothing is live.*\n.*Nobody may call yet/);
-  assert.match(notes, /scope's key: user_id\./);
+  assert.match(notes, /user_id is hidden because it identifies the owner/);
+  assert.match(await succeeds("beamgate.gen.api Notes.Remark"), /Nobody may call update yet.*reads a key of attrs/);
+  const remarkTest = text("test/shop_web/api/remark_api_test.exs");
+  assert.match(remarkTest, /stored.note_id == record.note_id[^]*"not_found"}} =\s+call\("remarks", "create"/);
+  assert.match(remarkTest, /"permission_denied"}} =\s+call\("remarks", "update"/);
   assert.doesNotMatch(notes, /only a guest/);
   assert.match(await succeeds("beamgate.gen.api Notes.Draft"), /Nobody may call yet/);
   assert.match(text("lib/shop_web/api/draft_api.ex"), /# .*every user's changes.*\n.*\n *def subscribe/);
   assert.match(await succeeds("beamgate.gen.api Notes.Board"), /Fill in .*organization_caller.ex[^]*only a guest/);
   const written = "mix.exs '{lib,test}/shop_web/{api,channels}/*' 'lib/shop/accounts/*' lib/shop_web/user_auth.ex";
   const again = `beamgate.gen.api Notes.Note + format --check-formatted ${written}`;
-  assert.doesNotMatch(await succeeds(`do compile --warnings-as-errors + ${again}`), /creating|injecting|note:/);
+  assert.doesNotMatch(await succeeds(`do compile --warnings-as-errors + ${again}`), /creating|injecting|note:|lacks/);
   const tested = await succeeds("test", "test");
-  assert.ok(passedCount(tested) >= 9, tested);
+  assert.ok(passedCount(tested) >= 17, tested);
 });

@@ -2,14 +2,28 @@ defmodule Beamgate.Gen.Context do
   @moduledoc false
   # Finds the functions that a compiled context has for a schema, by the names of Phoenix's generator (F-5605).
 
+  alias Beamgate.Gen.DebugInfo
+
   @type action :: :list | :get | :create | :update | :delete | :subscribe
   @typedoc "`struct` is the one that the first argument of each clause matches, or nil."
   @type call :: %{name: atom(), takes_scope: boolean(), struct: module() | nil}
   @type t :: %{module: module(), one: String.t(), many: String.t(), calls: %{optional(action()) => call()}}
 
-  @doc "Returns the nearest module above the schema that lists or gets it. `structs` are those of the scopes."
+  @doc "Is like `find/2`, but raises if the schema has no context."
   @spec find!(module(), [module()]) :: t()
   def find!(schema, structs) do
+    functions = "list_#{schema.__schema__(:source)} or get_#{Macro.underscore(List.last(Module.split(schema)))}!"
+
+    find(schema, structs) ||
+      Mix.raise(
+        "Expected a context above #{inspect(schema)} with #{functions}, but found none. " <>
+          "Add one of these functions, or expose your own as docs/expose.md shows"
+      )
+  end
+
+  @doc "Returns the nearest module above the schema that lists or gets it. `structs` are those of the scopes."
+  @spec find(module(), [module()]) :: t() | nil
+  def find(schema, structs) do
     parts = Module.split(schema)
     one = Macro.underscore(List.last(parts))
     plurals = [schema.__schema__(:source), one <> "s", one <> "es", String.replace_suffix(one, "y", "ies")]
@@ -22,15 +36,13 @@ defmodule Beamgate.Gen.Context do
         %{module: module, one: one, many: many, calls: calls(module, schema, {one, many}, structs)}
       end
 
-    Enum.find(candidates, &(&1.calls[:list] || &1.calls[:get])) ||
-      Mix.raise("No context of #{inspect(schema)} has list_#{hd(plurals)} or get_#{one}!. See docs/expose.md")
+    Enum.find(candidates, &(&1.calls[:list] || &1.calls[:get]))
   end
 
-  @spec calls(module(), module(), {String.t(), String.t()}, [module()]) :: %{optional(action()) => call()}
-  defp calls(module, schema, {one, many}, structs) do
-    definitions = definitions(module)
-
-    unscoped = [
+  @doc "Returns the name of each action's function, and its arity without a scope."
+  @spec expected(String.t(), String.t()) :: [{action(), {atom(), arity()}}]
+  def expected(one, many) do
+    [
       list: {:"list_#{many}", 0},
       get: {:"get_#{one}!", 1},
       create: {:"create_#{one}", 1},
@@ -38,8 +50,14 @@ defmodule Beamgate.Gen.Context do
       delete: {:"delete_#{one}", 1},
       subscribe: {:"subscribe_#{many}", 0}
     ]
+  end
 
-    for {action, {name, arity}} <- unscoped,
+  @spec calls(module(), module(), {String.t(), String.t()}, [module()]) :: %{optional(action()) => call()}
+  defp calls(module, schema, {one, many}, structs) do
+    # Without debug info no head is known, and so nothing counts as scoped.
+    definitions = DebugInfo.definitions(module)
+
+    for {action, {name, arity}} <- expected(one, many),
         [is_plain, is_longer] = Enum.map([arity, arity + 1], &function_exported?(module, name, &1)),
         is_plain or is_longer,
         into: %{} do
@@ -50,29 +68,21 @@ defmodule Beamgate.Gen.Context do
     end
   end
 
-  # Without debug info no head is known, and so nothing counts as scoped.
-  @spec definitions(module()) :: [tuple()]
-  defp definitions(module) do
-    with {_, beam, _} <- :code.get_object_code(module),
-         {:ok, {_, [debug_info: {:debug_info_v1, backend, data}]}} <- :beam_lib.chunks(beam, [:debug_info]),
-         {:ok, %{definitions: definitions}} <- backend.debug_info(:elixir_v1, module, data, []) do
-      definitions
-    else
-      _ -> []
-    end
-  end
-
   # A function with defaults has its heads at its highest arity.
-  @spec first_struct([tuple()], atom(), arity()) :: module() | nil
-  defp first_struct(definitions, name, arity) do
+  @spec clauses([DebugInfo.definition()], atom(), arity()) :: [DebugInfo.clause()]
+  defp clauses(definitions, name, arity) do
     found =
       for {{^name, highest}, :def, meta, clauses} <- definitions,
           arity in (highest - Keyword.get(meta, :defaults, 0))..highest,
           do: {highest, clauses}
 
     {_, clauses} = Enum.max_by(found, &elem(&1, 0), fn -> {arity, []} end)
+    clauses
+  end
 
-    case Enum.uniq(for {_, [first | _], _, _} <- clauses, do: matched_struct(first)) do
+  @spec first_struct([DebugInfo.definition()], atom(), arity()) :: module() | nil
+  defp first_struct(definitions, name, arity) do
+    case Enum.uniq(for {_, [first | _], _, _} <- clauses(definitions, name, arity), do: matched_struct(first)) do
       [struct] -> struct
       _ -> nil
     end
@@ -88,5 +98,25 @@ defmodule Beamgate.Gen.Context do
   def scoped?(context, schema, scope) do
     scope[:schema_key] in schema.__schema__(:fields) and
       Enum.all?(Map.values(context.calls), &(&1.struct == scope[:module]))
+  end
+
+  @doc "Tells whether the schema has the scope's key, and its getter both takes the scope and uses it."
+  @spec scoped_getter?(t(), module(), keyword()) :: boolean()
+  def scoped_getter?(%{calls: %{get: get}} = context, schema, scope) do
+    scoped?(%{context | calls: %{get: get}}, schema, scope) and
+      Enum.any?(clauses(DebugInfo.definitions(context.module), get.name, 2), fn {_, [first | _], _, body} ->
+        Enum.any?(DebugInfo.variables(first), &(&1 in DebugInfo.variables(body)))
+      end)
+  end
+
+  def scoped_getter?(_context, _schema, _scope), do: false
+
+  @doc "Returns the name of the private function by which Phoenix's generator broadcasts a scope's change, or nil."
+  @spec broadcaster(t()) :: atom() | nil
+  def broadcaster(context) do
+    definitions = DebugInfo.definitions(context.module)
+
+    if match?(%{takes_scope: true}, context.calls[:subscribe]),
+      do: Enum.find([:"broadcast_#{context.one}", :broadcast], &List.keymember?(definitions, {&1, 2}, 0))
   end
 end

@@ -25,11 +25,15 @@ defmodule Beamgate.Gen.Fields do
     :utc_datetime_usec => "DateTime.t()"
   }
 
-  @typedoc "`written` has each field's type. `notes` say what is withheld from clients beside `owners`, and why."
+  @typedoc """
+  `written` has the fields that clients may write if the changeset casts them, with their types. `owners` are the keys of
+  scopes, and `foreign` the other foreign keys. `notes` say what is withheld from clients, and why.
+  """
   @type t :: %{
           key: atom(),
           key_type: String.t(),
           owners: [atom()],
+          foreign: [atom()],
           read: [atom()],
           written: keyword(String.t()),
           notes: [String.t()]
@@ -41,33 +45,46 @@ defmodule Beamgate.Gen.Fields do
     key = key!(schema)
     {owners, others} = Enum.split_with(schema.__schema__(:fields), &(&1 in owner_keys))
     {offered, untyped} = Enum.split_with(others, &field_type(schema, &1))
+    {embeds, untyped} = Enum.split_with(untyped, &(&1 in schema.__schema__(:embeds)))
     secrets = Secrets.find(schema, offered -- [key])
     automatic = [key, :inserted_at, :updated_at | schema.__schema__(:autogenerate_fields)]
     {foreign, own} = Enum.split_with(offered -- automatic, &foreign_key?(schema, &1))
     {read_only, stored} = Enum.split_with(own, &(&1 in never_written(schema)))
     {hashes, written} = Enum.split_with(stored, &Secrets.hash?/1)
 
-    withheld =
-      Enum.concat([
-        [{untyped, "Not offered, since JSON has no such type"}],
-        for({names, reason} <- secrets, do: {names, "Not sent, since #{reason}"}),
-        [
-          {foreign, "Not writable, since a foreign key could name another user's record"},
-          {read_only, "Not writable, since Ecto never writes it"},
-          {hashes, "Not writable, since named like a hash"},
-          {schema.__schema__(:virtual_fields), "Not offered, since virtual. Add to attrs what the changeset casts"}
-        ]
-      ])
+    virtual = schema.__schema__(:virtual_fields)
+
+    notes = [
+      Enum.map(owners, &note([&1], "hidden because it identifies the owner")),
+      note(untyped, "left out because the task knows no JSON form of the type"),
+      note(embeds, "left out because the task does not generate types for embeds. See docs/growing-api.md"),
+      note(virtual, "left out because of virtual: true. Add to the type of attrs what the changeset casts"),
+      for({names, reason} <- secrets, do: note(names, "not sent to clients because #{reason}")),
+      note(foreign, "not in attrs because a foreign key could name another user's record"),
+      note(read_only, "not writable because of writable: :never"),
+      note(hashes, "not writable because the name suggests a hash")
+    ]
 
     %{
       key: key,
-      key_type: if(field_type(schema, key) == "integer", do: @id, else: field_type(schema, key)),
+      key_type: key_type(schema, key),
       owners: owners,
+      foreign: foreign,
       read: Enum.uniq([key | offered -- Enum.flat_map(secrets, &elem(&1, 0))]),
       written: Enum.map(written, &{&1, field_type(schema, &1)}),
-      notes: for({[_ | _] = names, reason} <- withheld, do: "#{reason}: #{Enum.join(names, ", ")}.")
+      notes: notes |> List.flatten() |> Enum.reject(&is_nil/1)
     }
   end
+
+  @doc "Returns the sentence that these fields are in this state, or nil if there are none."
+  @spec note([atom()], String.t()) :: String.t() | nil
+  def note([], _state), do: nil
+  def note([name], state), do: "#{name} is #{state}."
+  def note(names, state), do: "#{Enum.join(names, ", ")} are #{state}."
+
+  @doc "Returns the type of an argument that names a record by this key, or nil if JSON has none."
+  @spec key_type(module(), atom()) :: String.t() | nil
+  def key_type(schema, key), do: with("integer" <- field_type(schema, key), do: @id)
 
   @spec key!(module()) :: atom()
   defp key!(schema) do
@@ -75,7 +92,13 @@ defmodule Beamgate.Gen.Fields do
          true <- field_type(schema, key) != nil and key not in schema.__schema__(:redact_fields) do
       key
     else
-      _ -> Mix.raise("#{inspect(schema)} needs one primary key: an integer, a UUID or a string. See docs/expose.md")
+      _ ->
+        keys = for key <- schema.__schema__(:primary_key), do: {key, schema.__schema__(:type, key)}
+
+        Mix.raise(
+          "Expected #{inspect(schema)} to have one primary key that is an integer, a UUID or a string and is not " <>
+            "redacted, got #{inspect(keys)}. Expose its functions by hand, as docs/expose.md shows"
+        )
     end
   end
 

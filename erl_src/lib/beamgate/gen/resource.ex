@@ -2,11 +2,9 @@ defmodule Beamgate.Gen.Resource do
   @moduledoc false
   # A schema that `mix beamgate.gen.api` exposes, with the names of its new module and service (F-5605).
 
-  alias Beamgate.Gen.{App, Context, Fields, Installer, Login, Source, YamlEdits}
+  alias Beamgate.Gen.{App, Context, Fields, Installer, Login, Source, Write, YamlEdits}
 
-  @actions [:list, :get, :create, :update, :delete]
-
-  @enforce_keys [:schema, :context, :fields, :scope, :scoped, :login, :target, :name]
+  @enforce_keys [:schema, :context, :fields, :writes, :scope, :scoped, :login, :target, :name]
   defstruct @enforce_keys
 
   @typedoc "`scope` is an entry of the application's `:scopes`. Unless it is `scoped`, nobody may call."
@@ -14,6 +12,7 @@ defmodule Beamgate.Gen.Resource do
           schema: module(),
           context: Context.t(),
           fields: Fields.t(),
+          writes: [{:create | :update, Write.t()}],
           scope: keyword() | nil,
           scoped: boolean(),
           login: Login.t(),
@@ -29,11 +28,13 @@ defmodule Beamgate.Gen.Resource do
     scope = scope!(app, context, schema, scope_name)
     login = Login.read(app, scope)
     {target, name} = names(app, login, schema, context)
+    fields = Fields.read!(schema, Enum.map(scopes, & &1[:schema_key]) -- schema.__schema__(:primary_key))
 
     %__MODULE__{
       schema: schema,
       context: context,
-      fields: Fields.read!(schema, Enum.map(scopes, & &1[:schema_key]) -- schema.__schema__(:primary_key)),
+      fields: fields,
+      writes: writes(context, schema, fields, scope),
       scope: scope,
       scoped: scope != nil and Context.scoped?(context, schema, scope),
       login: login,
@@ -42,12 +43,33 @@ defmodule Beamgate.Gen.Resource do
     }
   end
 
+  @spec writes(Context.t(), module(), Fields.t(), keyword() | nil) :: [{:create | :update, Write.t()}]
+  defp writes(context, schema, fields, scope) do
+    for action <- [:create, :update],
+        supported?(context, action),
+        write = Write.read(action, context, schema, fields, scope),
+        write.fields != [] or write.parents != [],
+        do: {action, write}
+  end
+
+  @spec supported?(Context.t(), Context.action()) :: boolean()
+  defp supported?(%{calls: calls}, action),
+    do: is_map_key(calls, action) and (action not in [:update, :delete] or is_map_key(calls, :get))
+
   @spec scope!(App.t(), Context.t(), module(), String.t() | nil) :: keyword() | nil
   defp scope!(app, context, schema, nil) do
     case Enum.filter(app.scopes, fn {_, scope} -> Context.scoped?(context, schema, scope) end) do
-      [] -> Login.scope!(app, nil)
-      [{_, scope}] -> scope
-      several -> Mix.raise("Name the scope of #{inspect(schema)} by --scope: #{Enum.join(Keyword.keys(several), ", ")}")
+      [] ->
+        Login.scope!(app, nil)
+
+      [{_, scope}] ->
+        scope
+
+      several ->
+        Mix.raise(
+          "Expected one scope that fits #{inspect(schema)}, got #{Enum.join(Keyword.keys(several), ", ")}. " <>
+            "Choose one with --scope"
+        )
     end
   end
 
@@ -77,43 +99,18 @@ defmodule Beamgate.Gen.Resource do
 
   @doc "Returns the actions that the module has."
   @spec actions(t()) :: [Context.action()]
-  def actions(%{context: %{calls: calls}, fields: fields}) do
-    needs_record = if is_map_key(calls, :get), do: [], else: [:update, :delete]
-    needs_attrs = if fields.written == [], do: [:create, :update], else: []
-    Enum.filter(@actions, &(is_map_key(calls, &1) and &1 not in (needs_record ++ needs_attrs)))
-  end
+  def actions(%{context: context, writes: writes}),
+    do: Enum.filter([:list, :get] ++ Keyword.keys(writes) ++ [:delete], &supported?(context, &1))
 
-  @doc "Tells whether `list` and `get` are live."
-  @spec live?(t()) :: boolean()
-  def live?(resource), do: is_map_key(resource.context.calls, :subscribe)
+  @doc "Returns why this `create` or `update` stays closed even in a scoped context, or nil."
+  @spec obstacle(t(), Context.action()) :: String.t() | nil
+  def obstacle(resource, action), do: resource.writes[action] && Write.obstacle(resource.writes[action])
 
-  @doc "Says what clients may do, and what is left out."
-  @spec summary(t()) :: String.t()
-  def summary(%{context: context, fields: fields} = resource) do
-    missing = @actions -- actions(resource)
-    unsure = Enum.join(unsure_calls(resource), ", ")
+  @doc "Tells whether signed-in users may call this action."
+  @spec open?(t(), Context.action()) :: boolean()
+  def open?(resource, action), do: resource.scoped and action in actions(resource) and obstacle(resource, action) == nil
 
-    lines = [
-      "#{resource.target.path} offers #{Enum.map_join(actions(resource), ", ", &"#{resource.name}/#{&1}")}.",
-      "Clients read: #{Enum.join(fields.read, ", ")}.",
-      fields.written != [] && "Clients write: #{Enum.join(Keyword.keys(fields.written), ", ")}.",
-      fields.notes,
-      fields.owners != [] && "Not offered, since a scope's key: #{Enum.join(fields.owners, ", ")}.",
-      missing != [] && "Left out, for lack of a context function or a writable field: #{Enum.join(missing, ", ")}.",
-      !live?(resource) && "Nothing is live, since #{inspect(context.module)} has no subscribe_#{context.many}.",
-      unsure != "" && "Check the first argument of these, which get a %#{inspect(resource.login.scope)}{}: #{unsure}.",
-      !resource.scoped && "Nobody may call yet, since the context has no scope for #{context.many}. Choose each allow:."
-    ]
-
-    "\n" <> (lines |> List.flatten() |> Enum.filter(& &1) |> Enum.join("\n  "))
-  end
-
-  # These functions get the scope, but their heads do not ask for its struct (F-5653).
-  @spec unsure_calls(t()) :: [atom()]
-  defp unsure_calls(%{context: context, login: login} = resource) do
-    for action <- actions(resource) ++ [:subscribe],
-        %{takes_scope: true} = call <- [context.calls[action]],
-        call.struct != login.scope,
-        do: call.name
-  end
+  @doc "Returns the parents whose ids `create` takes."
+  @spec parents(t()) :: [Beamgate.Gen.Parent.t()]
+  def parents(resource), do: for({:create, write} <- resource.writes, parent <- write.parents, do: parent)
 end

@@ -2,7 +2,7 @@ defmodule Beamgate.Gen.ResourceTest do
   @moduledoc false
   # The source of the test of a module that exposes a schema (F-5607). It uses the fixtures of Phoenix's generators.
 
-  alias Beamgate.Gen.{App, Login, Resource, Source}
+  alias Beamgate.Gen.{App, Context, Login, Resource, Source}
 
   @doc "Returns the place of the test, which mirrors that of the module."
   @spec path(Resource.t()) :: Path.t()
@@ -21,54 +21,81 @@ defmodule Beamgate.Gen.ResourceTest do
       use #{template}
       use Beamgate.Test
 
-      #{if fixtures, do: with_users(resource, fixtures), else: refusals(resource)}
+      #{if fixtures, do: with_users(resource, fixtures), else: guest(resource)}
+      #{closed(resource)}
+      #{if fixtures, do: as(resource.login)}
     end
     """
   end
 
   @doc "Says so if users may call, but the test has none."
-  @spec gap(Resource.t()) :: String.t()
+  @spec gap(Resource.t()) :: String.t() | nil
   def gap(resource) do
     if resource.scoped and fixtures(resource, App.test_support()) == nil,
-      do: "\n  The test has only a guest. Add a case in which another #{resource.login.user} is refused.",
-      else: ""
+      do: "The test has only a guest. Add a case in which another #{resource.login.user} is refused."
   end
 
-  @typep fixtures :: %{imports: [module()], scope: atom(), record: atom()}
+  # `scope` is the fixture that makes a user's scope, and `record` the code that makes a record for Ada.
+  @typep fixtures :: %{imports: [module()], scope: atom(), record: String.t()}
 
-  # Returns nil unless the test can make users and records, and call each function.
+  # Returns nil unless the test can make users and records, and read and delete the records.
   @spec fixtures(Resource.t(), [Source.t()]) :: fixtures() | nil
-  defp fixtures(%{login: login} = resource, support) do
-    with true <- resource.scoped and login.accounts != nil and length(Resource.actions(resource)) == 5,
-         [scope, record] = [:"#{hd(resource.scope[:access_path])}_scope_fixture", :"#{resource.context.one}_fixture"],
+  defp fixtures(%{login: login, context: context} = resource, support) do
+    with true <- login.accounts != nil and Enum.all?([:list, :get, :delete], &Resource.open?(resource, &1)),
+         scope = :"#{hd(resource.scope[:access_path])}_scope_fixture",
          %Source{} = scopes <- Enum.find(support, &(&1.module == resource.scope[:test_data_fixture])),
          true <- Source.defines?(scopes, scope),
-         %Source{} = records <- Enum.find(support, &makes_records?(&1, resource, record)) do
-      %{imports: Enum.sort(Enum.uniq([scopes.module, records.module])), scope: scope, record: record}
+         %Source{} = records <- fixture_source(context, support) do
+      takes_attrs = records.text =~ "def #{context.one}_fixture(scope, attrs"
+      {modules, keys} = Enum.unzip(if takes_attrs, do: parent_fixtures(resource, support), else: [])
+      attrs = if keys != [], do: ", %{#{Enum.join(keys, ", ")}}"
+      imports = Enum.sort(Enum.uniq([scopes.module, records.module | modules]))
+      %{imports: imports, scope: scope, record: "#{context.one}_fixture(ada#{attrs})"}
     else
       _ -> nil
     end
   end
 
-  @spec makes_records?(Source.t(), Resource.t(), atom()) :: boolean()
-  defp makes_records?(source, resource, fixture) do
-    takes_scope = source.text =~ "def #{fixture}(scope"
-    Source.defines?(source, fixture) and takes_scope and Source.names?(source, resource.context.module)
+  # Phoenix's fixture of a child makes no parent. Returns the module and the entry of `attrs` for each parent.
+  @spec parent_fixtures(Resource.t(), [Source.t()]) :: [{module(), String.t()}]
+  defp parent_fixtures(resource, support) do
+    for parent <- Resource.parents(resource),
+        source = fixture_source(parent.context, support),
+        do: {source.module, "#{parent.key}: #{parent.context.one}_fixture(ada).#{parent.id}"}
   end
 
-  @spec refusals(Resource.t()) :: String.t()
-  defp refusals(resource) do
-    id = example(resource.fields.key_type)
-    team = resource.login.team && "#{resource.login.team.argument}: #{example(resource.login.team.type)}"
+  # Returns the module whose fixture makes a record from a scope alone.
+  @spec fixture_source(Context.t(), [Source.t()]) :: Source.t() | nil
+  defp fixture_source(context, support) do
+    Enum.find(support, fn source ->
+      needs_only_scope = source.text =~ ~r/def #{context.one}_fixture\(scope(\)|, \w+ \\\\)/
+      needs_only_scope and Source.defines?(source, :"#{context.one}_fixture") and Source.names?(source, context.module)
+    end)
+  end
 
-    {title, code, caller} =
-      if resource.scoped,
-        do: {"a guest is refused", "unauthenticated", "[]"},
-        else: {"nobody may call, until the module chooses who", "permission_denied", "user: 1, session: nil"}
+  @spec guest(Resource.t()) :: String.t()
+  defp guest(resource) do
+    open = Enum.filter(Resource.actions(resource), &Resource.open?(resource, &1))
+    refusals(resource, open, "a guest is refused", "unauthenticated", "[]")
+  end
+
+  @spec closed(Resource.t()) :: String.t()
+  defp closed(resource) do
+    closed = Enum.reject(Resource.actions(resource), &Resource.open?(resource, &1))
+    title = "nobody may call#{if resource.scoped, do: " " <> Enum.join(closed, " or ")}, until the module chooses who"
+    refusals(resource, closed, title, "permission_denied", "user: 1, session: nil")
+  end
+
+  @spec refusals(Resource.t(), [Context.action()], String.t(), String.t(), String.t()) :: String.t()
+  defp refusals(_resource, [], _title, _code, _caller), do: ""
+
+  defp refusals(%{login: %{team: team}} = resource, actions, title, code, caller) do
+    parents = for parent <- Resource.parents(resource), do: {parent.key, example(parent.type)}
+    values = %{team: team && example(team.type), id: example(resource.fields.key_type), parents: parents, attrs: "%{}"}
 
     """
     test "#{title}" do
-      #{Enum.map_join(Resource.actions(resource), "\n", &refused(code, call(resource, &1, team, id, caller)))}
+      #{Enum.map_join(actions, "\n", &refused(code, call(resource, &1, values, caller)))}
     end
     """
   end
@@ -80,55 +107,61 @@ defmodule Beamgate.Gen.ResourceTest do
 
   @spec with_users(Resource.t(), fixtures()) :: String.t()
   defp with_users(%{login: login, context: %{one: one, many: many}} = resource, fixtures) do
-    team =
-      login.team &&
-        "#{login.team.argument}: ada.#{Enum.join(resource.scope[:route_access_path] || resource.scope[:access_path], ".")}"
-
-    call = &call(resource, &1, team, "id", &2)
-
-    skip =
-      login.team && ~s(@tag skip: "remove this tag once #{inspect(login.team.caller.module)} checks the membership")
+    call = &call(resource, &1, values(resource, "ada"), &2)
+    by_id = Enum.filter([:get, :update, :delete], &Resource.open?(resource, &1))
 
     """
     #{Enum.map_join(fixtures.imports, "\n", &"import #{inspect(&1)}")}
 
     setup do
       ada = #{fixtures.scope}()
-      %{ada: ada, id: #{fixtures.record}(ada).#{resource.fields.key}}
+      record = #{fixtures.record}
+      %{ada: ada, record: record, id: record.#{resource.fields.key}}
     end
 
-    #{skip}
+    #{skip(login)}
     test "the owner reads and changes #{many}", %{ada: ada, id: id} do
       assert {:ok, [%{"#{resource.fields.key}" => ^id} = #{one}_json]} = #{call.(:list, "as(ada)")}
       assert {:ok, ^#{one}_json} = #{call.(:get, "as(ada)")}
-      assert {:ok, _} = #{call.(:update, "as(ada)")}
-      assert {:ok, _} = #{call.(:delete, "as(ada)")}
+      #{Enum.map_join(by_id -- [:get], "\n", &"assert {:ok, _} = #{call.(&1, "as(ada)")}")}
       assert {:ok, []} = #{call.(:list, "as(ada)")}
-      #{create_again(resource, team)}
     end
 
-    test "another #{login.user} and a guest do not", %{#{if team, do: "ada: ada, "}id: id} do
+    #{if Resource.open?(resource, :create), do: creation(resource, fixtures)}
+
+    test "another #{login.user} and a guest do not", %{#{if login.team, do: "ada: ada, "}id: id} do
       bob = #{fixtures.scope}()
-      #{if team, do: refused("not_found", call.(:list, "as(bob)")), else: "assert {:ok, []} = #{call.(:list, "as(bob)")}"}
-      #{Enum.map_join([:get, :update, :delete], "\n", &refused("not_found", call.(&1, "as(bob)")))}
+      #{if login.team, do: refused("not_found", call.(:list, "as(bob)")), else: "assert {:ok, []} = #{call.(:list, "as(bob)")}"}
+      #{Enum.map_join(by_id, "\n", &refused("not_found", call.(&1, "as(bob)")))}
       #{refused("unauthenticated", call.(:get, "[]"))}
     end
-
-    #{as(login)}
     """
   end
 
-  # With a withheld field, the changeset may need more than a client has read.
-  @spec create_again(Resource.t(), String.t() | nil) :: String.t()
-  defp create_again(%{fields: %{notes: []} = fields} = resource, team) do
-    """
+  @spec creation(Resource.t(), fixtures()) :: String.t()
+  defp creation(%{context: context, fields: %{key: key}} = resource, fixtures) do
+    %{fields: fields, parents: parents} = resource.writes[:create]
+    create = &call(resource, :create, %{values(resource, &1) | attrs: "attrs"}, "as(#{&1})")
+    stored = ~s|#{inspect(context.module)}.#{context.calls.get.name}(ada, created["#{key}"])|
+    stranger = "\n# The parent is Ada's.\nbob = #{fixtures.scope}()\n#{refused("not_found", create.("bob"))}"
 
-    attrs = Map.take(#{resource.context.one}_json, #{inspect(Enum.map(fields.written, &"#{elem(&1, 0)}"), limit: :infinity)})
-    assert {:ok, _} = call(#{inspect(resource.name)}, "create", %{#{team && team <> ", "}attrs: attrs}, as(ada))
+    """
+    #{skip(resource.login)}
+    test "the owner creates #{context.many}", %{ada: ada, record: record, id: id} do
+      # The new record takes the fixture's values, which may have to be unique.
+      assert {:ok, _} = #{call(resource, :delete, values(resource, "ada"), "as(ada)")}
+      #{if fields != [], do: "attrs = Map.take(record, #{inspect(Keyword.keys(fields), limit: :infinity)})"}
+      assert {:ok, created} = #{create.("ada")}
+      stored = #{stored}
+      #{Enum.map_join([resource.scope[:schema_key] | Enum.map(parents, & &1.key)], "\n", &"assert stored.#{&1} == record.#{&1}")}
+      #{if parents != [], do: stranger}
+    end
     """
   end
 
-  defp create_again(_, _), do: ""
+  @spec skip(Login.t()) :: String.t() | nil
+  defp skip(%{team: team}),
+    do: team && ~s(@tag skip: "remove this tag once #{inspect(team.caller.module)} checks the membership")
 
   # `user:` alone gets its session from the first login.
   @spec as(Login.t()) :: String.t()
@@ -141,10 +174,28 @@ defmodule Beamgate.Gen.ResourceTest do
     """
   end
 
-  @spec call(Resource.t(), atom(), String.t() | nil, String.t(), String.t()) :: String.t()
-  defp call(resource, action, team, id, caller) do
-    arguments = [team, action in [:get, :update, :delete] && "id: #{id}", action in [:create, :update] && "attrs: %{}"]
-    ~s[call(#{inspect(resource.name)}, "#{action}", %{#{Enum.join(Enum.filter(arguments, & &1), ", ")}}, #{caller})]
+  # This is the code for each argument that a call may have.
+  @typep values :: %{team: String.t() | nil, id: String.t(), parents: keyword(String.t()), attrs: String.t()}
+
+  # Returns the arguments that name Ada's record and its parents, in this user's team.
+  @spec values(Resource.t(), String.t()) :: values()
+  defp values(%{scope: scope} = resource, user) do
+    team = resource.login.team && Enum.join([user | scope[:route_access_path] || scope[:access_path]], ".")
+    parents = for %{key: key} <- Resource.parents(resource), do: {key, "record.#{key}"}
+    %{team: team, id: "id", parents: parents, attrs: "%{}"}
+  end
+
+  @spec call(Resource.t(), Context.action(), values(), String.t()) :: String.t()
+  defp call(resource, action, values, caller) do
+    arguments = [
+      values.team && {resource.login.team.argument, values.team},
+      action in [:get, :update, :delete] && {:id, values.id},
+      action == :create && values.parents,
+      match?(%{fields: [_ | _]}, resource.writes[action]) && {:attrs, values.attrs}
+    ]
+
+    entries = for {name, code} <- List.flatten(arguments), do: "#{name}: #{code}"
+    ~s[call(#{inspect(resource.name)}, "#{action}", %{#{Enum.join(entries, ", ")}}, #{caller})]
   end
 
   @spec refused(String.t(), String.t()) :: String.t()

@@ -10,11 +10,11 @@ defmodule Beamgate.Gen.Secrets do
   @spec find(module(), [atom()]) :: [{[atom()], reason :: String.t()}]
   def find(schema, fields) do
     declared = [
-      {schema.__schema__(:redact_fields), "redacted"},
-      {fields -- schema.__schema__(:query_fields), "queries do not load it"}
+      {schema.__schema__(:redact_fields), "of redact: true"},
+      {fields -- schema.__schema__(:query_fields), "of load_in_query: false"}
     ]
 
-    named = {Enum.filter(fields, &secret_name?(schema, &1)), "named like a secret"}
+    named = {Enum.filter(fields, &secret_name?(schema, &1)), "the name suggests a secret"}
 
     {groups, _public} =
       Enum.map_reduce(declared ++ omitted(schema, fields) ++ [named], fields, fn {hidden, reason}, rest ->
@@ -45,8 +45,8 @@ defmodule Beamgate.Gen.Secrets do
     for {protocol, library} <- [{Inspect, Kernel}, {Jason.Encoder, Jason}, {JSON.Encoder, JSON}],
         Code.ensure_loaded?(protocol) and protocol.impl_for(record) == Module.concat(protocol, schema) do
       case show(library, record) do
-        {:ok, text} -> {Enum.reject(fields, &(text =~ "<#{&1}>")), "its #{inspect(protocol)} omits it"}
-        :error -> {fields, "its #{inspect(protocol)} may omit it. Add to @fields what is public"}
+        {:ok, text} -> {Enum.reject(fields, &(text =~ "<#{&1}>")), "the schema's #{inspect(protocol)} omits the value"}
+        :error -> {fields, "the schema's #{inspect(protocol)} may omit the value. Add public fields to @fields"}
       end
     end
   end

@@ -8,8 +8,14 @@ defmodule Mix.Tasks.Beamgate.Gen.Api do
   The task does what is missing of `mix beamgate.install`. Then it writes `lib/my_app_web/api/post_api.ex` and its test.
   That module calls the context, which stays as it is. `list` and `get` are live if the context has a subscription.
 
-  Clients cannot write keys, foreign keys or timestamps, and get no hidden field. If the context has no scope for the
-  schema, each function has `allow: :nobody` until you choose.
+  Clients can write the fields that the changeset casts, except for keys, foreign keys and timestamps. The context gets
+  them with string keys, as from a JSON controller. If the changeset casts and requires a parent's key, `create` takes
+  that id and loads the parent through the scope. Clients cannot read redacted or secret fields.
+
+  A function has `allow: :nobody` until you have reviewed it, if the context has no scope for the schema, if it does more
+  with `attrs` than to cast them, or if it requires a field that clients cannot send. The task prints the reason.
+
+  The task never changes a module that exists. Run it again after adding a column, and it prints the lines to add.
 
   ## With a context
 
@@ -25,7 +31,7 @@ defmodule Mix.Tasks.Beamgate.Gen.Api do
   """
   use Mix.Task
 
-  alias Beamgate.Gen.{App, Installer, Login, Resource, ResourceModule, ResourceTest, Step}
+  alias Beamgate.Gen.{App, Installer, Login, Resource, ResourceModule, ResourceTest, Step, Summary}
   alias Beamgate.Project
 
   @impl true
@@ -37,7 +43,7 @@ defmodule Mix.Tasks.Beamgate.Gen.Api do
     case names |> Enum.map(&module!/1) |> Enum.uniq() |> Enum.split_with(&schema?/1) do
       {[], contexts} -> prepare_contexts(contexts, options)
       {[schema], []} -> expose_schema(schema, options)
-      _ -> Mix.raise("Name one schema at a time, or only contexts")
+      _ -> Mix.raise("Expected one schema or only contexts, got #{Enum.join(names, ", ")}. Run the task for each")
     end
   end
 
@@ -45,7 +51,7 @@ defmodule Mix.Tasks.Beamgate.Gen.Api do
   @spec module!(String.t()) :: module()
   defp module!(name) do
     Enum.find(Project.modules(), &(inspect(&1) =~ ~r/\A(\w+\.)?#{Regex.escape(name)}\z/)) ||
-      Mix.raise("The project has no schema or context #{name}. mix phx.gen.context writes both")
+      Mix.raise("Expected a schema or context of this project, got #{name}. Check the name, or run mix phx.gen.context")
   end
 
   # A schema that has the functions itself is a context too.
@@ -59,11 +65,11 @@ defmodule Mix.Tasks.Beamgate.Gen.Api do
   defp expose_schema(schema, options) do
     app = Installer.app!(options[:endpoint])
     resource = Resource.read!(app, schema, options[:scope])
-    is_new = not File.exists?(resource.target.path)
+    existing = Enum.find(app.sources, &(&1.module == resource.target.module))
     Step.create(resource.target.path, ResourceModule.source(resource))
-    if is_new, do: Step.create(ResourceTest.path(resource), ResourceTest.source(resource))
+    unless existing, do: Step.create(ResourceTest.path(resource), ResourceTest.source(resource))
     Installer.install(app, resource.login, [%{name: resource.name, module: resource.target.module}])
-    if is_new, do: Mix.shell().info(Resource.summary(resource) <> ResourceTest.gap(resource)), else: :ok
+    Mix.shell().info(if existing, do: Summary.of_existing(resource, existing), else: Summary.of_new(resource))
   end
 
   @spec prepare_contexts([module()], keyword()) :: :ok
@@ -72,7 +78,7 @@ defmodule Mix.Tasks.Beamgate.Gen.Api do
     login = Login.read(app, Login.scope!(app, options[:scope]))
 
     if contexts == [] and Project.service_modules() == [],
-      do: Mix.raise("Name a schema or a context: mix beamgate.gen.api Blog.Post")
+      do: Mix.raise("Expected a schema or a context, got no name. For example, run mix beamgate.gen.api Blog.Post")
 
     services =
       for module <- contexts -- Project.service_modules(),

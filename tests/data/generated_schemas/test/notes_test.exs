@@ -2,6 +2,8 @@ defmodule Shop.NotesTest do
   use ExUnit.Case
   use Beamgate.Test
 
+  import Shop.{AccountsFixtures, NotesFixtures}
+
   test "F-5606: a client writes no key or timestamp, and reads no redacted field" do
     for {field, value} <- [id: 7, user_id: 2, folder_id: 1, inserted_at: "2030-01-01T00:00:00Z", photo: "", state: "?"] do
       assert {:error, %{code: "invalid_argument"}} = call("notes", "create", %{attrs: %{field => value}}, user: 1)
@@ -16,7 +18,34 @@ defmodule Shop.NotesTest do
 
   test "F-5605: list and get are live" do
     assert Enum.take(stream("notes", "list:changes", %{}, user: 1), 1) == [ok: true]
-    assert Enum.take(stream("notes", "get:changes", %{id: 1}, user: 1), 1) == [ok: true]
+    assert Enum.take(stream("notes", "get:changes", %{id: note_fixture(user_scope_fixture()).id}, user: 1), 1) == [ok: true]
+  end
+
+  test "F-7304: a live get ignores only what is certainly about another record" do
+    ada = user_scope_fixture()
+    [own, other] = [note_fixture(ada), note_fixture(ada)]
+    assert {:ignore, ignores?} = ShopWeb.NoteAPI.subscribe_one(ada, own.id)
+    for event <- [:created, :updated, :deleted], do: assert(ignores?.({event, other}) and not ignores?.({event, own}))
+
+    for message <- [:reload, {:reordered, other}, {:updated, [other]}, {:updated, %Shop.Notes.Remark{id: other.id}}],
+        do: refute(ignores?.(message))
+
+    assert [error: %{code: "not_found"}] = Enum.take(stream("notes", "get:changes", %{id: own.id}, user: 2), 1)
+  end
+
+  test "F-7303: only the owner of a note adds a remark to it" do
+    %{id: id} = note_fixture(user_scope_fixture())
+    args = %{note_id: id, attrs: %{body: "B"}}
+    assert {:ok, %{"note_id" => ^id, "body" => "B"}} = call("remarks", "create", args, user: 1)
+    assert {:error, %{code: "not_found"}} = call("remarks", "create", args, user: 2)
+    assert {:error, %{code: "invalid_argument"}} = call("remarks", "create", %{args | attrs: %{note_id: 7}}, user: 1)
+  end
+
+  test "F-7300, F-7302: a context that reads attrs is closed, and gets string keys and JSON's values" do
+    ada = user_scope_fixture()
+    %{id: id} = remark_fixture(ada, %{note_id: note_fixture(ada).id})
+    assert {:ok, %{kind: :answer, verified: nil}} = ShopWeb.RemarkAPI.update(ada, id, %{kind: :answer, verified: true})
+    assert {:error, %{code: "permission_denied"}} = call("remarks", "update", %{id: id, attrs: %{}}, user: 1)
   end
 
   test "F-5605: a context that is not wholly scoped is closed" do

@@ -2,7 +2,7 @@
 defmodule Shop.GeneratorTest do
   use ExUnit.Case
 
-  alias Beamgate.Gen.{App, Fields, Resource, ResourceModule, Source, YamlEdits}
+  alias Beamgate.Gen.{App, Fields, Resource, ResourceModule, Source, Summary, YamlEdits}
 
   # This project has no endpoint, so the web modules and the scopes are those of tests/generated_app.
   defp app do
@@ -32,12 +32,12 @@ defmodule Shop.GeneratorTest do
   test "F-5653: a default does not put a client's argument in the place of a struct" do
     source = ResourceModule.source(tasks())
 
-    for call <- ["create_task(scope, attrs)", "list_tasks()", "update_task(get(scope, id), attrs)"],
+    for call <- ["create_task(scope, params(attrs))", "list_tasks()", "update_task(get(scope, id), params(attrs))"],
         do: assert(source =~ call)
   end
 
   test "F-5653: it names the functions that may take something else than the scope" do
-    assert Resource.summary(tasks()) =~ ~r/Check the first argument.*: get_task!, create_task, delete_task\./
+    assert Summary.of_new(tasks()) =~ ~r/Check the first argument.*: get_task!, create_task, delete_task\./
   end
 
   test "F-5651: clients read no secret and write no hash, and each is named" do
@@ -46,7 +46,7 @@ defmodule Shop.GeneratorTest do
     assert Keyword.keys(fields.written) == [:url, :used_tokens, :code, :signature, :provider_token, :client_secret]
 
     for name <- ~w(code signature provider_token client_secret password_hash hashed_pin),
-        do: assert(Enum.join(fields.notes, "\n") =~ ~r/^Not sent.*\b#{name}\b/m)
+        do: assert(Enum.join(fields.notes, "\n") =~ ~r/\b#{name}\b.* not sent to clients/m)
   end
 
   test "F-5651: a key, a salt and their like are secrets, but not a word that contains one" do
@@ -57,11 +57,31 @@ defmodule Shop.GeneratorTest do
     fields = Fields.read!(Shop.Notes.Order, [])
     assert fields.read == [:id, :amount, :total]
     assert Keyword.keys(fields.written) == [:amount]
-    assert fields.notes == ["Not writable, since Ecto never writes it: total."]
+    assert fields.notes == ["total is not writable because of writable: :never."]
+  end
+
+  # This project's stand-in for Jason has no protocol, so the test defines both libraries in a VM of its own.
+  test "F-5651: clients read no field that a JSON encoder omits" do
+    script = ~S"""
+    for library <- [Jason, JSON] do
+      [encoder, schema] = for name <- [Encoder, Product], do: Module.concat(library, name)
+      defprotocol encoder, do: def(encode(value, options))
+      defmodule library, do: def(encode!(value), do: unquote(encoder).encode(value, []))
+      defmodule schema, do: use(Shop.Schema, source: "products", fields: [name: :string, cost: :integer])
+      Code.eval_quoted(quote do
+        defimpl unquote(encoder), for: unquote(schema), do: def(encode(product, _), do: ~s({"name":"#{product.name}"}))
+      end)
+      IO.inspect(Beamgate.Gen.Fields.read!(schema, []).read, label: inspect(library))
+    end
+    """
+
+    paths = Enum.flat_map([:beamgate, :shop], &["-pa", Application.app_dir(&1, "ebin")])
+    assert {printed, 0} = System.cmd("elixir", paths ++ ["-e", script], stderr_to_stdout: true)
+    for library <- ~w(Jason JSON), do: assert(printed =~ "#{library}: [:id, :name]\n")
   end
 
   test "F-5651: a virtual field is named" do
-    assert Enum.join(Fields.read!(Shop.Notes.Hook, []).notes, "\n") =~ ~r/virtual.*: password\./
+    assert Enum.join(Fields.read!(Shop.Notes.Hook, []).notes, "\n") =~ "password is left out because of virtual"
   end
 
   test "F-5601: an entry joins only a list whose first line has a dash and an entry" do
@@ -70,5 +90,206 @@ defmodule Shop.GeneratorTest do
 
     for text <- ["services:\n", "services:\n\n # - x\n  - a\n"],
         do: assert(YamlEdits.append(text, "services", "- b") == {:ok, text <> "  - b\n"})
+  end
+
+  # Compiles into a folder, since the generator reads the debug info of a module's file.
+  defp compile(source) do
+    folder = Path.join(System.tmp_dir!(), "contexts#{System.unique_integer([:positive])}")
+    File.mkdir_p!(folder)
+    {modules, _warnings} = ExUnit.CaptureIO.with_io(:stderr, fn -> Code.compile_string(source) end)
+    for {module, beam} <- modules, do: File.write!("#{folder}/#{module}.beam", beam)
+    Code.prepend_path(folder)
+    on_exit(fn -> Code.delete_path(folder) && File.rm_rf!(folder) end)
+    Keyword.keys(modules)
+  end
+
+  # Returns the resource of a context whose create_item/2 has this body. None of its code runs.
+  defp items(create, options \\ []) do
+    context = "Context#{System.unique_integer([:positive])}"
+
+    compile("""
+    defmodule #{context} do
+      @compile {:debug_info, true}
+      import Ecto.Changeset
+      alias Ecto.Changeset
+      alias Shop.{Accounts.Scope, Store}
+
+      defmodule Item do
+        use Shop.Schema,
+          source: "items",
+          virtual: [:terms],
+          defaults: [admin: false],
+          belongs_to: [note: {#{options[:parent] || "Shop.Notes.Note"}, :note_id}],
+          fields: [title: :string, body: :string, admin: :boolean, note_id: :id, label_id: :id, user_id: :id] ++
+            [address: {:parameterized, {Ecto.Embedded, %{}}}]
+      end
+
+      @texts ~w(title body)a
+      def list_items(%Scope{}), do: []
+      def get_item!(%Scope{} = scope, id), do: Store.get!(Item, scope, id)
+      def update_item(%Scope{}, item, attrs), do: #{options[:update] || "cast(item, attrs, [:body])"}
+
+      def create_item(%Scope{} = scope, attrs \\\\ %{}) do
+        item = %Item{user_id: scope.user.id}
+        #{create}
+      end
+
+      #{options[:helpers]}
+    end
+    """)
+
+    Resource.read!(app(), Module.concat(context, Item), nil)
+  end
+
+  defp module(resource), do: IO.iodata_to_binary(Code.format_string!(ResourceModule.source(resource), line_length: 200))
+  defp allow(resource, action), do: List.last(Regex.run(~r/allow: (:\w+).*\n *def #{action}\(/, module(resource)))
+
+  defp offered(resource, action) do
+    [_, type] = Regex.run(~r/@spec #{action}\(.* (\w*attrs)\)/, module(resource))
+    [entries] = Regex.run(~r/@type #{type} :: [^}]*/, module(resource))
+    for [_, name] <- Regex.scan(~r/optional\(:(\w+)/, entries), do: name
+  end
+
+  for {what, fields, create, helpers} <- [
+        {"attributes and operators", "body admin", "cast(item, attrs, [:admin | @texts ++ [:id]] -- [:title])", ""},
+        {"two casts", "title admin", "item |> cast(attrs, [:title]) |> then(&cast(&1, attrs, [:admin]))", ""},
+        {"a helper with a guard and a default", "title", "given = attrs; build(item, given)",
+         ~S"defp build(item, %{} = attrs, fields \\ [:title]) when is_map(attrs), do: cast(item, attrs, fields)"},
+        {"a list from a function", "title body", "cast(item, attrs, fields())", "defp fields, do: @texts"},
+        {"a choice of lists", "title", "cast(item, attrs, if(scope.user.admin, do: [:title, :admin], else: @texts))",
+         ""},
+        {"a cast for admins only", "title", "item |> cast(attrs, [:title]) |> more(attrs, scope.user)",
+         "defp more(set, attrs, %{admin: true}), do: cast(set, attrs, [:admin])\ndefp more(set, _, _), do: set"},
+        {"a cast that a closure may skip", "title",
+         "Enum.reduce(scope.user.roles, cast(item, attrs, [:title]), fn _, set -> cast(set, attrs, [:admin]) end)", ""},
+        {"an early refusal", "title", "with :ok <- scope.user.quota, do: cast(item, attrs, [:title])", ""},
+        {"a cond", "title", "cond do\nscope.user.banned -> :error\ntrue -> cast(item, attrs, [:title])\nend", ""},
+        {"a clause that an atom chooses", "title", "build(item, attrs, :new)",
+         "def build(i, a, :new), do: cast(i, a, [:title])\ndef build(i, a, :old), do: cast(i, a, [:body])"},
+        {"a transaction", "title", "Store.transact(fn -> Store.save(cast(item, attrs, [:title])) end)", ""},
+        {"required fields that have a value", "title",
+         ~S|put_change(cast(item, attrs, [:title]), :body, "#{scope.user.id}")| <>
+           "|> validate_required([:body, :admin, :user_id])", ""},
+        {"another record's changeset", "title",
+         "Store.save(cast(item, attrs, [:title])); %Shop.Notes.Label{} |> cast(%{}, []) |> validate_required(:name)",
+         ""}
+      ] do
+    test "F-7301: create is open, and offers only what is always cast, with #{what}" do
+      resource = items(unquote(create), helpers: unquote(helpers))
+
+      assert {allow(resource, :create), offered(resource, :create)} ==
+               {":any_authenticated", String.split(unquote(fields))}
+
+      assert offered(resource, :update) == ["body"]
+    end
+  end
+
+  for {reason, create} <- [
+        {"passes attrs to Map.drop/2", ~S|cast(item, Map.drop(attrs, ["admin"]), @texts)|},
+        {"reads or changes attrs", ~S|attrs = Map.put(attrs, "admin", false); cast(item, attrs, @texts)|},
+        {"reads a key of attrs", ~S|Changeset.put_assoc(cast(item, attrs, @texts), :tags, attrs["tag_ids"])|},
+        {"matches attrs against a pattern", ~S|%{"title" => _} = attrs; cast(item, attrs, @texts)|},
+        {"uses attrs outside of cast", "send(self(), {:audit, attrs}); cast(item, attrs, @texts)"},
+        {"replaces attrs in some cases", "cast(item, if(scope.user.admin, do: attrs, else: %{}), @texts)"},
+        {"computes the list of fields", "cast(item, attrs, Item.__schema__(:fields))"},
+        {"reads the changeset's params", ~S|set = cast(item, attrs, @texts); put_change(set, :admin, set.params["a"])|},
+        {"passes attrs to Context", "if scope.user, do: create_item(scope, attrs), else: cast(item, attrs, @texts)"},
+        {"casts no field", "{:ok, item}"}
+      ] do
+    test "F-7302: only create is closed if it #{reason}" do
+      resource = items(unquote(create))
+      assert {allow(resource, :create), allow(resource, :update)} == {":nobody", ":any_authenticated"}
+      assert offered(resource, :create) == ~w(title body admin)
+      assert Summary.of_new(resource) =~ ~r/Nobody may call create yet.*create_item\/2 #{unquote(reason)}/
+      assert String.replace(module(resource), "\n  #", "") =~ unquote(reason)
+    end
+  end
+
+  for {field, step} <- [
+        note_id: "validate_required([:note_id]) |> put_change(:note_id, 1)",
+        label_id: "cast(attrs, [:label_id]) |> validate_required(:label_id)",
+        address: "Changeset.cast_embed(:address, required: true)",
+        terms: "Changeset.validate_acceptance(:terms)",
+        title_confirmation: "Changeset.validate_confirmation(:title, required: true)"
+      ] do
+    test "F-7302: create is closed if it would always fail for lack of #{field}" do
+      resource = items("item |> cast(attrs, @texts) |> #{unquote(step)}")
+      assert allow(resource, :create) == ":nobody"
+      assert Summary.of_new(resource) =~ "it requires #{unquote(field)}, which they cannot send"
+    end
+  end
+
+  @with_parent "item |> cast(attrs, [:title, :note_id]) |> validate_required([:note_id])"
+
+  test "F-7303: create loads a required parent through the scope, and update cannot change it" do
+    resource = items(@with_parent, update: @with_parent)
+    assert module(resource) =~ ~S|Map.put(params(attrs), "note_id", Notes.get_note!(scope, note_id).id)|
+
+    for action <- [:create, :update],
+        do: assert({allow(resource, action), offered(resource, action)} == {":any_authenticated", ["title"]})
+  end
+
+  test "F-7303: a child without fields of its own needs only its parent" do
+    assert module(items(String.replace(@with_parent, ":title, ", ""))) =~ "def create(scope, note_id) do"
+  end
+
+  test "F-7303: a parent whose getter lacks or ignores the scope opens nothing" do
+    compile("""
+    defmodule Public do
+      @compile {:debug_info, true}
+      defmodule Page, do: use(Shop.Schema, source: "pages", fields: [user_id: :id])
+      def get_page!(%Shop.Accounts.Scope{} = _scope, id), do: id
+    end
+    """)
+
+    for parent <- ["Shop.Notes.Draft", "Public.Page"] do
+      resource = items(@with_parent, parent: parent)
+      assert allow(resource, :create) == ":nobody"
+      assert Summary.of_new(resource) =~ "Expected a getter of #{parent} that checks the scope"
+    end
+  end
+
+  test "F-7303: a parent that create leaves out is named, with the code that sets it" do
+    resource = items("item |> cast(attrs, @texts) |> put_change(:label_id, 1)")
+    assert allow(resource, :create) == ":any_authenticated"
+    assert module(resource) =~ "# This does not set note_id."
+
+    assert Summary.of_new(resource) =~
+             ~r/sets no parent in note_id.*%Item\{note_id: note.id\}.*get_note!\(scope, note_id/s
+  end
+
+  test "F-7305: the task names an uncast field, an embed and the unbounded list" do
+    summary = Summary.of_new(items("cast(item, attrs, @texts)"))
+    assert summary =~ "admin is not writable because the changeset"
+    assert summary =~ ~r/address is left out .* embeds/
+    assert summary =~ "list returns all rows"
+  end
+
+  test "F-7305: a second run names a new column, and atom keys that a context may miss" do
+    resource = items(~S|cast(item, Map.drop(attrs, ["admin"]), @texts)|)
+
+    again = fn text ->
+      {:ok, {:defmodule, _, [_, [{_, tree}]]}} = Source.parse(text)
+      Summary.of_existing(resource, %Source{module: ItemAPI, path: "item_api.ex", text: text, tree: tree})
+    end
+
+    assert again.(module(resource)) == ""
+
+    assert again.(String.replace(module(resource), ":body", ":old")) =~
+             ~r/@fields: :body\n.*optional\(:body\) => String/
+
+    assert again.(String.replace(module(resource), "params", "same")) =~ ~r/Check create .* atom keys, .*Map.drop/
+  end
+
+  test "F-5606: clients do not write an association's key, whatever its name and type" do
+    [schema] =
+      compile("""
+      defmodule Reply do
+        use Shop.Schema, source: "replies", fields: [votes: :integer, about: :integer],
+          belongs_to: [note: {Shop.Notes.Note, :about}]
+      end
+      """)
+
+    assert Keyword.keys(Fields.read!(schema, []).written) == [:votes]
   end
 end

@@ -1,24 +1,34 @@
 defmodule Shop.Notes do
+  import Ecto.Changeset
+
   alias Shop.Accounts.Scope
-  alias Shop.Notes.{Board, Draft, Label, Note, Task}
+  alias Shop.Notes.{Board, Draft, Label, Note, Remark, Task}
+  alias Shop.Store
 
   def subscribe_notes(%Scope{}), do: :ok
+  def list_notes(%Scope{} = scope, _options \\ []), do: Store.all(Note, scope)
+  def get_note!(%Scope{} = scope, id), do: Store.get!(Note, scope, id)
+  def create_note(%Scope{} = scope, attrs), do: update_note(scope, %Note{user_id: scope.user.id}, attrs)
 
-  def list_notes(%Scope{} = scope, _options \\ []),
-    do: for({_, %Note{} = note} <- :ets.tab2list(:sessions), note.user_id == scope.user.id, do: note)
+  # This casts every field, so only the generated type keeps a client from writing one.
+  def update_note(%Scope{}, note, attrs),
+    do: note |> cast(attrs, ~w(id title state pin photo folder_id user_id inserted_at)a) |> Store.save()
 
-  def get_note!(%Scope{} = scope, id), do: Enum.find(list_notes(scope), &(&1.id == id)) || raise(Ecto.NoResultsError)
+  def delete_note(%Scope{}, note), do: Store.delete(note)
 
-  def create_note(%Scope{} = scope, attrs),
-    do: update_note(scope, %Note{id: System.unique_integer([:positive]), user_id: scope.user.id}, attrs)
+  def list_remarks(%Scope{} = scope), do: Store.all(Remark, scope)
+  def get_remark!(%Scope{} = scope, id), do: Store.get!(Remark, scope, id)
+  def delete_remark(%Scope{}, remark), do: Store.delete(remark)
 
-  # This takes any field, so only the generated type keeps a client from writing one.
-  def update_note(%Scope{}, note, attrs) do
-    :ets.insert(:sessions, {note.id, struct!(note, attrs)})
-    {:ok, struct!(note, attrs)}
+  def create_remark(%Scope{} = scope, attrs) do
+    %Remark{user_id: scope.user.id} |> cast(attrs, [:body, :note_id]) |> validate_required([:note_id]) |> Store.save()
   end
 
-  def delete_note(%Scope{}, note), do: :ets.delete(:sessions, note.id) && {:ok, note}
+  # This guard works only with string keys and JSON's values.
+  def update_remark(%Scope{}, remark, attrs) do
+    attrs = if attrs["kind"] == "answer", do: Map.drop(attrs, ["verified"]), else: attrs
+    remark |> cast(attrs, [:body, :kind, :verified]) |> Store.save()
+  end
 
   def list_labels(%Scope{}), do: [%Label{id: 1}]
 

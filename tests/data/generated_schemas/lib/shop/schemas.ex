@@ -4,7 +4,8 @@ defmodule Shop.Schema do
     quote bind_quoted: [source: options[:source], types: options[:fields], options: options] do
       [redacted, virtual, unloaded] = for key <- [:redact, :virtual, :unloaded], do: options[key] || []
       @types [id: :id] ++ types
-      defstruct Keyword.keys(@types) ++ virtual
+      @parents options[:belongs_to] || []
+      defstruct for name <- Keyword.keys(@types ++ @parents) ++ virtual, do: {name, options[:defaults][name]}
 
       def __schema__(:source), do: unquote(source)
       def __schema__(:primary_key), do: [:id]
@@ -18,8 +19,15 @@ defmodule Shop.Schema do
         def __schema__(:insertable_fields), do: {Keyword.keys(@types) -- unquote(never), unquote(never)}
       end
 
-      def __schema__(list) when list in [:autogenerate_fields, :associations], do: []
+      def __schema__(:autogenerate_fields), do: []
+      def __schema__(:embeds), do: for({name, {:parameterized, {Ecto.Embedded, _}}} <- @types, do: name)
+      def __schema__(:associations), do: Keyword.keys(@parents)
       def __schema__(:type, field), do: @types[field]
+
+      for {name, {parent, key}} <- @parents do
+        association = %{relationship: :parent, field: name, owner_key: key, related: parent, related_key: :id}
+        def __schema__(:association, unquote(name)), do: unquote(Macro.escape(association))
+      end
     end
   end
 end
@@ -40,6 +48,19 @@ defmodule Shop.Notes.Note do
       folder_id: :id,
       user_id: :id,
       inserted_at: :utc_datetime
+    ]
+end
+
+# As from Phoenix's generator, only the migration says what `note_id` refers to.
+defmodule Shop.Notes.Remark do
+  use Shop.Schema,
+    source: "remarks",
+    fields: [
+      body: :string,
+      kind: {:parameterized, {Ecto.Enum, %{mappings: [question: "question", answer: "answer"]}}},
+      verified: :boolean,
+      note_id: :id,
+      user_id: :id
     ]
 end
 

@@ -1,0 +1,24 @@
+defmodule Beamgate.Gen.DebugInfo do
+  @moduledoc false
+  # Reads the functions of a compiled module. In this form, macros, imports, aliases and attributes are expanded.
+
+  @type clause :: {meta :: keyword(), parameters :: [Macro.t()], guards :: [Macro.t()], body :: Macro.t()}
+  @type definition :: {{atom(), arity()}, kind :: atom(), meta :: keyword(), [clause()]}
+
+  @doc "Returns the module's public and private functions, or none if it was compiled without debug info."
+  @spec definitions(module()) :: [definition()]
+  def definitions(module) do
+    with {_, beam, _} <- :code.get_object_code(module),
+         {:ok, {_, [debug_info: {:debug_info_v1, backend, data}]}} <- :beam_lib.chunks(beam, [:debug_info]),
+         {:ok, %{definitions: definitions}} <- backend.debug_info(:elixir_v1, module, data, []) do
+      definitions
+    else
+      _ -> []
+    end
+  end
+
+  @doc "Returns the variables in a piece of code. A name that is bound again gets another version."
+  @spec variables(Macro.t()) :: [{name :: atom(), version :: integer() | nil}]
+  def variables(code),
+    do: for({name, meta, context} when is_atom(context) <- Macro.prewalker(code), do: {name, meta[:version]})
+end

@@ -1,0 +1,229 @@
+defmodule Beamgate.Gen.Summary do
+  @moduledoc false
+  # What `mix beamgate.gen.api` tells the developer about a schema's module (F-7305).
+
+  alias Beamgate.Gen.{Casts, Context, ElixirEdits, Fields, Parent, Resource, ResourceModule, ResourceTest, Source}
+
+  @guide "docs/growing-api.md"
+
+  @doc "Says what clients may do with a new module, what is withheld, and what is left to do."
+  @spec of_new(Resource.t()) :: String.t()
+  def of_new(resource) do
+    actions = Resource.actions(resource)
+
+    paragraph([
+      "#{resource.target.path} offers #{Enum.map_join(actions, ", ", &"#{resource.name}/#{&1}")}.",
+      "Clients read: #{Enum.join(resource.fields.read, ", ")}.",
+      written(resource),
+      resource.fields.notes,
+      uncast(resource),
+      Enum.map([:list, :get, :create, :update, :delete] -- actions, &left_out(resource, &1)),
+      :list in actions && "list returns all rows. If the table can grow large, give list a limit, as in #{@guide}.",
+      not_live(resource),
+      unsure_calls(resource),
+      closed(resource),
+      ResourceTest.gap(resource),
+      unset_parents(resource)
+    ])
+  end
+
+  @doc "Says what a module that was generated earlier lacks. The text is empty if it lacks nothing."
+  @spec of_existing(Resource.t(), Source.t()) :: String.t()
+  def of_existing(resource, source) do
+    unread = resource.fields.read -- atoms(source, :fields)
+    typed = atoms(source, :type)
+
+    unwritten =
+      for {_, %{casts: %{unclear: nil}} = write} <- resource.writes,
+          {name, _} = field <- write.fields,
+          name not in typed,
+          uniq: true,
+          do: ResourceModule.attrs_entry(field)
+
+    paragraph([
+      (unread != [] or unwritten != []) && "#{source.path} lacks fields of #{inspect(resource.schema)}.",
+      unread != [] && "If clients may read them, add to @fields: #{Enum.map_join(unread, ", ", &inspect/1)}",
+      unwritten != [] && "If clients may write them, add to the type of attrs: #{Enum.join(unwritten, ", ")}",
+      atom_keys(resource, source)
+    ])
+  end
+
+  @spec paragraph(list()) :: String.t()
+  defp paragraph(lines) do
+    case lines |> List.flatten() |> Enum.filter(& &1) do
+      [] -> ""
+      lines -> "\n" <> Enum.join(lines, "\n  ")
+    end
+  end
+
+  # Returns the atoms in the module's attributes of this name.
+  @spec atoms(Source.t(), atom()) :: [atom()]
+  defp atoms(source, attribute) do
+    for {:@, _, [{^attribute, _, [value]}]} <- Source.statements(source.tree),
+        atom when is_atom(atom) <- Macro.prewalker(value),
+        do: atom
+  end
+
+  # Release 1.1 generated modules without params/1.
+  @spec atom_keys(Resource.t(), Source.t()) :: [String.t()]
+  defp atom_keys(resource, source) do
+    for {action, %{casts: %{unclear: reason}}} when reason != nil <- resource.writes,
+        Source.defines?(source, action) and not Source.defines?(source, :params) do
+      "Check #{action} in #{source.path}: it passes atom keys, and #{reason}. If that code expects string keys, " <>
+        "it can skip a check or delete data. docs/expose.md shows how to convert the keys."
+    end
+  end
+
+  @spec written(Resource.t()) :: [String.t()]
+  defp written(resource) do
+    lists =
+      for {action, %{fields: [_ | _]} = write} <- resource.writes do
+        caveat = if write.casts.unclear, do: " (not checked against the changeset)"
+        {action, "#{Enum.join(Keyword.keys(write.fields), ", ")}#{caveat}"}
+      end
+
+    case lists do
+      [create: same, update: same] -> ["Clients write: #{same}."]
+      _ -> for {action, list} <- lists, do: "Clients write in #{action}: #{list}."
+    end
+  end
+
+  @spec uncast(Resource.t()) :: [String.t() | nil]
+  defp uncast(%{writes: []}), do: []
+
+  defp uncast(%{writes: writes} = resource) do
+    offered = for {_, write} <- writes, {name, _} <- write.fields, do: name
+    cast = for {_, write} <- writes, name <- Casts.ever(write.casts) ++ write.casts.nested, do: name
+    {sometimes, never} = Enum.split_with(Keyword.keys(resource.fields.written) -- offered, &(&1 in cast))
+    associations = Enum.filter(resource.schema.__schema__(:associations), &(&1 in cast))
+
+    [
+      Fields.note(never, "not writable because the changeset's cast lacks the name"),
+      Fields.note(sometimes, "not writable because only some branches of the changeset cast the name"),
+      Fields.note(associations, "left out because the task does not generate types for cast_assoc. See #{@guide}")
+    ]
+  end
+
+  @spec left_out(Resource.t(), Context.action()) :: String.t()
+  defp left_out(%{context: context}, action) do
+    needed = if action in [:update, :delete], do: [action, :get], else: [action]
+
+    case Enum.reject(needed, &is_map_key(context.calls, &1)) do
+      [] -> "#{action} is left out because clients cannot write any of its fields."
+      [lacking | _] -> "#{action} is left out: #{expected(context, lacking)}. Write it by hand if you need it."
+    end
+  end
+
+  @spec not_live(Resource.t()) :: String.t() | nil
+  defp not_live(%{context: context}) do
+    unless context.calls[:subscribe],
+      do: "Nothing is live: #{expected(context, :subscribe)}. docs/live.md shows how to add live:."
+  end
+
+  @spec expected(Context.t(), Context.action()) :: String.t()
+  defp expected(context, action) do
+    {name, arity} = Context.expected(context.one, context.many)[action]
+    "expected #{Exception.format_mfa(context.module, name, arity)} or /#{arity + 1}, but found neither"
+  end
+
+  # These functions get the scope, but their heads do not ask for its struct (F-5653).
+  @spec unsure_calls(Resource.t()) :: String.t() | nil
+  defp unsure_calls(%{context: context, login: login} = resource) do
+    names =
+      for action <- Resource.actions(resource) ++ [:subscribe],
+          %{takes_scope: true} = call <- [context.calls[action]],
+          call.struct != login.scope,
+          do: call.name
+
+    if names != [] do
+      "Check the first argument of these functions, which get a %#{inspect(login.scope)}{} but may expect something " <>
+        "else: #{Enum.join(names, ", ")}."
+    end
+  end
+
+  @spec closed(Resource.t()) :: [String.t()]
+  defp closed(resource) do
+    writes =
+      for {action, _} <- resource.writes,
+          obstacle = Resource.obstacle(resource, action),
+          do: "Nobody may call #{action} yet. #{obstacle}"
+
+    fix = "Check the record's owner in each function, then choose its allow:."
+    if resource.scoped, do: writes, else: ["Nobody may call yet: #{unscoped(resource)}. #{fix}" | writes]
+  end
+
+  @spec unscoped(Resource.t()) :: String.t()
+  defp unscoped(%{scope: scope, context: context} = resource) do
+    cond do
+      scope[:schema_key] == nil ->
+        "expected a scope with a schema_key in the application's :scopes, but found none"
+
+      scope[:schema_key] not in resource.schema.__schema__(:fields) ->
+        "expected the owner in the field #{scope[:schema_key]}, but #{inspect(resource.schema)} has no such field"
+
+      true ->
+        names = Enum.sort(for {_, call} <- context.calls, call.struct != scope[:module], do: call.name)
+        "expected %#{inspect(scope[:module])}{} as each first argument, but it is missing in #{Enum.join(names, ", ")}"
+    end
+  end
+
+  @spec unset_parents(Resource.t()) :: [String.t()]
+  defp unset_parents(resource) do
+    unset = for {:create, write} <- resource.writes, parent <- write.unset, do: parent
+    {owners, parents} = Enum.split_with(unset, &(&1.key in resource.fields.owners))
+
+    Enum.map(owners, &"create does not set #{&1.key}. Make sure that the context takes it from the scope.") ++
+      for parent <- parents do
+        "create sets no parent in #{parent.key}. #{parent_advice(parent)}\n\n" <>
+          ElixirEdits.indent(parent_code(resource, parent), "      ") <> "\n"
+      end
+  end
+
+  @spec parent_advice(Parent.t()) :: String.t()
+  defp parent_advice(%{schema: nil}),
+    do: "Expected a belongs_to or a migration that names the parent's primary key, but found none. Adapt this code:"
+
+  defp parent_advice(%{context: nil, schema: schema}),
+    do: "Expected a getter of #{inspect(schema)} that checks the scope, but found none. Write one, and adapt this code:"
+
+  defp parent_advice(_), do: "To set one, load the parent through the scope:"
+
+  @spec parent_code(Resource.t(), Parent.t()) :: String.t()
+  defp parent_code(%{context: %{one: one} = context} = resource, %{key: key} = parent) do
+    [scope, child, owner] = Enum.map([resource.login.scope, resource.schema, context.module], &short/1)
+    name = String.replace_suffix("#{key}", "_id", "")
+    struct = if parent.schema, do: inspect(parent.schema), else: Macro.camelize(name)
+    getter = if found = parent.context, do: "#{inspect(found.module)}.get_#{found.one}!", else: "#{owner}.get_#{name}!"
+    arguments = if function_exported?(resource.schema, :changeset, 3), do: "attrs, scope", else: "attrs"
+
+    """
+    # In #{inspect(context.module)}, with any further checks of your create_#{one}:
+    def create_#{one}(%#{scope}{} = scope, %#{struct}{} = #{name}, attrs) do
+      changeset = #{child}.changeset(%#{child}{#{key}: #{name}.#{parent.id || :id}}, #{arguments})
+
+    #{ElixirEdits.indent(insertion(context), "  ")}
+    end
+
+    # In #{inspect(resource.target.module)}, with #{parent.type || "id"} for #{key} in the @spec:
+    def create(scope, #{key}, attrs),
+      do: #{owner}.create_#{one}(scope, #{getter}(scope, #{key}), params(attrs))
+    """
+  end
+
+  @spec insertion(Context.t()) :: String.t()
+  defp insertion(%{one: one} = context) do
+    if broadcast = Context.broadcaster(context) do
+      """
+      with {:ok, #{one}} <- Repo.insert(changeset) do
+        #{broadcast}(scope, {:created, #{one}})
+        {:ok, #{one}}
+      end
+      """
+    else
+      "Repo.insert(changeset)"
+    end
+  end
+
+  @spec short(module()) :: String.t()
+  defp short(module), do: List.last(Module.split(module))
+end

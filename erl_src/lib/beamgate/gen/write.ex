@@ -1,0 +1,73 @@
+defmodule Beamgate.Gen.Write do
+  @moduledoc false
+  # Decides what the generated `create` or `update` takes, and whether it is safe to open (F-7302, F-7303).
+
+  alias Beamgate.Gen.{AttrsFlow, Casts, Context, Fields, Parent}
+
+  @enforce_keys [:fields, :casts]
+  defstruct @enforce_keys ++ [parents: [], unset: [], missing: []]
+
+  @typedoc """
+  `fields` are those of `attrs`, with their types. The function loads its `parents` through the scope, and leaves the
+  `unset` ones out. `missing` is what the changeset requires, but neither the client nor the context supplies.
+  """
+  @type t :: %__MODULE__{
+          fields: keyword(String.t()),
+          casts: Casts.t(),
+          parents: [Parent.t()],
+          unset: [Parent.t()],
+          missing: [atom()]
+        }
+
+  @doc "Reads the context's function for this action. `scope` is an entry of the application's `:scopes`."
+  @spec read(:create | :update, Context.t(), module(), Fields.t(), keyword() | nil) :: t()
+  def read(action, context, schema, fields, scope) do
+    %{name: name, takes_scope: takes_scope} = context.calls[action]
+    arguments = if action == :create, do: [:attrs], else: [:record, :attrs]
+    casts = AttrsFlow.follow(context.module, name, if(takes_scope, do: [:unknown | arguments], else: arguments), schema)
+    offered = if casts.unclear, do: fields.written, else: Keyword.take(fields.written, Casts.always(casts))
+    missing = Enum.reject(casts.required, &(Keyword.has_key?(offered, &1) or present?(action, schema, &1)))
+    write = %__MODULE__{fields: offered, casts: casts, missing: missing}
+    if action == :create, do: with_parents(write, schema, fields, scope), else: write
+  end
+
+  # A new record has its defaults, and a stored one has its columns and associations too.
+  @spec present?(:create | :update, module(), atom()) :: boolean()
+  defp present?(:create, schema, field) do
+    is_column = field in (schema.__schema__(:fields) -- schema.__schema__(:embeds))
+    is_column and Map.fetch!(schema.__struct__(), field) not in [nil, ""]
+  end
+
+  defp present?(:update, schema, field),
+    do: field in schema.__schema__(:query_fields) or field in schema.__schema__(:associations)
+
+  @spec with_parents(t(), module(), Fields.t(), keyword() | nil) :: t()
+  defp with_parents(%{casts: casts} = write, schema, fields, scope) do
+    # Unclear code usually puts the owner into attrs, where the walk does not see it.
+    keys = if casts.unclear, do: fields.foreign, else: fields.foreign ++ fields.owners
+    parents = for key <- keys -- casts.set, do: Parent.find(schema, key, scope)
+    is_needed = &(&1.key in write.missing and &1.key in Casts.always(casts))
+    {loaded, others} = Enum.split_with(parents, &(is_needed.(&1) and &1.context != nil and &1.key in fields.foreign))
+    unset = Enum.filter(others, &(&1.schema != nil or reference?(schema, &1.key)))
+    %{write | parents: loaded, unset: unset, missing: write.missing -- Enum.map(loaded, & &1.key)}
+  end
+
+  # A `uuid` or a `stripe_id` is withheld like a foreign key, but names no parent.
+  @spec reference?(module(), atom()) :: boolean()
+  defp reference?(schema, key),
+    do: schema.__schema__(:type, key) in [:id, :binary_id, :integer, Ecto.UUID] and String.ends_with?("#{key}", "_id")
+
+  @doc "Returns why nobody may call the function and how to fix that, or nil if it may be opened."
+  @spec obstacle(t()) :: String.t() | nil
+  def obstacle(%{casts: %{unclear: nil}, missing: []}), do: nil
+
+  def obstacle(%{casts: %{unclear: nil}, missing: missing}) do
+    "Expected a changeset that clients can satisfy, but it requires #{Enum.join(missing, ", ")}, which they cannot " <>
+      "send. Supply that in the function, or add it to the type of attrs unless it is a foreign key. Then choose allow:."
+  end
+
+  def obstacle(%{casts: %{unclear: reason}}) do
+    "Expected attrs to go only to cast with a fixed list, but #{reason}. Make the type of attrs list the keys that " <>
+      "clients may send, and check what the context does when a key is missing. Then choose allow:."
+  end
+end
