@@ -487,6 +487,18 @@ static void check_node_lists(const struct whole *w)
         config_error(w->report, w->name, dns_line, "discovery: with node.epmd false, dns needs discovery.port");
 }
 
+/* Whoever states the option has chosen, but `defaults: 1.1` turns it on unnoticed (N-7220). */
+static void warn_of_overlap(const struct whole *w)
+{
+    const struct drain_settings *d = &w->c->drain;
+    const bool moves_clients = w->c->applications_count > 0 && d->node_timeout_ms > 0 && d->node_channel_timeout_ms > 0;
+    if (moves_clients && is_on(d->node_overlap) && !config_line_of(w->source, "drain.node_overlap"))
+        config_warning(w->report, w->name, config_line_of(w->source, "defaults"),
+                       "in a deploy, clients join the next node before the old application has saved the state of its "
+                       "processes; set defaults: 1.2 or drain.node_overlap: false, or state drain.node_overlap: true "
+                       "if your processes keep no state");
+}
+
 static void check_whole(const struct whole *w)
 {
     check_node_settings(w);
@@ -715,6 +727,7 @@ static struct server_config *parse(struct config_source source, struct slice tex
         warn_of_open_pushes(&whole);
         warn_of_shared_functions(&whole);
         warn_of_tiny_budget(&whole);
+        warn_of_overlap(&whole);
         check_whole(&whole);
     }
     if (report->errors > PROBLEMS_MAX)

@@ -11,6 +11,7 @@ enum {
     LOOK_US = 50000,
     IDLE_US = 850000,      /* with the looks before and after it, a stop ends within a second of its last work */
     LAST_POLL_US = 600000, /* for polling clients to fetch their notice, and send what has crossed it */
+    WORKERS_US = 2500000,  /* a worker's stop under `beamgate run`, if a push gets no reply and a ping no pong */
     PROGRESS_BYTES = 1024
 };
 
@@ -44,6 +45,11 @@ static bool has_work(const struct transport *t)
     return handover_has_work(t->socket);
 }
 
+static bool is_gathered(const struct transport *t)
+{
+    return t->state == TRANSPORT_OPEN && handover_is_gathered(t->socket);
+}
+
 /* The calls and streams of a client that does not read may be waiting for that client. */
 static bool has_running_work(const struct transport *t)
 {
@@ -57,7 +63,7 @@ static struct stop_work work_of_sockets(const struct edge *ed)
     if (work.runs)
         return work;
     list_each (t, const struct transport, all, &ed->transports.all)
-        if (t->ops->add_work)
+        if (t->ops->add_work && !is_gathered(t)) /* Such a socket gets broadcasts for as long as it is open. */
             t->ops->add_work(t, &work);
     /* A client that has fetched its notice is alive. But the ports are closed, so it needs a kept connection. */
     if (work.expects_poll && http_server_has_idle(ed->http))
@@ -120,7 +126,8 @@ static bool watch_stop(struct edge *ed)
     uint64_t stall_us = requests.awaits_client ? w->http_stall_us : w->stall_us;
     bool has_stalled = watch_for(ed, !goes_on, &w->stalled_since_us, stall_us);
     bool is_idle = watch_for(ed, !goes_on && !awaits_client, &w->idle_since_us, IDLE_US);
-    if (is_idle || has_stalled)
+    bool awaits_workers = ed->o.timers->now_us < w->workers_done_us && any_open(ed, is_gathered);
+    if ((is_idle || has_stalled) && !awaits_workers)
         dismiss_clients(ed, awaits_client);
     return false;
 }
@@ -193,9 +200,13 @@ void edge_begin_stop(struct edge *ed, const struct edge_stop *stop)
     ed->drain_patience_ms = 0;
     ed->stop.stall_us = (uint64_t)stop->stall_ms * 1000;
     ed->stop.http_stall_us = (uint64_t)stop->http_stall_ms * 1000;
+    const bool gathers = stop->channels == CHANNELS_CLOSE_TOGETHER;
+    ed->stop.workers_done_us = gathers && stop->has_other_workers ? now_us + WORKERS_US : 0;
     ed->phoenix.stop = (struct handover_stop){.serve_streams_until_us = now_us + timeout_us / 2,
                                               .end_streams_us = now_us + (uint64_t)stop->stream_timeout_ms * 1000,
-                                              .reply_patience_us = timeout_us / 8};
+                                              .reply_patience_us = timeout_us / 8,
+                                              .gather_until_us = gathers ? now_us + timeout_us / 4 * 3 : 0,
+                                              .notifies_idle = stop->channels != CHANNELS_CLOSE_AT_ONCE};
 }
 
 uint32_t edge_drain_rest(struct edge *ed)

@@ -25,6 +25,7 @@ struct guests {
 struct stop_watch {
     uint64_t stall_us;              /* edge_stop.stall_ms */
     uint64_t http_stall_us;         /* edge_stop.http_stall_ms */
+    uint64_t workers_done_us;       /* when the other workers should be ready to close their sockets too, or 0 */
     uint64_t transferred;           /* stop_work.transferred at the last progress */
     uint64_t stalled_since_us;      /* nothing runs, and no client makes progress */
     uint64_t idle_since_us;         /* there is no work */

@@ -47,6 +47,12 @@ static uint64_t unsent_calls_end_us(const struct handover_times *t)
     return patience_end_us(t) + t->patience_us;
 }
 
+/* A client buffers its pushes from the notice on, so a long request of somebody else must not keep it. */
+static uint64_t gather_end_us(const struct handover_facts *f)
+{
+    return at_most(f->times.begun_us + NOTICE_US, f->stop.gather_until_us);
+}
+
 /* A client with a long request is looked at less and less often. */
 static uint64_t next_look_us(const struct handover_facts *f)
 {
@@ -80,6 +86,19 @@ static bool is_busy(const struct handover_facts *f)
 bool handover_is_work(const struct handover_facts *f)
 {
     return !handover_is_announced(f->state) || f->awaits_answer || awaits_application(f);
+}
+
+static bool buffers_pushes(const struct handover_facts *f)
+{
+    return f->has_application_channels && !f->polls;
+}
+
+/* Under `beamgate run` the application saves its state after the last close, so no client should leave much earlier. */
+bool handover_awaits_others(const struct handover_facts *f)
+{
+    bool is_done = !handover_is_work(f) && f->now_us >= f->times.notice_end_us;
+    bool may_stay = buffers_pushes(f) && !f->has_drainer_batches && !f->has_expired;
+    return is_done && may_stay && f->now_us < gather_end_us(f);
 }
 
 /* --- a client that has its times ---------------------------------------------------------------------------------- */
@@ -123,6 +142,8 @@ static void decide_by_times(const struct handover_facts *f, struct handover_step
         step->action = HANDOVER_GIVE_UP;
     } else if (f->awaits_answer || awaits_none_calls(f) || awaits_application(f)) {
         keep_waiting(f, step);
+    } else if (handover_awaits_others(f)) {
+        step->until_us = gather_end_us(f);
     } else if (handover_is_announced(f->state)) {
         step->action = HANDOVER_CLOSE;
     } else {
@@ -153,16 +174,17 @@ static void begin(const struct handover_facts *f, uint64_t patience_us, struct h
     step->until_us = f->now_us + at_most(patience_us, STOP_PATIENCE_US);
 }
 
-/* A stop waits for no pong: the generated client sends again what has crossed the close. But a client that polls must
- * fetch the notice, and one of an application may push while its calls end. */
+/* A client that only calls is closed without a wait: the generated client sends again what has crossed the close. But a
+ * client that polls must fetch the notice, and one of an application may have a push on its way. */
 static void decide_without_times(const struct handover_facts *f, struct handover_step *step)
 {
     bool keeps_stream = f->has_stream && !handover_refuses(step->state);
     bool may_await_reply = f->has_application && (is_busy(f) || f->awaits_reply);
+    bool may_be_pushing = f->stop.notifies_idle && buffers_pushes(f);
     bool must_fetch_notice = f->polls && f->has_channels && !is_busy(f);
     if (keeps_stream)
         return;
-    if (may_await_reply) {
+    if (may_await_reply || may_be_pushing) {
         begin(f, f->stop.reply_patience_us, step);
         return;
     }

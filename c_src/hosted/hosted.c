@@ -196,6 +196,8 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
                                 .state = client_put_state,
                                 .end = client_end,
                                 .take_turn = drain_take_turn,
+                                .has_batches = drain_has_batches,
+                                .has_channels = topics_has_channels,
                                 .release = session_release,
                                 .awaits_reply = awaits_reply,
                                 .announce_restart = announce_restart,

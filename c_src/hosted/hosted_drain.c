@@ -70,6 +70,12 @@ void hosted_begin_drain(struct hosted *h, const struct hosted_drain *drain)
     }
 }
 
+bool drain_has_batches(const struct hosted_client *c)
+{
+    const struct drain_pace *pace = &c->x.host->drain;
+    return pace->interval_us > 0 && pace->channels > pace->batch;
+}
+
 /* Channels that were joined during the drain leave with the last batch, so that the drain keeps its time. */
 bool drain_take_turn(struct hosted_client *c)
 {

@@ -42,8 +42,8 @@ static void move_to(struct app *app, const struct app_node *n, uint32_t place)
 
 static bool is_unused(const struct app_node *n)
 {
-    bool has_busy_channels = n->stop && !list_empty(&n->stop->lingers);
-    return !n->member && n->clients_count == 0 && !has_busy_channels && list_empty(&n->exchanges);
+    bool is_awaited = n->stop && (!list_empty(&n->stop->lingers) || !list_empty(&n->stop->drained));
+    return !n->member && n->clients_count == 0 && !is_awaited && list_empty(&n->exchanges);
 }
 
 static void sweep(struct timer *t)
@@ -159,6 +159,15 @@ bool hosted_awaits_clients(struct hosted *h, struct slice node, const struct hos
             awaits_clients = true;
     }
     return awaits_clients;
+}
+
+void hosted_node_shuts_down(struct hosted *h, struct slice node, enum shutdown_step step)
+{
+    for (uint32_t i = 0; h && i < h->o.applications_count; i++) {
+        const struct app_node *n = node_named(&h->apps[i], node);
+        if (n && n->stop)
+            stop_take_shutdown_step(n->stop, step);
+    }
 }
 
 static bool shares_entry(const struct node_set *members, const struct application_settings *set)

@@ -193,9 +193,23 @@ static void queue_lost(struct hosted_client *c, bool was_parting)
     }
 }
 
+static void await_shutdown(struct hosted_client *c, struct node_stop *stop)
+{
+    c->state = CLIENT_AWAITING_SHUTDOWN;
+    list_append(&stop->drained, &c->move->of_stop);
+}
+
+void move_shutdown_ended(struct hosted_client *c)
+{
+    leave_stop(c);
+    c->move->join_end_us = timers_of(c)->now_us; /* With equal times, the pace need not sort the crowd. */
+    queue_lost(c, true);
+}
+
 void client_lose_node(struct hosted_client *c)
 {
     struct app *app = c->x.host->app;
+    struct node_stop *stop = c->node ? c->node->stop : NULL;
     const bool stays = may_stay(c) && need_move(c), was_parting = move_is_parting((enum move_state)c->state);
     if (c->bridge) /* What it holds may have reached the node. */
         client_buf_put(&c->transport->shared->bufs, &c->held);
@@ -209,7 +223,10 @@ void client_lose_node(struct hosted_client *c)
         queue_close(c);
         return;
     }
-    queue_lost(c, was_parting);
+    if (was_parting && stop && timer_armed(&stop->shutdown))
+        await_shutdown(c, stop);
+    else
+        queue_lost(c, was_parting);
     reset_credit(c);
     topics_answer_heartbeat(c);
 }
@@ -283,18 +300,20 @@ void app_pace_moves(struct timer *t)
         timer_arm(timers, t, due_us);
 }
 
-/* ---- the steps of a client that has a socket ---- */
+/* ---- the steps that move_rule.c decides ---- */
 
 static struct move_facts facts_of(const struct hosted_client *c)
 {
     const struct move *m = c->move;
     const struct transport *t = c->transport;
+    const struct node_stop *stop = c->node ? c->node->stop : NULL;
     return (struct move_facts){.state = (enum move_state)c->state,
                                .turn = m->turn,
                                .now_us = timers_of(c)->now_us,
                                .join_end_us = m->join_end_us,
-                               .stop_end_us = c->node->stop ? c->node->stop->end_us : 0,
+                               .stop_end_us = stop ? stop->end_us : 0,
                                .rejoin_end_us = m->rejoin_end_us,
+                               .overlaps = stop && stop->overlaps,
                                .may_part = may_part(c),
                                .has_unwarned = parting_has_unwarned(c),
                                .awaits_join = parting_awaits_join(c),
@@ -312,7 +331,7 @@ static void await_turn(struct hosted_client *c)
         timer_arm_in(timers_of(c), &stop->timer, 0);
 }
 
-/* The state is one with a socket. */
+/* A new state is one with a socket. */
 static void enter(struct hosted_client *c, enum move_state state)
 {
     if (state == c->state)
@@ -362,7 +381,7 @@ static void take_step(struct hosted_client *c)
 static void on_look(struct timer *t)
 {
     struct hosted_client *c = container_of(t, struct move, timer)->client;
-    if (client_has_socket(c))
+    if (client_has_socket(c) || c->state == CLIENT_AWAITING_SHUTDOWN)
         take_step(c);
 }
 
@@ -382,17 +401,17 @@ bool move_has_pushes(const struct hosted_client *c)
 {
     if (!c->move)
         return false;
-    const bool is_ending = c->state == CLIENT_DRAINING || has_held_topics(c);
+    const bool is_ending = c->state == CLIENT_DRAINING || c->state == CLIENT_AWAITING_SHUTDOWN || has_held_topics(c);
     /* A client that restarts sends no join for a kept push to follow. */
     return is_ending || c->move->holds_push || (c->move->rejoins.pushes && !c->restarts);
 }
 
-/* The node waits on for a client that has been told, and may take it back (H-5301). */
+/* With overlap, the node waits on for a client that has been told, and may take it back (H-5301). */
 void move_socket_ended(struct hosted_client *c)
 {
     struct app_node *old = c->node;
     client_lose_node(c);
-    if (c->state != CLIENT_QUEUED)
+    if (c->state != CLIENT_QUEUED || !old->stop->overlaps)
         return;
     c->x.origin = old;
     c->x.return_end_us = move_return_end_us(c->move->join_end_us, old->stop->end_us);
@@ -413,6 +432,8 @@ static void on_channels_ended(struct hosted_client *c, uint64_t join_end_us)
  * Without that, or without memory, an idle client waits for the node's next report. */
 void move_channels_busy(struct hosted_client *c, struct slice topics)
 {
+    if (!c->node->stop->overlaps) /* None of the client's topics may go on before the application has ended. */
+        return;
     struct pace_place *place = &c->move->place;
     const bool has_room =
         move_pace_is_in_backlog(place) || move_pace_backlog_has_room(pace_of(c), c->x.host->app->set->rejoin_rate);
@@ -431,7 +452,7 @@ void move_hasten(struct hosted_client *c, bool has_channel)
         begin_move(c);
     else if (move_pace_is_in(&c->move->place, PACE_PAUSING))
         await_pace(c, PACE_REJOINS, timers_of(c)->now_us);
-    else if (move_is_parting((enum move_state)c->state))
+    else if (move_is_parting((enum move_state)c->state) || c->state == CLIENT_AWAITING_SHUTDOWN)
         move_look_soon(c);
 }
 

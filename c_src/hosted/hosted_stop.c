@@ -1,6 +1,6 @@
 /*
- * hosted_stop.c: gives the clients of a stopping node their turns (H-5300), and tells whether the node must wait for
- * them.
+ * hosted_stop.c: gives the clients of a stopping node their turns, and tells whether the node must wait for them.
+ * Without overlap, it also keeps them from the next node until the old application has ended (H-7200, H-5300).
  *
  * Each socket has a queue, so that the pace of its `drainer` holds up no other. All share the application's
  * rejoin_rate.
@@ -78,17 +78,27 @@ static enum move_turns turns_of(const struct node_stop *stop, const struct turn_
 {
     uint64_t now_us = timers_of(stop)->now_us;
     bool is_time_over = now_us >= stop->turns_end_us || !move_batches_remain(&q->batches, now_us, stop->turns_end_us);
-    return move_turns(app_has_successor(q->host), is_time_over);
+    /* Clients that wait for the application's end go on together, so only Phoenix can keep a drainer's batches. */
+    bool is_left_to_drainer = !stop->overlaps && !move_batches_take_all(&q->batches);
+    return move_turns(app_has_successor(q->host), is_time_over || is_left_to_drainer);
 }
 
 /* ---- turns ---- */
+
+/* Without overlap the pace applies only after the application's end, so all that fit into its backlog go at once. */
+static bool pace_allows_turn(const struct node_stop *stop)
+{
+    const struct app *app = stop->node->app;
+    if (stop->overlaps)
+        return move_pace_allows_turn(&app->pace, timers_of(stop)->now_us, app->set->rejoin_rate);
+    return move_pace_backlog_has_room(&app->pace, app->set->rejoin_rate);
+}
 
 static bool give_turn(struct node_stop *stop, struct turn_queue *q)
 {
     struct app *app = stop->node->app;
     uint64_t now_us = timers_of(stop)->now_us;
-    bool is_pace_taken = !move_pace_allows_turn(&app->pace, now_us, app->set->rejoin_rate);
-    if (list_empty(&q->clients) || is_pace_taken || turns_of(stop, q) != TURNS_RUNNING)
+    if (list_empty(&q->clients) || !pace_allows_turn(stop) || turns_of(stop, q) != TURNS_RUNNING)
         return false;
     struct hosted_client *c = first_of(&q->clients);
     if (!move_batches_take(&q->batches, c->channels_count, now_us, stop->turns_end_us))
@@ -110,6 +120,38 @@ static uint32_t give_turns(struct node_stop *stop)
     return given;
 }
 
+static uint64_t count_queued(const struct node_stop *stop)
+{
+    uint64_t clients = 0;
+    for (const struct turn_queue *q = stop->queues; q; q = q->next)
+        list_each (m, struct move, of_stop, &q->clients)
+            clients++;
+    return clients;
+}
+
+static const char *hint_for_unwarned(const struct node_stop *stop, const struct turn_queue *q)
+{
+    if (!move_batches_take_all(&q->batches))
+        return "the socket's drainer has several batches; raise its batch_size and let applications[].rejoin_rate set "
+               "the "
+               "pace, or set drain.node_overlap: true if your processes keep no state";
+    if (stop->has_paused)
+        return "stop a node only when its successor is ready";
+    return "raise applications[].rejoin_rate to a third of a node's clients, or set drain.node_overlap: true if your "
+           "processes keep no state";
+}
+
+/* A client that has merely joined after the others' turns is not worth a warning. */
+static void warn_of_unwarned(struct node_stop *stop, const struct turn_queue *q)
+{
+    if (pace_allows_turn(stop) && move_batches_take_all(&q->batches) && !stop->has_paused)
+        return;
+    stop->has_warned = true;
+    log_warning("hosted", "some clients of a stopping node cannot be warned in advance, and may lose pushes",
+                "node=%s path=%s clients=%llu hint=\"%s\"", stop->node->at.name, log_text(slice_str(q->host->path)),
+                (unsigned long long)count_queued(stop), hint_for_unwarned(stop, q));
+}
+
 static const char *hint_for_missed(const struct node_stop *stop)
 {
     const struct app *app = stop->node->app;
@@ -124,10 +166,7 @@ static const char *hint_for_missed(const struct node_stop *stop)
 static void warn_of_missed(struct node_stop *stop, const struct turn_queue *q)
 {
     const struct move_batches *b = &q->batches;
-    uint64_t clients = 0, spent_us = timers_of(stop)->now_us - stop->since_us;
-    for (const struct turn_queue *other = stop->queues; other; other = other->next)
-        list_each (m, struct move, of_stop, &other->clients)
-            clients++;
+    uint64_t clients = count_queued(stop), spent_us = timers_of(stop)->now_us - stop->since_us;
     uint64_t ahead = move_pace_waiting(&stop->node->app->pace);
     uint64_t by_rate_us = (ahead + clients) * 1000000 / stop->node->app->set->rejoin_rate;
     uint64_t by_drainer_us = b->interval_us ? (b->channels + b->size - 1) / b->size * b->interval_us : 0;
@@ -146,8 +185,10 @@ static uint32_t end_turns(struct node_stop *stop, struct turn_queue *q)
     uint32_t missed = 0;
     if (list_empty(&q->clients) || turns_of(stop, q) != TURNS_OVER)
         return 0;
-    if (!stop->has_warned)
+    if (!stop->has_warned && stop->overlaps)
         warn_of_missed(stop, q);
+    else if (!stop->has_warned)
+        warn_of_unwarned(stop, q);
     for (; missed < CLIENTS_AT_ONCE && !list_empty(&q->clients); missed++)
         move_take_turn(first_of(&q->clients), turn);
     return missed;
@@ -170,6 +211,33 @@ static void on_tick(struct timer *t)
         timer_arm_in(timers_of(stop), t, served >= CLIENTS_AT_ONCE ? 0 : TICK_US);
 }
 
+/* ---- the application's end ---- */
+
+static void release_drained(struct node_stop *stop)
+{
+    timer_disarm(timers_of(stop), &stop->shutdown);
+    while (!list_empty(&stop->drained))
+        move_shutdown_ended(first_of(&stop->drained));
+}
+
+static void on_shutdown_timeout(struct timer *t)
+{
+    struct node_stop *stop = container_of(t, struct node_stop, shutdown);
+    if (!list_empty(&stop->drained))
+        log_info("hosted", "clients move on although their old node is still shutting down", "node=%s hint=\"%s\"",
+                 stop->node->at.name, "state that this node saves from now on may come too late for them");
+    release_drained(stop);
+}
+
+/* Of a node's endpoints, the last one to end counts, unless the clients have gone by then. */
+void stop_take_shutdown_step(struct node_stop *stop, enum shutdown_step step)
+{
+    if (step == SHUTDOWN_APPLICATIONS_ENDED)
+        release_drained(stop);
+    else if (timer_armed(&stop->shutdown) && timers_of(stop)->now_us < stop->end_us)
+        timer_arm_in(timers_of(stop), &stop->shutdown, MOVE_SHUTDOWN_US);
+}
+
 /* ---- the node's questions ---- */
 
 /* The warning needs a timer, since the questions end earlier for a gateway that has read the first one late. */
@@ -181,10 +249,29 @@ static void on_deadline(struct timer *t)
         busy += m->client->state == CLIENT_DRAINING;
     for (const struct list *it = stop->lingers.next; it != &stop->lingers; it = it->next)
         busy++;
+    const bool can_wait_longer = stop->overlaps || stop->end_us - stop->since_us < MOVE_ENDPOINT_US;
     if (busy > 0)
         log_warning("hosted", "a node stops although channels are still busy there", "node=%s clients=%llu hint=\"%s\"",
                     stop->node->at.name, (unsigned long long)busy,
-                    "do long work in a job, or raise drain.node_timeout_ms and the time until SIGKILL");
+                    can_wait_longer ? "do long work in a job, or raise drain.node_timeout_ms and the time until SIGKILL"
+                                    : "do long work in a job");
+}
+
+static void set_times(struct node_stop *stop, const struct hosted_wait *wait)
+{
+    const uint64_t now_us = timers_of(stop)->now_us;
+    if (stop->overlaps) {
+        stop->since_us = now_us - wait->waited_us;
+        stop->turns_end_us =
+            stop->since_us + (uint64_t)move_turns_ms(wait->channel_timeout_ms, wait->timeout_ms) * 1000;
+        stop->end_us = stop->since_us + (uint64_t)wait->timeout_ms * 1000;
+    } else {
+        stop->since_us = now_us;
+        stop->turns_end_us = now_us + MOVE_FENCE_US;
+        stop->end_us = now_us + move_endpoint_wait_us(wait->waited_us, wait->timeout_ms);
+        timer_arm(timers_of(stop), &stop->shutdown, stop->end_us + MOVE_SHUTDOWN_US);
+    }
+    timer_arm(timers_of(stop), &stop->deadline, stop->end_us);
 }
 
 static void stop_begin(struct app_node *n, const struct hosted_wait *wait)
@@ -192,17 +279,16 @@ static void stop_begin(struct app_node *n, const struct hosted_wait *wait)
     struct node_stop *stop = n->stop = malloc(sizeof(*stop));
     if (!stop)
         return;
-    uint64_t turns_us = (uint64_t)move_turns_ms(wait->channel_timeout_ms, wait->timeout_ms) * 1000;
     *stop = (struct node_stop){.node = n,
                                .timer = {.fn = on_tick},
                                .deadline = {.fn = on_deadline},
-                               .since_us = wait->since_us,
-                               .turns_end_us = wait->since_us + turns_us,
-                               .end_us = wait->since_us + (uint64_t)wait->timeout_ms * 1000};
+                               .shutdown = {.fn = on_shutdown_timeout},
+                               .overlaps = wait->overlaps};
     list_init(&stop->arrived);
     list_init(&stop->parting);
+    list_init(&stop->drained);
     list_init(&stop->lingers);
-    timer_arm(timers_of(stop), &stop->deadline, stop->end_us);
+    set_times(stop, wait);
     list_each (c, struct hosted_client, of_node, &n->clients)
         move_enlist(c);
 }
@@ -233,6 +319,7 @@ void stop_free(struct app_node *n)
         return;
     timer_disarm(timers_of(n->stop), &n->stop->timer);
     timer_disarm(timers_of(n->stop), &n->stop->deadline);
+    release_drained(n->stop);
     linger_lose_node(n->stop);
     for (struct list *it; (it = list_pop(&n->stop->parting)) != NULL;)
         container_of(it, struct move, of_stop)->client->x.origin = NULL;

@@ -24,7 +24,7 @@ struct rejoins {
 struct move {
     struct hosted_client *client;
     struct timer timer;
-    struct list of_stop; /* in a list of its node's stop, while that waits for the client */
+    struct list of_stop; /* in a list of its node's stop, while one of them waits for the other */
     struct list lingers; /* only hosted_linger.c writes it */
     struct rejoins rejoins;
     struct pace_place place;
@@ -41,11 +41,14 @@ struct node_stop {
     struct app_node *node;
     struct timer timer;
     struct timer deadline; /* at end_us */
+    struct timer shutdown; /* armed while clients must wait for the application's end (H-7203) */
     struct list arrived;   /* clients in CLIENT_AWAITING_TURN that are in no queue yet */
-    struct list parting;   /* clients from CLIENT_AWAITING_REJOIN until they have their next socket */
-    struct list lingers;   /* former sockets whose channels are still busy */
+    struct list parting; /* clients from CLIENT_AWAITING_REJOIN until their socket ends; with overlap, until the next */
+    struct list drained; /* clients in CLIENT_AWAITING_SHUTDOWN */
+    struct list lingers; /* former sockets whose channels are still busy */
     struct turn_queue *queues;
     uint64_t since_us, turns_end_us, end_us;
+    bool overlaps;       /* drain.node_overlap */
     bool has_taken_back; /* whether a client has returned to the node, for want of a successor */
     bool has_paused;     /* whether a client has waited for its turn for want of a successor */
     bool has_warned;     /* whether the log has said that the time for turns is too short */
@@ -55,6 +58,8 @@ struct node_stop {
 
 /* Takes a question of the waiting node. Returns whether it must wait on for clients. */
 bool stop_awaits_clients(struct app_node *n, const struct hosted_wait *wait);
+/* Ends or shortens the wait of the clients in CLIENT_AWAITING_SHUTDOWN. */
+void stop_take_shutdown_step(struct node_stop *stop, enum shutdown_step step);
 /* Frees n->stop, if there is one, after the node has lost its clients. */
 void stop_free(struct app_node *n);
 
@@ -73,6 +78,8 @@ static inline void move_look_soon(struct hosted_client *c)
 void move_socket_ended(struct hosted_client *c);
 /* It has ended, but the channels of these topics have not. topics is the term of ITEM_BUSY, which the node repeats. */
 void move_channels_busy(struct hosted_client *c, struct slice topics);
+/* Lets a client in CLIENT_AWAITING_SHUTDOWN go on, and takes it from its stop's list. */
+void move_shutdown_ended(struct hosted_client *c);
 /* Tells whether a push of the client is still on its way to a channel, or through one that is ending. */
 bool move_has_pushes(const struct hosted_client *c);
 /* Ends the move, if there is one, of a client that is ending. */

@@ -39,7 +39,7 @@ static void decide_awaiting_rejoin(const struct move_facts *f, struct move_step 
 {
     step->warns = f->has_unwarned;
     if (step->warns || f->state == CLIENT_AWAITING_TURN)
-        step->join_end_us = f->now_us + MOVE_JOIN_US;
+        step->join_end_us = f->now_us + (f->overlaps ? MOVE_JOIN_US : MOVE_FENCE_US);
     bool has_joined_all = !f->has_unwarned && !f->awaits_join;
     bool is_late = f->now_us >= step->join_end_us;
     bool is_excused = f->is_sending && f->now_us < f->stop_end_us;
@@ -82,7 +82,7 @@ struct move_step move_decide(const struct move_facts *f)
         decide_awaiting_turn(f, &step);
     else if (f->state == CLIENT_AWAITING_REJOIN)
         decide_awaiting_rejoin(f, &step);
-    else if (f->state == CLIENT_DRAINING)
+    else if (f->state == CLIENT_DRAINING || f->state == CLIENT_AWAITING_SHUTDOWN)
         warn_at_push(f, &step);
     return step;
 }
@@ -131,6 +131,12 @@ enum move_turns move_turns(bool has_successor, bool is_time_over)
 uint32_t move_turns_ms(uint32_t channel_timeout_ms, uint32_t node_timeout_ms)
 {
     return (uint32_t)at_most(channel_timeout_ms, node_timeout_ms - at_most(node_timeout_ms / 2, LAST_CLIENT_MS));
+}
+
+uint64_t move_endpoint_wait_us(uint64_t waited_us, uint32_t node_timeout_ms)
+{
+    const uint64_t timeout_us = (uint64_t)node_timeout_ms * 1000;
+    return at_most(timeout_us - at_most(waited_us, timeout_us), MOVE_ENDPOINT_US);
 }
 
 /* Returns the time at which something counts as done that was due at due_us. */

@@ -4,17 +4,19 @@
 %% The wait is the kernel's shutdown_func, which covers each way to init:stop/0. But that runs in the application
 %% controller, which then answers nobody. So after SIGTERM the node waits earlier, before OTP's handler runs (E-2250).
 %%
+%% Each endpoint waits once more when it is about to stop, for the clients of its channels (H-7200).
+%%
 %% One application environment has an entry for each gateway, and the functions that this one has replaced. This module
 %% of every release uses it, so whichever runs first waits for all gateways (E-2254).
 -module(beamgate_drain).
 
--export([enlist/3, announce/0, stop/1, on_signal_event/3]).
+-export([enlist/3, announce/0, stop/1, await_clients/0, on_signal_event/3]).
 -export_type([to_gateway/0, to_node/0]).
 
 %% The gateway answers each question at once. During `finish` it still sends calls that no other node can take.
 -type to_gateway() :: {tag(), {phase(), pid(), reference()}}.
 -type to_node() :: {reference(), busy | done}.
--type phase() :: soon | finish | close.
+-type phase() :: soon | finish | close | endpoint_waits | endpoint_ends | applications_ended.
 -type tag() :: non_neg_integer().
 -type gateway() :: {pid(), tag(), TimeoutMs :: pos_integer(), link()}.
 -type link() :: {node(), Controller :: pid() | port()} | false.
@@ -25,6 +27,7 @@
 -define(QUIET_MS, 100). % A gateway's own questions, as for discovery, are not worth a line.
 -define(SPARE_MS, 200).
 -define(SILENT_MS, 2000).
+-define(ENDPOINT_MS, 5000). % MOVE_ENDPOINT_US of move_rule.h
 
 -spec enlist(pid(), tag(), TimeoutMs :: pos_integer()) -> ok.
 enlist(Gateway, Tag, TimeoutMs) ->
@@ -35,6 +38,7 @@ enlist(Gateway, Tag, TimeoutMs) ->
         _ -> install(replaced())
     end,
     application:set_env(?SHARED, announcer, ?MODULE),
+    application:set_env(?SHARED, at_endpoint, ?MODULE),
     application:set_env(?SHARED, node(Gateway), {Gateway, Tag, TimeoutMs, link_to(Gateway)}),
     watch_signals(). % Last, since a wait that has begun blocks erl_signal_server.
 
@@ -131,11 +135,45 @@ take_name(Name) -> try register(Name, self()) catch error:badarg -> false end.
 %% Each gateway keeps to its own timeout, so the deadline is only a safeguard.
 -spec drain() -> ok.
 drain() ->
+    Deadline = begin_wait(longest_timeout()),
+    note_silent(await(close, await(finish, [], Deadline), Deadline)).
+
+%% Runs in an endpoint's sentinel, and so just before Phoenix's drainer. The gateways then keep their clients from the
+%% next node until the applications have ended, or for a time that `endpoint_ends` begins.
+-spec await_clients() -> ok.
+await_clients() ->
+    Deadline = begin_wait(min(longest_timeout(), ?ENDPOINT_MS)),
+    note_silent(await(endpoint_waits, persistent_term:get({?SHARED, silent}, []), Deadline)),
+    Gateways = gateways(),
+    notify(endpoint_ends, Gateways),
+    report_applications_end(Gateways).
+
+%% The link's end would tell as much, but older releases of OTP sleep for a second before that. The kernel stops last, and
+%% this supervisor is among its first children to go. A process with an application's group leader would end with that.
+-spec report_applications_end([gateway()]) -> ok.
+report_applications_end(Gateways) ->
+    Report = fun() ->
+        Monitor = monitor(process, kernel_safe_sup),
+        receive {'DOWN', Monitor, _, _, _} -> notify(applications_ended, Gateways) end
+    end,
+    try group_leader(whereis(init), spawn(Report)) of _ -> ok catch error:_ -> ok end.
+
+-spec notify(phase(), [gateway()]) -> ok.
+notify(Phase, Gateways) -> lists:foreach(fun(Gateway) -> ask(Phase, Gateway, make_ref()) end, Gateways).
+
+-spec longest_timeout() -> non_neg_integer().
+longest_timeout() -> lists:max([0 | [Ms || {_, _, Ms, _} <- gateways()]]).
+
+-spec begin_wait(TimeoutMs :: non_neg_integer()) -> Deadline :: integer().
+begin_wait(TimeoutMs) ->
     Start = now_ms(),
     _ = put(beamgate_waits_since, Start),
-    Deadline = Start + lists:max([0 | [Ms || {_, _, Ms, _} <- gateways()]]) + ?SPARE_MS,
-    _ = await(close, await(finish, [], Deadline), Deadline),
-    ok.
+    Start + TimeoutMs + ?SPARE_MS.
+
+%% A gateway that hangs delays a stop only once. The application environment cannot be written during the shutdown.
+-spec note_silent([gateway()]) -> ok.
+note_silent([]) -> ok;
+note_silent(Gateways) -> persistent_term:put({?SHARED, silent}, Gateways).
 
 %% Asks until no gateway is busy, and returns those that have fallen silent. Gateways may enlist meanwhile.
 -spec await(phase(), Silent :: [gateway()], Deadline :: integer()) -> [gateway()].

@@ -2,6 +2,7 @@
 %%
 %% The owner is a temporary child beside the web server's connections, so the endpoint outlives its sockets (A-075).
 %% The sentinel is an owner without clients. As the endpoint's youngest child, it is the first to be stopped (A-086).
+%% When the node stops, it holds up the endpoint until the gateways have drained their clients' channels (H-7200).
 -module(beamgate_host_owner).
 
 -export([first_probe/2, server/3, start_owner/2, dismiss/2, conceal/0]).
@@ -57,17 +58,37 @@ start_owner(Role, Collector) -> proc_lib:start_link(?MODULE, own, [self(), Role,
 own(Parent, Role, Collector) ->
     process_flag(trap_exit, true),
     put('$process_label', {beamgate, case Role of owner -> socket_owner; sentinel -> sentinel end, Collector}),
+    put(beamgate_role, Role),
     Monitor = monitor(process, Collector),
     proc_lib:init_ack({ok, self()}),
     watch(Parent, Monitor).
 
 watch(Parent, Monitor) ->
     receive
-        {'EXIT', Parent, _} -> dismiss(shutdown, [Parent]);
+        {'EXIT', Parent, _} -> await_clients(Parent), dismiss(shutdown, [Parent]);
         {'DOWN', Monitor, _, _, _} -> ok;
         {system, From, Request} -> sys:handle_system_msg(Request, From, Parent, ?MODULE, [], Monitor);
         _ -> watch(Parent, Monitor)
     end.
+
+%% The environment names beamgate_drain, if a gateway has asked the node to wait. It has this name in every release.
+-spec await_clients(Supervisor :: pid()) -> ok.
+await_clients(Supervisor) ->
+    Waits = get(beamgate_role) =:= sentinel andalso beamgate_host_endpoint:stopping()
+        andalso not can_wait_later(Supervisor),
+    case Waits andalso application:get_env(beamgate_drain_14329b06, at_endpoint) of
+        {ok, Drain} -> try Drain:await_clients() catch error:undef -> ok end; % Somebody may have removed the module.
+        _ -> ok
+    end.
+
+%% Each gateway has a sentinel, and the oldest waits for all of them: by then, all gateways' pages have ended. But in an
+%% endpoint without a web server, the owners stand between the sentinels, and would end their sockets first.
+-spec can_wait_later(Endpoint :: pid()) -> boolean().
+can_wait_later(Endpoint) ->
+    Roles = [Role || {links, Children} <- [process_info(Endpoint, links)],
+                     Child <- Children, is_pid(Child), node(Child) =:= node(), Child =/= self(),
+                     {dictionary, Entries} <- [process_info(Child, dictionary)], {beamgate_role, Role} <- Entries],
+    lists:usort(Roles) =:= [sentinel].
 
 -spec system_continue(pid(), term(), reference()) -> ok.
 system_continue(Parent, _, Monitor) -> watch(Parent, Monitor).

@@ -105,11 +105,19 @@ void edge_shed(struct edge *ed, uint32_t batch);
  * workers, and a busy one is served for so long (P-085). */
 void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t patience_ms, void (*done)(void *ctx),
                 void *ctx);
+/* How a stop closes the idle WebSockets that have channels of an application. */
+enum channel_close {
+    CHANNELS_CLOSE_AT_ONCE,
+    CHANNELS_CLOSE_NOTIFIED, /* each when it has read the notice, so that no push crosses the close (P-7210) */
+    CHANNELS_CLOSE_TOGETHER  /* notified too, but all at the end of the stop (P-7211) */
+};
 struct edge_stop {
     uint32_t timeout_ms;        /* of the whole drain */
     uint32_t stream_timeout_ms; /* after which a socket's streams are interrupted, once its turn has come */
     uint32_t stall_ms;          /* for which sockets that make no progress can hold the stop */
     uint32_t http_stall_ms;     /* the same for HTTP requests; at least stall_ms */
+    enum channel_close channels;
+    bool has_other_workers;     /* that stop at the same time */
 };
 /* Notes that no worker goes on. A drain then has a patience_ms of 0, and is done within a second of its last work,
  * whatever connections remain (P-4240). */

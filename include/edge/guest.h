@@ -74,6 +74,10 @@ struct guest_ops {
     bool (*has_pubsub)(const struct hosted_client *g);
     /* The gateway drains. Returns whether the pace of the client's socket lets it leave now, and then counts it. */
     bool (*take_turn)(struct hosted_client *g);
+    /* Tells whether that pace needs several batches. */
+    bool (*has_batches)(const struct hosted_client *g);
+    /* Tells whether the client has a channel that is no LiveView. */
+    bool (*has_channels)(const struct hosted_client *g);
     /* The last three serve the move to another worker (P-085). release() ends a client whose session can go on without
      * this worker, and then returns true. */
     bool (*release)(struct hosted_client *g);

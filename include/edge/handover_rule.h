@@ -18,11 +18,14 @@ enum handover_state {
     HANDOVER_CLOSING        /* it has been sent the notice, and new requests are refused */
 };
 
-/* The times of a stop. All are 0 before it. */
+/* The times and choices of a stop. All are 0 before it. */
 struct handover_stop {
     uint64_t serve_streams_until_us; /* from then on, a client with a stream has its requests refused too */
     uint64_t end_streams_us;         /* from then on, its streams are interrupted although it calls nothing */
     uint64_t reply_patience_us;      /* how long a client may wait for an application's reply */
+    uint64_t
+        gather_until_us; /* until then, an application's notified sockets stay open to be closed together (P-7211) */
+    bool notifies_idle;  /* whether an application's idle WebSockets get the notice (P-7210) */
 };
 
 /* The times of one client. In a stop it has none until HANDOVER_BEGIN, and all are 0. */
@@ -48,8 +51,10 @@ struct handover_facts {
     bool has_stream;
     bool has_refused; /* whether a request has been refused because the client is leaving */
     bool has_application;
-    bool awaits_reply;        /* from the application */
-    bool is_application_told; /* whether the application's channels have had the notice */
+    bool has_application_channels; /* other than LiveViews, whose clients buffer nothing after the notice */
+    bool has_drainer_batches;      /* whether its socket's `drainer` needs several batches */
+    bool awaits_reply;             /* from the application */
+    bool is_application_told;      /* whether the application's channels have had the notice */
 };
 
 enum handover_action {
@@ -75,6 +80,8 @@ struct handover_step {
 struct handover_step handover_decide(const struct handover_facts *f);
 /* Returns whether the client waits for its turn, or for something that runs. Reading the notice is neither. */
 bool handover_is_work(const struct handover_facts *f);
+/* Returns whether the client has read the notice, and stays only to be closed together with the others. */
+bool handover_awaits_others(const struct handover_facts *f);
 
 static inline bool handover_refuses(enum handover_state state)
 {

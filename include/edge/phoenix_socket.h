@@ -70,6 +70,8 @@ bool handover_keeps_order(const struct phoenix_socket *s);
 bool handover_awaits_turn(const struct phoenix_socket *s);
 /* Returns whether the open socket holds a stop: see handover_is_work(). */
 bool handover_has_work(const struct phoenix_socket *s);
+/* Returns whether the open socket only waits for the end of a stop: see handover_awaits_others(). */
+bool handover_is_gathered(const struct phoenix_socket *s);
 /* Closes the open socket now, because the stop waits no longer. */
 void handover_dismiss(struct phoenix_socket *s);
 /* How the gateway reaches the channels. */

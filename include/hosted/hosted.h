@@ -47,13 +47,16 @@ void hosted_node_stops(struct hosted *h, struct slice node);
 
 /* The wait of a node that stops in order (E-2210). */
 struct hosted_wait {
-    uint64_t since_us;
+    uint64_t waited_us;          /* how much of timeout_ms the node has spent on its calls */
     uint32_t timeout_ms;         /* drain.node_timeout_ms */
     uint32_t channel_timeout_ms; /* drain.node_channel_timeout_ms, above 0 */
+    bool overlaps;               /* drain.node_overlap */
 };
 
 /* Takes a question of a waiting node; the first begins its clients' moves (H-5300). Returns whether it must wait on. */
 bool hosted_awaits_clients(struct hosted *h, struct slice node, const struct hosted_wait *wait);
+/* Takes a step of the node's shutdown, for whose end its former clients may be waiting (H-7203). */
+void hosted_node_shuts_down(struct hosted *h, struct slice node, enum shutdown_step step);
 /* An operator has taken the node out of service, or put it back (H-094). */
 void hosted_set_cordoned(struct hosted *h, struct slice node, bool cordoned);
 /* Tells whether the node is an application's, and does not answer. */

@@ -16,7 +16,10 @@
  *              | new join held, fenced |                       |
  *              v                       |                       |
  *           DRAINING <-----------------+                       |
- *              | the old socket has ended                      v
+ *              | the old socket has ended                      |
+ *              v                                               |
+ *       AWAITING_SHUTDOWN                                      |
+ *              | the old application has ended                 v
  *              +------------- not warned yet ------------> NODE_LOST
  *              v                                               | warned, shortly before the pace reaches it
  *            QUEUED <------------------------------------------+
@@ -25,6 +28,10 @@
  *          CONNECTING --> SETTLED on the next node, which gets the held joins
  *
  * A client that may not keep its connection, or that no node accepts, ends in CLOSING.
+ *
+ * The turns begin when the node's endpoint is about to stop, all at once. The old application then ends before its
+ * clients join the next node, so that it can save its state first (H-7200). With drain.node_overlap, the turns begin at
+ * the node's signal and keep the pace. Clients then skip AWAITING_SHUTDOWN, and miss fewer broadcasts (H-5300).
  */
 #ifndef BEAMGATE_MOVE_RULE_H
 #define BEAMGATE_MOVE_RULE_H
@@ -34,15 +41,16 @@
 
 /* A move leads down this list, may skip states, and ends with CLIENT_SETTLED or CLIENT_CLOSING. */
 enum move_state {
-    CLIENT_NEW,             /* no node has accepted it yet */
-    CLIENT_SETTLED,         /* a node serves it */
-    CLIENT_AWAITING_TURN,   /* its node is stopping, and serves it as usual */
-    CLIENT_AWAITING_REJOIN, /* it has been warned; the old socket takes the pushes that were already on their way */
-    CLIENT_DRAINING,        /* its old channels work off their mailboxes, and get no more messages */
-    CLIENT_NODE_LOST,       /* it has no socket, and has not been warned */
-    CLIENT_QUEUED,          /* it has been warned, and waits for the pace (hosted/move_pace.h) */
-    CLIENT_CONNECTING,      /* it waits for connect/3 on another node */
-    CLIENT_CLOSING          /* it has no socket, and is closed once its old channels have ended */
+    CLIENT_NEW,               /* no node has accepted it yet */
+    CLIENT_SETTLED,           /* a node serves it */
+    CLIENT_AWAITING_TURN,     /* its node is stopping, and serves it as usual */
+    CLIENT_AWAITING_REJOIN,   /* it has been warned; the old socket takes the pushes that were already on their way */
+    CLIENT_DRAINING,          /* its old channels work off their mailboxes, and get no more messages */
+    CLIENT_AWAITING_SHUTDOWN, /* it has no socket, and its old application may still be saving its state */
+    CLIENT_NODE_LOST,         /* it has no socket, and has not been warned */
+    CLIENT_QUEUED,            /* it has been warned, and waits for the pace (hosted/move_pace.h) */
+    CLIENT_CONNECTING,        /* it waits for connect/3 on another node */
+    CLIENT_CLOSING            /* it has no socket, and is closed once its old channels have ended */
 };
 
 /* Whether a client may leave its stopping node yet. */
@@ -57,6 +65,11 @@ enum move_turn {
 #define MOVE_REJOIN_US UINT64_C(15000000) /* time to join after the move; Dart's client pauses for 10 s */
 #define MOVE_REPLAY_US UINT64_C(8000000)  /* age at which a kept push is dropped; phoenix.js gives it up after 10 s */
 
+/* The times without overlap. phoenix.js buffers a push for 10 s: the last two leave it 3 s for the pace. */
+#define MOVE_FENCE_US UINT64_C(1000000)    /* replaces MOVE_JOIN_US, since all clients wait for the slowest */
+#define MOVE_ENDPOINT_US UINT64_C(5000000) /* the endpoint's longest wait; beamgate_drain.erl has it too */
+#define MOVE_SHUTDOWN_US UINT64_C(1500000) /* the clients' longest wait for the application's end, after that */
+
 static inline bool move_has_socket(enum move_state state)
 {
     return state >= CLIENT_SETTLED && state <= CLIENT_DRAINING;
@@ -68,7 +81,7 @@ static inline bool move_is_parting(enum move_state state)
     return state == CLIENT_AWAITING_REJOIN || state == CLIENT_DRAINING;
 }
 
-/* ---- the next step of a client that has a socket ---- */
+/* ---- a client's next step ---- */
 
 struct move_facts {
     enum move_state state;
@@ -77,6 +90,7 @@ struct move_facts {
     uint64_t join_end_us;   /* end of the wait for its joins, once it parts */
     uint64_t stop_end_us;   /* end of its node's wait, unless it is settled */
     uint64_t rejoin_end_us; /* end of the wait for the joins that it owes since its last move */
+    bool overlaps;          /* whether its node stops by the rule of drain.node_overlap */
     bool may_part;          /* whether it is a WebSocket that may keep its connection, and has no LiveView */
     bool has_unwarned;      /* whether it has a channel that it must join again, and knows nothing of that */
     bool awaits_join;       /* whether a warned channel lacks its new join, or a join on the old socket its reply */
@@ -99,7 +113,7 @@ struct move_step {
     uint64_t until_us;    /* when to decide again; 0 if only an event changes the result */
 };
 
-/* Returns the next step. It may be asked at any time, and leaves a client without a socket as it is. */
+/* Returns the next step. It may be asked at any time, and keeps the state of a client without a socket. */
 struct move_step move_decide(const struct move_facts *f);
 
 /* Returns until when a client that parts may return to its own node, for want of a successor (H-5301). */
@@ -141,8 +155,11 @@ enum move_turns {
 
 /* Returns how the turns of one socket's clients stand. */
 enum move_turns move_turns(bool has_successor, bool is_time_over);
-/* Returns how long the turns may take. The rest of the node's wait is for the last client's join and mailboxes. */
+/* Returns how long the turns may take with overlap. The rest of the node's wait is for the last client's join and
+ * mailboxes. */
 uint32_t move_turns_ms(uint32_t channel_timeout_ms, uint32_t node_timeout_ms);
+/* Returns how long an endpoint may wait for its channels, after its node has waited so long for calls. */
+uint64_t move_endpoint_wait_us(uint64_t waited_us, uint32_t node_timeout_ms);
 /* Returns the time of the next turn, after one that was due at due_us. A late timer is made up for, a pause is not. */
 uint64_t move_next_turn_us(uint64_t due_us, uint64_t now_us, uint64_t interval_us);
 

@@ -1,5 +1,6 @@
 // `make bench ONLY=stalls`: the pushes that are lost if a node stops during a stall that outlasts its wait. Which
 // moment is the worst depends on whether the node waits for its channels, so each scene is played at several moments.
+// The gateway has drain.node_overlap.
 // The control is this program without that wait, or BASELINE. CASE=text chooses scenes; without either, the table in
 // docs/internals/benchmarks.md is rewritten.
 "use strict";
@@ -75,7 +76,7 @@ async function play(rig, front, { stall, shutdownMs }, stopMs) {
 }
 
 async function cellOf(front, scene) {
-  const rig = await MovesRig.start();
+  const rig = await MovesRig.start({ overlap: true });
   const lost = [];
   try {
     for (const stopMs of STOPS_MS) lost.push(await play(rig, front, scene, stopMs));

@@ -36,7 +36,7 @@ defmodule Moves.Channel do
   @compile {:no_warn_undefined, Moves.Presence}
 
   def join(_topic, payload, socket) do
-    pass(payload["gate"])
+    Moves.pass(payload["gate"])
     if payload["queries"], do: Agent.get(:database, &Process.sleep/1, :infinity)
     if payload["traps_exits"], do: Process.flag(:trap_exit, true)
     if payload["present"], do: send(self(), :track)
@@ -59,7 +59,7 @@ defmodule Moves.Channel do
   # With "gate", the push runs once the process of that name has ended.
   def handle_in("write", %{"n" => n} = payload, socket) do
     Process.sleep(payload["ms"] || 0)
-    pass(payload["gate"])
+    Moves.pass(payload["gate"])
     for size <- payload["results"] || [], do: push(socket, "result", %{text: String.duplicate("x", size)})
     note(socket, n)
     {:reply, {:ok, %{node: node()}}, socket}
@@ -67,15 +67,8 @@ defmodule Moves.Channel do
 
   def terminate(reason, socket), do: note(socket, "ended:#{inspect(reason) |> String.replace(" ", "")}")
 
-  defp pass(nil), do: :ok
-
-  defp pass(gate) do
-    monitor = Process.monitor(String.to_atom(gate))
-    receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
-  end
-
   defp note(%{assigns: %{join: join}} = socket, what),
-    do: File.write!("ledger", "#{join["writer"]} #{socket.topic} #{what} #{join["doc"]} #{node()}\n", [:append, :raw])
+    do: Moves.note("#{join["writer"]} #{socket.topic} #{what} #{join["doc"]}")
 end
 
 defmodule Moves.Endpoint do
@@ -83,6 +76,41 @@ defmodule Moves.Endpoint do
 
   socket("/socket", Moves.Socket, longpoll: true)
   socket("/paced", Moves.PacedSocket, drainer: [batch_size: 2, batch_interval: 1000])
+
+  plug(:page)
+
+  defp page(conn, _options) do
+    Moves.pass("page")
+    Plug.Conn.send_resp(conn, 200, "done")
+  end
+end
+
+# A second endpoint, which Moves.start_admin/0 adds.
+defmodule Moves.Admin do
+  use Phoenix.Endpoint, otp_app: :moves
+
+  socket("/admin", Moves.Socket)
+end
+
+# Stands for a game or a document. It saves its state when the application stops, once the gate :save has opened.
+defmodule Moves.Store do
+  use GenServer, shutdown: :infinity
+
+  def start_link(_), do: GenServer.start_link(__MODULE__, 0, name: __MODULE__)
+  def set_save_ms(ms), do: :sys.replace_state(__MODULE__, fn _ -> ms end)
+
+  @impl true
+  def init(save_ms) do
+    Process.flag(:trap_exit, true)
+    {:ok, save_ms}
+  end
+
+  @impl true
+  def terminate(_reason, save_ms) do
+    Moves.pass("save")
+    Process.sleep(save_ms)
+    Moves.note("store all saved -")
+  end
 end
 
 # An application that stops before the endpoint's, once the gate :late has opened, or after so many milliseconds.
@@ -121,8 +149,15 @@ defmodule Moves do
     {:ok, _} = Agent.start(fn -> 0 end, name: :database)
     real = Code.ensure_loaded?(Moves.Presence)
     children = if real, do: [{Phoenix.PubSub, name: :moves_pubsub}, Moves.Presence], else: []
-    Supervisor.start_link(children ++ [Moves.Endpoint], strategy: :one_for_one)
+    Supervisor.start_link(children ++ [Moves.Store, Moves.Endpoint], strategy: :one_for_one, name: Moves)
   end
+
+  def start_admin do
+    Application.put_env(:moves, Moves.Admin, Application.get_env(:moves, Moves.Endpoint))
+    {:ok, _} = Supervisor.start_child(Moves, Moves.Admin)
+  end
+
+  def note(text), do: File.write!("ledger", "#{text} #{node()} #{System.os_time(:millisecond)}\n", [:append, :raw])
 
   # Broadcasts a number every 50 ms: as text on room:1, and as bytes on room:bytes.
   def tick do
@@ -137,6 +172,13 @@ defmodule Moves do
 
   # Joins with "queries" take turns at a database, each for so long.
   def set_query_ms(ms), do: Agent.update(:database, fn _ -> ms end)
+
+  def pass(nil), do: :ok
+
+  def pass(gate) do
+    monitor = Process.monitor(String.to_atom(gate))
+    receive do: ({:DOWN, ^monitor, _, _, _} -> :ok)
+  end
 
   def shut(gate, ms \\ :infinity), do: Process.register(spawn(Process, :sleep, [ms]), gate)
   def open(gate), do: Process.exit(Process.whereis(gate), :kill)

@@ -1,13 +1,16 @@
 /*
  * sim_moves.c: deploys and crashes in the world of sim_hosted.h, with clients that behave like phoenix.js and check
- * each push. It draws the clients' habits and delays, the handlers' times, the pace, and how the nodes go.
+ * each push. It draws the clients' habits and delays, the handlers' times, the pace, drain.node_overlap, and how
+ * the nodes go.
  *
+ * - Without overlap, a client joins elsewhere only after its old node has ended, or has had its time for that (H-7203).
+ *   Its topics wait no longer than that, and the endpoint waits for 5 s at most (H-7202).
  * - A push runs once at most, in its topic's order, and under the payload that it was meant for (H-5310).
  * - A lost push was sent to a node that ended out of order, or is counted as dropped. A stop with a successor loses
  *   none (H-5300).
  * - No push begins on the old node after its topic's new join, although a mailbox outlives its socket (H-5307).
- * - A topic waits for no other topic's channel. While a successor serves, or its own node can take the client back, its
- *   new join has its reply soon after its own old channel's end. The pace adds 5 s at most.
+ * - With overlap, a topic waits for no other topic's channel. While a successor serves, or its own node can take the
+ * client back, its new join has its reply soon after its own old channel's end. The pace adds 5 s at most.
  * - A node that has taken a client back waits for it, since the client sends all that it has buffered (H-5301).
  * - A reply reaches its push, whatever the client's join_ref is by then (H-5302).
  * - A broadcast comes once at most, and a join gets phx_error once at most.
@@ -23,7 +26,8 @@
 enum { ROOMS = 3, ROUNDS = 2, STEP_MS = 25, BUSY_MS = 9000, NODE_TIMEOUT_MS = 7000, HANDLER_MAX_MS = 1500 };
 enum { PATIENCE_MS = 10000, UNPACED_PATIENCE_MS = 3500, LATE_SHUTDOWN_MS = 12000, REPORT_MS = 250 };
 enum { TURNS_MS = 3000, SECOND_WAIT_MS = 7500 };
-enum { KEPT_MS = 8000 }; /* H-5310 */
+enum { ENDPOINT_MS = 5000, SHUTDOWN_MS = 1500 }; /* H-7202, H-7203 */
+enum { KEPT_MS = 8000 };                         /* H-5310 */
 
 static const char *const room_names[ROOMS] = {"room:1", "room:2", "room:kept"};
 
@@ -86,9 +90,10 @@ struct socket_state {
 };
 
 struct node_wait {
-    enum { NODE_SERVES, NODE_WAITS, NODE_SHUTS_DOWN, NODE_ENDS } phase;
+    enum { NODE_SERVES, NODE_WAITS, NODE_SHUTS_DOWN, NODE_ENDPOINT_WAITS, NODE_ENDS } phase;
     uint64_t since_us;
-    uint32_t endpoint_until_ms;
+    uint32_t endpoint_until_ms; /* when its endpoint begins to stop */
+    uint32_t endpoint_ended_ms, saved_at_ms;
 };
 
 struct moves {
@@ -99,7 +104,7 @@ struct moves {
     uint32_t pushes, first_of_round, joins, ticks;
     struct socket_state *socket; /* by the number of the process */
     uint32_t sockets;
-    bool has_slow_handlers;
+    bool has_slow_handlers, overlaps;
     enum fate fate;
     const struct beam *locked; /* the node whose handlers wait for a lock, or NULL */
     uint32_t locked_rooms;     /* a bit for each room whose handlers do that */
@@ -228,6 +233,32 @@ static void check_one_channel(struct moves *m, const struct proc *p, uint32_t ro
     }
 }
 
+/* Tells whether the clients that have left this node in order must still wait for it. */
+static bool holds_clients(const struct moves *m, const struct node_wait *wait)
+{
+    const uint32_t latest_ms = wait->endpoint_until_ms + ENDPOINT_MS;
+    const uint32_t ended_ms = wait->endpoint_ended_ms < latest_ms ? wait->endpoint_ended_ms : latest_ms;
+    const bool may_be_saving = wait->phase == NODE_ENDS && now_ms(m) < ended_ms + SHUTDOWN_MS;
+    return !m->overlaps && (wait->phase == NODE_ENDPOINT_WAITS || may_be_saving);
+}
+
+/* Tells whether the client of a socket that was fenced in its node's current stop must still wait for that node. */
+static bool awaits_shutdown(struct moves *m, const struct proc *p)
+{
+    const struct node_wait *wait = &m->wait[p->beam - m->w->beam];
+    const struct socket_state *socket = socket_state(m, p);
+    return socket->is_leaving && socket->left_at_ms >= wait->endpoint_until_ms && holds_clients(m, wait);
+}
+
+static void check_old_node_has_saved(struct moves *m, const struct proc *p)
+{
+    for (uint32_t i = 0; i < m->w->procs; i++) {
+        const struct proc *old = m->w->proc[i];
+        if (old != p && old->visitor == p->visitor)
+            sim_rule(m->w->s, !awaits_shutdown(m, old), "client %u joins before its old node has saved", p->visitor);
+    }
+}
+
 void moves_handle_in(struct proc *p, struct slice frame)
 {
     struct moves *m = p->beam->w->moves;
@@ -238,6 +269,7 @@ void moves_handle_in(struct proc *p, struct slice frame)
     struct push *push = push_of(m, &f);
     if (!push) {
         check_one_channel(m, p, room);
+        check_old_node_has_saved(m, p);
         *channel = (struct channel_state){.join_ref = join_ref, .doc = number_after(f.payload, "\"doc\":")};
         app_send(m, p, &(struct frame){join_ref, join_ref, room, "phx_reply", "{\"status\":\"ok\"}"});
         return;
@@ -278,7 +310,7 @@ void moves_kill(struct proc *p)
 static bool has_channels(struct moves *m, const struct proc *p)
 {
     const struct node_wait *wait = &m->wait[p->beam - m->w->beam];
-    const bool outlives_socket = !p->collector->torn && (wait->phase == NODE_WAITS || wait->phase == NODE_SHUTS_DOWN);
+    const bool outlives_socket = !p->collector->torn && wait->phase != NODE_SERVES && wait->phase != NODE_ENDS;
     return p->alive || outlives_socket;
 }
 
@@ -331,7 +363,7 @@ static void await_channels(struct moves *m, struct proc *p)
     buf_fini(&busy);
 }
 
-/* A socket inside a join/3 holds up all topics of its client. */
+/* A socket inside a join/3 holds up all topics of its client, and so does the wait for a node's end. */
 static void note_stalled(struct moves *m, const struct proc *p)
 {
     for (uint32_t room = 0; room < ROOMS; room++)
@@ -348,6 +380,9 @@ static void run_sockets(struct moves *m)
             run_push(m, push);
     for (uint32_t i = 0; i < m->w->procs; i++) {
         struct proc *p = m->w->proc[i];
+        const struct node_wait *wait = &m->wait[p->beam - m->w->beam];
+        if (p->kind == PROC_SOCKET && holds_clients(m, wait))
+            note_stalled(m, p);
         if (!p->alive || p->kind != PROC_SOCKET)
             continue;
         if (p->busy_until_us > m->w->s->timers.now_us) {
@@ -547,16 +582,17 @@ static void kill_node(struct moves *m, uint32_t i)
         beam_die(&m->w->beam[i]);
 }
 
-static bool has_late_endpoints(enum fate fate)
+/* Without overlap, a lock only concerns a move if it lasts into the endpoint's wait. */
+static bool has_late_endpoints(const struct moves *m)
 {
-    return fate == FATE_LOCKED || fate == FATE_ALL_STOP;
+    return (m->fate == FATE_LOCKED && m->overlaps) || m->fate == FATE_ALL_STOP;
 }
 
 static void stop_node(struct moves *m, uint32_t i)
 {
     sim_trace(m->w->s, "%s begins to stop", sim_node_name(i));
-    m->wait[i] = (struct node_wait){NODE_WAITS, m->w->s->timers.now_us, 0};
-    if (has_late_endpoints(m->fate))
+    m->wait[i] = (struct node_wait){.phase = NODE_WAITS, .since_us = m->w->s->timers.now_us};
+    if (has_late_endpoints(m))
         m->wait[i].endpoint_until_ms = now_ms(m) + LATE_SHUTDOWN_MS;
     hosted_node_stops(m->w->hosted, slice_str(sim_node_name(i)));
 }
@@ -586,27 +622,53 @@ static bool has_taken_back(struct moves *m, const struct beam *b)
     return false;
 }
 
+static void run_first_wait(struct moves *m, uint32_t i)
+{
+    struct node_wait *wait = &m->wait[i];
+    const struct hosted_wait question = {m->w->s->timers.now_us - wait->since_us, NODE_TIMEOUT_MS, TURNS_MS, true};
+    const bool has_time = question.waited_us < NODE_TIMEOUT_MS * UINT64_C(1000);
+    if (m->overlaps && hosted_awaits_clients(m->w->hosted, slice_str(sim_node_name(i)), &question)) {
+        sim_rule(m->w->s, has_time, "a node waits beyond its time");
+        return;
+    }
+    sim_rule(m->w->s, !has_time || !has_taken_back(m, &m->w->beam[i]), "a node leaves a client that has returned");
+    wait->phase = NODE_SHUTS_DOWN;
+    m->w->beam[i].open = false; /* It admits nobody after its wait. */
+}
+
+static void run_endpoint_wait(struct moves *m, uint32_t i)
+{
+    struct node_wait *wait = &m->wait[i];
+    const struct hosted_wait question = {0, NODE_TIMEOUT_MS, TURNS_MS, false};
+    if (!m->overlaps && hosted_awaits_clients(m->w->hosted, slice_str(sim_node_name(i)), &question)) {
+        sim_rule(m->w->s, now_ms(m) - wait->endpoint_until_ms < ENDPOINT_MS, "an endpoint waits beyond its time");
+        return;
+    }
+    hosted_node_shuts_down(m->w->hosted, slice_str(sim_node_name(i)), SHUTDOWN_ENDPOINT_ENDS);
+    wait->phase = NODE_ENDS;
+    wait->endpoint_ended_ms = wait->saved_at_ms = now_ms(m);
+    if (!m->overlaps)
+        wait->saved_at_ms += sim_random(m->w->s, sim_chance(m->w->s, 70) ? SHUTDOWN_MS : LATE_SHUTDOWN_MS);
+    host_stop_endpoint(&m->w->beam[i]);
+}
+
 /* Does what beamgate_drain.erl and call_drain.c do. */
 static void run_node(struct moves *m, uint32_t i)
 {
     struct node_wait *wait = &m->wait[i];
-    if (wait->phase == NODE_ENDS)
+    if (wait->phase == NODE_ENDS && now_ms(m) >= wait->saved_at_ms) {
+        if (sim_chance(m->w->s, 50)) /* Otherwise the link's end comes first. */
+            hosted_node_shuts_down(m->w->hosted, slice_str(sim_node_name(i)), SHUTDOWN_APPLICATIONS_ENDED);
         kill_node(m, i);
-    if (wait->phase == NODE_WAITS) {
-        const struct hosted_wait question = {wait->since_us, NODE_TIMEOUT_MS, TURNS_MS};
-        const bool has_time = m->w->s->timers.now_us - wait->since_us < NODE_TIMEOUT_MS * UINT64_C(1000);
-        if (hosted_awaits_clients(m->w->hosted, slice_str(sim_node_name(i)), &question)) {
-            sim_rule(m->w->s, has_time, "a node waits beyond its time");
-            return;
-        }
-        sim_rule(m->w->s, !has_time || !has_taken_back(m, &m->w->beam[i]), "a node leaves a client that has returned");
-        wait->phase = NODE_SHUTS_DOWN;
-        m->w->beam[i].open = false; /* It admits nobody after its wait. */
     }
+    if (wait->phase == NODE_WAITS)
+        run_first_wait(m, i);
     if (wait->phase == NODE_SHUTS_DOWN && now_ms(m) >= wait->endpoint_until_ms) {
-        wait->phase = NODE_ENDS;
-        host_stop_endpoint(&m->w->beam[i]);
+        wait->phase = NODE_ENDPOINT_WAITS;
+        wait->endpoint_until_ms = now_ms(m);
     }
+    if (wait->phase == NODE_ENDPOINT_WAITS)
+        run_endpoint_wait(m, i);
 }
 
 static void pass(struct moves *m, uint32_t ms, uint32_t step_ms, bool writes)
@@ -628,7 +690,7 @@ static bool needs_third_node(enum fate fate)
     return fate == FATE_BOTH_STOP || fate == FATE_ALL_STOP || fate == FATE_LONE;
 }
 
-/* Handlers that begin on that node from now on wait for a lock, which opens before its endpoint stops. */
+/* Handlers that begin on that node from now on wait for a lock. With overlap, it opens before the endpoint stops. */
 static void lock(struct moves *m, uint32_t i)
 {
     m->locked = &m->w->beam[i];
@@ -770,6 +832,8 @@ void moves_play(struct hosting *w)
     w->settings.on_node_loss = policy;
     w->settings.rejoin_topics_count = 1;
     w->settings.rejoin_rate = sim_chance(w->s, 60) ? 1000 : 1;
+    m->overlaps = sim_chance(w->s, 50);
+    sim_trace(w->s, "drain.node_overlap is %d", m->overlaps);
     draw_clients(m);
     for (uint32_t i = 1; i < HOSTING; i++)
         kill_node(m, i);

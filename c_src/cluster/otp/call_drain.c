@@ -5,6 +5,8 @@
  * At the start of each phase, the calls in flight become awaited. So does a call that the callback of an awaited one
  * makes to the same node, such as its after hook. A node that is nobody's last choice is done after the first phase.
  * The second is for one that has got further calls: it gets no more, so that none is cut off.
+ *
+ * Later each of its endpoints asks too. Those questions concern only the clients of channels (H-7200).
  */
 #include "remote_call_internal.h"
 
@@ -167,10 +169,10 @@ static bool is_own_node(const struct node_watcher *w, struct slice node)
 }
 
 /* Under `beamgate run`, the gateway's own drain moves the clients of its node. */
-static bool has_clients(const struct callee *callee, struct slice node)
+static bool has_clients(const struct callee *callee, struct slice node, enum node_wait_place place)
 {
     const struct node_watcher *w = &callee->code.calls->watcher;
-    return !is_own_node(w, node) && w->has_clients(w->ctx, node, callee->drain.since_us);
+    return !is_own_node(w, node) && w->has_clients(w->ctx, node, place, callee->drain.waited_us);
 }
 
 /* The first phase ends by this gateway's time, although the node may stay in it for a gateway that has more. */
@@ -178,12 +180,12 @@ static bool is_busy(struct callee *callee, struct slice node, enum drain_phase a
 {
     const struct remote_calls *rc = callee->code.calls;
     struct call_drain *drain = &callee->drain;
-    uint64_t waited_ms = (rc->timers->now_us - drain->since_us) / 1000;
+    uint64_t waited_ms = drain->waited_us / 1000;
     if (waited_ms >= rc->watcher.drain_ms / 2 || waited_ms + LAST_CALL_MS >= rc->watcher.drain_ms)
         begin_phase(callee, DRAIN_CLOSE);
     if (drain->phase != asked)
         return false;
-    if (has_clients(callee, node))
+    if (has_clients(callee, node, WAIT_BEFORE_APPLICATIONS))
         return true;
     bool with_streams = waited_ms < rc->watcher.drain_streams_ms;
     uint32_t calls = count_awaited(callee, with_streams);
@@ -206,6 +208,25 @@ static bool heeds_soon(const struct callee *callee, const struct dist_link *l)
     return w->drain_streams_ms < w->drain_ms && !is_own_node(w, dist_link_node(l));
 }
 
+/* Returns whether the node must wait on. */
+static bool take_question(struct callee *callee, struct slice node, struct slice word)
+{
+    const struct remote_calls *rc = callee->code.calls;
+    if (slice_is(word, "endpoint_waits"))
+        return has_clients(callee, node, WAIT_AT_ENDPOINT);
+    const bool have_ended = slice_is(word, "applications_ended");
+    if (have_ended || slice_is(word, "endpoint_ends")) {
+        rc->watcher.shuts_down(rc->watcher.ctx, node,
+                               have_ended ? SHUTDOWN_APPLICATIONS_ENDED : SHUTDOWN_ENDPOINT_ENDS);
+        return false;
+    }
+    enum drain_phase phase = slice_is(word, "close") ? DRAIN_CLOSE : DRAIN_FINISH;
+    begin_phase(callee, phase);
+    callee->drain.waited_us = rc->timers->now_us - callee->drain.since_us;
+    callee->drain.waits_until_us = rc->timers->now_us + NEXT_QUESTION_US;
+    return is_busy(callee, node, phase);
+}
+
 bool call_drain_on_message(struct callee *callee, struct dist_link *l, struct slice message)
 {
     struct term_reader r = term_reader(message);
@@ -215,13 +236,10 @@ bool call_drain_on_message(struct callee *callee, struct dist_link *l, struct sl
         return term_is_atom(message, "ok");
     if (slice_is(word, "soon") && !heeds_soon(callee, l))
         return true;
-    enum drain_phase phase = slice_is(word, "close") ? DRAIN_CLOSE : DRAIN_FINISH;
-    begin_phase(callee, phase);
-    callee->drain.waits_until_us = callee->code.calls->timers->now_us + NEXT_QUESTION_US;
     struct buf answer = {0};
     term_put_tuple(&answer, 2);
     term_put_raw(&answer, ref);
-    term_put_atom(&answer, is_busy(callee, dist_link_node(l), phase) ? "busy" : "done");
+    term_put_atom(&answer, take_question(callee, dist_link_node(l), word) ? "busy" : "done");
     if (buf_ok(&answer))
         (void)dist_send_pid(l, LINK_PROTOCOL, pid, buf_slice(&answer));
     buf_fini(&answer);

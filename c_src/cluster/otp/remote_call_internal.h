@@ -107,6 +107,7 @@ struct call_drain {
     struct buf abandoned;     /* functions that run on after their calls were cancelled, as struct abandoned_call */
     uint64_t enlist_after_us; /* the earliest time for the next attempt; UINT64_MAX during and after one that works */
     uint64_t since_us;        /* the time of the first question */
+    uint64_t waited_us;       /* the time from then to the last question about calls */
     uint64_t waits_until_us;  /* the time by which a node that still waits has asked again */
 };
 

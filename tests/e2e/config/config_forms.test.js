@@ -90,6 +90,22 @@ sockets: [{path: /socket, auth: [{type: application}], channels: [{topic: "api:*
     assert.equal(check([installed], { BEAMGATE_COOKIE: "cookie" }).stdout.split("\n")[0], `${installed}: good`);
   });
 
+  it("--check warns if only `defaults` lets an application's nodes overlap (N-7220)", () => {
+    const application = "applications: [{nodes: [shop@127.0.0.1], endpoint: ShopWeb.Endpoint}]\n";
+    const warns = (more) => {
+      const overlap = write("overlap.yml", `node: {name: gateway@127.0.0.1}\nlisten: {port: 4000}\n${more}`);
+      const { status, stderr } = check([overlap], { BEAMGATE_COOKIE: "cookie" });
+      assert.equal(status, 0, stderr);
+      return /warning: in a deploy, clients join the next node before/.test(stderr);
+    };
+    assert.ok(warns(`${application}defaults: 1.1`));
+    assert.ok(warns(`${application}defaults: 1.0\ndrain: {node_channel_timeout_ms: 3000}`));
+    assert.ok(!warns('sockets: [{path: /socket, channels: [{topic: "api:*"}]}]\ndefaults: 1.1'));
+    for (const defaults of ["1.0", "1.2"]) assert.ok(!warns(`${application}defaults: ${defaults}`), defaults);
+    for (const drain of ["node_overlap: true", "node_overlap: false", "node_channel_timeout_ms: 0"])
+      assert.ok(!warns(`${application}defaults: 1.1\ndrain: {${drain}}`), drain);
+  });
+
   it("systemd's credential is the cookie of a file that names none", () => {
     write("cookie", "");
     const { status, stderr } = check([write("plain.yml", file(""))], { CREDENTIALS_DIRECTORY: dir });

@@ -18,9 +18,13 @@ let rig;
 before(async () => (rig = await MovesRig.start()));
 after(() => rig?.run.stop());
 
-it("a planned stop loses no push and no reply, of any kind of client (H-5300, H-5302)", async (t) => {
+// Replaces the node of each kind of client, on a gateway with calls and on one with workers.
+async function deployAllKinds(t, overlap) {
   const old = await rig.onlyNode();
-  const gateways = [await rig.gateway(t, { more: PATIENT + CALLS }), await rig.gateway(t, { workers: 2 })];
+  const gateways = [
+    await rig.gateway(t, { more: PATIENT + CALLS, overlap }),
+    await rig.gateway(t, { workers: 2, overlap }),
+  ];
   const kinds = [
     {},
     V1,
@@ -39,6 +43,7 @@ it("a planned stop loses no push and no reply, of any kind of client (H-5300, H-
   clients.push(caller);
   const next = await rig.successor(...gateways);
   await next.run("Moves.tick()");
+  await old.run("Moves.Store.set_save_ms(500)");
   await enlisted(old, ...gateways);
   await eventually(() => clients[0].writers[0].ticks.length > 0, "broadcasts arrive");
 
@@ -47,11 +52,17 @@ it("a planned stop loses no push and no reply, of any kind of client (H-5300, H-
   checkMoved(clients);
   assert.deepEqual([callErrors, calls.isJoined()], [0, true]);
   assert.doesNotMatch(old.log(), /error/i);
+  return { old, clients };
+}
+
+it("a planned stop loses no push, and no client joins before the old application has saved (H-7200)", async (t) => {
+  const { old, clients } = await deployAllKinds(t, false);
+  rig.checkSavedFirst(clients, old);
 });
 
-it("the next node gets a join only when the old channel has ended, and the node waits for that (A-5320)", async (t) => {
+it("with overlap, a join waits only for its old channel's end, and so does the node (A-5320)", async (t) => {
   const old = await rig.onlyNode();
-  const gateway = await rig.gateway(t);
+  const gateway = await rig.gateway(t, { overlap: true });
   const clients = await rig.clients(t, gateway, [{ ...SOON, topics: ["room:1", "room:2"] }, { topics: ["kept:1"] }]);
   const [quick] = await rig.clients(t, gateway, [SOON]);
   const next = await rig.successor(gateway);
@@ -79,6 +90,20 @@ it("the next node gets a join only when the old channel has ended, and the node 
       expected,
     );
   }
+});
+
+it("with overlap, a planned stop loses no push and no reply either (H-5300, H-5302)", (t) => deployAllKinds(t, true));
+
+it("the gateway's own stop warns an idle client, and serves a push that crosses the notice (P-7210)", async (t) => {
+  await rig.onlyNode();
+  const gateway = await rig.gateway(t);
+  const [client] = await rig.clients(t, gateway, [{}]);
+  const [writer] = client.writers;
+  client.socket.conn.prependListener("message", (text) => `${text}`.includes("phx_error") && writer.push());
+  await gateway.stop();
+  await eventually(() => client.closes.length > 0, "it is closed");
+  assert.deepEqual([writer.errors[0], client.closes[0]], [{ reason: "restart" }, 1012]);
+  await eventually(() => rig.ran(writer).length > 0, "the push has run");
 });
 
 it("after a crash, a push that crosses phx_error follows a join with the same payload (H-5310)", async (t) => {

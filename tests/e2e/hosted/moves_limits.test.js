@@ -1,4 +1,5 @@
-// Moves that lack something: time, a successor, or a client that joins again. `make phoenix` runs this with Phoenix.
+// Moves with drain.node_overlap that lack something: time, a successor, or a client that joins again.
+// `make phoenix` runs this with Phoenix.
 // @slow waits for real timeouts, and needs the program of 1.0.0
 "use strict";
 const assert = require("node:assert/strict");
@@ -17,7 +18,7 @@ const RELEASE = RELEASES.find(({ version }) => version === "1.0.0");
 const HAS_COWBOY = REAL && fs.existsSync(path.join(process.env.MIX_BUILD_PATH, "lib/plug_cowboy"));
 let rig;
 
-before(async () => (rig = await MovesRig.start()));
+before(async () => (rig = await MovesRig.start({ overlap: true })));
 after(() => rig?.run.stop());
 
 it("with the defaults, a round trip of 100 ms and handlers of 1.5 s lose no push", async (t) => {

@@ -11,7 +11,7 @@ const { MovesRig, NEEDS_PHOENIX, V1, checkMoved, enlisted, many, movedTo, whileW
 const countOn = (clients, node) => writersOf(clients).filter((writer) => writer.node === node.node).length;
 let rig;
 
-before(async () => (rig = await MovesRig.start()));
+before(async () => (rig = await MovesRig.start({ overlap: true })));
 after(() => rig?.run.stop());
 
 it("clients whose old channels end together join the next node at the pace (H-5307)", async (t) => {

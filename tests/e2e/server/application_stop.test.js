@@ -115,6 +115,20 @@ describe("a page and a channel hear of the stop", { concurrency: 2 }, () => {
   });
 });
 
+it("under run, a client is closed only when the application need not wait for a silent one (P-7211)", async () => {
+  const app = await start("together", (words) => [...RUN, "--workers", "1", "--", ...words], OPEN);
+  const open = async () => (await Conn.open(app, "vsn=2.0.0", { path: "/live/websocket" })).join("room:1");
+  const [awake, silent] = [await open(), await open()];
+  silent.ws.pause();
+  const begun = performance.now();
+  app.process.kill("SIGTERM");
+  assert.deepEqual((await awake.recvJson()).slice(3), ["phx_error", { reason: "restart" }]);
+  assert.equal((await awake.closed).code, 1012);
+  assert.ok(performance.now() - begun >= 800, "it has stayed for as long as the stop awaits a pong");
+  assert.equal((await app.exited).code, 0, app.log());
+  silent.terminate();
+});
+
 // Sends SIGTERM to the child while 40 channels are open on the paced socket. Returns the closes in each second.
 async function closesPerSecond(child, port) {
   const open = async (_, i) => (await Conn.open({ port }, "vsn=2.0.0", { path: "/paced/websocket" })).join(`room:${i}`);

@@ -14,6 +14,8 @@ const PUSH_MS = 50;
 const NEVER_MS = 1e9;
 // No turn and no mailbox runs out of time on a slow machine.
 const PATIENT = "drain: {node_timeout_ms: 600000, node_channel_timeout_ms: 500000}\n";
+const SHUTDOWN_MS = 1500; // H-7203
+const CLOCKS_MS = 200; // A gateway reads its clock once in each turn of its loop.
 const V1 = {
   vsn: "1.0.0",
   encode: (message, done) => done(JSON.stringify(message)),
@@ -25,6 +27,10 @@ const IS_ENLISTING = `Enum.any?(Process.list(), fn pid ->
 end)`;
 
 const textOf = (payload, key) => (payload instanceof ArrayBuffer ? Buffer.from(payload).toString() : payload[key]);
+const withOverlap = (yaml) =>
+  yaml.includes("drain: {")
+    ? yaml.replace("drain: {", "drain: {node_overlap: true, ")
+    : `${yaml}drain: {node_overlap: true}\n`;
 const upTo = (count) => Array.from({ length: count }, (_, i) => i + 1);
 
 // One channel of a client. Its pushes are numbered from 1.
@@ -66,8 +72,9 @@ class Client {
 
 // A run with the nodes a, b and c in its gateways' lists. Clients and gateways end with the test that has made them.
 class MovesRig {
-  static async start() {
-    const rig = Object.assign(new MovesRig(), { run: await Run.start(), nodes: new Map(), names: 0 });
+  // overlap: whether its gateways have drain.node_overlap, unless a test says otherwise.
+  static async start({ overlap = false } = {}) {
+    const rig = Object.assign(new MovesRig(), { run: await Run.start(), nodes: new Map(), names: 0, overlap });
     if (REAL) rig.run.env.ERL_LIBS = path.join(process.env.MIX_BUILD_PATH, "lib");
     return rig;
   }
@@ -103,14 +110,14 @@ class MovesRig {
   }
 
   // application: more keys of its entry. The gateway is ready for the nodes that run.
-  async gateway(t, { application = "", more = PATIENT, workers = 1, ...options } = {}) {
+  async gateway(t, { application = "", more = PATIENT, workers = 1, overlap = this.overlap, ...options } = {}) {
     const names = NODES.map((name) => `${name}@127.0.0.1`);
     const text = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 200}
 listen: {port: @PORT@}
 ${workers > 1 ? `workers: ${workers}` : ""}
 limits: {connects_per_s_per_address: 10000, max_connections_per_address: 10000}
 applications: [{nodes: [${names}], endpoint: Moves.Endpoint, rejoin_topics: ["kept:*"]${application}}]
-${more}`;
+${overlap && !options.binary ? withOverlap(more) : more}`;
     const gateway = Object.assign(await this.run.gateway(text, { name: `g${++this.names}`, ...options }), { workers });
     t.after(() => gateway.exit || gateway.stop());
     await Promise.all(this.running().map((node) => isReady(gateway, node, 0)));
@@ -141,11 +148,24 @@ ${more}`;
     return { old, next, gateway, clients };
   }
 
-  // Returns what the nodes have noted of the writer's topic, in order: [{what, doc, node}].
+  // Returns what the nodes have noted of the writer's topic, in order: [{what, doc, node, at}].
   ledger({ client, topic }) {
     const lines = fs.readFileSync(path.join(this.run.dir, "ledger"), "utf8").split("\n");
     const own = lines.filter((line) => line.startsWith(`${client.name} ${topic} `)).map((line) => line.split(" "));
-    return own.map(([, , what, doc, node]) => ({ what, doc, node }));
+    return own.map(([, , what, doc, node, at]) => ({ what, doc, node, at: Number(at) }));
+  }
+
+  // No client has joined elsewhere before the old node has saved. On a slow machine, the clients' wait for that may run
+  // out, counted from the end of the last old channel.
+  checkSavedFirst(clients, old) {
+    const notes = writersOf(clients).flatMap((writer) => this.ledger(writer));
+    const endedAt = Math.max(...notes.filter(({ node }) => node === old.node).map(({ at }) => at));
+    const saves = this.ledger({ client: { name: "store" }, topic: "all" });
+    const savedAt = saves.find(({ node, at }) => node === old.node && at >= endedAt)?.at ?? Infinity;
+    const joins = notes.filter(({ what, node }) => what === "joined" && node !== old.node);
+    assert.equal(joins.length, writersOf(clients).length);
+    const earlyMs = Math.min(savedAt, endedAt + SHUTDOWN_MS - CLOCKS_MS) - Math.min(...joins.map(({ at }) => at));
+    assert.ok(earlyMs <= 0, `a client has joined ${earlyMs} ms before the old application has saved`);
   }
 
   ran(writer) {

@@ -8,9 +8,12 @@
 #define AT(ms, name) .now_us = MS(ms), .state = HANDOVER_##name
 #define UPGRADE .times.patience_us = MS(12000)
 #define EXPIRED .times.patience_us = MS(2000), .has_expired = true
-#define STOP_WITH(streams_ms) .is_stopping = true, .stop = {MS(12000), MS(streams_ms), MS(3000)}
+#define STOP_WITH(streams_ms) .is_stopping = true, .stop = {MS(12000), MS(streams_ms), MS(3000), .notifies_idle = true}
 #define STOP STOP_WITH(3000)
 #define OLD_STOP STOP_WITH(3600000)
+#define RUN_STOP .is_stopping = true, .stop = {MS(3500), MS(3000), MS(875), MS(5250), true}
+#define OLD_RUN_STOP .is_stopping = true, .stop = {MS(3500), MS(3000), MS(875), 0, false}
+#define CHANNEL .has_application = true, .has_application_channels = true
 #define BEGUN .times.patience_us = MS(3000)
 #define CALL .awaits_answer = true, .has_calls = true
 #define STREAM CALL, .has_stream = true
@@ -66,7 +69,13 @@ static const struct {
     {"stop: idle", {STOP, AT(0, STAYING)}, {DO(REFUSING, CLOSE, 0)}},
     {"stop: idle with a channel", {STOP, AT(0, STAYING), .has_channels = true}, {DO(REFUSING, CLOSE, 0)}},
     {"stop: polling without a channel", {STOP, AT(0, STAYING), .polls = true}, {DO(REFUSING, CLOSE, 0)}},
-    {"stop: an application's idle client", {STOP, AT(0, STAYING), .has_application = true}, {DO(REFUSING, CLOSE, 0)}},
+    {"stop: an idle LiveView", {STOP, AT(0, STAYING), .has_application = true}, {DO(REFUSING, CLOSE, 0)}},
+    {"stop: an idle channel (P-7210)", {STOP, AT(0, STAYING), CHANNEL}, {DO(KEEPING_ORDER, BEGIN, 3000)}},
+    {"stop: it has read the notice", {STOP, BEGUN, AT(200, ANNOUNCED), CHANNEL}, {DO(ANNOUNCED, CLOSE, 0), RELEASES}},
+    {"stop: an idle channel that polls", {STOP, AT(0, STAYING), CHANNEL, .polls = true}, {DO(REFUSING, CLOSE, 0)}},
+    {"stop: calls beside an application",
+     {STOP, AT(0, STAYING), .has_application = true, .has_channels = true},
+     {DO(REFUSING, CLOSE, 0)}},
     {"stop: a call", {STOP, AT(0, STAYING), CALL}, {DO(REFUSING, WAIT, 0)}},
     {"stop: a none call", {STOP, AT(20000, REFUSING), .has_calls = true}, {DO(REFUSING, WAIT, 0)}},
     {"stop: polling", {STOP, AT(0, STAYING), POLLS}, {DO(REFUSING, BEGIN, 3000)}},
@@ -91,6 +100,22 @@ static const struct {
     {"stop in an upgrade: no pong",
      {STOP, UPGRADE, AT(1, ANNOUNCED), .times.notice_end_us = MS(3000)},
      {DO(CLOSING, CLOSE, 0)}},
+
+    {"run: an idle channel, with overlap", {OLD_RUN_STOP, AT(0, STAYING), CHANNEL}, {DO(REFUSING, CLOSE, 0)}},
+    {"run: an idle channel (P-7211)", {RUN_STOP, AT(0, STAYING), CHANNEL}, {DO(KEEPING_ORDER, BEGIN, 875)}},
+    {"run: it waits for the others",
+     {RUN_STOP, BEGUN, AT(200, ANNOUNCED), CHANNEL},
+     {DO(ANNOUNCED, WAIT, 3000), RELEASES}},
+    {"run: they take too long", {RUN_STOP, BEGUN, AT(3000, ANNOUNCED), CHANNEL}, {DO(ANNOUNCED, CLOSE, 0), RELEASES}},
+    {"run: a late batch",
+     {RUN_STOP, BEGUN, .times.begun_us = MS(4000), AT(4200, ANNOUNCED), CHANNEL},
+     {DO(ANNOUNCED, WAIT, 5250), RELEASES}},
+    {"run: a drainer's batch",
+     {RUN_STOP, BEGUN, AT(200, ANNOUNCED), CHANNEL, .has_drainer_batches = true},
+     {DO(ANNOUNCED, CLOSE, 0), RELEASES}},
+    {"run: an expired token",
+     {RUN_STOP, EXPIRED, AT(200, ANNOUNCED), CHANNEL},
+     {DO(ANNOUNCED, CLOSE, 0), ENDS, RELEASES}},
 };
 
 static void each_case_has_its_step(void **state)

@@ -6,7 +6,8 @@
 #define MS(n) ((uint64_t)(n)*1000)
 /* The client's state, so many milliseconds into its node's wait of 7 s. */
 #define AT(ms, name) .now_us = MS(ms), .state = CLIENT_##name, .stop_end_us = MS(7000)
-#define GIVEN .turn = TURN_GIVEN, .may_part = true
+#define GIVEN_AT_ENDPOINT .turn = TURN_GIVEN, .may_part = true
+#define GIVEN GIVEN_AT_ENDPOINT, .overlaps = true
 #define WARNED_AT(ms) GIVEN, .join_end_us = MS((ms) + 2000)
 #define OWES(end_ms) .owes_joins = true, .rejoin_end_us = MS(end_ms)
 #define DO(name, what, ms) .state = CLIENT_##name, .action = MOVE_##what, .until_us = MS(ms)
@@ -66,6 +67,16 @@ static const struct {
      {AT(7000, AWAITING_TURN), .turn = TURN_MISSED, .may_part = true},
      {DO(SETTLED, WAIT, 0)}},
 
+    {"its turn without overlap (H-7201)",
+     {AT(100, AWAITING_TURN), GIVEN_AT_ENDPOINT, .has_unwarned = true},
+     {DO(AWAITING_REJOIN, WAIT, 1100), JOIN_END(1100), .warns = true}},
+    {"the application ends, not told",
+     {AT(1200, AWAITING_SHUTDOWN), .turn = TURN_MISSED, .has_unwarned = true},
+     {DO(AWAITING_SHUTDOWN, WAIT, 0)}},
+    {"it pushes during that end",
+     {AT(1200, AWAITING_SHUTDOWN), .turn = TURN_MISSED, .has_unwarned = true, .has_kept_push = true},
+     {DO(AWAITING_SHUTDOWN, WAIT, 0), .warns = true}},
+
     {"settled", {AT(20000, SETTLED), .rejoin_end_us = MS(15000)}, {DO(SETTLED, WAIT, 0)}},
     {"it owes a join", {AT(14999, SETTLED), OWES(15000)}, {DO(SETTLED, WAIT, 15000)}},
     {"it is deaf", {AT(15000, SETTLED), OWES(15000)}, {DO(SETTLED, RECONNECT, 0)}},
@@ -96,6 +107,7 @@ static const struct {
     {CLIENT_AWAITING_TURN, "SSSKS", "SSSSS", "SSSSS", "SSSSS", "SSSSS"},
     {CLIENT_AWAITING_REJOIN, "HSSKH", "HSSHH", "HHHHH", "HSSHH", "SSSSS"},
     {CLIENT_DRAINING, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
+    {CLIENT_AWAITING_SHUTDOWN, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
     {CLIENT_NODE_LOST, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
     {CLIENT_QUEUED, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
     {CLIENT_CONNECTING, "HKHKH", "HHHHH", "HHHHH", "HHHHH", "AAAAA"},
@@ -163,6 +175,14 @@ static void the_turns_leave_time_for_the_last_client(void **state)
     assert_int_equal(move_turns_ms(3000, 1000), 500);
 }
 
+static void an_endpoint_waits_for_what_the_calls_have_left(void **state)
+{
+    (void)state; /* H-7202 */
+    assert_int_equal(move_endpoint_wait_us(0, 600000), MS(5000));
+    assert_int_equal(move_endpoint_wait_us(MS(3000), 7000), MS(4000));
+    assert_int_equal(move_endpoint_wait_us(MS(7100), 7000), 0);
+}
+
 static void a_late_timer_is_made_up_for_and_a_pause_is_not(void **state)
 {
     (void)state;
@@ -221,6 +241,7 @@ int main(void)
         cmocka_unit_test(without_a_successor_nobody_is_told),
         cmocka_unit_test(a_client_returns_only_while_its_node_has_the_time_for_its_buffer),
         cmocka_unit_test(the_turns_leave_time_for_the_last_client),
+        cmocka_unit_test(an_endpoint_waits_for_what_the_calls_have_left),
         cmocka_unit_test(a_late_timer_is_made_up_for_and_a_pause_is_not),
         cmocka_unit_test(a_drainers_batch_begins_only_if_its_pause_fits),
         cmocka_unit_test(the_last_batch_needs_no_pause),

@@ -1,0 +1,202 @@
+// A deploy in which the old application ends before its clients join the next node, beside all that can delay that end.
+// `make phoenix` runs this with Phoenix.
+// @slow waits for real timeouts, and needs the program of 1.1.0
+// @partly-timed
+"use strict";
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const path = require("node:path");
+const { after, before, it } = require("node:test");
+const { Conn } = require("../client");
+const { TIMED, ctl, eventually, httpGet, sleep } = require("../harness");
+const { RELEASES } = require("../support/releases");
+const moves = require("../support/moves_rig");
+
+const { MovesRig, PATIENT, REAL, checkMoved, enlisted, many, movedTo, whileWriting, writersOf } = moves;
+const RELEASE = RELEASES.find(({ version }) => version === "1.1.0");
+const HAS_COWBOY = REAL && fs.existsSync(path.join(process.env.MIX_BUILD_PATH, "lib/plug_cowboy"));
+const QUICK = { params: { quick_rejoin: true }, rejoinAfterMs: () => 0 };
+const KINDS = [{}, QUICK, { topics: ["kept:1", "room:bytes"] }];
+const STREAMS = `sockets: [{path: /api, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
+services:
+  - {service: user_service, nodes: [@OLD@], module: TestService.Supporter, function: get_config, args: [user_service]}
+`;
+let rig;
+
+before(async () => (rig = await MovesRig.start()));
+after(() => rig?.run.stop());
+
+const waitAt = (node, gate, count = 1) =>
+  eventually(async () => (await node.run(`Moves.waiting(:${gate})`)) === `${count}`, `${count} wait at ${gate}`);
+// The node may end before it could answer.
+const openSoon = (node, gate) => node.run(`spawn(fn -> Process.sleep(100); Moves.open(:${gate}) end)`);
+const areTold = (clients) => eventually(() => writersOf(clients).every(({ errors }) => errors.length), "all are told");
+
+// Stops the old node under writers, who must lose nothing, and join only after its save.
+async function replace({ old, next, clients }, stop = () => old.kill("SIGTERM")) {
+  await old.run("Moves.Store.set_save_ms(500)");
+  await whileWriting(clients, () => stop().then(() => old.exited));
+  await rig.checkPushes(clients, next);
+  checkMoved(clients);
+  rig.checkSavedFirst(clients, old);
+}
+
+it("clients wait for a slow handler, and for a silent client only a second (H-7201, H-7202)", async (t) => {
+  const scene = await rig.deploy(t, [{}, ...KINDS], { more: "" });
+  const [silent, ...clients] = scene.clients;
+  silent.socket.conn.pause();
+  clients[0].writers[0].push({ ms: 2500 });
+  await replace({ ...scene, clients });
+  silent.socket.conn.resume();
+  await movedTo([silent], scene.next);
+  assert.doesNotMatch(scene.gateway.log(Infinity), /still busy|cannot be warned/);
+});
+
+it("after System.stop/0 too, and on Cowboy", { skip: REAL && !HAS_COWBOY && "needs plug_cowboy" }, async (t) => {
+  if (REAL) {
+    await (await rig.onlyNode()).kill();
+    await rig.node("a", { server: "cowboy" });
+  }
+  const scene = await rig.deploy(t, KINDS);
+  await replace(scene, () => scene.old.run("System.stop()"));
+});
+
+it("clients are served while other applications stop before the endpoint's (H-7200)", async (t) => {
+  const scene = await rig.deploy(t, KINDS);
+  const { old, clients } = scene;
+  await old.run("Moves.Late.start()");
+  old.process.kill("SIGTERM");
+  await waitAt(old, "late");
+  await rig.checkPushes(clients, old);
+  checkMoved(clients, 0);
+  await replace(scene, () => openSoon(old, "late"));
+});
+
+it("and while the page of an older gateway runs (H-7200)", async (t) => {
+  const old = await rig.onlyNode();
+  const first = await rig.gateway(t, { application: ", pages: true" });
+  await first.waitLine(/ready for pages/, 60000, 0);
+  const second = await rig.gateway(t);
+  const clients = await rig.clients(t, second, KINDS);
+  await old.run("Moves.shut(:page)");
+  const page = httpGet(first.port, "/");
+  await waitAt(old, "page");
+  const next = await rig.successor(first, second);
+  await enlisted(old, first, second);
+  old.process.kill("SIGTERM");
+  await sleep(2000); // The second gateway's sentinel ends now.
+  checkMoved(clients, 0);
+  await replace({ old, next, clients }, () => openSoon(old, "page"));
+  assert.equal((await page).body, "done");
+});
+
+it("a function's stream on the node leaves the endpoint enough time (H-7202)", async (t) => {
+  const old = await rig.onlyNode();
+  const scene = await rig.deploy(t, KINDS, { more: STREAMS.replace("@OLD@", old.node) });
+  const conn = await (await Conn.open(scene.gateway, undefined, { path: "/api/websocket" })).join();
+  t.after(() => conn.terminate());
+  await eventually(async () => (await conn.call("echo", { msg: "m" })).push.success, "the functions are there");
+  const stream = { service: "user_service", request_type: "stream_ticks", request_id: "s", args: { ms: 600000 } };
+  conn.send(["1", "s", "api:lobby", "api", stream]);
+  while (!/"tick":1/.test(await conn.recv()));
+  await replace(scene);
+});
+
+it("the clients of two endpoints wait for the application's end (H-7200)", async (t) => {
+  const old = await rig.onlyNode();
+  const second = "}, {nodes: [a@127.0.0.1, b@127.0.0.1, c@127.0.0.1], endpoint: Moves.Admin";
+  const gateway = await rig.gateway(t, { application: second });
+  async function startAdmin(node) {
+    await node.run("Moves.start_admin()");
+    await gateway.waitLine(new RegExp(`ready for clients.*${node.node}.*Moves.Admin`), 60000, 0);
+  }
+  await startAdmin(old);
+  const clients = await rig.clients(t, gateway, [...KINDS, { path: "/admin" }, { ...QUICK, path: "/admin" }]);
+  const next = await rig.successor(gateway);
+  t.after(() => next.kill()); // The stand-in's drainer ends the channels of all endpoints, also in a later test.
+  await startAdmin(next);
+  await enlisted(old, gateway);
+  await replace({ old, next, clients });
+});
+
+it("clients beyond the backlog wait too, and the log names the remedy (H-7201)", async (t) => {
+  const scene = await rig.deploy(t, [...many(5), ...many(5, QUICK)], { application: ", rejoin_rate: 2" });
+  await replace(scene);
+  assert.match(scene.gateway.log(Infinity), /cannot be warned in advance.* clients=4 .*rejoin_rate to a third/);
+});
+
+it("the batches of a drainer are left to Phoenix (H-7201)", async (t) => {
+  const { old, next, gateway, clients } = await rig.deploy(t, many(6, { path: "/paced" }));
+  await old.kill("SIGTERM");
+  await movedTo(clients, next);
+  checkMoved(clients);
+  assert.match(gateway.log(Infinity), /cannot be warned in advance.* path="\/paced" .*several batches/);
+});
+
+it("an endless handler and an endless save hold up nobody for ever (H-7202, H-7203)", async (t) => {
+  const { old, next, gateway, clients } = await rig.deploy(t, many(2));
+  await old.run("Moves.shut(:slow); Moves.shut(:save)");
+  clients[0].writers[0].push({ gate: "slow" });
+  await waitAt(old, "slow");
+  old.process.kill("SIGTERM");
+  await whileWriting([clients[1]], () => movedTo(clients, next));
+  await waitAt(old, "save");
+  await rig.checkPushes([clients[1]], next);
+  assert.match(gateway.log(Infinity), /channels are still busy[^]*old node is still shutting down/);
+  await old.kill();
+});
+
+// OTP 25 keeps its links for a second after its applications have ended.
+it("clients do not wait for the link's end (H-7203)", { skip: !TIMED && "needs TIMED=1" }, async (t) => {
+  const scene = await rig.deploy(t, [QUICK]);
+  await replace(scene);
+  const [ended, joined] = rig.ledger(scene.clients[0].writers[0]).filter(({ what }) => !/^\d/.test(what)).slice(1);
+  assert.ok(joined.at - ended.at < 1000, `${joined.at - ended.at} ms, for a save of 500`);
+});
+
+it("a gateway that hangs is awaited only once (H-7200)", async (t) => {
+  const old = await rig.onlyNode();
+  const gateway = await rig.gateway(t);
+  await enlisted(old, gateway);
+  gateway.process.kill("SIGSTOP");
+  await old.kill("SIGTERM").finally(() => gateway.process.kill("SIGCONT"));
+  assert.equal(old.lines.filter((line) => /the shutdown waits/.test(line)).length, 1, old.log());
+});
+
+it("without a successor, nobody is told early, and the clients outlast the restart (H-5305)", async (t) => {
+  const { old, next, gateway, clients } = await rig.deploy(t, many(3));
+  assert.equal((await ctl(gateway, "cordon", next.node)).code, 0);
+  await old.kill("SIGTERM");
+  await whileWriting(clients, () => ctl(gateway, "uncordon", next.node));
+  await rig.checkPushes(clients, next);
+  checkMoved(clients);
+});
+
+it("an upgrade takes over clients that wait for the application's end (H-5306)", async (t) => {
+  const { old, next, gateway, clients } = await rig.deploy(t, many(4), { workers: 2 });
+  await old.run("Moves.Store.set_save_ms(500)");
+  for (const writer of writersOf(clients)) writer.push({ ms: 3000 });
+  old.process.kill("SIGTERM");
+  await areTold(clients);
+  await Promise.all([ctl(gateway, "upgrade"), old.exited]);
+  await eventually(() => clients.every(({ closes }) => closes.length > 0), "all are closed");
+  await rig.checkPushes(clients, next);
+});
+
+for (const oldFirst of [true, false])
+  it(`1.1.0 shares the node, as its ${oldFirst ? "first" : "last"} gateway`, { skip: RELEASE.skip }, async (t) => {
+    await (await rig.onlyNode()).kill();
+    const old = await rig.onlyNode();
+    const kinds = [{ binary: RELEASE.program, more: `defaults: 1.1\n${PATIENT}` }, {}];
+    const gateways = [];
+    for (const options of oldFirst ? kinds : kinds.reverse()) {
+      gateways.push(await rig.gateway(t, options));
+      await enlisted(old, ...gateways);
+    }
+    const [earlier, current] = oldFirst ? gateways : [...gateways].reverse();
+    const [theirs, clients] = [await rig.clients(t, earlier, KINDS), await rig.clients(t, current, KINDS)];
+    const next = await rig.successor(...gateways);
+    await whileWriting(theirs, () => replace({ old, next, clients }));
+    await rig.checkPushes(theirs, next);
+    checkMoved(theirs);
+  });
