@@ -2,6 +2,8 @@ defmodule FieldsTest do
   use ExUnit.Case, async: true
   use Beamgate.Test
 
+  alias Beamgate.Service.Picker
+  alias Beamgate.Service.Runtime.{ScalarText, Selection}
   alias Blog.Post
 
   @ada [user: "ada"]
@@ -94,6 +96,67 @@ defmodule FieldsTest do
   defp grouped(depth) do
     parts = for _ <- 1..Enum.random(1..3), do: grouped(Enum.random(0..(depth - 1)))
     Enum.random([parts, MapSet.new(parts), Map.new(parts, &{Enum.random(~w(id at author name replies red)), &1})])
+  end
+
+  test "F-7600: for drawn fields and results, the compiled selection equals the general one" do
+    :rand.seed(:exsss, String.to_integer(System.get_env("SEED", "1")))
+    ScalarText.refresh()
+    selections = for _ <- 1..12, do: selection(2)
+
+    paths =
+      for {fields, picker} <- Enum.zip(selections, compile(selections)), _ <- 1..250 do
+        {returned, scalars} = {value(fields), Enum.random([:text, :structs])}
+        general = Selection.result(fn -> returned end, fields, fn _, _ -> :unusual end, scalars)
+        assert Selection.result(fn -> returned end, fields, picker, scalars) === general
+        assert :binary.match(:erlang.term_to_binary(general), "secret") == :nomatch
+        path_of(returned, picker)
+      end
+
+    assert %{compiled: compiled, general: general} = Enum.frequencies(paths)
+    assert compiled > 300 and general > 300
+  end
+
+  defp selection(depth) do
+    for name <- Enum.take_random([:id, :at, :year, :map, :author, :"odd name"], Enum.random(1..3)),
+        do: {name, if(depth > 0 and Enum.random(1..3) == 1, do: selection(depth - 1))}
+  end
+
+  defp compile(selections) do
+    body =
+      quote do
+        def pickers, do: unquote(Enum.map(selections, &Picker.capture/1))
+        unquote_splicing(Picker.definitions(selections, Selection))
+      end
+
+    {:module, module, _, _} = Module.create(FieldsTest.Pickers, body, __ENV__)
+    module.pickers()
+  end
+
+  defp value(nil), do: Enum.random([1, "text", nil, [1], %{all: 1}, {1}, @not_loaded | scalars()])
+
+  defp value(fields) do
+    case Enum.random(1..24) do
+      1 -> Enum.random([nil, [], 1, :none, {:a, :tuple}, ~D[2026-03-01]])
+      2 -> Map.merge(record(fields), @not_loaded)
+      3 -> MapSet.new([record(fields)])
+      4 -> Map.new(Map.delete(record(fields), :__struct__), fn {name, value} -> {"#{name}", value} end)
+      5 -> Map.delete(record(fields), elem(Enum.random(fields), 0))
+      6 -> [record(fields) | record(fields)]
+      n when n in 7..11 -> [value(fields), value(fields)]
+      _ -> record(fields)
+    end
+  end
+
+  defp record(fields) do
+    unchosen = Enum.random([%{draft: "secret"}, %{__struct__: Post, draft: "secret"}])
+    Map.merge(unchosen, Map.new(fields, fn {name, inner} -> {name, value(inner)} end))
+  end
+
+  defp path_of(returned, picker) do
+    Selection.pick(returned, picker, %{})
+    :compiled
+  catch
+    :unusual -> :general
   end
 
   test "F-210: drawn dates and decimals have the text that the gateway gives them" do

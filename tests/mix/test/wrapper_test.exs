@@ -33,7 +33,10 @@ defmodule WrapperTest do
   end
 
   test "F-212: of tuples, only an error leaves the node unselected" do
-    for shape <- [&Selection.result(fn -> &1 end, [id: nil], :text), &Items.map(&1, fn item -> item end)] do
+    for shape <- [
+          &Selection.result(fn -> &1 end, [id: nil], fn _, _ -> :unusual end, :text),
+          &Items.map(&1, fn item -> item end)
+        ] do
       assert {:"$unsendable", [], _} = shape.({:ok, [%Blog.Post{}], %{page: 1}})
       assert shape.({:error, :closed, "Closed"}) == {:error, :closed, "Closed"}
     end

@@ -8,8 +8,8 @@ defmodule Beamgate.Service.Home do
   @files Path.wildcard(Path.join(__DIR__, "runtime/*.ex"))
   for file <- @files, do: @external_resource(file)
   @sources Enum.map(@files, &{Path.basename(&1, ".ex"), File.read!(&1)})
-  @for_selections ~w(selection selection_check scalar_text result_types)
-  @for_streams ~w(producer credit scope_check)
+  @for_selections ~w(selection selection_check scalar_text result_types heap)
+  @for_streams ~w(producer batch credit scope_check)
   @for_twins ~w(changes subscriber)
 
   @doc "Defines the modules that a service needs beside itself, and returns the prefix of the runtime's names."

@@ -1,6 +1,9 @@
 defmodule Beamgate.Service.Runtime.Selection do
   @moduledoc false
   # Applies the option `fields` to a result (F-210).
+  #
+  # Ordinary records are selected by their picker, which Beamgate.Service.Picker has compiled. If a result has anything
+  # else, the general selection starts over. Only that one knows string keys, sets and the reasons of failures (F-7600).
 
   alias Beamgate.Service.Runtime.{ResultTypes, ScalarText}
 
@@ -10,6 +13,8 @@ defmodule Beamgate.Service.Runtime.Selection do
   @type scalars :: :text | :structs
   @typedoc "The path is for gateways that log only a term's atoms."
   @type failure :: {:"$unsendable", path :: [atom()], String.t()}
+  @typedoc "Selects from a map that has all the fields under atom keys."
+  @type picker :: (map(), ScalarText.modules() -> map() | :unusual)
 
   # The innermost field comes first. A struct's field is followed by the struct's module.
   @typep path :: [atom() | {:struct, module()}]
@@ -20,21 +25,52 @@ defmodule Beamgate.Service.Runtime.Selection do
   Calls `function`, and selects from what it returns or throws. A failure is returned as a tuple that is no error, since
   gateways may repeat a call after an error or an exception.
   """
-  @spec result((() -> term()), t(), scalars()) :: term() | failure()
-  def result(function, fields, scalars) do
+  @spec result((() -> term()), t(), picker(), scalars()) :: term() | failure()
+  def result(function, fields, picker, scalars) do
     case outcome(function) do
-      {:ok, value} -> try_select(value, fields, scalars)
+      {:ok, value} -> try_pick(value, fields, picker, scalars)
       error when elem(error, 0) in [:error, :EXIT, :badrpc] -> error
-      value -> with({:ok, selected} <- try_select(value, fields, scalars), do: selected)
+      value -> with({:ok, selected} <- try_pick(value, fields, picker, scalars), do: selected)
     end
   end
 
   @doc "Selects from an item of a stream, or raises."
-  @spec item!(term(), t()) :: term()
-  def item!(item, fields) do
-    case try_select(item, fields, :text) do
+  @spec item!(term(), t(), picker()) :: term()
+  def item!(item, fields, picker) do
+    case try_pick(item, fields, picker, :text) do
       {:ok, selected} -> selected
       {:"$unsendable", _, text} -> raise text
+    end
+  end
+
+  @doc "For a picker: takes the value of a field without a list. Throws `:unusual` if it cannot be sent."
+  @spec whole(term(), ScalarText.modules()) :: term()
+  def whole(%{__struct__: Ecto.Association.NotLoaded}, _), do: throw(:unusual)
+  def whole(%module{} = scalar, as_text) when is_map_key(as_text, module), do: ScalarText.convert(scalar)
+  def whole(value, _), do: value
+
+  @doc "For a picker: selects from a record, a list of records, or `nil`. Throws `:unusual` at anything else."
+  @spec pick(term(), picker(), ScalarText.modules()) :: term()
+  def pick(%module{}, _, _) when module in [Ecto.Association.NotLoaded, MapSet | @scalars], do: throw(:unusual)
+  def pick(%{} = record, picker, as_text), do: with(:unusual <- picker.(record, as_text), do: throw(:unusual))
+  def pick(nil, _, _), do: nil
+  def pick(items, picker, as_text), do: pick_items(items, picker, as_text, [])
+
+  @spec pick_items(term(), picker(), ScalarText.modules(), [term()]) :: [term()]
+  defp pick_items([item | items], picker, as_text, done),
+    do: pick_items(items, picker, as_text, [pick(item, picker, as_text) | done])
+
+  defp pick_items([], _, _, done), do: :lists.reverse(done)
+  defp pick_items(_, _, _, _), do: throw(:unusual)
+
+  @spec try_pick(term(), t(), picker(), scalars()) :: {:ok, term()} | failure()
+  defp try_pick(value, fields, picker, scalars) do
+    as_text = if scalars == :text, do: ScalarText.modules(), else: %{}
+
+    try do
+      {:ok, pick(value, picker, as_text)}
+    catch
+      :unusual -> try_select(value, fields, as_text)
     end
   end
 
@@ -45,9 +81,9 @@ defmodule Beamgate.Service.Runtime.Selection do
     thrown -> thrown
   end
 
-  @spec try_select(term(), t(), scalars()) :: {:ok, term()} | failure()
-  defp try_select(value, fields, scalars) do
-    {:ok, select(value, fields, [], if(scalars == :text, do: ScalarText.modules(), else: %{}))}
+  @spec try_select(term(), t(), ScalarText.modules()) :: {:ok, term()} | failure()
+  defp try_select(value, fields, as_text) do
+    {:ok, select(value, fields, [], as_text)}
   catch
     {path, reason} ->
       place = if path == [], do: "fields", else: Enum.join(path, ".")

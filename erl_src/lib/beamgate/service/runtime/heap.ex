@@ -1,0 +1,52 @@
+defmodule Beamgate.Service.Runtime.Heap do
+  @moduledoc false
+  # Lets a call with `fields` start with a heap that holds a page of records (F-7601). A new process would otherwise
+  # collect its garbage about ten times while its heap grows.
+  #
+  # Thousands of calls may wait in their functions, so only a call that finds its slot free gets such a heap. A slot
+  # holds the time at which it is free again, since a killed call cannot give it back.
+
+  @words 17_731
+  @slots 64
+  @lease_s 600
+  @free 0
+
+  @doc "Calls `function` in this process, with a larger heap if few other calls have one."
+  @spec with_room((() -> result)) :: result when result: var
+  def with_room(function) do
+    {slots, slot, now_s} = {slots(), :erlang.phash2(self(), @slots) + 1, :os.system_time(:second)}
+    {free_at, lease_end} = {:atomics.get(slots, slot), now_s + @lease_s}
+
+    if free_at < now_s and may_grow?() and :atomics.compare_exchange(slots, slot, free_at, lease_end) == :ok do
+      try do
+        grow()
+        function.()
+      after
+        :atomics.compare_exchange(slots, slot, lease_end, @free)
+      end
+    else
+      function.()
+    end
+  end
+
+  # The Elixir gateway may call a function of its own node in a process that is already large.
+  @spec may_grow?() :: boolean()
+  defp may_grow? do
+    [total_heap_size: words, max_heap_size: limit] = Process.info(self(), [:total_heap_size, :max_heap_size])
+    words < @words and limit.size == 0
+  end
+
+  # The flag is restored at once, so that the function does not see it, and a later collection may shrink the heap.
+  @spec grow() :: term()
+  defp grow do
+    usual = Process.flag(:min_heap_size, @words)
+    :erlang.garbage_collect()
+    Process.flag(:min_heap_size, usual)
+  end
+
+  @spec slots() :: :atomics.atomics_ref()
+  defp slots do
+    with nil <- :persistent_term.get(__MODULE__, nil),
+         do: tap(:atomics.new(@slots, []), &:persistent_term.put(__MODULE__, &1))
+  end
+end

@@ -1,0 +1,48 @@
+# The slots belong to the whole node, so no other test may run meanwhile.
+defmodule HeapTest do
+  use ExUnit.Case
+
+  @wait_ms 60_000
+
+  # Starts a call of a function with `fields`, which waits until it is told how to end.
+  defp start_calls(count, options \\ []) do
+    {:ok, [%{mfa: {Blog, posts, []}} | _]} = Blog.get_config()
+    test = self()
+
+    Blog.prepare(fn ->
+      send(test, {:waits, self()})
+      receive do: (ending -> ending.())
+    end)
+
+    for _ <- 1..count do
+      {call, _} = Process.spawn(fn -> apply(Blog, posts, []) end, [:monitor | options])
+      assert_receive {:waits, ^call}, @wait_ms
+      call
+    end
+  end
+
+  defp finish(calls, ending) do
+    for call <- calls, uniq: true do
+      send(call, ending)
+      assert_receive {:DOWN, _, _, ^call, reason}, @wait_ms
+      reason
+    end
+  end
+
+  defp large(calls), do: Enum.count(calls, &(elem(Process.info(&1, :heap_size), 1) > 10_000))
+
+  test "F-7601: only few waiting calls have a large heap, and each end gives it to another" do
+    for ending <- [fn -> nil end, fn -> exit(:failed) end, fn -> nil end] do
+      calls = start_calls(1000)
+      assert large(calls) in 32..64
+      finish(calls, ending)
+    end
+  end
+
+  test "F-7601: a process with a heap limit keeps its heap, and a function may set a small limit" do
+    limited = start_calls(20, max_heap_size: 10_000)
+    assert large(limited) == 0
+    assert finish(limited, fn -> nil end) == [:normal]
+    assert finish(start_calls(20), fn -> Process.flag(:max_heap_size, 5000) && nil end) == [:normal]
+  end
+end
