@@ -623,6 +623,13 @@ static bool ops_is_behind(void *ctx, handle_t channel)
     return unsent >= BEHIND_BYTES || unsent >= t->shared->o.max_buffered_bytes / 2;
 }
 
+static void ops_shorten_queue(void *ctx, handle_t channel, bool is_short)
+{
+    const struct channel *ch = channel_by_handle(ctx, channel);
+    if (ch)
+        transport_shorten_queue(ch->socket->transport, is_short);
+}
+
 /* Below this mark one more frame of any size fits (E-013). Streams wait earlier, and so leave room for results. */
 static bool ops_is_full(void *ctx, handle_t channel)
 {
@@ -662,6 +669,7 @@ struct client_ops phoenix_client_ops(struct phoenix *px)
                                .push_packed = ops_push_packed,
                                .reply = ops_reply,
                                .is_behind = ops_is_behind,
+                               .shorten_queue = ops_shorten_queue,
                                .is_full = ops_is_full,
                                .liveness = ops_liveness,
                                .hold = ops_hold,

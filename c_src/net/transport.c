@@ -179,6 +179,12 @@ void transport_close_with(struct transport *t, unsigned code, struct slice reaso
     transport_ended(t);
 }
 
+void transport_shorten_queue(struct transport *t, bool is_short)
+{
+    if (t->state == TRANSPORT_OPEN && t->ops->shorten_queue)
+        t->ops->shorten_queue(t, is_short);
+}
+
 void transport_pause(struct transport *t, bool paused)
 {
     if (t->paused == paused)

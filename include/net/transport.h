@@ -58,6 +58,8 @@ struct transport_ops {
     void (*close_if_idle)(struct transport *t);
     /* Adds the output that the client may still be reading. NULL if the transport has none. */
     void (*add_work)(const struct transport *t, struct stop_work *work);
+    /* See transport_shorten_queue(). NULL if the transport has no connection of its own. */
+    void (*shorten_queue)(struct transport *t, bool is_short);
 };
 
 /* What the transport tells the socket: message* ended release. */
@@ -188,6 +190,8 @@ void transport_close_with(struct transport *t, unsigned code, struct slice reaso
 /* Stops reading from the client, or goes on. What has been read is still delivered. The idle timeout starts anew
  * after a pause, and a pause is no part of a flood. */
 void transport_pause(struct transport *t, bool paused);
+/* Lets the kernel take only little that it cannot send yet, or again as much as it likes (E-7602). */
+void transport_shorten_queue(struct transport *t, bool is_short);
 /* Bytes of frames that the kernel has not taken yet. */
 size_t transport_unsent(const struct transport *t);
 

@@ -170,6 +170,13 @@ static bool ops_is_behind(void *ctx, handle_t channel)
     return clients->is_behind && clients->is_behind(clients->ctx, channel);
 }
 
+static void ops_shorten_queue(void *ctx, handle_t channel, bool is_short)
+{
+    const struct client_ops *clients = &((const struct executor *)ctx)->clients;
+    if (!run_of(ctx, channel) && clients->shorten_queue)
+        clients->shorten_queue(clients->ctx, channel, is_short);
+}
+
 /* A run has one answer, which always has room. Its handle is no channel of the edge. */
 static bool ops_is_full(void *ctx, handle_t channel)
 {
@@ -232,6 +239,7 @@ struct client_ops executor_client_ops(struct executor *ex)
                                .take = ops_take,
                                .wants_terms = ops_wants_terms,
                                .is_behind = ops_is_behind,
+                               .shorten_queue = ops_shorten_queue,
                                .is_full = ops_is_full,
                                .liveness = ops_liveness,
                                .hold = ops_hold,

@@ -1,13 +1,13 @@
 // An exposed stream goes at its reader's pace, and holds little while it rests. The exports are larger than the
 // backlog's limit and the kernel's buffers together, so each would fail if its producer were not held.
-// @again with release 1.0.0
+// @again with releases 1.0.0 and 1.1.0
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
 const { after, before, describe, it } = require("node:test");
 const { promisify } = require("node:util");
 const { Conn } = require("../client");
-const { POSIX, ROOT, Run, ctl, eventually, sleep } = require("../harness");
+const { LINUX_ONLY, POSIX, ROOT, Run, ctl, eventually, sleep } = require("../harness");
 const { open, post, read } = require("../support/http_client");
 const { PollConn, Poller } = require("../support/poller");
 const { RELEASES } = require("../support/releases");
@@ -172,6 +172,26 @@ describe("an export waits for its reader (E-5500)", () => {
     await small.stop();
   });
 
+  it("in batches, each of many readers gets its own rows (E-7601)", async () => {
+    const names = upTo(12).map((n) => `stranger${n}`);
+    const conns = await Promise.all(names.map((name) => stalled("rows", { name, count: 2500, bytes: 10 })));
+    await Promise.all(conns.map(async (conn, i) => assertWhole(await itemsOf(conn), names[i], 2500)));
+    await Promise.all(conns.map((conn) => conn.close()));
+  });
+
+  it("little of it lies ahead of the answer to a heartbeat (E-7602)", { skip: LINUX_ONLY }, async () => {
+    const conn = await stalled("rows", { name: "ahead", ...ENDLESS });
+    await stands("ahead");
+    const received = await gateway.metric("client_frames_in_total");
+    conn.send([null, "3", "phoenix", "heartbeat", {}]);
+    await eventually(async () => (await gateway.metric("client_frames_in_total")) > received, "the heartbeat");
+    conn.ws.resume();
+    let bytes = 0;
+    for (let frame = ""; !frame.startsWith('[null,"3"'); bytes += frame.length) frame = await conn.inbox.take();
+    conn.terminate();
+    assert.ok(bytes < 1.5e6, `${bytes} bytes came first`);
+  });
+
   it("by server-sent events", async () => {
     const headers = { authorization: null, accept: "text/event-stream" };
     const response = await open(gateway, "/api/exports/rows?user_id=u", { name: "events", ...ROWS }, headers);
@@ -316,6 +336,15 @@ it("a gateway of 1.0.0 gives no credit, and its streams are not held (E-5500)", 
   const older = await run.gateway(settings(), { name: "older", binary: program });
   const conn = await stalled("rows", { name: "older", count: 60, bytes: ROWS.bytes }, older);
   assertWhole(await itemsOf(conn), "older", 60);
+  await conn.close();
+  await older.stop();
+});
+
+const unbatched = RELEASES.find(({ version }) => version === "1.1.0");
+it("a gateway of 1.1.0 gets no batches (E-7601)", { skip: unbatched.skip }, async () => {
+  const older = await run.gateway(settings(), { name: "unbatched", binary: unbatched.program });
+  const conn = await stalled("rows", { name: "unbatched", count: 5000, bytes: 10 }, older);
+  assertWhole(await itemsOf(conn), "unbatched", 5000);
   await conn.close();
   await older.stop();
 });

@@ -113,6 +113,7 @@ const KINDS = {
   selected_unloaded: { name: "selected", error: INTERNAL, args: () => ({ is_loaded: false }) },
   exposed_decimal: { ok: decimal },
   exposed_export: { type: "stream", isBare: true, args: () => ({ n: 6 }), last: (q) => last(q) + 1 },
+  exposed_batches: { type: "stream", isBare: true, args: () => ({ n: 60 }), last: (q) => last(q) + 1 },
   exposed_stream: { type: "stream", isBare: true, args: few, last: (q) => last(q) + 1 },
   exposed_endless: { name: "exposed_stream", type: "stream", isBare: true, args: endless, stop: true },
 

@@ -85,6 +85,7 @@ const DRAWN = {
   "requests.ash_errors": SWITCH,
   "requests.plain_decimals": SWITCH,
   "requests.buffer_streams": SWITCH,
+  "requests.short_stream_queue": SWITCH,
   "requests.max_sticky": [8, 0, DEFAULT],
   "requests.hook_node": [DEFAULT, DEFAULT, ({ steadyNode }) => steadyNode],
   "requests.code_nodes": [({ steadyNode }) => [steadyNode], DEFAULT, DEFAULT],

@@ -219,6 +219,14 @@ defmodule SoakService.Marked do
     Stream.concat([v], Stream.map(numbers, &(Process.sleep(ms * &1) && [v, &1, %SoakService.Row{v: &1}])))
   end
 
+  # Its items go in batches from the 33rd on (E-7601).
+  @spec exposed_batches(String.t(), non_neg_integer()) :: Enumerable.t()
+  @expose allow: :any_authenticated, max_bytes: [v: 10_000], result_encoder: {Function, :identity}
+  def exposed_batches(v, n) do
+    {:ok, v} = SoakService.echo(v)
+    Stream.concat([v], Stream.map(1..(n + 1), &[v, &1, ""]))
+  end
+
   # Six of its items spend a whole credit (E-5500), so the later ones need the gateway's answer.
   @spec exposed_export(String.t(), non_neg_integer()) :: Enumerable.t()
   @expose allow: :any_authenticated, max_bytes: [v: 10_000], result_encoder: {Function, :identity}

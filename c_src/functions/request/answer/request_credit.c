@@ -34,10 +34,12 @@ static size_t window_bytes(const struct request *r)
     return part < WINDOW_BYTES ? part : WINDOW_BYTES;
 }
 
-void credit_put_pair(const struct request *r, struct buf *out)
+void credit_put_pairs(const struct request *r, struct buf *out)
 {
     term_put_atom(out, "stream_credit");
     term_put_uint(out, window_bytes(r));
+    term_put_atom(out, "stream_batches");
+    term_put_atom(out, "true");
 }
 
 /* {'$credit', Pid, Bytes} */
@@ -99,11 +101,28 @@ int credit_note_queued(const struct request *r, struct slice msg)
     return settle(r, asked.pid);
 }
 
-int credit_answer(const struct request *r, struct slice msg)
+static void shorten_queue(struct request *r, bool is_short)
+{
+    const struct client_ops *client = &r->gw->o.client;
+    r->stream.has_short_queue = is_short;
+    if (client->shorten_queue)
+        client->shorten_queue(client->ctx, r->channel, is_short);
+}
+
+void credit_end(struct request *r)
+{
+    if (r->stream.has_short_queue)
+        shorten_queue(r, false);
+}
+
+int credit_answer(struct request *r, struct slice msg)
 {
     struct credit_request asked;
     if (!read_request(msg, &asked))
         return BG_OK;
+    /* This is repeated for each request, since the end of the client's other stream may have undone it. */
+    if (is_on(r->gw->o.set.short_stream_queue))
+        shorten_queue(r, true);
     if (!r->backlog)
         return grant(r, asked.pid, asked.bytes);
     backlog_credit(r)->queued -= asked.bytes;

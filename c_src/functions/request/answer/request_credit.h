@@ -4,15 +4,19 @@
 
 #include "../record/request_record.h"
 
+enum { CREDIT_KEY_COUNT = 2 };
+
 /* Returns whether the request is a stream whose producer is given credit. */
 bool credit_applies(const struct request *r);
-/* Writes the key and the value that tell the producer so, for its request_info. */
-void credit_put_pair(const struct request *r, struct buf *out);
+/* Writes the CREDIT_KEY_COUNT keys and values of its request_info that offer the producer credit and batches. */
+void credit_put_pairs(const struct request *r, struct buf *out);
 /* Takes a message of the stream whose turn has come. Answers it if it asks for credit, and ignores any other. Returns
  * BG_OK, or BG_ENOMEM if the producer would wait in vain. */
-int credit_answer(const struct request *r, struct slice msg) MUST_CHECK;
+int credit_answer(struct request *r, struct slice msg) MUST_CHECK;
 /* Takes a message that has just joined the backlog. If it asks for credit, it may get that before its turn (E-7600).
  * Returns as credit_answer(). */
 int credit_note_queued(const struct request *r, struct slice msg) MUST_CHECK;
+/* Called when a stream ends. Gives its client the kernel's usual queue again (E-7602). */
+void credit_end(struct request *r);
 
 #endif

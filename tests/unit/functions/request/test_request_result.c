@@ -325,6 +325,49 @@ static void a_stream_ends_where_a_piece_has_no_json(void **state)
     assert_int_equal(w->streams, 0);
 }
 
+static void a_batch_stands_for_its_messages(void **state) /* E-7601 */
+{
+    struct fake_world *w = *state;
+    calls(w, "feed", ", response_type: :stream", "1");
+    sends(w, "{:\"$batch\", []}");
+    sends(w, "{:\"$batch\", :no_list}");
+    sends(w, "{:\"$batch\", [{:\"$batch\", [{:result, 0}]}, :noise]}");
+    assert_int_equal(w->frames, 3);
+    sends(w, "{:\"$batch\", [{:result, 2}, {:result, 3}, {:result, {:no, :json}}, {:result, 5}]}");
+    assert_frame(w, 5, ERROR_PUSH(INTERNAL));
+    assert_int_equal(w->frames, 6);
+    assert_int_equal(w->streams, 0);
+}
+
+static bool is_queue_short;
+
+static void note_queue(void *ctx, handle_t channel, bool is_short)
+{
+    (void)ctx;
+    (void)channel;
+    is_queue_short = is_short;
+}
+
+static void with_short_queue(struct gateway_options *o)
+{
+    o->set.short_stream_queue = TOGGLE_ON;
+    o->client.shorten_queue = note_queue;
+}
+
+static void the_queue_is_short_only_during_an_export(void **state) /* E-7602 */
+{
+    struct fake_world *w = *state;
+    fake_world_fini(w);
+    fake_world_init(w, with_short_queue);
+    calls(w, "feed", ", response_type: :stream", "1");
+    sends(w, "{:result, 2}");
+    assert_false(is_queue_short);
+    sends(w, "{:\"$credit\", :relay, 131072}");
+    assert_true(is_queue_short);
+    sends(w, ":complete");
+    assert_false(is_queue_short);
+}
+
 static void short_backlog(struct gateway_options *o)
 {
     o->set.max_stream_backlog_bytes = 1024 * 1024;
@@ -638,6 +681,8 @@ int main(void)
         TEST(pieces_that_wait_are_encoded_in_one_call),
         TEST(a_piece_without_json_does_not_cost_the_pieces_before_it),
         TEST(a_stream_ends_where_a_piece_has_no_json),
+        TEST(a_batch_stands_for_its_messages),
+        TEST(the_queue_is_short_only_during_an_export),
         TEST(a_stream_that_outruns_its_encoder_ends),
         TEST(a_stream_ends_where_a_piece_cannot_be_kept),
         TEST(a_result_encoder_makes_what_the_client_gets),

@@ -19,12 +19,20 @@ defmodule Beamgate.Service.Runtime.Credit do
   def new(nil), do: :unlimited
   def new(window), do: %{window: window, left: window, unasked: 0}
 
-  @doc "Pays for an item that has been sent to `client`, and asks for more credit once half of the window is spent."
-  @spec spend(t(), term(), pid()) :: t()
+  @doc "Returns the bytes that an item takes of the credit."
+  @spec cost(term()) :: pos_integer()
+  def cost(item), do: :erlang.external_size(item) + @item_overhead
+
+  @doc "Returns `bytes`, or what is left of the credit if that is less."
+  @spec cap(t(), pos_integer()) :: integer()
+  def cap(:unlimited, bytes), do: bytes
+  def cap(credit, bytes), do: min(credit.left, bytes)
+
+  @doc "Pays for what has been sent to `client`, and asks for more credit once half of the window is spent."
+  @spec spend(t(), pos_integer(), pid()) :: t()
   def spend(:unlimited, _, _), do: :unlimited
 
-  def spend(credit, item, client) do
-    bytes = :erlang.external_size(item) + @item_overhead
+  def spend(credit, bytes, client) do
     unasked = credit.unasked + bytes
 
     if unasked >= div(credit.window, 2) do

@@ -5,9 +5,9 @@ defmodule Beamgate.Service.Runtime.Producer do
   # The gateway holds chunks back until the call has returned, so a process of its own, the producer, calls the function
   # and reads the Enumerable. A subscription that the function makes thus belongs to the reader. A second process, the
   # relay, watches the client, since the producer's mailbox is the application's. It lets the producer go on item by
-  # item, and holds it while the gateway gives no credit (E-5500).
+  # item, or a batch at a time (E-7601), and holds it while the gateway gives no credit (E-5500).
 
-  alias Beamgate.Service.Runtime.{Credit, ScopeCheck}
+  alias Beamgate.Service.Runtime.{Batch, Credit, ScopeCheck}
 
   # The time for the next item after the client has left. Only an Enumerable that yields one can run its cleanup.
   @halt_timeout_ms 1000
@@ -69,14 +69,7 @@ defmodule Beamgate.Service.Runtime.Producer do
     receive do: ({^relay, :cont} -> send(call, {producer, :streams}))
     ScopeCheck.start(relay, info)
     :erlang.garbage_collect()
-
-    Enumerable.reduce(items, {:cont, nil}, fn item, _ ->
-      # With a new reference, the receive skips the messages of a subscription that have gathered.
-      tag = make_ref()
-      send(relay, {:result, item, tag})
-      receive do: ({^tag, next} -> {next, nil})
-    end)
-
+    Enumerable.reduce(items, {:cont, :none}, &hand_over(&1, &2, relay))
     send(relay, :complete)
     # A process that the function has linked must not outlive the stream.
     exit(:shutdown)
@@ -84,6 +77,21 @@ defmodule Beamgate.Service.Runtime.Producer do
     kind, reason ->
       {reason, stack} = without_token({reason, __STACKTRACE__}, info)
       crash(kind, reason, stack)
+  end
+
+  @spec hand_over(term(), Batch.lead(), pid()) :: {:cont | :halt, Batch.lead()}
+  defp hand_over(item, lead, relay) do
+    case Batch.take(lead, item) do
+      {bytes, rest} ->
+        send(relay, {:ahead, item, bytes})
+        {:cont, rest}
+
+      :wait ->
+        # With a new reference, the receive skips the messages of a subscription that have gathered.
+        tag = make_ref()
+        send(relay, {:result, item, tag})
+        receive do: ({^tag, next} -> next)
+    end
   end
 
   # The node logs a crash of the producer, whose reason may hold the caller (H-204).
@@ -101,6 +109,7 @@ defmodule Beamgate.Service.Runtime.Producer do
            client: pid(),
            encoder: encoder(),
            credit: Credit.t(),
+           batch: Batch.t(),
            held: {reference(), reported_us :: integer()} | nil
          }
 
@@ -110,7 +119,15 @@ defmodule Beamgate.Service.Runtime.Producer do
     Process.monitor(client)
     send(producer, {self(), :cont})
     credit = Credit.new(info[:stream_credit])
-    relay(%{producer: producer, client: client, encoder: info[:item_encoder], credit: credit, held: nil})
+
+    relay(%{
+      producer: producer,
+      client: client,
+      encoder: info[:item_encoder],
+      credit: credit,
+      batch: Batch.new(info[:stream_batches]),
+      held: nil
+    })
   end
 
   @doc "The relay's loop, which is public so that it can wake from hibernation."
@@ -134,17 +151,23 @@ defmodule Beamgate.Service.Runtime.Producer do
   end
 
   @spec handle(term(), relay()) :: term()
-  defp handle({:result, item, tag}, %{client: client} = state) do
-    {item, encoder} = encode(item, client, state.encoder)
-    send(client, {:result, item})
-    state = %{state | encoder: encoder, credit: Credit.spend(state.credit, item, client)}
+  defp handle({:result, item, tag}, state) do
+    {item, state} = encode(item, state)
+    state = send_results([{:result, item}], Credit.cost(item), state)
 
     if Credit.holds?(state.credit, state.producer) do
       %{state | held: {tag, now_us()}} |> hold() |> relay()
     else
-      send(state.producer, {tag, :cont})
+      resume(tag, state)
       relay(state)
     end
+  end
+
+  defp handle({:ahead, item, bytes}, state) do
+    {item, state} = encode(item, state)
+    first = [{:result, item}]
+    {results, bytes} = if Batch.allowed?(state.batch), do: gather(first, bytes), else: {first, bytes}
+    results |> send_results(bytes, state) |> relay()
   end
 
   defp handle({:"$credit", bytes}, state), do: %{state | credit: Credit.add(state.credit, bytes)} |> hold() |> relay()
@@ -164,6 +187,29 @@ defmodule Beamgate.Service.Runtime.Producer do
   defp handle({:DOWN, _, _, client, _}, %{client: client} = state), do: halt(state)
   defp handle(_late_answer_of_an_encoder, state), do: relay(state)
 
+  # Takes only the items that already wait, which the producer's lead bounds.
+  @spec gather([{:result, term()}], pos_integer()) :: {[{:result, term()}], pos_integer()}
+  defp gather(earlier, bytes) do
+    receive do
+      {:ahead, item, more} -> gather([{:result, item} | earlier], bytes + more)
+    after
+      0 -> {:lists.reverse(earlier), bytes}
+    end
+  end
+
+  @spec send_results([{:result, term()}], pos_integer(), relay()) :: relay()
+  defp send_results(results, bytes, %{client: client} = state) do
+    case results do
+      [result] -> send(client, result)
+      _ -> send(client, {:"$batch", results})
+    end
+
+    %{state | credit: Credit.spend(state.credit, bytes, client)}
+  end
+
+  @spec resume(reference(), relay()) :: term()
+  defp resume(tag, state), do: send(state.producer, {tag, {:cont, Batch.lead(state.batch, state.credit)}})
+
   # Lets a held producer go on if it may. The gateway moves the stream's timeout by the time of the wait (E-5501).
   @spec hold(relay()) :: relay()
   defp hold(%{held: nil} = state), do: state
@@ -175,7 +221,7 @@ defmodule Beamgate.Service.Runtime.Producer do
     if Credit.holds?(state.credit, state.producer) do
       %{state | held: {tag, now}}
     else
-      send(state.producer, {tag, :cont})
+      resume(tag, state)
       %{state | held: nil}
     end
   end
@@ -186,6 +232,12 @@ defmodule Beamgate.Service.Runtime.Producer do
   # Only a gateway that can read encoded items names an encoder (E-2364). It loads that module when it first gets a struct.
   @typep encoder :: {module(), state :: term()} | nil
 
+  @spec encode(term(), relay()) :: {term(), relay()}
+  defp encode(item, state) do
+    {encoded, encoder} = encode(item, state.client, state.encoder)
+    {encoded, %{state | encoder: encoder, batch: Batch.note(state.batch, encoded === item)}}
+  end
+
   @spec encode(term(), pid(), encoder()) :: {term(), encoder()}
   defp encode(item, _, nil), do: {item, nil}
 
@@ -195,11 +247,13 @@ defmodule Beamgate.Service.Runtime.Producer do
   end
 
   @spec halt(relay()) :: term()
-  defp halt(%{producer: producer, held: {tag, _}}), do: send(producer, {tag, :halt})
+  defp halt(%{producer: producer, held: {tag, _}}), do: send(producer, {tag, {:halt, :none}})
 
-  defp halt(%{producer: producer}) do
+  defp halt(%{producer: producer} = state) do
+    Batch.withdraw_lead(state.batch)
+
     receive do
-      {:result, _, tag} -> send(producer, {tag, :halt})
+      {:result, _, tag} -> send(producer, {tag, {:halt, :none}})
       :complete -> :ok
       {:DOWN, _, _, ^producer, _} -> :ok
     after

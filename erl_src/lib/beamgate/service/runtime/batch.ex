@@ -1,0 +1,52 @@
+defmodule Beamgate.Service.Runtime.Batch do
+  @moduledoc false
+  # Decides when a stream's producer may run ahead of its relay, so that several items share a write to the link (E-7601).
+  #
+  # The relay gives the producer a lead: a number of bytes that it may hand over without waiting for an answer. The
+  # producer's mailbox belongs to the application, so the relay withdraws a lead by an atomic flag, not by a message.
+
+  alias Beamgate.Service.Runtime.Credit
+
+  @lead_bytes 16_384
+  # An encoder may be slow, and no item may wait for a later one. So only a stream whose items need none has batches.
+  @plain_items_before_batches 32
+
+  @typedoc "The relay's state. `plain` counts the latest items that have needed no encoder."
+  @type t :: :not_offered | {plain :: non_neg_integer(), withdrawn :: :atomics.atomics_ref() | nil}
+  @typedoc "The producer's state."
+  @type lead :: :none | {bytes :: integer(), withdrawn :: :atomics.atomics_ref()}
+
+  @doc "Takes the `stream_batches` of a `request_info`, which gateways up to 1.1.0 do not give."
+  @spec new(true | nil) :: t()
+  def new(nil), do: :not_offered
+  def new(true), do: {0, nil}
+
+  @doc "Notes whether an item has gone as it was. Most subscriptions never get so far that they need the flag."
+  @spec note(t(), is_plain :: boolean()) :: t()
+  def note(:not_offered, _), do: :not_offered
+  def note({_, withdrawn}, false), do: {0, withdrawn}
+  def note({plain, nil}, true) when plain + 1 == @plain_items_before_batches, do: {plain + 1, :atomics.new(1, [])}
+  def note({plain, withdrawn}, true), do: {plain + 1, withdrawn}
+
+  @doc "Tells whether the items that wait for the relay may go together."
+  @spec allowed?(t()) :: boolean()
+  def allowed?(batch), do: match?({plain, _} when plain >= @plain_items_before_batches, batch)
+
+  @doc "Returns the producer's next lead. It is a part of the credit, so the gateway gets no more than without batches."
+  @spec lead(t(), Credit.t()) :: lead()
+  def lead(batch, credit), do: if(allowed?(batch), do: {Credit.cap(credit, @lead_bytes), elem(batch, 1)}, else: :none)
+
+  @doc "Makes the producer wait for an answer to its next item."
+  @spec withdraw_lead(t()) :: :ok
+  def withdraw_lead({_, withdrawn}) when withdrawn != nil, do: :atomics.put(withdrawn, 1, 1)
+  def withdraw_lead(_), do: :ok
+
+  @doc "Returns the item's cost and the rest of the lead, or `:wait` if the lead does not cover the item."
+  @spec take(lead(), term()) :: {pos_integer(), lead()} | :wait
+  def take(:none, _), do: :wait
+
+  def take({left, withdrawn}, item) do
+    bytes = Credit.cost(item)
+    if bytes < left and :atomics.get(withdrawn, 1) == 0, do: {bytes, {left - bytes, withdrawn}}, else: :wait
+  end
+end
