@@ -20,6 +20,7 @@
 
 enum { BEHIND_BYTES = 256 * 1024, KEEP_BYTES = 16 * 1024, SIGN_OF_LIFE_US = 15000000 };
 enum { LARGE_BYTES = 256 * 1024, HASH_PIECE = 1024 * 1024, LINK_LOOK_US = 10000, BOOT_LOOK_US = 100000 };
+enum { LOCK_LOOK_US = 10000 };
 
 static const char unavailable[] = "\"Service temporarily unavailable\"";
 static const char internal[] = "\"Internal Server Error\"";
@@ -40,14 +41,23 @@ void api_call_send(struct api_call *c)
 
 /* ---- the outcome ---- */
 
+/* Tells whether the call's last step has failed because another worker holds the lock of the keys (W-7503). */
+static bool awaits_lock(const struct api_call *c)
+{
+    return c->key.name && shared_table_is_stalled(api_of(c)->keys.table);
+}
+
 /* A request that has not run frees its key, so that the next try runs. Returns false if it must be called again. */
 static bool settle_key(struct api_call *c, const struct api_outcome *outcome)
 {
     struct api *api = api_of(c);
     const bool is_refusal = outcome->code >= API_INVALID && outcome->code < API_INTERNAL;
+    enum idempotency_state state = IDEMPOTENCY_ANSWERED;
     if (outcome->can_retry || is_refusal || c->has_not_run)
         idempotency_forget(&api->keys, &c->key);
-    else if (!idempotency_finish(&api->keys, &c->key, api->o.timers->now_us, (uint8_t)outcome->code, outcome->json))
+    else
+        state = idempotency_finish(&api->keys, &c->key, api->o.timers->now_us, (uint8_t)outcome->code, outcome->json);
+    if (state != IDEMPOTENCY_ANSWERED)
         return false;
     c->key.name = 0;
     return true;
@@ -403,8 +413,9 @@ static void call_free(struct api_call *c)
     if (c->run != HANDLE_NONE)
         executor_cancel(api->o.executor, c->run);
     const struct api_outcome lost = {API_UNAVAILABLE, false, SLICE_LIT(unavailable)};
-    while (c->key.name && c->state != CALL_REPLAYING)
-        settle_key(c, c->large ? &c->outcome : &lost);
+    while (c->key.name && c->state != CALL_REPLAYING && !settle_key(c, c->large ? &c->outcome : &lost))
+        if (awaits_lock(c))
+            break; /* Only a worker that ends frees such a call, and its keys then count as abandoned (W-059). */
     if (c->quota)
         lasting_give(&api->collected, c->asker->id, c->quota);
     if (c->format->release)
@@ -461,7 +472,7 @@ static void replay_piece(struct api_call *c)
 {
     uint8_t code = 0;
     enum idempotency_state state = idempotency_read_on(&api_of(c)->keys, &c->key, &code, &c->result);
-    if (state == IDEMPOTENCY_MORE)
+    if (state == IDEMPOTENCY_MORE || state == IDEMPOTENCY_LOCKED)
         return;
     c->key.name = 0;
     if (state == IDEMPOTENCY_ANSWERED)
@@ -492,6 +503,7 @@ static bool take_step(struct api_call *c)
         send_piece(c);
     } else if (c->state == CALL_REPLAYING) {
         replay_piece(c);
+        return step_again(c, awaits_lock(c) ? LOCK_LOOK_US : 1);
     } else if (c->item || (c->large && c->format->result && c->state == CALL_ENDED)) {
         c->state = c->item ? c->state : CALL_FORMATTED;
         api_large_format(c);
@@ -517,7 +529,7 @@ static void flush_call(struct api_call *c)
     bool goes_on = c->state == CALL_DETACHED;
     const struct api_outcome *outcome = goes_on ? &accepted : api_call_has_ended(c) ? &c->outcome : NULL;
     while (outcome && c->key.name && !settle_key(c, outcome))
-        if (step_again(c, 1))
+        if (step_again(c, awaits_lock(c) ? LOCK_LOOK_US : 1))
             return;
     if (outcome && c->client != HANDLE_NONE)
         send_outcome(c, outcome);

@@ -8,6 +8,7 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include "base/log.h"
 #include "json_hash.h"
 
 enum { REQUEST, ANSWERED, LENGTH }; /* the state of a key */
@@ -142,21 +143,23 @@ static void put_row(const struct idempotency *s, const struct shared_record *r, 
     }
 }
 
-/* Releases the lock, and tells the fleet about the record unless that is NULL. With forgets it is removed. */
-static void unlock_and_tell(const struct idempotency *s, struct shared_record *r, const struct idempotency_key *key,
-                            uint64_t now_us, bool forgets)
+/* Sends a row to the fleet unless it is empty, and frees it. */
+static void tell(const struct idempotency *s, struct buf *row)
+{
+    if (row->len > 0 && buf_ok(row) && s->sharing)
+        s->sharing->tell(s->sharing->ctx, buf_slice(row));
+    buf_fini(row);
+}
+
+/* Releases the lock, and tells the fleet about the record unless that is NULL. */
+static void unlock_and_tell(const struct idempotency *s, const struct shared_record *r,
+                            const struct idempotency_key *key, uint64_t now_us)
 {
     struct buf row = {0};
     if (r && s->sharing)
         put_row(s, r, key->owner, now_us, &row);
-    if (r && forgets)
-        shared_table_remove(s->table, r);
     shared_table_unlock(s->table);
-    if (row.len > 0 && buf_ok(&row) && s->sharing) {
-        row.data[0] = forgets ? ROW_FORGOTTEN : row.data[0];
-        s->sharing->tell(s->sharing->ctx, buf_slice(&row));
-    }
-    buf_fini(&row);
+    tell(s, &row);
 }
 
 static enum idempotency_state recall(const struct idempotency *s, const struct shared_record *r,
@@ -183,7 +186,7 @@ enum idempotency_state idempotency_read_on(const struct idempotency *s, const st
                                            uint8_t *code, struct buf *answer)
 {
     if (!shared_table_lock(s->table))
-        return IDEMPOTENCY_FULL;
+        return IDEMPOTENCY_LOCKED;
     const struct shared_record *r = shared_table_find(s->table, key->name);
     bool is_there = r && r->state[ANSWERED] && r->expires_us == key->expires_us;
     enum idempotency_state state = is_there ? recall(s, r, key, code, answer) : IDEMPOTENCY_FULL;
@@ -196,7 +199,7 @@ enum idempotency_state idempotency_begin(const struct idempotency *s, struct ide
 {
     enum idempotency_state state = IDEMPOTENCY_FULL;
     if (!shared_table_lock(s->table))
-        return state;
+        return IDEMPOTENCY_LOCKED;
     struct shared_record *r = find_live(s, key->name, now_us);
     if (r && r->expires_us <= now_us + RUNNING_US && is_abandoned(s, r)) { /* The ttl counts from its beginning. */
         shared_table_remove(s->table, r);
@@ -214,7 +217,7 @@ enum idempotency_state idempotency_begin(const struct idempotency *s, struct ide
             state = IDEMPOTENCY_NEW;
         }
     }
-    unlock_and_tell(s, state == IDEMPOTENCY_NEW ? r : NULL, key, now_us, false);
+    unlock_and_tell(s, state == IDEMPOTENCY_NEW ? r : NULL, key, now_us);
     return state;
 }
 
@@ -240,12 +243,12 @@ static bool begin_answer(const struct idempotency *s, const struct idempotency_k
     return has_room;
 }
 
-/* Without the lock the key stays running, which never lets a request run twice. The queue says how far it has come. */
-bool idempotency_finish(const struct idempotency *s, const struct idempotency_key *key, uint64_t now_us, uint8_t code,
-                        struct slice answer)
+/* The record's queue says how far a large answer has been copied. */
+enum idempotency_state idempotency_finish(const struct idempotency *s, const struct idempotency_key *key,
+                                          uint64_t now_us, uint8_t code, struct slice answer)
 {
     if (!shared_table_lock(s->table))
-        return true;
+        return IDEMPOTENCY_LOCKED;
     struct shared_record *r = find_running(s, key);
     bool has_room = r && (r->length > 0 || begin_answer(s, key, now_us, code, answer));
     r = find_running(s, key);
@@ -259,15 +262,35 @@ bool idempotency_finish(const struct idempotency *s, const struct idempotency_ke
         r->state[ANSWERED] = key->value ? key->value : 1;
         r->expires_us = now_us + s->ttl_us;
     }
-    unlock_and_tell(s, finished ? r : NULL, key, now_us, false);
-    return finished;
+    unlock_and_tell(s, finished ? r : NULL, key, now_us);
+    return finished ? IDEMPOTENCY_ANSWERED : IDEMPOTENCY_MORE;
+}
+
+struct freed_key {
+    const struct idempotency *store;
+    struct idempotency_key key;
+};
+
+static void free_key(struct shared_table *t, const void *args, struct slice unused)
+{
+    const struct freed_key *freed = args;
+    struct shared_record *r = find_running(freed->store, &freed->key);
+    struct buf row = {0};
+    (void)unused;
+    if (!r)
+        return;
+    if (freed->store->sharing)
+        put_row(freed->store, r, freed->key.owner, 0, &row);
+    if (row.len > 0)
+        row.data[0] = ROW_FORGOTTEN;
+    shared_table_remove(t, r);
+    tell(freed->store, &row);
 }
 
 void idempotency_forget(const struct idempotency *s, const struct idempotency_key *key)
 {
-    if (!shared_table_lock(s->table))
-        return;
-    unlock_and_tell(s, find_running(s, key), key, 0, true);
+    const struct freed_key freed = {s, *key};
+    shared_table_change(s->table, free_key, slice_make(&freed, sizeof(freed)), SLICE_NONE);
 }
 
 /* ---- keys of other members ---- */
@@ -308,11 +331,9 @@ static bool take_row(const struct idempotency *s, const uint8_t *head, struct sl
     return r || head[0] >= ROW_FORGOTTEN || enter_row(s, head, answer, now_us);
 }
 
-bool idempotency_take(const struct idempotency *s, struct slice rows, uint64_t now_us)
+static bool take_rows(const struct idempotency *s, struct slice rows, uint64_t now_us)
 {
     bool has_room = true;
-    if (!shared_table_lock(s->table))
-        return false;
     while (rows.len >= ROW_HEAD) {
         const uint8_t *head = (const uint8_t *)rows.ptr;
         size_t length = get_be32(head + AT_LENGTH);
@@ -321,6 +342,31 @@ bool idempotency_take(const struct idempotency *s, struct slice rows, uint64_t n
         has_room = take_row(s, head, slice_make(head + ROW_HEAD, length), now_us) && has_room;
         rows = slice_make(head + ROW_HEAD + length, rows.len - ROW_HEAD - length);
     }
+    return has_room;
+}
+
+struct late_rows {
+    const struct idempotency *store;
+    uint64_t came_us;
+};
+
+static void take_late(struct shared_table *t, const void *args, struct slice rows)
+{
+    const struct late_rows *late = args;
+    (void)t;
+    if (!take_rows(late->store, rows, late->came_us))
+        log_limited(LOG_WARNING, "fleet", "no room for idempotency keys of another member", "hint=\"%s\"",
+                    "raise http_api.idempotency_max_bytes");
+}
+
+bool idempotency_take(const struct idempotency *s, struct slice rows, uint64_t now_us)
+{
+    if (!shared_table_lock(s->table)) {
+        const struct late_rows late = {s, now_us};
+        shared_table_defer(s->table, take_late, slice_make(&late, sizeof(late)), rows);
+        return true;
+    }
+    bool has_room = take_rows(s, rows, now_us);
     shared_table_unlock(s->table);
     return has_room;
 }
@@ -328,8 +374,10 @@ bool idempotency_take(const struct idempotency *s, struct slice rows, uint64_t n
 /* The record of an owner has neither ANSWERED nor LENGTH. */
 uint32_t idempotency_page(const struct idempotency *s, uint32_t cursor, uint64_t now_us, struct buf *rows)
 {
-    if (!shared_table_lock(s->table))
+    if (!shared_table_lock(s->table)) {
+        rows->failed = true;
         return 0;
+    }
     for (uint32_t steps = 0; steps == 0 || (cursor && steps < PAGE_STEPS && rows->len < PAGE_BYTES); steps++) {
         const struct shared_record *r = shared_table_walk(s->table, &cursor);
         if (r && r->expires_us > now_us && (r->state[ANSWERED] || r->state[LENGTH]))

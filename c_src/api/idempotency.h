@@ -33,7 +33,8 @@ enum idempotency_state {
     IDEMPOTENCY_RUNNING,   /* no answer yet to the first request with this key */
     IDEMPOTENCY_ABANDONED, /* outcome unknown: the worker ended before the answer */
     IDEMPOTENCY_MISMATCH,  /* key used for another request */
-    IDEMPOTENCY_FULL,      /* no room in the owner's share of the memory, or no lock on the table */
+    IDEMPOTENCY_FULL,      /* no room in the owner's share of the memory */
+    IDEMPOTENCY_LOCKED,    /* nothing done, because a worker that stands still has the table's lock */
     IDEMPOTENCY_ANSWERED,  /* the whole answer in the buffer */
     IDEMPOTENCY_MORE,      /* a part of it; idempotency_read_on() adds the next */
     IDEMPOTENCY_NOT_KEPT   /* a request that has run, but whose answer found no room */
@@ -54,19 +55,22 @@ void idempotency_key_add(const struct idempotency *s, struct idempotency_key *ke
 /* Looks the key up, and enters it as running if it is new. answer must be empty. */
 enum idempotency_state idempotency_begin(const struct idempotency *s, struct idempotency_key *key, uint64_t now_us,
                                          uint8_t *code, struct buf *answer);
-/* Reads on after IDEMPOTENCY_MORE. IDEMPOTENCY_FULL says that the answer has expired or cannot be read. */
+/* Reads on after IDEMPOTENCY_MORE or IDEMPOTENCY_LOCKED. IDEMPOTENCY_FULL says that the answer has expired, or that
+ * there is no memory for it. */
 enum idempotency_state idempotency_read_on(const struct idempotency *s, const struct idempotency_key *key,
                                            uint8_t *code, struct buf *answer);
-/* Keeps the answer of a running key and its code for ttl_us, if they fit. Returns false if a large one is only partly
- * copied: the caller then repeats the call in a later turn of the loop. */
-bool idempotency_finish(const struct idempotency *s, const struct idempotency_key *key, uint64_t now_us, uint8_t code,
-                        struct slice answer);
-/* Frees a running key whose request has had no effect. */
+/* Keeps the answer of a running key and its code for ttl_us, if they fit, and returns IDEMPOTENCY_ANSWERED. After
+ * IDEMPOTENCY_MORE or IDEMPOTENCY_LOCKED, the caller repeats the call in a later turn of the loop. */
+enum idempotency_state idempotency_finish(const struct idempotency *s, const struct idempotency_key *key,
+                                          uint64_t now_us, uint8_t code, struct slice answer);
+/* Frees a running key whose request has had no effect, as soon as the table's lock is free. */
 void idempotency_forget(const struct idempotency *s, const struct idempotency_key *key);
 
-/* Enters rows of another member, which may be any bytes. Returns false if a key has found no room. */
+/* Enters rows of another member, which may be any bytes. Returns false if a key has found no room. Rows that
+ * find the table locked are entered later. */
 bool idempotency_take(const struct idempotency *s, struct slice rows, uint64_t now_us);
-/* Appends rows of the keys from cursor on, which is 0 at first. Returns the next cursor, or 0 at the end. */
+/* Appends rows of the keys from cursor on, which is 0 at first. Returns the next cursor, or 0 at the end. A locked
+ * table fails the buffer. */
 uint32_t idempotency_page(const struct idempotency *s, uint32_t cursor, uint64_t now_us, struct buf *rows);
 
 #endif

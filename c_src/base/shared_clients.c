@@ -9,29 +9,25 @@
 
 #include <stdlib.h>
 
-#include "base/buf.h"
 #include "base/map.h"
 #include "base/shared_table.h"
 
 enum {
     TABLE_BYTES = 256 << 20, /* for two million counts; only what is used takes memory */
-    WAITING_BYTES_MAX = 16 << 20,
-    RETRY_STEPS = 20000,
     SWEEP_STEPS = 4096,
     ALIVE_CACHE = 256,
 };
 #define NEVER UINT64_MAX
 
 struct update {
+    struct shared_clients *clients;
     uint64_t key;
-    uint64_t own;
+    uint32_t own;
 };
 
 struct shared_clients {
     const struct shared_memory *memory;
     struct shared_table *table;
-    struct buf waiting; /* struct update, in order */
-    size_t retried;     /* bytes of waiting that are done */
 };
 
 uint64_t shared_clients_id(const struct shared_clients *c, struct slice name)
@@ -93,25 +89,11 @@ static uint64_t sum_others(struct shared_clients *c, const struct shared_record 
     return sum;
 }
 
-/* Takes the lock, and publishes what has waited for it. False means that newer counts must wait too. */
-static bool lock_in_order(struct shared_clients *c)
+static void publish_late(struct shared_table *t, const void *update, struct slice unused)
 {
-    struct update u;
-    if (!shared_table_lock(c->table))
-        return false;
-    for (unsigned i = 0; i < RETRY_STEPS && c->retried < c->waiting.len; i++, c->retried += sizeof(u)) {
-        memcpy(&u, c->waiting.data + c->retried, sizeof(u));
-        publish(c, u.key, (uint32_t)u.own);
-    }
-    if (c->retried < c->waiting.len) {
-        shared_table_unlock(c->table);
-        return false;
-    }
-    if (c->retried > 0) {
-        buf_fini(&c->waiting);
-        c->retried = 0;
-    }
-    return true;
+    const struct update *u = update;
+    (void)t, (void)unused;
+    publish(u->clients, u->key, u->own);
 }
 
 /* The kernel is asked about the other workers only before a refusal. */
@@ -126,7 +108,7 @@ static bool has_room(struct shared_clients *c, uint64_t key, uint32_t room)
 
 bool shared_count_fits(struct shared_clients *c, enum shared_subject what, uint64_t who, uint32_t own, uint32_t max)
 {
-    if (!c || own > max || !lock_in_order(c))
+    if (!c || own > max || !shared_table_lock(c->table))
         return own <= max;
     bool fits = has_room(c, key_of(what, who), max - own);
     shared_table_unlock(c->table);
@@ -135,11 +117,11 @@ bool shared_count_fits(struct shared_clients *c, enum shared_subject what, uint6
 
 bool shared_count_raise(struct shared_clients *c, enum shared_subject what, uint64_t who, uint32_t own, uint32_t max)
 {
-    struct update u = {key_of(what, who), own};
+    struct update u = {c, key_of(what, who), own};
     if (!c || own > max)
         return own <= max;
-    if (!lock_in_order(c)) {
-        buf_add(&c->waiting, &u, sizeof(u));
+    if (!shared_table_lock(c->table)) {
+        shared_table_defer(c->table, publish_late, slice_make(&u, sizeof(u)), SLICE_NONE);
         return true;
     }
     bool fits = max == UINT32_MAX || has_room(c, u.key, max - own);
@@ -151,7 +133,7 @@ bool shared_count_raise(struct shared_clients *c, enum shared_subject what, uint
 
 uint64_t shared_count_others(struct shared_clients *c, enum shared_subject what, uint64_t who)
 {
-    if (!c || !lock_in_order(c))
+    if (!c || !shared_table_lock(c->table))
         return 0;
     const struct shared_record *r = shared_table_find(c->table, key_of(what, who));
     uint64_t sum = sum_others(c, r, NULL);
@@ -181,7 +163,7 @@ void shared_clients_retry(struct shared_clients *c)
 {
     uint32_t alive[ALIVE_CACHE] = {0};
     uint64_t now_us = clock_now_us();
-    if (!c || !lock_in_order(c))
+    if (!c || !shared_table_lock(c->table))
         return;
     for (unsigned i = 0; i < SWEEP_STEPS; i++) {
         struct shared_record *r = shared_table_step(c->table);
@@ -247,7 +229,6 @@ struct shared_clients *shared_clients_open(const struct shared_memory *m, struct
         return NULL;
     }
     c->memory = m;
-    buf_init(&c->waiting, WAITING_BYTES_MAX);
     c->table = shared_table_open(m, SHARED_CLIENTS, TABLE_BYTES, e);
     if (c->table)
         return c;
@@ -260,6 +241,5 @@ void shared_clients_close(struct shared_clients *c)
     if (!c)
         return;
     shared_table_close(c->table);
-    buf_fini(&c->waiting);
     free(c);
 }

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 
+#include "base/log.h"
 #include "base/shared_table.h"
 
 enum { LENGTH, SUM };
@@ -29,6 +30,19 @@ struct shared_journal {
     size_t positions_size;
 };
 
+/* The arguments of a change that may have to wait for the lock. */
+struct edit {
+    struct shared_journal *journal;
+    uint64_t number;
+    uint64_t subject;
+    uint64_t amount; /* to add to the entry's sum, or to keep of the subject's entries */
+};
+
+static void make_edit(shared_change_fn *fn, struct edit edit, struct slice entry)
+{
+    shared_table_change(edit.journal->table, fn, slice_make(&edit, sizeof(edit)), entry);
+}
+
 uint64_t shared_journal_last(const struct shared_journal *j)
 {
     return j->positions->last;
@@ -40,13 +54,11 @@ _Atomic uint64_t *shared_journal_progress(const struct shared_journal *j, uint32
     return &j->positions->progress[reader];
 }
 
-uint64_t shared_journal_add(struct shared_journal *j, struct slice entry, bool persistent)
+static uint64_t add_locked(struct shared_journal *j, struct slice entry, bool persistent)
 {
     uint64_t now_us = clock_now_us();
     size_t cost = shared_table_cost(NULL, entry.len);
     uint64_t number = 0;
-    if (!shared_table_lock(j->table))
-        return 0;
     shared_table_make_room(j->table, cost, now_us, false);
     if (shared_table_free_bytes(j->table) >= cost) {
         number = ++j->positions->last;
@@ -56,8 +68,29 @@ uint64_t shared_journal_add(struct shared_journal *j, struct slice entry, bool p
         r->state[LENGTH] = entry.len;
         r->expires_us = persistent ? UINT64_MAX : now_us + PASSING_US;
     }
+    return number;
+}
+
+uint64_t shared_journal_add(struct shared_journal *j, struct slice entry, bool persistent)
+{
+    if (!shared_table_lock(j->table))
+        return 0;
+    uint64_t number = add_locked(j, entry, persistent);
     shared_table_unlock(j->table);
     return number;
+}
+
+static void add_passing(struct shared_table *t, const void *args, struct slice entry)
+{
+    const struct edit *edit = args;
+    (void)t;
+    if (!add_locked(edit->journal, entry, false))
+        log_limited(LOG_ERROR, "fleet", "the journal is full: a member's call is not made here", "");
+}
+
+void shared_journal_pass(struct shared_journal *j, struct slice entry)
+{
+    make_edit(add_passing, (struct edit){.journal = j}, entry);
 }
 
 int shared_journal_read(struct shared_journal *j, uint64_t *number, uint64_t last, struct buf *out)
@@ -88,12 +121,16 @@ static void remove_locked(struct shared_journal *j, uint64_t key)
         shared_table_remove(j->table, r);
 }
 
+static void remove_entry(struct shared_table *t, const void *args, struct slice unused)
+{
+    const struct edit *edit = args;
+    (void)t, (void)unused;
+    remove_locked(edit->journal, edit->number);
+}
+
 void shared_journal_remove(struct shared_journal *j, uint64_t number)
 {
-    if (!shared_table_lock(j->table))
-        return;
-    remove_locked(j, number);
-    shared_table_unlock(j->table);
+    make_edit(remove_entry, (struct edit){.journal = j, .number = number}, SLICE_NONE);
 }
 
 /* Two workers may file their entries out of order. */
@@ -107,36 +144,54 @@ static void insert(struct shared_journal *j, struct shared_record *subject, uint
     }
 }
 
-void shared_journal_file(struct shared_journal *j, uint64_t subject, uint64_t number, uint32_t keep)
+static void file_entry(struct shared_table *t, const void *args, struct slice unused)
 {
-    if (!shared_table_lock(j->table))
+    const struct edit *edit = args;
+    struct shared_record *r = shared_table_find(t, edit->subject | SUBJECT_BIT);
+    (void)unused;
+    if (!r && edit->number != 0)
+        r = shared_table_add(t, edit->subject | SUBJECT_BIT);
+    if (!r)
         return;
-    struct shared_record *r = shared_table_find(j->table, subject | SUBJECT_BIT);
-    if (!r && number != 0)
-        r = shared_table_add(j->table, subject | SUBJECT_BIT);
-    if (r)
-        r->expires_us = UINT64_MAX;
-    if (r && number != 0)
-        insert(j, r, number);
-    while (r && r->length > keep) {
-        remove_locked(j, *shared_table_word(j->table, r, 0));
-        shared_table_pop(j->table, r);
+    r->expires_us = UINT64_MAX;
+    if (edit->number != 0)
+        insert(edit->journal, r, edit->number);
+    while (r->length > edit->amount) {
+        remove_locked(edit->journal, *shared_table_word(t, r, 0));
+        shared_table_pop(t, r);
     }
-    if (r && r->length == 0)
-        shared_table_remove(j->table, r);
-    shared_table_unlock(j->table);
+    if (r->length == 0)
+        shared_table_remove(t, r);
 }
 
-uint64_t shared_journal_sum(struct shared_journal *j, uint64_t number, uint64_t more)
+void shared_journal_file(struct shared_journal *j, uint64_t subject, uint64_t number, uint32_t keep)
 {
-    uint64_t sum = 0;
-    if (!shared_table_lock(j->table))
-        return sum;
-    struct shared_record *r = shared_table_find(j->table, number);
+    make_edit(file_entry, (struct edit){.journal = j, .number = number, .subject = subject, .amount = keep},
+              SLICE_NONE);
+}
+
+static void add_to_sum(struct shared_table *t, const void *args, struct slice unused)
+{
+    const struct edit *edit = args;
+    struct shared_record *r = shared_table_find(t, edit->number);
+    (void)unused;
     if (r)
-        sum = r->state[SUM] += more;
+        r->state[SUM] += edit->amount;
+}
+
+void shared_journal_add_to_sum(struct shared_journal *j, uint64_t number, uint64_t more)
+{
+    make_edit(add_to_sum, (struct edit){.journal = j, .number = number, .amount = more}, SLICE_NONE);
+}
+
+bool shared_journal_sum(struct shared_journal *j, uint64_t number, uint64_t *sum)
+{
+    if (!shared_table_lock(j->table))
+        return false;
+    const struct shared_record *r = shared_table_find(j->table, number);
+    *sum = r ? r->state[SUM] : 0;
     shared_table_unlock(j->table);
-    return sum;
+    return true;
 }
 
 static void zero(void *region, size_t size)

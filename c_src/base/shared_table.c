@@ -13,10 +13,12 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stddef.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <time.h>
 
+#include "base/list.h"
 #include "base/log.h"
 #include "system/system.h"
 
@@ -32,6 +34,7 @@ enum {
     SWEEP_STEPS_MAX = 8192, /* blocks that it looks at when room is missing */
     EVICT_SAMPLE = 8,       /* records among which it chooses one to evict */
 };
+enum { DEFERRED_BYTES_MAX = 64 << 20, DEFERRED_BYTES_AT_ONCE = 1 << 20 };
 #define IS_RECORD UINT32_C(0x80000000) /* in a block's next */
 
 struct piece {
@@ -68,8 +71,22 @@ struct shared_table {
     uint32_t bucket_count;
     union block *blocks;
     uint32_t last_block;
-    bool stalled; /* the last attempt to lock has failed */
+    bool stalled;         /* the last attempt to lock has failed */
+    struct list deferred; /* struct deferred_change, the oldest first */
+    size_t deferred_bytes;
+    struct list behind; /* entry in tables_behind */
 };
+
+struct deferred_change {
+    struct list link;
+    shared_change_fn *fn;
+    size_t size; /* of this allocation */
+    struct slice bytes;
+    max_align_t args[]; /* followed by the bytes */
+};
+
+/* The tables of this process that have deferred changes. */
+static struct list tables_behind = {&tables_behind, &tables_behind};
 
 /* -- changes that can be undone -------------------------------------------------------------------------- */
 
@@ -125,7 +142,7 @@ static int wait_for_lock(pthread_mutex_t *lock)
     return system_lock_wait(lock, &until);
 }
 
-bool shared_table_lock(struct shared_table *t)
+static bool take_lock(struct shared_table *t)
 {
     int rc = t->stalled ? pthread_mutex_trylock(&t->h->lock) : wait_for_lock(&t->h->lock);
     if (rc == EOWNERDEAD) {
@@ -143,6 +160,75 @@ bool shared_table_lock(struct shared_table *t)
 void shared_table_unlock(struct shared_table *t)
 {
     pthread_mutex_unlock(&t->h->lock);
+}
+
+/* Returns whether none is left. */
+static bool make_deferred_changes(struct shared_table *t)
+{
+    for (size_t done = 0; done < DEFERRED_BYTES_AT_ONCE && !list_empty(&t->deferred);) {
+        struct deferred_change *change = container_of(list_pop(&t->deferred), struct deferred_change, link);
+        change->fn(t, change->args, change->bytes);
+        done += change->size;
+        t->deferred_bytes -= change->size;
+        free(change);
+    }
+    if (!list_empty(&t->deferred))
+        return false;
+    list_remove(&t->behind);
+    return true;
+}
+
+bool shared_table_lock(struct shared_table *t)
+{
+    if (!take_lock(t))
+        return false;
+    if (list_empty(&t->deferred) || make_deferred_changes(t))
+        return true;
+    shared_table_unlock(t);
+    return false;
+}
+
+bool shared_table_is_stalled(const struct shared_table *t)
+{
+    return t->stalled || !list_empty(&t->deferred);
+}
+
+void shared_table_defer(struct shared_table *t, shared_change_fn *fn, struct slice args, struct slice bytes)
+{
+    size_t size = sizeof(struct deferred_change) + args.len + bytes.len;
+    struct deferred_change *change = t->deferred_bytes + size <= DEFERRED_BYTES_MAX ? malloc(size) : NULL;
+    if (!change) {
+        log_limited(LOG_ERROR, "workers", "a change of shared memory is lost, because too many wait for its lock", "");
+        return;
+    }
+    char *copies = (char *)change->args;
+    *change = (struct deferred_change){.fn = fn, .size = size};
+    (void)slice_keep(&copies, args);
+    change->bytes = slice_keep(&copies, bytes);
+    if (list_empty(&t->deferred))
+        list_append(&tables_behind, &t->behind);
+    list_append(&t->deferred, &change->link);
+    t->deferred_bytes += size;
+}
+
+void shared_table_change(struct shared_table *t, shared_change_fn *fn, struct slice args, struct slice bytes)
+{
+    if (!shared_table_lock(t)) {
+        shared_table_defer(t, fn, args, bytes);
+        return;
+    }
+    fn(t, args.ptr, bytes);
+    shared_table_unlock(t);
+}
+
+void shared_tables_retry(void)
+{
+    struct list *it, *next;
+    list_each_safe (it, next, &tables_behind) {
+        struct shared_table *t = container_of(it, struct shared_table, behind);
+        if (shared_table_lock(t))
+            shared_table_unlock(t);
+    }
 }
 
 /* -- blocks ---------------------------------------------------------------------------------------------- */
@@ -367,6 +453,8 @@ struct shared_table *shared_table_open(const struct shared_memory *m, enum share
         return NULL;
     }
     *t = (struct shared_table){.memory = m, .size = bytes, .bucket_count = 1};
+    list_init(&t->deferred);
+    list_init(&t->behind);
     t->h = shared_memory_map(m, which, &t->size, init_region, e);
     if (!t->h) {
         free(t);
@@ -383,8 +471,12 @@ struct shared_table *shared_table_open(const struct shared_memory *m, enum share
 
 void shared_table_close(struct shared_table *t)
 {
-    if (t)
-        munmap(t->h, t->size);
+    if (!t)
+        return;
+    while (!list_empty(&t->deferred))
+        free(container_of(list_pop(&t->deferred), struct deferred_change, link));
+    list_remove(&t->behind);
+    munmap(t->h, t->size);
     free(t);
 }
 

@@ -38,39 +38,55 @@ static uint64_t occurrences(struct slice text, struct slice word)
     return count;
 }
 
+struct count_change {
+    uint64_t key, count, now_us;
+};
+
+static void add(struct shared_table *t, const void *args, struct slice unused)
+{
+    const struct count_change *change = args;
+    (void)unused;
+    (void)shared_table_make_room(t, shared_table_cost(NULL, 0), change->now_us, true);
+    struct shared_record *r = shared_table_find(t, change->key);
+    if (!r)
+        r = shared_table_add(t, change->key);
+    if (r) {
+        r->state[COUNT] = change->count + (change->now_us < r->expires_us ? r->state[COUNT] : 0);
+        r->expires_us = change->now_us + PUSH_TIMEOUT_US;
+    }
+}
+
 void replies_due_add(struct replies_due *d, uint64_t key, struct slice body, uint64_t now_us)
 {
     uint64_t lines = body.len ? 1 + occurrences(slice_make(body.ptr, body.len - 1), SLICE_LIT("\n")) : 0;
-    if (lines == 0 || !shared_table_lock(d->table))
-        return;
-    (void)shared_table_make_room(d->table, shared_table_cost(NULL, 0), now_us, true);
-    struct shared_record *r = shared_table_find(d->table, key);
-    if (!r)
-        r = shared_table_add(d->table, key);
-    if (r) {
-        r->state[COUNT] = lines + (now_us < r->expires_us ? r->state[COUNT] : 0);
-        r->expires_us = now_us + PUSH_TIMEOUT_US;
-    }
-    shared_table_unlock(d->table);
+    const struct count_change change = {key, lines, now_us};
+    if (lines > 0)
+        shared_table_change(d->table, add, slice_make(&change, sizeof(change)), SLICE_NONE);
+}
+
+static void subtract(struct shared_table *t, const void *args, struct slice unused)
+{
+    const struct count_change *change = args;
+    struct shared_record *r = shared_table_find(t, change->key);
+    (void)unused;
+    if (r && r->state[COUNT] > change->count)
+        r->state[COUNT] -= change->count;
+    else if (r)
+        shared_table_remove(t, r);
 }
 
 void replies_due_subtract(struct replies_due *d, uint64_t key, struct slice messages)
 {
-    uint64_t replies = occurrences(messages, SLICE_LIT("phx_reply"));
-    if (replies == 0 || !shared_table_lock(d->table))
-        return;
-    struct shared_record *r = shared_table_find(d->table, key);
-    if (r && r->state[COUNT] > replies)
-        r->state[COUNT] -= replies;
-    else if (r)
-        shared_table_remove(d->table, r);
-    shared_table_unlock(d->table);
+    const struct count_change change = {.key = key, .count = occurrences(messages, SLICE_LIT("phx_reply"))};
+    if (change.count > 0)
+        shared_table_change(d->table, subtract, slice_make(&change, sizeof(change)), SLICE_NONE);
 }
 
+/* While the table is locked, a stop waits rather than lose a reply. */
 bool replies_are_due(const struct replies_due *d, uint64_t key, uint64_t now_us)
 {
     if (!shared_table_lock(d->table))
-        return false;
+        return true;
     const struct shared_record *r = shared_table_find(d->table, key);
     bool are_due = r && now_us < r->expires_us;
     shared_table_unlock(d->table);

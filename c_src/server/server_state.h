@@ -86,6 +86,8 @@ struct server {
     struct loop_meter loop_meter;
     struct gather gather;
     uint64_t waited_us;  /* when the loop last began to wait */
+    /* after a standstill, the time until which the loop reads its sockets and runs no timer */
+    uint64_t catch_up_until_us;
     struct telemetry telemetry; /* from the start; its handlers come with the functions to attach them */
     struct telemetry_handlers *telemetry_handlers;
     struct node_identity self;

@@ -24,6 +24,9 @@ uint64_t shared_journal_last(const struct shared_journal *j);
 /* Adds an entry and returns its number, or 0 if there is no room or no lock. An entry that is not persistent is removed
  * after a minute at the earliest. */
 uint64_t shared_journal_add(struct shared_journal *j, struct slice entry, bool persistent) MUST_CHECK;
+/* Adds an entry that is not persistent. Like each function here without a result, it defers its change if the journal
+ * is locked (W-7502). */
+void shared_journal_pass(struct shared_journal *j, struct slice entry);
 /* Finds the first entry from *number up to last, sets *number to it, and appends it to out. Returns BG_OK; BG_EGONE if
  * there is none; or BG_EMORE to be called again later, with *number moved past what is missing. */
 int shared_journal_read(struct shared_journal *j, uint64_t *number, uint64_t last, struct buf *out) MUST_CHECK;
@@ -32,8 +35,10 @@ void shared_journal_remove(struct shared_journal *j, uint64_t number);
  */
 void shared_journal_file(struct shared_journal *j, uint64_t subject, uint64_t number, uint32_t keep);
 
-/* Each entry has a sum, to which its readers may add. Returns the new sum, or 0 if the entry is gone. */
-uint64_t shared_journal_sum(struct shared_journal *j, uint64_t number, uint64_t more);
+/* Each entry has a sum, to which its readers may add. */
+void shared_journal_add_to_sum(struct shared_journal *j, uint64_t number, uint64_t more);
+/* Reads that sum, which is 0 if the entry is gone. Returns false if the journal is locked. */
+bool shared_journal_sum(struct shared_journal *j, uint64_t number, uint64_t *sum) MUST_CHECK;
 /* The place in which a reader, numbered below JOURNAL_READERS, tells the others up to which entry it has applied. It
  * needs no lock. */
 _Atomic uint64_t *shared_journal_progress(const struct shared_journal *j, uint32_t reader);

@@ -3,8 +3,8 @@
  * time at which it expires, three words of state and a queue of words.
  *
  * One lock guards a table. A process may be killed at any instruction: the next one that takes the lock undoes the call
- * that was under way, so each call happens whole or not at all (W-051). All functions but open, close and lock need the
- * lock, and a pointer to a record is valid until the lock is released or the record is removed.
+ * that was under way, so each call happens whole or not at all (W-051). The functions from shared_table_find() on need
+ * the lock, and a pointer to a record is valid until the lock is released or the record is removed.
  */
 #ifndef BEAMGATE_SHARED_TABLE_H
 #define BEAMGATE_SHARED_TABLE_H
@@ -29,15 +29,28 @@ struct shared_record {
  * NULL and sets e on failure. For the start only. */
 struct shared_table *shared_table_open(const struct shared_memory *m, enum shared_region which, size_t bytes,
                                        struct err *e) MUST_CHECK;
-/* NULL is allowed. The records stay. */
+/* NULL is allowed. The records stay, and deferred changes are dropped. */
 void shared_table_close(struct shared_table *t);
 /* The hash of shared_memory_hash(), for making keys. */
 uint64_t shared_table_hash(const struct shared_table *t, uint64_t seed, struct slice bytes);
 
-/* Takes the lock. False means that a stopped process holds it; this is counted and logged. The first such call waits
- * 50 ms, and further ones do not wait until the lock has been free again. */
+/* Takes the lock, and makes the changes that have waited for it. False means that a stopped process holds it, which is
+ * counted and logged, or that more changes wait. The first such call waits 50 ms, and further ones do not wait until
+ * the lock has been free again. */
 bool shared_table_lock(struct shared_table *t) MUST_CHECK;
 void shared_table_unlock(struct shared_table *t);
+/* Returns whether this process's last attempt has not got the lock. */
+bool shared_table_is_stalled(const struct shared_table *t);
+
+/* Makes a change while the lock is held. args points to a struct of the caller's, and bytes are further data. */
+typedef void shared_change_fn(struct shared_table *t, const void *args, struct slice bytes);
+/* Keeps a change that has not got the lock, with copies of args and bytes. This process makes it before anything else
+ * that it does in the table (W-7502). Beyond 64 MiB of such changes, it is dropped, and that is logged. */
+void shared_table_defer(struct shared_table *t, shared_change_fn *fn, struct slice args, struct slice bytes);
+/* Takes the lock and makes a change, or else defers it. */
+void shared_table_change(struct shared_table *t, shared_change_fn *fn, struct slice args, struct slice bytes);
+/* Tries to make the deferred changes of all tables. A worker calls it in each turn of its loop. */
+void shared_tables_retry(void);
 
 /* The record with this key, expired or not, or NULL. */
 struct shared_record *shared_table_find(const struct shared_table *t, uint64_t key);

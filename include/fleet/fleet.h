@@ -44,7 +44,8 @@ struct fleet_ops {
     void (*passing)(void *ctx, struct slice entry);
     /* Takes rows of a table: new ones, or a page of a copy. */
     void (*take)(void *ctx, enum fleet_table table, struct slice rows, bool is_copy);
-    /* Appends the page at cursor, which is 0 at first. Returns the next cursor, or 0 after the last page. */
+    /* Appends the page at cursor, which is 0 at first. Returns the next cursor, or 0 after the last page. If it fails
+     * the buffer, no page is sent, and the peer asks again. */
     uint32_t (*page)(void *ctx, enum fleet_table table, uint32_t cursor, struct buf *rows);
     /* Returns whether a node or the configuration still lists a peer that was lost. NULL: always. */
     bool (*is_listed)(void *ctx, struct slice node);

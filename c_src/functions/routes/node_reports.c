@@ -38,11 +38,9 @@ uint64_t node_reports_service_id(const struct node_reports *n, struct slice serv
     return n->table ? shared_table_hash(n->table, 0, service) | 1 : 1;
 }
 
-/* Takes the lock, and returns the number of the last report. NULL: no lock was taken. */
-static uint64_t *lock(struct node_reports *n)
+/* Returns the number of the last report. The caller holds the lock. */
+static uint64_t *last_number(struct node_reports *n)
 {
-    if (!n->table || !shared_table_lock(n->table))
-        return NULL;
     struct shared_record *counter = shared_table_find(n->table, COUNTER);
     counter = counter ? counter : shared_table_add(n->table, COUNTER);
     assert_always(counter); /* It is the table's first record. */
@@ -67,32 +65,43 @@ static bool is_unread_report(const struct node_reports *n, const struct shared_r
     return is_unread && r->state[STATE_MEMBER] != n->member && r->expires_us > now_us;
 }
 
+struct publication {
+    struct node_reports *reports;
+    uint64_t at_us;
+};
+
 /* Equal reports share a record. One that this worker has yet to read must stay unread when it repeats it. */
+static void publish(struct shared_table *t, const void *args, struct slice stored)
+{
+    const struct publication *p = args;
+    uint64_t *number = last_number(p->reports);
+    struct shared_record *r = record_of(t, stored, p->at_us);
+    if (!r)
+        return;
+    r->state[STATE_MEMBER] = is_unread_report(p->reports, r, p->at_us) ? SEVERAL_MEMBERS : p->reports->member;
+    r->state[STATE_NUMBER] = __atomic_add_fetch(number, 1, __ATOMIC_RELEASE);
+    if (p->at_us + REPORT_US > r->expires_us)
+        r->expires_us = p->at_us + REPORT_US;
+}
+
 void node_reports_publish(struct node_reports *n, const struct node_report *report)
 {
-    uint64_t *number = report->node.len <= NAME_BYTES ? lock(n) : NULL;
-    if (!number)
+    if (!n->table || report->node.len > NAME_BYTES)
         return;
+    const struct publication p = {n, report->at_us};
     struct stored_report stored = {report->service, report->rank, report->creation, .name_len = report->node.len};
     memcpy(stored.name, report->node.ptr, report->node.len);
     struct slice bytes = slice_make(&stored, offsetof(struct stored_report, name) + report->node.len);
-    struct shared_record *r = record_of(n->table, bytes, report->at_us);
-    if (r) {
-        r->state[STATE_MEMBER] = is_unread_report(n, r, report->at_us) ? SEVERAL_MEMBERS : n->member;
-        r->state[STATE_NUMBER] = __atomic_add_fetch(number, 1, __ATOMIC_RELEASE);
-        if (report->at_us + REPORT_US > r->expires_us)
-            r->expires_us = report->at_us + REPORT_US;
-    }
-    shared_table_unlock(n->table);
+    shared_table_change(n->table, publish, slice_make(&p, sizeof(p)), bytes);
 }
 
 void node_reports_read(struct node_reports *n, uint64_t now_us, void (*fn)(void *ctx, const struct node_report *report),
                        void *ctx)
 {
-    const uint64_t *number = lock(n);
     uint32_t cursor = 0;
-    if (!number)
+    if (!n->table || !shared_table_lock(n->table))
         return;
+    const uint64_t *number = last_number(n);
     do {
         const struct shared_record *r = shared_table_walk(n->table, &cursor);
         struct stored_report stored = {0};

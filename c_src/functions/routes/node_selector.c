@@ -277,6 +277,8 @@ static void order_sticky(struct chooser *ch)
         ch->result.home = answer.node;
     if (answer.is_list_outdated)
         ch->result.doubt = CHOICE_LIST_OUTDATED;
+    if (ch->n > 1 && sticky_records_are_locked(ch->s->records)) /* W-7504 */
+        ch->result.doubt = CHOICE_AWAITS_NODE;
     /* Rotated, so that the clients of a node that goes down spread over the others and each still has its own. */
     order_rotated(ch, answer.node);
 }

@@ -77,6 +77,11 @@ static bool lock(struct sticky_records *s)
     return s->table && shared_table_lock(s->table);
 }
 
+bool sticky_records_are_locked(const struct sticky_records *s)
+{
+    return s->table && shared_table_is_stalled(s->table);
+}
+
 static bool is_value(const struct shared_record *r)
 {
     return r && r->length == WORDS;

@@ -63,8 +63,10 @@ static void put_log(const struct shared_table *t, const struct shared_record *r,
 
 uint32_t rate_rows_page(struct shared_table *t, uint32_t cursor, uint64_t now_us, struct buf *rows)
 {
-    if (!shared_table_lock(t))
+    if (!shared_table_lock(t)) {
+        rows->failed = true;
         return 0;
+    }
     for (uint32_t steps = 0, calls = 0; steps == 0 || (cursor && steps < PAGE_STEPS && calls < PAGE_CALLS); steps++) {
         const struct shared_record *r = shared_table_walk(t, &cursor);
         if (r && r->length > 0 && r->expires_us > now_us) {
@@ -115,10 +117,8 @@ static const uint8_t *end_of_value(const uint8_t *row, const uint8_t *end, uint6
     return row;
 }
 
-bool rate_rows_take(struct shared_table *t, struct slice rows, bool is_page, bool may_evict, uint64_t now_us)
+static bool take_locked(struct shared_table *t, struct slice rows, bool is_page, bool may_evict, uint64_t now_us)
 {
-    if (rows.len < ROW_BYTES || !shared_table_lock(t))
-        return rows.len < ROW_BYTES;
     const uint8_t *row = (const uint8_t *)rows.ptr;
     const uint8_t *end = row + rows.len - rows.len % ROW_BYTES;
     uint64_t all = 0;
@@ -137,6 +137,30 @@ bool rate_rows_take(struct shared_table *t, struct slice rows, bool is_page, boo
         for (; row < next; row += ROW_BYTES)
             counted = count_row(t, row, may_evict, now_us / 1000) && counted;
     }
-    shared_table_unlock(t);
     return counted && row == end;
+}
+
+struct late_rows {
+    bool is_page, may_evict;
+    uint64_t came_us;
+};
+
+static void take_late(struct shared_table *t, const void *args, struct slice rows)
+{
+    const struct late_rows *late = args;
+    (void)take_locked(t, rows, late->is_page, late->may_evict, late->came_us);
+}
+
+bool rate_rows_take(struct shared_table *t, struct slice rows, bool is_page, bool may_evict, uint64_t now_us)
+{
+    if (rows.len < ROW_BYTES)
+        return true;
+    if (!shared_table_lock(t)) {
+        const struct late_rows late = {is_page, may_evict, now_us};
+        shared_table_defer(t, take_late, slice_make(&late, sizeof(late)), rows);
+        return true;
+    }
+    bool counted = take_locked(t, rows, is_page, may_evict, now_us);
+    shared_table_unlock(t);
+    return counted;
 }

@@ -126,20 +126,30 @@ uint32_t rate_shared_requests(const struct rate_limiter *rl, struct limit *l, st
     return requests;
 }
 
+static void remove_log(struct shared_table *t, const void *key, struct slice unused)
+{
+    struct shared_record *r = shared_table_find(t, *(const uint64_t *)key);
+    (void)unused;
+    if (r)
+        shared_table_remove(t, r);
+}
+
 void rate_shared_reset(const struct rate_limiter *rl, struct limit *l, struct slice value)
 {
-    if (!rl->shared || !shared_table_lock(rl->shared))
+    if (!rl->shared)
         return;
-    struct shared_record *r = shared_table_find(rl->shared, rate_shared_key(rl, l, value));
-    if (r)
-        shared_table_remove(rl->shared, r);
-    shared_table_unlock(rl->shared);
+    uint64_t key = rate_shared_key(rl, l, value);
+    shared_table_change(rl->shared, remove_log, slice_make(&key, sizeof(key)), SLICE_NONE);
+}
+
+static void remove_all_logs(struct shared_table *t, const void *no_args, struct slice unused)
+{
+    (void)no_args, (void)unused;
+    shared_table_clear(t);
 }
 
 void rate_shared_clear(const struct rate_limiter *rl)
 {
-    if (!rl->shared || !shared_table_lock(rl->shared))
-        return;
-    shared_table_clear(rl->shared);
-    shared_table_unlock(rl->shared);
+    if (rl->shared)
+        shared_table_change(rl->shared, remove_all_logs, SLICE_NONE, SLICE_NONE);
 }

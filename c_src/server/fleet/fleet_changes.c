@@ -92,11 +92,8 @@ void worker_changes_pass(struct worker_changes *c, struct slice text)
     struct entry e;
     if (!entry_read(c, text, &e) || !change_passes(e.original->kind))
         return;
-    if (shared_journal_add(c->journal, text, false))
-        wake_siblings(c);
-    else
-        log_limited(LOG_ERROR, "fleet", "the journal is full or locked: a member's call is not made here",
-                    "function=%s", log_text(e.call.function));
+    shared_journal_pass(c->journal, text);
+    wake_siblings(c);
 }
 
 /* ---- making changes ------------------------------------------------------------------------------------ */

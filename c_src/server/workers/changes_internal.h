@@ -25,6 +25,7 @@ struct entry {
     struct rpc_call call;
     struct slice argv[ARGS_MAX];
     const struct original *original;
+    uint64_t sum; /* the entry's in the journal, which entry_read() does not set */
 };
 
 struct worker_changes {

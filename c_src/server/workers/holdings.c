@@ -27,6 +27,7 @@ struct holdings {
     struct shared_table *table;
     struct health *health; /* set during holdings_report() */
     bool has_copied;
+    bool has_missed_copy; /* for lack of the lock, in this attempt to catch up */
     bool has_warned;
     char missing[WORKER_TEXT_BYTES];
 };
@@ -136,8 +137,12 @@ void holdings_publish(struct holdings *h)
 static void take_copy(struct holdings *h, const struct holding *it)
 {
     struct buf copy = {0};
-    if (!it->kind->restore || it->obtained_us || (it->held && h->has_copied) || !shared_table_lock(h->table))
+    if (!it->kind->restore || it->obtained_us || (it->held && h->has_copied))
         return;
+    if (!shared_table_lock(h->table)) {
+        h->has_missed_copy = true;
+        return;
+    }
     const struct shared_record *r = find(h, it);
     const struct head head = head_of(h, r);
     size_t bytes = (size_t)head.bytes;
@@ -216,7 +221,10 @@ bool holdings_catch_up(struct holdings *h)
         return true; /* one of the first workers */
     if (!notes_are_current(h))
         return false;
+    h->has_missed_copy = false;
     holdings_each(h->s, take_copy, h);
+    if (h->has_missed_copy)
+        return false;
     h->has_copied = true;
     h->missing[0] = '\0';
     holdings_each(h->s, check, h);

@@ -10,6 +10,7 @@
 
 #include "../server_state.h"
 #include "base/conditions.h"
+#include "base/shared_table.h"
 #include "base/text.h"
 #include "codec/tls.h"
 #include "config/key_watch.h"
@@ -235,6 +236,7 @@ void worker_turn(struct server *s)
 {
     struct worker *w = s->worker;
     struct worker_entry *entry = w->entry;
+    shared_tables_retry();
     worker_changes_turn(w->changes);
     if (w->applied != worker_changes_applied(w->changes))
         publish_changes(w);

@@ -108,11 +108,12 @@ static void on_pushed(void *ctx, uint64_t number, struct slice answer)
 }
 
 /* The token of a push from before the start was good then, and may have been changed since. */
-static void apply_push(struct worker_changes *c, uint64_t number, const struct rpc_call *call, struct buf *out)
+static void apply_push(struct worker_changes *c, uint64_t number, const struct entry *e, struct buf *out)
 {
+    const struct rpc_call *call = &e->call;
     struct config_receiver *r = c->s->receiver;
     struct slice options = call->argc > 1 ? call->argv[1] : SLICE_NONE;
-    uint64_t outcome = number <= c->history ? shared_journal_sum(c->journal, number, 0) : 0;
+    uint64_t outcome = number <= c->history ? e->sum : 0;
     if (outcome > 0)
         config_receiver_restore(r, call->argv[0], call->caller_node, outcome == PUSH_ACCEPTED);
     else if (config_receiver_waits(r, call->argv[0]))
@@ -132,7 +133,7 @@ static bool run(struct worker_changes *c, uint64_t number, const struct entry *e
         return false;
     }
     if (kind == CHANGE_PUSH)
-        apply_push(c, number, &e->call, out);
+        apply_push(c, number, e, out);
     else
         outcome = e->original->fn(e->original->ctx, &e->call, out);
     if (c->pushing)
@@ -142,7 +143,7 @@ static bool run(struct worker_changes *c, uint64_t number, const struct entry *e
     struct term_reader r = term_reader(buf_slice(out));
     int64_t count = 0;
     if (kind == CHANGE_COUNTING && term_read_int(&r, &count) == BG_OK && count > 0)
-        shared_journal_sum(c->journal, number, (uint64_t)count);
+        shared_journal_add_to_sum(c->journal, number, (uint64_t)count);
     if (number > c->applied)
         keep_answer(c, number, outcome, buf_slice(out));
     return kind != CHANGE_DISABLE || !change_is_refusal(buf_slice(out));
@@ -164,6 +165,8 @@ static int apply_first(struct worker_changes *c, uint64_t *number, uint64_t last
     buf_init(&out, 0);
     int rc = shared_journal_read(c->journal, number, last, &text);
     *kind = rc == BG_OK && entry_read(c, buf_slice(&text), &e) ? e.original->kind : CHANGE_NONE;
+    if (*kind == CHANGE_PUSH && !shared_journal_sum(c->journal, *number, &e.sum))
+        rc = BG_EMORE;
     if (rc == BG_OK && *kind == CHANGE_NONE)
         fleet_changes_merge(c, *number, &e.call);
     else if (rc == BG_OK && may_run_fleet_changes(c, *number) && !fleet_changes_run(c))
@@ -249,22 +252,24 @@ static void own_free(struct own *o)
     free(o);
 }
 
-/* The sum of a push says that it was let in. */
-static void finish(struct worker_changes *c, struct own *o)
+/* The sum of a push says that it was let in. Returns false if the answer has to wait for the lock. */
+static bool finish(struct worker_changes *c, struct own *o)
 {
     struct entry e;
     bool known = entry_read(c, buf_slice(&o->text), &e);
     assert_always(known);
     enum change_kind kind = e.original->kind;
     if (kind == CHANGE_COUNTING && o->outcome == RPC_RETURN) {
+        if (!shared_journal_sum(c->journal, o->number, &e.sum))
+            return false;
         buf_reset(&o->answer);
-        term_put_uint(&o->answer, shared_journal_sum(c->journal, o->number, 0));
+        term_put_uint(&o->answer, e.sum);
     }
     if (o->answer.len == 0)
         rpc_put_error(&o->answer, "workers_unavailable");
     struct slice answer = buf_slice(&o->answer);
     if (kind == CHANGE_PUSH && !change_is_refusal(answer))
-        shared_journal_sum(c->journal, o->number, change_is_skip(answer) ? PUSH_SKIPPED : PUSH_ACCEPTED);
+        shared_journal_add_to_sum(c->journal, o->number, change_is_skip(answer) ? PUSH_SKIPPED : PUSH_ACCEPTED);
     if (o->change || !c->s->worker)
         shared_journal_remove(c->journal, o->number);
     else
@@ -272,6 +277,7 @@ static void finish(struct worker_changes *c, struct own *o)
                       o->outcome == RPC_RETURN ? answer : SLICE_NONE);
     rpc_later_answer(c->s->later, o->waiter, o->outcome, answer);
     own_free(o);
+    return true;
 }
 
 static void answer_callers(struct worker_changes *c)
@@ -282,7 +288,8 @@ static void answer_callers(struct worker_changes *c)
         it = it->next;
         if (awaited > c->applied || (c->s->timers.now_us < o->deadline_us && !all_have_applied(c, awaited)))
             return;
-        finish(c, o);
+        if (!finish(c, o))
+            return;
     }
 }
 

@@ -50,7 +50,7 @@ struct node_choice {
 
 enum choice_doubt {
     CHOICE_SURE,
-    CHOICE_AWAITS_NODE,  /* The first node is unknown. */
+    CHOICE_AWAITS_NODE,  /* The first node is unknown, or the value's record cannot be read now. */
     CHOICE_LIST_OUTDATED /* A newer answer of the nodes function has had the value's node. */
 };
 

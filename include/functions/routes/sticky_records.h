@@ -48,6 +48,8 @@ struct sticky_answer {
 /* Returns the value's node, and remembers it. If the table is full or its lock cannot be had, returns the node that
  * q->pick chooses, and remembers nothing. */
 struct sticky_answer sticky_choose(struct sticky_records *s, const struct sticky_question *q);
+/* Returns whether another worker had the lock at the last attempt, so that the last choice was only a guess. */
+bool sticky_records_are_locked(const struct sticky_records *s);
 
 /* A record as operators see it. Names and values are stored only as hashes. */
 struct sticky_view {

@@ -28,7 +28,8 @@ void rate_batch_add(struct rate_batch *b, uint64_t key, uint32_t window_ms, uint
 /* Appends the rows, and empties the batch. */
 void rate_batch_put(struct rate_batch *b, uint64_t now_us, struct buf *rows);
 
-/* Appends the table's rows from cursor on, which is 0 at first. Returns the next cursor, or 0 at the end. */
+/* Appends the table's rows from cursor on, which is 0 at first. Returns the next cursor, or 0 at the end. A locked
+ * table fails the buffer. */
 uint32_t rate_rows_page(struct shared_table *t, uint32_t cursor, uint64_t now_us, struct buf *rows);
 /* Counts rows, which may be any bytes. Those of a page replace what is here if they have more calls. With may_evict,
  * a full table gives up other values. Returns false if some could not be counted. */

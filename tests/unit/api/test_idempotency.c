@@ -141,6 +141,17 @@ static void one_owner_gets_half_and_gets_it_back(void **state)
         assert_in_range(fill("ann", START_US + round * TTL_US), HALF - 5, HALF);
 }
 
+static void an_owner_gets_back_the_room_of_its_older_keys_while_newer_ones_hold(void **state)
+{
+    struct idempotency_key newer = key_of(0, "ann", "newer", "{}");
+    (void)state;
+    assert_int_equal(ask(0, "ann", "newer", "{}", START_US), IDEMPOTENCY_NEW);
+    unsigned share = fill("ann", START_US);
+    idempotency_finish(&store[0], &newer, START_US + TTL_US - 1, 7, SLICE_LIT("1"));
+    assert_in_range(fill("ann", START_US + TTL_US + TTL_US / 2), share - 2, share + 1);
+    assert_int_not_equal(ask(1, "ann", "newer", "{}", START_US + 2 * TTL_US - 2), IDEMPOTENCY_NEW);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, begin, end)
 
 int main(void)
@@ -150,6 +161,7 @@ int main(void)
         TEST(bodies_can_be_compared_by_value),
         TEST(texts_do_not_run_into_each_other),
         TEST(one_owner_gets_half_and_gets_it_back),
+        TEST(an_owner_gets_back_the_room_of_its_older_keys_while_newer_ones_hold),
     };
     return cmocka_run_group_tests_name("idempotency", tests, NULL, NULL);
 }

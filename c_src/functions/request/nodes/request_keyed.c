@@ -116,10 +116,11 @@ static struct failure refusal_for(const struct request *r, const struct node_lis
     enum key_wait_reason reason = KEY_WAIT_NONE;
     if (awaited && awaited->count > 0)
         reason = unknown_nodes_reason(&r->gw->unknown, service_of(r), awaited->name[0]);
+    bool is_locked = reason == KEY_WAIT_NONE && sticky_records_are_locked(r->gw->sticky);
     return (struct failure){.kind = FAILURE_NODE_LOST,
                             .ending = ENDING_REFUSED,
                             .what = "the node that may have the call's state has not been heard from",
-                            .words = key_wait_words(reason)};
+                            .words = is_locked ? "another worker hangs in shared memory" : key_wait_words(reason)};
 }
 
 /* No node is unknown for long, so an acknowledged call needs no deadline: it only looks again. */

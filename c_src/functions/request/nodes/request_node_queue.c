@@ -21,6 +21,7 @@ struct service_queue {
     struct list due;           /* the others */
     uint32_t newcomers;        /* requests that have joined `due` since the queue was last served */
     struct node_list *awaited; /* the nodes for which those of `looked` wait; NULL: none */
+    bool awaits_records;       /* whether they also wait for the lock of the sticky values */
 };
 
 /* ---- the queue of one service ---- */
@@ -75,6 +76,7 @@ static void make_all_due(struct service_queue *q)
     list_append_all(&q->due, &q->looked);
     node_list_unref(q->awaited);
     q->awaited = NULL;
+    q->awaits_records = false;
 }
 
 /* ---- the nodes that it waits for ---- */
@@ -97,7 +99,7 @@ static bool has_ended_wait(const struct gateway *gw, const struct service_queue 
     for (uint32_t i = 0; q->awaited && i < q->awaited->count; i++)
         if (!unknown_nodes_has(&gw->unknown, s, q->awaited->name[i]))
             return true;
-    return false;
+    return q->awaits_records && !sticky_records_are_locked(gw->sticky);
 }
 
 /* ---- waiting ---- */
@@ -126,6 +128,7 @@ bool node_queue_wait_for_key(struct request *r, const struct node_list *unknown,
     client_queue_leave(r); /* Its client's calls for other nodes go on meanwhile. */
     insert(q, r);
     add_awaited(q, unknown);
+    q->awaits_records = q->awaits_records || sticky_records_are_locked(r->gw->sticky);
     return true;
 }
 
