@@ -78,8 +78,8 @@ defmodule Beamgate.Gen.AttrsFlow do
 
   defp eval({:%, _, [schema, {:%{}, _, [{:|, _, _}]} = update]}, %{schema: schema} = walk), do: eval(update, walk)
 
-  defp eval({:%, _, [schema, fields]}, %{schema: schema} = walk) do
-    {value, walk} = eval(fields, walk)
+  defp eval({:%, _, [schema, {:%{}, _, fields}]}, %{schema: schema} = walk) do
+    {value, walk} = eval(Enum.reject(fields, &default?(schema, &1)), walk)
     library({Kernel, :struct}, [:record, value], walk)
   end
 
@@ -112,6 +112,11 @@ defmodule Beamgate.Gen.AttrsFlow do
   defp eval(atom, walk) when is_atom(atom), do: {{:one_of, [atom]}, walk}
   defp eval(list, walk) when is_list(list), do: list(list, walk)
   defp eval(_number_or_string, walk), do: {:unknown, walk}
+
+  # The compiler adds each field that `%Post{}` does not name, such as an association that is not loaded.
+  @spec default?(module(), {atom(), Macro.t()}) :: boolean()
+  defp default?(schema, {field, code}),
+    do: Macro.quoted_literal?(code) and elem(Code.eval_quoted(code), 0) == Map.get(schema.__struct__(), field)
 
   @spec list([Macro.t()], walk()) :: result()
   defp list(items, walk) do
@@ -242,10 +247,16 @@ defmodule Beamgate.Gen.AttrsFlow do
     {value, %{casts: casts}} =
       case List.keyfind(DebugInfo.definitions(module), {name, length(arguments)}, 0) do
         {_, _, _, clauses} -> branch(Enum.map(clauses, &as_arrow/1), arguments, inner)
-        nil -> {made_from(arguments), if(:attrs in arguments, do: give_up(inner, "has no debug info"), else: inner)}
+        nil -> without_code(arguments, inner)
       end
 
     {value, %{walk | casts: casts}}
+  end
+
+  @spec without_code([value()], walk()) :: result()
+  defp without_code(arguments, walk) do
+    walk = if :attrs in arguments, do: give_up(walk, "is undefined or has no debug info"), else: walk
+    {made_from(arguments), walk}
   end
 
   @spec as_arrow(DebugInfo.clause()) :: Macro.t()

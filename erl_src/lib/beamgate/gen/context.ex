@@ -31,12 +31,19 @@ defmodule Beamgate.Gen.Context do
     candidates =
       for count <- (length(parts) - 1)..1//-1,
           module = Module.concat(Enum.take(parts, count)),
-          Code.ensure_loaded?(module) do
+          Code.ensure_loaded?(module) and not has_namesake?(module, schema) do
         many = Enum.find(plurals, hd(plurals), &Keyword.has_key?(module.__info__(:functions), :"list_#{&1}"))
         %{module: module, one: one, many: many, calls: calls(module, schema, {one, many}, structs)}
       end
 
     Enum.find(candidates, &(&1.calls[:list] || &1.calls[:get]))
+  end
+
+  # Accounts.get_user! returns an Accounts.User, and not an Accounts.Oidc.User.
+  @spec has_namesake?(module(), module()) :: boolean()
+  defp has_namesake?(context, schema) do
+    other = Module.concat(context, List.last(Module.split(schema)))
+    other != schema and Code.ensure_loaded?(other) and function_exported?(other, :__schema__, 2)
   end
 
   @doc "Returns the name of each action's function, and its arity without a scope."

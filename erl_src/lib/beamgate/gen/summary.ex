@@ -156,7 +156,7 @@ defmodule Beamgate.Gen.Summary do
   defp unscoped(%{scope: scope, context: context} = resource) do
     cond do
       scope[:schema_key] == nil ->
-        "expected a scope with a schema_key in the application's :scopes, but found none"
+        "expected one of the application's :scopes to have a schema_key in this schema, but found none"
 
       scope[:schema_key] not in resource.schema.__schema__(:fields) ->
         "expected the owner in the field #{scope[:schema_key]}, but #{inspect(resource.schema)} has no such field"

@@ -118,7 +118,7 @@ defmodule Shop.GeneratorTest do
         use Shop.Schema,
           source: "items",
           virtual: [:terms],
-          defaults: [admin: false],
+          defaults: [admin: false, terms: false, address: []],
           belongs_to: [note: {#{options[:parent] || "Shop.Notes.Note"}, :note_id}],
           fields: [title: :string, body: :string, admin: :boolean, note_id: :id, label_id: :id, user_id: :id] ++
             [address: {:parameterized, {Ecto.Embedded, %{}}}]
@@ -279,6 +279,11 @@ defmodule Shop.GeneratorTest do
              ~r/@fields: :body\n.*optional\(:body\) => String/
 
     assert again.(String.replace(module(resource), "params", "same")) =~ ~r/Check create .* atom keys, .*Map.drop/
+  end
+
+  test "F-5605: a schema does not get the functions of its namesake" do
+    [schema] = compile(~S|defmodule Shop.Notes.Imported.Note, do: use(Shop.Schema, source: "imported", fields: [])|)
+    assert_raise Mix.Error, ~r/Expected a context above/, fn -> Resource.read!(app(), schema, nil) end
   end
 
   test "F-5606: clients do not write an association's key, whatever its name and type" do

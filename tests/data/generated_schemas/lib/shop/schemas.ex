@@ -5,7 +5,8 @@ defmodule Shop.Schema do
       [redacted, virtual, unloaded] = for key <- [:redact, :virtual, :unloaded], do: options[key] || []
       @types [id: :id] ++ types
       @parents options[:belongs_to] || []
-      defstruct for name <- Keyword.keys(@types ++ @parents) ++ virtual, do: {name, options[:defaults][name]}
+      not_loaded = for {name, _} <- @parents, do: {name, %{__struct__: Ecto.Association.NotLoaded, __field__: name}}
+      defstruct not_loaded ++ for(name <- Keyword.keys(@types) ++ virtual, do: {name, options[:defaults][name]})
 
       def __schema__(:source), do: unquote(source)
       def __schema__(:primary_key), do: [:id]
