@@ -664,8 +664,9 @@ void edge_refused(const struct socket_config *config, struct metrics *m, const s
         edge_count(config, m, who, how, reason);
     list_refused(config, m, how, "authentication", reason);
     metric_inc(m, METRIC_CLIENT_AUTH_REFUSED);
-    log_limited(LOG_INFO, "edge", "authentication failed, refusing", "path=%s reason=%s", config->path,
-                log_long_text(slice_str(reason)));
+    const char *missing = reason == no_token && config->auth_count ? config->auth[0].param : NULL;
+    log_limited(LOG_INFO, "edge", "authentication failed, refusing", "path=%s reason=%s missing_param=%s", config->path,
+                log_long_text(slice_str(reason)), missing);
 }
 
 int edge_authenticate(const struct socket_config *config, const struct http_head *h, uint64_t now_ms, struct metrics *m,

@@ -104,6 +104,8 @@ struct pulled_service {
     bool has_stored;
     bool answered;                /* some node did, be it badly */
     enum call_outcome error_kind; /* of the node that failed last, with its text */
+    bool has_wrong_arity;         /* whether that node has the supporter, but only with supporter_arity */
+    int supporter_arity;
     char error[PULL_ERROR_MAX];
     char logged_error[PULL_ERROR_MAX]; /* without the values that a service gave: they may be secrets */
 

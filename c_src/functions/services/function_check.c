@@ -23,7 +23,7 @@ static const char *const field_names[FIELDS] = {"mfa", "before_execute", "after_
                                                 "result_encoder", "nodes"};
 
 static const char *const field_arguments[FIELDS] = {
-    [MFA] = "the arguments in mfa, then those in arg_types, and with request_info: true the caller",
+    [MFA] = "the arguments in mfa, then those in arg_types, and then the caller if request_info is true",
     [BEFORE] = "the request and the FunConfig, then the arguments in its tuple",
     [AFTER] = "the request, the FunConfig and the response, then the arguments in its tuple",
     [CALLBACK] = "the request, then the arguments in its tuple, and must return true",

@@ -67,9 +67,8 @@ static void fetch_supporter_exports(struct export_waiter *waiter)
 static void put_reason(const struct node_pull *p, enum term_shown how, struct slice value, struct buf *out)
 {
     const struct export_query q = supporter_of(p);
-    int arity = 0;
-    if (!is_supporter_undefined(&p->s->config, p->s->error_kind, value) ||
-        !node_exports_has_other_arity(p->s->o->exports, &q, &arity)) {
+    const int arity = p->s->supporter_arity;
+    if (!p->s->has_wrong_arity) {
         pull_inspect_outcome(how, p->s->error_kind, value, out);
         return;
     }
@@ -97,12 +96,16 @@ static void put_error(const struct node_pull *p, const char *what, enum term_sho
 void pull_fail(struct node_pull *p, const char *what, enum call_outcome outcome, struct slice value)
 {
     struct pulled_service *s = p->s;
+    const struct export_query supporter = supporter_of(p);
+    bool is_undefined = is_supporter_undefined(&s->config, outcome, value);
     if (!s->error[0] || !pull_is_away(outcome) || pull_is_away(s->error_kind)) {
         s->error_kind = outcome;
+        s->has_wrong_arity =
+            is_undefined && node_exports_has_other_arity(s->o->exports, &supporter, &s->supporter_arity);
         put_error(p, what, TERM_SHOWN, value, s->error);
         put_error(p, what, TERM_SHOWN_SHAPE, value, s->logged_error);
     }
-    if (is_supporter_undefined(&s->config, outcome, value))
+    if (is_undefined)
         fetch_supporter_exports(&p->supporter_waiter);
     pull_end(p, PULL_FAILED);
 }
@@ -114,6 +117,8 @@ const char *pull_hint(const struct pulled_service *s)
         return "the function must return {:ok, list of FunConfig}, and not too many";
     case CALL_EXIT:
     case CALL_ABSENT:
+        if (s->has_wrong_arity)
+            return "correct services[].args, and run beamgate ctl reload";
         return "is its application still starting? Else the function does not exist or raised: check module, function "
                "and args. The log hides an exception's message; beamgate ctl services shows it";
     case CALL_TIMEOUT:
