@@ -1,4 +1,4 @@
-// Follows docs/phoenix-gen-api.md, and makes the mistakes that its table names. `make phoenix-gen-api` gives the
+// Follows docs/phoenix-gen-api.md, and makes the first mistakes of a new user. `make phoenix-gen-api` gives the
 // service the real library.
 "use strict";
 const assert = require("node:assert/strict");
@@ -55,7 +55,7 @@ for (const [kind, named] of Object.entries(NAMES))
     const processes = `Node.spawn_link(gateway, :observer_backend, :procs_info, [self()])
       receive do {:procs_info, _, all} -> IO.inspect(all, limit: :infinity, width: :infinity) end`;
     const shell = command("--hidden");
-    const observe = fill(named(block(PAGE, "elixir", ":observer")), { ":observer.start(gateway)": processes });
+    const observe = fill(named(block(PAGE, "elixir", ":observer")), { ":observer.start()": processes });
     await type(shell, observe, /etop_proc_info.*channel/i);
     await type(shell, block(PAGE, "elixir", ":rpc"), /Services: \["user_service"\]/);
   });
@@ -83,6 +83,7 @@ describe("a mistake from the library's guide gets a message that names the fix",
     const gateway = await gatewayWith(t, { inFile: { "args: [beamgate]": "args: []" } });
     const fix = /Supporter.get_config\/0 does not exist, but get_config\/1 does; give the service's args 1 value/;
     await gateway.waitLine(fix);
+    await gateway.waitLine(/functions not pulled.*hint="correct services\[\].args/);
     await ctlSays(gateway, "services", fix);
   });
 
@@ -104,6 +105,13 @@ describe("a mistake from the library's guide gets a message that names the fix",
     const fix = /nodes: \[node\(\)\], or set requests.code_nodes/;
     await gateway.waitLine(fix);
     await ctlSays(gateway, "failed", fix);
+  });
+
+  it("a client without a user", async (t) => {
+    const gateway = await gatewayWith(t, {});
+    await gateway.ready();
+    await assert.rejects(Conn.open(gateway, "vsn=2.0.0"), /403/);
+    await gateway.waitLine(/authentication failed.*missing_param=user_id/);
   });
 
   it("another event (P-057)", async (t) => {
