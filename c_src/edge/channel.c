@@ -539,6 +539,8 @@ static void note_answer(const struct channel *ch)
 static struct buf *ops_push_begin(void *ctx, handle_t channel)
 {
     struct channel *ch = channel_by_handle(ctx, channel);
+    if (ch && !ch->socket->transport->out) /* ops_notice_end() has to know that nothing else was queued. */
+        ch->socket->transport->has_only_notice = true;
     struct buf *out = ch ? client_frame_begin(ch->socket) : NULL;
     if (out)
         frame_put_push_head(out, client_serializer(ch->socket), join_ref_of(ch), json_null, topic_of(ch), result_event(ch));
@@ -557,6 +559,17 @@ static void ops_push_end(void *ctx, handle_t channel, bool keep)
     note_answer(ch);
     frame_put_push_tail(transport_frame_buf(ch->socket->transport), client_serializer(ch->socket), topic_of(ch));
     client_frame_end(ch->socket);
+}
+
+static void ops_notice_end(void *ctx, handle_t channel)
+{
+    const struct channel *ch = channel_by_handle(ctx, channel);
+    if (!ch)
+        return;
+    struct transport *t = ch->socket->transport;
+    bool had_only_notices = t->has_only_notice;
+    ops_push_end(ctx, channel, true);
+    t->has_only_notice = had_only_notices;
 }
 
 static void *pack_json(const struct push_form *form, struct slice text)
@@ -665,6 +678,7 @@ struct client_ops phoenix_client_ops(struct phoenix *px)
                                .session = ops_session,
                                .push_begin = ops_push_begin,
                                .push_end = ops_push_end,
+                               .notice_end = ops_notice_end,
                                .push_form = ops_push_form,
                                .push_packed = ops_push_packed,
                                .reply = ops_reply,

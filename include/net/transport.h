@@ -143,7 +143,7 @@ struct transport {
     uint8_t state; /* enum transport_state */
     bool told_ended : 1;
     bool in_crowd : 1; /* pending is in transports.crowd */
-    bool has_only_notice : 1; /* whether `out` holds nothing but a handover's notice; any frame clears it */
+    bool has_only_notice : 1; /* whether `out` holds nothing but notices of a handover or of twins; any other frame clears it */
     bool paused;
     uint8_t end; /* enum transport_end, from ended() on */
 };

@@ -32,6 +32,7 @@ static void callee_free(struct remote_calls *rc, struct callee *callee)
 {
     rc->closed -= callee->drain.phase >= DRAIN_CLOSE;
     timer_disarm(rc->timers, &callee->status_timer);
+    timer_disarm(rc->timers, &callee->silence_timer);
     timer_disarm(rc->timers, &callee->batch.turn_end);
     buf_fini(&callee->batch.calls);
     buf_fini(&callee->drain.abandoned);

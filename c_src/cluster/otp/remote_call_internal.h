@@ -130,6 +130,7 @@ struct callee {
     uint64_t last_choice_until_us; /* the end of the time for which that holds */
     struct remote_calls *calls_of; /* NULL: nobody watches its status */
     struct timer status_timer;
+    struct timer silence_timer; /* armed while the question for the status has no answer */
     uint64_t asked_us;    /* when the open question for its status was sent, or 0 */
     uint64_t heard_us;    /* when its link was last found to have got a packet */
     uint64_t heard_packets;

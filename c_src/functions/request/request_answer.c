@@ -15,6 +15,7 @@
 #include "record/request_held.h"
 #include "answer/request_large.h"
 #include "record/request_lifecycle.h"
+#include "request_live.h"
 #include "answer/request_pace.h"
 #include "request_report.h"
 #include "request_share.h"
@@ -84,7 +85,10 @@ static int push(const struct request *r, const struct response *resp, struct err
     /* What has no result of a service is as small as it gets: without room for it the client must not be left waiting, and is
      * closed by whoever ends a frame that failed. */
     bool hopeless = !buf_ok(out) && resp->result_term.len == 0;
-    client->push_end(client->ctx, r->channel, rc == BG_OK || hopeless);
+    if (rc == BG_OK && live_is_running_twin(r) && client->notice_end)
+        client->notice_end(client->ctx, r->channel);
+    else
+        client->push_end(client->ctx, r->channel, rc == BG_OK || hopeless);
     return rc;
 }
 
@@ -132,6 +136,10 @@ static void reply_error(const struct request *r, struct slice text)
 
 static void log_failed(struct request *r, const struct failure *f)
 {
+    if (f->is_routine) {
+        r->result = RESULT_OK;
+        return;
+    }
     r->result = (uint8_t)failure_rows[f->kind].class;
     request_log(r, f, failure_class(f->kind));
     request_count_failure(r, f);

@@ -38,6 +38,7 @@ struct hit {
     struct limit *limit;
     struct counter *counter; /* NULL: none yet */
     uint32_t hash;
+    uint32_t max; /* requests in the window from which this one is refused */
     uint64_t shared_key;
 };
 

@@ -54,9 +54,10 @@ static struct shared_record *current_log(const struct rate_limiter *rl, const st
 }
 
 /* Another worker's clock may be a little ahead of this one's. */
-static struct rate_finding finding_of(const struct rate_limiter *rl, const struct limit *l, struct shared_record *r)
+static struct rate_finding finding_of(const struct rate_limiter *rl, const struct hit *h, struct shared_record *r)
 {
-    uint64_t then_ms = *shared_table_word(rl->shared, r, r->length - l->set.max_requests);
+    const struct limit *l = h->limit;
+    uint64_t then_ms = *shared_table_word(rl->shared, r, r->length - h->max);
     uint64_t age_ms = rl->now_ms > then_ms ? rl->now_ms - then_ms : 0;
     return (struct rate_finding){&l->set, r->length, age_ms < l->set.window_ms ? l->set.window_ms - age_ms : 1};
 }
@@ -82,8 +83,8 @@ static enum rate_verdict count_locked(struct rate_limiter *rl, size_t hits, stru
     for (size_t i = 0; i < hits; i++) {
         struct hit *h = &rl->hits[i];
         struct shared_record *r = current_log(rl, h->limit, h->shared_key);
-        if (r && r->length >= h->limit->set.max_requests) {
-            if (!rate_limit_exhausted(h->limit, finding_of(rl, h->limit, r), res))
+        if (r && r->length >= h->max) {
+            if (!rate_limit_exhausted(h->limit, finding_of(rl, h, r), res))
                 return RATE_LIMITED;
             *h = (struct hit){0};
             continue;

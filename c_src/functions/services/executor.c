@@ -148,6 +148,12 @@ static void ops_push_end(void *ctx, handle_t channel, bool keep)
     ex->clients.push_end(ex->clients.ctx, channel, keep);
 }
 
+static void ops_notice_end(void *ctx, handle_t channel)
+{
+    struct executor *ex = ctx;
+    ex->clients.notice_end(ex->clients.ctx, channel);
+}
+
 static void ops_reply(void *ctx, handle_t channel, struct slice ref, const char *status, struct slice response)
 {
     const struct executor *ex = ctx;
@@ -234,6 +240,7 @@ struct client_ops executor_client_ops(struct executor *ex)
                                .session = ops_session,
                                .push_begin = ops_push_begin,
                                .push_end = ops_push_end,
+                               .notice_end = ex->clients.notice_end ? ops_notice_end : NULL,
                                .push_form = ops_push_form,
                                .push_packed = ops_push_packed,
                                .take = ops_take,

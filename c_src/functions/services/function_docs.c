@@ -11,6 +11,7 @@
 #include "codec/json.h"
 #include "functions/rules/args.h"
 #include "functions/rules/node_json.h"
+#include "functions/rules/twin.h"
 
 enum {
     FRESH_US = 3000000,
@@ -474,7 +475,7 @@ struct function_doc function_docs_find(const struct function_docs *d, const stru
     const struct module *m = map_get(&d->modules, module_key(fc, key));
     (void)snprintf(name, sizeof(name), "%.*s/%u", (int)fc->mfa.function.len, fc->mfa.function.ptr, args_arity(fc));
     struct slice member = indexed(m, slice_str(name));
-    doc.description = member_of_kind(member, SLICE_LIT("doc"), JSON_STRING);
+    doc.description = twin_is(fc) ? SLICE_LIT(TWIN_DESCRIPTION) : member_of_kind(member, SLICE_LIT("doc"), JSON_STRING);
     doc.demanded = member_of_kind(member, SLICE_LIT("arguments"), JSON_ARRAY);
     doc.parameters = d->o.spec_arguments || fc->exposure != NOT_EXPOSED ? doc.demanded : SLICE_NONE;
     doc.has_spec = member_of_kind(member, SLICE_LIT("spec"), JSON_TRUE).len > 0;

@@ -9,6 +9,10 @@
 
 /* The key of a FunConfig that tells a twin from another function with such a name. */
 #define TWIN_MARK "beamgate_twin"
+/* What OpenAPI and the console say about every twin, as JSON. A node gives it the description of its function. */
+#define TWIN_DESCRIPTION                                                                                               \
+    "\"Signals that a live result may have changed.\\n\\nEach item is `true`, and the first comes at once. After "     \
+    "each item, call the function without `:changes`, with the same arguments.\""
 
 /* The request type of a twin. */
 struct twin_name {

@@ -36,6 +36,24 @@ defmodule Board do
     end
   end
 
+  # The owner whose title the user has pinned is in a file too. Only a new subscription finds another one.
+  defp pinned_owner(scope), do: File.read!("database/#{scope.user}.pin")
+  def subscribe_pinned(scope), do: subscribe(scope, pinned_owner(scope))
+
+  @spec pinned(Scope.t()) :: String.t()
+  @expose allow: :any_authenticated, live: {Board, :subscribe_pinned}
+  def pinned(scope), do: File.read!("database/#{pinned_owner(scope)}")
+
+  # A title such as "7:new" is a change of row 7.
+  def subscribe_row(scope, row) do
+    subscribe(scope)
+    {:ignore, fn {:updated, title} -> not String.starts_with?(title, "#{row}:") end}
+  end
+
+  @spec row(Scope.t(), integer()) :: String.t()
+  @expose allow: :any_authenticated, live: {Board, :subscribe_row, [:row]}
+  def row(scope, row) when is_integer(row), do: mine(scope).title
+
   @spec unlisted(Scope.t()) :: true
   @expose allow: :any_authenticated, live: {Board, :subscribe}
   def unlisted(_scope), do: true

@@ -34,6 +34,7 @@ defmodule Crew.Scope do
     receive do: (:answer -> nil)
   end
 
+  defp by_state({:moved, team}, caller), do: %__MODULE__{user: caller.user_id, team: team}
   defp by_state(_, caller), do: %__MODULE__{user: caller.user_id}
 end
 
@@ -82,8 +83,21 @@ defmodule Crew.Teams do
   def closed, do: :ok
 end
 
+defmodule Crew.Rooms do
+  use Beamgate.Service, name: "crew"
+
+  def member?(%{user_id: user, args: %{"room" => room}}, tag) do
+    Crew.Table.count(user)
+    Crew.Table.state(user) != {tag, room}
+  end
+
+  @spec follow_room(Beamgate.Service.caller(), :hall | :attic) :: Enumerable.t(String.t())
+  @expose allow: {:callback, {Crew.Rooms, :member?, [:left]}}
+  def follow_room(caller, room) when is_atom(room), do: Crew.Table.follow(caller.user_id)
+end
+
 defmodule Crew do
-  use Beamgate.Service, name: "crew", scope: {Crew.Scope, :for_caller}, include: [Crew.Teams]
+  use Beamgate.Service, name: "crew", scope: {Crew.Scope, :for_caller}, include: [Crew.Teams, Crew.Rooms]
 
   @spec me(%Crew.Scope{}) :: String.t()
   @expose allow: :any_authenticated, timeout: 60_000

@@ -12,22 +12,25 @@ const { Tab, allShow, connect } = require("../support/followers");
 const { SECRET, compileClient, jwt, startLine } = require("../support/till");
 
 const WAYS = ["channel", "polling", "fetch"];
+const RATE_LIMIT = "rate_limiter: {global_limits: [{key: user_id, max_requests: 200, window_ms: 600000}]}";
 const settings = (checkMs, more = "") => `
 node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
 control: {socket: ${run.dir}/@PORT@.sock}
-drain: {timeout_ms: 2000, stream_timeout_ms: 100}
+# A stop or an upgrade that waits for a twin outlasts its test.
+drain: {timeout_ms: 600000, stream_timeout_ms: 600000, node_timeout_ms: 600000, node_stream_timeout_ms: 600000}
 requests: {scope_check_interval_ms: ${checkMs}, declared_errors: true, named_types: true}
 services: [{service: board, nodes: [old@127.0.0.1, new@127.0.0.1], module: Board, function: get_config}]
 sockets:
   - path: /socket
     channels: [{topic: api}]
     auth: [{type: jwt, algorithm: HS256, secret: "${SECRET}", audience: web}, {type: none}]
-http_api: {path: /api, functions: [board/mine, board/get, board/put, board/followers], openapi: {public: true}}
+http_api: {path: /api, functions: [board/mine, board/get, board/row, board/put, board/followers],
+  openapi: {public: true}}
 ${more}
 `;
 // Its streams are never checked while a test runs, so each result comes from a broadcast or a restart.
-const startGateway = () => run.gateway(settings(86400000, LINUX_ONLY ? "" : "workers: 2"));
+const startGateway = () => run.gateway(settings(86400000, `${RATE_LIMIT}\n${LINUX_ONLY ? "" : "workers: 2"}`));
 let run, node, gateway, checking, source, generated;
 
 async function startNode(name) {
@@ -53,6 +56,8 @@ function open(t, api, name, args = {}) {
 }
 
 const shows = (tab, title) => allShow([tab], (shown) => (shown.title ?? shown) === title, `the tab shows ${title}`);
+const hasFollowers = (owner, count) =>
+  eventually(async () => (await node.run(`Board.followers("${owner}")`)) === `${count}`, `${count} followers`);
 const firstNotice = async (api, name, args) => {
   for await (const notice of api.chunks(`${name}:changes`, args)) return notice;
 };
@@ -89,7 +94,7 @@ for (const way of WAYS) {
       assert.equal(await api.call("board/followers", { owner: api.user }), 1);
       await tab.close();
       assert.equal(await tab.ended, undefined);
-      await eventually(async () => (await api.call("board/followers", { owner: api.user })) === 0, "the twin ends");
+      await hasFollowers(api.user, 0);
     });
 
     it("does not follow another user's record (F-5803)", async (t) => {
@@ -130,6 +135,41 @@ for (const way of WAYS) {
       await shows(tab, "unannounced");
     });
 
+    it("saves and shows each edit of 30 live rows, within a rate limit (F-7400)", async (t) => {
+      const api = newUser(t, way);
+      const rows = Array.from({ length: 30 }, (_, row) => open(t, api, "board/row", { row }));
+      await allShow(rows, (shown) => shown === "first", "the rows");
+      for (let row = 0; row < 15; row++) {
+        await api.call("board/put", { title: `${row}:new` });
+        await shows(rows[row], `${row}:new`);
+      }
+      assert.equal(rows.flatMap((tab) => tab.results).length, 30 + 15);
+    });
+
+    it("keeps a quarter of the rate limit for the user's own calls (F-7410, F-7420)", async (t) => {
+      const api = newUser(t, way);
+      const call = () => api.call("board/followers", { owner: "" });
+      const calls = (length) => Promise.all(Array.from({ length }, call));
+      const tab = open(t, api, "board/mine");
+      await shows(tab, "first");
+      await calls(147);
+      await api.call("board/put", { title: "the 150th request" });
+      await eventually(() => tab.isStale, "the refusal of the refetch");
+      await calls(50);
+      await assert.rejects(call(), { code: "resource_exhausted" });
+    });
+
+    it("shares a twin among equal loops, unless by HTTP (F-7421)", async (t) => {
+      const api = newUser(t, way);
+      for (let n = 0; n < 3; n++) await shows(open(t, api, "board/mine"), "first");
+      assert.equal(await api.call("board/followers", { owner: api.user }), way === "fetch" ? 3 : 1);
+    });
+
+    it("says that a function is not live (F-5812)", async (t) => {
+      const message = "unsupported function: board/followers is not offered, or its @expose lacks live:";
+      await assert.rejects(newUser(t, way).live("board/followers").next(), { message, code: "not_found" });
+    });
+
     it("ends at an abort, a wrong argument, and for a guest (F-5812)", async (t) => {
       const [api, abort] = [newUser(t, way), new AbortController()];
       const loop = api.live("board/mine", {}, { signal: abort.signal });
@@ -144,6 +184,34 @@ for (const way of WAYS) {
     });
   });
 }
+
+it("moves a twin's subscription at a check, without a restart (F-7401)", async (t) => {
+  const [api, red, blue] = ["channel", "fetch", "fetch"].map((way) => newUser(t, way, checking.port));
+  const pin = ({ user }) => {
+    fs.writeFileSync(file("pin"), user);
+    fs.renameSync(file("pin"), file(`${api.user}.pin`));
+  };
+  pin(red);
+  const tab = open(t, api, "board/pinned");
+  await hasFollowers(red.user, 1);
+  pin(blue);
+  await hasFollowers(blue.user, 1);
+  assert.deepEqual([await api.call("board/followers", { owner: red.user }), tab.failures], [0, 0]);
+});
+
+it("tells a twin's client that it honours the background mark (F-7415)", async () => {
+  const headers = {
+    "content-type": "application/json",
+    accept: "text/event-stream",
+    prefer: "with-start",
+    authorization: `Bearer ${jwt("ann")}`,
+  };
+  const url = `http://127.0.0.1:${gateway.port}/api/board/mine:changes`;
+  let text = "";
+  for await (const bytes of (await fetch(url, { method: "POST", headers, body: "{}" })).body)
+    if ((text += Buffer.from(bytes)).includes("data: true")) break;
+  assert.match(text, /event: start\ndata: {"value_follows":false,"background":true}\n/);
+});
 
 it("treats a twin as its function in lists, marks and rate limits (F-5805)", async (t) => {
   const [byFetch, byChannel] = [newUser(t, "fetch"), newUser(t, "channel", checking.port)];
@@ -175,7 +243,7 @@ it("offers no twin as a tool (F-5806)", async () => {
   const body = JSON.stringify({ jsonrpc: "2.0", id: 1, method: "tools/list" });
   const { tools } = JSON.parse((await checking.get("/mcp", { method: "POST", headers, body })).body).result;
   const names = tools.map(({ name }) => /^board_+([a-z]+(_changes)?)/.exec(name)[1]);
-  assert.deepEqual(names.sort(), ["followers", "get", "mine", "put", "put_changes", "unlisted"]);
+  assert.deepEqual(names.sort(), ["followers", "get", "mine", "pinned", "put", "put_changes", "row", "unlisted"]);
 });
 
 it("describes a twin's notices and errors, but nothing of its function's result (F-5806)", async () => {
@@ -183,6 +251,7 @@ it("describes a twin's notices and errors, but nothing of its function's result 
   for (const name of ["mine", "get"]) {
     const { content } = paths[`/api/board/${name}%3Achanges`].post.responses[200];
     assert.deepEqual(content["text/event-stream"].schema, { const: true, type: "boolean" });
+    assert.match(paths[`/api/board/${name}%3Achanges`].post.description, /^Signals that a live result may have/);
   }
   assert.match(JSON.stringify(paths["/api/board/get%3Achanges"].post.responses[422]), /"no_reader"/);
 });
@@ -206,11 +275,10 @@ it("fails at once where no gateway has the topic, and names beamgate (F-5813)", 
   await assert.rejects(api.live("board/mine").next(), refusal);
 });
 
-it("leaves no follower stale after an outage, a deploy, an upgrade and a restart (F-5812)", async (t) => {
+it("outlasts an outage, a freeze, a deploy, an upgrade and a restart (F-5812, F-7413, F-7414)", async (t) => {
   const line = await startLine(gateway.port, 0);
   const port = new URL(line.url).port;
-  // A stop waits long for clients that poll, so live_phoenix.test.js has those.
-  const users = Array.from({ length: 20 }, (_, index) => newUser(t, index % 2 ? "fetch" : "channel", port));
+  const users = Array.from({ length: 20 }, (_, index) => newUser(t, WAYS[index % WAYS.length], port));
   const tabs = users.map((api) => open(t, api, "board/mine"));
   const allHave = (title) => allShow(tabs, (shown, index) => shown.title === `${title} ${index}`, title);
   const announce = (title) =>
@@ -229,9 +297,19 @@ it("leaves no follower stale after an outage, a deploy, an upgrade and a restart
   await allHave("outage");
   await shows(late, "outage 0");
 
-  await startNode("new");
+  const next = await startNode("new");
+  write("freeze");
+  node.process.kill("SIGSTOP");
+  try {
+    await gateway.waitLine(/a live result leaves its node/);
+    await allHave("freeze");
+  } finally {
+    node.process.kill("SIGCONT");
+  }
+
+  const earlierLines = gateway.lines.length;
   write("deploy");
-  await node.kill("SIGTERM");
+  await next.kill("SIGTERM");
   await allHave("deploy");
 
   if (!LINUX_ONLY) {
@@ -242,6 +320,7 @@ it("leaves no follower stale after an outage, a deploy, an upgrade and a restart
 
   write("restart");
   await gateway.stop();
+  assert.doesNotMatch(gateway.lines.slice(earlierLines).join("\n"), /lost its producer|is interrupted/, "F-7416");
   gateway = await startGateway();
   line.port = gateway.port;
   await allHave("restart");

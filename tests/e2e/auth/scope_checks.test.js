@@ -119,6 +119,25 @@ it("F-5410: a stream for anyone is interrupted when its user becomes a guest, an
   assert.equal(await guest(), "more");
 });
 
+it("F-7402, F-7403: a changed scope and a callback's refusal interrupt a stream, with defaults: 1.2", async () => {
+  const older = await run.gateway(settings(INTERVAL_MS), { name: "older", defaults: "1.1" });
+  await older.waitLine(/ready for clients/);
+  for (const [name, args, change] of [
+    ["follow", {}, '{:moved, "blue"}'],
+    ["follow_room", { room: "hall" }, "{:left, :hall}"],
+  ]) {
+    const [member, bystander] = await Promise.all([newFollower(name, args), newFollower(name, args)]);
+    const atOlder = await follow(await open(older, "websocket", member), name, args);
+    await put(bystander, "{:left, :attic}");
+    await put(member, change);
+    for (const error of await member.next()) assert.equal(error.interrupted, true, JSON.stringify(error));
+    await assertGoesOn(bystander);
+    await tell(member, "more");
+    assert.equal(await atOlder(), "more");
+  }
+  assert.doesNotMatch(single.lines.join("\n"), /lost its producer/, "F-7416");
+});
+
 it("F-5411: an outage ends no stream, a 4xx exception does, and no log has the token", async () => {
   const follower = await newFollower();
   for (const failure of [":outage", ":exits", ":killed"]) {

@@ -74,6 +74,8 @@ const DRAWN = {
   "requests.exposed_guests": SWITCH,
   "requests.refuse_extra_arguments": SWITCH,
   "requests.scope_check_interval_ms": [100, 1000, 0],
+  "requests.strict_stream_checks": SWITCH,
+  "requests.protect_calls": SWITCH,
   "requests.field_errors": SWITCH,
   "requests.final_rejections": SWITCH,
   "requests.auto_limit": SWITCH,

@@ -79,9 +79,9 @@ defmodule LiveTest do
     for {options, result, more, remedy} <- [
           {"live: true", ":ok", "", "takes the function that subscribes"},
           {~s(live: {M, :f, ["a"]}), ":ok", "", "takes the function that subscribes"},
-          {"live: {M, :f, [:b]}", ":ok", "", "b is none"},
-          {"live: {M, :f}, response_type: :async", ":ok", "", "only a :sync function"},
-          {"live: {M, :f}", "Enumerable.t()", "", "only a :sync function"},
+          {"live: {M, :f, [:b]}", ":ok", "", "unknown argument :b in live: of f/1, expected one of [:a]"},
+          {"live: {M, :f}, response_type: :async", ":ok", "", "has response_type: :async"},
+          {"live: {M, :f}", "Enumerable.t()", "", "has response_type: :stream"},
           {"live: {M, :f}", ":ok", namesake, "f:changes is exposed twice"}
         ] do
       assert catch_error(compile(options, result, more)).description =~ remedy

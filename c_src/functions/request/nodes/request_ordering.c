@@ -4,6 +4,7 @@
 #include "request_balance.h"
 #include "request_keyed.h"
 #include "request_nodes.h"
+#include "request_silence.h"
 
 /* One ordering under way. */
 struct sorter {
@@ -33,7 +34,7 @@ void ordering_read_key(struct request *r, const struct asked *a, struct fun_conf
 
 static unsigned cost_of(const struct sorter *s, struct slice node)
 {
-    return s->o->cost ? s->o->cost(s->o->ctx, node) : call_node_rank(&s->r->gw->o.call, node);
+    return s->o->cost ? s->o->cost(s->o->ctx, node) : silence_node_rank(s->r, node);
 }
 
 /* A node that is away would keep a sticky value, so it is no choice while an unknown one may be there. */

@@ -9,6 +9,7 @@
 #include "request_nodes.h"
 #include "request_ordering.h"
 #include "request_pin.h"
+#include "request_silence.h"
 
 enum { COST_BARRED = NODE_RANK_AWAY + 1 };
 
@@ -80,7 +81,7 @@ static bool may_call(const struct refresh *f, struct slice node)
 static unsigned cost_of(void *refresh, struct slice node)
 {
     const struct refresh *f = refresh;
-    enum node_rank rank = call_node_rank(&f->r->gw->o.call, node);
+    enum node_rank rank = silence_node_rank(f->r, node);
     return may_call(f, node) ? rank : COST_BARRED;
 }
 

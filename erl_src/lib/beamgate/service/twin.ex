@@ -58,11 +58,16 @@ defmodule Beamgate.Service.Twin do
 
   @spec check!(t(), Definition.t(), Options.place()) :: :ok
   defp check!(twin, %{function: {name, arity}} = function, place) do
-    unless function.fields[:response_type] in [nil, :sync],
-      do: fail!(place, "only a :sync function can be live, and #{name}/#{arity} is none")
+    type = function.fields[:response_type]
+    names = for %{name: name} <- function.parameters, do: name
 
-    with [unknown | _] <- Enum.uniq(twin.arguments) -- for(%{name: name} <- function.parameters, do: name),
-         do: fail!(place, "live: must name arguments of #{name}/#{arity}, and #{unknown} is none")
+    unless type in [nil, :sync],
+      do: fail!(place, "live: expects a :sync function, but #{name}/#{arity} has response_type: #{inspect(type)}")
+
+    with [unknown | _] <- Enum.uniq(twin.arguments) -- names do
+      expected = Enum.map_join(names, ", ", &":#{&1}")
+      fail!(place, "unknown argument :#{unknown} in live: of #{name}/#{arity}, expected one of [#{expected}]")
+    end
 
     :ok
   end

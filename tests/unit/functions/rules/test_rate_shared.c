@@ -129,6 +129,26 @@ static void with_fail_open_a_worker_keeps_the_limit_by_itself(void **state)
     kill_worker(pid);
 }
 
+/* F-7410 */
+static void background_requests_leave_a_quarter_of_a_limit(void **state)
+{
+    (void)state;
+    const struct rate_subject marked = {.user_id = SLICE_LIT("1"), .is_background = true};
+    start(true, &(struct rate_limit){RATE_GLOBAL, by_user, 8, 1000, false}, 1);
+    for (int is_shared = 0; is_shared <= 1; is_shared++) {
+        for (uint64_t n = 0; n < 9; n++) {
+            struct rate_limiter *rl = is_shared ? workers[n % WORKERS] : single;
+            const uint64_t now_ms = 1000 + 10 * n;
+            assert_int_equal(rate_limiter_would_refuse(rl, now_ms * 1000, &marked), n >= 6);
+            assert_int_equal(rate_limiter_check(rl, now_ms * 1000, &marked, &result) == RATE_LIMITED, n >= 6);
+            if (n < 6)
+                continue;
+            assert_int_equal(result.refused.retry_after_ms, 940);
+            assert_int_equal(call(rl, now_ms, 1), n < 8 ? RATE_ALLOWED : RATE_LIMITED);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -136,6 +156,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(status_reset_and_clear_are_of_all_workers, shared_setup, teardown),
         cmocka_unit_test_setup_teardown(a_full_table_refuses_new_values_without_fail_open, shared_setup, teardown),
         cmocka_unit_test_setup_teardown(with_fail_open_a_worker_keeps_the_limit_by_itself, shared_setup, teardown),
+        cmocka_unit_test_setup_teardown(background_requests_leave_a_quarter_of_a_limit, shared_setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
