@@ -61,8 +61,17 @@ defmodule SchemasTest do
     Application.put_env(:phoenix, :json_library, Jason)
     on_exit(fn -> Application.delete_env(:phoenix, :json_library) end)
     for field <- [:length, :pauses], do: assert(compile([field]) =~ "%Duration{}, which has no JSON encoder")
-    for field <- [:avatar, :photo], do: assert(compile([field]) =~ "no UTF-8, in the field #{field}")
+    for field <- [:avatar, :photo], do: assert(compile([field]) =~ "not valid UTF-8, in the field #{field}")
     assert compile([:token, length: [:hour]]) == ""
+  end
+
+  test "F-5203: Elixir's JSON does not count beside Phoenix, whose default is Jason" do
+    for module <- [Phoenix, JSON.Encoder.Duration], not Code.ensure_loaded?(module) do
+      Module.create(module, nil, __ENV__)
+      on_exit(fn -> :code.delete(module) end)
+    end
+
+    assert compile([:length]) =~ "%Duration{}, which has no JSON encoder"
   end
 
   test "F-5203: a map whose keys no name can fit has a note" do

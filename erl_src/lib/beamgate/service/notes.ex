@@ -120,7 +120,7 @@ defmodule Beamgate.Service.Notes do
 
   defp column(type, name) when type in [:binary, :bitstring] do
     remedy = "Leave it out, or if it is always text, give it the type String.t() in the schema's t"
-    [failing("bytes that are no UTF-8, in the field #{name}", remedy)]
+    [failing("bytes that are not valid UTF-8, in the field #{name}", remedy)]
   end
 
   defp column(_, _), do: []
@@ -149,7 +149,8 @@ defmodule Beamgate.Service.Notes do
   # As in E-2311 and E-2312.
   @spec protocols() :: [module()]
   defp protocols do
-    libraries = List.wrap(Application.get_env(:phoenix, :json_library) || [Jason, JSON])
+    default = if Enum.all?([Phoenix, Jason], &Code.ensure_loaded?/1), do: Jason, else: [Jason, JSON]
+    libraries = List.wrap(Application.get_env(:phoenix, :json_library) || default)
     for library <- [Nestru | libraries], do: Module.concat(library, Encoder)
   end
 
