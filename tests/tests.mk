@@ -245,10 +245,11 @@ phoenix-gen-api phoenix-record: all
 .PHONY: phoenix-api
 phoenix-api: export GUIDE_DIR := $(CURDIR)/build/phoenix-api
 phoenix-api: export E2E_TIMEOUT := 3600
-phoenix-api: all ## the part of `make phoenix` that follows docs/phoenix-api.md (needs phx.new, PostgreSQL and esbuild)
+phoenix-api: all ## the part of `make phoenix` that follows both guides to a typed API (needs phx.new, PostgreSQL and esbuild)
 	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js phoenix_upkeep
 	$(Q)$(PEER_PATH) for auth in --live --no-live; do \
 		GUIDE_AUTH=$$auth BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js phoenix_api || exit; done
+	$(Q)$(PEER_PATH) BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js growing_api
 
 .PHONY: phoenix-live
 phoenix-live: export GUIDE_DIR := $(CURDIR)/build/phoenix-live

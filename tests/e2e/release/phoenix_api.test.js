@@ -3,15 +3,14 @@
 // @slow needs make phoenix
 "use strict";
 const assert = require("node:assert/strict");
-const { spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const yaml = require("js-yaml");
 const { ROOT, Run, eventually, freePort, httpGet } = require("../harness");
 const { allPassed } = require("../support/mix_project");
-const { launchBrowser, needsBrowser } = require("../support/browser");
+const { launchBrowser } = require("../support/browser");
 const { withoutRuntime } = require("../support/generator_steps");
-const { DATABASE, GUIDE_AUTH, GuideApp, STEP_MS, command } = require("../support/guide_app");
+const { DATABASE, GUIDE_AUTH, GuideApp, STEP_MS, command, skipReason } = require("../support/guide_app");
 const { block, blocks, fill, read, write } = require("../support/manual");
 const { Tab } = require("../support/sessions");
 
@@ -19,13 +18,6 @@ const PAGE = "phoenix-api.md";
 const PASSWORD = "a rather long password";
 const WAIT_MS = 120000;
 const IS_LIVE = GUIDE_AUTH === "--live";
-const lacks = (...words) => spawnSync(words[0], words.slice(1)).status !== 0;
-const skip =
-  (!process.env.GUIDE_DIR && "needs the real Phoenix: make phoenix") ||
-  (lacks("pg_isready", "-h", "localhost") && "needs PostgreSQL on localhost, with postgres as user and password") ||
-  (lacks("sh", "-c", "cd / && mix phx.new --version") && "needs mix archive.install hex phx_new") ||
-  (lacks("esbuild", "--version") && "needs esbuild") ||
-  needsBrowser.skip;
 let run, app, port, browser;
 
 const titles = (page) => page.locator("#post li").allTextContents();
@@ -159,7 +151,7 @@ function addPhones() {
   write(app.dir, "rel/beamgate.yml", yaml.dump({ ...file, ...more }));
 }
 
-describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip }, () => {
+describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip: skipReason() }, () => {
   before(async () => {
     run = await Run.start();
     app = new GuideApp(run);

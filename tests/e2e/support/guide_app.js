@@ -1,9 +1,11 @@
 // The application of docs/phoenix-api.md, in the folder that GUIDE_DIR names. Its dependencies stay built between runs.
 "use strict";
 const assert = require("node:assert/strict");
+const { spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
 const { BINARY, ROOT } = require("../harness");
+const { needsBrowser } = require("./browser");
 const { edit } = require("./generator_steps");
 const { fill, output, read, start, write } = require("./manual");
 const { QUICK } = require("./run_rig");
@@ -17,6 +19,15 @@ import { LiveSocket } from "phoenix_live_view";
 const _csrf_token = document.querySelector("meta[name=csrf-token]").content;
 new LiveSocket("/live", Socket, { params: { _csrf_token } }).connect();
 `;
+
+const lacks = (...words) => spawnSync(words[0], words.slice(1)).status !== 0;
+// Returns what this machine lacks to follow the guides, if anything.
+const skipReason = () =>
+  (!GUIDE_DIR && "needs the real Phoenix: make phoenix") ||
+  (lacks("pg_isready", "-h", "localhost") && "needs PostgreSQL on localhost, with postgres as user and password") ||
+  (lacks("sh", "-c", "cd / && mix phx.new --version") && "needs mix archive.install hex phx_new") ||
+  (lacks("esbuild", "--version") && "needs esbuild") ||
+  needsBrowser.skip;
 
 // Returns the first command of a page that contains the text.
 function command(text, page = "phoenix-api.md") {
@@ -83,4 +94,4 @@ class GuideApp {
   }
 }
 
-module.exports = { DATABASE, GUIDE_AUTH, GuideApp, STEP_MS, command };
+module.exports = { DATABASE, GUIDE_AUTH, GuideApp, STEP_MS, command, skipReason };
