@@ -48,7 +48,8 @@ defmodule Beamgate.Gen.Installer do
   @spec configure(App.t(), Login.t(), [Templates.service()]) :: [Step.t()]
   defp configure(app, login, services) do
     is_new = not File.exists?(app.file)
-    Step.create(app.file, Templates.config(login, if(is_new, do: Enum.uniq(existing(app) ++ services), else: [])))
+    listed = if is_new, do: Enum.uniq(existing(app) ++ services), else: []
+    Step.create(app.file, Templates.config(app.file, login, listed))
     if is_new, do: [], else: ConfigSteps.all(app, login, services)
   end
 

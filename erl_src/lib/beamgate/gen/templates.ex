@@ -6,11 +6,12 @@ defmodule Beamgate.Gen.Templates do
 
   @type service :: %{name: String.t(), module: module()}
 
-  @doc "Returns the gateway's file."
-  @spec config(Login.t(), [service()]) :: String.t()
-  def config(login, services) do
+  @doc "Returns the gateway's file, which will be at this path."
+  @spec config(Path.t(), Login.t(), [service()]) :: String.t()
+  def config(path, login, services) do
     """
     # The gateway's configuration, for development, tests, types and the release.
+    # To check it: mix beamgate run --check --config #{path} -- true
     defaults: #{Beamgate.Project.newest_defaults()}
     listen:
       # Your platform's router. Remove `listen` if clients reach this port directly.

@@ -302,6 +302,17 @@ defmodule Shop.InstallerTest do
     assert output =~ "Add to Dockerfile"
   end
 
+  test "F-5600: the gateway's file names a command that checks it", %{tmp_dir: dir} do
+    {files, _} = dir |> write(%{}) |> install()
+    [_, command] = Regex.run(~r/^#.* mix beamgate (.*)/m, files[@config])
+    program = Beamgate.Test.Gateway.program(nil)
+    check = fn -> System.cmd(program, String.split(command), cd: dir, stderr_to_stdout: true) end
+    File.write!("#{dir}/#{@config}", "services:\n#{Beamgate.Gen.Templates.service("posts", Posts)}\n", [:append])
+    assert {_, 0} = check.()
+    File.write!("#{dir}/#{@config}", "unknown: 1\n", [:append])
+    assert {_, 78} = check.()
+  end
+
   test "F-7354: only the first run mentions CI, and a client that it cannot write", %{tmp_dir: dir} do
     {_, output} = dir |> write(%{}) |> install()
     assert output =~ ~r/no assets\/js.*mix beamgate.types --output/s
