@@ -100,7 +100,7 @@ defmodule StartTest do
     file = Path.join(dir, "beamgate.yml")
     assert_raise ArgumentError, ~r/No such file/, fn -> start([], file: file) end
 
-    for {text, message} <- [{"a: [", ~r/beamgate.yml:\d: not YAML/}, {"- a", ~r/no configuration/}] do
+    for {text, message} <- [{"a: [", ~r/beamgate.yml:\d: not YAML/}, {"- a", ~r/not a valid configuration/}] do
       File.write!(file, text)
       assert_raise ArgumentError, message, fn -> start([], file: file) end
     end
