@@ -22,7 +22,7 @@ constants='AF_INET AF_INET6 AF_UNIX AF_UNSPEC CLOCK_MONOTONIC CLOCK_PROCESS_CPUT
     MSG_NOSIGNAL MSG_PEEK O_APPEND O_CLOEXEC O_CREAT O_DIRECTORY O_EXCL O_NOCTTY O_NOFOLLOW O_NONBLOCK O_RDONLY O_RDWR
     O_TRUNC O_WRONLY RLIMIT_AS RLIMIT_NOFILE RUSAGE_SELF SOCK_DGRAM SOCK_SEQPACKET SOCK_STREAM SOL_SOCKET SO_ACCEPTCONN
     SO_ERROR SO_KEEPALIVE SO_LINGER SO_RCVBUF SO_RCVTIMEO SO_REUSEADDR SO_REUSEPORT SO_SNDBUF SO_SNDTIMEO TCP_KEEPCNT
-    TCP_KEEPIDLE TCP_KEEPINTVL TCP_NODELAY'
+    TCP_KEEPIDLE TCP_KEEPINTVL TCP_NODELAY TCP_NOTSENT_LOWAT'
 posix_headers='arpa/inet assert ctype dirent dlfcn errno fcntl fnmatch glob grp inttypes libgen locale math netdb
     netinet/in netinet/tcp poll pthread pwd regex signal stdio stdlib string strings sys/mman sys/resource sys/select
     sys/socket sys/stat sys/time sys/uio sys/un sys/utsname sys/wait termios time unistd wchar wctype'
