@@ -43,7 +43,14 @@ before(async () => {
   const functions = EXAMPLES.map(([page, name]) => block(page, "elixir", `def ${name}(`)).join("\n");
   const callback = /`allow: (.*may_delete.*?)`/.exec(read("expose.md"))[1];
   const deletion = fill(block("functions.md", "elixir", "def delete"), { '{:role, ["admin"]}': callback });
-  write(dir, "lib/shop.ex", `defmodule Shop do\nuse Beamgate.Service, name: "shop"\n${functions}${deletion}end\n`);
+  const query = "Repo.all(from p in Post, where: p.id > ^last_id, order_by: p.id, limit: 500)";
+  const paged = fill(block("expose.md", "elixir", "def export_posts"), { [query]: "Post.page(last_id)" });
+  write(dir, "lib/shop.ex", `defmodule Shop do\nuse Beamgate.Service, name: "shop"
+  ${functions}${deletion}${paged}end\n`);
+  write(dir, "lib/post.ex", `defmodule Post do
+    defstruct [:id, title: "a", draft: "secret"]
+    def page(last_id), do: for(id <- Enum.slice(1..1200, last_id, 500), do: %Post{id: id})
+  end`);
   write(dir, "lib/chat.ex", fill(block("broadcasts.md", "elixir", "@expose"), { "10.0.0.5": "127.0.0.1" }));
   write(dir, "lib/policy.ex", `defmodule MyApp.Policy do\n${block("expose.md", "elixir", "may_delete?")}end\n`);
   write(dir, "lib/auth.ex", `defmodule MyApp.Auth do\n${block("authentication.md", "elixir", "banned?")}end
@@ -89,6 +96,17 @@ it("expose.md: maps have atom keys, and wrong values are refused", async () => {
     assert.equal((await order(wrong)).status, 400);
   assert.deepEqual((await call("shop/get_user", { id: "1" })).json, { id: "1", name: "Ada" });
   assert.equal((await call("shop/get_user", { id: "2" })).status, 404);
+});
+
+it("expose.md: an export pages by key, and resumes", async () => {
+  const posts = Array.from({ length: 1200 }, (_, n) => ({ id: n + 1, title: "a" }));
+  async function exported(args) {
+    const headers = { ...bearer(jwt("ada")), accept: "text/event-stream" };
+    const { text } = await post(gateway, "/api/shop/export_posts", args, headers);
+    return [...text.matchAll(/^event: next\ndata: (.*)$/gm)].map(([, json]) => JSON.parse(json));
+  }
+  assert.deepEqual(await exported({}), posts);
+  assert.deepEqual(await exported({ after_id: 700 }), posts.slice(700));
 });
 
 it("http.md: each item is one event", async () => {
