@@ -143,9 +143,8 @@ accept_new(Listener, Acceptor) ->
             accept_new(Listener, Acceptor);
         {error, closed} = Error ->
             Acceptor ! Error;
-        Error ->
-            Acceptor ! Error,
-            timer:sleep(100),
+        {error, _} -> % The node lacks descriptors. An acceptor that heard of it would end, with its idle connections.
+            receive after 100 -> ok end, % Loading the module timer would need a descriptor.
             accept_new(Listener, Acceptor)
     end.
 
