@@ -202,7 +202,8 @@ writes_toon(Library) -> try iolist_to_binary(Library:'encode!'([0])) =:= <<"[1]:
 
 available(Module) -> erlang:module_loaded(Module) orelse load(Module).
 
-%% Looking for a module that does not exist searches the code path, so that is done at most once a second. With an atom
+%% Looking for a module that does not exist searches the code path, behind all else that waits in the code server. So
+%% only the first search is awaited, and it is repeated in the background at most once a second (E-7501). With an atom
 %% as its key and a small integer as its value, a persistent term changes without a scan of all processes.
 load(Module) ->
     Key = binary_to_atom(<<"beamgate_lacks_", (atom_to_binary(Module))/binary>>),
@@ -210,10 +211,20 @@ load(Module) ->
     case persistent_term:get(Key, never) of
         Now -> false;
         never -> search(Module, Key);
-        _ -> persistent_term:put(Key, Now), search(Module, Key)
+        _ ->
+            persistent_term:put(Key, Now),
+            _ = spawn(fun() -> search_again(Module, Key) end),
+            false
     end.
 
-%% The time is noted before and after, or all calls would queue at a code server that is a second behind.
+%% The name is taken while an earlier search still waits.
+-spec search_again(module(), Key :: atom()) -> boolean().
+search_again(Module, Key) ->
+    try register(Key, self()) of
+        true -> search(Module, Key)
+    catch error:badarg -> false
+    end.
+
 search(Module, Key) ->
     case code:ensure_loaded(Module) of
         {module, _} -> persistent_term:put(Key, never), true;

@@ -6,6 +6,8 @@
 -export_type([state/0]).
 
 -define(REPORT_MS, 10).
+%% A wait that has lasted longer shows that the node stood still, which does not use up the encoder's time.
+-define(COUNTED_WAIT_US, 100_000).
 %% After so many items in a row that went as they were, only one in so many is looked at.
 -define(PLAIN_RUN, 32).
 %% An encoder without work ends, so that a quiet stream holds neither its heap nor this code.
@@ -14,7 +16,7 @@
 -record(stream, {timeout_ms :: pos_integer(), encoder = none :: pid() | none, plain = 0 :: non_neg_integer(),
                  unreported_us = 0 :: integer()}).
 
-%% The gateway gives the first state, which is the hook_timeout.
+%% The gateway gives the first state, which is the time for one item in milliseconds.
 -type state() :: pos_integer() | #stream{}.
 
 %% Returns what to send to Client in place of the item, and the state for the next item.
@@ -61,16 +63,17 @@ ask(Item, Client, #stream{encoder = Pid} = Stream) ->
     Now = erlang:monotonic_time(microsecond),
     Monitor = monitor(process, Pid, [{alias, reply_demonitor}]),
     Pid ! {?MODULE, Monitor, Item},
-    await({Pid, Monitor}, Client, Now, Now + Stream#stream.timeout_ms * 1000, Stream).
+    await({Pid, Monitor}, Client, Now, Stream#stream.timeout_ms * 1000, Stream).
 
--spec await({pid(), reference()}, pid(), SinceUs :: integer(), DeadlineUs :: integer(), #stream{}) ->
+-spec await({pid(), reference()}, pid(), SinceUs :: integer(), LeftUs :: integer(), #stream{}) ->
           {{ok, term()} | unchanged | ended, #stream{}}.
-await({Pid, Monitor}, _, Since, Deadline, Stream) when Since >= Deadline ->
+await({Pid, Monitor}, _, _, Left, Stream) when Left =< 0 ->
     demonitor(Monitor, [flush]),
     receive {Monitor, _} -> ok after 0 -> ok end,
     exit(Pid, kill),
-    {{ok, beamgate_json_result:failure("its structs were not encoded within hook_timeout")}, Stream};
-await({_, Monitor} = Encoder, Client, Since, Deadline, Stream) ->
+    Reason = "its structs were not encoded within the function's timeout or hook_timeout",
+    {{ok, beamgate_json_result:failure(Reason)}, Stream};
+await({_, Monitor} = Encoder, Client, Since, Left, Stream) ->
     Outcome = receive
         {Monitor, Encoded} -> Encoded;
         {'DOWN', Monitor, _, _, _} -> ended
@@ -79,7 +82,7 @@ await({_, Monitor} = Encoder, Client, Since, Deadline, Stream) ->
     Now = erlang:monotonic_time(microsecond),
     Next = Stream#stream{unreported_us = report(Client, Stream#stream.unreported_us + Now - Since)},
     case Outcome of
-        running -> await(Encoder, Client, Now, Deadline, Next);
+        running -> await(Encoder, Client, Now, Left - min(Now - Since, ?COUNTED_WAIT_US), Next);
         _ -> {Outcome, Next}
     end.
 

@@ -45,8 +45,7 @@ static bool encode_result(struct request *r, struct slice value)
         return false;
     term_put_raw(out, value);
     buf_add_slice(out, mfa->args);
-    return wait_for_answer(
-        r, call->commit(call->ctx, (uint64_t)r->fc->hook_timeout_ms * 1000, on_encoder_done, r->gw, r->self));
+    return wait_for_answer(r, call->commit(call->ctx, encoding_timeout_us(r), on_encoder_done, r->gw, r->self));
 }
 
 static void finish_unencoded(struct request *r, const char *why)
@@ -66,7 +65,7 @@ static void on_structs_encoded(void *owner, uint64_t tag, enum call_outcome outc
         bool is_wrapped = encoding_take_result(r, value, &inner) || term_as_pair(value, "ok", &inner);
         finish_response(r, &(struct response){.result_term = is_wrapped ? inner : value});
     } else if (outcome == CALL_TIMEOUT) {
-        finish_unencoded(r, "its structs were not encoded within hook_timeout");
+        finish_unencoded(r, "its structs were not encoded within the function's timeout or hook_timeout");
     } else if (outcome == CALL_UNREAD) {
         finish_unencoded(r, "it is larger than node.max_packet_bytes, or nested too deep");
     } else {
@@ -77,8 +76,7 @@ static void on_structs_encoded(void *owner, uint64_t tag, enum call_outcome outc
 static void await_structs(struct request *r)
 {
     const struct call_ops *call = &r->gw->o.call;
-    uint64_t timeout_us = (uint64_t)r->fc->hook_timeout_ms * 1000;
-    if (!wait_for_answer(r, call->await_encoding(call->ctx, timeout_us, on_structs_encoded)))
+    if (!wait_for_answer(r, call->await_encoding(call->ctx, encoding_timeout_us(r), on_structs_encoded)))
         finish_unencoded(r, "the gateway cannot wait for the encoding of its structs");
 }
 

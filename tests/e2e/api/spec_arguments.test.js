@@ -6,7 +6,7 @@ const { execFile } = require("node:child_process");
 const { after, before, describe, it } = require("node:test");
 const { promisify } = require("node:util");
 const { Conn } = require("../client");
-const { BINARY, ROOT, Run, ctl: control, eventually } = require("../harness");
+const { BINARY, ROOT, Run, ctl: control, eventually, sleep } = require("../harness");
 const { post } = require("../support/http_client");
 const { holdsToDocument } = require("../support/schema_requests");
 
@@ -282,10 +282,18 @@ describe("a node that is held up", () => {
 
   it("in its code server is called as declared, and the log says so", async () => {
     await offer(gateway, "Stalled", { f: "1..5" });
+    const countQuestions = `[docs] = for {module, _} <- :code.all_loaded(), "#{module}" =~ "beamgate_docs",
+        function_exported?(module, :encode, 2), do: module
+      Process.register(tracer = spawn(fn -> Process.sleep(:infinity) end), :questions)
+      :erlang.trace_pattern({docs, :encode, 2}, [{[:arguments, Stalled], [], []}], meta: tracer)`;
+    await eventually(() => svc.run(countQuestions), "questions are counted");
     await svc.run("inspect(1)"); // The function itself must need no further module.
     await whileSuspended("code_server", async () => {
       assert.deepEqual([await status("Stalled", 1), await status("Stalled", 6)], [200, 200]);
+      await sleep(1100); // The gateway may ask again after a second, but its first question is still open (E-7501).
+      for (let i = 0; i < 3; i++) assert.equal(await status("Stalled", 6), 200);
     });
+    assert.equal(await svc.run("Process.info(Process.whereis(:questions))[:message_queue_len]"), "1");
     await gateway.waitLine(/checked only as declared.*Stalled.*has not answered about its @spec/);
     await eventually(async () => (await status("Stalled", 6)) === 400, "the checks begin");
   });

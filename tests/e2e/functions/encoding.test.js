@@ -3,6 +3,7 @@
 // @again
 "use strict";
 const assert = require("node:assert/strict");
+const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { LINUX_ONLY, ROOT, Run, eventually, sleep } = require("../harness");
@@ -184,7 +185,28 @@ it("a result that fits the node's heap limit is sent (E-2363)", async (t) => {
   assert.deepEqual(answers.map((answer) => JSON.stringify(answer).includes(JSON.stringify(rows))), [true, true]);
 });
 
-it("an encoder that hangs fails after hook_timeout (E-2362)", async () => {
+it("a slow encoder may use its call's time (E-7500)", async () => {
+  for (const gateway of [quick, slow]) await give(gateway, "patient", "%Drawn.Custom{does: {:sleep, 400}}");
+  const items = byHttp(quick, "patient_items", 1, EVENTS);
+  for (const gateway of [quick, slow]) assert.deepEqual(await byHttp(gateway, "patient", 1), { status: 200, body: 1 });
+  const stream = await items;
+  await svc.run("Drawn.give(1)");
+  assert.deepEqual(stream, await byHttp(quick, "patient_items", 1, EVENTS));
+});
+
+it("a pause of the node does not use up the time of an item's encoder (E-7500)", async () => {
+  await give(quick, "given", "%Drawn.Record{}");
+  const encoded = svc.run(`[json] = for {module, _} <- :code.all_loaded(), "#{module}" =~ "beamgate_json",
+      function_exported?(module, :stream_item, 3), do: module
+    elem(json.stream_item(%Drawn.Custom{does: :pause_node}, spawn(fn -> :ok end), 2000), 0)`);
+  const isStopped = () => /^State:\s+T/m.test(fs.readFileSync(`/proc/${svc.process.pid}/status`, "utf8"));
+  await eventually(isStopped, "the node stands still");
+  await sleep(2100);
+  svc.thaw();
+  assert.equal(await encoded, '{:"$json", "1"}');
+});
+
+it("an encoder that hangs fails when timeout and hook_timeout are over (E-2362)", async () => {
   for (const gateway of [quick, slow]) await give(gateway, "impatient", "%Drawn.Custom{does: {:sleep, :infinity}}");
   const ask = (gateway) => Promise.all([byHttp, byChannel, byMcp].map((by) => by(gateway, "impatient", 1)));
   const items = byHttp(quick, "impatient_items", 1, EVENTS);

@@ -180,19 +180,16 @@ it("exceptions do not queue at the code server of a node that lacks Plug.Excepti
   end))`);
   const waiting = () => a.run(
     ":erlang.element(2, :erlang.process_info(:erlang.whereis(:code_server), :message_queue_len))");
-  // A call waits for each missing library. So do all that come before its search is noted, and so they come in turn.
-  const calls = [];
-  let answered = 0;
+  // No call waits for a search that has failed before (E-7501).
+  const statuses = [];
   await sleep(200);
-  while (calls.length < 20) {
-    calls.push(post().then(() => answered++));
-    await eventually(async () => answered + Number(await waiting()) >= calls.length, "it is answered, or waits");
-  }
+  while (statuses.length < 20) statuses.push((await post()).status);
   const queue = await waiting();
-  await a.run("if pid = :erlang.whereis(:holder), do: :erlang.exit(pid, :kill)");
-  await Promise.all(calls);
+  assert.equal(await a.run(":erlang.is_pid(:erlang.whereis(:holder))"), "true", "the code server is still suspended");
+  await a.run(":erlang.exit(:erlang.whereis(:holder), :kill)");
   await set([a], "raises", "nil");
-  assert.ok(Number(queue) < calls.length, `${queue} wait`);
+  assert.deepEqual(statuses, Array(20).fill(500));
+  assert.ok(Number(queue) < statuses.length, `${queue} wait`);
 });
 
 together("functions", [

@@ -21,6 +21,7 @@ defmodule Drawn.Custom do
   def json({:write, text}), do: text
   def json({:grow, bytes}), do: ~s("#{String.duplicate("x", bytes)}")
   def json({:sleep, ms}), do: with(:ok <- Process.sleep(ms), do: "1")
+  def json(:pause_node), do: with([] <- :os.cmd(~c"kill -STOP #{System.pid()}; sleep 0.1"), do: json({:sleep, 50}))
   def json(:locale), do: ~s("#{Process.get(:locale, "default")}")
   def json(:pid), do: ~s("#{inspect(self())}")
   def json(:raise), do: raise("secret")
@@ -149,8 +150,12 @@ defmodule Drawn do
   def given_items(seed), do: [given(seed), given(seed)]
 
   @spec impatient_items(integer()) :: Enumerable.t()
-  @expose allow: :any_authenticated, hook_timeout: 1000
+  @expose allow: :any_authenticated, timeout: 2000, hook_timeout: 1000
   def impatient_items(seed), do: [given(seed)]
+
+  @spec patient_items(integer()) :: Enumerable.t()
+  @expose allow: :any_authenticated, hook_timeout: 100
+  def patient_items(seed), do: [given(seed)]
 
   @spec made_items(integer()) :: Enumerable.t()
   @expose allow: :any_authenticated
@@ -184,7 +189,8 @@ defmodule Drawn.ByHand do
        config("given", []),
        config("made", mfa: {Drawn, :made, []}),
        config("brief", timeout: 1000),
-       config("impatient", hook_timeout: 1000),
+       config("impatient", timeout: 2000, hook_timeout: 1000),
+       config("patient", hook_timeout: 100),
        config("retried", retry: {:same_node, 2}),
        config("locking", mfa: {__MODULE__, :locking, []}),
        config("adjusted", before_execute: {__MODULE__, :adjust}),

@@ -14,6 +14,15 @@ enum {
     KEPT_FRACTION = 64
 };
 
+uint64_t encoding_timeout_us(const struct request *r)
+{
+    uint64_t least_us = (uint64_t)r->fc->hook_timeout_ms * 1000;
+    uint64_t timeout_us = (uint64_t)(r->fc->timeout_ms ? r->fc->timeout_ms : TIMEOUT_INFINITY_MS) * 1000;
+    bool has_used_time = r->tries.was_sent && !request_has_stream(r);
+    uint64_t used_us = has_used_time ? r->gw->o.timers->now_us - r->tries.called_us : 0;
+    return timeout_us > used_us + least_us ? timeout_us - used_us : least_us;
+}
+
 /* A hook's FunConfig ends with its call, so what the call shows is noted on the one that the hook was given. */
 static struct fun_config *lasting_config(const struct request *r)
 {
@@ -82,7 +91,7 @@ void encoding_put_stream_pair(const struct request *r, struct buf *out)
     term_put_atom(out, "item_encoder");
     term_put_tuple(out, 2);
     term_put_atom(out, beamgate_json.name);
-    term_put_uint(out, r->fc->hook_timeout_ms);
+    term_put_uint(out, encoding_timeout_us(r) / 1000);
 }
 
 bool encoding_read_time(struct slice msg, uint64_t *us)

@@ -4,6 +4,10 @@
 
 #include "../record/request_record.h"
 
+/* Returns how long a node may take to encode the request's result: the rest of the call's timeout, and at least
+ * hook_timeout. Each item of a stream has the whole timeout (E-7500). */
+uint64_t encoding_timeout_us(const struct request *r);
+
 /* Notes that a result of the request's function has come with structs that only its node can encode. */
 void encoding_note_structs(const struct request *r);
 /* Asks for the encoding in the open call of the request's function, if the request allows it and structs are likely. */

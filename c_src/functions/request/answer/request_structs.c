@@ -13,6 +13,7 @@
 #include "../request_share.h"
 #include "functions/rules/node_json.h"
 #include "request_backlog.h"
+#include "request_encoding.h"
 
 #include <stdio.h>
 
@@ -164,7 +165,7 @@ static bool ask_overrides(struct request *r)
     for (unsigned form = 0; form < TERM_STRUCT_FORMS; form++)
         term_put_atom(out, implementation(form, name, sizeof(name)));
     term_put_nil(out);
-    handle_t asked = call->commit(call->ctx, (uint64_t)r->fc->hook_timeout_ms * 1000, on_overrides, gw, r->self);
+    handle_t asked = call->commit(call->ctx, encoding_timeout_us(r), on_overrides, gw, r->self);
     /* One request refreshes an entry for all. That does not hold after the node has been down: it may be another. */
     if (entry && entry->expires_us)
         entry->expires_us = gw->o.timers->now_us + OVERRIDES_US;
@@ -333,7 +334,7 @@ static bool ask_json(struct request *r)
     const struct node_json_call call = {.kind = NODE_JSON_RESULT,
                                         .terms = buf_slice(&gw->structs.found),
                                         .count = gw->structs.count,
-                                        .timeout_us = (uint64_t)r->fc->hook_timeout_ms * 1000,
+                                        .timeout_us = encoding_timeout_us(r),
                                         .done = on_json,
                                         .owner = gw,
                                         .tag = r->self};

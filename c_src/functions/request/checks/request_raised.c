@@ -1,6 +1,7 @@
 /* request_raised.c: see request_raised.h. Only a node knows its implementations of Plug.Exception. */
 #include "request_raised.h"
 
+#include "../answer/request_encoding.h"
 #include "../record/request_wait.h"
 #include "../request_share.h"
 #include "base/text.h"
@@ -40,7 +41,7 @@ bool raised_ask(struct request *r, struct slice node, struct slice reason, call_
     const struct node_json_call call = {.kind = NODE_JSON_RESULT,
                                         .terms = buf_slice(&question),
                                         .count = 1,
-                                        .timeout_us = (uint64_t)r->fc->hook_timeout_ms * 1000,
+                                        .timeout_us = encoding_timeout_us(r),
                                         .done = done,
                                         .owner = r->gw,
                                         .tag = r->self};

@@ -23,7 +23,8 @@
 
 enum {
     RENEW_US = 5000000,
-    QUESTION_US = 5000000,
+    QUESTION_US = 5000000,         /* time for which requests wait for an answer */
+    QUESTION_OPEN_US = 300000000,  /* time after which a question is sent again, since it may still run (E-7501) */
     PAUSE_US = 1000000,            /* after a question without an answer */
     REPLACED_SHOWN_US = 600000000, /* lifetime of a finding that only a further call could cure */
     ANSWER_BYTES_MAX = 1024 * 1024,
@@ -59,6 +60,7 @@ struct module_specs {
     bool is_passed_over;   /* whether calls go out without waiting for an answer, since one was awaited in vain */
     handle_t call;         /* the question under way */
     uint64_t asked_us;     /* when that was sent */
+    struct timer awaited;  /* armed while requests may wait for its answer */
     uint64_t silent_until_us;
     enum node_json_step step;
     struct slice node, module; /* parts of key */
@@ -98,6 +100,7 @@ static void drop(struct module_specs *m)
     struct gateway *gw = m->gw;
     if (m->call != HANDLE_NONE)
         gw->o.call.cancel(gw->o.call.ctx, m->call);
+    timer_disarm(gw->o.timers, &m->awaited);
     map_del(&gw->specs, key_of(m));
     gw->specs_bytes -= m->json.len;
     buf_fini(&m->json);
@@ -131,13 +134,39 @@ void specs_forget(struct gateway *gw, struct slice node)
 
 static call_done_fn on_answer;
 
+/* The requests that go on may drop the module. */
+static void end_wait(struct module_specs *m, bool is_silent)
+{
+    struct gateway *gw = m->gw;
+    struct list waiters;
+    timer_disarm(gw->o.timers, &m->awaited);
+    if (is_silent)
+        m->silent_until_us = gw->o.timers->now_us + PAUSE_US;
+    list_init(&waiters);
+    list_append_all(&waiters, &m->waiters);
+    wake(&waiters);
+    gateway_links_changed(gw);
+}
+
+static void on_silence(struct timer *t)
+{
+    end_wait(container_of(t, struct module_specs, awaited), true);
+}
+
+/* Returns false if no question is under way, or if there is no memory to wait for it. */
+static bool await_answer(struct module_specs *m)
+{
+    m->awaited.fn = on_silence;
+    return m->call != HANDLE_NONE && timer_arm_in(m->gw->o.timers, &m->awaited, QUESTION_US) == BG_OK;
+}
+
 static void send_question(struct module_specs *m)
 {
     struct buf name = {0};
     term_put_atom_slice(&name, m->module);
     const struct node_json_call call = {.kind = NODE_JSON_ARGUMENTS,
                                         .terms = buf_slice(&name),
-                                        .timeout_us = QUESTION_US,
+                                        .timeout_us = QUESTION_OPEN_US,
                                         .done = on_answer,
                                         .owner = m};
     m->asked_us = m->gw->o.timers->now_us;
@@ -145,14 +174,18 @@ static void send_question(struct module_specs *m)
     buf_fini(&name);
 }
 
-/* Returns whether an answer is under way. */
+/* Returns whether an answer is awaited. */
 static bool ask(struct module_specs *m)
 {
-    if (m->call == HANDLE_NONE && m->gw->o.timers->now_us >= m->silent_until_us) {
+    if (timer_armed(&m->awaited))
+        return true;
+    if (m->gw->o.timers->now_us < m->silent_until_us)
+        return false;
+    if (m->call == HANDLE_NONE) {
         m->step = NODE_JSON_FIRST;
         send_question(m);
     }
-    return m->call != HANDLE_NONE;
+    return await_answer(m);
 }
 
 static void warn_unchecked(const struct module_specs *m, const char *reason)
@@ -213,16 +246,8 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
         take_answer(m, json_kind(json) == JSON_OBJECT ? json : SLICE_LIT(""));
     else if (node_json_was_answered(outcome))
         take_answer(m, without_specs(m, why.text));
-    if (m->call != HANDLE_NONE)
-        return;
-    if (rc == BG_EMORE || !node_json_was_answered(outcome))
-        m->silent_until_us = m->gw->o.timers->now_us + PAUSE_US;
-    struct gateway *gw = m->gw;
-    struct list waiters;
-    list_init(&waiters);
-    list_append_all(&waiters, &m->waiters);
-    wake(&waiters);
-    gateway_links_changed(gw);
+    if (!await_answer(m))
+        end_wait(m, rc == BG_EMORE || !node_json_was_answered(outcome));
 }
 
 /* A node's first answer may take longer than a connection, since it has to load code. */
