@@ -146,7 +146,7 @@ describe("the guide to a growing API", { skip: skipReason() }, () => {
     assert.equal(`${closed}`, "create_dropper,update_dropper,create_adder,update_adder,with_name,with_name");
     assert.doesNotMatch(printed, /sets no parent|only a guest/);
     const tested = await app.succeeds("mix test test/shop_web/api");
-    assert.match(tested, allPassed(21));
+    assert.match(tested, allPassed(24));
     assert.doesNotMatch(tested, /_api(_test)?\.exs?:/, "a generated file has a warning");
   });
 

@@ -30,14 +30,16 @@ function runTasks(app, lines) {
   return app.succeeds(`mix run --no-start ${script}`);
 }
 
-// Returns what beamgate's generator has printed. A Part has a UUID, and its changeset requires a Box.
+// Returns what beamgate's generator has printed. A Part has a UUID, and its changeset requires a Box. A Screw belongs
+// to a Part, which only its table requires.
 async function addEditedContexts(app) {
   const plural = (name) => `${name.toLowerCase()}s`;
   const names = Object.keys(ATTRS);
-  await runTasks(app, [
+  const created = await runTasks(app, [
     ...names.map((name) => `phx.gen.json Catalog ${name} ${plural(name)} ${FIELDS} --merge-with-existing-context`),
     "phx.gen.context Stock Box boxes name --binary-id",
     "phx.gen.context Parts Part parts name box_id:references:boxes --binary-id",
+    "phx.gen.context Screws Screw screws name part_id:references:parts --binary-id",
   ]);
   for (const [name, attrs] of Object.entries(ATTRS)) {
     app.edit("lib/shop/catalog.ex", new RegExp(`(?<=${name}.changeset\\()attrs`, "g"), attrs);
@@ -45,12 +47,15 @@ async function addEditedContexts(app) {
   }
   app.edit("lib/shop/catalog.ex", /end\n$/, WITH_NAME);
   app.edit("lib/shop/parts/part.ex", /\[:name\]/g, "[:name, :box_id]");
+  app.edit("lib/shop/screws/screw.ex", "[:name]", "[:name, :part_id]");
+  app.edit("lib/shop/screws/screw.ex", /field :part_id.*/, "belongs_to :part, Shop.Parts.Part");
+  app.edit(/priv\S+create_screws.exs/.exec(created)[0], /references\(:parts.*/, "$&, null: false");
   const resources = names.map((name) => `resources "/${plural(name)}", ${name}Controller, except: [:new, :edit]\n`);
   app.edit("lib/shop_web/router.ex", /end\n$/, `${ROUTES}\n${resources.join("")}end\nend\n`);
   // As a context that adds a string key demands, the fixtures pass a form's parameters.
   const fixtures = "test/support/fixtures/catalog_fixtures.ex";
   app.edit(fixtures, /\(scope, attrs\)/g, "(scope, Jason.decode!(Jason.encode!(attrs)))");
-  const schemas = [...names.map((name) => `Catalog.${name}`), "Parts.Part"];
+  const schemas = [...names.map((name) => `Catalog.${name}`), "Parts.Part", "Screws.Screw"];
   return runTasks(app, schemas.map((schema) => `beamgate.gen.api ${schema}`));
 }
 

@@ -16,7 +16,8 @@ defmodule Beamgate.Gen.AttrsFlow do
   `:record` is the schema's struct, or something made from it, such as its changeset. `:one_of` has the atoms, or lists
   of atoms, that an expression can be. `:pairs` is a keyword list or a map with atom keys.
   """
-  @type value :: :attrs | :record | {:one_of, [atom() | [atom()]]} | {:pairs, keyword(value())} | :unknown
+  @type value ::
+          :attrs | :record | :other_struct | {:one_of, [atom() | [atom()]]} | {:pairs, keyword(value())} | :unknown
 
   # `folders` hold the application's compiled modules. `stack` begins with the function that is being walked.
   @typep walk :: %__MODULE__{schema: module(), folders: [Path.t()], stack: [mfa()], variables: map(), casts: Casts.t()}
@@ -82,6 +83,8 @@ defmodule Beamgate.Gen.AttrsFlow do
     {value, walk} = eval(Enum.reject(fields, &default?(schema, &1)), walk)
     library({Kernel, :struct}, [:record, value], walk)
   end
+
+  defp eval({:%, _, [other, fields]}, walk) when other != Ecto.Changeset, do: {:other_struct, consume(fields, walk)}
 
   defp eval({:%{}, _, [{:|, _, [map, fields]}]}, walk) do
     {values, walk} = eval_parts([map, fields], walk)
@@ -264,10 +267,17 @@ defmodule Beamgate.Gen.AttrsFlow do
 
   # Takes a call whose code the walk does not enter.
   @spec library({module(), atom()}, [value()], walk()) :: result()
-  defp library({Ecto.Changeset, :cast}, [_data, :attrs, fields | _], walk) do
-    case lists(fields) do
-      [] -> {:record, give_up(walk, "computes the list of fields to cast")}
-      lists -> {:record, %{walk | casts: Casts.cast(walk.casts, lists)}}
+  defp library({Ecto.Changeset, :cast}, [data, :attrs, fields | _], walk) do
+    lists = lists(fields)
+    # A virtual field exists only for other code to read. That code may take its absence for "remove all".
+    virtual = Enum.uniq(Enum.concat(lists)) -- walk.schema.__schema__(:fields)
+    walk = if lists == [], do: walk, else: %{walk | casts: Casts.cast(walk.casts, lists)}
+
+    cond do
+      data == :other_struct -> {:other_struct, give_up(walk, "casts attrs into another struct")}
+      lists == [] -> {:record, give_up(walk, "computes the list of fields to cast")}
+      virtual != [] -> {:record, give_up(walk, "casts #{Enum.join(virtual, ", ")}, which the table does not store")}
+      true -> {:record, walk}
     end
   end
 
@@ -282,6 +292,7 @@ defmodule Beamgate.Gen.AttrsFlow do
     if :attrs in arguments do
       {made_from(arguments), give_up(walk, describe_use(function, length(arguments)))}
     else
+      walk = read_fields(for({:one_of, [key]} <- arguments, :record in arguments, do: key), walk)
       value = if function == {Ecto, :build_assoc}, do: :record, else: made_from(arguments)
       {value, %{walk | casts: EctoCalls.record(walk.casts, function, arguments, walk.schema)}}
     end

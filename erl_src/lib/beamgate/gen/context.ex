@@ -117,13 +117,4 @@ defmodule Beamgate.Gen.Context do
   end
 
   def scoped_getter?(_context, _schema, _scope), do: false
-
-  @doc "Returns the name of the private function by which Phoenix's generator broadcasts a scope's change, or nil."
-  @spec broadcaster(t()) :: atom() | nil
-  def broadcaster(context) do
-    definitions = DebugInfo.definitions(context.module)
-
-    if match?(%{takes_scope: true}, context.calls[:subscribe]),
-      do: Enum.find([:"broadcast_#{context.one}", :broadcast], &List.keymember?(definitions, {&1, 2}, 0))
-  end
 end

@@ -26,8 +26,8 @@ defmodule Beamgate.Gen.Fields do
   }
 
   @typedoc """
-  `written` has the fields that clients may write if the changeset casts them, with their types. `owners` are the keys of
-  scopes, and `foreign` the other foreign keys. `notes` say what is withheld from clients, and why.
+  `written` has the fields that clients may write if the changeset casts them, with their types. `owners` are the
+  keys of scopes, and `foreign` the other foreign keys. `notes` say what is withheld from clients, and why.
   """
   @type t :: %{
           key: atom(),
@@ -60,7 +60,7 @@ defmodule Beamgate.Gen.Fields do
       note(embeds, "left out because the task does not generate types for embeds. See docs/growing-api.md"),
       note(virtual, "left out because of virtual: true. Add to the type of attrs what the changeset casts"),
       for({names, reason} <- secrets, do: note(names, "not sent to clients because #{reason}")),
-      note(foreign, "not in attrs because a foreign key could name another user's record"),
+      note(foreign, "not in attrs because what looks like a foreign key could name another user's data"),
       note(read_only, "not writable because of writable: :never"),
       note(hashes, "not writable because the name suggests a hash")
     ]

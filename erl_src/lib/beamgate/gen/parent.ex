@@ -2,7 +2,7 @@ defmodule Beamgate.Gen.Parent do
   @moduledoc false
   # The record that a foreign key names, such as a comment's post, and the function that loads it for a user (F-7303).
 
-  alias Beamgate.Gen.{Context, EctoCalls, Fields}
+  alias Beamgate.Gen.{Context, EctoCalls, Fields, Migrations}
   alias Beamgate.Project
 
   @enforce_keys [:key]
@@ -10,7 +10,7 @@ defmodule Beamgate.Gen.Parent do
 
   @typedoc """
   `key` is the child's field. `id` is the parent's primary key, and `type` the type of that key. `schema` is nil if the
-  parent is not known. `context` is nil unless it has a getter that finds only the scope's own records.
+  parent is not known. `context` is nil unless it has a getter that uses the scope.
   """
   @type t :: %__MODULE__{
           key: atom(),
@@ -21,9 +21,9 @@ defmodule Beamgate.Gen.Parent do
         }
 
   @doc "Finds the parent behind a key of the child's schema. `scope` is an entry of the application's `:scopes`."
-  @spec find(module(), atom(), keyword() | nil) :: t()
-  def find(child, key, scope) do
-    with {schema, id} <- declared(child, key) || migrated(child, key),
+  @spec find(module(), atom(), keyword() | nil, [Migrations.change()]) :: t()
+  def find(child, key, scope, columns) do
+    with {schema, id} <- declared(child, key) || migrated(columns, key),
          true <- Code.ensure_loaded?(schema) and schema.__schema__(:primary_key) == [id],
          type when type != nil <- Fields.key_type(schema, id) do
       %__MODULE__{key: key, schema: schema, id: id, type: type, context: scope && scoped_context(schema, scope)}
@@ -48,31 +48,13 @@ defmodule Beamgate.Gen.Parent do
 
   # Phoenix's generator declares a reference as a plain field, and names its table only in the migration. The field's
   # name is no proof: checking the owner of a record in the wrong table would let a stranger in.
-  @spec migrated(module(), atom()) :: {module(), atom()} | nil
-  defp migrated(child, key) do
-    files = Path.wildcard("priv/*/migrations/**/*.exs") ++ Path.wildcard("apps/*/priv/*/migrations/**/*.exs")
-
-    with [{table, id}] <- files |> Enum.flat_map(&references(&1, child.__schema__(:source), key)) |> Enum.uniq(),
+  @spec migrated([Migrations.change()], atom()) :: {module(), atom()} | nil
+  defp migrated(columns, key) do
+    with [{table, id}] <- Migrations.references(columns, key),
          [schema] <- Enum.filter(Project.modules_with(:__schema__, 2), &(&1.__schema__(:source) == table)) do
       {schema, id}
     else
       _ -> nil
     end
   end
-
-  # Returns the table and column of each `references` that a migration gives this key.
-  @spec references(Path.t(), String.t(), atom()) :: [{String.t(), atom()}]
-  defp references(file, child_table, key) do
-    for {:ok, text} <- [File.read(file)],
-        String.valid?(text) and text =~ "#{key}",
-        {:ok, tree} <- [Code.string_to_quoted(text)],
-        {_create_or_alter, _, [{:table, _, [table | _]}, [do: columns]]} <- Macro.prewalker(tree),
-        table_name(table) == child_table,
-        {_add_or_modify, _, [^key, {:references, _, [parent | options]} | _]} <- Macro.prewalker(columns),
-        do: {table_name(parent), Keyword.get(List.flatten(options), :column, :id)}
-  end
-
-  @spec table_name(Macro.t()) :: String.t()
-  defp table_name(name) when is_atom(name) or is_binary(name), do: "#{name}"
-  defp table_name(computed), do: Macro.to_string(computed)
 end

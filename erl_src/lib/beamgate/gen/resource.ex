@@ -93,8 +93,23 @@ defmodule Beamgate.Gen.Resource do
         listed = if File.exists?(app.file), do: YamlEdits.services(File.read!(app.file)), else: []
         taken = listed ++ Enum.map(services, & &1.name)
         name = Enum.find(App.numbered([context.many, "#{Macro.underscore(owner)}_#{context.many}"]), &(&1 not in taken))
-        {App.free_target(app, app.web, Path.join(App.web_folder(app), "api"), ["#{one}API", "#{owner}#{one}API"]), name}
+        folder = Path.join(App.web_folder(app), "api")
+        target = App.free_target(app, app.web, folder, ["#{one}API", "#{owner}#{one}API"])
+        {target, former_name(app, target.module) || name}
     end
+  end
+
+  # A module that has been deleted, to be generated again, still has its entry, and clients know it by that name.
+  @spec former_name(App.t(), module()) :: String.t() | nil
+  defp former_name(app, module) do
+    names =
+      for {:ok, text} <- [File.read(app.file)],
+          {:ok, content} <- [YamlEdits.parse(text)],
+          %{"service" => name, "module" => listed} <- List.wrap(content["services"]),
+          listed in [inspect(module), "#{module}"],
+          do: name
+
+    List.first(names)
   end
 
   @doc "Returns the actions that the module has."

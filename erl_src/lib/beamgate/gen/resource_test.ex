@@ -2,7 +2,7 @@ defmodule Beamgate.Gen.ResourceTest do
   @moduledoc false
   # The source of the test of a module that exposes a schema (F-5607). It uses the fixtures of Phoenix's generators.
 
-  alias Beamgate.Gen.{App, Context, Login, Resource, Source}
+  alias Beamgate.Gen.{App, Context, Fields, Login, Parent, Resource, Source, Write}
 
   @doc "Returns the place of the test, which mirrors that of the module."
   @spec path(Resource.t()) :: Path.t()
@@ -40,29 +40,42 @@ defmodule Beamgate.Gen.ResourceTest do
 
   # Returns nil unless the test can make users and records, and read and delete the records.
   @spec fixtures(Resource.t(), [Source.t()]) :: fixtures() | nil
-  defp fixtures(%{login: login, context: context} = resource, support) do
+  defp fixtures(%{login: login} = resource, support) do
     with true <- login.accounts != nil and Enum.all?([:list, :get, :delete], &Resource.open?(resource, &1)),
          scope = :"#{hd(resource.scope[:access_path])}_scope_fixture",
          %Source{} = scopes <- Enum.find(support, &(&1.module == resource.scope[:test_data_fixture])),
          true <- Source.defines?(scopes, scope),
-         %Source{} = records <- fixture_source(context, support) do
-      takes_attrs = records.text =~ "def #{context.one}_fixture(scope, attrs"
-      {modules, keys} = Enum.unzip(if takes_attrs, do: parent_fixtures(resource, support), else: [])
-      attrs = if keys != [], do: ", %{#{Enum.join(keys, ", ")}}"
-      imports = Enum.sort(Enum.uniq([scopes.module, records.module | modules]))
-      %{imports: imports, scope: scope, record: "#{context.one}_fixture(ada#{attrs})"}
+         {modules, record} <- record_fixture(resource, resource.scope, support, []) do
+      %{imports: Enum.sort(Enum.uniq([scopes.module | modules])), scope: scope, record: record}
     else
       _ -> nil
     end
   end
 
-  # Phoenix's fixture of a child makes no parent. Returns the module and the entry of `attrs` for each parent.
-  @spec parent_fixtures(Resource.t(), [Source.t()]) :: [{module(), String.t()}]
-  defp parent_fixtures(resource, support) do
-    for parent <- Resource.parents(resource),
-        source = fixture_source(parent.context, support),
-        do: {source.module, "#{parent.key}: #{parent.context.one}_fixture(ada).#{parent.id}"}
+  # Returns the modules to import and the code that makes a record, or nil without a fixture. Phoenix's fixture of a
+  # child makes no parent, so the code makes those too. `children` keeps schemas that require each other from a loop.
+  @spec record_fixture(Resource.t() | Parent.t(), keyword(), [Source.t()], [module()]) :: {[module()], String.t()} | nil
+  defp record_fixture(%{context: context, schema: schema}, scope, support, children) do
+    with %Source{} = source <- fixture_source(context, support) do
+      takes_attrs = source.text =~ "def #{context.one}_fixture(scope, attrs"
+
+      parents =
+        for parent <- required_parents(context, schema, scope),
+            takes_attrs and parent.schema not in [schema | children],
+            {modules, code} <- [record_fixture(parent, scope, support, [schema | children])],
+            do: {modules, "#{parent.key}: #{code}.#{parent.id}"}
+
+      {modules, keys} = Enum.unzip(parents)
+      attrs = if keys != [], do: ", %{#{Enum.join(keys, ", ")}}"
+      {[source.module | Enum.concat(modules)], "#{context.one}_fixture(ada#{attrs})"}
+    end
   end
+
+  @spec required_parents(Context.t(), module(), keyword()) :: [Parent.t()]
+  defp required_parents(%{calls: %{create: _}} = context, schema, scope),
+    do: Write.read(:create, context, schema, Fields.read!(schema, [scope[:schema_key]]), scope).parents
+
+  defp required_parents(_context, _schema, _scope), do: []
 
   # Returns the module whose fixture makes a record from a scope alone.
   @spec fixture_source(Context.t(), [Source.t()]) :: Source.t() | nil
@@ -142,6 +155,7 @@ defmodule Beamgate.Gen.ResourceTest do
   defp creation(%{context: context, fields: %{key: key}} = resource, fixtures) do
     %{fields: fields, parents: parents} = resource.writes[:create]
     create = &call(resource, :create, %{values(resource, &1) | attrs: "attrs"}, "as(#{&1})")
+    keys = [resource.scope[:schema_key] | Enum.map(parents, & &1.key)]
     stored = ~s|#{inspect(context.module)}.#{context.calls.get.name}(ada, created["#{key}"])|
     stranger = "\n# The parent is Ada's.\nbob = #{fixtures.scope}()\n#{refused("not_found", create.("bob"))}"
 
@@ -153,7 +167,7 @@ defmodule Beamgate.Gen.ResourceTest do
       #{if fields != [], do: "attrs = Map.take(record, #{inspect(Keyword.keys(fields), limit: :infinity)})"}
       assert {:ok, created} = #{create.("ada")}
       stored = #{stored}
-      #{Enum.map_join([resource.scope[:schema_key] | Enum.map(parents, & &1.key)], "\n", &"assert stored.#{&1} == record.#{&1}")}
+      #{Enum.map_join(keys, "\n", &"assert stored.#{&1} == record.#{&1}")}
       #{if parents != [], do: stranger}
     end
     """

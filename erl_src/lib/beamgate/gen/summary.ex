@@ -2,7 +2,8 @@ defmodule Beamgate.Gen.Summary do
   @moduledoc false
   # What `mix beamgate.gen.api` tells the developer about a schema's module (F-7305).
 
-  alias Beamgate.Gen.{Casts, Context, ElixirEdits, Fields, Parent, Resource, ResourceModule, ResourceTest, Source}
+  alias Beamgate.Gen.{Casts, Context, ElixirEdits, Fields, Parent, ParentCode}
+  alias Beamgate.Gen.{Resource, ResourceModule, ResourceTest, Source}
 
   @guide "docs/growing-api.md"
 
@@ -15,6 +16,10 @@ defmodule Beamgate.Gen.Summary do
       "#{resource.target.path} offers #{Enum.map_join(actions, ", ", &"#{resource.name}/#{&1}")}.",
       "Clients read: #{Enum.join(resource.fields.read, ", ")}.",
       written(resource),
+      for(
+        %{key: key} = parent <- Resource.parents(resource),
+        do: "create takes #{key}, and refuses anybody but the owner of that #{parent.context.one}."
+      ),
       resource.fields.notes,
       uncast(resource),
       Enum.map([:list, :get, :create, :update, :delete] -- actions, &left_out(resource, &1)),
@@ -70,7 +75,8 @@ defmodule Beamgate.Gen.Summary do
     for {action, %{casts: %{unclear: reason}}} when reason != nil <- resource.writes,
         Source.defines?(source, action) and not Source.defines?(source, :params) do
       "Check #{action} in #{source.path}: it passes atom keys, and #{reason}. If that code expects string keys, " <>
-        "it can skip a check or delete data. docs/expose.md shows how to convert the keys."
+        "or a key that the type of attrs lacks, it can skip a check or delete data. " <>
+        "docs/expose.md shows how to convert the keys."
     end
   end
 
@@ -173,57 +179,23 @@ defmodule Beamgate.Gen.Summary do
     {owners, parents} = Enum.split_with(unset, &(&1.key in resource.fields.owners))
 
     Enum.map(owners, &"create does not set #{&1.key}. Make sure that the context takes it from the scope.") ++
-      for parent <- parents do
-        "create sets no parent in #{parent.key}. #{parent_advice(parent)}\n\n" <>
-          ElixirEdits.indent(parent_code(resource, parent), "      ") <> "\n"
-      end
+      Enum.map(parents, &"create sets no parent in #{&1.key}.#{parent_advice(&1)}") ++ parent_code(resource, parents)
   end
 
   @spec parent_advice(Parent.t()) :: String.t()
   defp parent_advice(%{schema: nil}),
-    do: "Expected a belongs_to or a migration that names the parent's primary key, but found none. Adapt this code:"
+    do: " Expected a belongs_to or a migration that names its schema, but found none. Write its getter yourself."
 
   defp parent_advice(%{context: nil, schema: schema}),
-    do: "Expected a getter of #{inspect(schema)} that checks the scope, but found none. Write one, and adapt this code:"
+    do: " Expected a getter of #{inspect(schema)} that checks the scope, but found none. Write one."
 
-  defp parent_advice(_), do: "To set one, load the parent through the scope:"
+  defp parent_advice(_), do: ""
 
-  @spec parent_code(Resource.t(), Parent.t()) :: String.t()
-  defp parent_code(%{context: %{one: one} = context} = resource, %{key: key} = parent) do
-    [scope, child, owner] = Enum.map([resource.login.scope, resource.schema, context.module], &short/1)
-    name = String.replace_suffix("#{key}", "_id", "")
-    struct = if parent.schema, do: inspect(parent.schema), else: Macro.camelize(name)
-    getter = if found = parent.context, do: "#{inspect(found.module)}.get_#{found.one}!", else: "#{owner}.get_#{name}!"
-    arguments = if function_exported?(resource.schema, :changeset, 3), do: "attrs, scope", else: "attrs"
+  @spec parent_code(Resource.t(), [Parent.t()]) :: [String.t()]
+  defp parent_code(_resource, []), do: []
 
-    """
-    # In #{inspect(context.module)}, with any further checks of your create_#{one}:
-    def create_#{one}(%#{scope}{} = scope, %#{struct}{} = #{name}, attrs) do
-      changeset = #{child}.changeset(%#{child}{#{key}: #{name}.#{parent.id || :id}}, #{arguments})
-
-    #{ElixirEdits.indent(insertion(context), "  ")}
-    end
-
-    # In #{inspect(resource.target.module)}, with #{parent.type || "id"} for #{key} in the @spec:
-    def create(scope, #{key}, attrs),
-      do: #{owner}.create_#{one}(scope, #{getter}(scope, #{key}), params(attrs))
-    """
+  defp parent_code(resource, unset) do
+    code = ElixirEdits.indent(ParentCode.source(resource, Resource.parents(resource) ++ unset), "      ")
+    ["This code loads each parent through the scope. Leave out any that a new record does not need:\n\n#{code}\n"]
   end
-
-  @spec insertion(Context.t()) :: String.t()
-  defp insertion(%{one: one} = context) do
-    if broadcast = Context.broadcaster(context) do
-      """
-      with {:ok, #{one}} <- Repo.insert(changeset) do
-        #{broadcast}(scope, {:created, #{one}})
-        {:ok, #{one}}
-      end
-      """
-    else
-      "Repo.insert(changeset)"
-    end
-  end
-
-  @spec short(module()) :: String.t()
-  defp short(module), do: List.last(Module.split(module))
 end

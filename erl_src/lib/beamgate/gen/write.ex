@@ -2,14 +2,15 @@ defmodule Beamgate.Gen.Write do
   @moduledoc false
   # Decides what the generated `create` or `update` takes, and whether it is safe to open (F-7302, F-7303).
 
-  alias Beamgate.Gen.{AttrsFlow, Casts, Context, Fields, Parent}
+  alias Beamgate.Gen.{AttrsFlow, Casts, Context, Fields, Migrations, Parent}
 
   @enforce_keys [:fields, :casts]
   defstruct @enforce_keys ++ [parents: [], unset: [], missing: []]
 
   @typedoc """
   `fields` are those of `attrs`, with their types. The function loads its `parents` through the scope, and leaves the
-  `unset` ones out. `missing` is what the changeset requires, but neither the client nor the context supplies.
+  `unset` ones out. `missing` is what the changeset or the table requires, but neither the client nor
+  the context supplies.
   """
   @type t :: %__MODULE__{
           fields: keyword(String.t()),
@@ -45,11 +46,28 @@ defmodule Beamgate.Gen.Write do
   defp with_parents(%{casts: casts} = write, schema, fields, scope) do
     # Unclear code usually puts the owner into attrs, where the walk does not see it.
     keys = if casts.unclear, do: fields.foreign, else: fields.foreign ++ fields.owners
-    parents = for key <- keys -- casts.set, do: Parent.find(schema, key, scope)
-    is_needed = &(&1.key in write.missing and &1.key in Casts.always(casts))
+    columns = Migrations.read(schema.__schema__(:source))
+    parents = for key <- keys -- casts.set, do: Parent.find(schema, key, scope, columns)
+
+    missing =
+      Enum.uniq(write.missing ++ Enum.filter(left_null(write, schema, keys), &Migrations.required?(columns, &1)))
+
+    is_needed = &(&1.key in missing and &1.key in Casts.always(casts))
     {loaded, others} = Enum.split_with(parents, &(is_needed.(&1) and &1.context != nil and &1.key in fields.foreign))
     unset = Enum.filter(others, &(&1.schema != nil or reference?(schema, &1.key)))
-    %{write | parents: loaded, unset: unset, missing: write.missing -- Enum.map(loaded, & &1.key)}
+    %{write | parents: loaded, unset: unset, missing: missing -- Enum.map(loaded, & &1.key)}
+  end
+
+  # Returns those of the keys and the cast fields to which nothing gives a value.
+  @spec left_null(t(), module(), [atom()]) :: [atom()]
+  defp left_null(%{casts: casts} = write, schema, keys) do
+    automatic = schema.__schema__(:primary_key) ++ schema.__schema__(:autogenerate_fields)
+    given = Keyword.keys(write.fields) ++ casts.set ++ automatic
+
+    Enum.filter(
+      keys ++ Casts.ever(casts) ++ casts.nested,
+      &(&1 not in given and Map.get(schema.__struct__(), &1) == nil)
+    )
   end
 
   # A `uuid` or a `stripe_id` is withheld like a foreign key, but names no parent.
@@ -62,12 +80,14 @@ defmodule Beamgate.Gen.Write do
   def obstacle(%{casts: %{unclear: nil}, missing: []}), do: nil
 
   def obstacle(%{casts: %{unclear: nil}, missing: missing}) do
-    "Expected a changeset that clients can satisfy, but it requires #{Enum.join(missing, ", ")}, which they cannot " <>
-      "send. Supply that in the function, or add it to the type of attrs unless it is a foreign key. Then choose allow:."
+    "Expected a record that clients can fill in, but it requires #{Enum.join(missing, ", ")}, which they cannot " <>
+      "send. Supply that in the function, or add it to the type of attrs if it cannot name another user's data. " <>
+      "Then choose allow:."
   end
 
   def obstacle(%{casts: %{unclear: reason}}) do
-    "Expected attrs to go only to cast with a fixed list, but #{reason}. Make the type of attrs list the keys that " <>
-      "clients may send, and check what the context does when a key is missing. Then choose allow:."
+    "Expected attrs to go only to cast with a fixed list of columns, but #{reason}. " <>
+      "Make the type of attrs list the keys that clients may send, " <>
+      "and check what the context does when a key is missing. Then choose allow:."
   end
 end

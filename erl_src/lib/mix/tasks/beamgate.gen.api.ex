@@ -12,8 +12,8 @@ defmodule Mix.Tasks.Beamgate.Gen.Api do
   them with string keys, as from a JSON controller. If the changeset casts and requires a parent's key, `create` takes
   that id and loads the parent through the scope. Clients cannot read redacted or secret fields.
 
-  A function has `allow: :nobody` until you have reviewed it, if the context has no scope for the schema, if it does more
-  with `attrs` than to cast them, or if it requires a field that clients cannot send. The task prints the reason.
+  A function has `allow: :nobody` until you have reviewed it, if the context has no scope for the schema, if it does
+  more with `attrs` than cast them, or if it requires a field that clients cannot send. The task prints the reason.
 
   The task never changes a module that exists. Run it again after adding a column, and it prints the lines to add.
 

@@ -39,6 +39,10 @@ defmodule Shop.NotesTest do
     assert {:ok, %{"note_id" => ^id, "body" => "B"}} = call("remarks", "create", args, user: 1)
     assert {:error, %{code: "not_found"}} = call("remarks", "create", args, user: 2)
     assert {:error, %{code: "invalid_argument"}} = call("remarks", "create", %{args | attrs: %{note_id: 7}}, user: 1)
+
+    assert {:ok, _} = call("notes", "update", %{id: id, attrs: %{title: "Public"}}, user: 1)
+    assert {:ok, _} = call("notes", "get", %{id: id}, user: 2)
+    assert {:error, %{code: "not_found"}} = call("remarks", "create", args, user: 2)
   end
 
   test "F-7300, F-7302: a context that reads attrs is closed, and gets string keys and JSON's values" do

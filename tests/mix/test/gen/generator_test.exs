@@ -92,14 +92,21 @@ defmodule Shop.GeneratorTest do
         do: assert(YamlEdits.append(text, "services", "- b") == {:ok, text <> "  - b\n"})
   end
 
+  # Returns a new folder with these files.
+  defp folder(files) do
+    folder = Path.join(System.tmp_dir!(), "contexts#{System.unique_integer([:positive])}")
+    on_exit(fn -> File.rm_rf!(folder) end)
+    for {name, text} <- files, do: Mix.Generator.create_file("#{folder}/#{name}", text, quiet: true)
+    folder
+  end
+
   # Compiles into a folder, since the generator reads the debug info of a module's file.
   defp compile(source) do
-    folder = Path.join(System.tmp_dir!(), "contexts#{System.unique_integer([:positive])}")
-    File.mkdir_p!(folder)
-    {modules, _warnings} = ExUnit.CaptureIO.with_io(:stderr, fn -> Code.compile_string(source) end)
+    folder = folder("source.ex": source)
+    {modules, _warnings} = ExUnit.CaptureIO.with_io(:stderr, fn -> Code.compile_file("#{folder}/source.ex") end)
     for {module, beam} <- modules, do: File.write!("#{folder}/#{module}.beam", beam)
     Code.prepend_path(folder)
-    on_exit(fn -> Code.delete_path(folder) && File.rm_rf!(folder) end)
+    on_exit(fn -> Code.delete_path(folder) end)
     Keyword.keys(modules)
   end
 
@@ -138,7 +145,8 @@ defmodule Shop.GeneratorTest do
     end
     """)
 
-    Resource.read!(app(), Module.concat(context, Item), nil)
+    project = folder("priv/repo/migrations/1_items.exs": options[:migration] || "")
+    File.cd!(project, fn -> Resource.read!(app(), Module.concat(context, Item), nil) end)
   end
 
   defp module(resource), do: IO.iodata_to_binary(Code.format_string!(ResourceModule.source(resource), line_length: 200))
@@ -194,6 +202,9 @@ defmodule Shop.GeneratorTest do
         {"computes the list of fields", "cast(item, attrs, Item.__schema__(:fields))"},
         {"reads the changeset's params", ~S|set = cast(item, attrs, @texts); put_change(set, :admin, set.params["a"])|},
         {"passes attrs to Context", "if scope.user, do: create_item(scope, attrs), else: cast(item, attrs, @texts)"},
+        {"casts terms, which", "cast(item, attrs, [:title, :terms])"},
+        {"casts attrs into another", "cast(%Shop.Notes.Note{}, attrs, [:title]); cast(item, attrs, [:body])"},
+        {"reads the changeset", "item |> cast(attrs, @texts) |> Map.fetch!(:params)"},
         {"casts no field", "{:ok, item}"}
       ] do
     test "F-7302: only create is closed if it #{reason}" do
@@ -223,7 +234,7 @@ defmodule Shop.GeneratorTest do
 
   test "F-7303: create loads a required parent through the scope, and update cannot change it" do
     resource = items(@with_parent, update: @with_parent)
-    assert module(resource) =~ ~S|Map.put(params(attrs), "note_id", Notes.get_note!(scope, note_id).id)|
+    assert module(resource) =~ ~S|Map.put(params(attrs), "note_id", own!(scope, Notes.get_note!(scope, note_id)).id)|
 
     for action <- [:create, :update],
         do: assert({allow(resource, action), offered(resource, action)} == {":any_authenticated", ["title"]})
@@ -254,8 +265,33 @@ defmodule Shop.GeneratorTest do
     assert allow(resource, :create) == ":any_authenticated"
     assert module(resource) =~ "# This does not set note_id."
 
-    assert Summary.of_new(resource) =~
-             ~r/sets no parent in note_id.*%Item\{note_id: note.id\}.*get_note!\(scope, note_id/s
+    assert Summary.of_new(resource) =~ "sets no parent in note_id."
+  end
+
+  test "F-7303: the printed code is the context's own function, with the owner and all parents" do
+    assert String.replace(Summary.of_new(items(@with_parent)), ~r/\s+/, " ") =~
+             "def create_item(%Scope{} = scope, %Shop.Notes.Note{} = note, label, attrs) do " <>
+               "true = note.user_id == scope.user.id " <>
+               "item = %Item{user_id: scope.user.id, note_id: note.id, label_id: label.id} #{@with_parent} end"
+
+    several = items(@with_parent, helpers: "def create_item(%Scope{user: nil}, _), do: :error")
+    assert Summary.of_new(several) =~ ~r/Copy create_item.*note, label.*def create\(scope, note_id, label_id, attrs\)/s
+  end
+
+  test "F-7303: a parent that only the database requires is loaded, or closes create" do
+    strict = "create table(:items) do add :note_id, references(:notes), null: false end\n"
+    relaxed = "alter table(:items) do modify :note_id, :bigint, null: true end\n"
+    cast = "cast(item, attrs, [:title, :note_id])"
+    assert module(items(cast, migration: "#{strict}def down do #{relaxed} end")) =~ "def create(scope, note_id, attrs)"
+    assert module(items(cast, migration: strict <> relaxed)) =~ "def create(scope, attrs)"
+    assert allow(items("cast(item, attrs, @texts)", migration: strict), :create) == ":nobody"
+  end
+
+  test "F-7305: a module that is generated again keeps its service's name" do
+    for {module, name} <- [{"ShopWeb.TaskAPI", "tasks"}, {"Other", "notes_tasks"}] do
+      file = Path.join(folder("a.yml": "services: [{service: tasks, module: #{module}}]"), "a.yml")
+      assert Resource.read!(%{app() | file: file}, Shop.Notes.Task, nil).name == name
+    end
   end
 
   test "F-7305: the task names an uncast field, an embed and the unbounded list" do

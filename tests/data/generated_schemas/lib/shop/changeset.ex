@@ -30,7 +30,14 @@ defmodule Shop.Store do
   def all(schema, scope),
     do: for({_, %^schema{} = record} <- :ets.tab2list(:sessions), record.user_id == scope.user.id, do: record)
 
-  def get!(schema, scope, id), do: Enum.find(all(schema, scope), &(&1.id == id)) || raise(Ecto.NoResultsError)
+  # Everybody may read a record with the title "Public".
+  def get!(schema, scope, id) do
+    case :ets.lookup(:sessions, id) do
+      [{_, %^schema{} = record}] when record.user_id == scope.user.id or record.title == "Public" -> record
+      _ -> raise Ecto.NoResultsError, queryable: schema
+    end
+  end
+
   def delete(record), do: :ets.delete(:sessions, record.id) && {:ok, record}
 
   def save(%{errors: []} = changeset) do

@@ -35,6 +35,8 @@ end
 
 defmodule Ecto.NoResultsError do
   defexception message: "no results", plug_status: 404
+
+  def exception(options), do: %__MODULE__{message: "no #{inspect(Keyword.fetch!(options, :queryable))}"}
 end
 
 defmodule Shop.Notes.Note do

@@ -1,0 +1,48 @@
+defmodule Beamgate.Gen.Migrations do
+  @moduledoc false
+  # Reads what the project's migrations say about a table's columns, since an Ecto schema does not tell (F-7303).
+  # It parses the files, and so does not see SQL or names that are computed.
+
+  @typedoc "One `add` or `modify`."
+  @type change :: {column :: atom(), type :: Macro.t(), options :: keyword(Macro.t())}
+
+  @doc "Returns the changes of this table's columns, oldest first."
+  @spec read(String.t()) :: [change()]
+  def read(table) do
+    for root <- ["priv", "apps/*/priv"],
+        file <- Path.wildcard("#{root}/*/migrations/**/*.exs"),
+        {:ok, text} <- [File.read(file)],
+        String.valid?(text) and text =~ table,
+        {:ok, tree} <- [Code.string_to_quoted(text)],
+        {_create_or_alter, _, [{:table, _, [name | _]}, [do: block]]} <- Macro.prewalker(without_rollback(tree)),
+        table_name(name) == table,
+        {verb, _, [column, type | options]} when verb in [:add, :add_if_not_exists, :modify] <- Macro.prewalker(block),
+        do: {column, type, literal(options)}
+  end
+
+  @doc "Returns each table and column that this column has been made to refer to."
+  @spec references([change()], atom()) :: [{String.t(), atom()}]
+  def references(changes, column) do
+    for {^column, {:references, _, [table | options]}, _} <- changes,
+        uniq: true,
+        do: {table_name(table), Keyword.get(literal(options), :column, :id)}
+  end
+
+  @doc "Tells whether the database refuses a row without a value in this column."
+  @spec required?([change()], atom()) :: boolean()
+  def required?(changes, column) do
+    latest = for {^column, _, options} <- changes, option <- options, into: %{}, do: option
+    latest[:null] == false and latest[:default] == nil and latest[:generated] == nil
+  end
+
+  @spec without_rollback(Macro.t()) :: Macro.t()
+  defp without_rollback(tree),
+    do: Macro.prewalk(tree, &if(match?({:def, _, [{:down, _, _}, _]}, &1), do: nil, else: &1))
+
+  @spec literal([Macro.t()]) :: keyword(Macro.t())
+  defp literal(arguments), do: for({key, _} = option when is_atom(key) <- List.flatten(arguments), do: option)
+
+  @spec table_name(Macro.t()) :: String.t()
+  defp table_name(name) when is_atom(name) or is_binary(name), do: "#{name}"
+  defp table_name(computed), do: Macro.to_string(computed)
+end
