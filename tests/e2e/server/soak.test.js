@@ -6,7 +6,6 @@
 // @unwatched it draws its own watchers
 "use strict";
 const assert = require("node:assert/strict");
-const fs = require("node:fs");
 const { it } = require("node:test");
 const { eventually, patience, sleep } = require("../harness");
 const { random } = require("../support/attack");
@@ -164,14 +163,14 @@ for (let seed = SEED; seed < SEED + ROUNDS; seed++)
       await Promise.race([round(world), failAtFirstFault(world)]);
       assertNoFault(world);
       console.log(`     ${world.ledger}; ${world.events.log.length} events; numbered messages: ${JSON.stringify(world.gaps.counts)}`);
+      if (process.env.E2E_KEEP) console.log(`     logs: ${world.keepLogs()}`);
     } catch (error) {
       const reports = world.run.children.map((child) => child.sanitizerReport?.()).filter(Boolean);
       world.hasEnded = true;
       await world.kill();
-      assert.fail([error.message, ...reports, world.events].join("\n"));
+      assert.fail([error.message, ...reports, world.events, `The logs are in ${world.keepLogs()}.`].join("\n"));
     } finally {
       world.hasEnded = true;
-      if (process.env.E2E_KEEP) for (const { name, lines } of world.run.children) fs.appendFileSync(`${world.run.dir}/${name}.log`, `${lines.join("\n")}\n`);
       await world.stop();
     }
   });

@@ -56,8 +56,17 @@ async function interruptStreams(world, client, interrupt) {
   return calls.every((q) => q.outcome === "ok");
 }
 
+// The application's calls are served afterwards, since stopUnderRun() goes on with the same gateway (N-7500).
+async function killWorkerUnderRun(gateway) {
+  const { json } = await ctl(gateway, "workers", "--json");
+  const from = gateway.lines.length;
+  process.kill(json[0].pid, "SIGKILL");
+  await gateway.waitLine(/the port is open/, 30000, from);
+}
+
 async function stopUnderRun(world, r) {
   const gateway = world.underRun.exit ? await world.startUnderRun() : world.underRun;
+  if (!POSIX) await killWorkerUnderRun(gateway);
   const stop = () => {
     gateway.stopping = true;
     gateway.process.kill("SIGTERM");
@@ -91,6 +100,30 @@ async function replaceWorkers({ gateways, ledger }, r) {
   from = gateway.lines.length;
   gateway.process.kill("SIGUSR2");
   assert.match(await gateway.waitLine(/upgrade (finished|failed|refused)/, 180000, from), /finished/);
+}
+
+// A starved machine stops its processes at any instruction, also inside a shared table (W-7502).
+async function starve(pid, r) {
+  const signal = (name) => {
+    try {
+      return process.kill(pid, name);
+    } catch {
+      return false; // Another event has ended the process.
+    }
+  };
+  for (const ms of [...times(6, () => 60 + r.below(60)), 1100 + r.below(400)]) {
+    if (!signal("SIGSTOP")) return false;
+    await sleep(ms);
+    signal("SIGCONT");
+    await sleep(r.below(5));
+  }
+  return true;
+}
+
+async function starveWorker({ gateways }, r) {
+  const { json } = await ctl(r.pick(gateways.filter(({ hasWorkers }) => hasWorkers)), "workers", "--json");
+  const worker = r.pick((json ?? []).filter(({ state }) => state === "ready"));
+  return Boolean(worker) && starve(worker.pid, r);
 }
 
 // E-2210
@@ -219,6 +252,8 @@ const FREQUENT = {
       await sleep(r.below(2000));
       world.nodes.s2.thaw();
     }),
+  ...(!POSIX && { "a worker is starved": starveWorker }),
+  "the node whose calls must not fail is starved": ({ nodes }, r) => starve(nodes.steady.process.pid, r),
   "a node calls a function": callByRpc,
   "a node has another release": ({ nodes }, r) =>
     r.pick([nodes.s1, nodes.s2]).run(`SoakService.Supporter.set_version("${r.below(100)}")`),

@@ -1,5 +1,6 @@
 // The soak test's callers of the HTTP API and MCP. They call the same functions as the channels, as the same users, and
 // leave in the middle now and then. A request with an Idempotency-Key is sent twice, and must not run twice.
+// If the first has got its result, the second must not find the key running (W-7503).
 "use strict";
 const assert = require("node:assert/strict");
 const http = require("node:http");
@@ -36,6 +37,8 @@ function post(gateway, path, q, body, headers, signal) {
 // The two calls return { result }, { error } or { accepted }. The result of a stream is the array of its items.
 async function byApi(gateway, name, q, headers, signal) {
   const { status, text } = await post(gateway, `/api/${q.service}/${name}`, q, q.args, headers, signal);
+  assert.ok(!(q.wasAnswered && /is still running/.test(text)), "the key of an answered call is still running");
+  q.wasAnswered = status === 200;
   if (status === 202 || status === RUNNING) return { accepted: status !== RUNNING };
   const values = text.trim().split("\n").map((line) => JSON.parse(line));
   if (status !== 200) return { error: values[0] };

@@ -2,6 +2,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
+const fs = require("node:fs");
 const http = require("node:http");
 const { Certs } = require("../certs");
 const { POSIX, ROOT, WORKERS, eventually, freePort, httpGet } = require("../harness");
@@ -141,10 +142,23 @@ class World {
   // After a failure no drain is waited for, since clients and held calls may still be there.
   kill() {
     for (const child of this.run.children) {
-      child.stopping = true;
+      child.stopping = child.mayCrash = true;
       if (!child.exit) killTree(child.process.pid);
     }
     return Promise.all(this.run.children.map((child) => child.exited));
+  }
+
+  // Writes the output of each process, the gateways' files and the events into a folder that outlasts the round.
+  // Returns the folder.
+  keepLogs() {
+    const folder = `${ROOT}/build/test-logs/soak-${this.seed}-${Date.now()}`;
+    fs.mkdirSync(folder, { recursive: true });
+    for (const { name, lines, file } of this.run.children) {
+      fs.appendFileSync(`${folder}/${name}.log`, `${lines.join("\n")}\n`);
+      if (file) fs.copyFileSync(file, `${folder}/${name}.yml`);
+    }
+    for (const { at, name } of this.events?.log ?? []) fs.appendFileSync(`${folder}/events.log`, `${at} ${name}\n`);
+    return folder;
   }
 
   async stop() {
