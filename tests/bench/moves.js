@@ -1,22 +1,17 @@
 // `make bench ONLY=moves`, a part of ONLY=deploys: what phoenix.js clients lose when their node is replaced, crashes or
-// restarts, behind this program, and with Phoenix alone behind nginx. The argument is the release's start script.
-// It rewrites its table in docs/performance.md, unless CASE=text chooses scenes or BASELINE=program adds a third front.
+// restarts, behind this program with and without drain.node_overlap, and with Phoenix alone behind nginx.
+// The argument is the release's start script.
+// It rewrites its table in docs/performance.md, unless CASE=text chooses scenes or BASELINE=program adds a front.
 // CLIENTS=3000 RUNS=5
 "use strict";
-const { once } = require("node:events");
-const fs = require("node:fs");
-const path = require("node:path");
-const { Worker, isMainThread, parentPort } = require("node:worker_threads");
-const { Socket } = require("phoenix");
-const WebSocket = require("ws");
-const { Run, eventually, freePort, httpGet, sleep, within } = require("../e2e/harness");
+const { eventually, freePort, sleep, within } = require("../e2e/harness");
 const { server, startNginx } = require("../e2e/support/servers");
 const { slowLink } = require("../hosted/slow_link");
 const { measure, median, publish, startRelease } = require("./call_rig");
+const { disorderOf, haveRejoined, inTurns, join, runsOf, serves, sum, withCrowd, write } = require("./move_rig");
 const { overwrites } = require("./overwrites");
 
 const CLIENTS = Number(process.env.CLIENTS || 3000);
-const RUNS = Number(process.env.RUNS || (process.env.QUICK ? 1 : 5));
 
 // `clients` includes the writers, who push once a second. `rate` is the pace at which the node's clients leave.
 const SCENES = {
@@ -32,13 +27,13 @@ const USUAL = { clients: 40, writers: 40, handlerMs: 0, signal: "SIGTERM" };
 
 // ---- the fronts, which resolve with their port and a function that waits until they know a node ----
 
-const beamgate = (binary) => async (run, _nodePorts, rate) => {
+const beamgate = ({ binary, more = "" }) => async (run, _nodePorts, rate) => {
   const pace = rate ? `, rejoin_rate: ${rate}` : "";
   const settings = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {address: 127.0.0.1, port: @PORT@}
 limits: {max_connections_per_address: 1000000, connects_per_s_per_address: 1000000}
 applications: [{nodes: [app0@127.0.0.1, app1@127.0.0.1], endpoint: Deployed.Endpoint${pace}}]
-`;
+${more}`;
   const gateway = await run.gateway(settings, { binary, defaults: "newest" });
   return { port: gateway.port, knows: (n) => gateway.waitLine(new RegExp(`ready for clients.*app${n}@`), 60000, 0) };
 };
@@ -57,44 +52,7 @@ http { upstream app { ${upstreams} }
   return { port, knows: () => serves(port) };
 }
 
-const serves = (port) => eventually(async () => (await httpGet(port, "/")).status === 200, `port ${port} serves`);
-
 // ---- the clients ----
-
-// Resolves with a joined channel, whose `joins` counts how often it has joined.
-function join(port, topic) {
-  const socket = new Socket(`ws://127.0.0.1:${port}/live`, { transport: WebSocket });
-  const channel = Object.assign(socket.channel(topic), { joins: 0 });
-  socket.connect();
-  return new Promise((resolve) =>
-    channel.join().receive("ok", () => {
-      channel.joins++;
-      resolve(channel);
-    }),
-  );
-}
-
-const haveRejoined = (channels) => eventually(() => channels.every((c) => c.joins > 1), "all have rejoined", 120000);
-
-// The idle clients have a thread of their own, so that they do not delay what the writers hear.
-function serveAsCrowd() {
-  const channels = [];
-  parentPort.on("message", async ({ port, more }) => {
-    if (port) channels.push(...(await Promise.all(Array.from({ length: more }, () => join(port, "idle")))));
-    else await haveRejoined(channels);
-    parentPort.postMessage("done");
-  });
-}
-
-// Resolves with the number of its pushes, once each has had its reply or its timeout.
-async function write(channel, name, ms, isOver) {
-  const pushes = [];
-  for (await sleep(Math.random() * 1000); !isOver(); await sleep(1000)) {
-    const push = channel.push("note", { id: `${name} ${pushes.length}`, ms });
-    pushes.push(new Promise((end) => ["ok", "error", "timeout"].forEach((how) => push.receive(how, end))));
-  }
-  return (await Promise.all(pushes)).length;
-}
 
 // Returns the list to which the numbers of the channel's broadcasts are added.
 function hear(channel) {
@@ -104,19 +62,11 @@ function hear(channel) {
 }
 
 const missedOf = (ticks) => (ticks.length ? ticks.at(-1) - ticks[0] + 1 - new Set(ticks).size : 0);
-const disorderOf = (numbers) => numbers.filter((n, i) => i > 0 && n <= numbers[i - 1]).length;
-const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);
-
-// Returns the numbers of each writer's pushes, in the order in which they have run.
-function runsOf(run, writers) {
-  const lines = writers ? fs.readFileSync(path.join(run.dir, "ledger"), "utf8").split("\n") : [];
-  const ofWriter = (i) => lines.filter((line) => line.startsWith(`w${i} `)).map((line) => Number(line.split(" ")[1]));
-  return Array.from({ length: writers }, (_, i) => ofWriter(i));
-}
 
 // Plays a scene. Resolves with the writers who have lost a push, the pushes and broadcasts that came twice or out of
 // order, the median of missed broadcasts, and the seconds that the node's stop has taken.
-async function play(run, crowd, startFront, { clients, writers, rate, roundTripMs, handlerMs, signal, restarts }) {
+async function play(run, askCrowd, startFront, scene) {
+  const { clients, writers, rate, roundTripMs, handlerMs, signal, restarts } = scene;
   const nodePorts = [await freePort(), await freePort()];
   async function startNode(n) {
     const env = { DEPLOYED_PORT: `${nodePorts[n]}`, DEPLOYED_CHANNELS: "1", ...(n === 1 && { DEPLOYED_TICKS: "1" }) };
@@ -124,10 +74,6 @@ async function play(run, crowd, startFront, { clients, writers, rate, roundTripM
     const node = startRelease(run, process.argv[2], `app${n}`, env);
     await serves(nodePorts[n]);
     return node;
-  }
-  function askCrowd(message) {
-    crowd.postMessage(message);
-    return once(crowd, "message");
   }
   const old = await startNode(0);
   const front = await startFront(run, nodePorts, rate);
@@ -167,29 +113,12 @@ async function play(run, crowd, startFront, { clients, writers, rate, roundTripM
   return { losers, disorder: sum([...runs, ...ticks].map(disorderOf)), missed: median(ticks.map(missedOf)), stopS };
 }
 
-async function inNewRun(work) {
-  const run = await Run.start({ defaults: null });
-  return work(run).finally(() => run.stop());
-}
-
-// Resolves with each front's results. A front's program is null for Phoenix alone.
-async function inTurns(what, fronts, work) {
-  const results = fronts.map(() => []);
-  for (let n = 0; n < RUNS; n++)
-    for (const [i, [name, binary]] of fronts.entries()) {
-      results[i].push(await inNewRun((run) => work(run, binary)));
-      console.log(`moves: ${what}, ${name}: ${JSON.stringify(results[i].at(-1))}`);
-    }
-  return results;
-}
-
 async function rowOf(what, fronts) {
   const scene = { ...USUAL, ...SCENES[what] };
-  const results = await inTurns(what, fronts, (run, binary) => {
-    const crowd = new Worker(__filename);
-    return play(run, crowd, binary ? beamgate(binary) : nginx, scene).finally(() => crowd.terminate());
-  });
-  const disorder = sum(results[0].map((result) => result.disorder));
+  const results = await inTurns(what, fronts, (run, front) =>
+    withCrowd((askCrowd) => play(run, askCrowd, front ? beamgate(front) : nginx, scene)),
+  );
+  const disorder = sum(results.slice(0, 2).flat().map((result) => result.disorder));
   if (disorder) throw new Error(`${what}: ${disorder} pushes or broadcasts came twice or out of order`);
   const cells = (applies, cell) => results.map((runs) => (applies ? cell(runs) : "–"));
   const middle = (runs, key) => median(runs.map((result) => result[key]));
@@ -204,15 +133,21 @@ async function rowOf(what, fronts) {
 async function main() {
   if (!server("nginx")) return console.log("moves: not measured; it needs nginx");
   const { BASELINE, BEAMGATE, CASE = "" } = process.env;
-  const fronts = Object.entries({ beamgate: BEAMGATE, "Phoenix alone": null, ...(BASELINE && { baseline: BASELINE }) });
+  const fronts = Object.entries({
+    beamgate: { binary: BEAMGATE },
+    "with overlap": { binary: BEAMGATE, more: "drain: {node_overlap: true}\n" },
+    "Phoenix alone": null,
+    ...(BASELINE && { baseline: { binary: BASELINE } }),
+  });
   const rows = [];
   for (const what of Object.keys(SCENES).filter((name) => name.includes(CASE))) rows.push(await rowOf(what, fronts));
   const overwritten = "HTTP users of 30 whose confirmed write a `none` call overwrites";
-  if (overwritten.includes(CASE)) await inTurns(overwritten, fronts, overwrites);
-  const head = ["scene", ...fronts.map(([name]) => `writers who lose a push: ${name}`), "missed broadcasts", "stop, s"];
+  const programs = fronts.filter(([, front]) => !front?.more).map(([name, front]) => [name, front?.binary ?? null]);
+  if (overwritten.includes(CASE)) await inTurns(overwritten, programs, overwrites);
+  const losers = fronts.map(([name], i) => (i ? name : `writers who lose a push: ${name}`));
+  const head = ["scene", ...losers, "missed broadcasts", "stop, s"];
   if (CASE || BASELINE) console.log([head, ...rows].map((cells) => `| ${cells.join(" | ")} |`).join("\n"));
   else publish(head, rows);
 }
 
-if (isMainThread) measure(main);
-else serveAsCrowd();
+measure(main);

@@ -1,6 +1,6 @@
 // `make bench ONLY=stalls`: the pushes that are lost if a node stops during a stall that outlasts its wait. Which
 // moment is the worst depends on whether the node waits for its channels, so each scene is played at several moments.
-// The gateway has drain.node_overlap.
+// The gateway runs without and with drain.node_overlap.
 // The control is this program without that wait, or BASELINE. CASE=text chooses scenes; without either, the table in
 // docs/internals/benchmarks.md is rewritten.
 "use strict";
@@ -76,7 +76,7 @@ async function play(rig, front, { stall, shutdownMs }, stopMs) {
 }
 
 async function cellOf(front, scene) {
-  const rig = await MovesRig.start({ overlap: true });
+  const rig = await MovesRig.start();
   const lost = [];
   try {
     for (const stopMs of STOPS_MS) lost.push(await play(rig, front, scene, stopMs));
@@ -89,11 +89,13 @@ async function cellOf(front, scene) {
 async function main() {
   const { BASELINE, CASE = "" } = process.env;
   const control = BASELINE ? { binary: BASELINE } : { more: "drain: {node_channel_timeout_ms: 0}\n" };
-  const rowOf = async ([name, scene]) => [name, ...(await Promise.all([cellOf({}, scene), cellOf(control, scene)]))];
+  const fronts = [{}, { overlap: true }, control];
+  const rowOf = async ([name, scene]) => [name, ...(await Promise.all(fronts.map((front) => cellOf(front, scene))))];
   const scenes = Object.entries(SCENES).filter(([name]) => name.includes(CASE));
   const rows = await Promise.all(scenes.map(rowOf)); // They mostly wait.
+  const head = ["scene", "lost pushes at each moment, and their sum", "with overlap", "without the wait for channels"];
   if (CASE || BASELINE) console.log(rows.map((cells) => `| ${cells.join(" | ")} |`).join("\n"));
-  else publish(["scene", "lost pushes at each moment, and their sum", "without the wait for channels"], rows);
+  else publish(head, rows);
 }
 
 measure(main);

@@ -13,7 +13,9 @@ defmodule Deployed do
 
     ledger = %{id: Ledger, start: {Agent, :start_link, [fn -> "ledger" end, [name: Deployed.Ledger]]}}
     pubsub = {Phoenix.PubSub, name: Deployed.PubSub}
-    children = if System.get_env("DEPLOYED_PORT"), do: [ledger, pubsub, Deployed.Endpoint, {Task, &join/0}], else: []
+    state = if System.get_env("DEPLOYED_SAVE_MS"), do: Deployed.StateChannel.children(), else: []
+    web = [ledger, pubsub] ++ state ++ [Deployed.Endpoint, {Task, &join/0}]
+    children = if System.get_env("DEPLOYED_PORT"), do: web, else: []
     shop = if System.get_env("SHOP_LEDGER"), do: [{Task, &push/0}], else: []
     ticker = if System.get_env("DEPLOYED_TICKS"), do: [Supervisor.child_spec({Task, &tick/0}, id: Ticker)], else: []
     Supervisor.start_link(children ++ shop ++ ticker ++ pooled(), strategy: :one_for_one)
@@ -88,6 +90,8 @@ defmodule Deployed.Socket do
 
   channel("notes", Deployed.Channel)
   channel("idle", Deployed.Channel)
+  channel("room:*", Deployed.StateChannel)
+  channel("global:*", Deployed.StateChannel)
 
   @impl true
   def connect(_params, socket), do: {:ok, socket}
@@ -115,6 +119,9 @@ defmodule Deployed.Endpoint do
     {:ok, ^id} = Deployed.work(id, String.to_integer(ms))
     send_resp(conn, 200, id)
   end
+
+  defp answer(%{path_info: ["room:" <> _ = topic]} = conn, _options),
+    do: send_resp(conn, 200, "#{length(GenServer.call(Deployed.Room.find(topic), :edits))} edits")
 
   defp answer(conn, _options), do: send_resp(conn, 200, "up")
 end
