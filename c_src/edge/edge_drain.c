@@ -9,9 +9,9 @@
 
 enum {
     LOOK_US = 50000,
-    IDLE_US = 850000,      /* with the looks before and after it, a stop ends within a second of its last work */
-    LAST_POLL_US = 600000, /* for polling clients to fetch their notice, and send what has crossed it */
-    WORKERS_US = 2500000,  /* a worker's stop under `beamgate run`, if a push gets no reply and a ping no pong */
+    GATHERING_LOOK_US = 10000, /* The application's signal must follow the close before the clients are back. */
+    IDLE_US = 850000,          /* with the looks before and after it, a stop ends within a second of its last work */
+    LAST_POLL_US = 600000,     /* for polling clients to fetch their notice, and send what has crossed it */
     PROGRESS_BYTES = 1024
 };
 
@@ -50,11 +50,15 @@ static bool is_gathered(const struct transport *t)
     return t->state == TRANSPORT_OPEN && handover_is_gathered(t->socket);
 }
 
+static bool is_blocked(const struct transport *t)
+{
+    return t->out && t->out->unwritten > 0;
+}
+
 /* The calls and streams of a client that does not read may be waiting for that client. */
 static bool has_running_work(const struct transport *t)
 {
-    bool is_blocked = t->out && t->out->unwritten > 0;
-    return !is_blocked && has_work(t);
+    return !is_blocked(t) && has_work(t);
 }
 
 static struct stop_work work_of_sockets(const struct edge *ed)
@@ -62,9 +66,12 @@ static struct stop_work work_of_sockets(const struct edge *ed)
     struct stop_work work = {.runs = any_open(ed, has_running_work)};
     if (work.runs)
         return work;
-    list_each (t, const struct transport, all, &ed->transports.all)
-        if (t->ops->add_work && !is_gathered(t)) /* Such a socket gets broadcasts for as long as it is open. */
+    list_each (t, const struct transport, all, &ed->transports.all) {
+        /* A gathered socket gets broadcasts for as long as it is open, so it gets its time to read after its close. */
+        bool reads_later = is_gathered(t) && !is_blocked(t);
+        if (t->ops->add_work && !reads_later)
             t->ops->add_work(t, &work);
+    }
     /* A client that has fetched its notice is alive. But the ports are closed, so it needs a kept connection. */
     if (work.expects_poll && http_server_has_idle(ed->http))
         work.awaits_client = true;
@@ -108,6 +115,30 @@ static void dismiss_clients(struct edge *ed, bool have_stalled)
     guests_end_polls(ed);
 }
 
+static bool are_all_finished(const struct edge *ed)
+{
+    list_each (t, const struct transport, all, &ed->transports.all)
+        if (t->state != TRANSPORT_OPEN || !handover_is_finished(t->socket))
+            return false;
+    return true;
+}
+
+/* Closes the gathered sockets, if this process and all other workers are ready for that. */
+static void close_gathered(struct edge *ed, bool is_ready)
+{
+    struct stop_watch *w = &ed->stop;
+    struct list *node, *next;
+    w->gathering = is_ready ? GATHERING_READY : GATHERING_BUSY;
+    if (!is_ready || (w->others_are_busy && w->others_are_busy(w->ctx)))
+        return;
+    w->gathering = GATHERING_CLOSED;
+    list_each_safe (node, next, &ed->transports.all) {
+        struct transport *t = container_of(node, struct transport, all);
+        if (is_gathered(t))
+            handover_dismiss(t->socket);
+    }
+}
+
 /* Returns whether the stop is over. The clients' last messages leave between the last two looks. */
 static bool watch_stop(struct edge *ed)
 {
@@ -125,9 +156,11 @@ static bool watch_stop(struct edge *ed)
     bool goes_on = runs || note_progress(w, sockets.transferred + requests.transferred);
     uint64_t stall_us = requests.awaits_client ? w->http_stall_us : w->stall_us;
     bool has_stalled = watch_for(ed, !goes_on, &w->stalled_since_us, stall_us);
-    bool is_idle = watch_for(ed, !goes_on && !awaits_client, &w->idle_since_us, IDLE_US);
-    bool awaits_workers = ed->o.timers->now_us < w->workers_done_us && any_open(ed, is_gathered);
-    if ((is_idle || has_stalled) && !awaits_workers)
+    bool has_no_work = !goes_on && !awaits_client, has_closed = w->gathering == GATHERING_CLOSED;
+    bool is_idle = watch_for(ed, has_no_work, &w->idle_since_us, has_closed ? 0 : IDLE_US);
+    if (!has_closed && any_open(ed, is_gathered))
+        close_gathered(ed, is_idle || has_stalled || (has_no_work && are_all_finished(ed)));
+    else if (is_idle || has_stalled)
         dismiss_clients(ed, awaits_client);
     return false;
 }
@@ -148,7 +181,13 @@ static void on_drain(struct timer *t)
         ed->drain_done(ed->drain_ctx);
         return;
     }
-    timer_arm_in(ed->o.timers, t, has_next_batch ? (uint64_t)ed->drain_interval_ms * 1000 : LOOK_US);
+    uint64_t look_us = ed->stop.gathering == GATHERING_OFF ? LOOK_US : GATHERING_LOOK_US;
+    timer_arm_in(ed->o.timers, t, has_next_batch ? (uint64_t)ed->drain_interval_ms * 1000 : look_us);
+}
+
+uint32_t edge_busy_connections(const struct edge *ed)
+{
+    return ed->stop.gathering >= GATHERING_READY || ed->stop.has_dismissed ? 0 : edge_connections(ed);
 }
 
 bool edge_drain_is_paced(const struct edge *ed)
@@ -201,7 +240,9 @@ void edge_begin_stop(struct edge *ed, const struct edge_stop *stop)
     ed->stop.stall_us = (uint64_t)stop->stall_ms * 1000;
     ed->stop.http_stall_us = (uint64_t)stop->http_stall_ms * 1000;
     const bool gathers = stop->channels == CHANNELS_CLOSE_TOGETHER;
-    ed->stop.workers_done_us = gathers && stop->has_other_workers ? now_us + WORKERS_US : 0;
+    ed->stop.gathering = gathers ? GATHERING_BUSY : GATHERING_OFF;
+    ed->stop.others_are_busy = stop->others_are_busy;
+    ed->stop.ctx = stop->ctx;
     ed->phoenix.stop = (struct handover_stop){.serve_streams_until_us = now_us + timeout_us / 2,
                                               .end_streams_us = now_us + (uint64_t)stop->stream_timeout_ms * 1000,
                                               .reply_patience_us = timeout_us / 8,

@@ -9,6 +9,7 @@
 #define LOOK_MIN_US UINT64_C(20000)
 #define LOOK_MAX_US UINT64_C(500000)
 #define NOTICE_US UINT64_C(3000000)
+#define GATHER_US UINT64_C(1700000) /* twice the time for which a stop waits after its last work (P-4240) */
 #define STOP_PATIENCE_US UINT64_C(3000000)
 
 static uint64_t at_most(uint64_t value, uint64_t bound)
@@ -47,10 +48,10 @@ static uint64_t unsent_calls_end_us(const struct handover_times *t)
     return patience_end_us(t) + t->patience_us;
 }
 
-/* A client buffers its pushes from the notice on, so a long request of somebody else must not keep it. */
+/* A client waits for the last replies to the others. But it buffers its pushes, so a long request must not keep it. */
 static uint64_t gather_end_us(const struct handover_facts *f)
 {
-    return at_most(f->times.begun_us + NOTICE_US, f->stop.gather_until_us);
+    return at_most(last_replies_end_us(&f->times) + GATHER_US, f->stop.gather_until_us);
 }
 
 /* A client with a long request is looked at less and less often. */
@@ -61,8 +62,30 @@ static uint64_t next_look_us(const struct handover_facts *f)
 
 /* --- what a client waits for -------------------------------------------------------------------------------------- */
 
+static bool buffers_pushes(const struct handover_facts *f)
+{
+    return f->has_application_channels && !f->polls;
+}
+
+/* Under `beamgate run` the application saves its state after the last close, so no client should leave much earlier. */
+static bool leaves_with_others(const struct handover_facts *f)
+{
+    bool may_share_state = f->has_application_channels || f->has_live_views;
+    bool has_own_time = f->polls || f->has_drainer_batches || f->has_expired;
+    return f->now_us < f->stop.gather_until_us && may_share_state && !has_own_time;
+}
+
+/* LiveViews get no notice, and are served while they wait for the others. Their further events must not hold the stop.
+ */
+static bool stays_without_notice(const struct handover_facts *f)
+{
+    return leaves_with_others(f) && !f->has_application_channels && !f->has_channels;
+}
+
 static bool awaits_application(const struct handover_facts *f)
 {
+    if (handover_is_announced(f->state) && stays_without_notice(f))
+        return false;
     bool is_told = handover_is_announced(f->state) || f->is_application_told;
     return f->awaits_reply && f->now_us < (is_told ? last_replies_end_us(&f->times) : patience_end_us(&f->times));
 }
@@ -88,17 +111,10 @@ bool handover_is_work(const struct handover_facts *f)
     return !handover_is_announced(f->state) || f->awaits_answer || awaits_application(f);
 }
 
-static bool buffers_pushes(const struct handover_facts *f)
-{
-    return f->has_application_channels && !f->polls;
-}
-
-/* Under `beamgate run` the application saves its state after the last close, so no client should leave much earlier. */
 bool handover_awaits_others(const struct handover_facts *f)
 {
     bool is_done = !handover_is_work(f) && f->now_us >= f->times.notice_end_us;
-    bool may_stay = buffers_pushes(f) && !f->has_drainer_batches && !f->has_expired;
-    return is_done && may_stay && f->now_us < gather_end_us(f);
+    return is_done && leaves_with_others(f) && f->now_us < gather_end_us(f);
 }
 
 /* --- a client that has its times ---------------------------------------------------------------------------------- */
@@ -146,6 +162,9 @@ static void decide_by_times(const struct handover_facts *f, struct handover_step
         step->until_us = gather_end_us(f);
     } else if (handover_is_announced(f->state)) {
         step->action = HANDOVER_CLOSE;
+    } else if (stays_without_notice(f)) {
+        advance(step, HANDOVER_CLOSING);
+        step->until_us = gather_end_us(f);
     } else {
         advance(step, handover_refuses(step->state) ? HANDOVER_CLOSING : HANDOVER_ANNOUNCED);
         step->action = HANDOVER_ANNOUNCE;
@@ -184,7 +203,7 @@ static void decide_without_times(const struct handover_facts *f, struct handover
     bool must_fetch_notice = f->polls && f->has_channels && !is_busy(f);
     if (keeps_stream)
         return;
-    if (may_await_reply || may_be_pushing) {
+    if (may_await_reply || may_be_pushing || leaves_with_others(f)) {
         begin(f, f->stop.reply_patience_us, step);
         return;
     }

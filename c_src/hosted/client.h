@@ -60,9 +60,9 @@ void client_begin(struct hosted_client *c, struct transport *t, enum serializer 
 void client_end(struct hosted_client *c);
 void client_show(const struct hosted_client *c, struct edge_client *to);
 void client_put_state(const struct hosted_client *c, struct process_state *st);
-/* Implement guest_ops.take_turn and .has_batches. */
+/* Implement guest_ops.take_turn and .channels. */
 bool drain_take_turn(struct hosted_client *c);
-bool drain_has_batches(const struct hosted_client *c);
+struct guest_channels drain_channels_of(const struct hosted_client *c);
 /* Finds the `drainer` in a socket's description. Returns false if it has none. */
 bool drain_find_drainer(const struct node_socket *socket, struct slice *drainer);
 /* Sets the batch and the interval for one of so many processes that share that drainer's pace; sharers is above 0. */

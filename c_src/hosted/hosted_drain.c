@@ -2,7 +2,7 @@
  * hosted_drain.c: lets the clients of a socket leave at the pace of its `drainer` (P-083). The gateway closes them
  * before Phoenix's drainer runs, and all of them mount again elsewhere. Like Phoenix, it counts channels.
  */
-#include "client.h"
+#include "topics.h"
 
 /* Nothing is known of the channels of some clients. */
 static uint32_t channels_of(const struct hosted_client *c)
@@ -70,10 +70,25 @@ void hosted_begin_drain(struct hosted *h, const struct hosted_drain *drain)
     }
 }
 
-bool drain_has_batches(const struct hosted_client *c)
+static bool is_upload(const struct hosted_channel *ch)
+{
+    struct slice topic = channel_topic(ch);
+    return slice_take(&topic, SLICE_LIT("\"lvu:"));
+}
+
+struct guest_channels drain_channels_of(const struct hosted_client *c)
 {
     const struct drain_pace *pace = &c->x.host->drain;
-    return pace->interval_us > 0 && pace->channels > pace->batch;
+    struct guest_channels all = {.leave_in_batches = pace->interval_us > 0 && pace->channels > pace->batch};
+    for (const struct hosted_channel *ch = c->channels; ch; ch = ch->next) {
+        if (channel_is_live_view(ch) || is_upload(ch)) {
+            all.has_live_views = true;
+        } else {
+            all.has_others = true;
+            all.has_unanswered = all.has_unanswered || ch->push_ref != 0;
+        }
+    }
+    return all;
 }
 
 /* Channels that were joined during the drain leave with the last batch, so that the drain keeps its time. */

@@ -326,14 +326,6 @@ void topics_note(struct hosted_client *c, const struct channel_frame *f, struct 
 
 /* ---- moving to another worker ---- */
 
-bool topics_has_channels(const struct hosted_client *c)
-{
-    for (const struct hosted_channel *ch = c->channels; ch; ch = ch->next)
-        if (!channel_is_live_view(ch))
-            return true;
-    return false;
-}
-
 /* After the announcement the client has no channels, so it is not kept waiting for one that has never replied. */
 bool topics_await_reply(const struct hosted_client *c)
 {

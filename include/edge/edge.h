@@ -109,7 +109,7 @@ void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t 
 enum channel_close {
     CHANNELS_CLOSE_AT_ONCE,
     CHANNELS_CLOSE_NOTIFIED, /* each when it has read the notice, so that no push crosses the close (P-7210) */
-    CHANNELS_CLOSE_TOGETHER  /* notified too, but all at the end of the stop (P-7211) */
+    CHANNELS_CLOSE_TOGETHER  /* notified too, but all at the end of the stop, with LiveViews (P-7211) */
 };
 struct edge_stop {
     uint32_t timeout_ms;        /* of the whole drain */
@@ -117,11 +117,15 @@ struct edge_stop {
     uint32_t stall_ms;          /* for which sockets that make no progress can hold the stop */
     uint32_t http_stall_ms;     /* the same for HTTP requests; at least stall_ms */
     enum channel_close channels;
-    bool has_other_workers;     /* that stop at the same time */
+    /* For CHANNELS_CLOSE_TOGETHER: whether another worker has busy connections. NULL for a single process. */
+    bool (*others_are_busy)(const void *ctx);
+    const void *ctx;
 };
 /* Notes that no worker goes on. A drain then has a patience_ms of 0, and is done within a second of its last work,
  * whatever connections remain (P-4240). */
 void edge_begin_stop(struct edge *ed, const struct edge_stop *stop);
+/* Returns edge_connections(), or 0 if they only wait for the other workers to finish their stop (P-7211). */
+uint32_t edge_busy_connections(const struct edge *ed);
 /* Returns whether sockets still wait for their batch in a stop. */
 bool edge_drain_is_paced(const struct edge *ed);
 /* Closes those that are left, whatever runs for them. Returns how many that were; done() is still to come. */

@@ -34,6 +34,14 @@ struct app_request {
 /* What a request has to do with an application's own long polling. */
 enum app_poll { APP_POLL_NONE, APP_POLL_UNKNOWN_TOKEN, APP_POLL_SESSION };
 
+/* What a stop needs to know of a client's channels in the application. */
+struct guest_channels {
+    bool has_live_views;
+    bool has_others;       /* channels whose client buffers its pushes after phx_error */
+    bool has_unanswered;   /* whether one of those has not replied to its last push, which it may never do */
+    bool leave_in_batches; /* whether the socket's `drainer` needs several batches */
+};
+
 struct guest_ops {
     void *ctx;
     /* Returns the path that serves a request which came to that port, or NULL. *config lives as long as the edge. */
@@ -74,10 +82,7 @@ struct guest_ops {
     bool (*has_pubsub)(const struct hosted_client *g);
     /* The gateway drains. Returns whether the pace of the client's socket lets it leave now, and then counts it. */
     bool (*take_turn)(struct hosted_client *g);
-    /* Tells whether that pace needs several batches. */
-    bool (*has_batches)(const struct hosted_client *g);
-    /* Tells whether the client has a channel that is no LiveView. */
-    bool (*has_channels)(const struct hosted_client *g);
+    struct guest_channels (*channels)(const struct hosted_client *g);
     /* The last three serve the move to another worker (P-085). release() ends a client whose session can go on without
      * this worker, and then returns true. */
     bool (*release)(struct hosted_client *g);

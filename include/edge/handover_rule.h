@@ -23,9 +23,8 @@ struct handover_stop {
     uint64_t serve_streams_until_us; /* from then on, a client with a stream has its requests refused too */
     uint64_t end_streams_us;         /* from then on, its streams are interrupted although it calls nothing */
     uint64_t reply_patience_us;      /* how long a client may wait for an application's reply */
-    uint64_t
-        gather_until_us; /* until then, an application's notified sockets stay open to be closed together (P-7211) */
-    bool notifies_idle;  /* whether an application's idle WebSockets get the notice (P-7210) */
+    uint64_t gather_until_us;        /* until then, an application's sockets stay open to be closed together (P-7211) */
+    bool notifies_idle;              /* whether an application's idle WebSockets get the notice (P-7210) */
 };
 
 /* The times of one client. In a stop it has none until HANDOVER_BEGIN, and all are 0. */
@@ -51,6 +50,7 @@ struct handover_facts {
     bool has_stream;
     bool has_refused; /* whether a request has been refused because the client is leaving */
     bool has_application;
+    bool has_live_views;
     bool has_application_channels; /* other than LiveViews, whose clients buffer nothing after the notice */
     bool has_drainer_batches;      /* whether its socket's `drainer` needs several batches */
     bool awaits_reply;             /* from the application */

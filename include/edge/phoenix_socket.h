@@ -72,6 +72,8 @@ bool handover_awaits_turn(const struct phoenix_socket *s);
 bool handover_has_work(const struct phoenix_socket *s);
 /* Returns whether the open socket only waits for the end of a stop: see handover_awaits_others(). */
 bool handover_is_gathered(const struct phoenix_socket *s);
+/* Returns whether it does so, and its channels are known to have handled all its pushes. */
+bool handover_is_finished(const struct phoenix_socket *s);
 /* Closes the open socket now, because the stop waits no longer. */
 void handover_dismiss(struct phoenix_socket *s);
 /* How the gateway reaches the channels. */

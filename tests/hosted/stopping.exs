@@ -15,6 +15,11 @@ defmodule Stopping.Channel do
     {:reply, {:ok, %{text: String.duplicate("x", bytes)}}, socket}
   end
 
+  def handle_in("typing", _payload, socket) do
+    IO.puts("somebody is typing")
+    {:noreply, socket}
+  end
+
   def terminate(reason, _socket), do: IO.puts("the channel ends with #{inspect(reason)}")
 end
 
@@ -22,6 +27,7 @@ defmodule Stopping.Socket do
   use Phoenix.Socket
 
   channel("room:*", Stopping.Channel)
+  channel("lv:*", Stopping.Channel)
 
   def connect(_params, socket, _info), do: {:ok, socket}
   def id(_socket), do: nil

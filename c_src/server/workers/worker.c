@@ -242,7 +242,7 @@ void worker_turn(struct server *s)
         publish_changes(w);
     enum worker_state state = state_of(w);
     atomic_store_explicit(&entry->beat_us, s->timers.now_us, memory_order_relaxed);
-    atomic_store_explicit(&entry->connections, edge_connections(s->edge), memory_order_relaxed);
+    atomic_store_explicit(&entry->connections, edge_busy_connections(s->edge), memory_order_relaxed);
     if (w->ticket_epoch != w->board->ticket_epoch)
         take_ticket_keys(w);
     if (w->log_level != log_level_now())

@@ -14,6 +14,8 @@
 #define RUN_STOP .is_stopping = true, .stop = {MS(3500), MS(3000), MS(875), MS(5250), true}
 #define OLD_RUN_STOP .is_stopping = true, .stop = {MS(3500), MS(3000), MS(875), 0, false}
 #define CHANNEL .has_application = true, .has_application_channels = true
+#define VIEW .has_application = true, .has_live_views = true
+#define RUN_BEGUN .times.patience_us = MS(1000)
 #define BEGUN .times.patience_us = MS(3000)
 #define CALL .awaits_answer = true, .has_calls = true
 #define STREAM CALL, .has_stream = true
@@ -69,7 +71,7 @@ static const struct {
     {"stop: idle", {STOP, AT(0, STAYING)}, {DO(REFUSING, CLOSE, 0)}},
     {"stop: idle with a channel", {STOP, AT(0, STAYING), .has_channels = true}, {DO(REFUSING, CLOSE, 0)}},
     {"stop: polling without a channel", {STOP, AT(0, STAYING), .polls = true}, {DO(REFUSING, CLOSE, 0)}},
-    {"stop: an idle LiveView", {STOP, AT(0, STAYING), .has_application = true}, {DO(REFUSING, CLOSE, 0)}},
+    {"stop: an idle LiveView", {STOP, AT(0, STAYING), VIEW}, {DO(REFUSING, CLOSE, 0)}},
     {"stop: an idle channel (P-7210)", {STOP, AT(0, STAYING), CHANNEL}, {DO(KEEPING_ORDER, BEGIN, 3000)}},
     {"stop: it has read the notice", {STOP, BEGUN, AT(200, ANNOUNCED), CHANNEL}, {DO(ANNOUNCED, CLOSE, 0), RELEASES}},
     {"stop: an idle channel that polls", {STOP, AT(0, STAYING), CHANNEL, .polls = true}, {DO(REFUSING, CLOSE, 0)}},
@@ -104,14 +106,26 @@ static const struct {
     {"run: an idle channel, with overlap", {OLD_RUN_STOP, AT(0, STAYING), CHANNEL}, {DO(REFUSING, CLOSE, 0)}},
     {"run: an idle channel (P-7211)", {RUN_STOP, AT(0, STAYING), CHANNEL}, {DO(KEEPING_ORDER, BEGIN, 875)}},
     {"run: it waits for the others",
-     {RUN_STOP, BEGUN, AT(200, ANNOUNCED), CHANNEL},
-     {DO(ANNOUNCED, WAIT, 3000), RELEASES}},
-    {"run: they take too long", {RUN_STOP, BEGUN, AT(3000, ANNOUNCED), CHANNEL}, {DO(ANNOUNCED, CLOSE, 0), RELEASES}},
+     {RUN_STOP, RUN_BEGUN, AT(200, ANNOUNCED), CHANNEL},
+     {DO(ANNOUNCED, WAIT, 3200), RELEASES}},
+    {"run: they take too long",
+     {RUN_STOP, RUN_BEGUN, AT(3200, ANNOUNCED), CHANNEL},
+     {DO(ANNOUNCED, CLOSE, 0), RELEASES}},
+    {"run: a longer patience",
+     {RUN_STOP, .times.patience_us = MS(2000), AT(3200, ANNOUNCED), CHANNEL},
+     {DO(ANNOUNCED, WAIT, 4700), RELEASES}},
+    {"run: a LiveView, with overlap", {OLD_RUN_STOP, AT(0, STAYING), VIEW}, {DO(REFUSING, CLOSE, 0)}},
+    {"run: a LiveView", {RUN_STOP, AT(0, STAYING), VIEW}, {DO(KEEPING_ORDER, BEGIN, 875)}},
+    {"run: it gets no notice", {RUN_STOP, RUN_BEGUN, AT(0, KEEPING_ORDER), VIEW}, {DO(CLOSING, WAIT, 3200), RELEASES}},
+    {"run: its next event",
+     {RUN_STOP, RUN_BEGUN, AT(100, CLOSING), VIEW, .awaits_reply = true},
+     {DO(CLOSING, WAIT, 3200), RELEASES}},
+    {"run: only calls", {RUN_STOP, AT(0, STAYING), .has_application = true}, {DO(REFUSING, CLOSE, 0)}},
     {"run: a late batch",
-     {RUN_STOP, BEGUN, .times.begun_us = MS(4000), AT(4200, ANNOUNCED), CHANNEL},
+     {RUN_STOP, RUN_BEGUN, .times.begun_us = MS(4000), AT(4200, ANNOUNCED), CHANNEL},
      {DO(ANNOUNCED, WAIT, 5250), RELEASES}},
     {"run: a drainer's batch",
-     {RUN_STOP, BEGUN, AT(200, ANNOUNCED), CHANNEL, .has_drainer_batches = true},
+     {RUN_STOP, RUN_BEGUN, AT(200, ANNOUNCED), CHANNEL, .has_drainer_batches = true},
      {DO(ANNOUNCED, CLOSE, 0), RELEASES}},
     {"run: an expired token",
      {RUN_STOP, EXPIRED, AT(200, ANNOUNCED), CHANNEL},
