@@ -193,10 +193,16 @@ static void queue_lost(struct hosted_client *c, bool was_parting)
     }
 }
 
+/* A client that has had no turn gets one now if the backlog has room, so that it sends nothing more in vain. */
 static void await_shutdown(struct hosted_client *c, struct node_stop *stop)
 {
     c->state = CLIENT_AWAITING_SHUTDOWN;
     list_append(&stop->drained, &c->move->of_stop);
+    if (!c->channels || !move_pace_backlog_has_room(pace_of(c), c->x.host->app->set->rejoin_rate))
+        return;
+    move_pace_set_turn(pace_of(c), &c->move->place, true);
+    announce(c);
+    parting_warn(c);
 }
 
 void move_shutdown_ended(struct hosted_client *c)
@@ -223,7 +229,7 @@ void client_lose_node(struct hosted_client *c)
         queue_close(c);
         return;
     }
-    if (was_parting && stop && timer_armed(&stop->shutdown))
+    if (stop && stop_holds_back(stop, c->x.host, was_parting))
         await_shutdown(c, stop);
     else
         queue_lost(c, was_parting);
@@ -319,6 +325,7 @@ static struct move_facts facts_of(const struct hosted_client *c)
                                .awaits_join = parting_awaits_join(c),
                                .is_sending = t->ops->is_receiving && t->ops->is_receiving(t),
                                .has_kept_push = m->rejoins.pushes != NULL,
+                               .has_held_push = m->holds_push,
                                .owes_joins = rejoin_is_owed(c)};
 }
 

@@ -45,12 +45,18 @@ static struct move_batches batches_of(const struct node_stop *stop, const struct
         .size = pace.batch, .interval_us = pace.interval_us, .channels = pace.channels, .next_us = stop->since_us};
 }
 
-/* Returns NULL without memory. */
-static struct turn_queue *queue_of(struct node_stop *stop, struct hosted_path *host)
+static struct turn_queue *find_queue(const struct node_stop *stop, const struct hosted_path *host)
 {
     struct turn_queue *q = stop->queues;
     while (q && q->host != host)
         q = q->next;
+    return q;
+}
+
+/* Returns NULL without memory. */
+static struct turn_queue *queue_of(struct node_stop *stop, struct hosted_path *host)
+{
+    struct turn_queue *q = find_queue(stop, host);
     if (q)
         return q;
     q = malloc(sizeof(*q));
@@ -213,6 +219,13 @@ static void on_tick(struct timer *t)
 
 /* ---- the application's end ---- */
 
+bool stop_holds_back(const struct node_stop *stop, const struct hosted_path *host, bool was_parting)
+{
+    const struct turn_queue *q = find_queue(stop, host);
+    const bool keeps_drainer_pace = q && !move_batches_take_all(&q->batches);
+    return timer_armed(&stop->shutdown) && (was_parting || (app_has_successor(host) && !keeps_drainer_pace));
+}
+
 static void release_drained(struct node_stop *stop)
 {
     timer_disarm(timers_of(stop), &stop->shutdown);
@@ -289,6 +302,8 @@ static void stop_begin(struct app_node *n, const struct hosted_wait *wait)
     list_init(&stop->drained);
     list_init(&stop->lingers);
     set_times(stop, wait);
+    for (struct hosted_path *host = n->app->hosts; host && !stop->overlaps; host = host->next)
+        (void)queue_of(stop, host); /* It counts the drainer's batches, also for a socket that has only LiveViews. */
     list_each (c, struct hosted_client, of_node, &n->clients)
         move_enlist(c);
 }

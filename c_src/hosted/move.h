@@ -58,6 +58,9 @@ struct node_stop {
 
 /* Takes a question of the waiting node. Returns whether it must wait on for clients. */
 bool stop_awaits_clients(struct app_node *n, const struct hosted_wait *wait);
+/* Tells whether a client of that socket that loses its node now must wait for the application's end. was_parting is
+ * false if Phoenix has ended its socket unasked. */
+bool stop_holds_back(const struct node_stop *stop, const struct hosted_path *host, bool was_parting);
 /* Ends or shortens the wait of the clients in CLIENT_AWAITING_SHUTDOWN. */
 void stop_take_shutdown_step(struct node_stop *stop, enum shutdown_step step);
 /* Frees n->stop, if there is one, after the node has lost its clients. */

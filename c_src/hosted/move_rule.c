@@ -54,7 +54,8 @@ static void decide_awaiting_rejoin(const struct move_facts *f, struct move_step 
 /* A client that has missed its turn is told at its first push, as after a loss. It then buffers the others itself. */
 static void warn_at_push(const struct move_facts *f, struct move_step *step)
 {
-    step->warns = f->has_unwarned && f->has_kept_push;
+    bool has_pushed = f->has_kept_push || (f->state == CLIENT_AWAITING_SHUTDOWN && f->has_held_push);
+    step->warns = f->has_unwarned && has_pushed;
 }
 
 static void decide_awaiting_turn(const struct move_facts *f, struct move_step *step)

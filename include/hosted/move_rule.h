@@ -27,6 +27,7 @@
  *              v
  *          CONNECTING --> SETTLED on the next node, which gets the held joins
  *
+ * A client that gets no turn, such as a LiveView, skips from SETTLED to AWAITING_SHUTDOWN when Phoenix ends its socket.
  * A client that may not keep its connection, or that no node accepts, ends in CLOSING.
  *
  * The turns begin when the node's endpoint is about to stop, all at once. The old application then ends before its
@@ -96,6 +97,7 @@ struct move_facts {
     bool awaits_join;       /* whether a warned channel lacks its new join, or a join on the old socket its reply */
     bool is_sending;        /* whether a message of the client has arrived in part */
     bool has_kept_push;     /* whether a push waits for its topic's next join */
+    bool has_held_push;     /* whether one waits for the next socket, as a LiveView's event does */
     bool owes_joins;        /* whether it has neither joined nor left a topic that a move has cost it */
 };
 

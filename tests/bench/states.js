@@ -29,7 +29,7 @@ const SCENES = {
   "the same with two workers": { replaces: "both", isSilent: true, workers: 2 },
 };
 const USUAL = { replaces: "node", saveMs: 3, idle: 0, rate: 1000, workers: 0 };
-const FRONTS = Object.entries({ beamgate: { overlap: false }, "with overlap": { overlap: true }, "Phoenix alone": null });
+const FRONTS = [["beamgate", { overlap: false }], ["with overlap", { overlap: true }], ["Phoenix alone", null]];
 
 // ---- the servers, each of which has its `port` ----
 
@@ -63,7 +63,8 @@ function knows(gateway, n, { workers }) {
 }
 
 async function startGateway(run, name, front, scene) {
-  const settings = `${settingsOf(front, scene)}node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 500}
+  const settings = `${settingsOf(front, scene)}
+node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 500}
 listen: {address: 127.0.0.1, port: @PORT@}
 applications:
   - {nodes: [app0@127.0.0.1, app1@127.0.0.1], endpoint: Deployed.Endpoint, pages: true, rejoin_rate: ${scene.rate}}
@@ -161,7 +162,7 @@ async function play(run, askCrowd, front, scene) {
   return { ...losses, stopS };
 }
 
-// Without a gateway, its replacement has no counterpart, and idle clients have no balancer to lead them to the next node.
+// Phoenix alone has no gateway to replace, and its idle clients have no balancer to lead them to the next node.
 const hasControl = (scene) => scene.replaces !== "gateway" && scene.idle === 0;
 
 async function rowOf(what) {

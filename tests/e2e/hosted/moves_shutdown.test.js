@@ -125,6 +125,15 @@ it("clients beyond the backlog wait too, and the log names the remedy (H-7201)",
   assert.match(scene.gateway.log(Infinity), /cannot be warned in advance.* clients=4 .*rejoin_rate to a third/);
 });
 
+it("a LiveView with the quick rejoin is not told early, but waits for the application's end (H-7203)", async (t) => {
+  const { old, next, clients } = await rig.deploy(t, [{ ...QUICK, topics: ["lv:1"] }]);
+  await old.run("Moves.Store.set_save_ms(500)");
+  await old.kill("SIGTERM");
+  await movedTo(clients, next);
+  checkMoved(clients);
+  rig.checkSavedFirst(clients, old);
+});
+
 it("the batches of a drainer are left to Phoenix (H-7201)", async (t) => {
   const { old, next, gateway, clients } = await rig.deploy(t, many(6, { path: "/paced" }));
   await old.kill("SIGTERM");

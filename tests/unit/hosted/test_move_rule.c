@@ -76,6 +76,9 @@ static const struct {
     {"it pushes during that end",
      {AT(1200, AWAITING_SHUTDOWN), .turn = TURN_MISSED, .has_unwarned = true, .has_kept_push = true},
      {DO(AWAITING_SHUTDOWN, WAIT, 0), .warns = true}},
+    {"a LiveView's event does too",
+     {AT(1200, AWAITING_SHUTDOWN), .has_unwarned = true, .has_held_push = true},
+     {DO(AWAITING_SHUTDOWN, WAIT, 0), .warns = true}},
 
     {"settled", {AT(20000, SETTLED), .rejoin_end_us = MS(15000)}, {DO(SETTLED, WAIT, 0)}},
     {"it owes a join", {AT(14999, SETTLED), OWES(15000)}, {DO(SETTLED, WAIT, 15000)}},
