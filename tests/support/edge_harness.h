@@ -222,6 +222,12 @@ bool gateway_has_stream(const struct request_list *waiting)
     return false;
 }
 
+uint32_t gateway_twins(const struct request_list *waiting)
+{
+    (void)waiting;
+    return 0;
+}
+
 bool gateway_stream_stop(struct request_list *waiting, struct slice request_id)
 {
     (void)waiting;
