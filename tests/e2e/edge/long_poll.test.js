@@ -1,5 +1,6 @@
 // Long polling (L-): raw requests for what docs/internals/spec says, and phoenix.js of three generations in Node and in a browser.
 // @partly-timed
+// @posix
 "use strict";
 const assert = require("node:assert/strict");
 const crypto = require("node:crypto");
@@ -349,6 +350,28 @@ describe("the end of a session", () => {
     await eventually(async () => (await alone.metric("channel_joined")) === 0, "its channels have ended");
     client.close();
     await alone.stop();
+  });
+
+  it("comes when a half-taken answer exceeds the budget for unsent output (L-043, E-3100)", async (t) => {
+    const n = 12000000; // more than the kernel's buffers hold; two answers are more than twice the budget
+    const small = await run.gateway(`${settings}workers: 1\nlimits: {max_unsent_bytes: 10000000}\n`, { name: "budget" });
+    const [away, reader] = [new Poller(small), new Poller(small)];
+    t.after(() => small.stop());
+    for (const client of [away, reader]) {
+      t.after(() => client.close());
+      await (await client.open()).join();
+    }
+    await away.send([request("a", "big", { n })]);
+    const socket = net.connect(small.port, "127.0.0.1").pause();
+    socket.write(fetchOf(away));
+    await new Promise((resolve) => socket.once("readable", resolve));
+    socket.destroy();
+
+    await reader.send([request("b", "big", { n })]);
+    await eventually(async () => (await small.metric("limit_unsent_total")) > 0, "the older answer is dropped");
+    assert.equal((await replies(reader, 1))[0][4].result.length, n);
+    const { status, messages } = await away.poll();
+    assert.deepEqual([status, messages], [500, []]);
   });
 
   it("has bounds for one address, which gets its room back (L-044, L-081)", async () => {

@@ -29,7 +29,8 @@ const clients = [];
 before(async () => {
   run = await Run.start();
   svc = await run.beam("svc");
-  gateways = await Promise.all(["gw1", "gw2"].map((name) => run.gateway(text, { name })));
+  const withAllFunctions = text.replace("mute_member", "$&, unmute_member, create_group, delete_group");
+  gateways = await Promise.all([run.gateway(text, { name: "gw1" }), run.gateway(withAllFunctions, { name: "gw2" })]);
   // A process that keeps what it is sent, and says it when asked.
   await svc.run(`
     defmodule Member do
@@ -196,6 +197,34 @@ describe("clients", () => {
     for (const c of [ann, bob]) c.leave();
   });
 
+  it("create a group, in which only its admin accepts, mutes and deletes (R-072)", async () => {
+    const [ann, bob, eve] = await Promise.all(["ann", "bob", "eve"].map((user) => client(2, user, "room:hall")));
+    const club = { group_id: "club" };
+    const aboutBob = { ...club, user_id: "bob" };
+    const create = (who, group_type) => who.ask("create_group", { ...club, group_type });
+    assert.equal(await create(ann, "secret"), "invalid group_type");
+    await eventually(async () => (await create(ann, "strict_private")) === "ok", "the gateways have met");
+    assert.equal(await create(bob, "public"), "already_exists");
+
+    assert.equal(await bob.ask("join_group", club), "pending");
+    assert.equal(await bob.ask("accept_member", aboutBob), "not_admin");
+    assert.equal(await ann.ask("accept_member", aboutBob), "ok");
+    assert.equal(await bob.ask("mute_member", { ...club, user_id: "ann" }), "not_admin");
+    assert.equal(await ann.ask("mute_member", aboutBob), "ok");
+    assert.equal(await bob.ask("unmute_member", aboutBob), "not_admin");
+    assert.equal((await bob.send("club", "unheard")).error, "You are muted and cannot send messages");
+    assert.equal(await ann.ask("unmute_member", aboutBob), "ok");
+    assert.equal((await bob.send("club", "heard")).success, true);
+    assert.equal((await ann.message()).message, "heard");
+
+    assert.equal(await eve.ask("delete_group", club), "user_not_in_group");
+    assert.equal(await bob.ask("delete_group", club), "not_admin");
+    assert.equal(await ann.ask("delete_group", club), "ok");
+    assert.equal(await ann.ask("delete_group", club), "not_found");
+    assert.equal((await bob.send("club", "late")).error, "Group not found");
+    for (const c of [ann, bob, eve]) c.leave();
+  });
+
   it("get messages of any length, by WebSocket and by long polling (R-051)", async () => {
     const ann = await client(1, "ann", "room:long");
     const poller = await (await PollConn.open(gateways[0], "user_id=bob&vsn=2.0.0")).join("room:long");
@@ -344,6 +373,13 @@ describe("by rpc", () => {
       {:ok, info} = :rpc.call(:"gw1@127.0.0.1", PhoenixGenApi.Relay, :get_group_info, ["large"])
       {map_size(info.members), info.members["u1500"].status, info.members["u0"].roles}`, 60000);
     assert.equal(count, "{1501, :active, MapSet.new([:admin])}");
+    const besideKilledCalls = await svc.run(`
+      kept = :erpc.send_request(:"gw1@127.0.0.1", PhoenixGenApi.Relay, :get_group_info, ["large"])
+      ids = for _ <- 1..20, do: :erlang.spawn_request(:"gw1@127.0.0.1", PhoenixGenApi.Relay, :get_group_info, ["large"], [])
+      for id <- ids, do: (receive do {:spawn_reply, ^id, :ok, pid} -> Process.exit(pid, :kill) end)
+      {:ok, info} = :erpc.receive_response(kept)
+      map_size(info.members)`, 60000);
+    assert.equal(besideKilledCalls, "1501");
     assert.equal(await relay(1, "delete_group", '"large"'), ":ok");
   });
 

@@ -86,6 +86,15 @@ describe("Executor", () => {
       {stop, other, last}`, "{:ok, {:error, :not_found}, {true, nil}}");
   });
 
+  it("drops a request whose process on the gateway is killed", async () => {
+    await eventually(async () => (await gateway.metric("requests_in_flight")) === 0, "no request runs");
+    const slow = request("slow_long", '%{"ms" => 60000}');
+    await is(`{pid, ref} = Node.spawn_monitor(${GW}, PhoenixGenApi.Executor, :execute!, [${slow}])
+      Process.exit(pid, :kill)
+      receive do {:DOWN, ^ref, _, _, reason} -> reason end`, ":killed");
+    assert.equal(await gateway.metric("requests_in_flight"), 0);
+  });
+
   it("drops the request of a caller that dies, and none waits in vain", async () => {
     await is(`pid = spawn(fn -> ${execute("slow_long", '%{"ms" => 15000}')} end); Process.sleep(300); Process.exit(pid, :kill)`, "true");
     await eventually(async () => (await gateway.metric("requests_in_flight")) === 0, "dropped");

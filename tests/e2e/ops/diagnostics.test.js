@@ -202,6 +202,16 @@ describe("cluster_view, with a node that does not answer", () => {
     await mute.kill();
   });
 
+  it("has room for the next view when those that wait are killed", async () => {
+    // Eight views may wait at once. They wait here for this node's rex.
+    await is(`:sys.suspend(:rex)
+      for {m, f} <- [{PhoenixGenApi.Diagnostics, :cluster_view}, {PhoenixGenApi, :cluster_print}], _ <- 1..8,
+        do: Process.exit(Node.spawn(${GW}, m, f, []), :kill)
+      next = :erpc.send_request(${GW}, PhoenixGenApi.Diagnostics, :cluster_view, [])
+      :sys.resume(:rex)
+      Map.has_key?(:erpc.receive_response(next).registered_processes, node())`);
+  });
+
   it("survives callers that give up", async () => {
     await is(`for _ <- 1..20, do: spawn(fn -> :rpc.call(${GW}, PhoenixGenApi.Diagnostics, :cluster_view, [], 1) end)
       Process.sleep(100)

@@ -760,6 +760,27 @@ static void a_join_waits_until_the_service_has_decided(void **state)
     close(fd);
 }
 
+/* B-202 */
+static void a_reply_has_the_services_fields_beside_the_gateways_position(void **state)
+{
+    char got[256], position[64], rest[128];
+    size_t len;
+    (void)state;
+    ask_to_join();
+    r.channels[0].broadcasts = true;
+    r.channels[0].history_size = 3;
+    r.channels[0].history_ttl_s = 60;
+    rig_start(&r);
+    int fd = ws_open(&r, "user_id=u1&" PLAIN);
+    ws_text(&r, fd, "[\"1\",\"1\",\"room:a\",\"phx_join\",{\"recover\":\"unknown:1\"}]");
+    WAIT_FOR(&r, calls_made == 1);
+    answer_call(0, CALL_RETURN, "{:ok, %{a: 1, position: 2, recovered: true, repeated: true, z: %{position: 3}}, %{}}");
+    assert_int_equal(ws_recv(&r, fd, got, sizeof(got), &len), 0x81);
+    assert_int_equal(sscanf(got, "%*[^{]{\"status\":\"ok\",\"response\":{\"position\":\"%63[^\"]\",%127s", position, rest), 2);
+    assert_string_equal(rest, "\"recovered\":false,\"a\":1,\"z\":{\"position\":3}}}]");
+    close(fd);
+}
+
 static void answers_of_join_functions_become_replies(void **state)
 {
     (void)state;
@@ -1089,6 +1110,7 @@ int main(void)
         ORIGIN_TEST(an_allowed_origin_is_remembered_and_a_refused_one_is_not),
         ORIGIN_TEST(origin_and_user_may_both_be_asked_about_one_after_the_other),
         TEST(a_join_waits_until_the_service_has_decided),
+        TEST(a_reply_has_the_services_fields_beside_the_gateways_position),
         TEST(answers_of_join_functions_become_replies),
         TEST(a_payload_as_deep_as_messages_may_be_is_asked_about),
         TEST(messages_to_a_pending_channel_wait_for_it),

@@ -266,6 +266,79 @@ static void an_unknown_number_takes_the_node_from_its_clients(void **state)
     assert_int_equal(ann->hosted->state, CLIENT_NODE_LOST);
 }
 
+static void a_batch_above_the_packet_limit_makes_clients_join_again(void **state)
+{
+    (void)state;
+    handle_t id = connect_client(0);
+    say(ann, JOIN("room:1"));
+    tell_frame(id, SLICE_LIT(REPLY("room:1", "ok")));
+    expect_heard(ann, REPLY("room:1", "ok") "\n");
+
+    process_deliver_unread(rig.processes, wire, rig_node()->pid, SLICE_LIT("h\3w\10beamgate"));
+    rig_turn(250000);
+    rig_make_ready(wire);
+    rig_turn(1);
+    expect_heard(ann, LOST("room:1"));
+    (void)sent("");
+    say(ann, JOIN("room:1"));
+    rig_turn(1);
+    id = newest_id();
+    tell(id, UPGRADED);
+    assert_int_equal(sent("phx_join"), 1);
+    tell_frame(id, SLICE_LIT(REPLY("room:1", "ok")));
+    expect_heard(ann, REPLY("room:1", "ok") "\n");
+}
+
+/* Answers the newest request of a long-polling session, and lets the gateway send its next one. */
+static void answer_polling(const char *json)
+{
+    struct buf batch = {0};
+    term_put_list(&batch, 1);
+    term_put_tuple(&batch, 2);
+    term_put_int(&batch, (int64_t)newest_id());
+    term_put_tagged(&batch, "response", 4);
+    term_put_int(&batch, 200);
+    term_put_nil(&batch);
+    term_put_text(&batch, json);
+    term_put_nil(&batch);
+    rig_send(wire, "beamgate", SLICE_NONE, buf_slice(&batch));
+    buf_fini(&batch);
+    rig_turn(1);
+}
+
+static void open_polling_session(void)
+{
+    tell(newest_id(), "{session,<svc@h:8.0>,nil}");
+    answer_polling("{\"status\":410,\"token\":\"t\"}");
+}
+
+/* */
+static void a_polling_client_moves_when_its_message_finds_no_endpoint(void **state)
+{
+    (void)state;
+    rig_request(0, APP_POLLING, "GET /socket/longpoll?vsn=2.0.0 HTTP/1.1\r\nHost: h\r\n\r\n", SLICE_NONE);
+    node_closes(rig_node(), "it is stopping"); /* This moves only the sessions that are open already. */
+    open_polling_session();
+    say(ann, JOIN("room:1"));
+    rig_turn(1);
+    answer_polling("{\"status\":200}");
+    answer_polling("{\"status\":200,\"messages\":[" REPLY("room:1", "ok") "]}");
+    expect_heard(ann, REPLY("room:1", "ok") "\n");
+
+    say(ann, "[\"1\",\"2\",\"room:1\",\"order\",{}]");
+    rig_turn(1);
+    tell(newest_id(), "unavailable");
+    rig_turn(250000);
+    rig_make_ready(wire);
+    rig_turn(1);
+    expect_heard(ann, LOST("room:1"));
+    (void)sent("");
+    say(ann, JOIN("room:1"));
+    rig_turn(1);
+    open_polling_session();
+    assert_int_equal(sent("phx_join"), 1);
+}
+
 /* */
 static void reading_stops_at_64_kb_until_credit_comes(void **state)
 {
@@ -678,19 +751,7 @@ static void a_session_that_polls_elsewhere_is_kept_until_its_node_goes(void **st
     static const char poll[] = "GET /socket/longpoll?token=t HTTP/1.1\r\nHost: h\r\n\r\n";
     (void)state;
     rig_request(0, APP_FORWARD, "GET /socket/longpoll HTTP/1.1\r\nHost: h\r\n\r\n", SLICE_NONE);
-    handle_t id = newest_id();
-    tell(id, "{session,<svc@h:8.0>,nil}");
-    struct buf batch = {0};
-    term_put_list(&batch, 1);
-    term_put_tuple(&batch, 2);
-    term_put_int(&batch, (int64_t)id);
-    term_put_tagged(&batch, "response", 4);
-    term_put_int(&batch, 200);
-    term_put_nil(&batch);
-    term_put_text(&batch, "{\"status\":410,\"token\":\"t\"}");
-    term_put_nil(&batch);
-    rig_send(wire, "beamgate", SLICE_NONE, buf_slice(&batch));
-    buf_fini(&batch);
+    open_polling_session();
     pass_seconds(60, 0);
     assert_non_null(rig.session.hosted);
     rig_request(0, APP_FORWARD, poll, SLICE_NONE);
@@ -818,6 +879,8 @@ int main(void)
         TEST(a_late_upgrade_is_ended_and_its_frames_are_numbered),
         TEST(frames_of_the_node_that_a_client_has_left_are_dropped),
         TEST(an_unknown_number_takes_the_node_from_its_clients),
+        TEST(a_batch_above_the_packet_limit_makes_clients_join_again),
+        TEST(a_polling_client_moves_when_its_message_finds_no_endpoint),
         TEST(reading_stops_at_64_kb_until_credit_comes),
         TEST(credit_waits_for_the_client_and_a_broadcast_is_kept_once),
         TEST(a_large_fan_out_is_written_in_slices_and_in_order),

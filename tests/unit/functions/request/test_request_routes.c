@@ -243,6 +243,48 @@ static void beside_a_function_that_hangs_it_takes_the_other_release_then(void **
     assert_slice_is(hanging.function, "nodes");
 }
 
+static uint32_t pick_first(void *ctx, bool *is_final)
+{
+    (void)ctx;
+    *is_final = true;
+    return 0;
+}
+
+/* Moves the only sticky value as another worker does, whose nodes function has just named that node alone. */
+static void another_worker_moves_the_value_to(struct slice node)
+{
+    struct sticky_records *records = gateway_sticky_records(world.gw);
+    struct sticky_view record;
+    assert_true(sticky_records_next(records, &(size_t){0}, &record));
+    const struct sticky_question q = {.fc = config_db_next(world.db, &(size_t){0}),
+                                      .value = record.value,
+                                      .nodes = &node,
+                                      .nodes_count = 1,
+                                      .listed_us = world.timers.now_us,
+                                      .now_us = world.timers.now_us,
+                                      .pick = pick_first};
+    assert_true(sticky_choose(records, &q).is_recorded);
+}
+
+/* E-167 */
+static void a_cached_list_does_not_take_a_sticky_value_from_a_newer_node(void **state)
+{
+    (void)state;
+    both_offer("nodes: {N, :nodes, []}" STICKY);
+    ask_for(1);
+    ends(open_on(":nodes")[0], ":nodes", CALL_RETURN, "[:a@h]");
+    assert_int_equal(answer_one(), 'a');
+    pass_ms(1);
+    ask_for(1);
+    assert_int_equal(answer_one(), 'a'); /* The list is still cached. */
+
+    another_worker_moves_the_value_to(SLICE_LIT("b@h"));
+    ask_for(1);
+    called_are("");
+    ends(open_on(":nodes")[0], ":nodes", CALL_RETURN, "[:a@h, :b@h]");
+    called_are("b");
+}
+
 /* ---- calls that wait for a place ---- */
 
 static void queue_jobs(const char *fields, unsigned count)
@@ -373,6 +415,7 @@ int main(void)
         RIG_TEST(its_callback_waits_for_the_module_on_its_own_node),
         RIG_TEST(all_waits_for_a_route_end_at_the_timeout),
         RIG_TEST(beside_a_function_that_hangs_it_takes_the_other_release_then),
+        RIG_TEST(a_cached_list_does_not_take_a_sticky_value_from_a_newer_node),
         RIG_TEST(queued_calls_go_to_the_node_that_has_room),
         RIG_TEST(an_added_node_gets_queued_calls),
         RIG_TEST(acknowledged_calls_outlast_the_restart_of_their_nodes),
