@@ -260,6 +260,12 @@ static uint64_t back_off(struct child *c)
     return us;
 }
 
+/* While an old worker drains, the spare of the upgrade may be the only one that accepts. */
+static uint32_t slots_to_fill(const struct parent *p)
+{
+    return p->upgrade.step == UPGRADE_WORKERS ? p->board->count + 1 : p->board->count;
+}
+
 static bool no_worker_can_start(const struct parent *p)
 {
     for (uint32_t i = 0; i < p->board->count; i++)
@@ -276,7 +282,7 @@ void children_fill(struct parent *p)
         parent_quit(p, EXIT_FAILED);
         return;
     }
-    for (struct child *c = p->children; c < p->children + p->board->count; c++) {
+    for (struct child *c = p->children; c < p->children + slots_to_fill(p); c++) {
         if (c->pid || p->timers.now_us < c->next_start_us || child_start(c, &p->release))
             continue;
         log_error("workers", "cannot start a worker", "worker=%u reason=\"%s\"", c->slot + 1, strerror(errno));
@@ -308,7 +314,7 @@ static void on_ended(struct child *c, int status)
 {
     struct parent *p = c->parent;
     int code = WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_FAILED, pid = (int)c->pid;
-    bool retired = c->retiring, is_spare = c->slot == p->board->count;
+    bool retired = c->retiring, is_replaceable = c->slot < slots_to_fill(p);
     bool in_order = code == EXIT_STOPPED || code == EXIT_FORCED;
     const char *how = WIFEXITED(status) ? "exit_code" : "signal";
     int number = WIFEXITED(status) ? code : WTERMSIG(status);
@@ -322,7 +328,7 @@ static void on_ended(struct child *c, int status)
     if (!c->was_ready)
         c->failed_starts++;
     clear(c);
-    if (p->board->stopping || retired || is_spare) {
+    if (p->board->stopping || retired || !is_replaceable) {
         log_write(in_order ? LOG_INFO : LOG_ERROR, "workers", "worker ended", "worker=%u pid=%d %s=%d", c->slot + 1,
                   pid, how, number);
         bool is_worse = p->exit_code == EXIT_STOPPED || (p->exit_code == EXIT_FORCED && !in_order);

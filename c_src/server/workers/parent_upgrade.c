@@ -121,7 +121,7 @@ static void wait_for_spare(struct parent *p)
         swap_releases(p);
         u->step = UPGRADE_WORKERS;
         u->deadline_us = p->timers.now_us + READY_US;
-        for (struct child *c = p->children; c < spare_of(p); c++)
+        for (struct child *c = p->children; c <= spare_of(p); c++)
             c->failures = 0;
     } else if (p->timers.now_us > u->deadline_us) {
         char reason[sizeof(u->outcome.text)];
@@ -143,7 +143,8 @@ static void replace_next(struct parent *p)
         u->step = UPGRADE_LAST;
     } else if (c->pid && c->release != p->release.number) {
         u->deadline_us = p->timers.now_us + READY_US;
-        if (c->retiring || is_serving(spare_of(p)))
+        bool has_sound_spare = is_serving(spare_of(p)) && spare_of(p)->failures == 0;
+        if (c->retiring || has_sound_spare)
             child_retire(c);
         else
             upgrade_fail(p, "the spare worker has ended; the remaining old workers go on");

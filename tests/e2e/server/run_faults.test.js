@@ -6,8 +6,9 @@
 const assert = require("node:assert/strict");
 const net = require("node:net");
 const { after, before, it } = require("node:test");
-const { Run, TIMED, eventually, freePort } = require("../harness");
+const { Run, TIMED, eventually, freePort, httpGet } = require("../harness");
 const { parentOf, startSupervised } = require("../support/supervised");
+const { isRunning } = require("../support/workers_rig");
 
 let run;
 
@@ -24,13 +25,13 @@ async function assertServesAndStops(app) {
 }
 
 for (const [signal, limitMs] of Object.entries({ SIGKILL: 1000, SIGSTOP: 12000 })) {
-  it(`pages are back within ${limitMs} ms of ${signal}`, async (t) => {
+  it(`pages are back within ${limitMs} ms of ${signal}`, async () => {
     const app = await (await startSupervised(run)).open();
     process.kill(await app.worker(), signal);
     const began = Date.now();
     await app.waitLine(/worker ended and is replaced/);
     await app.page();
-    t.diagnostic(`${Date.now() - began} ms`);
+    console.log(`     after ${Date.now() - began} ms`);
     if (TIMED) assert.ok(Date.now() - began < limitMs);
     await assertServesAndStops(app);
   });
@@ -82,6 +83,26 @@ for (const victim of ["old worker", "spare", "new worker"]) {
     await assertServesAndStops(app);
   });
 }
+
+it("the spare of an upgrade is replaced while the old worker still drains", async (t) => {
+  const settings = { drain: { timeout_ms: 600000 }, admin: { port: await freePort() } };
+  const app = await (await startSupervised(run, settings)).open();
+  const old = await app.worker();
+  const slowClient = net.connect(app.port, "127.0.0.1");
+  t.after(() => slowClient.destroy());
+  slowClient.write("POST / HTTP/1.1\r\nhost: shop.test\r\ncontent-length: 2\r\n\r\na");
+  await app.page();
+  const upgrade = app.ctl("upgrade");
+  await app.waitLine(/closing clients/);
+  process.kill(await startedWorker(app, 2), "SIGKILL");
+  assert.match(await app.waitLine(/worker ended/), /and is replaced" worker=2/);
+  assert.equal(await app.page(), "Shop.Endpoint");
+  assert.ok(isRunning(old));
+  slowClient.destroy();
+  await upgrade;
+  assert.match((await httpGet(settings.admin.port, "/metrics")).body, /^beamgate_worker_restarts_total 1$/m);
+  await assertServesAndStops(app);
+});
 
 it("a worker that is killed in its drain is not replaced, and the application stops", async () => {
   const app = await (await startSupervised(run, { drain: { delay_ms: 600000 } })).open();

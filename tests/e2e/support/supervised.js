@@ -17,6 +17,7 @@ async function startSupervised(run, settings = {}) {
   const app = run.add(new Child("run", BINARY, ["run", "--config", file, "--", ...COMMAND], { env, cwd: run.dir }));
   const readyWorker = async () => (await app.ctl("workers", "--json")).json.find(({ state }) => state === "ready");
   return Object.assign(app, {
+    port,
     open: () => app.waitLine(/the port is open/).then(() => app),
     ctl: (...args) => ctl(socket, ...args),
     page: async () => (await httpGet(port, "/", { headers: { host: "shop.test" } })).body,
