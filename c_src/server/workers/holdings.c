@@ -172,12 +172,14 @@ static bool has(const struct holdings *h, uint32_t slot, const struct holding *i
 }
 
 /* What only some workers have may be out of this one's reach, such as a node that dials worker 1. So may what its
- * predecessor has served without, which is not waited for long. Nor is anything while no worker serves. */
+ * predecessor has served without, which is not waited for long. While no worker serves, all clients wait too. So this
+ * one then waits only for what its predecessor had, and not for long. */
 static bool is_needed(const struct holdings *h, const struct holding *it, const struct shared_record *r)
 {
     const struct worker *w = h->s->worker;
     bool is_alone = true;
-    if (w->slot < w->board->count && !has_bit(r, w->slot) && !facts_patient(&h->s->facts))
+    bool predecessor_lacked_it = w->slot < w->board->count && !has_bit(r, w->slot);
+    if (predecessor_lacked_it && !facts_patient(&h->s->facts))
         return false;
     for (uint32_t i = 0; i <= w->board->count; i++) {
         if (i == w->slot || w->board->entries[i].state != WORKER_READY)
@@ -186,7 +188,7 @@ static bool is_needed(const struct holdings *h, const struct holding *it, const 
             return false;
         is_alone = false;
     }
-    return !is_alone || (r && facts_patient(&h->s->facts));
+    return !is_alone || (r && !predecessor_lacked_it && facts_patient(&h->s->facts));
 }
 
 static void check(struct holdings *h, const struct holding *it)

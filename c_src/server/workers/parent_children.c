@@ -335,7 +335,8 @@ static void on_ended(struct child *c, int status)
         if (p->board->stopping && is_worse)
             p->exit_code = code;
     } else if (!in_order && ends_gateway(p, status)) {
-        log_error("workers", "a worker cannot start", "worker=%u %s=%d", c->slot + 1, how, number);
+        log_error("workers", "a worker cannot start", "worker=%u %s=%d hint=\"%s\"", c->slot + 1, how, number,
+                  "the error above says why; if it names a ulimit that you cannot raise, set workers: 0");
         parent_quit(p, code);
     } else {
         c->restarts++;

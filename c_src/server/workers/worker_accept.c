@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 
 #include "../server_state.h"
+#include "ops/run/run.h"
 #include "system/workers.h"
 #include "worker.h"
 
@@ -15,6 +16,7 @@ enum {
     QUEUE_LONG = 512 /* waiting connections from which every ready worker accepts */
 };
 #define GET_READY_US UINT64_C(5000000)
+#define RUN_GET_READY_US UINT64_C(1000000)
 #define SILENT_US (WORKER_BEAT_US * UINT64_C(3)) /* silence after which no connection is left to a worker */
 
 /* ---- whose connection it is ---- */
@@ -49,6 +51,12 @@ static const struct worker_entry *find_emptiest(const struct worker *w)
     return emptiest;
 }
 
+/* Under `beamgate run`, a worker listens only once it has the pages (N-093), and the rest must not hold those up. */
+static bool has_had_time_to_get_ready(const struct server *s)
+{
+    return facts_uptime_us(&s->facts) > (run_is_gateway() ? RUN_GET_READY_US : GET_READY_US);
+}
+
 /* While no worker is ready all accept, as a single process would, but a successor first has some time to get ready. A
  * worker may take its share of the queue ahead of the others, unless it is full and would refuse them. */
 bool worker_may_accept(void *worker, int fd)
@@ -61,7 +69,7 @@ bool worker_may_accept(void *worker, int fd)
     atomic_store_explicit(&w->entry->connections, own, memory_order_relaxed);
     const struct worker_entry *emptiest = find_emptiest(w);
     if (!emptiest)
-        return w->was_ready || !w->board->started || facts_uptime_us(&s->facts) > GET_READY_US;
+        return w->was_ready || !w->board->started || has_had_time_to_get_ready(s);
     if (!w->was_ready || s->facts.draining)
         return false;
     uint32_t fewest = emptiest->connections;

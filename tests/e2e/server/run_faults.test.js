@@ -6,7 +6,7 @@
 const assert = require("node:assert/strict");
 const net = require("node:net");
 const { after, before, it } = require("node:test");
-const { Run, TIMED, eventually, freePort, httpGet } = require("../harness");
+const { Run, TIMED, eventually, freePort, httpGet, sleep } = require("../harness");
 const { parentOf, startSupervised } = require("../support/supervised");
 const { isRunning } = require("../support/workers_rig");
 
@@ -36,6 +36,26 @@ for (const [signal, limitMs] of Object.entries({ SIGKILL: 1000, SIGSTOP: 12000 }
     await assertServesAndStops(app);
   });
 }
+
+it("a service's node that has gone does not hold up the next worker (W-056)", async () => {
+  const svc = await run.beam("svc");
+  const supporter = { module: "TestService.Supporter", function: "get_config", args: ["user_service"] };
+  const services = [{ service: "user_service", nodes: [svc.node], ...supporter }];
+  const app = await (await startSupervised(run, { services })).open();
+  await eventually(async () => /echo/.test((await app.ctl("flows")).out), "the functions are pulled");
+  await sleep(200); // A worker notes what it has ten times a second.
+  await app.ctl("stats");
+  await svc.kill();
+  await app.waitLine(/link down" node="svc@/);
+  await sleep(200);
+  await app.ctl("stats");
+  process.kill(await app.worker(), "SIGKILL");
+  await app.waitLine(/worker ended and is replaced/);
+  const began = Date.now();
+  await app.worker();
+  if (TIMED) assert.ok(Date.now() - began < 2000, `ready after ${Date.now() - began} ms`);
+  await assertServesAndStops(app);
+});
 
 it("workers that get ready may crash any number of times", async () => {
   const app = await (await startSupervised(run)).open();
