@@ -2,6 +2,7 @@
 "use strict";
 const { execFileSync, execSync, spawnSync } = require("node:child_process");
 const fs = require("node:fs");
+const os = require("node:os");
 const path = require("node:path");
 const { Certs } = require("../e2e/certs");
 const { Child, ROOT, Run, eventually, freePort } = require("../e2e/harness");
@@ -11,6 +12,13 @@ const LOADGEN = path.join(path.dirname(process.env.BEAMGATE), "bench", "loadgen"
 const ROUNDS = Number(process.env.ROUNDS || 5);
 
 const median = (numbers) => numbers.sort((a, b) => a - b)[numbers.length >> 1];
+
+// Returns the round, [ours, the control's], whose ratio is the median. Three separate medians would not add up.
+function medianRound(rounds, costOf = (cost) => cost) {
+  const ratio = ([ours, theirs]) => costOf(ours) / costOf(theirs);
+  return [...rounds].sort((a, b) => ratio(a) - ratio(b))[rounds.length >> 1];
+}
+
 const PAGES = ["performance.md", "internals/benchmarks.md"].map((name) => path.join(ROOT, "docs", name));
 
 // Prints a table of figures, and puts it in the place of the one with that head in one of these pages.
@@ -27,9 +35,12 @@ function publish(head, rows) {
   fs.writeFileSync(page, blocks.join("\n\n"));
 }
 
-// Prints the row of a table of costs, and puts it in the place of that workload's row in one of these pages.
+// Prints the row of a table of costs, and puts it in the place of that workload's row in one of these pages. Its
+// last cell has the release and the machine's load average.
 function publishCost(workload, ours, theirs, share) {
-  const start = `| ${workload} |`, row = `${start} ${ours} | ${theirs} | ${share.toFixed(2)} |`;
+  const [version] = /\d+\.\d+\.\d+/.exec(execFileSync(process.env.BEAMGATE, ["--version"]));
+  const measured = `${version}, load ${Math.round(os.loadavg()[0])}`;
+  const start = `| ${workload} |`, row = `${start} ${ours} | ${theirs} | ${share.toFixed(2)} | ${measured} |`;
   console.log(row);
   const linesOf = (page) => fs.readFileSync(page, "utf8").split("\n");
   const page = PAGES.find((each) => linesOf(each).some((line) => line.startsWith(start)));
@@ -132,6 +143,7 @@ function measure(main) {
 }
 
 module.exports = {
+  PAGES,
   ROUNDS,
   buildRelease,
   certificate,
@@ -140,6 +152,7 @@ module.exports = {
   loadCommand,
   measure,
   median,
+  medianRound,
   publish,
   publishCost,
   startBeamgate,

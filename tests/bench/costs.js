@@ -1,13 +1,15 @@
 // What processes cost, and how that compares with a control.
 "use strict";
 const fs = require("node:fs");
+const os = require("node:os");
 const { sleep } = require("../e2e/harness");
-const { ROUNDS, median } = require("./call_rig");
+const { PAGES, ROUNDS, medianRound, publishCost } = require("./call_rig");
 
+const LAST_RELEASE = "1.1.0";
 const IDLE_US = 10000;
 
 const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);
-const rounded = (number) => number.toFixed(number < 20 ? 1 : 0);
+const rounded = (number) => number.toFixed(number < 10 ? 2 : number < 100 ? 1 : 0);
 const proc = (child, name) => `/proc/${child.process.pid}/${name}`;
 const threadsUs = (child) => fs.readdirSync(proc(child, "task"))
   .map((thread) => parseInt(fs.readFileSync(proc(child, `task/${thread}/schedstat`), "utf8")) / 1000);
@@ -27,14 +29,28 @@ async function inTurns(ours, control) {
   return rounds;
 }
 
-// Prints the medians of such rounds and of their ratios, and returns them.
+// Prints the round with the median ratio, and returns its figures. The ratio is that of the costs as they are shown.
 function report(what, rounds, budget, unit) {
-  const [ours, theirs] = [0, 1].map((i) => `${rounded(median(rounds.map((round) => round[i])))} ${unit}`);
-  const ratios = rounds.map(([a, b]) => a / b), ratio = median(ratios);
+  const costs = medianRound(rounds).map(rounded);
+  const [ours, theirs] = costs.map((cost) => `${cost} ${unit}`);
+  const ratios = rounds.map(([a, b]) => a / b), ratio = costs[0] / costs[1];
   const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`;
   const verdict = budget ? `; budget ${budget}${ratio > budget ? ": MISSED" : ""}` : "";
-  console.log(`  ${what}: ${ours} against ${theirs}, ${ratio.toFixed(2)} (${range}${verdict})`);
+  const load = os.loadavg()[0].toFixed(1);
+  console.log(`  ${what}: ${ours} against ${theirs}, ${ratio.toFixed(2)} (${range}${verdict}; load ${load})`);
   return { ours, theirs, ratio };
 }
 
-module.exports = { cpuUs, inTurns, peakKb, proc, report, sum, untilIdle };
+// The same for a row of the manual, which PUBLISH=1 rewrites.
+function reportCost(what, control, rounds, budget, unit) {
+  const { ours, theirs, ratio } = report(what, rounds, budget, unit);
+  if (process.env.PUBLISH) publishCost(what, ours, `${control}: ${theirs}`, ratio);
+}
+
+// CASE=pattern chooses rows by their names, and MAIN_ROWS=1 those of performance.md.
+function isWanted(what) {
+  const isMain = fs.readFileSync(PAGES[0], "utf8").includes(`| ${what} |`);
+  return new RegExp(process.env.CASE ?? "").test(what) && (isMain || !process.env.MAIN_ROWS);
+}
+
+module.exports = { LAST_RELEASE, cpuUs, inTurns, isWanted, peakKb, proc, report, reportCost, sum, untilIdle };

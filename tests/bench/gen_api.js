@@ -26,8 +26,9 @@ const MAPS = ["64 busy clients, a result of 50 maps", ["--payload-template", "li
 // Returns the CPU time for a call of each server's gateway and node, in whole microseconds. Sums and ratios are made
 // of these, so that the table and the chart agree.
 function callCosts(servers, service, args) {
-  const rounds = inTurns(servers, service, args);
-  const of = (i, part) => Math.round(median(rounds.map((round) => round[i][part].us_per_request)));
+  const together = ({ gateway, node }) => gateway.us_per_request + node.us_per_request;
+  const round = rig.medianRound(inTurns(servers, service, args), together);
+  const of = (i, part) => Math.round(round[i][part].us_per_request);
   return ["beamgate", "Elixir gateway"].map((name, i) => ({ name, gateway: of(i, "gateway"), node: of(i, "node") }));
 }
 
@@ -70,9 +71,9 @@ async function main(run) {
   const [plain, secure] = [servers.map((s) => idle(s)), fresh.map((s) => idle(s, "--tls"))];
   await Promise.all([fresh[0].stop(), fresh[1].kill()]);
 
-  const publishBoth = (what, [ours, theirs], unit) => {
-    const text = (value) => `${value.toFixed(value < 10 && unit !== "µs" ? 1 : 0)} ${unit}`;
-    publishCost(what, text(ours), `Elixir gateway: ${text(theirs)}`, ours / theirs);
+  const publishBoth = (what, costs, unit) => {
+    const [ours, theirs] = costs.map((value) => value.toFixed(value < 10 && unit !== "µs" ? 1 : 0));
+    publishCost(what, `${ours} ${unit}`, `Elixir gateway: ${theirs} ${unit}`, ours / theirs);
   };
   console.log(`gen_api: beamgate and the Elixir gateway as a release, medians of ${ROUNDS} rounds\n`);
   const groups = [...LOADS, MAPS].map(([what, args]) => ({ load: what, bars: callCosts(servers, service, args) }));
@@ -89,6 +90,7 @@ async function main(run) {
     publishBoth(what, results.map((result) => result[key] / divisor), unit);
   const [ours, theirs] = groups[0].bars.map((bar) => bar.gateway + bar.node);
   console.log(`A busy call: ${(theirs / ours).toFixed(1)} (budget 8 or more${theirs < 8 * ours ? ": MISSED" : ""})\n`);
+  if (process.env.MAIN_ROWS) return;
   publishTimes(servers, service);
   await Promise.all([servers[0].stop(), servers[1].kill()]);
   const cluster = await manyNodes.start(run, service, pair);

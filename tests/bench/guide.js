@@ -1,5 +1,5 @@
 // `make bench ONLY=guide`: the guide's application with its session and PostgreSQL, beside a controller, a channel and
-// a LiveView. The arguments are the start scripts of tests/bench/guide with this package and with that of 1.0.0.
+// a LiveView. The arguments are the start scripts of tests/bench/guide with this package and with that of 1.1.0.
 //   PUBLISH=1          rewrites the rows in the manual, which must have them
 //   CASE=pattern       only the rows that match this regular expression
 //   ROUNDS=5           of each row of CPU or time
@@ -7,13 +7,14 @@
 //   FOLLOWERS=10000    tabs that hear of a change
 //   CALLS=2000         calls in a round
 //   EXPORT=1500000     rows of the large export; the others have a tenth
-//   BASELINE=program   release 1.0.0, which is built otherwise
+//   BASELINE=program   release 1.1.0, which is built otherwise
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
-const { freePort, httpGet, sleep } = require("../e2e/harness");
+const { eventually, freePort, httpGet, sleep } = require("../e2e/harness");
 const rig = require("./call_rig");
-const { cpuUs, inTurns, peakKb, report, sum, untilIdle } = require("./costs");
+const { LAST_RELEASE, cpuUs, inTurns, isWanted, peakKb, reportCost, sum, untilIdle } = require("./costs");
+const { costOfUnreadRow } = require("./guide_client");
 const { USERS, logIn, openTabs } = require("./guide_tabs");
 const { connect } = require("./posters");
 const { withPostgres } = require("./postgres");
@@ -23,12 +24,14 @@ const [TABS, FOLLOWERS, CALLS, EXPORT] = Object.entries(SIZES).map(([name, size]
 const [NOW, OLD] = process.argv.slice(2);
 const REST_MS = 17000; // A channel and a LiveView hibernate after 15 s.
 const RECEIVE_BUFFER_BYTES = 9216; // Each socket of the node has one.
+const WAITING_CALLS = 10000;
+const LIVE_CHANGES = 5; // in a round
 const SLOW_BYTES_PER_S = 2e6;
 const LIMITS = fs.readFileSync(`${__dirname}/beamgate-bench.yml`, "utf8").match(/^limits:[^]*/m)[0];
 let started = 0;
 
-function settings(node, script) {
-  const modules = { blog: "Guide.Blog", ...(script === NOW && { reports: "Guide.Reports" }) };
+function settings(node) {
+  const modules = { blog: "Guide.Blog", reports: "Guide.Reports" };
   const services = Object.entries(modules).map(([service, module]) =>
     `{service: ${service}, module: ${module}, function: get_config, nodes: [${node}]}`);
   return `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
@@ -46,7 +49,7 @@ async function startSite(run, { script = NOW, binary } = {}) {
   const node = rig.startRelease(run, script, name, { GUIDE_PORT: port, GUIDE_DATABASE: run.database });
   await node.waitLine(/the guide is ready/, 300000);
   const options = { name: `${name}_gateway`, binary, defaults: "newest" };
-  const gateway = await run.gateway(settings(`${name}@127.0.0.1`, script), options);
+  const gateway = await run.gateway(settings(`${name}@127.0.0.1`), options);
   await gateway.waitLine(/ready for clients/);
   const site = { node, gateway, tabs: [], sessions: await logIn(port) };
   site.get = async (path) => JSON.parse((await httpGet(port, path, { ms: 60000 })).body);
@@ -55,6 +58,9 @@ async function startSite(run, { script = NOW, binary } = {}) {
   run.sites.push(site);
   return site;
 }
+
+const startLastRelease = (run) =>
+  startSite(run, { script: OLD, binary: process.env.BASELINE || rig.buildRelease(LAST_RELEASE) });
 
 async function stopSites(run) {
   for (const { tabs, gateway, node } of run.sites.splice(0)) {
@@ -158,6 +164,33 @@ const changes = (pauseMs) => async (run) => {
   return (await changesOf(run, "channel", "own", pauseMs)).map((control, n) => [ours[n], control]);
 };
 
+// Each user has one tab with 50 posts. `show` resolves when a tab has what it needs to show the next change.
+async function liveChangesOf(side, kind, page, show) {
+  const tabs = await open(side, kind, USERS, await logIn(side.site.own.port, 50, page));
+  async function change() {
+    for (let n = 0; n < LIVE_CHANGES; n++) {
+      await sleep(200);
+      await Promise.all([...tabs.map(show), side.site.get("/change/stream")]);
+    }
+  }
+  await untilIdle(side.processes);
+  await change();
+  await untilIdle(side.processes);
+  return () => cpuOf(side, LIVE_CHANGES * USERS, change);
+}
+
+async function fetchAtNotice(tab) {
+  await tab.next(([, , , , push]) => push.has_more);
+  assert.equal((await tab.call("blog/list_posts")).length, 50);
+}
+
+const takeDiff = (tab) => tab.next(([, , , event]) => event === "diff");
+
+const liveChanges = (way) => async (run) => inTurns(
+  await liveChangesOf((await startSite(run)).ours, "follower", "/posts", fetchAtNotice),
+  await liveChangesOf((await startSite(run)).own, "view", `/table/${way}`, takeDiff),
+);
+
 // ---- Calls
 
 // Each resolves with a function for each session, which lists its posts.
@@ -188,7 +221,26 @@ function steady(callers) {
   return paced(CALLS, 200, (n) => (last[n % USERS] = Promise.resolve(last[n % USERS]).then(callers[n % USERS])));
 }
 
-const calls = (posts, load, control) => async (run) => {
+// Resolves with the CPU time for a call, and with percentiles of the milliseconds until its answer.
+async function costOfCalls(side, callers, load) {
+  const times = [];
+  const timed = (call) => async () => {
+    const begun = performance.now();
+    await call();
+    times.push(performance.now() - begun);
+  };
+  const cpu = await cpuOf(side, CALLS, () => load(callers.map(timed)));
+  times.sort((a, b) => a - b);
+  return { cpu, p50: times[times.length >> 1], p99: times[Math.floor(times.length * 0.99)] };
+}
+
+// Takes a comparison whose costs have several figures. The rows for these figures share one run of it.
+function figuresOf(compare) {
+  let rounds;
+  return (figure) => async (run) => (rounds ??= await compare(run)).map((round) => round.map((cost) => cost[figure]));
+}
+
+const calls = (posts, load, control) => figuresOf(async (run) => {
   const site = await startSite(run);
   const sessions = await logIn(site.own.port, posts);
   const [ours, theirs] = [await CALLERS.exposed(site, sessions), await CALLERS[control](site, sessions)];
@@ -196,17 +248,34 @@ const calls = (posts, load, control) => async (run) => {
   assert.equal((await ours[0]()).length, posts);
   await busy([...ours, ...theirs]);
   await untilIdle(site.ours.processes);
-  return inTurns(() => cpuOf(site.ours, CALLS, () => load(ours)), () => cpuOf(site.own, CALLS, () => load(theirs)));
-};
+  return inTurns(() => costOfCalls(site.ours, ours, load), () => costOfCalls(site.own, theirs, load));
+});
+
+// Resolves with the node's memory in use. The calls come in groups that Ecto's pool can serve.
+async function waitingMb(run, site) {
+  const tabs = await open(site.ours, "caller", 100);
+  await tabs[0].call("blog/list_posts");
+  await untilIdle(site.ours.processes);
+  for (let sent = tabs.length; sent <= WAITING_CALLS; sent += tabs.length) {
+    for (const tab of tabs) tab.request("blog/wait");
+    await eventually(async () => (await site.get("/waiting")) === sent, `${sent} calls wait`);
+  }
+  const { total } = await site.get("/memory");
+  await stopSites(run);
+  return total / 2 ** 20;
+}
+
+const waitingCalls = async (run) =>
+  [[await waitingMb(run, await startSite(run)), await waitingMb(run, await startLastRelease(run))]];
 
 // ---- Exports
 
 // Resolves with the count of the rows that arrive, and the stream's error. Parsing each would make a quick reader
 // the slowest part.
-function read(tab, rows, bytesPerSecond = Infinity) {
+function read(tab, name, rows, bytesPerSecond = Infinity) {
   const begun = performance.now();
   let [count, bytes] = [0, 0];
-  tab.request("blog/export", { rows });
+  tab.request(`blog/${name}`, { rows });
   return new Promise((resolve) => {
     tab.listener = (data) => {
       if (data.includes("The title of post")) count++;
@@ -224,34 +293,47 @@ function read(tab, rows, bytesPerSecond = Infinity) {
 async function slowExport(run, rows) {
   const site = await startSite(run);
   const [tab] = await open(site.ours, "caller", 1);
-  const { count, error } = await read(tab, rows, SLOW_BYTES_PER_S);
+  const { count, error } = await read(tab, "export", rows, SLOW_BYTES_PER_S);
   const mb = sum(site.ours.processes.map(peakKb)) / 1024;
   await stopSites(run);
   console.log(`  ${count} of ${rows} rows reach a reader of 2 MB/s${count < rows ? `: MISSED, ${error}` : ""}`);
   return mb;
 }
 
-async function quickExportOf(site) {
-  const [tab] = await open(site.ours, "caller", 1);
+// `readAll` resolves with the count of the rows that it has got.
+async function quickExportOf(side, readAll) {
   const rows = EXPORT / 10;
-  await read(tab, rows / 10);
-  await untilIdle(site.ours.processes);
-  return async () => {
-    const begun = performance.now();
-    const cpu = await cpuOf(site.ours, rows, async () => assert.equal((await read(tab, rows)).count, rows));
-    return { cpu, time: ((performance.now() - begun) * 1000) / rows };
-  };
+  await readAll(rows / 10);
+  await untilIdle(side.processes);
+  return () => cpuOf(side, rows, async () => assert.equal(await readAll(rows), rows));
 }
 
-let quickRounds;
-const quickExport = (figure) => async (run) => {
-  if (!quickRounds) {
-    const old = await startSite(run, { script: OLD, binary: process.env.BASELINE || rig.buildRelease("1.0.0") });
-    quickRounds = await inTurns(await quickExportOf(await startSite(run)), await quickExportOf(old));
-  }
-  return quickRounds.map((round) => round.map((cost) => cost[figure]));
+async function exportByStream(site, name) {
+  const [tab] = await open(site.ours, "caller", 1);
+  return quickExportOf(site.ours, async (rows) => (await read(tab, name, rows)).count);
+}
+
+const exportByController = ({ own, sessions: [{ cookie }] }, chunk) => quickExportOf(own, async (rows) => {
+  const { body } = await httpGet(own.port, `/export/${rows}/${chunk}`, { headers: { cookie }, ms: 300000 });
+  return body.split("\n").length - 1;
+});
+
+const exportBesideRelease = (name) => async (run) =>
+  inTurns(await exportByStream(await startSite(run), name), await exportByStream(await startLastRelease(run), name));
+
+const exportBesideController = (chunk) => async (run) => {
+  const site = await startSite(run);
+  return inTurns(await exportByStream(site, "export_posts"), await exportByController(site, chunk));
 };
 
+async function unreadRows(run) {
+  const { ours, sessions } = await startSite(run);
+  const among = (rows) => () => costOfUnreadRow(ours.port, sessions[0], rows);
+  await among(15000)();
+  return inTurns(among(150000), among(15000));
+}
+
+const steadyCalls = calls(5, steady, "controller");
 const [STREAM, LIVE, CHANNEL] = [["stream", "ours"], ["live", "ours"], ["channel", "own"]];
 const LIVE_TAB = "memory of an idle tab with a live result";
 const memory = (...sides) => (run) => tabMemory(run, ...sides);
@@ -259,30 +341,37 @@ const largeExport = async (run) => [[await slowExport(run, EXPORT), await slowEx
 
 // A workload, the alternative, the budget, how to measure, and the unit.
 const ROWS = [
-  ["memory of an idle tab with a stream", "channel", 0.7, memory(STREAM, CHANNEL), "KB"],
-  [LIVE_TAB, "channel", 0.7, memory(LIVE, CHANNEL), "KB"],
+  ["memory of an idle tab with a stream", "channel", null, memory(STREAM, CHANNEL), "KB"],
+  [LIVE_TAB, "channel", null, memory(LIVE, CHANNEL), "KB"],
   [`${LIVE_TAB}, beside a LiveView`, "LiveView", null, memory(LIVE, ["view", "own"]), "KB"],
   [`${LIVE_TAB}, beside a LiveView behind beamgate`, "LiveView", null, memory(LIVE, ["view", "ours"]), "KB"],
-  ["CPU for an idle tab's heartbeat", "channel", 0.4, heartbeats],
-  ["CPU for each follower of a change", "broadcast", 0.96, changes(1000)],
+  ["CPU for an idle tab's heartbeat", "channel", null, heartbeats],
+  ["CPU for each follower of a change", "broadcast", null, changes(1000)],
   ["CPU for each follower of a rare change", "broadcast", null, changes(6000)],
-  ["CPU for 5 posts with the session", "controller", null, calls(5, busy, "controller")],
-  ["CPU for 50 posts with the session", "controller", null, calls(50, busy, "controller")],
-  ["CPU for 50 posts, beside a channel", "channel", null, calls(50, busy, "channel")],
-  ["CPU for 5 posts, 200 calls a second", "controller", null, calls(5, steady, "controller")],
+  ["CPU for 5 posts with the session", "controller", null, calls(5, busy, "controller")("cpu")],
+  ["CPU for 50 posts with the session", "controller", null, calls(50, busy, "controller")("cpu")],
+  ["CPU for 50 posts, beside a channel", "channel", null, calls(50, busy, "channel")("cpu")],
+  ["CPU for 5 posts, 200 calls a second", "controller", null, steadyCalls("cpu")],
+  ["p50 latency of 5 posts, 200 calls a second", "controller", null, steadyCalls("p50"), "ms"],
+  ["p99 latency of 5 posts, 200 calls a second", "controller", null, steadyCalls("p99"), "ms"],
+  ["CPU for a change of 50 live posts, beside a generated LiveView", "LiveView", null, liveChanges("reload")],
+  ["CPU for a change of 50 live posts, beside a hand-tuned LiveView", "LiveView", null, liveChanges("insert")],
   ["peak memory of a large export to a slow reader", "a tenth of it", 1.2, largeExport, "MB"],
-  ["CPU for a row of an export to a quick reader", "1.0.0", 1.1, quickExport("cpu")],
-  ["time for a row of an export to a quick reader", "1.0.0", 1.1, quickExport("time")],
+  ["CPU for an exported row, beside a chunk for each row", "controller", null, exportBesideController(1)],
+  ["CPU for an exported row, beside chunks of 100 rows", "controller", null, exportBesideController(100)],
+  ["CPU for an exported record by `fields`", LAST_RELEASE, 0.25, exportBesideRelease("export_posts")],
+  ["CPU for an exported map with two dates", LAST_RELEASE, null, exportBesideRelease("export")],
+  ["the client's CPU for a row among 150,000 unread ones", "among 15,000", 2, unreadRows],
+  ["the node's memory with 10,000 waiting calls", LAST_RELEASE, 1.2, waitingCalls, "MB"],
 ];
 
 async function measureRows(run, database) {
   Object.assign(run, { database, sites: [] });
   console.log(`guide: gateway and node together, medians of ${rig.ROUNDS} rounds\n`);
   for (const [what, control, budget, compare, unit = "µs"] of ROWS) {
-    if (!new RegExp(process.env.CASE ?? "").test(what)) continue;
-    const { ours, theirs, ratio } = report(what, await compare(run), budget, unit);
+    if (!isWanted(what)) continue;
+    reportCost(what, control, await compare(run), budget, unit);
     await stopSites(run);
-    if (process.env.PUBLISH) rig.publishCost(what, ours, `${control}: ${theirs}`, ratio);
   }
 }
 

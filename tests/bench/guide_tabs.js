@@ -8,14 +8,14 @@ const { joinOf, many } = require("./browsers");
 
 const USERS = 64;
 
-// Resolves with the sessions of the users who have so many posts.
-async function logIn(port, posts = 5) {
+// Resolves with the sessions of the users who have so many posts. Each can join the LiveView of that page.
+async function logIn(port, posts = 5, target = "/posts") {
   const sessions = [];
   for (let n = 1; n <= USERS; n++) {
     const id = posts === 5 ? n : USERS + n;
     const [cookie] = (await httpGet(port, `/log_in/${id}`, { ms: 60000 })).headers["set-cookie"][0].split(";");
-    const page = await httpGet(port, "/posts", { headers: { cookie }, ms: 60000 });
-    sessions.push({ id, ...joinOf("/posts", page) });
+    const page = await httpGet(port, target, { headers: { cookie }, ms: 60000 });
+    sessions.push({ id, ...joinOf(target, page) });
   }
   return sessions;
 }
@@ -85,6 +85,11 @@ const KINDS = {
   async stream(port, session) {
     const tab = await KINDS.caller(port, session);
     await tab.call("blog/follow_posts");
+    return tab;
+  },
+  async follower(port, session) {
+    const tab = await KINDS.caller(port, session);
+    await tab.call("blog/list_posts:changes");
     return tab;
   },
   async live(port, session) {

@@ -1,7 +1,7 @@
 // `make bench ONLY=pages` measures the pages of a real Phoenix application behind beamgate, behind nginx and, if it is
 // installed, behind Caddy. `make phoenix` builds the application, and h2load makes the load. ROUNDS=5 sets the rounds,
 // BROWSERS=10000 the open pages, and PART=page runs only the parts that match. BEAMGATE_RELEASE names the program
-// of an earlier release, which is measured too.
+// of an earlier release, which is measured too. PUBLISH=1 rewrites the rows beside nginx in the manual.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile, spawn } = require("node:child_process");
@@ -15,6 +15,7 @@ const { Conn } = require("../e2e/client");
 const { Child, ROOT, Run, eventually, freePort, httpGet, sleep } = require("../e2e/harness");
 const { server, startNginx, startServer } = require("../e2e/support/servers");
 const { Browsers, many, visit } = require("./browsers");
+const { reportCost } = require("./costs");
 const { ASSETS, firstVisit, writeAssets } = require("./first_visit");
 
 const ROUNDS = Number(process.env.ROUNDS || 5);
@@ -135,14 +136,15 @@ const SCRIPT = `${ASSETS[0]}?vsn=d`;
 const ASSET = { target: SCRIPT, requests: 3000, clients: 10, units: 1, gzip: true, budgets: { nginx: 1 } };
 const CASES = [
   { what: "a page", ...PAGES, withNode: true },
-  { what: "a page, TLS", ...PAGES, secure: true },
-  { what: "a page, HTTP/2", ...PAGES, secure: true, http2: true },
+  { what: "a small page", ...PAGES, target: "/token", requests: 3000, withNode: true },
+  { what: "a page with TLS", ...PAGES, secure: true },
+  { what: "a page by HTTP/2", ...PAGES, secure: true, http2: true },
   { what: "an asset", ...ASSET },
   { what: "an asset, TLS", ...ASSET, secure: true },
   { what: "a downloaded MB", ...BYTES, budgets: { ...BYTES.budgets, nginx: 1.3 } },
-  { what: "a downloaded MB, HTTP/2", ...BYTES, secure: true, http2: true },
+  { what: "a downloaded MB by HTTP/2", ...BYTES, secure: true, http2: true },
   { what: "an uploaded MB", ...BYTES, uploads: true },
-  { what: "an uploaded MB, HTTP/2", ...BYTES, uploads: true, secure: true, http2: true },
+  { what: "an uploaded MB by HTTP/2", ...BYTES, uploads: true, secure: true, http2: true },
 ];
 
 const used = (world, to) => [to.child ? cpuUs(to.child) : 0, cpuUs(world.app)];
@@ -162,7 +164,7 @@ async function cost(world, to, { target, requests, clients, units, secure, http2
 }
 
 // Lets the targets take turns, after a short round that warms them up. Returns a function that gives the median of what
-// its argument picks from a round.
+// its argument picks from a round, and has the `rounds`.
 async function inTurns(targets, measure) {
   const rounds = [];
   for (const to of targets) await measure(to, SHARE / 10);
@@ -170,10 +172,13 @@ async function inTurns(targets, measure) {
     rounds.push({});
     for (const to of targets) rounds.at(-1)[to.name] = await measure(to, SHARE);
   }
-  return (pick) => median(rounds.map(pick));
+  return Object.assign((pick) => median(rounds.map(pick)), { rounds });
 }
 
 const both = ({ front, node }) => front + node;
+
+const besideNginx = (what, rounds, pick, unit) =>
+  reportCost(what, "nginx", rounds.map((round) => [pick(round.beamgate), pick(round.nginx)]), null, unit);
 
 async function cpu(world) {
   for (const each of CASES.filter(({ what }) => PART.test(what))) {
@@ -186,7 +191,9 @@ async function cpu(world) {
     const ratio = (name) => of((r) => r.beamgate.front / r[name].front);
     console.log(`  ${each.what}: ${times.join(", ")}`);
     console.log(`    ${others.map((name) => `to ${name} ${verdict(ratio(name), each.budgets[name])}`).join(", ")}`);
+    if (each.target !== SCRIPT) besideNginx(`the proxy's CPU for ${each.what}`, of.rounds, ({ front }) => front, "µs");
     if (!each.withNode) continue;
+    besideNginx(`CPU for ${each.what}`, of.rounds, both, "µs");
     const [onNode, toRelease] = [(r) => r.beamgate.node / r.own.node, (r) => both(r.beamgate) / both(r.release)];
     console.log(`    on the node ${of((r) => r.beamgate.node).toFixed(0)} us, to own ${verdict(of(onNode), 1.35)}`);
     if (RELEASE) console.log(`    with the node, to the earlier release ${verdict(of(toRelease), 1.15)}`);
@@ -271,6 +278,7 @@ async function idleConnections({ ca, fronts }) {
   }
   const others = fronts.slice(1).map(({ name }) => `${name} ${kb(bytes[name])}`);
   console.log(`  an idle HTTP/2 connection: beamgate ${within(bytes.beamgate, 28000)}, ${others.join(", ")}`);
+  besideNginx("the proxy's memory for an idle HTTP/2 connection", [bytes], (each) => each / 1000, "KB");
   if (bytes.caddy) console.log(`    to caddy ${verdict(bytes.beamgate / bytes.caddy, 1)}`);
 }
 
@@ -311,6 +319,9 @@ async function liveViews() {
   const ratio = (when) => both(ours[when]) / both(theirs[when]);
   console.log(`    beamgate alone, HTTP/2 ended: ${within(ours.ended.front, 20000)}`);
   console.log(`    together, to nginx: ended ${verdict(ratio("ended"), 0.4)}, kept ${verdict(ratio("kept"), 0.75)}`);
+  const rounds = [{ beamgate: ours, nginx: theirs }], what = "memory of an idle LiveView with TLS";
+  besideNginx(`${what}, while its page's HTTP/2 connection lasts`, rounds, ({ kept }) => both(kept) / 1000, "KB");
+  besideNginx(`${what}, after that connection`, rounds, ({ ended }) => both(ended) / 1000, "KB");
 }
 
 async function main() {

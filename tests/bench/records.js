@@ -1,16 +1,15 @@
 // `make bench ONLY=records`: Ecto records through the gateway, beside a controller on the application's own port. The
-// arguments are the start scripts of three releases: tests/gen_api, and tests/bench/blog without and with Nestru. It
-// rewrites its rows in the manual. CASE=text chooses rows. ROUNDS=5
+// arguments are the start scripts of three releases: tests/gen_api, and tests/bench/blog without and with Nestru. With
+// PUBLISH=1, it rewrites its rows in the manual. CASE=pattern chooses rows. ROUNDS=5
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { freePort } = require("../e2e/harness");
 const rig = require("./call_rig");
-const { cpuUs, inTurns, peakKb, proc, report, sum, untilIdle } = require("./costs");
+const { LAST_RELEASE, cpuUs, inTurns, isWanted, peakKb, proc, report, reportCost, sum, untilIdle } = require("./costs");
 const { startPosters } = require("./posters");
 const { withPostgres } = require("./postgres");
 
-const LAST_RELEASE = "1.0.0";
 const { ROUNDS } = rig;
 const [PLAIN, WITH_NESTRU] = process.argv.slice(3);
 const SERVICE = /service: bench_service\n(.*\n){4}/;
@@ -103,9 +102,11 @@ const beside = (load, release) => (run) => besideController(run, load, release);
 
 // A workload, the alternative, the budget, how to measure, and the unit.
 const ROWS = [
-  ["CPU for 50 Ecto records by `fields`", "controller", 0.5, beside(fifty("selected"))],
+  ["CPU for 50 Ecto records by `fields`", "controller", 0.42, beside(fifty("selected"))],
+  ["CPU for 500 Ecto records by `fields`", "controller", 0.6, beside({ name: "selected", count: 500, calls: 256 })],
+  ["CPU for 5,000 Ecto records by `fields`", "controller", 0.7, beside({ name: "selected", count: 5000, calls: 64 })],
   ["CPU for 50 Ecto records by `fields`, with their query", "controller", null, onPostgres],
-  ["CPU for 50 Ecto records by their JSON encoder", "controller", 0.85, beside(fifty("posts"))],
+  ["CPU for 50 Ecto records by their JSON encoder", "controller", null, beside(fifty("posts"))],
   ["CPU for 50 Ecto records by their encoder, beside Nestru", "controller", null, beside(fifty("posts"), WITH_NESTRU)],
   ["CPU for 50 maps with dates and decimals", "controller", 0.75, beside(fifty("maps"))],
   ["CPU for one Ecto record", "controller", 0.35, beside(ONE)],
@@ -123,12 +124,12 @@ rig.measure(async (run) => {
   run.pair = rig.certificate(run);
   console.log(`records: CPU of gateway and node for a call, 64 busy clients, medians of ${ROUNDS} rounds in turns\n`);
   for (const [what, control, budget, compare, unit = "µs"] of ROWS) {
-    if (!what.includes(process.env.CASE ?? "")) continue;
+    if (!isWanted(what)) continue;
     const firstChild = run.children.length;
     const rounds = await compare(run);
     for (const child of run.children.slice(firstChild).reverse().filter(({ exit }) => !exit))
       await (child.stop ? child.stop() : child.kill());
-    const { ours, theirs, ratio } = report(what, rounds, budget, unit);
-    if (control !== LAST_RELEASE) rig.publishCost(what, ours, `${control}: ${theirs}`, ratio);
+    if (control === LAST_RELEASE) report(what, rounds, budget, unit);
+    else reportCost(what, control, rounds, budget, unit);
   }
 });

@@ -10,13 +10,17 @@
 #   BASELINE=path/to/beamgate   another program, which the cases compare, edge, gen_api and overload measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
 #                start broadcast tls crowds edge large workers wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys moves releases phoenix pages
+#   ONLY=costs      measures and rewrites each row under Costs in docs/performance.md
+#   ONLY=performance   does that, and then measures all else on that page
+#   ONLY=wide       needs a git clone, and runs only when it is named
 #   ONLY=overload   needs PostgreSQL, and runs only when it is named; overload.js and database.js list its settings
-#   ONLY=records    needs PostgreSQL, and runs only when it is named; CASE=text chooses rows
+#   ONLY=records    needs PostgreSQL, and runs only when it is named; records.js lists its settings
 #   ONLY=guide      needs PostgreSQL, and runs only when it is named; guide.js lists its settings
 #   ONLY=stalls     needs `make phoenix`, and runs only when it is named
 #   ONLY=soak_memory   takes MINUTES=30, and runs only when it is named
 #   ONLY=instructions   needs valgrind, and runs only when it is named
 #   PEER=program  with ONLY=peer: another server to compare with (docs/internals/benchmarks.md)
+#   ELIXIR_BIN=folder   another Elixir and OTP for the nodes
 #   KEEP=1       leave the temporary directory (results.jsonl, logs)
 set -u
 build=$(cd "${1:?usage: run.sh BUILD_DIR}" && pwd) || exit 1
@@ -33,6 +37,12 @@ repeat=${REPEAT:-1}
 rounds=${quick:+1}
 rounds=${rounds:-${ROUNDS:-5}}
 only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys phoenix pages}
+if [ "$only" = costs ] || [ "$only" = performance ]; then
+    export PUBLISH=1 MAIN_ROWS=1 PART="^a (small )?page( with TLS)?$|LiveViews" BROWSERS="${BROWSERS:-2000}"
+    [ "$only" = costs ] || only="deploys overload wake_ups scale"
+    only="$only gen_api records guide pages"
+fi
+[ -z "${ELIXIR_BIN:-}" ] || PATH=$ELIXIR_BIN:$PATH
 connections="1 16 64 256"
 service_nodes=bench_service@127.0.0.1
 idle_connections=10000
@@ -614,17 +624,20 @@ guide_release() ( # NAME [PACKAGE]
     rm -rf "$guide/app/lib/guide" "$guide/$1"
     { [ -n "${DEPS_DIR:-}" ] || mix deps.get </dev/null; } && mix release --path "$guide/$1"
 )
-guide_release_of_1_0() {
-    mkdir -p "$guide/package-1.0.0" &&
-        git -C "$here/../.." archive 54f238a2 erl_src/mix | tar -x -C "$guide/package-1.0.0" &&
-        guide_release 1.0.0 "$guide/package-1.0.0/erl_src/mix"
+last_release=$(dirname "$build")/package-1.1.0
+unpack_last_release() {
+    mkdir -p "$last_release" && git -C "$here/../.." archive c00ed367 Makefile mix.exs erl_src | tar -x -C "$last_release"
 }
+if wants wide; then
+    unpack_last_release || die "case wide needs a git clone"
+    BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/wide.js" "$last_release" || die "case wide failed"
+fi
 if wants guide; then
     guide=$(dirname "$build")/guide
-    { guide_release_of_1_0 && guide_release now; } > "$dir/release.txt" 2>&1 ||
+    { unpack_last_release && guide_release last "$last_release/erl_src/lib/beamgate" && guide_release now; } > "$dir/release.txt" 2>&1 ||
         die "the releases need a git clone, Elixir 1.18, and hex or DEPS_DIR: $(tail -n 20 "$dir/release.txt")"
     (ulimit -n "$(ulimit -Hn)" && BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/guide.js" \
-        "$guide/now/bin/guide" "$guide/1.0.0/bin/guide") || die "case guide failed"
+        "$guide/now/bin/guide" "$guide/last/bin/guide") || die "case guide failed"
 fi
 if wants stalls; then
     [ -d "$MIX_BUILD_PATH" ] || die "case stalls needs the application that \`make phoenix\` builds"
@@ -642,4 +655,7 @@ if wants pages && [ -d "$MIX_BUILD_PATH" ] && command -v h2load >/dev/null &&
     (ulimit -n "$(ulimit -Hn)" && BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/pages.js") || die "case pages failed"
 elif wants pages; then
     echo "pages: not measured; it needs \`make phoenix\`, nginx, and h2load (nghttp2-client)"
+fi
+if wants scale; then
+    CLIENTS=500000 BEAMGATE="$build/beamgate" sh "$here/scale.sh" || die "case scale failed"
 fi

@@ -5,9 +5,8 @@ defmodule Guide.MixProject do
 
   def project do
     # The macro is taken as source, since the package as a dependency would build the program once more.
-    other = System.get_env("GUIDE_PACKAGE")
-    package = other || Path.expand("../../../erl_src/lib/beamgate", __DIR__)
-    paths = ["lib", "#{package}/service.ex", "#{package}/service"] ++ if(other, do: [], else: ["live"])
+    package = System.get_env("GUIDE_PACKAGE") || Path.expand("../../../erl_src/lib/beamgate", __DIR__)
+    paths = ["lib", "#{package}/service.ex", "#{package}/service"]
     releases = [guide: [include_erts: false, strip_beams: [keep: ["Docs", "Dbgi"]]]]
     [app: :guide, version: "1.0.0", elixirc_paths: paths, deps: deps(), releases: releases]
   end

@@ -57,12 +57,24 @@ defmodule Guide.PostsLive do
 end
 
 defmodule Guide.Controller do
-  @moduledoc "`list_posts` is a control. The other actions serve the measurement."
+  @moduledoc "`list_posts` and `export` are controls. The other actions serve the measurement."
   use Phoenix.Controller, formats: [:json]
 
   @spec list_posts(Plug.Conn.t(), map()) :: Plug.Conn.t()
   def list_posts(conn, _params),
     do: json(conn, Guide.Blog.shown_posts(Guide.Scope.for_token(get_session(conn, :user_token))))
+
+  @spec export(Plug.Conn.t(), map()) :: Plug.Conn.t()
+  def export(conn, %{"rows" => rows, "chunk" => size}) do
+    Guide.Scope.for_token(get_session(conn, :user_token))
+    |> Guide.Blog.export_posts(String.to_integer(rows))
+    |> Stream.map(&[Jason.encode_to_iodata!(Guide.Blog.shown(&1)), ?\n])
+    |> Stream.chunk_every(String.to_integer(size))
+    |> Enum.reduce(send_chunked(conn, 200), fn lines, conn -> elem({:ok, _} = chunk(conn, lines), 1) end)
+  end
+
+  @spec waiting(Plug.Conn.t(), map()) :: Plug.Conn.t()
+  def waiting(conn, _params), do: json(conn, length(Registry.lookup(Guide.PubSub, "waiting")))
 
   @spec log_in(Plug.Conn.t(), map()) :: Plug.Conn.t()
   def log_in(conn, %{"id" => id}) do
@@ -88,7 +100,7 @@ defmodule Guide.Controller do
     now = DateTime.utc_now(:second)
     post = %Guide.Post{id: 1, title: "A new title", publish_at: now, inserted_at: now, updated_at: now}
 
-    for user <- 1..64 do
+    for user <- 1..128 do
       case to do
         "stream" -> Phoenix.PubSub.broadcast(Guide.PubSub, "user:#{user}:posts", {:updated, post})
         "channel" -> Guide.Endpoint.broadcast("posts:#{user}", "changed", %{id: post.id})
@@ -119,6 +131,8 @@ defmodule Guide.Router do
   scope "/" do
     pipe_through(:session)
     get("/list_posts", Guide.Controller, :list_posts)
+    get("/export/:rows/:chunk", Guide.Controller, :export)
+    get("/waiting", Guide.Controller, :waiting)
     get("/log_in/:id", Guide.Controller, :log_in)
     get("/memory", Guide.Controller, :memory)
     get("/change/:to", Guide.Controller, :change)
@@ -127,6 +141,7 @@ defmodule Guide.Router do
   scope "/" do
     pipe_through([:session, :browser])
     live("/posts", Guide.PostsLive)
+    live("/table/:way", Guide.TableLive)
   end
 end
 
