@@ -3,10 +3,10 @@ defmodule Beamgate.Service.Runtime.SelectionCheck do
   # Finds the names in `fields` that a function's result cannot have (F-211).
 
   # A copy has no specs, and then uses only the first of these.
-  alias Beamgate.Service.Runtime.{ResultTypes, Selection, Supporter}, warn: false
+  alias Beamgate.Service.Runtime.{ResultTypes, Selection, Supporter, Types}, warn: false
 
   @doc "Returns the line and the text of each fault. `beam` is the module's file."
-  @spec faults(module(), binary(), [Supporter.exposed()]) :: [{integer(), String.t()}]
+  @spec faults(module(), Types.beam(), [Supporter.exposed()]) :: [{integer(), String.t()}]
   def faults(module, beam, functions) do
     ResultTypes.flat_map(module, beam, Enum.filter(functions, & &1.selection), fn exposed, sent, _ ->
       {function, arity} = exposed.function

@@ -187,6 +187,8 @@ defmodule Beamgate.Service.Runtime.Supporter do
   @doc "Returns the rules of each wrapper, from the module's file `beam`. An absent file hides no other problem."
   @spec read_rules(module(), map(), binary()) :: {:ok, %{atom() => rules()}} | {:error, problem()}
   def read_rules(module, description, beam) do
+    beam = Types.decode(beam)
+
     with {:ok, outcomes} <- Types.rules(module, beam, Enum.map(description.functions, & &1.types)) do
       all = for exposed <- description.functions, do: {exposed, arguments(exposed, outcomes[exposed.types])}
 
@@ -206,7 +208,7 @@ defmodule Beamgate.Service.Runtime.Supporter do
   end
 
   @doc "Returns a problem for each unknown name in `fields`. Only a module with that option has the code for this."
-  @spec selection_problems(module(), map(), binary()) :: [{:error, problem()}]
+  @spec selection_problems(module(), map(), Types.beam()) :: [{:error, problem()}]
   def selection_problems(_, %{selection_check: nil}, _), do: []
 
   def selection_problems(module, %{selection_check: check} = description, beam) do
