@@ -66,6 +66,17 @@ defmodule Board do
     Enum.each(:pg.get_members(scope.user), &send(&1, {:updated, title}))
   end
 
+  # tests/bench/live.js needs the default timeout, and a list that everybody follows on a distant database.
+  @spec save(Scope.t(), String.t()) :: :ok
+  @expose allow: :any_authenticated, timeout: 5000
+  def save(scope, title), do: put(scope, title)
+
+  def subscribe_front, do: :pg.join("front", self())
+
+  @spec front() :: String.t()
+  @expose allow: :any_authenticated, timeout: 5000, live: {Board, :subscribe_front}
+  def front, do: with(:ok <- Process.sleep(20), do: File.read!("database/front"))
+
   @spec followers(String.t()) :: non_neg_integer()
   @expose allow: :any_authenticated
   def followers(owner), do: length(:pg.get_members(owner))

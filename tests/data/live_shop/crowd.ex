@@ -31,6 +31,14 @@ defmodule ShopWeb.CrowdAPI do
   @spec create(%Scope{}, String.t()) :: {:ok, %Post{}} | {:error, Ecto.Changeset.t()}
   @expose allow: :any_authenticated, fields: [:id]
   def create(scope, title), do: Blog.create_post(scope, %{title: title})
+
+  @spec rename(%Scope{}, pos_integer, String.t()) :: {:ok, %Post{}} | {:error, Ecto.Changeset.t()}
+  @expose allow: :any_authenticated, fields: [:id]
+  def rename(scope, id, title), do: Blog.update_post(scope, get(scope, id), %{title: title})
+
+  @spec delete(%Scope{}, pos_integer) :: {:ok, %Post{}}
+  @expose allow: :any_authenticated, fields: [:id]
+  def delete(scope, id), do: Blog.delete_post(scope, get(scope, id))
 end
 
 defmodule ShopWeb.CrowdController do

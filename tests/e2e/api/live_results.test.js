@@ -243,7 +243,7 @@ it("offers no twin as a tool (F-5806)", async () => {
   const body = JSON.stringify({ jsonrpc: "2.0", id: 1, method: "tools/list" });
   const { tools } = JSON.parse((await checking.get("/mcp", { method: "POST", headers, body })).body).result;
   const names = tools.map(({ name }) => /^board_+([a-z]+(_changes)?)/.exec(name)[1]);
-  assert.deepEqual(names.sort(), ["followers", "get", "mine", "pinned", "put", "put_changes", "row", "unlisted"]);
+  assert.equal(names.sort().join(" "), "followers front get mine pinned put put_changes row save unlisted");
 });
 
 it("describes a twin's notices and errors, but nothing of its function's result (F-5806)", async () => {
@@ -273,6 +273,22 @@ it("fails at once where no gateway has the topic, and names beamgate (F-5813)", 
   const refusal = { message: /unmatched topic.*beamgate/, outcome: "not_run", canRetry: false };
   await assert.rejects(api.call("board/mine", {}, { retries: Infinity }), refusal);
   await assert.rejects(api.live("board/mine").next(), refusal);
+});
+
+it("does not wait in a stop for a closed tab to poll for its notices (F-7413)", async (t) => {
+  const own = await run.gateway(settings(86400000), { name: "stopping" });
+  const [closed, other] = ["polling", "channel"].map((way) => connect(generated, way, own.port, jwt("poller")));
+  fs.writeFileSync(file("poller"), "first");
+  const tabs = [closed, other].map((api) => open(t, api, "board/mine"));
+  for (const tab of tabs) await shows(tab, "first");
+  closed.abandon();
+  for (const title of ["second", "third"]) {
+    await other.call("board/put", { title });
+    await shows(tabs[1], title);
+  }
+  await other.close();
+  await own.stop();
+  assert.match(own.lines.join("\n"), /no work is left, closing idle clients/);
 });
 
 it("outlasts an outage, a freeze, a deploy, an upgrade and a restart (F-5812, F-7413, F-7414)", async (t) => {

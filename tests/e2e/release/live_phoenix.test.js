@@ -1,5 +1,5 @@
 // Live results in a generated Phoenix application, with Ecto's default pool and PostgreSQL: 500 followers of one list,
-// and the recipes of docs/live.md with the real Vite and TanStack Query. Each case needs the earlier ones.
+// and the recipes of docs/live.md with the real Vite, React and TanStack Query. Each case needs the earlier ones.
 // @slow needs make phoenix
 "use strict";
 const assert = require("node:assert/strict");
@@ -50,29 +50,63 @@ async function renameForAll(t, title) {
   await allHave(t, title);
 }
 
-// Shows the titles that TanStack Query has, or its error, and those of the public list.
-const MAIN_TS = `import { QueryObserver } from "@tanstack/query-core";
-import { api, connect, logIn, postsQuery, queries, socket } from "./api";
+const MAIN = fs.readFileSync(`${ROOT}/tests/data/live_shop/main.tsx`, "utf8");
+const TYPED_PACKAGES = ["phoenix", "react", "react-dom"].flatMap((name) => [name, `@types/${name}`]);
 
-const show = (posts: { title: string }[]) => (document.title = posts.map(({ title }) => title).sort()[0]);
-const stop = new QueryObserver(queries, postsQuery).subscribe(({ data, error }) => {
-  document.body.textContent = error ? error.message : data ? \`[\${data.map((post) => post.title)}]\` : "loading";
-});
-Object.assign(window, { api, logIn, stop });
-void connect();
-`;
+// Goes through the views of main.tsx, on a page whose user has the post "a".
+async function useTanStackQuery(page, says, { api }) {
+  const view = (...args) => page.evaluate((args) => globalThis.view(...args), args);
+  const clearCache = () => page.evaluate(() => globalThis.queries.clear());
+  const create = (title) => api.call("crowd/create", { title });
+  const twins = async () => Number((await act(node, "followers", { email: ADA.email })).body);
+  const hasTwins = (count) => eventually(async () => (await twins()) === count, `${count} twins`);
+  const leave = () => view("away").then(() => hasTwins(0));
+
+  await hasTwins(1);
+  await leave();
+  await create("b");
+  await view("plain");
+  await says("[a,b]");
+  await create("c");
+  await says("[a,b,c]");
+
+  await page.click("button");
+  await eventually(async () => (await page.textContent("button")) === "success", "the mutation's end");
+  await says("[a,b,c,saved]");
+
+  await leave().then(clearCache);
+  assert.deepEqual(await page.evaluate(() => globalThis.load()), ["a", "b", "c", "saved"]);
+  assert.equal(await twins(), 0);
+
+  await clearCache();
+  await view("suspended");
+  await says("suspended [a,b,c,saved]");
+  await hasTwins(1);
+  const { id } = await create("z");
+  await says("suspended [a,b,c,saved,z]");
+
+  await view("one", id);
+  await says("z");
+  await api.call("crowd/rename", { id, title: "renamed" });
+  await says("renamed");
+  await api.call("crowd/delete", { id });
+  await eventually(async () => /^failed/.test(await page.textContent("p")), "the error of a deleted post");
+  await hasTwins(0);
+}
 
 async function startVite(t, modules) {
   const cwd = `${run.dir}/front`;
   write(cwd, "package.json", '{"type": "module"}');
-  write(cwd, "index.html", '<body><script type="module" src="/main.ts"></script>');
+  write(cwd, "index.html", '<main></main><script type="module" src="/main.tsx"></script>');
   write(cwd, "vite.config.js", fill(block(PAGE, "js"), { "localhost:4000": `127.0.0.1:${port}` }));
   write(cwd, "beamgate.ts", source);
-  write(cwd, "api.ts", block(PAGE, "ts", "streamedQuery"));
-  write(cwd, "main.ts", MAIN_TS + block(PAGE, "ts", "front.join"));
+  write(cwd, "api.ts", block(PAGE, "ts", "// api.ts"));
+  write(cwd, "live-query.ts", block(PAGE, "ts", "// live-query.ts"));
+  write(cwd, "tsconfig.json", '{"compilerOptions": {"jsx": "react-jsx"}}');
+  write(cwd, "main.tsx", MAIN + block(PAGE, "ts", "front.join"));
   fs.symlinkSync(modules, `${cwd}/node_modules`);
-  const options = "--strict --noEmit --skipLibCheck --target es2022 --module preserve";
-  await output(start(run, `${ROOT}/node_modules/.bin/tsc ${options} main.ts`, { cwd }), WAIT_MS);
+  const options = "--strict --noEmit --skipLibCheck --target es2022 --module preserve --jsx react-jsx";
+  await output(start(run, `${ROOT}/node_modules/.bin/tsc ${options} main.tsx`, { cwd }), WAIT_MS);
   const vitePort = await freePort();
   const vite = start(run, `node_modules/.bin/vite --host 127.0.0.1 --port ${vitePort} --strictPort`, { cwd });
   t.after(() => vite.kill("SIGTERM"));
@@ -112,14 +146,14 @@ describe("live results in a Phoenix application", { skip }, () => {
   });
 
   it("serves a single-page front end through Vite, and a public list", needsBrowser, async (t) => {
-    const modules = await install.npm(t, "spa", ["vite", "@tanstack/query-core", "phoenix", "@types/phoenix"]);
+    const modules = await install.npm(t, "spa", ["vite", "@tanstack/react-query", ...TYPED_PACKAGES]);
     if (!modules) return;
     const ada = await newUser(ADA);
     const browser = await launchBrowser();
     t.after(() => browser.close());
     const page = await browser.newPage();
     await page.goto(await startVite(t, modules), { timeout: WAIT_MS });
-    const says = (text) => eventually(async () => (await page.textContent("body")) === text, text);
+    const says = (text) => eventually(async () => (await page.textContent("p")) === text, text);
     const lists = (title) => eventually(async () => (await page.title()) === title, title);
     await says("Authentication required");
     await lists("post 1");
@@ -131,13 +165,22 @@ describe("live results in a Phoenix application", { skip }, () => {
     await page.evaluate(({ email, password }) => globalThis.logIn(email, password), ADA);
     await says("[]");
     await lists("a join loads this");
-    await ada.api.call("crowd/create", { title: "Ada's" });
-    await says("[Ada's]");
+    await ada.api.call("crowd/create", { title: "a" });
+    await says("[a]");
+    await useTanStackQuery(page, says, ada);
+  });
 
-    const streams = async () => Number((await act(node, "followers", { email: ADA.email })).body);
-    await eventually(async () => (await streams()) === 1, "the query has one twin");
-    await page.evaluate(() => globalThis.stop());
-    await eventually(async () => (await streams()) === 0, "a query without observers has stopped its twin");
+  it("saves and shows each edit of 30 live rows, with 200 calls a minute (F-7400)", async (t) => {
+    const { api } = await newUser({ email: "rows@example.com" });
+    const posts = await Promise.all(Array.from({ length: 30 }, () => api.call("crowd/create", { title: "old" })));
+    const rows = posts.map(({ id }) => new Tab(api, "posts/get", { id }));
+    t.after(() => Promise.all(rows.map((row) => row.close())));
+    await allShow(rows, ({ title }) => title === "old", "the rows");
+    for (let n = 0; n < 15; n++) {
+      await api.call("crowd/rename", { id: posts[n].id, title: "new" });
+      await allShow([rows[n]], ({ title }) => title === "new", `row ${n}`);
+    }
+    assert.ok(rows.every((row) => row.failures === 0));
   });
 
   it("calls at most 40 times a minute on a topic that never rests, and lets its user write (F-5811)", async (t) => {
@@ -146,9 +189,10 @@ describe("live results in a Phoenix application", { skip }, () => {
     const tab = new Tab(api, "crowd/list");
     t.after(() => tab.close());
     let writes = 0;
+    const writer = createClient(channel); // The follower's own client would end its pauses (F-7422).
     for (const end = Date.now() + 60000; Date.now() < end; await sleep(20)) {
       await act(node, "rename", { title: `write ${++writes}` });
-      if (writes % 25 === 0) await api.call("crowd/create", { title: "mine" });
+      if (writes % 25 === 0) await writer.call("crowd/create", { title: "mine" });
     }
     const calls = push.mock.calls.filter(({ arguments: [, request] }) => request.request_type === "list").length;
     t.diagnostic(`${writes} writes caused ${calls} calls`);

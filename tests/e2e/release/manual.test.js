@@ -315,6 +315,19 @@ describe("clients of make demo", () => {
     assert.equal(printed, /this prints `(.*?)`/.exec(read("../README.md"))[1]);
   });
 
+  it("curl follows a live result", async () => {
+    const [follow, count] = [":changes", "background"].map((text) => block("live.md", "sh", text).trim());
+    const curl = (line) =>
+      start(run, `${fill(line, { 4000: demo.port })} -s -w '\\n'`, { env: { no_proxy: "127.0.0.1" } });
+    const stream = curl(follow);
+    await stream.waitLine(/data: true/);
+    const votes = Number(await output(curl(count)));
+    await output(curl(fill(count, { "/count": "/vote" })));
+    await eventually(() => stream.lines.filter((line) => line === "data: true").length > 1, "the second notice");
+    assert.equal(await output(curl(count)), `${votes + 1}`);
+    await stream.kill();
+  });
+
   it("curl calls a function and reads a stream", async () => {
     const curl = async (text) => {
       const line = fill(block("http.md", "sh", text), { 4000: demo.port });

@@ -4,10 +4,11 @@ const { LongPoll, Socket } = require("phoenix");
 const { WebSocket } = require("ws");
 const { eventually } = require("../harness");
 
-// Returns a client of the gateway on this port, by "channel", "polling" or "fetch". It has a close().
+// Returns a client of the gateway on this port, by "channel", "polling" or "fetch". It has a close(), and an
+// abandon() that says no goodbye, like a closed tab.
 function connect({ createClient, createHttpClient }, way, port, token, topic = "api") {
   if (way === "fetch")
-    return { ...createHttpClient(`http://127.0.0.1:${port}/api`, { token: () => token }), close() {} };
+    return { ...createHttpClient(`http://127.0.0.1:${port}/api`, { token: () => token }), close() {}, abandon() {} };
   const transport = way === "polling" ? LongPoll : WebSocket;
   const socket = new Socket(`ws://127.0.0.1:${port}/socket`, { transport, params: token ? { token } : {} });
   const channel = socket.channel(topic);
@@ -21,7 +22,7 @@ function connect({ createClient, createHttpClient }, way, port, token, topic = "
     if (mustWait) await left;
     socket.disconnect();
   }
-  return { ...createClient(channel), close };
+  return { ...createClient(channel), close, abandon: () => socket.disconnect() };
 }
 
 class Tab {

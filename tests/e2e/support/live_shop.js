@@ -25,7 +25,8 @@ class LiveShop extends GuideApp {
     const crowd = fs.readFileSync(`${ROOT}/tests/data/live_shop/crowd.ex`, "utf8");
     const broadcast = block(PAGE, "elixir", "Endpoint.broadcast");
     write(this.dir, "lib/crowd.ex", fill(crowd, { "# The manual's broadcast\n": broadcast }));
-    write(this.dir, "lib/manual.ex", block(PAGE, "elixir", "PostAPI") + block(PAGE, "elixir", "CsrfController"));
+    const posts = block(PAGE, "elixir", "PostAPI").replace(/end\n$/, `${block(PAGE, "elixir", "subscribe_one")}end\n`);
+    write(this.dir, "lib/manual.ex", posts + block(PAGE, "elixir", "CsrfController"));
     const routes = `${/`(get .*?)`/.exec(read(PAGE))[1]}\nget "/crowd/:action", CrowdController, :run\n`;
     this.edit("lib/shop_web/router.ex", 'get "/", ', `${routes}$&`);
     // The pool keeps its size and its queue. The rest is as in production.

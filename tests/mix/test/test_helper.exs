@@ -1,6 +1,6 @@
 ExUnit.start(capture_log: true, max_cases: 8)
 
 Beamgate.Test.start!(
-  services: [Blog, Diary, Notes, Notes.Checked, Teams, shop: Shop],
+  services: [Blog, Diary, Notes, Notes.Checked, Teams, Votes, shop: Shop],
   config: [requests: [request_info: [:roles, :assigns], claims: ["tenant"]]]
 )
