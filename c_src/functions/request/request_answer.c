@@ -136,11 +136,9 @@ static void reply_error(const struct request *r, struct slice text)
 
 static void log_failed(struct request *r, const struct failure *f)
 {
-    if (f->is_routine) {
-        r->result = RESULT_OK;
+    r->result = (uint8_t)(f->is_routine && request_has_stream(r) ? RESULT_OK : failure_rows[f->kind].class);
+    if (f->is_routine)
         return;
-    }
-    r->result = (uint8_t)failure_rows[f->kind].class;
     request_log(r, f, failure_class(f->kind));
     request_count_failure(r, f);
     request_keep_cause(r, f);

@@ -88,6 +88,9 @@ uint64_t rate_shared_key(const struct rate_limiter *rl, struct limit *l, struct 
 enum rate_verdict rate_shared_count(struct rate_limiter *rl, size_t hits, struct rate_result *res);
 /* The value's requests in the window, of all workers. */
 uint32_t rate_shared_requests(const struct rate_limiter *rl, struct limit *l, struct slice value);
+/* Returns whether all workers have had more than so many of those in the last span_ms. */
+bool rate_shared_exceeds(const struct rate_limiter *rl, struct limit *l, struct slice value, uint32_t requests,
+                         uint64_t span_ms);
 /* These forget one value, and all. */
 void rate_shared_reset(const struct rate_limiter *rl, struct limit *l, struct slice value);
 void rate_shared_clear(const struct rate_limiter *rl);

@@ -135,6 +135,18 @@ static void remove_log(struct shared_table *t, const void *key, struct slice unu
         shared_table_remove(t, r);
 }
 
+bool rate_shared_exceeds(const struct rate_limiter *rl, struct limit *l, struct slice value, uint32_t requests,
+                         uint64_t span_ms)
+{
+    if (!rl->shared || !shared_table_lock(rl->shared))
+        return false;
+    struct shared_record *r = current_log(rl, l, rate_shared_key(rl, l, value));
+    bool has_more = r && r->length > requests;
+    bool exceeds = has_more && *shared_table_word(rl->shared, r, r->length - requests - 1) + span_ms > rl->now_ms;
+    shared_table_unlock(rl->shared);
+    return exceeds;
+}
+
 void rate_shared_reset(const struct rate_limiter *rl, struct limit *l, struct slice value)
 {
     if (!rl->shared)

@@ -8,7 +8,7 @@ const { BUSY, LIMITED, LiveWorld, MISSING } = require("../support/live_world");
 const SEED = Number(process.env.SEED ?? 1);
 const open = (world, row = 0) => new Tab(world.api, "rows/get", { row });
 const save = (world, row = 0) => world.api.attempt("rows/save", { row });
-const marks = (requests) => requests.map(({ background }) => background === true);
+const marks = (requests) => requests.map(({ background }) => Boolean(background));
 const versions = (tab) => tab.results.map(({ version }) => version);
 
 async function worldWithTab(settings) {
@@ -122,6 +122,23 @@ for (const [honoursMark, least, most] of [
   });
 }
 
+it("keeps the ordinary pace, and tells the page nothing, while early calls are declined (F-7417, F-7422)", async () => {
+  const refusal = ({ background }) => background === "optional" && LIMITED;
+  const timesOfCalls = [];
+  for (const honoursMark of [true, false]) {
+    const { world, tab } = await worldWithTab({ honoursMark, refusal });
+    for (let n = 0; n < 100; n++) await Promise.all([save(world), world.pass(400)]);
+    await world.pass(2500);
+    const calls = world.sent("get").filter((request) => !refusal(request));
+    assert.ok(world.sent("get").length <= 2 * calls.length);
+    assert.deepEqual([tab.shown.version, tab.failures], [100, 0]);
+    timesOfCalls.push(calls.map(({ at }) => at));
+  }
+  const [declined, ordinary] = timesOfCalls;
+  assert.equal(declined.length, ordinary.length);
+  assert.ok(declined.every((at, n) => Math.abs(at - ordinary[n]) <= 40), "a decline costs at most its round trip");
+});
+
 it("reads a stream's waiting chunks in order, and moves each at most once", async (t) => {
   const [world, count] = [new LiveWorld(), 5000];
   const chunks = world.api.chunks("rows/get:changes", { row: 0 });
@@ -172,6 +189,7 @@ async function play(seed) {
     () => undefined,
     () => pick([undefined, BUSY, LIMITED]),
     ({ background }) => background && LIMITED,
+    ({ background }) => background === "optional" && LIMITED,
     ({ request_type }) => request_type === "get" && BUSY,
     ({ request_type }) => request_type === "get:changes" && BUSY,
   ];

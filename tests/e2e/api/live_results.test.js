@@ -199,6 +199,20 @@ it("moves a twin's subscription at a check, without a restart (F-7401)", async (
   assert.deepEqual([await api.call("board/followers", { owner: red.user }), tab.failures], [0, 0]);
 });
 
+it("declines optional calls of a quick user, and neither counts nor logs them (F-7417)", async (t) => {
+  const api = newUser(t, "fetch");
+  const headers = { "content-type": "application/json", authorization: `Bearer ${jwt(api.user)}` };
+  async function admitted(prefer, tries) {
+    const init = { method: "POST", headers: { ...headers, prefer }, body: "{}" };
+    let count = 0;
+    for (let n = 0; n < tries; n++) count += (await gateway.get("/api/board/mine", init)).status === 200;
+    return count;
+  }
+  assert.equal(await admitted("background-optional", 40), 34);
+  assert.equal(await admitted("background", 150 - 34), 150 - 34);
+  assert.ok(!gateway.lines.some((line) => line.includes(api.user) && line.includes("Rate limit exceeded")));
+});
+
 it("tells a twin's client that it honours the background mark (F-7415)", async () => {
   const headers = {
     "content-type": "application/json",

@@ -264,7 +264,7 @@ class Client {
     this.refs.set(`q${q.number}`, q);
     const more = r.chance(0.2) ? { device_id: "d".repeat(r.below(900)) } : {};
     if (r.chance(0.5)) more.with_outcome = true;
-    if (r.chance(0.2)) more.background = true;
+    if (r.chance(0.2)) more.background = r.pick([true, true, "optional"]);
     if (r.chance(0.1)) more.traceparent = `00-${`${q.number + 1}`.padStart(32, "0")}-${"1".repeat(16)}-01`;
     const payload = { service: q.service, request_type: q.kind.name || name, request_id: id, args: q.args, ...more, ...q.kind.fields };
     this.conn.send(["1", `q${q.number}`, topic, "api", payload]);

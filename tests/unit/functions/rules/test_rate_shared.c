@@ -149,6 +149,29 @@ static void background_requests_leave_a_quarter_of_a_limit(void **state)
     }
 }
 
+/* F-7417: the limit allows a call each 10 ms, so the slack ends at one each 15 ms, which are 20 in a quarter. */
+static void only_a_user_below_two_thirds_of_the_rate_has_slack(void **state)
+{
+    (void)state;
+    const struct rate_subject user = {.user_id = SLICE_LIT("1")};
+    start(true, &(struct rate_limit){RATE_GLOBAL, by_user, 120, 1200, false}, 1);
+    for (int is_shared = 0; is_shared <= 1; is_shared++) {
+        uint64_t now_ms = 1000;
+        for (uint64_t gap_ms = 14; gap_ms <= 15; gap_ms++, now_ms += 1200) {
+            for (int n = 1; n <= 100; n++, now_ms += gap_ms) {
+                struct rate_limiter *rl = is_shared ? workers[n % WORKERS] : single;
+                assert_int_equal(call(rl, now_ms, 1), RATE_ALLOWED);
+                assert_int_equal(rate_limiter_has_slack(rl, now_ms * 1000, &user), gap_ms == 15 || n <= 20);
+            }
+        }
+        struct rate_limiter *rl = is_shared ? workers[0] : single;
+        for (int n = 0; n < 50; n++)
+            assert_int_equal(call(rl, now_ms, 1), RATE_ALLOWED);
+        assert_false(rate_limiter_has_slack(rl, (now_ms + 599) * 1000, &user));
+        assert_true(rate_limiter_has_slack(rl, (now_ms + 600) * 1000, &user));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -157,6 +180,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_full_table_refuses_new_values_without_fail_open, shared_setup, teardown),
         cmocka_unit_test_setup_teardown(with_fail_open_a_worker_keeps_the_limit_by_itself, shared_setup, teardown),
         cmocka_unit_test_setup_teardown(background_requests_leave_a_quarter_of_a_limit, shared_setup, teardown),
+        cmocka_unit_test_setup_teardown(only_a_user_below_two_thirds_of_the_rate_has_slack, shared_setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
