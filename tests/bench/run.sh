@@ -16,6 +16,7 @@
 #   ONLY=overload   needs PostgreSQL, and runs only when it is named; overload.js and database.js list its settings
 #   ONLY=records    needs PostgreSQL, and runs only when it is named; records.js lists its settings
 #   ONLY=guide      needs PostgreSQL, and runs only when it is named; guide.js lists its settings
+#   ONLY=live       takes ten minutes, and runs only when it is named; live.js lists its settings
 #   ONLY=stalls     needs `make phoenix`, and runs only when it is named
 #   ONLY=soak_memory   takes MINUTES=30, and runs only when it is named
 #   ONLY=instructions   needs valgrind, and runs only when it is named
@@ -628,9 +629,14 @@ last_release=$(dirname "$build")/package-1.1.0
 unpack_last_release() {
     mkdir -p "$last_release" && git -C "$here/../.." archive c00ed367 Makefile mix.exs erl_src | tar -x -C "$last_release"
 }
+<<<<<<< ours
 if wants wide; then
     unpack_last_release || die "case wide needs a git clone"
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/wide.js" "$last_release" || die "case wide failed"
+=======
+if wants live; then
+    (ulimit -n "$(ulimit -Hn)" && BEAMGATE="$build/beamgate" node "$here/live.js") || die "case live failed"
+>>>>>>> theirs
 fi
 if wants guide; then
     guide=$(dirname "$build")/guide
