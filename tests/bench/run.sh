@@ -629,14 +629,12 @@ last_release=$(dirname "$build")/package-1.1.0
 unpack_last_release() {
     mkdir -p "$last_release" && git -C "$here/../.." archive c00ed367 Makefile mix.exs erl_src | tar -x -C "$last_release"
 }
-<<<<<<< ours
 if wants wide; then
     unpack_last_release || die "case wide needs a git clone"
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/wide.js" "$last_release" || die "case wide failed"
-=======
+fi
 if wants live; then
     (ulimit -n "$(ulimit -Hn)" && BEAMGATE="$build/beamgate" node "$here/live.js") || die "case live failed"
->>>>>>> theirs
 fi
 if wants guide; then
     guide=$(dirname "$build")/guide
