@@ -67,9 +67,9 @@ static struct stop_work work_of_sockets(const struct edge *ed)
     if (work.runs)
         return work;
     list_each (t, const struct transport, all, &ed->transports.all) {
-        /* A gathered socket gets broadcasts for as long as it is open, so it gets its time to read after its close. */
-        bool reads_later = is_gathered(t) && !is_blocked(t);
-        if (t->ops->add_work && !reads_later)
+        /* A gathered socket gets broadcasts for as long as it is open, so it might never seem to have read all. */
+        bool is_caught_up = is_gathered(t) && !is_blocked(t);
+        if (t->ops->add_work && !is_caught_up)
             t->ops->add_work(t, &work);
     }
     /* A client that has fetched its notice is alive. But the ports are closed, so it needs a kept connection. */
@@ -123,20 +123,11 @@ static bool are_all_finished(const struct edge *ed)
     return true;
 }
 
-/* Closes the gathered sockets, if this process and all other workers are ready for that. */
-static void close_gathered(struct edge *ed, bool is_ready)
+/* Tells the other workers whether this one is ready to close its gathered sockets, and returns whether all are. */
+static bool meet_workers(struct stop_watch *w, bool is_ready)
 {
-    struct stop_watch *w = &ed->stop;
-    struct list *node, *next;
     w->gathering = is_ready ? GATHERING_READY : GATHERING_BUSY;
-    if (!is_ready || (w->others_are_busy && w->others_are_busy(w->ctx)))
-        return;
-    w->gathering = GATHERING_CLOSED;
-    list_each_safe (node, next, &ed->transports.all) {
-        struct transport *t = container_of(node, struct transport, all);
-        if (is_gathered(t))
-            handover_dismiss(t->socket);
-    }
+    return is_ready && !(w->others_are_busy && w->others_are_busy(w->ctx));
 }
 
 /* Returns whether the stop is over. The clients' last messages leave between the last two looks. */
@@ -156,11 +147,11 @@ static bool watch_stop(struct edge *ed)
     bool goes_on = runs || note_progress(w, sockets.transferred + requests.transferred);
     uint64_t stall_us = requests.awaits_client ? w->http_stall_us : w->stall_us;
     bool has_stalled = watch_for(ed, !goes_on, &w->stalled_since_us, stall_us);
-    bool has_no_work = !goes_on && !awaits_client, has_closed = w->gathering == GATHERING_CLOSED;
-    bool is_idle = watch_for(ed, has_no_work, &w->idle_since_us, has_closed ? 0 : IDLE_US);
-    if (!has_closed && any_open(ed, is_gathered))
-        close_gathered(ed, is_idle || has_stalled || (has_no_work && are_all_finished(ed)));
-    else if (is_idle || has_stalled)
+    bool has_no_work = !goes_on && !awaits_client;
+    bool is_over = watch_for(ed, has_no_work, &w->idle_since_us, IDLE_US) || has_stalled;
+    if (any_open(ed, is_gathered))
+        is_over = meet_workers(w, is_over || (has_no_work && are_all_finished(ed)));
+    if (is_over)
         dismiss_clients(ed, awaits_client);
     return false;
 }
@@ -187,7 +178,7 @@ static void on_drain(struct timer *t)
 
 uint32_t edge_busy_connections(const struct edge *ed)
 {
-    return ed->stop.gathering >= GATHERING_READY || ed->stop.has_dismissed ? 0 : edge_connections(ed);
+    return ed->stop.gathering == GATHERING_READY || ed->stop.has_dismissed ? 0 : edge_connections(ed);
 }
 
 bool edge_drain_is_paced(const struct edge *ed)

@@ -24,9 +24,8 @@ struct guests {
 /* How far a stop is with the sockets that it closes together (P-7211). */
 enum gathering {
     GATHERING_OFF,
-    GATHERING_BUSY,  /* this process still waits for something */
-    GATHERING_READY, /* it waits only for other workers */
-    GATHERING_CLOSED
+    GATHERING_BUSY, /* this process still waits for something */
+    GATHERING_READY /* it waits only for other workers */
 };
 
 /* How long a stop has been without work (P-4240). Only edge_drain.c uses it. A time is 0 while that does not hold. */

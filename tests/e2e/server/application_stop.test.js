@@ -153,6 +153,17 @@ describe("under run, channels and LiveViews are closed together (P-7211)", { con
     assert.ok((await firstCloseMs(app, conns)) >= 3500, "they stay for the patience of 3 s, and the idle time");
   });
 
+  it("and nothing waits between that close and the application's signal", async (t) => {
+    const { app, conns } = await joinedUnderRun("unread", 1, ["lv:1", "room:1"]);
+    const [silent, channel] = conns;
+    t.after(() => silent.terminate());
+    silent.send(["1", "2", "lv:1", "text", { bytes: 900000, ms: 0 }]); // A slow reader would need 9 s for it.
+    await silent.recv();
+    silent.ws.pause();
+    await firstCloseMs(app, [channel]);
+    assert.doesNotMatch(app.log(Infinity), /clients that have stalled/);
+  });
+
   it("at once, if all have read their notice", { skip: !TIMED && "needs TIMED=1" }, async () => {
     const { app, conns } = await joinedUnderRun("prompt", 2, ["room:1", "lv:1"]);
     assert.ok((await firstCloseMs(app, conns)) < 500);
