@@ -467,7 +467,7 @@ static int serve(const struct server_config *c, const struct command *cmd, char 
     if (!names_cookie(c, cmd) && !cmd->worker)
         log_info("server", "using the default cookie file", "path=%s",
                  log_text(slice_str(cmd->with.default_cookie_file)));
-    if (cmd->run)
+    if (cmd->run && !worker_inherits_open_ports(cmd->worker))
         run_defer_ports(c, !cmd->worker || cmd->worker->slot == 0);
     bool wants_workers = !cmd->worker && worker_count(c) > 0;
     if (wants_workers && !this_system.has_workers)

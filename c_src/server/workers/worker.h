@@ -104,5 +104,7 @@ bool worker_may_accept(void *worker, int fd);
 void worker_pass_on(void *worker);
 /* Lets the others wake this worker, until w->wake_up is closed. w->server must be set. */
 void worker_hear_wake_ups(struct worker *w);
+/* Tells whether an earlier worker has opened all ports, so that clients already wait there. w may be NULL. */
+bool worker_inherits_open_ports(const struct worker *w);
 
 #endif

@@ -51,10 +51,27 @@ static const struct worker_entry *find_emptiest(const struct worker *w)
     return emptiest;
 }
 
-/* Under `beamgate run`, a worker listens only once it has the pages (N-093), and the rest must not hold those up. */
+static bool is_listening(int fd)
+{
+    int listens = 0;
+    return getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listens, &(socklen_t){sizeof(listens)}) == 0 && listens;
+}
+
+bool worker_inherits_open_ports(const struct worker *w)
+{
+    if (!w || !w->board->started)
+        return false;
+    for (uint32_t i = 0; i < w->board->sockets_count; i++)
+        if (!is_listening(w->board->sockets[i].fd))
+            return false;
+    return true;
+}
+
+/* Under `beamgate run`, nothing else that a worker lacks may hold up the application's pages for long. */
 static bool has_had_time_to_get_ready(const struct server *s)
 {
-    return facts_uptime_us(&s->facts) > (run_is_gateway() ? RUN_GET_READY_US : GET_READY_US);
+    bool can_serve_site = run_is_gateway() && hosted_is_available(s->hosted, 0) && !pages_are_lacking(s->pages, 0);
+    return facts_uptime_us(&s->facts) > (can_serve_site ? RUN_GET_READY_US : GET_READY_US);
 }
 
 /* While no worker is ready all accept, as a single process would, but a successor first has some time to get ready. A

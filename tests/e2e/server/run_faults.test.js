@@ -57,6 +57,19 @@ it("a service's node that has gone does not hold up the next worker (W-056)", as
   await assertServesAndStops(app);
 });
 
+it("the next worker answers although the application takes no pages (N-093)", async () => {
+  const app = await (await startSupervised(run, { applications: [{ wait_ms: 100 }] })).open();
+  const [{ node }] = (await app.ctl("applications", "--json")).json;
+  assert.equal((await app.ctl("cordon", node)).code, 0);
+  assert.equal((await httpGet(app.port, "/")).status, 503);
+  process.kill(await app.worker(), "SIGKILL");
+  await app.waitLine(/worker ended and is replaced/);
+  assert.equal((await httpGet(app.port, "/")).status, 503);
+  assert.equal((await app.ctl("uncordon", node)).code, 0);
+  await eventually(async () => (await app.page()) === "Shop.Endpoint", "pages are served again");
+  await assertServesAndStops(app);
+});
+
 it("workers that get ready may crash any number of times", async () => {
   const app = await (await startSupervised(run)).open();
   for (let round = 0; round < 12; round++) {

@@ -58,10 +58,11 @@ async function interruptStreams(world, client, interrupt) {
 
 // The application's calls are served afterwards, since stopUnderRun() goes on with the same gateway (N-7500).
 async function killWorkerUnderRun(gateway) {
-  const { json } = await ctl(gateway, "workers", "--json");
-  const from = gateway.lines.length;
-  process.kill(json[0].pid, "SIGKILL");
-  await gateway.waitLine(/the port is open/, 30000, from);
+  const workers = async () => (await ctl(gateway, "workers", "--json")).json;
+  const [killed] = await workers();
+  process.kill(killed.pid, "SIGKILL");
+  const isSound = ({ pid, state }) => pid !== killed.pid && state === "ready";
+  await eventually(async () => (await workers()).every(isSound), `${gateway.name} has a new worker`);
 }
 
 async function stopUnderRun(world, r) {
