@@ -174,6 +174,17 @@ it("a stream's items share an encoder's process, which ends in a pause (E-2364)"
   await eventually(async () => (await svc.run(isAlive)) === "false", "the encoder has ended");
 });
 
+it("plain items go in batches, and the structs after them one by one (E-7601)", async () => {
+  await give(quick, "made_items", "fn -> Enum.concat(1..2000, List.duplicate(%Drawn.Record{}, 300)) end");
+  const loaded = "for {m, _} <- :code.all_loaded(), function_exported?(m, :stream_item, 3), do: {m, :stream_item, 3}";
+  await eventually(async () => (await svc.run(loaded)) !== "[]", "the gateway's encoder");
+  await svc.run(`:erlang.trace_pattern(hd(${loaded}), true, [:call_count])`);
+  const { body } = await byHttp(quick, "made_items", 1, EVENTS);
+  assert.equal(body.filter((line) => line === "event: next").length, 2300);
+  const alone = Number(await svc.run(`elem(:erlang.trace_info(hd(${loaded}), :call_count), 1)`));
+  assert.ok(alone >= 32 + 300 - 16 && alone < 400, `${alone} items went one by one`);
+});
+
 it("a result that fits the node's heap limit is sent (E-2363)", async (t) => {
   t.after(() => svc.run(":erlang.system_flag(:max_heap_size, 0)"));
   const rows = Array(200).fill(Array(200).fill(1));

@@ -13,6 +13,7 @@ defmodule BatchTest do
   end
 
   def stream_item(item, _, state), do: {item, state}
+  def has_structs(item), do: is_tuple(item)
 
   # Starts a stream that has sent so many items that it may run ahead. It then sends each Enumerable that it is given.
   defp start(info \\ []) do
@@ -94,13 +95,14 @@ defmodule BatchTest do
   end
 
   test "E-7601: no item waits for the encoder of a later one" do
-    produce(start(), slow: 1, slow: 2, slow: 3)
-
-    for n <- 1..3 do
-      assert_receive {:encoding, relay}, @wait_ms
-      send(relay, :encode)
-      assert messages(1) == [[n]]
-    end
+    produce(start(), Enum.to_list(1..20) ++ for(n <- 21..100, do: {:slow, n}))
+    assert_receive {:encoding, relay}, @wait_ms
+    assert_received {:"$batch", earlier}
+    assert length(earlier) in 20..36
+    send(relay, :encode)
+    assert_receive {:encoding, ^relay}, @wait_ms
+    assert messages(1) == [[length(earlier) + 1]]
+    Process.exit(relay, :kill)
   end
 
   test "E-7601: the items before a failure come first" do

@@ -10,8 +10,10 @@ defmodule Beamgate.Service.Runtime.Batch do
   @lead_bytes 16_384
   # An encoder may be slow, and no item may wait for a later one. So only a stream whose items need none has batches.
   @plain_items_before_batches 32
+  # In batches, one item in so many is searched for structs.
+  @search_interval 16
 
-  @typedoc "The relay's state. `plain` counts the latest items that have needed no encoder."
+  @typedoc "The relay's state. `plain` counts the latest items that have needed no encoder, and then the batched ones."
   @type t :: :not_offered | {plain :: non_neg_integer(), withdrawn :: :atomics.atomics_ref() | nil}
   @typedoc "The producer's state."
   @type lead :: :none | {bytes :: integer(), withdrawn :: :atomics.atomics_ref()}
@@ -21,16 +23,30 @@ defmodule Beamgate.Service.Runtime.Batch do
   def new(nil), do: :not_offered
   def new(true), do: {0, nil}
 
-  @doc "Notes whether an item has gone as it was. Most subscriptions never get so far that they need the flag."
+  @doc "Notes whether a lone item has gone as it was. Most subscriptions never get so far that they need the flag."
   @spec note(t(), is_plain :: boolean()) :: t()
   def note(:not_offered, _), do: :not_offered
   def note({_, withdrawn}, false), do: {0, withdrawn}
   def note({plain, nil}, true) when plain + 1 == @plain_items_before_batches, do: {plain + 1, :atomics.new(1, [])}
-  def note({plain, withdrawn}, true), do: {plain + 1, withdrawn}
+  def note({plain, withdrawn}, true) when plain < @plain_items_before_batches, do: {plain + 1, withdrawn}
+  def note(batch, true), do: batch
 
-  @doc "Tells whether the items that wait for the relay may go together."
+  @doc "Decides whether an item may join a batch. `encoder` is the gateway's module, which may not be loaded yet."
+  @spec admit(t(), term(), {module(), term()} | nil) :: {:joins | :alone, t()}
+  def admit({plain, withdrawn} = batch, item, encoder) do
+    cond do
+      not allowed?(batch) -> {:alone, batch}
+      rem(plain, @search_interval) == 0 and has_structs?(item, encoder) -> {:alone, {0, withdrawn}}
+      true -> {:joins, {plain + 1, withdrawn}}
+    end
+  end
+
+  @spec has_structs?(term(), {module(), term()} | nil) :: boolean()
+  defp has_structs?(_, nil), do: false
+  defp has_structs?(item, {module, _}), do: :erlang.module_loaded(module) and module.has_structs(item)
+
   @spec allowed?(t()) :: boolean()
-  def allowed?(batch), do: match?({plain, _} when plain >= @plain_items_before_batches, batch)
+  defp allowed?(batch), do: match?({plain, _} when plain >= @plain_items_before_batches, batch)
 
   @doc "Returns the producer's next lead. It is a part of the credit, so the gateway gets no more than without batches."
   @spec lead(t(), Credit.t()) :: lead()

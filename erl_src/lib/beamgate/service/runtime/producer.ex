@@ -152,8 +152,7 @@ defmodule Beamgate.Service.Runtime.Producer do
 
   @spec handle(term(), relay()) :: term()
   defp handle({:result, item, tag}, state) do
-    {item, state} = encode(item, state)
-    state = send_results([{:result, item}], Credit.cost(item), state)
+    state = send_alone(item, state)
 
     if Credit.holds?(state.credit, state.producer) do
       %{state | held: {tag, now_us()}} |> hold() |> relay()
@@ -163,13 +162,7 @@ defmodule Beamgate.Service.Runtime.Producer do
     end
   end
 
-  defp handle({:ahead, item, bytes}, state) do
-    {item, state} = encode(item, state)
-    first = [{:result, item}]
-    {results, bytes} = if Batch.allowed?(state.batch), do: gather(first, bytes), else: {first, bytes}
-    results |> send_results(bytes, state) |> relay()
-  end
-
+  defp handle({:ahead, item, bytes}, state), do: relay(gather(item, bytes, {[], 0}, state.batch, state))
   defp handle({:"$credit", bytes}, state), do: %{state | credit: Credit.add(state.credit, bytes)} |> hold() |> relay()
   defp handle(:complete, state), do: send(state.client, :complete)
 
@@ -187,21 +180,40 @@ defmodule Beamgate.Service.Runtime.Producer do
   defp handle({:DOWN, _, _, client, _}, %{client: client} = state), do: halt(state)
   defp handle(_late_answer_of_an_encoder, state), do: relay(state)
 
-  # Takes only the items that already wait, which the producer's lead bounds.
-  @spec gather([{:result, term()}], pos_integer()) :: {[{:result, term()}], pos_integer()}
-  defp gather(earlier, bytes) do
-    receive do
-      {:ahead, item, more} -> gather([{:result, item} | earlier], bytes + more)
-    after
-      0 -> {:lists.reverse(earlier), bytes}
+  @typep results :: {newest_first :: [{:result, term()}], bytes :: non_neg_integer()}
+
+  # Takes only the items that already wait, which the producer's lead bounds. They are sent before any encoder runs.
+  @spec gather(term(), pos_integer(), results(), Batch.t(), relay()) :: relay()
+  defp gather(item, bytes, {earlier, earlier_bytes}, batch, state) do
+    case Batch.admit(batch, item, state.encoder) do
+      {:alone, batch} ->
+        send_alone(item, send_results({earlier, earlier_bytes}, %{state | batch: batch}))
+
+      {:joins, batch} ->
+        results = {[{:result, item} | earlier], earlier_bytes + bytes}
+
+        receive do
+          {:ahead, next, next_bytes} -> gather(next, next_bytes, results, batch, state)
+        after
+          0 -> send_results(results, %{state | batch: batch})
+        end
     end
   end
 
-  @spec send_results([{:result, term()}], pos_integer(), relay()) :: relay()
-  defp send_results(results, bytes, %{client: client} = state) do
+  @spec send_alone(term(), relay()) :: relay()
+  defp send_alone(item, state) do
+    {encoded, encoder} = encode(item, state.client, state.encoder)
+    state = %{state | encoder: encoder, batch: Batch.note(state.batch, encoded === item)}
+    send_results({[{:result, encoded}], Credit.cost(encoded)}, state)
+  end
+
+  @spec send_results(results(), relay()) :: relay()
+  defp send_results({[], _}, state), do: state
+
+  defp send_results({results, bytes}, %{client: client} = state) do
     case results do
       [result] -> send(client, result)
-      _ -> send(client, {:"$batch", results})
+      _ -> send(client, {:"$batch", :lists.reverse(results)})
     end
 
     %{state | credit: Credit.spend(state.credit, bytes, client)}
@@ -231,12 +243,6 @@ defmodule Beamgate.Service.Runtime.Producer do
 
   # Only a gateway that can read encoded items names an encoder (E-2364). It loads that module when it first gets a struct.
   @typep encoder :: {module(), state :: term()} | nil
-
-  @spec encode(term(), relay()) :: {term(), relay()}
-  defp encode(item, state) do
-    {encoded, encoder} = encode(item, state.client, state.encoder)
-    {encoded, %{state | encoder: encoder, batch: Batch.note(state.batch, encoded === item)}}
-  end
 
   @spec encode(term(), pid(), encoder()) :: {term(), encoder()}
   defp encode(item, _, nil), do: {item, nil}
