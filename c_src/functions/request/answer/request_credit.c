@@ -9,6 +9,7 @@
 #include "request_credit.h"
 
 #include "request_backlog.h"
+#include "request_send_queue.h"
 
 enum {
     WINDOW_BYTES = 256 * 1024, /* enough to keep a quick reader busy while a request for credit is under way */
@@ -101,28 +102,12 @@ int credit_note_queued(const struct request *r, struct slice msg)
     return settle(r, asked.pid);
 }
 
-static void shorten_queue(struct request *r, bool is_short)
-{
-    const struct client_ops *client = &r->gw->o.client;
-    r->stream.has_short_queue = is_short;
-    if (client->shorten_queue)
-        client->shorten_queue(client->ctx, r->channel, is_short);
-}
-
-void credit_end(struct request *r)
-{
-    if (r->stream.has_short_queue)
-        shorten_queue(r, false);
-}
-
 int credit_answer(struct request *r, struct slice msg)
 {
     struct credit_request asked;
     if (!read_request(msg, &asked))
         return BG_OK;
-    /* This is repeated for each request, since the end of the client's other stream may have undone it. */
-    if (is_on(r->gw->o.set.short_stream_queue))
-        shorten_queue(r, true);
+    send_queue_note_credit(r);
     if (!r->backlog)
         return grant(r, asked.pid, asked.bytes);
     backlog_credit(r)->queued -= asked.bytes;

@@ -16,7 +16,5 @@ int credit_answer(struct request *r, struct slice msg) MUST_CHECK;
 /* Takes a message that has just joined the backlog. If it asks for credit, it may get that before its turn (E-7600).
  * Returns as credit_answer(). */
 int credit_note_queued(const struct request *r, struct slice msg) MUST_CHECK;
-/* Called when a stream ends. Gives its client the kernel's usual queue again (E-7602). */
-void credit_end(struct request *r);
 
 #endif

@@ -12,8 +12,8 @@
 #include "../admission/request_admit.h"
 #include "../admission/request_order.h"
 #include "../answer/request_backlog.h"
-#include "../answer/request_credit.h"
 #include "../answer/request_large.h"
+#include "../answer/request_send_queue.h"
 #include "../nodes/request_balance.h"
 #include "../nodes/request_client_queue.h"
 #include "../nodes/request_renewal.h"
@@ -156,7 +156,7 @@ static void end_for_client(struct request *r)
     if (request_has_stream(r)) {
         gw->o.stream.close(gw->o.stream.ctx, r->stream.process);
         timer_disarm(gw->o.timers, &r->stream.timeout);
-        credit_end(r);
+        send_queue_restore(r);
         r->stream = (struct request_stream){0};
         backlog_forget(r);
     }

@@ -339,7 +339,20 @@ static void a_batch_stands_for_its_messages(void **state) /* E-7601 */
     assert_int_equal(w->streams, 0);
 }
 
-static bool is_queue_short;
+static bool is_queue_short, is_client_behind;
+
+static bool tell_behind(void *ctx, handle_t channel)
+{
+    (void)ctx;
+    (void)channel;
+    return is_client_behind;
+}
+
+static void sweep_twice(struct fake_world *w)
+{
+    for (int i = 0; i < 2; i++)
+        timers_run(&w->timers, w->timers.now_us + 2000000, 100);
+}
 
 static void note_queue(void *ctx, handle_t channel, bool is_short)
 {
@@ -352,6 +365,7 @@ static void with_short_queue(struct gateway_options *o)
 {
     o->set.short_stream_queue = TOGGLE_ON;
     o->client.shorten_queue = note_queue;
+    o->client.is_behind = tell_behind;
 }
 
 static void the_queue_is_short_only_during_an_export(void **state) /* E-7602 */
@@ -359,10 +373,23 @@ static void the_queue_is_short_only_during_an_export(void **state) /* E-7602 */
     struct fake_world *w = *state;
     fake_world_fini(w);
     fake_world_init(w, with_short_queue);
-    calls(w, "feed", ", response_type: :stream", "1");
+    const char *credit = "{:\"$credit\", :relay, 131072}";
+    calls(w, "feed", ", response_type: :stream, timeout: 60000", "1");
+    sends(w, credit);
+    sweep_twice(w);
+    sends(w, credit);
+    assert_false(is_queue_short); /* a subscription asks rarely */
+    sends(w, credit);
+    assert_true(is_queue_short);
+    is_client_behind = true;
     sends(w, "{:result, 2}");
-    assert_false(is_queue_short);
-    sends(w, "{:\"$credit\", :relay, 131072}");
+    sweep_twice(w);
+    assert_true(is_queue_short); /* an export waits for its client */
+    is_client_behind = false;
+    sweep_twice(w);
+    assert_false(is_queue_short); /* it rests */
+    sends(w, credit);
+    sends(w, credit);
     assert_true(is_queue_short);
     sends(w, ":complete");
     assert_false(is_queue_short);
