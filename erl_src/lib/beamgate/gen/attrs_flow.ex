@@ -5,7 +5,7 @@ defmodule Beamgate.Gen.AttrsFlow do
   # The walk computes a rough value for each expression. `attrs` may be bound to a variable, passed to a function of the
   # application, and cast with a constant list. Any other use makes the function unclear.
 
-  alias Beamgate.Gen.{Casts, DebugInfo, EctoCalls}
+  alias Beamgate.Gen.{Casts, DebugInfo, EctoCalls, ParamsReader}
 
   @max_depth 12
 
@@ -28,8 +28,14 @@ defmodule Beamgate.Gen.AttrsFlow do
   def follow(module, name, arguments, schema) do
     walk = %__MODULE__{schema: schema, folders: [folder(module), folder(schema)]}
     {_, %{casts: casts}} = enter({module, name}, arguments, walk)
-    function = Exception.format_mfa(module, name, length(arguments))
-    if Casts.ever(casts) ++ casts.nested == [], do: Casts.give_up(casts, "#{function} casts no field"), else: casts
+    function = {module, name, length(arguments)}
+    reader = ParamsReader.find(function, &(own?(&1, walk) and not repo?(&1)))
+
+    cond do
+      reader -> Casts.give_up(casts, "#{label(reader)} reads the changeset's params")
+      Casts.ever(casts) ++ casts.nested == [] -> Casts.give_up(casts, "#{label(function)} casts no field")
+      true -> casts
+    end
   end
 
   ## Expressions
@@ -96,21 +102,18 @@ defmodule Beamgate.Gen.AttrsFlow do
   defp eval({{:., _, [module, name]}, _, arguments}, walk) when is_atom(module),
     do: call({module, name}, arguments, walk)
 
-  defp eval({{:., _, [map, field]}, _, []}, walk), do: {:unknown, read_fields([field], consume(map, walk))}
+  defp eval({{:., _, [map, _field]}, _, []}, walk), do: {:unknown, consume(map, walk)}
 
-  # A function with defaults calls its longest form in this way.
-  defp eval({:super, meta, arguments}, %{stack: [{module, name, _} | _]} = walk) do
-    {_kind, name} = Keyword.get(meta, :super, {:def, name})
-    call({module, name}, arguments, walk)
-  end
+  defp eval({:super, meta, arguments}, %{stack: [{module, name, _} | _]} = walk),
+    do: call({module, DebugInfo.super_name(meta, name)}, arguments, walk)
 
   defp eval({name, _, arguments}, %{stack: [{module, _, _} | _]} = walk) when is_atom(name) do
-    arity = length(arguments)
-    is_syntax = Macro.special_form?(name, arity) or Macro.operator?(name, arity) or name == :.
-    if is_syntax, do: compound(arguments, walk), else: call({module, name}, arguments, walk)
+    if DebugInfo.syntax?(name, length(arguments)),
+      do: compound(arguments, walk),
+      else: call({module, name}, arguments, walk)
   end
 
-  defp eval({function, _, arguments}, walk), do: compound([function | arguments], walk)
+  defp eval({function, _, arguments}, walk), do: call({:erlang, :apply}, [function, arguments], walk)
   defp eval({left, right}, walk), do: compound([left, right], walk)
   defp eval(atom, walk) when is_atom(atom), do: {{:one_of, [atom]}, walk}
   defp eval(list, walk) when is_list(list), do: list(list, walk)
@@ -161,13 +164,6 @@ defmodule Beamgate.Gen.AttrsFlow do
 
   @spec made_from([value()]) :: value()
   defp made_from(values), do: if(:record in values, do: :record, else: :unknown)
-
-  # A changeset keeps `attrs` in its field `params`.
-  @spec read_fields([term()], walk()) :: walk()
-  defp read_fields(fields, walk) do
-    is_column = :params in walk.schema.__schema__(:fields)
-    if :params in fields and not is_column, do: give_up(walk, "reads the changeset's params"), else: walk
-  end
 
   ## Clauses
 
@@ -220,9 +216,8 @@ defmodule Beamgate.Gen.AttrsFlow do
   defp bind(_pattern, :attrs, walk), do: give_up(walk, "matches attrs against a pattern")
 
   defp bind(pattern, value, walk) do
-    keys = for {:%{}, _, pairs} <- Macro.prewalker(pattern), {key, _} <- pairs, do: key
     new = Map.new(DebugInfo.variables(pattern), &{&1, made_from([value])})
-    read_fields(keys, %{walk | variables: Map.merge(new, walk.variables)})
+    %{walk | variables: Map.merge(new, walk.variables)}
   end
 
   ## Calls
@@ -281,6 +276,11 @@ defmodule Beamgate.Gen.AttrsFlow do
     end
   end
 
+  defp library({:erlang, :apply}, arguments, walk) do
+    reason = "passes the record to a function that is chosen at run time"
+    {:unknown, if(List.last(arguments) == :record, do: give_up(walk, reason), else: walk)}
+  end
+
   defp library({:erlang, :is_map}, [:attrs], walk), do: {:unknown, walk}
 
   defp library({:erlang, operator}, [{:one_of, _} = left, {:one_of, _} = right], walk) when operator in [:++, :--] do
@@ -292,7 +292,6 @@ defmodule Beamgate.Gen.AttrsFlow do
     if :attrs in arguments do
       {made_from(arguments), give_up(walk, describe_use(function, length(arguments)))}
     else
-      walk = read_fields(for({:one_of, [key]} <- arguments, :record in arguments, do: key), walk)
       value = if function == {Ecto, :build_assoc}, do: :record, else: made_from(arguments)
       {value, %{walk | casts: EctoCalls.record(walk.casts, function, arguments, walk.schema)}}
     end
@@ -310,8 +309,10 @@ defmodule Beamgate.Gen.AttrsFlow do
   defp describe_use({module, name}, arity), do: "passes attrs to #{Exception.format_mfa(module, name, arity)}"
 
   @spec give_up(walk(), String.t()) :: walk()
-  defp give_up(%{stack: [{module, name, arity} | _]} = walk, what),
-    do: %{walk | casts: Casts.give_up(walk.casts, "#{Exception.format_mfa(module, name, arity)} #{what}")}
+  defp give_up(walk, what), do: %{walk | casts: Casts.give_up(walk.casts, "#{label(hd(walk.stack))} #{what}")}
+
+  @spec label(mfa()) :: String.t()
+  defp label({module, name, arity}), do: Exception.format_mfa(module, name, arity)
 
   @spec repo?(module()) :: boolean()
   defp repo?(module), do: Code.ensure_loaded?(module) and function_exported?(module, :__adapter__, 0)

@@ -17,6 +17,14 @@ defmodule Beamgate.Gen.DebugInfo do
     end
   end
 
+  @doc "Tells whether what looks like a local call is a special form or an operator."
+  @spec syntax?(atom(), arity()) :: boolean()
+  def syntax?(name, arity), do: Macro.special_form?(name, arity) or Macro.operator?(name, arity) or name in [:., :->]
+
+  @doc "Returns the function that a `super` calls. A function with defaults calls its longest form in this way."
+  @spec super_name(keyword(), caller :: atom()) :: atom()
+  def super_name(meta, caller), do: elem(Keyword.get(meta, :super, {:def, caller}), 1)
+
   @doc "Returns the variables in a piece of code. A name that is bound again gets another version."
   @spec variables(Macro.t()) :: [{name :: atom(), version :: integer() | nil}]
   def variables(code),

@@ -3,22 +3,47 @@ defmodule Beamgate.Gen.Migrations do
   # Reads what the project's migrations say about a table's columns, since an Ecto schema does not tell (F-7303).
   # It parses the files, and so does not see SQL or names that are computed.
 
+  alias Beamgate.Gen.Source
+
   @typedoc "One `add` or `modify`."
   @type change :: {column :: atom(), type :: Macro.t(), options :: keyword(Macro.t())}
 
-  @doc "Returns the changes of this table's columns, oldest first."
+  @doc "Returns the changes of this table's columns, oldest first, under the names that they have today."
   @spec read(String.t()) :: [change()]
   def read(table) do
-    for root <- ["priv", "apps/*/priv"],
-        file <- Path.wildcard("#{root}/*/migrations/**/*.exs"),
-        {:ok, text} <- [File.read(file)],
-        String.valid?(text) and text =~ table,
-        {:ok, tree} <- [Code.string_to_quoted(text)],
-        {_create_or_alter, _, [{:table, _, [name | _]}, [do: block]]} <- Macro.prewalker(without_rollback(tree)),
-        table_name(name) == table,
-        {verb, _, [column, type | options]} when verb in [:add, :add_if_not_exists, :modify] <- Macro.prewalker(block),
-        do: {column, type, literal(options)}
+    tables =
+      for root <- ["priv", "apps/*/priv"],
+          file <- Path.wildcard("#{root}/*/migrations/**/*.exs"),
+          {:ok, tree} <- [Source.quoted(file)],
+          {command, _, [{:table, _, [name | _]} | arguments]} <- Macro.prewalker(without_rollback(tree)),
+          reduce: %{} do
+        tables -> migrate(tables, table_name(name), command, arguments)
+      end
+
+    Map.get(tables, table, [])
   end
+
+  @spec migrate(tables, String.t(), Macro.t(), [Macro.t()]) :: tables when tables: %{String.t() => [change()]}
+  defp migrate(tables, table, _create_or_alter, [[do: block]]) do
+    changes =
+      for {verb, _, [column, type | options]} when verb in [:add, :add_if_not_exists, :modify] <-
+            Macro.prewalker(block),
+          do: {column, type, literal(options)}
+
+    Map.update(tables, table, changes, &(&1 ++ changes))
+  end
+
+  defp migrate(tables, table, :rename, [[to: {:table, _, [new | _]}]]) do
+    {changes, others} = Map.pop(tables, table, [])
+    Map.put(others, table_name(new), changes)
+  end
+
+  defp migrate(tables, table, :rename, [old, [to: new]]) do
+    rename = fn {column, type, options} -> {if(column == old, do: new, else: column), type, options} end
+    Map.update(tables, table, [], &Enum.map(&1, rename))
+  end
+
+  defp migrate(tables, _table, _command, _arguments), do: tables
 
   @doc "Returns each table and column that this column has been made to refer to."
   @spec references([change()], atom()) :: [{String.t(), atom()}]

@@ -20,7 +20,7 @@ defmodule Beamgate.Gen.Parent do
           context: Context.t() | nil
         }
 
-  @doc "Finds the parent behind a key of the child's schema. `scope` is an entry of the application's `:scopes`."
+  @doc "Finds the parent behind a key of the child's schema. `scope` is that of `Beamgate.Gen.Resource`."
   @spec find(module(), atom(), keyword() | nil, [Migrations.change()]) :: t()
   def find(child, key, scope, columns) do
     with {schema, id} <- declared(child, key) || migrated(columns, key),
@@ -35,7 +35,8 @@ defmodule Beamgate.Gen.Parent do
   @spec scoped_context(module(), keyword()) :: Context.t() | nil
   defp scoped_context(schema, scope) do
     context = Context.find(schema, [scope[:module]])
-    if context && Context.scoped_getter?(context, schema, scope), do: context
+    may_need_team = Enum.any?(scope[:other_teams], &(&1 in schema.__schema__(:fields)))
+    if context && !may_need_team && Context.scoped_getter?(context, schema, scope), do: context
   end
 
   @spec declared(module(), atom()) :: {module(), atom()} | nil

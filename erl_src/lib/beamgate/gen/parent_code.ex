@@ -36,8 +36,7 @@ defmodule Beamgate.Gen.ParentCode do
   # Returns nil unless the function has one plain clause, which builds the schema's struct.
   @spec copy(Resource.t(), [Parent.t()]) :: String.t() | nil
   defp copy(%{context: %{module: module, calls: %{create: %{name: name} = create}}} = resource, parents) do
-    with {:ok, text} <- File.read("#{module.module_info(:compile)[:source]}"),
-         {:ok, tree} <- Code.string_to_quoted(text),
+    with {:ok, tree} <- Source.quoted("#{module.module_info(:compile)[:source]}"),
          [_] <- Source.clauses(tree, name),
          [{head, body}] <- for({:def, _, [{^name, _, head}, [do: body]]} <- Macro.prewalker(tree), do: {head, body}),
          {scope, [attrs]} <- head |> Enum.map(&without_default/1) |> Enum.split(if create.takes_scope, do: 1, else: 0),

@@ -7,7 +7,10 @@ defmodule Beamgate.Gen.Resource do
   @enforce_keys [:schema, :context, :fields, :writes, :scope, :scoped, :login, :target, :name]
   defstruct @enforce_keys
 
-  @typedoc "`scope` is an entry of the application's `:scopes`. Unless it is `scoped`, nobody may call."
+  @typedoc """
+  `scope` is an entry of the application's `:scopes`, with the further key `other_teams`: the `schema_key`s of the teams
+  that this module does not put into its scope. Unless the resource is `scoped`, nobody may call.
+  """
   @type t :: %__MODULE__{
           schema: module(),
           context: Context.t(),
@@ -27,6 +30,7 @@ defmodule Beamgate.Gen.Resource do
     context = Context.find!(schema, Enum.map(scopes, & &1[:module]))
     scope = scope!(app, context, schema, scope_name)
     login = Login.read(app, scope)
+    scope = scope && Keyword.put(scope, :other_teams, other_teams(scopes, scope, login))
     {target, name} = names(app, login, schema, context)
     fields = Fields.read!(schema, Enum.map(scopes, & &1[:schema_key]) -- schema.__schema__(:primary_key))
 
@@ -41,6 +45,12 @@ defmodule Beamgate.Gen.Resource do
       target: target,
       name: name
     }
+  end
+
+  @spec other_teams([keyword()], keyword(), Login.t()) :: [atom()]
+  defp other_teams(scopes, scope, login) do
+    loaded = [login.user, hd(scope[:access_path])]
+    for other <- scopes, other[:module] == scope[:module], hd(other[:access_path]) not in loaded, do: other[:schema_key]
   end
 
   @spec writes(Context.t(), module(), Fields.t(), keyword() | nil) :: [{:create | :update, Write.t()}]

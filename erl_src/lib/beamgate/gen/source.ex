@@ -23,9 +23,15 @@ defmodule Beamgate.Gen.Source do
 
   @doc "Parses a file. Each literal becomes `{:__block__, meta, [literal]}`, so that it has a line and a column too."
   @spec parse(String.t()) :: {:ok, Macro.t()} | {:error, term()}
-  def parse(text) do
+  def parse(text), do: parse(text, columns: true, token_metadata: true, literal_encoder: &{:ok, {:__block__, &2, [&1]}})
+
+  @doc "Reads a file as ordinary quoted code, whose literals are not wrapped."
+  @spec quoted(Path.t()) :: {:ok, Macro.t()} | {:error, term()}
+  def quoted(path), do: with({:ok, text} <- File.read(path), do: parse(text, []))
+
+  @spec parse(String.t(), keyword()) :: {:ok, Macro.t()} | {:error, term()}
+  defp parse(text, options) do
     quiet = if Version.match?(System.version(), ">= 1.16.0"), do: [emit_warnings: false], else: [warnings: false]
-    options = [columns: true, token_metadata: true, literal_encoder: &{:ok, {:__block__, &2, [&1]}}]
     if String.valid?(text), do: Code.string_to_quoted(text, quiet ++ options), else: {:error, :not_utf8}
   end
 

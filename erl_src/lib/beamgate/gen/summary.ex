@@ -18,7 +18,7 @@ defmodule Beamgate.Gen.Summary do
       written(resource),
       for(
         %{key: key} = parent <- Resource.parents(resource),
-        do: "create takes #{key}, and refuses anybody but the owner of that #{parent.context.one}."
+        do: "create takes #{key}, and checks that #{parent.context.one}'s #{resource.scope[:schema_key]}."
       ),
       resource.fields.notes,
       uncast(resource),
@@ -187,7 +187,7 @@ defmodule Beamgate.Gen.Summary do
     do: " Expected a belongs_to or a migration that names its schema, but found none. Write its getter yourself."
 
   defp parent_advice(%{context: nil, schema: schema}),
-    do: " Expected a getter of #{inspect(schema)} that checks the scope, but found none. Write one."
+    do: " Expected a getter of #{inspect(schema)} that checks this module's scope, but found none. Write one."
 
   defp parent_advice(_), do: ""
 

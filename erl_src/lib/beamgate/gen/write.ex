@@ -20,7 +20,7 @@ defmodule Beamgate.Gen.Write do
           missing: [atom()]
         }
 
-  @doc "Reads the context's function for this action. `scope` is an entry of the application's `:scopes`."
+  @doc "Reads the context's function for this action. `scope` is that of `Beamgate.Gen.Resource`."
   @spec read(:create | :update, Context.t(), module(), Fields.t(), keyword() | nil) :: t()
   def read(action, context, schema, fields, scope) do
     %{name: name, takes_scope: takes_scope} = context.calls[action]

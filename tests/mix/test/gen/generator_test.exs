@@ -205,6 +205,7 @@ defmodule Shop.GeneratorTest do
         {"casts terms, which", "cast(item, attrs, [:title, :terms])"},
         {"casts attrs into another", "cast(%Shop.Notes.Note{}, attrs, [:title]); cast(item, attrs, [:body])"},
         {"reads the changeset", "item |> cast(attrs, @texts) |> Map.fetch!(:params)"},
+        {"passes the record to a function", "scope.hooks.before_save(cast(item, attrs, @texts))"},
         {"casts no field", "{:ok, item}"}
       ] do
     test "F-7302: only create is closed if it #{reason}" do
@@ -230,6 +231,23 @@ defmodule Shop.GeneratorTest do
     end
   end
 
+  test "F-7302: a read of the changeset's params closes create, however the reader is reached" do
+    helpers = """
+    def tag(%{params: params} = set), do: put_change(set, :body, params["tags"])
+
+    defmodule Tags do
+      @compile {:debug_info, true}
+      def tag(set), do: set.params["tags"]
+    end
+    """
+
+    for reader <- ["&tag/1", "&__MODULE__.Tags.tag/1", "fn set -> __MODULE__.Tags.tag(set) end"] do
+      resource = items("Changeset.prepare_changes(cast(item, attrs, @texts), #{reader})", helpers: helpers)
+      assert {allow(resource, :create), allow(resource, :update)} == {":nobody", ":any_authenticated"}
+      assert Summary.of_new(resource) =~ "tag/1 reads the changeset's params"
+    end
+  end
+
   @with_parent "item |> cast(attrs, [:title, :note_id]) |> validate_required([:note_id])"
 
   test "F-7303: create loads a required parent through the scope, and update cannot change it" do
@@ -244,19 +262,21 @@ defmodule Shop.GeneratorTest do
     assert module(items(String.replace(@with_parent, ":title, ", ""))) =~ "def create(scope, note_id) do"
   end
 
-  test "F-7303: a parent whose getter lacks or ignores the scope opens nothing" do
+  test "F-7303: a parent whose getter lacks the scope, ignores it or may need a team opens nothing" do
     compile("""
     defmodule Public do
       @compile {:debug_info, true}
       defmodule Page, do: use(Shop.Schema, source: "pages", fields: [user_id: :id])
       def get_page!(%Shop.Accounts.Scope{} = _scope, id), do: id
+      defmodule Chore, do: use(Shop.Schema, source: "chores", fields: [user_id: :id, org_id: :id])
+      def get_chore!(%Shop.Accounts.Scope{} = scope, id), do: {scope, id}
     end
     """)
 
-    for parent <- ["Shop.Notes.Draft", "Public.Page"] do
+    for parent <- ["Shop.Notes.Draft", "Public.Page", "Public.Chore"] do
       resource = items(@with_parent, parent: parent)
       assert allow(resource, :create) == ":nobody"
-      assert Summary.of_new(resource) =~ "Expected a getter of #{parent} that checks the scope"
+      assert Summary.of_new(resource) =~ "Expected a getter of #{parent} that checks this module's scope"
     end
   end
 
@@ -285,6 +305,14 @@ defmodule Shop.GeneratorTest do
     assert module(items(cast, migration: "#{strict}def down do #{relaxed} end")) =~ "def create(scope, note_id, attrs)"
     assert module(items(cast, migration: strict <> relaxed)) =~ "def create(scope, attrs)"
     assert allow(items("cast(item, attrs, @texts)", migration: strict), :create) == ":nobody"
+
+    renamed = """
+    create table(:things) do add :memo_id, references(:notes), null: false end
+    rename table(:things), :memo_id, to: :note_id
+    rename table(:things), to: table(:items)
+    """
+
+    assert module(items(cast, migration: renamed)) =~ "def create(scope, note_id, attrs)"
   end
 
   test "F-7305: a module that is generated again keeps its service's name" do
