@@ -9,7 +9,7 @@
 #   ROUNDS=5     of the cases budget and compare
 #   BASELINE=path/to/beamgate   another program, which the cases compare, edge, gen_api and overload measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
-#                start broadcast tls crowds edge large workers wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys moves states releases phoenix pages
+#                start broadcast tls crowds edge large workers one_worker wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys moves states releases phoenix pages
 #   ONLY=costs      measures and rewrites each row under Costs in docs/performance.md
 #   ONLY=performance   does that, and then measures all else on that page
 #   ONLY=wide       needs a git clone, and runs only when it is named
@@ -37,7 +37,7 @@ warmup=${warmup:-1}
 repeat=${REPEAT:-1}
 rounds=${quick:+1}
 rounds=${rounds:-${ROUNDS:-5}}
-only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys phoenix pages}
+only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth start broadcast tls crowds edge workers one_worker wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys phoenix pages}
 if [ "$only" = costs ] || [ "$only" = performance ]; then
     export PUBLISH=1 MAIN_ROWS=1 PART="^a (small )?page( with TLS)?$|LiveViews" BROWSERS="${BROWSERS:-2000}"
     [ "$only" = costs ] || only="deploys overload wake_ups scale"
@@ -545,6 +545,10 @@ fi
 if wants batch; then
     echo
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/batch.js" || die "case batch failed"
+fi
+if wants one_worker; then
+    echo
+    BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/one_worker.js" || die "case one_worker failed"
 fi
 if wants fleet; then
     echo
