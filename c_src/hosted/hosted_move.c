@@ -193,6 +193,14 @@ static void queue_lost(struct hosted_client *c, bool was_parting)
     }
 }
 
+/* was_parting is false if Phoenix has ended the client's socket unasked. */
+static bool must_await_shutdown(const struct node_stop *stop, const struct hosted_path *host, bool was_parting)
+{
+    const struct turn_queue *q = stop_find_queue(stop, host);
+    const bool keeps_drainer_pace = q && !move_batches_take_all(&q->batches);
+    return timer_armed(&stop->shutdown) && (was_parting || (app_has_successor(host) && !keeps_drainer_pace));
+}
+
 /* A client that has had no turn gets one now if the backlog has room, so that it sends nothing more in vain. */
 static void await_shutdown(struct hosted_client *c, struct node_stop *stop)
 {
@@ -229,7 +237,7 @@ void client_lose_node(struct hosted_client *c)
         queue_close(c);
         return;
     }
-    if (stop && stop_holds_back(stop, c->x.host, was_parting))
+    if (stop && must_await_shutdown(stop, c->x.host, was_parting))
         await_shutdown(c, stop);
     else
         queue_lost(c, was_parting);

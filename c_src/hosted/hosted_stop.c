@@ -11,13 +11,6 @@
 
 enum { TICK_US = 10000, CLIENTS_AT_ONCE = 500 };
 
-struct turn_queue {
-    struct turn_queue *next;
-    struct hosted_path *host;
-    struct list clients;
-    struct move_batches batches;
-};
-
 static struct timers *timers_of(const struct node_stop *stop)
 {
     return stop->node->app->h->o.timers;
@@ -45,18 +38,10 @@ static struct move_batches batches_of(const struct node_stop *stop, const struct
         .size = pace.batch, .interval_us = pace.interval_us, .channels = pace.channels, .next_us = stop->since_us};
 }
 
-static struct turn_queue *find_queue(const struct node_stop *stop, const struct hosted_path *host)
-{
-    struct turn_queue *q = stop->queues;
-    while (q && q->host != host)
-        q = q->next;
-    return q;
-}
-
 /* Returns NULL without memory. */
 static struct turn_queue *queue_of(struct node_stop *stop, struct hosted_path *host)
 {
-    struct turn_queue *q = find_queue(stop, host);
+    struct turn_queue *q = stop_find_queue(stop, host);
     if (q)
         return q;
     q = malloc(sizeof(*q));
@@ -218,13 +203,6 @@ static void on_tick(struct timer *t)
 }
 
 /* ---- the application's end ---- */
-
-bool stop_holds_back(const struct node_stop *stop, const struct hosted_path *host, bool was_parting)
-{
-    const struct turn_queue *q = find_queue(stop, host);
-    const bool keeps_drainer_pace = q && !move_batches_take_all(&q->batches);
-    return timer_armed(&stop->shutdown) && (was_parting || (app_has_successor(host) && !keeps_drainer_pace));
-}
 
 static void release_drained(struct node_stop *stop)
 {

@@ -36,6 +36,14 @@ struct move {
     bool is_announced; /* whether it has had the event `moved` for this move */
 };
 
+/* The clients of one socket that await their turn. Only hosted_stop.c writes it. */
+struct turn_queue {
+    struct turn_queue *next;
+    struct hosted_path *host;
+    struct list clients;
+    struct move_batches batches;
+};
+
 /* A node that waits for its clients. hosted_stop.c owns it, and hosted_move.c links the clients. */
 struct node_stop {
     struct app_node *node;
@@ -56,11 +64,16 @@ struct node_stop {
 
 /* ---- hosted_stop.c ---- */
 
+/* Returns the queue of that socket, or NULL. */
+static inline struct turn_queue *stop_find_queue(const struct node_stop *stop, const struct hosted_path *host)
+{
+    struct turn_queue *q = stop->queues;
+    while (q && q->host != host)
+        q = q->next;
+    return q;
+}
 /* Takes a question of the waiting node. Returns whether it must wait on for clients. */
 bool stop_awaits_clients(struct app_node *n, const struct hosted_wait *wait);
-/* Tells whether a client of that socket that loses its node now must wait for the application's end. was_parting is
- * false if Phoenix has ended its socket unasked. */
-bool stop_holds_back(const struct node_stop *stop, const struct hosted_path *host, bool was_parting);
 /* Ends or shortens the wait of the clients in CLIENT_AWAITING_SHUTDOWN. */
 void stop_take_shutdown_step(struct node_stop *stop, enum shutdown_step step);
 /* Frees n->stop, if there is one, after the node has lost its clients. */
