@@ -47,7 +47,8 @@ describe_now(Endpoint) ->
               andalso not erlang:function_exported(Endpoint, '__sockets__', 0),
     Runs = is_pid(whereis(Endpoint)) andalso running_option(Endpoint, otp_app) =/= nil,
     try not IsOther andalso Runs andalso not stopping() andalso description(Endpoint) of
-        false when IsOther -> {error, text([inspect(Endpoint), " is no Phoenix endpoint; only those can be served"])};
+        false when IsOther ->
+            {error, text([inspect(Endpoint), " is not a Phoenix endpoint; name a module that uses Phoenix.Endpoint"])};
         false -> {error, <<"its endpoint does not run">>};
         Description -> {ok, Description}
     catch Kind:Reason -> {error, text("its endpoint cannot be described: ~0tP", [{Kind, Reason}, 12])}

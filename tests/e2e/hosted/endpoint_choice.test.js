@@ -335,7 +335,7 @@ describe("the choice of an endpoint", () => {
     assert.equal(await served(gateway), "Shop.Endpoint");
 
     const other = await separate([name], "endpoint: Umbrella.Listening");
-    await other.waitLine(/Umbrella.Listening is no Phoenix endpoint/);
+    await other.waitLine(/Umbrella.Listening is not a Phoenix endpoint/);
     await end(gateway, other, node);
   });
 
