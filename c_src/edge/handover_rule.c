@@ -9,7 +9,7 @@
 #define LOOK_MIN_US UINT64_C(20000)
 #define LOOK_MAX_US UINT64_C(500000)
 #define NOTICE_US UINT64_C(3000000)
-#define GATHER_US UINT64_C(1700000) /* twice the time for which a stop waits after its last work (P-4240) */
+#define GATHER_US UINT64_C(6200000) /* phoenix.js buffers a push for 10 s, and must also connect and join in them */
 #define STOP_PATIENCE_US UINT64_C(3000000)
 
 static uint64_t at_most(uint64_t value, uint64_t bound)
@@ -48,10 +48,10 @@ static uint64_t unsent_calls_end_us(const struct handover_times *t)
     return patience_end_us(t) + t->patience_us;
 }
 
-/* A client waits for the last replies to the others. But it buffers its pushes, so a long request must not keep it. */
+/* A client waits for the others' streams and replies. But it buffers its pushes, so a long request must not keep it. */
 static uint64_t gather_end_us(const struct handover_facts *f)
 {
-    return at_most(last_replies_end_us(&f->times) + GATHER_US, f->stop.gather_until_us);
+    return at_most(f->times.begun_us + GATHER_US, f->stop.gather_until_us);
 }
 
 /* A client with a long request is looked at less and less often. */

@@ -12,6 +12,7 @@
 #define STOP STOP_WITH(3000)
 #define OLD_STOP STOP_WITH(3600000)
 #define RUN_STOP .is_stopping = true, .stop = {MS(3500), MS(3000), MS(875), MS(5250), true}
+#define LONG_RUN_STOP .is_stopping = true, .stop = {MS(12000), MS(3000), MS(3000), MS(18000), true}
 #define OLD_RUN_STOP .is_stopping = true, .stop = {MS(3500), MS(3000), MS(875), 0, false}
 #define CHANNEL .has_application = true, .has_application_channels = true
 #define VIEW .has_application = true, .has_live_views = true
@@ -107,19 +108,22 @@ static const struct {
     {"run: an idle channel (P-7211)", {RUN_STOP, AT(0, STAYING), CHANNEL}, {DO(KEEPING_ORDER, BEGIN, 875)}},
     {"run: it waits for the others",
      {RUN_STOP, RUN_BEGUN, AT(200, ANNOUNCED), CHANNEL},
-     {DO(ANNOUNCED, WAIT, 3200), RELEASES}},
-    {"run: they take too long",
+     {DO(ANNOUNCED, WAIT, 5250), RELEASES}},
+    {"run: another client's stream has just timed out",
      {RUN_STOP, RUN_BEGUN, AT(3200, ANNOUNCED), CHANNEL},
+     {DO(ANNOUNCED, WAIT, 5250), RELEASES}},
+    {"run: they take too long",
+     {RUN_STOP, RUN_BEGUN, AT(5250, ANNOUNCED), CHANNEL},
      {DO(ANNOUNCED, CLOSE, 0), RELEASES}},
-    {"run: a longer patience",
-     {RUN_STOP, .times.patience_us = MS(2000), AT(3200, ANNOUNCED), CHANNEL},
-     {DO(ANNOUNCED, WAIT, 4700), RELEASES}},
+    {"run: a longer timeout",
+     {LONG_RUN_STOP, BEGUN, AT(3200, ANNOUNCED), CHANNEL},
+     {DO(ANNOUNCED, WAIT, 6200), RELEASES}},
     {"run: a LiveView, with overlap", {OLD_RUN_STOP, AT(0, STAYING), VIEW}, {DO(REFUSING, CLOSE, 0)}},
     {"run: a LiveView", {RUN_STOP, AT(0, STAYING), VIEW}, {DO(KEEPING_ORDER, BEGIN, 875)}},
-    {"run: it gets no notice", {RUN_STOP, RUN_BEGUN, AT(0, KEEPING_ORDER), VIEW}, {DO(CLOSING, WAIT, 3200), RELEASES}},
+    {"run: it gets no notice", {RUN_STOP, RUN_BEGUN, AT(0, KEEPING_ORDER), VIEW}, {DO(CLOSING, WAIT, 5250), RELEASES}},
     {"run: its next event",
      {RUN_STOP, RUN_BEGUN, AT(100, CLOSING), VIEW, .awaits_reply = true},
-     {DO(CLOSING, WAIT, 3200), RELEASES}},
+     {DO(CLOSING, WAIT, 5250), RELEASES}},
     {"run: only calls", {RUN_STOP, AT(0, STAYING), .has_application = true}, {DO(REFUSING, CLOSE, 0)}},
     {"run: a late batch",
      {RUN_STOP, RUN_BEGUN, .times.begun_us = MS(4000), AT(4200, ANNOUNCED), CHANNEL},
