@@ -65,13 +65,21 @@ static void queue_arrived(struct node_stop *stop)
     }
 }
 
+/* Clients that wait for the application's end go on together, so only Phoenix can keep a drainer's batches. Those
+ * batches delay the application's end, so the clients of its other sockets would join elsewhere too early. */
+static bool is_left_to_drainers(const struct node_stop *stop)
+{
+    for (const struct turn_queue *q = stop->queues; q && !stop->overlaps; q = q->next)
+        if (!move_batches_take_all(&q->batches))
+            return true;
+    return false;
+}
+
 static enum move_turns turns_of(const struct node_stop *stop, const struct turn_queue *q)
 {
     uint64_t now_us = timers_of(stop)->now_us;
     bool is_time_over = now_us >= stop->turns_end_us || !move_batches_remain(&q->batches, now_us, stop->turns_end_us);
-    /* Clients that wait for the application's end go on together, so only Phoenix can keep a drainer's batches. */
-    bool is_left_to_drainer = !stop->overlaps && !move_batches_take_all(&q->batches);
-    return move_turns(app_has_successor(q->host), is_time_over || is_left_to_drainer);
+    return move_turns(app_has_successor(q->host), is_time_over || is_left_to_drainers(stop));
 }
 
 /* ---- turns ---- */
@@ -120,12 +128,11 @@ static uint64_t count_queued(const struct node_stop *stop)
     return clients;
 }
 
-static const char *hint_for_unwarned(const struct node_stop *stop, const struct turn_queue *q)
+static const char *hint_for_unwarned(const struct node_stop *stop)
 {
-    if (!move_batches_take_all(&q->batches))
-        return "the socket's drainer has several batches; raise its batch_size and let applications[].rejoin_rate set "
-               "the "
-               "pace, or set drain.node_overlap: true if your processes keep no state";
+    if (is_left_to_drainers(stop))
+        return "a socket's drainer has several batches; raise its batch_size and let applications[].rejoin_rate set "
+               "the pace, or set drain.node_overlap: true if your processes keep no state";
     if (stop->has_paused)
         return "stop a node only when its successor is ready";
     return "raise applications[].rejoin_rate to a third of a node's clients, or set drain.node_overlap: true if your "
@@ -135,12 +142,12 @@ static const char *hint_for_unwarned(const struct node_stop *stop, const struct 
 /* A client that has merely joined after the others' turns is not worth a warning. */
 static void warn_of_unwarned(struct node_stop *stop, const struct turn_queue *q)
 {
-    if (pace_allows_turn(stop) && move_batches_take_all(&q->batches) && !stop->has_paused)
+    if (pace_allows_turn(stop) && !is_left_to_drainers(stop) && !stop->has_paused)
         return;
     stop->has_warned = true;
     log_warning("hosted", "some clients of a stopping node cannot be warned in advance, and may lose pushes",
                 "node=%s path=%s clients=%llu hint=\"%s\"", stop->node->at.name, log_text(slice_str(q->host->path)),
-                (unsigned long long)count_queued(stop), hint_for_unwarned(stop, q));
+                (unsigned long long)count_queued(stop), hint_for_unwarned(stop));
 }
 
 static const char *hint_for_missed(const struct node_stop *stop)
@@ -172,7 +179,8 @@ static void warn_of_missed(struct node_stop *stop, const struct turn_queue *q)
 /* Returns how many clients have missed their turn. */
 static uint32_t end_turns(struct node_stop *stop, struct turn_queue *q)
 {
-    enum move_turn turn = move_batches_take_all(&q->batches) ? TURN_MISSED : TURN_NONE;
+    const bool is_left_to_phoenix = !move_batches_take_all(&q->batches) || is_left_to_drainers(stop);
+    enum move_turn turn = is_left_to_phoenix ? TURN_NONE : TURN_MISSED;
     uint32_t missed = 0;
     if (list_empty(&q->clients) || turns_of(stop, q) != TURNS_OVER)
         return 0;
@@ -220,7 +228,7 @@ static void on_shutdown_timeout(struct timer *t)
     release_drained(stop);
 }
 
-/* Of a node's endpoints, the last one to end counts, unless the clients have gone by then. */
+/* Only a node's last endpoint tells of its end, and the clients may have gone by then. */
 void stop_take_shutdown_step(struct node_stop *stop, enum shutdown_step step)
 {
     if (step == SHUTDOWN_APPLICATIONS_ENDED)

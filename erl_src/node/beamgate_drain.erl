@@ -10,7 +10,7 @@
 %% of every release uses it, so whichever runs first waits for all gateways (E-2254).
 -module(beamgate_drain).
 
--export([enlist/3, announce/0, stop/1, await_clients/0, on_signal_event/3]).
+-export([enlist/3, announce/0, stop/1, await_clients/1, on_signal_event/3]).
 -export_type([to_gateway/0, to_node/0]).
 
 %% The gateway answers each question at once. During `finish` it still sends calls that no other node can take.
@@ -139,13 +139,13 @@ drain() ->
     note_silent(await(close, await(finish, [], Deadline), Deadline)).
 
 %% Runs in an endpoint's sentinel, and so just before Phoenix's drainer. The gateways then keep their clients from the
-%% next node until the applications have ended, or for a time that `endpoint_ends` begins.
--spec await_clients() -> ok.
-await_clients() ->
+%% next node until the applications have ended, or for a time that the last endpoint's `endpoint_ends` begins.
+-spec await_clients(IsLastEndpoint :: boolean()) -> ok.
+await_clients(IsLastEndpoint) ->
     Deadline = begin_wait(min(longest_timeout(), ?ENDPOINT_MS)),
     note_silent(await(endpoint_waits, persistent_term:get({?SHARED, silent}, []), Deadline)),
     Gateways = gateways(),
-    notify(endpoint_ends, Gateways),
+    _ = IsLastEndpoint andalso notify(endpoint_ends, Gateways),
     report_applications_end(Gateways).
 
 %% The link's end would tell as much, but older releases of OTP sleep for a second before that. The kernel stops last, and

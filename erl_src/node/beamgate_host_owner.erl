@@ -77,18 +77,31 @@ await_clients(Supervisor) ->
     Waits = get(beamgate_role) =:= sentinel andalso beamgate_host_endpoint:stopping()
         andalso not can_wait_later(Supervisor),
     case Waits andalso application:get_env(beamgate_drain_14329b06, at_endpoint) of
-        {ok, Drain} -> try Drain:await_clients() catch error:undef -> ok end; % Somebody may have removed the module.
-        _ -> ok
+        {ok, Drain} ->
+            IsLast = is_last_endpoint(Supervisor),
+            try Drain:await_clients(IsLast) catch error:undef -> ok end; % Somebody may have removed the module.
+        _ ->
+            ok
     end.
 
 %% Each gateway has a sentinel, and the oldest waits for all of them: by then, all gateways' pages have ended. But in an
 %% endpoint without a web server, the owners stand between the sentinels, and would end their sockets first.
 -spec can_wait_later(Endpoint :: pid()) -> boolean().
-can_wait_later(Endpoint) ->
-    Roles = [Role || {links, Children} <- [process_info(Endpoint, links)],
-                     Child <- Children, is_pid(Child), node(Child) =:= node(), Child =/= self(),
-                     {dictionary, Entries} <- [process_info(Child, dictionary)], {beamgate_role, Role} <- Entries],
-    lists:usort(Roles) =:= [sentinel].
+can_wait_later(Endpoint) -> lists:usort(other_roles(Endpoint)) =:= [sentinel].
+
+%% The first endpoint moves the clients of all others too, which Phoenix would have served until their own stop.
+-spec is_last_endpoint(Endpoint :: pid()) -> boolean().
+is_last_endpoint(Endpoint) ->
+    Others = [Pid || Name <- registered(), erlang:function_exported(Name, '__sockets__', 0),
+                     Pid <- [whereis(Name)], is_pid(Pid), Pid =/= Endpoint],
+    not lists:member(sentinel, lists:flatmap(fun other_roles/1, Others)).
+
+%% Returns the roles of the endpoint's children, without that of this process.
+-spec other_roles(Endpoint :: pid()) -> [owner | sentinel].
+other_roles(Endpoint) ->
+    [Role || {links, Children} <- [process_info(Endpoint, links)],
+             Child <- Children, is_pid(Child), node(Child) =:= node(), Child =/= self(),
+             {dictionary, Entries} <- [process_info(Child, dictionary)], {beamgate_role, Role} <- Entries].
 
 -spec system_continue(pid(), term(), reference()) -> ok.
 system_continue(Parent, _, Monitor) -> watch(Parent, Monitor).

@@ -74,8 +74,9 @@ end
 defmodule Moves.Endpoint do
   use Phoenix.Endpoint, otp_app: :moves
 
-  socket("/socket", Moves.Socket, longpoll: true)
+  # Phoenix drains its sockets in this order.
   socket("/paced", Moves.PacedSocket, drainer: [batch_size: 2, batch_interval: 1000])
+  socket("/socket", Moves.Socket, longpoll: true)
 
   plug(:page)
 
@@ -85,7 +86,7 @@ defmodule Moves.Endpoint do
   end
 end
 
-# A second endpoint, which Moves.start_admin/0 adds.
+# A second endpoint, which Moves.start_admin/1 adds.
 defmodule Moves.Admin do
   use Phoenix.Endpoint, otp_app: :moves
 
@@ -111,6 +112,21 @@ defmodule Moves.Store do
     Process.sleep(save_ms)
     Moves.note("store all saved -")
   end
+end
+
+defmodule Moves.Pause do
+  use GenServer, shutdown: :infinity
+
+  def start_link(ms), do: GenServer.start_link(__MODULE__, ms)
+
+  @impl true
+  def init(ms) do
+    Process.flag(:trap_exit, true)
+    {:ok, ms}
+  end
+
+  @impl true
+  def terminate(_reason, ms), do: Process.sleep(ms)
 end
 
 # An application that stops before the endpoint's, once the gate :late has opened, or after so many milliseconds.
@@ -152,7 +168,9 @@ defmodule Moves do
     Supervisor.start_link(children ++ [Moves.Store, Moves.Endpoint], strategy: :one_for_one, name: Moves)
   end
 
-  def start_admin do
+  # In a shutdown, so much time passes between this endpoint's end and the other one's.
+  def start_admin(pause_ms) do
+    {:ok, _} = Supervisor.start_child(Moves, {Moves.Pause, pause_ms})
     Application.put_env(:moves, Moves.Admin, Application.get_env(:moves, Moves.Endpoint))
     {:ok, _} = Supervisor.start_child(Moves, Moves.Admin)
   end

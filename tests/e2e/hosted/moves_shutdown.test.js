@@ -15,6 +15,7 @@ const moves = require("../support/moves_rig");
 const { MovesRig, PATIENT, REAL, checkMoved, enlisted, many, movedTo, whileWriting, writersOf } = moves;
 const RELEASE = RELEASES.find(({ version }) => version === "1.1.0");
 const HAS_COWBOY = REAL && fs.existsSync(path.join(process.env.MIX_BUILD_PATH, "lib/plug_cowboy"));
+const LONGEST_WAIT_MS = 5000;
 const QUICK = { params: { quick_rejoin: true }, rejoinAfterMs: () => 0 };
 const KINDS = [{}, QUICK, { topics: ["kept:1", "room:bytes"] }];
 const STREAMS = `sockets: [{path: /api, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
@@ -102,12 +103,12 @@ it("a function's stream on the node leaves the endpoint enough time (H-7202)", a
   await replace(scene);
 });
 
-it("the clients of two endpoints wait for the application's end (H-7200)", async (t) => {
+it("the clients of two endpoints wait for the later one, and for the application's end (H-7203)", async (t) => {
   const old = await rig.onlyNode();
   const second = "}, {nodes: [a@127.0.0.1, b@127.0.0.1, c@127.0.0.1], endpoint: Moves.Admin";
   const gateway = await rig.gateway(t, { application: second });
   async function startAdmin(node) {
-    await node.run("Moves.start_admin()");
+    await node.run("Moves.start_admin(2500)");
     await gateway.waitLine(new RegExp(`ready for clients.*${node.node}.*Moves.Admin`), 60000, 0);
   }
   await startAdmin(old);
@@ -117,6 +118,7 @@ it("the clients of two endpoints wait for the application's end (H-7200)", async
   await startAdmin(next);
   await enlisted(old, gateway);
   await replace({ old, next, clients });
+  rig.checkSavedFirst(clients, old, LONGEST_WAIT_MS);
 });
 
 it("clients beyond the backlog wait too, and the log names the remedy (H-7201)", async (t) => {
@@ -140,6 +142,15 @@ it("the batches of a drainer are left to Phoenix (H-7201)", async (t) => {
   await movedTo(clients, next);
   checkMoved(clients);
   assert.match(gateway.log(Infinity), /cannot be warned in advance.* path="\/paced" .*several batches/);
+});
+
+it("so are the other sockets, whose state is saved only after those batches (H-7201)", async (t) => {
+  const { old, next, gateway, clients } = await rig.deploy(t, [...many(2), ...many(8, { path: "/paced" })]);
+  await old.kill("SIGTERM");
+  await movedTo(clients, next);
+  checkMoved(clients);
+  rig.checkSavedFirst(clients.slice(0, 2), old, LONGEST_WAIT_MS);
+  assert.match(gateway.log(Infinity), /cannot be warned in advance.* clients=10 .*several batches/);
 });
 
 it("an endless handler and an endless save hold up nobody for ever (H-7202, H-7203)", async (t) => {

@@ -157,14 +157,14 @@ ${overlap && !options.binary ? withOverlap(more) : more}`;
 
   // No client has joined elsewhere before the old node has saved. On a slow machine, the clients' wait for that may run
   // out, counted from the end of the last old channel.
-  checkSavedFirst(clients, old) {
+  checkSavedFirst(clients, old, waitMs = SHUTDOWN_MS) {
     const notes = writersOf(clients).flatMap((writer) => this.ledger(writer));
     const endedAt = Math.max(...notes.filter(({ node }) => node === old.node).map(({ at }) => at));
     const saves = this.ledger({ client: { name: "store" }, topic: "all" });
     const savedAt = saves.find(({ node, at }) => node === old.node && at >= endedAt)?.at ?? Infinity;
     const joins = notes.filter(({ what, node }) => what === "joined" && node !== old.node);
     assert.equal(joins.length, writersOf(clients).length);
-    const earlyMs = Math.min(savedAt, endedAt + SHUTDOWN_MS - CLOCKS_MS) - Math.min(...joins.map(({ at }) => at));
+    const earlyMs = Math.min(savedAt, endedAt + waitMs - CLOCKS_MS) - Math.min(...joins.map(({ at }) => at));
     assert.ok(earlyMs <= 0, `a client has joined ${earlyMs} ms before the old application has saved`);
   }
 
