@@ -21,7 +21,7 @@ const SCENES = {
   "a silent client, and a save of 500 ms": { isSilent: true, saveMs: 500 },
   "a page of 3 s, two workers": { pageMs: 3000, workers: 2 },
   "a page opens one room on the next node": { opensRoom: true },
-  "10,000 clients, `rejoin_rate: 3500`": { idle: 10000, rate: 3500 },
+  "10,000 clients, with their settings": { idle: 10000, rate: 3500, drainerBatch: 100000 },
   "a separate gateway is replaced": { replaces: "gateway" },
   "the same with one worker": { replaces: "gateway", workers: 1 },
   "`run`, a silent client": { replaces: "both", isSilent: true, workers: 1 },
@@ -49,9 +49,10 @@ function underRun(run, front, scene) {
   return script;
 }
 
-async function startNode(run, script, n, { saveMs }) {
+async function startNode(run, script, n, { saveMs, drainerBatch }) {
   const port = await freePort();
   const env = { DEPLOYED_PORT: `${port}`, DEPLOYED_CHANNELS: "1", DEPLOYED_SAVE_MS: `${saveMs}` };
+  if (drainerBatch) env.DEPLOYED_DRAIN_RATE = `${drainerBatch}`;
   const node = startRelease(run, script, `app${n}`, env);
   await serves(port);
   return Object.assign(node, { port });

@@ -10,7 +10,7 @@ const { allPassed } = require("../support/mix_project");
 const TESTS = { "0.9.0": 1, "1.0.0": 1, "1.1.0": 4 };
 
 for (const release of releases)
-  it(`a project of ${release} compiles without a warning, passes its tests, and answers its client alike`, async (t) => {
+  it(`a project of ${release} compiles without warnings, passes its tests, and answers its client alike`, async (t) => {
     const run = await Run.start();
     t.after(() => run.stop());
     const mix = copyProject(run, release);
