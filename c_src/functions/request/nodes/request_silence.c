@@ -36,10 +36,13 @@ static bool has_ready_candidate(const struct request *r)
     return false;
 }
 
+/* An application's nodes function may never name this node. The twin would then return, and be evicted again. */
 static bool may_run_on_its_node(const struct offer_candidate *c)
 {
     const struct fun_config *fc = c->definition->fc;
-    return fc->nodes_kind != NODES_LIST || node_list_index(fc->nodes, fc->nodes_count, c->node) < fc->nodes_count;
+    if (fc->nodes_kind == NODES_LIST)
+        return node_list_index(fc->nodes, fc->nodes_count, c->node) < fc->nodes_count;
+    return fc->nodes_kind == NODES_MFA && fun_config_names_connected(fc);
 }
 
 /* A twin may be older than the nodes that could take it. */

@@ -253,6 +253,18 @@ static void a_live_result_stays_unless_another_node_can_take_it(void **state)
     assert_int_equal(gateway_in_flight(world.gw), 2);
 }
 
+static void a_node_that_its_nodes_function_leaves_out_cannot_take_it(void **state)
+{
+    (void)state;
+    offers('a', 1, "nodes: {N, :nodes, []}");
+    offers('b', 1, "nodes: {N, :nodes, []}");
+    (void)ask(1, "f", MARKED);
+    ends(open_on(":nodes")[0], ":nodes", CALL_RETURN, "[:a@h]");
+    assert_string_equal(open_on(":f"), "a");
+    silence_a();
+    assert_int_equal(gateway_in_flight(world.gw), 1);
+}
+
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, rig_teardown)
 #define WITH_OLDER_DEFAULTS(fn) cmocka_unit_test_prestate_setup_teardown(fn, setup, rig_teardown, &has_older_defaults)
 
@@ -274,6 +286,7 @@ int main(void)
         TEST(a_full_node_sends_no_call_to_a_silent_one),
         TEST(keyed_requests_stay_with_a_silent_node),
         TEST(a_live_result_stays_unless_another_node_can_take_it),
+        TEST(a_node_that_its_nodes_function_leaves_out_cannot_take_it),
     };
     return cmocka_run_group_tests_name("request_live", tests, NULL, NULL);
 }
