@@ -136,6 +136,7 @@ it("F-7402, F-7403: a changed scope and a callback's refusal interrupt a stream,
     assert.equal(await atOlder(), "more");
   }
   assert.doesNotMatch(single.lines.join("\n"), /lost its producer/, "F-7416");
+  await single.waitLine(/a check has interrupted a stream.* request_type="?follow"? reason="?scope_changed/, 60000, 0);
 });
 
 it("F-5411: an outage ends no stream, a 4xx exception does, and no log has the token", async () => {
