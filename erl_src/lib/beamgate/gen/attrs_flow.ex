@@ -5,7 +5,7 @@ defmodule Beamgate.Gen.AttrsFlow do
   # The walk computes a rough value for each expression. `attrs` may be bound to a variable, passed to a function of the
   # application, and cast with a constant list. Any other use makes the function unclear.
 
-  alias Beamgate.Gen.{Casts, DebugInfo, EctoCalls, ParamsReader}
+  alias Beamgate.Gen.{Casts, DebugInfo, EctoCalls, Reachable}
 
   @max_depth 12
 
@@ -14,10 +14,17 @@ defmodule Beamgate.Gen.AttrsFlow do
 
   @typedoc """
   `:record` is the schema's struct, or something made from it, such as its changeset. `:one_of` has the atoms, or lists
-  of atoms, that an expression can be. `:pairs` is a keyword list or a map with atom keys.
+  of atoms, that an expression can be. `:pairs` is a keyword list or a map with atom keys. `:optional` is unknown, but
+  the code shows that it may be nil.
   """
   @type value ::
-          :attrs | :record | :other_struct | {:one_of, [atom() | [atom()]]} | {:pairs, keyword(value())} | :unknown
+          :attrs
+          | :record
+          | :other_struct
+          | {:one_of, [atom() | [atom()]]}
+          | {:pairs, keyword(value())}
+          | :optional
+          | :unknown
 
   # `folders` hold the application's compiled modules. `stack` begins with the function that is being walked.
   @typep walk :: %__MODULE__{schema: module(), folders: [Path.t()], stack: [mfa()], variables: map(), casts: Casts.t()}
@@ -29,7 +36,10 @@ defmodule Beamgate.Gen.AttrsFlow do
     walk = %__MODULE__{schema: schema, folders: [folder(module), folder(schema)]}
     {_, %{casts: casts}} = enter({module, name}, arguments, walk)
     function = {module, name, length(arguments)}
-    reader = ParamsReader.find(function, &(own?(&1, walk) and not repo?(&1)))
+    searches? = &(own?(&1, walk) and not repo?(&1))
+    reader = Reachable.params_reader(function, searches?)
+    replacer = Reachable.replacer(function, searches?)
+    casts = if replacer, do: Casts.replace(casts, "#{label(replacer)} replaces an association or an embed"), else: casts
 
     cond do
       reader -> Casts.give_up(casts, "#{label(reader)} reads the changeset's params")
@@ -37,6 +47,11 @@ defmodule Beamgate.Gen.AttrsFlow do
       true -> casts
     end
   end
+
+  @doc "Tells whether the code shows that a value may be nil."
+  @spec optional?(value()) :: boolean()
+  def optional?({:one_of, constants}), do: nil in constants
+  def optional?(value), do: value == :optional
 
   ## Expressions
 
@@ -202,6 +217,7 @@ defmodule Beamgate.Gen.AttrsFlow do
       match?([_], values) -> {hd(values), walk}
       :attrs in values -> {:unknown, give_up(walk, "replaces attrs in some cases")}
       Enum.all?(values, &match?({:one_of, _}, &1)) -> {{:one_of, Enum.flat_map(values, &elem(&1, 1))}, walk}
+      :record not in values and Enum.any?(values, &optional?/1) -> {:optional, walk}
       true -> {made_from(values), walk}
     end
   end
@@ -292,10 +308,14 @@ defmodule Beamgate.Gen.AttrsFlow do
     if :attrs in arguments do
       {made_from(arguments), give_up(walk, describe_use(function, length(arguments)))}
     else
-      value = if function == {Ecto, :build_assoc}, do: :record, else: made_from(arguments)
-      {value, %{walk | casts: EctoCalls.record(walk.casts, function, arguments, walk.schema)}}
+      {returned(function, arguments), %{walk | casts: EctoCalls.record(walk.casts, function, arguments, walk.schema)}}
     end
   end
+
+  @spec returned({module(), atom()}, [value()]) :: value()
+  defp returned({Ecto, :build_assoc}, _arguments), do: :record
+  defp returned({module, :get}, [from, _key]) when module in [Access, Keyword, Map] and from != :record, do: :optional
+  defp returned(_function, arguments), do: made_from(arguments)
 
   # Returns the lists that a value can be, or none if it can be anything else.
   @spec lists(value()) :: [[atom()]]

@@ -3,18 +3,21 @@ defmodule Beamgate.Gen.Casts do
   # What a context's function does with its `attrs`: which fields it casts, requires and sets itself (F-7301).
   # `Beamgate.Gen.AttrsFlow` walks the code, and records each finding here.
 
-  defstruct paths: [[]], required: [], set: [], nested: [], unclear: nil
+  defstruct paths: [[]], required: [], set: [], always_set: [], nested: [], replaces: nil, unclear: nil
 
   @typedoc """
-  `paths` has the cast fields for each way through the code. `required` lacks the fields that the code had `set` before
-  it required them. `nested` are the cast embeds and associations. `unclear` is the first use of `attrs` that is not a
-  cast, as a sentence without its period.
+  `paths` has the cast fields for each way through the code. The code itself gives the fields in `set` a value on some
+  path, and those in `always_set` on each. `required` lacks the fields that were `set` before the code required them.
+  `nested` are the cast embeds and associations. `replaces` says where the code puts one as a whole, and `unclear` is
+  the first use of `attrs` that is not a cast. Both are sentences without a period.
   """
   @type t :: %__MODULE__{
           paths: [[atom()]],
           required: [atom()],
           set: [atom()],
+          always_set: [atom()],
           nested: [atom()],
+          replaces: String.t() | nil,
           unclear: String.t() | nil
         }
 
@@ -35,9 +38,15 @@ defmodule Beamgate.Gen.Casts do
   @spec need(t(), [atom()]) :: t()
   def need(casts, fields), do: %{casts | required: union([casts.required, Enum.reject(fields, &(&1 in casts.set))])}
 
-  @doc "Records that the code itself gives these fields a value."
-  @spec set(t(), [atom()]) :: t()
-  def set(casts, fields), do: %{casts | set: union([casts.set, fields])}
+  @doc "Records that the code itself writes these fields, and whether it gives them a value."
+  @spec set(t(), [atom()], :always | :maybe | :never) :: t()
+  def set(casts, fields, :always), do: %{set(casts, fields, :maybe) | always_set: union([casts.always_set, fields])}
+  def set(casts, fields, :maybe), do: %{set(casts, fields, :never) | set: union([casts.set, fields])}
+  def set(casts, fields, :never), do: %{casts | always_set: casts.always_set -- fields}
+
+  @doc "Records that the code puts a whole association or embed. The first reason stays."
+  @spec replace(t(), String.t()) :: t()
+  def replace(casts, reason), do: %{casts | replaces: casts.replaces || reason}
 
   @doc "Records a `cast_embed` or `cast_assoc`."
   @spec nest(t(), [atom()]) :: t()
@@ -54,10 +63,16 @@ defmodule Beamgate.Gen.Casts do
       paths: union(Enum.map(branches, & &1.paths)),
       required: union(Enum.map(branches, & &1.required)),
       set: union(Enum.map(branches, & &1.set)),
+      always_set: common(Enum.map(without_refusals(branches), & &1.always_set)),
       nested: union(Enum.map(branches, & &1.nested)),
+      replaces: Enum.find_value(branches, & &1.replaces),
       unclear: Enum.find_value(branches, & &1.unclear)
     }
   end
+
+  # If some branches cast, the others store nothing.
+  @spec without_refusals([t()]) :: [t()]
+  defp without_refusals(branches), do: with([] <- Enum.filter(branches, &(ever(&1) != [])), do: branches)
 
   @spec union([list()]) :: list()
   defp union(lists), do: lists |> Enum.concat() |> Enum.uniq()

@@ -25,18 +25,27 @@ defmodule Beamgate.Gen.Context do
   @spec find(module(), [module()]) :: t() | nil
   def find(schema, structs) do
     parts = Module.split(schema)
-    one = Macro.underscore(List.last(parts))
-    plurals = [schema.__schema__(:source), one <> "s", one <> "es", String.replace_suffix(one, "y", "ies")]
 
     candidates =
       for count <- (length(parts) - 1)..1//-1,
           module = Module.concat(Enum.take(parts, count)),
           Code.ensure_loaded?(module) and not has_namesake?(module, schema) do
-        many = Enum.find(plurals, hd(plurals), &Keyword.has_key?(module.__info__(:functions), :"list_#{&1}"))
+        {one, many} = nouns(module, schema)
         %{module: module, one: one, many: many, calls: calls(module, schema, {one, many}, structs)}
       end
 
     Enum.find(candidates, &(&1.calls[:list] || &1.calls[:get]))
+  end
+
+  # Returns the singular and the plural in the names of the functions. A GeoFence may be a geo_fence or a geofence.
+  @spec nouns(module(), module()) :: {String.t(), String.t()}
+  defp nouns(context, schema) do
+    defines? = &Keyword.has_key?(context.__info__(:functions), &1)
+    name = List.last(Module.split(schema))
+    singulars = [Macro.underscore(name), String.downcase(name)]
+    one = Enum.find(singulars, hd(singulars), &defines?.(:"get_#{&1}!"))
+    plurals = [schema.__schema__(:source), one <> "s", one <> "es", String.replace_suffix(one, "y", "ies")]
+    {one, Enum.find(plurals, hd(plurals), &defines?.(:"list_#{&1}"))}
   end
 
   # Accounts.get_user! returns an Accounts.User, and not an Accounts.Oidc.User.
@@ -100,7 +109,7 @@ defmodule Beamgate.Gen.Context do
   defp matched_struct({:=, _, [left, right]}), do: matched_struct(left) || matched_struct(right)
   defp matched_struct(_), do: nil
 
-  @doc "Tells whether the context keeps the records of this scope apart: by all its heads, and by the schema's key."
+  @doc "Tells whether the context is written for this scope: by all its heads, and by the schema's key."
   @spec scoped?(t(), module(), keyword()) :: boolean()
   def scoped?(context, schema, scope) do
     scope[:schema_key] in schema.__schema__(:fields) and
@@ -110,11 +119,39 @@ defmodule Beamgate.Gen.Context do
   @doc "Tells whether the schema has the scope's key, and its getter both takes the scope and uses it."
   @spec scoped_getter?(t(), module(), keyword()) :: boolean()
   def scoped_getter?(%{calls: %{get: get}} = context, schema, scope) do
-    scoped?(%{context | calls: %{get: get}}, schema, scope) and
-      Enum.any?(clauses(DebugInfo.definitions(context.module), get.name, 2), fn {_, [first | _], _, body} ->
-        Enum.any?(DebugInfo.variables(first), &(&1 in DebugInfo.variables(body)))
-      end)
+    getter = %{context | calls: %{get: get}}
+    scoped?(getter, schema, scope) and ignoring_scope(getter) == []
   end
 
   def scoped_getter?(_context, _schema, _scope), do: false
+
+  @doc "Returns the names of the list and the getter of a scoped context, if one of their clauses ignores the scope."
+  @spec ignoring_scope(t()) :: [atom()]
+  def ignoring_scope(context) do
+    definitions = DebugInfo.definitions(context.module)
+
+    for {action, arity} <- [list: 1, get: 2],
+        %{name: name} <- [context.calls[action]],
+        not Enum.all?(clauses(definitions, name, arity), &uses_first?/1),
+        do: name
+  end
+
+  @spec uses_first?(DebugInfo.clause()) :: boolean()
+  defp uses_first?({_, [first | _], guards, body}),
+    do: Enum.any?(DebugInfo.variables(first), &(&1 in DebugInfo.variables([guards, body])))
+
+  @doc "Tells whether the context's update or delete takes an id in place of the record, by its parameter's name."
+  @spec takes_id?(t(), :update | :delete) :: boolean()
+  def takes_id?(context, action) do
+    %{takes_scope: takes_scope} = context.calls[action]
+    {name, arity} = expected(context.one, context.many)[action]
+    position = if takes_scope, do: 1, else: 0
+
+    names =
+      for {_, parameters, _, _} <- clauses(DebugInfo.definitions(context.module), name, arity + position),
+          {variable, _, _} <- [Enum.at(parameters, position)],
+          do: variable
+
+    names != [] and Enum.all?(names, &(&1 in [:id, :"#{context.one}_id"]))
+  end
 end

@@ -2,7 +2,7 @@ defmodule Beamgate.Gen.Fields do
   @moduledoc false
   # Decides which fields of an Ecto schema clients read and write (F-5606).
 
-  alias Beamgate.Gen.Secrets
+  alias Beamgate.Gen.{Migrations, Secrets}
 
   # A larger id would make the database's driver raise.
   @id "1..9_223_372_036_854_775_807"
@@ -26,8 +26,9 @@ defmodule Beamgate.Gen.Fields do
   }
 
   @typedoc """
-  `written` has the fields that clients may write if the changeset casts them, with their types. `owners` are the
-  keys of scopes, and `foreign` the other foreign keys. `notes` say what is withheld from clients, and why.
+  `written` has the fields that clients may write if the changeset casts them, with their types. Ecto does not update
+  those in `insert_only`. `owners` are the keys of scopes, and `foreign` the other foreign keys. `notes` say what is
+  withheld from clients, and why.
   """
   @type t :: %{
           key: atom(),
@@ -36,6 +37,7 @@ defmodule Beamgate.Gen.Fields do
           foreign: [atom()],
           read: [atom()],
           written: keyword(String.t()),
+          insert_only: [atom()],
           notes: [String.t()]
         }
 
@@ -48,10 +50,11 @@ defmodule Beamgate.Gen.Fields do
     {embeds, untyped} = Enum.split_with(untyped, &(&1 in schema.__schema__(:embeds)))
     secrets = Secrets.find(schema, offered -- [key])
     automatic = [key, :inserted_at, :updated_at | schema.__schema__(:autogenerate_fields)]
-    {foreign, own} = Enum.split_with(offered -- automatic, &foreign_key?(schema, &1))
-    {read_only, stored} = Enum.split_with(own, &(&1 in never_written(schema)))
+    columns = Migrations.read(schema.__schema__(:source))
+    {foreign, own} = Enum.split_with(offered -- automatic, &foreign_key?(schema, columns, &1))
+    {read_only, stored} = Enum.split_with(own, &(&1 in dropped(schema, :insertable_fields)))
     {hashes, written} = Enum.split_with(stored, &Secrets.hash?/1)
-
+    insert_only = Enum.filter(written, &(&1 in dropped(schema, :updatable_fields)))
     virtual = schema.__schema__(:virtual_fields)
 
     notes = [
@@ -62,6 +65,7 @@ defmodule Beamgate.Gen.Fields do
       for({names, reason} <- secrets, do: note(names, "not sent to clients because #{reason}")),
       note(foreign, "not in attrs because what looks like a foreign key could name another user's data"),
       note(read_only, "not writable because of writable: :never"),
+      note(insert_only, "not writable in update because of writable: :insert"),
       note(hashes, "not writable because the name suggests a hash")
     ]
 
@@ -72,6 +76,7 @@ defmodule Beamgate.Gen.Fields do
       foreign: foreign,
       read: Enum.uniq([key | offered -- Enum.flat_map(secrets, &elem(&1, 0))]),
       written: Enum.map(written, &{&1, field_type(schema, &1)}),
+      insert_only: insert_only,
       notes: notes |> List.flatten() |> Enum.reject(&is_nil/1)
     }
   end
@@ -102,20 +107,22 @@ defmodule Beamgate.Gen.Fields do
     end
   end
 
-  # Returns the fields with `writable: :never`. Before 3.12, Ecto has neither that option nor this question.
-  @spec never_written(module()) :: [atom()]
-  defp never_written(schema) do
-    {_inserted, dropped} = schema.__schema__(:insertable_fields)
+  # Returns the fields that `writable:` keeps out of an insert or an update. Before 3.12, Ecto has neither that option
+  # nor these questions.
+  @spec dropped(module(), :insertable_fields | :updatable_fields) :: [atom()]
+  defp dropped(schema, question) do
+    {_written, dropped} = schema.__schema__(question)
     dropped
   rescue
     FunctionClauseError -> []
   end
 
   # Phoenix's generator declares a reference as a plain field.
-  @spec foreign_key?(module(), atom()) :: boolean()
-  defp foreign_key?(schema, field) do
+  @spec foreign_key?(module(), [Migrations.change()], atom()) :: boolean()
+  defp foreign_key?(schema, columns, field) do
     owner_keys = for name <- schema.__schema__(:associations), do: schema.__schema__(:association, name).owner_key
-    field in owner_keys or schema.__schema__(:type, field) in [:id, :binary_id] or "#{field}" =~ ~r/_(uu)?ids?\z/
+    is_declared = field in owner_keys or Migrations.references(columns, field) != []
+    is_declared or schema.__schema__(:type, field) in [:id, :binary_id] or "#{field}" =~ ~r/_(uu)?ids?\z/
   end
 
   @spec field_type(module(), atom()) :: String.t() | nil

@@ -9,8 +9,9 @@ defmodule Beamgate.Gen.Parent do
   defstruct [:key, :schema, :id, :type, :context]
 
   @typedoc """
-  `key` is the child's field. `id` is the parent's primary key, and `type` the type of that key. `schema` is nil if the
-  parent is not known. `context` is nil unless it has a getter that uses the scope.
+  `key` is the child's field. `id` is the parent's field that it refers to, and `type` the type of that field. `schema`
+  is nil if the parent is not known, or if `id` is not its primary key. `context` is nil unless it has a getter that
+  uses the scope.
   """
   @type t :: %__MODULE__{
           key: atom(),
@@ -28,7 +29,7 @@ defmodule Beamgate.Gen.Parent do
          type when type != nil <- Fields.key_type(schema, id) do
       %__MODULE__{key: key, schema: schema, id: id, type: type, context: scope && scoped_context(schema, scope)}
     else
-      _ -> %__MODULE__{key: key}
+      _ -> %__MODULE__{key: key, id: List.first(for {_table, id} <- Migrations.references(columns, key), do: id)}
     end
   end
 

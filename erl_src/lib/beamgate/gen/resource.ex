@@ -40,7 +40,7 @@ defmodule Beamgate.Gen.Resource do
       fields: fields,
       writes: writes(context, schema, fields, scope),
       scope: scope,
-      scoped: scope != nil and Context.scoped?(context, schema, scope),
+      scoped: scope != nil and Context.scoped?(context, schema, scope) and Context.ignoring_scope(context) == [],
       login: login,
       target: target,
       name: name
@@ -127,9 +127,16 @@ defmodule Beamgate.Gen.Resource do
   def actions(%{context: context, writes: writes}),
     do: Enum.filter([:list, :get] ++ Keyword.keys(writes) ++ [:delete], &supported?(context, &1))
 
-  @doc "Returns why this `create` or `update` stays closed even in a scoped context, or nil."
+  @doc "Returns why this action of the module stays closed even in a scoped context, or nil."
   @spec obstacle(t(), Context.action()) :: String.t() | nil
-  def obstacle(resource, action), do: resource.writes[action] && Write.obstacle(resource.writes[action])
+  def obstacle(%{context: context, writes: writes}, action) do
+    if action in [:update, :delete] and Context.takes_id?(context, action) do
+      "Expected #{context.calls[action].name} to take the record, but it takes an id. " <>
+        "Pass the record's id, and check what the context does with the other arguments. Then choose allow:."
+    else
+      writes[action] && Write.obstacle(writes[action])
+    end
+  end
 
   @doc "Tells whether signed-in users may call this action."
   @spec open?(t(), Context.action()) :: boolean()

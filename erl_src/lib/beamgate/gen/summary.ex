@@ -49,7 +49,8 @@ defmodule Beamgate.Gen.Summary do
       (unread != [] or unwritten != []) && "#{source.path} lacks fields of #{inspect(resource.schema)}.",
       unread != [] && "If clients may read them, add to @fields: #{Enum.map_join(unread, ", ", &inspect/1)}",
       unwritten != [] && "If clients may write them, add to the type of attrs: #{Enum.join(unwritten, ", ")}",
-      atom_keys(resource, source)
+      atom_keys(resource, source),
+      hazards(resource, source)
     ])
   end
 
@@ -69,11 +70,21 @@ defmodule Beamgate.Gen.Summary do
         do: atom
   end
 
-  # Release 1.1 generated modules without params/1.
+  # Release 1.1 generated modules without params/1, and opened their functions without following attrs.
+  @spec unchecked?(Source.t(), Context.action()) :: boolean()
+  defp unchecked?(source, action), do: Source.defines?(source, action) and not Source.defines?(source, :params)
+
+  @spec hazards(Resource.t(), Source.t()) :: [String.t()]
+  defp hazards(resource, source) do
+    for {action, %{hazard: hazard}} when hazard != nil <- resource.writes,
+        unchecked?(source, action),
+        do: "Check #{action} in #{source.path}. #{hazard}"
+  end
+
   @spec atom_keys(Resource.t(), Source.t()) :: [String.t()]
   defp atom_keys(resource, source) do
     for {action, %{casts: %{unclear: reason}}} when reason != nil <- resource.writes,
-        Source.defines?(source, action) and not Source.defines?(source, :params) do
+        unchecked?(source, action) do
       "Check #{action} in #{source.path}: it passes atom keys, and #{reason}. If that code expects string keys, " <>
         "or a key that the type of attrs lacks, it can skip a check or delete data. " <>
         "docs/expose.md shows how to convert the keys."
@@ -150,7 +161,7 @@ defmodule Beamgate.Gen.Summary do
   @spec closed(Resource.t()) :: [String.t()]
   defp closed(resource) do
     writes =
-      for {action, _} <- resource.writes,
+      for action <- Resource.actions(resource),
           obstacle = Resource.obstacle(resource, action),
           do: "Nobody may call #{action} yet. #{obstacle}"
 
@@ -166,6 +177,10 @@ defmodule Beamgate.Gen.Summary do
 
       scope[:schema_key] not in resource.schema.__schema__(:fields) ->
         "expected the owner in the field #{scope[:schema_key]}, but #{inspect(resource.schema)} has no such field"
+
+      Context.scoped?(context, resource.schema, scope) ->
+        names = Context.ignoring_scope(context)
+        "expected each clause that reads records to use the scope, but it is ignored in #{Enum.join(names, ", ")}"
 
       true ->
         names = Enum.sort(for {_, call} <- context.calls, call.struct != scope[:module], do: call.name)

@@ -4,17 +4,18 @@ defmodule Beamgate.Gen.Write do
 
   alias Beamgate.Gen.{AttrsFlow, Casts, Context, Fields, Migrations, Parent}
 
-  @enforce_keys [:fields, :casts]
+  @enforce_keys [:fields, :casts, :hazard]
   defstruct @enforce_keys ++ [parents: [], unset: [], missing: []]
 
   @typedoc """
   `fields` are those of `attrs`, with their types. The function loads its `parents` through the scope, and leaves the
   `unset` ones out. `missing` is what the changeset or the table requires, but neither the client nor
-  the context supplies.
+  the context supplies. `hazard` says how a call could lose data although `attrs` is understood, and how to fix that.
   """
   @type t :: %__MODULE__{
           fields: keyword(String.t()),
           casts: Casts.t(),
+          hazard: String.t() | nil,
           parents: [Parent.t()],
           unset: [Parent.t()],
           missing: [atom()]
@@ -24,13 +25,36 @@ defmodule Beamgate.Gen.Write do
   @spec read(:create | :update, Context.t(), module(), Fields.t(), keyword() | nil) :: t()
   def read(action, context, schema, fields, scope) do
     %{name: name, takes_scope: takes_scope} = context.calls[action]
-    arguments = if action == :create, do: [:attrs], else: [:record, :attrs]
-    casts = AttrsFlow.follow(context.module, name, if(takes_scope, do: [:unknown | arguments], else: arguments), schema)
-    offered = if casts.unclear, do: fields.written, else: Keyword.take(fields.written, Casts.always(casts))
+    own_arguments = if action == :create, do: [:attrs], else: [:record, :attrs]
+    arguments = if takes_scope, do: [:unknown | own_arguments], else: own_arguments
+    casts = AttrsFlow.follow(context.module, name, arguments, schema)
+    hazard = omitted_arguments(context.module, name, length(arguments)) || replacement(action, casts)
+    writable = if action == :create, do: fields.written, else: Keyword.drop(fields.written, fields.insert_only)
+    offered = if casts.unclear, do: writable, else: Keyword.take(writable, Casts.always(casts))
     missing = Enum.reject(casts.required, &(Keyword.has_key?(offered, &1) or present?(action, schema, &1)))
-    write = %__MODULE__{fields: offered, casts: casts, missing: missing}
+    write = %__MODULE__{fields: offered, casts: casts, hazard: hazard, missing: missing}
     if action == :create, do: with_parents(write, schema, fields, scope), else: write
   end
+
+  # The application's own callers pass such an argument. Its default, such as `tags \\ []`, may mean "remove all".
+  @spec omitted_arguments(module(), atom(), arity()) :: String.t() | nil
+  defp omitted_arguments(module, name, arity) do
+    longest = Enum.max(Keyword.get_values(module.__info__(:functions), name), fn -> arity end)
+
+    if longest > arity do
+      "Expected attrs to be the last argument, but #{Exception.format_mfa(module, name, longest)} takes more. " <>
+        "Pass the others too, or check that leaving them out loses no data."
+    end
+  end
+
+  # A new record has nothing to lose.
+  @spec replacement(:create | :update, Casts.t()) :: String.t() | nil
+  defp replacement(:update, %{replaces: reason}) when reason != nil do
+    "Expected an update that changes only the record's columns, but #{reason}. " <>
+      "Check that a call keeps the related data that the client has not sent."
+  end
+
+  defp replacement(_action, _casts), do: nil
 
   # A new record has its defaults, and a stored one has its columns and associations too.
   @spec present?(:create | :update, module(), atom()) :: boolean()
@@ -47,22 +71,23 @@ defmodule Beamgate.Gen.Write do
     # Unclear code usually puts the owner into attrs, where the walk does not see it.
     keys = if casts.unclear, do: fields.foreign, else: fields.foreign ++ fields.owners
     columns = Migrations.read(schema.__schema__(:source))
-    parents = for key <- keys -- casts.set, do: Parent.find(schema, key, scope, columns)
+    parents = for key <- keys -- casts.always_set, do: Parent.find(schema, key, scope, columns)
 
     missing =
       Enum.uniq(write.missing ++ Enum.filter(left_null(write, schema, keys), &Migrations.required?(columns, &1)))
 
     is_needed = &(&1.key in missing and &1.key in Casts.always(casts))
     {loaded, others} = Enum.split_with(parents, &(is_needed.(&1) and &1.context != nil and &1.key in fields.foreign))
-    unset = Enum.filter(others, &(&1.schema != nil or reference?(schema, &1.key)))
+    unset = Enum.filter(others, &(&1.id != nil or reference?(schema, &1.key)))
     %{write | parents: loaded, unset: unset, missing: missing -- Enum.map(loaded, & &1.key)}
   end
 
-  # Returns those of the keys and the cast fields to which nothing gives a value.
+  # Returns those of the keys and the cast fields to which nothing gives a value. A field that the code derives from
+  # another, such as a slug, is usually set only if the changeset is valid. So only a key must be set in every branch.
   @spec left_null(t(), module(), [atom()]) :: [atom()]
   defp left_null(%{casts: casts} = write, schema, keys) do
     automatic = schema.__schema__(:primary_key) ++ schema.__schema__(:autogenerate_fields)
-    given = Keyword.keys(write.fields) ++ casts.set ++ automatic
+    given = Keyword.keys(write.fields) ++ casts.always_set ++ (casts.set -- keys) ++ automatic
 
     Enum.filter(
       keys ++ Casts.ever(casts) ++ casts.nested,
@@ -77,17 +102,24 @@ defmodule Beamgate.Gen.Write do
 
   @doc "Returns why nobody may call the function and how to fix that, or nil if it may be opened."
   @spec obstacle(t()) :: String.t() | nil
-  def obstacle(%{casts: %{unclear: nil}, missing: []}), do: nil
-
-  def obstacle(%{casts: %{unclear: nil}, missing: missing}) do
-    "Expected a record that clients can fill in, but it requires #{Enum.join(missing, ", ")}, which they cannot " <>
-      "send. Supply that in the function, or add it to the type of attrs if it cannot name another user's data. " <>
-      "Then choose allow:."
+  def obstacle(write) do
+    case Enum.reject([attrs_obstacle(write), write.hazard], &is_nil/1) do
+      [] -> nil
+      reasons -> Enum.join(reasons, " ") <> " Then choose allow:."
+    end
   end
 
-  def obstacle(%{casts: %{unclear: reason}}) do
+  @spec attrs_obstacle(t()) :: String.t() | nil
+  defp attrs_obstacle(%{casts: %{unclear: nil}, missing: []}), do: nil
+
+  defp attrs_obstacle(%{casts: %{unclear: nil}, missing: missing}) do
+    "Expected a record that clients can fill in, but it requires #{Enum.join(missing, ", ")}, which they cannot " <>
+      "send. Supply that in the function, or add it to the type of attrs if it cannot name another user's data."
+  end
+
+  defp attrs_obstacle(%{casts: %{unclear: reason}}) do
     "Expected attrs to go only to cast with a fixed list of columns, but #{reason}. " <>
-      "Make the type of attrs list the keys that clients may send, " <>
-      "and check what the context does when a key is missing. Then choose allow:."
+      "Make the type of attrs list the keys that clients may send, and check what the context does when a key is " <>
+      "missing. The context gets string keys, as from a controller."
   end
 end

@@ -45,6 +45,14 @@ defmodule Shop.NotesTest do
     assert {:error, %{code: "not_found"}} = call("remarks", "create", args, user: 2)
   end
 
+  test "F-5605: only its owner changes or deletes a note that everybody may read" do
+    %{id: id} = note_fixture(user_scope_fixture())
+    assert {:ok, _} = call("notes", "update", %{id: id, attrs: %{title: "Public"}}, user: 1)
+    assert {:error, %{code: "not_found"}} = call("notes", "update", %{id: id, attrs: %{title: "Mine"}}, user: 2)
+    assert {:error, %{code: "not_found"}} = call("notes", "delete", %{id: id}, user: 2)
+    assert {:ok, %{"title" => "Public"}} = call("notes", "get", %{id: id}, user: 2)
+  end
+
   test "F-7300, F-7302: a context that reads attrs is closed, and gets string keys and JSON's values" do
     ada = user_scope_fixture()
     %{id: id} = remark_fixture(ada, %{note_id: note_fixture(ada).id})

@@ -125,18 +125,21 @@ defmodule Shop.GeneratorTest do
         use Shop.Schema,
           source: "items",
           virtual: [:terms],
+          never_updated: #{inspect(options[:never_updated])},
           defaults: [admin: false, terms: false, address: []],
           belongs_to: [note: {#{options[:parent] || "Shop.Notes.Note"}, :note_id}],
           fields: [title: :string, body: :string, admin: :boolean, note_id: :id, label_id: :id, user_id: :id] ++
-            [address: {:parameterized, {Ecto.Embedded, %{}}}]
+            [address: {:parameterized, {Ecto.Embedded, %{}}}] ++ #{inspect(options[:fields] || [])}
       end
 
       @texts ~w(title body)a
-      def list_items(%Scope{}), do: []
-      def get_item!(%Scope{} = scope, id), do: Store.get!(Item, scope, id)
-      def update_item(%Scope{}, item, attrs), do: #{options[:update] || "cast(item, attrs, [:body])"}
+      def list_items(%Scope{} = scope), do: #{options[:list] || "Store.all(Item, scope)"}
+      def get_item!(%Scope{} = scope, id), do: #{options[:get] || "Store.get!(Item, scope, id)"}
 
-      def create_item(%Scope{} = scope, attrs \\\\ %{}) do
+      def update_item(%Scope{}, item, attrs#{options[:after_attrs]}),
+        do: #{options[:update] || "cast(item, attrs, [:body])"}
+
+      def create_item(%Scope{} = scope, attrs \\\\ %{}#{options[:after_attrs]}) do
         item = %Item{user_id: scope.user.id}
         #{create}
       end
@@ -151,6 +154,12 @@ defmodule Shop.GeneratorTest do
 
   defp module(resource), do: IO.iodata_to_binary(Code.format_string!(ResourceModule.source(resource), line_length: 200))
   defp allow(resource, action), do: List.last(Regex.run(~r/allow: (:\w+).*\n *def #{action}\(/, module(resource)))
+
+  # Returns what the task says if this is the source of the resource's module.
+  defp second_run(resource, text) do
+    {:ok, {:defmodule, _, [_, [{_, tree}]]}} = Source.parse(text)
+    Summary.of_existing(resource, %Source{module: ItemAPI, path: "item_api.ex", text: text, tree: tree})
+  end
 
   defp offered(resource, action) do
     [_, type] = Regex.run(~r/@spec #{action}\(.* (\w*attrs)\)/, module(resource))
@@ -178,6 +187,12 @@ defmodule Shop.GeneratorTest do
         {"required fields that have a value", "title",
          ~S|put_change(cast(item, attrs, [:title]), :body, "#{scope.user.id}")| <>
            "|> validate_required([:body, :admin, :user_id])", ""},
+        {"errors about fields that have a value", "title",
+         ~S/item |> cast(attrs, [:title]) |> add_error(:title, "") |> add_error(:user_id, "") |> add_error(:base, "")/,
+         ""},
+        {"a required field that one branch derives", "title",
+         "validate_required(slug(cast(item, attrs, [:title])), :body)",
+         "defp slug(%{changes: %{title: title}} = set), do: put_change(set, :body, title)\ndefp slug(set), do: set"},
         {"another record's changeset", "title",
          "Store.save(cast(item, attrs, [:title])); %Shop.Notes.Label{} |> cast(%{}, []) |> validate_required(:name)",
          ""}
@@ -248,6 +263,105 @@ defmodule Shop.GeneratorTest do
     end
   end
 
+  test "F-7302: the context's own error about a withheld field closes create" do
+    for {field, step} <- [
+          note: ~S/Changeset.cast_assoc(:note) |> then(&if(&1.changes[:note], do: &1, else: add_error(&1, :note, "")))/,
+          address: ~S/Changeset.cast_embed(:address) |> add_error(:base, "needs an address")/,
+          label_id: ~S/Changeset.prepare_changes(fn set -> add_error(set, :label_id, "is invalid") end)/
+        ] do
+      code = "item |> cast(attrs, @texts) |> #{step}"
+      resource = items(code, update: code)
+      assert {allow(resource, :create), allow(resource, :update)} == {":nobody", ":any_authenticated"}
+      assert Summary.of_new(resource) =~ "it requires #{field}, which they cannot send"
+    end
+  end
+
+  test "F-7302: a write is closed if the context's function takes more than the module passes" do
+    code = "item |> cast(attrs, @texts) |> put_change(:label_id, options[:label_id])"
+    resource = items(code, update: code, after_attrs: ~S", options \\ []")
+    assert {allow(resource, :create), allow(resource, :update)} == {":nobody", ":nobody"}
+    assert offered(resource, :update) == ~w(title body)
+    assert Summary.of_new(resource) =~ ~r/call create yet.*create_item\/3 takes more.*\n.*update_item\/4 takes more/
+
+    longer = items("cast(item, attrs, @texts)", helpers: "def update_item(%Scope{}, item, _attrs, _tags), do: item")
+    assert {allow(longer, :create), allow(longer, :update)} == {":any_authenticated", ":nobody"}
+  end
+
+  test "F-7302, F-7305: an update that replaces an association or an embed is closed, and a second run says so" do
+    for step <- [
+          "Changeset.put_assoc(:note, nil)",
+          "Changeset.put_embed(:address, [])",
+          "Changeset.prepare_changes(&clear/1)",
+          "put_change(:address, [])",
+          "Changeset.change(note: nil)"
+        ] do
+      code = "item |> cast(attrs, @texts) |> #{step}"
+      resource = items(code, update: code, helpers: "def clear(set), do: Changeset.put_assoc(set, :note, nil)")
+      assert {allow(resource, :create), allow(resource, :update)} == {":any_authenticated", ":nobody"}
+      assert Summary.of_new(resource) =~ ~r/Nobody may call update yet.* replaces /
+      assert second_run(resource, String.replace(module(resource), "params", "same")) =~ ~r/Check update .* replaces /
+    end
+  end
+
+  test "F-7302: the reason for a function that reads attrs names the string keys" do
+    assert Summary.of_new(items("cast(item, attrs[:item], @texts)")) =~ "The context gets string keys"
+  end
+
+  test "F-5605: nobody may call if the list or the getter ignores the scope" do
+    for {name, options} <- [
+          get_item!: [get: "Store.get!(Item, nil, id)"],
+          get_item!: [helpers: "def get_item!(%Scope{} = _scope, {:slug, slug}), do: slug"],
+          list_items: [list: "Store.all(Item, nil)"]
+        ] do
+      resource = items("cast(item, attrs, @texts)", options)
+      for action <- [:list, :get, :create, :update], do: assert(allow(resource, action) == ":nobody")
+      assert Summary.of_new(resource) =~ ~r/Nobody may call yet: .* ignored in #{name}\./
+    end
+  end
+
+  test "F-5605: update and delete check the owner themselves" do
+    source = module(items("cast(item, attrs, @texts)", helpers: "def delete_item(%Scope{}, item), do: item"))
+    for name <- ~w(update_item delete_item), do: assert(source =~ "#{name}(scope, own!(scope, get(scope, id))")
+  end
+
+  test "F-5605: a function that takes an id in place of the record is closed" do
+    resource = items("cast(item, attrs, @texts)", helpers: "def delete_item(%Scope{} = scope, id), do: {scope, id}")
+    assert {allow(resource, :update), allow(resource, :delete)} == {":any_authenticated", ":nobody"}
+    assert Summary.of_new(resource) =~ ~r/Nobody may call delete yet. Expected delete_item to take the record/
+  end
+
+  test "F-5605: a context may spell the schema's name as one word" do
+    compile("""
+    defmodule Locations do
+      defmodule GeoFence, do: use(Shop.Schema, source: "geofences", fields: [])
+      def list_geofences, do: []
+      def get_geofence!(id), do: id
+    end
+    """)
+
+    assert Resource.actions(Resource.read!(app(), Locations.GeoFence, nil)) == [:list, :get]
+  end
+
+  test "F-5606: update does not offer a field that Ecto only inserts" do
+    resource = items("cast(item, attrs, @texts)", update: "cast(item, attrs, @texts)", never_updated: [:title])
+    assert {offered(resource, :create), offered(resource, :update)} == {~w(title body), ~w(body)}
+    assert Summary.of_new(resource) =~ "title is not writable in update because of writable: :insert."
+  end
+
+  test "F-5606: clients do not write a column that a migration makes a reference, whatever its name and type" do
+    migration = """
+    create table(:items) do
+      add :pinned_to, references(:notes)
+      add :note_title, references(:notes, column: :title, type: :string)
+    end
+    """
+
+    code = "cast(item, attrs, [:title, :pinned_to, :note_title])"
+    resource = items(code, update: code, fields: [pinned_to: :integer, note_title: :string], migration: migration)
+    assert {offered(resource, :create), offered(resource, :update)} == {["title"], ["title"]}
+    assert Summary.of_new(resource) =~ ~r/no parent in pinned_to.*no parent in note_title.*note_title\.title/s
+  end
+
   @with_parent "item |> cast(attrs, [:title, :note_id]) |> validate_required([:note_id])"
 
   test "F-7303: create loads a required parent through the scope, and update cannot change it" do
@@ -286,6 +400,30 @@ defmodule Shop.GeneratorTest do
     assert module(resource) =~ "# This does not set note_id."
 
     assert Summary.of_new(resource) =~ "sets no parent in note_id."
+  end
+
+  test "F-7303: a parent counts as set only if every branch gives it a value" do
+    strict = "create table(:items) do add :note_id, references(:notes), null: false end"
+
+    for step <- [
+          "put_change(:note_id, nil)",
+          "put_change(:note_id, 1) |> then(&if(scope.user.admin, do: put_change(&1, :note_id, nil), else: &1))",
+          "then(&if(scope.user.admin, do: put_change(&1, :note_id, 1), else: &1))",
+          "put_change(:note_id, if(scope.user.admin, do: scope.user.id))",
+          "Changeset.put_assoc(:note, scope.user.settings[:note])"
+        ] do
+      code = "item |> cast(attrs, @texts) |> #{step}"
+      assert Summary.of_new(items(code)) =~ "sets no parent in note_id."
+      assert allow(items(code, migration: strict), :create) == ":nobody"
+    end
+
+    refusal = "with :ok <- scope.user.quota, do: item |> cast(attrs, @texts) |> put_change(:note_id, 1)"
+    refute Summary.of_new(items(refusal)) =~ "sets no parent in note_id."
+  end
+
+  test "F-7303: a parent that the context's own validator requires is loaded" do
+    resource = items(~S/item |> cast(attrs, [:title, :note_id]) |> add_error(:note_id, "is invalid")/)
+    assert module(resource) =~ "def create(scope, note_id, attrs)"
   end
 
   test "F-7303: the printed code is the context's own function, with the owner and all parents" do
@@ -331,12 +469,7 @@ defmodule Shop.GeneratorTest do
 
   test "F-7305: a second run names a new column, and atom keys that a context may miss" do
     resource = items(~S|cast(item, Map.drop(attrs, ["admin"]), @texts)|)
-
-    again = fn text ->
-      {:ok, {:defmodule, _, [_, [{_, tree}]]}} = Source.parse(text)
-      Summary.of_existing(resource, %Source{module: ItemAPI, path: "item_api.ex", text: text, tree: tree})
-    end
-
+    again = &second_run(resource, &1)
     assert again.(module(resource)) == ""
 
     assert again.(String.replace(module(resource), ":body", ":old")) =~

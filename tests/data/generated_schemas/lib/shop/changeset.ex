@@ -15,6 +15,7 @@ defmodule Ecto.Changeset do
   defp convert(_type, value), do: value
 
   def put_change(changeset, field, value), do: put_in(changeset.changes[field], value)
+  def add_error(changeset, field, message), do: update_in(changeset.errors, &[{field, {message, []}} | &1])
   def apply_changes(changeset), do: struct!(changeset.data, changeset.changes)
 
   def validate_required(changeset, fields) do

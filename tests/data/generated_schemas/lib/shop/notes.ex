@@ -36,7 +36,7 @@ defmodule Shop.Notes do
   def list_drafts(%Scope{}), do: []
   def get_draft!(id), do: %Draft{id: id}
 
-  def list_boards(%Scope{}), do: [%Board{id: 1}]
+  def list_boards(%Scope{} = scope), do: Store.all(Board, scope)
 
   # These take a struct that is none of the application's :scopes, as contexts before Phoenix 1.8 do.
   def list_tasks(%Board{} \\ %Board{}), do: []

@@ -16,8 +16,11 @@ defmodule Shop.Schema do
       def __schema__(:redact_fields), do: unquote(redacted)
 
       # The other schemas are those of an Ecto before 3.12, which has no `writable`.
-      if never = options[:never_writable] do
+      if options[:never_writable] || options[:never_updated] do
+        never = options[:never_writable] || []
+        fixed = never ++ (options[:never_updated] || [])
         def __schema__(:insertable_fields), do: {Keyword.keys(@types) -- unquote(never), unquote(never)}
+        def __schema__(:updatable_fields), do: {Keyword.keys(@types) -- unquote(fixed), unquote(fixed)}
       end
 
       def __schema__(:autogenerate_fields), do: []

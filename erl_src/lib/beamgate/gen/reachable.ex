@@ -1,23 +1,30 @@
-defmodule Beamgate.Gen.ParamsReader do
+defmodule Beamgate.Gen.Reachable do
   @moduledoc false
-  # A changeset keeps `attrs` in its field `params`, where any function that gets the changeset can read them (F-7302).
-  # So this does not ask where the changeset goes. It searches every function that the code calls or captures.
+  # Searches every function that a context's function calls or captures (F-7302). A changeset can reach any of them in
+  # ways that `Beamgate.Gen.AttrsFlow` cannot follow, so the search does not ask where the changeset goes.
 
   alias Beamgate.Gen.DebugInfo
 
-  @doc "Returns a function that reads a field `params` and is reachable from this one through such modules, or nil."
-  @spec find(mfa(), (module() -> boolean())) :: mfa() | nil
-  def find(function, searches?), do: search([function], [], searches?)
+  @typedoc "Tells whether the search enters a module."
+  @type searches :: (module() -> boolean())
 
-  @spec search([mfa()], seen :: [mfa()], (module() -> boolean())) :: mfa() | nil
-  defp search([], _seen, _searches?), do: nil
+  @doc "Returns a function that reads a field `params`, in which a changeset keeps `attrs`, or nil."
+  @spec params_reader(mfa(), searches()) :: mfa() | nil
+  def params_reader(function, searches?), do: search([function], [], searches?, &reads_params?/1)
 
-  defp search([{module, _, _} = function | rest], seen, searches?) do
+  @doc "Returns a function that calls `put_assoc` or `put_embed`, or nil."
+  @spec replacer(mfa(), searches()) :: mfa() | nil
+  def replacer(function, searches?), do: search([function], [], searches?, &replaces?/1)
+
+  @spec search([mfa()], seen :: [mfa()], searches(), (Macro.t() -> boolean())) :: mfa() | nil
+  defp search([], _seen, _searches?, _wanted?), do: nil
+
+  defp search([{module, _, _} = function | rest], seen, searches?, wanted?) do
     code = if function not in seen and searches?.(module), do: expressions(function), else: []
 
-    if Enum.any?(code, &reads_params?/1),
+    if Enum.any?(code, wanted?),
       do: function,
-      else: search(Enum.flat_map(code, &callees(&1, function)) ++ rest, [function | seen], searches?)
+      else: search(Enum.flat_map(code, &callees(&1, function)) ++ rest, [function | seen], searches?, wanted?)
   end
 
   @spec expressions(mfa()) :: [Macro.t()]
@@ -38,6 +45,10 @@ defmodule Beamgate.Gen.ParamsReader do
   defp reads_params?({:., _, [map, :params]}), do: not is_atom(map)
   defp reads_params?({{:., _, [module, _]}, _, arguments}), do: module != Ecto.Changeset and :params in arguments
   defp reads_params?(_), do: false
+
+  @spec replaces?(Macro.t()) :: boolean()
+  defp replaces?({:., _, [Ecto.Changeset, name]}), do: name in [:put_assoc, :put_embed]
+  defp replaces?(_), do: false
 
   @spec callees(Macro.t(), caller :: mfa()) :: [mfa()]
   defp callees({:&, _, [{:/, _, [{function, meta, _}, arity]}]}, caller),
