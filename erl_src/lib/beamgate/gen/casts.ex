@@ -3,17 +3,19 @@ defmodule Beamgate.Gen.Casts do
   # What a context's function does with its `attrs`: which fields it casts, requires and sets itself (F-7301).
   # `Beamgate.Gen.AttrsFlow` walks the code, and records each finding here.
 
-  defstruct paths: [[]], required: [], set: [], always_set: [], nested: [], replaces: nil, unclear: nil
+  defstruct paths: [[]], required: [], suspected: [], set: [], always_set: [], nested: [], replaces: nil, unclear: nil
 
   @typedoc """
   `paths` has the cast fields for each way through the code. The code itself gives the fields in `set` a value on some
   path, and those in `always_set` on each. `required` lacks the fields that were `set` before the code required them.
+  `suspected` is like `required`, but has the fields that the code only may require.
   `nested` are the cast embeds and associations. `replaces` says where the code puts one as a whole, and `unclear` is
   the first use of `attrs` that is not a cast. Both are sentences without a period.
   """
   @type t :: %__MODULE__{
           paths: [[atom()]],
           required: [atom()],
+          suspected: [atom()],
           set: [atom()],
           always_set: [atom()],
           nested: [atom()],
@@ -37,6 +39,11 @@ defmodule Beamgate.Gen.Casts do
   @doc "Records that the changeset is invalid without these fields."
   @spec need(t(), [atom()]) :: t()
   def need(casts, fields), do: %{casts | required: union([casts.required, Enum.reject(fields, &(&1 in casts.set))])}
+
+  @doc "Records that the changeset may be invalid without these fields."
+  @spec suspect(t(), [atom()]) :: t()
+  def suspect(casts, fields),
+    do: %{casts | suspected: union([casts.suspected, Enum.reject(fields, &(&1 in casts.set))])}
 
   @doc "Records that the code itself writes these fields, and whether it gives them a value."
   @spec set(t(), [atom()], :always | :maybe | :never) :: t()
@@ -62,6 +69,7 @@ defmodule Beamgate.Gen.Casts do
     %__MODULE__{
       paths: union(Enum.map(branches, & &1.paths)),
       required: union(Enum.map(branches, & &1.required)),
+      suspected: union(Enum.map(branches, & &1.suspected)),
       set: union(Enum.map(branches, & &1.set)),
       always_set: common(Enum.map(without_refusals(branches), & &1.always_set)),
       nested: union(Enum.map(branches, & &1.nested)),

@@ -116,11 +116,11 @@ defmodule Beamgate.Gen.Context do
       Enum.all?(Map.values(context.calls), &(&1.struct == scope[:module]))
   end
 
-  @doc "Tells whether the schema has the scope's key, and its getter both takes the scope and uses it."
+  @doc "Tells whether the schema has the scope's key, and its getter takes the scope, uses it, and takes a primary key."
   @spec scoped_getter?(t(), module(), keyword()) :: boolean()
   def scoped_getter?(%{calls: %{get: get}} = context, schema, scope) do
     getter = %{context | calls: %{get: get}}
-    scoped?(getter, schema, scope) and ignoring_scope(getter) == []
+    scoped?(getter, schema, scope) and ignoring_scope(getter) == [] and getter_field(getter, schema) == nil
   end
 
   def scoped_getter?(_context, _schema, _scope), do: false
@@ -143,15 +143,30 @@ defmodule Beamgate.Gen.Context do
   @doc "Tells whether the context's update or delete takes an id in place of the record, by its parameter's name."
   @spec takes_id?(t(), :update | :delete) :: boolean()
   def takes_id?(context, action) do
+    names = parameter_names(context, action)
+    names != [] and Enum.all?(names, &(&1 in [:id, :"#{context.one}_id"]))
+  end
+
+  @doc """
+  Returns the field other than the primary key after which a clause of the getter names its parameter, or nil.
+  `slug` counts even if its column has another name.
+  """
+  @spec getter_field(t(), module()) :: atom() | nil
+  def getter_field(context, schema) do
+    names = parameter_names(context, :get)
+    fields = Enum.uniq([:slug | schema.__schema__(:fields)]) -- schema.__schema__(:primary_key)
+    Enum.find(fields, &(&1 in names or :"#{context.one}_#{&1}" in names))
+  end
+
+  # Returns what each clause calls its first parameter apart from the scope.
+  @spec parameter_names(t(), :get | :update | :delete) :: [atom()]
+  defp parameter_names(context, action) do
     %{takes_scope: takes_scope} = context.calls[action]
     {name, arity} = expected(context.one, context.many)[action]
     position = if takes_scope, do: 1, else: 0
 
-    names =
-      for {_, parameters, _, _} <- clauses(DebugInfo.definitions(context.module), name, arity + position),
-          {variable, _, _} <- [Enum.at(parameters, position)],
-          do: variable
-
-    names != [] and Enum.all?(names, &(&1 in [:id, :"#{context.one}_id"]))
+    for {_, parameters, _, _} <- clauses(DebugInfo.definitions(context.module), name, arity + position),
+        {variable, _, _} <- [Enum.at(parameters, position)],
+        do: variable
   end
 end

@@ -10,13 +10,13 @@ defmodule Beamgate.Gen.EctoCalls do
   @spec record(Casts.t(), {module(), atom()}, [AttrsFlow.value()], schema :: module()) :: Casts.t()
   # The changeset may be a closure's argument, which the walk does not know.
   def record(casts, {Ecto.Changeset, :add_error}, [_changeset, field | _], schema),
-    do: Casts.need(casts, blamed(field, casts, schema))
+    do: Casts.suspect(casts, blamed(field, casts, schema))
 
   def record(casts, {Ecto.Changeset, name}, [:record, fields | options], schema) do
     is_required = {:required, {:one_of, [true]}} in pairs(List.first(options))
 
     case name do
-      :validate_required -> Casts.need(casts, required(fields, casts))
+      :validate_required -> validate_required(casts, fields)
       :validate_acceptance -> Casts.need(casts, names(fields))
       :validate_confirmation when is_required -> Casts.need(casts, Enum.map(names(fields), &:"#{&1}_confirmation"))
       name when name in [:cast_assoc, :cast_embed] -> nest(casts, names(fields), is_required)
@@ -45,11 +45,11 @@ defmodule Beamgate.Gen.EctoCalls do
   def record(casts, _function, _arguments, _schema), do: casts
 
   # A list that is computed at run time may name any field that has been cast.
-  @spec required(AttrsFlow.value(), Casts.t()) :: [atom()]
-  defp required({:one_of, _} = fields, _casts), do: names(fields)
-  defp required(_computed, casts), do: Casts.ever(casts)
+  @spec validate_required(Casts.t(), AttrsFlow.value()) :: Casts.t()
+  defp validate_required(casts, {:one_of, _} = fields), do: Casts.need(casts, names(fields))
+  defp validate_required(casts, _computed), do: Casts.suspect(casts, Casts.ever(casts))
 
-  # The walk cannot tell when the code adds its error, so it assumes that the field's absence is enough.
+  # The walk cannot tell when the code adds its error, so the field's absence may be enough.
   # An error about no particular field, such as `:base`, may be about any that has been cast.
   @spec blamed(AttrsFlow.value(), Casts.t(), module()) :: [atom()]
   defp blamed(field, casts, schema) do

@@ -11,7 +11,7 @@ defmodule Beamgate.Gen.Parent do
   @typedoc """
   `key` is the child's field. `id` is the parent's field that it refers to, and `type` the type of that field. `schema`
   is nil if the parent is not known, or if `id` is not its primary key. `context` is nil unless it has a getter that
-  uses the scope.
+  uses the scope and takes the primary key.
   """
   @type t :: %__MODULE__{
           key: atom(),

@@ -129,7 +129,23 @@ defmodule Beamgate.Gen.Resource do
 
   @doc "Returns why this action of the module stays closed even in a scoped context, or nil."
   @spec obstacle(t(), Context.action()) :: String.t() | nil
-  def obstacle(%{context: context, writes: writes}, action) do
+  def obstacle(resource, action) do
+    case Enum.reject([getter_obstacle(resource, action), own_obstacle(resource, action)], &is_nil/1) do
+      [] -> nil
+      reasons -> Enum.join(reasons, " ")
+    end
+  end
+
+  @spec getter_obstacle(t(), Context.action()) :: String.t() | nil
+  defp getter_obstacle(%{context: context, schema: schema}, action) do
+    if field = action in [:get, :update, :delete] && Context.getter_field(context, schema) do
+      "Expected #{context.calls.get.name} to take the primary key, but its parameter is named after " <>
+        "#{field}. Load the record by its primary key, or make this function take #{field}. Then choose allow:."
+    end
+  end
+
+  @spec own_obstacle(t(), Context.action()) :: String.t() | nil
+  defp own_obstacle(%{context: context, writes: writes}, action) do
     if action in [:update, :delete] and Context.takes_id?(context, action) do
       "Expected #{context.calls[action].name} to take the record, but it takes an id. " <>
         "Pass the record's id, and check what the context does with the other arguments. Then choose allow:."

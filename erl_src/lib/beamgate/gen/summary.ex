@@ -180,7 +180,9 @@ defmodule Beamgate.Gen.Summary do
 
       Context.scoped?(context, resource.schema, scope) ->
         names = Context.ignoring_scope(context)
-        "expected each clause that reads records to use the scope, but it is ignored in #{Enum.join(names, ", ")}"
+
+        "expected each clause that reads records to use the scope in its guard or body, " <>
+          "but found one that does not in #{Enum.join(names, ", ")}"
 
       true ->
         names = Enum.sort(for {_, call} <- context.calls, call.struct != scope[:module], do: call.name)
@@ -193,7 +195,7 @@ defmodule Beamgate.Gen.Summary do
     unset = for {:create, write} <- resource.writes, parent <- write.unset, do: parent
     {owners, parents} = Enum.split_with(unset, &(&1.key in resource.fields.owners))
 
-    Enum.map(owners, &"create does not set #{&1.key}. Make sure that the context takes it from the scope.") ++
+    Enum.map(owners, &"create may leave #{&1.key} unset. Make sure that the context takes it from the scope.") ++
       Enum.map(parents, &"create sets no parent in #{&1.key}.#{parent_advice(&1)}") ++ parent_code(resource, parents)
   end
 
@@ -202,7 +204,9 @@ defmodule Beamgate.Gen.Summary do
     do: " Expected a belongs_to or a migration that names its schema, but found none. Write its getter yourself."
 
   defp parent_advice(%{context: nil, schema: schema}),
-    do: " Expected a getter of #{inspect(schema)} that checks this module's scope, but found none. Write one."
+    do:
+      " Expected a getter of #{inspect(schema)} that checks this module's scope and takes the primary key, " <>
+        "but found none. Write one."
 
   defp parent_advice(_), do: ""
 

@@ -5,12 +5,14 @@ defmodule Beamgate.Gen.Write do
   alias Beamgate.Gen.{AttrsFlow, Casts, Context, Fields, Migrations, Parent}
 
   @enforce_keys [:fields, :casts, :hazard]
-  defstruct @enforce_keys ++ [parents: [], unset: [], missing: []]
+  defstruct @enforce_keys ++ [parents: [], unset: [], missing: [], suspected: []]
 
   @typedoc """
   `fields` are those of `attrs`, with their types. The function loads its `parents` through the scope, and leaves the
   `unset` ones out. `missing` is what the changeset or the table requires, but neither the client nor
-  the context supplies. `hazard` says how a call could lose data although `attrs` is understood, and how to fix that.
+  the context supplies. `suspected` is what the changeset only may require. That closes the function, but loads no
+  parent, since the parent may be optional.
+  `hazard` says how a call could lose data although `attrs` is understood, and how to fix that.
   """
   @type t :: %__MODULE__{
           fields: keyword(String.t()),
@@ -18,7 +20,8 @@ defmodule Beamgate.Gen.Write do
           hazard: String.t() | nil,
           parents: [Parent.t()],
           unset: [Parent.t()],
-          missing: [atom()]
+          missing: [atom()],
+          suspected: [atom()]
         }
 
   @doc "Reads the context's function for this action. `scope` is that of `Beamgate.Gen.Resource`."
@@ -31,8 +34,9 @@ defmodule Beamgate.Gen.Write do
     hazard = omitted_arguments(context.module, name, length(arguments)) || replacement(action, casts)
     writable = if action == :create, do: fields.written, else: Keyword.drop(fields.written, fields.insert_only)
     offered = if casts.unclear, do: writable, else: Keyword.take(writable, Casts.always(casts))
-    missing = Enum.reject(casts.required, &(Keyword.has_key?(offered, &1) or present?(action, schema, &1)))
-    write = %__MODULE__{fields: offered, casts: casts, hazard: hazard, missing: missing}
+    has_value = &(Keyword.has_key?(offered, &1) or present?(action, schema, &1))
+    [missing, suspected] = Enum.map([casts.required, casts.suspected], &Enum.reject(&1, has_value))
+    write = %__MODULE__{fields: offered, casts: casts, hazard: hazard, missing: missing, suspected: suspected}
     if action == :create, do: with_parents(write, schema, fields, scope), else: write
   end
 
@@ -42,7 +46,8 @@ defmodule Beamgate.Gen.Write do
     longest = Enum.max(Keyword.get_values(module.__info__(:functions), name), fn -> arity end)
 
     if longest > arity do
-      "Expected attrs to be the last argument, but #{Exception.format_mfa(module, name, longest)} takes more. " <>
+      "Expected #{name} to take only what the module passes, " <>
+        "but #{Exception.format_mfa(module, name, longest)} takes more. " <>
         "Pass the others too, or check that leaving them out loses no data."
     end
   end
@@ -79,7 +84,8 @@ defmodule Beamgate.Gen.Write do
     is_needed = &(&1.key in missing and &1.key in Casts.always(casts))
     {loaded, others} = Enum.split_with(parents, &(is_needed.(&1) and &1.context != nil and &1.key in fields.foreign))
     unset = Enum.filter(others, &(&1.id != nil or reference?(schema, &1.key)))
-    %{write | parents: loaded, unset: unset, missing: missing -- Enum.map(loaded, & &1.key)}
+    supplied = Enum.map(loaded, & &1.key)
+    %{write | parents: loaded, unset: unset, missing: missing -- supplied, suspected: write.suspected -- supplied}
   end
 
   # Returns those of the keys and the cast fields to which nothing gives a value. A field that the code derives from
@@ -110,11 +116,18 @@ defmodule Beamgate.Gen.Write do
   end
 
   @spec attrs_obstacle(t()) :: String.t() | nil
-  defp attrs_obstacle(%{casts: %{unclear: nil}, missing: []}), do: nil
+  defp attrs_obstacle(%{casts: %{unclear: nil}, missing: [], suspected: []}), do: nil
+
+  defp attrs_obstacle(%{casts: %{unclear: nil}, missing: [], suspected: suspected}) do
+    "Expected a record that clients can fill in, but it may require #{Enum.join(suspected, ", ")}, which they cannot " <>
+      "send: the context calls add_error, or computes the list for validate_required. " <>
+      "Check that a call succeeds without that, or supply it in the function."
+  end
 
   defp attrs_obstacle(%{casts: %{unclear: nil}, missing: missing}) do
     "Expected a record that clients can fill in, but it requires #{Enum.join(missing, ", ")}, which they cannot " <>
-      "send. Supply that in the function, or add it to the type of attrs if it cannot name another user's data."
+      "send, and the task cannot tell that the context always sets it. " <>
+      "Supply that in the function, or add it to the type of attrs if it cannot name another user's data."
   end
 
   defp attrs_obstacle(%{casts: %{unclear: reason}}) do

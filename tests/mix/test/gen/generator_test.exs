@@ -272,7 +272,7 @@ defmodule Shop.GeneratorTest do
       code = "item |> cast(attrs, @texts) |> #{step}"
       resource = items(code, update: code)
       assert {allow(resource, :create), allow(resource, :update)} == {":nobody", ":any_authenticated"}
-      assert Summary.of_new(resource) =~ "it requires #{field}, which they cannot send"
+      assert Summary.of_new(resource) =~ "it may require #{field}, which they cannot send"
     end
   end
 
@@ -285,6 +285,7 @@ defmodule Shop.GeneratorTest do
 
     longer = items("cast(item, attrs, @texts)", helpers: "def update_item(%Scope{}, item, _attrs, _tags), do: item")
     assert {allow(longer, :create), allow(longer, :update)} == {":any_authenticated", ":nobody"}
+    assert Summary.of_new(longer) =~ "Expected update_item to take only what the module passes"
   end
 
   test "F-7302, F-7305: an update that replaces an association or an embed is closed, and a second run says so" do
@@ -311,17 +312,19 @@ defmodule Shop.GeneratorTest do
     for {name, options} <- [
           get_item!: [get: "Store.get!(Item, nil, id)"],
           get_item!: [helpers: "def get_item!(%Scope{} = _scope, {:slug, slug}), do: slug"],
+          get_item!: [helpers: "def get_item!(%Scope{user: %{admin: true}}, id), do: id"],
           list_items: [list: "Store.all(Item, nil)"]
         ] do
       resource = items("cast(item, attrs, @texts)", options)
       for action <- [:list, :get, :create, :update], do: assert(allow(resource, action) == ":nobody")
-      assert Summary.of_new(resource) =~ ~r/Nobody may call yet: .* ignored in #{name}\./
+      assert Summary.of_new(resource) =~ ~r/Nobody may call yet: .* guard or body, .* does not in #{name}\./
     end
   end
 
   test "F-5605: update and delete check the owner themselves" do
     source = module(items("cast(item, attrs, @texts)", helpers: "def delete_item(%Scope{}, item), do: item"))
     for name <- ~w(update_item delete_item), do: assert(source =~ "#{name}(scope, own!(scope, get(scope, id))")
+    assert source =~ "# The getter must select user_id"
   end
 
   test "F-5605: a function that takes an id in place of the record is closed" do
@@ -421,9 +424,61 @@ defmodule Shop.GeneratorTest do
     refute Summary.of_new(items(refusal)) =~ "sets no parent in note_id."
   end
 
-  test "F-7303: a parent that the context's own validator requires is loaded" do
-    resource = items(~S/item |> cast(attrs, [:title, :note_id]) |> add_error(:note_id, "is invalid")/)
-    assert module(resource) =~ "def create(scope, note_id, attrs)"
+  test "F-7303: a parent that may be optional does not become a required argument" do
+    strict = "create table(:items) do add :note_id, references(:notes), null: false end"
+
+    for step <- [
+          ~S/add_error(:note_id, "cannot be itself")/,
+          ~S/add_error(:base, "limit reached")/,
+          "validate_required(scope.user.required)"
+        ] do
+      code = "item |> cast(attrs, [:title, :note_id]) |> #{step}"
+      resource = items(code)
+      assert allow(resource, :create) == ":nobody"
+      assert module(resource) =~ "def create(scope, attrs)"
+      assert Summary.of_new(resource) =~ "it may require note_id"
+
+      for required <- [items(code, migration: strict), items(code <> " |> validate_required(:note_id)")] do
+        assert allow(required, :create) == ":any_authenticated"
+        assert module(required) =~ "def create(scope, note_id, attrs)"
+      end
+    end
+  end
+
+  test "F-5605, F-7303: a getter that takes another field than the key loads no record and no parent" do
+    for parameter <- ~w(number issue_number slug issue_id) do
+      allowed = if parameter == "issue_id", do: ":any_authenticated", else: ":nobody"
+      context = "Tracker#{System.unique_integer([:positive])}"
+
+      compile("""
+      defmodule #{context} do
+        @compile {:debug_info, true}
+        alias Shop.Accounts.Scope
+        defmodule Issue, do: use(Shop.Schema, source: "issues", fields: [number: :integer, user_id: :id])
+        def list_issues(%Scope{} = scope), do: [scope]
+        def get_issue!(%Scope{} = scope, #{parameter}), do: {scope, #{parameter}}
+        def update_issue(%Scope{}, issue, attrs), do: Ecto.Changeset.cast(issue, attrs, [:number])
+        def delete_issue(%Scope{}, issue), do: issue
+      end
+      """)
+
+      resource = Resource.read!(app(), Module.concat(context, Issue), nil)
+      assert allow(resource, :list) == ":any_authenticated"
+      for action <- [:get, :update, :delete], do: assert(allow(resource, action) == allowed)
+      assert allow(items(@with_parent, parent: "#{context}.Issue"), :create) == allowed
+
+      if allowed == ":nobody",
+        do: assert(Summary.of_new(resource) =~ ~r/call get yet.*primary key, but .* named after (number|slug)\./)
+    end
+  end
+
+  test "F-7302: the reason allows for an owner that only some branches set" do
+    helpers = "defp own(set, nil), do: set\ndefp own(set, scope), do: put_change(set, :user_id, scope.user.id)"
+    strict = "create table(:items) do add :user_id, references(:users), null: false end"
+    code = "item |> cast(attrs, @texts) |> put_change(:user_id, nil) |> own(scope)"
+    summary = Summary.of_new(items(code, helpers: helpers, migration: strict))
+    assert summary =~ "requires user_id, which they cannot send, and the task cannot tell that the context always sets"
+    assert summary =~ "create may leave user_id unset"
   end
 
   test "F-7303: the printed code is the context's own function, with the owner and all parents" do
