@@ -66,7 +66,7 @@ defmodule SchemasTest do
   end
 
   test "F-5203: Elixir's JSON does not count beside Phoenix, whose default is Jason" do
-    for module <- [Phoenix, JSON.Encoder.Duration], not Code.ensure_loaded?(module) do
+    for module <- [Phoenix, Jason, JSON.Encoder.Duration], not Code.ensure_loaded?(module) do
       Module.create(module, nil, __ENV__)
       on_exit(fn -> :code.delete(module) end)
     end
