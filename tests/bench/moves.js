@@ -1,7 +1,8 @@
 // `make bench ONLY=moves`, a part of ONLY=deploys: what phoenix.js clients lose when their node is replaced, crashes or
 // restarts, behind this program with and without drain.node_overlap, and with Phoenix alone behind nginx.
 // The argument is the release's start script.
-// It rewrites its table in docs/performance.md, unless CASE=text chooses scenes or BASELINE=program adds a front.
+// It rewrites its table in docs/internals/benchmarks.md, unless CASE=text chooses scenes or BASELINE=program adds a
+// front.
 // CLIENTS=3000 RUNS=5
 "use strict";
 const { eventually, freePort, sleep, within } = require("../e2e/harness");

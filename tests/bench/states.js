@@ -1,6 +1,6 @@
 // `make bench ONLY=states`, a part of ONLY=deploys: what a deploy costs an application that keeps state in processes,
 // behind this program with and without drain.node_overlap, and with Phoenix alone. The argument is the release's start
-// script. It rewrites its table in docs/performance.md, unless CASE=text chooses scenes.
+// script. It rewrites its table in docs/internals/benchmarks.md, unless CASE=text chooses scenes.
 // RUNS=5 ROUND_TRIP_MS=100
 "use strict";
 const fs = require("node:fs");

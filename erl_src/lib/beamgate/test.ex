@@ -103,7 +103,7 @@ defmodule Beamgate.Test do
       as in `[MyApp.Users, shop: MyApp.Supporter]`. Each supporter is called once. A list in a FunConfig's `nodes` is
       replaced by this node; a function there must return this node itself. If mix.exs has
       `beamgate: [config: path]`, the default is all of the project's services.
-    * `:file` - your `beamgate.yml`. Only the options that change answers are taken; docs/testing.md lists them.
+    * `:file` - your `beamgate.yml`. Only the options that change answers are taken; see docs/testing.md.
       The default is the file that mix.exs names.
     * `:config` - options as keyword lists, such as `[requests: [request_info: [:roles]]]`, which win over the file's.
       Without a file and `defaults`, the newest defaults apply.

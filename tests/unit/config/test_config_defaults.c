@@ -159,10 +159,13 @@ static void an_idle_http2_connection_follows_keep_alive_from_0_9_on(void **state
 static void the_manual_says_how_each_older_default_behaves(void **state)
 {
     (void)state;
-    struct buf page = {0};
+    struct buf page = {0}, older = {0};
     struct err e;
     struct config_option o;
     assert_int_equal(file_read("docs/upgrading.md", 1 << 20, &page, NULL, &e), BG_OK);
+    assert_int_equal(file_read("docs/internals/spec/rare-upgrades.md", 1 << 20, &older, NULL, &e), BG_OK);
+    buf_add(&page, older.data, older.len);
+    buf_puts(&page, "\n#"); /* The last section ends like the others. */
     buf_putc(&page, '\0');
     for (size_t pos = 0; config_next_option(&pos, &o);) {
         for (const char *const *pair = o.since; pair && pair[0]; pair += 2) {
@@ -171,9 +174,10 @@ static void the_manual_says_how_each_older_default_behaves(void **state)
             const char *section = strstr((char *)page.data, heading);
             const char *row = section ? strstr(section, o.path) : NULL;
             if (!row || row > strstr(section, "\n#"))
-                fail_msg("docs/upgrading.md lacks a row for %s under %s", o.path, heading);
+                fail_msg("the pages on upgrades lack a row for %s under %s", o.path, heading);
         }
     }
+    buf_fini(&older);
     buf_fini(&page);
 }
 
