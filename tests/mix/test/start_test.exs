@@ -60,6 +60,31 @@ defmodule StartTest do
     assert_raise ArgumentError, ~r/no program/, fn -> start([], program: "no-such-beamgate") end
   end
 
+  # A browser test runs under `beamgate run`, whose gateway has another cookie. The test's gateway finds that one too,
+  # and its complaint may reach the log before or after the start. Here the complaint always comes first.
+  @tag :tmp_dir
+  test "only a failed connection to the test's own node fails the start", %{tmp_dir: dir} do
+    start([], [])
+    real = Beamgate.Test.Gateway.info!().program
+
+    complaining_of = fn node ->
+      program = Path.join(dir, "beamgate")
+
+      File.write!(program, """
+      #!/bin/sh
+      [ -z "$BEAMGATE_UNDER_TEST" ] || echo '{"msg":"cannot connect","node":"#{node}"}'
+      exec '#{real}' "$@"
+      """)
+
+      File.chmod!(program, 0o755)
+      [program: program]
+    end
+
+    start([fun("echo", :echo, @value)], complaining_of.("beamgate-4002@127.0.0.1"))
+    assert {:ok, 1} = call("shop", "echo", %{value: 1}, user: "ada")
+    assert refusal([], complaining_of.(node())) =~ "the gateway did not start"
+  end
+
   test "the options of production apply" do
     limit = [key: :user_id, max_requests: 1, window_ms: 600_000]
     config = [defaults: "0.3", rate_limiter: [global_limits: [limit]], security: [mfa_allowlist: [Shop]]]

@@ -214,7 +214,7 @@ defmodule Beamgate.Test.Gateway do
   defp await_link(log, connects, deadline_ms) do
     has_ended = GenServer.call(__MODULE__, :has_ended)
     awaited = ["listening for clients", "started", "link up", "cannot connect"]
-    lines = Map.new(Log.lines(log, 0, awaited), &{&1["msg"], &1})
+    lines = log |> Log.lines(0, awaited) |> Enum.reject(&misses_another_node?/1) |> Map.new(&{&1["msg"], &1})
 
     cond do
       has_ended or lines["cannot connect"] != nil or System.monotonic_time(:millisecond) > deadline_ms ->
@@ -228,6 +228,10 @@ defmodule Beamgate.Test.Gateway do
         await_link(log, connects, deadline_ms)
     end
   end
+
+  # The gateway also finds this node's other gateways, such as that of `beamgate run`, and cannot connect to them.
+  @spec misses_another_node?(map()) :: boolean()
+  defp misses_another_node?(line), do: line["msg"] == "cannot connect" and line["node"] != "#{node()}"
 
   @spec check_functions!(Path.t()) :: :ok
   defp check_functions!(control) do
