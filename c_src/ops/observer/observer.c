@@ -92,8 +92,9 @@ static void put_size(struct buf *b, const char *key, uint64_t bytes)
 struct observer_heap observer_heap(void)
 {
     struct heap_usage m = heap_usage();
-    uint64_t used = m.used_bytes + m.mapped_bytes + side_heap_used_bytes(), held = used + m.free_bytes;
-    return (struct observer_heap){.used_bytes = used, .held_bytes = held > used ? held : used + 1};
+    uint64_t reported = m.used_bytes + m.mapped_bytes + side_heap_used_bytes();
+    uint64_t used = reported ? reported : 1; /* An allocator other than glibc's reports nothing. */
+    return (struct observer_heap){.used_bytes = used, .held_bytes = used + (m.free_bytes ? m.free_bytes : 1)};
 }
 
 /* [{malloc, [{instance, 0, [{mbcs, [{blocks, [{malloc, [{size, ...}]}]}, {carriers_size, ...}]}]}]}]: one instance of
