@@ -114,6 +114,10 @@ class Subject {
     [this.client, this.busy] = [await open(), await open()]; // nobody reads the answers of the second
     for (const type of ["echo", "limited", "fail_raise"]) await this.client.call(type, { msg: "m" });
     await this.client.call("sticky", { msg: "m" }, { service: "kept" });
+    await this.joinRooms();
+  }
+
+  async joinRooms() {
     const joins = [
       [/^applications:/m, "/socket/websocket", "user=bob", "room:1"],
       [/relay:/, "/api/websocket", "user_id=bob", "group:1"],
@@ -219,6 +223,8 @@ const OBSERVERS = {
     // The history shows a request only when its step of five seconds has ended.
     const isFilled = ({ status, body }) => status !== 200 || body.includes("mean_us");
     if (pathname === "/history.json") await eventually(() => get().then(isFilled), "the history has a request");
+    // The routes cover only the last 20 seconds, which the probes before this one may have taken.
+    if (pathname === "/routes.json") await s.joinRooms();
     const got = await get();
     const type = got.headers["content-type"]?.split(";")[0];
     const inside = type === "application/json" ? fields(JSON.parse(got.body)) : [];

@@ -272,6 +272,11 @@ describe("both ways give the same (E-188)", () => {
 
   it("on a busy node, and as soon", () =>
     onNode("busy", "+S 1", async (node, theirs, ours) => {
+      // A busy node may answer the question about @spec too late, and the two gateways would then warn differently.
+      for (const gateway of [theirs, ours]) {
+        await (await open(gateway)).call("echo", { msg: "x" });
+        await gateway.waitLine(/module="Elixir.Batches" reason="it was compiled in memory/);
+      }
       await node.run("for _ <- 1..10, do: spawn(Batches, :spin, [])");
       await compare(node, theirs, ours, ENDS.filter((how) => !["heap", "task"].includes(how)));
       assert.deepEqual(await roundsOfCalls(node, ours), times(30, 1));
