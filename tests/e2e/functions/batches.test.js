@@ -274,7 +274,7 @@ describe("both ways give the same (E-188)", () => {
     onNode("busy", "+S 1", async (node, theirs, ours) => {
       // A busy node may answer the question about @spec too late, and the two gateways would then warn differently.
       for (const gateway of [theirs, ours]) {
-        await (await open(gateway)).call("echo", { msg: "x" });
+        await (await open(gateway)).call("ends", { how: "return", text: "x", times: 1 });
         await gateway.waitLine(/module="Elixir.Batches" reason="it was compiled in memory/);
       }
       await node.run("for _ <- 1..10, do: spawn(Batches, :spin, [])");
