@@ -119,7 +119,8 @@ describe("beamgate as a Mix dependency", () => {
     const packed = execFileSync("tar", ["-tzf", "_build/prod/myapp-0.1.0.tar.gz"], { cwd: project, encoding: "utf8" });
     assert.equal(packed.match(/^bin\/beamgate$/gm).length, 1);
     const sections = execFileSync("readelf", ["-S", path.join(unpacked, "bin/beamgate")], { encoding: "utf8" });
-    assert.doesNotMatch(sections, /\.symtab|\.debug_/);
+    assert.doesNotMatch(sections, /\.debug_/);
+    assert.match(sections, /\.symtab/, "a crash report needs the names of functions");
     const named = { RELEASE_DISTRIBUTION: "name", RELEASE_NODE: "myapp@127.0.0.1" };
     start(path.join(unpacked, "bin/myapp"), ["start"], named);
     const { port, args } = await serviceFlags();
