@@ -3,7 +3,7 @@
 // A file declares its tags in lines such as "// @slow needs nginx"; tests/README.md explains them.
 //   E2E_JOBS     how many files run at a time (1); with more than one, only files are listed, not their cases
 //   E2E_TIMEOUT  the seconds that a file may take to give its next result, or a line "progress: ..." (300)
-//   E2E_RESULT   a file that gets the result as JSON, in place of the summary
+//   E2E_RESULT   a file of JSON to which the result is added, in place of the summary
 //   CASE         a text; only cases whose names contain it run
 //   E2E_RERUN    if set, a file that fails runs once more, to tell "flaky" from "failed"; both count as failures
 "use strict";
@@ -202,6 +202,12 @@ async function runAgain(file, result) {
   return verdict;
 }
 
+// A step may call this program several times.
+function addToFile(file, result) {
+  const earlier = fs.existsSync(file) ? JSON.parse(fs.readFileSync(file)) : emptyResult();
+  fs.writeFileSync(file, JSON.stringify(addResult(earlier, result)));
+}
+
 async function main(names) {
   const files = names.length ? [...new Set(names.flatMap(filesNamed))] : allFiles();
   // Large files tend to take long, and one that began last would leave the cores idle.
@@ -223,7 +229,7 @@ async function main(names) {
     }
   };
   await Promise.all(Array.from({ length: JOBS }, work));
-  if (process.env.E2E_RESULT) fs.writeFileSync(process.env.E2E_RESULT, JSON.stringify(sum));
+  if (process.env.E2E_RESULT) addToFile(process.env.E2E_RESULT, sum);
   else printSummary(sum);
   process.exitCode = sum.failed || !(sum.passed + sum.skipped.length) ? 1 : 0;
 }
