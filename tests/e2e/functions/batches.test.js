@@ -418,9 +418,13 @@ describe("the runner", () => {
     await conn.close();
   });
 
-  it("is given a bounded number of calls, and the rest go by erpc", async () => {
-    const conn = await openBatched();
-    await svc.run(`{runner, caller} = {${RUNNER}, self()}
+  it("is given a bounded number of calls, and the rest go by erpc", async (t) => {
+    // After each pull, a gateway's own questions about @spec would take some of the runner's places.
+    const withoutSpecs = settings("batch").replace("requests: {", "$&spec_arguments: false, ");
+    const gateway = await run.gateway(withoutSpecs, { name: "bounded" });
+    t.after(() => gateway.stop());
+    const conn = await openBatched(gateway);
+    await svc.run(`{runner, caller} = {hd(${runnersOf("bounded")}), self()}
       hold = fn -> :erlang.suspend_process(runner); send(caller, :held); receive do: (:go -> :ok) end
       Process.register(spawn(hold), :holder)
       receive do: (:held -> :ok)`);
