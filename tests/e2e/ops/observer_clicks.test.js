@@ -9,7 +9,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { describe, it } = require("node:test");
-const { ROOT, Run, config, eventually, sleep } = require("../harness");
+const { ROOT, Run, SANITIZED, config, eventually, sleep } = require("../harness");
 const { Conn } = require("../client");
 const { ObserverGui, missing, usedKb } = require("../support/observer_gui");
 
@@ -157,7 +157,7 @@ class Clicker {
       // Later rounds go down to 100 ms, at which Observer falls behind with drawing on a busy machine. Watch always asks so.
       "Load Charts": () => this.interval("Graph Settings", 900 - 100 * (this.rounds % 9)),
       "Memory Allocators": async () => {
-        await gui.shows([/^malloc \| [1-9]/]);
+        await gui.shows([SANITIZED ? /^malloc \| \d/ : /^malloc \| [1-9]/]); // ASan's malloc reports nothing.
         await this.interval("Graph Settings", 1000);
       },
       Applications: async () => {

@@ -7,7 +7,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { ROOT, Run, config, eventually, sleep } = require("../harness");
+const { ROOT, Run, SANITIZED, config, eventually, sleep } = require("../harness");
 const { Conn } = require("../client");
 const { ObserverGui, missing } = require("../support/observer_gui");
 
@@ -84,7 +84,8 @@ function looks(otp, { elixir, skip }) {
 
     it("Memory Allocators", async () => {
       await gui.tab("Memory Allocators");
-      await gui.shows([/^total \| \d+ \| \d+ \| \d+/, /^malloc \| [1-9]\d* \| [1-9]/]);
+      const malloc = SANITIZED ? /^malloc \| \d/ : /^malloc \| [1-9]\d* \| [1-9]/; // ASan's malloc reports nothing.
+      await gui.shows([/^total \| \d+ \| \d+ \| \d+/, malloc]);
       if (pictures) await sleep(10000);
       await gui.picture("memory-allocators");
     });
