@@ -39,7 +39,7 @@ const LINKS = {
     return [await run.beam("svc", { flags: distFlags(run, "svc", theirs, ca) }), settings("svc@127.0.0.1", files)];
   },
   async IPv6(run) {
-    const flags = "-start_epmd false -proto_dist inet6_tcp";
+    const flags = "-start_epmd false -proto_dist inet6_tcp +sbwt none +sbwtdcpu none +sbwtdio none";
     const args = ["--name", "svc@::1", "-pa", `${ROOT}/build/erl`, "--erl", flags, "-e", "TestNode.main()"];
     const svc = run.add(new BeamNode("svc", "elixir", args, { env: run.env, cwd: run.dir }));
     await svc.waitLine(/=> ready/);
