@@ -33,6 +33,8 @@ defmodule ServiceErrorsTest do
     {"#{@spec1}\n#{@open}, max_bytes: [b: 9]\ndef f(a), do: a #",
      "unknown argument :b in max_bytes: of f/1, expected one of [:a]"},
     {"#{@spec1}\n#{@open}, max_bytes: 9\ndef f(a), do: a #", "as in max_bytes: [body"},
+    {"#{@spec1}\n#{@open}, max_bytes: [a: 0]\ndef f(a), do: a #", ~r/positive sizes.*got: \[a: 0\]/},
+    {"#{@spec1}\n#{@open}, request_type: \"\"\ndef f(a), do: a #", ~s(takes a non-empty string, got: "")},
     {"#{@spec1}\n@expose allow: {:callback, {M, :f, []}}\ndef f(a \\\\ System.os_time()), do: a #", "a constant"},
     {"#{@spec1}\n#{@open}, before_execute: &Map.put/3\ndef f(a), do: a #", "takes {module, function}"},
     {"#{@spec1}\n#{@open}, version: 2\ndef f(a), do: a #", ~r/version: takes a string.*got: 2/},

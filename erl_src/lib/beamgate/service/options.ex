@@ -59,7 +59,7 @@ defmodule Beamgate.Service.Options do
   @spec of_function!(term(), atom(), place()) :: map()
   def of_function!(options, name, place) do
     check_keys!(options, [:allow, :request_type, :max_bytes, :fields, :live | @fields], "@expose", place)
-    request_type = name!(Keyword.get(options, :request_type, name), "request_type: takes a string", place)
+    request_type = name!(Keyword.get(options, :request_type, name), "request_type: takes a non-empty string", place)
 
     options
     |> fields!(place)
@@ -165,7 +165,10 @@ defmodule Beamgate.Service.Options do
   @spec max_bytes!(term(), place()) :: %{String.t() => pos_integer()}
   defp max_bytes!(limits, place) do
     unless Keyword.keyword?(limits) and Enum.all?(Keyword.values(limits), &(is_integer(&1) and &1 > 0)) do
-      fail!(place, "max_bytes: takes sizes in bytes, as in max_bytes: [body: 100_000], got: #{inspect(limits)}")
+      fail!(
+        place,
+        "max_bytes: takes positive sizes in bytes, as in max_bytes: [body: 100_000], got: #{inspect(limits)}"
+      )
     end
 
     Map.new(limits, fn {name, bytes} -> {"#{name}", bytes} end)
