@@ -13,6 +13,7 @@
 
 #include "cluster/dist/dist_dial.h"
 #include "cluster/dist/epmd.h"
+#include "other_threads.h"
 
 /* ---- wire forms ---------------------------------------------------------------------------------------- */
 
@@ -101,6 +102,8 @@ static int teardown(void **state)
     for (int i = 0; i < 200 && uv_run(&loop, UV_RUN_NOWAIT) != 0; i++)
         usleep(1000);
     assert_int_equal(uv_loop_close(&loop), 0);
+    while (has_other_threads()) /* The thread of a lookup ends only after it has given its answer. */
+        usleep(1000);
     unsetenv("ERL_EPMD_PORT");
     return 0;
 }

@@ -2,12 +2,12 @@
 #include "unit.h"
 
 #include <arpa/inet.h>
-#include <dirent.h>
 #include <errno.h>
 #include <semaphore.h>
 #include <unistd.h>
 
 #include "cluster/dist/host_lookup.h"
+#include "other_threads.h"
 
 enum { SILENT = 20 };
 
@@ -42,25 +42,13 @@ static int setup(void **state)
     return 0;
 }
 
-static unsigned threads(void)
-{
-    DIR *tasks = opendir("/proc/self/task");
-    unsigned count = 0;
-    assert_non_null(tasks);
-    while (readdir(tasks))
-        count++;
-    closedir(tasks);
-    return count - 2; /* "." and ".." */
-}
-
 static int teardown(void **state)
 {
     (void)state;
     host_lookups_free(hosts);
     uv_run(&loop, UV_RUN_DEFAULT);
     assert_int_equal(uv_loop_close(&loop), 0); /* whatever the threads do */
-    unsigned own = getenv("UNDER_EMULATOR") ? 2 : 1; /* qemu has a thread of its own */
-    for (; threads() > own; usleep(1000)) /* the next test, and who looks for leaks, want them gone */
+    for (; has_other_threads(); usleep(1000)) /* the next test, and who looks for leaks, want them gone */
         sem_post(&server);
     return sem_destroy(&server);
 }
