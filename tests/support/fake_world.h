@@ -45,6 +45,8 @@ struct fake_world {
     const char *lacking; /* a module that young nodes lack, and are not asked for */
     const char *serving[FAKE_NODES]; /* the nodes that are known for every service */
     const char *coming; /* a node that is being connected */
+    const char *loading; /* a node that is up, but has yet to say whether it has the module */
+    const char *stopping; /* a node that is not up, but still takes calls */
     uint64_t stream_tag; /* of the newest stream */
     int streams;         /* open now */
     uint32_t pids;       /* streams opened so far: stream_pid_1, ... */
@@ -87,7 +89,11 @@ static inline struct buf *fake_begin(void *ctx, struct slice node, struct slice 
 {
     struct fake_world *w = ctx;
     *why = w->coming && slice_is(node, w->coming) ? CALL_CONNECTING : CALL_NODEDOWN;
-    if (!fake_node_up(ctx, node) || (w->lacking && slice_is(module, w->lacking)))
+    bool is_stopping = w->stopping && slice_is(node, w->stopping);
+    if (!(fake_node_up(ctx, node) || is_stopping) || (w->lacking && slice_is(module, w->lacking)))
+        return NULL;
+    *why = CALL_CONNECTING;
+    if (w->loading && slice_is(node, w->loading))
         return NULL;
     *why = CALL_BUSY;
     if (w->busy && slice_is(node, w->busy))

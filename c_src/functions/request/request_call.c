@@ -619,9 +619,7 @@ static bool awaits_own_node(const struct request *r)
 /* E-2215: a node that will soon take the call is better than one that stops. */
 static bool is_worse_than_waiting(const struct request *r, struct slice node)
 {
-    const struct call_ops *call = &r->gw->o.call;
-    bool may_wait = r->link_until_us == 0 || r->gw->o.timers->now_us < r->link_until_us;
-    return may_wait && !r->tries.may_have_run && !call->node_up(call->ctx, node);
+    return !r->tries.may_have_run && link_wait_is_better_than(r, node);
 }
 
 /* E-1292: a wrong argument is answered as in stage_arguments(). */

@@ -57,9 +57,13 @@ static struct buf *ask_begin(struct request *r, const struct mfa *mfa, uint32_t 
     const struct call_ops *call = &r->gw->o.call;
     enum call_outcome its;
     struct buf *out = NULL;
+    /* Neither an after hook nor the question to a further node waits for a link. */
+    bool may_wait = !r->after.was_asked && r->hook.asked == 0;
     *why = r->route.count ? CALL_ABSENT : CALL_NODEDOWN;
     for (uint32_t i = r->after.was_asked ? 0 : r->hook.asked; !out && i < r->route.count; i++) {
         bool coming = false;
+        if (may_wait && *why == CALL_CONNECTING && link_wait_is_better_than(r, call_node_name(r, i)))
+            continue;
         r->hook.asked = (uint8_t)(i + 1);
         if (choice_is_in_doubt(r) && !choice_allows(r, call_node_name(r, i), &coming))
             its = coming ? CALL_CONNECTING : CALL_NODEDOWN;

@@ -43,6 +43,13 @@ bool link_wait(struct request *r, enum awaited what)
     return now < r->link_until_us && wait_until(r, what, &gw->for_link, r->link_until_us, on_waited);
 }
 
+bool link_wait_is_better_than(const struct request *r, struct slice node)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    bool has_time = r->link_until_us == 0 || r->gw->o.timers->now_us < r->link_until_us;
+    return has_time && !call->node_up(call->ctx, node);
+}
+
 /* Each asks its nodes again, and waits again, is called or answered. */
 void gateway_links_changed(struct gateway *gw)
 {

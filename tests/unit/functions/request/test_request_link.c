@@ -79,6 +79,50 @@ static void a_request_that_has_another_node_does_not_wait(void **state)
     }
 }
 
+/* E-2215: the first thing that each of these asks a node is its call, its hook or its callback. */
+static const char *const beside_a_stopping_node[] = {
+    ", nodes: [:old@h, :up@h]",
+    ", nodes: [:old@h, :up@h], before_execute: {G, :check}",
+    ", nodes: [:old@h, :up@h], permission_callback: {G, :check, []}",
+};
+
+/* Sends a request while one of its nodes stops and the other is not ready for it, and checks that neither is called. */
+static void request_beside_a_stopping_node(struct fake_world *w, const char *function)
+{
+    uint32_t before = w->calls;
+    w->stopping = "old@h";
+    w->loading = "up@h";
+    fake_function(w, "f", function);
+    fake_request(w, "1", ASK("f"));
+    if (w->calls != before)
+        fail_msg("does not wait: %s", function);
+}
+
+static void a_node_that_is_almost_ready_comes_before_one_that_stops(void **state)
+{
+    struct fake_world *w = *state;
+    for (uint32_t i = 0; i < ARRAY_SIZE(beside_a_stopping_node); i++) {
+        request_beside_a_stopping_node(w, beside_a_stopping_node[i]);
+        w->loading = NULL;
+        gateway_links_changed(w->gw);
+        assert_int_equal(w->calls, i + 1);
+        assert_string_equal(w->call[i].node, "up@h");
+        fake_answer(w, i, CALL_EXIT, ":done");
+    }
+}
+
+static void the_node_that_stops_is_asked_once_the_wait_is_over(void **state)
+{
+    struct fake_world *w = *state;
+    for (uint32_t i = 0; i < ARRAY_SIZE(beside_a_stopping_node); i++) {
+        request_beside_a_stopping_node(w, beside_a_stopping_node[i]);
+        timers_run(&w->timers, w->timers.now_us + 2000000, 0);
+        assert_int_equal(w->calls, i + 1);
+        assert_string_equal(w->call[i].node, "old@h");
+        fake_answer(w, i, CALL_EXIT, ":done");
+    }
+}
+
 static void a_connection_that_fails_ends_the_wait(void **state)
 {
     struct fake_world *w = *state;
@@ -298,6 +342,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         T(without_a_node_a_request_waits_for_the_one_that_is_being_connected),
         T(a_request_that_has_another_node_does_not_wait),
+        T(a_node_that_is_almost_ready_comes_before_one_that_stops),
+        T(the_node_that_stops_is_asked_once_the_wait_is_over),
         T(a_connection_that_fails_ends_the_wait),
         T(the_wait_is_short),
         T(a_client_that_leaves_waits_no_more),
