@@ -187,6 +187,8 @@ static bool is_busy(struct callee *callee, struct slice node, enum drain_phase a
         return false;
     if (has_clients(callee, node, WAIT_BEFORE_APPLICATIONS))
         return true;
+    if (drain->phase == DRAIN_FINISH && rc->watcher.is_fallback(rc->watcher.ctx, node))
+        return true;
     bool with_streams = waited_ms < rc->watcher.drain_streams_ms;
     uint32_t calls = count_awaited(callee, with_streams);
     if (calls == 0 && !(with_streams && rc->watcher.has_streams(rc->watcher.ctx, node)))

@@ -50,6 +50,15 @@ bool link_wait_is_better_than(const struct request *r, struct slice node)
     return has_time && !call->node_up(call->ctx, node);
 }
 
+bool gateway_may_fall_back_on(const struct gateway *gw, struct slice node)
+{
+    list_each (r, struct request, wait.link, &gw->for_link)
+        for (uint32_t i = 0; r->wait.what == AWAITS_LINK && i < r->route.count; i++)
+            if (slice_eq(route_node(&r->route, r->fc, i), node))
+                return true;
+    return false;
+}
+
 /* Each asks its nodes again, and waits again, is called or answered. */
 void gateway_links_changed(struct gateway *gw)
 {

@@ -201,6 +201,25 @@ it("a call waits for a node that is asked for its @spec, rather than go to one t
   running.terminate();
 });
 
+it("a node that stops stays for a call that waits for another node in vain (E-2215)", async (t) => {
+  const old = await startOld(t);
+  const stuck = await run.beam("new");
+  t.after(() => stuck.kill());
+  const gateway = await startGateway(t, "let_down", `discovery: {nodes: [new@127.0.0.1]}\n${LONG}`);
+  const running = await ask(gateway, "sync", "running");
+  await waiting(old, 1);
+  await Promise.all([enlisted(old, 1), enlisted(stuck, 1)]);
+  await stuck.freeze(); // It cannot say whether it has the function's module.
+  old.process.kill("SIGTERM");
+  await gateway.waitLine(STOPPING);
+  const conn = await ask(gateway, "replaced", "new");
+  await open(gateway).then((other) => other.close());
+  await old.run(RELEASE);
+  assert.equal((await lastAnswer(running)).result, old.node);
+  assert.equal((await lastAnswer(conn)).result, old.node);
+  await old.exited;
+});
+
 it("a node that waits comes before one that is still in its boot script (E-2216)", async (t) => {
   const old = await startOld(t);
   await old.run(`
