@@ -501,7 +501,8 @@ describe("in an upgrade (P-085)", { concurrency: true }, () => {
 });
 
 describe("in a stop (P-083)", { concurrency: true }, () => {
-  for (const [name, transport] of Object.entries({ WebSocket, LongPoll }))
+  // fetch() could send a poll of the next session on a connection that the stopping gateway is just closing.
+  for (const [name, transport] of Object.entries({ WebSocket, LongPoll: KeptLongPoll }))
     it(`${name}: no call that crosses the close is left in doubt`, async (t) => {
       const at = await startGateway(run, "", { name: `stopping${name}` });
       const { client, closes, line } = await connect(t, { at, transport });
