@@ -123,10 +123,18 @@ defmodule HostTest do
   @borrowed [Bandit.HTTP2.Adapter, Plug.Cowboy.Conn]
 
   setup do
-    Process.register(self(), HostTest)
+    test = self()
+    Process.register(test, HostTest)
+    on_exit(fn -> await_end(test) end)
     :ok = Application.ensure_started(:host)
     on_exit(fn -> Application.stop(:host) end)
     %{collector: start(:host_one)}
+  end
+
+  # ExUnit does not wait until a test's process has ended, and the next test needs its name.
+  defp await_end(test) do
+    monitor = Process.monitor(test)
+    assert_receive {:DOWN, ^monitor, _, _, _}
   end
 
   # The gateway's process hands the test each item as a message of its own, and reports each batch's size.
