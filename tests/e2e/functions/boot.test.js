@@ -203,7 +203,9 @@ it("a read passes writes that catch up, and health tells of those that their nod
   for (const write of writers) assert.ok(await write("read", 0));
   await loseNode(gateway, withWorkers);
   node = await run.beam("notes");
-  for (const each of [gateway, withWorkers]) assert.match((await ctl(each, "health")).out, /went\s+away\s+while/);
+  const tellsOfLoss = async (at) => /went\s+away\s+while/.test((await ctl(at, "health")).out);
+  assert.ok(await tellsOfLoss(gateway));
+  await eventually(() => tellsOfLoss(withWorkers), "the worker has shared its finding, as it does once a second");
   for (const write of writers) await eventually(() => write("read", 0), "the node is back");
 });
 
