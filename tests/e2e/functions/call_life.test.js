@@ -144,6 +144,11 @@ describe("a gateway that stops", () => {
   it("queues a client's calls until its turn, but none for which it has no node (P-083)", async () => {
     const gateway = await start(settings(`${FEW_PLACES}\ndrain: {batch: 1, interval_ms: 60000}`));
     const [first, late] = [await connect(gateway, "first"), await connect(gateway, "late")];
+    // Until the node has told its status, calls would wait for its boot, and a stop refuses those.
+    await acknowledged(first, "none", ["early"]);
+    await allRunOnce(1);
+    await isIdle(gateway);
+    await svc.run("Jobs.reset()");
     const stopped = gateway.kill("SIGTERM");
     gateway.stopping = true;
     await first.closed;
