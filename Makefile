@@ -6,7 +6,7 @@
 #            ERL_INTERFACE=FOLDER (with include/ei.h; default: that of the erl on the PATH)
 #            ESCRIPT=PROGRAM (its OTP compiles the code for nodes; default: the escript on the PATH)
 
-VERSION := 1.2.0
+VERSION := 1.3.0
 # All cores are used unless the command line has -j. A make that another one has started shares that one's jobs.
 ifeq ($(MAKELEVEL)$(filter clean,$(MAKECMDGOALS)),0)
 MAKEFLAGS += -j$(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
@@ -125,7 +125,8 @@ $(BUILD)/ops/ctl/ctl_types.o: rel/client/typed_client.ts
 $(BUILD)/edge/console_assets.o: $(wildcard $(addprefix c_src/edge/console*.,html js css))
 
 # The earlier releases, from the history of this clone, for the tests of upgrades and of calls that they answered.
-RELEASED := f8d4e60 8d92644 db14daa fbce4b81 c27ffc74 76be770b 8c6521c8 6ce210b1 0c8fe466 1e889ad3 54f238a2 c00ed367
+RELEASED := f8d4e60 8d92644 db14daa fbce4b81 c27ffc74 76be770b 8c6521c8 6ce210b1 0c8fe466 1e889ad3 54f238a2 c00ed367 \
+            afe0b590
 released: $(RELEASED:%=build/released/%/beamgate)
 build/released/%/beamgate:
 	$(Q)mkdir -p $(@D) && git archive $* | tar -x -C $(@D)

@@ -21,7 +21,7 @@ services:
     image: myapp
     restart: unless-stopped
     # With --asset-cache, plugs before Plug.Static do not see a hit.
-    command: [/app/bin/beamgate, run, --defaults=1.2, --asset-cache, --, /app/bin/server]
+    command: [/app/bin/beamgate, run, --defaults=1.3, --asset-cache, --, /app/bin/server]
     environment:
       <<: *secrets
       PHX_HOST: localhost
@@ -44,10 +44,10 @@ services:
 
   beamgate:
     profiles: [functions]
-    image: beamgate:1.2.0
+    image: beamgate:1.3.0
     restart: unless-stopped
     command:
-      - --defaults=1.2
+      - --defaults=1.3
       - --service=users=MyApp.Supporter.get_config
       - --service-node=myapp*@*
       - --auth=token:user socket

@@ -40,11 +40,11 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: beamgate
-          image: beamgate:1.2.0
+          image: beamgate:1.3.0
           # epmd is optional, and lets nodes connect first. It ends with the container.
           command: [sh, -c, 'epmd -daemon && exec beamgate "$@"', beamgate]
           args:
-            - --defaults=1.2
+            - --defaults=1.3
             - --application=myapp*@*
             - --endpoint=MyappWeb.Endpoint
             - --pages

@@ -191,7 +191,7 @@ if [ "$(id -u)" -eq 0 ] && command -v setpriv >/dev/null; then
     printf '#!/bin/sh\nexec setpriv --reuid 65534 --regid 65534 --clear-groups --inh-caps %s --ambient-caps %s %s "$@"\n' \
         "$caps" "$caps" "$tmp/unit/beamgate" >"$tmp/as_unit"
     cat >"$tmp/unit/unit.yml" <<UNIT
-defaults: 1.2
+defaults: 1.3
 node: {name: cli@127.0.0.1, epmd: false, cookie_file: $tmp/unit/cookie}
 listen: {port: 987, tls_certificate: $tmp/unit/cert1.pem, tls_key: $tmp/unit/key1.pem}
 push: {token_file: $tmp/unit/secret, snapshot_file: $tmp/unit/state/pushed}

@@ -389,7 +389,8 @@ static const char *check_claim(const char *text)
 }
 
 /* Each release adds its number, which SINCE in options.def refers to. Those before 0.4 change nothing. */
-static const char *const releases[] = {"0.1", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8", "0.9", "1.0", "1.1", "1.2"};
+static const char *const releases[] = {"0.1", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8", "0.9",
+                                       "1.0", "1.1", "1.2", "1.3"};
 
 /* --version prints a third number, which never changes a default. */
 static bool is_patch_or_empty(const char *text)
@@ -428,7 +429,7 @@ uint32_t config_http2_idle_ms(const struct server_config *c)
 const char *config_check_defaults(const char *text)
 {
     return config_release_rank(text) ? NULL
-                                     : "is not a release that this program knows; use one of 0.1 to 0.9, or 1.0 to 1.2";
+                                     : "is not a release that this program knows; use one of 0.1 to 0.9, or 1.0 to 1.3";
 }
 
 /* ---- from rows to tables ------------------------------------------------------------------------------- */

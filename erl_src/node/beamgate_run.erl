@@ -207,7 +207,7 @@ follow(Agent, #{wish := Wish} = Run, #{name := Name, port := Port} = E, Variable
 report(Agent, #{address := Address} = Run, #{name := Name, ip := Ip} = E, Variables) ->
     IsOpened = Address =:= "any" andalso not is_wildcard(address(E)) andalso not stays_private(E),
     Notice = io_lib:format("its endpoint listens only on ~0tp, but the gateway on all addresses: give --address, or "
-                           "--defaults 1.2", [Ip]),
+                           "--defaults 1.3", [Ip]),
     [Agent ! {tell, {notice, text(Notice)}} || IsOpened],
     [Agent ! {tell, {development, Text}} || Address =:= "published", Text <- development(E)],
     [Agent ! {tell, {notice, Text}} || Text <- loopback_visitors(E, Run)],

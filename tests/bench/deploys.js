@@ -20,7 +20,7 @@ const duration = () => Math.round(10 * 500 ** Math.random());
 // ---- the fronts, which resolve with the ports for calls and for pages ----
 
 async function beamgate(run) {
-  const settings = `defaults: 1.2
+  const settings = `defaults: 1.3
 node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {address: 127.0.0.1, port: @PORT@}
 discovery: {dns: [localhost]}

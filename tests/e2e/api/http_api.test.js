@@ -44,7 +44,7 @@ before(async () => {
   svc = await run.beam("svc");
   const traces = `opentelemetry: {endpoint: "http://127.0.0.1:${await freePort()}"}`;
   const sections = manual.fill(manual.block("http.md", "yaml"), {
-    "defaults: 1.2\n": "",
+    "defaults: 1.3\n": "",
     "/socket}": "/socket, idempotency_by_value: true}",
   });
   gateway = await run.gateway(settings(`${sections}${LIMITS}\n${traces}`));

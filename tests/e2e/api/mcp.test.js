@@ -36,7 +36,7 @@ before(async () => {
   run = await Run.start({ defaults: null }); // assistants.test.js has the newer answers.
   svc = await run.beam("svc");
   const more = { '"]}': `", ${LISTED}], instructions: Ask.}` };
-  const defaults = { "defaults: 1.2\n": "" };
+  const defaults = { "defaults: 1.3\n": "" };
   const section = manual.fill(manual.block("mcp.md", "yaml", "socket"), { ...more, ...defaults });
   gateway = await run.gateway(settings(`${section}${LIMITS}`));
   const list = { jsonrpc: "2.0", id: 1, method: "tools/list" };
@@ -214,7 +214,7 @@ describe("as a resource server, with TOON", () => {
   before(async () => {
     const section = manual.fill(manual.block("mcp.md", "yaml", "resource"), {
       "demo/get_*": "web/table",
-      "defaults: 1.2\n": "",
+      "defaults: 1.3\n": "",
       '  scopes: ["shop:read"]\n': "",
     });
     guarded = await run.gateway(settings(`${section}  text: toon\nhttp_api: {path: /api}`), { name: "guarded" });

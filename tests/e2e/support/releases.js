@@ -12,6 +12,7 @@ const COMMITS = {
   "1e889ad3": "0.9.0",
   "54f238a2": "1.0.0",
   c00ed367: "1.1.0",
+  afe0b590: "1.2.0",
 };
 
 // skip is the reason to skip a test that needs the program, or false.

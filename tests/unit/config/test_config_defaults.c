@@ -120,9 +120,9 @@ static void the_flag_wins_over_the_file(void **state)
 static void an_unknown_number_is_refused_once_with_the_known_ones(void **state)
 {
     (void)state;
-#define KNOWN " is not a release that this program knows; use one of 0.1 to 0.9, or 1.0 to 1.2\n"
+#define KNOWN " is not a release that this program knows; use one of 0.1 to 0.9, or 1.0 to 1.3\n"
     expect("defaults: 0.10\n" BASE, NULL, "f.yml:1: defaults: \"0.10\"" KNOWN);
-    expect("defaults: 1.3\n" BASE, NULL, "f.yml:1: defaults: \"1.3\"" KNOWN);
+    expect("defaults: 1.4\n" BASE, NULL, "f.yml:1: defaults: \"1.4\"" KNOWN);
     expect("defaults: 10\n" BASE, NULL, "f.yml:1: defaults: \"10\"" KNOWN);
     expect("defaults: 0.40\n" BASE, NULL, "f.yml:1: defaults: \"0.40\"" KNOWN);
     expect("defaults: 0.4.\n" BASE, NULL, "f.yml:1: defaults: \"0.4.\"" KNOWN);
