@@ -61,10 +61,9 @@ defmodule Beamgate.Docs do
         do: {title, Enum.reject(pages, &for_maintainers?/1)}
   end
 
-  # The specification would be a third of the sidebar. Only its details of operation and its rare cases are for users.
+  # The specification would be a third of the sidebar, and no task of a user needs it.
   @spec for_maintainers?(Path.t()) :: boolean()
-  defp for_maintainers?(page),
-    do: page =~ "docs/internals/spec/" and not (Path.basename(page) =~ ~r/^(operating|rare-)/)
+  defp for_maintainers?(page), do: page =~ "docs/internals/spec/"
 
   @spec with_new_links(Path.t(), [Path.t()]) :: String.t()
   defp with_new_links(page, pages) do

@@ -1,6 +1,6 @@
 // Checks the documents: links and anchors resolve, and so do the pages that sources name. The pages for users are in
 // docs/README.md, name only options that exist, and cite no numbered fact. They assume the newest `defaults`.
-// The README has the commands of the guides. No section for users is empty.
+// The README has the commands of the guides. No section for users is empty, and no task leads into docs/internals.
 // Usage: node tests/pages.js [--words], which also prints the words of each page.
 "use strict";
 const { execFileSync } = require("node:child_process");
@@ -9,17 +9,34 @@ const path = require("node:path");
 
 const CONTENTS = "docs/README.md";
 // The pages that say what older defaults do, or with which a figure was measured.
-const NAMES_OLDER_DEFAULTS = /\/(configuration|performance|upgrading)\.md$/;
+const NAMES_OLDER_DEFAULTS = /\/(configuration|performance|upgrading|upgrades)\.md$/;
 const EXAMPLE = /^ *```[^]*?^ *```/gm;
 const FACT = /\b(?:HC|[A-Z])-\d{2,4}\b|\b08 §/g;
 const NO_FACT = /^P-(256|384|521)$/; // curves of NIST
+// The only places where users are pointed into docs/internals, apart from the contents. Each target is background:
+// evidence, methods, or a complete list. Whatever a user has to do belongs in the manual or in docs/advanced.
+const BACKGROUND = {
+  "docs/performance.md": ["benchmarks.md"],
+  "docs/security.md": ["promises.md", "spec/node-code.md"],
+  "docs/compatibility.md": ["spec/differences.md"],
+  "docs/install.md": ["systems.md"],
+  "docs/limits-reference.md": ["spec/operating.md#fixed-limits"],
+  "docs/services.md": ["spec/operating.md#acknowledged-calls", "spec/operating.md#when-a-key-moves"],
+  "docs/cli.md": ["diagnostics.md"],
+  "docs/observer.md": ["diagnostics.md", "spec/operating.md#observers-columns"],
+  "docs/rpc.md": ["diagnostics.md"],
+  "docs/live.md": ["spec/rare-api.md"],
+  "docs/openapi.md": ["spec/rare-api.md"],
+  "c_src/ops/ctl/ctl_commands.c": ["diagnostics.md"],
+};
+const SOURCE_COMMENT = /^\s*(\/?\*|\/\/|%|#)/;
 
 process.chdir(path.join(__dirname, ".."));
 const git = (...args) => execFileSync("git", args, { encoding: "utf8" }).split("\n").filter(Boolean);
 const read = (file) => fs.readFileSync(file, "utf8");
 const prose = (file) => read(file).replace(EXAMPLE, "");
 const pages = git("ls-files", "-co", "--exclude-standard", "*.md").filter((f) => fs.existsSync(f));
-const userPages = pages.filter((f) => /^(README|docs\/[^/]*)\.md$/.test(f));
+const userPages = pages.filter((f) => /^(README|docs\/(advanced\/)?[^/]*)\.md$/.test(f));
 
 function problem(file, text) {
   console.log(`${file}: ${text}`);
@@ -47,6 +64,19 @@ function checkNamedPages() {
   for (const line of new Set(lines)) {
     const [file, page] = line.split(":");
     if (!fs.existsSync(page)) problem(file, `it names ${page}, which does not exist`);
+  }
+}
+
+function checkInternals(file, text) {
+  for (const [, target] of text.matchAll(/\binternals\/([\w/-]+\.md(?:#[\w-]+)?)/g))
+    if (!BACKGROUND[file]?.some((allowed) => target.startsWith(allowed))) problem(file, `it leads users to ${target}`);
+}
+
+// Users read the program's messages, the package's documentation, and all of rel/, but no comment of a source.
+function checkInternalsInProgram() {
+  for (const line of git("grep", "-I", "internals/", "--", "c_src", "include", "programs", "erl_src", "rel")) {
+    const [, file, text] = /^(.*?):(.*)$/.exec(line);
+    if (file.startsWith("rel/") || !SOURCE_COMMENT.test(text)) checkInternals(file, text);
   }
 }
 
@@ -84,15 +114,17 @@ function checkSections(file) {
 }
 
 function checkListed(file) {
-  if (!read(CONTENTS).includes(`](${path.basename(file)})`)) problem(file, `${CONTENTS} does not list it`);
+  if (!read(CONTENTS).includes(`](${path.relative("docs", file)})`)) problem(file, `${CONTENTS} does not list it`);
 }
 
 pages.forEach(checkLinks);
 ["CHANGELOG.md", ...userPages].forEach(checkSections);
 checkNamedPages();
+checkInternalsInProgram();
 checkCommandsOfGuides();
 for (const file of userPages) {
   checkOptions(file);
+  if (file !== CONTENTS) checkInternals(file, read(file));
   if (!NAMES_OLDER_DEFAULTS.test(file)) checkDefaults(file);
   for (const fact of read(file).match(FACT) ?? []) if (!NO_FACT.test(fact)) problem(file, `it cites ${fact}`);
 }

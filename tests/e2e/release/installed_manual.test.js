@@ -7,6 +7,7 @@ const os = require("node:os");
 const path = require("node:path");
 const { test } = require("node:test");
 const { BINARY, ROOT } = require("../harness");
+const { userPages } = require("../support/manual");
 
 test("make install brings the pages that messages name, with their links, and make uninstall takes them", (t) => {
   const root = fs.mkdtempSync(path.join(os.tmpdir(), "beamgate-install-"));
@@ -21,8 +22,8 @@ test("make install brings the pages that messages name, with their links, and ma
   const docs = path.join(root, "usr/local/share/doc/beamgate");
   const named = fs.readFileSync(BINARY, "latin1").match(/docs\/[a-z-]+\.md/g);
   assert.ok(named.length);
-  const pages = ["README.md", ...named, ...fs.readdirSync(`${ROOT}/docs`).map((name) => `docs/${name}`)];
-  for (const page of new Set(pages.filter((name) => name.endsWith(".md")))) {
+  const pages = ["README.md", ...named, ...userPages().map((name) => `docs/${name}`)];
+  for (const page of new Set(pages)) {
     for (const [, link] of fs.readFileSync(path.join(docs, page), "utf8").matchAll(/\]\(([\w./-]+)[#)]/g)) {
       const isThere = fs.existsSync(path.join(docs, path.dirname(page), link));
       assert.ok(isThere, `${page} links to ${link}`);

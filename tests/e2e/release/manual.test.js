@@ -15,7 +15,7 @@ const { Certs } = require("../certs");
 const { Conn } = require("../client");
 const harness = require("../harness");
 const { phoenixToken, post } = require("../support/http_client");
-const { block, blocks, fill, output, read, start, write } = require("../support/manual");
+const { block, blocks, fill, output, read, start, write, userPages } = require("../support/manual");
 const { JSON_STAND_IN, allPassed, dependency } = require("../support/mix_project");
 const { demoEnv } = require("../support/demo");
 
@@ -422,7 +422,7 @@ describe("the topic pages", () => {
     write(run.dir, "etc/fullchain.pem", fs.readFileSync(pair.crt));
     write(run.dir, "etc/privkey.pem", fs.readFileSync(pair.key));
     for (const name of ["cookie", "secret_key_base", "admin_token"]) write(run.dir, `etc/${name}`, "s".repeat(64));
-    const pages = fs.readdirSync(path.join(ROOT, "docs")).filter((p) => p.endsWith(".md"));
+    const pages = userPages();
     const examples = pages.flatMap((page) => [...blocks(page, "yaml"), ...indentedYaml(page)]);
     assert.ok(examples.length >= 10);
     for (const text of examples) {

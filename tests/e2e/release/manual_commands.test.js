@@ -3,11 +3,9 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
-const fs = require("node:fs");
-const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, ROOT, Run, newestDefaults } = require("../harness");
-const { output, read, start } = require("../support/manual");
+const { BINARY, Run, newestDefaults } = require("../harness");
+const { output, read, start, userPages } = require("../support/manual");
 
 const env = { DNS_CLUSTER_QUERY: "localhost", RELEASE_COOKIE: "c", SECRET_KEY_BASE: "s".repeat(64) };
 // A synopsis has placeholders, and ends before the two blanks that lead to its explanation.
@@ -32,7 +30,7 @@ describe("with the newest defaults, --check accepts the commands", () => {
   }
 
   it("of the manual", async () => {
-    const pages = fs.readdirSync(path.join(ROOT, "docs")).filter((name) => name.endsWith(".md"));
+    const pages = userPages();
     await check(["../README.md", ...pages].map(read).join("\n"), 5);
   });
 

@@ -8,6 +8,12 @@ const { BINARY, Child, ROOT, atLast, within } = require("../harness");
 
 const read = (page) => fs.readFileSync(path.join(ROOT, "docs", page), "utf8");
 
+// Returns the names of the manual's pages, as read() takes them.
+const userPages = () =>
+  ["", "advanced"]
+    .flatMap((folder) => fs.readdirSync(path.join(ROOT, "docs", folder)).map((name) => path.join(folder, name)))
+    .filter((name) => name.endsWith(".md"));
+
 // Returns the fenced blocks of a page that are in this language.
 const blocks = (page, language) =>
   [...read(page).matchAll(new RegExp(`^\`\`\`${language}\n([^]*?)^\`\`\`$`, "gm"))].map((m) => m[1]);
@@ -48,4 +54,4 @@ async function output(child, ms = 60000) {
   return child.lines.join("\n");
 }
 
-module.exports = { block, blocks, fill, output, read, start, write };
+module.exports = { block, blocks, fill, output, read, start, write, userPages };

@@ -163,7 +163,7 @@ static void the_manual_says_how_each_older_default_behaves(void **state)
     struct err e;
     struct config_option o;
     assert_int_equal(file_read("docs/upgrading.md", 1 << 20, &page, NULL, &e), BG_OK);
-    assert_int_equal(file_read("docs/internals/spec/rare-upgrades.md", 1 << 20, &older, NULL, &e), BG_OK);
+    assert_int_equal(file_read("docs/advanced/upgrades.md", 1 << 20, &older, NULL, &e), BG_OK);
     buf_add(&page, older.data, older.len);
     buf_puts(&page, "\n#"); /* The last section ends like the others. */
     buf_putc(&page, '\0');

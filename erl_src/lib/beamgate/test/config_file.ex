@@ -1,7 +1,7 @@
 defmodule Beamgate.Test.ConfigFile do
   @moduledoc false
   # Takes from the team's beamgate.yml the options that change answers. It names what it takes, so that no later option
-  # can lead a test to production's nodes, issuers or files. docs/internals/spec/operating.md has the same list.
+  # can lead a test to production's nodes, issuers or files. docs/testing.md has the same list.
 
   alias Beamgate.Test.Json
 
