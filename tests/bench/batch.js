@@ -1,5 +1,4 @@
 // `make bench ONLY=batch`: call_way batch beside erpc, on one node.
-// It rewrites its table in docs/internals/benchmarks.md.
 "use strict";
 const { Conn } = require("../e2e/client");
 const { sleep } = require("../e2e/harness");

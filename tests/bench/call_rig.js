@@ -21,7 +21,7 @@ function medianRound(rounds, costOf = (cost) => cost) {
 
 const PAGES = ["performance.md", "internals/benchmarks.md"].map((name) => path.join(ROOT, "docs", name));
 
-// Prints a table of figures, and puts it in the place of the one with that head in one of these pages.
+// Prints a table of figures, and puts it in the place of the one with that head, if one of these pages has it.
 function publish(head, rows) {
   const rule = head.map((_, i) => (i ? "---:" : "---"));
   const lines = [head, rule, ...rows].map((cells) => `| ${cells.join(" | ")} |`.replace("|  |", "| |"));
@@ -29,22 +29,23 @@ function publish(head, rows) {
   const blocksOf = (page) => fs.readFileSync(page, "utf8").split("\n\n");
   const isTable = (block) => block.startsWith(lines[0]);
   const page = PAGES.find((each) => blocksOf(each).some(isTable));
-  if (!page) throw new Error(`none of ${PAGES.join(", ")} has a table with this head`);
+  if (!page) return console.log("No page has this table, so it is only printed.\n");
   const blocks = blocksOf(page);
   blocks[blocks.findIndex(isTable)] = lines.join("\n");
   fs.writeFileSync(page, blocks.join("\n\n"));
 }
 
-// Prints the row of a table of costs, and puts it in the place of that workload's row in one of these pages. Its
-// last cell has the release and the machine's load average.
+// Prints the row of a table of costs, and puts it in the place of that workload's row, if one of these pages has
+// it. The pages name their release once, so a figure of another release names its own.
 function publishCost(workload, ours, theirs, share) {
   const [version] = /\d+\.\d+\.\d+/.exec(execFileSync(process.env.BEAMGATE, ["--version"]));
-  const measured = `${version}, load ${Math.round(os.loadavg()[0])}`;
-  const start = `| ${workload} |`, row = `${start} ${ours} | ${theirs} | ${share.toFixed(2)} | ${measured} |`;
-  console.log(row);
+  const isPagesRelease = fs.readFileSync(PAGES[0], "utf8").includes(`are from release ${version}`);
+  const figure = isPagesRelease ? ours : `${ours} (${version})`;
+  const start = `| ${workload} |`, row = `${start} ${figure} | ${theirs} | ${share.toFixed(2)} |`;
+  console.log(`${row} at a load of ${Math.round(os.loadavg()[0])}`);
   const linesOf = (page) => fs.readFileSync(page, "utf8").split("\n");
   const page = PAGES.find((each) => linesOf(each).some((line) => line.startsWith(start)));
-  if (!page) throw new Error(`none of ${PAGES.join(", ")} has a row for this workload`);
+  if (!page) return console.log("No page has this row, so it is only printed.");
   fs.writeFileSync(page, linesOf(page).map((line) => (line.startsWith(start) ? row : line)).join("\n"));
 }
 

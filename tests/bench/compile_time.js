@@ -1,5 +1,5 @@
 // `make bench ONLY=compile_time`: the CPU that `mix compile` takes for 300 functions in 30 modules, with and without
-// `@expose`. It rewrites its table in docs/internals/benchmarks.md.
+// `@expose`.
 "use strict";
 const { execFileSync } = require("node:child_process");
 const { write } = require("../e2e/support/manual");

@@ -31,8 +31,10 @@ async function inTurns(ours, control) {
 
 // Prints the round with the median ratio, and returns its figures. The ratio is that of the costs as they are shown.
 function report(what, rounds, budget, unit) {
-  const costs = medianRound(rounds).map(rounded);
-  const [ours, theirs] = costs.map((cost) => `${cost} ${unit}`);
+  const median = medianRound(rounds);
+  const readsBetterInMs = unit === "µs" && Math.min(...median) >= 1000;
+  const costs = median.map((cost) => rounded(readsBetterInMs ? cost / 1000 : cost));
+  const [ours, theirs] = costs.map((cost) => `${cost} ${readsBetterInMs ? "ms" : unit}`);
   const ratios = rounds.map(([a, b]) => a / b), ratio = costs[0] / costs[1];
   const range = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`;
   const verdict = budget ? `; budget ${budget}${ratio > budget ? ": MISSED" : ""}` : "";

@@ -1,5 +1,5 @@
 // `make bench ONLY=exposed`: what the code of `@expose` adds to a call of five arguments, beside a hand-written
-// FunConfig on the same node. It rewrites its table in docs/internals/benchmarks.md.
+// FunConfig on the same node.
 "use strict";
 const { execFileSync } = require("node:child_process");
 const { ROOT } = require("../e2e/harness");

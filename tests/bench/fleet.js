@@ -1,5 +1,4 @@
 // `make bench ONLY=fleet`: what a fleet of 3 and of 20 costs its members.
-// It rewrites its table in docs/internals/benchmarks.md.
 // MEMBERS="3 20" chooses the sizes.
 "use strict";
 const { execFile } = require("node:child_process");

@@ -1,6 +1,6 @@
 // `make bench ONLY=guide`: the guide's application with its session and PostgreSQL, beside a controller, a channel and
 // a LiveView. The arguments are the start scripts of tests/bench/guide with this package and with that of 1.1.0.
-//   PUBLISH=1          rewrites the rows in the manual, which must have them
+//   PUBLISH=1          rewrites those rows that the manual has
 //   CASE=pattern       only the rows that match this regular expression
 //   ROUNDS=5           of each row of CPU or time
 //   TABS=5000          idle tabs

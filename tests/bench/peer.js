@@ -1,5 +1,5 @@
-// `make bench ONLY=peer PEER=program`: beamgate beside another WebSocket server, plain and with TLS, as rows for
-// docs/internals/benchmarks.md. ROUNDS=5; CLIENTS=1000 hear a broadcast.
+// `make bench ONLY=peer PEER=program`: beamgate beside another WebSocket server, plain and with TLS.
+// ROUNDS=5; CLIENTS=1000 hear a broadcast.
 // A peer starts as `program PORT [CERTIFICATE KEY]` and prints `listening`. It answers `[JOIN_REF,REF,TOPIC,…]` with
 // Phoenix's empty `ok` reply, and subscribes the client if there is a JOIN_REF. It publishes `[null,null,TOPIC,…]` to
 // that topic.

@@ -1,6 +1,6 @@
 // The second part of `make bench ONLY=deploys`: three nodes get a canary that is stopped, a deploy and a rollback. The
 // releases have different FunConfigs (tests/support/elixir/two_releases.ex). beamgate and the Elixir gateway call the
-// same nodes. The argument is the release's start script. It rewrites its table in docs/internals/benchmarks.md.
+// same nodes. The argument is the release's start script.
 "use strict";
 const fs = require("node:fs");
 const { eventually, freePort, sleep } = require("../e2e/harness");

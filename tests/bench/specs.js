@@ -1,5 +1,4 @@
 // `make bench ONLY=specs`: what requests.spec_arguments adds to a call of five arguments, of which it narrows three.
-// It rewrites its table in docs/internals/benchmarks.md.
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");

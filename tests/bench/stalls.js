@@ -1,8 +1,7 @@
 // `make bench ONLY=stalls`: the pushes that are lost if a node stops during a stall that outlasts its wait. Which
 // moment is the worst depends on whether the node waits for its channels, so each scene is played at several moments.
 // The gateway runs without and with drain.node_overlap.
-// The control is this program without that wait, or BASELINE. CASE=text chooses scenes; without either, the table in
-// docs/internals/benchmarks.md is rewritten.
+// The control is this program without that wait, or BASELINE. CASE=text chooses scenes.
 "use strict";
 const { eventually, sleep } = require("../e2e/harness");
 const { MovesRig, enlisted, writersOf } = require("../e2e/support/moves_rig");
