@@ -92,9 +92,20 @@ it("ends only the loop that is aborted, or whose onStale throws (F-7421)", async
   abort.abort();
   world.interruptTwins();
   await world.pass(1000);
-  await assert.rejects(aborted.next(), { code: "canceled" });
+  await assert.rejects(aborted.next(), { code: "canceled", outcome: "unknown" });
   await assert.rejects(throwing.next(), /the page's own/);
   assert.deepEqual([versions(tab), tab.isStale], [[0, 0], false]);
+});
+
+it("sends nothing for a loop whose signal is already aborted, and says that it has not run (F-5812)", async () => {
+  const { world } = await worldWithTab();
+  const earlier = world.requests.length;
+  for (const row of [0, 1]) {
+    const loop = world.api.live("rows/get", { row }, { signal: AbortSignal.abort("why") });
+    await assert.rejects(loop.next(), { code: "canceled", outcome: "not_run", cause: "why" });
+  }
+  await world.pass(1000);
+  assert.equal(world.requests.length, earlier);
 });
 
 for (const noticeMs of [0, 50]) {
