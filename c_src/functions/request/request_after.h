@@ -1,4 +1,4 @@
-/* request_after.h: after_execute, which may outlast its request. */
+/* request_after.h: runs a function's after_execute hook, which may still be running when its request has ended. */
 #ifndef BEAMGATE_REQUEST_AFTER_H
 #define BEAMGATE_REQUEST_AFTER_H
 
@@ -6,14 +6,16 @@
 
 typedef void after_done_fn(struct request *r, enum call_outcome outcome, struct slice value);
 
-/* Shows the hook the answer (E-044). Returns true if done will be called; without done the hook runs by itself. */
+/* Calls the after_execute hook with the Response (E-044). Returns true if `done` will be called with the hook's result.
+ * If `done` is NULL, the hook runs in the background and its result is ignored. */
 bool after_ask(struct request *r, const struct response *resp, after_done_fn *done);
-/* The request ends while its after hook runs, which goes on. False: there is none, or no room for it. */
+/* Call this when the request ends, to let its running after hook finish in the background. Returns false if no hook is
+ * running, or if the client's quota of background hooks is used up. */
 bool after_leave(struct request *r);
-/* Frees the hooks that still run. */
+/* Frees the records of all after hooks that are still running. */
 void after_hooks_forget(struct gateway *gw);
-/* Returns whether the hook may turn this answer into a success, since its caller is known to have the permission
- * (E-044). */
+/* Returns whether the after hook may turn this answer into a success. That is allowed only if the client is known to
+ * have permission to call the function (E-044). */
 bool after_may_succeed(struct request *r, const struct response *resp);
 
 #endif

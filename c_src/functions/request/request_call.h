@@ -1,16 +1,18 @@
-/* request_call.h: the call of the function, with fall-over and retries. */
+/* request_call.h: calls the function on a node, falls back on other nodes, and retries. */
 #ifndef BEAMGATE_REQUEST_CALL_H
 #define BEAMGATE_REQUEST_CALL_H
 
 #include "record/request_record.h"
 
-/* Takes the request over, lets it wait for its places, and sees to its end. It may have ended when this returns. */
+/* Takes over a request that has passed its checks: waits for free slots, calls the function, and answers. The request
+ * may have ended by the time this returns. */
 void call_begin(struct request *r);
-/* Returns whether its `retry` allows another round. */
+/* Returns whether the FunConfig's `retry` setting allows another round of attempts. */
 bool call_has_round_left(const struct request *r);
-/* Counts an acknowledged call that will not run, and tells health why. That text is a constant, or NULL. */
+/* Counts an acknowledged call that will never run, and records the reason for the health checks. `why` must be a string
+ * constant or NULL. */
 void call_note_lost(const struct request *r, const char *why);
-/* Implements breaker_options.changed, with the gateway as ctx. */
+/* Is called when a node's circuit breaker opens or closes. Implements breaker_options.changed; ctx is the gateway. */
 void call_breaker_changed(void *ctx, struct slice node, bool open);
 
 #endif

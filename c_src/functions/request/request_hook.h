@@ -4,28 +4,32 @@
 
 #include "record/request_record.h"
 
-/* Asks before_execute, if there is one, which may replace the payload and the config (E-040..E-046). */
+/* Runs the function's before_execute hook, if it has one. The hook may replace the payload and the FunConfig
+ * (E-040..E-046). */
 enum step stage_before_hook(struct request *r, struct asked *a, struct failure *f);
-/* Checks the permission, and asks permission_callback where that decides (E-055..E-060). */
+/* Checks the caller's permission. If the FunConfig leaves the decision to a permission_callback, calls that on a node
+ * (E-055..E-060). */
 enum step stage_permission(struct request *r, struct asked *a, struct failure *f);
-/* Opens a call of a hook with own arguments before its own. NULL: nobody takes it. Then *why is CALL_CONNECTING if
- * a node is being connected, CALL_ABSENT if all nodes lack the hook, and something else otherwise. */
+/* Begins a call of the hook on a node, and returns the buffer for its arguments. The gateway passes `own` arguments in
+ * front of those in the hook's MFA. Returns NULL if no node can take the call. *why is then CALL_CONNECTING if a node
+ * is being connected, CALL_ABSENT if no node has the hook, and another value otherwise. */
 struct buf *hook_begin(struct request *r, const struct mfa *hook, uint32_t own, enum call_outcome *why);
-/* Forgets the Request that the before hook gave, so that the client's payload counts again. */
+/* Forgets the Request that the before hook has returned, so that the client's own payload applies again. */
 static inline void hook_forget(struct request *r)
 {
     r->hook = (struct request_hook){0};
 }
 
-/* Gives it back what it had before that. */
+/* Undoes hook_forget(), from a copy of request.hook that the caller has saved. */
 static inline void hook_restore(struct request *r, const struct request_hook *kept)
 {
     r->hook = *kept;
 }
 
-/* Returns a digest of all of a FunConfig but its nodes, which is never 0. */
+/* Returns a hash of all fields of the FunConfig except its nodes. The hash is never 0. */
 uint64_t hook_config_digest(const struct fun_config *fc);
-/* Says for the log why a hook has failed that gave no reason. */
+/* Returns a text for the log that explains the outcome of a hook's call, for failures in which the node gave no
+ * reason. */
 const char *hook_words(const struct gateway *gw, enum call_outcome outcome);
 
 #endif

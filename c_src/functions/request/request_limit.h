@@ -4,11 +4,12 @@
 
 #include "record/request_record.h"
 
-/* Counts the request, and fails it if it is over a limit (E-070..E-077). It never waits. */
+/* Counts the request against the rate limits, and fails it if one is exceeded (E-070..E-077). This stage never
+ * waits. */
 enum step stage_rate_limit(struct request *r, struct asked *a, struct failure *f);
-/* Returns whether that stage has any limit to check. */
+/* Returns whether stage_rate_limit() has any limit to check for this request. */
 bool rate_limit_applies(const struct request *r);
-/* Returns whether it would refuse the request now. It counts nothing. */
+/* Returns whether stage_rate_limit() would refuse the request now, without counting the request. */
 bool rate_limit_would_refuse(const struct request *r, const struct asked *a);
 
 #endif

@@ -5,10 +5,12 @@
 #include "record/request_interrupt.h"
 #include "request_share.h"
 
-/* The part of a client's places that each kind leaves free. Twins leave more, so that their own calls find room. */
+/* Change streams (twins) may fill 90% of a client's in-flight limit, and background calls 95%. The rest is kept for the
+ * user's own calls. Streams get less, so that the background calls which they trigger still find room. */
 enum { TWINS_LEAVE_ONE_IN = 10, BACKGROUND_LEAVES_ONE_IN = 20 };
 
-/* The twins of a socket end with it, in its turn. Nothing else would close the connection of a twin by HTTP. */
+/* Returns whether the request is a change stream (twin) that would keep a graceful shutdown from finishing. A stream on
+ * a socket ends when the shutdown closes that socket, but nothing would close a stream over HTTP. */
 static bool holds_up_drain(const struct request *r)
 {
     return r->gw->is_draining && !r->waiting->of_socket && live_is_twin(r);

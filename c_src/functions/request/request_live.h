@@ -1,6 +1,8 @@
 /*
- * request_live.h: the requests of live results, which are twins and the background calls that fetch a result again.
- * Their clients repeat both by themselves, so they give way to a user's own calls, and no drain waits for a twin.
+ * request_live.h: the requests behind live results, which a client fetches again whenever they change. There are two
+ * kinds: the "twin", a stream that notifies the client of changes, and the background call that fetches the new result.
+ * Clients repeat both automatically. So both give way to the user's own calls, and a graceful shutdown does not wait
+ * for a twin.
  */
 #ifndef BEAMGATE_REQUEST_LIVE_H
 #define BEAMGATE_REQUEST_LIVE_H
@@ -8,26 +10,30 @@
 #include "functions/rules/twin.h"
 #include "record/request_record.h"
 
-/* Returns whether the request's function has been found, and is a twin. */
+/* Returns whether the request is a twin: the stream of change notifications for a live result. The result is false
+ * until the request's function has been looked up. */
 static inline bool live_is_twin(const struct request *r)
 {
     return r->fc && r->fc->response_type == RESPONSE_STREAM && twin_is(r->fc);
 }
 
-/* Returns whether the request is a twin that has had its place. */
+/* Returns whether the request is a stream of change notifications (a twin) that has started. */
 static inline bool live_is_running_twin(const struct request *r)
 {
     return r->stream.has_begun && live_is_twin(r);
 }
 
-/* Returns whether the request, whose function has been found, is a sync call with the mark of F-7410. */
+/* Returns whether the request is a sync call that its client has marked as a background call (F-7410). The request's
+ * function must have been looked up. */
 static inline bool live_is_background_call(const struct request *r)
 {
     return r->is_background && request_response_type(r) == RESPONSE_SYNC;
 }
 
-/* Takes a request whose function has just been found. Returns NULL, or its refusal if it would take one of its client's
- * last places (F-7412) or hold up a drain (F-7413). The former is counted as a refusal by that limit. */
+/* Decides whether a twin or background call may go on, right after its function has been looked up. Returns NULL if it
+ * may, and for any other request. Returns a refusal if the request would use the part of the client's in-flight limit
+ * that is reserved for the user's own calls (F-7412), or would delay a graceful shutdown (F-7413). The first case
+ * counts as a refusal by that limit. */
 const struct failure *live_admit(const struct request *r, const struct session *who);
 
 #endif

@@ -1,25 +1,28 @@
-/* request_terms.h: what a service node is shown about a request. */
+/* request_terms.h: encodes a request and its response as Erlang terms, for the hooks and functions on a node. */
 #ifndef BEAMGATE_REQUEST_TERMS_H
 #define BEAMGATE_REQUEST_TERMS_H
 
 #include "record/request_record.h"
 
-/* The value as a term, or nil when there is none. If it cannot be converted, out fails. */
+/* Appends the raw JSON value as an Erlang term, or nil if `raw` is empty. If the value cannot be converted, marks `out`
+ * as failed. */
 void put_raw_or_nil(struct buf *out, struct slice raw, const struct json_limits *lim);
-/* The pair user_id, with the session's user where that overrides the payload's (E-002). */
+/* Appends the map entry user_id. Its value is the session's user if that overrides the payload's (E-002). */
 void put_user(struct buf *out, const struct asked *a, const struct json_limits *lim);
-/* A pair of a map, whose value is as of put_raw_or_nil(). */
+/* Appends one map entry. The value is converted as by put_raw_or_nil(). */
 void put_field(struct buf *out, const char *key, struct slice raw, const struct json_limits *lim);
-/* The same for a field of the request. If a hook has replaced the request, the value is the hook's term (E-042). */
+/* Like put_field(), for a field of the request. If a before hook has replaced the request, the value comes from the
+ * hook's Request instead (E-042). */
 void put_asked(struct buf *out, const struct asked *a, const char *key, struct slice raw,
                const struct json_limits *lim);
-/* Returns a field of the Request that a hook gave, or the atom nil if it has none. */
+/* Returns a field of the Request that the before hook has returned, or the atom nil if the field is missing. */
 struct slice hooked_field(const struct asked *a, const char *key);
-/* The request's args, a map where there are none (E-023). */
+/* Appends the request's args, or an empty map if it has none (E-023). */
 void put_args(struct buf *out, const struct asked *a, const struct json_limits *lim);
-/* %Request{} (F-100), with the user and the roles of the session (E-024 want), or as a hook gave it. */
+/* Appends the %Request{} struct (F-100), with the session's user and roles (E-024 want). If a before hook has returned
+ * a Request, appends that one. */
 void put_request(struct buf *out, const struct asked *a, const struct json_limits *lim);
-/* %Response{} (F-110). */
+/* Appends the %Response{} struct (F-110). */
 void put_response(struct buf *out, const struct request *r, const struct response *resp);
 
 #endif

@@ -1,4 +1,4 @@
-/* request_work.h: the requests in flight, for Observer. */
+/* request_work.h: lists the requests in flight, so that Erlang's Observer can show them. */
 #ifndef BEAMGATE_REQUEST_WORK_H
 #define BEAMGATE_REQUEST_WORK_H
 
@@ -6,8 +6,8 @@
 
 struct gateway;
 
-/* Calls fn for at most max of the calls in flight, by whatever way they came. Streams that have begun are left out,
- * since they are processes. gw may be NULL. */
+/* Calls fn for at most `max` requests in flight, of any transport. Running streams are left out, because Observer
+ * already shows them as processes. gw may be NULL. */
 void gateway_each_work(const struct gateway *gw, uint32_t max, work_fn *fn, void *ctx);
 
 #endif

@@ -1,4 +1,7 @@
-/* waited.h: the time that requests have spent outside their functions, as operators see it (O-170). */
+/*
+ * waited.h: reports to operators how long requests have waited in the gateway, apart from the time in which their
+ * functions ran (O-170).
+ */
 #ifndef BEAMGATE_WAITED_H
 #define BEAMGATE_WAITED_H
 
@@ -8,10 +11,11 @@ struct gateway;
 
 struct waited {
     uint64_t us;
-    const char *name; /* the constant name of the longest wait; NULL if a request has not waited */
+    const char *name; /* the name of the longest kind of wait, a constant; NULL if the request has not waited */
 };
 
-/* Walks the kinds of waits, each with its sum over all requests: start with *pos = 0. Returns false at the end. */
+/* Iterates over the kinds of waits, each with its total time for all requests. Start with *pos = 0. Returns false at
+ * the end. */
 bool gateway_next_wait(const struct gateway *gw, size_t *pos, struct waited *out);
 
 #endif

@@ -1,4 +1,7 @@
-/* request_early.c: see request_early.h. What the gateway can refuse by itself waits for no place. */
+/*
+ * request_early.c: see request_early.h. A request that the gateway can refuse without asking a node is refused at once,
+ * and does not wait for a slot first.
+ */
 #include "request_early.h"
 
 #include "../checks/request_exposed.h"
@@ -12,13 +15,15 @@ static bool needs_place(struct request *r)
     return request_response_type(r) == RESPONSE_SYNC && !r->fc->is_native && admit_is_bounded(r);
 }
 
-/* The hook may change the user and the arguments, so nothing can be judged before it. */
+/* The before hook may change the user and the arguments, so no check can refuse the request earlier. It always takes
+ * its slots first. */
 enum step early_before_hook(struct request *r, struct failure *f)
 {
     return needs_place(r) ? admit_step(r, f) : STEP_NEXT;
 }
 
-/* Wrong arguments are told only to those who may call the function. */
+/* Takes the slots if a permission callback must run on a node. Wrong arguments are no reason to refuse early here,
+ * because only a caller with permission may learn about them. */
 enum step early_permission(struct request *r, struct asked *a, struct failure *f)
 {
     if (!needs_place(r))

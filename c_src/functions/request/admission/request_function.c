@@ -1,6 +1,7 @@
 /*
- * request_function.c: see request_function.h and request_load.h. A FunConfig remembers the handle of its function's
- * record. A bound that a reload has removed stays, without a limit, since running calls still refer to it.
+ * request_function.c: see request_function.h and request_load.h. Each FunConfig caches the handle of its function's
+ * record. When a reload removes a limit, its struct bound stays and becomes unlimited, because running calls still
+ * point to it.
  */
 #include "request_function.h"
 
@@ -11,13 +12,13 @@
 #include "functions/request/request_load.h"
 #include "functions/rules/twin.h"
 
-/* Hooks may make up any number of names, so idle records are dropped when there are this many. */
+/* A hook can invent any number of function names, so idle records are freed once there are FUNCTIONS_KEPT records. */
 enum { FUNCTIONS_KEPT = 16384, FUNCTIONS_MAX = 1 << 24 };
 
 struct bound {
     struct places places;
     bool is_configured;
-    struct function_filter functions; /* with texts of its own */
+    struct function_filter functions; /* the functions that it applies to; the bound owns the filter's strings */
     struct buf name;                  /* the pattern and its exceptions, as operators see them */
 };
 
@@ -81,7 +82,8 @@ static bool add_places(struct function_load *f, struct places *p)
     return true;
 }
 
-/* A name may have a slash of its own, so the key begins with the length of the service's. */
+/* Writes the function's key for gateway.functions. Service and function names may contain a slash, so the key begins
+ * with the length of the service's name to stay unambiguous. */
 static void put_key(const struct fun_config *fc, struct buf *out)
 {
     buf_add(out, &fc->service.len, sizeof(fc->service.len));
@@ -162,7 +164,8 @@ static char *copy_text(char **at, const char *text)
     return copy;
 }
 
-/* The filter's list and texts lie behind the struct. Returns NULL without memory. */
+/* Creates a bound with a copy of the filter, whose list and strings follow the struct in the same allocation. Returns
+ * NULL without memory. */
 static struct bound *bound_new(const struct function_filter *filter)
 {
     size_t size = sizeof(struct bound) + strlen(filter->match) + 1;
@@ -205,7 +208,7 @@ static bool add_bound(struct gateway *gw, struct bound *b, bool is_per_node)
     return true;
 }
 
-/* Returns NULL without memory. */
+/* Returns the existing bound with these patterns and this kind, or adds one. Returns NULL without memory. */
 static struct bound *bound_for(struct gateway *gw, const struct bound_settings *set)
 {
     struct bound *b = bound_new(&set->functions);
@@ -236,7 +239,7 @@ bool gateway_set_bounds(struct gateway *gw, const struct bound_settings *bounds,
     return has_all;
 }
 
-/* ---- for people ---- */
+/* ---- views for operators ---- */
 
 static struct running_view view_of(const struct places *p, struct slice name)
 {
@@ -270,7 +273,8 @@ static struct function_load *next_function(const struct gateway *gw, size_t *at)
     return f;
 }
 
-/* Nothing else ends the limit of a function that is not called any more. */
+/* Finds the next function to show. It also updates each automatic limit, because nothing else would lift the limit of a
+ * function that is no longer called. */
 static bool next_function_view(struct gateway *gw, struct load_walk *walk, bool wants_limited, struct running_view *v)
 {
     for (struct function_load *f; (f = next_function(gw, &walk->at)) != NULL;) {
@@ -299,7 +303,7 @@ bool gateway_next_running(struct gateway *gw, struct load_walk *walk, struct run
     return false;
 }
 
-/* The name may end with a version. */
+/* Returns whether the record belongs to this function. A version at the end of the record's name is ignored. */
 static bool is_named(const struct function_load *f, struct slice service, struct slice request_type)
 {
     struct slice rest = f->name;
@@ -319,7 +323,7 @@ bool gateway_has_bound(const struct gateway *gw, struct slice service, struct sl
     return false;
 }
 
-/* walk.part is the position before the function, and walk.at that among its nodes. */
+/* Here walk->part is the position of the current function, and walk->at the position among that function's nodes. */
 bool gateway_next_avoided(struct gateway *gw, struct load_walk *walk, struct avoided_view *v)
 {
     size_t behind = walk->part;

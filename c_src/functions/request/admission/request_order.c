@@ -1,21 +1,21 @@
 /*
- * request_order.c: the requests of a channel with in_order begin one after another, as in the library, whose channel
- * is one process (E-012). A request holds up the next until it has had its reply: a sync one until it is answered, any
- * other until it is accepted.
+ * request_order.c: the requests of a channel with in_order begin one after another, as in PhoenixGenApi, where a
+ * channel is one process (E-012). A request blocks the next one until it has had its reply: a sync request until it is
+ * answered, and any other until it is accepted.
  *
- * Invariant: the requests that still owe their reply are the end of the channel's list, in the order in which they
- * came. The first of them is ORDER_FIRST, unless it waits for the line that an earlier channel of the same socket and
- * topic has left, and the others are ORDER_WAITS.
- * They count as in flight, so the limits on
- * requests and on their memory bound the line.
+ * Invariant: the requests that have not had their reply form the end of the channel's list, in the order of arrival.
+ * The first of them is ORDER_FIRST, and the others are ORDER_WAITS. The first one waits too if an earlier channel with
+ * the same socket and topic has left requests behind. Waiting requests count as in flight, so the limits on requests
+ * and memory also limit this queue.
  *
- * The next request begins from its own timer, and not inside the end of the one before: a long line of requests that
- * are refused at once makes no recursion and does not hold the loop.
+ * The next request is started by its own timer, and not by the code that ends the previous one. So a long queue of
+ * requests that are all refused at once causes no recursion, and does not block the event loop.
  */
 #include "request_order.h"
 #include "../record/request_wait.h"
 
-/* The timer is armed from the start, because moving an armed one cannot fail. */
+/* A waiting request's timer is armed from the start, with this distant deadline. Waking the request then only moves the
+ * timer, which cannot run out of memory. */
 #define WAIT_MAX_US (UINT64_C(3600) * 1000 * 1000)
 
 static struct request *request_at(const struct request *r, struct list *node)
@@ -52,7 +52,7 @@ static void put_key(uint32_t conn, struct slice topic, uint64_t key[2])
     key[1] = hash_bytes(topic.ptr, topic.len);
 }
 
-/* Without memory a successor does not wait. */
+/* If there is no memory to register the line, a new channel on the same topic does not wait for it. */
 void order_line_begins(struct gateway *gw, struct line *line, struct slice topic)
 {
     const struct slice key = slice_make(line->key, sizeof(line->key));
@@ -72,7 +72,8 @@ static struct line *predecessor(const struct gateway *gw, const struct session *
     return map_get(&gw->newest_lines, slice_make(key, sizeof(key)));
 }
 
-/* Each request of the line has had its reply. */
+/* Is called when all requests of the closed channel have had their reply. Lets the first request of the new channel on
+ * that topic begin. */
 static void line_passed(struct gateway *gw, struct line *line)
 {
     const struct slice key = slice_make(line->key, sizeof(line->key));

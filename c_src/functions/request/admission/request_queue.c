@@ -1,15 +1,16 @@
 /*
  * request_queue.c: see request_queue.h.
  *
- * Invariant: an asker has a turn in a queue exactly while requests of it have been added there.
+ * Invariant: an asker (a user or address) is in queue.turns exactly while it has requests in that queue.
  */
 #include "request_queue.h"
 
 #include <stdlib.h>
 
-/* The requests of one asker in one queue. It exists while the asker has a reservation there. */
+/* The requests of one user or address in one queue. It exists from the first queue_reserve() to the last
+ * queue_leave(). */
 struct waiting {
-    struct waiting *next; /* the same asker's, in another queue */
+    struct waiting *next; /* the same client's record for another queue */
     const struct queue *queue;
     struct list requests; /* the oldest first */
     struct list turn;     /* entry in queue.turns */

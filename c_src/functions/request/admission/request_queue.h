@@ -1,4 +1,7 @@
-/* request_queue.h: requests that wait for a place. Their askers are served in turn, one request each. */
+/*
+ * request_queue.h: a fair queue of requests that wait for a slot. It serves the askers (users or client addresses)
+ * round-robin, one request each.
+ */
 #ifndef BEAMGATE_REQUEST_QUEUE_H
 #define BEAMGATE_REQUEST_QUEUE_H
 
@@ -11,21 +14,21 @@ static inline bool queue_is_empty(const struct queue *q)
     return list_empty(&q->turns);
 }
 
-/* Returns whether a request of the asker waits in the queue. */
+/* Returns whether any request of this user or address waits in the queue. */
 bool queue_has_asker(const struct queue *q, const struct asker *a);
-/* Returns the counts that the queue's owner keeps for the asker, or NULL while the asker has no reservation. */
+/* Returns the counters that the queue's owner keeps for this user or address. Returns NULL unless one of its requests
+ * has called queue_reserve(). */
 struct queued_calls *queue_calls_of(const struct queue *q, const struct asker *a);
-/* Sees to it that queue_add() cannot fail for the request. Returns false without memory. Otherwise queue_leave() must
- * follow, whether the request is added or not. */
+/* Allocates in advance what queue_add() needs for the request, so that queue_add() cannot fail. Returns false without
+ * memory. After true, queue_leave() must be called, whether or not the request is added. */
 bool queue_reserve(struct queue *q, const struct request *r) MUST_CHECK;
-/* Puts the request behind the others of its asker. A request waits in one queue at most. */
+/* Adds the request behind the other requests of its user or address. A request can be in only one queue at a time. */
 void queue_add(struct queue *q, struct request *r);
-/* Takes the request out if it was added, and ends its reservation. */
+/* Removes the request if it was added, and releases what queue_reserve() has allocated. */
 void queue_leave(struct queue *q, struct request *r);
-/* Returns the oldest request of the asker whose turn it is. The queue must not be empty. */
+/* Returns the oldest request of the client whose turn it is. The queue must not be empty. */
 struct request *queue_first(const struct queue *q);
-/* The same, and it moves that asker to the end. The request stays in the
- * queue, which must not be empty. */
+/* Like queue_first(), and also moves that client to the end of the round. The request itself stays in the queue. */
 struct request *queue_next(struct queue *q);
 
 #endif

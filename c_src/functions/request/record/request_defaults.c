@@ -1,4 +1,7 @@
-/* request_defaults.c: the defaults of request_options.def, for a request pipeline without a configuration. */
+/*
+ * request_defaults.c: the default values of the options in request_options.def, for a request pipeline that is created
+ * without a configuration file.
+ */
 #include "functions/request/request.h"
 #include "functions/routes/node_selector.h"
 

@@ -1,4 +1,4 @@
-/* request_held.c: see request_held.h. The value counts in the share of the request's asker. */
+/* request_held.c: see request_held.h. A held value counts against the memory quota of the request's client. */
 #include "request_held.h"
 
 #include "../answer/request_large.h"
@@ -21,7 +21,8 @@ bool held_keep(struct request *r, enum held_kind kind, struct slice bytes)
         return true;
     if (!asker_fits(r->asker, &r->gw->kept, bytes.len))
         return false;
-    /* Even an empty value needs an address, or an error without a text would read as a success. */
+    /* Reserve one byte more, so that even an empty value has an address. A Response whose error pointer is NULL counts
+     * as a success, so an error with an empty text would otherwise turn into one. */
     if (!buf_reserve(&r->held.bytes, bytes.len + 1)) {
         buf_fini(&r->held.bytes);
         return false;

@@ -1,21 +1,24 @@
-/* request_held.h: the one value that a request keeps while a node is asked about it, or a thread converts it. */
+/*
+ * request_held.h: a request may have to keep its result or error for a while before it can answer: while a node is
+ * asked about the value, or while another thread converts it to JSON. A request holds one value at a time.
+ */
 #ifndef BEAMGATE_REQUEST_HELD_H
 #define BEAMGATE_REQUEST_HELD_H
 
 #include "request_record.h"
 
-/* Keeps a value of which large_is() is true, so that request_push() converts it on another thread. Returns false, and
- * nothing is held, if the asker's share or the memory has no room for it. Nothing else may be held. */
+/* Keeps a large value (see large_is()), so that request_push() converts it on another thread. Returns false, and keeps
+ * nothing, if the value exceeds the client's memory quota or memory runs out. The request must not hold a value yet. */
 bool held_keep_large(struct request *r, enum held_kind kind, struct slice bytes) MUST_CHECK;
-/* The same for a value of any size. */
+/* Like held_keep_large(), but for a value of any size. */
 bool held_keep(struct request *r, enum held_kind kind, struct slice bytes) MUST_CHECK;
-/* The same for the result or the error of a last answer. */
+/* Like held_keep(), for the result or the error of the request's final Response. */
 bool held_keep_response(struct request *r, const struct response *resp) MUST_CHECK;
-/* Returns the value that is held. */
+/* Returns the value that the request holds. */
 struct slice held_value(const struct request *r);
-/* Returns the Response that is held, which refers to that value. */
+/* Rebuilds the Response that held_keep_response() has kept. The Response points into the held value. */
 struct response held_response(const struct request *r);
-/* Frees the value, if there is one. */
+/* Frees the held value, if there is one. */
 void held_forget(struct request *r);
 
 #endif

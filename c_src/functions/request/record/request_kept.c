@@ -7,7 +7,8 @@
 #include "../request_hook.h"
 #include "../request_share.h"
 
-/* With the default limits, acknowledged calls up to this size have a 32nd of max_kept_bytes at most. */
+/* A call up to this size always keeps its payload. That is cheap: with the default limits, all acknowledged calls of
+ * this size together use at most 1/32 of max_kept_bytes. */
 enum { SMALL_CALL_BYTES = 8192 };
 
 static void fit(struct buf *b)
@@ -42,12 +43,13 @@ void kept_forget_payload(struct request *r)
     hook_forget(r);
 }
 
-/* E-216: its node may turn out not to take an acknowledged call. Only a lack of memory makes it give up the way back.
- */
+/* Returns whether an acknowledged call keeps its payload after it has been sent. The node may turn out not to accept
+ * the call, and the payload is then needed to choose another node (E-216). It is given up only when memory is short. */
 static bool keeps_way_back(const struct request *r)
 {
     bool is_small = r->text.len + r->args.len <= SMALL_CALL_BYTES;
-    /* A quarter, since one client may have only half, and needs room for its next call or result. */
+    /* The threshold is a quarter, because one client may use only half of the memory, and still needs room for its next
+     * call or result. */
     bool is_memory_ample = r->gw->kept.used < r->gw->o.set.max_kept_bytes / 4;
     return is_small || is_memory_ample || choice_is_in_doubt(r);
 }

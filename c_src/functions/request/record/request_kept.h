@@ -1,14 +1,19 @@
-/* request_kept.h: how long a request keeps its payload and its arguments, which count against max_kept_bytes. */
+/*
+ * request_kept.h: frees a request's payload and arguments as early as possible, because their memory counts against
+ * requests.max_kept_bytes.
+ */
 #ifndef BEAMGATE_REQUEST_KEPT_H
 #define BEAMGATE_REQUEST_KEPT_H
 
 #include "request_record.h"
 
-/* Gives back the unused memory of its texts and its arguments. Slices of them are not valid afterwards. */
+/* Shrinks the request's text and argument buffers to their contents. Slices into these buffers become invalid. */
 void kept_fit(struct request *r);
-/* Drops the payload, and what a hook has put in its place. Without memory it keeps them. */
+/* Frees the client's payload, and forgets the Request that a before hook has returned in its place. Keeps both if there
+ * is no memory for the smaller buffer. */
 void kept_forget_payload(struct request *r);
-/* Drops what is large and no other call can need, once the call of its last round has been sent. */
+/* Call this when the request has been sent in its last round of retries. Frees a large payload and large arguments,
+ * unless they may still be needed to send the call to another node. */
 void kept_note_last_round(struct request *r);
 
 #endif

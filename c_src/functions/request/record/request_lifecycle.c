@@ -1,4 +1,7 @@
-/* request_lifecycle.c: the pool of records. A record that request_take() gave leaves through request_finish(), once. */
+/*
+ * request_lifecycle.c: the pool of reusable request records. Each record from request_take() must be passed to
+ * request_finish() exactly once.
+ */
 #include "request_lifecycle.h"
 
 #include <stdlib.h>
@@ -60,7 +63,7 @@ static void pool_give(struct gateway *gw, struct request *r)
     ASAN_POISON_MEMORY_REGION(r, sizeof(*r));
 }
 
-/* Only the memory of two buffers passes from one request to the next. */
+/* Resets a pooled record for a new request. Only the allocations of its two buffers are reused. */
 static void clear_record(struct gateway *gw, struct request *r)
 {
     static const struct request blank;
@@ -102,7 +105,7 @@ struct request *request_take(struct gateway *gw, handle_t channel, struct reques
     return r;
 }
 
-/* The one place where requests are counted by how they end. */
+/* Counts the finished request in the metrics, by its result. No other function counts requests this way. */
 static void count_end(const struct request *r)
 {
     static const enum metric counters[REQUEST_RESULT_COUNT] = {
@@ -137,7 +140,8 @@ void request_cancel_call(struct request *r)
     wait_end_if(r, AWAITS_ANSWER);
 }
 
-/* Ends all that is there for the client. */
+/* Ends the part of the request that concerns its client: reports the end, leaves the queues, closes the stream and
+ * frees the held result. The function may still be running on its node. */
 static void end_for_client(struct request *r)
 {
     struct gateway *gw = r->gw;
@@ -164,7 +168,7 @@ static void end_for_client(struct request *r)
         held_forget(r);
 }
 
-/* Gives back its places and its record. */
+/* Releases the request's slots in all limits, and returns its record to the pool. */
 static void release(struct request *r)
 {
     struct gateway *gw = r->gw;
@@ -173,7 +177,8 @@ static void release(struct request *r)
     admit_forget(r);
     share_leave(r);
     if (r->share.place != PLACE_NONE || r->share.has_started)
-        share_release(r); /* the last to tell of it: what it bears is needed until here */
+        /* This sends the request's last telemetry event, which still needs the FunConfig that is released below. */
+        share_release(r);
     fun_config_unref(r->fc);
     r->fc = NULL;
     route_clear(&r->route);
@@ -189,7 +194,8 @@ static void release(struct request *r)
     pool_give(gw, r);
 }
 
-/* E-217: limits count what runs on the nodes, whether somebody waits for it or not. */
+/* Keeps a request whose client no longer waits, but whose function still runs. The limits protect the nodes, so they
+ * must count the call until it returns (E-217). */
 static void abandon(struct request *r)
 {
     request_enter(r, REQUEST_ABANDONED);
@@ -199,7 +205,8 @@ static void abandon(struct request *r)
     share_abandon(r);
 }
 
-/* E-3104 */
+/* Returns whether the request's before hook or permission callback is running while the request holds a slot of a
+ * concurrency limit (E-3104). */
 static bool runs_bounded_callback(const struct request *r)
 {
     return request_is(r, REQUEST_CHECKING) && r->call != HANDLE_NONE && admit_holds_bound(r) &&
@@ -220,7 +227,7 @@ void request_finish(struct request *r)
     if (line)
         line_request_ended(gw, line);
     if (share_has_queued(gw))
-        share_queue_run(gw); /* may start other requests: the record is out of the way by now */
+        share_queue_run(gw); /* This may start other requests, so it comes after this one has been cleaned up. */
 }
 
 void request_end_abandoned(struct request *r)

@@ -1,4 +1,4 @@
-/* request_record.c: reads from a request's record who asks, and what. */
+/* request_record.c: reads the caller's session, user and payload back from a struct request. */
 #include "request_record.h"
 
 struct slice request_user(struct gateway *gw, const struct asked *a)
@@ -11,7 +11,8 @@ struct slice request_user(struct gateway *gw, const struct asked *a)
 
 void request_take_session(const struct request *r, struct asked *a)
 {
-    bool overrides = r->override && !r->hook.request.len; /* A payload that a hook gave keeps the hook's user. */
+    /* If a before hook has replaced the request, the user that the hook has set stays. */
+    bool overrides = r->override && !r->hook.request.len;
     a->overridden = overrides && a->who->user_id.len > 0;
     if (overrides && !a->overridden)
         a->f.user_id = SLICE_NONE;
@@ -19,7 +20,8 @@ void request_take_session(const struct request *r, struct asked *a)
         a->f.device_id = a->who->device_id;
 }
 
-/* Roles of a hook's Request: as of a payload in the library, only non-empty strings count (E-024). */
+/* Reads the roles from the Request that a hook has returned, and returns their number. Only non-empty strings count, as
+ * when PhoenixGenApi decodes a payload (E-024). */
 static uint32_t read_roles(struct slice term, struct slice *roles)
 {
     struct term_reader t = term_reader(term);

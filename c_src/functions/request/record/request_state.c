@@ -1,14 +1,15 @@
 /*
- * request_state.c: the states of a request, and the ways between them.
+ * request_state.c: the states of a request, and the transitions between them.
  *
  *   FREE --> CHECKING --> QUEUED --> CALLING --> STREAMING --> ANSWERING --> FREE
- *             |  ^ ^                   | |                                    ^
- *             v  | +----- restart -----+ +-----------> ABANDONED -------------+
- *      IN_LINE, HELD_BACK
+ *             |   ^  ^                 |  |                                   ^
+ *             v   |  +---- restart ----+  +-----------> ABANDONED ------------+
+ *         IN_LINE, HELD_BACK
  *
- * A request passes over the states that it does not need. Any of them may fail, which leads to ANSWERING, or end at
- * once, as when the client leaves. One that ends while its function runs is ABANDONED until that has ended.
- * So is one that ends while its before hook or permission callback holds the place of a bound.
+ * A request skips the states that it does not need. In any state it may fail, which leads to ANSWERING, or end at once,
+ * for example when the client leaves. If a request ends while its function is running, it stays ABANDONED until the
+ * function returns. The same holds while its before hook or permission callback is running, if the request holds a slot
+ * of one of the operator's concurrency limits.
  */
 #include "request_state.h"
 
@@ -24,7 +25,8 @@ const bool request_transitions[REQUEST_STATES][REQUEST_STATES] = {
     [REQUEST_QUEUED] = {TO(CALLING), ENDS},
     [REQUEST_CALLING] = {TO(CHECKING), TO(QUEUED), TO(STREAMING), TO(ABANDONED), ENDS},
     [REQUEST_STREAMING] = {ENDS},
-    /* An after hook or an encoder may replace the answer, and a stream may fail before its first call has returned. */
+    /* ANSWERING may be entered twice, because an after hook or an encoder may replace the answer. It leads to ABANDONED
+     * if a stream fails before its first call has returned. */
     [REQUEST_ANSWERING] = {TO(ABANDONED), ENDS},
     [REQUEST_ABANDONED] = {TO(FREE)},
 };
@@ -58,7 +60,9 @@ void request_go_back(struct request *r, bool has_failed)
     r->progress.stage = STAGE_CONFIG;
     r->progress.left_digest = r->fc->digest;
     r->progress.has_failed_left = has_failed;
-    if (!r->route.is_mixed) /* Among several offers it has already asked for better nodes. */
+    /* If the nodes offer different FunConfigs, the request has already asked for a better list of nodes, so its search
+     * is not reset. */
+    if (!r->route.is_mixed)
         route_look_at(&r->route, 0, 0);
     route_clear(&r->route);
     r->go_on = r->gw->resume;

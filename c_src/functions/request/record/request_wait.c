@@ -21,7 +21,8 @@ static const char *const names[AWAITED_KINDS] = {
     [AWAITS_CONVERSION] = "conversion",
 };
 
-/* The function's own call is the request's work, and no wait. */
+/* Returns how long the current wait has lasted. The time in which the function itself runs is work, and does not count
+ * as waiting. */
 static uint64_t present_wait_us(const struct request *r)
 {
     bool function_runs = request_awaits(r, AWAITS_ANSWER) && r->tries.is_running;
@@ -33,7 +34,8 @@ static uint32_t add_capped(uint32_t sum_us, uint64_t us)
     return us < UINT32_MAX - sum_us ? sum_us + (uint32_t)us : UINT32_MAX;
 }
 
-/* A queue is looked at four times a second, so waits of one kind that follow each other count as one. */
+/* Adds a finished wait to the statistics. A queued request is woken four times a second and then waits again, so
+ * consecutive waits of the same kind count as one. */
 static void add_wait(struct wait_times *t, enum awaited what, uint64_t us)
 {
     if (us == 0)

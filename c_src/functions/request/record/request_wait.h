@@ -1,6 +1,7 @@
 /*
- * request_wait.h: what a request waits for. A wait has a name, and may have a place in a list and a timer. All three
- * begin and end together, and a new wait ends the one before. Nothing else writes request.wait.
+ * request_wait.h: tracks what a request waits for. A wait has a kind (enum awaited), and optionally an entry in a list
+ * and a timer. All three begin and end together, and a new wait ends the previous one. No other module writes
+ * request.wait.
  */
 #ifndef BEAMGATE_REQUEST_WAIT_H
 #define BEAMGATE_REQUEST_WAIT_H
@@ -12,12 +13,13 @@ static inline bool request_awaits(const struct request *r, enum awaited what)
     return r->wait.what == what;
 }
 
-/* Adds the present wait to the request's times and the gateway's. */
+/* Adds the duration of the current wait to the request's and the gateway's wait statistics. */
 void wait_count_time(struct request *r);
-/* Returns the request's time outside its function so far, the present wait included (O-170). */
+/* Returns how long the request has waited so far, including the current wait. The time in which its function ran does
+ * not count (O-170). */
 struct waited request_waited(const struct request *r);
 
-/* Ends the request's wait, if it has one. A call or question that is under way goes on. */
+/* Ends the request's wait, if it has one. This does not cancel a pending call to a node. */
 static inline void wait_end(struct request *r)
 {
     if (request_awaits(r, AWAITS_NOTHING))
@@ -28,14 +30,14 @@ static inline void wait_end(struct request *r)
     timer_disarm(r->gw->o.timers, &r->wait.timer);
 }
 
-/* The same if it waits for this. */
+/* Ends the request's wait only if it is of this kind. */
 static inline void wait_end_if(struct request *r, enum awaited what)
 {
     if (request_awaits(r, what))
         wait_end(r);
 }
 
-/* Begins a wait, at the end of the list unless that is NULL. */
+/* Begins a wait, and appends the request to the list unless the list is NULL. */
 static inline void wait_begin(struct request *r, enum awaited what, struct list *list)
 {
     wait_end(r);
@@ -46,7 +48,8 @@ static inline void wait_begin(struct request *r, enum awaited what, struct list 
         list_append(list, &r->wait.link);
 }
 
-/* The same with a timer. Returns false without memory, and then the request waits for nothing. */
+/* Like wait_begin(), with a timer that calls fn at until_us. Returns false if there is no memory for the timer; the
+ * request is then not waiting. */
 static inline bool wait_until(struct request *r, enum awaited what, struct list *list, uint64_t until_us, timer_fn *fn)
 {
     wait_begin(r, what, list);
@@ -56,25 +59,27 @@ static inline bool wait_until(struct request *r, enum awaited what, struct list 
     return request_awaits(r, what);
 }
 
-/* The same for so long, without a list. */
+/* Like wait_until(), with a duration in place of a deadline, and without a list. */
 static inline bool wait_at_most(struct request *r, enum awaited what, uint64_t us, timer_fn *fn)
 {
     return wait_until(r, what, NULL, r->gw->o.timers->now_us + us, fn);
 }
 
-/* Lets the rest of a wait count as a new one, with the same list and timer. */
+/* Counts the rest of the current wait as a new wait, so that choice_is_stale() becomes true again. The list entry and
+ * the timer stay as they are. */
 static inline void wait_count_again(struct request *r)
 {
     r->wait.count++;
 }
 
-/* Moves the timer of a wait, which is armed or has just fired. That needs no memory. */
+/* Makes the wait's timer fire `us` from now. The timer must be armed or have just fired, so this cannot run out of
+ * memory. */
 static inline void wait_move_timer(struct request *r, uint64_t us)
 {
     (void)timer_arm_in(r->gw->o.timers, &r->wait.timer, us);
 }
 
-/* Each returns the request of a wait's part. The wait goes on. */
+/* These two return the request that owns a wait's timer or list entry. They do not end the wait. */
 static inline struct request *waiter_of_timer(struct timer *t)
 {
     return container_of(t, struct request, wait.timer);
@@ -92,14 +97,14 @@ static inline void wait_resume(struct request *r)
     r->go_on(r, NULL);
 }
 
-/* The same as the function of a wait's timer. */
+/* A timer callback that calls wait_resume(), for use with wait_until(). */
 static inline void wait_resume_by_timer(struct timer *t)
 {
     wait_resume(waiter_of_timer(t));
 }
 
-/* Begins the wait for the end of a call or question, whose owner and tag are the gateway and the request's handle.
- * Returns false for HANDLE_NONE. */
+/* Makes the request wait for the result of a call to a node. The call must have been made with the gateway as its owner
+ * and the request's handle as its tag. Returns false if call is HANDLE_NONE, which means that it was not sent. */
 static inline bool wait_for_answer(struct request *r, handle_t call)
 {
     r->call = call;
@@ -108,7 +113,7 @@ static inline bool wait_for_answer(struct request *r, handle_t call)
     return call != HANDLE_NONE;
 }
 
-/* Ends that wait. Returns the request, or NULL if it has ended meanwhile. */
+/* Ends the wait that wait_for_answer() has begun. Returns the request, or NULL if the request has ended meanwhile. */
 static inline struct request *wait_answered(const struct gateway *gw, uint64_t tag)
 {
     struct request *r = request_find(gw, tag);
