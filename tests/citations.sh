@@ -5,6 +5,7 @@
 # Every promise of docs/internals/promises.md must name tests that exist: `FILE: NAME`, where NAME stands in
 # tests/unit/FILE.c or tests/e2e/*/FILE.test.js, or `fuzz_X`.
 # tests/pages.js checks links, and the pages for users. tests/fixed_limits.js checks the numbers of the fixed limits.
+# tests/log_causes.js checks that each error in the log has a reason or a hint.
 # Every E- and F- entry must be cited by a test, by its own number (a range tells nothing), or stand
 # in tests/citations.untested with the reason why no test can state it.
 cd "$(dirname "$0")/.." || exit 1
@@ -67,4 +68,5 @@ for n in $(missing "$untested" "$stated"); do
 done
 node tests/pages.js || bad=1
 node tests/fixed_limits.js || bad=1
+node tests/log_causes.js || bad=1
 exit $bad

@@ -85,7 +85,8 @@ static void add_passing(struct shared_table *t, const void *args, struct slice e
     const struct edit *edit = args;
     (void)t;
     if (!add_locked(edit->journal, entry, false))
-        log_limited(LOG_ERROR, "fleet", "the journal is full: a member's call is not made here", "");
+        log_limited(LOG_ERROR, "fleet", "the journal is full: a member's call is not made here", "hint=\"%s\"",
+                    "the workers' journal is full of pushes or other changes; repeat the call on this gateway later");
 }
 
 void shared_journal_pass(struct shared_journal *j, struct slice entry)

@@ -152,7 +152,8 @@ static bool take_lock(struct shared_table *t)
     if (rc != 0)
         metric_inc(t->memory->metrics, METRIC_SHARED_LOCK_FAILURES);
     if (rc != 0 && !t->stalled)
-        log_warning("workers", "another worker hangs in shared memory; until it goes on, this one counts alone", "");
+        log_warning("workers", "another worker hangs in shared memory; until it goes on, this one counts alone",
+                    "hint=\"%s\"", "if this repeats, check the machine's load and the container's CPU quota");
     t->stalled = rc != 0;
     return rc == 0;
 }
@@ -198,7 +199,10 @@ void shared_table_defer(struct shared_table *t, shared_change_fn *fn, struct sli
     size_t size = sizeof(struct deferred_change) + args.len + bytes.len;
     struct deferred_change *change = t->deferred_bytes + size <= DEFERRED_BYTES_MAX ? malloc(size) : NULL;
     if (!change) {
-        log_limited(LOG_ERROR, "workers", "a change of shared memory is lost, because too many wait for its lock", "");
+        log_limited(LOG_ERROR, "workers", "a change of shared memory is lost, because too many wait for its lock",
+                    "hint=\"%s\"",
+                    "shared counts and idempotency keys may be wrong for a while; check the machine's load and the "
+                    "container's CPU quota");
         return;
     }
     char *copies = (char *)change->args;

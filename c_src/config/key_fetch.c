@@ -136,8 +136,10 @@ static int take_keys(struct key_fetch *f, const struct http_client_answer *a, st
         log_info("server", "JWT keys fetched", "url=%s keys=%u", log_text(slice_str(asked_url(f))),
                  jwt_keys_count(keys));
     else
-        log_error("server", "the issuer has no usable JWT key, so its tokens are refused", "url=%s status=%u",
-                  log_text(slice_str(asked_url(f))), a->status);
+        log_error("server", "the issuer has no usable JWT key, so its tokens are refused",
+                  "url=%s status=%u reason=\"%s\" hint=\"%s\"", log_text(slice_str(asked_url(f))), a->status,
+                  gone ? "the key set is gone" : "the key set has no key that the gateway can use",
+                  "check the issuer's keys, and issuer, jwks_url and algorithm in the socket's auth");
     jwt_keys_log_skipped(keys, asked_url(f));
     return BG_OK;
 }
@@ -256,7 +258,7 @@ int key_fetch_start(uv_loop_t *loop, struct timers *timers, struct metrics *m, c
     to->key_source = &f->source;
     if (strncasecmp(url, "https:", 6) != 0)
         log_warning("server", "JWT keys are fetched without TLS: whoever can change them on the way can sign tokens",
-                    "url=%s", log_text(slice_str(url)));
+                    "url=%s hint=\"%s\"", log_text(slice_str(url)), "use an https URL");
     refresh(&f->source);
     return BG_OK;
 }

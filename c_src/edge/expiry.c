@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/log_hint.h"
 
 /* Keeps the deadline of a token from the far future within 64 bits, and exact in JavaScript. */
 #define LATEST_MS UINT64_C(1000000000000000)
@@ -39,7 +40,8 @@ static void on_check(struct timer *t)
     struct expiries *all = container_of(t, struct expiries, check);
     timers_run(&all->deadlines, wall_us(all), EXPIRY_BATCH);
     if (all->deadlines.count > 0 && schedule_check(all) != BG_OK)
-        log_limited(LOG_ERROR, "edge", "no memory for a timer: expired tokens wait for the next one", "");
+        log_limited(LOG_ERROR, "edge", "no memory for a timer: expired tokens wait for the next one", "hint=\"%s\"",
+                    LOG_HINT_NO_MEMORY);
 }
 
 static void on_due(struct timer *t)

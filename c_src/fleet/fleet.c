@@ -271,7 +271,9 @@ static struct peer *peer_up(struct fleet *f, struct slice node)
     struct peer *p = peer_find(f, node);
     p = p ? p : peer_add(f, node);
     if (!p) {
-        log_limited(LOG_ERROR, "fleet", "no room for another member's process", "node=%s", log_text(node));
+        log_limited(LOG_ERROR, "fleet", "no room for another member's process", "node=%s reason=\"%s\" hint=\"%s\"",
+                    log_text(node), f->count == PEERS_MAX ? "the fleet has too many processes" : "out of memory",
+                    "use fewer gateways or workers, or give this one more memory");
     } else if (!p->is_up) {
         p->is_up = true;
         p->member[0] = '\0';
@@ -291,8 +293,9 @@ void fleet_meet(struct fleet *f, struct slice node, bool up)
     p->is_up = false;
     if (p->member[0] && !is_member_up(f, p->member))
         log_write(p->report.state == FLEET_LEAVING ? LOG_INFO : LOG_WARNING, "fleet",
-                  p->report.state == FLEET_LEAVING ? "a member has left" : "a member is lost", "member=%s",
-                  log_text(slice_str(p->member)));
+                  p->report.state == FLEET_LEAVING ? "a member has left" : "a member is lost", "member=%s hint=\"%s\"",
+                  log_text(slice_str(p->member)),
+                  p->report.state == FLEET_LEAVING ? NULL : "check that gateway, and the network to it");
     if (f->question.peer == p)
         f->question.peer = NULL;
     forget_gone(f);
@@ -303,12 +306,15 @@ static void hear_change(const struct fleet *f, const struct peer *p, struct slic
 {
     struct change c;
     struct change *kept = NULL;
-    enum merge_result result = change_read(bytes, &c) ? change_set_merge(f->o.changes, &c, &kept) : MERGE_FULL;
+    bool is_readable = change_read(bytes, &c);
+    enum merge_result result = is_readable ? change_set_merge(f->o.changes, &c, &kept) : MERGE_FULL;
     if (result == MERGE_NEW)
         f->o.ops->changed(f->o.ctx, kept);
     if (result == MERGE_FULL)
-        log_limited(LOG_ERROR, "fleet", "a member's change cannot be read, or there is no room to store it", "node=%s",
-                    log_text(slice_str(p->node)));
+        log_limited(LOG_ERROR, "fleet", "a member's change cannot be read, or there is no room to store it",
+                    "node=%s reason=\"%s\" hint=\"%s\"", log_text(slice_str(p->node)),
+                    is_readable ? "this gateway has no room for more changes" : "the change has an unknown form",
+                    "the members now differ; repeat the change on this gateway");
 }
 
 static bool is_term(struct slice bytes)

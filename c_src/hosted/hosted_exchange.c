@@ -196,7 +196,10 @@ static void on_waited(struct timer *t)
         count_late_connect(x);
     bool may_wait = x->node && x->waited < ANSWER_WAITS && !edge_is_draining(part_of(x)->o.edge);
     if (late ? !may_wait : !x->node && !may_get_node(x)) {
-        log_limited(LOG_WARNING, "hosted", "a client cannot connect: no node has answered", "path=%s", x->host->path);
+        log_limited(
+            LOG_WARNING, "hosted", "a client cannot connect: no node has answered", "path=%s hint=\"%s\"",
+            x->host->path,
+            "beamgate ctl applications shows whether a node is ready; if one is, check its load and its connect/3");
         if (x->node ? x->waited >= ANSWER_WAITS : is_held_back(x))
             exchange_report(x, NULL, x->node ? LIMIT_CONNECT_TIME : LIMIT_CONNECT_QUEUE);
         fail(x);

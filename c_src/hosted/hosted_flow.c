@@ -37,8 +37,9 @@ void flow_give_credit(struct hosted_client *c, uint64_t credit)
 
 bool flow_overflow(struct hosted_client *c)
 {
-    log_limited(LOG_WARNING, "hosted", "too much waits for the application, closing the client", "conn=%u",
-                c->transport->id);
+    log_limited(LOG_WARNING, "hosted", "too much waits for the application, closing the client", "conn=%u hint=\"%s\"",
+                c->transport->id,
+                "the client sends faster than its node reads, or has no node; check beamgate ctl applications");
     transport_close(c->transport, CLOSE_TRY_LATER);
     return false;
 }
@@ -50,8 +51,9 @@ void flow_note_dropped(struct hosted_client *c, enum frame_type type, struct sli
     if (!is_data || (topics_read_head(c, type == FRAME_BINARY, payload, &f) && topics_kind_of(&f) != SENT_PUSH))
         return;
     metric_inc(client_part(c)->o.metrics, METRIC_HOSTED_DROPPED);
-    log_limited(LOG_WARNING, "hosted", "a client's message is dropped, since its node was lost", "conn=%u path=%s",
-                c->transport->id, c->x.host->path);
+    log_limited(LOG_WARNING, "hosted", "a client's message is dropped, since its node was lost",
+                "conn=%u path=%s hint=\"%s\"", c->transport->id, c->x.host->path,
+                "let clients repeat a push that gets no reply, where that is safe");
 }
 
 struct asker *flow_asker(const struct hosted_client *c)

@@ -52,6 +52,17 @@ void forward_status(struct hosted *h, uint64_t ticket, unsigned status)
     edge_respond(h->o.edge, ticket, &(struct http_response){.status = status});
 }
 
+/* Fills in the headers and the body. Returns NULL, or why the response cannot be sent. */
+static const char *fill_response(struct http_response *res, const struct item *response)
+{
+    if (response->number < 200 || response->number >= 1000)
+        return "its status is not valid";
+    if (!item_put_headers(response->headers, &res->headers))
+        return buf_ok(&res->headers) ? "one of its headers is not valid" : "its headers are too large";
+    buf_add_slice(&res->body, response->bytes);
+    return buf_ok(&res->body) ? NULL : "there is no room for its body";
+}
+
 void forward_response(struct hosted *h, uint64_t ticket, const struct item *response, bool off_route)
 {
     struct http_response res = {
@@ -61,13 +72,13 @@ void forward_response(struct hosted *h, uint64_t ticket, const struct item *resp
         return;
     }
     buf_init(&res.headers, RESPONSE_HEADERS_MAX);
-    bool valid =
-        response->number >= 200 && response->number < 1000 && item_put_headers(response->headers, &res.headers);
-    buf_add_slice(&res.body, response->bytes);
-    if (valid && buf_ok(&res.body)) {
+    const char *fault = fill_response(&res, response);
+    if (!fault) {
         edge_respond(h->o.edge, ticket, &res);
     } else {
-        log_limited(LOG_WARNING, "hosted", "a response of the application cannot be sent", "status=%u", res.status);
+        log_limited(LOG_WARNING, "hosted", "a response of the application cannot be sent",
+                    "status=%u reason=\"%s\" hint=\"%s\"", res.status, fault,
+                    "the client gets 500; check what the application answers to this socket's HTTP requests");
         if (!buf_ok(&res.headers) && h->o.limits)
             limit_report(h->o.limits, LIMIT_POLL_HEADERS, &(struct limit_hit){0});
         forward_status(h, ticket, 500);

@@ -2,6 +2,7 @@
  * hosted_members.c: which nodes an application has. Members come and go with deploys and reloads (N-040, N-053). A node
  * that is no longer a member gets no new clients, and is forgotten when its last one has left.
  */
+#include "base/log_hint.h"
 #include "move.h"
 
 #include <stdlib.h>
@@ -79,7 +80,8 @@ static void on_member(void *owner, uint32_t index, bool added)
     if (!n && added)
         n = node_add(app, name);
     if (!n) {
-        log_limited(LOG_ERROR, "hosted", "no memory for a node", "node=%s", log_text(name));
+        log_limited(LOG_ERROR, "hosted", "no memory for a node", "node=%s hint=\"%s\"", log_text(name),
+                    LOG_HINT_NO_MEMORY);
         return;
     }
     if (!added) {
@@ -205,7 +207,7 @@ void hosted_reload(struct hosted *h, const struct application_settings *now, uin
     for (uint32_t i = 0; count == h->o.applications_count && i < count; i++) {
         const struct application_settings *set = &now[place_in(&h->apps[i], now, i)];
         if (node_set_replace(h->apps[i].members, set->nodes, set->nodes_count) != BG_OK)
-            log_error("hosted", "no memory for the nodes of an application", "");
+            log_error("hosted", "no memory for the nodes of an application", "hint=\"%s\"", LOG_HINT_NO_MEMORY);
     }
 }
 

@@ -66,7 +66,8 @@ static void tell_avoidance(struct app_node *n)
 {
     if (n->outlier.avoided && !n->told_avoided)
         log_limited(LOG_WARNING, "hosted", "a node fails far more often than the others, and is avoided",
-                    "node=%s failed_percent=%u", n->at.name, (unsigned)n->outlier.percent);
+                    "node=%s failed_percent=%u hint=\"%s\"", n->at.name, (unsigned)n->outlier.percent,
+                    "read that node's log");
     else if (!n->outlier.avoided && n->told_avoided)
         log_limited(LOG_INFO, "hosted", "a node is no longer avoided", "node=%s", n->at.name);
     n->told_avoided = n->outlier.avoided;

@@ -77,7 +77,8 @@ static void lose_clients(struct app_node *n, bool polls_only)
     struct list *it, *next;
     if (!polls_only && n->clients_count)
         log_write(n->stopping ? LOG_INFO : LOG_WARNING, "hosted", "clients have lost their node",
-                  "node=%s clients=%u rejoins_per_s=%u", n->at.name, n->clients_count, n->app->set->rejoin_rate);
+                  "node=%s clients=%u rejoins_per_s=%u hint=\"%s\"", n->at.name, n->clients_count,
+                  n->app->set->rejoin_rate, n->stopping ? NULL : "beamgate ctl applications shows the node's state");
     list_each_safe (it, next, &n->clients) {
         struct hosted_client *c = container_of(it, struct hosted_client, of_node);
         if (!polls_only || c->session || c->bridge)

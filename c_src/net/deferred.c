@@ -2,6 +2,7 @@
 #include "net/deferred.h"
 
 #include "base/log.h"
+#include "base/log_hint.h"
 
 enum { ENDS_AT_ONCE = 32, SLICE_US = 2000 };
 
@@ -31,7 +32,8 @@ void deferred_add(struct deferred *d, struct list *node)
     if (!list_linked(node))
         list_append(&d->waiting, node);
     if (!timer_armed(&d->slice) && timer_arm_in(d->timers, &d->slice, 0) != BG_OK)
-        log_limited(LOG_ERROR, "edge", "no memory for a timer: clients wait for the next one", "");
+        log_limited(LOG_ERROR, "edge", "no memory for a timer: clients wait for the next one", "hint=\"%s\"",
+                    LOG_HINT_NO_MEMORY);
 }
 
 void deferred_count_end(struct deferred *d)

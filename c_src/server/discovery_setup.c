@@ -18,7 +18,9 @@ static void on_gateway_member(void *server, uint32_t index, bool added)
     if (!added)
         gateways_remove(s->gateways, node);
     else if (gateways_add(s->gateways, node) != BG_OK)
-        log_limited(LOG_WARNING, "server", "no room for a gateway of node.gateways", "node=%s", log_text(node));
+        log_limited(LOG_WARNING, "server", "no room for a gateway of node.gateways", "node=%s hint=\"%s\"",
+                    log_text(node),
+                    "too many hidden nodes are known, or memory is out; narrow the patterns of node.gateways");
 }
 
 static int configure(struct server *s, const struct server_config *c)

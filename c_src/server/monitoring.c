@@ -3,6 +3,7 @@
 #include <sys/mman.h>
 
 #include "base/log.h"
+#include "base/log_hint.h"
 #include "health/health_checks.h"
 #include "ops/facts/health.h"
 #include "server_state.h"
@@ -42,7 +43,8 @@ static void on_second(struct timer *t)
         gateway_renew_specs(s->gateway, s->live->pull.interval_ms * UINT64_C(1000) - SECOND_US / 2);
     heap_watch_sample(&s->monitoring.heap, &s->timers, edge_connections(s->edge));
     if (timer_arm_in(&s->timers, t, SECOND_US - s->timers.now_us % SECOND_US) != BG_OK)
-        log_error("server", "no memory for a timer: the health checks run only on request", "");
+        log_error("server", "no memory for a timer: the health checks run only on request", "hint=\"%s\"",
+                  LOG_HINT_NO_MEMORY);
 }
 
 /* The pages begin as zeros, and cost nothing until they are touched. */

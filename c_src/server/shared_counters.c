@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/log_hint.h"
 #include "base/shared_clients.h"
 #include "base/shared_table.h"
 #include "system/system.h"
@@ -24,7 +25,8 @@ static void on_retry(struct timer *t)
     struct server *s = container_of(t, struct server, counters.retry);
     shared_clients_retry(s->limits.shared);
     if (timer_arm_in(&s->timers, t, RETRY_US) != BG_OK)
-        log_error("workers", "no memory for a timer: shared counters are not cleaned up", "");
+        log_error("workers", "no memory for a timer: shared counters are not cleaned up", "hint=\"%s\"",
+                  LOG_HINT_NO_MEMORY);
 }
 
 int server_share_counters(struct server *s, int fd, struct err *e)

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/log_hint.h"
 #include "base/slots.h"
 #include "base/text.h"
 #include "cluster/discovery/address_scan.h"
@@ -101,7 +102,8 @@ static void note_forgotten(struct discovery *d, const struct seen_node *n)
 static void connect_to(struct discovery *d, struct slice node, const struct node_place *place)
 {
     if (cluster_found(d->o.cluster, node, place) != BG_OK && log_repeat_pass(&d->failing, "failed"))
-        log_warning("cluster", "no room for a node that was found", "node=%s", log_text(node));
+        log_warning("cluster", "no room for a node that was found", "node=%s hint=\"%s\"", log_text(node),
+                    "too many nodes are known, or memory is out; narrow the patterns of nodes");
 }
 
 /* place is NULL if a seed lists the node. A seed says nothing about the place that DNS has given, so it does not keep
@@ -266,7 +268,8 @@ static void forget_nodes(struct discovery *d, uint64_t keep_us)
 static void schedule(struct discovery *d, uint64_t at_us)
 {
     if (timer_arm(d->o.timers, &d->round, at_us) != BG_OK)
-        log_error("cluster", "no memory for a timer: nodes are not looked for until the next reload", "");
+        log_error("cluster", "no memory for a timer: nodes are not looked for until the next reload", "hint=\"%s\"",
+                  LOG_HINT_NO_MEMORY);
 }
 
 static bool is_usable(void *discovery, struct slice node)

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/log_hint.h"
 
 enum {
     STARTING_US = 60 * 1000 * 1000, /* what a node may take to load its application */
@@ -100,7 +101,8 @@ static void on_member(void *owner, uint32_t index, bool added)
     if (!added)
         forget(f, node);
     else if (node_set_by_pattern(f->listed, index) ? !add_candidate(f, node) : node_set_add(f->nodes, node) != BG_OK)
-        log_limited(LOG_ERROR, "cluster", "no memory for a node", "node=%s", log_text(node));
+        log_limited(LOG_ERROR, "cluster", "no memory for a node", "node=%s hint=\"%s\"", log_text(node),
+                    LOG_HINT_NO_MEMORY);
 }
 
 static void on_node(void *owner, uint32_t index, bool up, struct dist_link *link)

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/log_hint.h"
 #include "cluster/discovery/node_pattern.h"
 #include "cluster/dist/node_identity.h"
 
@@ -277,7 +278,8 @@ static void tell_up(struct node_set *set, struct slice node, struct dist_link *l
 {
     uint32_t index = node_set_find(set, node);
     if (index == set->count && takes_by_pattern(set, node) && append(set, node, SLICE_LIT("")) != BG_OK)
-        log_limited(LOG_ERROR, "cluster", "no memory for a node that fits a pattern", "node=%s", log_text(node));
+        log_limited(LOG_ERROR, "cluster", "no memory for a node that fits a pattern", "node=%s hint=\"%s\"",
+                    log_text(node), LOG_HINT_NO_MEMORY);
     if (index < set->count && set->event)
         set->event(set->owner, index, true, link);
 }

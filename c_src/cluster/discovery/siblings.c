@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/log_hint.h"
 #include "codec/term_pairs.h"
 
 #define PART "siblings"
@@ -170,7 +171,9 @@ static void connect_to_listed(const struct siblings *s, const struct named_gatew
         if (slice_is(l.node, s->o.self->name) || find(&s->own, l.node))
             continue;
         if (gateways_introduce(s->o.gateways, l.node) != BG_OK) {
-            log_limited(LOG_WARNING, "cluster", "no room for a worker of another gateway", "node=%s", log_text(l.node));
+            log_limited(LOG_WARNING, "cluster", "no room for a worker of another gateway", "node=%s hint=\"%s\"",
+                        log_text(l.node),
+                        "too many hidden nodes are known, or memory is out; use fewer gateways or workers");
             continue;
         }
         (void)cluster_want(s->o.cluster, l.node, true);
@@ -198,7 +201,8 @@ static void on_list(void *ctx, struct slice node, struct slice msg)
     buf_add_slice(&g->list, msg);
     connect_to_listed(s, g);
     if (!timer_armed(&s->renew) && timer_arm_in(s->o.timers, &s->renew, RENEW_US) != BG_OK)
-        log_limited(LOG_ERROR, "cluster", "no memory for a timer: workers of other gateways may be forgotten", "");
+        log_limited(LOG_ERROR, "cluster", "no memory for a timer: workers of other gateways may be forgotten",
+                    "hint=\"%s\"", LOG_HINT_NO_MEMORY);
 }
 
 static void on_met(void *ctx, struct slice node, bool up)

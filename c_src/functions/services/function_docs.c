@@ -121,7 +121,10 @@ static void take_answer(struct function_docs *d, struct module *m, struct slice 
     forget_answer(d, m);
     if (json.len > MODULE_BYTES_MAX || d->bytes + json.len > CACHE_BYTES_MAX) {
         log_limited(LOG_WARNING, "config", "the documentation of a module is too large and is left out",
-                    "module=%s bytes=%zu", log_text(m->sample->mfa.module), json.len);
+                    "module=%s bytes=%zu hint=\"%s\"", log_text(m->sample->mfa.module), json.len,
+                    json.len > MODULE_BYTES_MAX
+                        ? "shorten its docs and types, or split the module"
+                        : "the docs and types of all modules together are too large; shorten some");
         return;
     }
     struct json_iter it;

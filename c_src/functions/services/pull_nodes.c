@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/log.h"
+#include "base/log_hint.h"
 #include "cluster/discovery/node_pattern.h"
 #include "codec/term.h"
 
@@ -35,8 +36,8 @@ bool pull_allows(const struct config_puller_options *o, struct slice node)
 static void ask_in(struct pull_nodes *p, uint64_t ms)
 {
     if (timer_arm_in(p->o->timers, &p->timer, ms * 1000) != BG_OK)
-        log_error("config", "no memory for a timer: the nodes of a service are not updated", "service=%s",
-                  log_text(p->service));
+        log_error("config", "no memory for a timer: the nodes of a service are not updated", "service=%s hint=\"%s\"",
+                  log_text(p->service), LOG_HINT_NO_MEMORY);
 }
 
 static void try_another(struct pull_nodes *p)
@@ -64,7 +65,8 @@ static bool take_nodes(struct pull_nodes *p, struct slice list)
             continue;
         if (!pull_allows(p->o, node)) {
             log_limited(LOG_WARNING, "config", "a node that is not in pull.node_allowlist is left out",
-                        "service=%s node=%s", log_text(p->service), log_text(node));
+                        "service=%s node=%s hint=\"%s\"", log_text(p->service), log_text(node),
+                        "add the node to that list if it should be pulled");
             continue;
         }
         names[count] = slice_dup(node);
@@ -75,6 +77,15 @@ static bool take_nodes(struct pull_nodes *p, struct slice list)
         free(names[--count]);
     free((void *)names);
     return good;
+}
+
+static const char *why_no_list(enum call_outcome outcome)
+{
+    if (outcome == CALL_RETURN || outcome == CALL_UNREAD)
+        return "its result is not a usable list of nodes";
+    if (outcome == CALL_EXIT || outcome == CALL_BADRPC || outcome == CALL_ABSENT)
+        return "it has failed, or does not exist on the node";
+    return "the node has not answered";
 }
 
 static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
@@ -88,7 +99,8 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
         return;
     }
     log_limited(LOG_WARNING, "config", "the function that names the nodes of a service gave no list",
-                "service=%s node=%s", log_text(p->service), log_text(slice_str(p->node)));
+                "service=%s node=%s reason=\"%s\" hint=\"%s\"", log_text(p->service), log_text(slice_str(p->node)),
+                why_no_list(outcome), "check the service's nodes_module, nodes_function and nodes_args");
     try_another(p);
 }
 

@@ -2,6 +2,7 @@
 #include "config_receiver_internal.h"
 
 #include "base/log.h"
+#include "base/log_hint.h"
 
 uint32_t pushed_position(const struct config_receiver *r, const struct push_config *pc, struct slice node)
 {
@@ -17,7 +18,8 @@ uint32_t pushed_position(const struct config_receiver *r, const struct push_conf
 void pushed_dial(struct pushed *p, struct slice node)
 {
     if (node_set_add(p->nodes, node) != BG_OK)
-        log_limited(LOG_WARNING, "config", "no memory to connect to a node of a push", "node=%s", log_text(node));
+        log_limited(LOG_WARNING, "config", "no memory to connect to a node of a push", "node=%s hint=\"%s\"",
+                    log_text(node), LOG_HINT_NO_MEMORY);
 }
 
 bool pushed_start_has_offered(const struct offer_node *n, const struct push_event *e)

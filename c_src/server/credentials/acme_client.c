@@ -17,6 +17,7 @@
 #include "acme/acme_attempt.h"
 #include "acme/acme_store.h"
 #include "base/log.h"
+#include "base/log_hint.h"
 #include "net/http_client.h"
 #include "net/listener.h"
 #include "upgrade_guard.h"
@@ -54,7 +55,8 @@ static void schedule(struct acme_client *c, enum task task, uint32_t delay_s)
 {
     c->task = task;
     if (timer_arm_in(&c->server->timers, &c->timer, delay_s * SECOND_US) != BG_OK)
-        log_error("acme", "no memory for a timer: the certificate will not be renewed", "");
+        log_error("acme", "no memory for a timer: the certificate will not be renewed", "hint=\"%s\"",
+                  LOG_HINT_NO_MEMORY);
 }
 
 const char *acme_time_text(int64_t at, char text[ACME_TIME_SIZE])
@@ -185,7 +187,7 @@ static void begin_attempt(struct acme_client *c, const struct acme_plan *plan, i
         http_client_add_header(c->http, SLICE_LIT("Content-Type"), SLICE_LIT("application/jose+json")) == BG_OK)
         c->attempt = acme_attempt_new(&c->state, c->target.url, plan, now);
     if (!c->attempt) {
-        log_limited(LOG_ERROR, "acme", "no memory to order a certificate", "");
+        log_limited(LOG_ERROR, "acme", "no memory to order a certificate", "hint=\"%s\"", LOG_HINT_NO_MEMORY);
         end_attempt(c);
         schedule(c, CHECK_SCHEDULE, 1);
         return;

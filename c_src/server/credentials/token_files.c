@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/file.h"
+#include "base/log_hint.h"
 #include "config/auth_setup.h"
 #include "ops/admin/admin.h"
 
@@ -130,7 +131,7 @@ void token_files_reload(struct server *s, const struct server_config *before, co
     if (!s->token_files)
         return;
     if (!follow(&s->token_files->push, push_token_path(s)))
-        log_error("config", "no memory to watch push.token_file", "");
+        log_error("config", "no memory to watch push.token_file", "hint=\"%s\"", LOG_HINT_NO_MEMORY);
     read_again(&s->token_files->push);
     read_again(&s->token_files->admin);
 }

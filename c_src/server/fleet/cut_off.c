@@ -10,6 +10,7 @@
 #include "../server_state.h"
 #include "../workers/worker.h"
 #include "base/log.h"
+#include "base/log_hint.h"
 
 #define SECOND_US UINT64_C(1000000)
 #define PART "cut_off"
@@ -186,8 +187,9 @@ static void shed_clients(struct timer *t)
 static void set_cut_off(struct cut_off *c, bool is_cut_off)
 {
     if (is_cut_off && !c->s->facts.is_cut_off)
-        log_error("server", "cut off from the nodes: not ready, and closing clients with 1012", "reached_by=%s",
-                  c->last_witness_s ? log_text(slice_str(c->witness)) : NULL);
+        log_error("server", "cut off from the nodes: not ready, and closing clients with 1012",
+                  "reached_by=%s reason=\"%s\" hint=\"%s\"", c->last_witness_s ? log_text(slice_str(c->witness)) : NULL,
+                  "no node answers", "check the network between this gateway and the nodes");
     else if (!is_cut_off && c->s->facts.is_cut_off)
         log_info("server", "not cut off any more", "");
     c->s->facts.is_cut_off = is_cut_off;
@@ -270,7 +272,8 @@ static void on_second(struct timer *t)
         judge(c);
     step_aside(c, facts_stands_aside(&c->s->facts) != NULL);
     if (timer_arm_in(&c->s->timers, t, SECOND_US) != BG_OK)
-        log_error("server", "no memory for a timer: a gateway that is cut off stays ready", "");
+        log_error("server", "no memory for a timer: a gateway that is cut off stays ready", "hint=\"%s\"",
+                  LOG_HINT_NO_MEMORY);
 }
 
 const char *cut_off_witness(const struct cut_off *c)

@@ -52,7 +52,8 @@ static void write_change(struct worker_changes *c, struct change *change, uint64
         change->number = c->last_written;
         wake_siblings(c);
     } else {
-        log_limited(LOG_WARNING, "fleet", "the journal is full or locked: the other workers get a change late", "");
+        log_limited(LOG_WARNING, "fleet", "the journal is full or locked: the other workers get a change late",
+                    "hint=\"%s\"", "if this repeats, check the machine's load, and the size of the pushes");
     }
     buf_fini(&ran);
     buf_fini(&text);
@@ -113,8 +114,9 @@ static bool make(struct worker_changes *c, const struct change_topic *topic, con
     enum merge_result result =
         buf_ok(&text) ? change_set_make(&c->s->change_set, &change, (uint64_t)clock_wall_us(), on_news, c) : MERGE_FULL;
     if (result == MERGE_FULL)
-        log_limited(LOG_ERROR, "fleet", "no room to share a change, so it applies only to this gateway", "function=%s",
-                    log_text(call->function));
+        log_limited(LOG_ERROR, "fleet", "no room to share a change, so it applies only to this gateway",
+                    "function=%s hint=\"%s\"", log_text(call->function),
+                    "repeat the call on each of the other members");
     buf_fini(&text);
     return result != MERGE_FULL;
 }
@@ -304,8 +306,9 @@ static bool run_call(struct worker_changes *c, struct change *change, const stru
     bool ran = e->original->fn(e->original->ctx, &e->call, &out) == RPC_RETURN && !change_is_refusal(buf_slice(&out));
     change->waits = !ran && (kind == CHANGE_DISABLE || kind == CHANGE_ENABLE);
     if (!ran && !change->waits && kind != CHANGE_HANDLER)
-        log_limited(LOG_WARNING, "fleet", "a change of another member is refused here", "module=%s function=%s",
-                    log_text(e->call.module), log_text(e->call.function));
+        log_limited(LOG_WARNING, "fleet", "a change of another member is refused here",
+                    "module=%s function=%s hint=\"%s\"", log_text(e->call.module), log_text(e->call.function),
+                    "keep push.allow and security equal on all members, and then repeat the change");
     if ((is_starting(s) || change->has_run) && losses != config_db_losses(s->db))
         config_puller_pull(s->puller, true); /* An old deletion must not take what has been pulled since. */
     change->has_run = true;
@@ -340,7 +343,8 @@ static bool run(struct worker_changes *c, struct change *change, bool is_replace
         server_reset_limits(c->s);
     else
         log_limited(LOG_WARNING, "fleet", "a change of another member is unknown to this release",
-                    "module=%s function=%s", log_text(e.call.module), log_text(e.call.function));
+                    "module=%s function=%s hint=\"%s\"", log_text(e.call.module), log_text(e.call.function),
+                    "upgrade this gateway to the release of the other members");
     return resets;
 }
 

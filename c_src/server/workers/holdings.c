@@ -96,7 +96,8 @@ static void publish_copy(const struct holdings *h, const struct holding *it)
     }
     if (!fits)
         log_limited(LOG_WARNING, "workers", "no room for a copy, so a new worker depends on the source",
-                    "what=\"%s\" name=%s bytes=%zu", it->kind->what, log_text(it->name), copy.len);
+                    "what=\"%s\" name=%s bytes=%zu hint=\"%s\"", it->kind->what, log_text(it->name), copy.len,
+                    "upgrade the workers only while that source answers");
     file_wipe(&copy);
 }
 

@@ -43,7 +43,9 @@ static void put_own_page(const struct parent *p, struct buf *out)
 static void take_page(struct parent *p, uint32_t source, const struct buf *page)
 {
     if (!buf_ok(page) || metrics_sum_take(p->metrics, source, buf_slice(page), p->timers.now_us) != BG_OK)
-        log_limited(LOG_ERROR, "workers", "some metrics of a worker have no room", "");
+        log_limited(LOG_ERROR, "workers", "some metrics of a worker have no room", "reason=\"%s\" hint=\"%s\"",
+                    "the worker has too many series, or memory is out",
+                    "/metrics lacks them; give the gateway more memory, or offer fewer functions");
 }
 
 /* A worker that has not answered counts with its last page. */

@@ -2,8 +2,10 @@
  * worker_accept.c: which worker takes a new connection (W-0580). The kernel wakes the workers in turn, one for each
  * connection. One that has more than its share wakes one that has not.
  */
+#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <string.h>
 #include <sys/socket.h>
 
 #include "../server_state.h"
@@ -152,5 +154,6 @@ void worker_hear_wake_ups(struct worker *w)
     sigaddset(&taken, SIGURG);
     sigprocmask(SIG_UNBLOCK, &taken, NULL);
     if (fcntl(w->counters_fd, F_SETLK, &lock) != 0)
-        log_warning("workers", "the other workers cannot wake this one, so connects may be slow", "");
+        log_warning("workers", "the other workers cannot wake this one, so connects may be slow", "reason=\"%s\"",
+                    strerror(errno));
 }

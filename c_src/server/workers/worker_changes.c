@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "base/log_hint.h"
 #include "cluster/otp/rpc_args.h"
 #include "worker.h"
 
@@ -182,8 +183,10 @@ static void retry_later(struct worker_changes *c, uint64_t number)
 {
     struct retry *r = c->retries_count < RETRIES_MAX ? malloc(sizeof(*r)) : NULL;
     if (!r) {
-        log_limited(LOG_ERROR, "workers", "a change that another worker has made is not applied", "entry=%llu",
-                    (unsigned long long)number);
+        log_limited(LOG_ERROR, "workers", "a change that another worker has made is not applied",
+                    "entry=%llu reason=\"%s\" hint=\"%s\"", (unsigned long long)number,
+                    c->retries_count < RETRIES_MAX ? "out of memory" : "too many changes wait for a retry",
+                    "the workers may now differ; repeat the rpc call");
         return;
     }
     *r = (struct retry){.number = number, .since_us = c->s->timers.now_us};
@@ -306,7 +309,8 @@ void worker_changes_turn(struct worker_changes *c)
     answer_callers(c);
     if ((!list_empty(&c->own) || !worker_changes_caught_up(c)) && !timer_armed(&c->timer) &&
         timer_arm_in(&c->s->timers, &c->timer, POLL_US) != BG_OK)
-        log_limited(LOG_WARNING, "workers", "no memory for a timer: changes are applied late", "");
+        log_limited(LOG_WARNING, "workers", "no memory for a timer: changes are applied late", "hint=\"%s\"",
+                    LOG_HINT_NO_MEMORY);
 }
 
 static void on_timer(struct timer *t)
@@ -364,7 +368,8 @@ static enum rpc_outcome through_journal(void *ctx, const struct rpc_call *call, 
     if (o->number == 0) {
         own_free(o);
         log_limited(LOG_ERROR, "workers", "a change is refused: the journal is full, or a worker hangs in it",
-                    "function=%s", log_text(call->function));
+                    "function=%s hint=\"%s\"", log_text(call->function),
+                    "repeat the call; if it fails again, check beamgate ctl workers, and the size of the pushes");
         return rpc_put_error(out, "workers_unavailable");
     }
     o->deadline_us = c->s->timers.now_us + ANSWER_WITHIN_US;

@@ -31,7 +31,8 @@ bool worker_begin_reading(struct worker *w)
 static void hand_over(const struct worker *w, enum worker_message message, const struct buf *text)
 {
     if (!buf_ok(text) || !worker_send_text(w->entry->channel_fd, message, buf_slice(text)))
-        log_warning("workers", "cannot hand the configuration to the parent", "");
+        log_warning("workers", "cannot hand the configuration to the parent", "hint=\"%s\"",
+                    "check the gateway's limits on open files and memory, and restart it");
 }
 
 /* The parent does not read all files that a worker needs, so the files of the first start may grow. */

@@ -15,7 +15,8 @@ static void meet(struct worker *w, struct sibling *known, const struct worker_en
     memcpy(place.ip, entry->node_ip, sizeof(place.ip) - 1);
     if (siblings_add(s->siblings, node, entry->node_port) != BG_OK ||
         (known->generation < w->generation && cluster_found(s->cluster, node, &place) != BG_OK))
-        log_limited(LOG_WARNING, "workers", "no room for another worker", "node=%s", log_text(node));
+        log_limited(LOG_WARNING, "workers", "no room for another worker", "node=%s hint=\"%s\"", log_text(node),
+                    "too many hidden nodes are known, or memory is out; use fewer gateways or workers");
 }
 
 void worker_meet_siblings(struct worker *w)

@@ -305,7 +305,8 @@ static void log_change(const struct function_load *f, struct node_load *n)
     if (n->outlier.avoided && !n->was_avoided)
         log_limited(LOG_WARNING, "request",
                     "a function fails on one node far more often than on others, which is avoided",
-                    "function=%s node=%s failed_percent=%u", log_text(f->name), log_text(n->name), n->outlier.percent);
+                    "function=%s node=%s failed_percent=%u hint=\"%s\"", log_text(f->name), log_text(n->name),
+                    n->outlier.percent, "read that node's log");
     else if (!n->outlier.avoided && n->was_avoided)
         log_limited(LOG_INFO, "request", "a function's calls no longer avoid a node", "function=%s node=%s",
                     log_text(f->name), log_text(n->name));

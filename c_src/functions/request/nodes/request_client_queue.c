@@ -261,7 +261,8 @@ static void note_race(struct client_queue *q, struct request *r)
 {
     if (q->racing++ == 0)
         log_limited(LOG_WARNING, "request", "a client's calls cannot catch up one at a time, and may run in any order",
-                    "service=%s", log_text(r->fc->service));
+                    "service=%s hint=\"%s\"", log_text(r->fc->service),
+                    "where the last write must win, put a version in the arguments");
     q->raced_us = now_us(q);
     r->ticket.races_in = q;
 }

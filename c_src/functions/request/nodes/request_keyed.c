@@ -183,8 +183,10 @@ void keyed_note_sent(const struct request *r)
         gw->o.dials->hasten(gw->o.service_ctx, home);
     bool has_changed = (is_stand_in || gw->keyed.count > 0) && set_passed_over(&gw->keyed, r->fc, home, is_stand_in);
     if (has_changed && is_stand_in)
-        log_limited(LOG_WARNING, "request", "calls with a key go to a stand-in", "service=%s node=%s stand_in=%s",
-                    log_text(r->fc->service), log_text(home), log_text(call_node_now(r)));
+        log_limited(LOG_WARNING, "request", "calls with a key go to a stand-in",
+                    "service=%s node=%s stand_in=%s hint=\"%s\"", log_text(r->fc->service), log_text(home),
+                    log_text(call_node_now(r)),
+                    "the stand-in does not have the node's state; check the node with beamgate ctl nodes");
     else if (has_changed)
         log_limited(LOG_INFO, "request", "calls with a key are back on their node", "service=%s node=%s",
                     log_text(r->fc->service), log_text(home));

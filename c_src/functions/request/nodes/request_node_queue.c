@@ -239,8 +239,10 @@ void node_queues_report_stop(const struct gateway *gw)
     const struct node_queues *all = &gw->node_queues;
     uint64_t lost = gw->o.metrics->value[METRIC_REQUESTS_ACKNOWLEDGED_LOST] - all->lost_at_stop;
     if (all->stop_us && lost > 0)
-        log_warning("request", "acknowledged calls have found no node before the stop", "lost=%llu service=%s",
-                    (unsigned long long)lost, log_text(slice_str(gw->last_lost.service)));
+        log_warning("request", "acknowledged calls have found no node before the stop",
+                    "lost=%llu service=%s hint=\"%s\"", (unsigned long long)lost,
+                    log_text(slice_str(gw->last_lost.service)),
+                    "they have not run; stop the gateway only while the service has a node");
 }
 
 void node_queues_init(struct gateway *gw)
