@@ -1,14 +1,18 @@
 /*
- * request_backlog.c: the messages of a stream that cannot be passed on yet (E-154): its first call has not returned, an
- * earlier piece waits for its JSON, or the client reads more slowly than the producer sends. They wait here, as
- * they do in the mailbox of the library's process. Only an exposed stream's producer slows down (request_credit.c).
+ * request_backlog.c: the messages of a stream that cannot be forwarded yet (E-154). There are three reasons: the
+ * stream's first call has not returned, an earlier message waits for its JSON, or the client reads more slowly than the
+ * producer sends. In PhoenixGenApi such messages would wait in a process's mailbox. Only the producer of an @expose
+ * stream is slowed down (request_credit.c).
  *
- * A backlog is a chain of blocks, each freed when it has been passed on. Its memory counts in the share of its asker.
- * A large message has a block of its own, which only refers to the packet that brought it.
- * Backlogs are served in turn, a slice each, so that none holds the loop. One whose client is behind is looked at again
- * a moment later; a client that does not read at all is closed by its transport.
+ * A backlog is a chain of blocks, each of which is freed once it has been forwarded. Its memory counts against its
+ * client's quota. A large message is not copied: it gets a block that refers to the packet in which it came.
  *
- * Invariant: a backlog that waits for nothing but its client or its turn is in gw->backlogs, whose timer is then armed.
+ * Backlogs are served round-robin, a limited number of bytes (a "slice") each, so that none blocks the event loop. If a
+ * client is behind with reading, its backlog is tried again a moment later. A client that does not read at all is
+ * closed by its transport.
+ *
+ * Invariant: a backlog that waits only for its client or for its turn is in gw->backlogs, and the timer of that list is
+ * armed.
  */
 #include "request_backlog.h"
 
@@ -19,12 +23,13 @@
 #include "request_large.h"
 
 enum {
-    BLOCK_FIRST = 1024, /* bytes; a block is as large as the backlog before it, within these two */
+    /* A new block is as large as the whole backlog so far, but between BLOCK_FIRST and BLOCK_MAX bytes. */
+    BLOCK_FIRST = 1024,
     BLOCK_MAX = 64 * 1024,
-    LENGTH_BYTES = 4,        /* before each message */
-    SLICE_BYTES = 64 * 1024, /* of one backlog, before the next has its turn */
-    TURN_BYTES = 512 * 1024, /* of all, in one turn of the loop */
-    FRAME_BYTES = 128,       /* what a message costs beside its own bytes */
+    LENGTH_BYTES = 4,        /* the length prefix in front of each message */
+    SLICE_BYTES = 64 * 1024, /* how much one backlog may send before the next has its turn */
+    TURN_BYTES = 512 * 1024, /* how much all backlogs may send in one iteration of the event loop */
+    FRAME_BYTES = 128,       /* the overhead that is counted for each message on top of its size */
     LOOK_AGAIN_US = 5000
 };
 
@@ -33,7 +38,8 @@ struct block {
     size_t size;
     size_t written;
     size_t read;
-    struct blob *blob;  /* a large message; if set, bytes is empty and size is that of the blob */
+    /* Holds one large message, or is NULL. If it is set, `bytes` is unused and `size` is the blob's size. */
+    struct blob *blob;
     struct slice large; /* the one message in that blob */
     uint8_t bytes[];
 };
@@ -44,13 +50,13 @@ struct backlog {
     struct block *first;
     struct block *last;
     const struct backlog_ops *ops;
-    size_t bytes;   /* of the messages */
+    size_t bytes;   /* total size of the waiting messages */
     size_t largest; /* bytes of the largest message so far */
-    size_t weight;  /* bytes of memory that it takes */
+    size_t weight;  /* memory that the backlog uses, in bytes */
     struct encoded_ahead ahead;
     struct credit_account credit;
     bool has_end;
-    bool sending; /* send_slice() is at work */
+    bool sending; /* whether send_slice() is running, which must not be entered twice */
 };
 
 static const char no_memory[] = "no memory";
@@ -147,9 +153,10 @@ void backlog_forget(struct request *r)
     share_weigh(r);
 }
 
-/* -- passing on ---------------------------------------------------------------------------------------- */
+/* ---- forwarding ---- */
 
-/* Puts the backlog at the end of the line. False: there is no memory for the timer. */
+/* Puts the backlog at the end of gw->backlogs, unless it is there already. Returns false if there is no memory for the
+ * timer. */
 static bool wait_for_turn(struct backlog *b)
 {
     struct gateway *gw = b->request->gw;
@@ -159,7 +166,7 @@ static bool wait_for_turn(struct backlog *b)
     return timer_armed(&gw->backlog_timer) || timer_arm_in(gw->o.timers, &gw->backlog_timer, 0) == BG_OK;
 }
 
-/* The message stays valid until its block is dropped. */
+/* Removes the first message and returns it. The bytes stay valid until their block is freed. */
 static struct slice take_message(struct backlog *b)
 {
     struct block *block = b->first;
@@ -170,7 +177,8 @@ static struct slice take_message(struct backlog *b)
     return msg;
 }
 
-/* The backlog may end meanwhile, so the blob needs a reference of its own. */
+/* Forwards one message. The callback may end the request and free the backlog, so a large message's blob gets an extra
+ * reference for that time. */
 static void pass_on(struct backlog *b, struct slice msg)
 {
     struct gateway *gw = b->request->gw;
@@ -181,7 +189,8 @@ static void pass_on(struct backlog *b, struct slice msg)
     blob_unref(blob);
 }
 
-/* Sees to what comes after a slice. A stream that waits for its service comes back through backlog_send(). */
+/* After a batch of messages, frees the backlog if it is empty, and otherwise schedules its next turn. A stream that
+ * waits for its node is not scheduled: backlog_send() is called when the node has answered. */
 static void end_slice(struct request *r)
 {
     static const struct failure unsent = {
@@ -200,7 +209,7 @@ static void end_slice(struct request *r)
     }
 }
 
-/* Returns what it has cost, in bytes. The request may have ended afterwards. */
+/* Forwards one batch of messages, and returns how many bytes that counts as. The request may have ended afterwards. */
 static size_t send_slice(struct request *r)
 {
     struct gateway *gw = r->gw;
@@ -227,7 +236,8 @@ void backlog_send(struct request *r)
         (void)send_slice(r);
 }
 
-/* One round at most: who is still behind, or has more, has gone to the end of the line. */
+/* Serves each backlog at most once. A backlog that has more to send, or whose client is still behind, goes back to the
+ * end of the list, behind the end_of_round marker. */
 static void on_turn(struct timer *t)
 {
     struct gateway *gw = container_of(t, struct gateway, backlog_timer);
@@ -235,7 +245,8 @@ static void on_turn(struct timer *t)
     size_t cost = 0;
     list_init(&end_of_round);
     list_append(&gw->backlogs, &end_of_round);
-    (void)timer_arm_in(gw->o.timers, t, LOOK_AGAIN_US); /* takes the place that it has just left */
+    /* This cannot fail: the timer has just fired, so its slot in the timer heap is free. */
+    (void)timer_arm_in(gw->o.timers, t, LOOK_AGAIN_US);
     while (cost < TURN_BYTES && gw->backlogs.next != &end_of_round)
         cost += send_slice(container_of(list_pop(&gw->backlogs), struct backlog, turn)->request);
     list_remove(&end_of_round);
@@ -251,7 +262,7 @@ void backlogs_init(struct gateway *gw)
     gw->backlog_timer.fn = on_turn;
 }
 
-/* -- keeping ------------------------------------------------------------------------------------------- */
+/* ---- adding messages ---- */
 
 static void append_block(struct backlog *b, struct block *block)
 {
@@ -260,7 +271,7 @@ static void append_block(struct backlog *b, struct block *block)
     b->weight += sizeof(*block) + block->size;
 }
 
-/* Makes room for so many bytes in the last block. Returns NULL, or why there is none. */
+/* Makes sure that the last block has room for `bytes` bytes. Returns NULL, or the reason why that is not possible. */
 static const char *make_room(struct backlog *b, size_t bytes)
 {
     const struct request *r = b->request;
@@ -269,7 +280,8 @@ static const char *make_room(struct backlog *b, size_t bytes)
     size_t size = b->bytes < BLOCK_FIRST ? BLOCK_FIRST : b->bytes;
     if (size > BLOCK_MAX)
         size = BLOCK_MAX;
-    if (bytes > size / 8) /* a block is not left much unused because the next message does not fit */
+    /* A big message gets a block of its exact size, so that little space is wasted when the next one does not fit. */
+    if (bytes > size / 8)
         size = bytes;
     if (!asker_fits(r->asker, &r->gw->kept, sizeof(struct block) + size))
         return no_share;
@@ -323,7 +335,8 @@ static struct backlog *backlog_of(struct request *r)
     return r->backlog;
 }
 
-/* Early credit has filled the room that the producer's next item may need, so one item may go beyond it (E-7600). */
+/* Returns the backlog's limit in bytes. Credit that was granted early may have filled the room that the producer's next
+ * item needs. The limit is then raised by the size of the largest message (E-7600). */
 static size_t limit_of(const struct backlog *b)
 {
     size_t limit = b->request->gw->o.set.max_stream_backlog_bytes;

@@ -1,10 +1,11 @@
 /*
- * request_credit.c: see request_credit.h. The producer keeps the account, in the package's credit.ex. Its
- * requests for credit wait in the backlog among its items, so one has its turn only when the client has taken what was
- * sent before it. Every transport that can be behind therefore slows its producer down.
+ * request_credit.c: see request_credit.h. The producer tracks its own credit, in credit.ex of the Elixir package. Its
+ * requests for more credit wait in the backlog among its items. So a request is granted only when the client has taken
+ * everything that was sent before it, and a slow client slows the producer down on any transport.
  *
- * With requests.buffer_streams, a request is granted before its turn while there is room (E-7600). The window itself
- * stays small: a large one would promise memory that other streams may have taken by the time it is spent.
+ * With requests.buffer_streams, credit is granted before its turn as long as the backlog has room (E-7600). The window
+ * itself stays small, because a large one would promise memory that other streams may have taken by the time it is
+ * used.
  */
 #include "request_credit.h"
 
@@ -12,11 +13,13 @@
 #include "request_send_queue.h"
 
 enum {
-    WINDOW_BYTES = 256 * 1024, /* enough to keep a quick reader busy while a request for credit is under way */
-    BACKLOG_FRACTION = 4,      /* the rest of a small backlog is left for the item that overdraws the credit */
-    SPARE_WINDOWS = 2,         /* early credit leaves so much of the backlog free */
-    SPARE_SHARE_FRACTION = 8,  /* and of its client's share, this part of max_kept_bytes */
-    SPARE_SHARE_WINDOWS = 16   /* and the windows of that client's other streams */
+    /* The credit window: enough to keep a fast client busy while the producer waits for more credit. */
+    WINDOW_BYTES = 256 * 1024,
+    /* The window is at most a quarter of the backlog's limit. The rest is for the item that exceeds the credit. */
+    BACKLOG_FRACTION = 4,
+    SPARE_WINDOWS = 2,        /* Credit is granted early only if this many windows of the backlog stay free. */
+    SPARE_SHARE_FRACTION = 8, /* The client's memory quota must also have room for an eighth of max_kept_bytes, */
+    SPARE_SHARE_WINDOWS = 16  /* plus this many windows for the client's other streams. */
 };
 
 struct credit_request {
@@ -43,7 +46,7 @@ void credit_put_pairs(const struct request *r, struct buf *out)
     term_put_atom(out, "true");
 }
 
-/* {'$credit', Pid, Bytes} */
+/* Parses the producer's request for credit, {'$credit', Pid, Bytes}. Returns false for any other message. */
 static bool read_request(struct slice msg, struct credit_request *asked)
 {
     struct term_reader t = term_reader(msg);
@@ -82,7 +85,8 @@ static bool may_grant_early(const struct request *r)
     return is_on(r->gw->o.set.buffer_streams) && fits_backlog && fits_share && leaves_half_to_others;
 }
 
-/* Grants what is owed. Without room, as much is withheld as the requests that still wait ask for. */
+/* Grants the credit that is owed. If there is no room to grant early, it holds back the credit of the requests that are
+ * still in the backlog. */
 static int settle(const struct request *r, struct slice pid)
 {
     struct credit_account *account = backlog_credit(r);

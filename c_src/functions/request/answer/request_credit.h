@@ -1,4 +1,7 @@
-/* request_credit.h: lets the producer of an exposed stream go at its reader's pace (E-5500). */
+/*
+ * request_credit.h: flow control for the streams of @expose functions. The producer on the node must ask for credit
+ * before it sends more, so it runs no faster than its client reads (E-5500).
+ */
 #ifndef BEAMGATE_REQUEST_CREDIT_H
 #define BEAMGATE_REQUEST_CREDIT_H
 
@@ -6,15 +9,17 @@
 
 enum { CREDIT_KEY_COUNT = 2 };
 
-/* Returns whether the request is a stream whose producer is given credit. */
+/* Returns whether the request is a stream with flow control, whose producer asks for credit. */
 bool credit_applies(const struct request *r);
-/* Writes the CREDIT_KEY_COUNT keys and values of its request_info that offer the producer credit and batches. */
+/* Appends CREDIT_KEY_COUNT map entries for request_info. They tell the producer its initial credit, and that it may
+ * send items in batches. */
 void credit_put_pairs(const struct request *r, struct buf *out);
-/* Takes a message of the stream whose turn has come. Answers it if it asks for credit, and ignores any other. Returns
- * BG_OK, or BG_ENOMEM if the producer would wait in vain. */
+/* Call this for a stream message whose turn has come. Grants the credit if the message asks for some, and ignores any
+ * other message. Returns BG_OK, or BG_ENOMEM if the grant could not be sent, so that the producer would wait
+ * forever. */
 int credit_answer(struct request *r, struct slice msg) MUST_CHECK;
-/* Takes a message that has just joined the backlog. If it asks for credit, it may get that before its turn (E-7600).
- * Returns as credit_answer(). */
+/* Call this for a message that has just been added to the backlog. If it asks for credit, that may be granted early,
+ * before its turn (E-7600). Returns the same as credit_answer(). */
 int credit_note_queued(const struct request *r, struct slice msg) MUST_CHECK;
 
 #endif

@@ -1,6 +1,7 @@
 /*
- * request_encoding.c: decides for which calls a node encodes the structs at once. beamgate_json_result.erl does the
- * work. A node may leave any struct as it is, and request_structs.c then sends that back to be encoded.
+ * request_encoding.c: decides which calls ask their node to encode the result's structs right away. On the node,
+ * beamgate_json_result.erl does the work. The node may leave any struct unencoded, and request_structs.c then sends
+ * that struct back in a second call.
  */
 #include "request_encoding.h"
 
@@ -9,7 +10,7 @@
 extern const struct node_module beamgate_json;
 
 enum {
-    CALLS_AFTER_STRUCTS = 255, /* calls that ask for the encoding after a function's last result with structs */
+    CALLS_AFTER_STRUCTS = 255, /* After a result with structs, this many calls of the function ask for the encoding. */
     PACKET_OVERHEAD = 1024,
     KEPT_FRACTION = 64
 };
@@ -23,7 +24,8 @@ uint64_t encoding_timeout_us(const struct request *r)
     return timeout_us > used_us + least_us ? timeout_us - used_us : least_us;
 }
 
-/* A hook's FunConfig ends with its call, so what the call shows is noted on the one that the hook was given. */
+/* Returns the FunConfig on which to remember that the function returns structs. A FunConfig that a before hook has
+ * returned is freed with its call, so the one that the hook was given is used. */
 static struct fun_config *lasting_config(const struct request *r)
 {
     return r->fc->given ? r->fc->given : r->fc;
@@ -48,7 +50,8 @@ static bool suits_call(const struct request *r)
     return !shows_term && !may_be_repeated && !request_has_stream(r) && answer_is_heard(r) && can_take_json(r);
 }
 
-/* JSON may be longer than its struct. It must still fit a packet, and the share of a client that reads slowly. */
+/* Returns by how many bytes the node may enlarge a result by encoding its structs. The result must still fit into a
+ * packet, and into the memory quota of a client that reads slowly. */
 static size_t growth_limit(const struct gateway_options *o)
 {
     size_t packet = o->max_packet_bytes - PACKET_OVERHEAD, kept = o->set.max_kept_bytes / KEPT_FRACTION;

@@ -1,7 +1,7 @@
 /*
- * request_error.c: reads typed errors from a function's result. The gateway reads codes, messages and details by
- * itself. Only the node knows the status of an exception and the messages of a changeset, so it is asked as about the
- * structs of a result.
+ * request_error.c: parses typed errors from a function's result. The gateway reads codes, messages and details itself.
+ * But only the node knows the HTTP status of an exception and the messages of an Ecto changeset, so it is asked for
+ * those, in the same way as for the structs in a result.
  */
 #include "request_error.h"
 
@@ -19,15 +19,15 @@ enum { PARTS_MAX = 3, STATUS_DIGITS = 3, FIELDS_DEPTH_MAX = 16 };
 struct reason {
     enum api_code code;
     struct slice message;
-    struct slice said;    /* the term of a message that the function gave, or empty */
-    struct slice details; /* a term, or empty */
-    bool is_exception;    /* whether the details are an exception, of which only the status counts */
-    struct slice atom;    /* its first part, if that is an atom which a @spec may declare; or empty */
-    struct slice term;    /* the term behind `error`, or the reason of an Ecto.Multi */
+    struct slice said;    /* the message as a term, if the function has given one; or empty */
+    struct slice details; /* the error's details as a term, or empty */
+    bool is_exception;    /* whether `details` is an exception, of which only the HTTP status is used */
+    struct slice atom;    /* the reason's first part, if it is an atom that a @spec could declare; or empty */
+    struct slice term;    /* the Reason of {:error, Reason}, or of a failed Ecto.Multi */
     bool is_of_multi;
     bool is_declared;
-    bool has_wrong_message; /* whether its message was left out for differing from its type */
-    struct slice patterns;  /* what the details of a declared one must match */
+    bool has_wrong_message; /* whether the message was dropped because it does not match its type in the @spec */
+    struct slice patterns;  /* for a declared error, the patterns from the @spec that its details must match */
 };
 
 static const char invalid_fields[] = "Validation failed";
@@ -39,7 +39,7 @@ static bool is_changeset(struct slice term)
     return term_map_has_atom(term, "__struct__", "Elixir.Ecto.Changeset");
 }
 
-/* Returns how many elements a tuple has left, or 0 if they are too many. */
+/* Reads the next `count` elements of a tuple into `parts`. Returns count, or 0 if there are more than PARTS_MAX. */
 static uint32_t read_parts(struct term_reader *t, uint32_t count, struct slice parts[PARTS_MAX])
 {
     for (uint32_t i = 0; i < count; i++)
@@ -48,8 +48,9 @@ static uint32_t read_parts(struct term_reader *t, uint32_t count, struct slice p
     return count;
 }
 
-/* Tells whether a map has only lists of strings, or such maps, as Ecto.Changeset.traverse_errors/2 returns them. Its
- * own keys are atoms: with strings it may be another server's decoded answer, which is not for clients. */
+/* Returns whether the term looks like a result of Ecto.Changeset.traverse_errors/2: a map whose values are lists of
+ * strings, or nested maps of that kind. The top-level keys must be atoms. A map with string keys may be another
+ * server's decoded response, which clients must not see. */
 static bool is_field_errors(struct slice term)
 {
     struct term_reader t = term_reader(term);
@@ -88,7 +89,7 @@ static bool is_field_errors(struct slice term)
     return has_message;
 }
 
-/* The parts are a code, and then a message, details, or both. */
+/* Builds a reason from the parts of an error: first a code, and then a message, details, or both. */
 static struct reason reason_of_parts(const struct slice *parts, uint32_t count)
 {
     struct reason reason = {0};
@@ -151,7 +152,8 @@ static struct reason reason_of(enum error_origin origin, struct slice value)
     count = term_read_tagged(&t, "error", &count) == BG_OK ? read_parts(&t, count - 1, parts) : 0;
     if (count == 0)
         return (struct reason){0};
-    /* A failed Ecto.Multi gives {:error, step, reason, changes}, and its changes are nobody's business. */
+    /* A failed Ecto.Multi returns {:error, step, reason, changes}. Only the reason is used, because the changes may
+     * hold private data. */
     const bool is_of_multi = count == PARTS_MAX;
     const struct slice term = parts[is_of_multi ? 1 : 0];
     struct reason reason = count == 2 ? reason_of_parts(parts, count) : reason_of_term(term);
@@ -160,8 +162,8 @@ static struct reason reason_of(enum error_origin origin, struct slice value)
     return reason;
 }
 
-/* Gives a reason the code of declared errors if the function's @spec has its atom, and takes from it what the client
- * is not told (E-3201, E-3202). */
+/* If the function's @spec declares the reason's atom, marks the reason as a declared error. Then removes the message
+ * and the details unless the @spec describes them, so that the client sees only what was declared (E-3201, E-3202). */
 static void consult_spec(struct request *r, struct reason *reason)
 {
     struct spec_payload payload;
@@ -180,13 +182,15 @@ static void consult_spec(struct request *r, struct reason *reason)
         reason->details = SLICE_NONE;
 }
 
-/* For such a reason the node gives the messages of its fields, or if it has none, its status (E-3550, E-5205). */
+/* Returns whether the reason is an exception of the Ash framework. For those, the node returns the messages for each
+ * field, or the HTTP status if there are none (E-3550, E-5205). */
 static bool is_ash_error(const struct request *r, const struct reason *reason)
 {
     return reason->is_exception && raised_is_of_ash(r, reason->details);
 }
 
-/* Appends what beamgate_json.erl says about an exception or a changeset. It returns as term_to_json() does. */
+/* Appends the node's description of an exception or a changeset (see beamgate_json.erl). Like term_to_json(), it
+ * returns BG_EMORE if the node has to be asked first. */
 static int put_node_text(struct term_structs *structs, const char *tag, struct slice term, struct buf *out)
 {
     struct slice key, text;
@@ -201,7 +205,8 @@ static int put_node_text(struct term_structs *structs, const char *tag, struct s
     return buf_ok(out) ? BG_OK : BG_ELIMIT;
 }
 
-/* Returns a keyword list as a map in room, and any other term as it is. */
+/* If the term is a keyword list, converts it to a map in the buffer `room` and returns that. Returns any other term
+ * unchanged. */
 static struct slice keywords_as_map(struct slice term, struct buf *room)
 {
     struct term_reader t = term_reader(term);
@@ -220,7 +225,8 @@ static struct slice keywords_as_map(struct slice term, struct buf *room)
     return buf_ok(room) ? buf_slice(room) : term;
 }
 
-/* An empty list is also an empty keyword list, which the patterns have as a map. */
+/* Returns the details in the form that the client gets. [] is ambiguous: if the @spec does not allow an empty list, it
+ * is taken for an empty keyword list, and becomes an empty map. */
 static struct slice details_to_send(const struct reason *reason, struct buf *room)
 {
     if (!reason->is_declared || term_kind(reason->details) != TERM_NIL ||
@@ -230,7 +236,8 @@ static struct slice details_to_send(const struct reason *reason, struct buf *roo
     return buf_ok(room) ? buf_slice(room) : reason->details;
 }
 
-/* The details are matched last, so that the bound on their JSON bounds that work too. */
+/* Appends the details as JSON. They are matched against the @spec only afterwards, so that the size limit on the JSON
+ * also limits the work of matching. */
 static int put_details(struct request *r, const struct reason *reason, struct buf *out, struct err *e)
 {
     struct term_structs *structs = &r->gw->structs;
@@ -255,7 +262,8 @@ static struct error_type type_of(enum api_code code, unsigned status)
     return (struct error_type){.status = (uint16_t)status, .code = (uint8_t)code};
 }
 
-/* The message of an exception may hold a query or a value, so a client reads only the code, as in Phoenix. */
+/* Makes a typed error from an exception's HTTP status, if that is 4xx. The exception's message may contain a query or
+ * private values, so the client gets only the code, as in Phoenix. */
 static struct typed_error error_of_status(struct slice json)
 {
     bool is_status = json.len == STATUS_DIGITS && json_kind(json) == JSON_NUMBER && json.ptr[0] == '4';
@@ -271,7 +279,8 @@ static struct slice shortened(struct slice text)
     return text.len > ERROR_MESSAGE_MAX ? slice_make(text.ptr, utf8_valid_prefix(text.ptr, ERROR_MESSAGE_MAX)) : text;
 }
 
-/* A name changes neither retries nor the choice of nodes: for those, a declared error is one without a code. */
+/* Declaring an error in the @spec only gives it a name for the client. Retries and load balancing must not change, so
+ * they treat a declared error like an untyped one. */
 static struct typed_error error_of_reason(const struct reason *reason)
 {
     struct typed_error error = {.type = type_of(reason->code, api_status(reason->code)),
@@ -298,7 +307,8 @@ bool error_says_not_run(const struct request *r, struct slice value)
            term_skip(&t, &reason) == BG_OK && term_map_has_atom(reason, "beamgate_not_run", "true");
 }
 
-/* Keeps the details of a wrapper's refusal. Without field_errors, only whole arguments have entries (F-221). */
+/* Stores the details with which an @expose wrapper has refused the arguments. Without requests.field_errors, entries
+ * for nested fields (keys with a dot) are dropped (F-221). */
 static void keep_argument_details(struct request *r, struct slice json, struct error_type *type)
 {
     struct buf kept = {0};
@@ -342,7 +352,7 @@ enum error_form error_read(struct request *r, enum error_origin origin, struct s
         buf_fini(&json);
         return ERROR_WAITS;
     }
-    /* No status is too large, so BG_ELIMIT means fields too. */
+    /* A status is never too large, so BG_ELIMIT also means that the node has sent field errors. */
     bool has_fields = rc == BG_ELIMIT || (rc == BG_OK && json_kind(buf_slice(&json)) == JSON_OBJECT);
     if (has_fields && is_ash_error(r, &reason))
         reason = reason_of_fields(reason.details);
@@ -369,7 +379,8 @@ enum answer error_answer(struct slice value)
     return api_status(reason.code) < 500 ? ANSWER_EXPECTED : ANSWER_NONE;
 }
 
-/* The function has run, so none of these kinds tells the client that it can retry. */
+/* Maps an error code to a failure kind. The function has already run, so only kinds are used that do not invite the
+ * client to retry. */
 static enum failure_kind kind_of(const struct error_type *type)
 {
     if (type->code == API_UNAUTHENTICATED || type->code == API_DENIED)
@@ -381,7 +392,7 @@ static enum failure_kind kind_of(const struct error_type *type)
     return type->code == API_INTERNAL ? FAILURE_INTERNAL : FAILURE_ARGUMENTS;
 }
 
-/* A declared error may stand for an outage, as :db_down does, so health does not take it for a success. */
+/* A declared error may mean an outage, such as :db_down, so the health checks do not count it as a success. */
 struct failure error_failure(const struct typed_error *error, struct slice value)
 {
     const bool is_refusal = error_is_refusal(&error->type);
@@ -399,7 +410,8 @@ void error_finish(struct request *r, const struct typed_error *error, struct sli
     const bool is_detailed = error->declared.len && is_on(r->gw->o.set.detail_error);
     struct failure f = error_failure(error, value);
     r->error = error->type;
-    /* The message of a wrapper names the wrong argument, which its term does not. Development shows all details. */
+    /* For a wrong argument, the wrapper's message is more useful in the log than its term, because it names the
+     * argument. In development the term is kept, so that all details are shown. */
     if (error->type.code == API_INVALID && error_says_not_run(r, value) && !is_development())
         f.reason = SLICE_NONE;
     if (error->declared.len) {
@@ -407,7 +419,8 @@ void error_finish(struct request *r, const struct typed_error *error, struct sli
         r->error.declared = buf_ok(&r->text) ? name : (struct span){0, 0};
         function_times_error(r->gw->times, r->fc, error->declared);
     }
-    /* Clients of detail_error read the library's text, which has no reason for a tuple of four. */
+    /* With detail_error, clients expect PhoenixGenApi's own error text. For the four-element tuple of an Ecto.Multi,
+     * that text contains no reason. */
     if (is_detailed && error->is_of_multi)
         f.text = slice_str(failure_rows[FAILURE_RESULT].text);
     if (is_detailed && !error->is_of_multi)

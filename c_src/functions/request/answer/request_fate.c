@@ -1,13 +1,14 @@
 /*
- * request_fate.c: tells a client whether its failed request has run. can_retry does not say that: a refusal for good
- * lacks it, and an after hook may set it. So the answer comes from the calls that were sent, and from how they ended.
+ * request_fate.c: tells a client whether its failed request has run. can_retry cannot tell that: a permanent refusal
+ * has not run but lacks the flag, and an after hook may set the flag freely. So the answer is derived from the calls
+ * that were sent, and from how they ended.
  */
 #include "request_fate.h"
 
 #include "../nodes/request_nodes.h"
 
-/* An exception comes as {Reason, Stacktrace}. After any other exit, such as a kill or the timeout of a GenServer.call,
- * the work may not have begun, or may go on elsewhere. */
+/* An exception arrives as the exit reason {Reason, Stacktrace}. After any other exit, such as a kill or the timeout of
+ * a GenServer.call, the work may not have begun, or may still go on in another process. */
 bool fate_is_own_end(enum call_outcome outcome, struct slice value)
 {
     struct term_reader t = term_reader(value);

@@ -1,13 +1,14 @@
 /*
- * request_large.c: converts large results on another thread. A conversion takes some milliseconds for each megabyte,
- * and is a pure function of bytes that nobody changes. So it is a job for another thread, which also builds the frames.
+ * request_large.c: converts large results to JSON on another thread. A conversion takes some milliseconds for each
+ * megabyte, and only reads bytes that never change, so it can safely leave the event loop. That thread also builds the
+ * frames for the client.
  *
- * One job runs at a time, which bounds the memory of outputs. The values that wait count in the shares of their askers,
- * who are served in turn.
+ * Only one job runs at a time, which limits the memory for its output. The waiting values count against their clients'
+ * quotas, and the clients are served round-robin.
  *
- * Invariants: a job is either in gw->conversions or is gw->converting. While it runs, the other thread touches nothing
- * but its `work` part, and the loop nothing but the rest. A running job whose request has ended is freed when it is
- * done, also after the gateway has been.
+ * Invariants: a job is either in gw->conversions or is gw->converting. While it runs, the other thread touches only its
+ * `work` member, and the event loop only the other members. If its request or even the gateway ends meanwhile, the job
+ * is freed when it is done.
  */
 #include "request_large.h"
 
@@ -21,17 +22,17 @@
 struct large {
     struct blob *blob;
     struct slice value;
-    struct conversion *job; /* NULL unless one is queued or running */
+    struct conversion *job; /* the value's conversion, while that is queued or running; otherwise NULL */
 };
 
-/* What the other thread reads and writes. */
+/* The part of a conversion that the other thread reads and writes. */
 struct work {
     struct response resp;
     struct buf request_id;
     struct push_form form;
     struct term_structs structs;
-    unsigned overrides;   /* answer of structs.overridden */
-    bool overrides_asked; /* whether that was needed */
+    unsigned overrides;   /* the result for structs.overridden, looked up in advance on the event loop */
+    bool overrides_asked; /* whether the conversion has used `overrides` */
     struct buf text;
     size_t json_bytes;
     void *frames;
@@ -44,9 +45,9 @@ struct conversion {
     struct list queue;
     struct gateway *gw;      /* NULL once the gateway has been freed */
     struct request *request; /* NULL once the request has ended */
-    uint64_t round;          /* round of its turn; an asker has one job in each */
+    uint64_t round;          /* the round in which the job runs; each client has one job in each round */
     struct blob *value;
-    struct blob *texts; /* texts of the structs, in the second pass */
+    struct blob *texts; /* the structs' JSON from the node, when the value is converted for the second time */
     bool finished;
     struct work work;
 };
@@ -60,7 +61,8 @@ static unsigned overridden(void *ctx)
     return w->overrides;
 }
 
-/* The first chunk of a stream has a whole Response as its result (E-146). */
+/* Writes the Response as JSON. In the first chunk of a stream, the result is itself a whole Response, which is written
+ * first (E-146). */
 static int put_response(struct work *w)
 {
     const struct response nested = {.result_term = w->resp.nested_term};
@@ -133,7 +135,8 @@ static void run_next(struct gateway *gw)
 
 static void leave_job(struct request *r);
 
-/* E-013: a result whose client has become full meanwhile is not converted now, but waits for the client. */
+/* Takes results off the front of the queue if their client has meanwhile fallen behind with reading. They wait for the
+ * client, and are converted later (E-013). */
 static void put_off_for_full_clients(struct gateway *gw)
 {
     while (!list_empty(&gw->conversions)) {
@@ -153,7 +156,7 @@ static void on_converted(struct offloaded *offloaded)
     c->finished = true;
     if (c->request)
         c->request->go_on(c->request, NULL);
-    assert_always(!c->request); /* The request has taken the output, or has ended. */
+    assert_always(!c->request); /* By now the request has either taken the output or ended. */
     conversion_free(c);
     if (!gw)
         return;
@@ -162,7 +165,8 @@ static void on_converted(struct offloaded *offloaded)
     run_next(gw);
 }
 
-/* A job goes behind all those of its round, which is the one after its asker's last. */
+/* Queues the job so that clients take turns. It belongs to the round after its client's last job, and goes behind all
+ * other jobs of that round. */
 static void enqueue(struct gateway *gw, struct conversion *c)
 {
     struct list *before = &gw->conversions;
@@ -245,7 +249,8 @@ void large_forget(struct request *r)
 
 /* ---- pushing ---- */
 
-/* The texts of the second pass lie in a packet that is being delivered. Returns false without memory. */
+/* Gives the job what it needs to write structs. In the second pass, the structs' JSON lies in the packet that is being
+ * delivered, so the job must keep a reference to it. Returns false without memory. */
 static bool take_structs(struct conversion *c, struct request *r)
 {
     const struct term_structs *structs = &r->gw->structs;
@@ -285,7 +290,8 @@ static int begin(struct request *r, const struct response *resp, struct slice te
     return PUSH_LATER;
 }
 
-/* structs_ask() finds the structs of the first pass where term_to_json() would have put them. */
+/* Moves the structs that the first pass has found to gateway.structs, where structs_ask() expects them after a
+ * conversion on the event loop. */
 static void give_structs(struct gateway *gw, struct work *w)
 {
     buf_fini(&gw->structs.found);

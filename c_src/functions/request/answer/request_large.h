@@ -4,32 +4,37 @@
 
 #include "../record/request_record.h"
 
-/* What large_push() returns while the conversion runs: request.go_on follows. It is no error. */
+/* large_push() returns this while the conversion is running. It is not an error: request.go_on is called when the
+ * conversion is done. */
 enum { PUSH_LATER = 1 };
 
-/* Whether a value of this size is worth another thread. */
+/* Returns whether the value is large enough to be converted on another thread. */
 static inline bool large_is(const struct gateway *gw, struct slice bytes)
 {
     return bytes.len >= gw->o.large.from_bytes && gw->o.large.offload;
 }
 
-/* As blob_keep(), for bytes that may lie in the packet or in the message of a backlog that is being delivered. */
+/* Returns a reference-counted blob that holds *part, as blob_keep() does. No copy is made if *part lies in the packet
+ * or the backlog message that is being delivered. */
 struct blob *large_blob(const struct gateway *gw, struct slice *part) MUST_CHECK;
-/* Keeps a large value in request.large, in such a blob. Returns false without memory. */
+/* Stores a large value in request.large, without a copy where large_blob() allows that. Returns false without
+ * memory. */
 bool large_keep(struct request *r, struct slice bytes) MUST_CHECK;
-/* Returns the value that is kept. */
+/* Returns the value that large_keep() has stored. */
 struct slice large_value(const struct request *r);
-/* Returns the bytes of memory that it takes. */
+/* Returns how many bytes of memory the stored value keeps allocated. */
 size_t large_weight(const struct request *r);
-/* Forgets the value and its conversion. It is harmless when there is none. */
+/* Releases the stored value, and abandons its conversion. Does nothing if there is no value. */
 void large_forget(struct request *r);
-/* Whether the conversion of the value is queued or running. */
+/* Returns whether the conversion of the stored value is queued or running. */
 bool large_is_converting(const struct request *r);
-/* Pushes a Response whose result_term or nested_term is part of the kept value. The first call returns PUSH_LATER; the
- * call that request.go_on then makes with the same Response returns what request_push() does, and the size of the JSON
- * in *bytes. BG_EGONE: nothing was done, and the Response is to be pushed in the ordinary way. */
+/* Sends a Response whose result_term or nested_term lies within the stored value. It takes two calls. The first starts
+ * the conversion and returns PUSH_LATER. request.go_on must then call it again with the same Response; that call
+ * returns the same as request_push(), and sets *bytes to the size of the JSON. BG_EGONE means that nothing was done,
+ * and the caller must send the Response in the ordinary way. */
 int large_push(struct request *r, const struct response *resp, size_t *bytes, struct err *e) MUST_CHECK;
-/* Lets a conversion that is running end by itself. All requests must have been freed. */
+/* Detaches a running conversion from the gateway, so that it frees itself when it is done. All requests must have been
+ * freed before. */
 void large_fini(struct gateway *gw);
 
 #endif

@@ -1,9 +1,9 @@
 /*
- * request_pace.c: see request_pace.h. A client that reads slowly is looked at every few milliseconds. Its requests go
- * on in the order in which they began to wait. One that does not read at all is closed by its transport.
+ * request_pace.c: see request_pace.h. A client that reads slowly is checked every few milliseconds. Its requests go on
+ * in the order in which they began to wait. A client that does not read at all is closed by its transport.
  *
- * A result may have to be converted before it is sent. The next one waits for that, or all would be converted for room
- * that only the first can have.
+ * A result may have to be converted before it is sent, and the next request waits until that is done. Otherwise all
+ * waiting results would be converted at once, although the client has room for only one.
  */
 #include "request_pace.h"
 
@@ -12,13 +12,14 @@
 #include "../record/request_wait.h"
 #include "../request_share.h"
 
-enum { LOOK_AGAIN_US = 5000, TURN_REQUESTS = 64 /* that go on in one turn of the loop */ };
+/* The most requests that are resumed in one iteration of the event loop. */
+enum { LOOK_AGAIN_US = 5000, TURN_REQUESTS = 64 };
 
-/* A channel for whose client requests wait. */
+/* A channel whose client reads slowly, and the requests that wait for it. */
 struct slow_client {
     handle_t channel;     /* its key in gateway.slow_clients */
-    handle_t woken;       /* the request that has gone on last */
-    struct list requests; /* by request.wait, the next one first */
+    handle_t woken;       /* the request that was resumed last */
+    struct list requests; /* the waiting requests, linked by request.wait.link; the first is resumed next */
     struct list turn;     /* entry in gateway.slow_turns */
 };
 
@@ -51,14 +52,14 @@ static void slow_client_free(struct gateway *gw, struct slow_client *c)
     free(c);
 }
 
-/* Whether the result that has gone on last is still being converted or encoded. */
+/* Returns whether the request that was resumed last is still converting or encoding its result. */
 static bool is_sending(const struct gateway *gw, const struct slow_client *c)
 {
     const struct request *r = request_find(gw, c->woken);
     return r && r->held.kind == HELD_RESULT && !request_awaits(r, AWAITS_CLIENT);
 }
 
-/* Without memory the request goes on at once. */
+/* If there is no memory to track the client, the request does not wait. */
 bool pace_wait_slowly(struct request *r, bool is_full, go_on_fn *go_on)
 {
     struct gateway *gw = r->gw;
@@ -72,12 +73,15 @@ bool pace_wait_slowly(struct request *r, bool is_full, go_on_fn *go_on)
         return false;
     wait_begin(r, AWAITS_CLIENT, has_turn ? c->requests.next : &c->requests);
     r->go_on = go_on;
-    if (r->share.place != PLACE_NONE) /* Its function has returned, and a slow client must hold up no other. */
+    /* The function has already returned, so release its pool slot. A slow client must not block other clients'
+     * calls. */
+    if (r->share.place != PLACE_NONE)
         share_place_free(r);
     return true;
 }
 
-/* Lets the client's requests go on while it has room, `most` of them at most. Returns how many have. */
+/* Resumes up to `most` of the client's requests, for as long as the client can take more output. Returns how many were
+ * resumed. */
 static unsigned serve(struct gateway *gw, struct slow_client *c, unsigned most)
 {
     unsigned served = 0;
@@ -95,7 +99,8 @@ static void on_look(struct timer *t)
 {
     struct gateway *gw = container_of(t, struct gateway, pace_timer);
     unsigned served = 0;
-    (void)timer_arm_in(gw->o.timers, t, LOOK_AGAIN_US); /* It takes the place that it has just left. */
+    /* This cannot fail: the timer has just fired, so its slot in the timer heap is free. */
+    (void)timer_arm_in(gw->o.timers, t, LOOK_AGAIN_US);
     for (size_t left = gw->slow_clients.count; left > 0 && served < TURN_REQUESTS; left--) {
         struct slow_client *c = container_of(list_pop(&gw->slow_turns), struct slow_client, turn);
         list_append(&gw->slow_turns, &c->turn);

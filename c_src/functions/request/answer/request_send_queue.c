@@ -1,7 +1,8 @@
 /*
- * request_send_queue.c: see request_send_queue.h. Only its pace tells an export from a subscription, whose client needs
- * the kernel's whole queue for bursts of broadcasts. So a request for credit makes a stream busy, and a further one
- * shortens the queue. A sweep ends both once the stream neither asks for credit nor waits for its client.
+ * request_send_queue.c: see request_send_queue.h. A subscription must keep the kernel's whole send queue, for bursts of
+ * broadcasts, and only the data rate distinguishes it from an export. So a stream's first request for credit marks it
+ * as busy, and a second one shortens the queue. A periodic sweep undoes both once the stream neither asks for credit
+ * nor waits for its client.
  */
 #include "request_send_queue.h"
 
@@ -50,7 +51,8 @@ static void on_sweep(struct timer *t)
     }
     buf_truncate(busy, kept);
     if (kept > 0)
-        (void)timer_arm_in(gw->o.timers, t, SWEEP_US); /* takes the place that it has just left */
+        /* This cannot fail: the timer has just fired, so its slot in the timer heap is free. */
+        (void)timer_arm_in(gw->o.timers, t, SWEEP_US);
 }
 
 static void add_busy(struct request *r)
@@ -69,7 +71,8 @@ void send_queue_note_credit(struct request *r)
         return;
     r->stream.has_asked_credit = true;
     if (r->stream.is_busy)
-        shorten(r, true); /* each time, since the end of the client's other stream may have undone it */
+        /* Repeat this each time, because another stream of the client may have ended and restored the queue. */
+        shorten(r, true);
     else
         add_busy(r);
 }

@@ -1,14 +1,18 @@
-/* request_send_queue.h: keeps the kernel's queue for a client short while it gets an export (E-7602). */
+/*
+ * request_send_queue.h: keeps the kernel's send queue for a client short while the client receives a bulk stream, such
+ * as an export (E-7602).
+ */
 #ifndef BEAMGATE_REQUEST_SEND_QUEUE_H
 #define BEAMGATE_REQUEST_SEND_QUEUE_H
 
 #include "../record/request_record.h"
 
-/* Notes that a stream's request for credit has had its turn. Without memory, the client keeps its usual queue. */
+/* Call this when a stream's request for credit is handled, which is the sign of a bulk stream. If memory runs out, the
+ * client simply keeps its usual send queue. */
 void send_queue_note_credit(struct request *r);
-/* Gives the stream's client its usual queue again, if this stream has shortened it. */
+/* Restores the usual length of the client's send queue, if this stream has shortened it. */
 void send_queue_restore(struct request *r);
-/* Frees what the gateway has for this. */
+/* Frees the list of busy streams, and stops its timer. */
 void send_queues_fini(struct gateway *gw);
 
 #endif

@@ -1,11 +1,11 @@
 /*
- * request_structs.c: the structs in a result, which the node that ran the function encodes (E-231).
+ * request_structs.c: asks the node that ran a function to encode the structs in its result (E-231).
  *
- * The gateway writes dates, decimals and sets itself unless that node implements Nestru.Encoder for them (E-2311). It
- * caches which of them a node implements, so that a result with a date needs no second call.
+ * The gateway writes dates, decimals and sets itself, unless the node implements Nestru.Encoder for them (E-2311). It
+ * caches these "overrides" for each node, so that a result with a date needs no second call.
  *
- * A stream would move at one piece for each round trip, so the structs of the pieces that wait go along with the one at
- * hand. Their texts are kept with the backlog until each piece has its turn.
+ * With one round trip for each message, a stream would be slow. So the structs of the waiting messages are sent along
+ * with those of the current one. Their JSON is kept with the backlog until each message has its turn.
  */
 #include "request_structs.h"
 #include "../nodes/request_nodes.h"
@@ -21,10 +21,10 @@ enum { FOUND_KEEP = 64 * 1024, ALL_OVERRIDES = (1U << TERM_STRUCT_FORMS) - 1 };
 
 enum { BATCH_BYTES = 256 * 1024, BATCH_PIECES = 1024 };
 
-/* After this time a node is asked again, since it may have loaded new code. */
+/* How long a node's overrides are cached. The node is then asked again, because it may have loaded new code. */
 #define OVERRIDES_US UINT64_C(10000000)
 
-/* ---- which of the gateway's own forms a node overrides ---- */
+/* ---- for which of the built-in struct types a node has its own encoder ---- */
 
 static uint64_t node_hash(struct slice node)
 {
@@ -40,7 +40,7 @@ static struct node_overrides *cached(struct gateway *gw, struct slice node)
     return NULL;
 }
 
-/* A full cache gives up the entry that expires first. */
+/* Returns an unused cache entry. If the cache is full, returns the entry that expires first, to be overwritten. */
 static struct node_overrides *free_entry(struct gateway *gw)
 {
     struct node_overrides *oldest = gw->overrides;
@@ -65,7 +65,8 @@ static void set_overrides(struct request *r, unsigned forms)
     r->structs.overrides_known = true;
 }
 
-/* Implements term_structs.overridden. A request keeps the first answer, so that both passes find the same structs. */
+/* Returns one bit for each built-in struct type that the node encodes itself; implements term_structs.overridden. The
+ * request remembers the first answer, so that both passes over its result find the same structs. */
 static unsigned overridden(void *ctx)
 {
     struct request *r = ctx;
@@ -124,7 +125,8 @@ static void fail(struct request *r, const char *why)
     (void)err_set(&r->gw->structs_error, BG_EINVAL, 0, "%s", why);
 }
 
-/* When the node cannot answer, its last answer holds: a node that stops must not cost a result that it has returned. */
+/* Caches the node's answer about its encoders. If the node cannot answer, its previous answer is used, so that a result
+ * is not lost just because its node is stopping. */
 static void take_overrides(struct request *r, enum call_outcome outcome, struct slice value)
 {
     struct gateway *gw = r->gw;
@@ -166,7 +168,8 @@ static bool ask_overrides(struct request *r)
         term_put_atom(out, implementation(form, name, sizeof(name)));
     term_put_nil(out);
     handle_t asked = call->commit(call->ctx, encoding_timeout_us(r), on_overrides, gw, r->self);
-    /* One request refreshes an entry for all. That does not hold after the node has been down: it may be another. */
+    /* Extend the cached entry now, so that other requests keep using it and do not all ask. That is not done if the
+     * node has been down, because it may run other code now. */
     if (entry && entry->expires_us)
         entry->expires_us = gw->o.timers->now_us + OVERRIDES_US;
     return wait_for_answer(r, asked);
@@ -193,7 +196,8 @@ static void forget_ahead(struct encoded_ahead *ahead)
     *ahead = (struct encoded_ahead){0};
 }
 
-/* Adds the structs of a value to those that were found. False: it cannot be written yet, and nothing was added. */
+/* Adds the structs in the value to gateway.structs.found. Returns false, and adds nothing, if the value cannot be
+ * written yet. */
 static bool find_more(struct request *r, struct slice value, struct buf *scratch)
 {
     struct term_structs *structs = &r->gw->structs;
@@ -244,7 +248,8 @@ static void skip_texts(struct json_iter *texts, uint32_t count)
         count--;
 }
 
-/* The piece at hand has the first texts, and the others are kept. Without room they are asked for again. */
+/* Stores the node's answer to a batch. The first elements belong to the current message, and the others are kept for
+ * the messages in the backlog. If the client's quota has no room for them, they are requested again one by one. */
 static void keep_ahead(struct request *r, struct slice json)
 {
     struct encoded_ahead *ahead = backlog_ahead(r);
@@ -265,7 +270,8 @@ static void keep_ahead(struct request *r, struct slice json)
     share_weigh(r);
 }
 
-/* After a failure the piece at hand is asked about alone, since a later one may be to blame. */
+/* Handles the node's answer to a batch. If the batch has failed, the current message is sent again on its own, because
+ * the fault may lie in a later message. */
 static void batch_answered(struct request *r)
 {
     struct gateway *gw = r->gw;
@@ -292,7 +298,8 @@ void structs_next_piece(struct request *r)
     skip_texts(&ahead->next, count);
 }
 
-/* The JSON must be an array with one value for each struct. */
+/* Starts *texts on the node's answer. Returns false unless the answer is a JSON array with one element for each
+ * struct. */
 static bool read_texts(struct slice json, uint32_t count, struct json_iter *texts)
 {
     struct slice key, text;
@@ -305,7 +312,8 @@ static bool read_texts(struct slice json, uint32_t count, struct json_iter *text
     return count == 0;
 }
 
-/* The held result is written again. It then has its texts, or calls the node once more, or fails. */
+/* Handles the node's answer, and resumes the request, which writes its held result again. That either succeeds with the
+ * structs' JSON, asks the node once more, or fails. */
 static void on_json(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct gateway *gw = owner;
@@ -352,7 +360,7 @@ static bool is_connected(const struct request *r, struct slice node)
     return call_node_state(&r->gw->o.call, node).is_connected;
 }
 
-/* Gives the request one connected node of those that its function has now, if there is any. */
+/* Points the request's route at any connected node that its function has now, if there is one. */
 static void take_present_node(struct request *r)
 {
     struct fun_config *fc = NULL;
@@ -369,7 +377,8 @@ static void take_present_node(struct request *r)
     }
 }
 
-/* A result may have waited for its client until its node has gone. The function's other nodes can encode it too. */
+/* Skips to a node that is still connected. The result may have waited for its client for so long that its own node has
+ * gone, and any other node of the function can encode it as well. */
 static void pass_lost_nodes(struct request *r)
 {
     while (r->route.next < r->route.count && !is_connected(r, call_node_now(r)))

@@ -1,26 +1,31 @@
-/* request_structs.h: the structs in a result, which its node encodes. */
+/*
+ * request_structs.h: the gateway cannot convert an application's structs to JSON itself, so it asks the result's node
+ * to encode them.
+ */
 #ifndef BEAMGATE_REQUEST_STRUCTS_H
 #define BEAMGATE_REQUEST_STRUCTS_H
 
 #include "../record/request_record.h"
 
-/* Must be called before a result of r is written with gateway.structs. */
+/* Prepares gateway.structs for this request. Must be called before a result of the request is written as JSON. */
 void structs_ready(struct request *r);
-/* Writing gave BG_EMORE: asks the node, and calls go_on when it has answered. False: the structs cannot be
- * encoded, and *e says why. */
+/* Call this when writing a result has returned BG_EMORE. Asks the node to encode the structs, and calls go_on when it
+ * has answered. Returns false, with the reason in *e, if the structs cannot be encoded. */
 bool structs_ask(struct request *r, go_on_fn *go_on, struct err *e) MUST_CHECK;
-/* Returns what a stream's message has to be encoded, which is empty if it has nothing. */
+/* Returns the part of a stream message that is written as JSON, or an empty slice if there is none. */
 typedef struct slice piece_value_fn(struct slice msg);
-/* May be called before structs_ask() for a stream's piece that is not large. The node then encodes the structs of the
- * messages in the backlog in the same call. */
+/* Adds the structs of the messages in the backlog to the next structs_ask(), so that one call to the node encodes them
+ * all. It is optional, and only for a stream message that is not large. */
 void structs_look_ahead(struct request *r, piece_value_fn *value_of);
-/* Must be called for each message of a stream, right before it is passed on for the first time. */
+/* Hands over the JSON that was encoded in advance for the stream's next message. Must be called for each message, right
+ * before the first attempt to forward it. */
 void structs_next_piece(struct request *r);
-/* Must be called when a result was written without its node's overrides after all, so that they are not asked for. */
+/* Cancels the pending question which structs the node has its own encoders for. Must be called if a result turned out
+ * not to need that answer. */
 void structs_need_no_overrides(struct request *r);
-/* The node may come back with other code. */
+/* Expires what is cached about the node's encoders, because the node may come back with other code. */
 void structs_node_down(struct gateway *gw, struct slice node);
-/* Whether its node has just failed to encode them, which structs_ask() will say. */
+/* Returns whether the node has just failed to encode the request's structs. structs_ask() then returns the reason. */
 bool structs_have_failed(const struct request *r);
 
 #endif

@@ -6,7 +6,7 @@
 
 typedef bool put_fn(struct slice term, struct buf *out);
 
-/* Appends nothing if it returns false. */
+/* Appends the term as JSON. If the term has no JSON form, appends nothing and returns false. */
 static bool put_exactly(struct slice term, struct buf *out)
 {
     static const struct term_to_json_options open = {.open = true};
@@ -26,12 +26,13 @@ static bool put_leaf(struct slice term, struct buf *out)
     if (put_exactly(term, out)) {
         return true;
     }
-    /* Workers share counters, so the hash must be the same in each of them. */
+    /* Write a hash instead. The workers share their rate-limit counters, so it must be a hash that is the same in every
+     * worker. */
     buf_printf(out, "[%u]", phash2_term(term, &hash) == BG_OK ? hash : phash2_binary(term));
     return false;
 }
 
-/* Tells whether a term is a map in which an atom and a string could give two keys one name. */
+/* Returns whether the term is a map with both atom and string keys. Two such keys could get the same name in JSON. */
 static bool has_mixed_keys(struct slice term)
 {
     struct term_reader t = term_reader(term);
@@ -50,7 +51,7 @@ static bool has_mixed_keys(struct slice term)
     return has_atom && has_string;
 }
 
-/* t stands at the first of a map's pairs. */
+/* Returns whether any value of a map has mixed keys. t must be positioned at the map's first pair. */
 static bool any_has_mixed_keys(struct term_reader t, uint32_t pairs)
 {
     struct slice key;
@@ -63,8 +64,9 @@ static bool any_has_mixed_keys(struct term_reader t, uint32_t pairs)
     return false;
 }
 
-/* A map that JSON cannot hold as a whole keeps its members that have a name. A rule reads the first member of a name,
- * and the library's rules read strings, so these come before atoms. */
+/* Appends a map. If it cannot be converted as a whole, writes those members whose key is a string or an atom. String
+ * keys come first, because the checks use the first member with a given name, and PhoenixGenApi's checks read string
+ * keys. */
 static bool put_members(struct slice term, struct buf *out, put_fn *put_value)
 {
     static const enum term_kind order[] = {TERM_BINARY, TERM_ATOM};
@@ -95,7 +97,8 @@ static bool put_members(struct slice term, struct buf *out, put_fn *put_value)
     return false;
 }
 
-/* A permission may look into an argument that is a map (E-052), and no rule looks deeper. */
+/* Appends one argument. A permission check may look into an argument that is a map (E-052), but no check looks deeper
+ * than that. */
 static bool put_argument(struct slice term, struct buf *out)
 {
     return put_members(term, out, put_leaf);

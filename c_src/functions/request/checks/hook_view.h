@@ -1,12 +1,16 @@
-/* hook_view.h: shows the Request that a before hook has returned to the gateway's own rules, which read JSON. */
+/*
+ * hook_view.h: a before hook returns its Request as an Erlang term, but the gateway's own checks read JSON. This
+ * converts the one into the other.
+ */
 #ifndef BEAMGATE_HOOK_VIEW_H
 #define BEAMGATE_HOOK_VIEW_H
 
 #include "base/buf.h"
 
-/* Appends the payload that comes closest to request, a checked map. Permissions, rate limits and the choice of a node
- * read it, but no service gets it. Returns false if JSON has no form for some value. The view is usable all the same:
- * such a value is an array with its hash, which equals no user id and tells values apart. */
+/* Appends a JSON payload that is as close as possible to `request`, which must be a valid map. Permission checks, rate
+ * limits and the choice of a node read this view, but it is never sent to a service. Returns false if some value has no
+ * JSON form. The view can still be used then: such a value becomes an array with its hash, which matches no user id and
+ * still keeps different values apart. */
 bool hook_view_put(struct slice request, struct buf *out);
 
 #endif

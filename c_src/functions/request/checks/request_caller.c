@@ -20,7 +20,7 @@ unsigned info_keys(char *const *names, uint32_t count)
     return bits;
 }
 
-/* A node refuses a map with a repeated key, so a path that the file repeats counts once. */
+/* A node rejects a map with a duplicate key, so a claim that the configuration lists twice is written only once. */
 void session_put_claims(struct buf *out, const struct session *who, char *const *paths, uint32_t count)
 {
     struct term_list_mark map = term_map_open(out);
@@ -38,7 +38,8 @@ void session_put_claims(struct buf *out, const struct session *who, char *const 
     term_map_close(out, &map);
 }
 
-/* request_info is the last argument. A call with large arguments does not keep them. */
+/* If the client has left, the token is read from request_info, the last of the call's stored arguments. That is not
+ * possible if the arguments were large and have been freed. */
 struct slice caller_session_token(const struct request *r)
 {
     const struct session *who = request_session(r);

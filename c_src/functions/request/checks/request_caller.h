@@ -5,7 +5,8 @@
 #include "../record/request_record.h"
 #include "auth/session_token.h"
 
-/* Returns how many keys the options ask for, with that of the caller's session. */
+/* Returns how many map entries caller_put_pairs() will append: those that the options ask for, and one more if the
+ * caller has a session token. */
 static inline uint32_t caller_key_count(const struct gateway_options *o, const struct session *who)
 {
     const bool has_token = session_token_of(who->assigns).len > 0;
@@ -13,9 +14,9 @@ static inline uint32_t caller_key_count(const struct gateway_options *o, const s
            !!(o->request_info & INFO_IP_ADDRESS) + (o->set.claims_count > 0 ? 1U : 0U) + has_token;
 }
 
-/* Appends so many pairs of a map. */
+/* Appends the map entries that describe the caller. Their number is caller_key_count(). */
 void caller_put_pairs(struct buf *out, const struct gateway_options *o, const struct session *who);
-/* Returns the token of the caller's session, also after the client has left; or an empty slice. */
+/* Returns the caller's session token, or an empty slice. It can be found even after the client has left. */
 struct slice caller_session_token(const struct request *r);
 
 #endif

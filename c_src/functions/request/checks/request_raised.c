@@ -1,4 +1,7 @@
-/* request_raised.c: see request_raised.h. Only a node knows its implementations of Plug.Exception. */
+/*
+ * request_raised.c: see request_raised.h. The node has to be asked, because an exception's status comes from the
+ * application's implementation of Plug.Exception.
+ */
 #include "request_raised.h"
 
 #include "../answer/request_encoding.h"

@@ -1,4 +1,7 @@
-/* request_readings.c: see request_readings.h. A reading is a FunConfig's digest, a length, and so many bytes. */
+/*
+ * request_readings.c: see request_readings.h. Each reading is stored as the FunConfig's digest (8 bytes), the payload's
+ * length (4 bytes), and the payload.
+ */
 #include "request_readings.h"
 
 #include "base/text.h"
@@ -42,7 +45,8 @@ bool reading_args(const struct request *r, const struct asked *a, const struct f
     return true;
 }
 
-/* The payload is copied, since it has to lie behind the request's other texts. */
+/* The reading is copied to the end of request.text, because the payload must come after the request's other texts
+ * there. */
 bool reading_take(struct request *r, struct asked *a)
 {
     struct slice payload;

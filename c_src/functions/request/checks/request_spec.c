@@ -1,9 +1,11 @@
 /*
- * request_spec.c: keeps the shapes of arguments, and the error atoms, for each node and module that is called.
+ * request_spec.c: caches the argument types and the error atoms from the @specs, for each node and module that is
+ * called.
  *
- * Invariants: no function is called on a node before that node has answered about its module, or has failed to in time.
- * A request is refused only by an answer to a question that was sent after the request came, since a node may load new
- * code at any time; only if the node is silent does its last answer hold. A dry run neither delays nor changes a call.
+ * Invariants: no function is called on a node before the node has sent its module's specs, or has failed to do so in
+ * time. A node may load new code at any moment, so a request is refused only on the basis of specs that were requested
+ * after it arrived. Older specs are used for that only if the node does not answer. A dry run neither delays nor
+ * changes a call.
  */
 #include "request_spec.h"
 
@@ -23,16 +25,19 @@
 
 enum {
     RENEW_US = 5000000,
-    QUESTION_US = 5000000,         /* time for which requests wait for an answer */
-    QUESTION_OPEN_US = 300000000,  /* time after which a question is sent again, since it may still run (E-7501) */
-    PAUSE_US = 1000000,            /* after a question without an answer */
-    REPLACED_SHOWN_US = 600000000, /* lifetime of a finding that only a further call could cure */
+    QUESTION_US = 5000000, /* how long requests wait for a node to send a module's specs */
+    /* An unanswered question may still be running on the node, so it is repeated only after this long (E-7501). */
+    QUESTION_OPEN_US = 300000000,
+    PAUSE_US = 1000000, /* how long the node is left alone after it has failed to answer */
+    /* How long the health checks report a module whose file was replaced. Only a new call would show that it is
+     * fixed. */
+    REPLACED_SHOWN_US = 600000000,
     ANSWER_BYTES_MAX = 1024 * 1024,
     CACHE_BYTES_MAX = 32 * 1024 * 1024,
     NAME_BYTES = 4 * 255
 };
 
-/* Why a node has no specs for a module, by the names of beamgate_docs_code.erl. */
+/* Why a node has no specs for a module. The names are those that beamgate_docs_code.erl uses. */
 enum lack { LACK_NONE, LACK_ABSENT, LACK_NO_FILE, LACK_STRIPPED, LACK_REPLACED };
 
 static const struct {
@@ -46,24 +51,24 @@ static const struct {
     [LACK_REPLACED] = {"\"replaced\"", "its file is not the code that runs"},
 };
 
-/* One module on one node. */
+/* The cached specs of one module on one node. */
 struct module_specs {
     struct gateway *gw;
-    struct buf json;   /* the last answer */
-    uint64_t digest;   /* its hash; 0 before the first one */
-    uint64_t as_of_us; /* when its question was sent */
+    struct buf json;   /* the node's last answer */
+    uint64_t digest;   /* hash of `json`; 0 before the first answer */
+    uint64_t as_of_us; /* when the question for that answer was sent */
     enum lack lack;
     struct slice errors;   /* the part of json with the error atoms of each function, or empty */
-    struct slice payloads; /* the same with the payloads of those atoms */
-    struct list waiters;   /* requests whose error waits for the first answer */
-    bool checks_arguments; /* whether it was ever wanted for that, and not only for errors */
-    bool is_passed_over;   /* whether calls go out without waiting for an answer, since one was awaited in vain */
-    handle_t call;         /* the question under way */
-    uint64_t asked_us;     /* when that was sent */
-    struct timer awaited;  /* armed while requests may wait for its answer */
+    struct slice payloads; /* the part of json with the types of those errors' messages and details, or empty */
+    struct list waiters;   /* requests whose function has returned an error, and which wait for the first answer */
+    bool checks_arguments; /* whether the specs were ever needed to check arguments, and not only errors */
+    bool is_passed_over;   /* whether calls are sent without waiting for the specs, because an earlier wait timed out */
+    handle_t call;         /* the running call that fetches the specs */
+    uint64_t asked_us;     /* when that call was sent */
+    struct timer awaited;  /* armed for as long as requests may wait for that call */
     uint64_t silent_until_us;
     enum node_json_step step;
-    struct slice node, module; /* parts of key */
+    struct slice node, module; /* both point into `key` */
     char key[];
 };
 
@@ -107,7 +112,8 @@ static void drop(struct module_specs *m)
     free(m);
 }
 
-/* A request that goes on may add or drop modules, so the list must be the caller's own. */
+/* Resumes the waiting requests. They may add or free module records, so `waiters` must be a local list of the caller,
+ * and not the one in a record. */
 static void wake(struct list *waiters)
 {
     for (struct list *it; (it = list_pop(waiters)) != NULL;)
@@ -122,7 +128,8 @@ void specs_forget(struct gateway *gw, struct slice node)
     for (size_t pos = 0; (m = map_next(&gw->specs, &pos, NULL));) {
         if (node.len && !slice_eq(m->node, node))
             continue;
-        if (node.len) /* Otherwise the gateway ends, and its requests have been freed. */
+        /* Without a name the gateway is shutting down, and the waiting requests have already been freed. */
+        if (node.len)
             list_append_all(&waiters, &m->waiters);
         drop(m);
         pos--;
@@ -130,11 +137,11 @@ void specs_forget(struct gateway *gw, struct slice node)
     wake(&waiters);
 }
 
-/* ---- asking ---- */
+/* ---- fetching specs from a node ---- */
 
 static call_done_fn on_answer;
 
-/* The requests that go on may drop the module. */
+/* Resumes the requests that wait for the module's specs. They may free *m, so it must not be used afterwards. */
 static void end_wait(struct module_specs *m, bool is_silent)
 {
     struct gateway *gw = m->gw;
@@ -153,7 +160,8 @@ static void on_silence(struct timer *t)
     end_wait(container_of(t, struct module_specs, awaited), true);
 }
 
-/* Returns false if no question is under way, or if there is no memory to wait for it. */
+/* Starts the time for which requests wait for the specs. Returns false if no call for them is running, or if there is
+ * no memory for the timer. */
 static bool await_answer(struct module_specs *m)
 {
     m->awaited.fn = on_silence;
@@ -174,7 +182,8 @@ static void send_question(struct module_specs *m)
     buf_fini(&name);
 }
 
-/* Returns whether an answer is awaited. */
+/* Asks the node for the module's specs, unless that is under way or has just failed. Returns whether requests may wait
+ * for an answer. */
 static bool ask(struct module_specs *m)
 {
     if (timer_armed(&m->awaited))
@@ -250,7 +259,8 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
         end_wait(m, rc == BG_EMORE || !node_json_was_answered(outcome));
 }
 
-/* A node's first answer may take longer than a connection, since it has to load code. */
+/* Extends the time for which the request may wait. A node's first answer about a module may take longer than a
+ * connection does, because the node has to load code. */
 static void be_patient(struct request *r)
 {
     uint64_t timeout_us = (uint64_t)r->fc->timeout_ms * 1000;
@@ -265,8 +275,9 @@ static bool may_wait(struct request *r)
     return r->link_until_us == 0 || r->gw->o.timers->now_us < r->link_until_us;
 }
 
-/* The checks are only an aid, so a node that does not answer is called all the same. Where the call itself cannot be
- * sent either, the verdict leaves it to that to say why. */
+/* Fetches the specs for a module's first call. The checks are only an aid, so if the node does not answer, the function
+ * is called anyway. If the node cannot be reached at all, the result is also SPEC_FITS, and the call itself then fails
+ * with the real reason. */
 static enum spec_verdict ask_first(struct request *r, struct module_specs *m)
 {
     struct gateway *gw = r->gw;
@@ -285,7 +296,9 @@ static enum spec_verdict ask_first(struct request *r, struct module_specs *m)
         warn_unchecked(m, "the node has not answered about its @spec; is its code server or its disk stalled?");
     }
     if (!is_up && !is_asked && m->silent_until_us == 0 && list_empty(&m->waiters))
-        drop(m); /* No link will end it. */
+        /* Records are normally freed when their node disconnects, which will not happen for a node that is not
+         * connected. */
+        drop(m);
     return SPEC_FITS;
 }
 
@@ -311,7 +324,8 @@ bool gateway_next_unchecked(const struct gateway *gw, size_t *pos, struct unchec
 
 /* ---- checking ---- */
 
-/* Returns the function's member of an object of the node's answer, or an empty slice. */
+/* Looks up the function, by "name/arity", in a JSON object of the node's answer. Returns an empty slice if it is
+ * missing. */
 static struct slice member_for(struct slice object, const struct fun_config *fc)
 {
     char name[NAME_BYTES + 16];
@@ -319,7 +333,8 @@ static struct slice member_for(struct slice object, const struct fun_config *fc)
     return object.len && json_kind(object) == JSON_OBJECT ? json_member(object, slice_str(name)) : SLICE_NONE;
 }
 
-/* The shapes stay with the function for as long as its nodes give the same answer. */
+/* Returns the function's compiled argument types. They are cached in the FunConfig for as long as the nodes send the
+ * same specs. */
 static const struct arg_shapes *shapes_of(struct fun_config *fc, const struct module_specs *m)
 {
     if (fc->shapes && fc->shapes_digest == m->digest)
@@ -338,7 +353,8 @@ static bool counts_as_refused(const struct request *r)
            limit_refuse(limits, LIMIT_SPEC_ARGUMENTS, who ? who->conn : 0, who ? who->ip_address : SLICE_NONE);
 }
 
-/* The log gets the message up to its path, since the rest shows the client's value. */
+/* In a dry run, logs that the @spec would refuse the call. The message is cut off after the argument's path, because
+ * the rest contains the client's value. */
 static void check_dry(struct request *r, const struct arg_shapes *shapes)
 {
     struct gateway *gw = r->gw;
@@ -390,7 +406,7 @@ static enum spec_verdict check(struct request *r, struct module_specs *m, const 
 
 enum spec_verdict spec_check(struct request *r, struct slice node, struct failure *f)
 {
-    /* What may have run is past being refused. */
+    /* A call that may already have run must not be refused for its arguments on a retry. */
     if (r->fc->args_count == 0 || r->tries.may_have_run)
         return SPEC_FITS;
     struct module_specs *m = find_or_add(r->gw, node, r->fc->mfa.module);
@@ -413,7 +429,8 @@ enum spec_verdict spec_check(struct request *r, struct slice node, struct failur
 
 /* ---- errors ---- */
 
-/* Only the end of a link drops a module, so none is added for a node without one. */
+/* Returns the specs for the node of the request's last call, or NULL if that node is not connected. A record is freed
+ * when its node disconnects, so one for a disconnected node would never be freed. */
 static struct module_specs *specs_of_call(struct request *r)
 {
     const struct slice node = call_node_now(r);

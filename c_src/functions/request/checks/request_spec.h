@@ -1,45 +1,53 @@
-/* request_spec.h: checks arguments and errors by the `@spec` that the node of a call has (E-1292, E-3201). */
+/*
+ * request_spec.h: checks a call's arguments and errors against the function's `@spec`, which is fetched from the node
+ * that runs the call (E-1292, E-3201).
+ */
 #ifndef BEAMGATE_REQUEST_SPEC_H
 #define BEAMGATE_REQUEST_SPEC_H
 
 #include "../record/request_record.h"
 
 enum spec_verdict {
-    SPEC_FITS,   /* callable, with the numbers in request.args as the node's spec wants them */
-    SPEC_WRONG,  /* refused, with the failure filled in and the details in the request */
-    SPEC_ASKED,  /* the node's first answer under way; gateway_links_changed() follows it */
-    SPEC_WAITS,  /* in link_wait(), for the node to confirm a refusal */
+    /* The call may be sent. The numbers in request.args have been converted to the types that the @spec wants. */
+    SPEC_FITS,
+    SPEC_WRONG, /* The arguments are wrong. The failure is filled in, and the details are in the request. */
+    SPEC_ASKED, /* The node has not sent the module's specs yet. gateway_links_changed() is called when it does. */
+    /* The cached spec refuses the call, and the request waits in link_wait() for the node's current spec. */
+    SPEC_WAITS,
     SPEC_UNKNOWN /* no memory for the check */
 };
 
-/* Tells whether limits.dry_run names the checks, which then only count and log (E-2301). */
+/* Returns whether limits.dry_run includes the @spec checks. They then only count and log, and refuse nothing
+ * (E-2301). */
 static inline bool specs_run_dry(const struct gateway *gw)
 {
     return gw->o.limits && gw->o.limits->dry_run[LIMIT_SPEC_ARGUMENTS];
 }
 
-/* Tells whether spec_check() is to be called. */
+/* Returns whether arguments are checked against the @spec, so that spec_check() must be called. */
 static inline bool specs_are_wanted(const struct gateway *gw)
 {
     return is_on(gw->o.set.spec_arguments) || specs_run_dry(gw);
 }
 
-/* Is for a request that is about to be called on the node. It never ends the request. */
+/* Checks the request's arguments against the @spec on this node, just before the call is sent there. It never ends the
+ * request. */
 enum spec_verdict spec_check(struct request *r, struct slice node, struct failure *f);
-/* Is for a request whose function has returned an error. Returns true if the node's first answer about the module is
- * still to come: go_on is then called after it, or when the question has failed. */
+/* Call this when the request's function has returned an error. Returns true if the node has not sent the module's specs
+ * yet. The request then waits, and go_on is called when they have arrived or the attempt has failed. */
 bool spec_await_errors(struct request *r, go_on_fn *go_on) MUST_CHECK;
-/* What a @spec spells out of an error's payload (E-3202). Each member has patterns for term_matches(), which are
- * borrowed until the loop turns, or is empty. */
+/* The types that a @spec gives for the message and the details of one error (E-3202). Each member holds patterns for
+ * term_matches(), or is empty. They are valid until control returns to the event loop. */
 struct spec_payload {
     struct slice message;
     struct slice details;
 };
 
-/* Tells whether the function's @spec on the node of its last call declares this error atom (E-3201). Only then is
- * *payload filled. */
+/* Returns whether the function's @spec, on the node of the request's last call, declares this error atom (E-3201).
+ * *payload is filled in only if it does. */
 bool spec_declares_error(struct request *r, struct slice atom, struct spec_payload *payload);
-/* Forgets the specs of a node, whose next link may lead to other code, or with an empty name those of all nodes. */
+/* Forgets the cached specs of a node, because it may run other code when it reconnects. An empty name means all
+ * nodes. */
 void specs_forget(struct gateway *gw, struct slice node);
 
 #endif

@@ -1,7 +1,7 @@
 /*
- * request_balance.c: see request_balance.h. Of two nodes that were drawn, the one with fewer running calls gets the
- * call. That would feed a node that fails at once, so outliers.h decides which nodes to avoid. While no call fails, a
- * choice costs the same however many nodes there are.
+ * request_balance.c: see request_balance.h. Of two randomly drawn nodes, the one with fewer running calls gets the
+ * call. That rule alone would favour a node whose calls fail at once, because it never looks busy. So outliers.h also
+ * decides which nodes to avoid. As long as no call fails, the cost of a choice does not depend on the number of nodes.
  */
 #include "request_balance.h"
 
@@ -14,23 +14,24 @@ enum {
     STARVED_TIMEOUTS = 2,
     ALL_ANSWERS = 65536,
     RECENT_ANSWERS = 16,
-    CLEAR_LEAD = ALL_ANSWERS / 4, /* difference in errors that is no chance; five in a row make it */
-    STALL_US = 20000,             /* time without an answer after which a quick function's calls pile up on a node */
-    MARK_US = 100000,             /* interval in which the nodes' states are looked at, while calls fail */
-    WATCH_US = 30000000,          /* longer than outliers.c remembers a failure */
-    FORGET_US = 60000000          /* time without a call after which a node's record may go */
+    /* A difference in error rates too large to be chance; five errors in a row reach it. */
+    CLEAR_LEAD = ALL_ANSWERS / 4,
+    STALL_US = 20000,    /* A node that has not answered a quick function for this long counts as stalled. */
+    MARK_US = 100000,    /* While calls fail, the nodes' states are refreshed at this interval. */
+    WATCH_US = 30000000, /* how long a failure is watched for; longer than outliers.c remembers one */
+    FORGET_US = 60000000 /* A node's record may be freed after this long without a call. */
 };
 
 struct node_load {
     struct outlier outlier;
     uint32_t running;
-    uint32_t asked;       /* calls that will run here once their hook or callback has agreed */
-    uint64_t progress_us; /* time of its last answer, or of the call with which it became busy */
+    uint32_t asked;       /* calls whose hook or callback is running here, and which will follow if it agrees */
+    uint64_t progress_us; /* when it last answered, or went from idle to busy */
     bool has_erred;       /* whether its last answer was an error of any kind */
-    uint32_t errors;      /* share of such answers among its recent ones, of ALL_ANSWERS */
-    bool was_avoided;     /* what the log has said last */
-    uint32_t timeouts;    /* since its last answer */
-    bool was_passed_over; /* whether a less busy node has taken a call of it since then */
+    uint32_t errors;      /* moving average of its error rate; ALL_ANSWERS means 100% */
+    bool was_avoided;     /* whether the log last reported the node as avoided */
+    uint32_t timeouts;    /* calls that have timed out since its last answer */
+    bool was_passed_over; /* whether, since its last answer, a call meant for it went to a less busy node */
     struct slice name;
 };
 
@@ -69,7 +70,8 @@ static struct node_load *node_find(struct balance *b, struct slice name)
     return b->last;
 }
 
-/* Names change with each deploy, so each new node makes room. */
+/* Frees the records of nodes that have been idle for long. Node names change with each deploy, so this runs whenever a
+ * node is added. */
 static void forget_idle_nodes(struct balance *b, uint64_t now_us)
 {
     struct list *it, *next;
@@ -80,7 +82,8 @@ static void forget_idle_nodes(struct balance *b, uint64_t now_us)
     }
 }
 
-/* Returns NULL without memory. Other nodes' records may be freed. */
+/* Returns the node's record, and creates it if need be. Returns NULL without memory. The records of idle nodes may be
+ * freed. */
 static struct node_load *node_of(struct balance *b, struct slice name, uint64_t now_us)
 {
     struct node_load *n = node_find(b, name);
@@ -104,7 +107,7 @@ static struct node_load *node_of(struct balance *b, struct slice name, uint64_t 
 
 /* ---- the choice ---- */
 
-/* Moves the candidate at that position to another, and those between up or down. */
+/* Moves the candidate at position `from` to position `to`, and shifts those in between. */
 static void move_candidate(const struct balance_choice *c, uint32_t from, uint32_t to)
 {
     uint16_t moved = c->order[from];
@@ -131,20 +134,22 @@ static void mark_ready(struct balance *b, const struct gateway *gw, const struct
     for (uint32_t i = 0; i < c->nodes_count; i++) {
         bool is_ready = call_node_rank(&gw->o.call, c->nodes[i]) < NODE_RANK_AVOIDED;
         struct node_load *n = is_ready ? node_find(b, c->nodes[i]) : NULL;
-        if (!n && is_ready && c->is_first_choice(c->ctx, c->nodes[i])) /* Without a record it would never be drawn. */
+        /* A ready node needs a record, or outliers.h would never pick it. */
+        if (!n && is_ready && c->is_first_choice(c->ctx, c->nodes[i]))
             n = node_of(b, c->nodes[i], now_us);
         if (n)
             n->outlier.ready = true;
     }
 }
 
-/* Puts the node first that outliers.h has drawn, if it suits the request. With very many nodes it may be no candidate
- * yet, and then takes the place of the last. */
+/* Moves the node that outliers.h has picked to the front, and returns true, if that node suits the request. With very
+ * many nodes it may not be among the candidates yet, and then replaces the last one. */
 static bool take_drawn(struct balance *b, const struct balance_choice *c)
 {
     const struct node_load *drawn = NULL;
     list_each (n, const struct node_load, outlier.link, &b->outliers.nodes) {
-        bool is_better = !drawn || n->outlier.avoided; /* A probe is rare, and goes before the draw. */
+        /* A test call to an avoided node is rare, so it wins over the ordinary pick. */
+        bool is_better = !drawn || n->outlier.avoided;
         if (n->outlier.ready && n->outlier.rank == OUTLIER_DRAWN && is_better)
             drawn = n;
     }
@@ -167,8 +172,8 @@ bool balance_avoids(struct balance *b, struct slice name)
     return n && n->outlier.avoided;
 }
 
-/* The first choices are the head of the candidates, and avoided nodes go to the end of that. Returns how many first
- * choices stand before them. Only so many are looked at as a request may well try. */
+/* Moves healthy first-choice nodes to the front, ahead of the avoided ones, and returns how many it has moved. It stops
+ * after three, because a request will hardly try more. */
 static uint32_t put_avoided_last(struct balance *b, const struct balance_choice *c)
 {
     uint32_t sound = 0;
@@ -181,12 +186,15 @@ static uint32_t put_avoided_last(struct balance *b, const struct balance_choice 
             break;
         move_candidate(c, i, sound++);
     }
-    if (replaces_first && sound > 1) /* Else one neighbour would get all its turns. */
+    /* Pick the replacement at random, or the next node in the list would get all calls of the avoided one. */
+    if (replaces_first && sound > 1)
         move_candidate(c, (uint32_t)(random_u64() % sound), 0);
     return sound;
 }
 
-/* Quick calls share a draw, so that they share a write (E-1631). They leave it only for a node that has stalled. */
+/* Returns whether the first candidate is busy enough to compare it with the second. Calls of a quick function are sent
+ * to the same node on purpose, so that one write carries them all (E-1631). They go elsewhere only if that node has
+ * stalled. */
 static bool is_worth_comparing(const struct node_load *first, const struct fun_config *fc, uint64_t now_us)
 {
     if (!first || load_of(first) == 0)
@@ -194,7 +202,8 @@ static bool is_worth_comparing(const struct node_load *first, const struct fun_c
     return !node_selector_is_quick(fc) || now_us - first->progress_us >= STALL_US;
 }
 
-/* A node that gives errors at once has few running calls, and must not win by that. Sound nodes give some too. */
+/* Returns whether n gives more errors than the other node. A node that fails at once has few running calls, and must
+ * not win the comparison for that reason. Healthy nodes also return some errors, so the rates are compared. */
 static bool errs_more(const struct node_load *n, const struct node_load *other)
 {
     return n->has_erred && (!other->has_erred || n->errors > other->errors);
@@ -268,7 +277,8 @@ void balance_note_asked(struct request *r)
         n->asked++;
 }
 
-/* The request has no place of its function yet, so that record may have been dropped, or made anew. */
+/* The request does not hold its function's record yet, so the record may have been freed or recreated since
+ * balance_note_asked(). */
 void balance_note_answered(struct request *r, enum question_end end)
 {
     struct function_load *f = r->balancing.is_asking ? slots_get(&r->gw->function_slots, r->fc->load) : NULL;
@@ -276,7 +286,7 @@ void balance_note_answered(struct request *r, enum question_end end)
     r->balancing.is_asking = false;
     if (n && n->asked > 0)
         n->asked--;
-    if (n && end == QUESTION_DECLINED) /* After a yes, the end of the function is counted. */
+    if (n && end == QUESTION_DECLINED) /* If the hook has agreed, the result of the function itself is counted later. */
         count_answer(n, true);
 }
 
@@ -342,7 +352,8 @@ void balance_judge(const struct request *r, enum node_verdict verdict)
         log_change(f, n);
 }
 
-/* A node that hangs may lose its calls to less busy ones before enough have failed for outliers.h. */
+/* Returns whether the node seems to hang, although it is not marked as avoided. Less busy nodes may take over its calls
+ * before enough of them have failed for outliers.h to notice. */
 static bool is_starved(const struct balance *b, const struct node_load *n)
 {
     if (n->timeouts < STARVED_TIMEOUTS || !n->was_passed_over || n->running == 0)

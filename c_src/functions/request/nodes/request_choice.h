@@ -1,16 +1,22 @@
-/* request_choice.h: the order in which a request tries its nodes, and the FunConfig by which it calls them. */
+/*
+ * request_choice.h: chooses the order in which a request tries its nodes, and the FunConfig that it uses on them.
+ * During a deploy, nodes may offer different FunConfigs for the same function.
+ */
 #ifndef BEAMGATE_REQUEST_CHOICE_H
 #define BEAMGATE_REQUEST_CHOICE_H
 
 #include "../record/request_record.h"
 #include "functions/offers/offer_store.h"
 
-/* E-160..E-169, S-206: the stage that chooses the nodes. It may put the FunConfig of the first in place of r->fc. */
+/* The stage that chooses the request's nodes (E-160..E-169, S-206). If the first node offers another FunConfig, that
+ * one replaces r->fc. */
 enum step stage_nodes(struct request *r, struct asked *a, struct failure *f);
-/* The same if the before hook has named other nodes. If the first has another FunConfig, the hook of that runs next. */
+/* The stage that chooses the nodes again if the before hook has changed them. If the first node offers another
+ * FunConfig, the before hook of that FunConfig runs next. */
 enum step stage_hooks_nodes(struct request *r, struct asked *a, struct failure *f);
 
-/* Returns whether some candidate may have another FunConfig than the request by now. */
+/* Returns whether some candidate node may by now offer another FunConfig than the one that the request uses. Each node
+ * must then be checked before it is called. */
 static inline bool choice_is_in_doubt(const struct request *r)
 {
     const struct offer_store *offers = r->gw->o.offers;
@@ -18,14 +24,18 @@ static inline bool choice_is_in_doubt(const struct request *r)
     return may_differ && (r->fc->digest || r->fc->hooked_digest);
 }
 
-/* In such a doubt, returns whether the node may be called. Sets *coming if its offer is worth waiting for. */
+/* Returns whether the node may be called with the request's FunConfig. Use it when choice_is_in_doubt() is true. Sets
+ * *coming if the node is about to offer its FunConfigs, so that waiting makes sense. */
 bool choice_allows(const struct request *r, struct slice node, bool *coming);
-/* In such a doubt, returns whether none of the request's nodes is left and another offers the function. tried is the
- * number of its nodes that have failed it. */
+/* Returns whether the request should choose its nodes again, because none of its own is left and another node offers
+ * the function. `tried` is the number of its nodes on which the call has failed. Use it when choice_is_in_doubt() is
+ * true. */
 bool choice_is_outdated(const struct request *r, uint32_t tried);
-/* Returns why no node has taken the request, if one that is connected has no FunConfig for it, or else NULL. */
+/* Explains why no node has taken the request, if the reason is that a connected node has no valid FunConfig for it.
+ * Otherwise returns NULL. */
 const struct failure *choice_why_no_node(const struct request *r);
-/* Returns whether no running node has offered the request's service. The words tell an operator so. */
+/* Returns whether no running node has offered the request's service. CHOICE_DESERTED_WORDS is the log text for that
+ * case. */
 bool choice_is_deserted(const struct request *r);
 #define CHOICE_DESERTED_WORDS "no running node has offered the service: start one, and let it push or be pulled"
 

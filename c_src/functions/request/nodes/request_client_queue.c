@@ -1,14 +1,15 @@
 /*
- * request_client_queue.c: see request_client_queue.h. A queue is served in passes, from its oldest call on. The call at
- * the cursor is in one of three states:
+ * request_client_queue.c: see request_client_queue.h. A queue is served in passes, in which a cursor moves from the
+ * oldest call to the newest. The call at the cursor is in one of three states:
  *
- *   parked    It has found no node. The pass wakes it; if it parks again, the cursor moves on.
- *   held      It has found a node, and waits for earlier calls. The pass wakes it.
- *   active    It waits for something else, or runs. It stops the pass, or leaves the queue: see holds_up_others().
+ *   parked  It has found no node. The pass wakes it; if it still finds none, the cursor moves on.
+ *   held    It has found a node, and waits for earlier calls. The pass wakes it.
+ *   active  It runs, or waits for something else. It blocks the pass, or leaves the queue: see holds_up_others().
  *
  * Invariant: every call before the cursor is parked, and has looked for a node in this pass.
  *
- * A node may come between two looks. So the first call that finds one behind parked calls starts the pass again.
+ * A node may appear in the middle of a pass. So when a call finds a node while earlier calls are parked, the pass
+ * starts again once, and the earlier calls get the node first.
  */
 #include "request_client_queue.h"
 
@@ -20,29 +21,29 @@
 #include "request_node_timer.h"
 
 enum {
-    PERIOD_US = 5000000,       /* the time in which a queue that catches up must become shorter */
-    CATCH_UP_MAX_US = 30000000 /* the longest that a client's other calls are kept from the service */
+    PERIOD_US = 5000000,       /* While a client catches up, its queue must shrink within each such period. */
+    CATCH_UP_MAX_US = 30000000 /* the longest time for which catching up may block a client's other calls */
 };
 
 struct client_key {
-    uint64_t service; /* hash of its name */
+    uint64_t service; /* hash of the service's name */
     uint64_t client;
 };
 
 struct client_queue {
     struct client_key key;
     struct gateway *gw;
-    struct list calls;     /* by ticket.link, in the order of arrival */
-    struct list *cursor;   /* &calls between two passes */
-    struct list due;       /* entry in node_queues.due_clients */
-    uint32_t backlog;      /* calls with ticket.found_no_node */
-    uint64_t until_us;     /* end of this period of waiting for active calls; 0: nothing has waited for one */
-    uint64_t began_us;     /* when catching up began */
-    uint32_t length;       /* its acknowledged calls at the period's start; 0: no further period follows */
-    uint32_t racing;       /* calls that have left the queue without running alone, and have not ended */
-    uint64_t raced_us;     /* when the last of those left */
-    bool is_catching_up;   /* whether a call of the backlog has been sent in this pass */
-    bool has_looked_again; /* whether this pass has started again since the last event */
+    struct list calls;   /* the queued requests, linked by ticket.link, in the order of arrival */
+    struct list *cursor; /* the call that the current pass has reached; &calls between two passes */
+    struct list due;     /* entry in node_queues.due_clients */
+    uint32_t backlog;    /* how many of the calls have ticket.found_no_node set */
+    uint64_t until_us;   /* until when later calls wait for active ones; 0: no call has had to wait yet */
+    uint64_t began_us;   /* when catching up began */
+    uint32_t length; /* how many acknowledged calls were queued when the period began; 0: the period is not extended */
+    uint32_t racing; /* unfinished calls that the queue stopped waiting for, so that they may race with others */
+    uint64_t raced_us;     /* when the last racing call left the queue */
+    bool is_catching_up;   /* whether a call that had waited for a node has been sent in this pass */
+    bool has_looked_again; /* whether this pass has been restarted since the nodes last changed */
     bool wants_pass;       /* whether another pass follows this one */
 };
 
@@ -58,7 +59,8 @@ static uint64_t now_us(const struct client_queue *q)
 
 /* ---- the queues ---- */
 
-/* A caller by rpc has no connection, so without a user each of its calls stands alone. */
+/* Fills in the key of the client's queue, and returns false if the client has gone. A caller by rpc has no connection,
+ * so without a user each of its calls gets its own key. */
 static bool read_key(const struct request *r, struct client_key *key)
 {
     const struct session *who = request_session(r);
@@ -112,9 +114,10 @@ void client_queues_fini(struct gateway *gw)
     map_fini(&gw->node_queues.clients);
 }
 
-/* ---- coming and going ---- */
+/* ---- joining and leaving a queue ---- */
 
-/* A call that is not parked must not stand before the cursor. */
+/* Moves the cursor back to r if the pass has already gone beyond it, because only parked calls may be in front of the
+ * cursor. */
 static void rewind_to(struct client_queue *q, struct request *r)
 {
     if (q->cursor == &q->calls || r->ticket.arrival < call_at(q->cursor)->ticket.arrival)
@@ -209,7 +212,8 @@ static bool is_parked(const struct request *r)
            request_awaits(r, AWAITS_UNKNOWN_NODE);
 }
 
-/* A call in a list waits for the keyed calls of its service, which wake it. */
+/* Returns whether the call waits for earlier calls of its client. A call with the same kind of wait that is in a list
+ * waits in its service's queue instead (request_node_queue.c), and is woken from there. */
 static bool is_held(const struct request *r)
 {
     return request_awaits(r, AWAITS_EARLIER_CALLS) && !list_linked(&r->wait.link);
@@ -222,7 +226,8 @@ static bool is_about_to_be_sent(const struct request *r)
            request_awaits(r, AWAITS_OFFER) || request_awaits(r, AWAITS_SPEC) || request_awaits(r, AWAITS_EARLIER_CALLS);
 }
 
-/* A user's queued calls count apart from those that it holds (E-3103). Without a user, the limit is the socket's. */
+/* Returns whether the client has used half of max_in_flight_per_client. A user's queued calls are counted separately
+ * from its other calls (E-3103), so both are added. Without a user, the limit applies to the socket. */
 static bool uses_half_its_limit(const struct request *r)
 {
     const struct client_limits *limits = r->gw->o.limits;
@@ -239,14 +244,16 @@ static bool is_time_over(const struct client_queue *q)
     return (q->until_us && now_us(q) >= q->until_us) || (all->stop_us && now_us(q) >= all->boot_stop_us);
 }
 
-/* An acknowledged call that was held behind the backlog has lost its distance from its successor just as the backlog
- * has, so it too catches up. */
+/* Returns whether later calls must wait for this call's end. That holds for an acknowledged call that found no node. It
+ * also holds for one that was queued behind such calls: the delay has removed the gap to the client's next call, so the
+ * two would race. */
 static bool catches_up(const struct client_queue *q, const struct request *r)
 {
     return request_is_promised(r) && (r->ticket.found_no_node || q->is_catching_up);
 }
 
-/* Calls that are spawned together race on the node. */
+/* Returns whether the call runs while the client's later calls wait, because calls that start together race on the
+ * node. A client that is near its in-flight limit cannot afford that wait. */
 static bool runs_alone(const struct client_queue *q, const struct request *r)
 {
     return catches_up(q, r) && !uses_half_its_limit(r);
@@ -267,7 +274,8 @@ static void note_race(struct client_queue *q, struct request *r)
     r->ticket.races_in = q;
 }
 
-/* A call that has run alone for a whole period races with nothing. */
+/* Takes the call out of the queue, so that later calls stop waiting for it. It then counts as racing with them, unless
+ * it has already been running for a whole period. */
 static void end_turn(struct client_queue *q, struct request *r)
 {
     bool has_run_for_long = r->tries.is_running && now_us(q) >= r->tries.called_us + PERIOD_US;
@@ -293,7 +301,8 @@ static void begin_period(struct client_queue *q)
     q->length = count_acknowledged(q);
 }
 
-/* A client whose calls come faster than they end would never catch up, and neither would one whose call hangs. */
+/* At the end of a period, begins another only if the queue has shrunk. A client whose calls arrive faster than they
+ * end, or whose call hangs, would otherwise never catch up. */
 static void check_progress(struct client_queue *q)
 {
     if (q->length == 0 || now_us(q) < q->until_us)
@@ -304,8 +313,8 @@ static void check_progress(struct client_queue *q)
         q->length = 0;
 }
 
-/* A call whose client awaits the answer waits for one period. It is then refused, unless the queue lets all calls go.
- */
+/* A call whose client is waiting for the answer is held for one period at most. If the queue is then still catching up,
+ * the call is woken in order to be refused. Otherwise the next pass sends it. */
 static void on_held_too_long(struct timer *t)
 {
     struct request *r = waiter_of_timer(t);
@@ -337,7 +346,8 @@ static bool is_read_only(const struct request *r)
     return o->is_read_only && o->is_read_only(o->service_ctx, r->fc);
 }
 
-/* Catching up keeps an old write from replacing a later one, which cannot happen to a read. */
+/* Returns whether the call may overtake the calls that are catching up. Their order matters so that an old write does
+ * not overwrite a newer one. A read-only call cannot cause that, so it need not wait. */
 static bool passes_backlog(const struct client_queue *q, const struct request *r)
 {
     bool has_backlog = q->backlog > 0 || q->is_catching_up;
@@ -384,7 +394,7 @@ void client_queue_note_sent(struct request *r)
 
 /* ---- passes ---- */
 
-/* Returns whether another pass begins. A queue without waiting or racing calls is freed. */
+/* Ends a pass, and returns whether another one begins. Frees the queue if it has no waiting or racing calls left. */
 static bool end_pass(struct client_queue *q)
 {
     if (list_empty(&q->calls) && q->racing == 0) {
@@ -399,7 +409,7 @@ static bool end_pass(struct client_queue *q)
     return goes_on;
 }
 
-/* Takes one step. Returns whether the queue has another to take. */
+/* Handles the call at the cursor. Returns whether the queue has more to do right now. */
 static bool advance(struct client_queue *q)
 {
     if (q->cursor == &q->calls)
@@ -415,7 +425,7 @@ static bool advance(struct client_queue *q)
     return true;
 }
 
-/* The clients take turns, one step each. */
+/* The clients are served round-robin, one step each, so that a long queue cannot delay the others. */
 bool client_queues_serve(struct gateway *gw)
 {
     struct list *due = &gw->node_queues.due_clients;

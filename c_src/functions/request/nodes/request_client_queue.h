@@ -1,43 +1,53 @@
 /*
- * request_client_queue.h: one client's part of a service's queue (E-174, E-175). It keeps the client's calls in their
- * order from the time that one of them has waited for a node. A client is the user, or else the connection.
+ * request_client_queue.h: keeps one client's calls to one service in order, once one of them has had to wait for a node
+ * (E-174, E-175). A client is the user, or the connection if there is no user.
+ *
+ * Calls that are sent together run concurrently on the node. So acknowledged calls that have waited through an outage
+ * "catch up": each is sent only when the previous one has ended.
  */
 #ifndef BEAMGATE_REQUEST_CLIENT_QUEUE_H
 #define BEAMGATE_REQUEST_CLIENT_QUEUE_H
 
 #include "../record/request_record.h"
 
-/* Makes the client's later calls wait until this one is sent. Returns false without memory, or without a client. */
+/* Adds the call to its client's queue, so that the client's later calls wait until this one has been sent. Returns
+ * false without memory, or if the client has gone. */
 bool client_queue_join(struct request *r);
-/* Joins with an acknowledged call that has found no node, for whose end the later calls wait. */
+/* Like client_queue_join(), for an acknowledged call that has found no node. The client's later calls wait until this
+ * one has ended, and not only until it is sent. */
 bool client_queue_join_to_catch_up(struct request *r);
-/* Says for an acknowledged call in a queue whether the later calls wait for its end. */
+/* Sets whether the client's later calls must wait until this acknowledged call has ended. The call must be in a
+ * queue. */
 void client_queue_set_catches_up(struct request *r, bool must_catch_up);
-/* Lets an acknowledged call without a node wait until its next look for a node, and until_us at most; request.go_on
- * follows. Returns false without memory. */
+/* Makes an acknowledged call that has no node wait. request.go_on is called when it should look for a node again, and
+ * at until_us at the latest. Returns false without memory. */
 bool client_queue_park(struct request *r, enum awaited what, uint64_t until_us) MUST_CHECK;
 /* Takes a call out of its queue, if it is in one. */
 void client_queue_leave(struct request *r);
-/* The same for a call that has ended, which holds up no later call from now on. */
+/* Like client_queue_leave(), for a call that has ended. From now on it delays no later call. */
 void client_queue_note_end(struct request *r);
 
-/* For a call that has found a node: lets it wait if earlier calls of its client may have to go first, and returns
- * whether it does. request.go_on follows. */
+/* Call this when a call has found a node. If earlier calls of its client may have to go first, makes the call wait and
+ * returns true; request.go_on resumes it. */
 bool client_queue_wait_for_earlier(struct request *r) MUST_CHECK;
-/* Notes that a call in a queue has been sent. */
+/* Call this when a call that is in a client's queue has been sent to a node. */
 void client_queue_note_sent(struct request *r);
-/* Returns whether an earlier call of the request's client and service has found no node, and has not ended. */
+/* Returns whether an earlier call of the same client to the same service has had to wait for a node, and has not ended
+ * yet. */
 bool client_queue_has_backlog(const struct request *r);
-/* Returns whether a call cannot wait for its client's earlier calls any longer, although they have not ended. */
+/* Returns whether sending this call now would overtake earlier calls of its client that have not ended, and for which
+ * it cannot wait any longer. */
 bool client_queue_would_overtake(const struct request *r);
 
-/* Lets all waiting calls look for a node again. is_event tells that what they have seen so far is outdated. */
+/* Makes all waiting calls look for a node again. is_event says that the nodes have changed, so that even a call which
+ * has just looked must look again. */
 void client_queues_look_again(struct gateway *gw, bool is_event);
-/* Wakes each waiting call by that time at the latest. */
+/* Moves the deadline of each call that waits for a node to until_us, unless it is earlier already. */
 void client_queues_limit_waits(struct gateway *gw, uint64_t until_us);
-/* Wakes the calls whose turn it is, as many as one turn of the loop allows. Returns whether more are due. */
+/* Wakes the calls whose turn has come, up to a limit for each iteration of the event loop. Returns whether more work is
+ * left. */
 bool client_queues_serve(struct gateway *gw);
-/* Frees the queues, after their requests. */
+/* Frees the queues. Their requests must have been freed before. */
 void client_queues_fini(struct gateway *gw);
 
 #endif

@@ -21,7 +21,9 @@ bool keyed_is_unknown(const struct request *r, struct slice node)
     return unknown_nodes_has(&gw->unknown, service_of(r), node);
 }
 
-/* A node's offer may lengthen a list, and has a nodes function asked again. For a sibling it may have done so. */
+/* Returns whether the unknown node may be added to the function's list once its offer arrives. An offer can extend a
+ * list, or cause the nodes function to be asked again. If another worker already has the offer, that may have happened
+ * there. */
 static bool may_join(const struct request *r, const struct fun_config *fc, struct slice node)
 {
     return fun_config_names_connected(fc) || offer_seen_only_by_sibling(&r->gw->unknown, service_of(r), node);
@@ -60,7 +62,8 @@ struct node_list *keyed_with_unlisted(const struct request *r, const struct fun_
     return NULL;
 }
 
-/* Only the one node of [node()], or a mixture of releases, has a lead that another node could take. */
+/* Returns the request's service if an unknown node could take over its calls, and otherwise NULL. That is possible only
+ * for a function with a single node, or while several releases are running. */
 static const struct offer_service *service_with_lead(const struct request *r)
 {
     const struct offer_service *s = service_of(r);
@@ -123,15 +126,18 @@ static struct failure refusal_for(const struct request *r, const struct node_lis
                             .words = is_locked ? "another worker hangs in shared memory" : key_wait_words(reason)};
 }
 
-/* No node is unknown for long, so an acknowledged call needs no deadline: it only looks again. */
+/* An acknowledged call is never refused here. A node stays unknown for only a few seconds, so the call simply looks
+ * again afterwards. */
 bool keyed_wait(struct request *r, struct failure *refusal)
 {
     uint64_t now_us = r->gw->o.timers->now_us;
     struct node_list *awaited = awaited_nodes(r);
     route_limit_wait(&r->route, nodes_deadline_us(r));
     uint64_t until_us = request_is_promised(r) ? now_us + UNKNOWN_US : r->route.search.deadline_us;
-    route_look_at(&r->route, 0, 0); /* Its answers may be outdated afterwards. */
-    r->link_until_us = 0;           /* The node will be asked for the function's module first. */
+    /* Restart the search: the nodes functions' answers may be outdated after the wait. */
+    route_look_at(&r->route, 0, 0);
+    /* Allow a fresh wait for a link, because the new node is first asked whether it has the module. */
+    r->link_until_us = 0;
     bool waits = now_us < until_us && node_queue_wait_for_key(r, awaited, until_us);
     if (!waits)
         *refusal = refusal_for(r, awaited);
@@ -150,7 +156,8 @@ static void look_for_other_gateway(struct gateway *gw)
                     log_text(other), "set requests.max_sticky to 0 on all gateways, which then choose alike");
 }
 
-/* Returns whether that is a change. */
+/* Records whether the keyed calls for the node `home` go to a substitute. Returns whether that differs from what was
+ * recorded before. */
 static bool set_passed_over(struct keyed_log *k, const struct fun_config *fc, struct slice home, bool is_passed_over)
 {
     uint64_t id = hash_bytes(home.ptr, home.len) + 3 * hash_bytes(fc->service.ptr, fc->service.len);
@@ -164,7 +171,8 @@ static bool set_passed_over(struct keyed_log *k, const struct fun_config *fc, st
     else if (k->count < ARRAY_SIZE(k->passed_over))
         k->passed_over[k->count++] = id;
     else
-        k->passed_over[id % ARRAY_SIZE(k->passed_over)] = id; /* Most of so many have gone for good. */
+        /* The table is full, so overwrite an entry. With so many, most belong to nodes that are gone for good. */
+        k->passed_over[id % ARRAY_SIZE(k->passed_over)] = id;
     return true;
 }
 

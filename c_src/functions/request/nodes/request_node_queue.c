@@ -1,8 +1,9 @@
 /*
- * request_node_queue.c: see request_node_queue.h. A long queue takes several turns of the loop. Meanwhile the service's
- * new calls join its end, so that none overtakes a call whose wait is over.
+ * request_node_queue.c: see request_node_queue.h. Waking a long queue takes several iterations of the event loop.
+ * Meanwhile the service's new calls join the end of the queue, so that they do not overtake calls whose wait is over.
  *
- * Invariant: both lists of a queue are in the order of arrival, and all of `looked` came before all of `due`.
+ * Invariant: both lists of a queue are in the order of arrival, and all calls in `looked` arrived before all calls in
+ * `due`.
  */
 #include "request_node_queue.h"
 
@@ -12,16 +13,16 @@
 #include "request_client_queue.h"
 #include "request_node_timer.h"
 
-enum { STOP_US = 2000000 /* the time that a stop gives to calls without a node */ };
+enum { STOP_US = 2000000 /* how long a shutdown lets calls without a node go on waiting */ };
 
 struct service_queue {
     struct list all; /* entry in node_queues.services */
     struct slice service;
     struct list looked;        /* requests that have looked for their node since the last event, by wait.link */
-    struct list due;           /* the others */
+    struct list due;           /* requests that have yet to look again */
     uint32_t newcomers;        /* requests that have joined `due` since the queue was last served */
-    struct node_list *awaited; /* the nodes for which those of `looked` wait; NULL: none */
-    bool awaits_records;       /* whether they also wait for the lock of the sticky values */
+    struct node_list *awaited; /* the unknown nodes that the requests in `looked` wait for; NULL: none */
+    bool awaits_records;       /* whether they also wait for another worker to unlock the table of sticky values */
 };
 
 /* ---- the queue of one service ---- */
@@ -79,7 +80,7 @@ static void make_all_due(struct service_queue *q)
     q->awaits_records = false;
 }
 
-/* ---- the nodes that it waits for ---- */
+/* ---- the nodes that a queue waits for ---- */
 
 static void add_awaited(struct service_queue *q, const struct node_list *unknown)
 {
@@ -104,7 +105,8 @@ static bool has_ended_wait(const struct gateway *gw, const struct service_queue 
 
 /* ---- waiting ---- */
 
-/* The call may have to wait for its node's first answers, and its client's later calls must not pass it there. */
+/* Resumes a waiting call. It first joins its client's queue, because it may have to wait again for the new node's first
+ * answers, and the client's later calls must not overtake it meanwhile. */
 static void wake(struct request *r)
 {
     wait_end(r);
@@ -125,14 +127,15 @@ bool node_queue_wait_for_key(struct request *r, const struct node_list *unknown,
     q = q ? q : add(r);
     if (!q || !wait_until(r, AWAITS_UNKNOWN_NODE, NULL, until_us, on_deadline))
         return false;
-    client_queue_leave(r); /* Its client's calls for other nodes go on meanwhile. */
+    client_queue_leave(r); /* The client's calls for other nodes need not wait for this one. */
     insert(q, r);
     add_awaited(q, unknown);
     q->awaits_records = q->awaits_records || sticky_records_are_locked(r->gw->sticky);
     return true;
 }
 
-/* No event tells that the time of an unknown node is over, so the later call asks. */
+/* No event signals that the waiting period for an unknown node has run out. So a later call checks for that here, and
+ * wakes the earlier calls before it goes on. */
 bool node_queue_wait_for_earlier(struct request *r)
 {
     struct service_queue *q = find(r);
@@ -148,7 +151,8 @@ bool node_queue_wait_for_earlier(struct request *r)
 
 /* ---- serving ---- */
 
-/* Serving the newcomers on top lets a queue become shorter, however many calls arrive in a turn. */
+/* Wakes a batch of keyed calls, and returns whether more are due. The batch grows by the number of newly arrived calls,
+ * so that the queue shrinks however fast calls arrive. */
 static bool serve_keyed(struct gateway *gw)
 {
     uint32_t left = NODE_QUEUE_TURN_CALLS;
@@ -191,7 +195,8 @@ static void serve(struct gateway *gw)
         timer_disarm(gw->o.timers, &all->timer);
 }
 
-/* Without an event, a queue that is being served is left to finish. */
+/* Marks the waiting calls as due to look for a node again. Unless the nodes have changed (is_event), a queue that is
+ * still working through its due calls is not restarted. */
 static void look_again(struct gateway *gw, bool is_event)
 {
     list_each (q, struct service_queue, all, &gw->node_queues.services)
@@ -200,7 +205,7 @@ static void look_again(struct gateway *gw, bool is_event)
     client_queues_look_again(gw, is_event);
 }
 
-/* A nodes function can change its answer without an event. */
+/* The waiting calls also look again periodically, because a nodes function can change its answer without any event. */
 static void on_timer(struct timer *t)
 {
     struct gateway *gw = container_of(t, struct gateway, node_queues.timer);

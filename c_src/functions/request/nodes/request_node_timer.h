@@ -4,16 +4,16 @@
 
 #include "../record/request_record.h"
 
-/* The most calls of one kind that look for a node in one turn of the loop. */
+/* The most calls of each kind of queue that are woken in one iteration of the event loop. */
 enum { NODE_QUEUE_TURN_CALLS = 256 };
 
-/* Returns whether any call waits for a node, or has done so a moment ago. */
+/* Returns whether any call is waiting for a node, or was until a moment ago. */
 static inline bool node_timer_runs(const struct gateway *gw)
 {
     return timer_armed(&gw->node_queues.timer);
 }
 
-/* Starts the timer for a new queue. Returns false without memory. */
+/* Starts the timer, unless it is running. Call this before creating a queue. Returns false without memory. */
 static inline bool node_timer_start(struct gateway *gw)
 {
     struct node_queues *all = &gw->node_queues;
@@ -23,7 +23,8 @@ static inline bool node_timer_start(struct gateway *gw)
     return timer_arm(gw->o.timers, &all->timer, all->next_look_us) == BG_OK;
 }
 
-/* Has the queues served in the next turn of the loop. The timer must run, so this needs no memory. */
+/* Makes the timer fire in the next iteration of the event loop. The timer must be running, so this cannot run out of
+ * memory. */
 static inline void node_timer_hasten(struct gateway *gw)
 {
     (void)timer_arm_in(gw->o.timers, &gw->node_queues.timer, 0);

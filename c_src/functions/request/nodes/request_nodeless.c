@@ -29,7 +29,8 @@ bool nodeless_has_become_stream(const struct request *r)
 
 /* ---- the wait ---- */
 
-/* A dead service must not take the room that sound ones need. A call that was queued has its room already. */
+/* Returns whether there is enough capacity to let the call wait. Calls for a dead service must not use up what healthy
+ * services need. A call that was queued before already has its share. */
 static bool has_room_to_wait(const struct request *r)
 {
     return r->tries.was_queued || share_is_ample(r);
@@ -42,7 +43,8 @@ static uint64_t deadline_us(const struct request *r, enum awaited what)
     return stop_us && stop_us < r->tries.nodeless_until_us ? stop_us : r->tries.nodeless_until_us;
 }
 
-/* The first wait begins the call's 30 s, and is logged. Returns false once they are over. */
+/* Makes an acknowledged call wait for a node. Its first wait is logged, and starts its 30 s. Returns false once that
+ * time is over. */
 static bool park(struct request *r, enum awaited what, const char *words)
 {
     uint64_t now_us = r->gw->o.timers->now_us;
@@ -56,8 +58,8 @@ static bool park(struct request *r, enum awaited what, const char *words)
     return true;
 }
 
-/* A client that has only just asked, and hears the answer, is refused at once. A node that is there and lacks the
- * function is no reason to begin the wait. */
+/* Returns whether a call may begin to wait for a node. A call that has just arrived does not wait if its client would
+ * receive the error, because the client can retry. Nor does it wait if a connected node lacks the function. */
 static bool may_begin_wait(const struct request *r)
 {
     bool is_told_at_once = answer_is_heard(r) && !r->tries.was_queued;
@@ -106,7 +108,8 @@ static bool boots(const struct request *r, struct slice node)
     return !call_node_ready(call, node) && call_node_state(call, node).is_booting;
 }
 
-/* Returns whether a call has waited for more than the reset of a link, which must not slow a busy client. */
+/* Returns whether the call has waited through a real outage, such as a restart of the node. After a mere reconnect the
+ * calls need not catch up one at a time, which would slow down a busy client. */
 static bool has_met_outage(const struct request *r, struct slice node)
 {
     uint64_t now_us = r->gw->o.timers->now_us, closed_us = r->gw->node_queues.closed_us;
@@ -117,7 +120,9 @@ static bool has_met_outage(const struct request *r, struct slice node)
     return has_restarted || has_waited_long;
 }
 
-/* Most nodes that have not told their status have started long ago, and their calls have nothing to catch up. */
+/* Makes the call wait for a node that may be booting, and returns whether it waits. A node that has not reported its
+ * status yet has usually been running for long. So the call first waits only for that status, without making its client
+ * catch up. */
 static bool wait_for_boot(struct request *r, struct slice node)
 {
     const struct node_state state = call_node_state(&r->gw->o.call, node);
@@ -141,8 +146,9 @@ bool nodeless_would_wait(const struct request *r)
     return !r->fc->is_native && (!has_usable_node(r) || boots(r, call_node_name(r, 0)) || client_queue_has_backlog(r));
 }
 
-/* The caller's next request may go to another worker or gateway, so only the caller can keep its order. A wait for a
- * place has no time limit, and is acknowledged as at any other time. */
+/* A caller's next request may reach another worker or gateway, so only the caller can keep its requests in order.
+ * Delaying the acknowledgement makes it do so. A call that waits for a slot is acknowledged as usual, because that wait
+ * has no time limit. */
 bool gateway_defer_ack(struct request_list *waiting)
 {
     if (list_empty(&waiting->head))
@@ -156,14 +162,14 @@ bool gateway_defer_ack(struct request_list *waiting)
     return waiting->is_accepted && !awaits_place;
 }
 
-/* A caller by HTTP or MCP gets its acknowledgement once the call is sent or queued, so its call counts as having one.
- */
+/* Returns whether the call is an accepted async or none call. An HTTP or MCP caller is told only once its call is sent
+ * or queued, but here that call already counts as acknowledged. */
 static bool is_fire_and_forget(const struct request *r)
 {
     return r->progress.is_acknowledged && request_response_type(r) != RESPONSE_STREAM;
 }
 
-/* Candidates come in the order of their rank, so a call reaches a node that boots only for want of a better one. */
+/* The candidates are sorted by rank, so if this node is booting, the call has no better one. */
 enum clearance nodeless_clear_slowly(struct request *r, struct slice node)
 {
     bool is_past_waiting = request_is_promised(r) ? r->tries.this_round.has_run : r->tries.may_have_run;

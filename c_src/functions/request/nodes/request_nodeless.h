@@ -1,4 +1,7 @@
-/* request_nodeless.h: which calls wait while their nodes are away or boot, and for how long (E-175, E-216). */
+/*
+ * request_nodeless.h: decides which calls wait while their nodes are down or still booting, and for how long (E-175,
+ * E-216).
+ */
 #ifndef BEAMGATE_REQUEST_NODELESS_H
 #define BEAMGATE_REQUEST_NODELESS_H
 
@@ -6,33 +9,39 @@
 
 enum clearance {
     CLEARANCE_GIVEN,
-    CLEARANCE_WAITS,  /* request.go_on follows. */
-    CLEARANCE_REFUSED /* The call ends with nodeless_backlog_first. */
+    CLEARANCE_WAITS,  /* The call waits, and request.go_on resumes it. */
+    CLEARANCE_REFUSED /* The caller must fail the call with nodeless_backlog_first. */
 };
 
 extern const struct failure nodeless_backlog_first;
 
-/* Does the work of nodeless_clear(). */
+/* The slow path of nodeless_clear(). */
 enum clearance nodeless_clear_slowly(struct request *r, struct slice node);
 
-/* Decides whether the call is sent to this node now, and lets it wait otherwise. */
+/* Decides whether the call may be sent to this node now. If not, the call either waits or is to be refused. */
 static inline enum clearance nodeless_clear(struct request *r, struct slice node)
 {
     bool may_wait = r->progress.is_acknowledged || node_timer_runs(r->gw);
     return may_wait ? nodeless_clear_slowly(r, node) : CLEARANCE_GIVEN;
 }
 
-/* Lets an acknowledged call wait that no node has taken, and returns whether it does. request.go_on follows. */
+/* Call this when no node has taken a call. If the call is acknowledged and may wait for a node, makes it wait and
+ * returns true; request.go_on resumes it. */
 bool nodeless_wait(struct request *r) MUST_CHECK;
-/* Notes that a call has begun to wait for a link or an offer, since no node has taken it. */
+/* Call this when a call begins to wait for a node's connection or offer. If it is acknowledged and has no usable node,
+ * its client's later calls queue up behind it. */
 void nodeless_note_link_wait(struct request *r);
-/* Notes that a call waits on for a node that is about to come, although its time for a link is over. */
+/* Call this when a call keeps waiting for a node that is about to appear, although its normal time for a connection is
+ * over. If it is acknowledged, its client's later calls wait for its end. */
 void nodeless_note_late_link(struct request *r);
-/* Returns whether a call that is not acknowledged yet would have to wait for a boot, and finds no room for that. */
+/* Returns whether a call that is not acknowledged yet would have to wait for a booting node, while too much capacity is
+ * in use to let it wait. */
 bool nodeless_lacks_room(const struct request *r);
-/* Returns whether such a call would wait for a node, for its boot, or for its client's earlier calls. */
+/* Returns whether the call would have to wait: for a usable node, for a node's boot, or for its client's earlier
+ * calls. */
 bool nodeless_would_wait(const struct request *r);
-/* Returns whether the function of an acknowledged call is a stream by now, which cannot take it. */
+/* Returns whether the function of an acknowledged async or none call has meanwhile been redefined as a stream. The call
+ * can then no longer be run. */
 bool nodeless_has_become_stream(const struct request *r);
 
 #endif

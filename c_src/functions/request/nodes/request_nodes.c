@@ -1,4 +1,4 @@
-/* request_nodes.c: gives route_decide() the facts of a request, and does what it says. */
+/* request_nodes.c: see request_nodes.h. Collects the facts for route_decide(), and carries out its decision. */
 #include "request_nodes.h"
 
 #include "../checks/request_code.h"
@@ -9,7 +9,7 @@ enum { ACKNOWLEDGED_WAIT_MS = 30000 };
 
 static const struct failure no_memory = {.ending = ENDING_REFUSED, .what = "no memory for the nodes of a request"};
 
-/* ---- the gateway's parts ---- */
+/* ---- the gateway's routing state ---- */
 
 static struct slice code_node(void *gateway, const struct mfa *function)
 {
@@ -89,9 +89,10 @@ const struct slice *gateway_known_nodes(struct gateway *gw, const struct fun_con
     return l ? l->name : NULL;
 }
 
-/* ---- asking ---- */
+/* ---- calling nodes functions ---- */
 
-/* With one release, the answer is the same as while all nodes agree. */
+/* Returns the cache key for source i. A single release uses ANY_RELEASE, and so shares the answer that is cached while
+ * all nodes run the same release. */
 static uint64_t release_to_ask(const struct nodes_sources *sources, uint32_t i)
 {
     return sources->count > 1 ? sources->each[i].release : ANY_RELEASE;
@@ -102,7 +103,7 @@ static struct nodes_state state_of(struct gateway *gw, const struct nodes_source
     return nodes_cache_state(&gw->nodes, sources->each[i].fc, release_to_ask(sources, i));
 }
 
-/* The order of the releases does not count. */
+/* Returns a number that identifies this set of releases, whatever their order. */
 static uint64_t subject_of(const struct nodes_sources *sources)
 {
     uint64_t sum = 1;
@@ -131,7 +132,8 @@ static struct failure why_no_nodes(const struct request *r, const struct nodes_s
                             .reason = has_failed ? state->reason : SLICE_NONE};
 }
 
-/* Returns any verdict but ROUTE_ASK. */
+/* Starts each call of a nodes function that route_decide() asks for, and returns its first decision other than
+ * ROUTE_ASK. */
 static struct route_decision ask_and_decide(struct request *r, const struct nodes_sources *sources,
                                             enum route_need need, bool *is_connecting)
 {
@@ -176,7 +178,8 @@ enum step nodes_ask(struct request *r, const struct nodes_sources *sources, enum
         return STEP_AGAIN;
     if (d.verdict == ROUTE_REFUSE) {
         *f = why_no_nodes(r, &state);
-        f->ending = sources->count > 1 ? ENDING_REFUSED : f->ending; /* Another release may answer next time. */
+        /* With several releases, let the client retry: another release may answer next time. */
+        f->ending = sources->count > 1 ? ENDING_REFUSED : f->ending;
         return STEP_FAILED;
     }
     route_set_nodes(&r->route, NULL);
@@ -220,8 +223,9 @@ bool nodes_call_function(const struct nodes_sources *sources)
     return false;
 }
 
-/* What was asked while the nodes agreed stands in for the oldest release's answer, or if no release has answered. The
- * answers are held, since making a list of our own may make the cache forget them. Returns how many they are. */
+/* Collects the cached answer of each release, and returns how many there are. The answer from the time when all nodes
+ * ran one release is used if the oldest release has none, or if no release has any. Each answer gets a reference,
+ * because looking up a later one may evict it from the cache. */
 static uint32_t hold_answers(struct gateway *gw, const struct nodes_sources *sources, struct node_list **answers)
 {
     uint32_t count = 0;

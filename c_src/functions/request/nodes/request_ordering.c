@@ -6,12 +6,13 @@
 #include "request_nodes.h"
 #include "request_silence.h"
 
-/* One ordering under way. */
+/* The state of one call of ordering_apply(). */
 struct sorter {
     struct request *r;
     const struct ordering *o;
-    unsigned lowest;  /* cost of a first choice */
-    bool has_unknown; /* whether the call has a key, and a node that may be better than the known ones */
+    unsigned lowest; /* the lowest cost among the nodes; a first choice must not exceed it */
+    /* Whether the call has a key, and a node that has not been heard from may be better than the known ones. */
+    bool has_unknown;
 };
 
 void ordering_read_key(struct request *r, const struct asked *a, struct fun_config *fc, struct slice args)
@@ -37,7 +38,8 @@ static unsigned cost_of(const struct sorter *s, struct slice node)
     return s->o->cost ? s->o->cost(s->o->ctx, node) : silence_node_rank(s->r, node);
 }
 
-/* A node that is away would keep a sticky value, so it is no choice while an unknown one may be there. */
+/* Returns whether the node is among the best. While an unknown node may still turn up, a node that is down never is,
+ * because a sticky value that is assigned to it would stay there. */
 static bool is_first_choice(void *sorter, struct slice node)
 {
     const struct sorter *s = sorter;
@@ -80,8 +82,8 @@ static struct node_order sort(struct sorter *s, const struct slice *nodes, uint3
     return result;
 }
 
-/* E-171: returns whether the key might fall on another node once the unknown ones are in its list. One more node
- * changes the place of every hash. */
+/* Returns whether the call must wait, because its key might map to another node once the unknown nodes are added to the
+ * list (E-171). For a hash that is always so, because one more node changes the mapping of all keys. */
 static bool awaits_unlisted_node(struct sorter *s)
 {
     uint16_t order[CANDIDATES_MAX];
@@ -106,7 +108,7 @@ enum choice_doubt ordering_apply(struct request *r, const struct ordering *o)
         if (awaits_unlisted_node(&s))
             return CHOICE_AWAITS_NODE;
     }
-    if (count <= 1) { /* nothing to choose, and no turn of anybody's (E-166) */
+    if (count <= 1) { /* There is nothing to choose, and the round robin does not advance (E-166). */
         bool is_recorded = count == 1 && r->route.key.keeps_state && r->route.key.mode == CHOOSE_STICKY;
         enum choice_doubt doubt = is_recorded ? sort(&s, nodes, count, order).doubt : CHOICE_SURE;
         route_set_candidates(&r->route, order, count);
@@ -118,7 +120,8 @@ enum choice_doubt ordering_apply(struct request *r, const struct ordering *o)
     route_set_candidates(&r->route, order, result.count);
     if (r->route.key.keeps_state)
         route_set_home(&r->route, result.home);
-    if (result.doubt == CHOICE_AWAITS_NODE) /* A node that is named for the first time has had no event. */
+    /* If this is the first mention of the node, nothing has started a connection to it yet. */
+    if (result.doubt == CHOICE_AWAITS_NODE)
         keyed_look_for_nodes(r, o->fc);
     return result.doubt;
 }

@@ -1,6 +1,6 @@
 /*
- * request_refresh.c: see request_refresh.h. The call keeps the FunConfig that has checked it. While the nodes of its
- * service offer different ones, it also keeps to the candidates that it has.
+ * request_refresh.c: see request_refresh.h. The call keeps the FunConfig with which it has passed its checks. While the
+ * nodes of its service offer different FunConfigs, it does not get new candidates either.
  */
 #include "request_refresh.h"
 
@@ -16,7 +16,7 @@ enum { COST_BARRED = NODE_RANK_AWAY + 1 };
 struct refresh {
     struct request *r;
     bool may_add_nodes;
-    struct slice former[CANDIDATES_MAX]; /* the request's candidates so far */
+    struct slice former[CANDIDATES_MAX]; /* the request's candidates before the refresh */
     uint32_t former_count;
 };
 
@@ -25,7 +25,8 @@ static const struct offer_service *service_of(const struct request *r)
     return r->gw->o.offers ? map_get(&r->gw->o.offers->services, r->fc->service) : NULL;
 }
 
-/* Returns the stored FunConfig if it differs from the request's in its list at most, or NULL. */
+/* Returns the function's current FunConfig from the config_db if it equals the request's, apart from the list of nodes.
+ * Otherwise returns NULL. */
 static struct fun_config *same_config(const struct request *r)
 {
     struct fun_config *fc = NULL;
@@ -34,8 +35,8 @@ static struct fun_config *same_config(const struct request *r)
     return fc == r->fc || (fc->digest && fc->digest == r->fc->digest) ? fc : NULL;
 }
 
-/* Returns a newer answer of the nodes function, or NULL. A waiting call may be the only one left to ask that function.
- */
+/* Returns a cached answer of the nodes function that is newer than the request's list, or NULL. If the cache is stale,
+ * it also calls the function again, because there may be no new request that would do so. */
 static struct node_list *newer_answer(const struct request *r, struct fun_config *fc)
 {
     struct gateway *gw = r->gw;
@@ -49,7 +50,8 @@ static struct node_list *newer_answer(const struct request *r, struct fun_config
     return l;
 }
 
-/* Gives the request the present nodes of its FunConfig. Returns false if that is not stored any more. */
+/* Updates the request's list to the current nodes of its FunConfig. Returns false if the FunConfig has been replaced or
+ * removed. */
 static bool take_present_nodes(struct request *r)
 {
     struct fun_config *fc = same_config(r);
@@ -61,7 +63,8 @@ static bool take_present_nodes(struct request *r)
         return true;
     }
     route_set_nodes(&r->route, l);
-    route_set_mixed(&r->route); /* Nobody has checked that they all offer the function. */
+    /* The new nodes have not been checked for an offer of the function, so each is checked before it is called. */
+    route_set_mixed(&r->route);
     return true;
 }
 
@@ -96,8 +99,9 @@ static void drop_barred(const struct refresh *f)
     route_set_candidates(&r->route, kept, count);
 }
 
-/* An old list may lack the node that a sticky value has got meanwhile, so a request that keeps one replaces no record.
- */
+/* Sorts the request's nodes again, and returns false if a keyed call must wait. If the request has to keep its old
+ * list, the list is marked as partial. It may lack the node that a sticky value has been given meanwhile, and that
+ * assignment must not be overwritten. */
 static bool order_anew(struct request *r)
 {
     const struct offer_service *s = service_of(r);
@@ -120,7 +124,8 @@ bool choice_refresh(struct request *r)
 {
     const struct node_key *key = &r->route.key;
     bool is_retry = r->tries.may_have_run || (r->tries.round > 0 && !key->keeps_state);
-    bool has_other_mode = key->mode != r->fc->choose_node_mode; /* of a hook, or of another release */
+    /* The mode differs if a hook or another release has replaced the FunConfig. */
+    bool has_other_mode = key->mode != r->fc->choose_node_mode;
     if (!r->tries.may_have_run && keyed_look_for_lead(r) && keyed_awaits_lead(r))
         return false;
     if (pin_holds(r))

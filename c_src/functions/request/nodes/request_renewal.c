@@ -7,7 +7,7 @@
 #include "../request_hook.h"
 #include "request_nodes.h"
 
-/* What the call had before. */
+/* What the call had before the renewal, so that it can be restored. */
 struct renewal {
     struct fun_config *fc;
     struct request_hook hook;
@@ -75,7 +75,8 @@ static bool has_same_config(const struct request *r)
     return r->fc == old->fc || hook_config_digest(r->fc) == checked;
 }
 
-/* Acts as if the hook had given its answer again. Returns false without memory. */
+/* Applies the before hook's saved answer to the renewed call, without running the hook again. Returns false without
+ * memory. */
 static bool repeat_answer(struct request *r)
 {
     const struct renewal *old = r->renewal;
@@ -86,7 +87,8 @@ static bool repeat_answer(struct request *r)
         return true;
     if (!route_keep_nodes(&r->route, r->fc))
         return false;
-    /* That FunConfig is this call's alone, and now stands for the one that the new nodes offer. */
+    /* The FunConfig that the hook returned belongs to this call alone, so it can be changed. Give it the digest of the
+     * FunConfig that the new nodes offer. */
     old->fc->digest = old->fc->digest ? r->fc->digest : 0;
     old->fc->hooked_digest = old->fc->hooked_digest ? r->fc->digest : 0;
     take_old_config(r);

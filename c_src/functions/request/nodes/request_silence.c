@@ -7,7 +7,8 @@
 #include "request_nodes.h"
 #include "request_releases.h"
 
-/* Silence is reported twice a second. This long after the last report, calls cease to ask for their nodes' states. */
+/* A silent node is reported twice a second. When no report has come for this long, calls stop checking their nodes for
+ * silence. */
 enum { REPORT_LASTS_US = 2 * 1000 * 1000 };
 
 static bool serves_live_result(const struct request *r)
@@ -15,14 +16,16 @@ static bool serves_live_result(const struct request *r)
     return live_is_twin(r) || live_is_background_call(r);
 }
 
-/* A call with a key stays, since its state is on that node. A function with [node()] has only one candidate. */
+/* A call with a hash or sticky key stays on the silent node, because its state is there. A `nodes: [node()]` function
+ * needs no such rule, since it has only one candidate. */
 bool silence_deters(const struct request *r, struct slice node)
 {
     const bool may_move = !r->route.key.keeps_state && (is_on(r->gw->o.set.protect_calls) || serves_live_result(r));
     return may_move && call_node_state(&r->gw->o.call, node).is_silent;
 }
 
-/* A node that Mix runs counts as starting for its whole first minute. */
+/* Returns whether a node of this rank can take over work. Starting nodes are included, because a node that is run by
+ * Mix counts as starting for its whole first minute. */
 static bool takes_work(enum node_rank rank)
 {
     return rank <= NODE_RANK_STARTING;
@@ -36,7 +39,9 @@ static bool has_ready_candidate(const struct request *r)
     return false;
 }
 
-/* An application's nodes function may never name this node. The twin would then return, and be evicted again. */
+/* Returns whether the offer is certain to run on the node that made it. With an application's own nodes function that
+ * is unknown: the function may never return this node, and the change stream would then come back to the silent node
+ * and be ended again and again. */
 static bool may_run_on_its_node(const struct offer_candidate *c)
 {
     const struct fun_config *fc = c->definition->fc;
@@ -45,7 +50,8 @@ static bool may_run_on_its_node(const struct offer_candidate *c)
     return fc->nodes_kind == NODES_MFA && fun_config_names_connected(fc);
 }
 
-/* A twin may be older than the nodes that could take it. */
+/* Returns whether another ready node offers the function. The request's own candidates are not enough to tell, because
+ * a long-running stream may be older than that node. */
 static bool has_ready_offer(const struct request *r, struct slice silent)
 {
     const struct offer_service *s = r->gw->o.offers ? map_get(&r->gw->o.offers->services, r->fc->service) : NULL;
@@ -59,7 +65,8 @@ static bool has_ready_offer(const struct request *r, struct slice silent)
     return false;
 }
 
-/* A background call leaves too: its client sends no other until that one has ended, and its timeout may be long. */
+/* A live result's background call is ended too, and not only its change stream. The client sends no new call until that
+ * one has ended, and its timeout may be long. */
 bool silence_evicts(const struct request *r, struct slice silent)
 {
     if (!r->fc || request_is(r, REQUEST_ABANDONED) || !slice_eq(call_node_now(r), silent))

@@ -1,9 +1,13 @@
-/* request_exception.c: tells the log what a function has raised, and has its node's Logger report it (E-209). */
+/*
+ * request_exception.c: logs the exception that a function has raised, and sends it to the function's node so that the
+ * application's Logger reports it (E-209).
+ */
 #include "../request_report.h"
 
 enum { REPORTS_PER_S = 20, REASON_BYTES_MAX = 256 * 1024, FRAME_MAX = 300 };
 
-/* Takes {Error, [{Module, Function, Arguments, Place} | _]} apart. */
+/* Parses an exit reason of the form {Error, [{Module, Function, Arguments, Location} | _]} into the error and the top
+ * stack frame. */
 static bool read_raised(struct slice reason, struct slice *error, struct slice *frame)
 {
     struct term_reader t = term_reader(reason);
@@ -15,7 +19,7 @@ static bool read_raised(struct slice reason, struct slice *error, struct slice *
     return term_read_tuple_of(&t, 4);
 }
 
-/* An exception is named by its module, and an error of Erlang by its tag. */
+/* Finds the error's name: the module of an Elixir exception, or the tag of an Erlang error. */
 static bool read_name(struct slice error, struct slice *name)
 {
     struct slice module;
@@ -52,7 +56,8 @@ bool exception_put(struct buf *out, struct slice reason)
     return true;
 }
 
-/* Each function has a rate of its own, so that one that always raises does not hide the others. */
+/* Applies the rate limits for reports. Besides the gateway's limit, each function has its own, so that one function
+ * that always raises does not crowd out the others. */
 static bool may_report(const struct request *r, uint64_t *suppressed)
 {
     struct gateway *gw = r->gw;
@@ -70,7 +75,8 @@ static bool may_report(const struct request *r, uint64_t *suppressed)
     return true;
 }
 
-/* Of a reason that is too large to send back, the exception's name is kept. */
+/* Appends the exit reason for the report. If the reason is too large to send back to the node, only the exception's
+ * name is sent. */
 static void put_reason(struct buf *out, struct slice reason)
 {
     struct slice error, frame, name;

@@ -1,4 +1,4 @@
-/* request_outcome.c: counts how requests end, for the rule of the health checks (O-162). */
+/* request_outcome.c: counts how requests end, as input for the health checks (O-162). */
 #include "../request_report.h"
 
 #include "base/outcomes.h"
@@ -11,7 +11,8 @@ static void count_on_node(const struct outcomes *all, struct slice node, uint64_
     outcome_add(all, &a, how, reason);
 }
 
-/* A function keeps its key, because this runs for every request. */
+/* Counts the outcome for all requests, for the function, and for the node. This runs for every request, so the
+ * counters' keys are computed once and cached. */
 static void count(const struct request *r, uint64_t client, enum outcome how, const char *reason)
 {
     static uint64_t request_key;
@@ -33,7 +34,8 @@ static void count(const struct request *r, uint64_t client, enum outcome how, co
         count_on_node(all, node, client, how, reason);
 }
 
-/* Counts a request whose function has not failed by what its client has got. */
+/* Counts a request whose function has not failed. It is a success unless request.verdict says that the client did not
+ * get its answer in time. */
 static void count_by_verdict(const struct request *r)
 {
     static const struct {
@@ -49,7 +51,8 @@ static void count_by_verdict(const struct request *r)
     count(r, asker_client(r->asker), verdicts[r->verdict].how, verdicts[r->verdict].reason);
 }
 
-/* Whatever has a `what` needs an operator, so it is no refusal. */
+/* Classifies a failure for the health checks. One that has a log headline (f->what) needs an operator's attention, so
+ * it counts as failed and not as merely refused. */
 static enum outcome outcome_of(const struct failure *f)
 {
     enum request_result class = failure_rows[f->kind].class;
@@ -59,7 +62,8 @@ static enum outcome outcome_of(const struct failure *f)
     return refuses && !f->what ? OUTCOME_REFUSED : OUTCOME_FAILED;
 }
 
-/* A subscription has done its work when its time is over, or that of its client's token. */
+/* Returns whether the failure is the normal end of a long-lived stream: its time is up after it has delivered
+ * something, its client's token has expired, or its client moves to another worker. */
 static bool is_end_of_subscription(const struct request *r, const struct failure *f)
 {
     const bool has_delivered = r->stream.chunks > 0;
@@ -82,21 +86,23 @@ void request_count_failure(const struct request *r, const struct failure *f)
     if (!r->fc && f->service.len)
         buf_printf(&text, " of the service %.*s", (int)f->service.len, f->service.ptr);
     buf_putc(&text, '\0');
-    /* A function may answer {:error, :pending} to all its clients by design, so its own answers cause no error. */
+    /* A function may by design return an error such as {:error, :pending} to all clients. So its own errors are counted
+     * without a client, which keeps the health checks from reporting them as an error. */
     uint64_t client = how == OUTCOME_REFUSED && f->answer != ANSWER_NONE ? 0 : asker_client(r->asker);
     count(r, client, how, buf_ok(&text) ? (const char *)text.data : "no memory");
     buf_fini(&text);
 }
 
-/* Several timeouts in a row take longer than health may wait. The client may yet get its answer, so this is no error.
- */
+/* A request with retries may time out several times before it ends, which is too late for the health checks. So each
+ * timeout counts against its node at once. It is counted without a client, because the client may still get its
+ * answer. */
 void request_count_repeated(const struct request *r, const struct failure *f)
 {
     if (f->kind == FAILURE_TIMEOUT)
         count_on_node(r->gw->o.metrics->outcomes, f->node, 0, OUTCOME_FAILED, f->what);
 }
 
-/* A client may leave a stream whenever it likes. */
+/* A client may leave a running stream at any time, so a dropped stream counts as a success. */
 void request_count_end(const struct request *r)
 {
     bool is_dropped = r->result == RESULT_DROPPED;
@@ -110,7 +116,8 @@ static uint64_t waited_us(const struct request *r)
     return r->gw->o.timers->now_us - r->since_us;
 }
 
-/* An HTTP caller waits for the result of an async function as for any other. */
+/* Returns whether the client is still waiting for the result. An HTTP caller waits even for that of an async
+ * function. */
 static bool is_awaited(const struct request *r)
 {
     return !r->progress.is_acknowledged || (r->waiting->withholds_ack && request_response_type(r) == RESPONSE_ASYNC);
