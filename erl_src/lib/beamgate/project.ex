@@ -24,6 +24,17 @@ defmodule Beamgate.Project do
         do: module
   end
 
+  @doc "Returns the functions that the modules of a namespace call, except for services. A capture is no call."
+  @spec calls_from(module()) :: [mfa()]
+  def calls_from(namespace) do
+    for file <- beams(),
+        String.starts_with?(Path.basename(file), "#{namespace}."),
+        {:ok, {_, chunks}} <- [:beam_lib.chunks(String.to_charlist(file), [:exports, :imports])],
+        {:__exposed__, 1} not in chunks[:exports],
+        call <- chunks[:imports],
+        do: call
+  end
+
   @spec beams() :: [Path.t()]
   defp beams do
     for app <- apps(),

@@ -265,3 +265,47 @@ it("F-5600, F-5605, F-5607: one command for each schema writes formatted code th
   const tested = await succeeds("test", "test");
   assert.ok(passedCount(tested) >= 17, tested);
 });
+
+it("F-7308: a wrong --only is refused before anything is written", async () => {
+  for (const only of ["list,show", "list,update", "''"])
+    assert.match(await fails(`beamgate.gen.api Notes.Task --only ${only}`), /Expected --only .* need get/);
+  assert.match(await fails("beamgate.gen.api Blog --only list"), /Expected a schema with --only/);
+  assert.ok(!fs.existsSync(path.join(cwd, "lib/shop_web/api/task_api.ex")));
+});
+
+// Replaces the modules and tests of the earlier cases by those that these commands generate, and runs the tests.
+async function generateAgain(commands, prepare) {
+  for (const name of ["lib/shop_web/api", "test/shop_web", "test/notes_test.exs", "rel/beamgate.yml"])
+    fs.rmSync(path.join(cwd, name), { recursive: true, force: true });
+  let printed = "";
+  for (const words of commands) printed += await succeeds(`beamgate.gen.api ${words}`);
+  prepare?.();
+  return { printed, tested: await succeeds("do compile --warnings-as-errors + test", "test") };
+}
+
+it("F-7306, F-7307, F-7308: a module opens no more than the application, and is tested with a stranger", async () => {
+  const page = "def show(scope, id), do: Shop.Notes.get_note!(scope, id)";
+  write(cwd, "lib/shop_web/note_controller.ex", `defmodule ShopWeb.NoteController do\n${page}\nend\n`);
+  const unchecked = "send(self(), scope.user.id) && :ets.lookup_element(:sessions, id, 2)";
+  edit(cwd, "lib/shop/notes.ex", "Store.get!(Remark, scope, id)", unchecked);
+
+  const { printed, tested } = await generateAgain(["Notes.Note", "Notes.Remark --only list,get"]);
+  assert.equal(`${printed.match(/(?<=signed in may call )[^.]+/g)}`, "list, get,list, get");
+  assert.match(text("test/shop_web/api/note_api_test.exs"), /nobody may call create or update or delete/);
+  assert.match(text("test/shop_web/api/remark_api_test.exs"), /"not_found"}} =\s+call\("remarks", "get".*as\(bob\)/);
+  assert.match(tested, allPassed(5));
+});
+
+it("F-7309: without :scopes, a call works once the module chooses who may call", async () => {
+  edit(cwd, "config/config.exs", /config :shop, :scopes,\n.*\n/, "");
+  edit(cwd, "config/config.exs", 'import_config "scopes.exs"', "");
+  for (const name of ["caller.ex", "organization_caller.ex"]) fs.rmSync(path.join(cwd, "lib/shop/accounts", name));
+  fs.rmSync(path.join(cwd, "lib/shop_web/channels"), { recursive: true });
+
+  const { tested } = await generateAgain(["Notes.Note --only list"], () => {
+    edit(cwd, "lib/shop_web/api/note_api.ex", ":nobody", ":any_authenticated");
+    const answers = 'assert {:ok, []} = call("notes", "list", %{}, user: 1)';
+    edit(cwd, "test/shop_web/api/note_api_test.exs", /assert [^]*?nil\)/, answers);
+  });
+  assert.match(tested, allPassed(1));
+});

@@ -23,9 +23,19 @@ Shop.Repo.query!("""
 INSERT INTO posts (title, user_id, inserted_at, updated_at)
 SELECT 'Post ' || n, 1, now(), now() FROM generate_series(1, 20000) n
 """)`;
+const MOVE_TEST = `  test "a comment moves", %{ada: ada, id: id} do
+    bob = user_scope_fixture()
+    [%{id: adas}, %{id: bobs}] = [post_fixture(ada), post_fixture(bob)]
+    assert {:ok, %{"post_id" => ^adas}} = call("comments", "move", %{id: id, post_id: adas}, as(ada))
+
+    for user <- [ada, bob],
+        do: assert({:error, %{code: "not_found"}} = call("comments", "move", %{id: id, post_id: bobs}, as(user)))
+  end
+`;
 let run, app;
 
 const code = (text) => block(PAGE, "elixir", text);
+const inline = (start) => new RegExp(`\`(${start}.*?)\``).exec(read(PAGE))[1];
 const step = (text, flags = "") => app.succeeds(`${command(text, PAGE)} ${flags}`);
 const append = (file, text) => app.edit(file, /end\n$/, () => `\n${text}end\n`);
 const replaceFunction = (file, name) =>
@@ -70,7 +80,9 @@ describe("the guide to a growing API", { skip: skipReason() }, () => {
   it("begins with the first guide's application", async () => {
     await app.generate();
     app.edit("mix.exs", "{:bandit,", `{:beamgate, path: "${ROOT}"},\n      $&`);
-    assert.match(await app.succeeds(command("gen.api")), /list returns all rows/);
+    const printed = await app.succeeds(command("gen.api"));
+    assert.match(printed, /signed in may call list, get, create, update, delete\.[^]*list returns all rows/);
+    assert.doesNotMatch(printed, /get returns only/);
     await app.succeeds("MIX_ENV=test mix ecto.drop");
   });
 
@@ -87,12 +99,19 @@ describe("the guide to a growing API", { skip: skipReason() }, () => {
     app.edit("test/shop_web/api/comment_api_test.exs", /test "the owner creates[^]*?\n {2}end\n/, code("test "));
   });
 
+  it("step 1 moves only the user's own comment, and only to the user's own post", async () => {
+    append("lib/shop/blog.ex", code("def move_comment"));
+    append("lib/shop_web/api/comment_api.ex", code("@spec move("));
+    app.edit("test/shop_web/api/comment_api_test.exs", "  defp as(", `${MOVE_TEST}\n$&`);
+    assert.match(await app.succeeds("mix test test/shop_web/api/comment_api_test.exs"), allPassed(4));
+  });
+
   it("F-7305: steps 2 to 4 add a limit, a column and an embed, and the generated tests still pass", async () => {
     append("lib/shop/blog.ex", code("def latest_posts"));
     replaceFunction(POST_API, "list");
     const [migration] = /priv\S+\.exs/.exec(await step("ecto.gen.migration"));
     app.edit(migration, "def change do\n", `$&${code("alter table")}`);
-    app.edit(POST, "field :user_id", `${/`(field .*?)`/.exec(read(PAGE))[1]}\n$&`);
+    app.edit(POST, "field :user_id", `${inline("field :due_on")}\n$&`);
     app.edit(POST, "[:title]", "[:title, :due_on]");
     await step("ecto.migrate");
     const printed = await step("gen.api Blog.Post");
@@ -140,13 +159,35 @@ describe("the guide to a growing API", { skip: skipReason() }, () => {
     assert.match(await failure('"posts/delete", { id: 20000 }'), /Internal Server Error/);
   });
 
+  it("step 6 refuses the save of an old form, and keeps the newer title", async (t) => {
+    const [migration] = /priv\S+\.exs/.exec(await app.succeeds("mix ecto.gen.migration add_lock_to_posts"));
+    app.edit(migration, "def change do\n", `$&alter table(:posts) do\n${code("add :lock_version")}end\n`);
+    await step("ecto.migrate");
+    app.edit(POST, "field :user_id", `${inline("field :lock_version")}\n$&`);
+    app.edit(POST, "|> validate_required", (next) => code("optimistic_lock") + next);
+    app.edit(POST_API, "@fields [:id,", "$& :lock_version,");
+    app.edit(POST_API, "@type attrs :: %{", `$&${inline("optional\\(:lock_version")},`);
+    const script = `\n${block(PAGE, "ts", "saveUnlessChanged")}Object.assign(window, { saveUnlessChanged });\n`;
+    app.edit("assets/js/posts.ts", /$/, script);
+    await app.succeeds("mix beamgate.types");
+
+    const [tab] = await openTabs(t);
+    const current = () => tab.evaluate('api.call("posts/get", { id: 1 })');
+    const save = (post, title) => tab.evaluate(`saveUnlessChanged(${JSON.stringify({ ...post, title })})`);
+    const old = await current();
+    assert.equal(await save(old, "First"), "Saved");
+    assert.match(await save(old, "Second"), /Somebody else/);
+    assert.equal((await current()).title, "First");
+    assert.equal(await save(await current(), "Third"), "Saved");
+  });
+
   it("F-7302, F-7303: edited contexts are closed, a required parent is loaded, and their tests pass", async () => {
     const printed = await addEditedContexts(app);
     const closed = [...printed.matchAll(/Nobody may call \w+ yet.*? but Shop.Catalog.(\w+)/g)].map(([, name]) => name);
     assert.equal(`${closed}`, "create_dropper,update_dropper,create_adder,update_adder,with_name,with_name");
     assert.doesNotMatch(printed, /sets no parent|only a guest/);
     const tested = await app.succeeds("mix test test/shop_web/api");
-    assert.match(tested, allPassed(24));
+    assert.match(tested, allPassed(25));
     assert.doesNotMatch(tested, /_api(_test)?\.exs?:/, "a generated file has a warning");
   });
 

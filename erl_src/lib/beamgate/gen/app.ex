@@ -34,12 +34,16 @@ defmodule Beamgate.Gen.App do
       root: root,
       endpoint: endpoint,
       endpoints: Enum.map(endpoints, & &1.module),
-      web: Module.concat(Enum.drop(Module.split(endpoint.module), -1)),
+      web: web(endpoint.module),
       sources: sources,
       scopes: Enum.flat_map(roots(), fn {app, _} -> scopes(app) end),
       file: Mix.Project.config()[:beamgate][:config] || Enum.find(["config/beamgate.yml"], new_file, &File.exists?/1)
     }
   end
+
+  @doc "Returns the namespace of an endpoint's web modules."
+  @spec web(module()) :: module()
+  def web(endpoint), do: Module.concat(Enum.drop(Module.split(endpoint), -1))
 
   @spec roots() :: [{atom(), Path.t()}]
   defp roots, do: Enum.to_list(Mix.Project.apps_paths() || [{Mix.Project.config()[:app], ""}])

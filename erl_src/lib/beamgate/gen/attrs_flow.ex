@@ -36,7 +36,7 @@ defmodule Beamgate.Gen.AttrsFlow do
     walk = %__MODULE__{schema: schema, folders: [folder(module), folder(schema)]}
     {_, %{casts: casts}} = enter({module, name}, arguments, walk)
     function = {module, name, length(arguments)}
-    searches? = &(own?(&1, walk) and not repo?(&1))
+    searches? = &(own?(&1, walk) and not EctoCalls.repo?(&1))
     reader = Reachable.params_reader(function, searches?)
     replacer = Reachable.replacer(function, searches?)
     casts = if replacer, do: Casts.replace(casts, "#{label(replacer)} replaces an association or an embed"), else: casts
@@ -248,7 +248,7 @@ defmodule Beamgate.Gen.AttrsFlow do
 
     cond do
       # What the code does with the stored record has no bearing on the changeset.
-      repo?(module) -> put_elem(library(function, values, walk), 0, :unknown)
+      EctoCalls.repo?(module) -> put_elem(library(function, values, walk), 0, :unknown)
       matters and own?(module, walk) and not is_too_deep -> enter(function, values, walk)
       true -> library(function, values, walk)
     end
@@ -333,9 +333,6 @@ defmodule Beamgate.Gen.AttrsFlow do
 
   @spec label(mfa()) :: String.t()
   defp label({module, name, arity}), do: Exception.format_mfa(module, name, arity)
-
-  @spec repo?(module()) :: boolean()
-  defp repo?(module), do: Code.ensure_loaded?(module) and function_exported?(module, :__adapter__, 0)
 
   @spec own?(module(), walk()) :: boolean()
   defp own?(module, walk), do: module not in [Ecto, Ecto.Changeset] and folder(module) in walk.folders

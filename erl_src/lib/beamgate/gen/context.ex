@@ -2,7 +2,7 @@ defmodule Beamgate.Gen.Context do
   @moduledoc false
   # Finds the functions that a compiled context has for a schema, by the names of Phoenix's generator (F-5605).
 
-  alias Beamgate.Gen.DebugInfo
+  alias Beamgate.Gen.{DebugInfo, Getter}
 
   @type action :: :list | :get | :create | :update | :delete | :subscribe
   @typedoc "`struct` is the one that the first argument of each clause matches, or nil."
@@ -78,10 +78,18 @@ defmodule Beamgate.Gen.Context do
         is_plain or is_longer,
         into: %{} do
       struct = first_struct(definitions, name, arity + 1)
-      # A default at the end gives `create_post(%User{}, attrs \\ %{})` the plain arity too (F-5653).
-      begins_with_owner = is_longer and arity > 0 and first_struct(definitions, name, arity) not in [nil, schema]
+      begins_with_owner = is_longer and arity > 0 and begins_with_owner?(definitions, name, arity, schema)
       {action, %{name: name, takes_scope: struct in structs or not is_plain or begins_with_owner, struct: struct}}
     end
+  end
+
+  # A default at the end gives `create_post(user, attrs \\ %{})` the plain arity too (F-5653). Its head then begins with
+  # another struct, or has attrs one place later than the plain function would.
+  @spec begins_with_owner?([DebugInfo.definition()], atom(), arity(), module()) :: boolean()
+  defp begins_with_owner?(definitions, name, arity, schema) do
+    extra = for {_, parameters, _, _} <- clauses(definitions, name, arity), do: Enum.at(parameters, arity)
+    has_late_attrs = Enum.any?(DebugInfo.variables(extra), fn {variable, _} -> variable in [:attrs, :params] end)
+    has_late_attrs or first_struct(definitions, name, arity) not in [nil, schema]
   end
 
   # A function with defaults has its heads at its highest arity.
@@ -139,6 +147,11 @@ defmodule Beamgate.Gen.Context do
   @spec uses_first?(DebugInfo.clause()) :: boolean()
   defp uses_first?({_, [first | _], guards, body}),
     do: Enum.any?(DebugInfo.variables(first), &(&1 in DebugInfo.variables([guards, body])))
+
+  @doc "Tells whether each clause of a getter that takes the scope can refuse a record because of it."
+  @spec getter_checks_scope?(t()) :: boolean()
+  def getter_checks_scope?(%{module: module, calls: %{get: get}}),
+    do: Enum.all?(clauses(DebugInfo.definitions(module), get.name, 2), &Getter.checks_scope?/1)
 
   @doc "Tells whether the context's update or delete takes an id in place of the record, by its parameter's name."
   @spec takes_id?(t(), :update | :delete) :: boolean()

@@ -4,6 +4,7 @@ defmodule Beamgate.Gen.DebugInfo do
 
   @type clause :: {meta :: keyword(), parameters :: [Macro.t()], guards :: [Macro.t()], body :: Macro.t()}
   @type definition :: {{atom(), arity()}, kind :: atom(), meta :: keyword(), [clause()]}
+  @type variable :: {name :: atom(), version :: integer() | nil}
 
   @doc "Returns the module's public and private functions, or none if it was compiled without debug info."
   @spec definitions(module()) :: [definition()]
@@ -26,7 +27,7 @@ defmodule Beamgate.Gen.DebugInfo do
   def super_name(meta, caller), do: elem(Keyword.get(meta, :super, {:def, caller}), 1)
 
   @doc "Returns the variables in a piece of code. A name that is bound again gets another version."
-  @spec variables(Macro.t()) :: [{name :: atom(), version :: integer() | nil}]
+  @spec variables(Macro.t()) :: [variable()]
   def variables(code),
     do: for({name, meta, context} when is_atom(context) <- Macro.prewalker(code), do: {name, meta[:version]})
 end

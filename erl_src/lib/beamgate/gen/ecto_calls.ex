@@ -76,6 +76,10 @@ defmodule Beamgate.Gen.EctoCalls do
   defp certainty({:one_of, [nil]}), do: :never
   defp certainty(value), do: if(AttrsFlow.optional?(value), do: :maybe, else: :always)
 
+  @doc "Tells whether the module is a Repo."
+  @spec repo?(module()) :: boolean()
+  def repo?(module), do: Code.ensure_loaded?(module) and function_exported?(module, :__adapter__, 0)
+
   @doc "Returns Ecto's descriptions of a schema's associations."
   @spec associations(module()) :: [map()]
   def associations(schema) do

@@ -2,7 +2,7 @@ defmodule Beamgate.Gen.Login do
   @moduledoc false
   # One way to log in to the application, with the `Caller` and the socket that stand for it (F-5602).
 
-  alias Beamgate.Gen.{App, Source}
+  alias Beamgate.Gen.{App, ScopeStruct, Source}
 
   defstruct [:user, :id, :table, :scope, :accounts, :auth, :caller, :socket, :path, :team, other_paths: []]
 
@@ -90,7 +90,7 @@ defmodule Beamgate.Gen.Login do
       user: user,
       id: "#{id}",
       table: "#{own_scope[:schema_table] || "#{user}s"}",
-      scope: scope[:module] || caller.module,
+      scope: scope[:module] || unlisted_scope(app, user, caller) || caller.module,
       accounts: accounts,
       auth: auth,
       caller: caller,
@@ -99,6 +99,11 @@ defmodule Beamgate.Gen.Login do
       other_paths: other_paths
     }
   end
+
+  # A `Caller` that has its own struct keeps it, since the existing services expect that.
+  @spec unlisted_scope(App.t(), atom(), App.target()) :: module() | nil
+  defp unlisted_scope(app, user, caller),
+    do: unless(ScopeStruct.built_by_caller?(app, caller), do: ScopeStruct.find(app, user))
 
   # A scope's path may lead through the user to a tenant, as `[:user, :account_id]` does (F-5650).
   @spec user_key(App.t(), atom()) :: atom()

@@ -2,6 +2,7 @@ defmodule Beamgate.Gen.Reachable do
   @moduledoc false
   # Searches every function that a context's function calls or captures (F-7302). A changeset can reach any of them in
   # ways that `Beamgate.Gen.AttrsFlow` cannot follow, so the search does not ask where the changeset goes.
+  # The same search tells whether a function concerns a schema (F-7306).
 
   alias Beamgate.Gen.DebugInfo
 
@@ -15,6 +16,10 @@ defmodule Beamgate.Gen.Reachable do
   @doc "Returns a function that calls `put_assoc` or `put_embed`, or nil."
   @spec replacer(mfa(), searches()) :: mfa() | nil
   def replacer(function, searches?), do: search([function], [], searches?, &replaces?/1)
+
+  @doc "Tells whether these functions lead to one that names the module, as a query names its schema."
+  @spec names?([mfa()], module(), searches()) :: boolean()
+  def names?(functions, module, searches?), do: search(functions, [], searches?, &(&1 == module)) != nil
 
   @spec search([mfa()], seen :: [mfa()], searches(), (Macro.t() -> boolean())) :: mfa() | nil
   defp search([], _seen, _searches?, _wanted?), do: nil
@@ -37,7 +42,9 @@ defmodule Beamgate.Gen.Reachable do
 
   # Other structs have a field `params` too, such as those to which Ecto's queries expand.
   @spec without_keys(Macro.t()) :: Macro.t()
-  defp without_keys({:%, _, [struct, {:%{}, _, fields}]}) when is_atom(struct) and struct != Ecto.Changeset, do: fields
+  defp without_keys({:%, _, [struct, {:%{}, _, fields}]}) when is_atom(struct) and struct != Ecto.Changeset,
+    do: [struct | fields]
+
   defp without_keys(code), do: code
 
   @spec reads_params?(Macro.t()) :: boolean()

@@ -2,14 +2,17 @@ defmodule Beamgate.Gen.Resource do
   @moduledoc false
   # A schema that `mix beamgate.gen.api` exposes, with the names of its new module and service (F-5605).
 
-  alias Beamgate.Gen.{App, Context, Fields, Installer, Login, Source, Write, YamlEdits}
+  alias Beamgate.Gen.{App, Context, Fields, Installer, Login, ScopeStruct, Source, WebUse, Write, YamlEdits}
 
-  @enforce_keys [:schema, :context, :fields, :writes, :scope, :scoped, :login, :target, :name]
+  @actions [:list, :get, :create, :update, :delete]
+
+  @enforce_keys [:schema, :context, :fields, :writes, :scope, :scoped, :login, :target, :name, :only, :unused, :web]
   defstruct @enforce_keys
 
   @typedoc """
   `scope` is an entry of the application's `:scopes`, with the further key `other_teams`: the `schema_key`s of the teams
-  that this module does not put into its scope. Unless the resource is `scoped`, nobody may call.
+  that this module does not put into its scope. Unless the resource is `scoped`, nobody may call. `only` are the
+  actions that the developer has asked for. `unused` are the writes that the modules of the namespace `web` leave out.
   """
   @type t :: %__MODULE__{
           schema: module(),
@@ -20,31 +23,58 @@ defmodule Beamgate.Gen.Resource do
           scoped: boolean(),
           login: Login.t(),
           target: App.target(),
-          name: String.t()
+          name: String.t(),
+          only: [Context.action()],
+          unused: [Context.action()],
+          web: module()
         }
 
-  @doc "Reads a compiled schema and its context. `scope_name` is what `--scope` has named."
-  @spec read!(App.t(), module(), String.t() | nil) :: t()
-  def read!(app, schema, scope_name) do
+  @doc "Returns the actions that a module can have."
+  @spec all_actions() :: [Context.action()]
+  def all_actions, do: @actions
+
+  @doc "Reads a compiled schema and its context. `scope_name` and `only` are what `--scope` and `--only` have named."
+  @spec read!(App.t(), module(), String.t() | nil, [Context.action()]) :: t()
+  def read!(app, schema, scope_name, only \\ @actions) do
     scopes = Keyword.values(app.scopes)
-    context = Context.find!(schema, Enum.map(scopes, & &1[:module]))
+    structs = Enum.map(scopes, & &1[:module]) ++ List.wrap(ScopeStruct.find(app, :user))
+    context = Context.find!(schema, structs)
     scope = scope!(app, context, schema, scope_name)
     login = Login.read(app, scope)
     scope = scope && Keyword.put(scope, :other_teams, other_teams(scopes, scope, login))
     {target, name} = names(app, login, schema, context)
     fields = Fields.read!(schema, Enum.map(scopes, & &1[:schema_key]) -- schema.__schema__(:primary_key))
 
-    %__MODULE__{
+    resource = %__MODULE__{
       schema: schema,
       context: context,
       fields: fields,
-      writes: writes(context, schema, fields, scope),
+      writes: Keyword.take(writes(context, schema, fields, scope), only),
       scope: scope,
       scoped: scope != nil and Context.scoped?(context, schema, scope) and Context.ignoring_scope(context) == [],
       login: login,
       target: target,
-      name: name
+      name: name,
+      only: only,
+      unused: WebUse.unused_writes(app, context, schema),
+      web: app.web
     }
+
+    unless Enum.any?(app.sources, &(&1.module == target.module)), do: check_new!(app, resource)
+    resource
+  end
+
+  # Raises if the new module could not answer any call.
+  @spec check_new!(App.t(), t()) :: :ok
+  defp check_new!(app, %{context: context} = resource) do
+    if actions(resource) == [] do
+      Mix.raise(
+        "Expected --only to name a function that the task can write for #{inspect(resource.schema)}, " <>
+          "got #{Enum.join(resource.only, ",")}. Run it without --only to see what is left out, and why"
+      )
+    end
+
+    ScopeStruct.check!(app, resource.login, for({_, call} <- context.calls, do: call.struct))
   end
 
   @spec other_teams([keyword()], keyword(), Login.t()) :: [atom()]
@@ -124,13 +154,15 @@ defmodule Beamgate.Gen.Resource do
 
   @doc "Returns the actions that the module has."
   @spec actions(t()) :: [Context.action()]
-  def actions(%{context: context, writes: writes}),
-    do: Enum.filter([:list, :get] ++ Keyword.keys(writes) ++ [:delete], &supported?(context, &1))
+  def actions(%{context: context, writes: writes, only: only}),
+    do: Enum.filter([:list, :get] ++ Keyword.keys(writes) ++ [:delete], &(&1 in only and supported?(context, &1)))
 
   @doc "Returns why this action of the module stays closed even in a scoped context, or nil."
   @spec obstacle(t(), Context.action()) :: String.t() | nil
   def obstacle(resource, action) do
-    case Enum.reject([getter_obstacle(resource, action), own_obstacle(resource, action)], &is_nil/1) do
+    reasons = [getter_obstacle(resource, action), own_obstacle(resource, action), web_obstacle(resource, action)]
+
+    case Enum.reject(reasons, &is_nil/1) do
       [] -> nil
       reasons -> Enum.join(reasons, " ")
     end
@@ -154,9 +186,26 @@ defmodule Beamgate.Gen.Resource do
     end
   end
 
+  @spec web_obstacle(t(), Context.action()) :: String.t() | nil
+  defp web_obstacle(%{context: context} = resource, action) do
+    if action in resource.unused do
+      "Your web modules use #{context.many}, but no module of #{inspect(resource.web)} calls " <>
+        "#{context.calls[action].name} directly. Choose allow: only if users may do that."
+    end
+  end
+
   @doc "Tells whether signed-in users may call this action."
   @spec open?(t(), Context.action()) :: boolean()
   def open?(resource, action), do: resource.scoped and action in actions(resource) and obstacle(resource, action) == nil
+
+  @doc "Tells whether `get` checks the owner itself, because the context's getter may return anybody's record."
+  @spec guards_get?(t()) :: boolean()
+  def guards_get?(resource),
+    do: resource.scoped and :get in actions(resource) and not Context.getter_checks_scope?(resource.context)
+
+  @doc "Tells whether the module has `list` or `get`."
+  @spec reads?(t()) :: boolean()
+  def reads?(resource), do: Enum.any?([:list, :get], &(&1 in actions(resource)))
 
   @doc "Returns the parents whose ids `create` takes."
   @spec parents(t()) :: [Beamgate.Gen.Parent.t()]

@@ -38,10 +38,10 @@ defmodule Beamgate.Gen.ResourceTest do
   # `scope` is the fixture that makes a user's scope, and `record` the code that makes a record for Ada.
   @typep fixtures :: %{imports: [module()], scope: atom(), record: String.t()}
 
-  # Returns nil unless the test can make users and records, and read and delete the records.
+  # Returns nil unless the test can make users and records, and read the records.
   @spec fixtures(Resource.t(), [Source.t()]) :: fixtures() | nil
   defp fixtures(%{login: login} = resource, support) do
-    with true <- login.accounts != nil and Enum.all?([:list, :get, :delete], &Resource.open?(resource, &1)),
+    with true <- login.accounts != nil and Enum.all?([:list, :get], &Resource.open?(resource, &1)),
          scope = :"#{hd(resource.scope[:access_path])}_scope_fixture",
          %Source{} = scopes <- Enum.find(support, &(&1.module == resource.scope[:test_data_fixture])),
          true <- Source.defines?(scopes, scope),
@@ -133,14 +133,14 @@ defmodule Beamgate.Gen.ResourceTest do
     end
 
     #{skip(login)}
-    test "the owner reads and changes #{many}", %{ada: ada, id: id} do
+    test "the owner reads #{if by_id != [:get], do: "and changes "}#{many}", %{ada: ada, id: id} do
       assert {:ok, [%{"#{resource.fields.key}" => ^id} = #{one}_json]} = #{call.(:list, "as(ada)")}
       assert {:ok, ^#{one}_json} = #{call.(:get, "as(ada)")}
       #{Enum.map_join(by_id -- [:get], "\n", &"assert {:ok, _} = #{call.(&1, "as(ada)")}")}
-      assert {:ok, []} = #{call.(:list, "as(ada)")}
+      #{if :delete in by_id, do: "assert {:ok, []} = #{call.(:list, "as(ada)")}"}
     end
 
-    #{if Resource.open?(resource, :create), do: creation(resource, fixtures)}
+    #{if :delete in by_id and Resource.open?(resource, :create), do: creation(resource, fixtures)}
 
     test "another #{login.user} and a guest do not", %{#{if login.team, do: "ada: ada, "}id: id} do
       bob = #{fixtures.scope}()
@@ -151,6 +151,7 @@ defmodule Beamgate.Gen.ResourceTest do
     """
   end
 
+  # This test needs `delete` too.
   @spec creation(Resource.t(), fixtures()) :: String.t()
   defp creation(%{context: context, fields: %{key: key}} = resource, fixtures) do
     %{fields: fields, parents: parents} = resource.writes[:create]

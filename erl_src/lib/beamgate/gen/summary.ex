@@ -14,6 +14,8 @@ defmodule Beamgate.Gen.Summary do
 
     paragraph([
       "#{resource.target.path} offers #{Enum.map_join(actions, ", ", &"#{resource.name}/#{&1}")}.",
+      callers(resource),
+      guarded_get(resource),
       "Clients read: #{Enum.join(resource.fields.read, ", ")}.",
       written(resource),
       for(
@@ -22,9 +24,9 @@ defmodule Beamgate.Gen.Summary do
       ),
       resource.fields.notes,
       uncast(resource),
-      Enum.map([:list, :get, :create, :update, :delete] -- actions, &left_out(resource, &1)),
+      Enum.map(resource.only -- actions, &left_out(resource, &1)),
       :list in actions && "list returns all rows. If the table can grow large, give list a limit, as in #{@guide}.",
-      not_live(resource),
+      Resource.reads?(resource) && not_live(resource),
       unsure_calls(resource),
       closed(resource),
       ResourceTest.gap(resource),
@@ -39,7 +41,8 @@ defmodule Beamgate.Gen.Summary do
     typed = atoms(source, :type)
 
     unwritten =
-      for {_, %{casts: %{unclear: nil}} = write} <- resource.writes,
+      for {action, %{casts: %{unclear: nil}} = write} <- resource.writes,
+          Source.defines?(source, action),
           {name, _} = field <- write.fields,
           name not in typed,
           uniq: true,
@@ -52,6 +55,35 @@ defmodule Beamgate.Gen.Summary do
       atom_keys(resource, source),
       hazards(resource, source)
     ])
+  end
+
+  @spec callers(Resource.t()) :: String.t() | nil
+  defp callers(%{login: %{user: user, team: team}} = resource) do
+    open = Enum.join(Enum.filter(Resource.actions(resource), &Resource.open?(resource, &1)), ", ")
+    no_router = "Your router, plugs and on_mount do not apply."
+
+    cond do
+      open == "" ->
+        nil
+
+      team ->
+        "Every #{user} whom #{inspect(team.caller.module)} admits may call #{open}, " <>
+          "for all #{resource.context.many} of that #{team.key}. #{no_router}"
+
+      true ->
+        "Every #{user} who is signed in may call #{open}. #{no_router}"
+    end
+  end
+
+  @spec guarded_get(Resource.t()) :: String.t() | nil
+  defp guarded_get(%{context: %{calls: calls}} = resource) do
+    if Resource.guards_get?(resource) do
+      list =
+        if :list in Resource.actions(resource), do: " list has no such guard, so check #{calls.list.name} yourself."
+
+      "get returns only the caller's own records, since the task cannot tell that #{calls.get.name} " <>
+        "checks who may read.#{list}"
+    end
   end
 
   @spec paragraph(list()) :: String.t()

@@ -12,8 +12,11 @@ defmodule Mix.Tasks.Beamgate.Gen.Api do
   them with string keys, as from a JSON controller. If the changeset casts and requires a parent's key, `create` takes
   that id and loads the parent through the scope. Clients cannot read redacted or secret fields.
 
+  Every user who is signed in may call the open functions. Your router, plugs and `on_mount` hooks do not apply.
+
   A function has `allow: :nobody` until you have reviewed it, if the context has no scope for the schema, if it does
-  more with `attrs` than cast them, or if it requires a field that clients cannot send. The task prints the reason.
+  more with `attrs` than cast them, or if it requires a field that clients cannot send. So does a write that your web
+  modules never call, if they use the schema. The task prints the reason.
 
   The task never changes a module that exists. Run it again after adding a column, and it prints the lines to add.
 
@@ -26,24 +29,44 @@ defmodule Mix.Tasks.Beamgate.Gen.Api do
 
   ## Options
 
+    * `--only list,get` - the functions to write, of `list`, `get`, `create`, `update` and `delete`. The last two need
+      `get`.
     * `--scope NAME` - one of the application's `:scopes`, in place of the schema's or the default one.
     * `--endpoint MODULE` - the Phoenix endpoint, if there are several.
   """
   use Mix.Task
 
-  alias Beamgate.Gen.{App, Installer, Login, Resource, ResourceModule, ResourceTest, Step, Summary}
+  alias Beamgate.Gen.{App, Installer, Login, Resource, ResourceModule, ResourceTest, ScopeStruct, Step, Summary}
   alias Beamgate.Project
 
   @impl true
   @spec run([String.t()]) :: :ok
   def run(args) do
-    {options, names} = OptionParser.parse!(args, strict: [scope: :string, endpoint: :string])
+    {options, names} = OptionParser.parse!(args, strict: [only: :string, scope: :string, endpoint: :string])
+    options = Keyword.replace_lazy(options, :only, &actions!/1)
     Mix.Task.run("app.config")
 
     case names |> Enum.map(&module!/1) |> Enum.uniq() |> Enum.split_with(&schema?/1) do
       {[], contexts} -> prepare_contexts(contexts, options)
       {[schema], []} -> expose_schema(schema, options)
       _ -> Mix.raise("Expected one schema or only contexts, got #{Enum.join(names, ", ")}. Run the task for each")
+    end
+  end
+
+  # `update` and `delete` load their record with `get` (F-7308).
+  @spec actions!(String.t()) :: [Beamgate.Gen.Context.action()]
+  defp actions!(text) do
+    names = Enum.uniq(String.split(text, [",", " "], trim: true))
+    actions = Enum.filter(Resource.all_actions(), &("#{&1}" in names))
+    are_known = names != [] and length(actions) == length(names)
+    lacks_get = :get not in actions and (:update in actions or :delete in actions)
+
+    if are_known and not lacks_get do
+      actions
+    else
+      Mix.raise(
+        "Expected --only with some of list,get,create,update,delete, got #{inspect(text)}. update and delete need get"
+      )
     end
   end
 
@@ -64,7 +87,7 @@ defmodule Mix.Tasks.Beamgate.Gen.Api do
   @spec expose_schema(module(), keyword()) :: :ok
   defp expose_schema(schema, options) do
     app = Installer.app!(options[:endpoint])
-    resource = Resource.read!(app, schema, options[:scope])
+    resource = Resource.read!(app, schema, options[:scope], options[:only] || Resource.all_actions())
     existing = Enum.find(app.sources, &(&1.module == resource.target.module))
     Step.create(resource.target.path, ResourceModule.source(resource))
     unless existing, do: Step.create(ResourceTest.path(resource), ResourceTest.source(resource))
@@ -74,6 +97,8 @@ defmodule Mix.Tasks.Beamgate.Gen.Api do
 
   @spec prepare_contexts([module()], keyword()) :: :ok
   defp prepare_contexts(contexts, options) do
+    if options[:only], do: Mix.raise("Expected a schema with --only. In a context, mark the functions with @expose")
+
     app = App.read!(options[:endpoint], "config/beamgate.yml")
     login = Login.read(app, Login.scope!(app, options[:scope]))
 
@@ -84,6 +109,7 @@ defmodule Mix.Tasks.Beamgate.Gen.Api do
       for module <- contexts -- Project.service_modules(),
           do: %{name: module |> Module.split() |> List.last() |> Macro.underscore(), module: module}
 
+    if services != [], do: ScopeStruct.check!(app, login, [])
     Installer.instruct(app, login, services, Enum.map(services, &use_step(&1, login)))
     has_alias = Keyword.has_key?(Mix.Project.config()[:aliases], :"phx.server")
     command = if has_alias, do: "", else: ", and run mix beamgate.dev in place of mix phx.server"

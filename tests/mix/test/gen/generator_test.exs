@@ -2,7 +2,7 @@
 defmodule Shop.GeneratorTest do
   use ExUnit.Case
 
-  alias Beamgate.Gen.{App, Fields, Resource, ResourceModule, Source, Summary, YamlEdits}
+  alias Beamgate.Gen.{App, Fields, Resource, ResourceModule, ResourceTest, Source, Summary, YamlEdits}
 
   # This project has no endpoint, so the web modules and the scopes are those of tests/generated_app.
   defp app do
@@ -536,6 +536,224 @@ defmodule Shop.GeneratorTest do
   test "F-5605: a schema does not get the functions of its namesake" do
     [schema] = compile(~S|defmodule Shop.Notes.Imported.Note, do: use(Shop.Schema, source: "imported", fields: [])|)
     assert_raise Mix.Error, ~r/Expected a context above/, fn -> Resource.read!(app(), schema, nil) end
+  end
+
+  test "F-5653: a default for attrs does not put them in the place of the scope" do
+    for owner <- ["scope", "user"] do
+      context = "School#{System.unique_integer([:positive])}"
+
+      compile("""
+      defmodule #{context} do
+        @compile {:debug_info, true}
+        import Ecto.Changeset
+        defmodule Course, do: use(Shop.Schema, source: "courses", fields: [name: :string, user_id: :id])
+        def get_course!(scope, id), do: {scope, id}
+        def create_course(#{owner}, attrs \\\\ %{}), do: cast(%Course{user_id: #{owner}.id}, attrs, [:name])
+        def update_course(_#{owner}, course, %{} = params \\\\ %{}), do: cast(course, params, [:name])
+      end
+      """)
+
+      resource = Resource.read!(app(), Module.concat(context, Course), nil)
+      assert module(resource) =~ "create_course(scope, params(attrs))"
+      assert module(resource) =~ "update_course(scope, get(scope, id), params(attrs))"
+      assert Summary.of_new(resource) =~ ~r/Check the first argument.*: get_course!, create_course, update_course\./
+      refute Summary.of_new(resource) =~ ~r/changeset|Nobody may call (create|update)/
+    end
+  end
+
+  defp open(resource), do: Enum.filter(Resource.actions(resource), &(allow(resource, &1) == ":any_authenticated"))
+
+  test "F-7306: the task says who may call, and that the router does not decide" do
+    assert Summary.of_new(items("{:ok, item}")) =~
+             "Every user who is signed in may call list, get, update. Your router, plugs and on_mount do not apply."
+
+    assert Summary.of_new(Resource.read!(app(), Shop.Notes.Board, nil)) =~
+             "Every user whom Shop.Accounts.OrganizationCaller admits may call list, for all boards of that organization."
+
+    refute Summary.of_new(tasks()) =~ "Every user"
+  end
+
+  @orders """
+  @compile {:debug_info, true}
+  import Ecto.Changeset
+  alias Shop.{Accounts.Scope, Store}
+  defmodule Order, do: use(Shop.Schema, source: "orders", fields: [total: :integer, user_id: :id])
+  def list_orders(%Scope{} = scope), do: Store.all(Order, scope)
+  def get_order!(%Scope{} = scope, id), do: Store.get!(Order, scope, id)
+  def create_order(%Scope{} = scope, attrs), do: cast(%Order{user_id: scope.user.id}, attrs, [:total])
+  def update_order(%Scope{}, order, attrs), do: cast(order, attrs, [:total])
+  def delete_order(%Scope{}, order), do: Store.delete(order)
+  def check_out(scope), do: create_order(scope, %{})
+  def history(scope), do: newest(scope)
+  defp newest(scope), do: Store.all(Order, scope)
+  def get_sort_order!(scope, _name), do: scope.user.id
+  """
+
+  # Returns the resource of @orders in an umbrella. Its application store_web has these modules, whose code does not run.
+  defp orders(modules) do
+    id = System.unique_integer([:positive])
+    compile("defmodule Orders#{id} do\n#{@orders}end")
+
+    beams =
+      for {name, body} <- modules do
+        source = "defmodule #{name}#{id} do\nalias Orders#{id}, as: Orders, warn: false\n#{body}\nend"
+        [{module, beam}] = Code.compile_string(source)
+        {"_build/test/lib/store_web/ebin/#{module}.beam", beam}
+      end
+
+    project = &"defmodule #{&1}#{id} do\nuse Mix.Project\ndef project, do: #{&2}\nend"
+
+    projects = [
+      "mix.exs": project.(Umbrella, ~S|[apps_path: "apps"]|),
+      "apps/store_web/mix.exs": project.(Web, ~S|[app: :store_web, version: "1.0.0"]|)
+    ]
+
+    app = %{app() | endpoints: [ShopWeb.Endpoint, AdminWeb.Endpoint]}
+    read = fn _ -> Resource.read!(app, Module.concat("Orders#{id}", Order), nil) end
+    Mix.Project.in_project(:"umbrella#{id}", folder(projects ++ beams), read)
+  end
+
+  @show "def show(scope, id), do: Orders.get_order!(scope, id)\n"
+  @create "def create(scope, attrs), do: Orders.create_order(scope, attrs)\n"
+  @change "def change(scope, order), do: {Orders.update_order(scope, order, %{}), Orders.delete_order(scope, order)}\n"
+
+  for {what, writes, modules} <- [
+        {"only shows the records", [], "ShopWeb.Page": @show},
+        {"creates by another function", [], "ShopWeb.Page": "def create(scope), do: Orders.check_out(scope)"},
+        {"reads by another function", [], "ShopWeb.Page": "def index(scope), do: Orders.history(scope)"},
+        {"imports one write", [:create], "ShopWeb.Page": "import Orders\ndef new(scope), do: create_order(scope, %{})"},
+        {"leaves the writes to a job", [], "ShopWeb.Page": @show, "Shop.Job": @create, "ShopWebhook.Job": @change},
+        {"leaves the writes to a service", [],
+         "ShopWeb.Page": @show, "ShopWeb.OrderAPI": @create <> "def __exposed__(_), do: %{name: \"old\", include: []}"},
+        {"leaves the schema to another endpoint", [], "AdminWeb.Page": @show <> @create <> @change},
+        {"calls each write", [:create, :update, :delete], "ShopWeb.Form": @create, "ShopWeb.Live.Index": @change},
+        {"does not use the context", [:create, :update, :delete], "Shop.Job": @show},
+        {"uses only the rest of the context", [:create, :update, :delete],
+         "ShopWeb.Page": "def index(scope), do: Orders.get_sort_order!(scope, :name)"}
+      ] do
+    test "F-7306: the open writes are #{inspect(writes)} if the web layer #{what}" do
+      assert open(orders(unquote(modules))) == [:list, :get | unquote(writes)]
+    end
+  end
+
+  test "F-7306: the reason for a write that the web modules leave out is printed, and stands in the module" do
+    resource = orders("ShopWeb.Page": @show <> @create)
+    reason = "Your web modules use orders, but no module of ShopWeb calls update_order directly."
+    assert Summary.of_new(resource) =~ "Nobody may call update yet. #{reason}"
+    assert String.replace(module(resource), "\n  #", "") =~ reason
+  end
+
+  @logs "send(self(), scope.user.id)\n"
+  @loads "item = Store.get!(Item, nil, id)\n"
+
+  for {what, getter} <- [
+        {"only logs the scope", @logs <> @loads <> "item"},
+        {"raises only for a missing record", @logs <> ~S/Store.get!(Item, nil, id) || raise("none")/},
+        {"logs in a branch beside a raise",
+         ~s|case Store.get!(Item, nil, id) do\nnil -> raise "none"\nitem -> #{@logs}item\nend|},
+        {"has an operator that raises by itself", @loads <> "send(self(), scope.user.admin and item.admin)\nitem"},
+        {"gives the scope to another query", "Store.get!(Shop.Notes.Note, scope, 1)\n" <> @loads <> "item"},
+        {"gives the scope to a preload", @loads <> "Store.preload(item, scope)"}
+      ] do
+    test "F-7307: get checks the owner if the getter #{what}" do
+      resource = items("cast(item, attrs, @texts)", get: "(#{unquote(getter)})")
+      assert module(resource) =~ ~r/def get\(scope, id\), do: own!\(scope, \w+.get_item!\(scope, id\)\)/
+      assert Summary.of_new(resource) =~ ~r/get returns only .*get_item!.*list_items/
+    end
+  end
+
+  for {what, getter} <- [
+        {"gives the scope to its query", "Store.get!(Item, scope, id)"},
+        {"builds its query in steps", "%{user: user} = scope\nquery = {Item, user.id}\nStore.one!(query)"},
+        {"raises for a stranger", @loads <> ~S|if scope.user.id in item.members, do: item, else: raise("no")|},
+        {"raises in a cond",
+         @loads <> ~s|id = scope.user.id\ncond do\nitem.user_id == id -> item\ntrue -> raise "no"\nend|},
+        {"raises after a with", @loads <> ~S|with(:ok <- scope.user.quota, do: item, else: (_ -> raise "no"))|}
+      ] do
+    test "F-7307: members still read a shared record if the getter #{what}" do
+      resource = items("cast(item, attrs, @texts)", get: "(#{unquote(getter)})")
+      assert module(resource) =~ ~r/def get\(scope, id\), do: \w+.get_item!\(scope, id\)/
+      refute Summary.of_new(resource) =~ "get returns only"
+    end
+  end
+
+  test "F-7307: each clause of the getter must check the scope" do
+    helpers = "def get_item!(%Scope{} = scope, {:any, id}), do: (#{@logs}#{@loads}item)"
+    assert module(items("cast(item, attrs, @texts)", helpers: helpers)) =~ "def get(scope, id), do: own!("
+  end
+
+  test "F-7308: a module has only the chosen functions, and the task speaks of no others" do
+    resource = Resource.read!(app(), Shop.Notes.Note, nil, [:list, :get])
+
+    assert Regex.scan(~r/defp? \K\S+(?=\()/, module(resource)) == [
+             ["list"],
+             ["get"],
+             ["subscribe_one"],
+             ["about_another?"],
+             ["about_another?"]
+           ]
+
+    refute Summary.of_new(resource) =~ ~r/create|update|delete|Clients write/
+    assert second_run(Resource.read!(app(), Shop.Notes.Note, nil), module(resource)) == ""
+
+    creator = Resource.read!(app(), Shop.Notes.Note, nil, [:create])
+    assert Regex.scan(~r/defp? \K\S+(?=\()/, module(creator)) == [["create"], ["params"]]
+    refute ResourceTest.source(creator) =~ ~r/"(list|get)"/
+  end
+
+  test "F-7308: a choice that leaves no function is refused" do
+    assert_raise Mix.Error, ~r/Expected --only to name a function that .*, got create/, fn ->
+      Resource.read!(app(), Shop.Notes.Label, nil, [:create])
+    end
+  end
+
+  # Returns the application without its :scopes, and with these further files.
+  defp without_scopes(files \\ []), do: %{app() | scopes: [], sources: app().sources ++ Source.all([folder(files)])}
+
+  @old_caller """
+  defmodule Shop.Accounts.Caller do
+    defstruct [:user]
+    def for_session(token), do: find_user(token)
+    def scope(%{session: get_token}), do: %__MODULE__{user: find_user(get_token.())}
+  end
+  """
+
+  test "F-7309: without :scopes, a module gets the application's only Scope" do
+    resource = Resource.read!(without_scopes(), Shop.Notes.Note, nil)
+    assert module(resource) =~ "scope: {Shop.Accounts.Scope, {Shop.Accounts.Caller, :scope}}"
+    assert open(resource) == []
+    refute Summary.of_new(resource) =~ "Check the first argument"
+    assert Resource.read!(without_scopes(), Shop.Notes.Note, "user").login.scope == Shop.Accounts.Scope
+  end
+
+  test "F-7309: without :scopes, a Scope that the task cannot choose stops it with the setting to add" do
+    other = "defmodule Other.Scope do\ndefstruct [:user]\ndef for_user(user), do: user\nend"
+
+    assert_raise Mix.Error, ~r/config :shop, :scopes,\s+user: \[default: true, module: Shop.Accounts.Scope, /, fn ->
+      Resource.read!(without_scopes("scope.ex": other), Shop.Notes.Note, nil)
+    end
+  end
+
+  test "F-7309: a Caller with its own struct stops the task if the context takes the Scope, until it is mended" do
+    for scopes <- [[], app().scopes] do
+      read = &Resource.read!(%{without_scopes("caller.ex": &1) | scopes: scopes}, Shop.Notes.Note, nil)
+      assert_raise Mix.Error, ~r/caller.ex .*Shop.Accounts.Scope.for_user\(user\)/s, fn -> read.(@old_caller) end
+      mended = String.replace(@old_caller, ~r/%__MODULE__.*/, "Scope.for_user(get_token) # Not %__MODULE__{}.")
+      assert read.(mended).login.scope == Shop.Accounts.Scope
+    end
+  end
+
+  test "F-7309: such a Caller goes on serving other contexts, and a module that exists" do
+    assert Resource.read!(without_scopes("caller.ex": @old_caller), Shop.Notes.Task, nil).login.scope ==
+             Shop.Accounts.Caller
+
+    compile(~S|defmodule ShopWeb.NoteAPI, do: def(__exposed__(_), do: %{name: "old_notes", include: []})|)
+    beam = "#{Mix.Project.compile_path()}/Elixir.ShopWeb.NoteAPI.beam"
+    File.cp!(:code.where_is_file(~c"Elixir.ShopWeb.NoteAPI.beam"), beam)
+    on_exit(fn -> File.rm!(beam) end)
+    existing = "defmodule ShopWeb.NoteAPI do\nalias Shop.Notes.Note\nalias Shop.Accounts.Caller\nend"
+    app = without_scopes("caller.ex": @old_caller, "note_api.ex": existing)
+    assert Resource.read!(app, Shop.Notes.Note, nil).target.module == ShopWeb.NoteAPI
   end
 
   test "F-5606: clients do not write an association's key, whatever its name and type" do

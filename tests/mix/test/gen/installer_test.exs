@@ -274,6 +274,14 @@ defmodule Shop.InstallerTest do
     assert caller.scope(%{session: fn -> nil end}) == nil
   end
 
+  for {fields, built} <- [{"user: nil", "Scope.for_user(user)"}, {"account: nil", "%__MODULE__{user: user}"}] do
+    test "F-7309: without :scopes, and with a Scope of #{fields}, the Caller builds #{built}", %{tmp_dir: dir} do
+      scope = "defmodule Store.Scope do\ndefstruct #{unquote(fields)}\ndef for_user(user), do: user\nend\n"
+      {files, _} = dir |> write(Map.put(login("user", "Store.Users"), "lib/store/scope.ex", scope)) |> install()
+      assert files["lib/store/users/caller.ex"] =~ unquote(built)
+    end
+  end
+
   test "F-5603: it closes the sockets of a session that ends", %{tmp_dir: dir} do
     {files, output} = dir |> write(login("user", "Store.Users")) |> install()
     refute output =~ ~r/Add to|Fill in/
