@@ -171,7 +171,7 @@ describe("the console of a developer", needsBrowser, () => {
   const ODD = "a`b\u202ec";
   const SERVICE = `[{_, beam}] = Code.compile_string(~S"""
   defmodule Desk do
-    @doc "Clears the <b>desk</b>."
+    @doc "Clears the <b>desk</b> of \`<i>\`, but not of one \`."
     def clear, do: {:error, :not_found}
     def count(info), do: (send(info.stream_pid, :complete); {:ok, "begun"})
     def watch(_info), do: {:ok, "watching"}
@@ -212,7 +212,9 @@ services: [{service: desk, nodes: [desk@127.0.0.1], module: Desk, function: conf
   it("shows a function's @doc and permission, but not to clients", async () => {
     await choose("guarded");
     await at("about").getByText("Clears").waitFor();
-    assert.match(await at("about").innerText(), /^Clears the <b>desk<\/b>\.\s+Permission: role admin or a$/);
+    const text = await at("about").innerText();
+    assert.match(text, /^Clears the <b>desk<\/b> of <i>, but not of one `\.\s+Permission: role admin or a$/);
+    assert.deepEqual(await at("about").locator("code").allInnerTexts(), ["<i>"]);
     await picture("about");
     assert.match((await ctl(gateway, "flows")).out, /^desk +guarded .* role admin or a$/m);
     assert.doesNotMatch((await httpGet(gateway.port, "/functions.json")).body, /admin|Clears/);
