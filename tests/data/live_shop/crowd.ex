@@ -60,13 +60,30 @@ defmodule ShopWeb.CrowdController do
     text(conn, "")
   end
 
-  def run(conn, %{"action" => "announce"}) do
-    Phoenix.PubSub.broadcast(Shop.PubSub, "user:1:posts", :changed)
+  def run(conn, %{"action" => "announce"} = params) do
+    user_id = if params["email"], do: Accounts.get_user_by_email(params["email"]).id, else: 1
+    message = if params["id"], do: {:updated, %Blog.Post{id: String.to_integer(params["id"])}}, else: :changed
+    Phoenix.PubSub.broadcast(Shop.PubSub, "user:#{user_id}:posts", message)
     text(conn, "")
   end
 
   def run(conn, %{"action" => "followers", "email" => email}),
     do: text(conn, "#{length(Registry.lookup(Shop.PubSub, "user:#{Accounts.get_user_by_email(email).id}:posts"))}")
+
+  # Two writers rename each of these posts at once.
+  def run(conn, %{"action" => "race", "email" => email, "count" => count}) do
+    scope = Accounts.Scope.for_user(Accounts.get_user_by_email(email))
+    posts = Enum.take(Blog.list_posts(scope), String.to_integer(count))
+    rename = fn title -> for post <- posts, do: {:ok, _} = Blog.update_post(scope, post, %{title: title}) end
+    ["left", "right"] |> Task.async_stream(rename, timeout: :infinity, max_concurrency: 2) |> Stream.run()
+    text(conn, "")
+  end
+
+  def run(conn, %{"action" => "end_slow_save"}) do
+    waiting = Process.whereis(:slow_save)
+    if waiting, do: send(waiting, :go_on)
+    text(conn, "#{waiting != nil}")
+  end
 
   def run(conn, %{"action" => "publish"}) do
     # The manual's broadcast

@@ -1,58 +1,84 @@
-// The page of live_phoenix.test.js. It uses the manual's recipe as applications do: in StrictMode, with a staleTime.
-import { QueryClientProvider, useMutation, useQuery, useSuspenseQuery } from "@tanstack/react-query";
-import { StrictMode, Suspense } from "react";
-import { createRoot } from "react-dom/client";
-import { api, connect, logIn, queries, socket } from "./api";
+// The React page of live_phoenix.test.js. It runs in StrictMode, and with TanStack's defaults unless a test sets others.
+import { QueryClientProvider, hydrate, useMutation, useQuery, useSuspenseQuery } from "@tanstack/react-query";
+import { Component, StrictMode, Suspense, type ReactNode } from "react";
+import { createRoot, hydrateRoot } from "react-dom/client";
+import { api, connect, live, logIn, mutation, queries, query } from "./api";
 import { liveQuery } from "./live-query";
+import { Posts } from "./posts";
+import { useRename } from "./rename";
+import { ReactList } from "./rendered";
+import { describe, titles } from "./texts";
 
-type Posts = { title: string | null }[];
-const posts = liveQuery("posts/list", {});
-const titles = (list: Posts) => list.map(({ title }) => title).sort();
+type Props = { ids: number[] };
 
-function Plain() {
-  const { data, error } = useQuery(posts);
-  return <p>{error ? error.message : data ? `[${titles(data)}]` : "loading"}</p>;
+function List() {
+  Object.assign(window, { rename: useRename().mutate });
+  return <p>{describe(useQuery(live("posts/list")), titles)}</p>;
 }
 
-function Suspended() {
-  return <p>{`suspended [${titles(useSuspenseQuery(posts).data)}]`}</p>;
-}
-
-function One({ id }: { id: number }) {
-  const { data, error } = useQuery(liveQuery("posts/get", { id }));
-  return <p>{error ? `failed: ${error.message}` : data?.title}</p>;
-}
-
-function Save() {
+function Fetched() {
   const { mutate, status } = useMutation({
-    mutationFn: () => api.call("crowd/create", { title: "saved" }),
-    onSettled: () => queries.invalidateQueries(posts),
+    ...mutation("posts/create"),
+    onSettled: () => queries.invalidateQueries({ queryKey: ["posts/list"] }),
   });
-  return <button onClick={() => mutate()}>{status}</button>;
+  Object.assign(window, { create: mutate });
+  return <p>{`${describe(useQuery(query("posts/list")), titles)} ${status}`}</p>;
 }
 
-const VIEWS = { plain: Plain, suspended: Suspended, one: One, away: () => <p>away</p> };
-const root = createRoot(document.querySelector("main")!);
+function Row({ id }: { id: number }) {
+  return <p>{describe(useQuery(live("posts/get", { id })), (post) => post.title)}</p>;
+}
 
-function view(name: keyof typeof VIEWS, id = 0) {
+function Rows({ ids }: Props) {
+  Object.assign(window, { update: useMutation(mutation("posts/update")).mutateAsync });
+  return ids.map((id, index) => <Row key={index} id={id} />);
+}
+
+function Suspended({ ids: [id] }: Props) {
+  const remove = useMutation({ ...mutation("crowd/delete"), onSettled: () => queries.invalidateQueries() });
+  Object.assign(window, { remove: remove.mutate });
+  return <p>{useSuspenseQuery(live("posts/get", { id })).data.title}</p>;
+}
+
+function Pasted() {
+  return <p>{describe(useQuery(liveQuery("posts/list", {})), titles)}</p>;
+}
+
+class Boundary extends Component<{ children: ReactNode }> {
+  state: { error?: Error & { code?: string } } = {};
+  static getDerivedStateFromError = (error: Error) => ({ error });
+
+  render() {
+    const { error } = this.state;
+    return error ? <p>{`boundary: ${error.code ?? error.message}`}</p> : this.props.children;
+  }
+}
+
+const VIEWS = { List, Fetched, Rows, Suspended, Pasted, Posts, Away: () => <p>away</p> };
+const main = document.querySelector("main")!;
+let root: ReturnType<typeof createRoot> | undefined;
+
+function view(name: keyof typeof VIEWS, ids: number[] = []) {
   const View = VIEWS[name];
+  root ??= createRoot(main);
   root.render(
     <StrictMode>
       <QueryClientProvider client={queries}>
-        <Suspense fallback={<p>waiting</p>}>
-          <View id={id} />
-        </Suspense>
-        <Save />
+        <Boundary key={name}>
+          <Suspense fallback={<p>waiting</p>}>
+            <View ids={ids} />
+          </Suspense>
+        </Boundary>
       </QueryClientProvider>
     </StrictMode>,
   );
 }
 
-const load = async () => titles(await queries.ensureQueryData(posts));
-queries.setDefaultOptions({ queries: { staleTime: 3_600_000, retry: false } });
-Object.assign(window, { load, logIn, queries, view });
-view("plain");
-void connect();
+function takeOver(html: string, state: object) {
+  main.innerHTML = html;
+  hydrate(queries, state);
+  hydrateRoot(main, <ReactList live={live} queries={queries} />);
+}
 
-// The test appends the manual's lines for a public list, which use this and the socket.
-const show = (list: Posts) => (document.title = titles(list)[0] ?? "");
+const load = async () => titles(await queries.ensureQueryData(live("posts/list")));
+Object.assign(window, { api, load, logIn, queries, takeOver, view, started: connect() });

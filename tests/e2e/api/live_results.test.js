@@ -270,14 +270,15 @@ it("describes a twin's notices and errors, but nothing of its function's result 
   assert.match(JSON.stringify(paths["/api/board/get%3Achanges"].post.responses[422]), /"no_reader"/);
 });
 
-it("types live() for live functions only (F-5806)", () => {
+it("types live() for live functions only, and the options for TanStack Query (F-5806, F-8540)", () => {
   const ts = require("typescript");
   fs.symlinkSync(`${ROOT}/node_modules`, `${run.dir}/node_modules`);
   fs.writeFileSync(`${run.dir}/beamgate.ts`, source);
-  fs.copyFileSync(`${__dirname}/../support/typescript/live.ts`, `${run.dir}/live.ts`);
+  const names = ["live.ts", "adapter.ts"];
+  for (const name of names) fs.copyFileSync(`${__dirname}/../support/typescript/${name}`, `${run.dir}/${name}`);
   const language = { target: ts.ScriptTarget.ES2020, lib: ["lib.es2020.d.ts"], module: ts.ModuleKind.NodeNext };
   const options = { ...language, strict: true, skipLibCheck: true, types: [] };
-  const program = ts.createProgram([`${run.dir}/live.ts`], options);
+  const program = ts.createProgram(names.map((name) => `${run.dir}/${name}`), options);
   assert.equal(ts.formatDiagnostics(ts.getPreEmitDiagnostics(program), ts.createCompilerHost({})), "");
 });
 

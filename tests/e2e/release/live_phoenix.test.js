@@ -1,25 +1,22 @@
 // Live results in a generated Phoenix application, with Ecto's default pool and PostgreSQL: 500 followers of one list,
-// and the recipes of docs/live.md with the real Vite, React and TanStack Query. Each case needs the earlier ones.
+// and the recipes of docs/live.md with the real Vite, React, Vue and TanStack Query. Each case needs the earlier ones.
 // @slow needs make phoenix
 "use strict";
 const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");
-const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const { runInThisContext } = require("node:vm");
 const { LongPoll } = require("phoenix");
-const { ROOT, Run, ctl, eventually, freePort, sleep } = require("../harness");
-const { launchBrowser, needsBrowser } = require("../support/browser");
-const install = require("../support/clients/install");
+const { Run, ctl, eventually, freePort, sleep } = require("../harness");
+const { needsBrowser } = require("../support/browser");
 const { Tab, allShow } = require("../support/followers");
-const { LiveShop, PAGE, WAIT_MS, act, signUp } = require("../support/live_shop");
-const { block, fill, output, start, write } = require("../support/manual");
+const { describeFrontEnd } = require("../support/live_front_cases");
+const { LiveShop, WAIT_MS, act, signUp } = require("../support/live_shop");
 const { compileClient } = require("../support/till");
 
 const FOLLOWERS = 500;
 const POSTS = 50;
 const OWNER = { email: "owner@example.com" };
-const ADA = { email: "ada@example.com", password: "a rather long password" };
 const lacks = (...words) => spawnSync(words[0], words.slice(1)).status !== 0;
 const skip =
   (!process.env.GUIDE_DIR && "needs the real Phoenix: make phoenix") ||
@@ -48,70 +45,6 @@ async function allHave(t, title) {
 async function renameForAll(t, title) {
   await act(node, "rename", { title });
   await allHave(t, title);
-}
-
-const MAIN = fs.readFileSync(`${ROOT}/tests/data/live_shop/main.tsx`, "utf8");
-const TYPED_PACKAGES = ["phoenix", "react", "react-dom"].flatMap((name) => [name, `@types/${name}`]);
-
-// Goes through the views of main.tsx, on a page whose user has the post "a".
-async function useTanStackQuery(page, says, { api }) {
-  const view = (...args) => page.evaluate((args) => globalThis.view(...args), args);
-  const clearCache = () => page.evaluate(() => globalThis.queries.clear());
-  const create = (title) => api.call("crowd/create", { title });
-  const twins = async () => Number((await act(node, "followers", { email: ADA.email })).body);
-  const hasTwins = (count) => eventually(async () => (await twins()) === count, `${count} twins`);
-  const leave = () => view("away").then(() => hasTwins(0));
-
-  await hasTwins(1);
-  await leave();
-  await create("b");
-  await view("plain");
-  await says("[a,b]");
-  await create("c");
-  await says("[a,b,c]");
-
-  await page.click("button");
-  await eventually(async () => (await page.textContent("button")) === "success", "the mutation's end");
-  await says("[a,b,c,saved]");
-
-  await leave().then(clearCache);
-  assert.deepEqual(await page.evaluate(() => globalThis.load()), ["a", "b", "c", "saved"]);
-  assert.equal(await twins(), 0);
-
-  await clearCache();
-  await view("suspended");
-  await says("suspended [a,b,c,saved]");
-  await hasTwins(1);
-  const { id } = await create("z");
-  await says("suspended [a,b,c,saved,z]");
-
-  await view("one", id);
-  await says("z");
-  await api.call("crowd/rename", { id, title: "renamed" });
-  await says("renamed");
-  await api.call("crowd/delete", { id });
-  await eventually(async () => /^failed/.test(await page.textContent("p")), "the error of a deleted post");
-  await hasTwins(0);
-}
-
-async function startVite(t, modules) {
-  const cwd = `${run.dir}/front`;
-  write(cwd, "package.json", '{"type": "module"}');
-  write(cwd, "index.html", '<main></main><script type="module" src="/main.tsx"></script>');
-  write(cwd, "vite.config.js", fill(block(PAGE, "js"), { "localhost:4000": `127.0.0.1:${port}` }));
-  write(cwd, "beamgate.ts", source);
-  write(cwd, "api.ts", block(PAGE, "ts", "// api.ts"));
-  write(cwd, "live-query.ts", block(PAGE, "ts", "// live-query.ts"));
-  write(cwd, "tsconfig.json", '{"compilerOptions": {"jsx": "react-jsx"}}');
-  write(cwd, "main.tsx", MAIN + block(PAGE, "ts", "front.join"));
-  fs.symlinkSync(modules, `${cwd}/node_modules`);
-  const options = "--strict --noEmit --skipLibCheck --target es2022 --module preserve --jsx react-jsx";
-  await output(start(run, `${ROOT}/node_modules/.bin/tsc ${options} main.tsx`, { cwd }), WAIT_MS);
-  const vitePort = await freePort();
-  const vite = start(run, `node_modules/.bin/vite --host 127.0.0.1 --port ${vitePort} --strictPort`, { cwd });
-  t.after(() => vite.kill("SIGTERM"));
-  await vite.waitLine(/Local/, WAIT_MS);
-  return `http://127.0.0.1:${vitePort}/`;
 }
 
 describe("live results in a Phoenix application", { skip }, () => {
@@ -145,30 +78,7 @@ describe("live results in a Phoenix application", { skip }, () => {
     await own.return();
   });
 
-  it("serves a single-page front end through Vite, and a public list", needsBrowser, async (t) => {
-    const modules = await install.npm(t, "spa", ["vite", "@tanstack/react-query", ...TYPED_PACKAGES]);
-    if (!modules) return;
-    const ada = await newUser(ADA);
-    const browser = await launchBrowser();
-    t.after(() => browser.close());
-    const page = await browser.newPage();
-    await page.goto(await startVite(t, modules), { timeout: WAIT_MS });
-    const says = (text) => eventually(async () => (await page.textContent("p")) === text, text);
-    const lists = (title) => eventually(async () => (await page.title()) === title, title);
-    await says("Authentication required");
-    await lists("post 1");
-    await act(node, "rename", { title: "a guest reads this" });
-    await act(node, "publish");
-    await lists("a guest reads this");
-
-    await act(node, "rename", { title: "a join loads this" });
-    await page.evaluate(({ email, password }) => globalThis.logIn(email, password), ADA);
-    await says("[]");
-    await lists("a join loads this");
-    await ada.api.call("crowd/create", { title: "a" });
-    await says("[a]");
-    await useTanStackQuery(page, says, ada);
-  });
+  describe("in a browser", needsBrowser, () => describeFrontEnd(() => ({ run, shop, node, port, source, newUser })));
 
   it("saves and shows each edit of 30 live rows, with 200 calls a minute (F-7400)", async (t) => {
     const { api } = await newUser({ email: "rows@example.com" });

@@ -14,19 +14,23 @@ const { startLine } = require("./till");
 
 const PAGE = "live.md";
 const NODES = "[old@127.0.0.1, new@127.0.0.1]";
-const MODULES = { posts: "PostAPI", front: "FrontAPI", crowd: "CrowdAPI" };
+const MODULES = { posts: "PostAPI", front: "FrontAPI", crowd: "CrowdAPI", archive: "ArchiveAPI" };
 const WAIT_MS = 300000;
+
+const fixture = (name) => fs.readFileSync(`${ROOT}/tests/data/live_shop/${name}`, "utf8");
 
 class LiveShop extends GuideApp {
   async build() {
     await this.generate();
     this.edit("mix.exs", "{:bandit,", `{:beamgate, path: "${ROOT}"},\n$&`);
     followSteps(this.dir, await this.succeeds("mix beamgate.gen.api Blog"));
-    const crowd = fs.readFileSync(`${ROOT}/tests/data/live_shop/crowd.ex`, "utf8");
     const broadcast = block(PAGE, "elixir", "Endpoint.broadcast");
-    write(this.dir, "lib/crowd.ex", fill(crowd, { "# The manual's broadcast\n": broadcast }));
-    const posts = block(PAGE, "elixir", "PostAPI").replace(/end\n$/, `${block(PAGE, "elixir", "subscribe_one")}end\n`);
-    write(this.dir, "lib/manual.ex", posts + block(PAGE, "elixir", "CsrfController"));
+    write(this.dir, "lib/crowd.ex", fill(fixture("crowd.ex"), { "# The manual's broadcast\n": broadcast }));
+    const functions = block(PAGE, "elixir", "subscribe_one") + fixture("post_writes.ex");
+    const posts = block(PAGE, "elixir", "PostAPI").replace(/end\n$/, `${functions}end\n`);
+    const hideSecrets = { "^scope.user.id": '^scope.user.id and not like(p.title, "secret%")' };
+    const archive = fill(block(PAGE, "elixir", "ArchiveAPI"), hideSecrets);
+    write(this.dir, "lib/manual.ex", posts + archive + block(PAGE, "elixir", "CsrfController"));
     const routes = `${/`(get .*?)`/.exec(read(PAGE))[1]}\nget "/crowd/:action", CrowdController, :run\n`;
     this.edit("lib/shop_web/router.ex", 'get "/", ', `${routes}$&`);
     // The pool keeps its size and its queue. The rest is as in production.
@@ -102,4 +106,4 @@ async function signUp(node, port, params, { polls = false } = {}) {
   return { socket, channel };
 }
 
-module.exports = { LiveShop, PAGE, WAIT_MS, act, signUp };
+module.exports = { LiveShop, PAGE, WAIT_MS, act, fixture, signUp };

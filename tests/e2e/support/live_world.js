@@ -33,8 +33,8 @@ class LiveWorld {
   constructor(random = () => 0) {
     const math = Object.assign(Object.create(Math), { random });
     const setTimer = (callback, ms) => this.later(ms, callback);
-    const client = build(setTimer, (timer) => this.timers.delete(timer), { now: () => this.now }, math);
-    this.api = client.createClient(this.channel());
+    this.client = build(setTimer, (timer) => this.timers.delete(timer), { now: () => this.now }, math);
+    this.api = this.client.createClient(this.channel());
   }
 
   later(ms, callback) {
