@@ -1,12 +1,13 @@
 /*
- * offer_apply.c: brings the config_db in line with a service's offers. A pass stores the FunConfig that serves for each
- * function, and then removes what it has not met. Requests go on meanwhile.
+ * offer_apply.c: updates the config_db from a service's offers. A pass goes through all functions and stores the
+ * winning FunConfig of each. It then removes the functions that no node offers any more. A pass is spread over several
+ * iterations of the event loop, and requests are served meanwhile.
  */
 #include "offer_internal.h"
 
 #include "codec/term_pairs.h"
 
-/* ---- the nodes of the FunConfig that serves ---- */
+/* ---- the node list of the FunConfig that is stored ---- */
 
 struct node_union {
     struct map seen;
@@ -42,11 +43,13 @@ static bool names_others(const struct offer_candidate *c, const struct offer_can
 {
     if (c == serving || !c->counts || c->is_disabled)
         return false;
-    bool has_function = c->nodes.ptr && c->nodes.len == 0; /* A request asks it. */
+    /* An empty slice means a nodes function. It adds no nodes here, because requests call it themselves. */
+    bool has_function = c->nodes.ptr && c->nodes.len == 0;
     return !c->nodes.ptr || (!has_function && !slice_eq(c->nodes, serving->nodes));
 }
 
-/* With per-node configs, the list grows by the nodes that the other offers name. */
+/* Appends the list of nodes for the FunConfig that is stored. With requests.per_node_configs, that is the union of the
+ * lists in all offers of the function. */
 static void put_nodes(struct offer_service *s, uint32_t count, struct offer_choice choice, struct buf *out)
 {
     struct node_union u = {.out = out};
@@ -68,7 +71,8 @@ static void put_nodes(struct offer_service *s, uint32_t count, struct offer_choi
     map_fini(&u.seen);
 }
 
-/* Requests point into a FunConfig, so one with other nodes is compiled anew. Without memory the old one serves. */
+/* Gives the definition a FunConfig with this list of nodes and this origin. Running requests point into the old
+ * FunConfig, so a new one is compiled instead of changing it. If memory runs out, the old one stays in use. */
 static void set_nodes(struct definition *d, struct slice nodes, struct slice origin)
 {
     struct fun_config_reasons why;
@@ -119,7 +123,8 @@ static void store(struct offer_service *s, struct definition *d, enum config_sou
     metric_inc(store->metrics, METRIC_CONFIGS_FAILED);
 }
 
-/* Without per-node configs, the last good FunConfig stands in for one that was refused. */
+/* Keeps the function's last valid FunConfig in the config_db if a node has offered an invalid one. This is done only
+ * without requests.per_node_configs. */
 static void keep_if_refused(struct offer_service *s, const struct offer_query *q)
 {
     struct offer_candidate unused;
@@ -132,7 +137,8 @@ static void keep_if_refused(struct offer_service *s, const struct offer_query *q
     }
 }
 
-/* Without borrowing, a function cannot run if its list has none of the nodes that offer it. The operator is told. */
+/* Without requests.borrow_configs, a function cannot run if none of the nodes in its list has offered it. Marks those
+ * nodes, so that the operator is warned. */
 static void note_lacking_nodes(struct offer_service *s, const struct definition *d, uint32_t count)
 {
     if (offers_may_be_lent(s->store) || d->fc->is_native || d->fc->nodes_kind != NODES_LIST)

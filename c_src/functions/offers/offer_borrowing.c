@@ -1,4 +1,7 @@
-/* offer_borrowing.c: the FunConfig of a node that has none for the function, with requests.borrow_configs (S-209). */
+/*
+ * offer_borrowing.c: with requests.borrow_configs, a node that has not offered a function may be called with another
+ * node's FunConfig. This file picks that FunConfig (S-209).
+ */
 #include "offer_internal.h"
 
 static bool is_the_requests(const struct offer_lookup *l, const struct offer_candidate *c)
@@ -6,8 +9,9 @@ static bool is_the_requests(const struct offer_lookup *l, const struct offer_can
     return c->definition->digest == l->fc->digest;
 }
 
-/* A node whose list lacks the function is called only by a FunConfig that was meant for it: one whose list leaves out
- * those who offer it, or that of a script which has ended. */
+/* Decides which nodes may borrow the request's FunConfig. A node that has offered nothing always may. A node whose own
+ * offer lacks the function may only if the FunConfig was evidently written for other nodes: its list has none of the
+ * nodes that offer it, or it came from a deploy script that has exited. */
 static void find_lenders(struct offer_lookup *l)
 {
     bool is_meant_for_others = false;
@@ -21,13 +25,15 @@ static void find_lenders(struct offer_lookup *l)
     l->lenders = is_meant_for_others && !is_offered ? LENDERS_FOR_ALL : LENDERS_FOR_NODES_WITHOUT_LIST;
 }
 
-/* A nodes function may name any node. */
+/* Returns whether the offer's FunConfig may run on the node: it lists the node, or it has a nodes function, which could
+ * return any node. */
 static bool may_name(const struct offer_candidate *c, struct slice node)
 {
     return c->nodes.ptr && (c->nodes.len == 0 || nodes_term_has(c->nodes, node));
 }
 
-/* Of the FunConfigs that name the node, the request's own goes first, and then that of the first node. */
+/* Picks the FunConfig for a node that has offered nothing, among those that may run on it. The request's current
+ * FunConfig is preferred, and otherwise the first in the order of the nodes' names. */
 static struct fun_config *config_naming(const struct offer_lookup *l, struct slice node)
 {
     const struct offer_candidate *first = NULL;

@@ -1,10 +1,11 @@
 /*
- * offer_choice.c: the rankings of offers (S-204, S-205). Each is a list of reasons, of which the first that sees a
- * difference decides. Nothing else is looked at, so gateways that see the same offers and states choose alike.
+ * offer_choice.c: the rules that rank offers (S-204, S-205). Each ranking is a list of criteria, and the first
+ * criterion in which two offers differ decides. Nothing else has any influence, so all gateways that see the same
+ * offers and node states make the same choice.
  */
 #include "functions/offers/offer_choice.h"
 
-/* The result of one reason. */
+/* The result of comparing two offers by one criterion: which of them is better. */
 enum { FIRST = -1, EQUAL = 0, SECOND = 1 };
 
 static int lower(uint64_t a, uint64_t b)
@@ -29,7 +30,7 @@ static int avoid(bool a, bool b)
     return lower(a, b);
 }
 
-/* A node that has not told its start is taken for the youngest. */
+/* Prefers the node that started earlier. A node that has not reported its start time counts as the youngest. */
 static int longer_running(const struct offer_candidate *a, const struct offer_candidate *b)
 {
     return lower(a->started_us ? a->started_us : UINT64_MAX, b->started_us ? b->started_us : UINT64_MAX);
@@ -44,21 +45,24 @@ static bool first_wins(const int *reasons, size_t count, const struct offer_cand
     return slice_compare(a->node, b->node) < 0;
 }
 
-/* ---- the newest ---- */
+/* ---- which offer is the newest ---- */
 
-/* An answer of a node that still starts may be incomplete. */
+/* Returns whether the offer was pulled from a node that is still starting, so that its list of functions may be
+ * incomplete. */
 static bool is_premature(const struct offer_candidate *c)
 {
     return c->is_pulled && c->is_starting && !c->pushed_us;
 }
 
-/* An answer is as new as its node's start, or as a later push. */
+/* Returns the time by which offers are ranked as newer. A pulled offer is as new as its node's start, or as a later
+ * push of that node. */
 static uint64_t new_since_us(const struct offer_candidate *c)
 {
     return c->is_pulled && c->started_us > c->pushed_us ? c->started_us : c->pushed_us;
 }
 
-/* A node that has made a change answers with it, while the others may not. */
+/* Returns when the offer's content came into being. For a pulled offer that is the node's start, or a later change that
+ * the node has pushed: that node then has the new content, while the others may still have the old. */
 static uint64_t content_since_us(const struct offer_candidate *c)
 {
     if (!c->is_pulled)
@@ -80,9 +84,10 @@ static bool is_newer(const struct offer_candidate *a, const struct offer_candida
     return first_wins(reasons, ARRAY_SIZE(reasons), a, b);
 }
 
-/* ---- the one node of [node()] ---- */
+/* ---- which node takes all calls of a `nodes: [node()]` function ---- */
 
-/* With per-node configs, a pulled service's state stays where it is when a canary starts. */
+/* Returns whether a newer release has replaced this offer. With requests.per_node_configs that never holds for a pulled
+ * service, so that its calls and their state do not move when a canary node starts. */
 static bool is_superseded(const struct offer_candidate *c, const struct offer_candidate *newest, bool per_node)
 {
     if (c->is_pulled)
@@ -90,7 +95,8 @@ static bool is_superseded(const struct offer_candidate *c, const struct offer_ca
     return c->release != newest->release || c->pushed_us != newest->pushed_us;
 }
 
-/* No reason looks at a function's version, so the functions of a service find the same node. */
+/* Returns whether a's node is a better choice than b's. No criterion depends on the function's version, so all
+ * functions of a service pick the same node. */
 static bool is_sounder(const struct offer_candidate *a, const struct offer_candidate *b,
                        const struct offer_candidate *newest, bool per_node)
 {
@@ -108,8 +114,8 @@ static bool is_sounder(const struct offer_candidate *a, const struct offer_candi
     return first_wins(reasons, ARRAY_SIZE(reasons), a, b);
 }
 
-/* A lent [node()] may go on naming its lender (S-202). It says nothing where a node has offered that FunConfig itself.
- */
+/* Returns whether the offer is only a borrowed copy of `original`. A borrowed `nodes: [node()]` may still name the node
+ * that lent it (S-202). Such a copy must not make the function look as if it ran on several nodes. */
 static bool is_mere_copy(const struct offer_candidate *c, const struct offer_candidate *original)
 {
     bool names_lender = c->sender.len > 0 && !c->names_itself;
@@ -144,7 +150,7 @@ struct offer_choice offer_choose(const struct offer_candidate *all, uint32_t cou
     return (struct offer_choice){is_single ? soundest : newest, soundest, is_single};
 }
 
-/* ---- the longest running ---- */
+/* ---- which node has run longest ---- */
 
 bool offer_is_senior(const struct offer_candidate *a, const struct offer_candidate *b)
 {

@@ -1,4 +1,4 @@
-/* offer_conflicts.c: see offer_conflicts.h. It decides nothing: the list serves as it would without this file. */
+/* offer_conflicts.c: see offer_conflicts.h. This file only reports, and has no influence on which FunConfig is used. */
 #include "offer_conflicts.h"
 
 #include "functions/rules/function_name.h"
@@ -39,7 +39,8 @@ static bool are_equal(const struct offer_list *list, const struct offer_item *a,
     return a->definition == b->definition && slice_eq(offer_item_nodes(list, a), offer_item_nodes(list, b));
 }
 
-/* The items have one request type. One that is listed twice with the same content is no conflict. */
+/* Reports the duplicates among items that all have the same request type. A FunConfig that is listed twice with
+ * identical content is no conflict. */
 static void report_versions(const struct offer_reader *o, struct offer_item *items, uint32_t count, bool is_new)
 {
     struct map last_by_version = {0};

@@ -1,18 +1,22 @@
 /*
- * offer_departed.c: what is kept of nodes that have gone (S-201).
+ * offer_departed.c: what the store remembers of nodes that have gone (S-201).
  *
- * Their functions are missed for half a minute, which covers a restart. Their offers are kept by number, since a node
- * that was only out of reach returns with the same start, and does not push again.
+ * For half a minute, which covers a restart, callers of their functions are told to retry and not that the function
+ * does not exist. Their offers are kept longer, limited by number and not by time. A node that was only unreachable
+ * comes back without a restart, and will not push its FunConfigs again.
  */
 #include "offer_internal.h"
 
 enum {
     MISSED_US = 30 * 1000 * 1000,
-    GONE_US = 600 * 1000 * 1000, /* time after which a lost node is not dialled beyond the next version */
-    LOST_KEPT = 16               /* or as many as have run at a time, which one split can take away */
+    /* After a node has been lost for this long, the gateway stops reconnecting to it once a new version is pushed. */
+    GONE_US = 600 * 1000 * 1000,
+    /* The offers of this many lost nodes are kept. If more nodes have run at a time, that number applies, because one
+     * network split can cut them all off. */
+    LOST_KEPT = 16
 };
 
-/* ---- functions that are missed ---- */
+/* ---- functions whose last node has just gone ---- */
 
 static void forget_departed(struct departed_list *d)
 {
@@ -81,7 +85,8 @@ bool offer_store_misses_any(const struct offer_store *store,
 
 /* ---- offers of lost nodes ---- */
 
-/* The loan of a script waits for any start, and the next script ends it. */
+/* Returns whether the node's FunConfigs came from a deploy script. They stay valid over the node's restarts, until the
+ * next script replaces them, and so are never dropped here. */
 static bool awaits_any_start(const struct offer_node *n)
 {
     return offer_current(n, CONFIG_PUSH)->start == START_ANY;
@@ -102,7 +107,7 @@ void offer_outlive_gone(struct offer_service *s)
         bool has_stopped = !may_return(n);
         if (has_stopped || s->store->timers->now_us > n->lost_us + GONE_US)
             n->is_outlived = true;
-        /* A node that has lost its link during its stop may connect once more. */
+        /* A node that has lost its connection while stopping may connect once more, so wait for the grace period. */
         bool has_ended = has_stopped && s->store->timers->now_us > n->lost_us + OFFER_GRACE_US;
         if (has_ended && !awaits_any_start(n) && n != s->lead[CONFIG_PUSH])
             offer_pair_clear(&n->sources[CONFIG_PUSH]);

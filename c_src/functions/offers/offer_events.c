@@ -1,9 +1,13 @@
-/* offer_events.c: see offer_events.h. The later stamp wins, so pushes may come in any order, and twice. */
+/*
+ * offer_events.c: see offer_events.h. The push with the later timestamp always wins, so it does not matter in which
+ * order pushes arrive, or whether one arrives twice.
+ */
 #include "offer_internal.h"
 
 #include <stdlib.h>
 
-/* A request that comes now and then renews it. */
+/* How long the store remembers that a nodes function has returned a node. Each request that sees the node renews this,
+ * so an occasional request is enough. */
 enum { NAMED_US = 120 * 1000 * 1000 };
 
 static bool have_one_version(const struct offer_list *a, const struct offer_list *b)
@@ -55,7 +59,8 @@ void offer_push_begins(struct offer_service *s, const struct offer_list *list, c
         offer_outlive_gone(s);
 }
 
-/* A skipped push of the version that its start has offered already says nothing new. */
+/* Returns whether the push can be ignored: it was skipped and not accepted, and the node has already offered the same
+ * version since it started. */
 static bool is_repetition(const struct offer_node *n, const struct offer_list *list, const struct push_event *e)
 {
     const struct offer *current = offer_current(n, CONFIG_PUSH);
@@ -82,7 +87,8 @@ bool offer_pushed(struct offer_service *s, struct offer_list *list, const struct
     return true;
 }
 
-/* Gives all offers and loans of the list's version the time of its last push, which is at least pushed_us. */
+/* Sets pushed_us of all offers and loans with the list's config_version to the time of that version's latest push, so
+ * that they rank equally. The result is at least the argument pushed_us. */
 static void rank_version(struct offer_service *s, const struct offer_list *list, uint64_t pushed_us)
 {
     enum { FIND_THE_LAST, GIVE_IT_TO_ALL, PASSES };
@@ -101,7 +107,8 @@ static void rank_version(struct offer_service *s, const struct offer_list *list,
     }
 }
 
-/* Returns whether it is a start's first push, and one of the sender's next start has come before it. */
+/* Returns whether this is the first push of one start of the node, and a push from the node's next start has arrived
+ * before it. */
 static bool is_overtaken(const struct offer_service *s, const struct push_event *e)
 {
     const struct offer_node *n = offer_node_find(s, e->node);
@@ -113,7 +120,8 @@ void offer_push_ends(struct offer_service *s, struct offer_list *list, const str
 {
     const struct offer_node *lead = s->lead[CONFIG_PUSH];
     bool is_newest = !lead || e->stamp > offer_current(lead, CONFIG_PUSH)->pushed_us;
-    /* The members that have got an overtaken push in time have ranked it, and all must agree. */
+    /* An overtaken push is ranked too. Other gateways of the fleet may have got it in time and ranked it, and all must
+     * agree. */
     if (was_taken || e->is_accepted || is_overtaken(s, e))
         rank_version(s, list, e->stamp);
     if (e->is_accepted && e->stamp > list->accepted)
@@ -128,7 +136,8 @@ void offer_push_ends(struct offer_service *s, struct offer_list *list, const str
     }
 }
 
-/* Nodes that have nothing to offer get only half of the room. */
+/* Returns or adds the record of a node that has no offer. Such nodes may fill only half of the table, so that they
+ * cannot crowd out nodes with offers. */
 static struct offer_node *get_without_offer(struct offer_service *s, struct slice node)
 {
     bool has_room = s->node_by_name.count < OFFER_NODES_MAX / 2;
@@ -149,7 +158,8 @@ void offer_refused(struct offer_service *s, struct slice node, struct offer_refu
         return;
     offer_refusal_clear(n);
     n->refusal = refusal;
-    n->refused_types = refusal.types.len ? slice_dup(refusal.types) : NULL; /* Without memory, it ends all. */
+    /* If the copy fails, the empty list means that the refusal applies to all functions. */
+    n->refused_types = refusal.types.len ? slice_dup(refusal.types) : NULL;
     n->refusal.types = slice_make(n->refused_types, n->refused_types ? refusal.types.len : 0);
     n->refusal_taken_us = s->store->timers->now_us;
 }
@@ -217,7 +227,7 @@ void offer_missed(struct offer_service *s, struct slice node)
     n->named_until_us = now_us + NAMED_US;
 }
 
-/* ---- records ---- */
+/* ---- records for snapshots and other processes ---- */
 
 struct offer_record offer_record_of(const struct offer_node *n, const struct offer *o)
 {
@@ -236,7 +246,8 @@ struct offer_record offer_record_of(const struct offer_node *n, const struct off
                                  .is_outlived = n->is_outlived};
 }
 
-/* A push that was only repeated here gives way to the record of a process that has seen what became of its node. */
+/* Returns whether the offer here is newer than the record. With equal timestamps the record wins if the offer was only
+ * replayed here, because the record comes from a process that has seen what became of the node. */
 static bool outdates(const struct offer *o, const struct offer_record *record)
 {
     bool exists = o->list || o->lender;
@@ -287,7 +298,8 @@ bool offer_put_record(struct offer_service *s, struct offer_list *list, const st
     return true;
 }
 
-/* Release 0.6.0 has written a loan into the offer of its node, and the copy has the loan's stamp. */
+/* beamgate 0.6.0 also saved each loan as its node's own offer. Such a copy has the same timestamp as the loan, and is
+ * ignored. */
 bool offer_restored(struct offer_service *s, struct offer_list *list, const struct offer_record *record)
 {
     const struct offer_node *n = offer_node_find(s, record->node);

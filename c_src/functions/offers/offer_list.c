@@ -1,4 +1,7 @@
-/* offer_list.c: reads lists of FunConfigs, and shares what is equal. Digests are keyed, so no node can aim at one. */
+/*
+ * offer_list.c: parses lists of FunConfigs, and stores equal ones only once. Equality is decided by digest. The hash
+ * has a secret key, so a node cannot craft a FunConfig that collides with another.
+ */
 #include "functions/offers/offer_store.h"
 
 #include <stdlib.h>
@@ -30,7 +33,8 @@ void config_term_put_with_nodes(struct slice config, struct slice nodes, struct 
     buf_add(out, slice_end(old), (size_t)(slice_end(config) - slice_end(old)));
 }
 
-/* Returns the length of a valid list of nodes, or 0. */
+/* Returns the length of the list and sets *last to its last node. Returns 0 if the term is not a valid list of
+ * nodes. */
 static uint32_t count_nodes(struct slice nodes, struct slice *last)
 {
     struct term_reader r = term_reader(nodes);
@@ -68,7 +72,8 @@ void nodes_term_put(struct slice node, struct buf *out)
     term_put_nil(out);
 }
 
-/* From OTP 26 on, the order of a map's keys differs from node to node, so the pairs are summed. */
+/* Hashes a FunConfig without its list of nodes. From OTP 26 on, the order of a map's keys differs between nodes, so the
+ * hashes of the pairs are added up, which makes the order irrelevant. */
 static uint64_t digest_without(struct slice config, struct slice nodes)
 {
     struct term_reader r = term_reader(config);
@@ -110,7 +115,8 @@ static struct definition *definition_get(struct offer_service *s, struct slice c
     d->digest = digest;
     d->bytes = (uint32_t)bytes;
     d->type = slice_keep(&text, type);
-    d->version = version.len == 0 || slice_is(version, "0.0.0") ? SLICE_NONE : slice_keep(&text, version); /* F-046 */
+    /* "0.0.0" means no version (F-046). */
+    d->version = version.len == 0 || slice_is(version, "0.0.0") ? SLICE_NONE : slice_keep(&text, version);
     if (map_put(&s->definition_by_digest, key_of(&d->digest), d) != BG_OK) {
         free(d);
         return NULL;
@@ -165,14 +171,15 @@ void offer_list_keep_push(struct offer_list *list, struct kept_push *push, size_
     list->service->store->push_bytes += bytes;
 }
 
-/* A version of NULL equals any. */
+/* Compares by request type, and then by version. If `version` is NULL, only the type is compared. */
 static int compare_key(const struct definition *d, struct slice type, const struct slice *version)
 {
     int order = slice_compare(d->type, type);
     return order || !version ? order : slice_compare(d->version, *version);
 }
 
-/* Returns the index of the first item that compares as at least `least` with the key. */
+/* A binary search that returns the index of the first item for which compare_key() is at least `least`. With 0 that is
+ * the first match, and with 1 the item after the last match. */
 static uint32_t search(const struct offer_list *list, struct slice type, const struct slice *version, int least)
 {
     uint32_t low = 0;
@@ -271,7 +278,8 @@ static uint64_t digest_of(struct slice config)
     return digest_without(config, has_list ? nodes : SLICE_LIT(""));
 }
 
-/* The digests of a function's FunConfigs are summed at its first item, and those of the others are taken off. */
+/* For each request type, adds up the digests of its FunConfigs in the list, and subtracts the digests of those in
+ * `configs`. A sum other than zero means a change. The sum is kept at the index of the type's first item. */
 void offer_list_put_changed(const struct offer_list *list, struct slice configs, struct buf *out)
 {
     uint64_t *differences = calloc(list->count + 1, sizeof(*differences));
@@ -333,7 +341,8 @@ static void refuse(struct offer_reader *o, struct slice config, struct slice typ
     metric_inc(o->service->store->metrics, METRIC_CONFIGS_FAILED);
 }
 
-/* As the library prints the error of ConfigDb.add (S-071), without the arguments, which may hold secrets. */
+/* Adds the reason for a forbidden MFA, in the form in which PhoenixGenApi prints the error of ConfigDb.add (S-071). The
+ * MFA's arguments are left out, because they may hold secrets. */
 static void mfa_reason(struct fun_config_reasons *why, const struct mfa *m)
 {
     struct buf term = {.limit = FUN_CONFIG_REASON_MAX};
@@ -348,7 +357,8 @@ static void mfa_reason(struct fun_config_reasons *why, const struct mfa *m)
     buf_fini(&term);
 }
 
-/* The module comes first, since S-057 names it first. */
+/* Validates one FunConfig, and adds the reasons for a refusal to *why. The module is checked first, because S-057
+ * prescribes that order. */
 static void judge(struct offer_reader *o, struct slice config, struct definition *d, struct fun_config_reasons *why)
 {
     const struct offer_store *store = o->service->store;
@@ -372,7 +382,8 @@ static void judge(struct offer_reader *o, struct slice config, struct definition
     o->denied += why->count > 0;
 }
 
-/* A function of the gateway's own runs on no node, whatever it names. */
+/* Records in the list's flags how this FunConfig specifies its nodes. A function that is built into the gateway runs on
+ * no node, so its list or nodes function is ignored. */
 static void note_naming(struct offer_list *list, const struct offer_item *item)
 {
     const struct fun_config *fc = item->definition->fc;

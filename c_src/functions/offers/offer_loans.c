@@ -1,4 +1,4 @@
-/* offer_loans.c: see offer_loans.h. A loan lies beside the node's offer, and never changes that. */
+/* offer_loans.c: see offer_loans.h. A loan is stored beside the node's own offer, and never modifies that offer. */
 #include "offer_internal.h"
 
 #include "base/log.h"
@@ -24,7 +24,8 @@ static enum offer_start start_of(const struct borrower *to)
     return to->creation ? START_TOLD : START_UNKNOWN;
 }
 
-/* A process may hear of the loan before it hears of the borrower's own push. */
+/* The borrower may have no list here yet, because a process can hear of the loan before it hears of the borrower's own
+ * push. */
 bool offer_lent(struct offer_service *s, struct offer_list *list, const struct push_event *e, const struct borrower *to,
                 bool is_change)
 {
@@ -81,7 +82,8 @@ bool offer_has_later_script(const struct offer_service *s, uint64_t stamp)
     return false;
 }
 
-/* Without memory to say who has ended the loan, the offer beside it goes too. */
+/* An ended loan stays as a marker without a list, which hides the node's own older offer. If there is no memory for the
+ * marker, that offer is removed too. */
 void offer_scripts_ended(struct offer_service *s, const struct push_event *e)
 {
     list_each (n, struct offer_node, link, &s->nodes) {
@@ -128,7 +130,7 @@ void offer_answer_lent(struct offer_service *s, struct slice node, struct slice 
 
 /* ---- what [node()] means in a loan ---- */
 
-/* Returns whether the node's own FunConfigs of the function all name only that node. */
+/* Returns whether the node has offered the function itself, and always with `nodes: [node()]`. */
 static bool runs_its_own(const struct offer_pair *pair, struct slice type)
 {
     uint32_t count = 0;

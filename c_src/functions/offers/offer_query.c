@@ -14,7 +14,8 @@ static enum config_source other_source(enum config_source source)
     return source == CONFIG_PULL ? CONFIG_PUSH : CONFIG_PULL;
 }
 
-/* The later list goes first, unless only the other one counts. */
+/* A node may have both a pulled and a pushed offer. Returns the source of the one that takes precedence: the later one,
+ * unless only the earlier one is valid. */
 static enum config_source first_source(const struct offer_service *s, const struct offer_node *n)
 {
     const struct offer *later = offer_current(n, n->latest);
@@ -29,7 +30,8 @@ const struct offer *offer_of(const struct offer_service *s, const struct offer_n
     return is_in_force(s, o) ? o : NULL;
 }
 
-/* Where answers replace pushes, the refused push has replaced the last answer too. */
+/* If the service is pulled after each push, pushes and pulled lists replace each other. A refused push then also
+ * outdates the list that was pulled before it. */
 bool offer_precedes_refusal(const struct offer_service *s, const struct offer_node *n, enum config_source source)
 {
     uint64_t stamp = offer_current(n, source)->stamp;
@@ -51,7 +53,8 @@ struct offer_candidate offer_candidate_of(const struct offer_service *s, const s
     const struct offer *o = offer_current(n, source);
     const struct offer *pushed = offer_current(n, CONFIG_PUSH);
     bool has_made_change = pushed->is_change && !pushed->lender && offer_counts(pushed);
-    /* All that push one change have made it at the same time. */
+    /* Several nodes may push the same change one after another. They all get the time at which it was accepted, so that
+     * they rank equally. */
     uint64_t changed_us = has_made_change ? pushed->list->accepted : 0;
     return (struct offer_candidate){.node = n->name,
                                     .rank = n->state.rank,
@@ -74,8 +77,9 @@ struct slice offer_item_sender(const struct offer_node *n, enum config_source so
 
 /* ---- one function in one list ---- */
 
-/* An enabled FunConfig goes first in the config_db. So if a disabled one is stored and enabled, an operator has said
- * so, which holds for all releases. */
+/* Returns whether the node has offered the function as disabled, and no operator has overridden that. The config_db
+ * prefers an enabled FunConfig. So if it holds one that was offered as disabled and is enabled now, an operator has
+ * enabled it, and that applies to all releases. */
 static bool is_disabled_by_its_node(const struct offer_service *s, const struct definition *d)
 {
     if (!d->is_disabled || !offers_are_per_node(s->store))
@@ -85,7 +89,7 @@ static bool is_disabled_by_its_node(const struct offer_service *s, const struct 
     return !its || !its->is_disabled;
 }
 
-/* Returns whether a request without a version may get this one. */
+/* Returns whether this version of the function may serve a request that names no version. */
 static bool is_eligible(const struct offer_service *s, const struct definition *d)
 {
     const struct fun_config *stored = config_db_get(s->store->db, s->name, d->type, d->version);
@@ -95,14 +99,16 @@ static bool is_eligible(const struct offer_service *s, const struct definition *
     return !stored->disabled && !is_operators && !is_disabled_by_its_node(s, d);
 }
 
-/* A reload may have forbidden what was allowed when the list came. */
+/* Returns whether the FunConfig was refused when it came, or is forbidden now because a reload has tightened the MFA
+ * rules. */
 static bool is_refused(const struct offer_service *s, const struct offer_item *item)
 {
     const struct mfa_rules *rules = s->store->rules;
     return item->is_refused || (rules && rules->restricted && mfa_rules_refused(rules, item->definition->fc));
 }
 
-/* Of two FunConfigs with one version, the later in the list holds. A refused one need not be valid. */
+/* Returns whether `later` wins over `earlier`: it does unless its version is lower. Only the definitions' versions are
+ * compared, because a refused item may have no compiled FunConfig. */
 static bool replaces(const struct offer_item *later, const struct offer_item *earlier)
 {
     return !earlier || !config_db_is_later_version(earlier->definition->version, later->definition->version);
@@ -139,7 +145,8 @@ static bool has_item(const struct offer_service *s, const struct offer_list *lis
     return find_item(s, list, q, &item) == OFFER_HAS_IT;
 }
 
-/* What has named only another node does not come to name this one. */
+/* Looks up the function in the offer's previous list. If that list came from another node, an item with `nodes:
+ * [node()]` meant that node, and does not apply to this one. */
 static bool find_former_item(const struct offer_service *s, const struct offer *o, const struct offer_query *q,
                              const struct offer_item **item)
 {
@@ -148,13 +155,15 @@ static bool find_former_item(const struct offer_service *s, const struct offer *
     return o->former_origin != FORMER_OF_OTHER_NODE || (*item)->nodes_at != OFFER_NAMES_SENDER;
 }
 
-/* With per-node configs, no earlier FunConfig stands in for one that was refused. */
+/* Returns whether the search ends with this verdict. With requests.per_node_configs a refusal ends it too, because an
+ * older FunConfig must not be used in place of a refused one. */
 static bool is_final(const struct offer_service *s, enum offer_verdict verdict)
 {
     return verdict == OFFER_HAS_IT || (verdict == OFFER_REFUSES_IT && offers_are_per_node(s->store));
 }
 
-/* S-029: where one release serves, a push replaces the whole set of functions. */
+/* Without requests.per_node_configs, the newest push replaces the whole set of functions. So a function in an older
+ * push exists only if the newest push has it too (S-029). */
 static enum offer_verdict verdict_of_newest_push(const struct offer_service *s, const struct offer_query *q)
 {
     const struct offer_list *lead = offer_lead_list(s, CONFIG_PUSH);
@@ -164,7 +173,9 @@ static enum offer_verdict verdict_of_newest_push(const struct offer_service *s, 
     return find_item(s, lead, q, &item);
 }
 
-/* What a node has both pushed and answered belongs to its release, and ends with the node. */
+/* Returns whether a pushed function has gone together with its node. If the node both pushed the function and returned
+ * it to a pull, it is part of that node's release, and must not outlast the node while other nodes have valid
+ * offers. */
 static bool has_ended_with_node(const struct offer_service *s, const struct offer_node *n, const struct offer_query *q)
 {
     return !offer_counts(offer_current(n, CONFIG_PUSH)) && s->has_counting &&
@@ -194,7 +205,8 @@ static enum offer_verdict find_in(const struct offer_service *s, const struct of
     out->nodes = offer_item_nodes(list, item);
     out->sender = out->nodes.ptr ? SLICE_NONE : offer_item_sender(n, source, item);
     out->names_itself = out->sender.ptr == n->name.ptr;
-    /* Such a list keeps a function known while its node starts, but it is not that start's offer. */
+    /* A list from before the node's restart, or from another node, keeps the function known while the node starts. But
+     * the running node has not offered it, so it must not be called with it. */
     if (list == o->former && o->former_origin != FORMER_OF_THIS_START && !offers_may_be_lent(s->store))
         out->counts = false;
     return OFFER_HAS_IT;
@@ -202,7 +214,8 @@ static enum offer_verdict find_in(const struct offer_service *s, const struct of
 
 /* ---- one function on one node ---- */
 
-/* A loan hides the node's own push, but must not bring back the answer that this push has replaced. */
+/* Returns whether the node's own push has replaced its pulled FunConfig of the function. A loan hides that push, but
+ * must not make the older pulled FunConfig valid again. */
 static bool is_answer_outdated(const struct offer_service *s, const struct offer_node *n, const struct offer_query *q)
 {
     const struct offer_pair *pushed = &n->sources[CONFIG_PUSH];
@@ -213,7 +226,8 @@ static bool is_answer_outdated(const struct offer_service *s, const struct offer
     return has_pushed_since && find_item(s, pushed->own.list, q, &item) != OFFER_LACKS_IT;
 }
 
-/* A push beside an operator's pull is a set of its own. A pull that follows a push replaces it (S-026). */
+/* If an operator has configured the pull, the node's pushed and pulled functions add up, so both lists are searched. A
+ * pull that was triggered by a push replaces that push (S-026). */
 enum offer_verdict offer_find(const struct offer_service *s, const struct offer_node *n, const struct offer_query *q,
                               struct offer_candidate *out)
 {
@@ -247,7 +261,8 @@ uint32_t offer_find_all(const struct offer_service *s, const struct offer_query 
     return count;
 }
 
-/* S-206. What an operator has added has no digest, and never comes here. */
+/* See S-206. A FunConfig that an operator has added has no digest and belongs to no offer, so this is never called for
+ * it. */
 struct fun_config *offer_config_for(struct offer_lookup *l, struct slice node)
 {
     struct offer_candidate c;
@@ -259,7 +274,8 @@ struct fun_config *offer_config_for(struct offer_lookup *l, struct slice node)
     if (verdict == OFFER_HAS_IT)
         return c.is_disabled ? NULL : c.definition->fc;
     if (l->fc->nodes_kind == NODES_LOCAL)
-        return l->fc; /* The operator has named the code nodes. */
+        /* A :local function runs on the code nodes, which the operator has named and which need no offer. */
+        return l->fc;
     return offers_may_be_lent(l->service->store) ? offer_borrow_config(l, node, verdict) : NULL;
 }
 
@@ -295,7 +311,8 @@ uint32_t offer_distinct_configs(const struct offer_store *store, const struct fu
 
 /* ---- {Node, :list, []} ---- */
 
-/* A pusher that has gone may have been a script whose PushConfig listed only itself. */
+/* Returns whether the node shows that the service's nodes offer for themselves. A node that has pushed and then gone
+ * proves nothing: it may have been a script whose PushConfig listed only itself. */
 static bool shows_own_nodes(const struct offer_node *n)
 {
     const struct offer *pulled = offer_current(n, CONFIG_PULL);
@@ -304,7 +321,8 @@ static bool shows_own_nodes(const struct offer_node *n)
     return offer_counts(pulled) || has_pushed;
 }
 
-/* With borrowing, a service that only a script or an Elixir gateway has described may run on any node. */
+/* With borrowing, the result is false if only a script or an Elixir gateway has supplied the FunConfigs. The gateway
+ * then cannot tell which nodes run the service, so it may be any of them. */
 bool offer_has_own_nodes(const struct offer_service *s, bool (*is_code_node)(const void *ctx, struct slice node),
                          const void *ctx)
 {

@@ -2,7 +2,7 @@
 #include "functions/offers/offer_report.h"
 #include "offer_internal.h"
 
-/* The time that the nodes of a service get to push one change together. */
+/* When one node pushes a change, the others get this long to push it too before they are reported. */
 enum { FOLLOW_US = 1000 * 1000 };
 
 bool offer_may_run_on(const struct offer_list *list, struct slice node)
@@ -10,7 +10,7 @@ bool offer_may_run_on(const struct offer_list *list, struct slice node)
     return list->names_sender || list->asks_for_nodes || offer_list_names(list, node);
 }
 
-/* A PushConfig's list matters only where the FunConfigs have none. */
+/* The PushConfig's list of nodes is considered only if some FunConfig has no list of its own. */
 bool offer_would_call(const struct offer_service *s, const struct offer_node *n)
 {
     if (n->named_until_us > s->store->timers->now_us)
@@ -26,7 +26,8 @@ bool offer_would_call(const struct offer_service *s, const struct offer_node *n)
 
 /* ---- without borrowing: the nodes that a push has not reached ---- */
 
-/* The first push of a node is a deploy, which reaches the others when they restart. */
+/* Returns whether the sender's push was meant to apply to this node too. That holds for a change at run time and for a
+ * deploy script's push. A node's first push is part of a deploy, which reaches the other nodes when they restart. */
 static bool is_meant_for(const struct offer_node *sender, struct slice node)
 {
     const struct offer *push = &sender->sources[CONFIG_PUSH].own;
@@ -48,7 +49,8 @@ static bool has_release(const struct offer_node *n, uint64_t release)
     return false;
 }
 
-/* Equal pushes share a list, and so the time at which one of them was accepted. */
+/* Returns when this push was accepted. Equal pushes share one list, which has only the time of the latest accepted one,
+ * so the result is capped at the push's own timestamp. */
 static uint64_t accepted_us(const struct offer *push)
 {
     if (!push->list)

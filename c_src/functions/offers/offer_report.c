@@ -132,7 +132,8 @@ static bool is_called(const struct offer_candidate *c, const struct fun_config *
     return c->counts && !c->is_disabled && (stored->nodes_kind == NODES_LOCAL || may_name(stored, c->node));
 }
 
-/* Appends the permission of the first offer and all nodes that have it. Leaves the others, and returns how many. */
+/* Appends the permission of the first offer, and all nodes that have the same one. Removes those offers from the array,
+ * and returns how many are left. */
 static uint32_t put_first_permission(struct offer_candidate *offers, uint32_t count, struct buf *text)
 {
     const struct fun_config *first = offers[0].definition->fc;
@@ -173,7 +174,8 @@ void offer_put_permissions(const struct offer_store *store, const struct fun_con
 
 /* ---- [node()] ---- */
 
-/* All functions find the same node, so the first that has `nodes: [node()]` everywhere stands for them. */
+/* Returns the node that takes the calls of the service's `nodes: [node()]` functions, or NULL. All of these functions
+ * pick the same node, so it is enough to look at the first. */
 static const struct offer_candidate *find_single_node(const struct offer_service *s)
 {
     enum { FUNCTIONS_TRIED = 8 };
@@ -191,7 +193,7 @@ static const struct offer_candidate *find_single_node(const struct offer_service
     return NULL;
 }
 
-/* Returns NULL if nothing is wrong with the node. */
+/* Returns why the node has lost its calls to another, for the log, or NULL if nothing is wrong with it. */
 static const char *why_it_has_yielded(const struct offer_node *n)
 {
     if (!n || !n->state.is_connected)

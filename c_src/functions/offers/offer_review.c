@@ -1,21 +1,26 @@
 /*
- * offer_review.c: follows which lists count (S-201). A review reads the state of each node of a service, and sums up
- * all that the choice depends on. If that sum has changed, offer_apply.c passes over the service's functions.
+ * offer_review.c: keeps track of which offers are valid (S-201). A review reads the state of each node of a service,
+ * and computes a signature of everything that the choice of FunConfigs depends on. If the signature has changed,
+ * offer_apply.c updates the service's functions in the config_db.
  */
 #include "offer_internal.h"
 
 enum {
-    POLL_US = 100000,      /* No event tells of a cordon or of silence. */
-    LINK_US = 1000000,     /* time that a node which another process has heard from may take to connect here */
-    TRUSTED_US = 30000000, /* time after its push in which a pulled node that still starts counts as ready */
-    PUSHES_US = 120000000, /* time after a node's start in which its push is expected */
-    TROUBLES_US = 1000000  /* between two looks for troubles while nothing changes */
+    /* The nodes' states are polled at this interval, because no event signals that a node was cordoned or has gone
+     * silent. */
+    POLL_US = 100000,
+    LINK_US = 1000000, /* how long this process may take to connect to a node whose push another process has received */
+    /* For this long after its push, a pulled node counts as ready even if it reports that it is starting. */
+    TRUSTED_US = 30000000,
+    PUSHES_US = 120000000, /* For this long after a node has started, it is expected to push. */
+    TROUBLES_US = 1000000  /* the interval between checks for problems to log, while nothing changes */
 };
-#define LINKED UINT64_MAX /* as until_us */
+#define LINKED UINT64_MAX /* the value of offer.until_us while the node is connected */
 
 /* ---- a node's state ---- */
 
-/* A node that has just pushed is taken to be ready until it says otherwise, also where its link is still to come. */
+/* A node that has just pushed is evidently running, so it counts as ready until it reports otherwise. That holds even
+ * if this process has not connected to it yet. */
 static bool counts_as_ready(const struct offer_service *s, const struct offer_node *n, const struct node_state *state)
 {
     const struct offer *pushed = offer_current(n, CONFIG_PUSH);
@@ -32,7 +37,8 @@ static bool counts_as_ready(const struct offer_service *s, const struct offer_no
     return has_yet_to_tell && (state->has_started || has_pushed);
 }
 
-/* A link that returns has told nothing yet, and must change no choice. */
+/* Reads the node's current state. After a reconnect the node has not reported its start time yet, so the old values are
+ * kept. Otherwise a brief reconnect could change which offer wins. */
 static struct node_state read_state(const struct offer_service *s, const struct offer_node *n)
 {
     const struct node_state *old = &n->state;
@@ -50,14 +56,15 @@ static struct node_state read_state(const struct offer_service *s, const struct 
     return now;
 }
 
-/* ---- what becomes of its lists ---- */
+/* ---- whether a node's offers are still valid ---- */
 
 static bool is_of_start(const struct offer *o, const struct node_state *state)
 {
     return o->start == START_ANY || (o->start != START_UNKNOWN && o->creation == state->creation);
 }
 
-/* The node is connected: with the list's start, which may have said that it stops, or with another. */
+/* Updates an offer whose node is connected. The offer stays valid if the node has neither restarted since nor announced
+ * its stop. */
 static void on_linked(const struct offer_service *s, struct offer *o, const struct node_state *state)
 {
     if (o->start == START_UNKNOWN && offers_may_be_lent(s->store)) {
@@ -110,7 +117,8 @@ static void review_pair(struct offer_service *s, struct offer_node *n, enum conf
         current->standing = OFFER_COUNTS;
 }
 
-/* What one start has been told says nothing of the next. */
+/* Forgets a refusal or a `verify` result that belongs to an earlier start of the node, because the restarted node may
+ * run other code. */
 static void forget_other_starts(struct offer_node *n)
 {
     if (n->refusal.creation != n->state.creation)
@@ -148,7 +156,9 @@ static void review_node(struct offer_service *s, struct offer_node *n)
         s->most_running--;
     n->state = state;
     if (state.is_connected ||
-        !offer_node_counts(n)) /* A pattern lists no node without a link, which keeps its place. */
+        /* A pattern matches only connected nodes. So a disconnected node whose offer is still valid keeps its old
+         * position. */
+        !offer_node_counts(n))
         n->position = pushed->list ? pushed->position : UINT32_MAX;
     n->listing = s->listing ? s->listing(s->puller, n->name, &n->position) : PULL_UNLISTED;
     if (state.is_connected)
@@ -163,12 +173,13 @@ static void review_node(struct offer_service *s, struct offer_node *n)
         n->lost_us = s->store->timers->now_us;
 }
 
-/* ---- the release that serves ---- */
+/* ---- which release is used ---- */
 
 enum lead_filter { THOSE_THAT_COUNT, THE_LAST_RELEASE, ALL_OFFERS, FILTERS };
 
-/* Where one release serves on all nodes, a later push that names other nodes goes before the release that counted
- * last: those may have verified it in place of pushing. */
+/* Returns whether the offer passes the filter. Without requests.per_node_configs, a push that lists other nodes
+ * competes with the release that was last valid, and wins if it is later. Those nodes may be running it, and have only
+ * verified its version instead of pushing. */
 static bool passes(const struct offer_service *s, enum config_source source, const struct offer *o,
                    enum lead_filter filter)
 {
@@ -179,8 +190,9 @@ static bool passes(const struct offer_service *s, enum config_source source, con
            (may_verify && o->list->nodes.len > 0);
 }
 
-/* If no offer counts, the release that counted last serves. Where one release serves on all nodes, a node of it that
- * has restarted without a new offer stays its last resort. */
+/* Finds the leading offer of this source, whose release is used. If no offer is valid, the release that was valid last
+ * stays as a last resort. Without requests.per_node_configs, a node of the leading release that has restarted and not
+ * pushed again also remains a last resort. */
 static void find_lead(struct offer_service *s, enum config_source source)
 {
     uint32_t count = 0;
@@ -230,7 +242,8 @@ static void add_if_connected(void *service, struct slice node)
         review_node(s, n);
 }
 
-/* The nodes that the newest lists name get a record, so that it is noticed if they offer nothing. */
+/* Creates a record for each connected node that the leading offers name, so that the operator can be told if such a
+ * node offers nothing. */
 static void find_named(struct offer_service *s)
 {
     for (unsigned source = 0; source < OFFER_SOURCES; source++)
@@ -248,8 +261,8 @@ static bool is_worth_a_record(const struct offer_service *s, const struct offer_
     return has_list || was_answered || n->wait != WAIT_NONE || (is_missed && n->state.is_connected);
 }
 
-/* A node that returns is pulled again. Until it answers, its last answer serves: its supporter may fail, and its older
- * push must not stand in. */
+/* Frees the offers and node records that are no longer needed. The pulled list of a node that may return is kept until
+ * the node has been pulled again. That pull may fail, and the node's older push must then not take over. */
 static void forget_unused(struct offer_service *s)
 {
     struct list *it;
@@ -265,7 +278,7 @@ static void forget_unused(struct offer_service *s)
     }
 }
 
-/* ---- the sum ---- */
+/* ---- the signature ---- */
 
 static uint64_t sign_offer(const struct offer *o)
 {
@@ -296,7 +309,7 @@ static uint64_t sign_node(const struct offer_node *n)
     return hash_bytes(parts, sizeof(parts));
 }
 
-/* Returns what distinguishes the functions of one node from those of another, or 0 if it has no list that counts. */
+/* Returns a hash that is equal for two nodes if they offer the same functions, or 0 if the node has no valid offer. */
 static uint64_t release_of(const struct offer_service *s, const struct offer_node *n)
 {
     const struct offer *first = offer_of(s, n);
@@ -312,14 +325,16 @@ static uint64_t release_of(const struct offer_service *s, const struct offer_nod
     return hash_bytes(parts, sizeof(parts)) | 1;
 }
 
-/* The config_db may have another version of a function whose highest the node has had refused. */
+/* Returns whether the node has a function with both a refused and a valid FunConfig. If its highest version was
+ * refused, the config_db may hold another version, so requests must check this node's own offer. */
 static bool may_hide_refusal(const struct offer_service *s, const struct offer_node *n)
 {
     const struct offer *o = offers_are_per_node(s->store) ? offer_of(s, n) : NULL;
     return o && (o->list->is_partly_refused || (o->former && o->list->has_refused));
 }
 
-/* Without borrowing, a node that has no offer gets no call anyway, so only one that is worth waiting for matters. */
+/* Returns whether requests must treat this node specially, although it has no valid offer. Without borrowing such a
+ * node gets no calls anyway, so it matters only if its offer is worth waiting for. */
 static bool needs_a_look(const struct offer_service *s, const struct offer_node *n)
 {
     if (!offers_may_be_lent(s->store))
@@ -354,7 +369,8 @@ static void note_mixture(struct offer_service *s)
 
 /* ---- a review ---- */
 
-/* One ready node leaves nothing to choose, and lost nodes change only by an event. */
+/* Returns whether the nodes' states must be polled. That is unnecessary with a single ready node, where there is
+ * nothing to choose, and for lost nodes, whose return causes an event. */
 static bool needs_polling(const struct offer_service *s)
 {
     uint32_t present = 0;
@@ -465,7 +481,8 @@ void offer_service_review(struct offer_service *s)
     review(s, true);
 }
 
-/* Nothing is dropped while a snapshot is read, whose later records may show that more nodes have run. */
+/* Surplus offers are dropped only here, from the timer, and so never while a snapshot is being read. Its later records
+ * may show that more nodes were running, and that more offers must be kept. */
 static void on_timer(struct timer *t)
 {
     struct offer_service *s = container_of(t, struct offer_service, timer);
@@ -507,7 +524,8 @@ uint32_t offer_service_drop(struct offer_service *s, enum config_source source)
     return s->removed - before;
 }
 
-/* Without borrowing, requests have taken it for granted that a node without a link gets no call. */
+/* Without borrowing, requests have cached checks that ignore disconnected nodes. So any change of a connection starts a
+ * new epoch, which invalidates those checks. */
 void offer_store_note(struct offer_store *store, struct slice node, bool may_push)
 {
     struct offer_service *s;

@@ -37,7 +37,7 @@ void offer_pair_clear(struct offer_pair *pair)
     offer_replace(&pair->loan, (struct offer){0});
 }
 
-/* The nodes are kept in the order of their names, so that no walk depends on the order of links. */
+/* The nodes are kept sorted by name, so that no result depends on the order in which they happened to connect. */
 struct offer_node *offer_node_get(struct offer_service *s, struct slice name)
 {
     struct offer_node *n = map_get(&s->node_by_name, name);

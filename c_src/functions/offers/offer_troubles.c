@@ -1,17 +1,22 @@
-/* offer_troubles.c: says why a node gets no calls, or is called by what it has not offered, and what helps (S-208). */
+/*
+ * offer_troubles.c: explains to the operator why a node gets no calls, or is called with FunConfigs that it has not
+ * offered, and how to fix that (S-208).
+ */
 #include "offer_internal.h"
 
 #include "base/log.h"
 #include "functions/offers/offer_report.h"
 
-/* The time for which a script that has ended is remembered, unless another push comes. */
+/* How long the operator is warned about a script that has pushed for other nodes and exited. A later push ends the
+ * warning. */
 enum { DESCRIBED_US = 600 * 1000 * 1000 };
 
 #define ARGS(slice) (int)(slice).len, (slice).ptr
 
 /* ---- refused FunConfigs ---- */
 
-/* Without per-node configs, only a refusal that another FunConfig hides is a trouble. */
+/* Returns a refused FunConfig in the node's offer that the operator should know about, or NULL. Without
+ * requests.per_node_configs, that is only one in whose place an older FunConfig is still being used. */
 static const struct definition *find_refused(const struct offer_service *s, const struct offer_node *n)
 {
     const struct offer *o = offer_of(s, n);
@@ -33,7 +38,7 @@ static bool is_empty_list(struct slice term)
     return term_read_list(&r, &count) != BG_OK || count == 0;
 }
 
-/* ---- nodes without a list ---- */
+/* ---- nodes without an offer ---- */
 
 static bool has_offered(const struct offer_node *n)
 {
@@ -60,7 +65,8 @@ static bool may_be_named_by_function(const struct offer_service *s)
     return false;
 }
 
-/* One neighbour that offers may do so for all. */
+/* Returns whether the node was expected to offer FunConfigs itself. If only one other node has offered any, that node
+ * may be doing so for all on purpose. */
 static bool should_have_offered(const struct offer_service *s, const struct offer_node *n)
 {
     uint32_t neighbours = 0;
@@ -82,9 +88,10 @@ static enum offer_trouble trouble_without_list(const struct offer_service *s, co
     return is_called && !is_awaited && should_have_offered(s, n) ? TROUBLE_BORROWS : TROUBLE_NONE;
 }
 
-/* ---- lists for other nodes ---- */
+/* ---- offers that are meant for other nodes ---- */
 
-/* Nothing is lost if a node that runs the functions has offered the same. */
+/* Returns whether the node has offered FunConfigs that list only other nodes, and so have no effect without borrowing.
+ * That is no problem if a node that runs the functions has offered the same release. */
 static bool describes_only_others(const struct offer_service *s, const struct offer_node *n)
 {
     const struct offer *pushed = offer_current(n, CONFIG_PUSH);
@@ -103,7 +110,8 @@ static bool describes_only_others(const struct offer_service *s, const struct of
     return true;
 }
 
-/* A sender whose PushConfig lists only other nodes is a deploy script, which the operator has allowed. */
+/* Returns whether the node is called with another node's FunConfigs although it has pushed different ones itself. A
+ * lender whose PushConfig lists only other nodes is a deploy script, which is intended, and is not reported. */
 static bool has_foreign_loan(const struct offer_node *n)
 {
     const struct offer *own = &n->sources[CONFIG_PUSH].own;
@@ -168,9 +176,10 @@ uint32_t offer_put_ready_nodes(const struct offer_service *s, struct buf *slices
     return buf_ok(slices) ? (uint32_t)(slices->len / sizeof(struct slice)) : 0;
 }
 
-/* ---- the words ---- */
+/* ---- the texts for operators ---- */
 
-/* The gateway cannot know which of the connected nodes was meant to offer the service. */
+/* The text names no node, because the gateway cannot know which of the connected nodes should have offered the
+ * service. */
 void offer_put_desertion(const struct offer_service *s, struct buf *text)
 {
     bool is_configured = s->listing && !offer_pull_follows_push(s);
@@ -291,7 +300,8 @@ uint32_t offer_put_troubles(const struct offer_service *s, struct buf *text, str
     return buf_ok(text) ? count : 0;
 }
 
-/* The puller and the receiver log refusals themselves, with their reasons. */
+/* Returns the log message for a problem, or NULL if it is not logged here. Refusals are not, because the puller and the
+ * receiver log them with their reasons. */
 static const char *log_message_of(enum offer_trouble trouble)
 {
     switch (trouble) {

@@ -1,41 +1,48 @@
-/* offer_choice.h: which of several nodes' offers of a function goes first. offer_choice.c has the rankings. */
+/*
+ * offer_choice.h: when several nodes offer the same function, decides whose offer is used. The rules are in
+ * offer_choice.c.
+ */
 #ifndef BEAMGATE_OFFER_CHOICE_H
 #define BEAMGATE_OFFER_CHOICE_H
 
 #include "base/call.h"
 #include "functions/rules/config_failed.h"
 
-/* One node's offer of one function, and that node's present state. */
+/* One node's offer of one function, together with the node's current state. */
 struct offer_candidate {
     struct slice node;
     enum node_rank rank;
     enum config_source source;
-    uint64_t started_us; /* time of day at which the node started; 0: not known */
-    uint64_t pushed_us;  /* time of day of the last push of its version; 0: none */
-    uint64_t accepted;   /* time of day at which its content was last accepted; 0: never */
-    uint64_t changed_us; /* time of day of its own push at run time; 0: none */
+    uint64_t started_us; /* wall-clock time at which the node started; 0: not known */
+    uint64_t pushed_us;  /* wall-clock time of the last push of its config_version; 0: none */
+    uint64_t accepted;   /* wall-clock time at which a push with this content was last accepted; 0: never */
+    uint64_t changed_us; /* wall-clock time at which the running node pushed a change; 0: it has not */
     uint64_t release;
-    uint32_t position; /* its place in the service's list of nodes */
+    uint32_t position; /* the node's index in the service's list of nodes */
     bool counts;
-    bool is_pulled; /* whether it is ranked by its node's start, as answers are */
+    bool is_pulled; /* whether it is ranked like a pulled offer: by when its node started */
     bool is_starting;
-    bool is_disabled; /* for this node alone */
-    bool is_misfit;   /* whether it cannot take the request's arguments */
+    bool is_disabled; /* whether this node has disabled the function, while others may not have */
+    bool is_misfit;   /* whether the names of the request's arguments do not fit this FunConfig */
     bool names_itself;
     struct definition *definition;
-    struct slice nodes;  /* the FunConfig's list; empty for a function; ptr NULL for a list of just the sender */
-    struct slice sender; /* the node that such a list names */
+    /* The FunConfig's list of nodes, as a term. It is empty for a nodes function, and ptr is NULL if the list has only
+     * the node that sent it. */
+    struct slice nodes;
+    struct slice sender; /* if nodes.ptr is NULL, the one node in the list */
 };
 
 struct offer_choice {
-    const struct offer_candidate *serving; /* NULL if there are no candidates */
-    const struct offer_candidate *origin;  /* the best node with the same FunConfig */
-    bool is_single;                        /* whether that node takes all calls */
+    const struct offer_candidate *serving; /* the offer that wins; NULL if there are no candidates */
+    const struct offer_candidate *origin;  /* the healthiest node that offers the winning FunConfig */
+    /* Whether each offer names only its own node (`nodes: [node()]`), so that the winner takes all calls. */
+    bool is_single;
 };
 
-/* Chooses among the candidates, whose order does not matter. per_node is requests.per_node_configs. */
+/* Picks the winning offer. The order of the candidates does not matter. per_node is requests.per_node_configs. */
 struct offer_choice offer_choose(const struct offer_candidate *all, uint32_t count, bool per_node);
-/* Returns whether a's node is sound where b's is not, or else has run longer. No two nodes are equal in that. */
+/* Returns whether a's node ranks before b's: it is in a better state, or in the same state and has run longer. Ties are
+ * broken by name, so two nodes are never equal. */
 bool offer_is_senior(const struct offer_candidate *a, const struct offer_candidate *b);
 
 #endif

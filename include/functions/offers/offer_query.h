@@ -1,4 +1,7 @@
-/* offer_query.h: by which FunConfig a node is called (S-204..S-207). Nothing here changes an offer. */
+/*
+ * offer_query.h: finds the FunConfig with which a function is called on a given node (S-204..S-207). These functions
+ * change no offer.
+ */
 #ifndef BEAMGATE_OFFER_QUERY_H
 #define BEAMGATE_OFFER_QUERY_H
 
@@ -7,55 +10,61 @@
 struct offer_query {
     struct slice type;
     struct slice version;
-    bool is_latest; /* each node's highest enabled version, in place of that one */
+    bool is_latest; /* whether to take each node's highest enabled version, and ignore `version` */
 };
 
-/* What a node's list says of a function. */
+/* Whether a node's offer has a function, has a refused FunConfig for it, or lacks it; or the node has no offer. */
 enum offer_verdict { OFFER_HAS_IT, OFFER_REFUSES_IT, OFFER_LACKS_IT, OFFER_NO_LIST };
 
-/* Returns the node's offer or loan that goes first, or NULL if none serves. */
+/* Returns the offer or loan that takes precedence for the node, of both its pulled and its pushed ones. Returns NULL if
+ * none is in use. */
 const struct offer *offer_of(const struct offer_service *s, const struct offer_node *n);
-/* Looks into the node's lists that serve. With OFFER_HAS_IT, *out is filled. */
+/* Looks up the function in the node's offers that are in use, including a last resort. Fills in *out if the result is
+ * OFFER_HAS_IT. */
 enum offer_verdict offer_find(const struct offer_service *s, const struct offer_node *n, const struct offer_query *q,
                               struct offer_candidate *out);
-/* The same for the lists that count. n may be NULL. A node whose push was refused refuses all. */
+/* Like offer_find(), but only for offers that are valid now (OFFER_COUNTS). n may be NULL. A node that has no valid
+ * offer because its push was refused gives OFFER_REFUSES_IT for every function. */
 enum offer_verdict offer_find_counting(const struct offer_service *s, const struct offer_node *n,
                                        const struct offer_query *q, struct offer_candidate *out);
-/* Puts all nodes' offers of a function into s->candidates, and returns how many. */
+/* Fills s->candidates with each node's offer of the function, and returns their number. */
 uint32_t offer_find_all(const struct offer_service *s, const struct offer_query *q);
-/* Returns the node that an item names, if that is only its sender. */
+/* For an item with `nodes: [node()]`, returns the node that this means. In a loan it may be the lender. */
 struct slice offer_item_sender(const struct offer_node *n, enum config_source source, const struct offer_item *item);
 
-/* One request's question. The caller fills the first part, and leaves the rest zero. */
+/* The context in which offer_config_for() answers for one request. The caller fills in the fields up to nodes_count,
+ * and leaves the rest zero. */
 struct offer_lookup {
     const struct offer_service *service;
     struct offer_query query;
-    struct fun_config *fc;     /* the request's present FunConfig, which stands for all with its digest */
+    struct fun_config *fc; /* the request's current FunConfig, which is returned for any offer with the same digest */
     const struct slice *nodes; /* the request's nodes */
     uint32_t nodes_count;
-    /* private */
+    /* The remaining fields are private. */
     enum { LENDERS_UNKNOWN, LENDERS_FOR_NODES_WITHOUT_LIST, LENDERS_FOR_ALL } lenders;
     uint32_t candidates_count;
 };
 
-/* Returns the FunConfig by which the node is called, or NULL if it gets no call. It may use service->candidates. */
+/* Returns the FunConfig with which the function is called on this node, or NULL if the node must not be called. It may
+ * overwrite service->candidates. */
 struct fun_config *offer_config_for(struct offer_lookup *l, struct slice node);
-/* Returns whether one of the lookup's nodes has the function in a list that counts, and a rank below this one. */
+/* Returns whether any of the lookup's nodes has a valid offer of the function, and a better rank than `below`. */
 bool offer_is_among_nodes(const struct offer_lookup *l, enum node_rank below);
 
-/* Puts the distinct FunConfigs by which nodes are called for fc's function into out, and returns how many. It finds
- * none while all nodes are called by one. With is_latest, each node's highest version counts. */
+/* Fills `out` with the distinct FunConfigs that the nodes offer for fc's function, and returns their number. Returns 0
+ * while all nodes run the same release. With is_latest, each node's highest version is taken. */
 uint32_t offer_distinct_configs(const struct offer_store *store, const struct fun_config *fc, bool is_latest,
                                 const struct fun_config **out, uint32_t max);
 
-/* Returns whether {Node, :list, []} means the service's own nodes. is_code_node tells the nodes that never are. */
+/* Returns whether `nodes: {Node, :list, []}` means only the nodes that offer this service, and not all connected nodes.
+ * is_code_node identifies the code nodes, which never count as the service's own. */
 bool offer_has_own_nodes(const struct offer_service *s, bool (*is_code_node)(const void *ctx, struct slice node),
                          const void *ctx);
 
-/* Returns whether the last node of this function has gone so recently that callers should try again (S-201). A
- * version ptr of NULL stands for any. */
+/* Returns whether the function's last node has gone so recently that callers should be told to retry (S-201). If
+ * version.ptr is NULL, any version matches. */
 bool offer_store_misses(const struct offer_store *store, struct slice service, struct slice type, struct slice version);
-/* Returns whether fits() says yes to any such function. */
+/* Like offer_store_misses(), for any function for which fits() returns true. */
 bool offer_store_misses_any(const struct offer_store *store,
                             bool (*fits)(const void *ctx, struct slice service, struct slice type), const void *ctx);
 

@@ -1,9 +1,18 @@
 /*
- * offer_store.h: what each node has last pushed or answered for each service (S-200..S-208). The store follows the
- * nodes' states, and keeps the FunConfigs that serve in the config_db.
+ * offer_store.h: the FunConfigs that each node has last supplied for each service (S-200..S-208). The store follows the
+ * nodes' states, and keeps the winning FunConfigs in the config_db.
  *
- * Only functions/offers writes the structs of this header. The puller and the receiver tell it what has happened
- * (offer_events.h, offer_loans.h), and requests and operators ask (offer_query.h, offer_report.h).
+ * The files of functions/offers share these words:
+ *   offer    the list of FunConfigs that a node has pushed to the gateway, or returned when the gateway pulled it
+ *   source   how an offer came: by push or by pull; a node may have one offer from each
+ *   start    one run of a node, identified by its Erlang `creation`; an offer is valid only for the start that made it
+ *   counts   an offer counts, or is valid, while that start is connected and for a short grace period afterwards
+ *   serves   an offer is in use: it counts, or it is the last resort because none counts
+ *   release  the offers that are equal apart from their lists of nodes
+ *   loan     FunConfigs that another node has supplied for a node, which "borrows" them
+ *
+ * Only functions/offers writes to the structs in this header. The puller and the receiver of pushes report events to it
+ * (offer_events.h, offer_loans.h). Requests and operators query it (offer_query.h, offer_report.h).
  */
 #ifndef BEAMGATE_OFFER_STORE_H
 #define BEAMGATE_OFFER_STORE_H
@@ -15,40 +24,43 @@
 #include "functions/rules/mfa_rules.h"
 
 enum {
-    OFFER_GRACE_US = 5000000, /* time for which an offer outlasts its node's link, and a first offer is awaited */
-    OFFER_NODES_MAX = 2048,   /* of one service */
-    OFFER_SLICE = 200,        /* FunConfigs that one turn of the loop reads or stores */
-    OFFER_SOURCES = 2,        /* the values of enum config_source */
-    OFFER_DEPARTED_MAX = 8    /* releases of one service whose functions are missed */
+    /* How long an offer stays valid after its node disconnects, and how long a new node's first offer is awaited. */
+    OFFER_GRACE_US = 5000000,
+    OFFER_NODES_MAX = 2048, /* the most nodes that one service may have */
+    OFFER_SLICE = 200,      /* how many FunConfigs are read or stored in one iteration of the event loop */
+    OFFER_SOURCES = 2,      /* the number of values of enum config_source: pull and push */
+    OFFER_DEPARTED_MAX = 8  /* how many releases of one service are remembered after their last node has gone */
 };
 
-/* By whose FunConfigs a node is called. */
+/* Which FunConfigs are used to call a node. */
 enum offer_mode {
-    OFFERS_NEWEST,   /* the newest offer or loan serves all nodes: without requests.per_node_configs */
-    OFFERS_BORROWED, /* its own or a loan, or else one that names it: with requests.borrow_configs */
-    OFFERS_OWN,      /* its own alone */
+    OFFERS_NEWEST, /* Without requests.per_node_configs: the newest offer or loan is used for all nodes. */
+    /* With requests.borrow_configs: the node's own offer or its loan, or else another node's FunConfig that names
+     * it. */
+    OFFERS_BORROWED,
+    OFFERS_OWN, /* Only the node's own offer. */
     OFFER_MODES
 };
 
-/* The owner fills the first part, and leaves the rest zero. */
+/* The offers of all services. The owner fills in the fields up to `ctx`, and leaves the rest zero. */
 struct offer_store {
     struct call_ops call;
     struct config_db *db;
     struct config_failed *failed;
     struct metrics *metrics;
-    const struct mfa_rules *rules; /* NULL: the deny list alone */
-    struct telemetry *telemetry;   /* NULL: no events */
+    const struct mfa_rules *rules; /* which functions may be called; NULL: only the deny list applies */
+    struct telemetry *telemetry;   /* NULL: no telemetry events are sent */
     struct timers *timers;
     enum offer_mode mode;
-    /* optional: hears that the config_db has caught up with a change of the service's offers or nodes */
+    /* Is called when the config_db has been updated after a change of the service's offers or nodes. May be NULL. */
     void (*changed)(void *ctx, struct slice service, bool has_other_functions);
     void *ctx;
 
     struct map services;
-    uint32_t mixed;    /* number of services that are mixed */
-    uint32_t epoch;    /* number of changes so far */
-    size_t bytes;      /* of all definitions, as they came */
-    size_t push_bytes; /* of all PushConfigs that are kept */
+    uint32_t mixed;    /* how many services have is_mixed set */
+    uint32_t epoch;    /* increases with every change, so that requests can tell that their checks are outdated */
+    size_t bytes;      /* total size of all stored FunConfigs, as they were received */
+    size_t push_bytes; /* total size of all stored PushConfigs */
     uint64_t turn_us;
     uint32_t turn_work;
 };
@@ -63,41 +75,44 @@ static inline bool offers_may_be_lent(const struct offer_store *store)
     return store->mode != OFFERS_OWN;
 }
 
-/* The start of its node to which an offer or loan belongs. */
+/* How an offer or loan is tied to one start (one run) of its node. */
 enum offer_start {
-    START_UNKNOWN, /* a release before 0.6.0 has kept none */
-    START_ASSUMED, /* the first that was seen since */
+    START_UNKNOWN, /* The start is not known, because a beamgate before 0.6.0 saved the offer without it. */
+    START_ASSUMED, /* It was not known, so the first start that the gateway has seen since is assumed. */
     START_TOLD,
-    START_ANY /* each: the loan of a push for others */
+    START_ANY /* The offer is valid over all restarts: it is a loan from a deploy script. */
 };
 
 enum offer_standing {
     OFFER_DORMANT,
-    OFFER_LAST_RESORT, /* of the release that counted last, while no offer counts */
+    OFFER_LAST_RESORT, /* No offer is valid, and this one belongs to the release that was valid last. */
     OFFER_COUNTS
 };
 
 enum former_origin { FORMER_OF_THIS_START, FORMER_OF_EARLIER_START, FORMER_OF_OTHER_NODE };
 
-/* An offer or a loan. */
+/* One node's list of FunConfigs from one source: either its own offer, or a loan from another node. */
 struct offer {
-    struct offer_list *list;   /* NULL: none, or a loan that has ended */
-    struct offer_list *former; /* the list before, until a second look has missed its functions too (S-058) */
-    char *lender;              /* the sender of a loan; NULL for an offer */
-    uint64_t stamp;            /* time of day of its push; for an answer, when it was asked for, by the timers */
-    uint64_t pushed_us;        /* time of day of the last push of that version, by any node */
-    uint64_t taken_us;         /* arrival of its push here, by the timers; 0 for an answer or a late push */
-    uint64_t until_us;         /* end of the time in which it counts without a link; 0: its start has ended */
-    uint32_t creation;         /* number of the node's start */
-    uint32_t position;         /* the node's place in the PushConfig */
+    struct offer_list *list; /* NULL: there is no offer, or the loan has ended */
+    /* The previous list. Functions that the new list lacks stay until a second pull confirms that they are gone
+     * (S-058). */
+    struct offer_list *former;
+    char *lender;       /* for a loan, the node that supplied it; NULL for the node's own offer */
+    uint64_t stamp;     /* for a push, its wall-clock time; for a pull, when it was requested, by the loop's clock */
+    uint64_t pushed_us; /* wall-clock time of the last push of this config_version by any node */
+    uint64_t taken_us;  /* when the push arrived here, by the loop's clock; 0 for a pull or a replayed push */
+    /* Until when it stays valid while the node is disconnected; 0: the node has stopped or restarted. */
+    uint64_t until_us;
+    uint32_t creation; /* identifies the start of the node for which it is valid */
+    uint32_t position; /* the node's index in the PushConfig's nodes */
     enum offer_start start;
     enum offer_standing standing;
     enum former_origin former_origin;
-    bool is_change;   /* whether it comes from a change at run time */
-    bool is_repeated; /* whether this process has only found it in a journal, a snapshot or a copy */
+    bool is_change;   /* whether a running node pushed it as a change, and not at its start */
+    bool is_repeated; /* whether this process has only replayed it from a journal, a snapshot or another process */
 };
 
-/* What a node has from one source. A loan is always the later of the two. */
+/* A node's own offer and its loan, from one source. If there is a loan, it is always the later of the two. */
 struct offer_pair {
     struct offer own;
     struct offer loan;
@@ -105,33 +120,35 @@ struct offer_pair {
 
 enum refusal_kind {
     REFUSAL_NONE,
-    REFUSAL_OF_PUSH,   /* for its token or version: it bars a start that has no offer */
-    REFUSAL_OF_CONFIGS /* for its FunConfigs: it also ends those of the earlier offer or loan */
+    /* The push's token or version was wrong. A node that has no offer since its start gets no calls. */
+    REFUSAL_OF_PUSH,
+    /* The push had invalid FunConfigs. The earlier versions of the functions that it would have changed end too. */
+    REFUSAL_OF_CONFIGS
 };
 
 struct offer_refusal {
     enum refusal_kind kind;
     uint32_t creation;
     uint64_t stamp;
-    struct slice types; /* a list of the request types that it ends, as a term; empty: all */
+    struct slice types; /* the request types whose earlier FunConfigs end, as an Erlang list; empty: all */
 };
 
-/* Whether the first offer of a node's start is to come. */
+/* Whether a newly started node is expected to make its first offer soon. */
 enum offer_wait {
     WAIT_NONE,
     WAIT_POSSIBLE,
-    WAIT_DUE /* sure enough for a request to wait */
+    WAIT_DUE /* The offer is so likely to come that a request may wait for it. */
 };
 
 enum pull_listing {
     PULL_UNLISTED,
     PULL_LISTED,
-    PULL_PENDING,  /* about to be asked for the first time */
-    PULL_RETRYING, /* its first pulls have failed */
-    PULL_FAILING   /* so have the further ones */
+    PULL_PENDING,  /* The node is about to be pulled for the first time. */
+    PULL_RETRYING, /* Its first pulls have failed, and are being retried. */
+    PULL_FAILING   /* The retries have failed too. */
 };
 
-/* What an operator has to know about a node of a service (S-208). */
+/* The problems with a node of a service that are reported to the operator (S-208). offer_troubles.c has their texts. */
 enum offer_trouble {
     TROUBLE_NONE,
     TROUBLE_PUSH_REFUSED,
@@ -149,85 +166,91 @@ enum offer_trouble {
 
 struct offer_node {
     struct list link;
-    struct slice name; /* with a zero byte behind it */
+    struct slice name; /* is followed by a zero byte, so it is also a C string */
     struct offer_pair sources[OFFER_SOURCES];
-    enum config_source latest; /* the source that has spoken last */
-    uint64_t push_taken_us;    /* when its last push came, by the timers */
+    enum config_source latest; /* whether its most recent offer was pushed or pulled */
+    uint64_t push_taken_us;    /* when its last push arrived, by the loop's clock */
     struct offer_refusal refusal;
-    char *refused_types;        /* the memory of refusal.types */
-    uint64_t refusal_taken_us;  /* when that came, by the timers */
-    uint32_t verified_creation; /* the start that has got :matched from verify, or 0 */
-    uint64_t named_until_us;    /* end of the time for which a nodes function is known to name it */
-    /* what the last review has found */
-    struct node_state state; /* with what an earlier link of the same start has told */
-    uint64_t lost_us;        /* since when it has had neither a link nor a list that counts; 0: it has one */
-    uint32_t position;       /* its place in the service's list of nodes */
+    char *refused_types;        /* the allocation that refusal.types points to */
+    uint64_t refusal_taken_us;  /* when the refusal was recorded, by the loop's clock */
+    uint32_t verified_creation; /* the start of the node that has got :matched from `verify`, or 0 */
+    uint64_t named_until_us;    /* until this time, a nodes function is assumed to still return this node */
+    /* The following fields are set by each review. */
+    struct node_state state; /* the node's state, completed with what it had reported before a reconnect */
+    uint64_t lost_us;        /* since when it has been disconnected and without a valid offer; otherwise 0 */
+    uint32_t position;       /* its index in the service's list of nodes */
     enum pull_listing listing;
     enum offer_wait wait;
     enum offer_trouble logged;
-    uint64_t lacked;  /* digest of a function that it lacks, and that names no node which has it; or 0 */
-    bool may_push;    /* whether its link is new, and it is no visitor */
-    bool is_named;    /* by a list of some FunConfig or PushConfig */
-    bool is_outlived; /* whether another version was accepted after it had gone, so that it is not dialled */
+    uint64_t lacked; /* digest of a function that lists this node but that none of its listed nodes offers; or 0 */
+    bool may_push; /* whether it has just connected and may push, which a hidden visitor such as Observer never does */
+    bool is_named; /* whether it has no valid offer, although a FunConfig or PushConfig lists it */
+    /* Whether a new version was accepted after the node had gone, so that the gateway no longer reconnects to it. */
+    bool is_outlived;
 };
 
-/* A list whose node has gone a short while ago. */
+/* The FunConfigs of a node that has recently gone. Callers of these functions are told to retry. */
 struct departed_list {
     struct offer_list *list; /* NULL: a free entry */
     enum config_source source;
     uint64_t until_us;
 };
 
-/* Returns how the puller stands to a node, and may set its place in the service's list. */
+/* Returns whether the puller pulls from this node, and with what success. It may also set *position to the node's index
+ * in the service's list. */
 typedef enum pull_listing offer_listing_fn(void *puller, struct slice node, uint32_t *position);
 
-/* What the puller asks. */
+/* Which nodes the puller asks for the service's FunConfigs. */
 enum pull_kind {
-    PULL_KIND_SEPARATE,    /* the nodes that an operator has named, whose pushes are a set of their own */
-    PULL_KIND_AFTER_PUSH,  /* the nodes of a push, whose answers replace it (S-026) */
-    PULL_KIND_OLD_GATEWAY, /* an Elixir gateway, which describes other nodes (E-049) */
+    /* The nodes that an operator has configured. Functions that they push are added to the pulled ones. */
+    PULL_KIND_SEPARATE,
+    PULL_KIND_AFTER_PUSH,  /* The nodes of a push, whose answers then replace that push (S-026). */
+    PULL_KIND_OLD_GATEWAY, /* An Elixir gateway, which returns the FunConfigs of other nodes (E-049). */
 };
 
 struct offer_service {
     struct offer_store *store;
     struct slice name;
-    struct slice sources[OFFER_SOURCES]; /* its names in the config_db */
+    /* The names under which its pulled and its pushed functions are stored in the config_db. */
+    struct slice sources[OFFER_SOURCES];
     struct list nodes;
     struct map node_by_name;
-    struct offer_node *lead[OFFER_SOURCES]; /* a node of the release that serves, or NULL */
+    struct offer_node *lead[OFFER_SOURCES]; /* for each source, a node of the release that is in use, or NULL */
     uint64_t last_release[OFFER_SOURCES];
     struct departed_list departed[OFFER_DEPARTED_MAX];
     uint64_t changed_us;
-    uint64_t first_offer_us;   /* when a list first counted; 0: none has */
-    uint64_t differs_since_us; /* start of the time in which several releases count, or 0 */
-    uint32_t removed;          /* functions removed since the log was last told */
-    uint32_t most_running;     /* the most nodes that have run at a time, less those that have stopped */
+    uint64_t first_offer_us;   /* when the service first had a valid offer; 0: never */
+    uint64_t differs_since_us; /* since when several releases have been running side by side; otherwise 0 */
+    uint32_t removed;          /* functions that were removed since the last log line about that */
+    uint32_t most_running;     /* the most nodes that have run at a time, minus those that have stopped in order */
     bool has_counting;
-    bool is_mixed; /* whether a request has to ask about each node */
+    bool is_mixed; /* whether the nodes may differ, so that a request must check each node's own offer */
     bool is_storing;
     enum pull_kind pull_kind;
-    offer_listing_fn *listing; /* NULL: not pulled now */
+    offer_listing_fn *listing; /* asks the puller about a node; NULL: the service is not being pulled */
     void *puller;
-    struct timer *watcher; /* the receiver's, armed after each change; may be NULL */
-    /* private */
+    struct timer *watcher; /* a timer of the push receiver, which is fired after each change; may be NULL */
+    /* The remaining fields are private to functions/offers. */
     uint32_t users;
     uint64_t signature;
     struct timer timer;
     struct map definition_by_digest;
     struct list definitions;
     struct list lists;
-    struct list *cursor; /* the next definition to store */
+    struct list *cursor; /* the next definition that the current pass writes to the config_db */
     uint64_t marks[OFFER_SOURCES];
-    bool overrules[OFFER_SOURCES];      /* whether this pass undoes what an operator has added or deleted */
-    bool has_other_functions;           /* the argument of the next offer_store.changed() */
-    bool is_filling;                    /* whether a node's list may still grow */
-    bool was_cleared;                   /* by ConfigDb.clear, since its last push */
-    uint64_t logged_us;                 /* when the log was last told of troubles */
-    char *single_node;                  /* the node that takes the calls of [node()], or NULL */
-    struct offer_candidate *candidates; /* room for one of each node */
+    /* Whether the current pass overwrites what an operator has added to the config_db or deleted from it. */
+    bool overrules[OFFER_SOURCES];
+    bool has_other_functions; /* whether functions have changed; passed to the next offer_store.changed() */
+    bool is_filling;          /* whether all pulled nodes are still booting, so that their lists may be incomplete */
+    bool was_cleared;         /* whether ConfigDb.clear was called since the service's last push */
+    uint64_t logged_us;       /* when the nodes were last checked for problems to log */
+    char *single_node;        /* the node that takes all calls of `nodes: [node()]` functions, or NULL */
+    struct offer_candidate *candidates; /* scratch array with room for one candidate of each node */
 };
 
-/* Returns the later of the node's offer and loan. Its list may be NULL. */
+/* Returns the node's loan from this source if it has one, and otherwise its own offer. The result's list may be
+ * NULL. */
 static inline const struct offer *offer_current(const struct offer_node *n, enum config_source source)
 {
     const struct offer_pair *pair = &n->sources[source];
@@ -244,19 +267,19 @@ static inline bool offer_serves(const struct offer *o)
     return o->standing != OFFER_DORMANT;
 }
 
-/* Returns whether the node has a list that counts, from any source. */
+/* Returns whether the node has a valid offer or loan, either pulled or pushed. */
 static inline bool offer_node_counts(const struct offer_node *n)
 {
     return offer_counts(offer_current(n, CONFIG_PULL)) || offer_counts(offer_current(n, CONFIG_PUSH));
 }
 
-/* Returns the node's record, or NULL. It lasts until the next review. */
+/* Returns the node's record, or NULL. The next offer_service_review() may free it. */
 static inline const struct offer_node *offer_node_find(const struct offer_service *s, struct slice name)
 {
     return map_get(&s->node_by_name, name);
 }
 
-/* Returns the list of the release that serves, or NULL. */
+/* Returns the FunConfigs of the release that is in use for this source, or NULL. */
 static inline const struct offer_list *offer_lead_list(const struct offer_service *s, enum config_source source)
 {
     return s->lead[source] ? offer_current(s->lead[source], source)->list : NULL;
@@ -271,37 +294,46 @@ static inline bool offer_pull_follows_push(const struct offer_service *s)
 
 /* Frees all services. Their functions stay in the config_db. */
 void offer_store_fini(struct offer_store *store);
-/* Takes one FunConfig's part of this turn's work. Returns false if the turn has done enough. */
+/* Counts one FunConfig against the work budget of this iteration of the event loop. Returns false if the budget is used
+ * up. */
 bool offer_store_may_work(struct offer_store *store);
-/* Returns the service, which stays until it is closed and has no offers, or NULL without memory. */
+/* Returns the service's record, and creates it if need be. Returns NULL without memory. offer_service_close() frees the
+ * record if it was the last user and no offers are left. */
 struct offer_service *offer_service_open(struct offer_store *store, struct slice name) MUST_CHECK;
 void offer_service_close(struct offer_service *s);
-/* Sets who answers for the pulls. Both NULL: nobody does. */
+/* Sets the callback by which the store asks the puller about a node. Pass NULL for both if the service is no longer
+ * pulled. */
 void offer_service_set_puller(struct offer_service *s, offer_listing_fn *listing, void *puller);
 void offer_service_set_pull_kind(struct offer_service *s, enum pull_kind kind);
-/* Sets the timer to arm after each change, or NULL. */
+/* Sets a timer that the store fires after each change of the service's offers. NULL removes it. */
 void offer_service_set_watcher(struct offer_service *s, struct timer *watcher);
 /* Returns how many functions were removed since the last call. */
 uint32_t offer_service_take_removed(struct offer_service *s);
 
 /* ---- offer_review.c ---- */
 
-/* The node's link or status has changed. With may_push, services that are pushed expect its push. */
+/* Call this when a node has connected, disconnected or changed its status. With may_push, services that are pushed then
+ * expect a push from the node. */
 void offer_store_note(struct offer_store *store, struct slice node, bool may_push);
-/* Looks at the offers and the nodes' states, and begins to store what has changed. Due after each event. */
+/* Works out from the nodes' states which offers are valid, and begins to update the config_db if anything has changed.
+ * Call this after each event. */
 void offer_service_review(struct offer_service *s);
-/* The same, and what the source offers takes the place of an operator's additions and deletions. */
+/* Like offer_service_review(), and the offers from this source also overwrite what an operator has added to the
+ * config_db or deleted from it. */
 void offer_service_overrule(struct offer_service *s, enum config_source source);
-/* Makes the next offer_store.changed() say that the service has other functions. */
+/* Makes the next call of offer_store.changed() report that the service's functions have changed, even if they have
+ * not. */
 void offer_service_recheck(struct offer_service *s);
-/* Stores at once what is left to store. */
+/* Completes a running update of the config_db at once, instead of over several iterations of the event loop. */
 void offer_service_finish(struct offer_service *s);
-/* Ends all offers of a source, and removes their functions at once. Returns how many. */
+/* Removes all of the service's offers from this source, and their functions from the config_db, at once. Returns how
+ * many functions were removed. */
 uint32_t offer_service_drop(struct offer_service *s, enum config_source source);
 
 /* ---- offer_apply.c ---- */
 
-/* Keeps what an operator has deleted from the config_db from being stored again. A ptr of NULL stands for any. */
+/* Records that an operator has deleted these functions from the config_db, so that the next update does not bring them
+ * back. A slice whose ptr is NULL matches anything. */
 void offer_store_delete(struct offer_store *store, struct slice service, struct slice type, struct slice version);
 
 #endif
