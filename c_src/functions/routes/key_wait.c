@@ -16,13 +16,15 @@ static enum link_action link_action_for(const struct node_facts *f)
     return dial_has_failed ? LINK_ACTION_END : LINK_ACTION_NONE;
 }
 
-/* A dial that failed before the event says nothing of the node as it is now. */
+/* Returns whether the node may still connect. If a new attempt is due, an earlier failed attempt does not count,
+ * because it says nothing about the node's current state. */
 static bool awaits_link(const struct node_facts *f)
 {
     return f->link_wait == LINK_WAIT_NEEDS_DIAL || (f->link_wait != LINK_WAIT_OVER && is_in_reach(f));
 }
 
-/* A sibling that has the offer may already send the node its keys, so this worker must not send them elsewhere. */
+/* Decides whether to wait for a connected node's offer. Another worker that already has the offer may be sending keyed
+ * calls to this node, so this worker must wait, and not send the same keys elsewhere. */
 static enum key_wait_reason offer_reason(const struct node_facts *f)
 {
     if (!f->sibling_has_offer)
@@ -38,7 +40,8 @@ static enum key_wait_reason reason_for(const struct node_facts *f)
         return f->state.is_connected ? KEY_WAIT_STATUS : KEY_WAIT_LINK;
     if (f->state.is_connected)
         return offer_reason(f);
-    /* The store learns of a failed dial at its next review, and chooses the node until then. */
+    /* The offer store learns of a failed connection only at its next review, and would choose this node until then. So
+     * keep waiting. */
     return f->is_chosen_by_store ? KEY_WAIT_LINK : KEY_WAIT_NONE;
 }
 

@@ -26,7 +26,8 @@ struct node_list *node_list_of_config(struct fun_config *fc)
     return l;
 }
 
-/* Names are atoms or binaries. Other elements are passed over, and nil is no node (E-161, E-162). */
+/* Reads the next element of a list of nodes. A name is an atom or a binary. Returns false for nil and for any other
+ * term, which the callers skip (E-161, E-162). */
 static bool read_name(struct term_reader *t, struct slice *name)
 {
     struct slice item;
@@ -41,7 +42,7 @@ static struct node_list *take_names(struct buf *names)
     return l;
 }
 
-/* A name may stand twice, which gives its node twice the keys. */
+/* Duplicates are kept on purpose: a node that is listed twice gets twice as many of the hashed keys. */
 struct node_list *node_list_of_term(struct slice term)
 {
     struct term_reader t = term_reader(term);

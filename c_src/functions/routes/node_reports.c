@@ -1,14 +1,17 @@
-/* node_reports.c: see node_reports.h. A record's queue holds a struct stored_report, up to the end of the name. */
+/*
+ * node_reports.c: see node_reports.h. Each report is one record of a shared table. The record's data is a struct
+ * stored_report, cut off after the node's name.
+ */
 #include "functions/routes/node_reports.h"
 
 enum {
     TABLE_BYTES = 512 * 1024,
     NAME_BYTES = 256,
-    REPORT_US = 60000000, /* longer than a worker takes to find a node by itself */
-    COUNTER = 0           /* key of the record that numbers the reports; it is never removed, and so never moves */
+    REPORT_US = 60000000, /* how long a report is kept; longer than a worker takes to find a node by itself */
+    COUNTER = 0 /* The key of the record that counts the reports. It is never removed, so its address is stable. */
 };
 
-/* The words of a record's state. */
+/* Indices into shared_record.state: the report's sequence number, and the worker that published it. */
 enum { STATE_NUMBER, STATE_MEMBER };
 #define SEVERAL_MEMBERS UINT64_MAX
 
@@ -38,18 +41,18 @@ uint64_t node_reports_service_id(const struct node_reports *n, struct slice serv
     return n->table ? shared_table_hash(n->table, 0, service) | 1 : 1;
 }
 
-/* Returns the number of the last report. The caller holds the lock. */
+/* Returns a pointer to the sequence number of the latest report. The caller must hold the table's lock. */
 static uint64_t *last_number(struct node_reports *n)
 {
     struct shared_record *counter = shared_table_find(n->table, COUNTER);
     counter = counter ? counter : shared_table_add(n->table, COUNTER);
-    assert_always(counter); /* It is the table's first record. */
+    assert_always(counter); /* The counter is the first record to be added, so there is always room for it. */
     counter->expires_us = UINT64_MAX;
     n->published = &counter->state[0];
     return &counter->state[0];
 }
 
-/* Returns the record of these bytes, or NULL if the table is full. */
+/* Finds or adds the record that holds this report. Returns NULL if the table is full. */
 static struct shared_record *record_of(struct shared_table *t, struct slice stored, uint64_t now_us)
 {
     uint64_t key = shared_table_hash(t, 0, stored) | 1;
@@ -70,7 +73,8 @@ struct publication {
     uint64_t at_us;
 };
 
-/* Equal reports share a record. One that this worker has yet to read must stay unread when it repeats it. */
+/* Equal reports share one record. If another worker's report is still unread here when this worker publishes the same,
+ * the record is marked as coming from several workers. Otherwise this worker would skip it as its own. */
 static void publish(struct shared_table *t, const void *args, struct slice stored)
 {
     const struct publication *p = args;

@@ -1,9 +1,10 @@
 /*
- * nodes_cache.c: see nodes_cache.h. A function is asked on a code node that has it, then on the nodes that offer it,
- * then on the others of its service. An answer is fresh for its lifetime, or until none of its nodes is usable. When
- * nobody answers, the last answer goes on holding.
+ * nodes_cache.c: see nodes_cache.h. A nodes function is called on a code node that has it, or else on the nodes that
+ * offer the FunConfig, or else on the service's other nodes. An answer is fresh until its lifetime is over, or until
+ * none of its nodes is usable. If no node answers, the last answer stays in use.
  *
- * A full cache drops all entries without a pending question. That only causes further questions.
+ * When the cache is full, it drops all entries that have no running call. That is harmless: the functions are simply
+ * called again.
  */
 #include "functions/routes/nodes_cache.h"
 
@@ -16,29 +17,30 @@ enum {
     ENTRIES_MAX = 1024,
     REASON_MAX = 16384,
     ASK_AGAIN_US = 1000000,
-    UNUSABLE_US = 100000,        /* time for which an answer is fresh although none of its nodes is usable */
-    TIMEOUT_INFINITY_MS = 25000, /* E-181 */
+    /* An answer without any usable node still counts as fresh for this long, to limit the rate of calls. */
+    UNUSABLE_US = 100000,
+    TIMEOUT_INFINITY_MS = 25000, /* the timeout of a function whose FunConfig says :infinity (E-181) */
     HANGING_US = 3000000,
-    TIMEOUT_SHOWN_US = 60000000 /* time for which a timeout is reported */
+    TIMEOUT_SHOWN_US = 60000000 /* how long a function is reported as hanging after a timeout */
 };
 
 struct entry {
     struct nodes_cache *cache;
     struct slice key;
-    struct list idle; /* entry in the list of forget_idle() */
+    struct list idle; /* entry in the temporary list of forget_idle() */
     uint64_t service; /* hash of the service's name */
     uint64_t release;
-    struct nodes_state state; /* without is_fresh, reason and waiters */
+    struct nodes_state state; /* its is_fresh, reason and waiters are not set here; nodes_cache_state() adds them */
     struct buf reason;
     uint64_t expires_us;
     uint64_t unusable_until_us;
-    uint64_t timed_out_us; /* time of its last timeout, unless a first node has answered since; or 0 */
-    /* the last question */
-    struct fun_config *fc; /* the FunConfig of the request that has caused it; NULL: none was asked */
+    uint64_t timed_out_us; /* when a call last timed out; reset to 0 when a later call ends without a timeout */
+    /* The current or last call of the nodes function: */
+    struct fun_config *fc; /* the FunConfig of the request that triggered the call; NULL: there was no call yet */
     handle_t call;
     struct buf asked; /* hashes of the nodes that have been asked */
-    bool is_outdated; /* whether the service's offers have changed since it began */
-    bool is_for_key;  /* whether a function that chooses by a key has needed it */
+    bool is_outdated; /* whether the service's offers have changed since the call began */
+    bool is_for_key;  /* whether a function with a hash or sticky key has needed this call */
     struct list waiters;
 };
 
@@ -79,7 +81,7 @@ static void forget_idle(struct nodes_cache *c)
     }
 }
 
-/* Leaves the entry's key in c->key. */
+/* Returns the cache entry, or NULL. It leaves the entry's key in c->key, for find_or_add(). */
 static struct entry *find(struct nodes_cache *c, const struct fun_config *fc, uint64_t release)
 {
     const struct mfa *mfa = &fc->nodes_mfa;
@@ -91,7 +93,7 @@ static struct entry *find(struct nodes_cache *c, const struct fun_config *fc, ui
     return buf_ok(&c->key) ? map_get(&c->entries, buf_slice(&c->key)) : NULL;
 }
 
-/* Returns NULL without memory. */
+/* Returns the cache entry, and adds it if it is missing. Returns NULL without memory. */
 static struct entry *find_or_add(struct nodes_cache *c, const struct fun_config *fc, uint64_t release)
 {
     struct entry *e = find(c, fc, release);
@@ -144,7 +146,7 @@ struct node_list *nodes_cache_fresh(struct nodes_cache *c, const struct fun_conf
     return e && is_fresh(e) ? e->state.list : NULL;
 }
 
-/* The gateway lists the connected nodes without asking anybody, so that list is cached only for a moment. */
+/* A list that the gateway makes itself costs no call to a node, so it is cached only for a moment. */
 struct nodes_state nodes_cache_state(struct nodes_cache *c, const struct fun_config *fc, uint64_t release)
 {
     bool is_own = nodes_are_listed_here(fc);
@@ -196,7 +198,7 @@ bool nodes_cache_next_hanging(const struct nodes_cache *c, size_t *pos, struct h
     return false;
 }
 
-/* ---- whom to ask ---- */
+/* ---- which node to call the function on ---- */
 
 static bool is_unasked(const struct entry *e, struct slice node)
 {
@@ -219,7 +221,8 @@ static bool can_answer(const struct entry *e, const struct offer_candidate *c)
     return is_of_release && has_function;
 }
 
-/* A node that has just started may not have joined the others yet, so the oldest is asked first. */
+/* Returns the next untried node that offers the function. The longest running one comes first, because a node that has
+ * just started may not have joined the cluster yet, and would return too few nodes. */
 static struct slice next_offering(const struct entry *e)
 {
     const struct offer_store *offers = e->cache->offers;
@@ -256,7 +259,7 @@ static struct slice node_to_ask(const struct entry *e)
     return SLICE_NONE;
 }
 
-/* ---- a question ---- */
+/* ---- calling the function ---- */
 
 static call_done_fn on_answer;
 
@@ -275,7 +278,7 @@ static handle_t ask_node(struct entry *e, struct slice node, bool *is_connecting
     return call->commit(call->ctx, (uint64_t)timeout_ms * 1000, on_answer, e, 0);
 }
 
-/* Asks the next node that takes the question. Returns false if there is none. */
+/* Sends the call to the next node that accepts it. Returns false if no node is left. */
 static bool ask_next(struct entry *e, bool *is_connecting)
 {
     e->call = HANDLE_NONE;
@@ -287,7 +290,8 @@ static bool ask_next(struct entry *e, bool *is_connecting)
     return e->call != HANDLE_NONE;
 }
 
-/* An old answer is better than none. It stays fresh for a moment, so that not every request asks in vain. */
+/* Keeps the old answer fresh for a moment longer, because it is better than none. Otherwise every request would start
+ * or wait for another call that is likely to fail too. */
 static void keep_old_answer(struct entry *e)
 {
     uint64_t now_us = e->cache->timers->now_us;
@@ -308,7 +312,8 @@ static void note_failure(struct entry *e, enum call_outcome outcome, struct slic
     }
 }
 
-/* After a timeout the waiting requests go on, and the next node is asked for the sake of later requests. */
+/* Handles a node's answer. After a failure the next node is tried. After a timeout the waiting requests do not wait for
+ * that second attempt, which only serves later requests. */
 static void on_answer(void *entry, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct entry *e = entry;
@@ -328,7 +333,9 @@ static void on_answer(void *entry, uint64_t tag, enum call_outcome outcome, stru
     e->state.failure = NODES_NO_FAILURE;
     buf_reset(&e->reason);
     if (l) {
-        if (c->sorts_answers) /* A hash is an index, and ClusterHelper names the asked node first. */
+        /* A hash selects a node by its index, so the order must be stable. But a function such as ClusterHelper's puts
+         * the node on which it runs first. */
+        if (c->sorts_answers)
             node_list_sort(l);
         l->asked_us = e->state.question_us;
         keep_list(e, l, e->is_outdated ? 0 : c->lifetime_us);

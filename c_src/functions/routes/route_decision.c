@@ -1,10 +1,11 @@
 /*
- * route_decision.c: see route_decision.h. A request waits for each release's nodes function twice at most: for any
- * answer, and for one that was asked for after it came. So later requests cannot prolong its wait.
+ * route_decision.c: see route_decision.h. A request waits at most twice for each release's nodes function: once for any
+ * answer, and once for an answer that was requested after the request arrived. So calls that later requests trigger
+ * cannot prolong its wait.
  */
 #include "functions/routes/route_decision.h"
 
-enum { SLOW_US = 500000 /* patience with one release, if another has answered */ };
+enum { SLOW_US = 500000 /* how long a request waits for one release's answer if another release has answered */ };
 
 static bool has_joined_question(const struct route_facts *f, const struct release_facts *r)
 {
@@ -19,7 +20,8 @@ static bool has_sound_release(const struct route_facts *f)
     return f->has_lists;
 }
 
-/* A release whose nodes are all silent or away is asked only if no other release has a sound node. */
+/* Returns whether the request needs a new answer from this release. A release whose nodes are all down or unresponsive
+ * is asked only if no other release has a healthy node. */
 static bool wants_answer(const struct route_facts *f, const struct release_facts *r)
 {
     if (r->cached.is_own || (!r->has_sound_node && has_sound_release(f)))
@@ -37,8 +39,9 @@ static bool expects_answer(const struct route_facts *f, const struct release_fac
     return r->cached.question != QUESTION_NONE && wants_answer(f, r);
 }
 
-/* If the oldest release keeps state by a key, no request goes on without an answer of that release. After one timeout
- * the wait protects nothing, since the requests that waited have gone on too. */
+/* Returns whether the request must wait for the oldest release's answer. If that release keeps state by a key, a
+ * request that went on without its nodes would miss the state. After one timeout waiting no longer helps, because the
+ * requests that waited then have already gone elsewhere. */
 static bool lacks_oldest(const struct route_facts *f)
 {
     const struct release_facts *oldest = &f->releases[0];
@@ -69,7 +72,8 @@ static bool is_awaited_although_slow(const struct route_facts *f, const struct r
     return is_only_hope || !can_do_without_slow_releases(f);
 }
 
-/* A request can wait for only one answer. While that one is slow, it checks the other releases from time to time. */
+/* A request can wait for only one answer at a time. So the wait is limited to SLOW_US, after which the request checks
+ * whether another release has answered. */
 static struct route_decision await_answer(const struct route_facts *f, uint32_t release)
 {
     const struct release_facts *r = &f->releases[release];

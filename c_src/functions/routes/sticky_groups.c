@@ -6,7 +6,7 @@ void sticky_groups_fini(struct sticky_groups *g)
     buf_fini(&g->members);
 }
 
-/* The order of a list does not count. */
+/* Hashes the FunConfig's `nodes`. Two lists with the same nodes in a different order get the same hash. */
 static uint64_t digest_of_nodes(const struct shared_memory *m, uint64_t seed, const struct fun_config *fc)
 {
     const struct slice parts[] = {fc->nodes_mfa.module, fc->nodes_mfa.function, fc->nodes_mfa.args};
@@ -18,8 +18,8 @@ static uint64_t digest_of_nodes(const struct shared_memory *m, uint64_t seed, co
     return digest | 1;
 }
 
-/* In a deploy, fc may list only its own release's nodes. So the identity comes from the db, which lists those of all.
- */
+/* During a deploy, fc may list only the nodes of its own release. So the group is computed from the FunConfig in the
+ * config_db, which lists the nodes of all releases. */
 const struct sticky_identity *sticky_identity_of(const struct sticky_groups *g, struct fun_config *fc)
 {
     struct sticky_identity *id = &fc->sticky;

@@ -1,10 +1,10 @@
 /*
- * sticky_records.c: see sticky_records.h. A value has a record for each group of functions, under consecutive keys. The
- * group cannot be a part of the key, since it changes with the functions' list of nodes. So a record names one of its
- * functions, and follows that into its new group.
+ * sticky_records.c: see sticky_records.h. A value has one record for each group of functions (sticky_groups.h), stored
+ * under consecutive keys. The group's id cannot be part of the key, because it changes whenever the functions' list of
+ * nodes does. Instead, a record names one function of its group, and follows that function into its new group.
  *
- * The table also has counters, which are the records without a queue: one for all values, and one for each asker. A
- * worker that is killed may leave a counter off by one.
+ * The table also holds counters, which are records without data: one for all values, and one for each client. A worker
+ * that is killed may leave a counter off by one.
  */
 #include "functions/routes/sticky_records.h"
 
@@ -14,22 +14,22 @@
 #include "functions/routes/sticky_groups.h"
 
 enum {
-    GROUPS_MAX = 8,        /* of one value */
-    BYTES_PER_VALUE = 200, /* its record, its asker's counter, and their buckets */
+    GROUPS_MAX = 8,        /* the most groups in which one value can have a record */
+    BYTES_PER_VALUE = 200, /* memory for a value's record, its client's counter, and their hash buckets */
     TABLE_MIN_BYTES = 65536,
-    SWEEP_STEPS = 8,  /* blocks that each new record looks at */
-    EVICT_STEPS = 64, /* blocks among which the value used longest ago makes room */
+    SWEEP_STEPS = 8,  /* how many blocks of the table are checked for expired records whenever one is added */
+    EVICT_STEPS = 64, /* To make room, the least recently used value among this many blocks is evicted. */
     ALL_VALUES = 0    /* key of the counter of all values */
 };
 #define AGE_US ((uint64_t)STICKY_AGE_MS * 1000)
 
-/* The words of a record's state, and of its queue. */
-enum { STATE_NODE, STATE_GROUP, STATE_POSITION /* of the node in the last list */ };
+/* Indices into a record's state (STATE_) and into its data (WORD_). */
+enum { STATE_NODE, STATE_GROUP, STATE_POSITION /* the node's index in the list in which it was last seen */ };
 enum { WORD_FUNCTION, WORD_LISTED_US, WORD_ASKER, WORD_SERVICE, WORD_VALUE, WORDS };
 
 struct sticky_records {
     struct shared_memory memory;
-    struct shared_table *table; /* NULL while none is needed */
+    struct shared_table *table; /* NULL until the table is needed */
     struct sticky_groups groups;
     size_t max;
 };
@@ -44,8 +44,8 @@ static bool open_table(struct sticky_records *s, struct err *e)
     return s->table != NULL;
 }
 
-/* Opening the workers' table may wait for another worker, so it is done at the start. A lone process does it at first
- * use. */
+/* Opening the shared table may have to wait for another worker, so it is done now, at the start. A process without
+ * workers opens its table on first use. */
 struct sticky_records *sticky_records_open(const struct shared_memory *workers, const struct config_db *db,
                                            struct metrics *metrics, size_t max, struct err *e)
 {
@@ -97,7 +97,8 @@ uint64_t sticky_node_id(const struct sticky_records *s, struct slice node)
     return shared_memory_hash(&s->memory, 0, node);
 }
 
-/* A hook may name other nodes for each call, which must not move the value in the functions without that hook. */
+/* A before hook may choose different nodes for each call. Its values get separate ids, so that this does not reassign
+ * the same value for the functions that have no such hook. */
 uint64_t sticky_value_id(struct sticky_records *s, struct fun_config *fc, bool is_hooks_list, unsigned kind,
                          struct slice text)
 {
@@ -107,7 +108,7 @@ uint64_t sticky_value_id(struct sticky_records *s, struct fun_config *fc, bool i
     return shared_memory_hash(&s->memory, seed, text);
 }
 
-/* ---- room ---- */
+/* ---- quotas and eviction ---- */
 
 static uint64_t count_of(const struct sticky_records *s, uint64_t counter)
 {
@@ -163,7 +164,8 @@ static bool evict(struct sticky_records *s)
     return oldest != NULL;
 }
 
-/* An asker holds at most as many records as are free. In a full table, an asker without any evicts an old one. */
+/* Returns whether the client may add a record. A client may hold at most as many records as are still free. If the
+ * table is full, a client that has no record yet may evict an old one. */
 static bool make_room(struct sticky_records *s, uint64_t asker, uint64_t now_us)
 {
     sweep(s, now_us);
@@ -174,7 +176,7 @@ static bool make_room(struct sticky_records *s, uint64_t asker, uint64_t now_us)
     return held == 0 && evict(s);
 }
 
-/* Sets *key to a key of the value that has no record, or returns false. */
+/* Sets *key to one of the value's GROUPS_MAX keys that is unused or expired. Returns false if all are in use. */
 static bool find_free_key(struct sticky_records *s, const struct sticky_question *q, uint64_t *key)
 {
     for (uint64_t i = 0; i < GROUPS_MAX; i++) {
@@ -189,7 +191,8 @@ static bool find_free_key(struct sticky_records *s, const struct sticky_question
     return false;
 }
 
-/* Returns a new record, which counts as expired until note_use(), or NULL. Other records may be evicted. */
+/* Adds a record for the value, or returns NULL if there is no room. The record counts as expired until note_use() is
+ * called. Other records may be evicted. */
 static struct shared_record *add(struct sticky_records *s, const struct sticky_question *q)
 {
     const struct sticky_identity *id = &q->fc->sticky;
@@ -210,13 +213,14 @@ static struct shared_record *add(struct sticky_records *s, const struct sticky_q
     return r;
 }
 
-/* ---- a choice ---- */
+/* ---- choosing a node ---- */
 
-/* How well another group's record of the value suits a group that has none, the best last. */
+/* A group that has no record for a value may inherit the record of another group. This ranks such records, from worst
+ * to best. */
 enum inheritance_rank {
     INHERIT_NEVER,
-    INHERIT_ORPHAN, /* The record's function and group have both gone, as a canary's do. */
-    INHERIT_MEMBER, /* The record's function has joined the group. */
+    INHERIT_ORPHAN, /* The record's function and its group no longer exist, as after a canary release has ended. */
+    INHERIT_MEMBER, /* The record's function has moved into this group. */
 };
 
 static uint64_t group_of(const struct sticky_question *q)
@@ -234,7 +238,8 @@ static enum inheritance_rank inheritance_rank_of(struct sticky_records *s, const
     return is_in_use ? INHERIT_NEVER : INHERIT_ORPHAN;
 }
 
-/* Returns the record of the function's group, or else the one that the group inherits, or NULL. */
+/* Returns the value's record for the function's group. If there is none, returns the best record that the group can
+ * inherit, or NULL. */
 static struct shared_record *find(struct sticky_records *s, const struct sticky_question *q)
 {
     struct shared_record *best = NULL;
@@ -255,7 +260,8 @@ static struct shared_record *find(struct sticky_records *s, const struct sticky_
     return best;
 }
 
-/* Returns the index of the record's node, or nodes_count. The last index is tried first, since lists rarely change. */
+/* Returns the index of the record's node in q->nodes, or nodes_count if it is missing. The previous index is tried
+ * first, because lists rarely change. */
 static uint32_t position_of(const struct sticky_records *s, const struct shared_record *r,
                             const struct sticky_question *q)
 {
@@ -268,7 +274,8 @@ static uint32_t position_of(const struct sticky_records *s, const struct shared_
     return at;
 }
 
-/* Returns the record that the group writes: the one that it inherits, unless the old group still needs that. */
+/* Returns the record to update for the function's group. An inherited record is taken over, unless its old group still
+ * has functions that need it. In that case, or without a record, a new one is added. */
 static struct shared_record *own_record(struct sticky_records *s, struct shared_record *r,
                                         const struct sticky_question *q)
 {
@@ -337,7 +344,7 @@ size_t sticky_records_count(struct sticky_records *s)
     return count;
 }
 
-/* Returns NULL at the end. */
+/* Advances the cursor to the next record of a value, skipping the counters. Returns NULL at the end. */
 static struct shared_record *next_value(const struct sticky_records *s, uint32_t *cursor)
 {
     struct shared_record *r = NULL;

@@ -1,4 +1,7 @@
-/* unknown_lead.c: ranks the offers of a function as if the unknown nodes were ready, to see whether one would lead. */
+/*
+ * unknown_lead.c: decides whether a call must wait for nodes that have not been heard from. It ranks the function's
+ * offers as if those nodes were ready, to see whether one of them would then win.
+ */
 #include "functions/routes/unknown_nodes.h"
 
 #include "functions/routes/nodes_cache.h"
@@ -15,7 +18,8 @@ static void assume_ready(const struct offer_service *s, uint32_t count, const st
             c->rank = NODE_RANK_READY;
 }
 
-/* Of the nodes that an operator has listed, the first that is ready leads, whatever the others offer. */
+/* Returns whether the node cannot win because it comes after the current winner in the operator's list. Of the listed
+ * nodes, the first ready one wins, whatever the later ones offer. */
 static bool is_listed_behind(const struct offer_service *s, struct slice node, const struct offer_candidate *lead)
 {
     uint32_t position = 0;
@@ -25,7 +29,8 @@ static bool is_listed_behind(const struct offer_service *s, struct slice node, c
     return position > lead->position;
 }
 
-/* Returns whether the node's offer and age are known from an earlier link, a snapshot or a sibling. */
+/* Returns whether the node's offer and start time are known, from an earlier connection, a snapshot or another worker,
+ * so that it can be ranked while it is away. */
 static bool can_be_ranked(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
 {
     const struct offer_node *n = offer_node_find(s, node);
@@ -33,7 +38,8 @@ static bool can_be_ranked(const struct unknown_nodes *u, const struct offer_serv
     return has_offer_and_age && !offer_seen_only_by_sibling(u, s, node);
 }
 
-/* The end of a node's start can make its release the newest, and so give the lead to that node or to a third. */
+/* Returns the offer that would win if the nodes that other workers see as ready had finished starting here too. That
+ * can make such a node's release the newest, so that the winner becomes this node or even a third one. */
 static const struct offer_candidate *lead_as_siblings_see_it(const struct unknown_nodes *u,
                                                              const struct offer_service *s, uint32_t count,
                                                              const struct node_list *unknown)
@@ -69,7 +75,8 @@ static const struct offer_candidate *longest_running(const struct offer_service 
     return best;
 }
 
-/* While the old release's nodes are unknown, a canary that chooses in another way must not take its keys. */
+/* Returns whether an unknown node may belong to an older release that holds the keys' state. While that release's nodes
+ * have not been heard from, a canary that picks its nodes differently must not take over the calls. */
 static bool may_keep_keys(const struct offer_service *s, uint32_t count, const struct node_list *unknown)
 {
     const struct fun_config *without = longest_running(s, count)->definition->fc;

@@ -1,34 +1,36 @@
 /*
- * unknown_nodes.c: see unknown_nodes.h. Two things can be missing of a node, each for UNKNOWN_US after its event:
+ * unknown_nodes.c: see unknown_nodes.h. Keyed calls may wait for two things from a node, each for UNKNOWN_US after an
+ * event:
  *
- *   its link and status   when it is first named, when its link breaks, and when a sibling's comes up
- *   its offer             when the service gets its first one, and when a sibling has that of the node
+ *   its connection and status   after the node is first needed, its connection breaks, or another worker connects to it
+ *   its offer                   after the service gets its first offer, or another worker gets this node's offer
  */
 #include "functions/routes/unknown_nodes.h"
 
 #include <stdlib.h>
 
-enum { RECORDS_MAX = 4096, NAME_BYTES = 256, ITS_LINK = 0 /* in place of a service */ };
+/* The value of key.service in a record about the node's connection. */
+enum { RECORDS_MAX = 4096, NAME_BYTES = 256, ITS_LINK = 0 };
 
 struct key {
     uint64_t service;
     char name[NAME_BYTES];
 };
 
-/* The wait for a node's link, or for its offer of one service. */
+/* The wait for a node's connection, or for its offer of one service. */
 struct record {
     struct key key;
     size_t name_len;
-    struct list ended; /* entry in the list of forget_ended() */
+    struct list ended; /* entry in the temporary list of forget_ended() */
     uint64_t until_us;
-    uint64_t lost_us;            /* when the link has last ended; 0: never */
-    uint64_t stop_us;            /* when the node has announced its stop on the present link; 0: it has not */
-    uint64_t reached_us;         /* the time of the newest report that a sibling has reached the node */
-    uint64_t missed_us;          /* the time of the newest report that a sibling has failed to dial it */
-    bool was_silent;             /* whether the present link has been closed for silence */
-    bool needs_dial;             /* whether it has yet to be dialled for its event */
-    enum node_rank sibling_rank; /* in an offer's record: the best rank that a sibling has reported for the node */
-    uint32_t sibling_creation;   /* the start of the node that it has told of */
+    uint64_t lost_us;            /* when the connection was last lost; 0: never */
+    uint64_t stop_us;            /* when the node announced its stop on the current connection; 0: it has not */
+    uint64_t reached_us;         /* when another worker last reported that it had reached the node */
+    uint64_t missed_us;          /* when another worker last reported that it could not connect to the node */
+    bool was_silent;             /* whether the current connection was closed because the node stopped responding */
+    bool needs_dial;             /* whether a connection must still be attempted for the event that began the wait */
+    enum node_rank sibling_rank; /* in an offer's record: the best rank that another worker has reported for the node */
+    uint32_t sibling_creation;   /* the start of the node that this report was about */
     uint64_t reported_us;        /* the time of that report */
 };
 
@@ -64,7 +66,7 @@ static void forget_ended(struct unknown_nodes *u, uint64_t now_us)
     }
 }
 
-/* Returns NULL if the table is full. Expired records may be freed. */
+/* Returns the record, and adds it if it is missing. Returns NULL if the table is full. Expired records may be freed. */
 static struct record *find_or_add(struct unknown_nodes *u, uint64_t service, struct slice node)
 {
     struct record *r = find(u, service, node);
@@ -135,13 +137,15 @@ void unknown_nodes_stops(struct unknown_nodes *u, struct slice node)
         link->stop_us = u->timers->now_us;
 }
 
-/* The node's keys have moved already, so its link is not awaited. */
+/* Returns whether the node has announced its stop or stopped responding. Its keyed calls have then already moved to
+ * other nodes, so nothing waits for it to reconnect. */
 static bool is_out_of_service(const struct record *link)
 {
     return link->stop_us || link->was_silent;
 }
 
-/* A closed link takes no call, but is buried only at the end of the turn. */
+/* A closed connection accepts no calls, but link_lost follows only at the end of this iteration of the event loop. The
+ * wait begins now, so that no keyed call goes to another node in between. */
 void unknown_nodes_link_closed(struct unknown_nodes *u, struct slice node, bool was_silent)
 {
     struct record *link = find_or_add(u, ITS_LINK, node);
@@ -175,15 +179,16 @@ static bool offers_any_service(const struct unknown_nodes *u, struct slice node)
     return false;
 }
 
-/* A node without an offer may be an operator's remote shell that has ended, so it is dialled only if a call names it.
- */
+/* Reconnects at once only to a node that offers a service. Any other may have been an operator's remote shell, so it is
+ * connected again only when a call needs it. */
 void unknown_nodes_link_lost(struct unknown_nodes *u, struct slice node)
 {
     struct record *link = find_or_add(u, ITS_LINK, node);
     if (!link)
         return;
     bool is_awaited = !is_out_of_service(link);
-    /* Perhaps no worker dials a stopped node again. Without this report, a new worker would believe that it is up. */
+    /* Report a stopped node as unreachable. Perhaps no worker will try to connect to it again, and a new worker would
+     * then believe from the older reports that it is up. */
     if (link->stop_us)
         unknown_nodes_dial_failed(u, node, link->stop_us);
     link->lost_us = u->timers->now_us;
@@ -230,9 +235,10 @@ static void note_offer(struct unknown_nodes *u, const struct node_report *report
     begin_wait(u, offer);
 }
 
-/* Reports are read only when a call needs them, so the node's five seconds begin now. A later end of the link, or a
- * later failed dial, outdates a report about the link. A sibling repeats all offers whenever one changes, and such a
- * repetition must not begin the wait again. */
+/* Handles another worker's report that it has reached a node. Reports are read only when a call needs them, so the five
+ * seconds of waiting begin now. The report is outdated if the connection was lost, or an attempt to connect has failed,
+ * after it was made. A worker reports all offers again whenever one changes, and such a repeat must not restart the
+ * wait. */
 static void on_report(void *unknown, const struct node_report *report)
 {
     struct unknown_nodes *u = unknown;
@@ -254,7 +260,8 @@ static void on_report(void *unknown, const struct node_report *report)
         note_offer(u, report);
 }
 
-/* A report counts only if this worker has no link, and has had no later sign of the node's life. */
+/* Handles another worker's report that it could not connect to a node. That ends the wait here too, unless this worker
+ * is connected to the node or has had a later sign of life from it. */
 static void on_failure(void *unknown, const struct node_report *report)
 {
     struct unknown_nodes *u = unknown;
@@ -280,14 +287,16 @@ static bool lacks_offer(const struct offer_node *n)
     return !n || !(offer_node_counts(n) || n->refusal.kind != REFUSAL_NONE || pull_has_failed);
 }
 
-/* A pull may have come too early in the node's start. If a sibling's pull has succeeded, the retry will too. */
+/* Returns whether the first pull from the node has failed and is being retried. It may just have come too early in the
+ * node's start: if another worker's pull has succeeded, the retry will succeed too. */
 static bool retries_first_pull(const struct offer_node *n)
 {
     return n && n->listing == PULL_RETRYING && !offer_node_counts(n);
 }
 
-/* Returns whether this worker has learnt the service's earlier pushers, from a snapshot or from another worker. Then no
- * other node can hold keys. While all pushes are less than five seconds old, more may still be on their way. */
+/* Returns whether this worker knows which nodes have pushed the service before, from a snapshot or from another worker.
+ * No other node can then hold state for a key. If all known pushes are less than five seconds old, more may still be on
+ * their way, and the result is false. */
 static bool knows_earlier_pushes(const struct offer_service *s)
 {
     list_each (n, const struct offer_node, link, &s->nodes) {
@@ -298,7 +307,8 @@ static bool knows_earlier_pushes(const struct offer_service *s)
     return false;
 }
 
-/* With borrowing, a node from which no offer is expected is called without one. */
+/* Returns whether the node is still expected to make its first offer. With borrowing, a node can be called without an
+ * offer, so calls wait only if the offer store expects one. */
 static bool expects_first_offer(const struct offer_service *s, const struct offer_node *n)
 {
     if (n && n->listing == PULL_PENDING)
@@ -351,7 +361,8 @@ enum key_wait_reason unknown_nodes_reason(const struct unknown_nodes *u, const s
 
 /* ---- acting on the decision ---- */
 
-/* Returns false if there is no room for the node's record. */
+/* Carries out the action that key_wait_decide() has returned. Returns false if there is no room for the node's
+ * record. */
 static bool act(struct unknown_nodes *u, struct slice node, enum link_action action)
 {
     struct record *link = find_or_add(u, ITS_LINK, node);
@@ -359,7 +370,7 @@ static bool act(struct unknown_nodes *u, struct slice node, enum link_action act
         return false;
     if (action == LINK_ACTION_BEGIN) {
         begin_wait(u, link);
-        (void)call_node_rank(u->call, node); /* Asking for a node's rank dials the node. */
+        (void)call_node_rank(u->call, node); /* As a side effect, this starts to connect to the node. */
     } else if (action == LINK_ACTION_DIAL) {
         dial(u, link);
     } else {
@@ -368,7 +379,7 @@ static bool act(struct unknown_nodes *u, struct slice node, enum link_action act
     return true;
 }
 
-/* Each action leads to a later state of the wait, so the loop ends. */
+/* Each action advances the node's enum link_wait to a later state, so the inner loop always ends. */
 bool unknown_nodes_look_for(struct unknown_nodes *u, const struct offer_service *s, const struct slice *nodes,
                             uint32_t count)
 {
@@ -382,7 +393,7 @@ bool unknown_nodes_look_for(struct unknown_nodes *u, const struct offer_service 
     return has_unknown;
 }
 
-/* ---- what siblings have reported ---- */
+/* ---- what other workers have reported ---- */
 
 bool offer_seen_only_by_sibling(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
 {
@@ -409,8 +420,8 @@ static void add_node(void *join, struct slice node)
     node_join_add(join, node);
 }
 
-/* Returns the nodes that may serve the service. A pusher that has gone long ago is left out, although it has a record.
- */
+/* Returns the nodes that may serve the service. A node that once pushed but has long been gone is left out, although
+ * the offer store still has its record. */
 static struct node_list *named_for(const struct unknown_nodes *u, const struct offer_service *s)
 {
     struct node_join named = {0};

@@ -1,7 +1,8 @@
 /*
- * function_docs.c: caches the documentation of functions. A round walks the store in pieces, queues each module that it
- * meets, and asks beamgate_docs.erl on a few nodes at a time. A module whose node does not answer keeps what it had.
- * A round lasts while the first answer about some module is still expected.
+ * function_docs.c: caches the documentation of functions. A refresh, called a round, goes through the config_db in
+ * batches and queues each module that it finds. For a few modules at a time, it calls beamgate_docs.erl on one of the
+ * module's nodes. If a node does not answer, the module keeps its old docs. A round goes on for as long as the first
+ * answer about some module is still expected.
  */
 #include "functions/services/function_docs.h"
 
@@ -18,28 +19,29 @@ enum {
     WAIT_US = 5000000,
     CALL_US = 5000000,
     AHEAD_US = 1000000,
-    CONNECT_US = 2000000, /* time for the first connection to a module's node */
-    PAUSE_US = 250000,    /* between two tries at that node */
-    RETRY_US = 60000000,  /* between two rounds for a node that is connected and silent */
+    CONNECT_US = 2000000, /* how long a new module's node may take to connect */
+    PAUSE_US = 250000,    /* the pause between two attempts to ask that node */
+    RETRY_US = 60000000,  /* the pause before a node that is connected but has not answered is asked again */
     CALLS_MAX = 8,
     FIRST_TRIES = 3,
     CONFIGS_A_TURN = 1000,
     MODULE_BYTES_MAX = 1024 * 1024,
     CACHE_BYTES_MAX = 32 * 1024 * 1024,
-    MEMBER_BYTES = 128, /* rough cost of the index for each function */
+    MEMBER_BYTES = 128, /* estimated memory that the index needs for each function */
     NAME_BYTES = 4 * 255,
     KEY_BYTES = 8 + NAME_BYTES
 };
 
-/* One module as a set of nodes runs it. */
+/* The cached docs of one module on one set of nodes. */
 struct module {
     struct list queued;
-    struct fun_config *sample; /* a config that names the module's nodes, while it is queued or asked */
-    uint64_t round;            /* last round that has met the module */
-    struct buf json;           /* the node's answer */
-    struct map index;          /* from "name/arity" to the start of that member's value in json */
-    unsigned tries_left;       /* above 0 while the first answer is still expected */
-    uint64_t met_us;           /* when a round first met the module */
+    /* Any FunConfig of the module, to find its nodes; set only while it is queued or being fetched. */
+    struct fun_config *sample;
+    uint64_t round;      /* the last round that found the module in the config_db */
+    struct buf json;     /* the node's answer */
+    struct map index;    /* from "name/arity" to the start of that member's value in json */
+    unsigned tries_left; /* attempts left to get the first answer; 0 once it has come or was given up */
+    uint64_t met_us;     /* when a round first found the module */
     bool answered;
     size_t bytes;
     size_t key_len;
@@ -47,10 +49,10 @@ struct module {
 };
 
 struct question {
-    struct module *module; /* NULL while the place is free */
+    struct module *module; /* the module that is being fetched; NULL while this entry is unused */
     handle_t call;
     enum node_json_step json_step;
-    bool by_proxy; /* whether the node is only the one that delivered the function */
+    bool by_proxy; /* whether the asked node has only supplied the FunConfig, and is not among the nodes that run it */
 };
 
 struct function_docs {
@@ -62,22 +64,22 @@ struct function_docs {
     uint64_t changes;
     struct list waiters;
     struct list queue;
-    struct list paused; /* modules whose first answer is still expected, until their next try */
+    struct list paused; /* modules that have no answer yet, and wait for their next attempt */
     struct question questions[CALLS_MAX];
     struct timer step;
-    struct timer deadline; /* end of all waiting; armed only during a round */
+    struct timer deadline; /* releases the waiters if a round takes too long; armed only during a round */
     struct timer ahead;
     bool running;
     size_t pos;
     uint64_t round;
-    uint64_t db_generation; /* state of the store at the start of the last round */
+    uint64_t db_generation; /* the config_db's generation at the start of the last round */
     uint64_t fresh_until_us;
-    bool with_arguments;        /* whether nodes are asked for the shapes of parameters */
-    bool is_outdated;           /* whether the running round began without them */
-    uint64_t nodes_hash;        /* of the connected nodes at the last look */
-    uint64_t retry_us;          /* when a silent node is asked again; 0: there is none */
-    struct map described;       /* the services with a known function, at described_generation */
-    struct arena service_names; /* the keys of that map */
+    bool with_arguments;        /* whether the argument types are fetched too */
+    bool is_outdated;           /* whether the current round began without the argument types, and must be repeated */
+    uint64_t nodes_hash;        /* hash of the connected nodes at the last check, to notice a change */
+    uint64_t retry_us;          /* when to ask again a node that has timed out; 0: there is none */
+    struct map described;       /* the services that have a DOCS_KNOWN function, as of described_generation */
+    struct arena service_names; /* holds the keys of `described` */
     uint64_t described_generation;
     struct docs_options o;
 };
@@ -199,12 +201,13 @@ static void ask(struct function_docs *d, struct question *q)
     buf_fini(&name);
     if (q->call != HANDLE_NONE)
         return;
-    if (!node.len && !has_listed_nodes(q->module->sample)) /* no node to ask */
+    if (!node.len && !has_listed_nodes(q->module->sample)) /* There is no node to ask, so do not wait for an answer. */
         set_answered(d, q->module);
     end_question(d, q, false);
 }
 
-/* A node that lacks the module may be starting, or may not be one that runs the function. */
+/* Returns whether an answer that the module is absent should be ignored. The node may still be starting, or may not be
+ * one that runs the function. */
 static bool says_nothing_new(const struct question *q, struct slice json)
 {
     return (q->by_proxy || q->module->answered) && slice_is(json_member(json, SLICE_LIT("$lack")), "\"absent\"");
@@ -217,7 +220,8 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
     struct slice json;
     struct err why;
     int rc = node_json_read(outcome, value, &q->json_step, &json, &why);
-    /* A node that cannot run the gateway's module will say the same the next time. */
+    /* An error also counts as a final answer: a node that cannot run the gateway's module would fail again next
+     * time. */
     bool is_final = rc == BG_OK ? !says_nothing_new(q, json) : rc != BG_EMORE && node_json_was_answered(outcome);
     if (is_final)
         set_answered(d, q->module);
@@ -256,13 +260,13 @@ static void meet(struct function_docs *d, struct fun_config *fc)
     if (m->round == d->round)
         return;
     m->round = d->round;
-    if (m->sample) /* paused */
+    if (m->sample) /* The module is already waiting for its next attempt. */
         return;
     m->sample = fun_config_ref(fc);
     list_append(&d->queue, &m->queued);
 }
 
-/* A waiter may begin to wait again from its callback. */
+/* The waiters are moved to a local list first, because a callback may begin to wait again. */
 static void release_waiters(struct timer *t)
 {
     struct function_docs *d = container_of(t, struct function_docs, deadline);
@@ -278,7 +282,8 @@ static void release_waiters(struct timer *t)
 static void end_round(struct function_docs *d)
 {
     struct module *m;
-    /* A walk over a store that has changed meanwhile may have missed modules that are still in use. */
+    /* If the config_db has changed during the round, the round may have missed modules that are still in use. Modules
+     * that the previous round found are then kept too. */
     bool complete = d->db_generation == config_db_generation(d->db);
     for (size_t pos = 0; (m = map_next(&d->modules, &pos, NULL));) {
         if (m->round + (complete ? 0 : 1) >= d->round)
@@ -301,7 +306,8 @@ static void begin_walk(struct function_docs *d)
     d->is_outdated = false;
 }
 
-/* Returns false if there is nothing to go on with. */
+/* Continues the round if modules wait for another attempt, or if the round must be repeated. Returns false if the round
+ * is complete. */
 static bool prolong_round(struct function_docs *d)
 {
     bool is_paused = !list_empty(&d->paused);
@@ -310,7 +316,8 @@ static bool prolong_round(struct function_docs *d)
     if (d->is_outdated || d->db_generation != config_db_generation(d->db))
         begin_walk(d);
     list_append_all(&d->queue, &d->paused);
-    (void)timer_arm_in(d->timers, &d->step, is_paused ? PAUSE_US : 0); /* The timer has just left the heap. */
+    /* This cannot fail: the timer has just fired, so its slot in the timer heap is free. */
+    (void)timer_arm_in(d->timers, &d->step, is_paused ? PAUSE_US : 0);
     return true;
 }
 
@@ -377,7 +384,8 @@ bool function_docs_lack_any(const struct function_docs *d)
     return false;
 }
 
-/* Tells whether a node that has never answered may do so now. */
+/* Returns whether it is worth asking again for modules that have never got an answer: the connected nodes have changed,
+ * or the pause after a timeout is over. */
 static bool has_new_chance(struct function_docs *d)
 {
     struct buf nodes = {0};
@@ -390,11 +398,13 @@ static bool has_new_chance(struct function_docs *d)
     return d->nodes_hash != before || (d->retry_us && d->timers->now_us >= d->retry_us);
 }
 
-/* What is fetched while a node is up describes its functions while it is down. */
+/* Fetches the docs in advance, while the nodes are up, so that their functions can still be described when they are
+ * down. */
 static void on_ahead(struct timer *t)
 {
     struct function_docs *d = container_of(t, struct function_docs, ahead);
-    (void)timer_arm_in(d->timers, t, AHEAD_US); /* The timer has just left the heap, so there is room. */
+    /* This cannot fail: the timer has just fired, so its slot in the timer heap is free. */
+    (void)timer_arm_in(d->timers, t, AHEAD_US);
     if (!d->running && (d->db_generation != config_db_generation(d->db) || has_new_chance(d)))
         begin_round(d);
 }
@@ -419,7 +429,9 @@ static struct slice indexed(const struct module *m, struct slice name)
     return start ? slice_make(start, (size_t)(json_skip(start, slice_end(buf_slice(&m->json))) - start)) : SLICE_NONE;
 }
 
-/* An encoder or an after hook may make anything of a result (E-044, E-0441), but sees no item of a stream. */
+/* Reads a function's types from the node's answer. A result_encoder or an after hook can change the result into
+ * anything (E-044, E-0441), so its type is then unknown. Neither sees the items of a stream, so their type is always
+ * known. */
 static struct function_types types_in(struct slice member, const struct fun_config *fc)
 {
     struct function_types types = {0};

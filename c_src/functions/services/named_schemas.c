@@ -1,5 +1,5 @@
 /* named_schemas.c: collects the named schemas that one document uses. */
-#define _GNU_SOURCE /* memmem */
+#define _GNU_SOURCE /* for memmem() */
 #include "functions/services/named_schemas.h"
 
 #include <stdlib.h>
@@ -8,11 +8,11 @@
 #include "base/text.h"
 #include "functions/rules/json_schema.h"
 
-/* All schemas are written in one turn of the loop. */
+/* The total size of the schemas is limited, because they are all written in one iteration of the event loop. */
 enum { BYTES_MAX = 2 * 1024 * 1024 };
 
-/* A search along the references of one function. Only what a client can get is named, since a result_encoder may be
- * there to hide a struct. */
+/* The state of following all references from one function's types. Only schemas that a client can really receive are
+ * collected, because a result_encoder may exist precisely to hide a struct. */
 struct search {
     struct named_schemas *all;
     const struct function_docs *docs;
@@ -71,7 +71,8 @@ static bool meet(struct search *search, struct slice name)
     return true;
 }
 
-/* Inside a string the quotes would be escaped, so this text is always a reference. */
+/* Finds the references in a schema by a plain text search. That is safe, because inside a JSON string the quotes would
+ * be escaped, and so could not match. */
 static bool meet_references(struct search *search, struct slice schema)
 {
     static const char prefix[] = "\"$ref\":\"#/components/schemas/";

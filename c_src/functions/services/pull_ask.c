@@ -7,7 +7,7 @@ bool pull_reads_config_db(const struct service_config *config)
            slice_is(config->function, "get_all_functions");
 }
 
-/* Appends a clause of a match specification that gives the FunConfigs of one service. */
+/* Appends one clause of an ETS match specification that selects the FunConfigs of one service. */
 static void put_match(struct buf *b, struct slice service, bool as_atom)
 {
     term_put_tuple(b, 3);
@@ -23,8 +23,9 @@ static void put_match(struct buf *b, struct slice service, bool as_atom)
     term_put_nil(b);
 }
 
-/* The library has no function that returns the FunConfigs of a service, so its table is read. In a match specification
- * the atoms _ and $N stand for anything. */
+/* Appends the arguments of ets:select/2. PhoenixGenApi has no function that returns a service's FunConfigs, so its ETS
+ * table is read directly. The service's name may be stored as a binary or as an atom. A name that begins with _ or $ is
+ * not tried as an atom, because the atoms _ and $N are wildcards in a match specification. */
 static void put_select(const struct service_config *config, struct buf *b)
 {
     bool may_be_atom = !strchr("_$", config->service.ptr[0]) && config->service.len <= UINT8_MAX;
@@ -38,7 +39,7 @@ static void put_select(const struct service_config *config, struct buf *b)
 
 static call_done_fn on_answer;
 
-/* Sends the question of this state. */
+/* Calls the node's version function (PULL_VERSION), or the function that returns its FunConfigs (PULL_CONFIGS). */
 static void ask(struct node_pull *p, enum pull_state state)
 {
     const struct service_config *c = &p->s->config;
@@ -62,8 +63,9 @@ static void ask(struct node_pull *p, enum pull_state state)
         on_answer(p, 0, b ? CALL_BUSY : why, SLICE_NONE);
 }
 
-/* AshPhoenixGenApi pushes functions that take one argument, the caller's name, with an empty list of arguments (K-032):
- * then the same node is asked the other way. True when that is worth trying. */
+/* AshPhoenixGenApi's pushes give an empty argument list for functions that really take one argument, the caller's node
+ * name (K-032). So if such a call fails with undef, this switches to the other arity, once, and returns true to have
+ * the call repeated. */
 static bool other_arity(const struct pulled_service *s, struct call_args *args, enum call_outcome outcome,
                         struct slice reason)
 {
@@ -77,7 +79,8 @@ static bool other_arity(const struct pulled_service *s, struct call_args *args, 
     return true;
 }
 
-/* What the node's last full pull stored is all there still. */
+/* Returns whether everything that the node's last full pull has stored is still in place, so that an unchanged answer
+ * need not be stored again. */
 static bool is_intact(const struct node_pull *p)
 {
     const struct offer_node *n = offer_node_find(p->s->offers, p->node);
@@ -92,7 +95,7 @@ static void end_unchanged(struct node_pull *p, const char *by)
     pull_end(p, PULL_COMPLETE);
 }
 
-/* The List of {ok, List}. */
+/* If the value is {ok, List}, sets *list to List and returns true. */
 static bool ok_list(struct slice value, struct slice *list)
 {
     struct term_reader r = term_reader(value);
@@ -103,13 +106,14 @@ static bool ok_list(struct slice value, struct slice *list)
     return kind == TERM_LIST || kind == TERM_NIL;
 }
 
-/* A service without a version function sends the same list each time, and comparing is cheaper than reading. A list
- * that has come twice is complete, also on the other nodes that have sent it. */
+/* Handles the node's list of FunConfigs. A service without a version function sends the same list at each pull, so the
+ * list is first compared by its hash, which is cheaper than parsing it. A list that has come twice is taken to be
+ * complete, also for the other nodes of the same release. */
 static void take_list(struct node_pull *p, struct slice value)
 {
     struct slice list = value;
-    /* A ConfigDb gives a bare list. It is empty until its application has started, which must remove nothing (E-049).
-     */
+    /* An Elixir gateway's ConfigDb returns a plain list, without {ok, _}. That list is empty until its application has
+     * started, so an empty one counts as a failure and removes no functions (E-049). */
     bool is_bare = pull_reads_config_db(&p->s->config) && term_kind(value) == TERM_LIST;
     if (!is_bare && !ok_list(value, &list)) {
         pull_fail(p, "unexpected result: ", CALL_RETURN, value);
@@ -130,7 +134,7 @@ static void take_list(struct node_pull *p, struct slice value)
         pull_fail(p, "more than 32 MiB of configs", CALL_RETURN, SLICE_NONE);
 }
 
-/* A node that does not tell its version is asked for its list all the same. */
+/* Handles the answer to either call. If the version function fails, the node is still asked for its FunConfigs. */
 static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct node_pull *p = owner;

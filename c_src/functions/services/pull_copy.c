@@ -1,9 +1,10 @@
 /*
- * pull_copy.c: the pulled offers of a service, as a worker leaves them for its successor (W-056).
+ * pull_copy.c: saves a service's pulled offers in a worker that is being replaced, and restores them in its successor
+ * (W-056).
  *
- * The term is {Supporter, DeliveredBy, Origin1, Config1, Origin2, ..., Offers}. Releases before 0.6.0 read and write
- * only the FunConfigs that serve. Offers is a list of {Configs, Node1, Creation1, Node2, ...}, one for each distinct
- * list.
+ * The term is {Supporter, DeliveredBy, Origin1, Config1, Origin2, ..., Offers}. The Origin and Config pairs are the
+ * FunConfigs in use, which is all that beamgate before 0.6.0 reads and writes. Offers is a list of {Configs, Node1,
+ * Creation1, Node2, ...}, with one tuple for each distinct list of FunConfigs.
  */
 #include "config_pull.h"
 
@@ -23,8 +24,8 @@ static void save_function(void *out, const struct fun_config *fc)
     term_put_raw(out, fc->term);
 }
 
-/* What an operator has deleted or replaced is left out. So is what was refused, unless its last good FunConfig serves.
- */
+/* Appends the FunConfigs that were pulled from the node, except those that an operator has deleted or replaced. A
+ * refused FunConfig is left out too, unless its last valid version is still in use, which is then saved instead. */
 static void save_list(const struct offer_node *n, struct buf *out)
 {
     const struct offer_list *list = offer_current(n, CONFIG_PULL)->list;
@@ -53,7 +54,8 @@ static void save_list(const struct offer_node *n, struct buf *out)
     buf_fini(&sender);
 }
 
-/* Only equal answers mean the same for each of their nodes. What `[node()]` means in a loan depends on the node. */
+/* Returns whether two nodes can share one saved list. Only their own, equal answers can. A loan is saved separately,
+ * because what `[node()]` means in it depends on the node. */
 static bool is_saved_with(const struct offer_node *n, const struct offer_node *first)
 {
     const struct offer *o = offer_current(n, CONFIG_PULL);
@@ -61,7 +63,8 @@ static bool is_saved_with(const struct offer_node *n, const struct offer_node *f
     return offer_serves(o) && offer_serves(its) && (n == first || (o->list == its->list && !o->lender && !its->lender));
 }
 
-/* Saves the node's list with all nodes that have it, if it is the first of them. */
+/* Saves the list of the node `first`, together with all nodes that have the same list. Does nothing and returns false
+ * if an earlier node has that list, so that each list is saved once. */
 static bool save_nodes(const struct offer_service *offers, const struct offer_node *first, struct buf *out)
 {
     uint32_t count = 0;
@@ -93,7 +96,8 @@ void pull_copy_save(const struct pulled_service *s, struct buf *out)
     term_list_close(out, &releases);
 }
 
-/* A node that has answered here keeps its own offer. Returns how many FunConfigs are refused. */
+/* Restores one saved list for all of its nodes, except those that this worker has already pulled itself. Returns how
+ * many FunConfigs were refused. */
 static uint32_t restore_release(const struct pulled_service *s, struct slice term)
 {
     struct term_reader r = term_reader(term);

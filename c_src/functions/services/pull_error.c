@@ -1,4 +1,4 @@
-/* pull_error.c: says in words why a node could not be pulled from. */
+/* pull_error.c: explains to the operator why pulling the FunConfigs from a node has failed. */
 #include "config_pull.h"
 
 #include "base/text.h"
@@ -23,7 +23,8 @@ void pull_inspect_outcome(enum term_shown how, enum call_outcome outcome, struct
         buf_putc(out, '}');
 }
 
-/* Reads {error, Text} if Beamgate.Service has written the text, which names code and holds no secret (F-200). */
+/* If the value is {error, Text} from Beamgate.Service, sets *text and returns true. Such a text only names code and
+ * holds no secret, so it may be shown in full (F-200). */
 static bool read_expose_fault(struct slice value, struct slice *text)
 {
     struct term_reader r = term_reader(value);
@@ -31,8 +32,9 @@ static bool read_expose_fault(struct slice value, struct slice *text)
            slice_begins(*text, SLICE_LIT("@expose: "));
 }
 
-/* Reads {undef, [{Module, Function, _, _} | _]}. The supporter may also have called something else that is undefined.
- */
+/* Returns whether the call failed because the supporter, the function that returns the FunConfigs, does not exist. The
+ * reason is then {undef, [{Module, Function, _, _} | _]}. The names are compared, because the supporter may itself have
+ * called something that is undefined. */
 static bool is_supporter_undefined(const struct service_config *c, enum call_outcome outcome, struct slice reason)
 {
     struct term_reader r = term_reader(reason);
@@ -53,7 +55,8 @@ static struct export_query supporter_of(const struct node_pull *p)
         .node = p->node, .module = c->module, .function = c->function, .arity = (int)p->args.count};
 }
 
-/* No pull waits for these exports. They are in the cache when the next pull fails, half a second after the first. */
+/* Fetches the exports of the supporter's module in the background, to find out whether it has another arity. No pull
+ * waits for them. They are in the cache by the time the retry fails, half a second later. */
 static void fetch_supporter_exports(struct export_waiter *waiter)
 {
     const struct node_pull *p = container_of(waiter, struct node_pull, supporter_waiter);
@@ -63,7 +66,8 @@ static void fetch_supporter_exports(struct export_waiter *waiter)
     (void)node_exports_find(p->s->o->exports, &q);
 }
 
-/* Appends the reason for a failed pull. A supporter that has another arity is named with the fix (S-7100). */
+/* Appends the reason for a failed pull. If the supporter function exists with another arity, the text says so, and how
+ * to fix the configuration (S-7100). */
 static void put_reason(const struct node_pull *p, enum term_shown how, struct slice value, struct buf *out)
 {
     const struct export_query q = supporter_of(p);

@@ -1,4 +1,7 @@
-/* pull_loans.c: lets a node whose pulls fail follow its release, with requests.borrow_configs (S-202). */
+/*
+ * pull_loans.c: with requests.borrow_configs, if a node's pulls fail while another node of its release changes its
+ * FunConfigs, the failing node borrows the new ones (S-202).
+ */
 #include "config_pull.h"
 
 #include "functions/offers/offer_loans.h"

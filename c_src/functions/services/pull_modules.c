@@ -5,7 +5,7 @@
 
 enum { MODULES_MAX = 4096, MODULES_AT_ONCE = 32, BUSY_RETRY_MS = 100 };
 
-/* Appends Elixir's inspect of an atom. */
+/* Appends the atom in the way that Elixir's inspect/1 prints it. */
 static void inspect_atom(struct slice name, struct buf *out)
 {
     struct buf term;
@@ -16,7 +16,8 @@ static void inspect_atom(struct slice name, struct buf *out)
     buf_fini(&term);
 }
 
-/* Notes every distinct module that the list names. 0, BG_ELIMIT, BG_ENOMEM. */
+/* Collects the distinct modules that the pulled FunConfigs call, in p->modules. Returns BG_OK, BG_EINVAL, BG_ELIMIT or
+ * BG_ENOMEM. */
 static int collect_modules(struct node_pull *p)
 {
     struct term_reader r = term_reader(buf_slice(&p->list));
@@ -40,7 +41,8 @@ static int collect_modules(struct node_pull *p)
     return BG_OK;
 }
 
-/* The texts of S-057. verdict: the reason why the module could not be verified, or NULL: it is not loaded. */
+/* Stores the reason why a module's FunConfigs are refused, in the words of S-057. `verdict` says why the module could
+ * not be checked. NULL means that it was checked, and is not loaded. */
 static void refuse_module(struct node_pull *p, struct pull_module *m, const struct buf *verdict)
 {
     struct buf b;
@@ -87,7 +89,8 @@ void pull_modules_check(struct export_waiter *waiter)
             pull_fail(p, "", CALL_NODEDOWN, SLICE_NONE);
             return;
         }
-        /* After a refusal, a node that has only stalled would be called by another release's FunConfig. */
+        /* With requests.per_node_configs, a module that could not be checked counts as loaded. Otherwise a node that
+         * has only stalled for a moment would lose its own FunConfigs, and be called with those of another release. */
         m->loaded = state == EXPORT_PRESENT || (state == EXPORT_UNKNOWN && offers_are_per_node(p->s->o->store));
         if (!m->loaded && state == EXPORT_UNKNOWN)
             cannot_verify(p, m, q.outcome, q.reason);

@@ -1,4 +1,4 @@
-/* pull_store.c: makes a pulled list the offer of its node. */
+/* pull_store.c: parses a pulled list of FunConfigs, and stores it as its node's offer. */
 #include "config_pull.h"
 
 #include "base/log.h"
@@ -27,8 +27,9 @@ static bool misses_any(const struct offer_list *list, const struct offer_list *o
     return false;
 }
 
-/* S-058: sets the list whose functions stay until a second look has missed them too. With per-node configs, a list of
- * an earlier start stays only while the node has nothing to offer. */
+/* A function that is missing from a pulled list is removed only when a second pull confirms that (S-058). This sets
+ * answer->former to the previous list, whose functions stay until then. With requests.per_node_configs, a list from
+ * before the node's restart is kept only while the node returns no valid FunConfig at all. */
 static void find_former(struct node_pull *p, struct offer_answer *answer)
 {
     const struct offer_service *offers = p->s->offers;
@@ -56,7 +57,7 @@ static void find_former(struct node_pull *p, struct offer_answer *answer)
     }
 }
 
-/* Returns false without room for the node. */
+/* Stores the parsed list as the node's offer. Returns false if the offer store has no room for the node. */
 static bool put_offer(struct node_pull *p)
 {
     const struct offer *last = pull_offer(p);
@@ -67,7 +68,8 @@ static bool put_offer(struct node_pull *p)
     p->has_changed = !last || last->list != answer.list || !p->s->stored_at_us;
     if (!last || last->list->release != answer.list->release)
         p->left_release = last ? last->list->release : 0;
-    /* A node's first list may be one that it is still filling. */
+    /* A node that is starting may not have registered all its functions yet, so its first list is not taken as
+     * final. */
     p->is_settled = last || p->is_sample;
     if (!offer_answered(p->s->offers, p->node, &answer))
         return false;
@@ -89,7 +91,7 @@ static void log_pulled(const struct node_pull *p)
               log_text(service), log_text(p->node), o->stored, o->refused, removed);
     if (o->refused == 0 || (o->refused_hash == p->s->refused_hash && (p->refused > 0 || !p->has_answered)))
         return;
-    /* Once per change: a service offers the same again at every pull. */
+    /* Warn only when the refusals change, because a service sends the same FunConfigs again at every pull. */
     p->s->refused_hash = o->refused_hash;
     log_warning(
         "config", "functions refused", "service=%s node=%s refused=%u first=%s reason=%s hint=\"%s\"",
@@ -100,7 +102,8 @@ static void log_pulled(const struct node_pull *p)
             : "all of them and their reasons: beamgate ctl failed; the last good config of each goes on working");
 }
 
-/* What is refused for its module alone may be good next time, whatever the version. */
+/* Ends a pull whose list has been stored. If a module was not loaded, the pull counts as incomplete and is repeated:
+ * the module may be there next time, even though the service's version has not changed. */
 static void stored(struct node_pull *p)
 {
     struct pulled_service *s = p->s;

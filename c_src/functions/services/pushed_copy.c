@@ -1,11 +1,11 @@
 /*
- * pushed_copy.c: a single push as other workers and members get it (W-2651). What the process that was told has added
- * stands in further keys of the PushConfig, which earlier releases ignore:
+ * pushed_copy.c: the copy of a push that is forwarded to other workers, and to the other gateways of a fleet (W-2651).
+ * The process that received the push adds these keys to the PushConfig, which older versions of beamgate ignore:
  *
  *   beamgate_stamp => {Creation, Stamp}
- *   beamgate_first => true, if this start of the node had offered nothing before
- *   beamgate_loans => whom it reaches, see pushed_loans.c
- *   beamgate_start => Creation, in a push from before the fleet, which has no stamp (W-2652)
+ *   beamgate_first => true, if the node had offered nothing since it started
+ *   beamgate_loans => the other nodes that the push applies to, see pushed_loans.c
+ *   beamgate_start => Creation, in a push that was made before the fleet existed, and so has no stamp (W-2652)
  */
 #include "config_receiver_internal.h"
 

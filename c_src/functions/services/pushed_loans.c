@@ -1,11 +1,13 @@
 /*
- * pushed_loans.c: which other nodes a push reaches, with requests.borrow_configs (S-202, S-203).
+ * pushed_loans.c: with requests.borrow_configs, a push may also apply to other nodes than its sender, which then get it
+ * as a "loan". This file decides to which (S-202, S-203).
  *
- * The process that is told of a push decides that once, before the push is judged, and passes the decision on with it:
+ * The process that receives a push decides that once, before the push is validated, and forwards the decision with it:
  *
  *   {Role, [{Node, Creation, IsForAnyStart, LacksList}]}
  *
- * All but Node are numbers. A push that comes without a decision, as from an earlier release, gets one here.
+ * All fields except Node are numbers. If a push arrives without a decision, as from an older version of beamgate, the
+ * decision is made here.
  */
 #include "config_receiver_internal.h"
 
@@ -13,26 +15,26 @@
 #include "functions/offers/offer_loans.h"
 
 enum sender_role {
-    ROLE_NODE,    /* a node of the service, at its first push */
-    ROLE_CHANGER, /* one that changes its functions at run time */
-    ROLE_SCRIPT   /* no node of the service */
+    ROLE_NODE,    /* a node of the service that pushes for the first time since it started */
+    ROLE_CHANGER, /* a running node that changes its functions */
+    ROLE_SCRIPT   /* a deploy script, which is not a node of the service */
 };
 
 struct decision {
     const struct config_receiver *r;
-    const struct pushed *service; /* NULL: its first push */
+    const struct pushed *service; /* NULL if this is the service's first push */
     const struct push_config *config;
     const struct push_event *event;
-    /* how the FunConfigs name their nodes, as far as they were read */
+    /* How the pushed FunConfigs specify their nodes, as far as read_nodes() has read them. */
     struct buf lists;
     bool lists_sender;
     bool asks_for_nodes;
-    /* the result */
+    /* The decision is written here. */
     struct buf *out;
     struct term_list_mark borrowers;
 };
 
-/* ---- what the push names ---- */
+/* ---- which nodes the push lists ---- */
 
 static bool lists_node(const struct decision *d, struct slice node)
 {
@@ -50,7 +52,8 @@ static bool has_nodes_function(const struct decision *d)
     return term_kind(d->config->field[PUSH_NODES]) == TERM_TUPLE;
 }
 
-/* A push may have 10,000 FunConfigs, and the first of them usually shows that its sender is a node like any other. */
+/* Reads how the pushed FunConfigs specify their nodes. A push may have 10,000 FunConfigs, so this stops as soon as it
+ * is clear that the sender is an ordinary node of the service. Usually the first FunConfig shows that. */
 static void read_nodes(struct decision *d)
 {
     struct term_reader r = term_reader(d->config->field[PUSH_FUN_CONFIGS]);
@@ -82,16 +85,18 @@ static bool configs_name(const struct decision *d, struct slice node)
     return d->asks_for_nodes;
 }
 
-/* ---- whether it is a change at run time ---- */
+/* ---- whether the push is a change by a running node, and not the start of a new release ---- */
 
-/* A release before 0.6.0 has kept no time. */
+/* Returns whether the sender was already running at the time `stamp`. beamgate before 0.6.0 saved a counter in place of
+ * a time, and the time at which this process learnt of the service is then used. */
 static bool was_running(const struct decision *d, const struct offer_node *n, uint64_t stamp)
 {
     uint64_t at_us = stamp > UINT32_MAX ? stamp : d->service->added_us;
     return n->state.creation == d->event->creation && n->state.started_us && n->state.started_us < at_us;
 }
 
-/* A list that has not come from the node itself belongs to the start that was running by then. */
+/* Returns whether the sender was already running when it got its current list from another node. It has then been
+ * serving that list, so its own push is a change. */
 static bool has_run_with_list(const struct decision *d, const struct offer_node *n)
 {
     const struct offer *o = offer_current(n, CONFIG_PUSH);
@@ -104,7 +109,8 @@ static bool has_pushed_at_start(const struct offer_node *n)
     return n->sources[CONFIG_PUSH].own.list && !n->sources[CONFIG_PUSH].own.is_change;
 }
 
-/* Where nodes push for themselves, two may start at the same time, and the second push is no change. */
+/* Returns whether the service may rely on one node to push for all. If the nodes push for themselves, two may simply
+ * have started at the same time, and the second push is then no change. */
 static bool may_one_push_for_all(const struct decision *d, const struct offer_node *sender)
 {
     uint32_t pushers = 0;
@@ -121,7 +127,9 @@ static bool has_unlisted_node_verified(const struct decision *d)
     return false;
 }
 
-/* Compiled FunConfigs have their keys in one order. A definition has the nodes that it last served on. */
+/* Returns whether two FunConfigs are equal, except that `now` may add a permission where `had` was open to everyone.
+ * The maps are compared pair by pair, because compiled FunConfigs have their keys in a fixed order. `nodes` is ignored,
+ * because the stored FunConfig has the list that it last had in the config_db. */
 static bool is_same_or_closed(const struct fun_config *had, const struct fun_config *now)
 {
     struct term_reader a = term_reader(had->term);
@@ -188,8 +196,9 @@ static bool only_adds_permissions(const struct decision *d)
     return true;
 }
 
-/* A listed node has pushed for the sender, which now pushes another version for that node. That may also be the start
- * of an older release, so it may only give permissions to open functions. sender may be NULL. */
+/* Detects this case: another node has pushed FunConfigs for the sender, and the sender now pushes a different version
+ * for that node. That looks like a change, but may also be an older release that is starting. So it counts as a change
+ * only if all it does is add permissions to open functions. sender may be NULL. */
 static bool answers_push_for_all(const struct decision *d, const struct offer_node *sender)
 {
     struct slice version;
@@ -205,7 +214,8 @@ static bool answers_push_for_all(const struct decision *d, const struct offer_no
     return false;
 }
 
-/* Where the newest list serves all, a node that a push has listed has been called by that push since. */
+/* Returns whether another node's push has listed the sender while the sender was running. Without
+ * requests.per_node_configs the sender has been called with that push ever since, so its own push is a change. */
 static bool was_listed_while_it_ran(const struct decision *d, const struct offer_node *n)
 {
     if (!may_one_push_for_all(d, n) || n->state.rank == NODE_RANK_BOOTING)
@@ -235,7 +245,7 @@ static bool is_change(const struct decision *d, const struct offer_node *n)
     return has_run_with_list(d, n) || (!per_node && was_listed_while_it_ran(d, n));
 }
 
-/* ---- whom it reaches ---- */
+/* ---- which nodes the push applies to ---- */
 
 static void put_borrower(struct decision *d, struct slice node, const struct offer *its)
 {
@@ -256,8 +266,9 @@ static void put_listed_nodes(struct decision *d)
     }
 }
 
-/* A sender without a list of its own start has run by whichever served. A change that lists only other nodes is meant
- * for them, whatever they have now. */
+/* Returns whether the sender's change also applies to node n. It normally does if n runs the same release as the sender
+ * did. A sender that had no list since its start counts as having run any release. A change that lists only other nodes
+ * applies to them whatever their release. */
 static bool is_fellow(const struct decision *d, const struct offer_node *sender, const struct offer_node *n)
 {
     const struct offer *had = offer_current(sender, CONFIG_PUSH);
@@ -269,15 +280,17 @@ static bool is_fellow(const struct decision *d, const struct offer_node *sender,
     return has_same_release && names_all;
 }
 
-/* A sender that its own FunConfigs leave out gets no calls, so it speaks for the nodes that they name. A push that a
- * release before 0.6.0 has taken tells no creation, and holds on all its nodes as it did there. */
+/* Returns whether the push applies to node n because its FunConfigs name n. That is so if they leave out the sender,
+ * which then can only be pushing for others. It is also so for a push that beamgate before 0.6.0 has saved: that has no
+ * creation, and applied to all its nodes in that version. */
 static bool is_spoken_for(const struct decision *d, const struct offer_node *n)
 {
     bool may_be_called = d->lists_sender || d->asks_for_nodes;
     return (!may_be_called || !d->event->creation) && configs_name(d, n->name);
 }
 
-/* A script whose nodes are a function replaces an earlier one that has listed them. */
+/* Returns whether the push is from a script whose `nodes` is a function, and node n has its FunConfigs from an earlier
+ * script. The new script replaces the earlier one on those nodes. */
 static bool follows_script(const struct decision *d, const struct offer_node *sender, const struct offer_node *n)
 {
     bool is_known_node = d->lists_sender || (sender && offer_current(sender, CONFIG_PUSH)->start == START_ANY);
@@ -318,7 +331,7 @@ void pushed_put_loans(const struct config_receiver *r, const struct push_config 
     buf_fini(&d.lists);
 }
 
-/* ---- carrying a decision out ---- */
+/* ---- applying the decision ---- */
 
 struct decision_reader {
     struct term_reader r;
@@ -353,8 +366,8 @@ static bool next_borrower(struct decision_reader *d, struct borrower *to, bool *
     return true;
 }
 
-/* An accepted push for others replaces the earlier ones whole, so that it can move a service to other nodes. A skipped
- * one only fills gaps. */
+/* Applies a deploy script's push. If it is accepted, it replaces the pushes of earlier scripts completely, so that a
+ * script can move a service to other nodes. If it was skipped, it is lent only to nodes that have no FunConfigs. */
 static bool take_of_script(struct pushed *p, const struct taken_push *push, struct decision_reader *d)
 {
     const struct push_event *e = push->event;
@@ -377,7 +390,8 @@ static bool take_of_script(struct pushed *p, const struct taken_push *push, stru
     return was_taken;
 }
 
-/* A push that is older than its sender's offer has been replaced, or has been here before. */
+/* Applies the push of a node of the service, and lends it to the nodes in the decision. If it was not stored as the
+ * sender's offer, it is outdated or a duplicate. It is then lent only if another process has made the decision. */
 static bool take_of_node(struct pushed *p, const struct taken_push *push, struct decision_reader *d)
 {
     const struct push_event *e = push->event;

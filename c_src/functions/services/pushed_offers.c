@@ -1,4 +1,7 @@
-/* pushed_offers.c: makes a push the offer of its sender (S-201). What it means for other nodes is in pushed_loans.c. */
+/*
+ * pushed_offers.c: stores a push as the offer of the node that sent it (S-201). pushed_loans.c decides whether it
+ * applies to other nodes too.
+ */
 #include "config_receiver_internal.h"
 
 #include "base/log.h"
@@ -14,7 +17,7 @@ uint32_t pushed_position(const struct config_receiver *r, const struct push_conf
     return UINT32_MAX;
 }
 
-/* Without memory nobody dials the node, and its offer ends when its time to connect is over. */
+/* If memory runs out, the gateway does not connect to the node, and the node's offer expires after its grace period. */
 void pushed_dial(struct pushed *p, struct slice node)
 {
     if (node_set_add(p->nodes, node) != BG_OK)

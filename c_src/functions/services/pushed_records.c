@@ -1,14 +1,17 @@
 /*
- * pushed_records.c: the pushed offers and loans of a service, as snapshots, workers and members get them (W-2653).
+ * pushed_records.c: serialises a service's pushed offers and loans, for snapshots, for other workers, and for the other
+ * gateways of a fleet (W-2653).
  *
- * They are a list of records {Node, 0, PushConfig, false}, with the one that serves last. What earlier releases do not
- * know stands in further keys of a PushConfig, which they ignore. Each has a list of holders:
+ * The format is a list of records {Node, 0, PushConfig, false}, in which the version in use comes last. Newer
+ * information is stored in extra keys of the PushConfig, which older versions of beamgate ignore. Each key has a list
+ * of "holders":
  *
- *   beamgate_offers  the nodes whose offer or loan the PushConfig is, and those whose push was refused
- *   beamgate_more    what 0.6.0 must not see: offers that have been ended, ended loans, and starts that have verified
+ *   beamgate_offers   the nodes that have this PushConfig as their offer or loan, and those whose push was refused
+ *   beamgate_more     what 0.6.0 must not see: ended loans, the offers that they hide, and nodes that have verified
  *
- * A holder is {Node, Sender, Number, ...}, and enum holder_field names the numbers. That of a loan ends with its
- * lender. Release 0.6.0 takes a loan for its node's offer in which Sender is `[node()]`, and of two the later.
+ * A holder is {Node, Sender, Number, ...}, and enum holder_field names the numbers. A loan's holder ends with the name
+ * of the lender. beamgate 0.6.0 reads a loan as the node's own offer in which `[node()]` means Sender. If a node has
+ * both, it keeps the later one.
  */
 #include "config_receiver_internal.h"
 
@@ -29,19 +32,20 @@ enum holder_flag {
     CONFIGS_REFUSED = 64,
     LOAN_ENDED = 128,
     VERIFIED = 256,
-    SOME_REFUSED = 512 /* with the request types in place of the sender */
+    SOME_REFUSED = 512 /* Only some functions were refused. Their request types are in the holder's Sender field. */
 };
-/* Releases before 0.6.0 know only the nodes that have a record of their own. */
+/* beamgate before 0.6.0 ignores holders, and knows only nodes that have a whole record of their own. Such records are
+ * written too, up to these limits. */
 enum { OWN_RECORDS_MAX = 17, OWN_RECORDS_BYTES = 512 * 1024 };
 
 struct holder {
     struct slice node;
     struct slice sender;
     uint64_t numbers[HOLDER_FIELDS];
-    struct slice lender; /* ptr NULL: none */
+    struct slice lender; /* for a loan, the node that pushed it; otherwise ptr is NULL */
 };
 
-/* ---- giving records ---- */
+/* ---- writing records ---- */
 
 struct holder_list {
     struct buf *out;
@@ -115,8 +119,8 @@ struct record {
     const struct pushed *service;
     const struct offer_node *node;
     const struct offer *offer;
-    bool is_first; /* of its list, so that it stands for all nodes of that */
-    bool is_lead;  /* of the list that serves, so that it has what belongs to no list */
+    bool is_first; /* whether it is the list's first record, which names all nodes that have the list */
+    bool is_lead;  /* whether it is the record of the list in use, which also carries refusals and `verify` results */
 };
 
 static bool has_ended_loan(const struct offer_node *n)
@@ -175,7 +179,7 @@ static void put_record(const struct record *r, struct buf *out)
     term_put_atom(out, "false");
 }
 
-/* Finds the first node that has the list, and one for which it serves if there is any. */
+/* Returns the record for the first node that has this list. A node on which the list is in use is preferred. */
 static struct record first_record(const struct pushed *p, const struct offer_list *list)
 {
     struct record first = {p, .is_first = true};
@@ -191,7 +195,8 @@ static struct record first_record(const struct pushed *p, const struct offer_lis
     return first;
 }
 
-/* Returns the number of records. */
+/* Writes the list's first record, and further ones for the nodes that older versions of beamgate must know. Returns the
+ * number of records. */
 static uint32_t put_list(const struct record *first, struct buf *out)
 {
     uint32_t count = 1;
@@ -223,7 +228,8 @@ static uint32_t put_other_lists(const struct pushed *p, bool of_serving_version,
     return count;
 }
 
-/* A release before 0.6.0 accepts the first record of a version, and serves the last version. */
+/* The order matters to beamgate before 0.6.0, which accepts the first record of each config_version, and uses the last
+ * version. So the version in use comes last, and its list in use comes first within it. */
 void config_receiver_put_records(const struct config_receiver *r, struct slice service, struct buf *out)
 {
     const struct pushed *p = map_get(&r->services, service);
@@ -237,7 +243,7 @@ void config_receiver_put_records(const struct config_receiver *r, struct slice s
     term_list_close(out, &records);
 }
 
-/* ---- taking records ---- */
+/* ---- reading records ---- */
 
 bool pushed_is_record(struct slice config)
 {
@@ -245,7 +251,8 @@ bool pushed_is_record(struct slice config)
     return term_map_get(config, HOLDERS_KEY, &holders);
 }
 
-/* Release 0.6.0 has named no lender, but a copy with another sender, or for any start, was a loan. */
+/* Parses a holder. beamgate 0.6.0 wrote no lender, so its loans are recognised by a sender that differs from the node,
+ * or by FOR_ANY_START. */
 static bool read_holder(struct slice term, struct holder *h)
 {
     struct term_reader r = term_reader(term);
@@ -302,8 +309,9 @@ static struct offer_record record_of(const struct holder *h)
                                  .is_outlived = f[OUTLIVED] > 0};
 }
 
-/* Without borrowing there are no loans, and a start that was only assumed is none. A script's push stays as its own,
- * so that the service is still known, and the operator is told what it lacks. */
+/* Restores a record while borrowing is off. Loans are dropped, and a start that was only assumed becomes unknown. A
+ * deploy script's push is kept as the script's own offer, so that the service stays known and the operator is told what
+ * is missing. */
 static bool take_without_borrowing(struct pushed *p, struct offer_list *list, struct offer_record *record)
 {
     if (record->start == START_ASSUMED)
@@ -388,12 +396,14 @@ void push_records_each(struct slice records, push_record_fn *fn, void *ctx)
     }
 }
 
-/* A deletion leaves no trace, so records must not bring back a service that is not here. */
+/* Restores one record, but only for a service that exists here. A deleted service leaves no marker behind, so records
+ * from another process would otherwise bring it back. */
 static void take_record(void *receiver, struct slice nodes, struct slice config)
 {
     struct config_receiver *r = receiver;
     uint64_t replay_clock = r->replay_clock;
-    r->replay_clock = 0; /* A record without stamps only fills a gap. */
+    /* With the clock at 0, a record without timestamps counts as the oldest, and replaces nothing. */
+    r->replay_clock = 0;
     if (map_get(&r->services, fun_config_field_text(config, "service")))
         (void)config_receiver_restore(r, config, nodes, false);
     r->replay_clock = replay_clock;

@@ -1,7 +1,7 @@
 /*
- * node_reports.h: what the workers of a gateway report to each other about nodes (E-171). One table has the nodes that
- * they have reached, and another those that they could not. The tables lie in shared memory, so that a worker has a
- * report before its sibling calls the node.
+ * node_reports.h: lets the workers of a gateway tell each other about nodes (E-171). One table lists the nodes that a
+ * worker has reached, and another those that it could not reach. The tables are in shared memory, so a report is
+ * visible to all workers before its author sends any call to the node.
  */
 #ifndef BEAMGATE_NODE_REPORTS_H
 #define BEAMGATE_NODE_REPORTS_H
@@ -11,21 +11,23 @@
 
 struct node_report {
     struct slice node;
-    uint64_t service; /* the id of the service that the node offers; 0: the report is about its link */
+    uint64_t service; /* the id of the service that the node offers; 0: the report is only about the connection */
     enum node_rank rank;
     uint32_t creation;
     uint64_t at_us;
 };
 
-/* One worker's view of a table. It is all zero in a gateway without workers, and the functions then do nothing. */
+/* One worker's handle on a table of reports. In a gateway without workers it is all zero, and the functions do
+ * nothing. */
 struct node_reports {
     struct shared_table *table;
-    const uint64_t *published; /* number of all reports so far, in the table */
-    uint64_t read;             /* that number at this worker's last reading */
+    const uint64_t *published; /* points to the table's count of all reports so far */
+    uint64_t read;             /* the value of that count when this worker last read the table */
     uint32_t member;
 };
 
-/* Opens the table in that region. workers is borrowed. Returns BG_OK, or BG_ESYS and sets e. */
+/* Opens the table in this region of the workers' shared memory, which must outlive it. Returns BG_OK, or BG_ESYS with
+ * the reason in *e. */
 int node_reports_open(struct node_reports *n, const struct shared_memory *workers, enum shared_region region,
                       struct err *e) MUST_CHECK;
 void node_reports_close(struct node_reports *n);
@@ -40,7 +42,8 @@ static inline bool node_reports_have_unread(const struct node_reports *n)
     return n->table && (!n->published || __atomic_load_n(n->published, __ATOMIC_ACQUIRE) != n->read);
 }
 
-/* Calls fn for each unread report of another worker that is less than a minute old. fn must publish nothing. */
+/* Calls fn for each unread report of another worker that is less than a minute old. The table is locked meanwhile, so
+ * fn must not publish a report. */
 void node_reports_read(struct node_reports *n, uint64_t now_us, void (*fn)(void *ctx, const struct node_report *report),
                        void *ctx);
 

@@ -1,7 +1,8 @@
 /*
- * nodes_cache.h: the answers of nodes functions, {M, F, A} in place of a list (E-160). The library evaluates one for
- * each request. Here it is asked by rpc, once for all who need it, and while releases differ, once for each release.
- * The cache knows no request.
+ * nodes_cache.h: caches the answers of nodes functions. A nodes function is an {M, F, A} that a FunConfig has in place
+ * of a list of nodes (E-160). PhoenixGenApi evaluates it for each request. Here it is called on a node, and all
+ * requests share the answer; while several releases run, it is called once for each. Such a call is a "question". The
+ * cache knows nothing about requests.
  */
 #ifndef BEAMGATE_NODES_CACHE_H
 #define BEAMGATE_NODES_CACHE_H
@@ -11,23 +12,23 @@
 
 #define ANY_RELEASE 0
 
-/* The owner fills the first part, and leaves the rest zero. */
+/* The owner fills in the fields up to `ctx`, and leaves the rest zero. */
 struct nodes_cache {
     const struct call_ops *call;
     struct timers *timers;
-    const struct offer_store *offers;  /* NULL: none */
-    const struct node_set *code_nodes; /* NULL: none */
-    uint64_t lifetime_us;              /* the time for which an answer is fresh */
-    bool sorts_answers;                /* whether the order of an answer is replaced by that of the names */
+    const struct offer_store *offers;  /* the nodes' offers, to find a node to ask; may be NULL */
+    const struct node_set *code_nodes; /* the nodes of requests.code_nodes; may be NULL */
+    uint64_t lifetime_us;              /* how long an answer is used before the function is called again */
+    bool sorts_answers;                /* whether the nodes in an answer are sorted by name */
     /* Returns a code node that has the function, or an empty slice. */
     struct slice (*code_node)(void *ctx, const struct mfa *function);
     /* Sets *node to the i-th node that is known to serve the service. Returns false if there are no more. */
     bool (*service_node)(void *ctx, struct slice service, uint32_t i, struct slice *node);
-    /* Is called for each entry of nodes_state.waiters when their question has ended. */
+    /* Is called for each entry of nodes_state.waiters when the call that it waits for has ended. */
     void (*wake)(struct list *waiter);
     void *ctx;
 
-    uint64_t tick; /* count of questions begun and ended, which puts them in order */
+    uint64_t tick; /* a logical clock, which advances whenever a call of a nodes function begins or ends */
     struct map entries;
     struct buf key;
 };
@@ -35,45 +36,47 @@ struct nodes_cache {
 enum nodes_question {
     QUESTION_NONE,
     QUESTION_PENDING,
-    QUESTION_OVERDUE /* timed out on one node, and pending on the next */
+    QUESTION_OVERDUE /* The call has timed out on one node, and is now running on the next. */
 };
 
 enum nodes_failure { NODES_NO_FAILURE, NODES_NO_LIST, NODES_NO_ANSWER };
 
-/* What the cache has for one release. The pointers are borrowed until the cache changes. */
+/* What the cache knows about one nodes function in one release. The pointers are valid until the cache changes. */
 struct nodes_state {
     struct node_list *list; /* the last answer, however old; NULL: none */
     bool is_fresh;
-    bool is_own;          /* whether the gateway makes the list itself, and asks nobody */
-    bool has_failed_keys; /* whether the question has timed out for a function that chooses by a key */
-    /* the question that has ended last */
+    bool is_own;          /* whether the gateway makes the list itself, without calling a node */
+    bool has_failed_keys; /* whether a call has ever timed out while a hash or sticky function needed its answer */
+    /* The last call of the nodes function that has ended: */
     uint64_t asked_tick;
     uint64_t ended_tick;
     enum nodes_failure failure;
     struct slice reason; /* the failure's reason as a term; may be empty */
-    /* the question under way */
+    /* The call that is running now, if `question` is not QUESTION_NONE: */
     enum nodes_question question;
     uint64_t question_tick;
     uint64_t question_us;
     struct list *waiters;
 };
 
-/* Cancels the questions, for which nobody may wait any more, and frees all. */
+/* Cancels the running calls and frees the cache. No request may still be waiting for an answer. */
 void nodes_cache_fini(struct nodes_cache *c);
-/* Returns the answer for ANY_RELEASE if it is fresh, or NULL. It is borrowed as in struct nodes_state. */
+/* Returns the cached answer for ANY_RELEASE if it is fresh, and otherwise NULL. The list is valid until the cache
+ * changes. */
 struct node_list *nodes_cache_fresh(struct nodes_cache *c, const struct fun_config *fc);
 /* Returns the state of the FunConfig's nodes function in one release. */
 struct nodes_state nodes_cache_state(struct nodes_cache *c, const struct fun_config *fc, uint64_t release);
-/* Asks the nodes function, unless a question is under way. An old answer stays fresh for a second meanwhile, so that
- * other requests need not wait. Sets *is_connecting if a node that could answer is being connected. */
+/* Calls the nodes function, unless a call is already running. An old answer counts as fresh for another second, so that
+ * other requests need not wait meanwhile. Sets *is_connecting if a node that could answer is still being connected. */
 void nodes_cache_ask(struct nodes_cache *c, struct fun_config *fc, uint64_t release, bool *is_connecting);
-/* Expires the service's cached answers, and those that are on their way. */
+/* Marks the service's cached answers as outdated, and also the answers of calls that are still running. */
 void nodes_cache_expire(struct nodes_cache *c, struct slice service);
-/* Call when a link opens or closes. Expires cached lists of connected nodes, and answers without a usable node. */
+/* Call this when a node connects or disconnects. Expires the cached lists of connected nodes, and the answers in which
+ * no node is usable. */
 void nodes_cache_links_changed(struct nodes_cache *c);
 
-/* A nodes function that has timed out and not answered since, or has been running for seconds. The slices are
- * borrowed until the cache changes. */
+/* A nodes function that has timed out and not answered since, or that has been running for several seconds. The slices
+ * are valid until the cache changes. */
 struct hanging_function {
     struct slice service;
     struct slice module;
@@ -83,13 +86,14 @@ struct hanging_function {
 /* Walks the hanging functions: start with *pos = 0. Returns false at the end. */
 bool nodes_cache_next_hanging(const struct nodes_cache *c, size_t *pos, struct hanging_function *out);
 
-/* Returns whether the gateway makes the FunConfig's list itself, from its code nodes or its links. */
+/* Returns whether the gateway makes the FunConfig's list of nodes itself, from its code nodes (:local) or from the
+ * connected nodes ({Node, :list, []}). */
 static inline bool nodes_are_listed_here(const struct fun_config *fc)
 {
     return fc->nodes_kind == NODES_LOCAL || fun_config_names_connected(fc);
 }
 
-/* Returns whether the function's mode lets its nodes keep state by a key. */
+/* Returns whether the function picks its node by a hash or sticky key, so that a node may hold state for that key. */
 static inline bool nodes_are_chosen_by_key(const struct fun_config *fc)
 {
     return fc->choose_node_mode == CHOOSE_HASH_KEY || fc->choose_node_mode == CHOOSE_STICKY;

@@ -1,6 +1,7 @@
 /*
- * unknown_nodes.h: the nodes that this process has not heard from, and that need not be gone (E-171). A keyed call
- * waits for such a node, whereas a free call takes the next one.
+ * unknown_nodes.h: tracks "unknown" nodes: those that this process has not heard from, but that may well be running
+ * (E-171). A call with a hash or sticky key waits for such a node, because its state may be there. Any other call just
+ * takes the next node. In these files a "sibling" is another worker of the same gateway.
  */
 #ifndef BEAMGATE_UNKNOWN_NODES_H
 #define BEAMGATE_UNKNOWN_NODES_H
@@ -10,39 +11,39 @@
 #include "functions/routes/node_list.h"
 #include "functions/routes/node_reports.h"
 
-enum { UNKNOWN_US = 5000000 /* the longest that a node is unknown for one reason */ };
+enum { UNKNOWN_US = 5000000 /* the longest time for which one event keeps a node unknown */ };
 
-/* How the owner reaches nodes. */
+/* The callbacks with which this module has nodes connected ("dialled"). */
 struct dial_ops {
-    /* Dials the node without its backoff, and takes it for expected until that has failed. */
+    /* Connects to the node now, ignoring its backoff. The node counts as expected until the attempt has failed. */
     void (*dial)(void *ctx, struct slice node);
-    /* Shortens the backoff of a node that is away, since calls miss it. */
+    /* Shortens the pause before the next attempt to connect to a node, because calls need it. */
     void (*hasten)(void *ctx, struct slice node);
-    /* Adds the nodes without a link that the service's entry in the configuration names, or fits by a pattern. */
+    /* Adds to `join` the disconnected nodes that the service's configuration names, or matches with a pattern. */
     void (*add_missing)(void *ctx, struct slice service, struct node_join *join);
 };
 
-/* The owner fills the first part, and leaves the rest zero. */
+/* The owner fills in the fields up to `ctx`, and leaves the rest zero. */
 struct unknown_nodes {
     const struct call_ops *call;
     const struct timers *timers;
-    const struct offer_store *offers; /* NULL: none */
-    const struct dial_ops *ops;       /* NULL: none */
+    const struct offer_store *offers; /* the nodes' offers; may be NULL */
+    const struct dial_ops *ops;       /* may be NULL */
     void *ctx;
     struct node_reports siblings; /* the nodes that other workers have reached */
-    struct node_reports failures; /* the nodes that other workers have failed to dial */
+    struct node_reports failures; /* the nodes to which other workers have failed to connect */
 
     struct map records;
-    uint64_t until_us; /* end of the last reason for which any node may be unknown */
+    uint64_t until_us; /* the latest time until which any recorded event keeps a node unknown */
 };
 
-/* Opens the tables in which the workers report to each other. workers is borrowed. Returns BG_OK, or BG_ESYS and sets
- * e. */
+/* Opens the shared tables in which the workers report nodes to each other. `workers` must outlive *u. Returns BG_OK, or
+ * BG_ESYS with the reason in *e. */
 int unknown_nodes_share(struct unknown_nodes *u, const struct shared_memory *workers, struct err *e) MUST_CHECK;
-/* Frees the records, and closes those tables. */
+/* Frees the records, and closes the shared tables. */
 void unknown_nodes_fini(struct unknown_nodes *u);
 
-/* ---- events, as their namesakes in request.h describe them ---- */
+/* ---- events; the gateway_ functions with similar names in request.h say when each occurs ---- */
 
 void unknown_nodes_link_up(struct unknown_nodes *u, struct slice node);
 void unknown_nodes_stops(struct unknown_nodes *u, struct slice node);
@@ -51,56 +52,57 @@ void unknown_nodes_link_lost(struct unknown_nodes *u, struct slice node);
 void unknown_nodes_dial_failed(struct unknown_nodes *u, struct slice node, uint64_t began_us);
 void unknown_nodes_offers_changed(struct unknown_nodes *u, struct slice service);
 
-/* ---- acting: these functions add records, end waits and dial ---- */
+/* ---- actions: these functions add records, end waits, and connect to nodes ---- */
 
-/* Does the work of unknown_nodes_read_reports(). */
+/* The slow path of unknown_nodes_read_reports(). */
 void unknown_nodes_read_new_reports(struct unknown_nodes *u);
 
-/* Takes in what other workers have reported since the last call. Call it before any of the questions below. */
+/* Reads what other workers have reported since the last call. Call this before any of the queries below. */
 static inline void unknown_nodes_read_reports(struct unknown_nodes *u)
 {
     if (node_reports_have_unread(&u->siblings) || node_reports_have_unread(&u->failures))
         unknown_nodes_read_new_reports(u);
 }
 
-/* Does for each node what key_wait_decide() asks. s is the service that lists the nodes, or NULL for a FunConfig of no
- * offer. Returns whether one of the nodes is still unknown. */
+/* Starts the wait or the connection that key_wait_decide() demands for each of the nodes. Returns whether any of them
+ * is still unknown. s is the service that lists the nodes, or NULL for a FunConfig that no node has offered. */
 bool unknown_nodes_look_for(struct unknown_nodes *u, const struct offer_service *s, const struct slice *nodes,
                             uint32_t count);
-/* Does and returns the same for the nodes that are named for the service. */
+/* Like unknown_nodes_look_for(), for all nodes that may serve the service. */
 bool unknown_nodes_look_for_service(struct unknown_nodes *u, const struct offer_service *s);
 
-/* ---- asking: these functions only read ---- */
+/* ---- queries: these functions change nothing ---- */
 
-/* Returns false if no event has made any node unknown of late. A node that was never named may still be. */
+/* A quick check that returns false if no recent event has made any node unknown. A node that no call has needed before
+ * may be unknown all the same. */
 static inline bool unknown_nodes_may_exist(const struct unknown_nodes *u)
 {
     return u->timers->now_us < u->until_us;
 }
 
-/* Returns why a keyed call waits for the node, or KEY_WAIT_NONE. s is as for unknown_nodes_look_for(). */
+/* Returns why a call with a key must wait for the node, or KEY_WAIT_NONE. s is as for unknown_nodes_look_for(). */
 enum key_wait_reason unknown_nodes_reason(const struct unknown_nodes *u, const struct offer_service *s,
                                           struct slice node);
 
-/* Returns whether a keyed call waits for the node. */
+/* Returns whether the node is unknown, so that a call with a key must wait for it. */
 static inline bool unknown_nodes_has(const struct unknown_nodes *u, const struct offer_service *s, struct slice node)
 {
     return unknown_nodes_reason(u, s, node) != KEY_WAIT_NONE;
 }
 
-/* Returns whether a sibling has just reported the node's offer, while this worker lacks that offer, or the status of
- * that start of the node. */
+/* Returns whether another worker has just reported the node's offer, while this worker still lacks that offer or the
+ * node's current status. */
 bool offer_seen_only_by_sibling(const struct unknown_nodes *u, const struct offer_service *s, struct slice node);
-/* Returns whether a sibling has just reported that this start of the node is ready, and offers the service. */
+/* Returns whether another worker has just reported that this start of the node is ready, and offers the service. */
 bool node_is_ready_for_sibling(const struct unknown_nodes *u, struct slice service, struct slice node,
                                uint32_t creation);
-/* Returns a new list of the unknown nodes that are named for the service, or NULL if there are none. */
+/* Returns a new list of the unknown nodes that may serve the service, or NULL if there are none. */
 struct node_list *unknown_nodes_of(const struct unknown_nodes *u, const struct offer_service *s) MUST_CHECK;
 
 /* ---- unknown_lead.c ---- */
 
-/* Returns whether an unknown node might be the one node of a function with [node()], or the one whose release keeps
- * the function's keys (S-205). s->candidates serves as its scratch space. */
+/* Returns whether an unknown node might turn out to be the right one for the function: the single node of `nodes:
+ * [node()]`, or a node of the release that holds the keys' state (S-205). It overwrites s->candidates. */
 bool unknown_node_may_lead(const struct unknown_nodes *u, const struct offer_service *s, const struct offer_query *q);
 
 #endif

@@ -1,4 +1,7 @@
-/* named_schemas.h: collects the named schemas to which the functions of one document refer. */
+/*
+ * named_schemas.h: collects the named JSON schemas that the functions in one generated document, such as an OpenAPI
+ * description, refer to.
+ */
 #ifndef BEAMGATE_NAMED_SCHEMAS_H
 #define BEAMGATE_NAMED_SCHEMAS_H
 
@@ -7,14 +10,14 @@
 
 struct named_schema {
     struct named_schema *next;
-    struct named_schema *next_unread; /* private to named_schemas_take(), like the next member */
+    struct named_schema *next_unread; /* this field and `search` are private to named_schemas_take() */
     uint64_t search;
     struct slice name;
-    struct slice schema; /* checked JSON */
+    struct slice schema; /* valid JSON */
     char bytes[];
 };
 
-/* Schemas in the order in which they were first used. All zero at the start. */
+/* The collected schemas, in the order in which they were first used. Start with all fields zero. */
 struct named_schemas {
     struct named_schema *first, *last;
     struct map by_name;
@@ -22,8 +25,9 @@ struct named_schemas {
     uint64_t searches;
 };
 
-/* Returns the types of a function, and copies the schemas to which they refer. The types have no references if a name
- * already stands for another schema, as two services may have it, or if there is no room. They last for this turn. */
+/* Returns the function's types, and adds the schemas that they refer to to *all. It returns the types without
+ * references instead if there is no room, or if a name is already taken by a different schema, for example of another
+ * service. The types are valid until control returns to the event loop. */
 struct function_types named_schemas_take(struct named_schemas *all, const struct function_docs *docs,
                                          const struct fun_config *fc);
 /* Frees the schemas, and leaves *all as at the start. */

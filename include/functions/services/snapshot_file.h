@@ -1,4 +1,4 @@
-/* snapshot_file.h: keeps pushed functions in a file, so that they outlive a restart (S-035). */
+/* snapshot_file.h: saves the pushed FunConfigs in a file, so that they survive a restart of the gateway (S-035). */
 #ifndef BEAMGATE_SNAPSHOT_FILE_H
 #define BEAMGATE_SNAPSHOT_FILE_H
 
@@ -10,33 +10,36 @@
 
 struct snapshot;
 
-/* The changes of a fleet are records too. In the place of nodes they have this prefix and the fleet's name. */
+/* The file also stores the changes that the gateways of a fleet share. In such a record, the field for the nodes holds
+ * this prefix and the fleet's name. */
 #define SNAPSHOT_FLEET_PREFIX "fleet:"
 struct snapshot_fleet {
-    /* Appends the next such record: start with *pos = 0; false at the end. */
+    /* Appends the body of the fleet's next record. Start with *pos = 0. Returns false at the end. */
     bool (*save)(void *ctx, size_t *pos, struct buf *body);
     snapshot_fn *restore;
     void *ctx;
 };
 
-/* Everything is borrowed. The path must live until the loop has ended. */
+/* Nothing that these fields point to is copied. The path must stay valid until the event loop has ended. */
 struct snapshot_file_options {
     const char *path;
-    uint32_t slot; /* number of the worker, for the name of the temporary file: two may write for a moment */
+    /* The worker's number, used in the name of the temporary file, because two workers may briefly write at once. */
+    uint32_t slot;
     uv_loop_t *loop;
     struct timers *timers;
     struct config_receiver *receiver;
-    bool (*is_writer)(void *ctx); /* false while another worker writes the file */
+    bool (*is_writer)(void *ctx); /* returns false while another worker is responsible for the file */
     void *ctx;
-    struct snapshot_fleet fleet; /* all zero without one */
+    struct snapshot_fleet fleet; /* all zero if the gateway is in no fleet */
 };
 
-/* Restores the file's pushes into the receiver. A file that cannot be used is only logged. NULL without memory. */
+/* Reads the file, and restores its pushes into the receiver. A file that cannot be used is logged, but is no error.
+ * Returns NULL without memory. */
 struct snapshot *snapshot_file_open(const struct snapshot_file_options *o) MUST_CHECK;
-/* Has the file written within a second. n may be NULL. */
+/* Schedules a write of the file within the next second. n may be NULL. */
 void snapshot_file_changed(struct snapshot *n);
-/* Writes what is pending and frees n, at once or after the write under way. The receiver must still be there. n may be
- * NULL. */
+/* Writes any pending changes and frees n. If a write is in progress, that happens after it has finished. The receiver
+ * must still exist. n may be NULL. */
 void snapshot_file_close(struct snapshot *n);
 
 #endif
