@@ -84,7 +84,7 @@ static const char *why_no_list(enum call_outcome outcome)
     if (outcome == CALL_RETURN || outcome == CALL_UNREAD)
         return "its result is not a usable list of nodes";
     if (outcome == CALL_EXIT || outcome == CALL_BADRPC || outcome == CALL_ABSENT)
-        return "it has failed, or does not exist on the node";
+        return "it has failed on the node";
     return "the node has not answered";
 }
 

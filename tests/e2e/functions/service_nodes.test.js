@@ -159,3 +159,17 @@ it("a service with a node outside the allowlist is not added (S-065)", async () 
   );
   assert.equal(await add("[node()]"), ":ok");
 });
+
+it("the log says why a function gave no list of nodes", async () => {
+  const node = await beam("lister");
+  await node.run(`defmodule Broken, do: def(nodes, do: raise("no nodes"))`);
+  const service = (name, module, fn) =>
+    `  - {service: ${name}, nodes: [${node.node}], module: Chat, function: configs,
+     nodes_module: ${module}, nodes_function: ${fn}}\n`;
+  const common = SETTINGS.slice(0, SETTINGS.indexOf("pull:"));
+  const services = service("broken", "Broken", "nodes") + service("tuple", "Chat", "configs");
+  const other = await run.gateway(`${common}services:\n${services}`, { name: "other", wait: false });
+  await other.waitLine(/gave no list" service="broken" .* reason="it has failed on the node" hint=/);
+  await other.waitLine(/gave no list" service="tuple" .* reason="its result is not a usable list of nodes" hint=/);
+  await other.stop();
+});
