@@ -25,8 +25,6 @@ const BACKGROUND = {
   "docs/cli.md": ["diagnostics.md"],
   "docs/observer.md": ["diagnostics.md", "spec/operating.md#observers-columns"],
   "docs/rpc.md": ["diagnostics.md"],
-  "docs/live.md": ["spec/rare-api.md"],
-  "docs/openapi.md": ["spec/rare-api.md"],
   "c_src/ops/ctl/ctl_commands.c": ["diagnostics.md"],
 };
 const SOURCE_COMMENT = /^\s*(\/?\*|\/\/|%|#)/;
