@@ -29,7 +29,8 @@ void finish_response(struct request *r, const struct response *resp);
 void finish_failure(struct request *r, const struct failure *f);
 /* Like finish_failure(), but never waits. The after hook is still called with the answer, but cannot change it. */
 void finish_at_once(struct request *r, const struct failure *f);
-/* As finish_failure(), with as much of the reason as the operator allows the client to know (E-201, E-204). */
+/* Like finish_failure(), but the client's error also has as much of `reason` as the configuration allows (E-201,
+ * E-204). */
 void finish_detailed(struct request *r, const struct failure *f, struct slice reason, enum detail from);
 /* Answers a request that was rejected before it could run. The client gets a push with the error, and a reply with the
  * status "error" (E-003, E-007, E-008). */

@@ -34,7 +34,7 @@ struct entry {
     struct buf reason;
     uint64_t expires_us;
     uint64_t unusable_until_us;
-    uint64_t timed_out_us; /* when a call last timed out; reset to 0 when a later call ends without a timeout */
+    uint64_t timed_out_us; /* when a call last timed out; reset to 0 when the next call ends without a timeout */
     /* The current or last call of the nodes function: */
     struct fun_config *fc; /* the FunConfig of the request that triggered the call; NULL: there was no call yet */
     handle_t call;
@@ -345,7 +345,7 @@ static void on_answer(void *entry, uint64_t tag, enum call_outcome outcome, stru
     list_init(&waiters);
     list_append_all(&waiters, &e->waiters);
     for (struct list *it; (it = list_pop(&waiters)) != NULL;)
-        c->wake(it); /* This may free the entry. */
+        c->wake(it); /* Waking a request may free the cache entry, so it is not used afterwards. */
 }
 
 static void begin_question(struct entry *e, struct fun_config *fc, bool *is_connecting)

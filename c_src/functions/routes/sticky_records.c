@@ -19,7 +19,7 @@ enum {
     TABLE_MIN_BYTES = 65536,
     SWEEP_STEPS = 8,  /* how many blocks of the table are checked for expired records whenever one is added */
     EVICT_STEPS = 64, /* To make room, the least recently used value among this many blocks is evicted. */
-    ALL_VALUES = 0    /* key of the counter of all values */
+    ALL_VALUES = 0    /* the table key of the counter that counts all values */
 };
 #define AGE_US ((uint64_t)STICKY_AGE_MS * 1000)
 

@@ -31,7 +31,7 @@ struct record {
     bool needs_dial;             /* whether a connection must still be attempted for the event that began the wait */
     enum node_rank sibling_rank; /* in an offer's record: the best rank that another worker has reported for the node */
     uint32_t sibling_creation;   /* the start of the node that this report was about */
-    uint64_t reported_us;        /* the time of that report */
+    uint64_t reported_us;        /* when another worker made that report */
 };
 
 /* ---- records ---- */
@@ -144,8 +144,8 @@ static bool is_out_of_service(const struct record *link)
     return link->stop_us || link->was_silent;
 }
 
-/* A closed connection accepts no calls, but link_lost follows only at the end of this iteration of the event loop. The
- * wait begins now, so that no keyed call goes to another node in between. */
+/* A closed connection accepts no calls, but unknown_nodes_link_lost() follows only at the end of this iteration of the
+ * event loop. The wait begins now, so that no keyed call goes to another node in between. */
 void unknown_nodes_link_closed(struct unknown_nodes *u, struct slice node, bool was_silent)
 {
     struct record *link = find_or_add(u, ITS_LINK, node);

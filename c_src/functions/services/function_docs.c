@@ -430,8 +430,7 @@ static struct slice indexed(const struct module *m, struct slice name)
 }
 
 /* Reads a function's types from the node's answer. A result_encoder or an after hook can change the result into
- * anything (E-044, E-0441), so its type is then unknown. Neither sees the items of a stream, so their type is always
- * known. */
+ * anything (E-044, E-0441), so its type is then left out. Neither sees the items of a stream, so their type is kept. */
 static struct function_types types_in(struct slice member, const struct fun_config *fc)
 {
     struct function_types types = {0};

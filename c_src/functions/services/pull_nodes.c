@@ -20,9 +20,9 @@ struct pull_nodes {
     handle_t call;
     struct export_waiter waiter;
     struct node_set *hosts;
-    uint64_t due_us;       /* expiry of the answer, which holds only while one of its nodes is up */
-    uint32_t turn;         /* counts the nodes that were tried */
-    char node[NAME_BYTES]; /* the one to ask; empty: the next connected one */
+    uint64_t due_us;       /* when the last answer expires; it expires earlier if none of its nodes is up */
+    uint32_t turn;         /* round-robin position among the connected nodes */
+    char node[NAME_BYTES]; /* the node on which to call the function; empty: choose the next connected one */
 };
 
 bool pull_allows(const struct config_puller_options *o, struct slice node)
@@ -46,7 +46,8 @@ static void try_another(struct pull_nodes *p)
     ask_in(p, RETRY_MS);
 }
 
-/* An answer may name nodes, but no patterns. Returns false if it is no list. */
+/* Makes the nodes in the function's answer the service's nodes. Patterns in the answer are ignored. Returns false if
+ * the answer is not a list, or memory runs out. */
 static bool take_nodes(struct pull_nodes *p, struct slice list)
 {
     struct term_reader r = term_reader(list);
@@ -104,7 +105,8 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
     try_another(p);
 }
 
-/* Takes the next connected host that has the function. One that is being asked about that ends the pause. */
+/* Sets p->node to the next connected host that has the nodes function. If a host's exports are still being fetched,
+ * on_exports() tries again as soon as they arrive. */
 static void choose_node(struct pull_nodes *p)
 {
     struct buf atoms;
@@ -151,7 +153,8 @@ static void on_timer(struct timer *t)
         ask_in(p, RETRY_MS);
         return;
     }
-    if (!p->node[0] || (!is_served && p->due_us > 0)) /* Another node may know more. */
+    /* If none of the returned nodes is up, ask another node, which may know more. */
+    if (!p->node[0] || (!is_served && p->due_us > 0))
         choose_node(p);
     if (p->node[0]) {
         export_waiter_cancel(&p->waiter);

@@ -18,7 +18,7 @@ struct definition {
     struct list link;
     uint64_t digest;
     struct slice type;
-    struct slice version; /* ptr NULL: none */
+    struct slice version; /* the function's version; ptr is NULL if it has none */
     /* The compiled FunConfig, with the nodes that it last had in the config_db; NULL if it is invalid. */
     struct fun_config *fc;
     uint32_t refs;

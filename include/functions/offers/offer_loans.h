@@ -37,8 +37,8 @@ bool offer_restored_loan(struct offer_service *s, struct offer_list *list, const
 /* Returns which node `nodes: [node()]` means in this item of the node's loan: the borrower if its own FunConfigs of the
  * function also have `[node()]`, and otherwise the lender. */
 struct slice offer_loan_meaning(const struct offer_node *n, enum config_source source, const struct offer_item *item);
-/* Returns the node that counts as the sender of the node's pushed loan. That is the borrower if every `[node()]` in the
- * loan means the borrower, and otherwise the lender. */
+/* Returns the node that counts as the sender of the node's pushed loan. That is the borrower if the loan names the
+ * borrower only through `[node()]`, and every `[node()]` in it means the borrower. Otherwise it is the lender. */
 struct slice offer_loan_sender(const struct offer_node *n);
 
 #endif

@@ -191,7 +191,7 @@ struct offer_node {
 
 /* The FunConfigs of a node that has recently gone. Callers of these functions are told to retry. */
 struct departed_list {
-    struct offer_list *list; /* NULL: a free entry */
+    struct offer_list *list; /* NULL if this entry is unused */
     enum config_source source;
     uint64_t until_us;
 };
@@ -292,7 +292,7 @@ static inline bool offer_pull_follows_push(const struct offer_service *s)
 
 /* ---- offer_store.c ---- */
 
-/* Frees all services. Their functions stay in the config_db. */
+/* Frees the records of all services. Their functions stay in the config_db. */
 void offer_store_fini(struct offer_store *store);
 /* Counts one FunConfig against the work budget of this iteration of the event loop. Returns false if the budget is used
  * up. */
@@ -307,7 +307,7 @@ void offer_service_set_puller(struct offer_service *s, offer_listing_fn *listing
 void offer_service_set_pull_kind(struct offer_service *s, enum pull_kind kind);
 /* Sets a timer that the store fires after each change of the service's offers. NULL removes it. */
 void offer_service_set_watcher(struct offer_service *s, struct timer *watcher);
-/* Returns how many functions were removed since the last call. */
+/* Returns how many of the service's functions were removed from the config_db since the last call. */
 uint32_t offer_service_take_removed(struct offer_service *s);
 
 /* ---- offer_review.c ---- */

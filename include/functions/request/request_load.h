@@ -24,7 +24,7 @@ bool gateway_set_bounds(struct gateway *gw, const struct bound_settings *bounds,
 /* The counters of one configured limit (a bound), or of one function that has been called. The name is valid until
  * control returns to the event loop. */
 struct running_view {
-    struct slice name; /* the bound's pattern with its exceptions, or SERVICE/FUNCTION */
+    struct slice name; /* the limit's pattern with its exceptions, or SERVICE/FUNCTION for a function */
     bool is_bound;
     bool is_per_node; /* whether the limit applies to each node; the counts below are still totals */
     uint32_t running;

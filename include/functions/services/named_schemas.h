@@ -25,7 +25,7 @@ struct named_schemas {
     uint64_t searches;
 };
 
-/* Returns the function's types, and adds the schemas that they refer to to *all. It returns the types without
+/* Returns the function's types, and collects the schemas that they refer to in *all. It returns the types without
  * references instead if there is no room, or if a name is already taken by a different schema, for example of another
  * service. The types are valid until control returns to the event loop. */
 struct function_types named_schemas_take(struct named_schemas *all, const struct function_docs *docs,

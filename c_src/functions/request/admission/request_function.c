@@ -19,7 +19,7 @@ struct bound {
     struct places places;
     bool is_configured;
     struct function_filter functions; /* the functions that it applies to; the bound owns the filter's strings */
-    struct buf name;                  /* the pattern and its exceptions, as operators see them */
+    struct buf name; /* the filter's pattern and exceptions as one text, which names the limit for operators */
 };
 
 void functions_init(struct gateway *gw)

@@ -12,7 +12,7 @@
 struct waiting {
     struct waiting *next; /* the same client's record for another queue */
     const struct queue *queue;
-    struct list requests; /* the oldest first */
+    struct list requests; /* its waiting requests, the oldest first */
     struct list turn;     /* entry in queue.turns */
     uint32_t reservations;
     struct queued_calls queued;

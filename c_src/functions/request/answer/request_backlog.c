@@ -40,12 +40,12 @@ struct block {
     size_t read;
     /* Holds one large message, or is NULL. If it is set, `bytes` is unused and `size` is the blob's size. */
     struct blob *blob;
-    struct slice large; /* the one message in that blob */
+    struct slice large; /* if `blob` is set, the message in it */
     uint8_t bytes[];
 };
 
 struct backlog {
-    struct list turn; /* in gw->backlogs */
+    struct list turn; /* entry in gw->backlogs */
     struct request *request;
     struct block *first;
     struct block *last;
@@ -293,7 +293,7 @@ static const char *make_room(struct backlog *b, size_t bytes)
     return NULL;
 }
 
-/* The two add functions return NULL, or why the message cannot be kept. */
+/* This function and add_large() return NULL, or the reason why the message cannot be kept. */
 static const char *add_copy(struct backlog *b, struct slice msg)
 {
     const char *why = make_room(b, LENGTH_BYTES + msg.len);

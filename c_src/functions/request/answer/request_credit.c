@@ -17,9 +17,11 @@ enum {
     WINDOW_BYTES = 256 * 1024,
     /* The window is at most a quarter of the backlog's limit. The rest is for the item that exceeds the credit. */
     BACKLOG_FRACTION = 4,
-    SPARE_WINDOWS = 2,        /* Credit is granted early only if this many windows of the backlog stay free. */
-    SPARE_SHARE_FRACTION = 8, /* The client's memory quota must also have room for an eighth of max_kept_bytes, */
-    SPARE_SHARE_WINDOWS = 16  /* plus this many windows for the client's other streams. */
+    SPARE_WINDOWS = 2, /* Credit is granted early only if this many windows of the backlog stay free. */
+    /* Early credit also needs room for an eighth of max_kept_bytes in the client's memory quota. */
+    SPARE_SHARE_FRACTION = 8,
+    /* On top of that, the quota must have room for this many windows of the client's other streams. */
+    SPARE_SHARE_WINDOWS = 16
 };
 
 struct credit_request {

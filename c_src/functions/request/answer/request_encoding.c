@@ -50,8 +50,8 @@ static bool suits_call(const struct request *r)
     return !shows_term && !may_be_repeated && !request_has_stream(r) && answer_is_heard(r) && can_take_json(r);
 }
 
-/* Returns by how many bytes the node may enlarge a result by encoding its structs. The result must still fit into a
- * packet, and into the memory quota of a client that reads slowly. */
+/* Returns the size up to which a result may grow when the node encodes its structs, since JSON may be longer than a
+ * term. The result must still fit into a packet, and into the memory quota of a client that reads slowly. */
 static size_t growth_limit(const struct gateway_options *o)
 {
     size_t packet = o->max_packet_bytes - PACKET_OVERHEAD, kept = o->set.max_kept_bytes / KEPT_FRACTION;

@@ -26,7 +26,7 @@ struct typed_error {
     struct slice reason; /* for an error that the @spec declares, the Reason of {:error, Reason} */
     bool is_of_multi;    /* whether it is a declared error that a failed Ecto.Multi has returned */
     bool blames_node;    /* whether it counts as a failure of its node for load balancing */
-    bool may_be_retried; /* whether retry_on_error applies */
+    bool may_be_retried; /* whether the call is retried if requests.retry_on_error is on */
 };
 
 /* Parses an error value, and fills in *error if the result is ERROR_TYPED. Without requests.typed_errors the result is

@@ -35,7 +35,8 @@ static bool is_interrupted(const struct request *r, const struct response *error
     if (!request_has_stream(r) || error->outcome == RUN_ANSWERED)
         return false;
     const bool has_token_expired = error->failure == FAILURE_NO_USER;
-    const bool was_stopped = error->failure == FAILURE_PRODUCER_GONE && r->fc->exposure != NOT_EXPOSED; /* F-267 */
+    /* The producer of an @expose stream was stopped from outside (F-267). */
+    const bool was_stopped = error->failure == FAILURE_PRODUCER_GONE && r->fc->exposure != NOT_EXPOSED;
     if (has_token_expired || was_stopped || r->waiting->is_moving || r->gw->has_ended_streams)
         return true;
     if (error->outcome == RUN_NEVER || error->failure == FAILURE_STREAM_TIMEOUT)

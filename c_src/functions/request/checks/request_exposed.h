@@ -25,8 +25,8 @@ static inline bool exposed_refuses_arguments(const struct gateway *gw, const str
     return fc->args_count == 0 && fc->exposure != NOT_EXPOSED && is_on(gw->o.set.refuse_extra_arguments);
 }
 
-/* Returns whether a request with wrong arguments is still sent to the node. The @expose wrapper there reports all wrong
- * fields, and not just the first. That is of use only if the client waits for the answer (F-221). */
+/* Returns whether a request with wrong arguments is still sent to the node, so that the @expose wrapper there can name
+ * every wrong field, including nested ones. That is of use only if the client waits for the answer (F-221). */
 static inline bool exposed_leaves_refusal_to_node(const struct request *r)
 {
     const bool calls_wrapper =

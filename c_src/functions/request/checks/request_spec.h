@@ -14,7 +14,7 @@ enum spec_verdict {
     SPEC_ASKED, /* The node has not sent the module's specs yet. gateway_links_changed() is called when it does. */
     /* The cached spec refuses the call, and the request waits in link_wait() for the node's current spec. */
     SPEC_WAITS,
-    SPEC_UNKNOWN /* no memory for the check */
+    SPEC_UNKNOWN /* There was no memory for the check. */
 };
 
 /* Returns whether limits.dry_run includes the @spec checks. They then only count and log, and refuse nothing

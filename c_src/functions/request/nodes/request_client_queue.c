@@ -44,7 +44,7 @@ struct client_queue {
     uint64_t raced_us;     /* when the last racing call left the queue */
     bool is_catching_up;   /* whether a call that had waited for a node has been sent in this pass */
     bool has_looked_again; /* whether this pass has been restarted since the nodes last changed */
-    bool wants_pass;       /* whether another pass follows this one */
+    bool wants_pass;       /* whether another pass over the queue must follow the current one */
 };
 
 static struct request *call_at(const struct list *link)

@@ -18,9 +18,9 @@ enum { STOP_US = 2000000 /* how long a shutdown lets calls without a node go on 
 struct service_queue {
     struct list all; /* entry in node_queues.services */
     struct slice service;
-    struct list looked;        /* requests that have looked for their node since the last event, by wait.link */
-    struct list due;           /* requests that have yet to look again */
-    uint32_t newcomers;        /* requests that have joined `due` since the queue was last served */
+    struct list looked; /* requests that have looked for their node since the nodes last changed, linked by wait.link */
+    struct list due;    /* requests that have yet to look again */
+    uint32_t newcomers; /* requests that have joined `due` since the queue was last served */
     struct node_list *awaited; /* the unknown nodes that the requests in `looked` wait for; NULL: none */
     bool awaits_records;       /* whether they also wait for another worker to unlock the table of sticky values */
 };
