@@ -49,7 +49,7 @@ static bool first_wins(const int *reasons, size_t count, const struct offer_cand
 
 /* Returns whether the offer was pulled from a node that is still starting, so that its list of functions may be
  * incomplete. */
-static bool is_premature(const struct offer_candidate *c)
+static bool may_be_incomplete(const struct offer_candidate *c)
 {
     return c->is_pulled && c->is_starting && !c->pushed_us;
 }
@@ -75,7 +75,7 @@ static bool is_newer(const struct offer_candidate *a, const struct offer_candida
     const int reasons[] = {
         prefer(a->counts, b->counts),
         avoid(a->is_disabled, b->is_disabled),
-        avoid(is_premature(a), is_premature(b)),
+        avoid(may_be_incomplete(a), may_be_incomplete(b)),
         higher(new_since_us(a), new_since_us(b)),
         higher(content_since_us(a), content_since_us(b)),
         prefer(a->is_pulled, b->is_pulled),
@@ -97,8 +97,8 @@ static bool is_superseded(const struct offer_candidate *c, const struct offer_ca
 
 /* Returns whether a's node is a better choice than b's. No criterion depends on the function's version, so all
  * functions of a service pick the same node. */
-static bool is_sounder(const struct offer_candidate *a, const struct offer_candidate *b,
-                       const struct offer_candidate *newest, bool per_node)
+static bool is_better_node(const struct offer_candidate *a, const struct offer_candidate *b,
+                           const struct offer_candidate *newest, bool per_node)
 {
     const int reasons[] = {
         avoid(a->is_disabled, b->is_disabled),
@@ -116,7 +116,7 @@ static bool is_sounder(const struct offer_candidate *a, const struct offer_candi
 
 /* Returns whether the offer is only a borrowed copy of `original`. A borrowed `nodes: [node()]` may still name the node
  * that lent it (S-202). Such a copy must not make the function look as if it ran on several nodes. */
-static bool is_mere_copy(const struct offer_candidate *c, const struct offer_candidate *original)
+static bool is_borrowed_copy(const struct offer_candidate *c, const struct offer_candidate *original)
 {
     bool names_lender = c->sender.len > 0 && !c->names_itself;
     return names_lender && original && c->definition == original->definition;
@@ -141,10 +141,10 @@ struct offer_choice offer_choose(const struct offer_candidate *all, uint32_t cou
     const struct offer_candidate *original = newest ? find_original(all, count, newest->definition) : NULL;
     bool is_single = count > 0;
     for (uint32_t i = 0; i < count; i++)
-        is_single = is_single && (all[i].names_itself || is_mere_copy(&all[i], original));
+        is_single = is_single && (all[i].names_itself || is_borrowed_copy(&all[i], original));
     for (uint32_t i = 0; i < count; i++) {
         bool competes = is_single ? all[i].names_itself : all[i].definition == newest->definition;
-        if (competes && (!soundest || is_sounder(&all[i], soundest, newest, is_single && per_node)))
+        if (competes && (!soundest || is_better_node(&all[i], soundest, newest, is_single && per_node)))
             soundest = &all[i];
     }
     return (struct offer_choice){is_single ? soundest : newest, soundest, is_single};

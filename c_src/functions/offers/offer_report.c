@@ -194,7 +194,7 @@ static const struct offer_candidate *find_single_node(const struct offer_service
 }
 
 /* Returns why the node has lost its calls to another, for the log, or NULL if nothing is wrong with it. */
-static const char *why_it_has_yielded(const struct offer_node *n)
+static const char *why_node_lost_calls(const struct offer_node *n)
 {
     if (!n || !n->state.is_connected)
         return "it has gone";
@@ -213,7 +213,7 @@ void offer_log_takeover(struct offer_service *s)
     if (s->single_node) {
         struct slice before = slice_str(s->single_node);
         const struct offer_node *n = offer_node_find(s, before);
-        const char *reason = why_it_has_yielded(n);
+        const char *reason = why_node_lost_calls(n);
         bool may_split_state = n && n->state.rank == NODE_RANK_AVOIDED;
         log_write(may_split_state ? LOG_WARNING : LOG_INFO, "config", "another node takes the calls of [node()]",
                   "service=%s node=%s from=%s reason=\"%s\"", log_text(s->name), log_text(now->node), log_text(before),

@@ -335,7 +335,7 @@ static bool may_hide_refusal(const struct offer_service *s, const struct offer_n
 
 /* Returns whether requests must treat this node specially, although it has no valid offer. Without borrowing such a
  * node gets no calls anyway, so it matters only if its offer is worth waiting for. */
-static bool needs_a_look(const struct offer_service *s, const struct offer_node *n)
+static bool needs_check_by_requests(const struct offer_service *s, const struct offer_node *n)
 {
     if (!offers_may_be_lent(s->store))
         return n->wait == WAIT_DUE;
@@ -354,7 +354,7 @@ static void note_mixture(struct offer_service *s)
             differs = true;
         if (own)
             release = own;
-        if (needs_a_look(s, n) || may_hide_refusal(s, n))
+        if (needs_check_by_requests(s, n) || may_hide_refusal(s, n))
             is_mixed = true;
     }
     if (!differs)

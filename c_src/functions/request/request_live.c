@@ -16,7 +16,7 @@ static bool holds_up_drain(const struct request *r)
     return r->gw->is_draining && !r->waiting->of_socket && live_is_twin(r);
 }
 
-static bool takes_reserve(const struct request *r)
+static bool would_use_reserved_slot(const struct request *r)
 {
     const struct client_limits *limits = r->gw->o.limits;
     if (!is_on(r->gw->o.set.protect_calls) || !limits || r->progress.is_acknowledged || r->progress.restarts > 0)
@@ -40,7 +40,7 @@ const struct failure *live_admit(const struct request *r, const struct session *
         return NULL;
     if (holds_up_drain(r))
         return &draining;
-    if (!takes_reserve(r) || !limit_refuse(r->gw->o.limits, LIMIT_CLIENT_IN_FLIGHT, 0, who->ip_address))
+    if (!would_use_reserved_slot(r) || !limit_refuse(r->gw->o.limits, LIMIT_CLIENT_IN_FLIGHT, 0, who->ip_address))
         return NULL;
     metric_inc(r->gw->o.metrics, METRIC_REQUESTS_REFUSED);
     return &reserved;

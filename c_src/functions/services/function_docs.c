@@ -208,7 +208,7 @@ static void ask(struct function_docs *d, struct question *q)
 
 /* Returns whether an answer that the module is absent should be ignored. The node may still be starting, or may not be
  * one that runs the function. */
-static bool says_nothing_new(const struct question *q, struct slice json)
+static bool is_inconclusive(const struct question *q, struct slice json)
 {
     return (q->by_proxy || q->module->answered) && slice_is(json_member(json, SLICE_LIT("$lack")), "\"absent\"");
 }
@@ -222,7 +222,7 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
     int rc = node_json_read(outcome, value, &q->json_step, &json, &why);
     /* An error also counts as a final answer: a node that cannot run the gateway's module would fail again next
      * time. */
-    bool is_final = rc == BG_OK ? !says_nothing_new(q, json) : rc != BG_EMORE && node_json_was_answered(outcome);
+    bool is_final = rc == BG_OK ? !is_inconclusive(q, json) : rc != BG_EMORE && node_json_was_answered(outcome);
     if (is_final)
         set_answered(d, q->module);
     if (rc == BG_OK && is_final)
@@ -239,7 +239,7 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
 
 /* ---- a round ---- */
 
-static void meet(struct function_docs *d, struct fun_config *fc)
+static void queue_module(struct function_docs *d, struct fun_config *fc)
 {
     char bytes[KEY_BYTES];
     struct slice key = module_key(fc, bytes);
@@ -327,7 +327,7 @@ static void on_step(struct timer *t)
     struct fun_config *fc;
     for (unsigned n = 0; n < CONFIGS_A_TURN && (fc = config_db_next(d->db, &d->pos)); n++)
         if (!fc->is_native)
-            meet(d, fc);
+            queue_module(d, fc);
     unsigned asked = 0;
     for (struct question *q = d->questions; q < d->questions + CALLS_MAX; q++) {
         if (!q->module && !list_empty(&d->queue)) {
@@ -386,7 +386,7 @@ bool function_docs_lack_any(const struct function_docs *d)
 
 /* Returns whether it is worth asking again for modules that have never got an answer: the connected nodes have changed,
  * or the pause after a timeout is over. */
-static bool has_new_chance(struct function_docs *d)
+static bool is_worth_asking_again(struct function_docs *d)
 {
     struct buf nodes = {0};
     uint64_t before = d->nodes_hash;
@@ -405,7 +405,7 @@ static void on_ahead(struct timer *t)
     struct function_docs *d = container_of(t, struct function_docs, ahead);
     /* This cannot fail: the timer has just fired, so its slot in the timer heap is free. */
     (void)timer_arm_in(d->timers, t, AHEAD_US);
-    if (!d->running && (d->db_generation != config_db_generation(d->db) || has_new_chance(d)))
+    if (!d->running && (d->db_generation != config_db_generation(d->db) || is_worth_asking_again(d)))
         begin_round(d);
 }
 

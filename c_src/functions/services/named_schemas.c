@@ -50,7 +50,7 @@ static void forget_after(struct named_schemas *all, struct named_schema *last)
     all->last = last;
 }
 
-static bool meet(struct search *search, struct slice name)
+static bool visit_schema(struct search *search, struct slice name)
 {
     struct named_schema *s = map_get(&search->all->by_name, name);
     if (s && s->search == search->all->searches)
@@ -73,13 +73,13 @@ static bool meet(struct search *search, struct slice name)
 
 /* Finds the references in a schema by a plain text search. That is safe, because inside a JSON string the quotes would
  * be escaped, and so could not match. */
-static bool meet_references(struct search *search, struct slice schema)
+static bool visit_references(struct search *search, struct slice schema)
 {
     static const char prefix[] = "\"$ref\":\"#/components/schemas/";
     const char *at;
     while (schema.len && (at = memmem(schema.ptr, schema.len, prefix, sizeof(prefix) - 1)) != NULL) {
         schema = slice_drop(schema, (size_t)(at - schema.ptr) + sizeof(prefix) - 1);
-        if (!meet(search, slice_split(&schema, '"')))
+        if (!visit_schema(search, slice_split(&schema, '"')))
             return false;
     }
     return true;
@@ -98,11 +98,11 @@ struct function_types named_schemas_take(struct named_schemas *all, const struct
         json_schema_put_errors(&errors, doc.named.errors, 0, false);
     all->searches++;
     bool agrees =
-        buf_ok(&errors) && meet_references(&search, doc.named.result) && meet_references(&search, buf_slice(&errors));
+        buf_ok(&errors) && visit_references(&search, doc.named.result) && visit_references(&search, buf_slice(&errors));
     buf_fini(&errors);
     for (struct named_schema *s; agrees && (s = search.unread) != NULL;) {
         search.unread = s->next_unread;
-        agrees = meet_references(&search, s->schema);
+        agrees = visit_references(&search, s->schema);
     }
     if (!agrees)
         forget_after(all, last);

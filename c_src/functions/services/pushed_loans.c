@@ -130,7 +130,7 @@ static bool has_unlisted_node_verified(const struct decision *d)
 /* Returns whether two FunConfigs are equal, except that `now` may add a permission where `had` was open to everyone.
  * The maps are compared pair by pair, because compiled FunConfigs have their keys in a fixed order. `nodes` is ignored,
  * because the stored FunConfig has the list that it last had in the config_db. */
-static bool is_same_or_closed(const struct fun_config *had, const struct fun_config *now)
+static bool is_same_or_adds_permission(const struct fun_config *had, const struct fun_config *now)
 {
     struct term_reader a = term_reader(had->term);
     struct term_reader b = term_reader(now->term);
@@ -164,7 +164,7 @@ static bool list_has_like(const struct offer_list *list, struct slice config)
     bool has_it = false;
     const struct offer_item *items = offer_list_find(list, now->request_type, &count);
     for (uint32_t i = 0; i < count && !has_it; i++)
-        has_it = items[i].definition->fc && is_same_or_closed(items[i].definition->fc, now);
+        has_it = items[i].definition->fc && is_same_or_adds_permission(items[i].definition->fc, now);
     fun_config_unref(now);
     return has_it;
 }
@@ -269,7 +269,7 @@ static void put_listed_nodes(struct decision *d)
 /* Returns whether the sender's change also applies to node n. It normally does if n runs the same release as the sender
  * did. A sender that had no list since its start counts as having run any release. A change that lists only other nodes
  * applies to them whatever their release. */
-static bool is_fellow(const struct decision *d, const struct offer_node *sender, const struct offer_node *n)
+static bool change_applies_to(const struct decision *d, const struct offer_node *sender, const struct offer_node *n)
 {
     const struct offer *had = offer_current(sender, CONFIG_PUSH);
     bool had_list = had->list && (had->start == START_ANY || had->creation == d->event->creation);
@@ -283,7 +283,7 @@ static bool is_fellow(const struct decision *d, const struct offer_node *sender,
 /* Returns whether the push applies to node n because its FunConfigs name n. That is so if they leave out the sender,
  * which then can only be pushing for others. It is also so for a push that beamgate before 0.6.0 has saved: that has no
  * creation, and applied to all its nodes in that version. */
-static bool is_spoken_for(const struct decision *d, const struct offer_node *n)
+static bool is_pushed_for(const struct decision *d, const struct offer_node *n)
 {
     bool may_be_called = d->lists_sender || d->asks_for_nodes;
     return (!may_be_called || !d->event->creation) && configs_name(d, n->name);
@@ -303,7 +303,8 @@ static void put_reached_nodes(struct decision *d, const struct offer_node *sende
         const struct offer *its = offer_current(n, CONFIG_PUSH);
         if (n == sender || !its->list)
             continue;
-        if ((role == ROLE_CHANGER && is_fellow(d, sender, n)) || is_spoken_for(d, n) || follows_script(d, sender, n))
+        if ((role == ROLE_CHANGER && change_applies_to(d, sender, n)) || is_pushed_for(d, n) ||
+            follows_script(d, sender, n))
             put_borrower(d, n->name, its);
     }
 }

@@ -19,11 +19,11 @@ enum { PARTS_MAX = 3, STATUS_DIGITS = 3, FIELDS_DEPTH_MAX = 16 };
 struct reason {
     enum api_code code;
     struct slice message;
-    struct slice said;    /* the message as a term, if the function has given one; or empty */
-    struct slice details; /* the error's details as a term, or empty */
-    bool is_exception;    /* whether `details` is an exception, of which only the HTTP status is used */
-    struct slice atom;    /* the reason's first part, if it is an atom that a @spec could declare; or empty */
-    struct slice term;    /* the Reason of {:error, Reason}, or of a failed Ecto.Multi */
+    struct slice message_term; /* the message as a term, if the function has given one; or empty */
+    struct slice details;      /* the error's details as a term, or empty */
+    bool is_exception;         /* whether `details` is an exception, of which only the HTTP status is used */
+    struct slice atom;         /* the reason's first part, if it is an atom that a @spec could declare; or empty */
+    struct slice term;         /* the Reason of {:error, Reason}, or of a failed Ecto.Multi */
     bool is_of_multi;
     bool is_declared;
     bool has_wrong_message; /* whether the message was dropped because it does not match its type in the @spec */
@@ -106,7 +106,7 @@ static struct reason reason_of_parts(const struct slice *parts, uint32_t count)
             reason.details = parts[i];
         } else if (text.len) {
             reason.message = text;
-            reason.said = parts[i];
+            reason.message_term = parts[i];
         }
     }
     return reason;
@@ -174,7 +174,7 @@ static void consult_spec(struct request *r, struct reason *reason)
     reason->is_declared = true;
     reason->code = API_PRECONDITION;
     reason->patterns = payload.details;
-    if (reason->said.len && !term_matches(reason->said, payload.message)) {
+    if (reason->message_term.len && !term_matches(reason->message_term, payload.message)) {
         reason->message = reason->atom;
         reason->has_wrong_message = payload.message.len > 0;
     }

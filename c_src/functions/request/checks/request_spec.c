@@ -261,7 +261,7 @@ static void on_answer(void *owner, uint64_t tag, enum call_outcome outcome, stru
 
 /* Extends the time for which the request may wait. A node's first answer about a module may take longer than a
  * connection does, because the node has to load code. */
-static void be_patient(struct request *r)
+static void extend_wait_for_specs(struct request *r)
 {
     uint64_t timeout_us = (uint64_t)r->fc->timeout_ms * 1000;
     uint64_t waited_us = r->gw->o.timers->now_us - r->since_us;
@@ -271,7 +271,7 @@ static void be_patient(struct request *r)
 
 static bool may_wait(struct request *r)
 {
-    be_patient(r);
+    extend_wait_for_specs(r);
     return r->link_until_us == 0 || r->gw->o.timers->now_us < r->link_until_us;
 }
 
@@ -395,7 +395,7 @@ static enum spec_verdict check(struct request *r, struct module_specs *m, const 
     *f = (struct failure){.kind = FAILURE_ARGUMENTS, .text = buf_slice(&gw->message), .argument = wrong};
     bool waits = false;
     if (m->as_of_us < r->since_us && ask(m)) {
-        be_patient(r);
+        extend_wait_for_specs(r);
         waits = link_wait(r, AWAITS_SPEC);
     }
     if (!waits && details.len && buf_ok(&details))

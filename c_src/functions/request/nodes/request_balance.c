@@ -354,7 +354,7 @@ void balance_judge(const struct request *r, enum node_verdict verdict)
 
 /* Returns whether the node seems to hang, although it is not marked as avoided. Less busy nodes may take over its calls
  * before enough of them have failed for outliers.h to notice. */
-static bool is_starved(const struct balance *b, const struct node_load *n)
+static bool seems_to_hang(const struct balance *b, const struct node_load *n)
 {
     if (n->timeouts < STARVED_TIMEOUTS || !n->was_passed_over || n->running == 0)
         return false;
@@ -371,7 +371,7 @@ bool balance_next_avoided(struct balance *b, uint64_t now_us, size_t *pos, struc
     if (*pos == 0)
         outliers_review(&b->outliers, now_us);
     for (const struct node_load *n; (n = map_next(&b->nodes, pos, NULL)) != NULL;) {
-        if (n->outlier.ready && (n->outlier.avoided || is_starved(b, n))) {
+        if (n->outlier.ready && (n->outlier.avoided || seems_to_hang(b, n))) {
             v->node = n->name;
             v->percent = n->outlier.avoided ? n->outlier.percent : 100;
             return true;

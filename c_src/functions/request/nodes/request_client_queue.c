@@ -124,7 +124,7 @@ static void rewind_to(struct client_queue *q, struct request *r)
         q->cursor = &r->ticket.link;
 }
 
-static void pass_over(struct client_queue *q, const struct request *r)
+static void move_cursor_past(struct client_queue *q, const struct request *r)
 {
     if (q->cursor != &r->ticket.link)
         return;
@@ -174,7 +174,7 @@ void client_queue_leave(struct request *r)
     struct client_queue *q = r->ticket.queue;
     if (!q)
         return;
-    pass_over(q, r);
+    move_cursor_past(q, r);
     list_remove(&r->ticket.link);
     q->backlog -= r->ticket.found_no_node;
     r->ticket.found_no_node = false;
@@ -200,7 +200,7 @@ bool client_queue_park(struct request *r, enum awaited what, uint64_t until_us)
 {
     if (!client_queue_join_to_catch_up(r) || !wait_until(r, what, NULL, until_us, on_deadline))
         return false;
-    pass_over(r->ticket.queue, r);
+    move_cursor_past(r->ticket.queue, r);
     return true;
 }
 

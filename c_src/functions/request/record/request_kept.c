@@ -45,7 +45,7 @@ void kept_forget_payload(struct request *r)
 
 /* Returns whether an acknowledged call keeps its payload after it has been sent. The node may turn out not to accept
  * the call, and the payload is then needed to choose another node (E-216). It is given up only when memory is short. */
-static bool keeps_way_back(const struct request *r)
+static bool should_keep_payload(const struct request *r)
 {
     bool is_small = r->text.len + r->args.len <= SMALL_CALL_BYTES;
     /* The threshold is a quarter, because one client may use only half of the memory, and still needs room for its next
@@ -57,7 +57,7 @@ static bool keeps_way_back(const struct request *r)
 void kept_note_last_round(struct request *r)
 {
     bool may_renew = r->progress.is_acknowledged && !request_has_stream(r) && r->payload.len > 0;
-    if (may_renew ? keeps_way_back(r) : r->args.cap <= REQUEST_KEEP_BYTES)
+    if (may_renew ? should_keep_payload(r) : r->args.cap <= REQUEST_KEEP_BYTES)
         return;
     if (may_renew)
         kept_forget_payload(r);
