@@ -204,6 +204,26 @@ void dist_dispatch_head(struct dist_dispatch *d, struct dist_link *l, struct sli
     dispatch(d, l, &m, rc, &e);
 }
 
+/* A batch nests its messages two levels deeper, and one unreadable message makes all of it unreadable. Neither may cost
+ * a sound message (E-7601). So if m is such a batch, this delivers its messages one by one, and returns true when none
+ * is left. Otherwise m->unread is what could not be read. */
+static bool deliver_unread_batch(struct dist_dispatch *d, struct dist_link *l, struct dist_message *m)
+{
+    const handle_t to = m->kind == DIST_SEND ? process_resolve(d->processes, m->to) : HANDLE_NONE;
+    const struct process_ops *ops = process_ops(d->processes, to);
+    struct term_reader r = term_reader(m->unread);
+    uint32_t count;
+    if (!ops || !ops->takes_batches || !term_read_tagged_of(&r, "$batch", 2) || term_read_list(&r, &count) != BG_OK)
+        return false;
+    for (size_t used; count > 0 && process_alive(d->processes, to); count--, r.p += used) {
+        m->unread = slice_make(r.p, (size_t)(r.end - r.p));
+        if (term_check(m->unread.ptr, m->unread.len, TERM_DEPTH_DEFAULT, &used, NULL) != BG_OK)
+            return false;
+        deliver(d, l, m->from, to, slice_make(r.p, used));
+    }
+    return true;
+}
+
 void dist_dispatch_packet(struct dist_dispatch *d, struct dist_link *l, struct slice packet)
 {
     struct dist_message m;
@@ -211,6 +231,8 @@ void dist_dispatch_packet(struct dist_dispatch *d, struct dist_link *l, struct s
     if (remote_call_on_packet(d->calls, l, packet))
         return;
     int rc = dist_message_parse(packet, &m, &e);
+    if (rc == BG_ELIMIT && deliver_unread_batch(d, l, &m))
+        return;
     dispatch(d, l, &m, rc, &e);
 }
 

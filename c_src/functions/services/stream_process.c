@@ -180,6 +180,7 @@ static const struct process_ops stream_ops = {.kind = "stream",
                                               .exit = on_exit_signal,
                                               .down = on_down,
                                               .unread = on_unread,
+                                              .takes_batches = true,
                                               .row = stream_row,
                                               .state = stream_state};
 

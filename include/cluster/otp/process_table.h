@@ -35,6 +35,9 @@ struct process_ops {
     void (*call)(void *owner, handle_t self, struct dist_link *from, const struct gen_call *call);
     /* A message that is not read: too large, say (dist_message_parse()). */
     void (*unread)(void *owner, handle_t self);
+    /* Set if the owner treats {'$batch', Messages} as those messages (E-7601). If a batch cannot be read as a whole, the
+     * callback `message` gets them one by one, up to the first that cannot be read alone. */
+    bool takes_batches;
     /* For people, see process_state.h: what a list shows of it, and its state. They change nothing. */
     void (*row)(void *owner, handle_t self, struct process_row *row);
     void (*state)(void *owner, handle_t self, struct process_state *st);

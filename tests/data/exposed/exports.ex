@@ -46,6 +46,20 @@ defmodule Exports do
     Enum.each(numbers, &send(producer, %{n: &1, text: :binary.copy("x", bytes)}))
   end
 
+  # The relay sees none of these rows before the producer has handed over all that it may, so they share a batch.
+  def publish_at_once(name, depths) do
+    {producer, relay} = {Process.whereis(String.to_atom(name)), relay(name)}
+    :erlang.suspend_process(relay)
+    for {depth, n} <- Enum.with_index(depths, 1), do: send(producer, %{n: n, text: nested(depth - 1)})
+    await(fn -> Process.info(relay, :message_queue_len) >= {:message_queue_len, length(depths)} end)
+    :erlang.resume_process(relay)
+  end
+
+  defp nested(0), do: "x"
+  defp nested(depth), do: [nested(depth - 1)]
+
+  defp await(condition), do: condition.() || (Process.sleep(1) && await(condition))
+
   def relay(name) do
     {:monitored_by, [relay]} = Process.info(Process.whereis(String.to_atom(name)), :monitored_by)
     relay

@@ -179,6 +179,23 @@ describe("an export waits for its reader (E-5500)", () => {
     await Promise.all(conns.map((conn) => conn.close()));
   });
 
+  it("a row may be as deep in a batch as alone, and a deeper one loses no row before it (E-7601)", async () => {
+    const conn = await stalled("follow", { name: "nested", is_brief: false });
+    await stands("nested");
+    await svc.run('Exports.publish("nested", 1..40, 0)');
+    await itemsOf(conn, 40);
+    const skipped = await gateway.metric("link_malformed_total");
+    await svc.run('Exports.publish_at_once("nested", [1, 1, 255, 1, 254])');
+    const sound = await itemsOf(conn, 5);
+    assert.deepEqual([sound.items.map((item) => item.n), sound.error], [upTo(5), null]);
+    assert.equal(await gateway.metric("link_malformed_total"), skipped);
+    await svc.run('Exports.publish_at_once("nested", [1, 255, 1, 256, 1])');
+    const broken = await itemsOf(conn);
+    assert.deepEqual([broken.items.map((item) => item.n), broken.error], [upTo(3), "Internal Server Error"]);
+    assert.equal(await gateway.metric("link_malformed_total"), skipped + 1);
+    await conn.close();
+  });
+
   it("little of it lies ahead of the answer to a heartbeat (E-7602)", { skip: LINUX_ONLY }, async () => {
     const conn = await stalled("rows", { name: "ahead", ...ENDLESS });
     await stands("ahead");
