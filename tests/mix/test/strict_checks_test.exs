@@ -74,6 +74,15 @@ defmodule StrictChecksTest do
     assert_interrupted(:pubsub)
   end
 
+  test "F-7400: a twin's call fails if the subscribing function ends its process normally" do
+    {:ok, call} = start("list:changes", %{})
+    monitor = Process.monitor(call)
+    scope(:red)
+    answer(:subscribe, fn -> Process.exit(self(), :normal) end)
+    assert_receive {:DOWN, ^monitor, _, _, _}, @wait_ms
+    refute_received {:result, _}
+  end
+
   test "F-7401: a check ends the old subscriber, subscribes with the new scope, and only then sends a notice" do
     old = start_twin(fn -> Process.flag(:trap_exit, true) end)
     scope(:blue)

@@ -19,8 +19,16 @@ defmodule Beamgate.Service.Runtime.Subscriber do
   def start({function, dictionary}, timeout) do
     twin = self()
     callers = [twin | Process.get(:"$callers", [])]
-    subscriber = spawn_link(__MODULE__, :init, [twin, function, dictionary ++ ["$callers": callers]])
+    arguments = [twin, function, dictionary ++ ["$callers": callers]]
+    # The link alone would not tell of a function that ends its process with the reason `:normal`.
+    {subscriber, monitor} = Process.spawn(__MODULE__, :init, arguments, [:link, :monitor])
+    outcome = await_outcome(subscriber, monitor, timeout)
+    Process.demonitor(monitor, [:flush])
+    outcome
+  end
 
+  @spec await_outcome(pid(), reference(), timeout()) :: {:ok, pid()} | failure()
+  defp await_outcome(subscriber, monitor, timeout) do
     receive do
       {^subscriber, :ok} ->
         {:ok, subscriber}
@@ -28,6 +36,9 @@ defmodule Beamgate.Service.Runtime.Subscriber do
       {^subscriber, failure} ->
         stop(subscriber)
         failure
+
+      {:DOWN, ^monitor, _, _, reason} ->
+        {:raised, :exit, reason, []}
     after
       timeout ->
         stop(subscriber, :kill)
