@@ -25,6 +25,14 @@ defmodule Blog do
   @expose allow: :anyone, retry: 2, fields: [:id, :at, author: [:name], replies: [:id]]
   def posts, do: prepared()
 
+  @spec drafts() :: [Post.t() | %{optional(:id) => integer(), tags: [String.t()]}]
+  @expose allow: :anyone, fields: [:id]
+  def drafts, do: prepared()
+
+  @spec untyped() :: term()
+  @expose allow: :anyone, fields: [:id, author: [:name]]
+  def untyped, do: prepared()
+
   @spec whole() :: term()
   @expose allow: :anyone
   def whole, do: prepared()

@@ -34,7 +34,7 @@ defmodule FieldsTest do
           {%{"id" => 1, "parent" => %{"id" => 2}}, %{"id" => 1}},
           {%{"id" => [1], "at" => ~D[2026-03-01]}, %{"id" => [1], "at" => "2026-03-01"}},
           {%{"replies" => [%Post{}]}, %{"replies" => [%{"id" => 1}]}},
-          {[%{}, %{"tags" => []}], [%{}, %{}]},
+          {[%{}], [%{}]},
           {%{"id" => 1, "draft" => "secret"}, %{"id" => 1}}
         ] do
       assert answer("posts", returned, via) == {:ok, sent}
@@ -63,6 +63,25 @@ defmodule FieldsTest do
       assert_received :ran
       refute_received :ran
     end
+  end
+
+  test "F-212: where the @spec has only structs, a map with none of the fields fails" do
+    changes = %{post: %Post{}, log: "secret"}
+
+    for returned <- [{:ok, changes}, [%Post{}, changes], %{"red" => [%Post{}]}, %Post{author: changes}] do
+      assert {:error, %{code: "internal", reason: reason}} = answer("posts", returned)
+      assert reason =~ "has none of the listed fields"
+      refute reason =~ "secret"
+      assert_received :ran
+      refute_received :ran
+    end
+
+    assert [ok: _, error: %{code: "internal"}] = items("feed", [%Post{}, changes])
+  end
+
+  test "F-210: where the @spec allows a map, it may lack all of the fields" do
+    assert answer("drafts", [%{tags: []}, %{"tags" => []}, %{id: 1, tags: []}]) == {:ok, [%{}, %{}, %{"id" => 1}]}
+    assert answer("untyped", [%{post: %Post{}}, %{author: %{age: 1}}]) == {:ok, [%{}, %{"author" => %{}}]}
   end
 
   test "F-212: a string key sends no map whole, whatever the @spec says" do
@@ -104,10 +123,10 @@ defmodule FieldsTest do
     selections = for _ <- 1..12, do: selection(2)
 
     paths =
-      for {fields, picker} <- Enum.zip(selections, compile(selections)), _ <- 1..250 do
+      for {fields, picker} <- Enum.zip(selections, compile(selections, FieldsTest.Pickers)), _ <- 1..250 do
         {returned, scalars} = {value(fields), Enum.random([:text, :structs])}
-        general = Selection.result(fn -> returned end, fields, fn _, _ -> :unusual end, scalars)
-        assert Selection.result(fn -> returned end, fields, picker, scalars) === general
+        general = Selection.result(fn -> returned end, fields, fn _, _ -> :unusual end, scalars, [])
+        assert Selection.result(fn -> returned end, fields, picker, scalars, []) === general
         assert :binary.match(:erlang.term_to_binary(general), "secret") == :nomatch
         path_of(returned, picker)
       end
@@ -116,19 +135,31 @@ defmodule FieldsTest do
     assert compiled > 300 and general > 300
   end
 
+  test "F-7600: fields with 1,500 names compiles without a warning, and selects them" do
+    names = for n <- 1..1500, do: :"column#{n}"
+    wide = [{:author, [name: nil]} | Enum.map(names, &{&1, nil})]
+    selections = [wide, [rows: wide]]
+    {[picker, outer], said} = ExUnit.CaptureIO.with_io(:stderr, fn -> compile(selections, FieldsTest.Wide) end)
+    refute said =~ "__fields_"
+    shown = names |> Enum.with_index() |> Map.new() |> Map.put(:author, %{name: "Ada"})
+    record = Map.merge(shown, %{author: %Blog.Author{}, draft: "secret"})
+    assert Selection.result(fn -> [record] end, wide, picker, :text, []) == [shown]
+    assert Selection.result(fn -> %{rows: [record]} end, [rows: wide], outer, :text, []) == %{rows: [shown]}
+  end
+
   defp selection(depth) do
     for name <- Enum.take_random([:id, :at, :year, :map, :author, :"odd name"], Enum.random(1..3)),
         do: {name, if(depth > 0 and Enum.random(1..3) == 1, do: selection(depth - 1))}
   end
 
-  defp compile(selections) do
+  defp compile(selections, name) do
     body =
       quote do
         def pickers, do: unquote(Enum.map(selections, &Picker.capture/1))
         unquote_splicing(Picker.definitions(selections, Selection))
       end
 
-    {:module, module, _, _} = Module.create(FieldsTest.Pickers, body, __ENV__)
+    {:module, module, _, _} = Module.create(name, body, __ENV__)
     module.pickers()
   end
 

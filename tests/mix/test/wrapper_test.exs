@@ -34,7 +34,7 @@ defmodule WrapperTest do
 
   test "F-212: of tuples, only an error leaves the node unselected" do
     for shape <- [
-          &Selection.result(fn -> &1 end, [id: nil], fn _, _ -> :unusual end, :text),
+          &Selection.result(fn -> &1 end, [id: nil], fn _, _ -> :unusual end, :text, []),
           &Items.map(&1, fn item -> item end)
         ] do
       assert {:"$unsendable", [], _} = shape.({:ok, [%Blog.Post{}], %{page: 1}})

@@ -5,6 +5,10 @@ defmodule Beamgate.Service.Picker do
 
   alias Beamgate.Service.Runtime.Selection
 
+  # The time to compile a match grows steeply with its width, and with 1,500 names the compiler runs out of
+  # registers. Above this number of names, a picker leaves every record to the general selection.
+  @names_max 200
+
   @doc "Returns the pickers of these selections, and of those inside them. `runtime` is the service's `Selection`."
   @spec definitions([Selection.t()], module()) :: [Macro.t()]
   def definitions(selections, runtime),
@@ -16,6 +20,7 @@ defmodule Beamgate.Service.Picker do
 
   @spec with_inner(Selection.t() | nil) :: [Selection.t()]
   defp with_inner(nil), do: []
+  defp with_inner(selection) when length(selection) > @names_max, do: [selection]
   defp with_inner(selection), do: [selection | Enum.flat_map(Keyword.values(selection), &with_inner/1)]
 
   @spec name(Selection.t()) :: atom()
@@ -24,6 +29,9 @@ defmodule Beamgate.Service.Picker do
 
   # Line 0 keeps a picker out of the project's test coverage.
   @spec definition(Selection.t(), module()) :: Macro.t()
+  defp definition(selection, _) when length(selection) > @names_max,
+    do: quote(line: 0, generated: true, do: defp(unquote(name(selection))(_, _), do: :unusual))
+
   defp definition(selection, runtime) do
     fields = Enum.zip(selection, Macro.generate_arguments(length(selection), __MODULE__))
     pattern = for {{field, _}, value} <- fields, do: {field, value}

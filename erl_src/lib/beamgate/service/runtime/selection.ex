@@ -15,9 +15,12 @@ defmodule Beamgate.Service.Runtime.Selection do
   @type failure :: {:"$unsendable", path :: [atom()], String.t()}
   @typedoc "Selects from a map that has all the fields under atom keys."
   @type picker :: (map(), ScalarText.modules() -> map() | :unusual)
+  @typedoc "The places at which the `@spec` allows only structs, each as the names that lead there. `[]` is the result."
+  @type struct_paths :: [[atom()]]
 
   # The innermost field comes first. A struct's field is followed by the struct's module.
   @typep path :: [atom() | {:struct, module()}]
+  @typep context :: %{as_text: ScalarText.modules(), struct_paths: struct_paths()}
 
   @scalars [Date, DateTime, Decimal, NaiveDateTime, Time]
 
@@ -25,19 +28,19 @@ defmodule Beamgate.Service.Runtime.Selection do
   Calls `function`, and selects from what it returns or throws. A failure is returned as a tuple that is no error, since
   gateways may repeat a call after an error or an exception.
   """
-  @spec result((() -> term()), t(), picker(), scalars()) :: term() | failure()
-  def result(function, fields, picker, scalars) do
+  @spec result((() -> term()), t(), picker(), scalars(), struct_paths()) :: term() | failure()
+  def result(function, fields, picker, scalars, struct_paths) do
     case outcome(function) do
-      {:ok, value} -> try_pick(value, fields, picker, scalars)
+      {:ok, value} -> try_pick(value, fields, picker, scalars, struct_paths)
       error when elem(error, 0) in [:error, :EXIT, :badrpc] -> error
-      value -> with({:ok, selected} <- try_pick(value, fields, picker, scalars), do: selected)
+      value -> with({:ok, selected} <- try_pick(value, fields, picker, scalars, struct_paths), do: selected)
     end
   end
 
   @doc "Selects from an item of a stream, or raises."
-  @spec item!(term(), t(), picker()) :: term()
-  def item!(item, fields, picker) do
-    case try_pick(item, fields, picker, :text) do
+  @spec item!(term(), t(), picker(), struct_paths()) :: term()
+  def item!(item, fields, picker, struct_paths) do
+    case try_pick(item, fields, picker, :text, struct_paths) do
       {:ok, selected} -> selected
       {:"$unsendable", _, text} -> raise text
     end
@@ -63,14 +66,14 @@ defmodule Beamgate.Service.Runtime.Selection do
   defp pick_items([], _, _, done), do: :lists.reverse(done)
   defp pick_items(_, _, _, _), do: throw(:unusual)
 
-  @spec try_pick(term(), t(), picker(), scalars()) :: {:ok, term()} | failure()
-  defp try_pick(value, fields, picker, scalars) do
+  @spec try_pick(term(), t(), picker(), scalars(), struct_paths()) :: {:ok, term()} | failure()
+  defp try_pick(value, fields, picker, scalars, struct_paths) do
     as_text = if scalars == :text, do: ScalarText.modules(), else: %{}
 
     try do
       {:ok, pick(value, picker, as_text)}
     catch
-      :unusual -> try_select(value, fields, as_text)
+      :unusual -> try_select(value, fields, %{as_text: as_text, struct_paths: struct_paths})
     end
   end
 
@@ -81,51 +84,61 @@ defmodule Beamgate.Service.Runtime.Selection do
     thrown -> thrown
   end
 
-  @spec try_select(term(), t(), ScalarText.modules()) :: {:ok, term()} | failure()
-  defp try_select(value, fields, as_text) do
-    {:ok, select(value, fields, [], as_text)}
+  @spec try_select(term(), t(), context()) :: {:ok, term()} | failure()
+  defp try_select(value, fields, context) do
+    {:ok, select(value, fields, [], context)}
   catch
     {path, reason} ->
       place = if path == [], do: "fields", else: Enum.join(path, ".")
       {:"$unsendable", path, "cannot select #{place}: #{reason}"}
   end
 
-  @spec select(term(), t() | nil, path(), ScalarText.modules()) :: term()
+  @spec select(term(), t() | nil, path(), context()) :: term()
   defp select(%{__struct__: Ecto.Association.NotLoaded}, _, path, _),
     do: fail(path, "the association is not loaded. Preload it")
 
-  defp select(%module{} = scalar, nil, _, as_text) when is_map_key(as_text, module), do: ScalarText.convert(scalar)
+  defp select(%module{} = scalar, nil, _, %{as_text: as_text}) when is_map_key(as_text, module),
+    do: ScalarText.convert(scalar)
+
   defp select(value, nil, _, _), do: value
 
-  defp select(set, fields, path, as_text) when is_struct(set, MapSet),
-    do: select(Enum.to_list(set), fields, path, as_text)
+  defp select(set, fields, path, context) when is_struct(set, MapSet),
+    do: select(Enum.to_list(set), fields, path, context)
 
   # A record that has just been inserted may have a date in its JSON, where a loaded one has a text without fields.
-  defp select(%module{} = record, fields, path, as_text) do
+  defp select(%module{} = record, fields, path, context) do
     if module in @scalars and in_column?(Enum.drop(path, 1)),
-      do: select(record, nil, path, as_text),
-      else: :maps.from_list(pairs(record, fields, [{:struct, module} | path], as_text))
+      do: select(record, nil, path, context),
+      else: :maps.from_list(pairs(record, fields, [{:struct, module} | path], context))
   end
 
-  defp select(%{} = record, fields, path, as_text), do: :maps.from_list(pairs(record, fields, path, as_text))
-  defp select([_ | _] = items, fields, path, as_text), do: select_items(items, fields, path, as_text, [])
+  # Without this check, the map of an Ecto.Multi would be sent as `{}`, where the client's types promise a record.
+  defp select(%{} = record, fields, path, context) do
+    pairs = pairs(record, fields, path, context)
+
+    if pairs == [] and map_size(record) > 0 and names(path) in context.struct_paths,
+      do: fail(path, "the map has none of the listed fields. Return the struct that the @spec names"),
+      else: :maps.from_list(pairs)
+  end
+
+  defp select([_ | _] = items, fields, path, context), do: select_items(items, fields, path, context, [])
   defp select(tuple, _, path, _) when is_tuple(tuple), do: fail(path, "it has a tuple. Return a map in its place")
   defp select(without_fields, _, _, _), do: without_fields
 
   # A deep stack would make each garbage collection of a long list slower.
-  @spec select_items(term(), t(), path(), ScalarText.modules(), [term()]) :: maybe_improper_list()
-  defp select_items([item | items], fields, path, as_text, done),
-    do: select_items(items, fields, path, as_text, [select(item, fields, path, as_text) | done])
+  @spec select_items(term(), t(), path(), context(), [term()]) :: maybe_improper_list()
+  defp select_items([item | items], fields, path, context, done),
+    do: select_items(items, fields, path, context, [select(item, fields, path, context) | done])
 
-  defp select_items(tail, fields, path, as_text, done), do: :lists.reverse(done, select(tail, fields, path, as_text))
+  defp select_items(tail, fields, path, context, done), do: :lists.reverse(done, select(tail, fields, path, context))
 
-  @spec pairs(map(), t(), path(), ScalarText.modules()) :: [{atom(), term()}]
+  @spec pairs(map(), t(), path(), context()) :: [{atom(), term()}]
   defp pairs(_, [], _, _), do: []
 
-  defp pairs(record, [{name, inner} | fields], path, as_text) do
+  defp pairs(record, [{name, inner} | fields], path, context) do
     case fetch(record, name, inner, path) do
-      {:ok, value} -> [{name, select(value, inner, [name | path], as_text)} | pairs(record, fields, path, as_text)]
-      :error -> pairs(record, fields, path, as_text)
+      {:ok, value} -> [{name, select(value, inner, [name | path], context)} | pairs(record, fields, path, context)]
+      :error -> pairs(record, fields, path, context)
     end
   end
 
@@ -165,5 +178,8 @@ defmodule Beamgate.Service.Runtime.Selection do
 
   @dialyzer {:no_return, fail: 2}
   @spec fail(path(), String.t()) :: no_return()
-  defp fail(path, reason), do: throw({for(name when is_atom(name) <- Enum.reverse(path), do: name), reason})
+  defp fail(path, reason), do: throw({names(path), reason})
+
+  @spec names(path()) :: [atom()]
+  defp names(path), do: for(name when is_atom(name) <- Enum.reverse(path), do: name)
 end

@@ -1,6 +1,7 @@
 defmodule Beamgate.Service.Runtime.SelectionCheck do
   @moduledoc false
-  # Finds the names in `fields` that a function's result cannot have (F-211).
+  # Compares `fields` with a function's `@spec`. It finds the names that the result cannot have (F-211), and the places
+  # at which the result must have a struct (F-212).
 
   # A copy has no specs, and then uses only the first of these.
   alias Beamgate.Service.Runtime.{ResultTypes, Selection, Supporter, Types}, warn: false
@@ -16,6 +17,39 @@ defmodule Beamgate.Service.Runtime.SelectionCheck do
       end
     end)
   end
+
+  @doc "Finds and keeps the places at which each wrapper must return a struct. `beam` is the module's file."
+  @spec keep_struct_paths(module(), Types.beam(), [Supporter.exposed()]) :: :ok
+  def keep_struct_paths(module, beam, functions) do
+    pairs =
+      ResultTypes.flat_map(module, beam, Enum.filter(functions, & &1.selection), fn exposed, sent, _ ->
+        [{exposed.wrapper, find_struct_paths(sent, exposed.selection)}]
+      end)
+
+    :persistent_term.put({__MODULE__, module}, Map.new(pairs))
+  end
+
+  @doc "Returns what `keep_struct_paths/3` has found for a wrapper."
+  @spec struct_paths(module(), atom()) :: Selection.struct_paths()
+  def struct_paths(module, wrapper), do: Map.get(:persistent_term.get({__MODULE__, module}, %{}), wrapper, [])
+
+  @spec find_struct_paths([ResultTypes.shape()], Selection.t()) :: Selection.struct_paths()
+  defp find_struct_paths(shapes, selection) do
+    records = shapes |> ResultTypes.without_lists() |> Enum.filter(&may_have_fields?/1)
+
+    inner_paths =
+      for {name, [_ | _] = inner} <- selection,
+          path <- find_struct_paths(Enum.flat_map(records, &ResultTypes.field(&1, name)), inner),
+          do: [name | path]
+
+    only_structs? = records != [] and Enum.all?(records, &match?({:struct, _, _}, &1))
+    if only_structs?, do: [[] | inner_paths], else: inner_paths
+  end
+
+  # A stream's Enumerable does not count, because the shapes of its items stand beside it.
+  @spec may_have_fields?(ResultTypes.shape()) :: boolean()
+  defp may_have_fields?({:atom, _}), do: false
+  defp may_have_fields?(shape), do: shape not in [:enumerable, {:builtin, :no_return}]
 
   @spec unknown([ResultTypes.shape()], Selection.t(), in_column? :: boolean()) :: [{[atom()], owner :: String.t()}]
   defp unknown(shapes, selection, in_column?) do

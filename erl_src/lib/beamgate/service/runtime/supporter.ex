@@ -174,8 +174,10 @@ defmodule Beamgate.Service.Runtime.Supporter do
   @spec keep_rules(module(), map()) :: {:ok, %{atom() => rules()}} | {:error, problem()}
   defp keep_rules(module, description) do
     with {:ok, beam} <- Types.running_beam(module),
+         beam = Types.decode(beam),
          {:ok, rules} <- read_rules(module, description, beam) do
       if scalar_text = description.scalar_text, do: scalar_text.refresh()
+      if check = description.selection_check, do: check.keep_struct_paths(module, beam, description.functions)
       :persistent_term.put({__MODULE__, module}, {description.digest, rules})
       {:ok, rules}
     else
@@ -185,7 +187,7 @@ defmodule Beamgate.Service.Runtime.Supporter do
   end
 
   @doc "Returns the rules of each wrapper, from the module's file `beam`. An absent file hides no other problem."
-  @spec read_rules(module(), map(), binary()) :: {:ok, %{atom() => rules()}} | {:error, problem()}
+  @spec read_rules(module(), map(), Types.beam()) :: {:ok, %{atom() => rules()}} | {:error, problem()}
   def read_rules(module, description, beam) do
     beam = Types.decode(beam)
 
