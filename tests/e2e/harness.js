@@ -380,6 +380,7 @@ class Run {
     run.epmdPort = await freePort();
     run.env = { ...process.env, ERL_EPMD_PORT: String(run.epmdPort), ERL_EPMD_ADDRESS: "", HOME: run.dir };
     run.env.XDG_RUNTIME_DIR = run.dir; // for the default control socket
+    run.env.XDG_CACHE_HOME = path.join(run.dir, "cache"); // for the programs that Mix builds
     delete run.env.ERL_EPMD_ADDRESS;
     for (const name of Object.keys(run.env)) if (/^(ERL_|ELIXIR_ERL_)(?!EPMD)/.test(name)) delete run.env[name];
     run.cookieFile = path.join(run.dir, ".erlang.cookie");

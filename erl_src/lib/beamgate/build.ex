@@ -1,7 +1,9 @@
 defmodule Beamgate.Build do
   @moduledoc false
   # Builds the program from its sources. It does not depend on the Mix environment, so all of them share one folder.
+  # A program that this user has already built from the same inputs is taken from the cache instead (F-7700).
 
+  alias Beamgate.Build.{Cache, Inputs}
   alias Beamgate.Platform
 
   @sources ~w(Makefile c_src erl_src include rel)
@@ -11,9 +13,19 @@ defmodule Beamgate.Build do
   # daemon would keep.
   @with_lock ~S"""
   exec 9>>lock
-  flock -n 9 || { echo "Waiting for another build of beamgate"; flock 9; }
+  flock -n 9 || { echo "Waiting for another build of beamgate" >&2; flock 9; }
   "$@" 9>&-
   """
+
+  # Prints make's description of the compiler, the flags and the libraries, or else what the machine lacks.
+  @print_toolchain ~S"""
+  said=$(make -s BUILD=build build/toolchain 2>&1) && exec cat build/toolchain
+  printf '%s\n' "$said"
+  exit 1
+  """
+
+  # `copy` is where the program is put before it replaces the old one.
+  @typep build :: %{sources: Path.t(), folder: Path.t(), toolchain: String.t(), copy: Path.t()}
 
   @doc """
   Builds the program and copies it to `program`. `app` is the dependency's folder in the build path. An error says what
@@ -25,13 +37,47 @@ defmodule Beamgate.Build do
     # The old program may have been built for another system.
     File.rm_rf!(program)
 
-    with :ok <- check_system(), :ok <- link_sources(sources, folder), :ok <- check_libraries(folder) do
-      new = "#{program}.#{System.pid()}"
+    with :ok <- check_system(), :ok <- link_sources(sources, folder), {:ok, toolchain} <- toolchain(folder) do
+      build = %{sources: sources, folder: folder, toolchain: toolchain, copy: "#{program}.#{System.pid()}"}
       File.mkdir_p!(Path.dirname(program))
-      script = ~s(make -s -j#{System.schedulers_online()} BUILD=build all && cp build/beamgate "$0")
-      {_, status} = locked(["/bin/sh", "-c", script, new], [into: IO.stream(:stdio, :line)] ++ make_options(folder))
-      if status == 0, do: install(new, program), else: failure()
+      if provide(build) == :ok, do: install(build.copy, program), else: failure()
     end
+  end
+
+  @spec provide(build()) :: :ok | :error
+  defp provide(build) do
+    inputs = inputs(build)
+
+    with :miss <- Cache.restore(inputs.key, build.folder, build.copy) do
+      Inputs.note(inputs, build.folder)
+
+      if Inputs.origin?(inputs, build.folder),
+        do: Cache.with_lock(inputs.key, fn -> make_for_cache(build, inputs) end),
+        else: make(build)
+    end
+  end
+
+  # Another project may have built the program while this one waited for the lock.
+  @spec make_for_cache(build(), Inputs.t()) :: :ok | :error
+  defp make_for_cache(build, inputs) do
+    with :miss <- Cache.restore(inputs.key, build.folder, build.copy), :ok <- make(build) do
+      unchanged? = inputs(build) == inputs and toolchain(build.folder) == {:ok, build.toolchain}
+
+      if unchanged? and Inputs.origin?(inputs, build.folder),
+        do: Cache.store(inputs.key, build.folder, build.copy),
+        else: :ok
+    end
+  end
+
+  @spec inputs(build()) :: Inputs.t()
+  defp inputs(build), do: Inputs.read(build.sources, @sources, build.toolchain)
+
+  @spec make(build()) :: :ok | :error
+  defp make(build) do
+    script = ~s(make -s -j#{System.schedulers_online()} BUILD=build all && cp build/beamgate "$0")
+    options = [into: IO.stream(:stdio, :line), stderr_to_stdout: true] ++ make_options(build.folder)
+    {_, status} = locked(["/bin/sh", "-c", script, build.copy], options)
+    if status == 0, do: :ok, else: :error
   end
 
   @spec install(Path.t(), Path.t()) :: :ok
@@ -78,7 +124,7 @@ defmodule Beamgate.Build do
   defp make_options(folder) do
     ldflags = Platform.strip_flags() <> System.get_env("LDFLAGS", "")
     env = [{"CFLAGS", System.get_env("CFLAGS", "-O2")}, {"LDFLAGS", ldflags}]
-    [cd: folder, env: env, stderr_to_stdout: true]
+    [cd: folder, env: env]
   end
 
   @spec check_system() :: :ok | {:error, String.t()}
@@ -97,10 +143,10 @@ defmodule Beamgate.Build do
     end)
   end
 
-  @spec check_libraries(Path.t()) :: :ok | {:error, String.t()}
-  defp check_libraries(folder) do
-    case System.cmd("make", ["-s", "BUILD=build", "requirements"], make_options(folder)) do
-      {_, 0} -> :ok
+  @spec toolchain(Path.t()) :: {:ok, String.t()} | {:error, String.t()}
+  defp toolchain(folder) do
+    case locked(["/bin/sh", "-c", @print_toolchain], make_options(folder)) do
+      {toolchain, 0} -> {:ok, toolchain}
       {output, _} -> {:error, String.replace(output, ~r/^make.*\n/m, "")}
     end
   end

@@ -60,7 +60,8 @@ function copyForMac(name) {
 
 it("on macOS runs all other tests after a failed build, and the gateway's only when the project asks", async () => {
   const onMac = copyForMac("mac");
-  write(onMac, "vendor/beamgate/Makefile", "VERSION := 0.0.0\nrequirements:\nall:\n\tfalse\n");
+  const makefile = "VERSION := 0.0.0\nbuild/toolchain:\n\tmkdir build && touch $@\nall:\n\tfalse\n";
+  write(onMac, "vendor/beamgate/Makefile", makefile);
   fs.rmSync(path.join(onMac, "test"), { recursive: true });
   write(onMac, "test/test_helper.exs", `ExUnit.start()\n${START}\n`);
   write(onMac, "test/start_test.exs", `defmodule GatewayTest do

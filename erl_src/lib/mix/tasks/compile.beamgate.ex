@@ -1,15 +1,29 @@
 defmodule Mix.Tasks.Compile.Beamgate do
   @moduledoc """
-  Takes the gateway's program from the Hex package. If no prebuilt program runs here, or the dependency comes
-  from git, it builds the program with make, against the Erlang on the PATH.
+  Provides the gateway's program when Mix compiles this dependency. You do not need to run this task yourself.
 
-  make honours `CC`, `CFLAGS` and `LDFLAGS`. It builds everything again when they, the compiler or the libraries have
-  changed. All Mix environments share one build, in `_build/beamgate`.
+  The Hex package has prebuilt programs. If none of them runs on your machine, or the dependency comes from git, the
+  task builds the program with make, against the Erlang on the PATH. That takes minutes, and needs
+  [some C libraries](install.md#from-source).
 
-  If `BEAMGATE_PROGRAM` names a ready program, by its path or a name on the PATH, nothing is built.
+  If a tool or library is missing, you get one warning, and your application still compiles. `mix beamgate` and
+  `mix release` then fail. On macOS, the same holds for any failure of the build.
 
-  If a tool or library for the build is missing, you get one warning, and your application still compiles.
-  `mix beamgate` and `mix release` then fail. On macOS, the same holds for any failure of the build.
+  ## The cache
+
+  All Mix environments share one build, in `_build/beamgate`. The program is also kept in `~/.cache/beamgate`, so your
+  editor, another worktree or a new `_build` does not compile it again. Other sources, flags, libraries or another
+  compiler get a build of their own. You can delete that folder at any time.
+
+  ## Environment variables
+
+    * `BEAMGATE_PROGRAM` - a ready program, by its path or by a name on the PATH. Nothing is built.
+    * `CC`, `CFLAGS`, `LDFLAGS` - the compiler and its flags. The defaults are `gcc` and `-O2`.
+    * `XDG_CACHE_HOME` - the folder to use in place of `~/.cache`.
+
+  ## Options
+
+    * `--force` - deletes the build and the cached programs first.
   """
   use Mix.Task.Compiler
 
@@ -50,7 +64,10 @@ defmodule Mix.Tasks.Compile.Beamgate do
   @impl true
   @spec run([String.t()]) :: {:ok, []}
   def run(args) do
-    if "--force" in args, do: clean()
+    if "--force" in args do
+      clean()
+      Build.Cache.clear()
+    end
 
     with nil <- named_program(), {:error, lacking} <- provide(File.cwd!(), Mix.Project.app_path(), &warn_once/1) do
       warn_once(lacking <> "\nThe application is compiled without the gateway.")
