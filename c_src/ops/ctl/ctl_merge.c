@@ -67,10 +67,24 @@ void ctl_merge_row(const struct ctl_command *command, json_t *rows, json_t *row)
     json_decref(cells);
 }
 
+/* Returns the column by which `top --by` sorts, or NULL. ctl_top.c has the same orders for one worker's rows. */
+static const char *ranking_column(struct slice by)
+{
+    static const struct {
+        const char *order, *column;
+    } columns[] = {{"time", "time_ms"}, {"requests", "requests"}, {"errors", "errors"}};
+    for (size_t i = 0; i < ARRAY_SIZE(columns); i++)
+        if (!by.ptr || slice_is(by, columns[i].order))
+            return columns[i].column;
+    return NULL;
+}
+
 json_t *ctl_merge_list(const struct ctl_command *command, json_t *rows, struct slice by)
 {
-    const char *order = slice_is(by, "requests") ? "requests" : slice_is(by, "errors") ? "errors" : "time_ms", *key;
+    const char *order = ranking_column(by), *key;
     bool is_ranking = strcmp(command->name, "top") == 0;
+    if (is_ranking && !order)
+        return NULL;
     json_t *list = json_array(), *row;
     json_object_foreach(rows, key, row)
     {

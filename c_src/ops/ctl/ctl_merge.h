@@ -8,7 +8,8 @@
 
 /* Adds a row to rows, an object from keys to rows. The row may be changed and kept. */
 void ctl_merge_row(const struct ctl_command *command, json_t *rows, json_t *row);
-/* Returns a new array of these rows. For `top` it is sorted by the order of --by. */
+/* Returns a new array of these rows. For `top` it is sorted by the order of --by, which may be absent. Returns NULL if
+ * that order is unknown, or without memory. */
 json_t *ctl_merge_list(const struct ctl_command *command, json_t *rows, struct slice by);
 /* Adds a value to *all, which is NULL at first and the caller's to release. The value may be changed and kept. */
 void ctl_merge_value(const struct ctl_command *command, json_t **all, json_t *value);

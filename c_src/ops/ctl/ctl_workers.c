@@ -216,6 +216,10 @@ static void finish(struct ctl_fanout *f)
 {
     struct ctl_job *job = f->job;
     json_t *rows = ctl_merge_list(f->job->command, f->rows, ctl_request_option(&job->request, "by")), *row;
+    if (!rows) {
+        ctl_end(job, "the workers' rows cannot be sorted in this order");
+        return;
+    }
     size_t i;
     json_array_foreach(rows, i, row) put_line(&job->later, "row", row);
     json_decref(rows);

@@ -57,6 +57,14 @@ static void top_ranks_the_sums(void **state)
                   "[" TOP("b", "4", "200", "500") "," TOP("a", "3", "10", "50") "]");
 }
 
+static void top_refuses_an_order_that_it_does_not_know(void **state)
+{
+    (void)state;
+    json_t *rows = json_object();
+    assert_null(ctl_merge_list(ctl_find(SLICE_LIT("top")), rows, SLICE_LIT("size")));
+    json_decref(rows);
+}
+
 static void a_gauge_has_one_rule_under_both_its_names(void **state)
 {
     (void)state;
@@ -89,6 +97,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_node_is_down_if_one_worker_lacks_it),
         cmocka_unit_test(top_ranks_the_sums),
+        cmocka_unit_test(top_refuses_an_order_that_it_does_not_know),
         cmocka_unit_test(a_gauge_has_one_rule_under_both_its_names),
         cmocka_unit_test(health_is_that_of_the_worst_worker),
         cmocka_unit_test(stats_add_what_is_not_a_copy),
