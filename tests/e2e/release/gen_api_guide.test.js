@@ -40,12 +40,15 @@ for (const [kind, named] of Object.entries(NAMES))
     t.after(() => run.stop());
     const command = (text) => start(run, named(block(PAGE, "sh", text)), { env });
     write(run.dir, "mix.exs", PROJECT);
+    write(run.dir, "config/config.exs", block(PAGE, "elixir", "client_mode"));
     write(run.dir, "lib/supporter.ex", SUPPORTER);
     write(run.dir, "beamgate.yml", fill(named(block(PAGE, "yaml")), { 4000: port }));
     write(run.dir, "call.mjs", fill(block(PAGE, "js"), { 4000: port }));
     fs.symlinkSync(path.join(ROOT, "node_modules"), path.join(run.dir, "node_modules"));
 
-    await command("-S mix").waitLine(/Interactive Elixir/);
+    const service = command("-S mix");
+    await service.waitLine(/Interactive Elixir/);
+    await type(service, "Application.get_all_env(:phoenix_gen_api)", /client_mode: true/);
     const gateway = command("beamgate.yml");
     await gateway.waitLine(/msg="ready"/);
     assert.match(gateway.log(), /functions pulled/);
