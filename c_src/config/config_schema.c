@@ -419,10 +419,14 @@ const char *config_release_default(const struct option *o, unsigned rank)
     return value;
 }
 
+bool config_has_defaults_of(const struct server_config *c, const char *release)
+{
+    return config_release_rank(c->defaults) >= config_release_rank(release);
+}
+
 uint32_t config_http2_idle_ms(const struct server_config *c)
 {
-    bool follows_keep_alive =
-        !c->listen.http2_idle_ms && config_release_rank(c->defaults) >= config_release_rank("0.9");
+    bool follows_keep_alive = !c->listen.http2_idle_ms && config_has_defaults_of(c, "0.9");
     return follows_keep_alive ? c->listen.keep_alive_ms : c->listen.http2_idle_ms;
 }
 

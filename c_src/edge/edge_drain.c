@@ -2,6 +2,7 @@
  * edge_drain.c: closes the clients in batches when the gateway stops or is cut off.
  *
  * An upgrade waits until all connections are gone. A stop has closed its ports, so only work holds it (P-4240).
+ * Under `beamgate run`, the application's WebSockets outlast the drain, which waits only for their calls (P-7211).
  */
 #include "edge_internal.h"
 
@@ -9,9 +10,8 @@
 
 enum {
     LOOK_US = 50000,
-    GATHERING_LOOK_US = 10000, /* The application's signal must follow the close before the clients are back. */
-    IDLE_US = 850000,          /* with the looks before and after it, a stop ends within a second of its last work */
-    LAST_POLL_US = 600000,     /* for polling clients to fetch their notice, and send what has crossed it */
+    IDLE_US = 850000,      /* with the looks before and after it, a stop ends within a second of its last work */
+    LAST_POLL_US = 600000, /* for polling clients to fetch their notice, and send what has crossed it */
     PROGRESS_BYTES = 1024
 };
 
@@ -45,9 +45,9 @@ static bool has_work(const struct transport *t)
     return handover_has_work(t->socket);
 }
 
-static bool is_gathered(const struct transport *t)
+static bool is_left_to_endpoint(const struct transport *t)
 {
-    return t->state == TRANSPORT_OPEN && handover_is_gathered(t->socket);
+    return t->state == TRANSPORT_OPEN && handover_is_left_to_endpoint(t->socket);
 }
 
 static bool is_blocked(const struct transport *t)
@@ -67,9 +67,9 @@ static struct stop_work work_of_sockets(const struct edge *ed)
     if (work.runs)
         return work;
     list_each (t, const struct transport, all, &ed->transports.all) {
-        /* A gathered socket gets broadcasts for as long as it is open, so it might never seem to have read all. */
-        bool is_caught_up = is_gathered(t) && !is_blocked(t);
-        if (t->ops->add_work && !is_caught_up)
+        /* Such a socket gets broadcasts for as long as it is open, so it might never seem to have read all. */
+        bool is_done = is_left_to_endpoint(t) && !has_work(t);
+        if (t->ops->add_work && !is_done)
             t->ops->add_work(t, &work);
     }
     /* A client that has fetched its notice is alive. But the ports are closed, so it needs a kept connection. */
@@ -115,19 +115,13 @@ static void dismiss_clients(struct edge *ed, bool have_stalled)
     guests_end_polls(ed);
 }
 
-static bool are_all_finished(const struct edge *ed)
+/* No client then has a notice to read, so the stop need not be idle for a while. */
+static bool has_only_sockets_left_to_endpoint(const struct edge *ed)
 {
     list_each (t, const struct transport, all, &ed->transports.all)
-        if (t->state != TRANSPORT_OPEN || !handover_is_finished(t->socket))
+        if (!is_left_to_endpoint(t))
             return false;
-    return true;
-}
-
-/* Tells the other workers whether this one is ready to close its gathered sockets, and returns whether all are. */
-static bool meet_workers(struct stop_watch *w, bool is_ready)
-{
-    w->gathering = is_ready ? GATHERING_READY : GATHERING_BUSY;
-    return is_ready && !(w->others_are_busy && w->others_are_busy(w->ctx));
+    return ed->transports.count > 0;
 }
 
 /* Returns whether the stop is over. The clients' last messages leave between the last two looks. */
@@ -148,10 +142,8 @@ static bool watch_stop(struct edge *ed)
     uint64_t stall_us = requests.awaits_client ? w->http_stall_us : w->stall_us;
     bool has_stalled = watch_for(ed, !goes_on, &w->stalled_since_us, stall_us);
     bool has_no_work = !goes_on && !awaits_client;
-    bool is_over = watch_for(ed, has_no_work, &w->idle_since_us, IDLE_US) || has_stalled;
-    if (any_open(ed, is_gathered))
-        is_over = meet_workers(w, is_over || (has_no_work && are_all_finished(ed)));
-    if (is_over)
+    bool has_been_idle = watch_for(ed, has_no_work, &w->idle_since_us, IDLE_US);
+    if (has_been_idle || has_stalled || (has_no_work && has_only_sockets_left_to_endpoint(ed)))
         dismiss_clients(ed, awaits_client);
     return false;
 }
@@ -172,13 +164,7 @@ static void on_drain(struct timer *t)
         ed->drain_done(ed->drain_ctx);
         return;
     }
-    uint64_t look_us = ed->stop.gathering == GATHERING_OFF ? LOOK_US : GATHERING_LOOK_US;
-    timer_arm_in(ed->o.timers, t, has_next_batch ? (uint64_t)ed->drain_interval_ms * 1000 : look_us);
-}
-
-uint32_t edge_busy_connections(const struct edge *ed)
-{
-    return ed->stop.gathering == GATHERING_READY || ed->stop.has_dismissed ? 0 : edge_connections(ed);
+    timer_arm_in(ed->o.timers, t, has_next_batch ? (uint64_t)ed->drain_interval_ms * 1000 : LOOK_US);
 }
 
 bool edge_drain_is_paced(const struct edge *ed)
@@ -230,20 +216,33 @@ void edge_begin_stop(struct edge *ed, const struct edge_stop *stop)
     ed->drain_patience_ms = 0;
     ed->stop.stall_us = (uint64_t)stop->stall_ms * 1000;
     ed->stop.http_stall_us = (uint64_t)stop->http_stall_ms * 1000;
-    const bool gathers = stop->channels == CHANNELS_CLOSE_TOGETHER;
-    ed->stop.gathering = gathers ? GATHERING_BUSY : GATHERING_OFF;
-    ed->stop.others_are_busy = stop->others_are_busy;
-    ed->stop.ctx = stop->ctx;
     ed->phoenix.stop = (struct handover_stop){.serve_streams_until_us = now_us + timeout_us / 2,
                                               .end_streams_us = now_us + (uint64_t)stop->stream_timeout_ms * 1000,
                                               .reply_patience_us = timeout_us / 8,
-                                              .gather_until_us = gathers ? now_us + timeout_us / 4 * 3 : 0,
-                                              .notifies_idle = stop->channels != CHANNELS_CLOSE_AT_ONCE};
+                                              .notifies_idle = stop->notifies_idle};
 }
 
 uint32_t edge_drain_rest(struct edge *ed)
 {
-    return transports_close_all(&ed->transports, CLOSE_RESTART, NULL);
+    return transports_close_all(&ed->transports, CLOSE_RESTART, handover_is_left_to_endpoint);
+}
+
+bool edge_has_sockets_left_to_endpoint(const struct edge *ed)
+{
+    return any_open(ed, is_left_to_endpoint);
+}
+
+/* The endpoint would wait for the page of a client that has stalled. */
+void edge_leave_to_endpoint(struct edge *ed)
+{
+    timer_disarm(ed->o.timers, &ed->drain);
+    (void)edge_drain_rest(ed);
+    http_server_end_all(ed->http);
+}
+
+void edge_close_sockets(struct edge *ed)
+{
+    (void)transports_close_all(&ed->transports, CLOSE_RESTART, NULL);
 }
 
 uint32_t edge_clients_keeping_order(const struct edge *ed)

@@ -21,25 +21,15 @@ struct guests {
     struct timer resume;
 };
 
-/* How far a stop is with the sockets that it closes together (P-7211). */
-enum gathering {
-    GATHERING_OFF,
-    GATHERING_BUSY, /* this process still waits for something */
-    GATHERING_READY /* it waits only for other workers */
-};
-
 /* How long a stop has been without work (P-4240). Only edge_drain.c uses it. A time is 0 while that does not hold. */
 struct stop_watch {
-    uint64_t stall_us;                        /* edge_stop.stall_ms */
-    uint64_t http_stall_us;                   /* edge_stop.http_stall_ms */
-    uint64_t transferred;                     /* stop_work.transferred at the last progress */
-    uint64_t stalled_since_us;                /* nothing runs, and no client makes progress */
-    uint64_t idle_since_us;                   /* there is no work */
-    uint64_t sockets_idle_since_us;           /* no socket has work or unread output */
-    bool (*others_are_busy)(const void *ctx); /* as in edge_stop */
-    const void *ctx;
-    enum gathering gathering;
-    bool has_dismissed; /* whether the remaining clients have been closed */
+    uint64_t stall_us;              /* edge_stop.stall_ms */
+    uint64_t http_stall_us;         /* edge_stop.http_stall_ms */
+    uint64_t transferred;           /* stop_work.transferred at the last progress */
+    uint64_t stalled_since_us;      /* nothing runs, and no client makes progress */
+    uint64_t idle_since_us;         /* there is no work */
+    uint64_t sockets_idle_since_us; /* no socket has work or unread output */
+    bool has_dismissed;             /* whether the remaining clients have been closed, or left to their endpoint */
 };
 
 struct edge {

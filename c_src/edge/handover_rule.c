@@ -9,7 +9,6 @@
 #define LOOK_MIN_US UINT64_C(20000)
 #define LOOK_MAX_US UINT64_C(500000)
 #define NOTICE_US UINT64_C(3000000)
-#define GATHER_US UINT64_C(6200000) /* phoenix.js buffers a push for 10 s, and must also connect and join in them */
 #define STOP_PATIENCE_US UINT64_C(3000000)
 
 static uint64_t at_most(uint64_t value, uint64_t bound)
@@ -48,12 +47,6 @@ static uint64_t unsent_calls_end_us(const struct handover_times *t)
     return patience_end_us(t) + t->patience_us;
 }
 
-/* A client waits for the others' streams and replies. But it buffers its pushes, so a long request must not keep it. */
-static uint64_t gather_end_us(const struct handover_facts *f)
-{
-    return at_most(f->times.begun_us + GATHER_US, f->stop.gather_until_us);
-}
-
 /* A client with a long request is looked at less and less often. */
 static uint64_t next_look_us(const struct handover_facts *f)
 {
@@ -67,25 +60,17 @@ static bool buffers_pushes(const struct handover_facts *f)
     return f->has_application_channels && !f->polls;
 }
 
-/* Under `beamgate run` the application saves its state after the last close, so no client should leave much earlier. */
-static bool leaves_with_others(const struct handover_facts *f)
+/* A client that has its times has begun to leave, in an upgrade or because its token has expired. One that polls needs
+ * the ports, which the stop closes. */
+bool handover_leaves_to_endpoint(const struct handover_facts *f)
 {
-    bool may_share_state = f->has_application_channels || f->has_live_views;
-    bool has_own_time = f->polls || f->has_drainer_batches || f->has_expired;
-    return f->now_us < f->stop.gather_until_us && may_share_state && !has_own_time;
-}
-
-/* LiveViews get no notice, and are served while they wait for the others. Their further events must not hold the stop.
- */
-static bool stays_without_notice(const struct handover_facts *f)
-{
-    return leaves_with_others(f) && !f->has_application_channels && !f->has_channels;
+    bool only_calls = f->has_channels && !f->has_application_channels && !f->has_live_views;
+    bool has_times = f->times.patience_us != 0;
+    return f->ends_with_endpoint && !only_calls && !has_times && !f->polls;
 }
 
 static bool awaits_application(const struct handover_facts *f)
 {
-    if (handover_is_announced(f->state) && stays_without_notice(f))
-        return false;
     bool is_told = handover_is_announced(f->state) || f->is_application_told;
     return f->awaits_reply && f->now_us < (is_told ? last_replies_end_us(&f->times) : patience_end_us(&f->times));
 }
@@ -108,13 +93,9 @@ static bool is_busy(const struct handover_facts *f)
 
 bool handover_is_work(const struct handover_facts *f)
 {
+    if (handover_leaves_to_endpoint(f))
+        return is_busy(f);
     return !handover_is_announced(f->state) || f->awaits_answer || awaits_application(f);
-}
-
-bool handover_awaits_others(const struct handover_facts *f)
-{
-    bool is_done = !handover_is_work(f) && f->now_us >= f->times.notice_end_us;
-    return is_done && leaves_with_others(f) && f->now_us < gather_end_us(f);
 }
 
 /* --- a client that has its times ---------------------------------------------------------------------------------- */
@@ -158,13 +139,8 @@ static void decide_by_times(const struct handover_facts *f, struct handover_step
         step->action = HANDOVER_GIVE_UP;
     } else if (f->awaits_answer || awaits_none_calls(f) || awaits_application(f)) {
         keep_waiting(f, step);
-    } else if (handover_awaits_others(f)) {
-        step->until_us = gather_end_us(f);
     } else if (handover_is_announced(f->state)) {
         step->action = HANDOVER_CLOSE;
-    } else if (stays_without_notice(f)) {
-        advance(step, HANDOVER_CLOSING);
-        step->until_us = gather_end_us(f);
     } else {
         advance(step, handover_refuses(step->state) ? HANDOVER_CLOSING : HANDOVER_ANNOUNCED);
         step->action = HANDOVER_ANNOUNCE;
@@ -179,10 +155,11 @@ static bool streams_are_over(const struct handover_facts *f)
     return f->has_stream && f->now_us >= f->stop.end_streams_us;
 }
 
-/* Refusals hasten neither a stream's end nor an application's reply, so such clients are served for a while. */
+/* Refusals hasten neither a stream's end nor an application's reply, so such clients are served for a while. So is
+ * one that is left to its endpoint, which cannot take its calls to another gateway yet. */
 static bool is_served_in_stop(const struct handover_facts *f)
 {
-    if (f->has_stream)
+    if (f->has_stream || handover_leaves_to_endpoint(f))
         return f->now_us < f->stop.serve_streams_until_us && !streams_are_over(f);
     return f->has_application;
 }
@@ -203,7 +180,7 @@ static void decide_without_times(const struct handover_facts *f, struct handover
     bool must_fetch_notice = f->polls && f->has_channels && !is_busy(f);
     if (keeps_stream)
         return;
-    if (may_await_reply || may_be_pushing || leaves_with_others(f)) {
+    if (may_await_reply || may_be_pushing) {
         begin(f, f->stop.reply_patience_us, step);
         return;
     }
@@ -221,6 +198,8 @@ static void decide_in_stop(const struct handover_facts *f, struct handover_step 
     if (!is_served_in_stop(f))
         refuse_requests(step);
     step->ends_streams = step->ends_streams || streams_are_over(f);
+    if (handover_leaves_to_endpoint(f))
+        return;
     if (f->times.patience_us == 0)
         decide_without_times(f, step);
     else if (needs_no_wait)

@@ -23,6 +23,7 @@ struct hosted {
     struct outcome_walk walk; /* over the topics */
     struct buf text, names;   /* scratch space */
     bool applications_stop;   /* see hosted_announce_stop() */
+    const char *closing_node; /* as given there, or NULL */
 };
 
 enum { TOPIC_PATTERNS_MAX = 16, TOPIC_PATTERN_BYTES = 40 };
@@ -34,6 +35,7 @@ struct drain_pace {
     uint64_t begun_us;
     uint64_t channels; /* those that were there at the beginning */
     uint64_t left;     /* those that have had their turn */
+    bool is_slow;      /* whether the pauses that the `drainer` asks for add up to a second (H-7206) */
 };
 
 /* A socket path of an application. It stays, whatever nodes come and go. */
@@ -74,6 +76,7 @@ struct app {
     bool described;      /* whether a node has told its paths */
     bool has_pubsub;
     bool warned_of_path;       /* whether the log has named strip_url_path */
+    uint64_t warned_order;     /* hash of the children after the endpoint that the log has named last */
     bool delays;               /* whether the edge holds requests until a node is ready */
     uint64_t grace_until_us;   /* end of the wait for a successor of the node that was lost last */
     char *joined[PUBSUBS_MAX]; /* PubSubs that the gateway has joined; a deploy may rename one */

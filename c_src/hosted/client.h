@@ -53,6 +53,9 @@ static inline bool client_has_socket(const struct hosted_client *c)
     return move_has_socket((enum move_state)c->state);
 }
 
+/* Tells whether the client's socket is on the node that stops after this gateway's drain, and closes it (P-7211). */
+bool client_is_on_closing_node(const struct hosted_client *c);
+
 /* Returns a client on no node, or NULL without memory. */
 struct hosted_client *client_new(struct hosted_path *host, uint64_t address) MUST_CHECK;
 /* Implement guest_ops.begin, .end, .show and .state. */

@@ -44,10 +44,18 @@ static void tell_gone(const struct hosted_client *c)
     (void)node_commit(c->node); /* If that fails the link is closed, which ends the process too. */
 }
 
-void hosted_announce_stop(struct hosted *h)
+void hosted_announce_stop(struct hosted *h, const char *closing_node)
 {
-    if (h)
-        h->applications_stop = true;
+    if (!h)
+        return;
+    h->applications_stop = true;
+    h->closing_node = closing_node;
+}
+
+bool client_is_on_closing_node(const struct hosted_client *c)
+{
+    const char *name = client_part(c)->closing_node;
+    return name && c->node && client_has_socket(c) && strcmp(c->node->at.name, name) == 0;
 }
 
 void client_leave_node(struct hosted_client *c)

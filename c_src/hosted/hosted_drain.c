@@ -1,8 +1,12 @@
 /*
  * hosted_drain.c: lets the clients of a socket leave at the pace of its `drainer` (P-083). The gateway closes them
  * before Phoenix's drainer runs, and all of them mount again elsewhere. Like Phoenix, it counts channels.
+ *
+ * Under `beamgate run`, only the clients of a slow drainer leave like this. Phoenix closes the others (P-7211).
  */
 #include "topics.h"
+
+enum { SLOW_DRAINER_US = 1000000 }; /* SLOW_MS of beamgate_host_drainers.erl */
 
 /* Nothing is known of the channels of some clients. */
 static uint32_t channels_of(const struct hosted_client *c)
@@ -46,6 +50,7 @@ static void fit_into_window(struct hosted_path *host, const struct hosted_drain 
 {
     struct drain_pace *pace = &host->drain;
     uint64_t pauses = (pace->channels - 1) / pace->batch, window_us = (uint64_t)drain->window_ms * 1000;
+    pace->is_slow = pauses * pace->interval_us >= SLOW_DRAINER_US;
     if (pauses == 0 || pace->interval_us <= window_us / pauses)
         return;
     double needed_ms = (double)pauses * (double)pace->interval_us / (double)window_us * drain->timeout_ms;
@@ -78,15 +83,12 @@ static bool is_upload(const struct hosted_channel *ch)
 
 struct guest_channels drain_channels_of(const struct hosted_client *c)
 {
-    const struct drain_pace *pace = &c->x.host->drain;
-    struct guest_channels all = {.leave_in_batches = pace->interval_us > 0 && pace->channels > pace->batch};
+    struct guest_channels all = {.end_with_endpoint = client_is_on_closing_node(c) && !c->x.host->drain.is_slow};
     for (const struct hosted_channel *ch = c->channels; ch; ch = ch->next) {
-        if (channel_is_live_view(ch) || is_upload(ch)) {
+        if (channel_is_live_view(ch) || is_upload(ch))
             all.has_live_views = true;
-        } else {
+        else
             all.has_others = true;
-            all.has_unanswered = all.has_unanswered || ch->push_ref != 0;
-        }
     }
     return all;
 }

@@ -33,6 +33,39 @@ static bool says(struct slice map, const char *key, const char *atom)
     return slice_is(item_text(map, key), atom);
 }
 
+static bool serves_channels(const struct node_description *l)
+{
+    for (uint32_t i = 0; i < l->sockets_count; i++)
+        if (l->sockets[i].host && says(l->sockets[i].term, "has_channels", "true"))
+            return true;
+    return false;
+}
+
+/* An endpoint waits only for clients of channels that are moved. */
+struct slice node_later_children(const struct app_node *n)
+{
+    const bool moves_clients = n->app->h->o.holds_endpoints && strcmp(n->app->set->on_node_loss, "close") != 0;
+    if (!moves_clients || !n->learnt || !serves_channels(n->learnt))
+        return SLICE_NONE;
+    struct slice names = item_text(n->learnt->term, "later_children");
+    return names.len ? names : SLICE_NONE;
+}
+
+/* Each node of the application has the same children, also after a deploy, so the log names them once. */
+static void warn_of_order(const struct app_node *n)
+{
+    struct app *app = n->app;
+    struct slice names = node_later_children(n);
+    const uint64_t hash = hash_bytes(names.ptr, names.len);
+    if (!names.len || !app->h->o.warns_of_order || app->warned_order == hash)
+        return;
+    app->warned_order = hash;
+    log_warning("hosted", "children that follow the endpoint stop while it still serves clients in a deploy",
+                "node=%s children=%s hint=\"%s\"", n->at.name, log_long_text(names),
+                "casts and messages to them are then lost without an error; list the endpoint last, or set "
+                "drain.node_channel_timeout_ms: 0");
+}
+
 /* Leaves *r at the first element of the list under that key, and returns how many there are. */
 static uint32_t open_list(struct slice map, const char *key, struct term_reader *r)
 {
@@ -155,6 +188,7 @@ static const char *take_description(struct app_node *n, struct slice map)
     take_base(n, item_text(map, "url_path"));
     join_pubsub(n->app, item_text(map, "pubsub"));
     warn(n, l);
+    warn_of_order(n);
     return NULL;
 }
 

@@ -71,6 +71,8 @@ static bool has_live_view(const struct hosted_client *c)
 static bool may_stay(const struct hosted_client *c)
 {
     const char *policy = c->x.host->app->set->on_node_loss;
+    if (client_is_on_closing_node(c)) /* This gateway ends with that node. */
+        return false;
     if (!c->request || c->opaque || c->serializer == SERIALIZER_OWN || strcmp(policy, "close") == 0)
         return false;
     return c->quick || strcmp(policy, "keep") == 0 || !has_live_view(c);
@@ -196,9 +198,7 @@ static void queue_lost(struct hosted_client *c, bool was_parting)
 /* was_parting is false if Phoenix has ended the client's socket unasked. */
 static bool must_await_shutdown(const struct node_stop *stop, const struct hosted_path *host, bool was_parting)
 {
-    const struct turn_queue *q = stop_find_queue(stop, host);
-    const bool keeps_drainer_pace = q && !move_batches_take_all(&q->batches);
-    return timer_armed(&stop->shutdown) && (was_parting || (app_has_successor(host) && !keeps_drainer_pace));
+    return timer_armed(&stop->shutdown) && (was_parting || app_has_successor(host));
 }
 
 /* A client that has had no turn gets one now if the backlog has room, so that it sends nothing more in vain. */

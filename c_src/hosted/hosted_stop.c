@@ -2,8 +2,8 @@
  * hosted_stop.c: gives the clients of a stopping node their turns, and tells whether the node must wait for them.
  * Without overlap, it also keeps them from the next node until the old application has ended (H-7200, H-5300).
  *
- * Each socket has a queue, so that the pace of its `drainer` holds up no other. All share the application's
- * rejoin_rate.
+ * Each socket has a queue, so that with overlap the pace of its `drainer` holds up no other. All share the
+ * application's rejoin_rate.
  */
 #include "move.h"
 
@@ -23,12 +23,13 @@ static struct hosted_client *first_of(const struct list *clients)
 
 /* ---- queues ---- */
 
+/* Without overlap, the node has run its slow drainers before it asks (H-7206). */
 static struct move_batches batches_of(const struct node_stop *stop, const struct hosted_path *host)
 {
     const struct node_socket *socket = node_socket(stop->node, host);
     struct drain_pace pace = {0};
     struct slice drainer;
-    if (!socket || !drain_find_drainer(socket, &drainer))
+    if (!stop->overlaps || !socket || !drain_find_drainer(socket, &drainer))
         return (struct move_batches){0};
     uint32_t gateways = item_number(drainer, "gateways", 1);
     drain_set_pace(&pace, drainer, gateways ? gateways : 1);
@@ -41,7 +42,9 @@ static struct move_batches batches_of(const struct node_stop *stop, const struct
 /* Returns NULL without memory. */
 static struct turn_queue *queue_of(struct node_stop *stop, struct hosted_path *host)
 {
-    struct turn_queue *q = stop_find_queue(stop, host);
+    struct turn_queue *q = stop->queues;
+    while (q && q->host != host)
+        q = q->next;
     if (q)
         return q;
     q = malloc(sizeof(*q));
@@ -65,21 +68,11 @@ static void queue_arrived(struct node_stop *stop)
     }
 }
 
-/* Clients that wait for the application's end go on together, so only Phoenix can keep a drainer's batches. Those
- * batches delay the application's end, so the clients of its other sockets would join elsewhere too early. */
-static bool is_left_to_drainers(const struct node_stop *stop)
-{
-    for (const struct turn_queue *q = stop->queues; q && !stop->overlaps; q = q->next)
-        if (!move_batches_take_all(&q->batches))
-            return true;
-    return false;
-}
-
 static enum move_turns turns_of(const struct node_stop *stop, const struct turn_queue *q)
 {
     uint64_t now_us = timers_of(stop)->now_us;
     bool is_time_over = now_us >= stop->turns_end_us || !move_batches_remain(&q->batches, now_us, stop->turns_end_us);
-    return move_turns(app_has_successor(q->host), is_time_over || is_left_to_drainers(stop));
+    return move_turns(app_has_successor(q->host), is_time_over);
 }
 
 /* ---- turns ---- */
@@ -130,9 +123,6 @@ static uint64_t count_queued(const struct node_stop *stop)
 
 static const char *hint_for_unwarned(const struct node_stop *stop)
 {
-    if (is_left_to_drainers(stop))
-        return "a socket's drainer has several batches; raise its batch_size and let applications[].rejoin_rate set "
-               "the pace, or set drain.node_overlap: true if your processes keep no state";
     if (stop->has_paused)
         return "stop a node only when its successor is ready";
     return "raise applications[].rejoin_rate to a third of a node's clients, or set drain.node_overlap: true if your "
@@ -142,7 +132,7 @@ static const char *hint_for_unwarned(const struct node_stop *stop)
 /* A client that has merely joined after the others' turns is not worth a warning. */
 static void warn_of_unwarned(struct node_stop *stop, const struct turn_queue *q)
 {
-    if (pace_allows_turn(stop) && !is_left_to_drainers(stop) && !stop->has_paused)
+    if (pace_allows_turn(stop) && !stop->has_paused)
         return;
     stop->has_warned = true;
     log_warning("hosted", "some clients of a stopping node cannot be warned in advance, and may lose pushes",
@@ -179,8 +169,7 @@ static void warn_of_missed(struct node_stop *stop, const struct turn_queue *q)
 /* Returns how many clients have missed their turn. */
 static uint32_t end_turns(struct node_stop *stop, struct turn_queue *q)
 {
-    const bool is_left_to_phoenix = !move_batches_take_all(&q->batches) || is_left_to_drainers(stop);
-    enum move_turn turn = is_left_to_phoenix ? TURN_NONE : TURN_MISSED;
+    enum move_turn turn = move_batches_take_all(&q->batches) ? TURN_MISSED : TURN_NONE;
     uint32_t missed = 0;
     if (list_empty(&q->clients) || turns_of(stop, q) != TURNS_OVER)
         return 0;
@@ -288,8 +277,6 @@ static void stop_begin(struct app_node *n, const struct hosted_wait *wait)
     list_init(&stop->drained);
     list_init(&stop->lingers);
     set_times(stop, wait);
-    for (struct hosted_path *host = n->app->hosts; host && !stop->overlaps; host = host->next)
-        (void)queue_of(stop, host); /* It counts the drainer's batches, also for a socket that has only LiveViews. */
     list_each (c, struct hosted_client, of_node, &n->clients)
         move_enlist(c);
 }

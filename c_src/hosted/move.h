@@ -64,14 +64,6 @@ struct node_stop {
 
 /* ---- hosted_stop.c ---- */
 
-/* Returns the queue of that socket, or NULL. */
-static inline struct turn_queue *stop_find_queue(const struct node_stop *stop, const struct hosted_path *host)
-{
-    struct turn_queue *q = stop->queues;
-    while (q && q->host != host)
-        q = q->next;
-    return q;
-}
 /* Takes a question of the waiting node. Returns whether it must wait on for clients. */
 bool stop_awaits_clients(struct app_node *n, const struct hosted_wait *wait);
 /* Ends or shortens the wait of the clients in CLIENT_AWAITING_SHUTDOWN. */

@@ -28,6 +28,8 @@ struct node_description {
 const char *learn_take(struct app_node *n, struct slice answer);
 /* Returns the names of the endpoints that have started beside the one that the gateway has chosen by itself. */
 struct slice node_other_endpoints(const struct app_node *n);
+/* Returns the names of the children that its application lists after the endpoint, if they can lose work (H-7207). */
+struct slice node_later_children(const struct app_node *n);
 /* Returns the socket as that node serves it, or NULL. */
 const struct node_socket *node_socket(const struct app_node *n, const struct hosted_path *host);
 

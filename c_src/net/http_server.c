@@ -277,10 +277,8 @@ struct http_server *http_server_new(const struct http_options *o)
     return s;
 }
 
-void http_server_free(struct http_server *s)
+void http_server_end_all(struct http_server *s)
 {
-    if (!s)
-        return;
     s->keep_none = true;
     while (!list_empty(&s->busy))
         end_first(&s->busy);
@@ -288,6 +286,13 @@ void http_server_free(struct http_server *s)
         end_first(&s->idle);
     while (!list_empty(&s->idle_http2))
         end_first(&s->idle_http2);
+}
+
+void http_server_free(struct http_server *s)
+{
+    if (!s)
+        return;
+    http_server_end_all(s);
     slots_fini(&s->handles);
     deferred_fini(&s->compressing);
     deferred_fini(&s->multiplexing);

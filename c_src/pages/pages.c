@@ -166,6 +166,12 @@ void pages_announce_stop(struct pages *all)
             page_node_announce_stop(n);
 }
 
+void pages_give_up(struct pages *all)
+{
+    if (all)
+        page_end_all(all);
+}
+
 void pages_free(struct pages *all)
 {
     if (!all)

@@ -5,6 +5,7 @@
 #include "reload.h"
 
 #include "ops/run/run.h"
+#include "workers/worker.h"
 
 static int start_pages(struct server *s, struct err *e)
 {
@@ -45,6 +46,8 @@ int server_start_applications(struct server *s, struct err *e)
         .applications_count = c->applications_count,
         .round_ms = c->discovery.interval_ms,
         .client_address_header = c->listen.client_address_header,
+        .holds_endpoints = server_holds_endpoints(s) && !run_is_gateway(),
+        .warns_of_order = !s->worker || s->worker->slot == 0,
     };
     if (!c->applications_count)
         return BG_OK;

@@ -193,6 +193,9 @@ struct server {
 /* server.c: tells whether this process can serve; reason says what is missing. */
 bool server_is_ready(void *server, char *reason, size_t size);
 
+/* deploys.c: tells whether a stopping endpoint waits for this gateway's clients (H-7200). */
+bool server_holds_endpoints(const struct server *s);
+
 /* loop.c */
 enum { TIMERS_A_TURN = 1000 };
 void server_start_signals(struct server *s);
@@ -204,6 +207,8 @@ void server_finish(struct server *s, int exit_code);
 bool server_stay(void *server);
 /* Drains without drain.delay_ms, for a worker whose ports stay open (P-085). */
 void server_retire(struct server *s);
+/* Ends without waiting for anything. Sockets that have outlasted the drain still get their close frames. */
+void server_quit(struct server *s);
 
 /* discovery_setup.c: discovery, node.gateways and pubsub.nodes. The start needs s->gateways. */
 int server_start_discovery(struct server *s, struct err *e);

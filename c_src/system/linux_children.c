@@ -39,10 +39,10 @@ int system_signals_open(const sigset_t *taken)
     return signalfd(-1, taken, SFD_NONBLOCK | SFD_CLOEXEC);
 }
 
-void system_signals_wait(int signals, int socket_fd, int wait_ms)
+void system_signals_wait(int signals, int socket_fd, int other_fd, int wait_ms)
 {
-    struct pollfd fds[] = {{signals, POLLIN, 0}, {socket_fd, POLLIN, 0}};
-    (void)poll(fds, 2, wait_ms);
+    struct pollfd fds[] = {{signals, POLLIN, 0}, {socket_fd, POLLIN, 0}, {other_fd, POLLIN, 0}};
+    (void)poll(fds, 3, wait_ms);
 }
 
 bool system_signals_read(int signals, struct taken_signal *taken)

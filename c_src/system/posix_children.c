@@ -102,13 +102,13 @@ static pid_t foreground_group(void)
     return group;
 }
 
-void system_signals_wait(int signals, int socket_fd, int wait_ms)
+void system_signals_wait(int signals, int socket_fd, int other_fd, int wait_ms)
 {
-    struct pollfd fds[] = {{signals, POLLIN, 0}, {socket_fd, POLLIN, 0}};
+    struct pollfd fds[] = {{signals, POLLIN, 0}, {socket_fd, POLLIN, 0}, {other_fd, POLLIN, 0}};
     if (foreground_group() == getpgrp())
         caught.in_foreground_at = time(NULL);
     sigprocmask(SIG_UNBLOCK, &caught.taken, NULL);
-    (void)poll(fds, 2, wait_ms < 0 || wait_ms > LOOK_MS ? LOOK_MS : wait_ms);
+    (void)poll(fds, 3, wait_ms < 0 || wait_ms > LOOK_MS ? LOOK_MS : wait_ms);
     sigprocmask(SIG_BLOCK, &caught.taken, NULL);
 }
 

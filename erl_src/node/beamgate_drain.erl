@@ -10,7 +10,7 @@
 %% of every release uses it, so whichever runs first waits for all gateways (E-2254).
 -module(beamgate_drain).
 
--export([enlist/3, announce/0, stop/1, await_clients/1, on_signal_event/3]).
+-export([enlist/4, announce/0, stop/1, await_clients/1, on_signal_event/3]).
 -export_type([to_gateway/0, to_node/0]).
 
 %% The gateway answers each question at once. During `finish` it still sends calls that no other node can take.
@@ -29,9 +29,11 @@
 -define(SILENT_MS, 2000).
 -define(ENDPOINT_MS, 5000). % MOVE_ENDPOINT_US of move_rule.h
 
--spec enlist(pid(), tag(), TimeoutMs :: pos_integer()) -> ok.
-enlist(Gateway, Tag, TimeoutMs) ->
-    _ = [application:unset_env(?SHARED, node(Pid)) || {Pid, _, _, _} <- entries() -- gateways()],
+%% An entry has no room for HoldsEndpoints, which beamgate_host_owner reads (H-7206).
+-spec enlist(pid(), tag(), TimeoutMs :: pos_integer(), HoldsEndpoints :: boolean()) -> ok.
+enlist(Gateway, Tag, TimeoutMs, HoldsEndpoints) ->
+    _ = [forget(Pid) || {Pid, _, _, _} <- entries() -- gateways()],
+    _ = HoldsEndpoints andalso persistent_term:put({?SHARED, holds_endpoints, Gateway}, true),
     case application:get_env(kernel, shutdown_func, none) of
         {?MODULE, stop} -> ok;
         {_, _} = Other -> install(lists:usort([Other | replaced()]));
@@ -41,6 +43,10 @@ enlist(Gateway, Tag, TimeoutMs) ->
     application:set_env(?SHARED, at_endpoint, ?MODULE),
     application:set_env(?SHARED, node(Gateway), {Gateway, Tag, TimeoutMs, link_to(Gateway)}),
     watch_signals(). % Last, since a wait that has begun blocks erl_signal_server.
+
+forget(Gateway) ->
+    application:unset_env(?SHARED, node(Gateway)),
+    persistent_term:erase({?SHARED, holds_endpoints, Gateway}).
 
 install(Replaced) ->
     application:set_env(?SHARED, replaced, Replaced),

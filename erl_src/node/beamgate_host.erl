@@ -190,8 +190,8 @@ take(_, L) ->
 
 %% The gateway loads its code again when the collector ends, so the collector ends if somebody has removed a module.
 check_code() ->
-    Modules = [?MODULE, beamgate_host_conn, beamgate_host_endpoint, beamgate_host_request, beamgate_host_socket,
-               beamgate_host_owner],
+    Modules = [?MODULE, beamgate_host_conn, beamgate_host_drainers, beamgate_host_endpoint, beamgate_host_request,
+               beamgate_host_socket, beamgate_host_owner],
     lists:all(fun erlang:module_loaded/1, Modules) orelse exit({shutdown, code_removed}).
 
 forget(L) -> add(forget, 0, L#link{known = #{}, known_bytes = 0, newest = undefined}).

@@ -2,7 +2,8 @@
 %%
 %% The owner is a temporary child beside the web server's connections, so the endpoint outlives its sockets (A-075).
 %% The sentinel is an owner without clients. As the endpoint's youngest child, it is the first to be stopped (A-086).
-%% When the node stops, it holds up the endpoint until the gateways have drained their clients' channels (H-7200).
+%% When the node stops, it runs the slow drainers (H-7206), and then holds up the endpoint until the gateways have
+%% drained their clients' channels (H-7200).
 -module(beamgate_host_owner).
 
 -export([first_probe/2, server/3, start_owner/2, dismiss/2, conceal/0]).
@@ -11,6 +12,11 @@
 -include("beamgate_host.hrl").
 
 -define(SHUTDOWN_MS, 15000).
+-define(WAIT_MS, 6000). % more than beamgate_drain's wait for clients
+-define(SHARED, beamgate_drain_14329b06). % beamgate_drain's environment, which has this name in every release
+
+%% A sentinel knows its older siblings, among which are the drainers.
+-type role() :: {owner, Endpoint :: module()} | {sentinel, beamgate_host_drainers:children()}.
 
 %% A supervisor answers neither while it starts its children nor while it stops them.
 -spec first_probe(module(), pid()) -> ready | not_ready.
@@ -32,56 +38,85 @@ server(Endpoint, #server{owner = Owner, sentinel = Sentinel} = Known, Collector)
         {false, _} -> server(Endpoint, none, Collector)
     end;
 server(Endpoint, none, Collector) ->
-    Servers = [Pid || {{Tag, _}, Pid, supervisor, _} <- supervisor:which_children(Endpoint), is_pid(Pid),
+    Children = supervisor:which_children(Endpoint),
+    Servers = [Pid || {{Tag, _}, Pid, supervisor, _} <- Children, is_pid(Pid),
                       lists:member(Tag, [Endpoint, ranch_listener_sup, ranch_embedded_sup])],
-    Owner = add_owner(hd(Servers ++ [Endpoint]), owner, Collector),
-    Sentinel = add_owner(Endpoint, sentinel, Collector),
+    Owner = add_owner(hd(Servers ++ [Endpoint]), {owner, Endpoint}, Collector),
+    Sentinel = add_owner(Endpoint, {sentinel, Children}, Collector),
     Adapter = beamgate_host_conn:adapter(),
     _ = Adapter =:= test andalso application:set_env(plug, validate_header_keys_during_test, false),
     Server = #server{owner = Owner, sentinel = Sentinel, adapter = Adapter},
     Collector ! {server, Endpoint, Server},
     Server.
 
-add_owner(Supervisor, Role, Collector) ->
-    Child = #{id => {?MODULE, {Role, Collector}}, start => {?MODULE, start_owner, [Role, Collector]},
-              restart => temporary, shutdown => ?SHUTDOWN_MS + 1000},
+%% Each drainer that a sentinel runs has a timeout of its own.
+add_owner(Supervisor, {Kind, _} = Role, Collector) ->
+    Shutdown = case Kind of owner -> ?WAIT_MS + ?SHUTDOWN_MS; sentinel -> infinity end,
+    Child = #{id => {?MODULE, {Kind, Collector}}, start => {?MODULE, start_owner, [Role, Collector]},
+              restart => temporary, shutdown => Shutdown},
     case supervisor:start_child(Supervisor, Child) of
         {ok, Pid} -> Pid;
         {error, {already_started, Pid}} -> Pid
     end.
 
 %% Returns once the owner traps exits. Before that, the crash of one client would end the owner and all other clients.
--spec start_owner(owner | sentinel, pid()) -> {ok, pid()} | {error, term()}.
+-spec start_owner(role(), pid()) -> {ok, pid()} | {error, term()}.
 start_owner(Role, Collector) -> proc_lib:start_link(?MODULE, own, [self(), Role, Collector]).
 
--spec own(pid(), owner | sentinel, pid()) -> ok.
-own(Parent, Role, Collector) ->
+-spec own(pid(), role(), pid()) -> ok.
+own(Parent, {Kind, _} = Role, Collector) ->
     process_flag(trap_exit, true),
-    put('$process_label', {beamgate, case Role of owner -> socket_owner; sentinel -> sentinel end, Collector}),
-    put(beamgate_role, Role),
+    put('$process_label', {beamgate, case Kind of owner -> socket_owner; sentinel -> sentinel end, Collector}),
+    put(beamgate_role, Kind), % Other releases read this.
     Monitor = monitor(process, Collector),
     proc_lib:init_ack({ok, self()}),
-    watch(Parent, Monitor).
+    watch(Parent, {Role, Monitor}).
 
-watch(Parent, Monitor) ->
+watch(Parent, {Role, Monitor} = State) ->
     receive
-        {'EXIT', Parent, _} -> await_clients(Parent), dismiss(shutdown, [Parent]);
+        {'EXIT', Parent, _} ->
+            _ = beamgate_host_endpoint:stopping() andalso hold_shutdown(Role, Parent),
+            dismiss(shutdown, [Parent]);
         {'DOWN', Monitor, _, _, _} -> ok;
-        {system, From, Request} -> sys:handle_system_msg(Request, From, Parent, ?MODULE, [], Monitor);
-        _ -> watch(Parent, Monitor)
+        {system, From, Request} -> sys:handle_system_msg(Request, From, Parent, ?MODULE, [], State);
+        _ -> watch(Parent, State)
     end.
 
-%% The environment names beamgate_drain, if a gateway has asked the node to wait. It has this name in every release.
--spec await_clients(Supervisor :: pid()) -> ok.
-await_clients(Supervisor) ->
-    Waits = get(beamgate_role) =:= sentinel andalso beamgate_host_endpoint:stopping()
-        andalso not can_wait_later(Supervisor),
-    case Waits andalso application:get_env(beamgate_drain_14329b06, at_endpoint) of
-        {ok, Drain} ->
-            IsLast = is_last_endpoint(Supervisor),
-            try Drain:await_clients(IsLast) catch error:undef -> ok end; % Somebody may have removed the module.
-        _ ->
-            ok
+%%% The node's shutdown
+
+%% The first sentinel runs the drainers of all endpoints, since the first wait moves the clients of all. It does not
+%% leave that to the sentinel that waits, which may be of an earlier release.
+-spec hold_shutdown(role(), Supervisor :: pid()) -> term().
+hold_shutdown({sentinel, Siblings}, Endpoint) ->
+    Others = other_endpoints(Endpoint),
+    _ = has_holding_gateway() andalso [beamgate_host_drainers:run_slow(Pid, Children)
+                                       || {Pid, Children} <- [{Endpoint, Siblings} | [{E, running} || E <- Others]]],
+    can_wait_later(Endpoint) orelse await_clients(Others =:= []);
+hold_shutdown({owner, Name}, Server) ->
+    Endpoint = whereis(Name),
+    IsStoppedByHand = is_pid(Endpoint) andalso Server =/= Endpoint andalso has_sentinel(Endpoint),
+    IsStoppedByHand andalso has_holding_gateway() andalso hold_web_server(Endpoint, Server).
+
+%% The application stops its web server ahead of the sentinels, so the owner waits in their place (H-7208). But that
+%% wait would also move the clients of another endpoint, which may go on serving them for long.
+hold_web_server(Endpoint, Server) ->
+    Text = "beamgate: the web server is stopped before its endpoint, as by prep_stop/1, so channels can lose pushes. "
+           "hint=stop the whole endpoint there, or leave it to its supervisor",
+    _ = lists:member(owner, other_roles(Server)) orelse logger:warning(Text), % Only the last owner logs.
+    other_endpoints(Endpoint) =:= [] andalso await_clients(false).
+
+%% Returns whether an endpoint has to wait for the clients of any gateway. It never does for those of `beamgate run`.
+-spec has_holding_gateway() -> boolean().
+has_holding_gateway() ->
+    lists:any(fun(Gateway) -> persistent_term:get({?SHARED, holds_endpoints, Gateway}, false) end,
+              beamgate_host_endpoint:waiting_gateways()).
+
+%% The environment names beamgate_drain, if a gateway has asked the node to wait.
+-spec await_clients(IsLastEndpoint :: boolean()) -> ok.
+await_clients(IsLastEndpoint) ->
+    case application:get_env(?SHARED, at_endpoint) of
+        {ok, Drain} -> try Drain:await_clients(IsLastEndpoint) catch error:undef -> ok end; % It may have been removed.
+        undefined -> ok
     end.
 
 %% Each gateway has a sentinel, and the oldest waits for all of them: by then, all gateways' pages have ended. But in an
@@ -89,28 +124,31 @@ await_clients(Supervisor) ->
 -spec can_wait_later(Endpoint :: pid()) -> boolean().
 can_wait_later(Endpoint) -> lists:usort(other_roles(Endpoint)) =:= [sentinel].
 
-%% The first endpoint moves the clients of all others too, which Phoenix would have served until their own stop.
--spec is_last_endpoint(Endpoint :: pid()) -> boolean().
-is_last_endpoint(Endpoint) ->
-    Others = [Pid || Name <- registered(), erlang:function_exported(Name, '__sockets__', 0),
-                     Pid <- [whereis(Name)], is_pid(Pid), Pid =/= Endpoint],
-    not lists:member(sentinel, lists:flatmap(fun other_roles/1, Others)).
+%% Returns the other endpoints that a gateway serves.
+-spec other_endpoints(Endpoint :: pid()) -> [pid()].
+other_endpoints(Endpoint) ->
+    [Pid || Name <- registered(), erlang:function_exported(Name, '__sockets__', 0),
+            Pid <- [whereis(Name)], is_pid(Pid), Pid =/= Endpoint, has_sentinel(Pid)].
 
-%% Returns the roles of the endpoint's children, without that of this process.
--spec other_roles(Endpoint :: pid()) -> [owner | sentinel].
-other_roles(Endpoint) ->
-    [Role || {links, Children} <- [process_info(Endpoint, links)],
+has_sentinel(Endpoint) -> lists:member(sentinel, other_roles(Endpoint)).
+
+%% Returns the roles of the supervisor's children, without that of this process.
+-spec other_roles(Supervisor :: pid()) -> [owner | sentinel].
+other_roles(Supervisor) ->
+    [Role || {links, Children} <- [process_info(Supervisor, links)],
              Child <- Children, is_pid(Child), node(Child) =:= node(), Child =/= self(),
              {dictionary, Entries} <- [process_info(Child, dictionary)], {beamgate_role, Role} <- Entries].
 
--spec system_continue(pid(), term(), reference()) -> ok.
-system_continue(Parent, _, Monitor) -> watch(Parent, Monitor).
+%%% Callbacks of sys, and the end of clients
 
--spec system_terminate(term(), pid(), term(), reference()) -> no_return().
+-spec system_continue(pid(), term(), {role(), reference()}) -> ok.
+system_continue(Parent, _, State) -> watch(Parent, State).
+
+-spec system_terminate(term(), pid(), term(), {role(), reference()}) -> no_return().
 system_terminate(_, Parent, _, _) -> dismiss(shutdown, [Parent]).
 
--spec system_code_change(reference(), module(), term(), term()) -> {ok, reference()}.
-system_code_change(Monitor, _, _, _) -> {ok, Monitor}.
+-spec system_code_change(State, module(), term(), term()) -> {ok, State}.
+system_code_change(State, _, _, _) -> {ok, State}.
 
 %% Keeps clients' messages out of the report of a process that is about to crash (A-2500). proc_lib reads the mailbox by
 %% process_info/2, which the flag blinds, or with a limit on depth by receiving.

@@ -197,6 +197,8 @@ int config_mfa_rule(struct slice text, char module[CONFIG_ATOM_SIZE], char funct
  * machine needs no such leave: the command line does not ask. */
 bool config_allows(const struct server_config *c, const char *action);
 
+/* Tells whether `defaults` is that release, as in "1.2", or a later one. */
+bool config_has_defaults_of(const struct server_config *c, const char *release);
 /* Returns listen.http2_idle_ms. From `defaults: 0.9` on, 0 stands for keep_alive_ms, which no constant of SINCE can
  * say. With older defaults it stays 0, for which the server takes at most 10 s. */
 uint32_t config_http2_idle_ms(const struct server_config *c);

@@ -105,32 +105,28 @@ void edge_shed(struct edge *ed, uint32_t batch);
  * workers, and a busy one is served for so long (P-085). */
 void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t patience_ms, void (*done)(void *ctx),
                 void *ctx);
-/* How a stop closes the idle WebSockets that have channels of an application. */
-enum channel_close {
-    CHANNELS_CLOSE_AT_ONCE,
-    CHANNELS_CLOSE_NOTIFIED, /* each when it has read the notice, so that no push crosses the close (P-7210) */
-    CHANNELS_CLOSE_TOGETHER  /* notified too, but all at the end of the stop, with LiveViews (P-7211) */
-};
 struct edge_stop {
     uint32_t timeout_ms;        /* of the whole drain */
     uint32_t stream_timeout_ms; /* after which a socket's streams are interrupted, once its turn has come */
     uint32_t stall_ms;          /* for which sockets that make no progress can hold the stop */
     uint32_t http_stall_ms;     /* the same for HTTP requests; at least stall_ms */
-    enum channel_close channels;
-    /* For CHANNELS_CLOSE_TOGETHER: whether another worker has busy connections. NULL for a single process. */
-    bool (*others_are_busy)(const void *ctx);
-    const void *ctx;
+    bool notifies_idle;         /* whether idle channels get the notice, so that no push crosses the close (P-7210) */
 };
 /* Notes that no worker goes on. A drain then has a patience_ms of 0, and is done within a second of its last work,
  * whatever connections remain (P-4240). */
 void edge_begin_stop(struct edge *ed, const struct edge_stop *stop);
-/* Returns edge_connections(), or 0 if they only wait for the other workers to finish their stop (P-7211). */
-uint32_t edge_busy_connections(const struct edge *ed);
+/* Returns whether there are open sockets that outlast the drain, and which their Phoenix endpoint closes (P-7211). */
+bool edge_has_sockets_left_to_endpoint(const struct edge *ed);
+/* Ends all other connections now, after a drain or at its timeout. */
+void edge_leave_to_endpoint(struct edge *ed);
 /* Returns whether sockets still wait for their batch in a stop. */
 bool edge_drain_is_paced(const struct edge *ed);
-/* Closes those that are left, whatever runs for them. Returns how many that were; done() is still to come. */
+/* Closes the remaining sockets, whatever runs for them, except those that are left to their endpoint. Returns how many
+ * it has closed; done() is still to come. */
 uint32_t edge_drain_rest(struct edge *ed);
-/* The same, but clients that have stayed for their `none` calls may finish their handover. */
+/* Closes all sockets. */
+void edge_close_sockets(struct edge *ed);
+/* As edge_drain_rest() in an upgrade, but clients that have stayed for their `none` calls may finish their handover. */
 uint32_t edge_drain_overdue(struct edge *ed);
 /* Returns how many of those are left. */
 uint32_t edge_clients_keeping_order(const struct edge *ed);

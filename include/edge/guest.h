@@ -37,9 +37,8 @@ enum app_poll { APP_POLL_NONE, APP_POLL_UNKNOWN_TOKEN, APP_POLL_SESSION };
 /* What a stop needs to know of a client's channels in the application. */
 struct guest_channels {
     bool has_live_views;
-    bool has_others;       /* channels whose client buffers its pushes after phx_error */
-    bool has_unanswered;   /* whether one of those has not replied to its last push, which it may never do */
-    bool leave_in_batches; /* whether the socket's `drainer` needs several batches */
+    bool has_others;        /* channels whose client buffers its pushes after phx_error */
+    bool end_with_endpoint; /* whether their endpoint stops after this drain, and no slow `drainer` paces them */
 };
 
 struct guest_ops {

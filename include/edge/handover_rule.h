@@ -20,10 +20,9 @@ enum handover_state {
 
 /* The times and choices of a stop. All are 0 before it. */
 struct handover_stop {
-    uint64_t serve_streams_until_us; /* from then on, a client with a stream has its requests refused too */
+    uint64_t serve_streams_until_us; /* from then on, requests are refused also beside a stream, or as in P-7211 */
     uint64_t end_streams_us;         /* from then on, its streams are interrupted although it calls nothing */
     uint64_t reply_patience_us;      /* how long a client may wait for an application's reply */
-    uint64_t gather_until_us;        /* until then, an application's sockets stay open to be closed together (P-7211) */
     bool notifies_idle;              /* whether an application's idle WebSockets get the notice (P-7210) */
 };
 
@@ -52,7 +51,7 @@ struct handover_facts {
     bool has_application;
     bool has_live_views;
     bool has_application_channels; /* other than LiveViews, whose clients buffer nothing after the notice */
-    bool has_drainer_batches;      /* whether its socket's `drainer` needs several batches */
+    bool ends_with_endpoint;       /* guest_channels.end_with_endpoint */
     bool awaits_reply;             /* from the application */
     bool is_application_told;      /* whether the application's channels have had the notice */
 };
@@ -80,8 +79,8 @@ struct handover_step {
 struct handover_step handover_decide(const struct handover_facts *f);
 /* Returns whether the client waits for its turn, or for something that runs. Reading the notice is neither. */
 bool handover_is_work(const struct handover_facts *f);
-/* Returns whether the client has read the notice, and stays only to be closed together with the others. */
-bool handover_awaits_others(const struct handover_facts *f);
+/* Returns whether the stop only finishes the client's calls, and leaves its close to its Phoenix endpoint (P-7211). */
+bool handover_leaves_to_endpoint(const struct handover_facts *f);
 
 static inline bool handover_refuses(enum handover_state state)
 {

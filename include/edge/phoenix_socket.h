@@ -70,11 +70,9 @@ bool handover_keeps_order(const struct phoenix_socket *s);
 bool handover_awaits_turn(const struct phoenix_socket *s);
 /* Returns whether the open socket holds a stop: see handover_is_work(). */
 bool handover_has_work(const struct phoenix_socket *s);
-/* Returns whether the open socket only waits for the end of a stop: see handover_awaits_others(). */
-bool handover_is_gathered(const struct phoenix_socket *s);
-/* Returns whether it does so, and its channels are known to have handled all its pushes. */
-bool handover_is_finished(const struct phoenix_socket *s);
-/* Closes the open socket now, because the stop waits no longer. */
+/* Returns whether the open socket outlasts the drain: see handover_leaves_to_endpoint(). */
+bool handover_is_left_to_endpoint(const struct phoenix_socket *s);
+/* The stop waits no longer. Closes the open socket now, or refuses its further calls if it is left to its endpoint. */
 void handover_dismiss(struct phoenix_socket *s);
 /* How the gateway reaches the channels. */
 struct client_ops phoenix_client_ops(struct phoenix *px);

@@ -34,6 +34,8 @@ struct hosted_options {
     uint32_t applications_count;
     uint32_t round_ms; /* discovery.interval_ms: how often a matching node that serves no clients is asked again */
     const char *client_address_header; /* listen.client_address_header, or NULL */
+    bool holds_endpoints; /* whether this is a separate gateway for whose clients a stopping endpoint waits (H-7200) */
+    bool warns_of_order;  /* whether this process logs H-7207, which one worker does for all */
 };
 
 /* The options are copied, what they point to is borrowed. NULL: e says why. */
@@ -96,6 +98,7 @@ struct hosted_node {
     const char *state;
     struct slice endpoint; /* an atom's text; empty: not known yet */
     struct slice other_endpoints; /* those that have started beside one that the gateway has chosen */
+    struct slice later_children;  /* those that stop before the endpoint waits for its clients (H-7207), or empty */
     bool has_wrong_endpoint;      /* whether it is refused because another node has another endpoint */
     struct slice paths;    /* of its sockets, with blanks between them */
     struct slice phoenix, plug; /* their versions; empty: not known */
@@ -134,8 +137,9 @@ struct hosted_topic {
 bool hosted_next_topic(struct hosted *h, uint32_t *pos, struct hosted_topic *to);
 uint32_t hosted_topics(const struct hosted *h);
 /* The applications stop after this gateway's drain, as under `beamgate run`. The channels of the clients that it closes
- * from now on end as in Phoenix's own drain. h may be NULL. */
-void hosted_announce_stop(struct hosted *h);
+ * from now on end as in Phoenix's own drain. The sockets on closing_node are left to their endpoint, and never moved
+ * (P-7211). That name is borrowed. It may be NULL, and so may h. */
+void hosted_announce_stop(struct hosted *h, const char *closing_node);
 
 struct hosted_drain {
     uint32_t timeout_ms; /* drain.timeout_ms */

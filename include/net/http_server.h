@@ -86,6 +86,8 @@ bool http_server_is_draining(const struct http_server *s);
  * A connection that has been quiet for CONN_QUIET_US is closed. HTTP/2 clients get GOAWAY, and what they have sent until
  * they see it is served. */
 void http_server_keep_none(struct http_server *s);
+/* Ends every connection now, whatever runs on it. */
+void http_server_end_all(struct http_server *s);
 /* Adds what its clients still have to do. Looks at each connection until it finds a request that runs. */
 void http_server_add_work(const struct http_server *s, struct stop_work *work);
 /* Returns whether a connection is being kept for its next request. */

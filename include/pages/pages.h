@@ -36,6 +36,8 @@ void pages_read_down_pages(struct pages *all);
 void pages_drain(struct pages *all, uint32_t after_ms);
 /* The applications stop after this gateway's drain, as under `beamgate run`. Their pages hear of that now. */
 void pages_announce_stop(struct pages *all);
+/* Ends the requests that still run. Those without a response get 502. all may be NULL. */
+void pages_give_up(struct pages *all);
 /* Tells whether the application with this index has `pages`, and no node that takes them. */
 bool pages_are_lacking(const struct pages *all, uint32_t application);
 /* Tells whether that node takes the pages of the application with this index. all may be NULL. */

@@ -24,9 +24,9 @@ struct taken_signal {
 /* Returns a descriptor for the signals of the set, which the caller has blocked, or -1 with errno. A process does this
  * once. Its children get the signals as if it had not. */
 int system_signals_open(const sigset_t *taken);
-/* Waits until a signal has come or the socket can be read, for wait_ms at most. Either may be -1. It may return
- * earlier, and does so regularly where orphans end without a signal. */
-void system_signals_wait(int signals, int socket_fd, int wait_ms);
+/* Waits until a signal has come or one of two sockets can be read, for wait_ms at most. Each of those three may be -1.
+ * It may return earlier, and does so regularly where orphans end without a signal. */
+void system_signals_wait(int signals, int socket_fd, int other_fd, int wait_ms);
 /* Takes the next signal. Returns false if there is none. */
 bool system_signals_read(int signals, struct taken_signal *taken);
 

@@ -384,7 +384,7 @@ defmodule HostTest do
 
   test "an owner survives a client's crash from the moment that it is started (A-075)", %{collector: collector} do
     for _ <- 1..100 do
-      {:ok, owner} = :host_one_owner.start_owner(:owner, collector)
+      {:ok, owner} = :host_one_owner.start_owner({:owner, Host.Endpoint}, collector)
       assert Process.info(owner, :trap_exit) == {:trap_exit, true}
       Process.unlink(owner)
     end

@@ -129,6 +129,24 @@ defmodule Moves.Pause do
   def terminate(_reason, ms), do: Process.sleep(ms)
 end
 
+# Stands for a job queue that the application lists after its endpoint. It stops once the gate :job has opened.
+defmodule Moves.Job do
+  use GenServer, shutdown: :infinity
+
+  def start do
+    Moves.shut(:job)
+    {:ok, _} = Supervisor.start_child(Moves, __MODULE__)
+  end
+
+  def start_link(_), do: GenServer.start_link(__MODULE__, nil)
+
+  @impl true
+  def init(nil), do: {:ok, Process.flag(:trap_exit, true)}
+
+  @impl true
+  def terminate(_reason, _state), do: Moves.pass("job")
+end
+
 # An application that stops before the endpoint's, once the gate :late has opened, or after so many milliseconds.
 defmodule Moves.Late do
   use Application
@@ -166,6 +184,35 @@ defmodule Moves do
     real = Code.ensure_loaded?(Moves.Presence)
     children = if real, do: [{Phoenix.PubSub, name: :moves_pubsub}, Moves.Presence], else: []
     Supervisor.start_link(children ++ [Moves.Store, Moves.Endpoint], strategy: :one_for_one, name: Moves)
+  end
+
+  @impl true
+  def prep_stop(state) do
+    if :persistent_term.get(:stops_web_server, false),
+      do: Supervisor.terminate_child(Moves.Endpoint, {Moves.Endpoint, :http})
+
+    state
+  end
+
+  # Adds what Phoenix takes for channels of the endpoint's own port. Each notes its end if there are only a few.
+  def add_own_channels(socket, count) do
+    for _ <- 1..count, do: start_in_pool(socket, fn -> receive(do: (_ -> count < 100 and note("own all ended -"))) end)
+    :ok
+  end
+
+  if Code.ensure_loaded?(Phoenix.Presence) do
+    defp start_in_pool(socket, work) do
+      [{_, pool, _, _} | _] = Supervisor.which_children(Module.concat(Moves.Endpoint, socket))
+      DynamicSupervisor.start_child(pool, {Task, work})
+    end
+  else
+    defp start_in_pool(socket, work), do: StandIn.Pool.join({Moves.Endpoint, socket}, spawn(work))
+  end
+
+  # A function that returns once the gate :call has opened.
+  def held_call do
+    pass("call")
+    {:ok, note("call all ran -")}
   end
 
   # In a shutdown, so much time passes between this endpoint's end and the other one's.

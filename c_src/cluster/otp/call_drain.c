@@ -19,6 +19,11 @@ enum { ABANDONED_MAX = 4096, NEXT_QUESTION_US = 500 * 1000, START_PAUSE_US = 60 
 enum { LAST_CALL_MS = 5000 };   /* the least time that a call gets on a waiting node: the usual timeout */
 enum { LOOK_US = 1500 * 1000 }; /* less than a request waits for a new node */
 
+static bool is_own_node(const struct node_watcher *w, struct slice node)
+{
+    return w->own_node && slice_is(node, w->own_node);
+}
+
 /* ---- enlisting ---- */
 
 static void give_up(struct callee *callee, struct slice reason)
@@ -49,7 +54,7 @@ static void on_loaded(void *owner, uint64_t tag, enum call_outcome outcome, stru
     (void)tag;
     if (l && outcome == CALL_RETURN)
         args = remote_call_begin(rc, dist_link_node(l), CALL_REX, slice_str(beamgate_drain.name), SLICE_LIT("enlist"),
-                                 3, &why);
+                                 4, &why);
     if (!args) {
         give_up(callee, outcome == CALL_RETURN ? SLICE_NONE : reason);
         return;
@@ -59,6 +64,8 @@ static void on_loaded(void *owner, uint64_t tag, enum call_outcome outcome, stru
     term_put_raw(args, buf_slice(&rc->pid));
     term_put_int(args, call_tag(call->self));
     term_put_uint(args, rc->watcher.drain_ms);
+    bool holds_endpoints = rc->watcher.holds_endpoints && !is_own_node(&rc->watcher, dist_link_node(l));
+    term_put_atom(args, holds_endpoints ? "true" : "false");
     if (remote_call_commit(rc, NODE_CODE_PATIENCE_US, on_refused, callee, 0) == HANDLE_NONE)
         give_up(callee, SLICE_NONE);
     else
@@ -163,12 +170,12 @@ static uint32_t count_awaited(const struct callee *callee, bool with_streams)
     return count;
 }
 
-static bool is_own_node(const struct node_watcher *w, struct slice node)
+void remote_calls_release_own_node(struct remote_calls *rc)
 {
-    return w->own_node && slice_is(node, w->own_node);
+    rc->has_released_own_node = true;
 }
 
-/* Under `beamgate run`, the gateway's own drain moves the clients of its node. */
+/* The node of `beamgate run` waits for no client of its own gateway (P-7211). */
 static bool has_clients(const struct callee *callee, struct slice node, enum node_wait_place place)
 {
     const struct node_watcher *w = &callee->code.calls->watcher;
@@ -183,7 +190,8 @@ static bool is_busy(struct callee *callee, struct slice node, enum drain_phase a
     uint64_t waited_ms = drain->waited_us / 1000;
     if (waited_ms >= rc->watcher.drain_ms / 2 || waited_ms + LAST_CALL_MS >= rc->watcher.drain_ms)
         begin_phase(callee, DRAIN_CLOSE);
-    if (drain->phase != asked)
+    bool is_released = rc->has_released_own_node && is_own_node(&rc->watcher, node);
+    if (drain->phase != asked || is_released)
         return false;
     if (has_clients(callee, node, WAIT_BEFORE_APPLICATIONS))
         return true;

@@ -163,6 +163,7 @@ struct remote_calls {
     struct way_ctx ways[CALL_WAYS];
     struct call_wrapper wrapper;
     struct node_watcher watcher; /* all zero: no node is asked for its status */
+    bool has_released_own_node;  /* see remote_calls_release_own_node() */
     uint32_t closed;             /* nodes that have reached DRAIN_CLOSE, and get no new request */
     handle_t following_up;       /* the link of the awaited call whose callback runs, or HANDLE_NONE */
     handle_t encoding;           /* the call whose callback runs with CALL_ENCODING_PENDING, or HANDLE_NONE */

@@ -2,12 +2,14 @@
  * run.c: the supervisor of `beamgate run`, which is process 1 of a container. It serves nobody, and has two children:
  * the application, and the gateway once the application serves.
  *
- * Invariant: the application is told to stop only when no gateway runs, unless it handles SIGTERM itself (N-2104).
+ * Invariant: the application is told to stop only when the gateway has drained or ended, unless it handles SIGTERM
+ * itself (N-2104). A gateway that has drained serves the application's sockets until Phoenix closes them (P-7211).
  */
 #include "ops/run/run.h"
 
 #include <errno.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
@@ -20,11 +22,13 @@
 #include "net/listener.h"
 #include "run_child.h"
 #include "system/children.h"
+#include "system/system.h"
 
 enum { TICK_MS = 100, SIGNAL_EXIT_BASE = 128 };
 #define SILENCE_US UINT64_C(30000000)   /* until a warning that no endpoint serves */
 #define FAREWELL_US UINT64_C(1500000)   /* for the gateway to close its clients when the VM is gone */
 #define LAST_STOP_US UINT64_C(30000000) /* for the application after a failure, when no platform's deadline runs */
+#define CHANNEL_VARIABLE "BEAMGATE_RUN_CHANNEL" /* the gateway's end of supervisor.gateway_channel */
 
 /* How sure the agent is that its endpoint is the site, in rising order (N-2160). */
 enum rank { RANK_PRIVATE, RANK_OTHER, RANK_CERTAIN };
@@ -32,14 +36,16 @@ enum rank { RANK_PRIVATE, RANK_OTHER, RANK_CERTAIN };
 /* A deadline is 0 while it is not set. */
 struct supervisor {
     struct run_child child;
-    pid_t vm;      /* the child itself, or its descendant; 0 if none is known to run */
-    pid_t gateway; /* 0 if none runs */
+    pid_t vm;            /* the child itself, or its descendant; 0 if none is known to run */
+    pid_t gateway;       /* 0 if none runs */
+    int gateway_channel; /* the socket on which that gateway says that it has drained, or -1 */
     int signals;
     struct buf variables; /* the node's report, until a gateway is started for it */
     enum rank rank;       /* the highest of all reports */
     bool channel_closed;
     bool stopping;
     bool child_told;
+    bool has_drained;        /* whether the gateway has said so */
     bool gateway_was_killed; /* by us, at its deadline */
     bool has_own_handler;    /* whether the VM gets SIGTERM at once, and says when the drain begins */
     bool has_reported;
@@ -72,6 +78,13 @@ static void fail(struct supervisor *s, int exit_code)
     stop(s);
 }
 
+static void close_gateway_channel(struct supervisor *s)
+{
+    if (s->gateway_channel >= 0)
+        close(s->gateway_channel);
+    s->gateway_channel = -1;
+}
+
 /* ---- events -------------------------------------------------------------------------------------------- */
 
 /* The command gets the signal that it would have got as the terminal's own. A VM cannot stop in order without its
@@ -86,8 +99,8 @@ static void hang_up(struct supervisor *s)
     stop(s);
 }
 
-/* The gateway decides whether a further SIGTERM is a repeat of the first. The VM gets a terminal's Ctrl-C itself, and
- * asks its user what to do. */
+/* The gateway decides whether a further SIGTERM is a repeat of the first. After its drain, that signal could only let
+ * the clients go too early. The VM gets a terminal's Ctrl-C itself, and asks its user what to do. */
 static void take_signal(struct supervisor *s, const struct taken_signal *taken)
 {
     int signum = taken->number;
@@ -101,9 +114,12 @@ static void take_signal(struct supervisor *s, const struct taken_signal *taken)
         send_signal(s->vm, SIGTERM);
         return;
     }
-    send_signal(s->gateway, signum == SIGINT ? SIGTERM : signum);
-    if (signum != SIGTERM && signum != SIGINT)
+    if (signum != SIGTERM && signum != SIGINT) {
+        send_signal(s->gateway, signum);
         return;
+    }
+    if (!s->has_drained)
+        send_signal(s->gateway, SIGTERM);
     if (s->vm && s->gateway && !s->stopping) /* The agent tells the node's other gateways (E-2255). */
         (void)send(s->child.channel, "!", 1, MSG_NOSIGNAL);
     s->stopping = true;
@@ -114,6 +130,24 @@ static void read_signals(struct supervisor *s)
     struct taken_signal taken;
     while (system_signals_read(s->signals, &taken))
         take_signal(s, &taken);
+}
+
+/* The gateway sends one byte, or ends without it. `beamgate ctl` may have begun its drain, and so this stop. */
+static void read_gateway(struct supervisor *s)
+{
+    char byte;
+    ssize_t got = s->gateway_channel >= 0 ? recv(s->gateway_channel, &byte, 1, 0) : -1;
+    if (got > 0)
+        s->has_drained = s->stopping = true;
+    if (got >= 0)
+        close_gateway_channel(s);
+}
+
+/* The application goes on, so the gateway must not wait for it. It finds that out when its message fails. */
+static void replace_gateway(struct supervisor *s)
+{
+    close_gateway_channel(s);
+    send_signal(s->gateway, SIGTERM);
 }
 
 /* A second report comes from a node that has restarted or has taken another name, or from another VM. */
@@ -134,7 +168,7 @@ static void take_report(struct supervisor *s, struct slice report)
     }
     s->rank = rank;
     if (!s->stopping && !s->variables.len)
-        send_signal(s->gateway, SIGTERM);
+        replace_gateway(s);
     file_wipe(&s->variables);
     buf_add_slice(&s->variables, variables);
     s->silence_deadline_us = 0;
@@ -190,6 +224,7 @@ static void on_gateway_ended(struct supervisor *s, int code)
     /* A gateway that is still starting has no handler for the signal that stops it. */
     bool has_obeyed = s->stopping && (code == SIGNAL_EXIT_BASE + SIGTERM || s->gateway_was_killed);
     s->gateway = 0;
+    close_gateway_channel(s);
     s->gateway_deadline_us = 0;
     if (is_replaced || has_obeyed || s->failure_code || s->child_code)
         return;
@@ -272,10 +307,28 @@ static void export_variables(struct slice list)
     explicit_bzero(value_text, sizeof(value_text));
 }
 
+/* As fork(). Both processes get their ends of a new gateway_channel. */
+static pid_t fork_with_channel(struct supervisor *s)
+{
+    int pair[2];
+    char number[16];
+    if (!system_socket_pair(SOCK_STREAM, SOCKET_NONBLOCKING, pair))
+        return -1;
+    s->gateway_channel = pair[0];
+    pid_t pid = fork();
+    if (pid != 0) {
+        close(pair[1]);
+        return pid;
+    }
+    snprintf(number, sizeof(number), "%d", pair[1]);
+    setenv(CHANNEL_VARIABLE, number, 1);
+    return 0;
+}
+
 /* Returns true in the new process. */
 static bool fork_gateway(struct supervisor *s)
 {
-    pid_t parent = getpid(), pid = fork();
+    pid_t parent = getpid(), pid = fork_with_channel(s);
     if (pid == 0 && !system_end_with_parent(parent))
         _exit(EXIT_FAILED);
     if (pid == 0)
@@ -310,15 +363,16 @@ static int tell_end(const struct supervisor *s)
 static int supervise(struct supervisor *s)
 {
     while (s->child.pid || s->vm || s->gateway || awaits_orphan(s)) {
-        system_signals_wait(s->signals, s->channel_closed ? -1 : s->child.channel,
+        system_signals_wait(s->signals, s->channel_closed ? -1 : s->child.channel, s->gateway_channel,
                             s->stopping || s->silence_deadline_us ? TICK_MS : -1);
+        read_gateway(s);
         read_signals(s);
         s->channel_closed = !run_child_read(&s->child, on_message, s);
         reap(s);
         watch_deadlines(s);
         if (!s->stopping && !s->gateway && s->variables.len && fork_gateway(s))
             return RUN_BE_GATEWAY;
-        if (s->stopping && !s->gateway && !s->child_told && (s->child.pid || s->vm))
+        if (s->stopping && (!s->gateway || s->has_drained) && !s->child_told && (s->child.pid || s->vm))
             tell_child(s);
     }
     return tell_end(s);
@@ -342,7 +396,7 @@ static int open_signals(struct supervisor *s, struct err *e)
 
 int run_supervise(const struct run_options *o)
 {
-    struct supervisor s = {.silence_deadline_us = clock_now_us() + SILENCE_US};
+    struct supervisor s = {.gateway_channel = -1, .silence_deadline_us = clock_now_us() + SILENCE_US};
     struct err e = {0};
     system_adopt_orphans();
     if (open_signals(&s, &e) != BG_OK || run_child_start(&s.child, o, &e) != BG_OK) {
@@ -354,6 +408,7 @@ int run_supervise(const struct run_options *o)
                  "in a project without an endpoint, start the node by itself, and the gateway without run");
     int rc = supervise(&s);
     run_child_close(&s.child);
+    close_gateway_channel(&s);
     close(s.signals);
     file_wipe(&s.variables);
     return rc;
@@ -364,6 +419,18 @@ int run_supervise(const struct run_options *o)
 bool run_is_gateway(void)
 {
     return getenv("BEAMGATE_RUN_NAME") != NULL;
+}
+
+bool run_hears_of_drain(void)
+{
+    return getenv(CHANNEL_VARIABLE) != NULL;
+}
+
+bool run_tell_drained(void)
+{
+    unsigned fd = 0;
+    return slice_decimal(slice_optional(getenv(CHANNEL_VARIABLE)), UINT16_MAX, &fd) &&
+           send((int)fd, "d", 1, MSG_NOSIGNAL) == 1;
 }
 
 bool run_ignores(int signum)

@@ -77,6 +77,22 @@ static bool closes_clients(const struct parent *p)
     return children_count(p, WORKER_STARTING, WORKER_CLOSING) == 0;
 }
 
+/* A worker that has no socket to leave to the application ends instead of saying so. */
+static bool have_all_drained(const struct parent *p)
+{
+    for (uint32_t i = 0; i <= p->board->count; i++)
+        if (p->children[i].pid && !p->children[i].has_drained)
+            return false;
+    return true;
+}
+
+static void tell_of_drain(struct parent *p)
+{
+    p->has_told_of_drain = true;
+    if (!run_tell_drained())
+        parent_quit(p, EXIT_STOPPED);
+}
+
 static void on_signal(uv_signal_t *h, int signum)
 {
     struct parent *p = h->data;
@@ -192,6 +208,8 @@ static void supervise(struct parent *p)
         }
         if (p->board->stopping && children_count(p, WORKER_STARTING, WORKER_CLOSING) == 0)
             return;
+        if (p->board->stopping && !p->has_told_of_drain && have_all_drained(p))
+            tell_of_drain(p);
         uint64_t next = timers_next(&p->timers);
         uv_update_time(&p->loop);
         uv_timer_start(&p->wake, on_wake, next > now ? (next - now + 999) / 1000 : 0, 0);

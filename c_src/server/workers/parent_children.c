@@ -101,6 +101,8 @@ static void read_messages(struct child *c)
             upgrade_take_objection(c->parent, fd);
         else if (message == WORKER_CHANGED)
             take_state(c);
+        else if (message == WORKER_DRAINED)
+            c->has_drained = true;
         else if (message == WORKER_WANT_METRICS)
             reports_want_metrics(c);
         else if (message == WORKER_METRICS)

@@ -30,6 +30,7 @@ struct child {
     uint32_t reloads; /* of its release when it was started */
     bool retiring;
     bool was_ready;
+    bool has_drained; /* see WORKER_DRAINED */
     bool wants_metrics;
     bool owes_metrics;
     uint64_t started_us;
@@ -83,6 +84,7 @@ struct parent {
     uint32_t states_to_log; /* so many slots, the last ones, still have to answer a SIGUSR1 */
     bool started_told;
     bool ports_closed;
+    bool has_told_of_drain; /* the supervisor of `beamgate run` */
     bool quitting;
     int exit_code;
 };

@@ -127,7 +127,7 @@ static void obey(struct worker *w, int message, int *fd)
         (void)server_stay(s);
         break;
     case WORKER_QUIT:
-        server_finish(s, EXIT_FORCED);
+        server_quit(s);
         break;
     case WORKER_RETIRE:
         server_retire(s);
@@ -242,7 +242,7 @@ void worker_turn(struct server *s)
         publish_changes(w);
     enum worker_state state = state_of(w);
     atomic_store_explicit(&entry->beat_us, s->timers.now_us, memory_order_relaxed);
-    atomic_store_explicit(&entry->connections, edge_busy_connections(s->edge), memory_order_relaxed);
+    atomic_store_explicit(&entry->connections, edge_connections(s->edge), memory_order_relaxed);
     if (w->ticket_epoch != w->board->ticket_epoch)
         take_ticket_keys(w);
     if (w->log_level != log_level_now())
@@ -252,6 +252,11 @@ void worker_turn(struct server *s)
     entry->state = state;
     entry->has_name = s->started_told;
     worker_send(entry->channel_fd, WORKER_CHANGED, -1);
+}
+
+bool worker_tell_drained(const struct worker *w)
+{
+    return worker_send(w->entry->channel_fd, WORKER_DRAINED, -1);
 }
 
 /* Only ready workers accept while there is one, so one is enough once all have started. */

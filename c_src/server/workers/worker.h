@@ -80,6 +80,8 @@ int worker_start(struct server *s, struct err *e) MUST_CHECK;
 void worker_catch_up(struct server *s);
 /* Tells the parent and the other workers how this one is. It is called in each turn of the loop. */
 void worker_turn(struct server *s);
+/* Sends WORKER_DRAINED, which the parent passes on when all workers are that far. Returns whether it was sent. */
+bool worker_tell_drained(const struct worker *w) MUST_CHECK;
 /* Ends worker_begin_reading() for a reload. */
 void worker_reloaded(struct server *s, bool succeeded);
 /* Answers /ready for the whole gateway, as struct probes asks. */

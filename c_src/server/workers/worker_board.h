@@ -105,6 +105,7 @@ enum worker_message {
     WORKER_NEEDS_RESTART = 'R', /* with a file that names the options which an upgrade has not applied */
     WORKER_OBJECTS = 'O',       /* with a file in which the spare says why the upgrade must not go on */
     WORKER_WANT_METRICS = 'W',  /* request for WORKER_ALL_METRICS */
+    WORKER_DRAINED = 'D',       /* only sockets are left that the application of `beamgate run` closes (P-7211) */
     WORKER_METRICS = 'M',       /* with a file */
     WORKER_LAST_STATS = 'F'     /* with a file that holds the metrics of `ctl stats` as a JSON object */
 };

@@ -23,6 +23,12 @@ void run_defer_ports(const struct server_config *c, bool announces);
 
 /* Tells whether this process is the gateway of `beamgate run`, or one of its workers. */
 bool run_is_gateway(void);
+/* Tells whether this process is such a one, and its supervisor knows run_tell_drained(). After an upgrade, the
+ * supervisor can be of an earlier release. */
+bool run_hears_of_drain(void);
+/* Has the supervisor stop the application although the gateway still runs (P-7211). A worker leaves this to its parent.
+ * After false the gateway must end, since the supervisor waits for that. */
+bool run_tell_drained(void) MUST_CHECK;
 /* Tells whether this is a gateway of `run` that must keep its visitors from endpoints without Bandit (N-3500). */
 bool run_requires_bandit(const struct server_config *c);
 /* Tells whether this process is such a one, and leaves the signal to the supervisor. */

@@ -1,6 +1,6 @@
 // A deploy in which the old application ends before its clients join the next node, beside all that can delay that end.
 // `make phoenix` runs this with Phoenix.
-// @slow waits for real timeouts, and needs the program of 1.1.0
+// @slow waits for real timeouts, and needs the programs of 1.1.0 and 1.2.0
 // @partly-timed
 "use strict";
 const assert = require("node:assert/strict");
@@ -8,12 +8,14 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { Conn } = require("../client");
-const { TIMED, ctl, eventually, httpGet, sleep } = require("../harness");
+const { BINARY, TIMED, ctl, eventually, httpGet, sleep } = require("../harness");
 const { RELEASES } = require("../support/releases");
 const moves = require("../support/moves_rig");
 
-const { MovesRig, PATIENT, REAL, checkMoved, enlisted, many, movedTo, whileWriting, writersOf } = moves;
-const RELEASE = RELEASES.find(({ version }) => version === "1.1.0");
+const { MovesRig, PATIENT, REAL, areTold, checkMoved, enlisted, many, movedTo, openSoon, waitAt } = moves;
+const { whileWriting, writersOf } = moves;
+const [RELEASE, LAST_RELEASE] = ["1.1.0", "1.2.0"].map((wanted) => RELEASES.find(({ version }) => version === wanted));
+const NEEDS_LAST = { skip: LAST_RELEASE.skip };
 const HAS_COWBOY = REAL && fs.existsSync(path.join(process.env.MIX_BUILD_PATH, "lib/plug_cowboy"));
 const LONGEST_WAIT_MS = 5000;
 const QUICK = { params: { quick_rejoin: true }, rejoinAfterMs: () => 0 };
@@ -27,20 +29,7 @@ let rig;
 before(async () => (rig = await MovesRig.start()));
 after(() => rig?.run.stop());
 
-const waitAt = (node, gate, count = 1) =>
-  eventually(async () => (await node.run(`Moves.waiting(:${gate})`)) === `${count}`, `${count} wait at ${gate}`);
-// The node may end before it could answer.
-const openSoon = (node, gate) => node.run(`spawn(fn -> Process.sleep(100); Moves.open(:${gate}) end)`);
-const areTold = (clients) => eventually(() => writersOf(clients).every(({ errors }) => errors.length), "all are told");
-
-// Stops the old node under writers, who must lose nothing, and join only after its save.
-async function replace({ old, next, clients }, stop = () => old.kill("SIGTERM")) {
-  await old.run("Moves.Store.set_save_ms(500)");
-  await whileWriting(clients, () => stop().then(() => old.exited));
-  await rig.checkPushes(clients, next);
-  checkMoved(clients);
-  rig.checkSavedFirst(clients, old);
-}
+const replace = (scene, stop) => rig.replace(scene, stop);
 
 it("clients wait for a slow handler, and for a silent client only a second (H-7201, H-7202)", async (t) => {
   const scene = await rig.deploy(t, [{}, ...KINDS], { more: "" });
@@ -114,7 +103,7 @@ it("the clients of two endpoints wait for the later one, and for the application
   await startAdmin(old);
   const clients = await rig.clients(t, gateway, [...KINDS, { path: "/admin" }, { ...QUICK, path: "/admin" }]);
   const next = await rig.successor(gateway);
-  t.after(() => next.kill()); // The stand-in's drainer ends the channels of all endpoints, also in a later test.
+  t.after(() => next.kill());
   await startAdmin(next);
   await enlisted(old, gateway);
   await replace({ old, next, clients });
@@ -134,23 +123,6 @@ it("a LiveView with the quick rejoin is not told early, but waits for the applic
   await movedTo(clients, next);
   checkMoved(clients);
   rig.checkSavedFirst(clients, old);
-});
-
-it("the batches of a drainer are left to Phoenix (H-7201)", async (t) => {
-  const { old, next, gateway, clients } = await rig.deploy(t, many(6, { path: "/paced" }));
-  await old.kill("SIGTERM");
-  await movedTo(clients, next);
-  checkMoved(clients);
-  assert.match(gateway.log(Infinity), /cannot be warned in advance.* path="\/paced" .*several batches/);
-});
-
-it("so are the other sockets, whose state is saved only after those batches (H-7201)", async (t) => {
-  const { old, next, gateway, clients } = await rig.deploy(t, [...many(2), ...many(8, { path: "/paced" })]);
-  await old.kill("SIGTERM");
-  await movedTo(clients, next);
-  checkMoved(clients);
-  rig.checkSavedFirst(clients.slice(0, 2), old, LONGEST_WAIT_MS);
-  assert.match(gateway.log(Infinity), /cannot be warned in advance.* clients=10 .*several batches/);
 });
 
 it("an endless handler and an endless save hold up nobody for ever (H-7202, H-7203)", async (t) => {
@@ -220,3 +192,50 @@ for (const oldFirst of [true, false])
     await rig.checkPushes(theirs, next);
     checkMoved(theirs);
   });
+
+// The oldest sentinel waits, and the last gateway's beamgate_drain asks.
+for (const oldFirst of [true, false])
+  it(`1.2.0 shares a node with a slow drainer, and comes ${oldFirst ? "first" : "last"}`, NEEDS_LAST, async (t) => {
+    await (await rig.onlyNode()).kill();
+    const old = await rig.onlyNode();
+    const kinds = [{ binary: LAST_RELEASE.program }, {}];
+    const gateways = [];
+    for (const options of oldFirst ? kinds : kinds.reverse()) {
+      gateways.push(await rig.gateway(t, options));
+      await enlisted(old, ...gateways);
+    }
+    const clients = (await Promise.all(gateways.map((gateway) => rig.clients(t, gateway, KINDS)))).flat();
+    await old.run("Moves.add_own_channels(Moves.PacedSocket, 7)");
+    await replace({ old, next: await rig.successor(...gateways), clients });
+  });
+
+it("beside a gateway of 1.2.0, the clients of run stay until that one's have left (P-7211)", NEEDS_LAST, async (t) => {
+  await (await rig.onlyNode()).kill();
+  const old = await rig.underRun(t, "a", "");
+  const gateway = await rig.gateway(t, { binary: LAST_RELEASE.program });
+  const [own, clients] = [await rig.clients(t, old, many(2)), await rig.clients(t, gateway, many(2))];
+  const next = await rig.successor(gateway);
+  await enlisted(old, gateway, { workers: 1 });
+  await old.run("Moves.shut(:slow)");
+  clients[0].writers[0].push({ gate: "slow" });
+  await waitAt(old, "slow");
+  old.process.kill("SIGTERM");
+  await areTold(clients);
+  await rig.checkPushes(own, old);
+  checkMoved(own, 0);
+  await openSoon(old, "slow");
+  await rig.checkPushes(clients, next);
+  assert.equal((await old.exited).code, 0, old.log());
+});
+
+it("a worker whose supervisor is of 1.2.0 ends, so that the application is stopped (P-7211)", NEEDS_LAST, async (t) => {
+  const binary = path.join(rig.run.dir, "upgraded");
+  fs.symlinkSync(LAST_RELEASE.program, binary);
+  const app = await rig.underRun(t, "upgraded", "", { binary });
+  fs.rmSync(binary);
+  fs.symlinkSync(path.resolve(BINARY), binary);
+  assert.equal((await ctl(app.socket, "upgrade")).code, 0, app.log());
+  const [client] = await rig.clients(t, app, many(1));
+  assert.equal((await app.kill("SIGTERM")).code, 0, app.log());
+  assert.equal(client.closes[0], 1012);
+});

@@ -1,12 +1,11 @@
 // What an application hears of its stop: behind a separate gateway (U-3000), and under `beamgate run` (N-3000).
 // @check
-// @partly-timed
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, Child, ROOT, Run, TIMED, atLast, eventually, freePort, newestDefaults, within } = require("../harness");
+const { BINARY, Child, ROOT, Run, atLast, eventually, freePort, newestDefaults, within } = require("../harness");
 const { Conn } = require("../client");
 const { OWN_PORT } = require("../support/own_port");
 const { QUICK, connects, descendants, inTerminal } = require("../support/run_rig");
@@ -113,60 +112,6 @@ describe("a page and a channel hear of the stop", { concurrency: 2 }, () => {
     const command = [...RUN, "--workers", "2", "--config", file, "--"];
     const app = await start("under", ([elixir, ...words]) => [...command, elixir, "-e", INLINE, ...words], OPEN);
     assert.deepEqual(await stopWithStreams(app, app), [GONE, GONE]);
-  });
-});
-
-// Returns an application under run, and a connection for each topic.
-async function joinedUnderRun(name, workers, topics) {
-  const app = await start(name, (words) => [...RUN, "--workers", `${workers}`, "--", ...words], OPEN);
-  const conns = [];
-  for (const topic of topics)
-    conns.push(await (await Conn.open(app, "vsn=2.0.0", { path: "/live/websocket" })).join(topic));
-  return { app, conns };
-}
-
-// Stops the application, and returns the milliseconds until the first of these connections is closed.
-async function firstCloseMs(app, conns) {
-  const begun = performance.now();
-  app.process.kill("SIGTERM");
-  await Promise.race(conns.map(({ closed }) => closed));
-  const ms = performance.now() - begun;
-  for (const { closed } of conns) assert.equal((await closed).code, 1012);
-  assert.equal((await app.exited).code, 0, app.log());
-  return ms;
-}
-
-describe("under run, channels and LiveViews are closed together (P-7211)", { concurrency: 2 }, () => {
-  it("when the application need not wait for a silent client any more", async (t) => {
-    const { app, conns } = await joinedUnderRun("together", 1, ["room:1", "room:1", "lv:1"]);
-    const [silent, channel, view] = conns;
-    t.after(() => silent.terminate());
-    silent.ws.pause();
-    assert.ok((await firstCloseMs(app, [channel, view])) >= 800, "they stay for as long as the stop awaits a pong");
-    assert.deepEqual((await channel.recvJson()).slice(3), ["phx_error", { reason: "restart" }]);
-  });
-
-  it("on all workers, after the longest wait for a push that gets no reply", async () => {
-    const { app, conns } = await joinedUnderRun("patient", 2, ["room:1", "lv:1", "lv:2", "room:1", "room:1"]);
-    conns[0].send(["1", "2", "room:1", "typing", {}]);
-    await app.waitLine(/somebody is typing/);
-    assert.ok((await firstCloseMs(app, conns)) >= 3500, "they stay for the patience of 3 s, and the idle time");
-  });
-
-  it("and nothing waits between that close and the application's signal", async (t) => {
-    const { app, conns } = await joinedUnderRun("unread", 1, ["lv:1", "room:1"]);
-    const [silent, channel] = conns;
-    t.after(() => silent.terminate());
-    silent.send(["1", "2", "lv:1", "text", { bytes: 900000, ms: 0 }]); // A slow reader would need 9 s for it.
-    await silent.recv();
-    silent.ws.pause();
-    await firstCloseMs(app, [channel]);
-    assert.doesNotMatch(app.log(Infinity), /clients that have stalled/);
-  });
-
-  it("at once, if all have read their notice", { skip: !TIMED && "needs TIMED=1" }, async () => {
-    const { app, conns } = await joinedUnderRun("prompt", 2, ["room:1", "lv:1"]);
-    assert.ok((await firstCloseMs(app, conns)) < 500);
   });
 });
 

@@ -5,7 +5,7 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { Socket } = require("phoenix");
 const WebSocket = require("ws");
-const { ROOT, Run, eventually } = require("../harness");
+const { BINARY, ROOT, Run, eventually, freePort, newestDefaults } = require("../harness");
 
 const REAL = Boolean(process.env.PHOENIX_APP);
 const NEEDS_PHOENIX = !REAL && "needs the real Phoenix: make phoenix";
@@ -79,14 +79,26 @@ class MovesRig {
     return rig;
   }
 
-  // Starts the node, connected to those that run.
-  async node(name, { server } = {}) {
+  // Starts the node, connected to those that run. first: Elixir that it runs before its application starts.
+  async node(name, { server, first = "", elixir } = {}) {
     const choice = server ? `:persistent_term.put(:moves_server, :${server}); ` : "";
-    const main = `${choice}Code.require_file("${ROOT}/tests/hosted/moves.exs"); TestNode.main()`;
-    const node = await this.run.beam(name, { main, ms: 120000 });
+    const main = `${choice}${first}Code.require_file("${ROOT}/tests/hosted/moves.exs"); TestNode.main()`;
+    const node = await this.run.beam(name, { main, elixir, ms: 120000 });
     for (const peer of this.running()) await node.run(`Node.connect(:"${peer.node}")`);
     this.nodes.set(name, node);
     return node;
+  }
+
+  // Starts a node under `beamgate run`, whose file is this text. The result has the gateway's port and log.
+  async underRun(t, name, text, { first, binary = BINARY, defaults = newestDefaults(binary) } = {}) {
+    const [port, script, file] = [await freePort(), ...["sh", "yml"].map((end) => `${this.run.dir}/${name}.${end}`)];
+    const command = `"${binary}" run --endpoint Moves.Endpoint --config "${file}" -- elixir "$@"`;
+    fs.writeFileSync(file, `defaults: ${defaults}\ncontrol: {socket: "${this.run.dir}/${name}.sock"}\n${text}`);
+    fs.writeFileSync(script, `#!/bin/sh\nPORT=${port} exec ${command}\n`, { mode: 0o755 });
+    const node = await this.node(name, { first, elixir: script });
+    t.after(() => node.kill());
+    await node.waitLine(/the port is open/, 120000);
+    return Object.assign(node, { port, socket: `${this.run.dir}/${name}.sock` });
   }
 
   running() {
@@ -174,6 +186,15 @@ ${overlap && !options.binary ? withOverlap(more) : more}`;
       .filter(Number.isInteger);
   }
 
+  // Stops the old node under writers, who must lose nothing, and join only after its save.
+  async replace({ old, next, clients }, stop = () => old.kill("SIGTERM")) {
+    await old.run("Moves.Store.set_save_ms(500)");
+    await whileWriting(clients, () => stop().then(() => old.exited));
+    await this.checkPushes(clients, next);
+    checkMoved(clients);
+    this.checkSavedFirst(clients, old);
+  }
+
   // Waits for the reply to one more push of each writer, from that node. All earlier ones must then have run once and
   // in order, and have had their replies.
   async checkPushes(clients, node) {
@@ -194,6 +215,12 @@ const many = (count, kind = {}) => Array(count).fill(kind);
 const writersOf = (clients) => clients.flatMap((client) => client.writers);
 const movedTo = (clients, node) =>
   eventually(() => writersOf(clients).every((writer) => writer.node === node.node), `all are on ${node.name}`);
+
+const waitAt = (node, gate, count = 1) =>
+  eventually(async () => (await node.run(`Moves.waiting(:${gate})`)) === `${count}`, `${count} wait at ${gate}`);
+// The node may end before it could answer.
+const openSoon = (node, gate) => node.run(`spawn(fn -> Process.sleep(100); Moves.open(:${gate}) end)`);
+const areTold = (clients) => eventually(() => writersOf(clients).every(({ errors }) => errors.length), "all are told");
 
 function isReady(gateway, node, from) {
   const pattern = new RegExp(`ready for clients.* node="?${node.node}`);
@@ -239,5 +266,6 @@ function checkMoved(clients, moves = 1) {
 }
 
 module.exports = {
-  MovesRig, NEEDS_PHOENIX, NEVER_MS, PATIENT, REAL, V1, checkMoved, enlisted, many, movedTo, whileWriting, writersOf,
+  MovesRig, NEEDS_PHOENIX, NEVER_MS, PATIENT, REAL, V1,
+  areTold, checkMoved, enlisted, many, movedTo, openSoon, waitAt, whileWriting, writersOf,
 };

@@ -192,6 +192,7 @@ defmodule Phoenix.Channel do
     case with({:ok, socket} <- socket.channel.join(socket.topic, payload, socket), do: {:ok, %{}, socket}) do
       {:ok, response, socket} ->
         :pg.join(:channels, socket.topic, self())
+        StandIn.Pool.join({socket.endpoint, socket.handler}, self())
         send(transport, {self(), {:ok, response}})
         loop(socket)
 

@@ -233,21 +233,60 @@ defmodule StandIn.LongPoll do
   end
 end
 
-# Tells the channels when the endpoint stops, and waits for them.
+# Stands for the supervisors of a socket's channels, which it only counts.
+defmodule StandIn.Pool do
+  use GenServer
+
+  def supervisor_spec(endpoint, socket) do
+    options = [strategy: :one_for_one, name: Module.concat(endpoint, socket)]
+    %{id: socket, start: {Supervisor, :start_link, [[{__MODULE__, {endpoint, socket}}], options]}, type: :supervisor}
+  end
+
+  def start_link(key), do: GenServer.start_link(__MODULE__, key)
+  def join(key, pid), do: :pg.join(:channels, {:pool, key}, pid)
+  def channels(key), do: :pg.get_local_members(:channels, {:pool, key})
+
+  @impl true
+  def init(key), do: {:ok, key}
+
+  @impl true
+  def handle_call(:count_children, _, key), do: {:reply, [active: length(channels(key))], key}
+end
+
+# Tells a socket's channels in batches when the endpoint stops, and waits for them.
 defmodule Phoenix.Socket.PoolDrainer do
   use GenServer
 
-  def start_link(_), do: GenServer.start_link(__MODULE__, nil)
+  def child_spec({_endpoint, socket, _options} = argument),
+    do: %{id: {:terminator, socket}, start: {GenServer, :start_link, [__MODULE__, argument]}, shutdown: 30_000}
 
   @impl true
-  def init(nil), do: {:ok, Process.flag(:trap_exit, true)}
+  def init(argument) do
+    Process.flag(:trap_exit, true)
+    {:ok, argument}
+  end
 
   @impl true
-  def terminate(_, _) do
-    pids = for topic <- :pg.which_groups(:channels), is_binary(topic), do: :pg.get_local_members(:channels, topic)
-    monitors = for pid <- List.flatten(pids), do: Process.monitor(pid)
-    for pid <- List.flatten(pids), do: send(pid, %Phoenix.Socket.Broadcast{event: "phx_drain"})
-    for monitor <- monitors, do: receive(do: ({:DOWN, ^monitor, _, _, _} -> :ok))
+  def terminate(_, {endpoint, socket, options}) do
+    size = options[:drainer][:batch_size] || 10_000
+    pids = StandIn.Pool.channels({endpoint, socket})
+    monitors = Enum.map(pids, &Process.monitor/1)
+
+    for batch <- Enum.chunk_every(pids, size) do
+      for pid <- batch, do: send(pid, %Phoenix.Socket.Broadcast{event: "phx_drain"})
+      if length(batch) == size, do: Process.sleep(options[:drainer][:batch_interval] || 2000)
+    end
+
+    deadline = Process.send_after(self(), :late, 5000)
+    Enum.all?(monitors, &ends_in_time?/1)
+    Process.cancel_timer(deadline)
+  end
+
+  defp ends_in_time?(monitor) do
+    receive do
+      {:DOWN, ^monitor, _, _, _} -> true
+      :late -> false
+    end
   end
 end
 
@@ -319,7 +358,14 @@ defmodule Phoenix.Endpoint do
     :persistent_term.put(endpoint, options)
     start = {Supervisor, :start_link, [[], [strategy: :one_for_one]]}
     server = for true <- [endpoint.config(:server)], do: %{id: {endpoint, :http}, start: start, type: :supervisor}
-    Supervisor.start_link(server ++ [Phoenix.Socket.PoolDrainer], strategy: :one_for_one, name: endpoint)
+
+    sockets =
+      for {_, socket, own} <- Enum.uniq_by(endpoint.__sockets__(), &elem(&1, 1)),
+          Code.ensure_loaded?(socket) and function_exported?(socket, :drainer_spec, 1),
+          do: {StandIn.Pool.supervisor_spec(endpoint, socket), socket.drainer_spec([endpoint: endpoint] ++ own)}
+
+    {pools, drainers} = Enum.unzip(sockets)
+    Supervisor.start_link(pools ++ server ++ drainers, strategy: :one_for_one, name: endpoint)
   end
 
   def force_ssl(conn, nil), do: conn

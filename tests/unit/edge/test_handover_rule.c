@@ -11,12 +11,11 @@
 #define STOP_WITH(streams_ms) .is_stopping = true, .stop = {MS(12000), MS(streams_ms), MS(3000), .notifies_idle = true}
 #define STOP STOP_WITH(3000)
 #define OLD_STOP STOP_WITH(3600000)
-#define RUN_STOP .is_stopping = true, .stop = {MS(3500), MS(3000), MS(875), MS(5250), true}
-#define LONG_RUN_STOP .is_stopping = true, .stop = {MS(12000), MS(3000), MS(3000), MS(18000), true}
-#define OLD_RUN_STOP .is_stopping = true, .stop = {MS(3500), MS(3000), MS(875), 0, false}
+#define RUN_STOP .is_stopping = true, .stop = {MS(3500), MS(3000), MS(875), true}
+#define OLD_RUN_STOP .is_stopping = true, .stop = {MS(3500), MS(3000), MS(875), false}
+#define LEFT .ends_with_endpoint = true
 #define CHANNEL .has_application = true, .has_application_channels = true
 #define VIEW .has_application = true, .has_live_views = true
-#define RUN_BEGUN .times.patience_us = MS(1000)
 #define BEGUN .times.patience_us = MS(3000)
 #define CALL .awaits_answer = true, .has_calls = true
 #define STREAM CALL, .has_stream = true
@@ -105,34 +104,34 @@ static const struct {
      {DO(CLOSING, CLOSE, 0)}},
 
     {"run: an idle channel, with overlap", {OLD_RUN_STOP, AT(0, STAYING), CHANNEL}, {DO(REFUSING, CLOSE, 0)}},
-    {"run: an idle channel (P-7211)", {RUN_STOP, AT(0, STAYING), CHANNEL}, {DO(KEEPING_ORDER, BEGIN, 875)}},
-    {"run: it waits for the others",
-     {RUN_STOP, RUN_BEGUN, AT(200, ANNOUNCED), CHANNEL},
-     {DO(ANNOUNCED, WAIT, 5250), RELEASES}},
-    {"run: another client's stream has just timed out",
-     {RUN_STOP, RUN_BEGUN, AT(3200, ANNOUNCED), CHANNEL},
-     {DO(ANNOUNCED, WAIT, 5250), RELEASES}},
-    {"run: they take too long",
-     {RUN_STOP, RUN_BEGUN, AT(5250, ANNOUNCED), CHANNEL},
-     {DO(ANNOUNCED, CLOSE, 0), RELEASES}},
-    {"run: a longer timeout",
-     {LONG_RUN_STOP, BEGUN, AT(3200, ANNOUNCED), CHANNEL},
-     {DO(ANNOUNCED, WAIT, 6200), RELEASES}},
     {"run: a LiveView, with overlap", {OLD_RUN_STOP, AT(0, STAYING), VIEW}, {DO(REFUSING, CLOSE, 0)}},
-    {"run: a LiveView", {RUN_STOP, AT(0, STAYING), VIEW}, {DO(KEEPING_ORDER, BEGIN, 875)}},
-    {"run: it gets no notice", {RUN_STOP, RUN_BEGUN, AT(0, KEEPING_ORDER), VIEW}, {DO(CLOSING, WAIT, 5250), RELEASES}},
-    {"run: its next event",
-     {RUN_STOP, RUN_BEGUN, AT(100, CLOSING), VIEW, .awaits_reply = true},
-     {DO(CLOSING, WAIT, 5250), RELEASES}},
-    {"run: only calls", {RUN_STOP, AT(0, STAYING), .has_application = true}, {DO(REFUSING, CLOSE, 0)}},
-    {"run: a late batch",
-     {RUN_STOP, RUN_BEGUN, .times.begun_us = MS(4000), AT(4200, ANNOUNCED), CHANNEL},
-     {DO(ANNOUNCED, WAIT, 5250), RELEASES}},
-    {"run: a drainer's batch",
-     {RUN_STOP, RUN_BEGUN, AT(200, ANNOUNCED), CHANNEL, .has_drainer_batches = true},
+    {"run: a slow drainer's channel", {RUN_STOP, AT(0, STAYING), CHANNEL}, {DO(KEEPING_ORDER, BEGIN, 875)}},
+    {"run: a slow drainer's LiveView", {RUN_STOP, AT(0, STAYING), VIEW}, {DO(REFUSING, CLOSE, 0)}},
+    {"run: an idle channel (P-7211)", {RUN_STOP, LEFT, AT(0, STAYING), CHANNEL}, {DO(KEEPING_ORDER, WAIT, 0)}},
+    {"run: a busy one", {RUN_STOP, LEFT, AT(0, STAYING), CHANNEL, .awaits_reply = true}, {DO(KEEPING_ORDER, WAIT, 0)}},
+    {"run: a LiveView", {RUN_STOP, LEFT, AT(0, STAYING), VIEW}, {DO(KEEPING_ORDER, WAIT, 0)}},
+    {"run: a transport without channels",
+     {RUN_STOP, LEFT, AT(0, STAYING), .has_application = true},
+     {DO(KEEPING_ORDER, WAIT, 0)}},
+    {"run: a call beside a channel",
+     {RUN_STOP, LEFT, AT(3499, KEEPING_ORDER), CHANNEL, CALL, .has_channels = true},
+     {DO(KEEPING_ORDER, WAIT, 0)}},
+    {"run: half of the time",
+     {RUN_STOP, LEFT, AT(3500, KEEPING_ORDER), CHANNEL, CALL, .has_channels = true},
+     {DO(REFUSING, WAIT, 0)}},
+    {"run: a stream beside a channel",
+     {RUN_STOP, LEFT, AT(3000, KEEPING_ORDER), CHANNEL, STREAM, .has_channels = true},
+     {DO(REFUSING, WAIT, 0), ENDS}},
+    {"run: long after the drain", {RUN_STOP, LEFT, AT(600000, REFUSING), CHANNEL}, {DO(REFUSING, WAIT, 0)}},
+    {"run: only calls",
+     {RUN_STOP, LEFT, AT(0, STAYING), .has_application = true, .has_channels = true},
+     {DO(REFUSING, CLOSE, 0)}},
+    {"run: polling", {RUN_STOP, LEFT, AT(0, STAYING), CHANNEL, .polls = true}, {DO(REFUSING, CLOSE, 0)}},
+    {"run: told in an upgrade",
+     {RUN_STOP, LEFT, UPGRADE, AT(200, ANNOUNCED), CHANNEL},
      {DO(ANNOUNCED, CLOSE, 0), RELEASES}},
     {"run: an expired token",
-     {RUN_STOP, EXPIRED, AT(200, ANNOUNCED), CHANNEL},
+     {RUN_STOP, LEFT, EXPIRED, AT(200, ANNOUNCED), CHANNEL},
      {DO(ANNOUNCED, CLOSE, 0), ENDS, RELEASES}},
 };
 
@@ -160,9 +159,19 @@ static void only_the_wait_for_the_notice_is_no_work(void **state)
     assert_false(handover_is_work(&(struct handover_facts){STOP, BEGUN, AT(0, CLOSING), POLLS}));
 }
 
+static void only_calls_are_work_of_a_socket_that_is_left_to_its_endpoint(void **state)
+{
+    (void)state; /* P-7211 */
+    assert_false(handover_is_work(&(struct handover_facts){RUN_STOP, LEFT, AT(0, STAYING), CHANNEL}));
+    assert_false(handover_is_work(&(struct handover_facts){RUN_STOP, LEFT, AT(0, KEEPING_ORDER), PUSH}));
+    assert_true(handover_is_work(&(struct handover_facts){RUN_STOP, LEFT, AT(0, KEEPING_ORDER), CHANNEL, CALL}));
+    assert_true(handover_is_work(&(struct handover_facts){RUN_STOP, LEFT, AT(6000, REFUSING), CHANNEL, UNSENT}));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(each_case_has_its_step),
-                                       cmocka_unit_test(only_the_wait_for_the_notice_is_no_work)};
+                                       cmocka_unit_test(only_the_wait_for_the_notice_is_no_work),
+                                       cmocka_unit_test(only_calls_are_work_of_a_socket_that_is_left_to_its_endpoint)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
