@@ -11,8 +11,8 @@ defmodule Beamgate.MixProject do
       version: @version,
       elixir: "~> 1.14",
       description:
-        "A gateway in front of your Elixir nodes. It holds the clients' connections, lets clients call the " <>
-          "functions that you mark, and replaces nginx for a Phoenix application.",
+        "beamgate is a native gateway for Elixir clusters. It calls the functions of your PhoenixGenApi services " <>
+          "for unmodified Phoenix clients, gives Phoenix contexts a typed API, and replaces nginx in front of Phoenix.",
       # The rest of erl_src/ is the demo and what the program carries inside it.
       elixirc_paths: ["erl_src/lib"],
       compilers: compilers(Mix.env()),

@@ -1,12 +1,12 @@
 defmodule Beamgate.Dashboard do
   @moduledoc """
-  A page of Phoenix LiveDashboard with the findings, functions, services and nodes of all gateways that the
-  dashboard's node is connected to:
+  A page for Phoenix LiveDashboard. It shows the health findings, functions, services and nodes of each gateway that is
+  connected to the dashboard's node. Add it in your router:
 
       live_dashboard "/dashboard", additional_pages: [beamgate: Beamgate.Dashboard]
 
-  A release needs this module. If the dependency has `runtime: false`, give the release
-  `applications: [beamgate: :load]`.
+  If the dependency has `runtime: false`, your release lacks this module. In that case, add
+  `applications: [beamgate: :load]` to the release's options.
   """
 
   # The package does not depend on LiveDashboard, so Mix may compile it first, and no macro of LiveDashboard or LiveView

@@ -4,9 +4,11 @@ defmodule Beamgate.Release do
 
       releases: [myapp: [steps: [:assemble, &Beamgate.Release.copy/1], strip_beams: [keep: ["Docs", "Dbgi"]]]]
 
-  With `serve/1` in place of `copy/1`, Phoenix's `bin/server` starts the gateway too.
+  With `copy/1`, you start the gateway yourself. With `serve/1` instead, Phoenix's `bin/server` starts it too.
+  `mix beamgate.install` adds that step for you.
 
-  Without that `:strip_beams`, the release has no specs, and a module with `@expose` offers nothing.
+  **By default, a release strips the specs that `@expose` needs.** Keep the `:strip_beams` option above, or your services
+  offer no functions.
 
   If mix.exs has `beamgate: [config: path]`, that file becomes the release's `beamgate.yml`.
   """
@@ -48,7 +50,8 @@ defmodule Beamgate.Release do
   Under `beamgate run`, or with `BEAMGATE_DISABLE=1`, `bin/server` starts only the application. If the release has no
   `bin/server`, which `mix phx.gen.release` adds, this step only copies the program and its file.
 
-  `bin/my_app start` does not start the gateway, and prints a note that says so. `BEAMGATE_DISABLE=1` hides the note.
+  **`bin/my_app start` does not start the gateway.** Pages then load, but calls fail with `unmatched topic`. That command
+  prints a note about this, which `BEAMGATE_DISABLE=1` hides.
   """
   @spec serve(Mix.Release.t()) :: Mix.Release.t()
   def serve(%Mix.Release{} = release) do
@@ -93,9 +96,10 @@ defmodule Beamgate.Release do
   end
 
   @doc """
-  Copies the program into an assembled release. It belongs after `:assemble` and before `:tar`.
+  Copies the program into an assembled release. List this step after `:assemble` and before `:tar`.
 
-  It fails if a service would offer nothing because of its types, and warns of a service that the file lacks.
+  The step fails if a service would offer no functions because of a mistake in its types. It warns if your configuration
+  file does not list one of your services.
 
   If `:include_erts` names the runtime of another machine, the release gets the Hex package's program for that machine.
   """

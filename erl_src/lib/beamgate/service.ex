@@ -1,66 +1,210 @@
 defmodule Beamgate.Service do
   @moduledoc """
-  Offers the functions of a module that are marked with `@expose`.
+  Lets clients call the functions that you mark with `@expose`.
 
       defmodule MyApp.Users do
         use Beamgate.Service, name: "users"
 
-        @doc "Deletes a user."
-        @spec delete(pos_integer, :spam | :request) :: {:ok, User.t()} | {:error, :not_found}
-        @expose allow: {:role, ["admin"]}
-        def delete(id, reason \\\\ :request), do: ...
+        @doc "Returns the user with this id."
+        @spec get(pos_integer) :: {:ok, %{id: pos_integer, name: String.t()}} | {:error, :not_found}
+        @expose allow: :any_authenticated
+        def get(id), do: if(id == 1, do: {:ok, %{id: 1, name: "Ada"}}, else: {:error, :not_found})
       end
 
-  The module becomes a supporter: its `get_config/0` returns an ordinary FunConfig for each such function. The mfa is a
-  generated function, here `exposed_delete/2`, which turns the client's JSON into what the `@spec` says. With
-  `runtime: false` on the dependency, each such module compiles its own copy of that code, which is slower.
-  A release must keep the specs, by `strip_beams: [keep: ["Docs", "Dbgi"]]`.
+  Clients call this function as `users/get`, and send its arguments by name. beamgate checks them against the `@spec`,
+  and generates TypeScript types from it. Your module gains a `get_config/0`, which the gateway calls to learn of these
+  functions. The manual's page on [`@expose`](expose.md) has all types and error codes.
+
+  **By default, a release strips the specs that `@expose` needs**, and the service then offers no functions. Add
+  `strip_beams: [keep: ["Docs", "Dbgi"]]` to the release's options.
 
   ## Options of `use`
 
-    * `:name` - the service's name. Required.
-    * `:include` - further supporters of this service: modules with `get_config/0`, or `{module, function, args}`.
-    * `:scope` - the struct that stands for the caller, and the function that builds it from a `t:caller/0` for each
-      call: `{Scope, :for_caller}`, or `{Scope, {module, function}}`. An argument of the type `%Scope{}` or `Scope.t()`
-      gets it, and does not exist for clients. Any other result refuses the call as `unauthenticated`, except that
-      `allow: :anyone` lets `nil` through. A stream builds its scope again every five minutes, and ends without one.
-    * `:scope_args` - arguments that each function gains for the scope, with their types: `[org: String.t()]`. The
-      scope's function then gets them as a map after the caller, and refuses a stranger by `{:error, :not_found}` or
-      `{:error, :permission_denied}`.
+    * `:name` - the name of the service, as in `name: "users"`. Required.
+
+    * `:include` - further modules of this service, or hand-written supporters, as in
+      `include: [MyApp.Admin, {MyApp.Legacy, :configs, []}]`. The default is `[]`. The other options of `use` do not
+      apply to these modules, so **each of them needs its own `:scope`**.
+
+    * `:scope` - your struct for the current user, and the function that builds it from the `t:caller/0`. Write
+      `scope: {Scope, :for_caller}`, or `scope: {Scope, {OtherModule, :function}}`. By default there is no scope, and
+      **the session is checked only when the socket connects, so a banned user can keep calling**. If that is what you
+      want, write `scope: nil`. See [the scope](#module-the-scope).
+
+    * `:scope_args` - arguments that clients add to every call, with their types, as in
+      `scope_args: [org: String.t()]`. Your scope function receives them as a map, after the caller. The default is
+      `[]`. A client can name any team, so **you must check that the user is a member**, and otherwise return
+      `{:error, :not_found}` or `{:error, :permission_denied}`. **Always take the user from the caller**, never from
+      these arguments.
 
   ## Options of `@expose`
 
-    * `:allow` - who may call: `:anyone`, `:any_authenticated`, `{:role, roles}`, `{:arg, name}` for the user whose id
-      is in that argument, `{:callback, {module, function, args}}`, or `:nobody`. Required. The callback's `request.args`
-      has the values that the function gets, with defaults and atoms. A call with a wrong argument is refused before that.
-    * `:fields` - what clients get of each map or struct in the result, as in `[:id, :title, author: [:name]]`. It
-      replaces the record's encoder, and does not apply to errors.
-    * `:live` - the function that subscribes to changes of the result: `{module, function}`, or
-      `{module, function, [:id]}` with names of arguments. It gets the scope or caller, if this function takes one, and
-      then those arguments. Clients can then follow the result by `live()`.
-    * `:request_type` - the name that clients use, in place of the function's.
-    * `:max_bytes` - the size of string arguments, as in `[body: 100_000]`, in place of `requests.string_max_bytes`.
+    * `:allow` - who may call, as in `allow: {:role, ["admin"]}`. Required. See [who may call](#module-who-may-call).
+
+    * `:fields` - what clients get of each map or struct in the result, as in `fields: [:id, :title, author: [:name]]`.
+      By default a map is sent whole, and a struct needs a JSON encoder. **A field that you list is sent even if the
+      struct's encoder hides it.** See [results](#module-results).
+
+    * `:live` - the function that subscribes to changes of the result, as in `live: {Blog, :subscribe_posts}`. By
+      default a result is not live. See [live results](#module-live-results).
+
+    * `:request_type` - the name that clients use, as in `request_type: "get_user"`. The default is the function's
+      name. You need this option if that name has a `?` or `!`.
+
+    * `:max_bytes` - the limits of string arguments, as in `max_bytes: [body: 100_000]`. The default is the gateway's
+      `requests.string_max_bytes`, which is 3000 unless you have changed it.
 
   ## Options of both
 
-  These are the FunConfig's fields of the same name, and a function's own win: `:nodes`, `:choose_node_mode`, `:timeout`,
-  `:response_type`, `:version`, `:disabled`, `:retry`, `:before_execute`, `:after_execute`, `:result_encoder` and
-  `:hook_timeout`.
+  An option in `use` applies to each function of the module, unless that function's `@expose` sets it too. So if both
+  set a hook, only the function's hook runs. [FunConfigs](services.md) describes these options in full.
 
-  ## Callers and streams
+    * `:timeout` - the time for a call in milliseconds, as in `timeout: 30_000`. The default is 5000, but a stream has
+      no timeout by default.
 
-  An argument of the type `t:caller/0` gets the caller, and does not exist for clients. A function that returns
-  `Enumerable.t(item)` or `{:ok, Enumerable.t(item)}` is a stream. A `:result_encoder` in its own `@expose` gets each
-  item. The module's does not, so a stream of such a module must state one, or `nil`.
+    * `:response_type` - how the client is answered. The default is `:sync`, which sends one answer. With
+      `response_type: :async`, the client gets an acknowledgement at once and the answer later. With `:none`, it gets
+      no result. **If the gateway crashes, acknowledged calls that are still queued are lost**, so let a `:sync`
+      function store any job that must survive.
+
+    * `:retry` - how often a failed call is repeated, as in `retry: 2`, `{:same_node, 2}` or `{:all_nodes, 2}`. The
+      default is `nil`, for no retries. **The function must be safe to run twice.** Streams are never retried.
+
+    * `:nodes` - the nodes that run the function: a list, or a function that returns one, as in
+      `nodes: {MyApp.Cluster, :workers, []}`. The default is every node that offers the function. Do not write
+      `[node()]`, because that is evaluated at compile time.
+
+    * `:choose_node_mode` - how the gateway picks one of those nodes. The default is `:random`. You can also use
+      `:round_robin` or `:hash`, or keep each value of an argument on one node with `{:sticky, "shop_id"}` or
+      `choose_node_mode: {:hash, "shop_id"}`. **When that node is down, the calls go to a node that lacks its state.**
+
+    * `:version` - the function's version, as in `version: "2.0.0"`. By default it has none. A call that names no
+      version gets the highest one.
+
+    * `:disabled` - with `disabled: true`, the gateway refuses all calls. The default is `false`. During a deploy, the
+      old nodes still accept them.
+
+    * `:before_execute` - a hook that gets the request and the FunConfig, as in `before_execute: {MyApp.Audit, :start}`.
+      It returns `{:ok, request, fun_config}`, and anything else rejects the request. By default there is none. It
+      runs before the permission check, and sees the arguments as the client has sent them.
+
+    * `:after_execute` - a hook that gets the request, the FunConfig and the response, and may return another response,
+      as in `after_execute: {MyApp.Audit, :finish}`. By default there is none. **If it fails, the answer goes out
+      unchanged**, so do not hide data with it. For async calls and streams, it sees only the acknowledgement.
+
+    * `:result_encoder` - a hook that turns the result into what the client gets, as in
+      `result_encoder: {MyApp.Views, :user}`. By default there is none. You cannot combine it with `:fields`. If the
+      module has an encoder, **set one on each stream too, even if only to `nil`**, or the gateway refuses the stream.
+      A stream's own encoder gets each item.
+
+    * `:hook_timeout` - the time for each hook in milliseconds, as in `hook_timeout: 1000`. The default is 5000.
+
+  ## Who may call
+
+  | `allow` | who may call |
+  | --- | --- |
+  | `:any_authenticated` | every user |
+  | `{:role, ["admin"]}` | users with one of these roles |
+  | `{:arg, :user_id}` | the user whose id is in this string or UUID argument |
+  | `{:callback, {module, function, args}}` | users for whom your callback returns `true` |
+  | `:anyone` | guests too, if the socket admits them |
+  | `:nobody` | no one, as a placeholder until you have decided |
+
+  A callback receives the request, followed by your `args`. `request.args` holds the values that the function would
+  receive, including defaults. Roles are read only when the socket connects, so disconnect a user whose roles you change.
+
+  ## Arguments
+
+  The client's JSON is converted to the types in the `@spec`, and an invalid value is rejected before your function
+  runs. You cannot use `atom()`, `keyword()`, tuples or structs, except for dates, times and decimals.
+
+  **A typed map arrives with atom keys, while a form or a controller gives your context string keys.** Ecto's `cast`
+  accepts both, but other code does not: `Map.drop(attrs, ["verified"])` would drop nothing. So
+  [convert the map](expose.md#passing-a-map-to-a-context) before you pass it to a context.
+
+  A client may omit an argument that has a default, or whose type allows `nil`. **Your function cannot tell an omitted
+  argument from `null`**, so an update could erase a field. Take a map instead, such as
+  `%{optional(:due_on) => Date.t() | nil}`.
+
+  To find out who is calling, add a parameter of the type `t:caller/0`. beamgate fills it in, and clients do not see it.
+
+  ## The scope
+
+      use Beamgate.Service, name: "blog", scope: {Scope, :for_caller}
+
+      @spec delete(%Scope{}, pos_integer) :: {:ok, %Post{}}
+      @expose allow: :any_authenticated, fields: [:id]
+      def delete(scope, id), do: delete_post(scope, get_post!(scope, id))
+
+  beamgate fills in the parameter of the type `%Scope{}` or `Scope.t()`, and clients do not see it. The scope is built
+  on every call to the module. If your scope function returns anything but the struct, the client gets
+  `unauthenticated`. The exception is a function with `allow: :anyone`, which also runs when the scope is `nil`.
+
+  **Once a socket is connected, only your scope function checks the session again.** Let it reject users who have logged
+  out or are banned, and sessions that have expired.
+
+  ## Results
+
+  Return `{:ok, value}`, `{:error, code}` or `{:error, changeset}`. Any value that is not a tuple is a success, **even a
+  bare `:error`**. For `{:error, "text"}`, the client gets status 500 without the text.
+
+    * **Leaving a field out of the `@spec` does not hide it.** Use `:fields` for that.
+    * `:fields` applies to a map or struct, to each item of a list or stream, and inside `{:ok, _}`. If you write
+      `:author` instead of `author: [:name]`, the whole author is sent.
+    * Preload the associations that you list. Otherwise the call fails after your function has run.
+    * **Error details and broadcasts reach the client unfiltered.** Neither `:fields` nor `:result_encoder` applies to
+      them, so never put a whole record there.
+
+  ## Streams
+
+  A function that returns `Enumerable.t(item)` or `{:ok, Enumerable.t(item)}` is a stream of those items. Write
+  `Enumerable.t` in the `@spec` itself, because beamgate does not recognise a stream behind a named type.
+
+      @spec countdown(1..10) :: Enumerable.t(pos_integer)
+      @expose allow: :any_authenticated
+      def countdown(n), do: n..1//-1
+
+  With the gateway's newest `defaults`, a running stream calls your scope function and its permission callback again
+  every five minutes. **The stream stops if either rejects the user, or if the scope has changed.** Dates in the scope
+  are not compared, so if access ends at a certain time, let your scope function reject the user from then on.
+
+  **A check inside the stream's own function runs only once.** If you look up a membership there, a removed member keeps
+  receiving items. Check it in the scope function or in a permission callback instead.
+
+  ## Live results
+
+  With `:live`, clients can follow a result with `live()`. Each message to your subscription makes the client call your
+  function again. Your function must be `:sync`, and both functions must be safe to repeat.
+
+  The subscribing function receives the scope or the caller, if your exposed function takes one. To give it further
+  arguments, list their names. It can return `{:ignore, fun}` to drop the messages for which `fun` returns `true`:
+
+      @spec get(%Scope{}, pos_integer) :: %Post{}
+      @expose allow: :any_authenticated, fields: [:id, :title], live: {__MODULE__, :subscribe_one, [:id]}
+      def get(scope, id), do: Blog.get_post!(scope, id)
+
+      def subscribe_one(scope, id) do
+        own = get(scope, id).id
+
+        with :ok <- Blog.subscribe_posts(scope),
+             do: {:ignore, &match?({_event, %Post{id: other}} when other != own, &1)}
+      end
+
+  A client can name any record, so with such arguments your exposed function also decides who may follow. **For a
+  stranger, it must return an error or `nil`.** If it returns an empty list, the stranger learns of every change. See
+  [live results](live.md) for the client's side and the limits.
   """
 
   alias Beamgate.Service.{Definition, Generator, Notes, Options}
   alias Beamgate.Service.Runtime.Supporter
 
   @typedoc """
-  Who calls, as the gateway has authenticated it. `session` is there if authentication has given one.
-  `caller.session.()` returns its token, which is a secret: a function does not show it when the caller is printed.
-  The other optional keys need `requests.request_info` or `requests.claims` in the gateway's configuration.
+  The caller, as the gateway has authenticated it. `user_id` is **always a string**, or `nil` for a guest.
+
+  `session` is present if the socket's authentication has provided one. It is a function, so that the secret does not
+  show when you log the caller. `caller.session.()` returns the token.
+
+  To get the other keys, set `requests.request_info` or `requests.claims` in the gateway's configuration.
   """
   @type caller :: %{
           required(:user_id) => String.t() | nil,

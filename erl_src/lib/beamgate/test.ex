@@ -6,7 +6,7 @@ defmodule Beamgate.Test do
 
       Beamgate.Test.start!(services: [MyApp.Users])
 
-  A test then calls a function as a user with roles, or as nobody:
+  A test then calls a function as a user, with or without roles, or as a guest:
 
       defmodule MyApp.UsersTest do
         use ExUnit.Case, async: true
@@ -24,8 +24,13 @@ defmodule Beamgate.Test do
 
   ## Mox and Ecto's sandbox
 
-  Like a `Task`, a function has its test in `$callers`, and so have its hooks and callbacks. They see the test's
-  expectations and its transaction, also with `async: true`.
+  Both work with `async: true`, because your functions, hooks and callbacks have the test process in `$callers`. A
+  `Task` that they start inherits `$callers`, but a process from `spawn` does not.
+
+  ## What a test does not cover
+
+  Your socket's connect and join functions do not run. Instead, you describe the caller with the options of `call/4`.
+  Tests also ignore the ports and the authentication in your `beamgate.yml`, so check those with `beamgate --check`.
 
   ## Machines without the gateway
 
@@ -37,11 +42,11 @@ defmodule Beamgate.Test do
 
   ## The test VM
 
-  A VM without a name gets one, listens on loopback only, and needs no epmd. Elixir cannot define a module in a script
-  after that script has named its VM, so `start!/1` comes last. If your tests start other nodes, or your application keeps
-  `node()` from its start, name the VM yourself: `elixir --sname test -S mix test`.
+  If the VM has no node name, `start!/1` gives it one. That node listens only on loopback, and needs no epmd. Naming the
+  VM breaks any `defmodule` later in the same script, so call `start!/1` last. If your tests start other nodes, or your
+  application stores `node()` when it starts, name the VM yourself: `elixir --sname test -S mix test`.
 
-  The gateway ends with the VM, also if that is killed.
+  The gateway stops when the VM does, even if the VM is killed.
   """
 
   alias Beamgate.Test.{Channel, Gateway, Http}
@@ -68,8 +73,8 @@ defmodule Beamgate.Test do
           | {:via, :channel | :http}
 
   @typedoc """
-  An error as a client gets it. `code` is `nil` without `requests.typed_errors`. `reason` is the cause in the gateway's
-  log, which no client sees; it is for people, and its words may change. A call by HTTP adds its `status`.
+  The error that a client would get. `code` is `nil` unless `requests.typed_errors` is on. `reason` is the cause from
+  the gateway's log, which no client sees. Its wording may change, so assert on `code`. A call by HTTP adds `status`.
   """
   @type error :: %{
           optional(:status) => pos_integer(),
@@ -82,7 +87,7 @@ defmodule Beamgate.Test do
 
   @call_options [:user, :roles, :session, :claims, :assigns, :device_id, :version]
 
-  @doc "Imports this module, and gives the tests the tag `:beamgate`. It comes after `use ExUnit.Case`."
+  @doc "Imports this module, and gives the tests the tag `:beamgate`. Write it after `use ExUnit.Case`."
   @spec __using__(keyword()) :: Macro.t()
   defmacro __using__(_) do
     quote do
@@ -92,24 +97,25 @@ defmodule Beamgate.Test do
   end
 
   @doc """
-  Starts the gateway for this VM, in place of an earlier one.
+  Starts the gateway for this VM. If one is already running, it is stopped first.
 
-  It raises with the gateway's reasons if a FunConfig is refused or replaced by a later one, or names a function or hook
-  that does not exist.
+      Beamgate.Test.start!(services: [MyApp.Users], config: [rate_limiter: [enabled: false]])
+
+  Raises if a FunConfig is invalid or a duplicate, or names a function or hook that does not exist.
 
   ## Options
 
-    * `:services` - modules that use `Beamgate.Service`, and the name of each other service with its `t:supporter/0`,
-      as in `[MyApp.Users, shop: MyApp.Supporter]`. Each supporter is called once. A list in a FunConfig's `nodes` is
-      replaced by this node; a function there must return this node itself. If mix.exs has
-      `beamgate: [config: path]`, the default is all of the project's services.
-    * `:file` - your `beamgate.yml`. Only the options that change answers are taken; see docs/testing.md.
-      The default is the file that mix.exs names.
-    * `:config` - options as keyword lists, such as `[requests: [request_info: [:roles]]]`, which win over the file's.
-      Without a file and `defaults`, the newest defaults apply.
+    * `:services` - modules that use `Beamgate.Service`. For a hand-written service, give its name and its
+      `t:supporter/0`, as in `[MyApp.Users, shop: MyApp.Supporter]`. If mix.exs has `beamgate: [config: path]`, the
+      default is all of the project's services. Each supporter is called once. If a FunConfig's `nodes` is a list, the
+      test's node replaces it. If it is a function, that function must return the test's node.
+    * `:file` - your `beamgate.yml`. The default is the file that mix.exs names. Only
+      [the options that change answers](testing.md#starting-the-gateway) are taken from it.
+    * `:config` - options that override the file, as keyword lists: `[requests: [request_info: [:roles]]]`. Without a
+      file, you get the newest `defaults`, unless you set that option here.
     * `:channel` - options of the channel, such as `[require_verified_user_id: false]`.
-    * `:program` - the path of a `beamgate` program, in place of the one that Mix has built.
-    * `:macos` - `true` runs the gateway on macOS too. If it does not start there, this function raises, as on Linux.
+    * `:program` - the path of a `beamgate` program, instead of the default, which is the one that Mix has built.
+    * `:macos` - `true` runs the gateway on macOS too, and raises if it does not start there. The default is `false`.
   """
   @spec start!([start_option()]) :: :ok
   def start!(options \\ []) do
@@ -121,22 +127,24 @@ defmodule Beamgate.Test do
   def stop, do: Gateway.stop()
 
   @doc """
-  Calls a function, and waits for its result or its error. That includes an `:async` function.
+  Calls a function, and waits for its result or its error, even if the function is `:async`.
 
-  A `:none` function gives `:ok` once it has begun or is queued. Otherwise, as with wrong arguments, the test gets an error
-  that no client would see. For a `:stream` function, use `stream/4`.
+      assert {:ok, %{"name" => "Ada"}} = call("users", "get", %{id: 1}, user: "ada")
+
+  For a `:none` function, this returns `:ok` once the call has started or is queued. If the gateway drops such a call,
+  for example for invalid arguments, you get an error that no client would see. For a stream, use `stream/4`.
 
   ## Options
 
-    * `:user` - the caller's id. Without it, the caller is nobody.
-    * `:roles` - the user's roles.
+    * `:user` - the caller's id. By default, the caller is a guest.
+    * `:roles` - the user's roles, as in `["admin"]`. By default, the user has none.
     * `:session` - the token of the user's session, or `nil`. If mix.exs has `beamgate: [log_in: {module, function}]`,
       the default is a new session from that function.
     * `:claims` - further claims of the user's token, for `requests.claims`.
-    * `:assigns` - what a connect or join function has assigned, for `requests.request_info`. As there, `user_id` and
-      `roles` in them replace the caller's.
+    * `:assigns` - what your connect or join function would assign, for `requests.request_info`. If the assigns have
+      `user_id` or `roles`, those replace the caller's, as in production.
     * `:device_id`, `:version` - these fields of the request.
-    * `:via` - `:channel`, or `:http` for the HTTP API, which has neither `:assigns` nor `:device_id`.
+    * `:via` - `:channel`, the default, or `:http`. The HTTP API has neither `:assigns` nor `:device_id`.
   """
   @spec call(String.t() | atom(), String.t() | atom(), map(), [call_option()]) ::
           {:ok, term()} | {:error, error()} | :ok
@@ -154,7 +162,7 @@ defmodule Beamgate.Test do
   @spec mcp_tools([call_option()]) :: [map()]
   def mcp_tools(options), do: Http.tools!(Keyword.validate!(options, [:user, :roles, :session, :claims]))
 
-  @doc "Clears the counters of all rate limits, also for tests that run at the same time."
+  @doc "Clears the counters of all rate limits. All tests share them, so this also affects tests that are running."
   @spec reset_gateway_rate_limits() :: :ok
   def reset_gateway_rate_limits, do: :ok = :erpc.call(Gateway.info!().name, PhoenixGenApi.RateLimiter, :clear, [])
 
@@ -183,9 +191,9 @@ defmodule Beamgate.Test do
   Returns the chunks of a `:stream` function as a lazy enumerable, which calls the function when it is read. It takes the
   options of `call/4`, except `:via`.
 
-  Each item is `{:ok, chunk}`, and with a hand-written FunConfig the first is what the function has returned. If the call
-  is refused or the stream fails, the last is `{:error, error}`. A stream that is not read to its end, as with
-  `Enum.take/2`, is stopped.
+  Each item is `{:ok, chunk}`. With a hand-written FunConfig, the first item is the function's return value. If the call
+  is refused or the stream fails, the last item is `{:error, error}`. If you stop reading early, as `Enum.take/2` does,
+  the stream is stopped.
 
       assert Enum.to_list(stream("users", "countdown", %{n: 2}, user: "ada")) == [ok: 2, ok: 1]
   """

@@ -14,8 +14,8 @@ defmodule Mix.Tasks.Beamgate.Dev do
   So the gateway listens only on 127.0.0.1, and the task refuses `MIX_ENV=prod`.
 
   With `beamgate: [config: "config/beamgate.yml"]` in mix.exs, clients get the sockets, HTTP and MCP of that file, as in
-  production. Only `/beamgate_dev` on the admin port then trusts those parameters. With `log_in: {Module, :function}`
-  there, its users get a real session. `mix beamgate.gen.api` sets up both.
+  production. Only the socket `/beamgate_dev` on the admin port then trusts `user_id` and `roles`. To give that socket's
+  users a real session, add `log_in: {Module, :function}` beside `config:`. `mix beamgate.gen.api` sets up both options.
 
   ## Options
 
@@ -25,7 +25,8 @@ defmodule Mix.Tasks.Beamgate.Dev do
       Modules that use `Beamgate.Service` are found without it.
     * `--endpoint MODULE` - the Phoenix endpoint to serve, if there are several.
     * `--config FILE` - your `beamgate.yml`. Its `defaults`, `sockets`, `http_api`, `mcp`, `requests`, `functions` and
-      `rate_limiter` replace the task's, so clients authenticate as in production.
+      `rate_limiter` replace the task's own, so clients authenticate as in production. The default is the file that
+      mix.exs names.
   """
   use Mix.Task
 

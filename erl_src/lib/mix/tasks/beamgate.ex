@@ -9,7 +9,8 @@ defmodule Mix.Tasks.Beamgate do
       mix beamgate ctl health
       mix beamgate --help
 
-  The gateway stops gracefully when Mix ends. At SIGTERM, Mix waits for that. In a terminal, `run` takes the place of Mix.
+  The gateway shuts down gracefully when Mix ends. If Mix gets SIGTERM, it waits for that shutdown. In a terminal,
+  `mix beamgate run` replaces the Mix process with the gateway.
 
   To develop functions, see `mix beamgate.dev` and `mix beamgate.types`.
   """

@@ -17,7 +17,7 @@ defmodule Mix.Tasks.Beamgate.Types do
     * `--check` - writes nothing, and fails if a file is not up to date.
     * `--service NAME=MODULE` - a hand-written supporter, with `get_config/0` or as `MODULE.FUNCTION`. May be repeated.
       Modules that use `Beamgate.Service` are found without it.
-    * `--config FILE` - your `beamgate.yml`. The task uses the same options as `Beamgate.Test`, and also
+    * `--config FILE` - your `beamgate.yml`. The task reads the same options from it as `Beamgate.Test`, and also
       `http_api.path` and `http_api.openapi`. The default is the file that mix.exs names.
   """
   use Mix.Task
