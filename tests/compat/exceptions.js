@@ -39,7 +39,7 @@ module.exports = [
     result: /^(status 500|code internal)$/,
     why: "no break: such a denial is a 403 again, as in 0.3.0",
   },
-  ...["0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "1.0.0", "1.1.0"].map((release) => ({
+  ...["0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "1.0.0", "1.1.0", "1.2.0"].map((release) => ({
     release,
     probe: /^import /,
     result: /^defaults: \d\.\d$/,

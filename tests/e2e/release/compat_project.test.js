@@ -7,7 +7,7 @@ const { callsOf, copyProject, observe, releases } = require("../../compat/projec
 const { Run } = require("../harness");
 const { allPassed } = require("../support/mix_project");
 
-const TESTS = { "0.9.0": 1, "1.0.0": 1, "1.1.0": 4 };
+const TESTS = { "0.9.0": 1, "1.0.0": 1, "1.1.0": 4, "1.2.0": 9 };
 
 for (const release of releases)
   it(`a project of ${release} compiles without warnings, passes its tests, and answers its client alike`, async (t) => {

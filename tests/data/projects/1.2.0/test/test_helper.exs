@@ -1,0 +1,2 @@
+ExUnit.start()
+Beamgate.Test.start!()
