@@ -25,6 +25,7 @@
 #include "base/text.h"
 #include "codec/ip_address.h"
 #include "pem_form.h"
+#include "tls_groups.h"
 #include "tls_pair.h"
 
 enum { TICKET_LIFE_S = 2 * 3600, CHAIN_DEPTH = 8, PEM_BYTES_MAX = 16 * 1024 * 1024 };
@@ -280,7 +281,7 @@ static int load_ca(struct tls_context *t, struct err *e)
 }
 
 /* Tickets are the only way to resume: they cost us no memory. One is enough, since a client resumes one connection.
- * The groups of the key exchange are left to OpenSSL and its configuration. */
+ * Only the ports for clients filter their groups: a node may be configured with any. */
 static bool set_policy(const struct tls_options *o, SSL_CTX *ctx)
 {
     static const unsigned char id[] = "beamgate";
@@ -292,7 +293,8 @@ static bool set_policy(const struct tls_options *o, SSL_CTX *ctx)
     SSL_CTX_set_default_passwd_cb(ctx, no_pass_phrase);
     return SSL_CTX_set_min_proto_version(ctx, o->min_version == TLS_1_3 ? TLS1_3_VERSION : TLS1_2_VERSION) == 1 &&
            SSL_CTX_set_cipher_list(ctx, ciphers_1_2) == 1 && SSL_CTX_set_num_tickets(ctx, 1) == 1 &&
-           SSL_CTX_set_session_id_context(ctx, id, sizeof(id) - 1) == 1;
+           SSL_CTX_set_session_id_context(ctx, id, sizeof(id) - 1) == 1 &&
+           (!o->http || tls_refuse_finite_field_groups(ctx));
 }
 
 static struct tls_choice choose(const struct tls_context *port, struct slice host)
