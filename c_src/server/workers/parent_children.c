@@ -247,6 +247,7 @@ bool child_start(struct child *c, const struct release *r)
     }
     uv_poll_start(c->poll, UV_READABLE, on_readable);
     upgrade_tell_failure(c);
+    worker_crashes_send(&p->crashes, c->channel);
     log_info("workers", "worker started", "worker=%u pid=%d", c->slot + 1, (int)c->pid);
     return true;
 }
@@ -312,6 +313,14 @@ static bool ends_gateway(const struct parent *p, int status)
     return !p->started_told && !is_retried;
 }
 
+static void count_crash(struct parent *p)
+{
+    worker_crashes_add(&p->crashes, p->timers.now_us);
+    for (uint32_t i = 0; i <= p->board->count; i++)
+        if (p->children[i].pid)
+            worker_crashes_send(&p->crashes, p->children[i].channel);
+}
+
 static void on_ended(struct child *c, int status)
 {
     struct parent *p = c->parent;
@@ -325,6 +334,9 @@ static void on_ended(struct child *c, int status)
     reports_child_gone(c);
     if (!in_order)
         report_losses(c, pid);
+    bool has_crashed = WIFSIGNALED(status) || (!in_order && c->was_ready);
+    if (has_crashed)
+        count_crash(p);
     if (retired || p->timers.now_us - c->started_us >= STEADY_US)
         c->failures = 0;
     if (!c->was_ready)
@@ -338,7 +350,8 @@ static void on_ended(struct child *c, int status)
             p->exit_code = code;
     } else if (!in_order && ends_gateway(p, status)) {
         log_error("workers", "a worker cannot start", "worker=%u %s=%d hint=\"%s\"", c->slot + 1, how, number,
-                  "the error above says why; if it names a ulimit that you cannot raise, set workers: 0");
+                  "the error above says why; if it names a ulimit that you cannot raise, set workers: 0, and under "
+                  "ulimit -f also do without http_api and mcp");
         parent_quit(p, code);
     } else {
         c->restarts++;

@@ -8,6 +8,7 @@
 #include "config/config.h"
 #include "ops/ctl/ctl.h"
 #include "worker_board.h"
+#include "worker_crashes.h"
 
 /* A program with its configuration. The parent keeps them open, so a worker that is replaced runs what the others run,
  * whatever has happened to the files since. */
@@ -73,6 +74,7 @@ struct parent {
     uint32_t releases;
     uint32_t generations;
     struct upgrade upgrade;
+    struct worker_crashes crashes;
     struct ctl_workers ctl_workers;
     struct ctl_server *ctl;
     struct metrics_sum *metrics;

@@ -138,6 +138,9 @@ static void obey(struct worker *w, int message, int *fd)
     case WORKER_NOT_UPGRADED:
         take_upgrade_failure(*fd);
         break;
+    case WORKER_CRASHES:
+        worker_crashes_receive(&w->crashes, *fd);
+        break;
     case WORKER_MAKE_METRICS:
         if (s->admin)
             admin_make_metrics(s->admin, false);

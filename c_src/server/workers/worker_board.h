@@ -98,6 +98,7 @@ enum worker_message {
     WORKER_MAKE_METRICS = 'm', /* request for WORKER_METRICS */
     WORKER_ALL_METRICS = 'a',  /* with a file */
     WORKER_NOT_UPGRADED = 'u', /* with a file that says why the last upgrade has failed */
+    WORKER_CRASHES = 'k',      /* with a file; see worker_crashes.h */
     /* From a worker. */
     WORKER_CHANGED = 'C',       /* a change of the worker's state */
     WORKER_START_CONFIG = 'S',  /* with a file */
