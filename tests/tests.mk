@@ -74,6 +74,8 @@ $(BUILD)/unit/acme/test_acme: LDFLAGS_ALL += -Wl,--wrap=acme_sign
 $(BUILD)/unit/edge/test_edge_http: LDFLAGS_ALL += -Wl,--wrap=http_head_parse
 $(BUILD)/unit/net/test_http_server: LDFLAGS_ALL += -Wl,--wrap=recv,--wrap=send,--wrap=watches_change
 $(BUILD)/unit/cluster/dist/test_cluster $(BUILD)/unit/cluster/dist/test_dist_link: LDFLAGS_ALL += -Wl,--wrap=clock_now_us
+$(BUILD)/unit/net/test_cpu_share: LDFLAGS_ALL += -Wl,--wrap=clock_now_us
+$(BUILD)/unit/edge/test_edge_cpu_share: LDFLAGS_ALL += -Wl,--wrap=clock_now_us,--wrap=http_head_parse
 $(BUILD)/unit/server/test_worker_shares: LDFLAGS_ALL += -Wl,--wrap=edge_connections
 # These have their random numbers from SEED.
 $(addprefix $(BUILD)/unit/functions/request/test_request_,overload balance bounds admission): LDFLAGS_ALL += -Wl,--wrap=random_u64

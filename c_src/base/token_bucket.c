@@ -29,3 +29,8 @@ bool token_bucket_is_full(const struct token_bucket *b, uint64_t now_us)
 {
     return token_bucket_used(b, now_us) == 0;
 }
+
+void token_bucket_give_back(struct token_bucket *b, const struct token_rate *r)
+{
+    b->full_at = b->full_at > r->cost ? b->full_at - r->cost : 0;
+}

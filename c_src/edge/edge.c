@@ -83,6 +83,7 @@ static int start_ws(struct edge *ed, struct err *e)
 {
     const struct ws_options o = {
         .loop = ed->o.loop,
+        .cpu_shares = &ed->conns.cpu_shares,
         .transports = &ed->transports,
     };
     ed->ws = ws_server_new(&o, e);
@@ -233,6 +234,11 @@ struct http_routes *edge_routes(struct edge *ed)
 void edge_flush(struct edge *ed)
 {
     transports_flush(&ed->transports);
+}
+
+struct cpu_shares *edge_cpu_shares(struct edge *ed)
+{
+    return &ed->conns.cpu_shares;
 }
 
 uint16_t edge_port(const struct edge *ed, uint32_t i)

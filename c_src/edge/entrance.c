@@ -15,7 +15,7 @@
 #include "net/preamble.h"
 
 enum { LOOK_US = 250000 }; /* between two looks for the header of a proxy that the log has named */
-enum { ADMIN_ROOM = 64 }; /* for operators, when clients have taken all of LIMIT_CONNECTIONS */
+enum { ADMIN_ROOM = 64 };  /* for operators, when clients have taken all of LIMIT_CONNECTIONS */
 
 struct way {
     struct entrance *entrance;
@@ -72,17 +72,24 @@ static bool is_trusted(const struct entrance_options *o, const struct client_sou
 }
 
 /* The client's address is known, as far as the connection tells it. A trusted proxy is not counted itself: its clients
- * are, when their requests have been read (entrance_identify). Neither is an operator, who may come from the address of all
- * clients. */
+ * are, when their requests have been read (entrance_identify). Neither is an operator, who may come from the address of
+ * all clients. Only a connect that is admitted counts against the rate of all, or one address could use that up. */
 static void let_in(void *ctx, struct conn *c)
 {
     struct way *w = ctx;
     struct client_source *from = &c->from;
     struct entrance_options *o = &w->entrance->o;
     from->shared = is_trusted(o, from);
-    if (!from->admin && !from->shared && !gate_enter(o->gate, from, o->timers->now_us))
-        refuse(w, conn_detach(c), 429);
-    else if (w->config->tls)
+    if (!from->admin && !from->shared) {
+        if (!gate_enter(o->gate, from, o->timers->now_us)) {
+            refuse(w, conn_detach(c), 429);
+            return;
+        }
+        c->cpu.key = cpu_key_of(from);
+    }
+    if (!from->admin)
+        pace(w);
+    if (w->config->tls)
         preamble_shake(&w->entrance->tls, c, w->config->tls, w);
     else
         to_http(w, c);
@@ -126,12 +133,11 @@ static void on_accepted(void *ctx, int fd, const struct sockaddr *peer)
     from.http2 = w->config->http2;
     from.https_redirect = w->config->https_redirect;
     from.local_port = listener_port(w->listener);
-    if (!from.admin) {
+    if (!from.admin)
         metric_inc(o->metrics, METRIC_CLIENT_ACCEPTED);
-        pace(w);
-    }
     /* Who is between two requests has least to lose. */
-    if (is_full(w) && !http_server_make_room(o->http) && limit_refuse(o->limits, LIMIT_CONNECTIONS, 0, slice_str(from.text))) {
+    if (is_full(w) && !http_server_make_room(o->http) &&
+        limit_refuse(o->limits, LIMIT_CONNECTIONS, 0, slice_str(from.text))) {
         refuse(w, fd, 503);
         return;
     }
@@ -164,9 +170,9 @@ static int way_open(struct way *w, struct err *e)
     if (!w->listener)
         return BG_ESYS;
     log_info("edge", w->config->admin ? "listening for operators" : "listening for clients",
-             "address=%s port=%u tls=%s proxy_protocol=%s max_connections=%u",
-             w->config->address, listener_port(w->listener), w->config->tls ? "yes" : "no",
-             w->config->proxy_protocol ? "yes" : "no", o->limits->value[LIMIT_CONNECTIONS]);
+             "address=%s port=%u tls=%s proxy_protocol=%s max_connections=%u", w->config->address,
+             listener_port(w->listener), w->config->tls ? "yes" : "no", w->config->proxy_protocol ? "yes" : "no",
+             o->limits->value[LIMIT_CONNECTIONS]);
     return BG_OK;
 }
 
@@ -254,15 +260,16 @@ static bool ip_is_internal(const struct ip_address *ip)
            (v4[0] == 100 && (v4[1] & 0xc0) == 64);
 }
 
-/* A proxy that nobody has named: all its clients count as one, which shows only when they are many. Told once, until another
- * does the same. */
+/* A proxy that nobody has named: all its clients count as one, which shows only when they are many. Told once, until
+ * another does the same. */
 static void tell_untrusted(struct entrance *en, const struct http_head *h, const struct client_source *from)
 {
     uint32_t pos = 0;
     struct slice says;
     uint64_t now_us = en->o.timers->now_us;
     bool is_told = ip_same(&from->peer, &en->untrusted);
-    if ((is_told && now_us - en->proxy_seen.at_us < LOOK_US) || !http_header_next(h, address_header(&en->o), &pos, &says))
+    if ((is_told && now_us - en->proxy_seen.at_us < LOOK_US) ||
+        !http_header_next(h, address_header(&en->o), &pos, &says))
         return;
     if (ip_is_internal(&from->peer)) {
         en->proxy_seen.at_us = now_us;
@@ -272,14 +279,16 @@ static void tell_untrusted(struct entrance *en, const struct http_head *h, const
         return;
     en->untrusted = from->peer;
     char message[160];
-    snprintf(message, sizeof(message), "%s is ignored: it comes from an address that is not trusted", address_header(&en->o));
+    snprintf(message, sizeof(message), "%s is ignored: it comes from an address that is not trusted",
+             address_header(&en->o));
     log_limited(LOG_WARNING, "edge", message,
                 "peer=%s says=%s hint=\"if this is your proxy, give --trusted-proxy or listen.trusted_proxies; until "
                 "then its clients share the limits of one, and force_ssl redirects them for ever\"",
                 from->text, log_text(says));
 }
 
-static bool identify(struct entrance *en, const struct http_head *h, struct client_source *from, bool known, bool is_page)
+static bool identify(struct entrance *en, const struct http_head *h, struct client_source *from, bool known,
+                     bool is_page)
 {
     const struct entrance_options *o = &en->o;
     bool moves = from->browses != is_page;
@@ -301,6 +310,9 @@ bool entrance_identify(struct entrance *en, const struct http_head *h, struct cl
                        bool is_page)
 {
     bool admitted = identify(en, h, from, known, is_page);
+    bool proxy_has_connected_for_it = from->shared && !from->kept;
+    if (!admitted && proxy_has_connected_for_it)
+        gate_uncount_connect(en->o.gate);
     if (admitted && (!from->kept || from->forwarded))
         client_source_count(from, en->o.metrics, OUTCOME_OK, NULL);
     return admitted;

@@ -3,8 +3,8 @@
  *
  * Invariants: an address with connections stays; one without stays only while it has connected too lately for its
  * buckets to be full again, on the list `resting` in the order in which they left, and at most RESTING_MAX of them:
- * beyond it the one that left longest ago is forgotten, and its buckets are full when it comes again. So the table has at
- * most max_connections + RESTING_MAX addresses, and strangers cannot fill it. A user stays exactly while he has
+ * beyond it the one that left longest ago is forgotten, and its buckets are full when it comes again. So the table has
+ * at most max_connections + RESTING_MAX addresses, and strangers cannot fill it. A user stays exactly while he has
  * sockets.
  *
  * It decides about numbers only; whether an address may come in at all, and who a user is, is decided elsewhere.
@@ -18,8 +18,8 @@
 #include "base/shared_clients.h"
 
 enum { RESTING_MAX = 65536, FORGET_STEP = 2, SETTLE_BYTES = 4096 };
-/* An address has a second record for its connections for pages, whose key has a byte set that is otherwise 0. Its limits
- * are those of a client times the connections that a browser opens (U-014). */
+/* An address has a second record for its connections for pages, whose key has a byte set that is otherwise 0. Its
+ * limits are those of a client times the connections that a browser opens (U-014). */
 enum { BROWSING_BYTE = 8, BROWSER_CONNECTIONS = 6 };
 
 struct gate_address {
@@ -92,6 +92,11 @@ uint64_t gate_pause_us(struct gate *g, uint64_t now_us)
 {
     uint64_t debt_us = token_bucket_take(&g->connects, &g->limits->rate[LIMIT_CONNECTS], now_us, 1);
     return debt_us && limit_refuse(g->limits, LIMIT_CONNECTS, 0, SLICE_NONE) ? debt_us : 0;
+}
+
+void gate_uncount_connect(struct gate *g)
+{
+    token_bucket_give_back(&g->connects, &g->limits->rate[LIMIT_CONNECTS]);
 }
 
 /* --- addresses ---------------------------------------------------------------------------------------------------- */

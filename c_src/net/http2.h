@@ -57,8 +57,9 @@ struct http2_stream {
     struct buf method, path, authority, cookie; /* until the head is complete */
     struct timer deadline;
     enum limit deadline_limit;
-    uint64_t sent;         /* of the body, since progress was last judged */
-    uint64_t acknowledged; /* by the connection's client at that time */
+    uint64_t deadline_waited_us; /* for conn_postpone_timeout() */
+    uint64_t sent;               /* of the body, since progress was last judged */
+    uint64_t acknowledged;       /* by the connection's client at that time */
     enum {
         OUTPUT_HEAD,     /* before the final head of the response is submitted */
         OUTPUT_BODY,     /* with more to come in `out` */

@@ -44,9 +44,13 @@ static void let_start(struct http2_stream *st)
 static void on_deadline(struct timer *t)
 {
     struct http2_stream *st = container_of(t, struct http2_stream, deadline);
-    if (st->is_held && !st->failed)
+    if (st->is_held && !st->failed) {
         let_start(st);
-    else if (st->deadline_limit == LIMIT_COUNT || http_refused(&st->x, st->deadline_limit))
+        return;
+    }
+    if (conn_postpone_timeout(st->x.conn, t, &st->deadline_waited_us))
+        return;
+    if (st->deadline_limit == LIMIT_COUNT || http_refused(&st->x, st->deadline_limit))
         http2_stream_fail(st);
     else
         http2_stream_deadline(st, t->deadline_us + LIMIT_HANDSHAKE_DRY_US, LIMIT_COUNT);
@@ -55,6 +59,7 @@ static void on_deadline(struct timer *t)
 void http2_stream_deadline(struct http2_stream *st, uint64_t at_us, enum limit which)
 {
     st->deadline_limit = which;
+    st->deadline_waited_us = conn_waited_us(st->x.conn);
     if (timer_arm(st->x.server->o.timers, &st->deadline, at_us) != BG_OK)
         http2_stream_fail(st);
 }

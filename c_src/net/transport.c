@@ -11,7 +11,7 @@
 
 enum { FRAME_CEILING = 1 << 30 }; /* the largest limits.max_buffered_bytes that can be configured */
 
-enum { CROWD_FROM = 16 };         /* So many frames of fan-outs leave in the turn that has brought them. */
+enum { CROWD_FROM = 16 }; /* So many frames of fan-outs leave in the turn that has brought them. */
 
 static _Atomic uint32_t *shared_id;
 
@@ -106,7 +106,8 @@ uint32_t transports_drain_some(struct transports *all, uint32_t max, uint32_t pa
     return leaving;
 }
 
-uint32_t transports_close_all(struct transports *all, enum close_code code, bool (*stays)(const struct phoenix_socket *))
+uint32_t transports_close_all(struct transports *all, enum close_code code,
+                              bool (*stays)(const struct phoenix_socket *))
 {
     uint32_t closed = 0;
     struct list *node, *next;
@@ -183,6 +184,12 @@ void transport_shorten_queue(struct transport *t, bool is_short)
 {
     if (t->state == TRANSPORT_OPEN && t->ops->shorten_queue)
         t->ops->shorten_queue(t, is_short);
+}
+
+void transport_count_expansion(struct transport *t, size_t bytes)
+{
+    if (t->state == TRANSPORT_OPEN && t->ops->count_expansion)
+        t->ops->count_expansion(t, bytes);
 }
 
 void transport_pause(struct transport *t, bool paused)
@@ -319,9 +326,9 @@ static bool over_buffer(const struct transport *t, size_t frame)
 static bool too_slow(const struct transport *t, size_t frame)
 {
     const struct common *kept = &t->shared->bufs.kept;
-    return over_buffer(t, frame) || (kept->used > kept->total && transport_unsent(t) > CLIENT_BUF_CHUNK &&
-                                     (t->out->unwritten > 0 || t->ops->tcp(t) < 0) &&
-                                     transport_refused(t, LIMIT_MEMORY));
+    return over_buffer(t, frame) ||
+           (kept->used > kept->total && transport_unsent(t) > CLIENT_BUF_CHUNK &&
+            (t->out->unwritten > 0 || t->ops->tcp(t) < 0) && transport_refused(t, LIMIT_MEMORY));
 }
 
 void transport_flush_later(struct transport *t)

@@ -16,14 +16,15 @@ struct ws_conn {
     struct conn *conn; /* or its connection, as long as `reader` does */
     struct ws_reader reader;
     struct watch watch;
-    struct list waiting; /* among those with work for a later slice of the loop's time */
+    struct list waiting;   /* among those with work for a later slice of the loop's time */
+    struct cpu_waiter cpu; /* for the reading that this file starts; a struct conn has one for its own events */
     struct throttle throttle;
-    struct client_buf *in; /* a message that came in pieces; NULL between messages */
+    struct client_buf *in;     /* a message that came in pieces; NULL between messages */
     struct inflater *inflater; /* only while that message is a compressed one */
-    struct timer timer;    /* idle, while held the end of that, and once closing the deadline of the close */
+    struct timer timer;        /* idle, while held the end of that, and once closing the deadline of the close */
     uint64_t last_rx_us;
-    uint64_t read_by_us; /* when a client on a slow line will have read what it was sent */
-    uint64_t seen; /* the bytes from the socket that lws has shown or that have been counted otherwise */
+    uint64_t read_by_us;   /* when a client on a slow line will have read what it was sent */
+    uint64_t seen;         /* the bytes from the socket that lws has shown or that have been counted otherwise */
     uint32_t acknowledged; /* while it lingers: the low bits of the kernel's count at the last look */
     uint32_t max_message_bytes;
     struct ws_wire_limits wire;
@@ -36,11 +37,11 @@ struct ws_conn {
     bool lws_closes : 1;  /* lws has begun to close it */
     bool mid_frame : 1;   /* the next piece belongs to a frame that has begun */
     bool half_closed : 1;
-    bool lingers : 1; /* whether its close awaits the answer, for as long as the client reads */
-    bool was_active : 1; /* while it lingers: whether the client read or sent in the period before this one */
+    bool lingers : 1;        /* whether its close awaits the answer, for as long as the client reads */
+    bool was_active : 1;     /* while it lingers: whether the client read or sent in the period before this one */
     unsigned extensions : 3; /* how often its close has waited only because the client was still sending */
-    uint8_t pongs;    /* that were written since the kernel last took everything */
-    uint16_t read_us; /* what lws has spent on reading since `seen` was last compared with the kernel's count */
+    uint8_t pongs;           /* that were written since the kernel last took everything */
+    uint16_t read_us;        /* what lws has spent on reading since `seen` was last compared with the kernel's count */
 };
 enum { IDLE_TIMEOUT_MAX_MS = (1 << 28) - 1, CLOSE_EXTENSIONS_MAX = 7 };
 
@@ -49,8 +50,8 @@ struct ws_codec {
     struct deflater *deflater, *small_deflater;
     struct inflater *inflater; /* a spare one, or NULL */
     struct buf payload, frames;
-    size_t surcharge; /* for the blocks of compressed input, since the caller cleared it */
-    size_t work; /* bytes that were compressed since the caller cleared it */
+    size_t surcharge;  /* for the blocks of compressed input, since the caller cleared it */
+    size_t work;       /* bytes that were compressed since the caller cleared it */
     bool small_window; /* The caller sets it while it writes to a client of DEFLATE_SMALL_WINDOW. */
 };
 

@@ -40,7 +40,8 @@ static inline uint64_t token_debt_us(const struct token_rate *r, uint64_t used)
 
 /* Takes n tokens (at most 2^30) whether they are there or not, for what has happened already. Returns the debt as
  * token_bucket_debt_us(). In place: three for each message. */
-static inline uint64_t token_bucket_take(struct token_bucket *b, const struct token_rate *r, uint64_t now_us, uint32_t n)
+static inline uint64_t token_bucket_take(struct token_bucket *b, const struct token_rate *r, uint64_t now_us,
+                                         uint32_t n)
 {
     uint64_t used = token_bucket_used(b, now_us), cost = n * r->cost, most = r->burst + TOKEN_DEBT_MAX;
     used = cost > most || used > most - cost ? most : used + cost;
@@ -50,6 +51,8 @@ static inline uint64_t token_bucket_take(struct token_bucket *b, const struct to
 
 /* Takes a token if there is one. */
 bool token_bucket_try(struct token_bucket *b, const struct token_rate *r, uint64_t now_us);
+/* Gives back one token that has been taken. A full bucket stays full. */
+void token_bucket_give_back(struct token_bucket *b, const struct token_rate *r);
 /* Microseconds until the bucket is out of its debt: 0 when it owes nothing. */
 uint64_t token_bucket_debt_us(const struct token_bucket *b, const struct token_rate *r, uint64_t now_us);
 /* Whether all tokens are there: then the bucket is as good as a new one. */

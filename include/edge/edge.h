@@ -14,6 +14,7 @@
 #include "codec/tls.h"
 #include "edge/socket_config.h"
 
+struct cpu_shares;
 struct edge;
 struct gather;
 struct guest_ops;
@@ -92,6 +93,8 @@ void edge_meet_gateway(struct edge *ed, struct slice node, bool up);
 void edge_hear_gateway(struct edge *ed, struct slice node, struct slice msg);
 /* Writes out what the sockets hold; called once per loop turn by the server, before it waits. */
 void edge_flush(struct edge *ed);
+/* Returns the shares of the CPU, whose turn the server ends after each edge_flush(). */
+struct cpu_shares *edge_cpu_shares(struct edge *ed);
 /* Accepts nobody but operators for so long, while clients wait in the kernel's queue. 0 ends such a pause. */
 void edge_pause_accepting(struct edge *ed, uint64_t pause_us);
 /* While this is on, the answer to a page or a call is the last of its connection. edge_drain() turns it on. */

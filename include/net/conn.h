@@ -12,6 +12,7 @@
 #include "base/timers.h"
 #include "codec/tls.h"
 #include "loop/poller.h"
+#include "net/cpu_share.h"
 #include "net/deferred.h"
 #include "net/gate.h"
 
@@ -24,6 +25,7 @@ struct conns {
     struct client_limits *limits;
     struct gate *gate;
     struct deferred leaving;
+    struct cpu_shares cpu_shares;
     struct buf sealed; /* what TLS has just encrypted */
     struct buf input;  /* what `in` is during one read of a connection that borrows */
     uint8_t received[CONN_READ_MAX];
@@ -56,6 +58,9 @@ struct conn {
     struct buf in;             /* plaintext that has arrived; the owner removes it with conn_consume() */
     /* whether the owner mostly consumes all at once, and keeps no pointer into `in` beyond its callback */
     bool borrows;
+    /* whether output is sent while input waits for the CPU, because the owner cannot slow down what it has to send */
+    bool sends_while_waiting;
+    struct cpu_waiter cpu; /* its key is CPU_KEY_EXEMPT until the owner knows the client */
     /* read by the owner */
     struct conns *all;
     int fd;
@@ -73,6 +78,9 @@ struct conn {
     bool end_seen, reset; /* what the poll has said of the client's end */
     struct list leaving;  /* while it waits for its turn among a crowd that leaves */
     enum limit deadline_limit;
+    uint64_t waited_us;              /* the sum of its waits for the CPU that are over */
+    uint64_t deadline_waited_us;     /* the part of its waits that `deadline` already allows for */
+    struct buf early;                /* ciphertext that came before conn_start_tls(), and is not decrypted yet */
     struct tls_context *tls_context; /* NULL without TLS */
     size_t want;
     struct buf out; /* plaintext that waits, from out_at on */
@@ -131,10 +139,15 @@ void conn_start_tls(struct conn *c, struct tls_context *t);
 
 /* Fails the connection with CONN_LATE at that time, in place of any other deadline. `which` is the limit that counts
  * it, or LIMIT_COUNT for none. In a dry run of the limit the client gets the longest time that can be configured, once.
- */
+ * Waits for the CPU are added to the time. */
 void conn_deadline(struct conn *c, uint64_t at_us, enum limit which);
 /* Takes the connection out of its queue, and removes its deadline. */
 void conn_arrived(struct conn *c);
+/* Returns how long the connection has waited for its share of the CPU so far, including a wait that still lasts. */
+uint64_t conn_waited_us(const struct conn *c);
+/* Arms a timeout that has just come due again, later by the time that the connection has waited meanwhile. *waited_us
+ * is conn_waited_us() as of the timeout's last arming, and is updated. Returns false if the client has had its time. */
+bool conn_postpone_timeout(const struct conn *c, struct timer *timeout, uint64_t *waited_us) MUST_CHECK;
 
 void conn_queue_init(struct conn_queue *q);
 /* Queues the connection until conn_arrived(), with LIMIT_HANDSHAKE from since_us on. Beyond LIMIT_PENDING the oldest

@@ -33,8 +33,10 @@ struct gate *gate_new(struct client_limits *limits) MUST_CHECK;
 /* Everybody must have left. */
 void gate_free(struct gate *g);
 
-/* One has been accepted. Returns how long accepting has to pause, in microseconds; 0: not at all. */
+/* One has been admitted. Returns how long accepting has to pause, in microseconds; 0: not at all. */
 uint64_t gate_pause_us(struct gate *g, uint64_t now_us);
+/* Takes back what gate_pause_us() has counted, for a proxy's connection whose client is then refused. */
+void gate_uncount_connect(struct gate *g);
 /* A client comes in from from->address, and gets from->at. False: refused, counted and logged. */
 bool gate_enter(struct gate *g, struct client_source *from, uint64_t now_us) MUST_CHECK;
 /* The same for somebody who has been in a moment ago: he does not connect anew. */
@@ -49,14 +51,16 @@ void gate_release(struct gate *g, struct asker *a, uint64_t now_us);
 struct asker *gate_hold_user(struct gate *g, struct slice id) MUST_CHECK;
 /* Requests that carry their own credentials do not count as connects, unless these are refused: then say so here. */
 void gate_note_refusal(struct gate *g, const struct client_source *from, uint64_t now_us);
-/* Counts the bytes of such a request. False, counted and logged: its address has sent too much, or was refused too often. */
+/* Counts the bytes of such a request. False, counted and logged: its address has sent too much, or was refused too
+ * often. */
 bool gate_may_request(struct gate *g, const struct client_source *from, size_t bytes, uint64_t now_us) MUST_CHECK;
 /* What has come from there, for LIMIT_ADDRESS_BYTES: a new connection is no new start. */
 struct token_bucket *gate_bytes(struct gate_address *at);
 /* The part of gate_take_bytes() for workers: every few KiB it tells the others, and learns what they have taken. */
 uint64_t gate_settle_bytes(const struct client_limits *l, struct token_bucket *bytes, uint64_t now_us, uint32_t n);
 /* Takes n bytes from the bucket of gate_bytes(). Returns the address's debt in microseconds. */
-static inline uint64_t gate_take_bytes(const struct client_limits *l, struct token_bucket *bytes, uint64_t now_us, uint32_t n)
+static inline uint64_t gate_take_bytes(const struct client_limits *l, struct token_bucket *bytes, uint64_t now_us,
+                                       uint32_t n)
 {
     uint64_t debt_us = token_bucket_take(bytes, &l->rate[LIMIT_ADDRESS_BYTES], now_us, n);
     return l->shared ? gate_settle_bytes(l, bytes, now_us, n) : debt_us;

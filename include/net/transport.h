@@ -60,6 +60,8 @@ struct transport_ops {
     void (*add_work)(const struct transport *t, struct stop_work *work);
     /* See transport_shorten_queue(). NULL if the transport has no connection of its own. */
     void (*shorten_queue)(struct transport *t, bool is_short);
+    /* See transport_count_expansion(). NULL if the transport carries no messages that expand. */
+    void (*count_expansion)(struct transport *t, size_t bytes);
 };
 
 /* What the transport tells the socket: message* ended release. */
@@ -78,8 +80,8 @@ struct transport_handlers {
     void (*pong)(struct phoenix_socket *s, struct slice payload);
     /* A polling client asks for more, and nothing waits for it: it has read all that it was sent. */
     void (*caught_up)(struct phoenix_socket *s);
-    /* The client has sent nothing for its timeout. Returns true to put the close off until ops.close_if_idle(), or until
-     * this is asked again after the same time. May be NULL. */
+    /* The client has sent nothing for its timeout. Returns true to put the close off until ops.close_if_idle(), or
+     * until this is asked again after the same time. May be NULL. */
     bool (*idle)(struct phoenix_socket *s, uint32_t timeout_ms);
     /* Returns the client's address as text. May be NULL. */
     struct slice (*address)(const struct phoenix_socket *s);
@@ -101,9 +103,9 @@ struct transport_options {
 struct transports {
     struct transport_options o;
     struct client_bufs bufs;
-    struct asker others; /* stands for clients without an asker of their own */
-    struct list all;     /* in the order of their ids */
-    struct list pending; /* those to flush at the end of this loop turn */
+    struct asker others;    /* stands for clients without an asker of their own */
+    struct list all;        /* in the order of their ids */
+    struct list pending;    /* those to flush at the end of this loop turn */
     struct deferred crowd;  /* those to flush in slices, see transports_fan_out() */
     uint64_t crowd_turn_us; /* the turn of the loop in which such frames were counted */
     uint32_t crowd_frames;
@@ -142,8 +144,9 @@ struct transport {
     uint32_t id;   /* conn=N in the log; 0 until it is open */
     uint8_t state; /* enum transport_state */
     bool told_ended : 1;
-    bool in_crowd : 1; /* pending is in transports.crowd */
-    bool has_only_notice : 1; /* whether `out` holds nothing but notices of a handover or of twins; any other frame clears it */
+    bool in_crowd : 1;        /* pending is in transports.crowd */
+    bool has_only_notice : 1; /* whether `out` holds nothing but notices of a handover or of twins; any other frame
+                                 clears it */
     bool paused;
     uint8_t end; /* enum transport_end, from ended() on */
 };
@@ -159,7 +162,8 @@ void transports_flush(struct transports *all);
 /* Asks open clients to leave until max of them count for the batch. Returns how many do. */
 uint32_t transports_drain_some(struct transports *all, uint32_t max, uint32_t patience_ms);
 /* Closes all open clients with this code, except those that `stays` names, if it is given. Returns how many. */
-uint32_t transports_close_all(struct transports *all, enum close_code code, bool (*stays)(const struct phoenix_socket *));
+uint32_t transports_close_all(struct transports *all, enum close_code code,
+                              bool (*stays)(const struct phoenix_socket *));
 /* While this is on, frames go to many clients. Beyond the first few of a turn they are queued as ever, but written in
  * slices of the loop's time. Any other frame for one of these clients takes them along, so the order stays. */
 void transports_fan_out(struct transports *all, bool on);
@@ -177,7 +181,8 @@ struct buf *transport_frame_begin(struct transport *t);
 struct buf *transport_frame_buf(struct transport *t);
 void transport_frame_end(struct transport *t, enum frame_type type);
 void transport_frame_cancel(struct transport *t);
-/* Queues frames that others are sent, too; takes a reference to them. If a frame is open, they are the rest of its message. */
+/* Queues frames that others are sent, too; takes a reference to them. If a frame is open, they are the rest of its
+ * message. */
 void transport_share(struct transport *t, struct shared_frames *f);
 /* Sends what is queued now, and not at the end of the turn: for who writes to many clients, a few at a time. */
 void transport_flush(struct transport *t);
@@ -192,6 +197,9 @@ void transport_close_with(struct transport *t, unsigned code, struct slice reaso
 void transport_pause(struct transport *t, bool paused);
 /* Lets the kernel take only little that it cannot send yet, or again as much as it likes (E-7602). */
 void transport_shorten_queue(struct transport *t, bool is_short);
+/* Counts bytes by which the present message has grown in decoding against the client's rates, as if it had sent them.
+ * This may close the transport. */
+void transport_count_expansion(struct transport *t, size_t bytes);
 /* Bytes of frames that the kernel has not taken yet. */
 size_t transport_unsent(const struct transport *t);
 

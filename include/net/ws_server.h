@@ -14,6 +14,7 @@ struct ws_server;
 
 struct ws_options {
     uv_loop_t *loop;
+    struct cpu_shares *cpu_shares;
     struct transports *transports;
 };
 
@@ -47,9 +48,9 @@ void ws_drop(struct transport *t);
 
 enum { WS_HEADERS_MAX = 16 * 1024 };
 
-/* Takes the connection (also on failure) and answers 101 with the Sec-WebSocket-Accept of key, and with headers: checked
- * lines that each end in CRLF, of WS_HEADERS_MAX bytes at most. From now on the transport frees itself. On failure
- * (BG_ESYS, BG_EINVAL) no handler is called, and the caller still has to ws_drop() it. */
+/* Takes the connection (also on failure) and answers 101 with the Sec-WebSocket-Accept of key, and with headers:
+ * checked lines that each end in CRLF, of WS_HEADERS_MAX bytes at most. From now on the transport frees itself. On
+ * failure (BG_ESYS, BG_EINVAL) no handler is called, and the caller still has to ws_drop() it. */
 int ws_adopt(struct ws_server *ws, struct transport *t, struct conn *conn, struct slice key,
              struct slice headers) MUST_CHECK;
 

@@ -15,11 +15,12 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/log.h"
+#include "codec/term.h"
 #include "edge/edge.h"
 #include "edge/probes.h"
 #include "functions/services/function_docs.h"
-#include "base/log.h"
-#include "codec/term.h"
+#include "net/cpu_share.h"
 
 /* --- fake process table: slots, and the last reason -----------------------------------------------------------------
  */
@@ -148,8 +149,8 @@ static inline void fake_push(struct gateway *gw, handle_t channel, struct slice 
         }
         buf_putc(out, '"');
     } else {
-        buf_printf(out, "{\"got\":%.*s,\"user\":\"%.*s\"}", (int)payload.len, payload.ptr ? payload.ptr : "", (int)user.len,
-                   user.ptr ? user.ptr : "");
+        buf_printf(out, "{\"got\":%.*s,\"user\":\"%.*s\"}", (int)payload.len, payload.ptr ? payload.ptr : "",
+                   (int)user.len, user.ptr ? user.ptr : "");
     }
     gw->client.push_end(gw->client.ctx, channel, true);
 }
@@ -177,8 +178,9 @@ void gateway_request(struct gateway *gw, handle_t channel, struct request_list *
     gw->client.reply(gw->client.ctx, channel, ref, "ok", SLICE_LIT("\"done\""));
 }
 
-void gateway_refuse_unread(struct gateway *gw, handle_t channel, struct request_list *waiting, const struct session *who,
-                           const struct channel_rules *rules, struct slice ref, struct slice unread)
+void gateway_refuse_unread(struct gateway *gw, handle_t channel, struct request_list *waiting,
+                           const struct session *who, const struct channel_rules *rules, struct slice ref,
+                           struct slice unread)
 {
     (void)unread;
     gateway_request(gw, channel, waiting, who, rules, ref, SLICE_LIT("\"unread\""), NULL);
@@ -293,7 +295,7 @@ struct function_doc function_docs_find(const struct function_docs *d, const stru
 /* --- the edge ----------------------------------------------------------------------------------------------------- */
 
 struct rig {
-    uint8_t from; /* clients come from 127.0.0.from; 0: from 127.0.0.1 */
+    uint8_t from;     /* clients come from 127.0.0.from; 0: from 127.0.0.1 */
     uint8_t listener; /* which they come to */
     uv_loop_t loop;
     struct timers timers;
@@ -306,7 +308,7 @@ struct rig {
     struct probes probes;
     struct socket_config socket;
     struct channel_config channels[2];
-    uint64_t skew_us; /* added to the clock, to let time pass */
+    uint64_t skew_us;   /* added to the clock, to let time pass */
     uint64_t frozen_us; /* in place of the clock; 0: the clock */
 };
 
@@ -316,6 +318,7 @@ static inline void rig_turn(struct rig *r)
         r->frozen_us++; /* Work whose slice of real time has run out goes on a microsecond later. */
     timers_run(&r->timers, (r->frozen_us ? r->frozen_us : clock_now_us()) + r->skew_us, 0);
     edge_flush(r->edge);
+    cpu_shares_end_turn(edge_cpu_shares(r->edge));
     uv_run(&r->loop, UV_RUN_NOWAIT);
     edge_flush(r->edge);
 }
@@ -451,8 +454,8 @@ static inline void http_read_head(struct rig *r, int fd, char *answer, size_t si
         answer[++n] = '\0';
 }
 
-/* While this is set, ws_open() sends an empty pong along with its request. libwebsockets cannot take that, so the client
- * is read like one with TLS. */
+/* While this is set, ws_open() sends an empty pong along with its request. libwebsockets cannot take that, so the
+ * client is read like one with TLS. */
 static bool rig_own_reader;
 
 /* An open WebSocket for a query such as "vsn=2.0.0". */

@@ -77,7 +77,8 @@ static int start(void **state)
         .handlers = {.message = on_message, .pong = on_pong, .ended = on_ended, .release = on_release},
     };
     transports_init(&w.transports, &o);
-    w.ws = ws_server_new(&(struct ws_options){.loop = &w.loop, .transports = &w.transports}, &e);
+    const struct ws_options ws = {.loop = &w.loop, .cpu_shares = &w.conns.cpu_shares, .transports = &w.transports};
+    w.ws = ws_server_new(&ws, &e);
     w.deflater = deflater_new();
     return !w.ws || !w.deflater;
 }
@@ -101,6 +102,7 @@ static void turn(int fd, struct buf *sent)
         transport_pause(w.t, false);
     uv_run(&w.loop, UV_RUN_NOWAIT);
     timers_run(&w.timers, w.timers.now_us + 1, 0);
+    cpu_shares_end_turn(&w.conns.cpu_shares);
     transports_flush(&w.transports);
     for (ssize_t n; (n = recv(fd, bytes, sizeof(bytes), 0)) > 0;)
         buf_add(sent, bytes, (size_t)n);

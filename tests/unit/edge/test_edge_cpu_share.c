@@ -1,0 +1,404 @@
+/*
+ * test_edge_cpu_share.c: the shares of the CPU over real sockets (W-8100 to W-8105). The clock is held. It moves only
+ * by a whole share for each message or request head that the edge takes in, so an address gets one of them in a turn.
+ */
+#include "edge_harness.h"
+
+#include "codec/http_head.h"
+#include "system/tcp_bytes.h"
+#include "test_certs.h"
+
+#define BEAT "[null,\"hb\",\"phoenix\",\"heartbeat\",{}]"
+#define BEAT_REPLY "[null,\"hb\",\"phoenix\",\"phx_reply\"," OK_REPLY "]"
+#define HEALTH "GET /health HTTP/1.1\r\n" HOST "\r\n"
+#define FOR(address) "X-Forwarded-For: " address "\r\n"
+
+enum { CROWD = 8, PROXY = 1, COSTLY = 2, BYSTANDER = 3 }; /* the last three are the addresses 127.0.0.N */
+#define START_US UINT64_C(1000000000)
+#define MINUTE_US UINT64_C(60000000)
+
+static struct rig rig;
+static struct listener_config listener;
+static uint64_t heads;
+
+static uint64_t taken_in(void)
+{
+    return heads + rig.metrics.value[METRIC_CLIENT_FRAMES_IN];
+}
+
+uint64_t held_clock_us(void) __asm__("__wrap_clock_now_us");
+uint64_t held_clock_us(void)
+{
+    return START_US + taken_in() * CPU_SHARE_US;
+}
+
+int real_parse(struct slice in, struct http_head *h, size_t *used, struct err *e) __asm__("__real_http_head_parse");
+int counted_parse(struct slice in, struct http_head *h, size_t *used, struct err *e) __asm__("__wrap_http_head_parse");
+int counted_parse(struct slice in, struct http_head *h, size_t *used, struct err *e)
+{
+    heads++;
+    return real_parse(in, h, used, e);
+}
+
+/* The kernel's clock is not held, so it must not say when the last bytes came. */
+uint64_t tcp_silent_us(int fd)
+{
+    (void)fd;
+    return UINT64_MAX;
+}
+
+/* Prepares the rig. The test may change it before rig_start(). */
+static void prepare(void)
+{
+    static struct ip_range proxy;
+    assert_int_equal(ip_range_parse(SLICE_LIT("127.0.0.1"), &proxy), BG_OK);
+    rig_init(&rig);
+    listener = (struct listener_config){.address = "127.0.0.1", .http2 = true};
+    rig.options.listeners = &listener;
+    rig.options.trusted = &proxy;
+    rig.options.trusted_count = 1;
+    rig.from = COSTLY;
+}
+
+static void start(void)
+{
+    prepare();
+    rig_start(&rig);
+}
+
+static void close_all(const int *fds, int count)
+{
+    for (int i = 0; i < count; i++)
+        close(fds[i]);
+}
+
+/* Sends the bytes, and returns when the edge's kernel has them all. The loop does not turn meanwhile. */
+static void deliver(int fd, const void *bytes, size_t len)
+{
+    assert_int_equal(send(fd, bytes, len, MSG_NOSIGNAL), len);
+    while (tcp_delivery(fd) != TCP_DELIVERED)
+        usleep(100);
+}
+
+static void deliver_text(int fd, const char *text)
+{
+    deliver(fd, text, strlen(text));
+}
+
+static void deliver_frame(int fd, const char *text)
+{
+    uint8_t frame[512];
+    deliver(fd, frame, frame_make(frame, 0x81, text, strlen(text)));
+}
+
+static void open_sockets(int fds[CROWD])
+{
+    for (int i = 0; i < CROWD; i++)
+        fds[i] = ws_open(&rig, V2);
+    rig_turn(&rig);
+}
+
+static void open_connections(int fds[CROWD])
+{
+    uint32_t before = edge_connections(rig.edge);
+    for (int i = 0; i < CROWD; i++)
+        fds[i] = tcp_open(&rig);
+    WAIT_FOR(&rig, edge_connections(rig.edge) == before + CROWD);
+}
+
+static int open_socket_by_proxy(const char *request)
+{
+    char answer[512];
+    int fd = tcp_open(&rig);
+    tcp_send(&rig, fd, request, strlen(request));
+    http_read_head(&rig, fd, answer, sizeof(answer));
+    assert_memory_equal(answer, "HTTP/1.1 101", 12);
+    return fd;
+}
+
+/* Returns how many messages and heads the edge has taken in during one turn. */
+static uint64_t one_turn(void)
+{
+    uint64_t before = taken_in();
+    rig_turn(&rig);
+    return taken_in() - before;
+}
+
+static void expect_status(int fd, const char *status)
+{
+    char answer[512];
+    http_read_head(&rig, fd, answer, sizeof(answer));
+    assert_memory_equal(answer + strlen("HTTP/1.1 "), status, 3);
+}
+
+/* --- who waits ---------------------------------------------------------------------------------------------------- */
+
+static void a_bystander_is_served_in_the_first_turn(void **state)
+{
+    int fds[CROWD];
+    (void)state;
+    start();
+    open_sockets(fds);
+    rig.from = BYSTANDER;
+    int bystander = ws_open(&rig, V2);
+    rig_turn(&rig);
+    for (int i = 0; i < CROWD; i++)
+        deliver_frame(fds[i], BEAT);
+    deliver_frame(bystander, BEAT);
+    uint64_t before = taken_in();
+    assert_int_equal(one_turn(), 2);
+    expect_text(&rig, bystander, BEAT_REPLY);
+    while (taken_in() - before < CROWD + 1)
+        assert_in_range(one_turn(), 0, 1);
+    for (int i = 0; i < CROWD; i++)
+        expect_text(&rig, fds[i], BEAT_REPLY);
+    close_all(fds, CROWD);
+    close(bystander);
+    rig_stop(&rig);
+}
+
+static void requests_and_messages_of_an_address_have_one_share(void **state)
+{
+    int sockets[CROWD];
+    int connections[CROWD];
+    (void)state;
+    start();
+    open_sockets(sockets);
+    open_connections(connections);
+    for (int i = 0; i < CROWD; i++) {
+        deliver_frame(sockets[i], BEAT);
+        deliver_text(connections[i], HEALTH);
+    }
+    assert_int_equal(one_turn(), 1);
+    for (int i = 0; i < CROWD; i++) {
+        expect_text(&rig, sockets[i], BEAT_REPLY);
+        expect_status(connections[i], "200");
+    }
+    close_all(sockets, CROWD);
+    close_all(connections, CROWD);
+    rig_stop(&rig);
+}
+
+static void a_trusted_proxy_never_waits_but_its_websockets_count_for_their_clients(void **state)
+{
+    int fds[CROWD];
+    (void)state;
+    start();
+    rig.from = PROXY;
+    open_connections(fds);
+    for (int i = 0; i < CROWD; i++)
+        deliver_text(fds[i], HEALTH);
+    assert_int_equal(one_turn(), CROWD);
+    close_all(fds, CROWD);
+    for (int i = 1; i < CROWD; i++)
+        fds[i] = open_socket_by_proxy(GET_WS("?" V2, HOST UPGRADE FOR("192.0.2.1")));
+    fds[0] = open_socket_by_proxy(GET_WS("?" V2, HOST UPGRADE FOR("192.0.2.2")));
+    rig_turn(&rig);
+    for (int i = CROWD - 1; i >= 0; i--)
+        deliver_frame(fds[i], BEAT);
+    assert_int_equal(one_turn(), 2);
+    close_all(fds, CROWD);
+    rig_stop(&rig);
+}
+
+/* The bytes are no hello, so the count of failed handshakes shows when the edge looks at them. */
+static void a_hello_behind_a_proxy_header_waits_for_the_share_of_its_client(void **state)
+{
+    struct test_certs certs;
+    struct err e;
+    int fds[CROWD];
+    (void)state;
+    certs_make(&certs);
+    const struct tls_options o = {.certificate = certs_path(&certs, "gw.crt"), .key = certs_path(&certs, "gw.key")};
+    struct tls_context *tls = tls_context_new(&o, &e);
+    prepare();
+    struct listener_config ports[] = {{.address = "127.0.0.1"},
+                                      {.address = "127.0.0.1", .tls = tls, .proxy_protocol = true}};
+    rig.options.listeners = ports;
+    rig.options.listeners_count = 2;
+    rig_start(&rig);
+    open_sockets(fds);
+    rig.from = PROXY;
+    rig.listener = 1;
+    int proxied = tcp_open(&rig);
+    WAIT_FOR(&rig, edge_connections(rig.edge) == CROWD + 1);
+    for (int i = 0; i < CROWD; i++)
+        deliver_frame(fds[i], BEAT);
+    deliver_text(proxied, "PROXY TCP4 127.0.0.2 127.0.0.1 5 6\r\nthis is no hello");
+    uint64_t before = taken_in();
+    WAIT_FOR(&rig, rig.metrics.value[METRIC_TLS_REFUSED] == 1);
+    assert_int_equal(taken_in() - before, CROWD);
+    close_all(fds, CROWD);
+    close(proxied);
+    rig_stop(&rig);
+    tls_context_free(tls);
+    certs_remove(&certs);
+}
+
+/* --- what a wait must not cost ------------------------------------------------------------------------------------ */
+
+/* Lets each turn last a minute, which is longer than the timeouts in question. */
+static void serve_slowly(uint64_t until_taken_in)
+{
+    for (int turns = 0; taken_in() < until_taken_in; turns++) {
+        assert_in_range(turns, 0, 4 * CROWD);
+        rig_turn(&rig);
+        rig.skew_us += MINUTE_US;
+    }
+}
+
+static void turn_until_timers_have_run(void)
+{
+    do {
+        rig.skew_us++;
+        rig_turn(&rig);
+    } while (timers_next(&rig.timers) <= rig.timers.now_us + 1);
+}
+
+static void a_wait_does_not_count_against_the_time_for_a_request(void **state)
+{
+    int fds[CROWD];
+    (void)state;
+    start();
+    open_connections(fds);
+    for (int i = 0; i < CROWD; i++)
+        deliver_text(fds[i], HEALTH);
+    serve_slowly(taken_in() + CROWD);
+    for (int i = 0; i < CROWD; i++)
+        expect_status(fds[i], "200");
+    close_all(fds, CROWD);
+    rig_stop(&rig);
+}
+
+static void after_its_wait_a_slow_client_has_only_the_rest_of_its_time(void **state)
+{
+    int fds[CROWD];
+    (void)state;
+    start();
+    open_connections(fds);
+    for (int i = 0; i < CROWD; i++)
+        deliver_text(fds[i], i < CROWD - 1 ? HEALTH : "GET /health HTTP/1.1\r\n");
+    serve_slowly(taken_in() + CROWD);
+    rig.skew_us -= MINUTE_US; /* The edge has not seen the last minute yet. */
+    const uint64_t *timeouts = &rig.metrics.value[limit_rows[LIMIT_SLOW_HEAD].counter];
+    rig.skew_us += rig.limits.value[LIMIT_HANDSHAKE] * UINT64_C(900);
+    turn_until_timers_have_run();
+    assert_int_equal(*timeouts, 0);
+    rig.skew_us += rig.limits.value[LIMIT_HANDSHAKE] * UINT64_C(200);
+    turn_until_timers_have_run();
+    assert_int_equal(*timeouts, 1);
+    close_all(fds, CROWD);
+    rig_stop(&rig);
+}
+
+static void a_wait_does_not_count_against_the_time_of_an_http2_stream(void **state)
+{
+    static const char begun[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+                                "\0\0\0\4\0\0\0\0\0"          /* SETTINGS */
+                                "\0\0\2\1\1\0\0\0\1\x82\x86"; /* HEADERS, to be continued: GET, http */
+    static const char rest[] = "\0\0\x0c\x09\4\0\0\0\1\4\7/health\1\1x";
+    enum { HEADERS = 1, RST_STREAM = 3, GOAWAY = 7 };
+    uint8_t frame[9 + 256];
+    int fds[CROWD];
+    (void)state;
+    start();
+    open_sockets(fds);
+    int fd = tcp_open(&rig);
+    deliver(fd, begun, sizeof(begun) - 1);
+    assert_true(tcp_recv(&rig, fd, frame, 9) && tcp_recv(&rig, fd, frame + 9, frame[2]));
+    for (int i = 0; i < CROWD; i++)
+        deliver_frame(fds[i], BEAT);
+    deliver(fd, rest, sizeof(rest) - 1);
+    serve_slowly(taken_in() + CROWD);
+    do
+        assert_true(tcp_recv(&rig, fd, frame, 9) && tcp_recv(&rig, fd, frame + 9, frame[2]));
+    while (frame[3] != HEADERS && frame[3] != RST_STREAM && frame[3] != GOAWAY);
+    assert_int_equal(frame[3], HEADERS);
+    close_all(fds, CROWD);
+    close(fd);
+    rig_stop(&rig);
+}
+
+static void a_socket_whose_heartbeat_waits_is_not_silent(void **state)
+{
+    int fds[CROWD];
+    (void)state;
+    prepare();
+    rig.socket.timeout_ms = 1000;
+    rig_start(&rig);
+    open_sockets(fds);
+    for (int i = 0; i < CROWD; i++)
+        deliver_frame(fds[i], BEAT);
+    serve_slowly(taken_in() + CROWD);
+    for (int i = 0; i < CROWD; i++)
+        expect_text(&rig, fds[i], BEAT_REPLY);
+    close_all(fds, CROWD);
+    rig_stop(&rig);
+}
+
+static void the_last_message_of_a_client_that_leaves_during_its_wait_is_served(void **state)
+{
+    enum { LEAVING = 80 }; /* enough for a crowd that leaves (W-013) */
+    int fds[LEAVING];
+    (void)state;
+    start();
+    for (int i = 0; i < LEAVING; i++)
+        fds[i] = ws_open(&rig, V2);
+    rig_turn(&rig);
+    for (int i = 0; i < LEAVING; i++) {
+        deliver_frame(fds[i], BEAT);
+        shutdown(fds[i], SHUT_WR);
+    }
+    while (edge_connections(rig.edge))
+        assert_in_range(one_turn(), 0, 2);
+    assert_int_equal(rig.metrics.value[METRIC_CLIENT_FRAMES_IN], LEAVING);
+    close_all(fds, LEAVING);
+    rig_stop(&rig);
+}
+
+/* --- the rate of connects ----------------------------------------------------------------------------------------- */
+
+static void refuse_connects(uint8_t from, const char *request)
+{
+    enum { RATE = 10 };
+    char answer[512];
+    prepare();
+    rig.from = from;
+    rig.frozen_us = START_US;
+    rig.limits.value[LIMIT_CONNECTS] = RATE;
+    rig.limits.value[LIMIT_ADDRESS_CONNECTIONS] = 1;
+    limit_ready(&rig.limits);
+    rig_start(&rig);
+    int admitted = open_socket_by_proxy(request);
+    for (int i = 0; i < 10 * RATE; i++) {
+        http_exchange(&rig, request, answer, sizeof(answer));
+        assert_memory_equal(answer, "HTTP/1.1 429", 12);
+        assert_int_equal(rig.metrics.value[limit_rows[LIMIT_CONNECTS].counter], 0);
+    }
+    close(admitted);
+    rig_stop(&rig);
+}
+
+static void refused_connects_do_not_use_up_the_rate_of_all(void **state)
+{
+    (void)state;
+    refuse_connects(COSTLY, GET_WS("?" V2, HOST UPGRADE));
+    refuse_connects(PROXY, GET_WS("?" V2, HOST UPGRADE FOR("192.0.2.1")));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_bystander_is_served_in_the_first_turn),
+        cmocka_unit_test(requests_and_messages_of_an_address_have_one_share),
+        cmocka_unit_test(a_trusted_proxy_never_waits_but_its_websockets_count_for_their_clients),
+        cmocka_unit_test(a_hello_behind_a_proxy_header_waits_for_the_share_of_its_client),
+        cmocka_unit_test(a_wait_does_not_count_against_the_time_for_a_request),
+        cmocka_unit_test(after_its_wait_a_slow_client_has_only_the_rest_of_its_time),
+        cmocka_unit_test(a_wait_does_not_count_against_the_time_of_an_http2_stream),
+        cmocka_unit_test(a_socket_whose_heartbeat_waits_is_not_silent),
+        cmocka_unit_test(the_last_message_of_a_client_that_leaves_during_its_wait_is_served),
+        cmocka_unit_test(refused_connects_do_not_use_up_the_rate_of_all),
+    };
+    return RUN_WITH_BOTH_READERS("edge_cpu_share", tests);
+}
