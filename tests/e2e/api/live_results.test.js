@@ -6,10 +6,10 @@ const { randomUUID } = require("node:crypto");
 const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const { promisify } = require("node:util");
-const { runInThisContext } = require("node:vm");
 const { LINUX_ONLY, ROOT, Run, ctl, eventually } = require("../harness");
 const { Tab, allShow, connect } = require("../support/followers");
-const { SECRET, compileClient, jwt, startLine } = require("../support/till");
+const { QueryTab, loadAsInBrowser } = require("../support/query_tab");
+const { SECRET, jwt, startLine } = require("../support/till");
 
 const WAYS = ["channel", "polling", "fetch"];
 const RATE_LIMIT = "rate_limiter: {global_limits: [{key: user_id, max_requests: 200, window_ms: 600000}]}";
@@ -55,6 +55,12 @@ function open(t, api, name, args = {}) {
   return tab;
 }
 
+function openQuery(t, api, name, args = {}) {
+  const tab = new QueryTab(generated, api, name, args);
+  t.after(() => tab.close());
+  return tab;
+}
+
 const shows = (tab, title) => allShow([tab], (shown) => (shown.title ?? shown) === title, `the tab shows ${title}`);
 const hasFollowers = (owner, count) =>
   eventually(async () => (await node.run(`Board.followers("${owner}")`)) === `${count}`, `${count} followers`);
@@ -78,7 +84,7 @@ rate_limiter:
   api_limits: [{service: board, request_type: unlisted, key: user_id, max_requests: 1, window_ms: 600000}]`;
   [gateway, checking] = await Promise.all([startGateway(), run.gateway(settings(200, more), { name: "checking" })]);
   source = (await ctl(gateway, "types", "--client")).out;
-  generated = runInThisContext(compileClient(source));
+  generated = loadAsInBrowser(source);
 });
 after(() => run?.stop());
 
@@ -144,6 +150,19 @@ for (const way of WAYS) {
         await shows(rows[row], `${row}:new`);
       }
       assert.equal(rows.flatMap((tab) => tab.results).length, 30 + 15);
+    });
+
+    it("keeps a query of TanStack current, until its user loses access (F-8541, F-8543)", async (t) => {
+      const [owner, reader] = [newUser(t, way), newUser(t, way)];
+      fs.writeFileSync(file(`${owner.user}+${reader.user}`), "");
+      const tab = openQuery(t, reader, "board/get", { owner: owner.user });
+      await hasFollowers(owner.user, 1);
+      await owner.call("board/put", { title: "second" });
+      await shows(tab, "second");
+      fs.rmSync(file(`${owner.user}+${reader.user}`));
+      await owner.call("board/put", { title: "secret" });
+      await hasFollowers(owner.user, 0);
+      assert.deepEqual([tab.shown, tab.error?.code], [undefined, "permission_denied"]);
     });
 
     it("keeps a quarter of the rate limit for the user's own calls (F-7410, F-7420)", async (t) => {
@@ -306,11 +325,11 @@ it("does not wait in a stop for a closed tab to poll for its notices (F-7413)", 
   assert.match(own.lines.join("\n"), /no work is left, closing idle clients/);
 });
 
-it("outlasts an outage, a freeze, a deploy, an upgrade and a restart (F-5812, F-7413, F-7414)", async (t) => {
+it("outlasts an outage, a freeze, a deploy, an upgrade and a restart (F-5812, F-7413, F-7414, F-8542)", async (t) => {
   const line = await startLine(gateway.port, 0);
   const port = new URL(line.url).port;
-  const users = Array.from({ length: 20 }, (_, index) => newUser(t, WAYS[index % WAYS.length], port));
-  const tabs = users.map((api) => open(t, api, "board/mine"));
+  const users = Array.from({ length: 26 }, (_, index) => newUser(t, WAYS[index % WAYS.length], port));
+  const tabs = users.map((api, index) => (index < 20 ? open : openQuery)(t, api, "board/mine"));
   const allHave = (title) => allShow(tabs, (shown, index) => shown.title === `${title} ${index}`, title);
   const announce = (title) =>
     Promise.all(users.map((api, index) => api.call("board/put", { title: `${title} ${index}` }, { retries: 99 })));

@@ -44,7 +44,7 @@ class FrontPage {
   constructor(page) {
     this.page = page;
     page.on("pageerror", (error) => this.errors.push(error.message));
-    page.on("console", (message) => /hydration/i.test(message.text()) && this.errors.push(message.text()));
+    page.on("console", (message) => /\bhydration\b/i.test(message.text()) && this.errors.push(message.text()));
     page.on("websocket", (socket) => {
       socket.on("framesent", ({ payload }) => this.sent.push(payload));
       socket.on("framereceived", ({ payload }) => this.received.push(payload));
@@ -68,6 +68,10 @@ class FrontPage {
     return this.page.evaluate(([name, args]) => globalThis[name](...args), [name, args]);
   }
 
+  returnToTab() {
+    return this.page.dispatchEvent("main", "visibilitychange");
+  }
+
   shown() {
     return this.page.evaluate(() => globalThis.shown);
   }
@@ -87,7 +91,7 @@ class FrontPage {
 class Front {
   // Resolves with nothing after it has skipped the test.
   static async start(t, { run, port, source }) {
-    const modules = await install.npm(t, "spa", ["vite", "vue", ...TANSTACK, ...TYPED_PACKAGES]);
+    const modules = await install.npm(t, "spa", ["vite", "vue@3", ...TANSTACK, ...TYPED_PACKAGES]);
     if (!modules) return undefined;
     const front = Object.assign(new Front(), { run, cwd: `${run.dir}/front` });
     for (const [name, text] of Object.entries(sourceFiles(port, source))) write(front.cwd, name, text);

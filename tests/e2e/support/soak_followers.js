@@ -1,14 +1,14 @@
-// The soak's followers, who use the generated client's live() by fetch, and with shared loops by a channel. Whatever
-// breaks meanwhile, each result is the follower's own, and the last is the current one (F-5810, F-5812, F-7421).
+// The soak's followers, who use the generated client's live() by fetch, with shared loops by a channel, and through
+// TanStack Query. Whatever breaks meanwhile, each result is the follower's own, and the last is the current one
+// (F-5810, F-5812, F-7421, F-8542).
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
-const { runInThisContext } = require("node:vm");
 const { Socket } = require("phoenix");
 const { WebSocket } = require("ws");
-const { ROOT, atLast, sleep } = require("../harness");
+const { ROOT, atLast, eventually, sleep } = require("../harness");
+const { QueryTab, loadAsInBrowser } = require("./query_tab");
 const { pause } = require("./soak_pace");
-const { compileClient } = require("./till");
 
 const DELAY_MS = 500;
 
@@ -22,9 +22,19 @@ async function follow(api, v, at) {
   assert.fail("the loop has ended");
 }
 
-function followByFetch({ createHttpClient }, port, v) {
+function httpClient({ createHttpClient }, port) {
   const asUser = (url, init) => fetch(`${url}?user_id=follower`, init);
-  return follow(createHttpClient(`http://127.0.0.1:${port}/api`, { fetch: asUser }), v, Date.now() + DELAY_MS);
+  return createHttpClient(`http://127.0.0.1:${port}/api`, { fetch: asUser });
+}
+
+const followByFetch = (client, port, v) => follow(httpClient(client, port), v, Date.now() + DELAY_MS);
+
+async function followByQuery(client, port, v) {
+  const tab = new QueryTab(client, httpClient(client, port), "steady/alarm", { v, at: Date.now() + DELAY_MS });
+  const hasRung = () => tab.shown?.[1];
+  await eventually(() => hasRung() || tab.error, "the alarm in a query", 120000).finally(tab.close);
+  assert.ifError(tab.error);
+  for (const [own] of tab.results) assert.equal(own, v);
 }
 
 // Two equal loops begin together, a third comes late, and a fourth has other arguments.
@@ -43,14 +53,16 @@ async function followByChannel({ createClient }, port, v) {
   }
 }
 
+const WAYS = [followByFetch, followByChannel, followByQuery];
+
 // Follows at the gateways in turn, until over() says so.
 async function followAlarms(ledger, over) {
   const source = fs.readFileSync(`${ROOT}/rel/client/typed_client.ts`, "utf8");
-  const client = runInThisContext(compileClient(source));
+  const client = loadAsInBrowser(source);
   for (let n = 0; !over(); n++, await pause(1000)) {
     const { name, port } = ledger.gateways[n % ledger.gateways.length];
     try {
-      await Promise.all([followByFetch, followByChannel].map((way) => way(client, port, `follower${n}`)));
+      await Promise.all(WAYS.map((way) => way(client, port, `follower${n}`)));
     } catch (error) {
       ledger.violations.push(`a follower at ${name}: ${error.message}`);
     }
