@@ -1,5 +1,6 @@
 // The React page of live_phoenix.test.js. It runs in StrictMode, and with TanStack's defaults unless a test sets others.
-import { QueryClientProvider, hydrate, useMutation, useQuery, useSuspenseQuery } from "@tanstack/react-query";
+import { QueryClientProvider, hydrate, useMutation, useQuery } from "@tanstack/react-query";
+import { useSuspenseQueries, useSuspenseQuery } from "@tanstack/react-query";
 import { Component, StrictMode, Suspense, type ReactNode } from "react";
 import { createRoot, hydrateRoot } from "react-dom/client";
 import { api, connect, live, logIn, mutation, queries, query } from "./api";
@@ -38,6 +39,12 @@ function Suspended({ ids: [id] }: Props) {
   const remove = useMutation({ ...mutation("crowd/delete"), onSettled: () => queries.invalidateQueries() });
   Object.assign(window, { remove: remove.mutate });
   return <p>{useSuspenseQuery(live("posts/get", { id })).data.title}</p>;
+}
+
+// Is only compiled. This hook infers its types in another way than the others.
+export function useBoth(id: number): [number, string | null] {
+  const [list, one] = useSuspenseQueries({ queries: [live("posts/list"), query("posts/get", { id })] });
+  return [list.data.length, one.data.title];
 }
 
 function Pasted() {

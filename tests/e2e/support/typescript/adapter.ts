@@ -10,6 +10,8 @@ export const title: string | undefined = mine.data?.title;
 // @ts-expect-error: the result has no such field.
 export const body = mine.data?.body;
 export const outcome: "answered" | "not_run" | "unknown" | undefined = mine.failureReason?.outcome;
+const unretried = new QueryObserver(queries, { ...live("board/mine"), retry: false }).getCurrentResult();
+export const canRetry: boolean | undefined = unretried.error?.canRetry;
 export const followers: Promise<number> = queries.fetchQuery(query("board/followers", { owner: "ann" }));
 
 const put = new MutationObserver(queries, { ...mutation("board/put"), onMutate: (args) => args.title.length });
