@@ -6,6 +6,7 @@
 # Route all paths of your ingress to the service beamgate. See "Containers" in docs/deploy.md.
 
 # The addresses of the application's pods. If the application uses dns_cluster, it has such a service already.
+# Do not use one with publishNotReadyAddresses here, or pods get work before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -50,6 +51,8 @@ spec:
             - --pages
             # Plugs before Plug.Static do not see an asset that comes from this cache.
             - --asset-cache
+            # A pod joins the cluster before it is ready. Without this flag, it gets its share of the work from then on.
+            - --prefer-listed
             - --name=beamgate@$(POD_IP)
             # The pod's own address serves IPv4 and IPv6 clusters alike.
             - --address=$(POD_IP)

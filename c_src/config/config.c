@@ -476,13 +476,16 @@ static void check_node_lists(const struct whole *w)
     if (all.pattern && !all.has_name && !c->discovery.dns_count)
         config_warning(w->report, w->name, all.pattern_line,
                        "nothing looks for nodes that fit %s; set discovery.dns or discovery.nodes (with flags alone, "
-                       "DNS_CLUSTER_QUERY)",
+                       "DNS_CLUSTER_QUERY), unless they connect to the gateway by themselves",
                        all.pattern);
     if (c->fleet && !all.pattern && !all.has_name && !c->requests.code_nodes_count)
         config_warning(w->report, w->name, config_line_of(w->source, "fleet"),
                        "fleet: no node is listed through which this member could find the others; set node.gateways");
     if (c->discovery.dns_count && !all.pattern)
         config_warning(w->report, w->name, dns_line, "discovery: dns finds nothing, as no list of nodes has a pattern");
+    if (is_on(c->discovery.prefer_listed) && !c->discovery.dns_count)
+        config_warning(w->report, w->name, config_line_of(w->source, "discovery.prefer_listed"),
+                       "discovery: prefer_listed does nothing without dns (with flags alone, DNS_CLUSTER_QUERY)");
     if (c->discovery.dns_count && !is_on(c->node.epmd) && !c->discovery.port)
         config_error(w->report, w->name, dns_line, "discovery: with node.epmd false, dns needs discovery.port");
 }
@@ -625,13 +628,21 @@ static void check_endpoints(const struct whole *w)
                          i);
 }
 
+/* `beamgate run` has the name of its child in this variable. */
+static bool has_only_child_of_run(const struct application_settings *a)
+{
+    const char *child = getenv("BEAMGATE_NODE");
+    return child && a->nodes_count == 1 && strcmp(a->nodes[0], child) == 0;
+}
+
 /* Pages go to nodes as plain HTTP, which an operator who encrypts the links must know (U-007). */
 static void check_pages(const struct whole *w)
 {
     for (uint32_t i = 0; i < w->c->applications_count; i++) {
         const struct application_settings *a = &w->c->applications[i];
         size_t line = line_at(w, "applications", i, "pages");
-        if (is_on(a->pages) && w->c->node.tls_certificate && !is_on(a->pages_plain))
+        const bool sends_pages_over_network = is_on(a->pages) && !has_only_child_of_run(a);
+        if (sends_pages_over_network && w->c->node.tls_certificate && !is_on(a->pages_plain))
             config_error(w->report, w->name, line,
                          "applications[%u]: pages would go to its nodes without TLS, although the links use it; set "
                          "pages_plain to allow that",

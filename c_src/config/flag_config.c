@@ -24,6 +24,7 @@ static const struct {
     [FLAG_PAGES_PORTS] = {"pages-ports", "applications[].pages_ports", false},
     [FLAG_ACCESS_LOG] = {"access-log", "applications[].access_log", false},
     [FLAG_ASSET_CACHE] = {"asset-cache", "applications[].asset_cache", false},
+    [FLAG_PREFER_LISTED] = {"prefer-listed", "discovery.prefer_listed", false},
     [FLAG_SERVICE] = {"service", "services", false},
     [FLAG_SERVICE_ARG] = {"service-arg", "services[].args", true},
     [FLAG_SERVICE_NODE] = {"service-node", "services[].nodes", true},
@@ -52,7 +53,7 @@ const char *flag_name(enum flag kind)
 
 bool flag_is_switch(enum flag kind)
 {
-    return kind == FLAG_PAGES || kind == FLAG_ACCESS_LOG || kind == FLAG_ASSET_CACHE;
+    return kind == FLAG_PAGES || kind == FLAG_ACCESS_LOG || kind == FLAG_ASSET_CACHE || kind == FLAG_PREFER_LISTED;
 }
 
 /* Returns the value that was given last, or the default. */
@@ -417,6 +418,17 @@ static void put_node(struct buf *yaml, const char *first_host, bool has_name)
         buf_puts(yaml, "  cookie: ${RELEASE_COOKIE}\n");
 }
 
+static void put_discovery(struct buf *yaml, const struct flags *f, bool has_pattern)
+{
+    const bool has_dns = has_pattern && has_variable("DNS_CLUSTER_QUERY");
+    if (has_dns || has(f, FLAG_PREFER_LISTED))
+        buf_puts(yaml, "discovery:\n");
+    if (has_dns)
+        buf_puts(yaml, "  dns: ['${DNS_CLUSTER_QUERY}']\n");
+    if (has(f, FLAG_PREFER_LISTED))
+        buf_puts(yaml, "  prefer_listed: true\n");
+}
+
 struct server_config *flags_config(const struct flags *f, bool has_name, struct config_report *report)
 {
     struct named_nodes nodes = {0};
@@ -426,8 +438,7 @@ struct server_config *flags_config(const struct flags *f, bool has_name, struct 
     buf_init(&yaml, 0);
     put_common(&yaml, f, has(f, FLAG_HTTPS) ? NULL : "4001");
     put_node(&yaml, nodes.first_host, has_name);
-    if (nodes.has_pattern && has_variable("DNS_CLUSTER_QUERY"))
-        buf_puts(&yaml, "discovery: {dns: ['${DNS_CLUSTER_QUERY}']}\n");
+    put_discovery(&yaml, f, nodes.has_pattern);
     if (has(f, FLAG_APPLICATION)) {
         buf_puts(&yaml, "applications: [{");
         put_list(&yaml, "nodes", f, FLAG_APPLICATION);
@@ -468,6 +479,8 @@ int flags_check_run(const struct flags *f, struct err *e)
 {
     if (has(f, FLAG_APPLICATION))
         return err_set(e, BG_EINVAL, 0, "run serves the node of its command; leave out --application");
+    if (has(f, FLAG_PREFER_LISTED))
+        return err_set(e, BG_EINVAL, 0, "run serves the node of its command; leave out --prefer-listed");
     if (f->count + 2 > FLAGS_MAX)
         return err_set(e, BG_EINVAL, 0, "there are too many flags; use a file");
     const struct flags all = with_child(f);

@@ -28,7 +28,7 @@ static uint64_t try_node(void *ctx, uint32_t index)
 {
     const struct attempt *a = ctx;
     struct slice node = a->fn->nodes->nodes[index];
-    if (call_node_rank(a->call, node) != a->rank || was_asked(a->ask, node))
+    if (call_rank_without_key(a->call, node, call_node_rank(a->call, node)) != a->rank || was_asked(a->ask, node))
         return NODE_UNUSABLE;
     a->ask->out = a->call->ask(a->call->ctx, a->fn->nodes->nodes[index], slice_str(a->fn->module),
                                slice_str(a->fn->function), a->ask->nargs, a->why);

@@ -199,6 +199,18 @@ static bool has_endpoint(void *app, struct slice node)
     return n && !n->bystander;
 }
 
+static bool next_with_endpoint(void *owner, uint32_t *pos, struct slice *node)
+{
+    const struct app *app = owner;
+    while (*pos < app->nodes_count) {
+        const struct app_node *n = app->nodes[(*pos)++];
+        *node = slice_str(n->at.name);
+        if (app_node_takes_clients(n))
+            return true;
+    }
+    return false;
+}
+
 void hosted_reload(struct hosted *h, const struct application_settings *now, uint32_t count, uint32_t round_ms)
 {
     if (!h)
@@ -221,6 +233,7 @@ int app_members_init(struct app *app, struct err *e)
     node_set_watch(app->members, on_node, app);
     node_set_watch_members(app->members, on_member);
     app->members->serves = has_endpoint;
+    app->members->next_serving = next_with_endpoint;
     if (node_set_replace(app->members, app->set->nodes, app->set->nodes_count) != BG_OK ||
         app->nodes_count < app->members->count)
         return BG_ENOMEM;

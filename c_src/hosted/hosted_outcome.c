@@ -10,6 +10,7 @@
 
 #include "base/recent_failures.h"
 #include "base/text.h"
+#include "cluster/discovery/unlisted_nodes.h"
 #include "codec/json_skim.h"
 
 enum { JOINS_WATCHED_MAX = 65536 };
@@ -54,7 +55,13 @@ uint32_t app_node_rank(const struct app_node *n)
 {
     if (n->outlier.rank == OUTLIER_AVOIDED)
         return APP_NODE_RANKS - 1;
-    return n->slow ? APP_NODE_RANKS - 2 : n->outlier.rank;
+    const bool is_second_choice = n->slow || node_is_unlisted(n->app->h->o.nodes, name_of(n));
+    return is_second_choice ? APP_NODE_RANKS - 2 : n->outlier.rank;
+}
+
+bool app_node_is_sound(const struct app_node *n)
+{
+    return n->outlier.rank != OUTLIER_AVOIDED && !n->slow;
 }
 
 void app_node_chosen(struct app_node *n)

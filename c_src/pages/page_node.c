@@ -33,7 +33,7 @@ bool page_node_is_ready(const struct page_node *n)
 
 bool page_node_is_sound(const struct page_node *n)
 {
-    return page_node_is_ready(n) && app_node_rank(n->hosted) < APP_NODE_RANKS - 2;
+    return page_node_is_ready(n) && app_node_is_sound(n->hosted);
 }
 
 struct page_node *page_node_choose(struct page_app *app, const struct page_node *avoid)

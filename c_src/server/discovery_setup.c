@@ -6,6 +6,7 @@
 #include "cluster/discovery/discovery.h"
 #include "cluster/discovery/siblings.h"
 #include "server_state.h"
+#include "workers/worker.h"
 
 /* Only a hidden node can be a gateway, so a wide pattern in node.gateways takes no other node for one. */
 static void on_gateway_member(void *server, uint32_t index, bool added)
@@ -32,6 +33,7 @@ static int configure(struct server *s, const struct server_config *c)
         .seeds_count = c->discovery.nodes_count,
         .port = c->discovery.port,
         .interval_ms = c->discovery.interval_ms,
+        .prefers_listed = is_on(c->discovery.prefer_listed),
     };
     cluster_set_default_port(s->cluster, c->discovery.port);
     bool whole = discovery_configure(s->discovery, &sources) == BG_OK;
@@ -73,6 +75,11 @@ void server_check_member(void *server, struct slice node, const struct dist_link
         gateways_ask_if_hidden(s->gateways, node, lister);
 }
 
+static bool is_sibling(void *server, struct slice node)
+{
+    return worker_is_sibling(((const struct server *)server)->worker, node);
+}
+
 int server_start_discovery(struct server *s, struct err *e)
 {
     s->discovery = discovery_new(&(struct discovery_options){
@@ -83,6 +90,8 @@ int server_start_discovery(struct server *s, struct err *e)
         .calls = s->calls,
         .registry = &s->nodes,
         .epmd_timeout_us = (uint64_t)s->config->node.handshake_timeout_s * 1000000U / 2,
+        .is_sibling = is_sibling,
+        .ctx = s,
     });
     s->listed_gateways = node_set_of(&s->nodes, "node.gateways", NULL, 0, NULL);
     s->pubsub_nodes = node_set_of(&s->nodes, "pubsub.nodes", NULL, 0, NULL);

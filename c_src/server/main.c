@@ -57,6 +57,7 @@ static const char usage[] =
     "      --pages-ports RANGE  the ports on which its nodes listen for them, as in 4100-4199 (any)\n"
     "      --access-log         log each page\n"
     "      --asset-cache        keep immutable assets in memory; the application's plugs do not see a hit\n"
+    "      --prefer-listed      give new work to the nodes that DNS_CLUSTER_QUERY lists, such as ready pods\n"
     "    + --service NAME=MODULE.FUNCTION\n"
     "                           serve on /socket the functions that this supporter returns\n"
     "    + --service-arg VALUE  an argument for the supporter of the --service before it\n"

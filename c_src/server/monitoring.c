@@ -89,8 +89,8 @@ int server_start_monitoring(struct server *s, struct err *e)
     m->activity = (struct activity){.pages = pages, .pages_count = count, .own = &pages[own]};
     s->facts.activity = &m->activity;
     s->metrics.failures = s->admin ? &pages[own].failures : NULL;
-    s->facts.health =
-        health_new(&(struct health_options){&s->timers, &s->metrics, m->pages, count, own, server_run_checks, s});
+    s->facts.health = health_new(
+        &(struct health_options){&s->timers, &s->metrics, m->pages, count, own, server_run_checks, s, NO_NODES_CHECK});
     m->timer.fn = on_second;
     return s->facts.health ? timer_arm_in(&s->timers, &m->timer, 0) : BG_ENOMEM;
 }

@@ -42,6 +42,13 @@ static void fill_contexts(struct server *s)
     s->rules_api = (struct rules_api){&s->facts, &s->access.rules};
 }
 
+static void on_undef(void *server, const struct rpc_call *call, unsigned arity)
+{
+    struct server *s = server;
+    dashboard_on_undef(s->dashboard, call->module, call->function, arity);
+    stray_calls_note(&s->stray_calls, &s->rpc, call, s->timers.now_us);
+}
+
 int server_rpc_start(struct server *s)
 {
     s->later = rpc_later_new(s->processes, s->cluster, RPC_WAITERS_MAX);
@@ -49,8 +56,8 @@ int server_rpc_start(struct server *s)
     s->telemetry_handlers = telemetry_handlers_new(&s->telemetry, &s->timers, &s->metrics, s->calls);
     s->dashboard = dashboard_new(s->observer, s->later);
     s->rpc.gather = &s->gather;
-    s->rpc.on_undef = dashboard_on_undef;
-    s->rpc.undef_ctx = s->dashboard;
+    s->rpc.on_undef = on_undef;
+    s->rpc.undef_ctx = s;
     if (!s->diagnostics || !s->telemetry_handlers || !s->dashboard)
         return BG_ENOMEM;
     fill_contexts(s);

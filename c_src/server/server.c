@@ -15,6 +15,7 @@
 #include "api/openapi.h"
 #include "base/text.h"
 #include "certificates.h"
+#include "cluster/discovery/discovery.h"
 #include "cluster/dist/host_lookup.h"
 #include "cluster/otp/node_loader.h"
 #include "credentials/acme_client.h"
@@ -71,6 +72,7 @@ static void on_link_up(void *ctx, struct dist_link *l)
     observer_link_up(s->observer, l);
     node_registry_notify(&s->nodes, dist_link_node(l), true, l);
     server_review_visitors(s);
+    discovery_node_comes(s->discovery, dist_link_node(l));
     gateways_link_up(s->gateways, l);
     pubsub_link_up(s->pubsub, l);
     server_node_changes(s, dist_link_node(l));
@@ -106,6 +108,7 @@ static void on_link_down(void *ctx, struct dist_link *l, const char *reason)
 {
     struct server *s = ctx;
     (void)reason;
+    server_note_departure(s, l);
     cut_off_link_down(s->cut_off, l);
     if (s->gateway && !s->ending && !dist_link_is_gateway(l))
         gateway_link_lost(s->gateway, dist_link_node(l));

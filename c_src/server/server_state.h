@@ -28,6 +28,7 @@
 #include "functions/services/executor.h"
 #include "messaging/pubsub/history_fetch.h"
 #include "hosted/hosted.h"
+#include "ops/rpc/stray_calls.h"
 #include "heap_watch.h"
 #include "ops/facts/activity.h"
 #include "ops/facts/facts.h"
@@ -64,6 +65,13 @@ struct monitoring {
     struct outcomes outcomes;
     size_t outcomes_size;
     uint64_t socket_totals[OUTCOME_COUNT];
+};
+
+/* The end of a link to a node of a service or application (N-7606). */
+struct departure {
+    char node[NODE_NAME_MAX + 1];
+    uint64_t at_us;     /* 0: no such link has ended */
+    bool was_announced; /* whether the node had said that it stops */
 };
 
 struct server {
@@ -145,6 +153,8 @@ struct server {
     struct socket_config *sockets;   /* the edge's view of config->sockets */
     struct socket_auth *auth; /* one for each socket */
     struct node_registry nodes;
+    struct departure last_departure;
+    struct stray_calls stray_calls;
     struct discovery *discovery;
     struct node_set *listed_gateways;
     struct node_set *pubsub_nodes;
@@ -259,6 +269,8 @@ void server_node_leaves(struct server *s, struct slice node);
 void server_node_changes(struct server *s, struct slice node);
 /* Is offer_store.changed. */
 void server_offers_changed(void *server, struct slice service, bool has_other_functions);
+/* Keeps s->last_departure. It must hear of a link's end before the registry and the calls do. */
+void server_note_departure(struct server *s, const struct dist_link *l);
 /* Sets the gauges of missing nodes, and drops the metrics of nodes that are forgotten (N-051, N-054). */
 void server_count_nodes(struct server *s);
 

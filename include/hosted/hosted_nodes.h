@@ -41,8 +41,11 @@ enum { APP_NODE_RANKS = 4 };
 /* Ranks the application's nodes for one page or client. */
 void hosted_rank_nodes(struct hosted *h, uint32_t application);
 /* Returns its rank, below APP_NODE_RANKS. The lowest is preferred, and the load decides among equals. Nodes that are
- * slow (H-090) or avoided (H-096) come last. */
+ * unlisted (N-7600), slow (H-090) or avoided (H-096) come last. */
 uint32_t app_node_rank(const struct app_node *n);
+/* Tells whether it is neither slow nor avoided. An unlisted node is sound, and may be the only one that has an asset.
+ */
+bool app_node_is_sound(const struct app_node *n);
 /* Tells that the page or client goes to this node. */
 void app_node_chosen(struct app_node *n);
 

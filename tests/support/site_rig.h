@@ -374,7 +374,8 @@ static inline void site_begin(void)
     site.gateway.o.timers = &s->timers;
     site.edge.phoenix = (struct phoenix){.metrics = &s->metrics, .guests = &site.guests};
     site.edge.phoenix.processes = process_table_new(&site.self, NULL, &s->metrics, 1 << 20);
-    site.health = health_new(&(struct health_options){&s->timers, &s->metrics, &site.findings, 1, 0, run_checks, s});
+    site.health =
+        health_new(&(struct health_options){&s->timers, &s->metrics, &site.findings, 1, 0, run_checks, s, NULL});
     assert_always(site.outcomes.pages && site.edge.phoenix.processes && site.health);
     begin_application();
 }

@@ -114,7 +114,7 @@ static void fail(struct target *t, const char *why)
 {
     const struct scan_events *e = &t->scan->o.events;
     t->node[0] = '\0';
-    e->failed(e->ctx, t->address, why);
+    e->failed(e->ctx, t->address, why, t->is_epmd ? "nodes without epmd need discovery.port" : NULL);
 }
 
 static void tell_node(const struct target *t)
@@ -126,6 +126,12 @@ static void tell_node(const struct target *t)
 static void on_probed(struct node_probe *probe, const struct probe_result *result)
 {
     struct target *t = container_of(probe, struct target, probe);
+    const struct scan_events *e = &t->scan->o.events;
+    if (result->is_refused) {
+        t->node[0] = '\0';
+        e->refused(e->ctx, t->address, result->why);
+        return;
+    }
     if (!result->node) {
         if (result->why)
             fail(t, result->why);
@@ -168,7 +174,7 @@ static void on_listed(struct address_scan *s, const struct node_place *place, bo
     if (!t)
         t = target_new(s, place, is_epmd);
     if (!t) {
-        s->o.events.failed(s->o.events.ctx, address, "there is no room for more addresses");
+        s->o.events.failed(s->o.events.ctx, address, "there is no room for more addresses", NULL);
         return;
     }
     t->listed_us = s->o.timers->now_us;
@@ -295,6 +301,11 @@ uint64_t address_scan_valid_us(const struct address_scan *s)
             oldest = name->valid_us;
     }
     return oldest;
+}
+
+bool address_scan_visits(const struct address_scan *s, const char *address)
+{
+    return map_get(&s->targets, slice_str(address)) != NULL;
 }
 
 uint64_t address_scan_listed_us(const struct address_scan *s, const char *ip)

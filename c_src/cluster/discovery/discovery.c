@@ -13,12 +13,15 @@
 #include "base/slots.h"
 #include "base/text.h"
 #include "cluster/discovery/address_scan.h"
+#include "cluster/discovery/unlisted_nodes.h"
 
 enum {
     KEEP_ROUNDS = 3,
     DROPPED_MAX = 1024,
     ROUND_GAP_US = 100 * 1000, /* the least time between two rounds */
     HURRIED_US = 250 * 1000,   /* between rounds while a pattern has lost its last node */
+    REVIEW_US = 250 * 1000,    /* between reviews of unlisted nodes: no event tells that a node has become usable */
+    LATE_ANSWER_US = 1000 * 1000,
     HURRY_US = 30 * 1000 * 1000,
     LEAVERS_MAX = 16,
     EPMD_WAIT_US = 10 * 1000, /* between looks at whether the gateway may dial yet */
@@ -50,7 +53,10 @@ struct discovery {
     uint64_t dropped[DROPPED_MAX];
     uint32_t dropped_count;
     struct leaver leavers[LEAVERS_MAX]; /* the nodes that have begun to leave last */
+    bool has_sources;                   /* whether there are DNS names or seeds */
+    bool prefers_listed;
     struct timer round;
+    struct timer review;
     struct log_repeat failing;
 };
 
@@ -76,6 +82,11 @@ static uint32_t find_dropped(const struct discovery *d, struct slice node)
     return i;
 }
 
+static bool is_in_dns(const struct discovery *d, const struct seen_node *n)
+{
+    return n && n->in_dns_us && n->in_dns_us >= d->dns_valid_us;
+}
+
 enum listing discovery_listing(const struct discovery *d, struct slice node)
 {
     const struct seen_node *n = map_get(&d->seen.by_name, node);
@@ -83,8 +94,10 @@ enum listing discovery_listing(const struct discovery *d, struct slice node)
         return LISTING_UNKNOWN;
     if (!n || !n->source)
         return find_dropped(d, node) < DROPPED_MAX ? LISTING_DROPPED : LISTING_UNKNOWN;
-    bool in_dns = n->in_dns_us && n->in_dns_us >= d->dns_valid_us;
-    return in_dns || (n->in_list_us && n->in_list_us >= d->lists_valid_us) ? LISTING_CURRENT : LISTING_DROPPED;
+    if (n->is_of_sibling) /* A sibling that has lost its link knows no better than this worker whether the node runs. */
+        return LISTING_CURRENT;
+    bool in_list = n->in_list_us && n->in_list_us >= d->lists_valid_us;
+    return in_list || is_in_dns(d, n) ? LISTING_CURRENT : LISTING_DROPPED;
 }
 
 /* A node whose sources have failed ever since is forgotten without a trace. */
@@ -106,6 +119,34 @@ static void connect_to(struct discovery *d, struct slice node, const struct node
                     "too many nodes are known, or memory is out; narrow the patterns of nodes");
 }
 
+/* A node has one creation and one port at all its addresses. Nodes that start in the same second may have the same
+ * creation, so their ports count too. */
+static bool is_another_node(const struct dist_link *l, const struct node_place *place)
+{
+    struct dist_link_stats stats;
+    dist_link_stats(l, &stats);
+    const char *port = stats.outgoing ? strrchr(stats.address, ':') : NULL;
+    const bool has_other_port = port && strtoul(port + 1, NULL, 10) != place->port;
+    return has_other_port || dist_link_creation(l) != place->creation;
+}
+
+/* N-7603: a node that has only moved leaves a link that receives nothing more. So there are two nodes only if the link
+ * receives a packet between two answers of the other address. Each round sends it a question. */
+static void look_for_namesake(struct discovery *d, struct seen_node *n, const char *address,
+                              const struct node_place *place)
+{
+    const struct dist_link *l = cluster_link(d->o.cluster, slice_str(n->name));
+    struct namesake *other = &n->namesake;
+    if (!l || !is_another_node(l, place))
+        return;
+    if (other->link != dist_link_handle(l))
+        *other = (struct namesake){.link = dist_link_handle(l)};
+    else if (other->packets != dist_link_packets_in(l))
+        other->proven_until_us = now_us(d) + d->interval_us + d->interval_us / 2 + LATE_ANSWER_US;
+    other->packets = dist_link_packets_in(l);
+    slice_cstr(slice_str(address), other->address, sizeof(other->address));
+}
+
 /* place is NULL if a seed lists the node. A seed says nothing about the place that DNS has given, so it does not keep
  * that from being forgotten; the node is then found anew, and dialled by its name. */
 static void on_listed(struct discovery *d, struct slice node, const char *address, const struct node_place *place)
@@ -117,6 +158,7 @@ static void on_listed(struct discovery *d, struct slice node, const char *addres
     if (!n)
         return;
     *(place ? &n->in_dns_us : &n->in_list_us) = now_us(d);
+    n->is_of_sibling = false;
     if (!place && n->source == by_dns) {
         if (fits && n->fits)
             connect_to(d, node, NULL);
@@ -128,6 +170,7 @@ static void on_listed(struct discovery *d, struct slice node, const char *addres
     if (place) {
         slice_cstr(slice_str(address), n->address, sizeof(n->address));
         slice_cstr(slice_str(place->ip), n->ip, sizeof(n->ip));
+        look_for_namesake(d, n, address, place);
     }
     n->fits = fits;
     n->listed_us = now_us(d);
@@ -135,8 +178,27 @@ static void on_listed(struct discovery *d, struct slice node, const char *addres
         connect_to(d, node, place);
 }
 
+/* N-7602 */
+static void on_listed_by_sibling(struct discovery *d, struct slice node)
+{
+    struct seen_node *n = map_get(&d->seen.by_name, node);
+    const bool has_other_source = n && n->source && !n->is_of_sibling;
+    on_listed(d, node, NULL, NULL);
+    n = map_get(&d->seen.by_name, node);
+    if (n)
+        n->is_of_sibling = !has_other_source;
+}
+
+static void forget_refusal(struct discovery *d, const char *address)
+{
+    struct seen_node *n = map_get(&d->seen.by_name, slice_str(address));
+    if (n && n->refusal[0])
+        seen_nodes_remove(&d->seen, n);
+}
+
 static void on_scanned(void *ctx, struct slice node, const char *address, const struct node_place *place)
 {
+    forget_refusal(ctx, address);
     on_listed(ctx, node, address, place);
 }
 
@@ -164,13 +226,31 @@ static void on_other(void *ctx, struct slice alive, const char *address)
 }
 
 /* DNS lists nodes that have gone or have not started in every deploy. That matters only while nodes are missing. */
-static void on_scan_failed(void *ctx, const char *address, const char *why)
+static void on_scan_failed(void *ctx, const char *address, const char *why, const char *hint)
 {
     struct discovery *d = ctx;
+    forget_refusal(d, address);
     log_debug("cluster", "no node at an address", "address=%s reason=\"%s\"", address, why);
     if (node_registry_unmatched(d->o.registry, NULL, NULL) > 0 && log_repeat_pass(&d->failing, "failed"))
         log_warning("cluster", "no node at an address of discovery.dns", "address=%s reason=\"%s\" hint=\"%s\"",
-                    address, why, "nodes without epmd need discovery.port");
+                    address, why, hint);
+}
+
+/* N-7605 */
+static void on_scan_refused(void *ctx, const char *address, const char *why)
+{
+    struct discovery *d = ctx;
+    struct seen_node *n = seen_nodes_need(&d->seen, slice_str(address), false);
+    if (!n)
+        return;
+    if (!n->refusal[0])
+        log_limited(LOG_WARNING, "cluster", "a node at an address of discovery.dns refuses the gateway",
+                    "address=%s reason=\"%s\" hint=\"%s\"", address, why,
+                    "both or neither must use TLS, and net_kernel:allow/1 must include the gateway");
+    n->source = by_dns;
+    n->listed_us = now_us(d);
+    slice_cstr(slice_str(address), n->address, sizeof(n->address));
+    slice_cstr(slice_str(why), n->refusal, sizeof(n->refusal));
 }
 
 static void on_looked_up(void *ctx, bool fails)
@@ -190,6 +270,12 @@ static void on_looked_up(void *ctx, bool fails)
 
 /* Asking nodes */
 
+/* N-7602: a node that dials the gateway reaches only one worker, and nothing else leads the others to it. */
+static bool is_asked_as_sibling(const struct discovery *d, struct slice node)
+{
+    return !d->has_sources && d->o.is_sibling && d->o.is_sibling(d->o.ctx, node);
+}
+
 static void on_nodes(void *owner, uint64_t tag, enum call_outcome outcome, struct slice value)
 {
     struct discovery *d = owner;
@@ -201,10 +287,17 @@ static void on_nodes(void *owner, uint64_t tag, enum call_outcome outcome, struc
     asked->is_asked = false;
     if (outcome != CALL_RETURN || term_read_list(&r, &count) != BG_OK)
         return;
-    d->lists_valid_us = later_of(d->lists_valid_us, asked->asked_us);
-    for (; count > 0 && term_read_atom(&r, &node) == BG_OK; count--)
-        if (node_name_is_valid(node))
+    const bool is_sibling = is_asked_as_sibling(d, slice_str(asked->name));
+    if (!is_sibling)
+        d->lists_valid_us = later_of(d->lists_valid_us, asked->asked_us);
+    for (; count > 0 && term_read_atom(&r, &node) == BG_OK; count--) {
+        if (!node_name_is_valid(node))
+            continue;
+        if (is_sibling)
+            on_listed_by_sibling(d, node);
+        else
             on_listed(d, node, NULL, NULL);
+    }
 }
 
 static void ask_for_nodes(struct discovery *d, struct slice node)
@@ -229,8 +322,8 @@ static void ask_connected(struct discovery *d)
     d->has_listers = d->seeds->count > 0;
     for (struct dist_link *l = cluster_next_link(d->o.cluster, &pos); l; l = cluster_next_link(d->o.cluster, &pos)) {
         struct slice node = dist_link_node(l);
-        if (node_set_find(d->seeds, node) < d->seeds->count ||
-            (!dist_link_is_hidden(l) && node_registry_fits(d->o.registry, node)))
+        const bool is_seed = node_set_find(d->seeds, node) < d->seeds->count || is_asked_as_sibling(d, node);
+        if (is_seed || (!dist_link_is_hidden(l) && node_registry_fits(d->o.registry, node)))
             ask_for_nodes(d, node);
     }
 }
@@ -254,7 +347,9 @@ static void forget_nodes(struct discovery *d, uint64_t keep_us)
         struct slice node = slice_str(n->name);
         bool still_fits = n->fits && node_registry_fits(d->o.registry, node);
         next = it->next;
-        if (still_fits && cluster_link(d->o.cluster, node))
+        /* One visit of a node that refuses may take several rounds. */
+        bool still_refuses = n->refusal[0] && address_scan_visits(d->scan, n->address);
+        if (still_refuses || (still_fits && cluster_link(d->o.cluster, node)))
             n->listed_us = now_us(d);
         if (n->is_asked || (still_fits == n->fits && now_us(d) - n->listed_us <= keep_us))
             continue;
@@ -280,16 +375,30 @@ static bool is_usable(void *discovery, struct slice node)
     return l && (dist_link_is_gateway(l) || call_node_state(&call, node).rank < NODE_RANK_WAITING);
 }
 
+/* N-7602: such a worker cannot serve, and its rounds cost the nodes nothing. */
+static bool awaits_nodes_of_siblings(const struct discovery *d)
+{
+    const struct dist_link *l;
+    bool has_sibling = false;
+    for (uint32_t pos = 0; (l = cluster_next_link(d->o.cluster, &pos)) != NULL;) {
+        if (!dist_link_is_hidden(l) && node_registry_fits(d->o.registry, dist_link_node(l)))
+            return false;
+        has_sibling = has_sibling || is_asked_as_sibling(d, dist_link_node(l));
+    }
+    return has_sibling && node_registry_has_patterns(d->o.registry);
+}
+
 /* N-0411: DNS may list the successor of a node only seconds after that node's signal. A leaver is kept although it is
  * replaced, since the other node may turn out to be silent. */
 static uint64_t pause_us(struct discovery *d)
 {
+    const uint64_t hurried_us = d->interval_us < HURRIED_US ? d->interval_us : HURRIED_US;
     for (struct leaver *l = d->leavers; l < d->leavers + LEAVERS_MAX; l++) {
         if (now_us(d) < l->until_us && node_registry_misses(d->o.registry, slice_str(l->name), is_usable, d))
-            return d->interval_us < HURRIED_US ? d->interval_us : HURRIED_US;
+            return hurried_us;
         l->is_replaced = true;
     }
-    return d->interval_us;
+    return awaits_nodes_of_siblings(d) ? hurried_us : d->interval_us;
 }
 
 /* Nodes are forgotten by time, so that the rounds that a deploy adds do not hasten that. */
@@ -334,16 +443,52 @@ void discovery_node_leaves(struct discovery *d, struct slice node)
     oldest->is_replaced = false;
 }
 
+/* Unlisted nodes */
+
+static bool dns_lists(void *discovery, struct slice node)
+{
+    const struct discovery *d = discovery;
+    return is_in_dns(d, map_get(&d->seen.by_name, node));
+}
+
+static void review_unlisted(struct discovery *d)
+{
+    if (!d->prefers_listed) {
+        timer_disarm(d->o.timers, &d->review);
+        unlisted_nodes_clear(d->o.registry);
+        return;
+    }
+    unlisted_nodes_review(d->o.registry, &(struct listing_facts){dns_lists, is_usable, d});
+    if (timer_arm_in(d->o.timers, &d->review, REVIEW_US) != BG_OK) /* A verdict that nobody renews must not stay. */
+        unlisted_nodes_clear(d->o.registry);
+}
+
+static void on_review(struct timer *timer)
+{
+    review_unlisted(container_of(timer, struct discovery, review));
+}
+
+void discovery_node_comes(struct discovery *d, struct slice node)
+{
+    if (d && d->prefers_listed)
+        review_unlisted(d);
+    if (d && is_asked_as_sibling(d, node))
+        discovery_look_again(d);
+}
+
 /* The whole */
 
 int discovery_configure(struct discovery *d, const struct discovery_sources *sources)
 {
     d->interval_us = (uint64_t)sources->interval_ms * 1000U;
     d->seen.dns_fails = false;
+    d->has_sources = sources->dns_count + sources->seeds_count > 0;
+    d->prefers_listed = sources->prefers_listed && sources->dns_count > 0;
     if (sources->dns_count == 0)
         d->dns_valid_us = now_us(d) + 1;
     int names = address_scan_configure(d->scan, sources->dns, sources->dns_count, sources->port);
     int seeds = node_set_replace(d->seeds, sources->seeds, sources->seeds_count);
+    review_unlisted(d);
     discovery_look_again(d);
     return names != BG_OK ? names : seeds;
 }
@@ -361,6 +506,7 @@ struct discovery *discovery_new(const struct discovery_options *o)
         return NULL;
     d->o = *o;
     d->round.fn = on_round;
+    d->review.fn = on_review;
     seen_nodes_init(&d->seen, o->registry);
     slots_init(&d->questions, QUESTIONS_MAX);
     d->scan = address_scan_new(&(struct scan_options){
@@ -369,7 +515,7 @@ struct discovery *discovery_new(const struct discovery_options *o)
         .cluster = o->cluster,
         .registry = o->registry,
         .timeout_us = o->epmd_timeout_us,
-        .events = {on_scanned, on_other, on_scan_failed, on_looked_up, d},
+        .events = {on_scanned, on_other, on_scan_failed, on_scan_refused, on_looked_up, d},
     });
     d->seeds = node_set_of(o->registry, "discovery.nodes", NULL, 0, NULL);
     if (!d->scan || !d->seeds) {
@@ -385,6 +531,7 @@ void discovery_free(struct discovery *d)
     if (!d)
         return;
     timer_disarm(d->o.timers, &d->round);
+    timer_disarm(d->o.timers, &d->review);
     remote_calls_forget(d->o.calls, d);
     address_scan_free(d->scan);
     node_set_free(d->seeds);

@@ -120,6 +120,15 @@ static bool has_function(void *owner, struct slice node)
     return node_set_find(f->nodes, node) < f->nodes->count;
 }
 
+static bool next_with_function(void *owner, uint32_t *pos, struct slice *node)
+{
+    const struct function_nodes *f = owner;
+    if (*pos >= f->nodes->count)
+        return false;
+    *node = f->nodes->nodes[(*pos)++];
+    return true;
+}
+
 int function_nodes_init(struct function_nodes *f, struct slice name)
 {
     list_init(&f->candidates);
@@ -130,6 +139,7 @@ int function_nodes_init(struct function_nodes *f, struct slice name)
     node_set_watch(f->listed, on_node, f);
     node_set_watch_members(f->listed, on_member);
     f->listed->serves = has_function;
+    f->listed->next_serving = next_with_function;
     return BG_OK;
 }
 

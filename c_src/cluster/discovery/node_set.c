@@ -12,14 +12,7 @@
 #include "base/log_hint.h"
 #include "cluster/discovery/node_pattern.h"
 #include "cluster/dist/node_identity.h"
-
-struct connected_node {
-    struct list item;
-    struct dist_link *link;
-    bool is_gateway;
-    bool came_uninvited; /* whether it may be a visitor */
-    char name[];
-};
+#include "connected_node.h"
 
 /* Members */
 
@@ -68,6 +61,19 @@ bool node_registry_names(const struct node_registry *r, struct slice node)
 bool node_registry_configures(const struct node_registry *r, struct slice node)
 {
     return any_set_names(r, node, false);
+}
+
+bool node_set_gives_work(const struct node_set *set)
+{
+    return set->next_serving || set->is_pushed;
+}
+
+bool node_registry_gives_work(const struct node_registry *r, struct slice node)
+{
+    list_each (set, const struct node_set, link, &r->sets)
+        if (node_set_gives_work(set) && node_set_find(set, node) < set->count)
+            return true;
+    return false;
 }
 
 /* Frees a member that its set does not count any more. */
@@ -135,16 +141,6 @@ bool node_registry_has_patterns(const struct node_registry *r)
         if (container_of(it, struct node_set, link)->patterns_count > 0)
             return true;
     return false;
-}
-
-static struct connected_node *find_connected(const struct node_registry *r, struct slice node)
-{
-    for (struct list *it = r->connected.next; it != &r->connected; it = it->next) {
-        struct connected_node *n = container_of(it, struct connected_node, item);
-        if (slice_is(node, n->name))
-            return n;
-    }
-    return NULL;
 }
 
 struct dist_link *node_registry_link(const struct node_registry *r, struct slice node)
@@ -311,6 +307,7 @@ void node_registry_init(struct node_registry *r, node_connect_fn *connect, node_
     *r = (struct node_registry){.connect = connect, .release = release, .ctx = ctx};
     list_init(&r->sets);
     list_init(&r->connected);
+    map_init(&r->connected_by_name);
     map_init(&r->cordoned);
 }
 
@@ -321,6 +318,7 @@ void node_registry_fini(struct node_registry *r)
         node_set_free(container_of(it, struct node_set, link));
     for (struct list *it = list_pop(&r->connected); it; it = list_pop(&r->connected))
         free(container_of(it, struct connected_node, item));
+    map_fini(&r->connected_by_name);
     size_t pos = 0;
     for (char *name = map_next(&r->cordoned, &pos, NULL); name; name = map_next(&r->cordoned, &pos, NULL))
         free(name);
@@ -334,7 +332,7 @@ bool node_registry_is_cordoned(const struct node_registry *r, struct slice node)
 
 static void note_connected(struct node_registry *r, struct slice node, bool up, struct dist_link *link)
 {
-    struct connected_node *n = find_connected(r, node);
+    struct connected_node *n = map_del(&r->connected_by_name, node);
     if (n)
         list_remove(&n->item);
     free(n);
@@ -345,7 +343,10 @@ static void note_connected(struct node_registry *r, struct slice node, bool up, 
     n->is_gateway = r->is_gateway && r->is_gateway(link);
     n->came_uninvited = !n->is_gateway && r->is_uninvited && r->is_uninvited(r->ctx, link);
     memcpy(n->name, node.ptr, node.len);
-    list_append(&r->connected, &n->item);
+    if (map_put(&r->connected_by_name, slice_make(n->name, node.len), n) == BG_OK)
+        list_append(&r->connected, &n->item);
+    else
+        free(n);
 }
 
 static void review(struct node_set *set, const struct connected_node *n)

@@ -54,6 +54,16 @@ const char *seen_nodes_source(const struct seen_nodes *seen, struct slice node)
     return n && n->fits && n->source ? n->source : "";
 }
 
+const struct seen_node *seen_nodes_find_refusing(const struct seen_nodes *seen)
+{
+    if (!seen)
+        return NULL;
+    list_each (n, const struct seen_node, item, &seen->all)
+        if (n->refusal[0])
+            return n;
+    return NULL;
+}
+
 const struct seen_node *seen_nodes_next_unfit(const struct seen_nodes *seen, size_t *pos)
 {
     const struct seen_node *n = seen ? map_next(&seen->by_name, pos, NULL) : NULL;

@@ -207,6 +207,8 @@ static size_t on_handshake(void *ctx, struct dist_link *l, struct slice in)
             handshake_done(c, l);
         else if (r == HS_FAILED && e.code == BG_EEXIST && l->probe)
             probe_failed(l->probe, NULL);
+        else if (r == HS_FAILED && l->probe)
+            probe_refused(l->probe, e.text);
         else if (r == HS_FAILED && e.code == BG_EEXIST)
             handshake_gave_way(c, l, e.text);
         else if (r == HS_FAILED)
@@ -231,6 +233,11 @@ static int begin_handshake(struct cluster *c, struct dist_link *l, struct slice 
 static void on_late(void *ctx, struct dist_link *l)
 {
     struct cluster *c = ctx;
+    /* A node without TLS takes our hello for the beginning of a long name, and waits for the rest. */
+    if (l->probe && l->hs && dist_tls_to_blame(l->tls)) {
+        probe_refused(l->probe, "peer does not answer the handshake of TLS");
+        return;
+    }
     if (l->hs) {
         handshake_failed(c, l, "handshake is not done in time", dist_link_hint(l));
         return;
@@ -278,6 +285,8 @@ static void on_lost(void *ctx, struct dist_link *l, const char *reason)
     struct cluster *c = ctx;
     if (l->listed)
         unlist_link(c, l, reason);
+    else if (l->probe && l->hs)
+        probe_refused(l->probe, reason);
     else if (l->probe)
         probe_failed(l->probe, reason);
     else if (l->hs && l->hs->step == HS_WAIT_REPLY && list_linked(&l->pending))

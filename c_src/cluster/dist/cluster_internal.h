@@ -137,6 +137,8 @@ void peer_hasten(struct peer *p);
 /* The probe's handshake has given the node's name, or it has failed. */
 void probe_named(struct node_probe *probe);
 void probe_failed(struct node_probe *probe, const char *why);
+/* The same for a peer that has accepted the connection, and then ended the handshake. */
+void probe_refused(struct node_probe *probe, const char *why);
 void probes_cancel(struct cluster *c);
 
 #endif

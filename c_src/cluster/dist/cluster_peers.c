@@ -286,6 +286,13 @@ static uint16_t port_to_dial(const struct peer *p)
     return p->port ? p->port : p->c->default_port;
 }
 
+static const char *why_not_dialled(const struct peer *p)
+{
+    if (p->stops)
+        return "it has stopped, and no source lists it any more";
+    return p->down_us ? "its link was lost, and no source lists it any more" : "it is not dialled while no source lists it";
+}
+
 /* Two connections begun at once cost a handshake that is thrown away; so if the peer is just calling, let it. */
 static void attempt_begin(struct peer *p)
 {
@@ -301,7 +308,7 @@ static void attempt_begin(struct peer *p)
         return;
     }
     if (p->is_filtered) {
-        peer_attempt_failed(p, "it is not dialled while no source lists it", "");
+        peer_attempt_failed(p, why_not_dialled(p), "");
         return;
     }
     if (!port_to_dial(p) && !c->o.epmd) {
@@ -345,8 +352,40 @@ static void on_peer_timer(struct timer *t)
         dist_dial_late(p->dial);
 }
 
+static bool is_loopback(struct slice host)
+{
+    return slice_is(host, "localhost") || slice_is(host, "::1") || (host.len > 4 && memcmp(host.ptr, "127.", 4) == 0);
+}
+
+/* A connection to one of this machine's own addresses also comes from that address, or from another of loopback. */
+static bool leaves_machine(const struct dist_link *l)
+{
+    struct sockaddr_storage here, there;
+    int here_len = sizeof(here), there_len = sizeof(there);
+    char own[INET6_ADDRSTRLEN], other[INET6_ADDRSTRLEN];
+    if (uv_tcp_getsockname(&l->tcp, (struct sockaddr *)&here, &here_len) != 0 ||
+        uv_tcp_getpeername(&l->tcp, (struct sockaddr *)&there, &there_len) != 0 ||
+        uv_ip_name((struct sockaddr *)&here, own, sizeof(own)) != 0 ||
+        uv_ip_name((struct sockaddr *)&there, other, sizeof(other)) != 0)
+        return false;
+    return strcmp(own, other) != 0 && !is_loopback(slice_str(l->stats.address));
+}
+
+/* The example's name is good on one host: on the second it is taken, and no epmd says so. The host in a node's name may
+ * be this machine under another name, so only the link tells where the node is. */
+static void check_hosts(struct cluster *c, const struct dist_link *l)
+{
+    if (c->doubted || !is_loopback(slice_str(c->o.self->host)) || !leaves_machine(l))
+        return;
+    c->doubted = true;
+    log_warning("cluster", "node name works on this host only, but services are on other hosts",
+                "name=%s node=%s hint=\"%s\"", c->o.self->name, l->node,
+                "give node.name the host's own name or address, or two gateways will have the same name");
+}
+
 void peer_up(struct peer *p, struct dist_link *l)
 {
+    check_hosts(p->c, l);
     if (p->opening == l)
         p->opening = NULL;
     peer_attempt_abandon(p);
@@ -424,22 +463,6 @@ static int parse_peer(struct peer *p, struct slice node)
     return node_name_split(slice_str(p->name), &p->alive, &p->host) ? BG_OK : BG_EINVAL;
 }
 
-static bool is_loopback(struct slice host)
-{
-    return slice_is(host, "localhost") || slice_is(host, "::1") || (host.len > 4 && memcmp(host.ptr, "127.", 4) == 0);
-}
-
-/* The example's name is good on one host: on the second it is taken, and no epmd says so. */
-static void check_hosts(struct cluster *c, const struct peer *p)
-{
-    if (c->doubted || !is_loopback(slice_str(c->o.self->host)) || is_loopback(p->host))
-        return;
-    c->doubted = true;
-    log_warning("cluster", "node name works on this host only, but services are on other hosts",
-                "name=%s node=%s hint=\"%s\"", c->o.self->name, p->name,
-                "give node.name the host's own name or address, or two gateways will have the same name");
-}
-
 /* In the table and on its way. */
 static int add_peer(struct cluster *c, struct slice node, bool on_demand)
 {
@@ -468,7 +491,6 @@ static int add_peer(struct cluster *c, struct slice node, bool on_demand)
         return rc;
     }
     c->on_demand += on_demand;
-    check_hosts(c, p);
     p->is_up = map_get(&c->by_node, slice_str(p->name)) != NULL; /* A closed link counts until its burial. */
     if (!p->is_up)
         schedule(p, 0);

@@ -415,6 +415,13 @@ static bool fill(struct dist_handshake *h, struct slice in, size_t *used, size_t
     return h->have >= n;
 }
 
+/* A node with TLS answers our plain name with an alert, whose record begins with its type and major version. */
+static bool has_tls_alert(const struct dist_handshake *h)
+{
+    enum { TLS_ALERT = 21, TLS_MAJOR_VERSION = 3 };
+    return h->step == HS_WAIT_STATUS && h->packet[0] == TLS_ALERT && h->packet[1] == TLS_MAJOR_VERSION;
+}
+
 enum handshake_result dist_handshake_feed(struct dist_handshake *h, struct slice in, size_t *used, struct buf *out,
                                           struct err *e)
 {
@@ -424,6 +431,8 @@ enum handshake_result dist_handshake_feed(struct dist_handshake *h, struct slice
         if (!fill(h, in, used, h->head))
             break;
         size_t len = h->head == HS_HEAD_TLS ? get_be32(h->packet) : get_be16(h->packet);
+        if (has_tls_alert(h))
+            return fail(h, e, "peer refuses a connection without TLS: set node.tls_certificate");
         if (len == 0 || len > HANDSHAKE_PACKET_MAX)
             return fail(h, e, "packet has an impossible length: a port scan, or another protocol");
         if (!fill(h, in, used, h->head + len))

@@ -24,6 +24,12 @@ void probe_failed(struct node_probe *probe, const char *why)
     probe->fn(probe, &(struct probe_result){.why = why});
 }
 
+void probe_refused(struct node_probe *probe, const char *why)
+{
+    node_probe_cancel(probe);
+    probe->fn(probe, &(struct probe_result){.why = why, .is_refused = true});
+}
+
 /* A closed link keeps its handshake until the end of the loop's turn. */
 void probe_named(struct node_probe *probe)
 {

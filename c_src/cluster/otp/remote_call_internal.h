@@ -141,6 +141,7 @@ struct callee {
     bool is_start_asked;
     bool lacks_start;
     enum { MIX_UNASKED, MIX_STARTS, MIX_OVER } mix; /* whether Mix has yet to start its project (N-2162) */
+    enum { FLAME_UNASKED, FLAME_ASKED, FLAME_NO_RUNNER, FLAME_RUNNER } flame; /* N-7601 */
     struct callee_code code;
     struct call_batch batch;
     struct call_drain drain;
@@ -233,6 +234,8 @@ enum node_rank call_status_rank(const struct remote_calls *rc, struct callee *ca
 bool call_status_ready(struct remote_calls *rc, struct callee *callee);
 /* Is call_ops.node_state(). */
 struct node_state call_status_state(struct remote_calls *rc, struct slice node);
+/* As call_ops.node_may_be_runner(). */
+bool call_status_may_be_runner(struct remote_calls *rc, struct slice node);
 
 /* ---- call_record.c ---- */
 

@@ -250,7 +250,7 @@ enum rpc_outcome rpc_run(const struct rpc_table *t, struct rpc_call *call, struc
     const struct rpc_entry *e = rpc_find(t, call->module, call->function, a.argc);
     *known = e != NULL;
     if (!e && t->on_undef)
-        t->on_undef(t->undef_ctx, call->module, call->function, a.argc);
+        t->on_undef(t->undef_ctx, call, a.argc);
     if (!e)
         return fail(out, "undef");
     call->argv = a.argv;

@@ -106,6 +106,11 @@ void gateway_node_leaves(struct gateway *gw)
     nodes_cache_links_changed(&gw->nodes);
 }
 
+void gateway_node_list_changed(struct gateway *gw)
+{
+    nodes_cache_links_changed(&gw->nodes);
+}
+
 void gateway_offers_changed(struct gateway *gw, struct slice service)
 {
     nodes_cache_expire(&gw->nodes, service);

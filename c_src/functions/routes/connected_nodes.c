@@ -24,6 +24,18 @@ static bool offers_service(const struct offer_service *s, struct slice node)
     return n && offer_node_counts(n);
 }
 
+/* One more node moves most keys, so a new node gets none until it has said that it is no FLAME runner (N-7601). That
+ * takes a round trip. Meanwhile it is still better than no node at all. */
+static void drop_possible_runners(const struct nodes_cache *c, struct node_list *l)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < l->count; i++)
+        if (!call_node_may_be_runner(c->call, l->name[i]))
+            l->name[kept++] = l->name[i];
+    if (kept > 0)
+        l->count = kept;
+}
+
 /* The old gateway was not in its own Node.list(), so code nodes are left out. */
 struct node_list *connected_nodes_list(const struct nodes_cache *c, const struct fun_config *fc)
 {
@@ -40,6 +52,8 @@ struct node_list *connected_nodes_list(const struct nodes_cache *c, const struct
             node_join_add(&join, name);
     struct node_list *l = buf_ok(&atoms) ? node_join_end(&join) : NULL;
     buf_fini(&atoms);
+    if (l)
+        drop_possible_runners(c, l);
     if (l) /* Each process has its own order of links, but a hash must find the same node in all. */
         node_list_sort(l);
     return l;

@@ -77,7 +77,8 @@ void route_prefer_ready(struct route *route, const struct fun_config *fc, const 
     enum node_rank ranks[CANDIDATES_MAX];
     route_unpin(route);
     for (uint8_t i = 0; route->count > 1 && i < route->count; i++) {
-        enum node_rank rank = call_node_rank(call, route_node(route, fc, i));
+        const struct slice name = route_node(route, fc, i);
+        enum node_rank rank = route_rank(route, call, name, call_node_rank(call, name));
         uint16_t node = route->candidate[i];
         uint8_t at = i;
         for (; at > 0 && ranks[at - 1] > rank; at--) {

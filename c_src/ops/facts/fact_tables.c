@@ -8,6 +8,7 @@
 
 #include "base/text.h"
 #include "cluster/discovery/seen_nodes.h"
+#include "cluster/discovery/unlisted_nodes.h"
 #include "cluster/otp/node_loader.h"
 #include "fleet/fleet.h"
 #include "functions/offers/offer_report.h"
@@ -283,9 +284,12 @@ static bool step_unfit(struct fact_walk *w)
 {
     w->pos.counter = 1;
     const struct seen_node *n = seen_nodes_next_unfit(w->f->seen, &w->pos.then);
+    char reason[sizeof(n->refusal) + 32] = "fits no pattern";
+    if (n && n->refusal[0])
+        snprintf(reason, sizeof(reason), "refuses the gateway: %s", n->refusal);
     if (n && !cluster_link(w->f->cluster, slice_str(n->name)))
         GIVE(w, node_columns, WORD(n->name), NUMBER(FACT_UNKNOWN), NUMBER(FACT_UNKNOWN), WORD(n->address),
-             TEXT(SLICE_NONE), NUMBER(FACT_UNKNOWN), NUMBER(FACT_UNKNOWN), WORD("fits no pattern"), WORD(n->source),
+             TEXT(SLICE_NONE), NUMBER(FACT_UNKNOWN), NUMBER(FACT_UNKNOWN), WORD(reason), WORD(n->source),
              TEXTS(NULL, 0));
     return n != NULL;
 }
@@ -384,12 +388,37 @@ static struct slice why_not_in_use(const struct hosted_node *n, char *text, size
     return slice_str(text);
 }
 
+static const char *why_no_pages(const struct pages *pages, struct slice node)
+{
+    struct pages_trouble t;
+    for (size_t pos = 0; pages_next_trouble(pages, &pos, &t);)
+        if (slice_eq(t.node, node))
+            return t.port ? "its port for pages cannot be reached" : t.reason;
+    return "its port for pages has not answered yet";
+}
+
+/* Operators stop the old node once the new one is `ready`, so that state needs more than taking sockets (N-7607). */
+static void qualify_ready(const struct facts *f, struct hosted_node *n)
+{
+    if (strcmp(n->state, "ready") != 0)
+        return;
+    const bool has_pages = f->pages && is_on(f->config->applications[n->application].pages);
+    if (has_pages && !pages_node_is_ready(f->pages, n->application, n->name)) {
+        n->state = "no_pages";
+        n->trouble = why_no_pages(f->pages, n->name);
+    } else if (f->nodes && node_is_unlisted(f->nodes, n->name)) {
+        n->state = "unlisted";
+        n->trouble = "DNS does not list it";
+    }
+}
+
 static bool step_applications(struct fact_walk *w)
 {
     struct hosted_node n;
     char reason[48];
     if (!hosted_next_node(w->f->hosted, &w->pos.at, &n))
         return false;
+    qualify_ready(w->f, &n);
     GIVE(w, application_columns, TEXT(n.name), WORD(n.state), TEXT(n.endpoint.len ? n.endpoint : SLICE_NONE), NUMBER(n.clients),
          NUMBER(n.asked), TEXT(n.paths.len ? n.paths : SLICE_NONE), TEXT(n.phoenix), TEXT(n.plug),
          NUMBER(n.application), NUMBER(histogram_count(&n.traffic->pages)), NUMBER(n.traffic->page_failures),

@@ -160,7 +160,13 @@ void facts_add_cause(const struct facts *f, char *reason, size_t size)
             return;
         }
     }
-    if (f->seen && f->seen->dns_fails)
+    const struct seen_node *refusing = seen_nodes_find_refusing(f->seen);
+    if (refusing) {
+        char cause[sizeof(refusing->address) + sizeof(refusing->refusal) + 64];
+        snprintf(cause, sizeof(cause), "likely cause: the node at %s refuses the gateway (%s)", refusing->address,
+                 refusing->refusal);
+        add(reason, size, "; ", slice_str(cause));
+    } else if (f->seen && f->seen->dns_fails)
         add(reason, size, "; ",
             SLICE_LIT("likely cause: a name of discovery.dns cannot be looked up, or has only SRV records"));
     else if (f->seen && f->seen->dns_answers && list_empty(&f->seen->all))

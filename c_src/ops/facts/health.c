@@ -263,12 +263,29 @@ static void each_of_severity(struct health *h, bool is_error, finding_fn *fn, vo
     }
 }
 
+/* Passes on either the findings of the first check, or all others. */
+struct sieve {
+    const char *first_check;
+    bool wants_first;
+    finding_fn *fn;
+    void *ctx;
+};
+
+static void sift(void *sieve, const struct finding *f)
+{
+    const struct sieve *s = sieve;
+    const bool is_first = s->first_check && strcmp(f->check, s->first_check) == 0;
+    if (is_first == s->wants_first)
+        s->fn(s->ctx, f);
+}
+
 void health_each(struct health *h, finding_fn *fn, void *ctx)
 {
     if (!h)
         return;
     health_update(h);
-    each_of_severity(h, true, fn, ctx);
+    each_of_severity(h, true, sift, &(struct sieve){h->o.first_check, true, fn, ctx});
+    each_of_severity(h, true, sift, &(struct sieve){h->o.first_check, false, fn, ctx});
     each_of_severity(h, false, fn, ctx);
 }
 

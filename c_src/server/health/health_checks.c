@@ -15,6 +15,7 @@
 #include "../workers/holdings.h"
 #include "../workers/worker.h"
 #include "base/conditions.h"
+#include "cluster_health.h"
 #include "codec/tls.h"
 #include "config/key_fetch.h"
 #include "config/key_watch.h"
@@ -627,8 +628,12 @@ static const struct {
     {"epmd", SETTLED, check_epmd},
     {"name", AT_ONCE, check_name},
     {"cut_off", AT_ONCE, check_cut_off},
+    {"no_nodes", SETTLED, check_no_nodes},
     {"pattern", SETTLED, check_patterns},
     {"discovery", SETTLED, check_discovery},
+    {"unlisted", AFTER_RESTART, check_unlisted},
+    {"duplicate_name", SETTLED, check_duplicate_names},
+    {"refusing_node", SETTLED, check_refusing_nodes},
     {"fleet_member", SETTLED, check_fleet_members},
     {"fleet_functions", AFTER_RESTART, check_fleet_functions},
     {"gateway_link", AFTER_RESTART, check_gateways},

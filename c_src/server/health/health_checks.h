@@ -10,4 +10,7 @@ void server_run_checks(void *server, struct health *h);
 /* Returns what the mesh of the struct server is to do. Of several workers, only the first has a task. */
 enum mesh_task server_mesh_task(void *server);
 
+/* The name of the check that finds all nodes gone. Its finding explains the many others of that time. */
+#define NO_NODES_CHECK "no_nodes"
+
 #endif

@@ -16,7 +16,10 @@ struct scan_events {
     void (*node)(void *ctx, struct slice node, const char *address, const struct node_place *place);
     /* An epmd lists a node that is not probed, because this part before the @ fits no pattern. */
     void (*other)(void *ctx, struct slice alive, const char *address);
-    void (*failed)(void *ctx, const char *address, const char *why);
+    /* Nothing answers at the address. hint may be NULL. */
+    void (*failed)(void *ctx, const char *address, const char *why, const char *hint);
+    /* A node has accepted the connection, but has ended the handshake before it told its name. */
+    void (*refused)(void *ctx, const char *address, const char *why);
     /* Tells after each answer of DNS whether the last one for any name had no address. */
     void (*looked_up)(void *ctx, bool fails);
     void *ctx;
@@ -41,6 +44,8 @@ int address_scan_configure(struct address_scan *s, char *const *names, uint32_t 
 /* Begins a round, and forgets the addresses that were last listed more than keep_us ago. A name or address whose last
  * question is still open is not asked again. */
 void address_scan_round(struct address_scan *s, uint64_t keep_us);
+/* Returns whether the address, as the events write it, is still visited. */
+bool address_scan_visits(const struct address_scan *s, const char *address);
 /* Returns when DNS last gave the IP address, or 0 if that is longer ago than keep_us. */
 uint64_t address_scan_listed_us(const struct address_scan *s, const char *ip);
 /* Returns the time since which DNS has given every address that it still lists. The time stands still while a name

@@ -18,6 +18,8 @@ struct discovery_options {
     struct remote_calls *calls;
     struct node_registry *registry;
     uint64_t epmd_timeout_us;
+    bool (*is_sibling)(void *ctx, struct slice node); /* whether it is another worker of this gateway; NULL: none is */
+    void *ctx;
 };
 
 struct discovery_sources {
@@ -27,6 +29,7 @@ struct discovery_sources {
     uint32_t seeds_count;
     uint16_t port; /* 0: epmd is asked */
     uint32_t interval_ms;
+    bool prefers_listed; /* whether nodes that DNS does not list are the second choice (N-7600) */
 };
 
 /* Returns NULL without memory. Everything in the options is borrowed. No round runs before discovery_configure(). */
@@ -40,6 +43,9 @@ void discovery_look_again(struct discovery *d);
 /* Takes a node that has begun to stop or is lost. If it fits a pattern, a round begins, and further ones follow every
  * 250 ms while that pattern has no usable node, for 30 s at most (N-0411). NULL is allowed. */
 void discovery_node_leaves(struct discovery *d, struct slice node);
+/* Takes a node whose link has come up, after the registry has learnt of it. It decides whether the node is unlisted
+ * before that gets work (N-7600), and asks a sibling for its nodes (N-7602). NULL is allowed. */
+void discovery_node_comes(struct discovery *d, struct slice node);
 /* Returns what DNS, the seeds and the connected nodes say about a name. Only names that fit a pattern are known. */
 enum listing discovery_listing(const struct discovery *d, struct slice node);
 /* Returns the names that were seen lately. The table lives as long as d. */

@@ -34,7 +34,9 @@ struct node_registry {
     void *ctx;
     struct list sets;
     struct list connected; /* the nodes that are up, for patterns that come later */
-    struct map cordoned;   /* names that an operator has taken out of service, each with its allocated copy */
+    struct map connected_by_name;
+    bool has_unlisted;   /* whether the last review has found an unlisted node; see unlisted_nodes.h */
+    struct map cordoned; /* names that an operator has taken out of service, each with its allocated copy */
 };
 
 /* The node at this index has come up or gone down. The link is valid during the call. */
@@ -44,6 +46,12 @@ typedef void node_event_fn(void *owner, uint32_t index, bool up, struct dist_lin
  * up. A member that is added while it is connected is told as up next. A removed one is told as down before only if
  * its link has ended: after node_set_replace() it may still be connected. */
 typedef void node_member_fn(void *owner, uint32_t index, bool added);
+
+/* How many of the usable nodes that serve a set DNS lists, and how many it lacks; see unlisted_nodes.h. */
+struct dns_coverage {
+    uint32_t listed;
+    uint32_t unlisted;
+};
 
 /* Owners read name, nodes (the members) and count.
  * The names have no port, end with a zero byte, and stay until they are removed or the entries are replaced. */
@@ -60,7 +68,11 @@ struct node_set {
     node_event_fn *event;
     node_member_fn *member;
     bool (*serves)(void *owner, struct slice node); /* whether a member is of use, for N-059; NULL: each is */
+    /* Walks the members that are of use: start with *pos = 0; false at the end. Only an owner that gives them work sets
+     * it. */
+    bool (*next_serving)(void *owner, uint32_t *pos, struct slice *node);
     void *owner;
+    struct dns_coverage coverage;
 };
 
 /* Makes a registry without sets. Either function may be NULL. */
@@ -85,6 +97,8 @@ bool node_registry_is_cordoned(const struct node_registry *r, struct slice node)
 bool node_registry_names(const struct node_registry *r, struct slice node);
 /* Returns the same, but leaves out the sets of pushes. */
 bool node_registry_configures(const struct node_registry *r, struct slice node);
+/* Returns whether the node is a member of a set that gives work. */
+bool node_registry_gives_work(const struct node_registry *r, struct slice node);
 /* Returns whether any set has a pattern. */
 bool node_registry_has_patterns(const struct node_registry *r);
 /* Returns whether the node fits a pattern of any set. */
@@ -114,6 +128,8 @@ int node_set_add(struct node_set *set, struct slice address) MUST_CHECK;
 int node_set_replace(struct node_set *set, char *const *entries, uint32_t count) MUST_CHECK;
 /* Returns whether only a pattern makes the node at this index a member (N-046). */
 bool node_set_by_pattern(const struct node_set *set, uint32_t index);
+/* Returns whether the set belongs to a service, an application or a function, unlike those of PubSub or the seeds. */
+bool node_set_gives_work(const struct node_set *set);
 /* Removes the node at this index. Those behind it move up. */
 void node_set_remove(struct node_set *set, uint32_t index);
 /* Returns the index of the node, or the count of the set if it is not there. */

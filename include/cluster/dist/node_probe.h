@@ -12,6 +12,7 @@ struct probe_result {
     const char *node; /* NULL: the probe has failed */
     uint32_t creation;
     const char *why; /* of a failure; NULL if a node is there that is connecting to us itself */
+    bool is_refused; /* whether the peer has accepted the connection, and then ended the handshake */
 };
 
 /* The caller owns this record, zeroes it and sets fn. The result is valid during the call. */

@@ -72,7 +72,7 @@ struct rpc_table {
     uint16_t *order;
     struct rpc_entry *joined; /* the entries, when rpc_table_join() has made them */
     /* The listener for calls that rpc_run() answers with undef, and its context; NULL: there is none. */
-    void (*on_undef)(void *ctx, struct slice module, struct slice function, unsigned arity);
+    void (*on_undef)(void *ctx, const struct rpc_call *call, unsigned arity);
     void *undef_ctx;
 };
 

@@ -124,4 +124,12 @@ void route_look_at(struct route *route, uint64_t subject, uint64_t tick);
 /* Notes that the request has asked a nodes function, or joined a question. */
 void route_note_asked(struct route *route, uint64_t tick);
 
+/* Returns the place of a node with that rank in this route. DNS tells each gateway and worker of a change at another
+ * time, so it must not move a key (N-7600). */
+static inline enum node_rank route_rank(const struct route *route, const struct call_ops *call, struct slice node,
+                                        enum node_rank rank)
+{
+    return route->key.keeps_state ? rank : call_rank_without_key(call, node, rank);
+}
+
 #endif

@@ -42,6 +42,7 @@ struct health_options {
     uint32_t own;                             /* index of this worker's page */
     void (*run)(void *ctx, struct health *h); /* Calls health_begin() and then the check, for each check. */
     void *ctx;
+    const char *first_check; /* the check whose findings explain all others, and so come first; NULL: there is none */
 };
 
 /* *o is copied, and what it points to is borrowed. Returns NULL without memory. */
@@ -54,7 +55,8 @@ void health_update(struct health *h);
 void health_freeze(struct health *h);
 
 typedef void finding_fn(void *ctx, const struct finding *f);
-/* Updates, and passes each finding of any worker to fn once, errors first. With h NULL there are none. */
+/* Updates, and passes each finding of any worker to fn once: the errors of first_check, other errors, and
+ * then the warnings. With h NULL there are none. */
 void health_each(struct health *h, finding_fn *fn, void *ctx);
 
 /* How many findings one check has of one severity. */

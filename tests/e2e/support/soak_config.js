@@ -4,6 +4,7 @@ const crypto = require("node:crypto");
 const yaml = require("js-yaml");
 const { CHANNEL } = require("./soak_gaps");
 const { DRAWN } = require("./soak_options");
+const { dnsOf, podService } = require("./soak_pods");
 const { BALANCER } = require("./strangers");
 
 const SECRET = "0123456789abcdef".repeat(4);
@@ -99,12 +100,14 @@ const ownSettings = (place) => ({
 // What the gateways of the cluster have. The one under `beamgate run` knows only its own node.
 const clusterSettings = (place) => ({
   ...ownSettings(place),
+  discovery: { dns: dnsOf(place.name) },
   services: [
     service("steady", [place.steadyNode]),
     service("soak", nodesNamed("s1", "s2", "s3")),
     service("deployed", nodesNamed("steady", "deployed")),
     // The steady node may be drawn as a code node, which an exposed service's default nodes leave out.
     { service: "sessions", nodes: nodesNamed("s1", "s2"), module: "SessionService", function: "get_config" },
+    podService(),
   ],
   applications: [
     {

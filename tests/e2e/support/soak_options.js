@@ -19,6 +19,8 @@ const DRAWN = {
   "node.reconnect_min_ms": [50, DEFAULT],
   "node.reconnect_max_ms": [500, 1000],
   "discovery.interval_ms": [3000, DEFAULT],
+  "discovery.prefer_listed": SWITCH,
+  "discovery.avoid_runners": SWITCH,
 
   "listen.gzip": SWITCH,
   "listen.strict_http": SWITCH,
@@ -54,10 +56,13 @@ const DRAWN = {
 
   "services[].required": SWITCH,
   "pull.interval_ms": [2000, 4000],
-  "pull.node_allowlist": [["*@127.0.0.1"], DEFAULT],
+  "pull.node_allowlist": [["*@127.0.0.1", "pod*@*"], DEFAULT],
   "push.reject_downgrades": SWITCH,
   "push.snapshot_file": [({ dir, name }) => `${dir}/${name}.pushed`, DEFAULT],
-  "security.mfa_allowlist": [["SoakService", "SoakService.Marked", "SoakService.Team", "SessionService"], DEFAULT],
+  "security.mfa_allowlist": [
+    ["SoakService", "SoakService.Marked", "SoakService.Team", "SessionService", "PodService"],
+    DEFAULT,
+  ],
   "presence[].fetch": SWITCH,
 
   "requests.max_payload_bytes": [300000, 1000000],
@@ -227,7 +232,7 @@ const EXCUSED = {
   ],
   "The gateways share one cluster, whose nodes have fixed names, epmd and plain links.": [
     "node.{epmd gateways tls_certificate tls_key tls_ca tls_min_version tls_check_host tls_require_certificate}",
-    "discovery.{dns nodes port}",
+    "discovery.{nodes port}",
     "services[].{nodes_module nodes_function nodes_args}",
     "applications[].pages_plain",
   ],

@@ -12,6 +12,7 @@ const { clusterSettings, draw, ownSettings, textOf } = require("./soak_config");
 const { CHANNEL, Gaps } = require("./soak_gaps");
 const { Ledger } = require("./soak_ledger");
 const { BOOT_MS, Boots, SMALL_VM } = require("./soak_nodes");
+const { startPods } = require("./soak_pods");
 
 const GATEWAYS = ["full", "left", "right"];
 
@@ -75,6 +76,7 @@ class World {
     await this.boots.prepareSlow("s3", nodes.steady);
     const spares = ["deployed", "app2", "news", "guest"];
     await Promise.all([this.startNode("app2"), ...spares.map((name) => this.boots.prepare(name))]);
+    await startPods(this.run);
     await nodes.pages.run("Logger.configure(level: :critical)");
     await nodes.steady.run("TestPubSub.start(2)");
     await nodes.s1.run("TestApp.Presence.start()");

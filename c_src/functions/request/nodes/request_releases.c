@@ -238,11 +238,16 @@ static bool has_joined_lists(const struct releases *all, const struct offer_serv
     return fc == config_db_get(s->store->db, s->name, fc->request_type, fc->version);
 }
 
+static bool is_in_node_list(const struct offer_service *s, struct slice node)
+{
+    return offer_node_find(s, node)->state.is_connected && !call_node_may_be_runner(&s->store->call, node);
+}
+
 /* The keys of a release that keeps its requests stay where they were before the other one came. */
 static void join_own_nodes(const struct releases *all, const struct offer_service *s, struct node_join *join)
 {
     for (const struct offer_candidate *c = s->candidates; c < s->candidates + all->count; c++)
-        if (c->counts && offer_node_find(s, c->node)->state.is_connected)
+        if (c->counts && is_in_node_list(s, c->node))
             node_join_add(join, c->node);
 }
 

@@ -19,7 +19,9 @@ static inline enum node_rank silence_node_rank(const struct request *r, struct s
 {
     const enum node_rank rank = call_node_rank(&r->gw->o.call, node);
     const bool may_be_silent = rank < NODE_RANK_AVOIDED && r->gw->o.timers->now_us < r->gw->silence_until_us;
-    return may_be_silent && silence_deters(r, node) ? NODE_RANK_AVOIDED : rank;
+    if (may_be_silent && silence_deters(r, node))
+        return NODE_RANK_AVOIDED;
+    return route_rank(&r->route, &r->gw->o.call, node, rank);
 }
 
 #endif

@@ -33,7 +33,8 @@ static void run(void *wrong, struct health *h)
 
 static struct health *start(uint32_t i)
 {
-    return health_new(&(struct health_options){&world.timers, &world.metrics, world.pages, 3, i, run, &world.wrong[i]});
+    return health_new(
+        &(struct health_options){&world.timers, &world.metrics, world.pages, 3, i, run, &world.wrong[i], NULL});
 }
 
 static int setup(void **state)
