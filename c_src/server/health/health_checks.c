@@ -511,6 +511,19 @@ static void check_absent_workers(const struct server *s, struct health *h)
             health_warning(h, slice_make(&i, sizeof(i)), "Worker %u does not start. The log says why.", i + 1);
 }
 
+static void check_worker_crashes(const struct server *s, struct health *h)
+{
+    const struct worker_crashes *crashes = s->worker ? &s->worker->crashes : NULL;
+    if (!crashes || !crashes->count)
+        return;
+    uint64_t shown_us = WORKER_CRASH_RECENT_US / OUTCOME_STEP_US * s->metrics.outcomes->step_us;
+    if (s->timers.now_us < crashes->last_us + shown_us)
+        health_warning(h, SLICE_NONE,
+                       "Workers have recently crashed or hung %u %s, and their clients had to reconnect. Search the "
+                       "log for \"worker ended\", and for the crash report before it.",
+                       crashes->count, crashes->count == 1 ? "time" : "times");
+}
+
 static void check_worker_links(const struct server *s, struct health *h)
 {
     const struct worker *w = s->worker;
@@ -642,6 +655,7 @@ static const struct {
     {"breaker", AT_ONCE, check_breakers},
     {"worker_silent", AT_ONCE, check_silent_workers},
     {"worker_absent", SETTLED, check_absent_workers},
+    {"worker_crash", AT_ONCE, check_worker_crashes},
     {"worker_link", SETTLED, check_worker_links},
     {"worker_state", SETTLED, check_worker_state},
     {"failures", AT_ONCE, check_failures_and_counters},

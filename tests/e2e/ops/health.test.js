@@ -20,7 +20,7 @@ before(async () => {
 after(() => run?.stop());
 
 // Starts a gateway without services. node and sockets are added to these sections, and more to the file.
-async function start(name, { node = "", sockets = "", more = "", on = run } = {}) {
+async function start(name, { node = "", sockets = "", more = "", on = run, env } = {}) {
   const [admin, socket] = [await freePort(), `${on.dir}/${name}.sock`];
   const text = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1, reconnect_max_ms: 500,
   ${node}}
@@ -30,7 +30,7 @@ control: {socket: ${socket}}
 sockets:
   - {path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}
 ${sockets}${more}\n`;
-  const gateway = await on.gateway(text, { name, wait: false });
+  const gateway = await on.gateway(text, { name, env, wait: false });
   gateway.admin = async (page) => (await httpGet(admin, page)).body;
   gateway.findings = async () => JSON.parse(await gateway.admin("/findings.json"));
   gateway.ctl = (...args) =>
@@ -218,6 +218,23 @@ describe("a health check", { concurrency: true }, () => {
     await shows(gateway, "worker_absent", /^warning: Worker 2 does not start/);
     await squatter.stop();
     await shows(gateway, "worker_absent");
+  });
+
+  it("W-8120: finds recent crashes of workers, and does not count an upgrade", async () => {
+    const env = { BEAMGATE_TEST_HEALTH_STEP_MS: "100" }; // A crash is then shown for 30 s.
+    const gateway = await (await start("crashing", { more: "workers: 1", env })).ready();
+    const replace = async (signal, pid, pattern) => {
+      const from = gateway.lines.length;
+      process.kill(pid, signal);
+      await gateway.waitLine(pattern, 60000, from);
+    };
+    await replace("SIGKILL", gateway.pids()[1], /msg="ready"/);
+    await shows(gateway, "worker_crash", /^warning: Workers have recently crashed or hung 1 time,/);
+    await replace("SIGUSR2", gateway.process.pid, /upgrade finished/);
+    await replace("SIGKILL", gateway.pids()[1], /msg="ready"/);
+    await shows(gateway, "worker_crash", /hung 2 times/);
+    assert.notEqual((await gateway.ctl("health", "--strict")).code, 0);
+    await shows(gateway, "worker_crash");
   });
 
   it("finds a gateway that is not linked", async () => {
