@@ -8,6 +8,7 @@ const path = require("node:path");
 const { POSIX, ctl, eventually, httpGet, sleep } = require("../harness");
 const { runnersOf } = require("./runners");
 const { CLUB, Client, live } = require("./soak");
+const { floodFromOneAddress } = require("./soak_costly");
 const { deployUnderWriters } = require("./soak_deploys");
 const { describe } = require("./soak_ledger");
 const { sendPastLimits } = require("./soak_limits");
@@ -221,6 +222,7 @@ const RARE = {
       client.conn.ws.resume();
       await client.answers(calls.slice(0, 10 + r.below(50)));
     }),
+  "an address needs more than its share of the CPU": floodFromOneAddress,
   "a client sends input past the limits": async (world, r) =>
     (await Promise.all(world.gateways.map((gateway) => visit(world, r, gateway, {}, sendPastLimits)))).every(Boolean),
   "a client takes all that it may, and leaves": async (world, r) => {
