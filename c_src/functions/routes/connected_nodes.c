@@ -15,7 +15,8 @@ bool node_list_means_offering_nodes(const struct nodes_cache *c, const struct of
     return offer_has_own_nodes(s, is_code_node, c);
 }
 
-/* An Elixir gateway that is pulled is no node of the service. */
+/* Returns whether the node has a valid offer of the service. If the FunConfigs are pulled from an Elixir gateway, that
+ * gateway does not run the functions, so only pushes count. */
 static bool offers_service(const struct offer_service *s, struct slice node)
 {
     const struct offer_node *n = offer_node_find(s, node);
@@ -36,7 +37,8 @@ static void drop_possible_runners(const struct nodes_cache *c, struct node_list 
         l->count = kept;
 }
 
-/* The old gateway was not in its own Node.list(), so code nodes are left out. */
+/* On an Elixir gateway, Node.list() did not include the gateway itself. The code nodes now stand in for that gateway,
+ * so they are left out too. */
 struct node_list *connected_nodes_list(const struct nodes_cache *c, const struct fun_config *fc)
 {
     if (fc->nodes_kind == NODES_LOCAL)
@@ -54,7 +56,8 @@ struct node_list *connected_nodes_list(const struct nodes_cache *c, const struct
     buf_fini(&atoms);
     if (l)
         drop_possible_runners(c, l);
-    if (l) /* Each process has its own order of links, but a hash must find the same node in all. */
+    /* Each worker has connected to the nodes in its own order, but a hash must select the same node in all workers. */
+    if (l)
         node_list_sort(l);
     return l;
 }

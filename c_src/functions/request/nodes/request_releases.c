@@ -1,8 +1,9 @@
 /*
  * request_releases.c: see request_releases.h.
  *
- * Releases that choose their nodes alike share the requests. If one keeps state in another way, by another key or by
- * `nodes: [node()]`, the state is where the longest running release has put it. So that one keeps what it can take.
+ * Releases that pick their nodes in the same way share the requests. But a new release may locate state differently, by
+ * another key or by `nodes: [node()]`. The existing state is where the longest running release has put it, so that
+ * release then keeps all requests that it can handle.
  */
 #include "request_releases.h"
 
@@ -18,7 +19,8 @@ struct offer_query request_query(const struct request *r)
     return (struct offer_query){r->fc->request_type, r->fc->version, r->is_latest};
 }
 
-/* E-216: a call is answered as it was acknowledged. Only the function of a stream works in another way. */
+/* An acknowledged call must be answered in the way that its client was told (E-216). Sync, async and none functions are
+ * interchangeable for that, but a stream's function works differently. */
 bool request_may_take(const struct request *r, const struct fun_config *fc)
 {
     bool is_stream = request_response_type(r) == RESPONSE_STREAM;
@@ -30,7 +32,8 @@ static bool is_required(const struct arg_spec *arg)
     return !arg->default_term.ptr && !arg->allow_nil;
 }
 
-/* Only the names count, so that a wrong value gets its error from any release. */
+/* Compares only the names of the arguments. A wrong value should get its error from whichever release is chosen, and
+ * not steer the request to another release. */
 static bool has_names(const struct fun_config *fc, struct slice args)
 {
     struct json_iter it;
@@ -64,7 +67,8 @@ bool fitting_takes_arguments(struct fitting *f, const struct fun_config *fc)
 
 /* ---- ways of choosing a node ---- */
 
-/* Modes without a key keep no state, so they all go together. */
+/* Returns whether two FunConfigs pick their nodes in compatible ways. Modes without a key keep no state on a node, so
+ * they are all compatible. */
 static bool have_one_mode(const struct fun_config *a, const struct fun_config *b)
 {
     if (!nodes_are_chosen_by_key(a) && !nodes_are_chosen_by_key(b))
@@ -72,7 +76,8 @@ static bool have_one_mode(const struct fun_config *a, const struct fun_config *b
     return a->choose_node_mode == b->choose_node_mode && slice_eq(a->choose_key, b->choose_key);
 }
 
-/* `[node() | Node.list()]` is a list of just the sender on the first node, so all nodes of a release have a say. */
+/* Returns whether the release of this offer uses `nodes: [node()]`. All of its offers must agree, because `[node() |
+ * Node.list()]` looks the same on the first node that starts. */
 static bool has_single_node(const struct offer_candidate *all, uint32_t count, const struct offer_candidate *of)
 {
     if (!of->names_itself)
@@ -88,7 +93,8 @@ static bool may_run_on_its_node(const struct offer_candidate *c)
     return c->names_itself || (c->nodes.ptr && (c->nodes.len == 0 || nodes_term_has(c->nodes, c->node)));
 }
 
-/* The rank of a node says nothing of the nodes that it only describes. */
+/* Returns the offer of the healthy node that has run longest. Offers that name only other nodes are skipped, because
+ * the sender's state says nothing about those nodes. */
 static const struct offer_candidate *find_senior(const struct offer_candidate *all, uint32_t count)
 {
     const struct offer_candidate *senior = NULL;
@@ -98,7 +104,8 @@ static const struct offer_candidate *find_senior(const struct offer_candidate *a
     return senior ? senior : offer_choose(all, count, true).serving;
 }
 
-/* Moves the offers that choose as the senior does to the front, and returns how many they are. */
+/* Moves the offers that pick their nodes in the same way as `senior` to the front of the array, and returns their
+ * number. */
 static uint32_t keep_alike(struct offer_candidate *all, uint32_t count, struct offer_candidate senior)
 {
     bool senior_is_single = has_single_node(all, count, &senior);
@@ -204,7 +211,7 @@ bool releases_include(const struct releases *all, const struct offer_service *s,
     return c.release == all->senior_release || (!c.names_itself && have_one_mode(c.definition->fc, all->senior));
 }
 
-/* ---- their nodes ---- */
+/* ---- the nodes of the releases ---- */
 
 static void join_list(struct node_join *join, const struct offer_candidate *c)
 {
@@ -214,7 +221,8 @@ static void join_list(struct node_join *join, const struct offer_candidate *c)
         node_join_term(join, c->nodes);
 }
 
-/* The order is that of the config_db, and does not depend on the function's version. */
+/* Adds the node lists of all offers. It uses the same order as the FunConfig in the config_db, so that a hash finds the
+ * same node whatever the function's version. */
 static void join_lists(const struct releases *all, const struct offer_service *s, struct node_join *join)
 {
     struct slice last = SLICE_NONE;
@@ -227,7 +235,8 @@ static void join_lists(const struct releases *all, const struct offer_service *s
     }
 }
 
-/* The FunConfig of the config_db has the joined lists of its own version already. */
+/* Returns whether fc already lists the nodes of all releases. The FunConfig in the config_db does so for the offers of
+ * its own version. */
 static bool has_joined_lists(const struct releases *all, const struct offer_service *s, const struct fun_config *fc)
 {
     if (all->keeps_requests || all->sources.count > 0 || s->is_storing || fc->nodes_kind != NODES_LIST)
@@ -243,7 +252,8 @@ static bool is_in_node_list(const struct offer_service *s, struct slice node)
     return offer_node_find(s, node)->state.is_connected && !call_node_may_be_runner(&s->store->call, node);
 }
 
-/* The keys of a release that keeps its requests stay where they were before the other one came. */
+/* Adds only the connected nodes of the selected releases, so that their keys map to the same nodes as before the other
+ * release appeared. */
 static void join_own_nodes(const struct releases *all, const struct offer_service *s, struct node_join *join)
 {
     for (const struct offer_candidate *c = s->candidates; c < s->candidates + all->count; c++)

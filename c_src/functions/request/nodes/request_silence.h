@@ -1,20 +1,24 @@
 /*
- * request_silence.h: keeps work away from a node that has sent nothing for five seconds (F-7414). The link to a frozen
- * node lasts until the tick timeout, and a twin has no timeout of its own.
+ * request_silence.h: keeps work away from a "silent" node, which has sent nothing for five seconds (F-7414). The
+ * connection to a frozen node stays open until Erlang's tick timeout. A live result's change stream (its twin) has no
+ * timeout of its own, and would hang for all that time.
  */
 #ifndef BEAMGATE_REQUEST_SILENCE_H
 #define BEAMGATE_REQUEST_SILENCE_H
 
 #include "../record/request_record.h"
 
-/* Notes that some node is silent now. */
+/* Records that some node is silent now, so that calls check their nodes for silence for the next moments. */
 void silence_note(struct gateway *gw);
-/* Returns whether the request serves a live result on that silent node, and another node can take it. */
+/* Returns whether the request should be ended so that its client repeats it elsewhere: it serves a live result on the
+ * silent node, and another node could take it. */
 bool silence_evicts(const struct request *r, struct slice silent);
-/* Returns whether the node is silent, and the request is one that prefers other nodes then. No call may be open. */
+/* Returns whether the node is silent, and this request may go to another node instead. Must not be called between
+ * call_ops.begin and commit. */
 bool silence_deters(const struct request *r, struct slice node);
 
-/* Returns the node's place in this request's choice. Like call_node_rank(), it dials a node that is not connected. */
+/* Returns the node's rank for this request, in which a silent node counts as avoided. Like call_node_rank(), it starts
+ * to connect to a node that is not connected. */
 static inline enum node_rank silence_node_rank(const struct request *r, struct slice node)
 {
     const enum node_rank rank = call_node_rank(&r->gw->o.call, node);
