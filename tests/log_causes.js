@@ -11,12 +11,10 @@ const IS_ERROR = /^log_error|^[^"]*\bLOG_ERROR\b/;
 const HAS_CAUSE = /[" ](reason|hint)=/;
 // The stack of a crash continues the line before it, which has the hint.
 const CONTINUES_A_LINE = /^log_error\("crash", "stack",/;
-// These files still have errors without a cause. Take a file off the list when you mend it.
-const UNMENDED = ["c_src/ops/run/run.c", "c_src/server/workers/parent_children.c"];
 
 process.chdir(path.join(__dirname, ".."));
 const read = (file) => fs.readFileSync(file, "utf8");
-const skipped = new Set([...read("tests/lint/skipped.txt").split("\n"), ...UNMENDED]);
+const skipped = new Set(read("tests/lint/skipped.txt").split("\n"));
 const listing = execFileSync("git", ["ls-files", "-co", "--exclude-standard", "c_src", "include", "programs"]);
 const sources = `${listing}`.split("\n").filter((f) => /\.[ch]$/.test(f) && !skipped.has(f) && fs.existsSync(f));
 

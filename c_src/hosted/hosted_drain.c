@@ -55,8 +55,9 @@ static void fit_into_window(struct hosted_path *host, const struct hosted_drain 
         return;
     double needed_ms = (double)pauses * (double)pace->interval_us / (double)window_us * drain->timeout_ms;
     log_warning("hosted", "drain.timeout_ms is too short for a socket's drainer, so its clients are closed faster",
-                "path=%s channels=%llu timeout_ms=%u needed_ms=%.0f", log_text(slice_str(host->path)),
-                (unsigned long long)pace->channels, drain->timeout_ms, needed_ms + 0.5);
+                "path=%s channels=%llu timeout_ms=%u needed_ms=%.0f hint=\"%s\"", log_text(slice_str(host->path)),
+                (unsigned long long)pace->channels, drain->timeout_ms, needed_ms + 0.5,
+                "raise drain.timeout_ms to needed_ms, or give the drainer larger batches");
     pace->interval_us = window_us / pauses;
 }
 

@@ -139,7 +139,9 @@ static void join_pubsub(struct app *app, struct slice name)
     if (i < PUBSUBS_MAX && !app->joined[i])
         app->joined[i] = slice_dup(name);
     if (i == PUBSUBS_MAX || !app->joined[i] || pubsub_join(p, slice_str(app->joined[i])) != BG_OK)
-        log_warning("hosted", "cannot join the application's PubSub", "name=%s", log_text(name));
+        log_warning("hosted", "cannot join the application's PubSub", "name=%s reason=\"%s\" hint=\"%s\"",
+                    log_text(name), i == PUBSUBS_MAX ? "its nodes name too many PubSubs" : "no room for another PubSub",
+                    "name the PubSubs that the gateway needs in pubsub.names");
 }
 
 /* Whether a proxy has taken the path off cannot be known, and taking it off twice leads past that proxy's guards. */

@@ -229,7 +229,8 @@ static void on_gateway_ended(struct supervisor *s, int code)
     if (is_replaced || has_obeyed || s->failure_code || s->child_code)
         return;
     if (code != EXIT_STOPPED && code != EXIT_FORCED) {
-        log_error("run", "the gateway has failed, so the application is stopped", "exit_code=%d", code);
+        log_error("run", "the gateway has failed, so the application is stopped", "exit_code=%d hint=\"%s\"", code,
+                  "the errors before this line say why");
         fail(s, code);
     }
     stop(s);
@@ -283,7 +284,8 @@ static void watch_deadlines(struct supervisor *s)
         send_signal(s->gateway, SIGKILL);
     }
     if (is_over(&s->child_deadline_us)) {
-        log_error("run", "the application does not stop, and is killed", "");
+        log_error("run", "the application does not stop, and is killed", "hint=\"%s\"",
+                  "a process blocks its shutdown; the application's log may name it");
         send_signal(s->vm, SIGKILL);
         send_signal(s->child.pid, SIGKILL);
     }

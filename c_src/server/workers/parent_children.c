@@ -321,6 +321,13 @@ static void count_crash(struct parent *p)
             worker_crashes_send(&p->crashes, p->children[i].channel);
 }
 
+static const char *why_ended_hint(int status)
+{
+    bool was_killed = WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL;
+    return was_killed ? "unless it hung, it was probably killed for lack of memory; check the memory limit"
+                      : "the worker's last lines say why; please report any with part=crash";
+}
+
 static void on_ended(struct child *c, int status)
 {
     struct parent *p = c->parent;
@@ -343,8 +350,8 @@ static void on_ended(struct child *c, int status)
         c->failed_starts++;
     clear(c);
     if (p->board->stopping || retired || !is_replaceable) {
-        log_write(in_order ? LOG_INFO : LOG_ERROR, "workers", "worker ended", "worker=%u pid=%d %s=%d", c->slot + 1,
-                  pid, how, number);
+        log_write(in_order ? LOG_INFO : LOG_ERROR, "workers", "worker ended", "worker=%u pid=%d %s=%d hint=\"%s\"",
+                  c->slot + 1, pid, how, number, in_order ? NULL : why_ended_hint(status));
         bool is_worse = p->exit_code == EXIT_STOPPED || (p->exit_code == EXIT_FORCED && !in_order);
         if (p->board->stopping && is_worse)
             p->exit_code = code;
@@ -356,8 +363,8 @@ static void on_ended(struct child *c, int status)
     } else {
         c->restarts++;
         log_write(in_order ? LOG_WARNING : LOG_ERROR, "workers", "worker ended and is replaced",
-                  "worker=%u pid=%d %s=%d pause_ms=%llu", c->slot + 1, pid, how, number,
-                  (unsigned long long)back_off(c) / 1000);
+                  "worker=%u pid=%d %s=%d pause_ms=%llu hint=\"%s\"", c->slot + 1, pid, how, number,
+                  (unsigned long long)back_off(c) / 1000, in_order ? NULL : why_ended_hint(status));
     }
 }
 
@@ -381,8 +388,9 @@ static void watch(struct child *c)
         if (c->aborted_ticks++ == REPORT_TICKS)
             kill(c->pid, SIGKILL);
     } else if (c->silent_ticks >= (beat_us ? HANG_TICKS : START_TICKS)) {
-        log_error("workers", "worker hangs and is killed", "worker=%u pid=%d silent_s=%u", c->slot + 1, (int)c->pid,
-                  c->silent_ticks / (1000000 / WORKER_BEAT_US));
+        log_error("workers", "worker hangs and is killed", "worker=%u pid=%d silent_s=%u hint=\"%s\"", c->slot + 1,
+                  (int)c->pid, c->silent_ticks / (1000000 / WORKER_BEAT_US),
+                  "check the machine's load; if the machine was not busy, please report the lines with part=crash");
         kill(c->pid, SIGABRT);
         c->aborted_ticks = 1;
     }
