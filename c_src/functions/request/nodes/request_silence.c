@@ -18,7 +18,7 @@ static bool serves_live_result(const struct request *r)
 
 /* A call with a hash or sticky key stays on the silent node, because its state is there. A `nodes: [node()]` function
  * needs no such rule, since it has only one candidate. */
-bool silence_deters(const struct request *r, struct slice node)
+bool silence_should_avoid_node(const struct request *r, struct slice node)
 {
     const bool may_move = !r->route.key.keeps_state && (is_on(r->gw->o.set.protect_calls) || serves_live_result(r));
     return may_move && call_node_state(&r->gw->o.call, node).is_silent;

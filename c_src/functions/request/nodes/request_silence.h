@@ -15,7 +15,7 @@ void silence_note(struct gateway *gw);
 bool silence_evicts(const struct request *r, struct slice silent);
 /* Returns whether the node is silent, and this request may go to another node instead. Must not be called between
  * call_ops.begin and commit. */
-bool silence_deters(const struct request *r, struct slice node);
+bool silence_should_avoid_node(const struct request *r, struct slice node);
 
 /* Returns the node's rank for this request, in which a silent node counts as avoided. Like call_node_rank(), it starts
  * to connect to a node that is not connected. */
@@ -23,7 +23,7 @@ static inline enum node_rank silence_node_rank(const struct request *r, struct s
 {
     const enum node_rank rank = call_node_rank(&r->gw->o.call, node);
     const bool may_be_silent = rank < NODE_RANK_AVOIDED && r->gw->o.timers->now_us < r->gw->silence_until_us;
-    if (may_be_silent && silence_deters(r, node))
+    if (may_be_silent && silence_should_avoid_node(r, node))
         return NODE_RANK_AVOIDED;
     return route_rank(&r->route, &r->gw->o.call, node, rank);
 }
