@@ -23,6 +23,7 @@ struct target {
     struct node_place place;
     bool is_epmd;
     bool is_self;
+    bool has_refused; /* in the last probe */
     uint64_t listed_us;
     struct list queued;
     struct epmd_lookup *question;
@@ -127,9 +128,12 @@ static void on_probed(struct node_probe *probe, const struct probe_result *resul
 {
     struct target *t = container_of(probe, struct target, probe);
     const struct scan_events *e = &t->scan->o.events;
+    const bool refuses_again = result->is_refused && t->has_refused;
+    t->has_refused = result->is_refused;
     if (result->is_refused) {
         t->node[0] = '\0';
-        e->refused(e->ctx, t->address, result->why);
+        if (refuses_again) /* A node that stops at that moment ends one handshake too. */
+            e->refused(e->ctx, t->address, result->why);
         return;
     }
     if (!result->node) {

@@ -18,7 +18,7 @@ struct scan_events {
     void (*other)(void *ctx, struct slice alive, const char *address);
     /* Nothing answers at the address. hint may be NULL. */
     void (*failed)(void *ctx, const char *address, const char *why, const char *hint);
-    /* A node has accepted the connection, but has ended the handshake before it told its name. */
+    /* Twice in a row, a node has accepted the connection but ended the handshake before it told its name. */
     void (*refused)(void *ctx, const char *address, const char *why);
     /* Tells after each answer of DNS whether the last one for any name had no address. */
     void (*looked_up)(void *ctx, bool fails);

@@ -169,6 +169,18 @@ describe("a node in DNS that refuses the gateway", () => {
     await isShownAsRefusing(await start({ listed: [pod], node }), pod, "peer does not answer the handshake of TLS");
   });
 
+  it("is not assumed of a node that stops during the handshake", async () => {
+    const address = pods.addressOf(1);
+    const stopping = net.createServer((socket) => {
+      stopping.close();
+      socket.destroy();
+    });
+    await once(stopping.listen(0, address), "listening");
+    const gateway = await start({ listed: [{ address }], discovery: `port: ${stopping.address().port}` });
+    await gateway.waitLine(/level=warning.*no node at an address/);
+    assert.deepEqual(linesOf(gateway, /refuses the gateway/), []);
+  });
+
   it("is not assumed where nothing listens, and then no port is asked for that is set already", async () => {
     const gateway = await start({ listed: [{ address: pods.addressOf(1) }], discovery: `port: ${await freePort()}` });
     assert.doesNotMatch(await gateway.waitLine(/level=warning.*no node at an address/), /need discovery.port/);
