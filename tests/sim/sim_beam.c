@@ -2,6 +2,7 @@
  * sim_beam.c: simulates the nodes and their links. A node exchanges real packets with the gateway. They keep their
  * order on the link, but calls and processes take their turns in any order.
  */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "cluster/dist/dist_message.h"
@@ -102,13 +103,19 @@ static void read_mfa(struct term_reader *r, struct call *c)
                   term_skip(r, &c->args) == BG_OK);
 }
 
-static const char *description(const struct beam *b)
+static void put_description(const struct beam *b, struct buf *out)
 {
-    if (!b->open)
-        return "{:error, \"its endpoint does not run\"}";
-    return "{:ok, %{endpoint: App.Endpoint, phoenix: \"1.8.0\", plug: \"1.19.0\", server: true, flame: false, "
-           "websockets: true, client_cert: false, pubsub: App.PubSub, host: \"h\", warnings: [], sockets: "
-           "[%{path: \"/socket\", module: App.Socket, routes: [\"/socket/websocket\"], timeout: 60000}]}}";
+    char drainer[64] = "nil", text[512];
+    if (b->w->drainer.batch_size)
+        (void)snprintf(drainer, sizeof(drainer), "%%{batch_size: %u, batch_interval: %u}", b->w->drainer.batch_size,
+                       b->w->drainer.batch_interval_ms);
+    (void)snprintf(text, sizeof(text),
+                   "{:ok, %%{endpoint: App.Endpoint, phoenix: \"1.8.0\", plug: \"1.19.0\", server: true, flame: false, "
+                   "websockets: true, client_cert: false, pubsub: App.PubSub, host: \"h\", warnings: [], sockets: "
+                   "[%%{path: \"/socket\", module: App.Socket, routes: [\"/socket/websocket\"], timeout: 60000, "
+                   "drainer: %s}]}}",
+                   drainer);
+    term_of(out, b->open ? text : "{:error, \"its endpoint does not run\"}");
 }
 
 static void run(struct beam *b, struct call *c)
@@ -122,7 +129,7 @@ static void run(struct beam *b, struct call *c)
         assert_always(term_read_list(&r, &n) == BG_OK && term_skip(&r, &first) == BG_OK);
         beam_put_pid(b, &c->result, b->link->up ? host_start(b, first) : FIRST_WORKER);
     } else if (slice_is(c->function, "describe")) {
-        term_of(&c->result, description(b));
+        put_description(b, &c->result);
     } else if (slice_is(c->function, "ensure_loaded")) {
         term_of(&c->result, "{:module, M}");
     } else if (slice_is(c->function, "run")) {

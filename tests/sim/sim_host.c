@@ -259,15 +259,19 @@ void host_close(struct proc *p)
     tell_last(p, "{:close, 4000, \"bye\"}");
 }
 
+void host_drain(struct proc *p)
+{
+    p->left = true;
+    tell_last(p, ":leaving");
+}
+
 void host_stop_endpoint(struct beam *b)
 {
     b->open = false;
     for (uint32_t i = 0; i < b->w->procs; i++) {
         struct proc *p = b->w->proc[i];
-        if (p->beam == b && p->alive && p->kind == PROC_SOCKET) {
-            p->left = true;
-            tell_last(p, ":leaving");
-        }
+        if (p->beam == b && p->alive && p->kind == PROC_SOCKET)
+            host_drain(p);
     }
 }
 
@@ -286,7 +290,10 @@ void host_judge_sent(struct proc *p, struct slice message)
     struct hosting *w = p->beam->w;
     struct term_reader r;
     struct slice frame;
-    if (!slice_is(open_message(p, message, &r), "text"))
+    const struct slice kind = open_message(p, message, &r);
+    if (w->moves && slice_is(kind, "leave"))
+        moves_judge_fence(p);
+    if (!slice_is(kind, "text"))
         return;
     assert_always(term_read_binary(&r, &frame) == BG_OK);
     if (w->moves) {

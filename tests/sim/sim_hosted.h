@@ -151,6 +151,9 @@ struct hosting {
     uint32_t says;
     uint32_t fed[FEEDS]; /* messages so far */
     uint32_t broadcasts;
+    struct {
+        uint32_t batch_size, batch_interval_ms;
+    } drainer;           /* the options of the socket's `drainer`; all zero for Phoenix's default */
     struct moves *moves; /* set if sim_moves.c plays the clients and the application */
     bool tight;          /* with a very small limit on what clients leave unread */
     bool calm;           /* no refusals, no delays by the application, and no lack of memory */
@@ -197,6 +200,8 @@ void moves_heard(struct hosting *w, struct visitor *v, struct slice message);
 void moves_closed(struct hosting *w, struct visitor *v);
 /* Tells whether connect/3 refuses this request. */
 bool moves_refuses(const struct proc *p);
+/* The gateway sends the request of moves_leave(), which a socket that stalls reads only later. */
+void moves_judge_fence(const struct proc *p);
 /* The socket is asked to end behind its channels (A-5320). */
 void moves_leave(struct proc *p);
 /* Its channels that are still busy are killed (H-5307). */
@@ -238,6 +243,8 @@ void host_judge_sent(struct proc *p, struct slice message);
 bool host_work(struct proc *p);
 /* Ends a collector and its clients' processes. */
 void host_end_collector(struct proc *collector);
+/* Ends the socket as Phoenix's drainer does, with `leaving`. */
+void host_drain(struct proc *p);
 /* Stops the endpoint: each socket says `leaving`. */
 void host_stop_endpoint(struct beam *b);
 /* Sends a frame to the socket's client once there is credit. join is the join that it answers, or 0. */

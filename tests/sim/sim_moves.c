@@ -1,10 +1,12 @@
 /*
  * sim_moves.c: deploys and crashes in the world of sim_hosted.h, with clients that behave like phoenix.js and check
- * each push. It draws the clients' habits and delays, the handlers' times, the pace, drain.node_overlap, and how
- * the nodes go.
+ * each push. It draws the clients' habits and delays, the handlers' times, the pace, drain.node_overlap, the
+ * socket's drainer, and how the nodes go.
  *
  * - Without overlap, a client joins elsewhere only after its old node has ended, or has had its time for that (H-7203).
  *   Its topics wait no longer than that, and the endpoint waits for 5 s at most (H-7202).
+ * - A slow drainer goes first, and its clients may lose pushes. The batches of any other cost no client a push or its
+ *   wait for the old node's end (H-7206). With overlap, the turns keep the drainer's pace (H-5304).
  * - A push runs once at most, in its topic's order, and under the payload that it was meant for (H-5310).
  * - A lost push was sent to a node that ended out of order, or is counted as dropped. A stop with a successor loses
  *   none (H-5300).
@@ -27,6 +29,7 @@ enum { ROOMS = 3, ROUNDS = 2, STEP_MS = 25, BUSY_MS = 9000, NODE_TIMEOUT_MS = 70
 enum { PATIENCE_MS = 10000, UNPACED_PATIENCE_MS = 3500, LATE_SHUTDOWN_MS = 12000, REPORT_MS = 250 };
 enum { TURNS_MS = 3000, SECOND_WAIT_MS = 7500 };
 enum { ENDPOINT_MS = 5000, SHUTDOWN_MS = 1500 }; /* H-7202, H-7203 */
+enum { SLOW_DRAINER_MS = 1000 };                 /* H-7206 */
 enum { KEPT_MS = 8000 };                         /* H-5310 */
 
 static const char *const room_names[ROOMS] = {"room:1", "room:2", "room:kept"};
@@ -86,14 +89,16 @@ struct channel_state {
 struct socket_state {
     struct channel_state channel[ROOMS];
     bool is_leaving, has_ended; /* the process of a socket that has ended passes on its channels' replies */
-    uint32_t since_ms, left_at_ms, report_at_ms;
+    uint32_t since_ms, fenced_at_ms, left_at_ms, report_at_ms;
 };
 
 struct node_wait {
-    enum { NODE_SERVES, NODE_WAITS, NODE_SHUTS_DOWN, NODE_ENDPOINT_WAITS, NODE_ENDS } phase;
+    enum { NODE_SERVES, NODE_WAITS, NODE_SHUTS_DOWN, NODE_DRAINS, NODE_ENDPOINT_WAITS, NODE_ENDS } phase;
     uint64_t since_us;
     uint32_t endpoint_until_ms; /* when its endpoint begins to stop */
     uint32_t endpoint_ended_ms, saved_at_ms;
+    uint32_t next_batch_ms; /* of its slow drainer */
+    uint32_t fenced;        /* sockets that the gateway has asked to end */
 };
 
 struct moves {
@@ -105,6 +110,7 @@ struct moves {
     struct socket_state *socket; /* by the number of the process */
     uint32_t sockets;
     bool has_slow_handlers, overlaps;
+    bool has_drained; /* whether a slow drainer has run in this round */
     enum fate fate;
     const struct beam *locked; /* the node whose handlers wait for a lock, or NULL */
     uint32_t locked_rooms;     /* a bit for each room whose handlers do that */
@@ -286,6 +292,19 @@ void moves_handle_in(struct proc *p, struct slice frame)
     push->is_in_mailbox = true;
 }
 
+/* Each client has a channel at least. What is left when the turns end may go as one more batch. */
+void moves_judge_fence(const struct proc *p)
+{
+    struct moves *m = p->beam->w->moves;
+    struct node_wait *wait = &m->wait[p->beam - m->w->beam];
+    const uint32_t size = m->w->drainer.batch_size, interval_ms = m->w->drainer.batch_interval_ms;
+    socket_state(m, p)->fenced_at_ms = now_ms(m);
+    if (!size || !m->overlaps || m->fate != FATE_STOP)
+        return;
+    const uint32_t batches = 2 + (now_ms(m) - (uint32_t)(wait->since_us / 1000)) / interval_ms;
+    sim_rule(m->w->s, ++wait->fenced <= batches * size, "the turns are ahead of the drainer's pace");
+}
+
 void moves_leave(struct proc *p)
 {
     struct moves *m = p->beam->w->moves;
@@ -297,7 +316,7 @@ void moves_leave(struct proc *p)
 void moves_kill(struct proc *p)
 {
     struct moves *m = p->beam->w->moves;
-    sim_rule(m->w->s, now_ms(m) - socket_state(m, p)->left_at_ms >= UNPACED_PATIENCE_MS, "channels are killed early");
+    sim_rule(m->w->s, now_ms(m) - socket_state(m, p)->fenced_at_ms >= UNPACED_PATIENCE_MS, "channels are killed early");
     sim_rule(m->w->s, m->writer[p->visitor].habit == HABIT_EXPIRES || m->fate != FATE_LOCKED,
              "channels are killed although a node takes client %u", p->visitor);
     for (uint32_t i = m->first_of_round; i < m->pushes; i++)
@@ -622,6 +641,13 @@ static bool has_taken_back(struct moves *m, const struct beam *b)
     return false;
 }
 
+/* With overlap, Phoenix ends the clients whose batches the turns have no time for (H-5304). */
+static bool may_outlast_turns(const struct moves *m)
+{
+    const bool is_slow = m->w->drainer.batch_interval_ms >= SLOW_DRAINER_MS || m->w->settings.rejoin_rate < VISITORS;
+    return m->overlaps && m->w->drainer.batch_size && is_slow;
+}
+
 static void run_first_wait(struct moves *m, uint32_t i)
 {
     struct node_wait *wait = &m->wait[i];
@@ -631,9 +657,64 @@ static void run_first_wait(struct moves *m, uint32_t i)
         sim_rule(m->w->s, has_time, "a node waits beyond its time");
         return;
     }
-    sim_rule(m->w->s, !has_time || !has_taken_back(m, &m->w->beam[i]), "a node leaves a client that has returned");
+    sim_rule(m->w->s, !has_time || may_outlast_turns(m) || !has_taken_back(m, &m->w->beam[i]),
+             "a node leaves a client that has returned");
     wait->phase = NODE_SHUTS_DOWN;
     m->w->beam[i].open = false; /* It admits nobody after its wait. */
+}
+
+static uint32_t count_channels(struct moves *m, const struct proc *p, const struct beam *b)
+{
+    uint32_t count = 0;
+    for (uint32_t room = 0; p->beam == b && p->alive && p->kind == PROC_SOCKET && room < ROOMS; room++)
+        count += socket_state(m, p)->channel[room].join_ref != 0;
+    return count;
+}
+
+static bool has_slow_drainer(struct moves *m, const struct beam *b)
+{
+    const uint32_t size = m->w->drainer.batch_size;
+    uint32_t channels = 0;
+    for (uint32_t i = 0; i < m->w->procs; i++)
+        channels += count_channels(m, m->w->proc[i], b);
+    return size && channels / size * m->w->drainer.batch_interval_ms >= SLOW_DRAINER_MS;
+}
+
+static bool is_idle(struct moves *m, const struct proc *p)
+{
+    for (uint32_t room = 0; room < ROOMS; room++)
+        if (socket_state(m, p)->channel[room].busy_until_ms > now_ms(m))
+            return false;
+    return p->busy_until_us <= m->w->s->timers.now_us;
+}
+
+/* A channel hears of the drain behind its mailbox, so only idle sockets end. Returns whether the batch was full. */
+static bool drain_batch(struct moves *m, const struct beam *b)
+{
+    uint32_t drained = 0;
+    for (uint32_t i = 0; i < m->w->procs && drained < m->w->drainer.batch_size; i++) {
+        struct proc *p = m->w->proc[i];
+        const uint32_t channels = count_channels(m, p, b);
+        if (channels == 0 || !is_idle(m, p))
+            continue;
+        drained += channels;
+        host_drain(p);
+    }
+    return drained >= m->w->drainer.batch_size;
+}
+
+/* Does what beamgate_host_drainers.erl does. */
+static void run_slow_drainer(struct moves *m, uint32_t i)
+{
+    struct node_wait *wait = &m->wait[i];
+    if (now_ms(m) < wait->next_batch_ms)
+        return;
+    m->has_drained = true;
+    wait->next_batch_ms = now_ms(m) + m->w->drainer.batch_interval_ms;
+    if (drain_batch(m, &m->w->beam[i]))
+        return;
+    wait->phase = NODE_ENDPOINT_WAITS;
+    wait->endpoint_until_ms = now_ms(m);
 }
 
 static void run_endpoint_wait(struct moves *m, uint32_t i)
@@ -664,9 +745,11 @@ static void run_node(struct moves *m, uint32_t i)
     if (wait->phase == NODE_WAITS)
         run_first_wait(m, i);
     if (wait->phase == NODE_SHUTS_DOWN && now_ms(m) >= wait->endpoint_until_ms) {
-        wait->phase = NODE_ENDPOINT_WAITS;
+        wait->phase = !m->overlaps && has_slow_drainer(m, &m->w->beam[i]) ? NODE_DRAINS : NODE_ENDPOINT_WAITS;
         wait->endpoint_until_ms = now_ms(m);
     }
+    if (wait->phase == NODE_DRAINS)
+        run_slow_drainer(m, i);
     if (wait->phase == NODE_ENDPOINT_WAITS)
         run_endpoint_wait(m, i);
 }
@@ -746,17 +829,22 @@ static void befall(struct moves *m, enum fate fate, uint32_t old)
     pass(m, 30000, 500, false);
 }
 
+static bool is_lossless_stop(const struct moves *m, enum fate fate)
+{
+    return fate == FATE_STOP && !m->has_drained && !may_outlast_turns(m);
+}
+
 /* Tells whether the rule promises that the gateway drops none of this client's pushes. */
 static bool is_promised_all(const struct moves *m, const struct writer *writer, enum fate fate)
 {
-    bool has_its_turn = fate == FATE_STOP && m->w->settings.rejoin_rate >= VISITORS;
+    bool has_its_turn = is_lossless_stop(m, fate) && m->w->settings.rejoin_rate >= VISITORS;
     bool is_replayed = writer->habit == HABIT_PAUSES || writer->habit == HABIT_QUICK;
     return writer->closes == 0 && (has_its_turn || (is_replayed && fate != FATE_BOTH_STOP));
 }
 
 static void check_pushes(struct moves *m, enum fate fate, uint64_t counted)
 {
-    bool is_orderly = fate == FATE_STOP; /* A lone node does not wait for its channels (H-5305). */
+    bool is_orderly = is_lossless_stop(m, fate); /* A lone node does not wait for its channels (H-5305). */
     uint64_t dropped = 0;
     for (uint32_t i = m->first_of_round; i < m->pushes; i++) {
         const struct push *push = &m->push[i];
@@ -794,6 +882,7 @@ static uint32_t play_round(struct moves *m, uint32_t old)
     enum fate fate = sim_chance(m->w->s, 30) ? FATE_STOP : (enum fate)sim_random(m->w->s, FATES);
     const uint64_t *dropped = &m->w->s->metrics.value[METRIC_HOSTED_DROPPED], before = *dropped;
     m->fate = fate;
+    m->has_drained = false;
     m->first_of_round = m->pushes;
     m->has_slow_handlers = sim_chance(m->w->s, 50);
     for (uint32_t i = 0; i < VISITORS; i++)
@@ -822,6 +911,16 @@ static void draw_clients(struct moves *m)
     }
 }
 
+/* Half of the sockets have Phoenix's default. The others have several batches, with brief pauses or with long ones. */
+static void draw_drainer(struct hosting *w)
+{
+    if (sim_chance(w->s, 50))
+        return;
+    w->drainer.batch_size = 1 + sim_random(w->s, 4);
+    w->drainer.batch_interval_ms = sim_chance(w->s, 50) ? 50 : SLOW_DRAINER_MS;
+    sim_trace(w->s, "the drainer ends %u channels every %u ms", w->drainer.batch_size, w->drainer.batch_interval_ms);
+}
+
 void moves_play(struct hosting *w)
 {
     static char policy[] = "auto";
@@ -835,9 +934,10 @@ void moves_play(struct hosting *w)
     m->overlaps = sim_chance(w->s, 50);
     sim_trace(w->s, "drain.node_overlap is %d", m->overlaps);
     draw_clients(m);
+    draw_drainer(w);
     for (uint32_t i = 1; i < HOSTING; i++)
         kill_node(m, i);
-    hosting_pass_time(w, 1000000, 100000);
+    hosting_pass_time(w, 6000000, 100000); /* The node describes its socket again. */
     pass(m, 2000, 100, false);
     for (uint32_t round = 0, node = 0; round < ROUNDS; round++)
         node = play_round(m, node);
