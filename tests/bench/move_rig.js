@@ -1,4 +1,4 @@
-// What moves.js and states.js share: phoenix.js clients of the application Deployed, and runs that take turns.
+// What the benchmarks of moves share: phoenix.js clients of the application Deployed, and runs that take turns.
 "use strict";
 const { once } = require("node:events");
 const fs = require("node:fs");
@@ -14,10 +14,15 @@ const serves = (port) => eventually(async () => (await httpGet(port, "/")).statu
 
 // Resolves with a joined channel, whose `joins` counts how often it has joined. write() adds the ids of
 // answered pushes to its `confirmed`.
-function join(port, topic, payload = {}) {
-  const socket = new Socket(`ws://127.0.0.1:${port}/live`, { transport: WebSocket });
-  const channel = Object.assign(socket.channel(topic, payload), { joins: 0, confirmed: [] });
+function join(port, topic, payload = {}, socketPath = "/live") {
+  const socket = new Socket(`ws://127.0.0.1:${port}${socketPath}`, { transport: WebSocket, params: { user_id: "u" } });
   socket.connect();
+  return joinOn(socket, topic, payload);
+}
+
+// The same on a socket that exists.
+function joinOn(socket, topic, payload = {}) {
+  const channel = Object.assign(socket.channel(topic, payload), { joins: 0, confirmed: [] });
   return new Promise((resolve) =>
     channel.join().receive("ok", () => {
       channel.joins++;
@@ -28,17 +33,23 @@ function join(port, topic, payload = {}) {
 
 const haveRejoined = (channels) => eventually(() => channels.every((c) => c.joins > 1), "all have rejoined", 120000);
 
+async function joinIdle(port, topics) {
+  const first = await join(port, "idle");
+  const others = Array.from({ length: topics - 1 }, (_, i) => joinOn(first.socket, `idle:${i}`));
+  return [first, ...(await Promise.all(others))];
+}
+
 // The idle clients have a thread of their own, so that they do not delay what the writers hear.
 function serveAsCrowd() {
   const channels = [];
-  parentPort.on("message", async ({ port, more }) => {
-    if (port) channels.push(...(await Promise.all(Array.from({ length: more }, () => join(port, "idle")))));
+  parentPort.on("message", async ({ port, more, topics = 1 }) => {
+    if (port) channels.push(...(await Promise.all(Array.from({ length: more }, () => joinIdle(port, topics)))).flat());
     else await haveRejoined(channels);
     parentPort.postMessage("done");
   });
 }
 
-// Gives work() a function that adds {port, more} idle clients, or with {} waits until all of them have rejoined.
+// Gives work() a function that adds {port, more, topics} idle clients, or with {} waits until all have rejoined.
 function withCrowd(work) {
   const crowd = new Worker(__filename);
   function askCrowd(message) {
@@ -87,4 +98,4 @@ async function inTurns(what, fronts, work) {
 
 if (!isMainThread) serveAsCrowd();
 
-module.exports = { disorderOf, haveRejoined, inTurns, join, runsOf, serves, sum, withCrowd, write };
+module.exports = { disorderOf, haveRejoined, inTurns, join, joinOn, runsOf, serves, sum, withCrowd, write };

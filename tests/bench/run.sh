@@ -9,7 +9,7 @@
 #   ROUNDS=5     of the cases budget and compare
 #   BASELINE=path/to/beamgate   another program, which the cases compare, edge, gen_api and overload measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
-#                start broadcast tls crowds edge large workers one_worker wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys moves states releases phoenix pages
+#                start broadcast tls crowds edge large workers one_worker wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys moves states shutdowns releases phoenix pages
 #   ONLY=costs      measures and rewrites each row under Costs in docs/performance.md
 #   ONLY=performance   does that, and then measures all else on that page
 #   ONLY=wide       needs a git clone, and runs only when it is named
@@ -584,8 +584,8 @@ gen_api_release() (
     cd "$here/../gen_api" || exit 1
     { [ -n "${DEPS_DIR:-}" ] || mix deps.get </dev/null; } && mix release --overwrite --path "$gen_api/release"
 )
-for each in gen_api deploys moves states releases overload; do
-    wants $each || { { [ $each = moves ] || [ $each = states ] || [ $each = releases ]; } && wants deploys; } || continue
+for each in gen_api deploys moves states shutdowns releases overload; do
+    wants $each || { { [ $each = moves ] || [ $each = states ] || [ $each = shutdowns ] || [ $each = releases ]; } && wants deploys; } || continue
     echo
     gen_api=$(dirname "$build")/phoenix-gen-api
     if gen_api_release > "$dir/release.txt" 2>&1; then

@@ -14,12 +14,29 @@ defmodule Deployed do
     ledger = %{id: Ledger, start: {Agent, :start_link, [fn -> "ledger" end, [name: Deployed.Ledger]]}}
     pubsub = {Phoenix.PubSub, name: Deployed.PubSub}
     state = if System.get_env("DEPLOYED_SAVE_MS"), do: Deployed.StateChannel.children(), else: []
-    web = [ledger, pubsub] ++ state ++ [Deployed.Endpoint, {Task, &join/0}]
+    web = [ledger, pubsub] ++ state ++ [Deployed.Endpoint, {Task, &join/0}] ++ job()
     children = if System.get_env("DEPLOYED_PORT"), do: web, else: []
     shop = if System.get_env("SHOP_LEDGER"), do: [{Task, &push/0}], else: []
     ticker = if System.get_env("DEPLOYED_TICKS"), do: [Supervisor.child_spec({Task, &tick/0}, id: Ticker)], else: []
     Supervisor.start_link(children ++ shop ++ ticker ++ pooled(), strategy: :one_for_one)
   end
+
+  # A number of milliseconds makes the stop slow. "server" drains the endpoint by hand, as some applications do.
+  @impl true
+  def prep_stop(state) do
+    case System.get_env("DEPLOYED_PREP_STOP", "0") do
+      "server" ->
+        ids = [{:terminator, Deployed.PacedSocket}, {:terminator, Deployed.Socket}, {Deployed.Endpoint, :http}]
+        for id <- ids, do: :ok = Supervisor.terminate_child(Deployed.Endpoint, id)
+
+      ms ->
+        Process.sleep(String.to_integer(ms))
+    end
+
+    state
+  end
+
+  defp job, do: for(ms <- List.wrap(System.get_env("DEPLOYED_JOB_MS")), do: {Deployed.Job, String.to_integer(ms)})
 
   defp tick, do: Enum.each(Stream.interval(50), &Deployed.Endpoint.broadcast("notes", "tick", %{n: &1}))
 
@@ -60,6 +77,12 @@ defmodule Deployed do
     {:ok, [config, %{config | request_type: "note", response_type: :none}]}
   end
 
+  # For the gateway of `beamgate run`, which calls only its own node.
+  def own_configs do
+    {:ok, configs} = configs()
+    {:ok, Enum.map(configs, &%{&1 | nodes: [node()], timeout: 30_000})}
+  end
+
   def work(id, ms) do
     note("began #{id}")
     Process.sleep(ms)
@@ -68,6 +91,23 @@ defmodule Deployed do
   end
 
   defp note(line), do: Agent.get(Deployed.Ledger, &File.write!(&1, line <> "\n", [:append]))
+end
+
+defmodule Deployed.Job do
+  @moduledoc false
+  # Stands for a job queue, which lets its running jobs finish when it stops.
+  use GenServer, shutdown: :infinity
+
+  def start_link(ms), do: GenServer.start_link(__MODULE__, ms)
+
+  @impl true
+  def init(ms) do
+    Process.flag(:trap_exit, true)
+    {:ok, ms}
+  end
+
+  @impl true
+  def terminate(_reason, ms), do: Process.sleep(ms)
 end
 
 defmodule Deployed.Channel do
@@ -89,7 +129,7 @@ defmodule Deployed.Socket do
   use Phoenix.Socket
 
   channel("notes", Deployed.Channel)
-  channel("idle", Deployed.Channel)
+  channel("idle*", Deployed.Channel)
   channel("room:*", Deployed.StateChannel)
   channel("global:*", Deployed.StateChannel)
 
@@ -107,10 +147,26 @@ defmodule Deployed.Socket do
   end
 end
 
+defmodule Deployed.PacedSocket do
+  @moduledoc false
+  # Stands for a socket of LiveViews, whose mounts a drainer paces.
+  use Phoenix.Socket
+
+  channel("idle", Deployed.Channel)
+
+  @impl true
+  def connect(_params, socket), do: {:ok, socket}
+
+  @impl true
+  def id(_socket), do: nil
+end
+
 defmodule Deployed.Endpoint do
   @moduledoc false
   use Phoenix.Endpoint, otp_app: :compatibility
 
+  # Phoenix drains its sockets in this order.
+  socket("/paced", Deployed.PacedSocket, drainer: [batch_size: 3, batch_interval: 1000])
   socket("/live", Deployed.Socket, drainer: {Deployed.Socket, :drainer, []})
 
   plug(:answer)
