@@ -2,17 +2,20 @@
 #define _GNU_SOURCE 1 /* accept4, memfd_create, qsort_r */
 #include "system/system.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <linux/filter.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/random.h>
 #include <sys/resource.h>
+#include <time.h>
 #include <unistd.h>
 
 #ifndef TCP_RTO_MAX_MS
@@ -77,12 +80,54 @@ int system_open_again(int fd)
     return open(path, O_WRONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
 }
 
+static bool is_writable(int fd, int wait_ms)
+{
+    struct pollfd out = {.fd = fd, .events = POLLOUT};
+    return poll(&out, 1, wait_ms) == 1 && (out.revents & POLLOUT);
+}
+
+/* Returns the bytes written, or -1 and sets errno. */
+static ssize_t write_without_waiting(int fd, const char *bytes, size_t n)
+{
+    if (is_writable(fd, 0))
+        return write(fd, bytes, n);
+    errno = EAGAIN;
+    return -1;
+}
+
+static int64_t monotonic_us(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000;
+}
+
+/* A terminal takes nothing while another process is inside its own write, which usually lasts microseconds. That looks
+ * just like a terminal that is full, so all waits of one second share a small budget. Returns false, without waiting,
+ * when the budget is spent. */
+static bool wait_for_terminal(int fd)
+{
+    enum { BUDGET_US = 20000 };
+    static _Atomic int64_t second, spent_us;
+    int64_t began_us = monotonic_us();
+    if (atomic_exchange(&second, began_us / 1000000) != began_us / 1000000)
+        spent_us = 0;
+    int64_t left_ms = (BUDGET_US - spent_us) / 1000;
+    if (left_ms <= 0)
+        return false;
+    (void)is_writable(fd, (int)left_ms);
+    spent_us += monotonic_us() - began_us;
+    return true;
+}
+
 bool system_write_now(int fd, bool is_socket, const char *bytes, size_t n)
 {
     if (is_socket) /* poll() would call a Unix socket full at a quarter of its buffer. */
         return send(fd, bytes, n, MSG_DONTWAIT | MSG_NOSIGNAL) == (ssize_t)n;
-    struct pollfd out = {.fd = fd, .events = POLLOUT};
-    return poll(&out, 1, 0) == 1 && (out.revents & POLLOUT) && write(fd, bytes, n) == (ssize_t)n;
+    ssize_t written = write_without_waiting(fd, bytes, n);
+    while (written < 0 && errno == EAGAIN && isatty(fd) && wait_for_terminal(fd))
+        written = write_without_waiting(fd, bytes, n);
+    return written == (ssize_t)n;
 }
 
 /* ---- memory ---- */

@@ -50,8 +50,8 @@ bool system_peer_has_group(int fd, gid_t group);
 
 /* Opens a pipe or a terminal a second time, for writing without blocking. Returns -1 where that is not possible. */
 int system_open_again(int fd);
-/* Writes to a descriptor that may block, without waiting for a reader that has stopped. n is at most 4096. Returns
- * whether all was written. */
+/* Writes to a descriptor that may block, without waiting for a reader that has stopped. A terminal may cost a wait
+ * of 20 ms. n is at most 4096. Returns whether all was written. */
 bool system_write_now(int fd, bool is_socket, const char *bytes, size_t n);
 
 /* ---- memory ---- */
