@@ -3,8 +3,9 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
-const { Run, eventually } = require("../harness");
+const { Run } = require("../harness");
 const { Conn } = require("../client");
+const { awaitStatus, startFinishedNode } = require("../support/node_questions");
 
 const SETTINGS = `node:
   {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1, connect_services: true}
@@ -26,22 +27,13 @@ const SERVICE = `defmodule Chat do
     mfa: {Chat, :where, []}, nodes: {Chat, :both, []}, choose_node_mode: {:hash, "key"})]}
 end
 :ok`;
-const TRACE = `Process.register(spawn(fn -> Process.sleep(:infinity) end), :tracer)
-:erlang.trace(Process.whereis(:rex), true, [:receive, {:tracer, Process.whereis(:tracer)}])`;
-// Counts the workers that have asked twice, and so have had an answer.
-const INFORMED = `{:messages, traced} = Process.info(Process.whereis(:tracer), :messages)
-asking = for {_, _, _, {_, {pid, _}, {:call, :init, :get_status, _, _}}} <- traced, do: node(pid)
-Enum.count(Enum.frequencies(asking), &(elem(&1, 1) >= 2))`;
 const KEY_OF_B = "a";
 
 let run, gateway, b;
 
-// A node has not started while its command line runs (N-0491).
 async function beam(name) {
-  const node = await run.beam(name, { main: "System.no_halt(true); spawn(&TestNode.main/0)" });
+  const node = await startFinishedNode(run, name);
   await node.run(SERVICE);
-  await eventually(async () => (await node.run(":init.get_status()")) === "{:started, :started}", "it has started");
-  await node.run(TRACE);
   return node;
 }
 
@@ -58,7 +50,7 @@ it("/ready waits for a service's nodes function, although another service is loa
 });
 
 it("all workers know the status of a node before its first call, so it gets the calls that hash to it", async () => {
-  await eventually(async () => (await b.run(INFORMED)) === "2", "both workers have had the status of b");
+  await awaitStatus(gateway, [b]);
   for (const n of [1, 2]) await gateway.waitLine(new RegExp(`functions pulled.*service="chat".* worker=${n}$`));
   for (let i = 0; i < 10; i++) {
     const conn = await (await Conn.open(gateway)).join();

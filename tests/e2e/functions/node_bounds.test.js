@@ -6,18 +6,20 @@ const fs = require("node:fs");
 const { after, before, beforeEach, it } = require("node:test");
 const { Run, ctl, eventually } = require("../harness");
 const { acknowledged, byHttp, connect, counts, settings, times, waitFor } = require("../support/jobs");
+const { awaitStatus, startFinishedNode } = require("../support/node_questions");
 
 const NAMES = ["svc@127.0.0.1", "svc2@127.0.0.1"];
 let run, nodes;
 
 const onBoth = (fn) => Promise.all(nodes.map(fn));
-const start = (name, more) => run.gateway(settings(more).replace("[svc@127.0.0.1]", `[${NAMES}]`), { name });
+const start = async (name, more) =>
+  awaitStatus(await run.gateway(settings(more).replace("[svc@127.0.0.1]", `[${NAMES}]`), { name }), nodes);
 const finding = (gateway, text) =>
   eventually(async () => text.test((await ctl(gateway, "health")).out.replace(/\s+/g, " ")), `health says ${text}`);
 
 before(async () => {
   run = await Run.start();
-  nodes = await Promise.all(["svc", "svc2"].map((name) => run.beam(name)));
+  nodes = await Promise.all(["svc", "svc2"].map((name) => startFinishedNode(run, name)));
   await onBoth((node) => node.run(`{:ok, _} = Jobs.start(); Jobs.set(:nodes, [${NAMES.map((name) => `:"${name}"`)}])`));
 });
 beforeEach(() => onBoth((node) => node.run("Jobs.reset()")));

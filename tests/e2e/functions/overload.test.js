@@ -9,6 +9,7 @@ const { realNode } = require("../../gen_api/service");
 const { launchBrowser, needsBrowser } = require("../support/browser");
 const { post } = require("../support/http_client");
 const { acknowledged, byHttp, connect, counts, send, settings, times, waitFor } = require("../support/jobs");
+const { awaitStatus, recordQuestions, startFinishedNode } = require("../support/node_questions");
 
 const REAL = Boolean(process.env.PHOENIX_GEN_API);
 const bound = (max) => `functions: [{match: "jobs/*", max_running: ${max}}]`;
@@ -16,7 +17,7 @@ let run, svc;
 let gateways = 0;
 
 async function jobsNode(name) {
-  const node = REAL ? await realNode(run, name) : await run.beam(name);
+  const node = await (REAL ? realNode(run, name).then(recordQuestions) : startFinishedNode(run, name));
   if (REAL) await node.run(`Code.require_file("${ROOT}/tests/support/elixir/jobs.ex"); :ok`);
   await node.run("{:ok, _} = Jobs.start()");
   return node;
@@ -29,7 +30,8 @@ before(async () => {
 beforeEach(() => svc.run("Jobs.reset()"));
 after(() => run?.stop());
 
-const start = (text, options) => run.gateway(text, { name: `gateway${++gateways}`, ...options });
+const start = async (text, options) =>
+  awaitStatus(await run.gateway(text, { name: `gateway${++gateways}`, ...options }), [svc]);
 const rows = async (gateway, command) => (await ctl(gateway, command, "--json")).json;
 const health = async (gateway) => (await ctl(gateway, "health")).out.replace(/\s+/g, " ");
 const finding = (gateway, text) => eventually(async () => text.test(await health(gateway)), `health says ${text}`);

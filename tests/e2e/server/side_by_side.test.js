@@ -6,6 +6,7 @@ const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
 const { Run, config, eventually } = require("../harness");
 const { Conn } = require("../client");
+const { awaitQuestions, recordQuestions } = require("../support/node_questions");
 
 const text = config().replace("    channels:\n", '    id: "users:{user_id}"\n    channels:\n');
 let run, svc, gateway, connect;
@@ -28,7 +29,7 @@ async function released() {
 
 before(async () => {
   run = await Run.start();
-  svc = await run.beam("svc");
+  svc = await recordQuestions(await run.beam("svc"));
   connect = await (process.env.OLD_BEAMGATE ? released() : standIn());
   gateway = await run.gateway(`${text}requests: {max_in_flight_per_client: 4}\n`);
 });
@@ -38,6 +39,8 @@ it("a disconnect by Beamgate.broadcast/3 reaches the clients of the old gateway 
   const [annIsOut, bobIsOut] = [await connect("ann"), await connect("bob")];
   const broadcast = (user, event) =>
     svc.run(`:rpc.call(:"${gateway.node}", Beamgate, :broadcast, ["users:${user}", "${event}", %{}])`);
+  // The gateway knows of the old one when it asks what that is (B-107).
+  await awaitQuestions(gateway, svc, ':rpc, :call, [:"old@127.0.0.1", Beamgate, :gateway | _]');
   assert.equal(await broadcast("bob", "news"), ":ok");
   assert.equal(await broadcast("ann", "disconnect"), ":ok");
   await eventually(annIsOut, "the old gateway disconnects the user");
