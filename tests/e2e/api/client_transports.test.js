@@ -10,6 +10,7 @@ const { runInThisContext } = require("node:vm");
 const { Socket } = require("phoenix");
 const { WebSocket } = require("ws");
 const { BINARY, LINUX_ONLY, ROOT, Run, eventually } = require("../harness");
+const { awaitTypes } = require("../support/descriptions");
 const { SECRET, compileClient, jwt, startLine, startTill } = require("../support/till");
 
 const exec = promisify(execFile);
@@ -72,7 +73,7 @@ before(async () => {
   till = await startTill(run);
   await till.run(":pg.start(:pg)");
   gateway = await run.gateway(settings());
-  source = await ctl("types", "--client");
+  source = await awaitTypes(gateway, "--client");
   generated = runInThisContext(compileClient(source));
 });
 after(() => run?.stop());

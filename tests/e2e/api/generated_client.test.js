@@ -10,6 +10,7 @@ const { runInThisContext } = require("node:vm");
 const { LongPoll, Socket } = require("phoenix");
 const { WebSocket } = require("ws");
 const { ROOT, Run, atLast, eventually, sleep, within } = require("../harness");
+const { awaitTypes } = require("../support/descriptions");
 const { compileClient, jwt, startGateway, startLine, startTill } = require("../support/till");
 
 const LIMIT = `rate_limiter:
@@ -69,7 +70,7 @@ before(async () => {
   run = await Run.start();
   till = await startTill(run);
   gateway = await startGateway(run, LIMIT);
-  ({ createClient } = runInThisContext(compileClient(await gateway.ctl("types", "--client"))));
+  ({ createClient } = runInThisContext(compileClient(await awaitTypes(gateway, "--client"))));
 });
 after(() => run?.stop());
 

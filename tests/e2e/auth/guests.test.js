@@ -8,6 +8,7 @@ const { after, before, it } = require("node:test");
 const { promisify } = require("node:util");
 const { WebSocket } = require("ws");
 const { ROOT, Run, eventually } = require("../harness");
+const { awaitTypes } = require("../support/descriptions");
 const { post } = require("../support/http_client");
 
 const exec = promisify(execFile);
@@ -79,6 +80,7 @@ it("asks a guest to log in, whatever a callback would say (F-262)", async () => 
     assert.equal(await byChannel(open, "open", `club/${name}`), "unauthenticated");
   }
   assert.match((await byMcp(open, "tools/call", { name: "club_unbanned" })).text, /Authentication required/);
+  await awaitTypes(open);
   const { tools } = (await byMcp(open, "tools/list")).json.result;
   assert.deepEqual(tools.map(({ name }) => name), ["club_log_in"]);
   assert.equal((await byHttp(open, "club/unbanned?user=ada")).json, true);

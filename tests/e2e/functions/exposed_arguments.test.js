@@ -8,6 +8,7 @@ const { after, before, it } = require("node:test");
 const { promisify } = require("node:util");
 const { AjvJsonSchemaValidator } = require("@modelcontextprotocol/client/validators/ajv");
 const { BINARY, ROOT, Run, freePort, httpGet } = require("../harness");
+const { awaitTypes } = require("../support/descriptions");
 const { damage, drawTypes } = require("../support/drawn_arguments");
 const { post } = require("../support/http_client");
 const { spySocket } = require("../support/phoenix_client");
@@ -50,6 +51,7 @@ before(async () => {
   const forOperators = `control: {socket: ${run.dir}/ctl.sock}\nadmin: {port: ${admin}}\n`;
   newest = await run.gateway(SETTINGS + forOperators, { name: "newest" });
   older = await run.gateway(SETTINGS, { name: "older", defaults: "0.9" });
+  await awaitTypes(newest);
   ({ paths } = JSON.parse((await newest.get("/api/openapi.json")).body));
   const message = { jsonrpc: "2.0", id: 1, method: "tools/list" };
   const { json } = await post(newest, "/mcp?user=ada", message, { authorization: null, accept: "application/json" });

@@ -5,6 +5,7 @@ const { execFile } = require("node:child_process");
 const { after, before, it } = require("node:test");
 const { promisify } = require("node:util");
 const { BINARY, ROOT, Run, eventually } = require("../harness");
+const { awaitTypes } = require("../support/descriptions");
 const { post } = require("../support/http_client");
 
 const exec = promisify(execFile);
@@ -53,6 +54,7 @@ it("sends the selected fields by HTTP and MCP (F-210)", async () => {
 it("knows the macro's mark (F-208)", () => assert.doesNotMatch(newest.log(1000), /is not known to this gateway/));
 
 it("gives the types exactly those fields, and keeps the declared errors (F-211)", async () => {
+  await awaitTypes(newest);
   const { body } = await newest.get("/api/openapi.json");
   const { responses } = JSON.parse(body).paths["/api/desk/list"].post;
   const { required, properties } = responses[200].content["application/json"].schema.items;

@@ -7,7 +7,8 @@ const fs = require("node:fs");
 const { after, before, it } = require("node:test");
 const { promisify } = require("node:util");
 const { AjvJsonSchemaValidator } = require("@modelcontextprotocol/client/validators/ajv");
-const { ROOT, Run, eventually } = require("../harness");
+const { ROOT, Run } = require("../harness");
+const { awaitTypes } = require("../support/descriptions");
 const { post } = require("../support/http_client");
 
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
@@ -25,11 +26,9 @@ let run, newest, older, byJason;
 const call = (name, args, gateway = newest) =>
   post(gateway, `/api/bank/${name}?user=ada`, args, { authorization: null });
 
-// The document is refused until a slow node has described its functions (E-2303).
 async function resultOf(name) {
-  let paths;
-  const isServed = async () => (paths = JSON.parse((await newest.get("/api/openapi.json")).body).paths);
-  await eventually(isServed, "the OpenAPI document", 180000);
+  await awaitTypes(newest);
+  const { paths } = JSON.parse((await newest.get("/api/openapi.json")).body);
   return paths[`/api/bank/${name}`].post.responses[200].content["application/json"].schema;
 }
 
