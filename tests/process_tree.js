@@ -2,15 +2,24 @@
 "use strict";
 const fs = require("node:fs");
 
-// Returns the pids of the children of a process.
-function childrenOf(pid) {
+// A process or a thread may end at any moment, and its files in /proc go with it. Its list is then empty.
+function unlessEnded(readList) {
   try {
-    const lists = fs.readdirSync(`/proc/${pid}/task`).map((task) => `/proc/${pid}/task/${task}/children`);
-    return lists.flatMap((list) => fs.readFileSync(list, "utf8").match(/\d+/g) ?? []).map(Number);
+    return readList();
   } catch {
-    return []; // The process has ended.
+    return [];
   }
 }
+
+// Returns the pids of the children of a process.
+function childrenOf(pid) {
+  const tasks = `/proc/${pid}/task`;
+  const ofThread = (task) => unlessEnded(() => fs.readFileSync(`${tasks}/${task}/children`, "utf8").split(" "));
+  return unlessEnded(() => fs.readdirSync(tasks)).flatMap(ofThread).filter(Boolean).map(Number);
+}
+
+// Returns the pids of all processes below this one.
+const descendants = (pid) => childrenOf(pid).flatMap((child) => [child, ...descendants(child)]);
 
 // Kills the descendants of pid, which may lead groups of their own, and the process group that pid leads.
 function killTree(pid) {
@@ -35,4 +44,4 @@ function cpuSinceLastCall() {
   return Math.round(ticks / 100);
 }
 
-module.exports = { childrenOf, cpuSinceLastCall, killTree };
+module.exports = { childrenOf, cpuSinceLastCall, descendants, killTree };

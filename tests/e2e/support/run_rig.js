@@ -4,6 +4,7 @@ const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const net = require("node:net");
 const path = require("node:path");
+const { descendants } = require("../../process_tree");
 const { ROOT } = require("../harness");
 const { write } = require("./manual");
 
@@ -73,13 +74,5 @@ const connects = (port, host = "127.0.0.1") =>
   new Promise((resolve) => {
     const socket = net.connect(port, host, () => resolve(Boolean(socket.destroy()))).on("error", () => resolve(false));
   });
-
-// Returns the pids of all processes below this one.
-function descendants(pid) {
-  const list = (file) => (fs.existsSync(file) ? fs.readFileSync(file, "utf8").match(/\d+/g) : null) ?? [];
-  const tasks = fs.existsSync(`/proc/${pid}/task`) ? fs.readdirSync(`/proc/${pid}/task`) : [];
-  const children = tasks.flatMap((task) => list(`/proc/${pid}/task/${task}/children`)).map(Number);
-  return children.flatMap((child) => [child, ...descendants(child)]);
-}
 
 module.exports = { QUICK, buildRelease, buildUmbrella, connects, descendants, inTerminal };
