@@ -4,6 +4,7 @@
 #include <semaphore.h>
 
 #include "net/http_client.h"
+#include "other_threads.h"
 
 static sem_t entered, released;
 static unsigned answers;
@@ -57,7 +58,8 @@ static void a_hanging_resolver_delays_neither_the_timeout_nor_the_end(void **sta
     assert_int_equal(uv_loop_close(&loop), 0);
     assert_int_equal(answers, 1);
     timers_fini(&timers);
-    sem_post(&released);
+    for (; has_other_threads(); uv_sleep(1)) /* The resolver's thread must not outlive the program. */
+        sem_post(&released);
 }
 
 static void only_web_urls_without_credentials_are_valid(void **state)
