@@ -1,5 +1,5 @@
-// Starts the soak's nodes. Beside the traffic a busy machine needs minutes to boot a VM, so the first successor of a
-// node is booted in advance, and gets its name when its turn comes.
+// Starts the soak's nodes. Beside the traffic a busy machine needs minutes to boot a VM, so the first successors of a
+// node are booted in advance. Each gets the name when its turn comes.
 "use strict";
 const fs = require("node:fs");
 const { BeamNode, ROOT, eventually } = require("../harness");
@@ -22,7 +22,7 @@ function mainOf(name) {
 }
 
 class Boots {
-  spares = new Map();
+  spares = new Set();
   slow = new Map();
 
   constructor(run) {
@@ -34,7 +34,7 @@ class Boots {
     const spare = this.run.add(new BeamNode(name, "elixir", args, { env: this.run.env, cwd: this.run.dir }));
     spare.node = `${name}@127.0.0.1`;
     await spare.run(DISTRIBUTION, BOOT_MS);
-    this.spares.set(name, spare);
+    this.spares.add(spare);
   }
 
   // This successor waits in its boot script, and stays there for a while after it has got its name (E-175).
@@ -56,8 +56,8 @@ class Boots {
       await slow.run(WARM_UP, BOOT_MS);
       return slow;
     }
-    const spare = this.spares.get(name);
-    if (this.spares.delete(name)) {
+    const spare = [...this.spares].find((node) => node.name === name);
+    if (this.spares.delete(spare)) {
       const hasName = async () => (await spare.run(`elem(Node.start(:"${spare.node}"), 0)`, BOOT_MS)) === ":ok";
       await eventually(hasName, `epmd has forgotten the last ${name}`);
       return spare;

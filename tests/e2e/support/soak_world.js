@@ -74,7 +74,7 @@ class World {
     nodes.pages = await pages.startNode(this.run, "pages", SMALL_VM); // The first may have to compile the stand-in.
     await Promise.all(["steady", "s1", "s2", "s3", "deployed", "app1"].map((name) => this.startNode(name)));
     await this.boots.prepareSlow("s3", nodes.steady);
-    const spares = ["deployed", "app2", "news", "guest"];
+    const spares = ["deployed", "app2", "app2", "news", "guest"]; // Two kinds of event end app2.
     await Promise.all([this.startNode("app2"), ...spares.map((name) => this.boots.prepare(name))]);
     await startPods(this.run);
     await nodes.pages.run("Logger.configure(level: :critical)");
