@@ -7,6 +7,7 @@ const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const { promisify } = require("node:util");
 const { LINUX_ONLY, ROOT, Run, ctl, eventually } = require("../harness");
+const { awaitTypes } = require("../support/descriptions");
 const { Tab, allShow, connect } = require("../support/followers");
 const { QueryTab, loadAsInBrowser } = require("../support/query_tab");
 const { SECRET, jwt, startLine } = require("../support/till");
@@ -83,7 +84,7 @@ functions: [{match: "board/*", except: board/get, read_only: true}]
 rate_limiter:
   api_limits: [{service: board, request_type: unlisted, key: user_id, max_requests: 1, window_ms: 600000}]`;
   [gateway, checking] = await Promise.all([startGateway(), run.gateway(settings(200, more), { name: "checking" })]);
-  source = (await ctl(gateway, "types", "--client")).out;
+  source = await awaitTypes(gateway, "--client");
   generated = loadAsInBrowser(source);
 });
 after(() => run?.stop());
