@@ -22,10 +22,14 @@ const ORGANIZATION = `defmodule Shop.Accounts.Organization do
     many_to_many :users, Shop.Accounts.User, join_through: "organizations_users"
   end
 
-  def get_by_slug(%{user: %{id: id}}, slug),
-    do: Shop.Repo.one(from o in __MODULE__, join: u in assoc(o, :users), where: u.id == ^id and o.slug == ^slug)
+  def get_by_slug(%{user: %{id: id}}, slug) do
+    ids = from m in "organizations_users", where: m.user_id == ^id, select: m.organization_id
+    Shop.Repo.one(from o in __MODULE__, where: o.slug == ^slug and o.id in subquery(ids))
+  end
 end
 `;
+// A membership outlasts its user. The scope looks up the session and then the membership, so a user who is deleted
+// between these two queries would otherwise get not_found in place of unauthenticated.
 const MIGRATION = `defmodule Shop.Repo.Migrations.CreateOrganizations do
   use Ecto.Migration
 
@@ -34,7 +38,7 @@ const MIGRATION = `defmodule Shop.Repo.Migrations.CreateOrganizations do
 
     create table(:organizations_users, primary_key: false) do
       add :organization_id, references(:organizations)
-      add :user_id, references(:users, on_delete: :delete_all)
+      add :user_id, :bigint
     end
 
     alter table(:users), do: add(:banned, :boolean, default: false)
