@@ -2,7 +2,7 @@
 defmodule Shop.GeneratorTest do
   use ExUnit.Case
 
-  alias Beamgate.Gen.{App, Fields, Resource, ResourceModule, ResourceTest, Source, Summary, YamlEdits}
+  alias Beamgate.Gen.{App, Context, Fields, Resource, ResourceModule, ResourceTest, Source, Summary, WebUse, YamlEdits}
 
   # This project has no endpoint, so the web modules and the scopes are those of tests/generated_app.
   defp app do
@@ -590,7 +590,7 @@ defmodule Shop.GeneratorTest do
   """
 
   # Returns the resource of @orders in an umbrella. Its application store_web has these modules, whose code does not run.
-  defp orders(modules) do
+  defp orders(modules, read \\ &Resource.read!(&1, &2, nil)) do
     id = System.unique_integer([:positive])
     compile("defmodule Orders#{id} do\n#{@orders}end")
 
@@ -608,9 +608,11 @@ defmodule Shop.GeneratorTest do
       "apps/store_web/mix.exs": project.(Web, ~S|[app: :store_web, version: "1.0.0"]|)
     ]
 
-    app = %{app() | endpoints: [ShopWeb.Endpoint, AdminWeb.Endpoint]}
-    read = fn _ -> Resource.read!(app, Module.concat("Orders#{id}", Order), nil) end
-    Mix.Project.in_project(:"umbrella#{id}", folder(projects ++ beams), read)
+    # With a service, the generator would compile the umbrella, and newer Mix would then prune this VM's code paths.
+    sources = Enum.reject(app().sources, &Source.uses?(&1, [:Beamgate, :Service]))
+    app = %{app() | endpoints: [ShopWeb.Endpoint, AdminWeb.Endpoint], sources: sources}
+    schema = Module.concat("Orders#{id}", Order)
+    Mix.Project.in_project(:"umbrella#{id}", folder(projects ++ beams), fn _ -> read.(app, schema) end)
   end
 
   @show "def show(scope, id), do: Orders.get_order!(scope, id)\n"
@@ -623,8 +625,6 @@ defmodule Shop.GeneratorTest do
         {"reads by another function", [], "ShopWeb.Page": "def index(scope), do: Orders.history(scope)"},
         {"imports one write", [:create], "ShopWeb.Page": "import Orders\ndef new(scope), do: create_order(scope, %{})"},
         {"leaves the writes to a job", [], "ShopWeb.Page": @show, "Shop.Job": @create, "ShopWebhook.Job": @change},
-        {"leaves the writes to a service", [],
-         "ShopWeb.Page": @show, "ShopWeb.OrderAPI": @create <> "def __exposed__(_), do: %{name: \"old\", include: []}"},
         {"leaves the schema to another endpoint", [], "AdminWeb.Page": @show <> @create <> @change},
         {"calls each write", [:create, :update, :delete], "ShopWeb.Form": @create, "ShopWeb.Live.Index": @change},
         {"does not use the context", [:create, :update, :delete], "Shop.Job": @show},
@@ -634,6 +634,11 @@ defmodule Shop.GeneratorTest do
     test "F-7306: the open writes are #{inspect(writes)} if the web layer #{what}" do
       assert open(orders(unquote(modules))) == [:list, :get | unquote(writes)]
     end
+  end
+
+  test "F-7306: the calls of a service do not count" do
+    modules = ["ShopWeb.Page": @show, "ShopWeb.OrderAPI": @create <> "def __exposed__(_), do: nil"]
+    assert :create in orders(modules, &WebUse.unused_writes(&1, Context.find!(&2, []), &2))
   end
 
   test "F-7306: the reason for a write that the web modules leave out is printed, and stands in the module" do
