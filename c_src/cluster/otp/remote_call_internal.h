@@ -152,6 +152,12 @@ struct way_ctx {
     enum call_way way;
 };
 
+/* The nodes that have said last that they are no FLAME runners, each as a hash of its name and creation (N-7601). */
+struct known_nodes {
+    uint64_t starts[1024];
+    uint32_t count; /* of all that were ever added; the oldest gives way */
+};
+
 struct remote_calls {
     const struct node_identity *self;
     struct cluster *cluster;
@@ -164,6 +170,7 @@ struct remote_calls {
     struct way_ctx ways[CALL_WAYS];
     struct call_wrapper wrapper;
     struct node_watcher watcher; /* all zero: no node is asked for its status */
+    struct known_nodes no_runners;
     bool has_released_own_node;  /* see remote_calls_release_own_node() */
     uint32_t closed;             /* nodes that have reached DRAIN_CLOSE, and get no new request */
     handle_t following_up;       /* the link of the awaited call whose callback runs, or HANDLE_NONE */

@@ -63,6 +63,20 @@ it("a node that has not said yet whether it is a runner moves no key", async (t)
   assert.deepEqual(meanwhile, homes);
 });
 
+it("a node that is known to be no runner keeps its place while it hangs after a lost link", async (t) => {
+  const gateway = await start(t, "requests: {per_node_configs: false}");
+  const c = await pods.startPod(run, 4);
+  t.after(() => c.kill());
+  await pods.connect(c, a);
+  await callsGoTo(gateway, [a, b, c]);
+  const homes = await nodesOfKeys(gateway, "hashed");
+  const from = gateway.lines.length;
+  await c.run(`:sys.suspend(:rex); Node.disconnect(:"${gateway.node}")`);
+  await gateway.waitLine(/link up.*node="pod4@/, undefined, from);
+  const ofOthers = (nodes) => nodes.filter((_, i) => homes[i] !== c.node);
+  assert.deepEqual(ofOthers(await nodesOfKeys(gateway, "hashed")), ofOthers(homes));
+});
+
 it("with `defaults: 1.2` a runner is a node like any other", async (t) => {
   const gateway = await start(t, "", { defaults: "1.2" });
   await join();
