@@ -436,13 +436,68 @@ describe("an optimistic update (F-8544)", () => {
     assert.ok(page.requests.every(({ args }) => args.row !== 2));
   });
 
-  it("is not assumed for a write during a mutation without onMutate", async () => {
+  it("waits for each mutation whose onMutate was running at the write", async () => {
     const page = new Page();
     const component = await page.open();
-    page.save({ mutationFn: () => page.sleep(10 * SETTLE_MS) });
-    page.queries.setQueryData(page.live().queryKey, { version: "mine" });
+    async function onMutate() {
+      await page.sleep(100);
+      page.queries.setQueryData(page.live().queryKey, { version: "mine" });
+    }
+    page.save({ onMutate, mutationFn: () => page.sleep(2 * SETTLE_MS) });
+    page.saveOptimistically("other", 1);
+    await page.change();
+    assert.deepEqual(component.state, showing("mine"));
+    await page.pass(2 * SETTLE_MS);
+    assert.deepEqual(component.state, showing(1));
+  });
+
+  it("does not wait for a long mutation whose onMutate had returned before", async () => {
+    const page = new Page();
+    const component = await page.open();
+    page.save({ onMutate() {}, mutationFn: () => page.sleep(10 * SETTLE_MS) });
+    await page.pass(100);
+    page.refuse("save", FORBIDDEN);
+    page.saveOptimistically("refused");
     await page.change();
     assert.deepEqual(component.state, showing(1));
+    page.queries.setQueryData(page.live().queryKey, { version: "mine" });
+    await page.change();
+    assert.deepEqual(component.state, showing(2));
+  });
+
+  it("leaves onMutate its arguments, its result and its errors", async () => {
+    const page = new Page();
+    const seen = [];
+    const onSettled = (_data, error, _args, context) => seen.push([error?.message, context]);
+    const saves = [({ row }) => `row ${row}`, () => assert.fail("the page's own")].map((onMutate) =>
+      page.save({ onMutate, onSettled }, 2),
+    );
+    await page.pass(1000);
+    assert.deepEqual(await Promise.all(saves), ["success", "error"]);
+    assert.deepEqual(seen, [["the page's own", undefined], [undefined, "row 2"]]);
+  });
+});
+
+describe("any other write of the page to a live query (F-8545)", () => {
+  it("is replaced by the server's result, although the reload has come before the save's answer", async () => {
+    const page = new Page();
+    const component = await page.open();
+    const mutationFn = (args) => page.api.call("rows/save", args).then(() => page.sleep(1000));
+    page.save({ mutationFn, onSuccess: () => page.queries.setQueryData(page.live().queryKey, { version: "twice" }) });
+    await page.pass(SETTLE_MS);
+    assert.deepEqual(component.versions, [0, 1, "twice", 1]);
+  });
+
+  it("causes at most 40 calls a minute, all in the background, if the page rewrites each result", async () => {
+    const page = new Page();
+    const component = await page.open();
+    const rewrite = () => page.queries.setQueryData(page.live().queryKey, { version: "mine" });
+    component.observer.subscribe(({ data }) => data.version === 0 && page.later(0, rewrite));
+    page.requests = [];
+    rewrite();
+    await page.pass(60000);
+    assert.ok(page.requests.length > 1 && page.requests.length <= 40, `${page.requests.length} calls`);
+    assert.ok(page.requests.every(({ background }) => background));
   });
 });
 
@@ -458,6 +513,7 @@ it(`ends with the current results after any mix of events (seed ${SEED}) (F-8541
       (row) => page.write(row),
       (row) => page.saveOptimistically("mine", row),
       () => page.refuse(["get", "get:changes", "save", "nothing"][draw(4)], BUSY),
+      (row) => page.queries.setQueryData(page.live(row).queryKey, { version: "written" }),
       () => page.interruptTwins(),
       () => page.queries.invalidateQueries(),
       () => page.queries.cancelQueries(),
