@@ -205,6 +205,19 @@ function describeReactOnly() {
     await tab.says("abAdd");
   });
 
+  browserCase("logs in by the manual's function after a logout, which has made its CSRF token invalid", async (t) => {
+    const { author, tab } = await openAsAuthor(t, "React", ["a"]);
+    await tab.run("view", "List");
+    await tab.says("[a]");
+    await tab.page.evaluate(async () => {
+      const headers = { "x-csrf-token": await (await fetch("/csrf-token")).text() };
+      await fetch("/users/log-out", { method: "DELETE", headers, redirect: "manual" });
+    });
+    await tab.says("failed: unauthenticated");
+    await author.logIn(tab);
+    await tab.says("[a]");
+  });
+
   const DELETIONS = {
     "another tab deletes": ({ author }, id) => author.delete(id),
     "the page deletes and invalidates": ({ tab }, id) => tab.run("remove", { id }),
