@@ -155,13 +155,13 @@ static bool streams_are_over(const struct handover_facts *f)
     return f->has_stream && f->now_us >= f->stop.end_streams_us;
 }
 
-/* Refusals hasten neither a stream's end nor an application's reply, so such clients are served for a while. So is
- * one that is left to its endpoint, which cannot take its calls to another gateway yet. */
+/* Refusals hasten neither a stream's end nor an application's reply, so such clients are served for a while. One that
+ * is left to its endpoint awaits no reply, and a late call of it would outlast the drain. */
 static bool is_served_in_stop(const struct handover_facts *f)
 {
-    if (f->has_stream || handover_leaves_to_endpoint(f))
+    if (f->has_stream)
         return f->now_us < f->stop.serve_streams_until_us && !streams_are_over(f);
-    return f->has_application;
+    return f->has_application && !handover_leaves_to_endpoint(f);
 }
 
 static void begin(const struct handover_facts *f, uint64_t patience_us, struct handover_step *step)

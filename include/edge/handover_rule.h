@@ -20,7 +20,7 @@ enum handover_state {
 
 /* The times and choices of a stop. All are 0 before it. */
 struct handover_stop {
-    uint64_t serve_streams_until_us; /* from then on, requests are refused also beside a stream, or as in P-7211 */
+    uint64_t serve_streams_until_us; /* from then on, a client with a stream has its requests refused too */
     uint64_t end_streams_us;         /* from then on, its streams are interrupted although it calls nothing */
     uint64_t reply_patience_us;      /* how long a client may wait for an application's reply */
     bool notifies_idle;              /* whether an application's idle WebSockets get the notice (P-7210) */

@@ -39,6 +39,11 @@ async function checkServed(conn, topic) {
   assert.deepEqual((await conn.recvJson()).slice(1, 4), ["8", topic, "phx_reply"]);
 }
 
+async function checkRefused(conn) {
+  const { push } = await conn.call("echo", { msg: "m" });
+  assert.deepEqual([push.success, push.can_retry], [false, true]);
+}
+
 // Returns a socket that has a channel, and whose acknowledged call waits at the gate :call.
 async function withHeldCall(t, app) {
   const conn = await (await joined(t, app, "room:1")).join();
@@ -85,7 +90,7 @@ for (const workers of [0, 2])
     assert.doesNotMatch(app.log(Infinity), /the shutdown waits|level=(warn|error)/);
   });
 
-it("a socket that stays holds the drain for its calls, on any worker, and is then refused", async (t) => {
+it("a socket that stays holds the drain for its calls, on any worker, and takes no new ones", async (t) => {
   const app = await rig.underRun(t, "calls", `${PATIENT}${FUNCTIONS}workers: 2\n`, { first: HELD_CALL });
   const conn = await withHeldCall(t, app);
   const others = [await joined(t, app, "room:1"), await joined(t, app, "room:1"), await joined(t, app, "room:1")];
@@ -94,13 +99,12 @@ it("a socket that stays holds the drain for its calls, on any worker, and is the
   assert.equal((await onlyCalls.closed).code, 1012);
   await sleep(IDLE_STOP_MS);
   assert.doesNotMatch(app.log(Infinity), /stopping the application/);
-  assert.equal((await conn.call("echo", { msg: "m" })).push.success, true);
+  await checkRefused(conn); // The drain might have no time left for it.
 
   await openSoon(app, "call");
   await waitAt(app, "job");
   assert.equal(rig.ledger({ client: { name: "call" }, topic: "all" }).length, 1);
-  const { push } = await conn.call("echo", { msg: "m" });
-  assert.deepEqual([push.success, push.can_retry], [false, true]);
+  await checkRefused(conn);
   await checkServed(conn, "room:1");
   await checkEnds(app, [conn, ...others]);
 });
