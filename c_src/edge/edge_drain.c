@@ -63,7 +63,8 @@ static bool has_running_work(const struct transport *t)
 
 static struct stop_work work_of_sockets(const struct edge *ed)
 {
-    struct stop_work work = {.runs = any_open(ed, has_running_work)};
+    bool has_unread_input = cpu_shares_have_waiters(&ed->conns.cpu_shares);
+    struct stop_work work = {.runs = has_unread_input || any_open(ed, has_running_work)};
     if (work.runs)
         return work;
     list_each (t, const struct transport, all, &ed->transports.all) {

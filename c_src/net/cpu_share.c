@@ -15,6 +15,8 @@ void cpu_shares_init(struct cpu_shares *all, const struct timers *timers, struct
     for (size_t set = 0; set < CPU_SHARE_SETS; set++) {
         for (size_t i = 0; i < CPU_SHARES_PER_SET; i++) {
             list_init(&all->sets[set][i].waiters);
+            list_init(&all->sets[set][i].newcomers);
+            list_init(&all->sets[set][i].next_batch);
             list_init(&all->sets[set][i].node);
         }
     }
@@ -96,7 +98,7 @@ void cpu_waiter_cancel(struct cpu_waiter *w)
     list_remove(&w->node);
 }
 
-bool cpu_share_defer(struct cpu_shares *all, struct cpu_waiter *w)
+static bool defer(struct cpu_shares *all, struct cpu_waiter *w, bool is_newcomer)
 {
     if (cpu_waiter_is_waiting(w))
         return true;
@@ -108,11 +110,30 @@ bool cpu_share_defer(struct cpu_shares *all, struct cpu_waiter *w)
     if (has_time_left && !would_jump_queue)
         return false;
     w->since_us = (uint32_t)all->timers->now_us;
-    list_append(&share->waiters, &w->node);
+    list_append(is_newcomer ? &share->newcomers : &share->waiters, &w->node);
+    if (is_newcomer && !list_linked(&share->next_batch))
+        list_append(&share->waiters, &share->next_batch);
     if (!list_linked(&share->node))
         list_append(&all->backlog, &share->node);
     metric_inc(all->metrics, METRIC_CLIENT_CPU_WAITS);
     return true;
+}
+
+bool cpu_share_defer(struct cpu_shares *all, struct cpu_waiter *w)
+{
+    return defer(all, w, false);
+}
+
+bool cpu_share_defer_newcomer(struct cpu_shares *all, struct cpu_waiter *w)
+{
+    return defer(all, w, true);
+}
+
+bool cpu_postpone_timeout(struct timers *timers, struct timer *timeout, uint64_t total_us, uint64_t *allowed_us)
+{
+    uint64_t owed_us = total_us - *allowed_us;
+    *allowed_us = total_us;
+    return owed_us > 0 && timer_arm(timers, timeout, timeout->deadline_us + owed_us) == BG_OK;
 }
 
 /* --- the end of a turn -------------------------------------------------------------------------------------------- */
@@ -143,10 +164,24 @@ static void log_if_long_wait(const struct cpu_shares *all, const struct cpu_wait
                 "if this is your proxy, put it into listen.trusted_proxies; block it if it floods the gateway");
 }
 
+static void let_newcomers_in(struct cpu_share *share)
+{
+    for (int i = 0; i < CPU_SHARE_NEWCOMERS && !list_empty(&share->newcomers); i++)
+        list_append(&share->waiters, list_pop(&share->newcomers));
+    if (!list_empty(&share->newcomers))
+        list_append(&share->waiters, &share->next_batch);
+}
+
 static void serve_waiters(struct cpu_shares *all, struct cpu_share *share, uint64_t allowed_us)
 {
     while (!list_empty(&share->waiters) && spent_in_turn_us(all, share) < allowed_us) {
-        struct cpu_waiter *w = container_of(list_pop(&share->waiters), struct cpu_waiter, node);
+        struct list *first = list_pop(&share->waiters);
+        if (first == &share->next_batch) {
+            let_newcomers_in(share);
+            continue;
+        }
+        struct cpu_waiter *w = container_of(first, struct cpu_waiter, node);
+        w->waited_us += cpu_waiter_age_us(w, all->timers) + UINT64_C(1);
         uint64_t since_us = clock_now_us();
         log_if_long_wait(all, w);
         w->ops->serve(w);
@@ -158,7 +193,7 @@ static void serve_waiters(struct cpu_shares *all, struct cpu_share *share, uint6
 bool cpu_shares_end_turn(struct cpu_shares *all)
 {
     uint64_t allowed_us = allowance_us(all);
-    bool had_waiters = !list_empty(&all->backlog);
+    bool had_waiters = cpu_shares_have_waiters(all);
     struct list *node;
     struct list *next;
     list_each_safe (node, next, &all->backlog) {

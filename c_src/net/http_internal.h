@@ -81,11 +81,12 @@ struct http_exchange {
     uint64_t busy_us; /* the time of the handler's last read, or of the response's head */
     /* The response. */
     enum http_framing framing;
-    uint64_t left;       /* of the announced length */
-    struct blob *answer; /* a whole body that leaves in pieces, or is given back unless the client takes it all */
-    struct slice rest;   /* the part of it that has not been written */
-    size_t largest;      /* the largest piece since nothing waited */
-    struct timer unread; /* armed while output waits */
+    uint64_t left;             /* of the announced length */
+    struct blob *answer;       /* a whole body that leaves in pieces, or is given back unless the client takes it all */
+    struct slice rest;         /* the part of it that has not been written */
+    size_t largest;            /* the largest piece since nothing waited */
+    struct timer unread;       /* armed while output waits */
+    uint64_t unread_waited_us; /* for conn_postpone_timeout() */
     struct unsent_reader reader;
     struct {
         enum { GZIP_UNWANTED, GZIP_ACCEPTED, GZIP_ON } state;

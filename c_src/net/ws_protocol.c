@@ -38,9 +38,19 @@ static bool refuse_long(struct ws_conn *c, size_t len, enum limit which)
     return len > MESSAGE_CEILING;
 }
 
+static uint64_t waited_for_cpu_us(const struct ws_conn *c)
+{
+    const struct timers *timers = c->t.shared->o.timers;
+    return cpu_waiter_total_us(&c->cpu, timers) + (c->conn ? cpu_waiter_total_us(&c->conn->cpu, timers) : 0);
+}
+
 static void on_unfinished(struct timer *timer)
 {
-    struct transport *t = container_of(timer, struct client_buf, deadline)->of;
+    struct client_buf *in = container_of(timer, struct client_buf, deadline);
+    struct transport *t = in->of;
+    uint64_t waited_us = waited_for_cpu_us(container_of(t, struct ws_conn, t));
+    if (cpu_postpone_timeout(t->shared->o.timers, timer, waited_us, &in->waited_us))
+        return;
     if (transport_refused(t, LIMIT_MESSAGE_TIME))
         transport_close(t, CLOSE_POLICY);
 }
@@ -55,6 +65,7 @@ static struct client_buf *in_attach(struct ws_conn *c)
     in->of = &c->t;
     in->asker = c->t.asker ? c->t.asker : &all->others;
     in->deadline.fn = on_unfinished;
+    in->waited_us = waited_for_cpu_us(c);
     timer_arm_in(all->o.timers, &in->deadline, (uint64_t)all->o.limits->value[LIMIT_MESSAGE_TIME] * 1000);
     return in;
 }

@@ -51,6 +51,7 @@ struct send_point {
 struct client_buf {
     struct buf b;
     struct timer deadline; /* for reading more of the frames, or for the rest of the message */
+    uint64_t waited_us;    /* of a message, for cpu_postpone_timeout() */
     struct transport *of;
     struct asker *asker; /* whose share it counts against; NULL: nobody's */
     size_t counted;      /* bytes of it that are in client_bufs.kept */

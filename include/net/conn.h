@@ -35,7 +35,9 @@ struct conns {
 /* Connections that have yet to say something, oldest first. */
 struct conn_queue {
     struct list waiting;
-    uint32_t count;
+    struct list unread;    /* those that have said something, and wait for the CPU before their first read */
+    uint32_t count;        /* of both lists */
+    uint32_t unread_count; /* these hold no buffer, so LIMIT_PENDING leaves them out */
 };
 
 enum conn_failure {
@@ -74,11 +76,11 @@ struct conn {
     /* private from here on */
     bool ending, woken, calling, extended, has_borrowed;
     bool has_decrypted;
+    bool is_unread;       /* whether it is in queue->unread */
     bool is_aside;        /* whether the TLS session lies in the side heap */
     bool end_seen, reset; /* what the poll has said of the client's end */
     struct list leaving;  /* while it waits for its turn among a crowd that leaves */
     enum limit deadline_limit;
-    uint64_t waited_us;              /* the sum of its waits for the CPU that are over */
     uint64_t deadline_waited_us;     /* the part of its waits that `deadline` already allows for */
     struct buf early;                /* ciphertext that came before conn_start_tls(), and is not decrypted yet */
     struct tls_context *tls_context; /* NULL without TLS */
@@ -143,10 +145,8 @@ void conn_start_tls(struct conn *c, struct tls_context *t);
 void conn_deadline(struct conn *c, uint64_t at_us, enum limit which);
 /* Takes the connection out of its queue, and removes its deadline. */
 void conn_arrived(struct conn *c);
-/* Returns how long the connection has waited for its share of the CPU so far, including a wait that still lasts. */
+/* These are cpu_waiter_total_us() and cpu_postpone_timeout() for a connection. */
 uint64_t conn_waited_us(const struct conn *c);
-/* Arms a timeout that has just come due again, later by the time that the connection has waited meanwhile. *waited_us
- * is conn_waited_us() as of the timeout's last arming, and is updated. Returns false if the client has had its time. */
 bool conn_postpone_timeout(const struct conn *c, struct timer *timeout, uint64_t *waited_us) MUST_CHECK;
 
 void conn_queue_init(struct conn_queue *q);

@@ -19,6 +19,8 @@
 enum {
     CPU_SHARE_US = 10000,
     CPU_SHARE_PARK_US = 50000, /* see cpu_waiter_is_parked() */
+    CPU_LOOK_AGAIN_US = 50000, /* the pause of a timer that must not decide about a connection while it waits */
+    CPU_SHARE_NEWCOMERS = 64,  /* see cpu_share_defer_newcomer() */
     CPU_SHARE_SETS = 128,
     CPU_SHARES_PER_SET = 4,
     CPU_KEY_EXEMPT = 0 /* the key of connections that never wait, such as those of operators and trusted proxies */
@@ -37,8 +39,9 @@ struct cpu_waiter_ops {
 struct cpu_waiter {
     struct list node;
     const struct cpu_waiter_ops *ops;
-    uint32_t key;      /* the result of cpu_key_of(), or CPU_KEY_EXEMPT; the connection's owner sets it */
-    uint32_t since_us; /* the beginning of the last wait, modulo 2^32 */
+    uint32_t key;       /* the result of cpu_key_of(), or CPU_KEY_EXEMPT; the connection's owner sets it */
+    uint32_t since_us;  /* the beginning of the last wait, modulo 2^32 */
+    uint64_t waited_us; /* the sum of the waits that are over */
 };
 
 /* One address that has been served in this turn, or has waiters. Any other entry is free. */
@@ -47,7 +50,9 @@ struct cpu_share {
     uint32_t turn; /* the turn in which spent_us was counted */
     uint64_t spent_us;
     struct list waiters;
-    struct list node; /* in cpu_shares.backlog, from the first waiter until a round finds none */
+    struct list newcomers;  /* waiters that have yet to be let into `waiters` */
+    struct list next_batch; /* the place in `waiters` at which more newcomers are let in; linked while there are any */
+    struct list node;       /* in cpu_shares.backlog, from the first waiter until a round finds none */
 };
 
 struct cpu_shares {
@@ -68,6 +73,11 @@ void cpu_shares_init(struct cpu_shares *all, const struct timers *timers, struct
 /* Serves waiters, each address until its share is used, and then begins the next turn. The loop calls this once in each
  * turn. Returns whether there were waiters. The loop must not sleep then, since some may be left. */
 bool cpu_shares_end_turn(struct cpu_shares *all);
+/* Tells whether any connection waits, or has waited in this turn. */
+static inline bool cpu_shares_have_waiters(const struct cpu_shares *all)
+{
+    return !list_empty(&all->backlog);
+}
 
 /* Returns the key of the client's IPv4 address or IPv6 network, which is never CPU_KEY_EXEMPT. */
 uint32_t cpu_key_of(const struct client_source *from);
@@ -78,6 +88,9 @@ void cpu_waiter_init(struct cpu_waiter *w, const struct cpu_waiter_ops *ops);
 void cpu_waiter_cancel(struct cpu_waiter *w);
 /* Returns false if the connection may be served now. Otherwise it waits, and ops->serve() is called later. */
 bool cpu_share_defer(struct cpu_shares *all, struct cpu_waiter *w) MUST_CHECK;
+/* The same for a connection that has never been read. The gateway accepts faster than it serves one address, so a storm
+ * would fill the queue in front of that address's open connections. Newcomers therefore join it in batches. */
+bool cpu_share_defer_newcomer(struct cpu_shares *all, struct cpu_waiter *w) MUST_CHECK;
 /* Charges the connection's address with the time from since_us, a result of clock_now_us(), until now. */
 void cpu_share_charge(struct cpu_shares *all, const struct cpu_waiter *w, uint64_t since_us);
 
@@ -91,6 +104,18 @@ static inline uint32_t cpu_waiter_age_us(const struct cpu_waiter *w, const struc
 {
     return (uint32_t)timers->now_us - w->since_us;
 }
+
+/* Returns how long the connection has waited in all, including a wait that still lasts. Each wait counts at least 1. */
+static inline uint64_t cpu_waiter_total_us(const struct cpu_waiter *w, const struct timers *timers)
+{
+    return w->waited_us + (cpu_waiter_is_waiting(w) ? cpu_waiter_age_us(w, timers) + UINT64_C(1) : 0);
+}
+
+/* Arms a timeout that has just come due again, later by the time that its connection has waited meanwhile. total_us is
+ * the present cpu_waiter_total_us(). *allowed_us is that value as of the timeout's last arming, and is updated. Returns
+ * false if the client has had its time. */
+bool cpu_postpone_timeout(struct timers *timers, struct timer *timeout, uint64_t total_us,
+                          uint64_t *allowed_us) MUST_CHECK;
 
 /* Tells whether the waiter's socket should be out of the poll. Taking it out and back costs two system calls, which the
  * short waits behind a busy balancer should not pay. But sockets that stay crowd out the events of other addresses. */

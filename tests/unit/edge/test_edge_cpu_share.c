@@ -124,11 +124,18 @@ static uint64_t one_turn(void)
     return taken_in() - before;
 }
 
-static void expect_status(int fd, const char *status)
+static void expect_ok(int fd)
 {
     char answer[512];
     http_read_head(&rig, fd, answer, sizeof(answer));
-    assert_memory_equal(answer + strlen("HTTP/1.1 "), status, 3);
+    assert_non_null(strstr(answer, "HTTP/1.1 200 "));
+}
+
+/* epoll reports a socket of the last turn before all others, unless a turn has found that socket without an event. */
+static void forget_last_events(void)
+{
+    rig_turn(&rig);
+    rig_turn(&rig);
 }
 
 /* --- who waits ---------------------------------------------------------------------------------------------------- */
@@ -172,7 +179,7 @@ static void requests_and_messages_of_an_address_have_one_share(void **state)
     assert_int_equal(one_turn(), 1);
     for (int i = 0; i < CROWD; i++) {
         expect_text(&rig, sockets[i], BEAT_REPLY);
-        expect_status(connections[i], "200");
+        expect_ok(connections[i]);
     }
     close_all(sockets, CROWD);
     close_all(connections, CROWD);
@@ -265,7 +272,7 @@ static void a_wait_does_not_count_against_the_time_for_a_request(void **state)
         deliver_text(fds[i], HEALTH);
     serve_slowly(taken_in() + CROWD);
     for (int i = 0; i < CROWD; i++)
-        expect_status(fds[i], "200");
+        expect_ok(fds[i]);
     close_all(fds, CROWD);
     rig_stop(&rig);
 }
@@ -306,6 +313,7 @@ static void a_wait_does_not_count_against_the_time_of_an_http2_stream(void **sta
     int fd = tcp_open(&rig);
     deliver(fd, begun, sizeof(begun) - 1);
     assert_true(tcp_recv(&rig, fd, frame, 9) && tcp_recv(&rig, fd, frame + 9, frame[2]));
+    forget_last_events();
     for (int i = 0; i < CROWD; i++)
         deliver_frame(fds[i], BEAT);
     deliver(fd, rest, sizeof(rest) - 1);
@@ -356,6 +364,93 @@ static void the_last_message_of_a_client_that_leaves_during_its_wait_is_served(v
     rig_stop(&rig);
 }
 
+static void a_wait_does_not_count_against_the_time_for_a_message(void **state)
+{
+    uint8_t frame[512];
+    int fds[CROWD];
+    (void)state;
+    start();
+    open_sockets(fds);
+    deliver(fds[CROWD - 1], frame, frame_make(frame, 0x01, BEAT, strlen(BEAT)));
+    forget_last_events();
+    for (int i = 0; i < CROWD - 1; i++)
+        deliver_frame(fds[i], BEAT);
+    deliver(fds[CROWD - 1], frame, frame_make(frame, 0x80, " ", 1));
+    serve_slowly(taken_in() + CROWD);
+    expect_text(&rig, fds[CROWD - 1], BEAT_REPLY);
+    close_all(fds, CROWD);
+    rig_stop(&rig);
+}
+
+static void note_done(void *is_done)
+{
+    *(bool *)is_done = true;
+}
+
+static void a_stop_answers_what_waits_before_it_closes(void **state)
+{
+    const struct edge_stop stop = {.timeout_ms = 3600000, .stall_ms = 1000, .http_stall_ms = 1000};
+    int sockets[CROWD];
+    int connections[CROWD];
+    bool is_done = false;
+    (void)state;
+    start();
+    open_sockets(sockets);
+    open_connections(connections);
+    for (int i = 0; i < CROWD; i++)
+        deliver_frame(sockets[i], BEAT);
+    for (int i = 0; i < CROWD; i++)
+        deliver_text(connections[i], HEALTH);
+    uint64_t all = taken_in() + UINT64_C(2) * CROWD;
+    rig_turn(&rig);
+    edge_begin_stop(rig.edge, &stop);
+    edge_drain(rig.edge, 1000, 1, 0, note_done, &is_done);
+    serve_slowly(all);
+    assert_false(is_done);
+    for (int i = 0; i < CROWD; i++) {
+        expect_text(&rig, sockets[i], BEAT_REPLY);
+        expect_ok(connections[i]);
+    }
+    close_all(sockets, CROWD);
+    close_all(connections, CROWD);
+    rig.skew_us += MINUTE_US;
+    for (int turns = 0; !is_done; turns++, rig.skew_us += MINUTE_US) {
+        assert_in_range(turns, 0, 100);
+        rig_turn(&rig);
+    }
+    rig_stop(&rig);
+}
+
+/* The edge accepts faster than one address is served, so what the kernel's queue would hold waits here. */
+static void a_storm_from_one_address_neither_overflows_nor_holds_up_its_open_sockets(void **state)
+{
+    enum { STORM = 3 * CPU_SHARE_NEWCOMERS };
+    int fds[STORM];
+    (void)state;
+    prepare();
+    rig.limits.value[LIMIT_PENDING] = 2 * CROWD;
+    rig.limits.value[LIMIT_ADDRESS_CONNECTS] = 10 * STORM;
+    limit_ready(&rig.limits);
+    rig_start(&rig);
+    int open = ws_open(&rig, V2);
+    for (int i = 0; i < STORM; i++) {
+        fds[i] = tcp_open(&rig);
+        deliver_text(fds[i], HEALTH);
+        if (i % CROWD == CROWD - 1)
+            rig_turn(&rig);
+    }
+    rig_turn(&rig);
+    uint64_t heads_before = heads;
+    deliver_frame(open, BEAT);
+    WAIT_FOR(&rig, rig.metrics.value[METRIC_CLIENT_FRAMES_IN] == 1);
+    assert_in_range(heads - heads_before, 0, CPU_SHARE_NEWCOMERS);
+    for (int i = 0; i < STORM; i++)
+        expect_ok(fds[i]);
+    close_all(fds, STORM);
+    close(open);
+    rig_stop(&rig);
+}
+
 /* --- the rate of connects ----------------------------------------------------------------------------------------- */
 
 static void refuse_connects(uint8_t from, const char *request)
@@ -398,6 +493,9 @@ int main(void)
         cmocka_unit_test(a_wait_does_not_count_against_the_time_of_an_http2_stream),
         cmocka_unit_test(a_socket_whose_heartbeat_waits_is_not_silent),
         cmocka_unit_test(the_last_message_of_a_client_that_leaves_during_its_wait_is_served),
+        cmocka_unit_test(a_wait_does_not_count_against_the_time_for_a_message),
+        cmocka_unit_test(a_stop_answers_what_waits_before_it_closes),
+        cmocka_unit_test(a_storm_from_one_address_neither_overflows_nor_holds_up_its_open_sockets),
         cmocka_unit_test(refused_connects_do_not_use_up_the_rate_of_all),
     };
     return RUN_WITH_BOTH_READERS("edge_cpu_share", tests);
