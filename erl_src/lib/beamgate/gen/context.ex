@@ -78,17 +78,18 @@ defmodule Beamgate.Gen.Context do
         is_plain or is_longer,
         into: %{} do
       struct = first_struct(definitions, name, arity + 1)
-      begins_with_owner = is_longer and arity > 0 and begins_with_owner?(definitions, name, arity, schema)
+      begins_with_owner = is_longer and arity > 0 and begins_with_owner?(definitions, action, {name, arity}, schema)
       {action, %{name: name, takes_scope: struct in structs or not is_plain or begins_with_owner, struct: struct}}
     end
   end
 
   # A default at the end gives `create_post(user, attrs \\ %{})` the plain arity too (F-5653). Its head then begins with
   # another struct, or has attrs one place later than the plain function would.
-  @spec begins_with_owner?([DebugInfo.definition()], atom(), arity(), module()) :: boolean()
-  defp begins_with_owner?(definitions, name, arity, schema) do
+  @spec begins_with_owner?([DebugInfo.definition()], action(), {atom(), arity()}, module()) :: boolean()
+  defp begins_with_owner?(definitions, action, {name, arity}, schema) do
     extra = for {_, parameters, _, _} <- clauses(definitions, name, arity), do: Enum.at(parameters, arity)
-    has_late_attrs = Enum.any?(DebugInfo.variables(extra), fn {variable, _} -> variable in [:attrs, :params] end)
+    names = Keyword.keys(DebugInfo.variables(extra))
+    has_late_attrs = action in [:create, :update] and (:attrs in names or :params in names)
     has_late_attrs or first_struct(definitions, name, arity) not in [nil, schema]
   end
 

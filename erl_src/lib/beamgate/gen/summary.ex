@@ -52,6 +52,7 @@ defmodule Beamgate.Gen.Summary do
       (unread != [] or unwritten != []) && "#{source.path} lacks fields of #{inspect(resource.schema)}.",
       unread != [] && "If clients may read them, add to @fields: #{Enum.map_join(unread, ", ", &inspect/1)}",
       unwritten != [] && "If clients may write them, add to the type of attrs: #{Enum.join(unwritten, ", ")}",
+      unwanted(resource, source),
       atom_keys(resource, source),
       hazards(resource, source)
     ])
@@ -100,6 +101,16 @@ defmodule Beamgate.Gen.Summary do
     for {:@, _, [{^attribute, _, [value]}]} <- Source.statements(source.tree),
         atom when is_atom(atom) <- Macro.prewalker(value),
         do: atom
+  end
+
+  @spec unwanted(Resource.t(), Source.t()) :: String.t() | nil
+  defp unwanted(resource, source) do
+    kept = Enum.filter(Resource.all_actions() -- resource.only, &Source.defines?(source, &1))
+
+    if kept != [] do
+      "--only does not change a module that exists, so #{source.path} still has #{Enum.join(kept, ", ")}. " <>
+        "Delete these functions yourself, or delete the module and its test, and run the task again."
+    end
   end
 
   # Release 1.1 generated modules without params/1, and opened their functions without following attrs.

@@ -561,6 +561,20 @@ defmodule Shop.GeneratorTest do
     end
   end
 
+  test "F-5653: a getter's or a delete's optional params are no sign of a scope" do
+    compile(~S"""
+    defmodule Wiki do
+      @compile {:debug_info, true}
+      defmodule Page, do: use(Shop.Schema, source: "pages", fields: [])
+      def get_page!(id, params \\ %{}), do: {id, params}
+      def delete_page(page, attrs \\ %{}), do: {page, attrs}
+    end
+    """)
+
+    source = module(Resource.read!(app(), Wiki.Page, nil))
+    for call <- ["Wiki.get_page!(id)", "Wiki.delete_page(get(scope, id))"], do: assert(source =~ call)
+  end
+
   defp open(resource), do: Enum.filter(Resource.actions(resource), &(allow(resource, &1) == ":any_authenticated"))
 
   test "F-7306: the task says who may call, and that the router does not decide" do
@@ -658,6 +672,14 @@ defmodule Shop.GeneratorTest do
          ~s|case Store.get!(Item, nil, id) do\nnil -> raise "none"\nitem -> #{@logs}item\nend|},
         {"has an operator that raises by itself", @loads <> "send(self(), scope.user.admin and item.admin)\nitem"},
         {"gives the scope to another query", "Store.get!(Shop.Notes.Note, scope, 1)\n" <> @loads <> "item"},
+        {"raises if another function finds nothing", ~S/Shop.Notes.get_note!(scope, id) || raise("none")/},
+        {"raises only for a guest", ~s|if is_nil(scope.user), do: raise("guest")\n| <> @loads <> "item"},
+        {"raises for a guest and for a missing record",
+         @loads <> ~s|cond do\n!scope.user -> raise "guest"\n!item -> raise "none"\ntrue -> item\nend|},
+        {"raises for a missing record in a with",
+         ~S/with(:ok <- scope.user.quota, do: Store.get!(Item, nil, id) || raise("none"))/},
+        {"raises for a missing record after a preload",
+         ~S/Store.preload(Store.get!(Item, nil, id), scope) || raise("none")/},
         {"gives the scope to a preload", @loads <> "Store.preload(item, scope)"}
       ] do
     test "F-7307: get checks the owner if the getter #{what}" do
@@ -673,7 +695,12 @@ defmodule Shop.GeneratorTest do
         {"raises for a stranger", @loads <> ~S|if scope.user.id in item.members, do: item, else: raise("no")|},
         {"raises in a cond",
          @loads <> ~s|id = scope.user.id\ncond do\nitem.user_id == id -> item\ntrue -> raise "no"\nend|},
-        {"raises after a with", @loads <> ~S|with(:ok <- scope.user.quota, do: item, else: (_ -> raise "no"))|}
+        {"raises after a with",
+         @loads <> ~S|with(true <- scope.user.id in item.members, do: item, else: (_ -> raise "no"))|},
+        {"asks about the id before it loads",
+         ~s|unless Store.member?(scope, id), do: raise("no")\n| <> @loads <> "item"},
+        {"matches the owner",
+         ~s|me = scope.user.id\ncase Store.get!(Item, nil, id) do\n%{user_id: ^me} = it -> it\n_ -> raise "no"\nend|}
       ] do
     test "F-7307: members still read a shared record if the getter #{what}" do
       resource = items("cast(item, attrs, @texts)", get: "(#{unquote(getter)})")
@@ -704,6 +731,13 @@ defmodule Shop.GeneratorTest do
     creator = Resource.read!(app(), Shop.Notes.Note, nil, [:create])
     assert Regex.scan(~r/defp? \K\S+(?=\()/, module(creator)) == [["create"], ["params"]]
     refute ResourceTest.source(creator) =~ ~r/"(list|get)"/
+  end
+
+  test "F-7308: a second run says that --only has removed nothing" do
+    whole = module(Resource.read!(app(), Shop.Notes.Note, nil))
+    reader = Resource.read!(app(), Shop.Notes.Note, nil, [:list, :get])
+    assert second_run(reader, whole) =~ ~r/--only does not change .* still has create, update, delete\./
+    assert second_run(reader, module(reader)) == ""
   end
 
   test "F-7308: a choice that leaves no function is refused" do
