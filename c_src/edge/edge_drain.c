@@ -10,6 +10,7 @@
 
 enum {
     LOOK_US = 50000,
+    CLOSE_LOOK_US = 10000, /* after a look that has closed sockets, whose clients may be the last */
     IDLE_US = 850000,      /* with the looks before and after it, a stop ends within a second of its last work */
     LAST_POLL_US = 600000, /* for polling clients to fetch their notice, and send what has crossed it */
     PROGRESS_BYTES = 1024
@@ -166,7 +167,8 @@ static void on_drain(struct timer *t)
         ed->drain_done(ed->drain_ctx);
         return;
     }
-    timer_arm_in(ed->o.timers, t, has_next_batch ? (uint64_t)ed->drain_interval_ms * 1000 : LOOK_US);
+    uint64_t look_us = closed > 0 ? CLOSE_LOOK_US : LOOK_US;
+    timer_arm_in(ed->o.timers, t, has_next_batch ? (uint64_t)ed->drain_interval_ms * 1000 : look_us);
 }
 
 bool edge_drain_is_paced(const struct edge *ed)
