@@ -1,0 +1,31 @@
+# A module of its own, because it changes the Mix environment of the whole VM.
+defmodule FieldsProductionTest do
+  use ExUnit.Case
+
+  @source """
+  defmodule Stored do
+    use Beamgate.Service, name: :stored
+    @spec create() :: {:ok, %Blog.Post{}}
+    @expose allow: :anyone, fields: [:id]
+    def create, do: {:ok, %{post: %Blog.Post{}}}
+  end
+  """
+
+  @tag :tmp_dir
+  test "F-212: in production, a write that returns the map of an Ecto.Multi still succeeds", %{tmp_dir: folder} do
+    modules = Code.compile_string(@source)
+    for {module, beam} <- modules, do: File.write!(Path.join(folder, "#{module}.beam"), beam)
+    Code.prepend_path(folder)
+    Mix.env(:prod)
+
+    on_exit(fn ->
+      Mix.env(:test)
+      Code.delete_path(folder)
+    end)
+
+    {stored, _} = List.keyfind(modules, Stored, 0)
+    {:ok, [%{mfa: {module, wrapper, arguments}}]} = stored.get_config()
+    arity = module.module_info(:exports)[wrapper]
+    assert apply(module, wrapper, arguments ++ List.duplicate(%{}, arity - length(arguments))) == {:ok, %{}}
+  end
+end
