@@ -6,6 +6,7 @@ const { execFile } = require("node:child_process");
 const fs = require("node:fs");
 const { setImmediate, setTimeout } = require("node:timers/promises");
 const { promisify } = require("node:util");
+const { Certs } = require("../e2e/certs");
 const { Conn } = require("../e2e/client");
 const { BINARY, ctl, eventually } = require("../e2e/harness");
 const rig = require("./call_rig");
@@ -59,9 +60,9 @@ async function callAll(gateway, conns, type, rounds) {
   }
 }
 
-async function countSyncCall(bench, edit, type) {
+async function countSyncCall(bench, edit, type, isSecure = false) {
   const all = await count(bench, edit, async (gateway) => {
-    const conns = await connect(gateway, CLIENTS);
+    const conns = await connect(isSecure ? { port: gateway.securePort, ca: bench.ca } : gateway, CLIENTS);
     await callAll(gateway, conns, type, 10);
     return () => callAll(gateway, conns, type, CALLS_EACH);
   });
@@ -132,6 +133,14 @@ const CASES = {
     const now = await countSyncCall(bench, undefined, "echo");
     return [["a busy call", now], ["÷ 1.0.0", now / old, 1.02]];
   },
+  async shares(bench) {
+    const binary = process.env.BASELINE || rig.buildRelease("1.2.0");
+    assert.ok(binary, "the case shares needs a git clone, or release 1.2.0 in BASELINE");
+    const ratio = async (isSecure) =>
+      (await countSyncCall(bench, undefined, "echo", isSecure)) /
+      (await countSyncCall({ ...bench, binary }, undefined, "echo", isSecure));
+    return [["a busy call ÷ 1.2.0", await ratio(false), 1.01], ["the same with TLS", await ratio(true), 1.01]];
+  },
   async bound(bench) {
     const names = Array.from({ length: 30 }, (_, i) => `spread_${i + 1}@127.0.0.1`);
     await startNodes(bench.run, bench.service, names);
@@ -148,10 +157,13 @@ const CASES = {
   },
 };
 
-const format = (figure) => (figure < 100 ? figure.toFixed(2) : Math.round(figure).toLocaleString("en"));
+const format = (figure) => (figure < 100 ? figure.toFixed(3) : Math.round(figure).toLocaleString("en"));
 
 rig.measure(async (run) => {
-  const bench = { run, pair: rig.certificate(run), service: await rig.startService(run), binary: BINARY };
+  const certs = new Certs(run);
+  const ca = certs.authority();
+  const service = await rig.startService(run);
+  const bench = { run, ca: ca.pem, pair: certs.leaf("bench", ca), service, binary: BINARY };
   console.log("| instructions | measured | budget |\n| --- | ---: | ---: |");
   for (const name of process.env.CASES?.split(" ") ?? Object.keys(CASES))
     for (const [what, figure, budget] of await CASES[name](bench))

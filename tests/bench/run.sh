@@ -19,6 +19,7 @@
 #   ONLY=live       takes ten minutes, and runs only when it is named; live.js lists its settings
 #   ONLY=stalls     needs `make phoenix`, and runs only when it is named
 #   ONLY=soak_memory   takes MINUTES=30, and runs only when it is named
+#   ONLY=costly_address   takes ten minutes, and runs only when it is named
 #   ONLY=instructions   needs valgrind, and runs only when it is named
 #   PEER=program  with ONLY=peer: another server to compare with (docs/internals/benchmarks.md)
 #   ELIXIR_BIN=folder   another Elixir and OTP for the nodes
@@ -532,6 +533,10 @@ if wants workers; then echo && workers_case; fi
 if wants wake_ups; then
     echo
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/wake_ups.js" || die "case wake_ups failed"
+fi
+if wants costly_address; then
+    (ulimit -n "$(ulimit -Hn)" && BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/costly_address.js") ||
+        die "case costly_address failed"
 fi
 if wants instructions; then
     echo
