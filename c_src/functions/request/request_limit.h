@@ -7,7 +7,7 @@
 /* Counts the request against the rate limits, and fails it if one is exceeded (E-070..E-077). This stage never
  * waits. */
 enum step stage_rate_limit(struct request *r, struct asked *a, struct failure *f);
-/* Returns whether stage_rate_limit() has any limit to check for this request. */
+/* Returns false if there is no rate limit at all, or if the request has restarted and so has already been counted. */
 bool rate_limit_applies(const struct request *r);
 /* Returns whether stage_rate_limit() would refuse the request now, without counting the request. */
 bool rate_limit_would_refuse(const struct request *r, const struct asked *a);

@@ -9,8 +9,9 @@
 
 #include <stdlib.h>
 
+enum { RECORDS_MAX = 4096, NAME_BYTES = 256 };
 /* The value of key.service in a record about the node's connection. */
-enum { RECORDS_MAX = 4096, NAME_BYTES = 256, ITS_LINK = 0 };
+enum { ITS_LINK = 0 };
 
 struct key {
     uint64_t service;

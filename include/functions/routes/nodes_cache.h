@@ -67,7 +67,8 @@ struct node_list *nodes_cache_fresh(struct nodes_cache *c, const struct fun_conf
 /* Returns the state of the FunConfig's nodes function in one release. */
 struct nodes_state nodes_cache_state(struct nodes_cache *c, const struct fun_config *fc, uint64_t release);
 /* Calls the nodes function, unless a call is already running. An old answer counts as fresh for another second, so that
- * other requests need not wait meanwhile. Sets *is_connecting if a node that could answer is still being connected. */
+ * other requests need not wait meanwhile. Sets *is_connecting if a node that could answer is still being connected.
+ * Each release of the service has a cached answer of its own. */
 void nodes_cache_ask(struct nodes_cache *c, struct fun_config *fc, uint64_t release, bool *is_connecting);
 /* Marks the service's cached answers as outdated, and also the answers of calls that are still running. */
 void nodes_cache_expire(struct nodes_cache *c, struct slice service);

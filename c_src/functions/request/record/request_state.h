@@ -51,7 +51,8 @@ void request_go_back(struct request *r, bool has_failed);
 /* Discards the before hook's answer and the built arguments, because the request has switched to another FunConfig
  * (S-206). */
 void request_forget_checks(struct request *r);
-/* Restarts the request: calls request_go_back() and then request_forget_checks(). */
+/* Sends the request back to the lookup of its FunConfig, and discards the results of its checks, so that they run
+ * again. has_failed says that the call has failed on its nodes. */
 void request_restart(struct request *r, bool has_failed);
 
 static inline void request_skip_to(struct request *r, enum stage stage)
