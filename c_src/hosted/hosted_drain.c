@@ -50,7 +50,6 @@ static void fit_into_window(struct hosted_path *host, const struct hosted_drain 
 {
     struct drain_pace *pace = &host->drain;
     uint64_t pauses = (pace->channels - 1) / pace->batch, window_us = (uint64_t)drain->window_ms * 1000;
-    pace->is_slow = pauses * pace->interval_us >= SLOW_DRAINER_US;
     if (pauses == 0 || pace->interval_us <= window_us / pauses)
         return;
     double needed_ms = (double)pauses * (double)pace->interval_us / (double)window_us * drain->timeout_ms;
@@ -59,6 +58,15 @@ static void fit_into_window(struct hosted_path *host, const struct hosted_drain 
                 (unsigned long long)pace->channels, drain->timeout_ms, needed_ms + 0.5,
                 "raise drain.timeout_ms to needed_ms, or give the drainer larger batches");
     pace->interval_us = window_us / pauses;
+}
+
+/* A worker knows only its own channels. Against its share of a batch, they could seem to need pauses that Phoenix would
+ * not make, and would be closed before the application's save. */
+static bool is_slow(struct slice drainer, uint64_t channels)
+{
+    struct drain_pace whole = {0};
+    drain_set_pace(&whole, drainer, 1);
+    return (channels - 1) / whole.batch * whole.interval_us >= SLOW_DRAINER_US;
 }
 
 void hosted_begin_drain(struct hosted *h, const struct hosted_drain *drain)
@@ -70,6 +78,7 @@ void hosted_begin_drain(struct hosted *h, const struct hosted_drain *drain)
             if (host->drain.channels == 0 || !find_drainer(host, &drainer))
                 continue;
             host->drain.begun_us = h->o.timers->now_us;
+            host->drain.is_slow = is_slow(drainer, host->drain.channels);
             drain_set_pace(&host->drain, drainer, drain->workers);
             fit_into_window(host, drain);
         }

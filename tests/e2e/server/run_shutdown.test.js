@@ -64,7 +64,8 @@ async function checkEnds(app, conns) {
 for (const workers of [0, 2])
   it(`with ${workers} workers, no socket is told or closed before its endpoint stops`, async (t) => {
     const app = await rig.underRun(t, `order${workers}`, `${PATIENT}workers: ${workers}\n`);
-    const clients = await rig.clients(t, app, [...many(3), { topics: ["lv:1"] }, { path: "/paced" }]);
+    const oneBatch = { path: "/paced", topics: ["room:1", "room:2"] }; // but more than a worker's share of it
+    const clients = await rig.clients(t, app, [...many(3), { topics: ["lv:1"] }, oneBatch]);
     const [silent, busy] = [await joined(t, app, "room:1"), await joined(t, app, "room:1")];
     const empty = await Conn.open(app);
     await app.run("Moves.shut(:slow); Moves.Job.start(); Moves.Late.start()");
