@@ -80,6 +80,13 @@ static bool is_sibling(void *server, struct slice node)
     return worker_is_sibling(((const struct server *)server)->worker, node);
 }
 
+static void tell_siblings(void *server)
+{
+    const struct server *s = server;
+    if (s->siblings)
+        siblings_tell_of_new_node(s->siblings);
+}
+
 int server_start_discovery(struct server *s, struct err *e)
 {
     s->discovery = discovery_new(&(struct discovery_options){
@@ -91,12 +98,20 @@ int server_start_discovery(struct server *s, struct err *e)
         .registry = &s->nodes,
         .epmd_timeout_us = (uint64_t)s->config->node.handshake_timeout_s * 1000000U / 2,
         .is_sibling = is_sibling,
+        .tell_siblings = tell_siblings,
         .ctx = s,
     });
     s->listed_gateways = node_set_of(&s->nodes, "node.gateways", NULL, 0, NULL);
     s->pubsub_nodes = node_set_of(&s->nodes, "pubsub.nodes", NULL, 0, NULL);
     s->siblings = siblings_new(&(struct siblings_options){
-        .self = &s->self, .cluster = s->cluster, .timers = &s->timers, .calls = s->calls, .gateways = s->gateways});
+        .self = &s->self,
+        .cluster = s->cluster,
+        .timers = &s->timers,
+        .calls = s->calls,
+        .gateways = s->gateways,
+        .has_new_node = server_look_again,
+        .ctx = s,
+    });
     if (!s->discovery || !s->siblings || !s->listed_gateways || !s->pubsub_nodes)
         return err_set(e, BG_ENOMEM, 0, "no memory for discovery");
     cluster_filter_dials(s->cluster, filter_dial, s);

@@ -375,6 +375,12 @@ static bool is_usable(void *discovery, struct slice node)
     return l && (dist_link_is_gateway(l) || call_node_state(&call, node).rank < NODE_RANK_WAITING);
 }
 
+static void note_lack_of_work_nodes(void *lacks, const struct node_set *set, const char *pattern)
+{
+    (void)pattern;
+    *(bool *)lacks |= node_set_gives_work(set);
+}
+
 /* N-7602: such a worker cannot serve, and its rounds cost the nodes nothing. */
 static bool awaits_nodes_of_siblings(const struct discovery *d)
 {
@@ -385,7 +391,10 @@ static bool awaits_nodes_of_siblings(const struct discovery *d)
             return false;
         has_sibling = has_sibling || is_asked_as_sibling(d, dist_link_node(l));
     }
-    return has_sibling && node_registry_has_patterns(d->o.registry);
+    bool lacks_nodes = false;
+    if (has_sibling)
+        node_registry_unmatched(d->o.registry, note_lack_of_work_nodes, &lacks_nodes);
+    return lacks_nodes;
 }
 
 /* N-0411: DNS may list the successor of a node only seconds after that node's signal. A leaver is kept although it is
@@ -468,12 +477,26 @@ static void on_review(struct timer *timer)
     review_unlisted(container_of(timer, struct discovery, review));
 }
 
+static bool is_news_for_siblings(const struct discovery *d, struct slice node)
+{
+    const struct dist_link *l = cluster_link(d->o.cluster, node);
+    struct dist_link_stats stats;
+    if (d->has_sources || !l || dist_link_is_hidden(l) || !node_registry_fits(d->o.registry, node))
+        return false;
+    dist_link_stats(l, &stats);
+    return !stats.outgoing;
+}
+
 void discovery_node_comes(struct discovery *d, struct slice node)
 {
-    if (d && d->prefers_listed)
+    if (!d)
+        return;
+    if (d->prefers_listed)
         review_unlisted(d);
-    if (d && is_asked_as_sibling(d, node))
+    if (is_asked_as_sibling(d, node))
         discovery_look_again(d);
+    else if (d->o.tell_siblings && is_news_for_siblings(d, node))
+        d->o.tell_siblings(d->o.ctx);
 }
 
 /* The whole */

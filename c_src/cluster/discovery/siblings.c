@@ -1,6 +1,7 @@
 /*
  * siblings.c: introduces the workers of this gateway to other gateways. The parts called "siblings" send each other one
  * message, [{Node, Port}], when they meet and whenever the list changes. The port is 0 if epmd knows it.
+ * Among the workers of one gateway, that message is empty, and says that its sender has a new node.
  */
 #include "cluster/discovery/siblings.h"
 
@@ -119,6 +120,12 @@ uint16_t siblings_port(const struct siblings *s, struct slice node)
     return g ? g->port : 0;
 }
 
+void siblings_tell_of_new_node(const struct siblings *s)
+{
+    list_each (g, const struct named_gateway, item, &s->own)
+        gateways_owe(s->o.gateways, slice_str(g->name), PART, SLICE_LIT("j") /* [] */);
+}
+
 uint32_t siblings_ping(const struct siblings *s, uint64_t timeout_us, call_done_fn *done, void *owner)
 {
     uint32_t count = 0;
@@ -194,7 +201,10 @@ static void on_renew(struct timer *t)
 static void on_list(void *ctx, struct slice node, struct slice msg)
 {
     struct siblings *s = ctx;
-    struct named_gateway *g = node.len && !find(&s->own, node) ? need(&s->others, node) : NULL;
+    const bool is_own = find(&s->own, node) != NULL;
+    if (is_own && s->o.has_new_node)
+        s->o.has_new_node(s->o.ctx);
+    struct named_gateway *g = node.len && !is_own ? need(&s->others, node) : NULL;
     if (!g)
         return;
     buf_reset(&g->list);

@@ -393,6 +393,7 @@ void cluster_options_default(struct cluster_options *o)
     o->tls = NULL;
     o->tls_check_host = true;
     o->takes_over = true;
+    o->is_successor = false;
 }
 
 /* A listening socket, or a negative errno. */
@@ -476,6 +477,7 @@ struct cluster *cluster_new(const struct cluster_options *o, struct err *e)
         return NULL;
     }
     c->o = *o;
+    c->made_us = cluster_now_us(c);
     c->accept_again.fn = on_accept_again;
     host_setup(c);
     slots_init(&c->links, LINKS_MAX);

@@ -23,6 +23,7 @@ enum {
     OWNER_US = 30 * 1000 * 1000, /* time with links after which this node insists on its name */
     TIE_US = 10 * 1000 * 1000,   /* age of a link that a twin which came first would have taken back */
     TAKEOVERS_MAX = 64,          /* bound in insists(), far above what a twin with takes_over needs to start */
+    HEIR_US = 10 * 1000 * 1000,  /* time in which a successor takes a link under its name for its predecessor's */
     GIVING_WAY_US = 3 * 1000 * 1000,
     GIVING_WAY_RETRIES = 3 /* bound of the backoff meanwhile, since the other link may be a dead one */
 };
@@ -472,6 +473,7 @@ static int add_peer(struct cluster *c, struct slice node, bool on_demand)
     p->c = c;
     p->timer.fn = on_peer_timer;
     p->on_demand = on_demand;
+    p->may_hold_our_link = c->o.is_successor && cluster_now_us(c) - c->made_us < HEIR_US;
     int rc = node.len ? parse_peer(p, node) : BG_EINVAL;
     bool reachable = p->port ? !on_demand : c->o.epmd || c->default_port || on_demand;
     p->unreachable = !p->port && !c->o.epmd && !c->default_port;

@@ -45,6 +45,39 @@ static void merge_times(json_t *into, const json_t *from)
         json_object_set(into, "p99_us", json_object_get(from, "p99_us"));
 }
 
+/* Operators stop an old node once the new one is `ready`, so a node has that state only if all workers say so (N-7607).
+ * Until ctl_merge_settle(), its row counts them under this key. */
+#define READY_WORKERS "ready_workers"
+
+static bool is_of_applications(const struct ctl_command *command)
+{
+    return strcmp(command->name, "applications") == 0;
+}
+
+void ctl_merge_settle(const struct ctl_command *command, json_t *rows, uint32_t workers)
+{
+    const char *key;
+    json_t *row;
+    if (!is_of_applications(command))
+        return;
+    json_object_foreach(rows, key, row)
+    {
+        if (says(row, "state", "ready") && number_of(row, READY_WORKERS) < workers) {
+            json_object_set_new(row, "state", json_string("away"));
+            json_object_set_new(row, "reason", json_string("not every worker is connected to it"));
+        }
+        json_object_del(row, READY_WORKERS);
+    }
+}
+
+/* For a breaker, `closed` is the sound state. For an application's node it is not. */
+static bool is_worse(const struct ctl_command *command, const json_t *row, const json_t *than)
+{
+    if (is_of_applications(command) && says(than, "state", "ready"))
+        return !says(row, "state", "ready");
+    return badness(row) > badness(than);
+}
+
 void ctl_merge_row(const struct ctl_command *command, json_t *rows, json_t *row)
 {
     const struct fact_table *t = fact_table_find(slice_str(command->name));
@@ -57,7 +90,9 @@ void ctl_merge_row(const struct ctl_command *command, json_t *rows, json_t *row)
         merge_times(known, row);
     if (number_of(row, "last_ms_ago") < number_of(known, "last_ms_ago"))
         json_object_set(known, "last_ms_ago", json_object_get(row, "last_ms_ago"));
-    if (known && badness(row) <= badness(known)) {
+    if (is_of_applications(command) && says(row, "state", "ready"))
+        json_object_set_new(known ? known : row, READY_WORKERS, json_integer(number_of(known, READY_WORKERS) + 1));
+    if (known && !is_worse(command, row, known)) {
         add_sums(command->workers.sums, known, row);
     } else if (key) {
         add_sums(command->workers.sums, row, known);

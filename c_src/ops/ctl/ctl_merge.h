@@ -8,6 +8,8 @@
 
 /* Adds a row to rows, an object from keys to rows. The row may be changed and kept. */
 void ctl_merge_row(const struct ctl_command *command, json_t *rows, json_t *row);
+/* Completes the rows after all of so many workers have answered. */
+void ctl_merge_settle(const struct ctl_command *command, json_t *rows, uint32_t workers);
 /* Returns a new array of these rows. For `top` it is sorted by the order of --by, which may be absent. Returns NULL if
  * that order is unknown, or without memory. */
 json_t *ctl_merge_list(const struct ctl_command *command, json_t *rows, struct slice by);

@@ -215,6 +215,7 @@ static void close_question(struct question *q)
 static void finish(struct ctl_fanout *f)
 {
     struct ctl_job *job = f->job;
+    ctl_merge_settle(job->command, f->rows, f->answered);
     json_t *rows = ctl_merge_list(f->job->command, f->rows, ctl_request_option(&job->request, "by")), *row;
     if (!rows) {
         ctl_end(job, "the workers' rows cannot be sorted in this order");

@@ -19,6 +19,7 @@ struct discovery_options {
     struct node_registry *registry;
     uint64_t epmd_timeout_us;
     bool (*is_sibling)(void *ctx, struct slice node); /* whether it is another worker of this gateway; NULL: none is */
+    void (*tell_siblings)(void *ctx);                 /* has them look again; it may be NULL */
     void *ctx;
 };
 
@@ -44,7 +45,7 @@ void discovery_look_again(struct discovery *d);
  * 250 ms while that pattern has no usable node, for 30 s at most (N-0411). NULL is allowed. */
 void discovery_node_leaves(struct discovery *d, struct slice node);
 /* Takes a node whose link has come up, after the registry has learnt of it. It decides whether the node is unlisted
- * before that gets work (N-7600), and asks a sibling for its nodes (N-7602). NULL is allowed. */
+ * before that gets work (N-7600), and shares nodes with siblings (N-7602). NULL is allowed. */
 void discovery_node_comes(struct discovery *d, struct slice node);
 /* Returns what DNS, the seeds and the connected nodes say about a name. Only names that fit a pattern are known. */
 enum listing discovery_listing(const struct discovery *d, struct slice node);

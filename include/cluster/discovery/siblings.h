@@ -15,6 +15,8 @@ struct siblings_options {
     struct timers *timers;
     struct remote_calls *calls;
     struct gateways *gateways;
+    void (*has_new_node)(void *ctx); /* hears a sibling's siblings_tell_of_new_node(); it may be NULL */
+    void *ctx;
 };
 
 /* Returns an empty list, or NULL without memory. Everything in the options is borrowed. */
@@ -30,6 +32,8 @@ void siblings_remove(struct siblings *s, struct slice node);
 uint16_t siblings_port(const struct siblings *s, struct slice node);
 /* Returns whether a connected gateway names the node as its sibling. */
 bool siblings_of_others_have(const struct siblings *s, struct slice node);
+/* Tells each connected sibling that a node has connected to this worker, so that they ask for its name (N-7602). */
+void siblings_tell_of_new_node(const struct siblings *s);
 /* Calls each connected sibling. One that answers has handled all that was sent to it before. Returns how often done
  * will be called, with the tag 0. */
 uint32_t siblings_ping(const struct siblings *s, uint64_t timeout_us, call_done_fn *done, void *owner);

@@ -55,6 +55,7 @@ struct cluster_options {
     struct tls_context *tls;      /* borrowed; NULL: links are plain. Else all are TLS, as with inet_tls_dist */
     bool tls_check_host;          /* the certificate of a node we connect to must be for its host; default true */
     bool takes_over;              /* a start may replace a link that a node has under our name; default true */
+    bool is_successor;            /* a process of this name has just ended, and nodes may still hold its links */
 };
 
 /* Fills the defaults named above; loop, timers, metrics, self and events stay for the caller. */

@@ -8,7 +8,7 @@ const fs = require("node:fs");
 const net = require("node:net");
 const { afterEach, beforeEach, describe, it } = require("node:test");
 const { Certs, distFlags } = require("../certs");
-const { BINARY, LINUX_ONLY, ROOT, Run, ctl, eventually, freePort } = require("../harness");
+const { BINARY, LINUX_ONLY, ROOT, Run, ctl, eventually, freePort, sleep } = require("../harness");
 const pods = require("../support/pods");
 
 const { API, SERVICE, callsGoTo, finding, findings, hasFinding, rowsOf, startPod } = pods;
@@ -51,6 +51,25 @@ describe("nodes that dial a gateway with workers", { skip: LINUX_ONLY }, () => {
     await eventually(async () => (await findings(gateway)).length === 0, "health is ok");
   });
 
+  it("reach every worker at once while an older node serves, and idle workers do not ask each other", async () => {
+    const options = { discovery: "interval_ms: 3600000", node: 'gateways: ["gateway*@*"]' };
+    const gateway = await start(options, "workers: 3");
+    for (const pod of await Promise.all([startPod(run, 1), startPod(run, 2)])) {
+      await pods.connect(pod, gateway);
+      await pods.hasPulled(gateway, [pod], WORKERS);
+      await sleep(1000); // The hurried rounds of workers without a node have ended.
+    }
+    const service = SERVICE.replace("pod*@*", "pod1@127.0.0.11");
+    const idle = await pods.startGateway(run, `${API}\n${service}\nworkers: 2`, options);
+    await idle.ready();
+    const received = async () => (await rowsOf(idle, "stats")).beamgate.metrics.rpc_in_total;
+    await eventually(async () => {
+      const before = await received();
+      await sleep(1000);
+      return (await received()) === before;
+    }, "a second passes without a question");
+  });
+
   it("reach every worker after an outage, without waiting for the next round", async () => {
     const options = { discovery: "interval_ms: 3600000" };
     const gateway = await start(options, "workers: 3");
@@ -60,6 +79,26 @@ describe("nodes that dial a gateway with workers", { skip: LINUX_ONLY }, () => {
       await pod.kill();
     }
   });
+});
+
+// A node with TLS keeps the link of a worker that has ended for seconds. This proxy keeps it for good.
+it("a new worker takes over the links that its predecessor has left (D-2901)", { skip: LINUX_ONLY }, async (t) => {
+  const pod = await startPod(run, 1);
+  const podPort = Number(await pod.run("elem(:erl_epmd.port_please(:pod1, {127, 0, 0, 1}), 1)"));
+  const proxy = net.createServer((near) => {
+    const far = net.connect(podPort, pod.address).on("error", () => {});
+    near.on("error", () => {}).pipe(far, { end: false });
+    far.on("data", (data) => near.write(data)).on("close", () => near.destroy());
+  });
+  await once(proxy.listen(0, pod.address), "listening");
+  t.after(() => proxy.close());
+  const service = SERVICE.replace("pod*@*", `${pod.node}:${proxy.address().port}`);
+  const gateway = await pods.startGateway(run, `${API}\n${service}\nworkers: 1`);
+  await gateway.waitLine(/all workers are ready/);
+  const from = gateway.lines.length;
+  process.kill((await rowsOf(gateway, "workers"))[0].pid, "SIGKILL");
+  assert.match(await gateway.waitLine(/link up.*pod1@|seems to have our name/, undefined, from), /link up/);
+  await callsGoTo(gateway, [pod]);
 });
 
 describe("two nodes with one name", () => {

@@ -208,6 +208,17 @@ it("workers follow the rule, also after an upgrade", { skip: LINUX_ONLY }, async
   }
 });
 
+it("a node is not `ready` while only some workers are connected to it", { skip: LINUX_ONLY }, async () => {
+  // With a seed, the workers do not ask each other. This one never answers.
+  const application = APPLICATION.replace("pod*@*", "pod1@*");
+  const gateway = await start(`${application}\nworkers: 2`, undefined, 'nodes: ["absent@127.0.0.1"]');
+  await gateway.waitLine(/link up.*node="gateway.* worker=1$/);
+  await pods.connect(a, gateway);
+  await gateway.waitLine(/ready for pages.*node="?pod1@/);
+  const { state, reason } = await rowOf(gateway, a);
+  assert.deepEqual([state, reason], ["away", "not every worker is connected to it"]);
+});
+
 // Passes connections to a port of that address on to the pod, as a firewall does that has a rule for the port.
 async function openPort(t, address, port, pod, podPort = port) {
   const server = net.createServer((near) => {
