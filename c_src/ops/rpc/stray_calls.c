@@ -15,12 +15,19 @@ static bool has_module(const struct rpc_table *table, struct slice module)
     return false;
 }
 
+/* LiveDashboard asks the node that it shows for its repos, whenever the page for Ecto is opened. */
+static bool is_of_dashboard(const struct rpc_call *call)
+{
+    return slice_is(call->module, "Elixir.Ecto.Repo") && slice_is(call->function, "all_running");
+}
+
 /* Observer and remote shells are hidden nodes, or probe for Erlang modules. A function that is missing from one of the
  * gateway's own modules was meant for the gateway. */
 static bool is_stray(const struct rpc_table *table, const struct rpc_call *call)
 {
     const bool is_from_visible_node = call->link && !dist_link_is_hidden(call->link);
-    return is_from_visible_node && slice_begins(call->module, SLICE_LIT("Elixir.")) && !has_module(table, call->module);
+    const bool is_foreign = slice_begins(call->module, SLICE_LIT("Elixir.")) && !has_module(table, call->module);
+    return is_from_visible_node && is_foreign && !is_of_dashboard(call);
 }
 
 void stray_calls_note(struct stray_calls *stray, const struct rpc_table *table, const struct rpc_call *call,

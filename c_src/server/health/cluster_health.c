@@ -68,7 +68,7 @@ void check_refusing_nodes(const struct server *s, struct health *h)
     list_each (n, const struct seen_node, item, &s->facts.seen->all)
         if (n->refusal[0])
             health_warning(h, slice_str(n->address),
-                           "The node at %s refuses the gateway (%s). Check that both or neither use TLS, and that "
-                           "net_kernel:allow/1 there includes %s.",
+                           "The node at %s refuses the gateway (%s). Check that both or neither use TLS, that "
+                           "net_kernel:allow/1 there includes %s, and that the node does not hang.",
                            n->address, n->refusal, s->self.name);
 }

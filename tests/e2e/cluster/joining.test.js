@@ -158,12 +158,13 @@ describe("calls of modules that the gateway lacks", () => {
     const [pod, tool] = await Promise.all([startPod(run, 1), startPod(run, 2, hidden)]);
     const gateway = await start({ listed: [pod] });
     await gateway.ready();
-    const call = (node, times, module) =>
+    const call = (node, times, module, name = "put") =>
       node.run(`for _ <- 1..${times},
-        do: {:badrpc, {:EXIT, {:undef, _}}} = :rpc.call(:"${gateway.node}", ${module}, :put, [1])`);
+        do: {:badrpc, {:EXIT, {:undef, _}}} = :rpc.call(:"${gateway.node}", ${module}, :${name}, [1])`);
     await call(tool, 20, "IEx.Autocomplete");
     await call(pod, 20, ":observer_backend");
     await call(pod, 20, "PhoenixGenApi.ConfigDb");
+    await call(pod, 20, "Ecto.Repo", "all_running");
     await call(pod, 4, "Mistyped");
     await call(pod, 20, "Cachex.Router");
     await gateway.stop();
