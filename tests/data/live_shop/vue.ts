@@ -1,6 +1,6 @@
 // The Vue page of live_phoenix.test.js, with the views that it shares with main.tsx.
 import { VueQueryPlugin, hydrate, useMutation, useQuery } from "@tanstack/vue-query";
-import { createApp, createSSRApp, defineComponent, h, reactive, shallowRef, type Component } from "vue";
+import { computed, createApp, createSSRApp, defineComponent, h, reactive, shallowRef, type Component } from "vue";
 import { vueList } from "../rendered";
 import { describe, titles } from "../texts";
 import { connect, live, logIn, mutation, queries, query } from "./api";
@@ -24,7 +24,7 @@ const Fetched = defineComponent(() => {
 
 const Row = defineComponent(
   (props: { id: number }) => {
-    const post = reactive(useQuery(() => live("posts/get", { id: props.id })));
+    const post = reactive(useQuery(computed(() => live("posts/get", { id: props.id }))));
     return () => h("p", describe(post, ({ title }) => title));
   },
   { props: ["id"] },
