@@ -325,7 +325,7 @@ static const char *why_ended_hint(int status)
 {
     bool was_killed = WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL;
     return was_killed ? "unless it hung, it was probably killed for lack of memory; check the memory limit"
-                      : "the worker's last lines say why; please report any with part=crash";
+                      : "the worker's last lines say why; please report a crash that they show";
 }
 
 static void on_ended(struct child *c, int status)
@@ -390,7 +390,7 @@ static void watch(struct child *c)
     } else if (c->silent_ticks >= (beat_us ? HANG_TICKS : START_TICKS)) {
         log_error("workers", "worker hangs and is killed", "worker=%u pid=%d silent_s=%u hint=\"%s\"", c->slot + 1,
                   (int)c->pid, c->silent_ticks / (1000000 / WORKER_BEAT_US),
-                  "check the machine's load; if the machine was not busy, please report the lines with part=crash");
+                  "check the machine's load; if the machine was not busy, please report the stack that follows");
         kill(c->pid, SIGABRT);
         c->aborted_ticks = 1;
     }
