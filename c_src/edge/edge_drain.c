@@ -64,8 +64,7 @@ static bool has_running_work(const struct transport *t)
 
 static struct stop_work work_of_sockets(const struct edge *ed)
 {
-    bool has_unread_input = cpu_shares_have_waiters(&ed->conns.cpu_shares);
-    struct stop_work work = {.runs = has_unread_input || any_open(ed, has_running_work)};
+    struct stop_work work = {.runs = any_open(ed, has_running_work)};
     if (work.runs)
         return work;
     list_each (t, const struct transport, all, &ed->transports.all) {
@@ -157,6 +156,10 @@ static bool watch_stop(struct edge *ed)
 static void on_drain(struct timer *t)
 {
     struct edge *ed = container_of(t, struct edge, drain);
+    if (cpu_shares_have_waiters(&ed->conns.cpu_shares)) { /* The end of this turn serves them all. */
+        timer_arm_in(ed->o.timers, t, 0);
+        return;
+    }
     uint32_t closed = transports_drain_some(&ed->transports, ed->drain_batch, ed->drain_patience_ms);
     bool has_next_batch = closed == ed->drain_batch && any_open(ed, has_work);
     ed->drain_is_paced = has_next_batch || any_open(ed, awaits_turn);
@@ -197,9 +200,12 @@ void edge_shed(struct edge *ed, uint32_t batch)
     (void)transports_drain_some(&ed->transports, batch, PATIENCE_MS);
 }
 
+/* A drain closes clients that are idle. A client whose input waits for the CPU would seem so, and that input would be
+ * lost. So nobody waits from now on (W-8107). */
 void edge_drain(struct edge *ed, uint32_t batch, uint32_t interval_ms, uint32_t patience_ms, void (*done)(void *ctx),
                 void *ctx)
 {
+    cpu_shares_lift(&ed->conns.cpu_shares);
     entrance_stop(ed->entrance);
     edge_send_away(ed, true);
     ed->drain.fn = on_drain;

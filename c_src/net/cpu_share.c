@@ -102,7 +102,7 @@ static bool defer(struct cpu_shares *all, struct cpu_waiter *w, bool is_newcomer
 {
     if (cpu_waiter_is_waiting(w))
         return true;
-    if (w->key == CPU_KEY_EXEMPT)
+    if (w->key == CPU_KEY_EXEMPT || all->is_lifted)
         return false;
     struct cpu_share *share = claim_share(all, w->key);
     bool has_time_left = spent_in_turn_us(all, share) < CPU_SHARE_US;
@@ -190,9 +190,14 @@ static void serve_waiters(struct cpu_shares *all, struct cpu_share *share, uint6
     }
 }
 
+void cpu_shares_lift(struct cpu_shares *all)
+{
+    all->is_lifted = true;
+}
+
 bool cpu_shares_end_turn(struct cpu_shares *all)
 {
-    uint64_t allowed_us = allowance_us(all);
+    uint64_t allowed_us = all->is_lifted ? UINT64_MAX : allowance_us(all);
     bool had_waiters = cpu_shares_have_waiters(all);
     struct list *node;
     struct list *next;

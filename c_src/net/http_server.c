@@ -376,18 +376,25 @@ void http_server_add_work(const struct http_server *s, struct stop_work *work)
     add_connections_work(&s->idle_http2, work);
 }
 
-/* A client that still receives a response sends window updates. A closed socket would answer them with a reset, and
+/* A client of HTTP/2 that still receives a response sends window updates. A closed socket would answer them with a reset, and
  * lose the rest of that response. */
-static bool end_idle_http2(struct http_server *s)
+static bool is_in_use(const struct http_connection *c)
 {
-    for (int i = 0; i < ROOM_CANDIDATES && !list_empty(&s->idle_http2); i++) {
-        struct http_connection *c = container_of(s->idle_http2.next, struct http_connection, node);
-        if (!conn_unsent(c->own.conn) && tcp_delivery(c->own.conn->fd) != TCP_UNDER_WAY) {
+    const struct conn *conn = c->own.conn;
+    bool request_may_wait_for_cpu = cpu_waiter_is_waiting(&conn->cpu);
+    return request_may_wait_for_cpu || (c->http2 && (conn_unsent(conn) || tcp_delivery(conn->fd) == TCP_UNDER_WAY));
+}
+
+static bool end_one_idle(struct list *idle)
+{
+    for (int i = 0; i < ROOM_CANDIDATES && !list_empty(idle); i++) {
+        struct http_connection *c = container_of(idle->next, struct http_connection, node);
+        if (!is_in_use(c)) {
             http_end(&c->own);
             return true;
         }
         list_remove(&c->node);
-        list_append(&s->idle_http2, &c->node);
+        list_append(idle, &c->node);
     }
     return false;
 }
@@ -409,12 +416,7 @@ static bool http2_goes_first(const struct http_server *s)
 
 bool http_server_make_room(struct http_server *s)
 {
-    if (http2_goes_first(s) && end_idle_http2(s))
-        return true;
-    if (list_empty(&s->idle))
-        return false;
-    end_first(&s->idle);
-    return true;
+    return (http2_goes_first(s) && end_one_idle(&s->idle_http2)) || end_one_idle(&s->idle);
 }
 
 uint32_t http_server_count(const struct http_server *s)

@@ -186,11 +186,6 @@ void transport_shorten_queue(struct transport *t, bool is_short)
         t->ops->shorten_queue(t, is_short);
 }
 
-bool transport_waits_for_cpu(const struct transport *t)
-{
-    return t->ops->waits_for_cpu && t->ops->waits_for_cpu(t);
-}
-
 void transport_count_expansion(struct transport *t, size_t bytes)
 {
     if (t->state == TRANSPORT_OPEN && t->ops->count_expansion)

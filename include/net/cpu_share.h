@@ -62,6 +62,7 @@ struct cpu_shares {
      * hang. The value remains close to the time at which the turn began, which the other workers read in it. */
     _Atomic uint64_t *heartbeat_us;
     /* private from here on */
+    bool is_lifted;
     uint32_t turn;
     uint64_t spent_us; /* the time of all connections in this turn */
     struct list backlog;
@@ -73,6 +74,8 @@ void cpu_shares_init(struct cpu_shares *all, const struct timers *timers, struct
 /* Serves waiters, each address until its share is used, and then begins the next turn. The loop calls this once in each
  * turn. Returns whether there were waiters. The loop must not sleep then, since some may be left. */
 bool cpu_shares_end_turn(struct cpu_shares *all);
+/* Ends the shares for good: the end of this turn serves all waiters, and nobody waits after them. */
+void cpu_shares_lift(struct cpu_shares *all);
 /* Tells whether any connection waits, or has waited in this turn. */
 static inline bool cpu_shares_have_waiters(const struct cpu_shares *all)
 {

@@ -60,8 +60,6 @@ struct transport_ops {
     void (*add_work)(const struct transport *t, struct stop_work *work);
     /* See transport_shorten_queue(). NULL if the transport has no connection of its own. */
     void (*shorten_queue)(struct transport *t, bool is_short);
-    /* See transport_waits_for_cpu(). NULL if the transport has no connection of its own. */
-    bool (*waits_for_cpu)(const struct transport *t);
     /* See transport_count_expansion(). NULL if the transport carries no messages that expand. */
     void (*count_expansion)(struct transport *t, size_t bytes);
 };
@@ -199,8 +197,6 @@ void transport_close_with(struct transport *t, unsigned code, struct slice reaso
 void transport_pause(struct transport *t, bool paused);
 /* Lets the kernel take only little that it cannot send yet, or again as much as it likes (E-7602). */
 void transport_shorten_queue(struct transport *t, bool is_short);
-/* Tells whether input of the client lies unread because its address has used its share of the CPU. */
-bool transport_waits_for_cpu(const struct transport *t);
 /* Counts bytes by which the present message has grown in decoding against the client's rates, as if it had sent them.
  * This may close the transport. */
 void transport_count_expansion(struct transport *t, size_t bytes);

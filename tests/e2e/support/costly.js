@@ -149,7 +149,7 @@ async function repeatedHeader(target, address) {
 }
 
 async function pipelinedRequests(target, address) {
-  const request = Buffer.from("OPTIONS /health HTTP/1.1\r\nHost: localhost\r\n\r\n");
+  const request = Buffer.from("OPTIONS /socket/longpoll?vsn=2.0.0 HTTP/1.1\r\nHost: localhost\r\n\r\n");
   return loaded(await connect(target, address), repeated(1000, request));
 }
 

@@ -100,10 +100,11 @@ static void open_sockets(int fds[CROWD])
 
 static void open_connections(int fds[CROWD])
 {
-    uint32_t before = edge_connections(rig.edge);
+    const uint64_t *accepted = &rig.metrics.value[METRIC_CLIENT_ACCEPTED];
+    uint64_t before = *accepted;
     for (int i = 0; i < CROWD; i++)
         fds[i] = tcp_open(&rig);
-    WAIT_FOR(&rig, edge_connections(rig.edge) == before + CROWD);
+    WAIT_FOR(&rig, *accepted == before + CROWD);
 }
 
 static int open_socket_by_proxy(const char *request)
@@ -387,9 +388,15 @@ static void note_done(void *is_done)
     *(bool *)is_done = true;
 }
 
-static void a_stop_answers_what_waits_before_it_closes(void **state)
+static void begin_stop(bool *is_done)
 {
     const struct edge_stop stop = {.timeout_ms = 3600000, .stall_ms = 1000, .http_stall_ms = 1000};
+    edge_begin_stop(rig.edge, &stop);
+    edge_drain(rig.edge, 1000, 1, 0, note_done, is_done);
+}
+
+static void a_stop_answers_what_waits_before_it_closes(void **state)
+{
     int sockets[CROWD];
     int connections[CROWD];
     bool is_done = false;
@@ -403,10 +410,8 @@ static void a_stop_answers_what_waits_before_it_closes(void **state)
         deliver_text(connections[i], HEALTH);
     uint64_t all = taken_in() + UINT64_C(2) * CROWD;
     rig_turn(&rig);
-    edge_begin_stop(rig.edge, &stop);
-    edge_drain(rig.edge, 1000, 1, 0, note_done, &is_done);
+    begin_stop(&is_done);
     serve_slowly(all);
-    assert_false(is_done);
     for (int i = 0; i < CROWD; i++) {
         expect_text(&rig, sockets[i], BEAT_REPLY);
         expect_ok(connections[i]);
@@ -418,6 +423,87 @@ static void a_stop_answers_what_waits_before_it_closes(void **state)
         assert_in_range(turns, 0, 100);
         rig_turn(&rig);
     }
+    rig_stop(&rig);
+}
+
+static void a_stop_takes_the_waiting_message_of_a_polling_client(void **state)
+{
+    char text[1024];
+    int fds[CROWD];
+    bool is_done = false;
+    (void)state;
+    prepare();
+    rig.socket.poll_ms = 3600000;
+    rig_start(&rig);
+    char answer[1024];
+    http_exchange(&rig, "GET /socket/longpoll?" V2 " HTTP/1.1\r\n" HOST "Connection: close\r\n\r\n", answer,
+                  sizeof(answer));
+    const char *token = strstr(answer, "\"token\":\"") + strlen("\"token\":\"");
+    (void)snprintf(text, sizeof(text),
+                   "POST /socket/longpoll?" V2 "&token=%.*s HTTP/1.1\r\n" HOST
+                   "Content-Type: application/x-ndjson\r\nContent-Length: %zu\r\n\r\n" BEAT,
+                   (int)strcspn(token, "\""), token, strlen(BEAT));
+    open_connections(fds);
+    for (int i = 0; i < CROWD; i++)
+        deliver_text(fds[i], i < CROWD - 1 ? HEALTH : text);
+    uint64_t all_heads = heads + CROWD;
+    rig_turn(&rig);
+    begin_stop(&is_done);
+    for (int turns = 0; heads < all_heads; turns++, rig.skew_us += MINUTE_US) {
+        assert_in_range(turns, 0, 4 * CROWD);
+        rig_turn(&rig);
+    }
+    assert_int_equal(rig.metrics.value[METRIC_CLIENT_FRAMES_IN], 1);
+    close_all(fds, CROWD);
+    rig_stop(&rig);
+}
+
+static void sockets_that_keep_sending_do_not_hold_a_stop(void **state)
+{
+    uint8_t frame[512];
+    const size_t len = frame_make(frame, 0x81, BEAT, strlen(BEAT));
+    int fds[CROWD];
+    bool is_done = false;
+    (void)state;
+    start();
+    open_sockets(fds);
+    for (int turns = 0; !is_done; turns++, rig.skew_us += 100000) {
+        assert_in_range(turns, 0, 100);
+        for (int i = 0; i < CROWD; i++)
+            tcp_send(&rig, fds[i], frame, len);
+        rig_turn(&rig);
+        if (turns == 2)
+            begin_stop(&is_done);
+    }
+    close_all(fds, CROWD);
+    rig_stop(&rig);
+}
+
+static void a_full_gateway_does_not_take_a_waiting_connection_for_idle(void **state)
+{
+    static const char preflight[] =
+        "OPTIONS /socket/longpoll?" V2 " HTTP/1.1\r\n" HOST "\r\n"; /* /health would close. */
+    int fds[CROWD];
+    (void)state;
+    prepare();
+    rig.socket.poll_ms = 10000;
+    rig.limits.value[LIMIT_CONNECTIONS] = CROWD;
+    rig_start(&rig);
+    open_connections(fds);
+    for (int i = 0; i < CROWD; i++) {
+        deliver_text(fds[i], preflight);
+        expect_ok(fds[i]);
+    }
+    forget_last_events();
+    for (int i = CROWD - 1; i >= 0; i--)
+        deliver_text(fds[i], preflight);
+    rig_turn(&rig);
+    rig.from = BYSTANDER;
+    int newcomer = tcp_open(&rig);
+    for (int i = 0; i < CROWD; i++)
+        expect_ok(fds[i]);
+    close_all(fds, CROWD);
+    close(newcomer);
     rig_stop(&rig);
 }
 
@@ -495,6 +581,9 @@ int main(void)
         cmocka_unit_test(the_last_message_of_a_client_that_leaves_during_its_wait_is_served),
         cmocka_unit_test(a_wait_does_not_count_against_the_time_for_a_message),
         cmocka_unit_test(a_stop_answers_what_waits_before_it_closes),
+        cmocka_unit_test(a_stop_takes_the_waiting_message_of_a_polling_client),
+        cmocka_unit_test(sockets_that_keep_sending_do_not_hold_a_stop),
+        cmocka_unit_test(a_full_gateway_does_not_take_a_waiting_connection_for_idle),
         cmocka_unit_test(a_storm_from_one_address_neither_overflows_nor_holds_up_its_open_sockets),
         cmocka_unit_test(refused_connects_do_not_use_up_the_rate_of_all),
     };
