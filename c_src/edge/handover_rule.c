@@ -159,9 +159,11 @@ static bool streams_are_over(const struct handover_facts *f)
  * is left to its endpoint awaits no reply, and a late call of it would outlast the drain. */
 static bool is_served_in_stop(const struct handover_facts *f)
 {
+    if (handover_leaves_to_endpoint(f))
+        return false;
     if (f->has_stream)
         return f->now_us < f->stop.serve_streams_until_us && !streams_are_over(f);
-    return f->has_application && !handover_leaves_to_endpoint(f);
+    return f->has_application;
 }
 
 static void begin(const struct handover_facts *f, uint64_t patience_us, struct handover_step *step)
