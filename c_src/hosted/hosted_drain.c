@@ -61,12 +61,12 @@ static void fit_into_window(struct hosted_path *host, const struct hosted_drain 
 }
 
 /* A worker knows only its own channels. Against its share of a batch, they could seem to need pauses that Phoenix would
- * not make, and would be closed before the application's save. */
+ * not make, and would be closed before the application's save. Phoenix pauses even after a full last batch. */
 static bool is_slow(struct slice drainer, uint64_t channels)
 {
     struct drain_pace whole = {0};
     drain_set_pace(&whole, drainer, 1);
-    return (channels - 1) / whole.batch * whole.interval_us >= SLOW_DRAINER_US;
+    return channels / whole.batch * whole.interval_us >= SLOW_DRAINER_US;
 }
 
 void hosted_begin_drain(struct hosted *h, const struct hosted_drain *drain)

@@ -64,8 +64,8 @@ async function checkEnds(app, conns) {
 for (const workers of [0, 2])
   it(`with ${workers} workers, no socket is told or closed before its endpoint stops`, async (t) => {
     const app = await rig.underRun(t, `order${workers}`, `${PATIENT}workers: ${workers}\n`);
-    const oneBatch = { path: "/paced", topics: ["room:1", "room:2"] }; // but more than a worker's share of it
-    const clients = await rig.clients(t, app, [...many(3), { topics: ["lv:1"] }, oneBatch]);
+    const belowBatch = { path: "/paced", topics: ["room:1"] }; // but it fills a worker's share of one
+    const clients = await rig.clients(t, app, [...many(3), { topics: ["lv:1"] }, belowBatch]);
     const [silent, busy] = [await joined(t, app, "room:1"), await joined(t, app, "room:1")];
     const empty = await Conn.open(app);
     await app.run("Moves.shut(:slow); Moves.Job.start(); Moves.Late.start()");
@@ -135,6 +135,18 @@ it("the clients of a slow drainer leave before the signal, also after `ctl drain
   await waitAt(app, "job");
   assert.ok(performance.now() - begun >= 2000, "its batches keep their pace");
   await eventually(() => paced.every(({ closes }) => closes[0] === 1012), "they are closed");
+  await checkServed(conn, "room:1");
+  await checkEnds(app, [conn]);
+});
+
+it("exactly one full batch makes a drainer slow, since Phoenix pauses after it", async (t) => {
+  const app = await rig.underRun(t, "full", PATIENT);
+  const paced = await rig.clients(t, app, many(2, { path: "/paced", topics: ["room:1"] }));
+  const conn = await joined(t, app, "room:1");
+  await app.run("Moves.Job.start()");
+  app.process.kill("SIGTERM");
+  await waitAt(app, "job");
+  await eventually(() => paced.every(({ closes }) => closes[0] === 1012), "they are closed before the endpoint stops");
   await checkServed(conn, "room:1");
   await checkEnds(app, [conn]);
 });
