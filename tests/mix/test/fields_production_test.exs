@@ -13,15 +13,12 @@ defmodule FieldsProductionTest do
 
   @tag :tmp_dir
   test "F-212: in production, a write that returns the map of an Ecto.Multi still succeeds", %{tmp_dir: folder} do
+    Mix.env(:prod)
+    on_exit(fn -> Mix.env(:test) end)
     modules = Code.compile_string(@source)
     for {module, beam} <- modules, do: File.write!(Path.join(folder, "#{module}.beam"), beam)
     Code.prepend_path(folder)
-    Mix.env(:prod)
-
-    on_exit(fn ->
-      Mix.env(:test)
-      Code.delete_path(folder)
-    end)
+    on_exit(fn -> Code.delete_path(folder) end)
 
     {stored, _} = List.keyfind(modules, Stored, 0)
     {:ok, [%{mfa: {module, wrapper, arguments}}]} = stored.get_config()

@@ -18,27 +18,16 @@ defmodule Beamgate.Service.Runtime.SelectionCheck do
     end)
   end
 
-  @doc """
-  Finds and keeps the places at which each wrapper must return a struct. `beam` is the module's file.
-
-  Production keeps none. The check comes after the function has run, so a user would repeat a write that is stored.
-  """
+  @doc "Finds and keeps the places at which each wrapper must return a struct. `beam` is the module's file."
   @spec keep_struct_paths(module(), Types.beam(), [Supporter.exposed()]) :: :ok
   def keep_struct_paths(module, beam, functions) do
-    checked = if development_or_test?(), do: Enum.filter(functions, & &1.selection), else: []
-
     pairs =
-      ResultTypes.flat_map(module, beam, checked, fn exposed, sent, _ ->
+      ResultTypes.flat_map(module, beam, Enum.filter(functions, & &1.selection), fn exposed, sent, _ ->
         [{exposed.wrapper, find_struct_paths(sent, exposed.selection)}]
       end)
 
     :persistent_term.put({__MODULE__, module}, Map.new(pairs))
   end
-
-  # A release has no Mix.
-  @compile {:no_warn_undefined, Mix}
-  @spec development_or_test?() :: boolean()
-  defp development_or_test?, do: Process.whereis(Mix.State) != nil and Mix.env() in [:dev, :test]
 
   @doc "Returns what `keep_struct_paths/3` has found for a wrapper."
   @spec struct_paths(module(), atom()) :: Selection.struct_paths()
