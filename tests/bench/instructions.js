@@ -15,8 +15,12 @@ const { startNodes } = require("./many_nodes");
 const [CLIENTS, CALLS_EACH, WRITERS, PATIENCE_MS] = [64, 100, 100, 120000];
 const SETTLING_MS = 6000; // For 5 s after a node's link or first offer, each call looks for unknown nodes (E-171).
 const times = (count, fn) => Promise.all(Array.from({ length: count }, (_, i) => fn(i)));
+// Callgrind is so slow that one address would use up its share of each turn, so each client has its own.
 const connect = (gateway, count) =>
-  times(count, async (i) => (await Conn.open(gateway, `user_id=u${i}&vsn=2.0.0`)).join());
+  times(count, async (i) => {
+    const conn = await Conn.open(gateway, `user_id=u${i}&vsn=2.0.0`, { localAddress: `127.0.1.${i + 1}` });
+    return conn.join();
+  });
 const control = (gateway, ...args) => promisify(execFile)("callgrind_control", [...args, `${gateway.process.pid}`]);
 
 const pulling = (nodes, name, count) => (text) =>
