@@ -39,8 +39,10 @@ async function nodesOfKeys(gateway, type) {
 }
 
 function nodesThatWork({ name, settings: { discovery } }) {
-  if (discovery.prefer_listed) return LISTED[name].map((number) => [ONE, TWO][number - 1]);
-  return discovery.avoid_runners ? [ONE, TWO] : [ONE, TWO, RUNNER];
+  const usable = discovery.avoid_runners ? [ONE, TWO] : [ONE, TWO, RUNNER];
+  const listed = LISTED[name].map((number) => [ONE, TWO][number - 1]);
+  const listsAtLeastHalf = 2 * listed.length >= usable.length;
+  return discovery.prefer_listed && listsAtLeastHalf ? listed : usable;
 }
 
 // A worker that has just started, or gets no CPU, may choose otherwise for a while. A wrong rule does so for good.
