@@ -22,7 +22,9 @@ defmodule BuildCacheTest do
     write("#{dir}/cc", @compiler)
     write("#{dir}/escript", ~s(#!/bin/sh\necho "typedef int nothing;" >"$2"\n))
     set_env(CC: "#{dir}/cc", ESCRIPT: "#{dir}/escript", XDG_CACHE_HOME: "#{dir}/cache", CFLAGS: "-O1", CPATH: nil)
-    set_env(ERL_INTERFACE: :code.lib_dir(:erl_interface), MAKEFLAGS: nil, SANITIZE: nil)
+    # From Elixir 1.15 on, Mix takes unused applications off the code path, so :code.lib_dir/1 would not find this one.
+    [erl_interface | _] = Path.wildcard("#{:code.root_dir()}/lib/erl_interface-*")
+    set_env(ERL_INTERFACE: erl_interface, MAKEFLAGS: nil, SANITIZE: nil)
     %{dir: dir}
   end
 
