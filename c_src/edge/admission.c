@@ -391,6 +391,17 @@ static bool compresses(const struct upgrade *up)
     return (up->admission && up->admission->compress) || (up->config->compress && up->deflate != DEFLATE_SMALL_WINDOW);
 }
 
+/* Answers 101, and returns whether the connection is a WebSocket now. If not, the log says why. */
+static bool open_websocket(struct edge *ed, struct transport *t, struct conn *conn, const struct client_source *from)
+{
+    int rc = ws_adopt(ed->ws, t, conn, ed->upgrade.key, upgrade_headers(&ed->upgrade));
+    if (rc != BG_OK)
+        log_limited(LOG_WARNING, "edge", "upgrade failed", "peer=%s reason=\"%s\"", from->text,
+                    rc == BG_EINVAL ? "the client's Sec-WebSocket-Key is malformed"
+                                    : "the client has left, or the gateway is out of memory or descriptors");
+    return rc == BG_OK;
+}
+
 static unsigned on_upgrade(void *ctx, struct conn *conn, const struct http_head *h, struct client_source *from)
 {
     struct edge *ed = ctx;
@@ -418,8 +429,7 @@ static unsigned on_upgrade(void *ctx, struct conn *conn, const struct http_head 
     } else if (!attach_hosted(up, t->socket)) {
         drop_client(t);
         refused = 503;
-    } else if (ws_adopt(ed->ws, t, conn, up->key, upgrade_headers(up)) != BG_OK) {
-        log_limited(LOG_WARNING, "edge", "upgrade failed", "peer=%s", from->text);
+    } else if (!open_websocket(ed, t, conn, from)) {
         drop_client(t);
     } else {
         histogram_add(&ed->o.metrics->time[TIME_CONNECT], ed->o.timers->now_us - from->accepted_us);

@@ -177,7 +177,7 @@ describe("a gateway that stops", () => {
     const gateway = await start(settings(`${FEW_PLACES}\nworkers: 2\ndrain: {timeout_ms: 500}`));
     await sendAndLeave(gateway, 24, "none", 10);
     const upgraded = ctl(gateway, "upgrade");
-    await gateway.waitLine(/staying beyond drain.timeout_ms/);
+    await gateway.waitLine(/staying beyond drain.timeout_ms.* hint="let the worker end by itself/);
     await allRunOnce(240);
     assert.equal((await upgraded).code, 0);
     await gateway.stop();

@@ -96,6 +96,12 @@ describe("before the WebSocket", () => {
     });
   }
 
+  it("a malformed Sec-WebSocket-Key opens no socket, and the log says why", async () => {
+    const text = await tryUpgrade(upgrade().replace("dGhlIHNhbXBsZSBub25jZQ==", "two words"));
+    assert.doesNotMatch(text, / 101 /);
+    await gateway.waitLine(/upgrade failed.* reason="the client's Sec-WebSocket-Key is malformed"/);
+  });
+
   it("header bombs by the hundred cost no memory that stays", async () => {
     await withstand(gateway, { rssMb: 8, cpuMs: 1500 }, async () => {
       const big = `GET /health HTTP/1.1\r\nHost: x\r\nA: ${"a".repeat(65536)}\r\n\r\n`;
