@@ -300,16 +300,20 @@ static void on_nodes(void *owner, uint64_t tag, enum call_outcome outcome, struc
     }
 }
 
+/* A gateway's erlang:nodes/0 includes its visitors, which would count as found (N-059). Its Node.list/0 does not. */
 static void ask_for_nodes(struct discovery *d, struct slice node)
 {
     static const char no_arguments[] = {106}; /* NIL_EXT */
+    const bool is_sibling = is_asked_as_sibling(d, node);
+    const char *module = is_sibling ? "Elixir.Node" : "erlang";
+    const char *function = is_sibling ? "list" : "nodes";
     struct seen_node *n = seen_nodes_need(&d->seen, node, true);
     handle_t question = n && !n->is_asked ? slots_add(&d->questions, n) : HANDLE_NONE;
     d->has_listers = true;
     if (question == HANDLE_NONE)
         return;
     n->asked_us = now_us(d);
-    n->is_asked = remote_call(d->o.calls, node, CALL_REX, "erlang", "nodes", slice_make(no_arguments, 1), ANSWER_US,
+    n->is_asked = remote_call(d->o.calls, node, CALL_REX, module, function, slice_make(no_arguments, 1), ANSWER_US,
                               on_nodes, d, question) != HANDLE_NONE;
     if (!n->is_asked)
         slots_remove(&d->questions, question);

@@ -79,6 +79,18 @@ describe("nodes that dial a gateway with workers", { skip: LINUX_ONLY }, () => {
       await pod.kill();
     }
   });
+
+  it("stay visitors for every worker if they are hidden (N-059)", async () => {
+    const [pod, shell] = await Promise.all([startPod(run, 1), startPod(run, 2, { flags: "-hidden" })]);
+    const gateway = await start({}, "workers: 3");
+    await pods.connect(shell, gateway);
+    await gateway.waitLine(/taken for a visitor/);
+    // The other workers learn of this node from the worker that also has the visitor.
+    await pods.connect(pod, gateway);
+    await pods.hasPulled(gateway, [pod], WORKERS);
+    assert.deepEqual(linesOf(gateway, /found a node.*pod2@/), []);
+    await callsGoTo(gateway, [pod]);
+  });
 });
 
 // A node with TLS keeps the link of a worker that has ended for seconds. This proxy keeps it for good.
