@@ -163,7 +163,8 @@ describe("TypeScript", () => {
     await tool("openapi-typescript", `http://127.0.0.1:${gateway.port}${DOCUMENT}`, "-o", "api.ts");
     const flags = "--strict --skipLibCheck --module nodenext --target es2022 --types phoenix".split(" ");
     await tool("tsc", ...flags, "channel.ts", "http.ts");
-    assert.deepEqual(Object.keys(await load("beamgate")), ["CallError", "createClient", "createHttpClient"]);
+    const exported = ["CallError", "createClient", "createHttpClient", "createQueryAdapter"];
+    assert.deepEqual(Object.keys(await load("beamgate")), exported);
     assert.deepEqual(Object.keys(await load("api")), []);
   });
 
