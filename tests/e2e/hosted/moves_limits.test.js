@@ -127,8 +127,9 @@ it("a client that has been told returns to its node if the successor stops, and 
   await next.run("Moves.Late.start()");
   old.process.kill("SIGTERM");
   await eventually(() => writers.every(({ errors }) => errors.length > 0), "all are told");
+  const from = gateway.lines.length; // The log may have said the same while that node started.
   next.process.kill("SIGTERM");
-  await gateway.waitLine(new RegExp(`takes no new clients.* node="?${next.node}`));
+  await gateway.waitLine(new RegExp(`takes no new clients.* node="?${next.node}`), undefined, from);
   for (const writer of writers) {
     for (let i = 0; i < 4; i++) writer.push({ ms: 200 });
     writer.channel.rejoinTimer.timerCalc = () => 100;
