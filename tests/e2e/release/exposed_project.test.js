@@ -18,8 +18,21 @@ before(async () => {
 });
 after(() => run?.stop());
 
+// ExUnit prints a dot for each test. While it does, the runner must not take this file for one that hangs.
+function reportProgress(mix) {
+  let reportedAt = Date.now();
+  mix.process.stdout.on("data", () => {
+    if (Date.now() - reportedAt < 20000) return;
+    reportedAt = Date.now();
+    console.log("     progress: ExUnit goes on");
+  });
+}
+
 async function assertPass(words, atLeast) {
-  const printed = await output(start(run, `mix test ${words}`, { cwd: shop.project, env: shop.env }), 300000);
+  const mix = start(run, `mix test ${words}`, { cwd: shop.project, env: shop.env });
+  reportProgress(mix);
+  await mix.exited;
+  const printed = await output(mix);
   assert.ok(passedCount(printed) >= atLeast, printed);
   await shop.leavesNothing();
 }
