@@ -20,7 +20,7 @@ class Writer {
   hasClosed = false;
 
   constructor(gateway, name) {
-    Object.assign(this, { gateway, name, killsAtStart: gateway.killedWorkers });
+    Object.assign(this, { gateway, name });
     // Like a token, `user` is another one for each connection.
     const params = () => ({ user_id: name, user: this.hasClosed ? `${name}-again` : name });
     this.socket = spySocket(gateway, { params, timeout: NEVER_MS }).socket;
@@ -85,12 +85,12 @@ async function refusedWriter(world, gateway) {
   return writer;
 }
 
-function check(world, writer) {
+function check(world, writer, wasWorkerKilled) {
   const lines = fs.readFileSync(`${world.run.dir}/notes`, "utf8").split("\n");
   const ran = lines.filter((line) => line.startsWith(`${writer.name} `)).map((line) => Number(line.split(" ")[1]));
   const all = Array.from({ length: writer.sent }, (_, i) => i + 1);
   const who = `${writer.name} on ${writer.gateway.name}`;
-  const mayHaveLostWorker = writer.hasClosed && writer.gateway.killedWorkers !== writer.killsAtStart;
+  const mayHaveLostWorker = wasWorkerKilled && writer.hasClosed && writer.gateway.hasWorkers;
   if (mayHaveLostWorker) ran.sort((a, b) => a - b);
   assert.deepEqual(ran, all.filter((n) => ran.includes(n)), `a push of ${who} has run twice, or out of order`);
   if (writer.hasClosed || !waitsForClients(writer.gateway)) return;
@@ -109,6 +109,7 @@ async function hasBothNodes(gateway) {
 // Stops the node app2 by SIGTERM, and starts it again. Returns whether a writer was promised all its pushes.
 async function deployUnderWriters(world) {
   const { gateways, nodes } = world;
+  const wasWorkerKilled = world.ledger.watchKills();
   for (const gateway of gateways) await eventually(() => hasBothNodes(gateway), `${gateway.name} has both nodes`);
   const writers = (await Promise.all(gateways.map((gateway) => writerOn(world, gateway, nodes.app2)))).filter(Boolean);
   const stalled = writers.filter(({ gateway }) => waitsForClients(gateway)).slice(0, 2);
@@ -123,7 +124,7 @@ async function deployUnderWriters(world) {
     clearInterval(timer);
     await Promise.all(writers.map((writer) => writer.confirm()));
     if (refused) await eventually(() => refused.hasClosed && refused.channel.isJoined(), `${refused.name} is back`);
-    for (const writer of writers) check(world, writer);
+    for (const writer of writers) check(world, writer, wasWorkerKilled());
     return writers.some((writer) => !writer.hasClosed && waitsForClients(writer.gateway));
   } finally {
     clearInterval(timer);

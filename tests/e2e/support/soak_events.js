@@ -96,7 +96,6 @@ async function replaceWorkers({ gateways, ledger }, r) {
   let from = gateway.lines.length;
   ledger.killing = true;
   ledger.kills++;
-  gateway.killedWorkers = (gateway.killedWorkers ?? 0) + 1;
   process.kill(r.pick(json).pid, "SIGKILL");
   await gateway.waitLine(/msg="ready"/, 30000, from);
   ledger.killing = false;
