@@ -111,7 +111,8 @@ it("says so if the gateway has died", async () => {
   await vm.waitLine(/^started/);
   const gateway = processes().find((pid) => fs.readFileSync(`/proc/${pid}/comm`, "utf8") === "beamgate\n");
   process.kill(Number(gateway), "SIGKILL");
-  await eventually(() => !processes().includes(gateway), "it has died");
+  // A dying process loses its environment, by which processes() finds it, before its port closes.
+  await eventually(() => !fs.existsSync(`/proc/${gateway}`), "it has died");
   vm.process.stdin.write("\n");
   assert.equal((await vm.exited).code, 1);
   assert.match(vm.log(), /the gateway has refused the connection \(:econnrefused\)/);
