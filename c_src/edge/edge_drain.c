@@ -104,7 +104,7 @@ static void dismiss_clients(struct edge *ed, bool have_stalled)
     if (have_stalled)
         log_warning("edge", "closing clients that have stalled, so that the application has time to stop",
                     "connections=%u hint=\"%s\"", edge_connections(ed),
-                    "if they were slow downloads or uploads, raise drain.timeout_ms");
+                    "if they were slow downloads or uploads over HTTP, raise drain.timeout_ms");
     else
         log_info("edge", "no work is left, closing idle clients", "connections=%u", edge_connections(ed));
     ed->stop.has_dismissed = true;

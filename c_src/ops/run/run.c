@@ -218,6 +218,8 @@ static void on_message(void *ctx, struct slice message)
     }
 }
 
+static const char killed_hint[] = "the kernel kills a process when memory runs out: check the container's limit";
+
 static void on_gateway_ended(struct supervisor *s, int code)
 {
     bool is_replaced = !s->stopping && s->variables.len;
@@ -230,7 +232,7 @@ static void on_gateway_ended(struct supervisor *s, int code)
         return;
     if (code != EXIT_STOPPED && code != EXIT_FORCED) {
         log_error("run", "the gateway has failed, so the application is stopped", "exit_code=%d hint=\"%s\"", code,
-                  "the errors before this line say why");
+                  code == SIGNAL_EXIT_BASE + SIGKILL ? killed_hint : "the errors before this line say why");
         fail(s, code);
     }
     stop(s);
@@ -357,7 +359,7 @@ static int tell_end(const struct supervisor *s)
     log_write(code ? LOG_WARNING : LOG_INFO, "run",
               s->failure_code ? "application stopped because of the error above" : "application ended",
               "exit_code=%d signal=\"%s\" hint=\"%s\"", code, s->child_signal ? strsignal(s->child_signal) : NULL,
-              was_killed ? "the kernel kills a process when memory runs out: check the container's limit" : NULL);
+              was_killed ? killed_hint : NULL);
     return code;
 }
 

@@ -328,6 +328,14 @@ static const char *why_ended_hint(int status)
                       : "the worker's last lines say why; please report a crash that they show";
 }
 
+static const char *why_not_started_hint(int status)
+{
+    if (WIFSIGNALED(status))
+        return why_ended_hint(status);
+    return "the error above says why; if it names a ulimit that you cannot raise, set workers: 0, and under "
+           "ulimit -f also do without http_api and mcp";
+}
+
 static void on_ended(struct child *c, int status)
 {
     struct parent *p = c->parent;
@@ -357,8 +365,7 @@ static void on_ended(struct child *c, int status)
             p->exit_code = code;
     } else if (!in_order && ends_gateway(p, status)) {
         log_error("workers", "a worker cannot start", "worker=%u %s=%d hint=\"%s\"", c->slot + 1, how, number,
-                  "the error above says why; if it names a ulimit that you cannot raise, set workers: 0, and under "
-                  "ulimit -f also do without http_api and mcp");
+                  why_not_started_hint(status));
         parent_quit(p, code);
     } else {
         c->restarts++;

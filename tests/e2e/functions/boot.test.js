@@ -234,6 +234,7 @@ it("a stop does not wait long for a service that is down, and counts the call as
   await gateway.stop();
   assert.equal(gateway.exit.code, 0, gateway.log());
   assert.match(gateway.log(), /acknowledged calls have found no node before the stop" lost=1 service="notes"/);
+  assert.match(gateway.log(), /no node before the stop.* hint=".*with retry, an earlier try may have run/);
 });
 
 it("a worker that an upgrade replaces waits on", async () => {

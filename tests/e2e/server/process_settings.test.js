@@ -45,6 +45,7 @@ describe("a gateway that cannot start", () => {
     process.kill(gateway.pids()[1], "SIGKILL");
     await gateway.waitLine(/a worker cannot start" worker=1 signal=9/).finally(() => run.epmd.thaw());
     assert.equal((await gateway.exited).code, 1);
+    assert.match(gateway.log(), /a worker cannot start.* hint=".*lack of memory/);
   });
 });
 

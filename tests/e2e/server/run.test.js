@@ -174,6 +174,7 @@ describe("beamgate run", () => {
     process.kill(await app.gateway(), "SIGKILL");
     assert.equal((await app.exited).code, 137);
     assert.match(app.log(), /the gateway has failed[^]*stopped in order/);
+    assert.match(app.log(), /the gateway has failed.* exit_code=137 hint=.*memory/);
     assert.match(app.lines.at(-1), /because of the error above" exit_code=137/);
   });
 

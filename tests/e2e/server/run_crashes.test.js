@@ -49,7 +49,7 @@ describe("the worker that the newest defaults give to run", () => {
     const from = app.lines.length;
     execFileSync("prlimit", ["--pid", `${parentOf(worker)}`, "--fsize=0:"]);
     process.kill(worker, "SIGKILL");
-    await app.waitLine(/the gateway has failed, so the application is stopped/);
+    await app.waitLine(/the gateway has failed, so the application is stopped.* hint="the errors before/);
     assert.equal((await app.exited).code, 1);
     const log = app.lines.slice(from).join("\n");
     assert.equal(log.match(/worker started/g).length, 10);

@@ -306,7 +306,7 @@ it("under run, stalled clients leave the application its time", async (t) => {
   await under.waitLine(/the application has stopped/);
   t.diagnostic(`the application had stopped after ${Date.now() - began} ms`);
   assert.doesNotMatch(under.log(Infinity), /drain.timeout_ms is over/);
-  assert.match(under.log(Infinity), /closing clients that have stalled/);
+  assert.match(under.log(Infinity), /closing clients that have stalled.* hint=".*over HTTP/);
 });
 
 it("under run, a download may pause while the drain has time to spare", async () => {

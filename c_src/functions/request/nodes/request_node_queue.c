@@ -247,7 +247,8 @@ void node_queues_report_stop(const struct gateway *gw)
         log_warning("request", "acknowledged calls have found no node before the stop",
                     "lost=%llu service=%s hint=\"%s\"", (unsigned long long)lost,
                     log_text(slice_str(gw->last_lost.service)),
-                    "they have not run; stop the gateway only while the service has a node");
+                    "they have not run; but with retry, an earlier try may have run; "
+                    "stop the gateway only while the service has a node");
 }
 
 void node_queues_init(struct gateway *gw)
