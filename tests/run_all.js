@@ -33,9 +33,10 @@ const e2e = (names, jobs, env) => ({
 });
 const unit = (command) => ({ run: command, read: cmocka(command), minutes: 60 });
 // For work that waits for nothing, and would slow the tests' nodes. Where Linux shares the cores among sessions, nice
-// counts only within one, so the step's session gets that priority too.
-const inIdleTime = (command) => ({
-  run: `echo 19 2>/dev/null >/proc/self/autogroup; nice -n 19 ${command}`, env: HUGE_PAGES, minutes: 90,
+// counts only within one, so the step's session gets that priority too. With the lowest priority, 19, the step would
+// starve beside any other program that keeps the cores busy.
+const atLowPriority = (command) => ({
+  run: `echo 10 2>/dev/null >/proc/self/autogroup; nice -n 10 ${command}`, env: HUGE_PAGES, minutes: 90,
 });
 const build = (name, what, run) => ({ name, what, run, env: HUGE_PAGES, isVital: true, minutes: 60 });
 
@@ -64,7 +65,7 @@ const CHECK = [
   { name: "build-bench", what: "build the benchmarks", run: "make bench-build" },
   [
     { name: "e2e-check", what: "recorded releases, and the other end-to-end tests", ...e2e("@check", E2E_JOBS) },
-    { name: "lint-new", what: "linters on new files", ...inIdleTime("make lint-new"), read: linters },
+    { name: "lint-new", what: "linters on new files", ...atLowPriority("make lint-new"), read: linters },
     {
       name: "unit-san", what: "the short unit tests under ASan and UBSan",
       ...unit(`make unit ${SAN}`), run: `make unit ${SAN} EXCEPT="${LONG_UNITS}"`,
