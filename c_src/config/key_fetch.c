@@ -191,7 +191,8 @@ static void on_metadata(struct key_fetch *f, const struct http_client_answer *a)
     } else if (f->discovered) {
         if (log_repeat_pass(&f->discovery_failing, why.text))
             log_warning("server", "the issuer's metadata was not fetched, the old jwks_uri stays in use",
-                        "url=%s reason=%s", log_text(slice_str(asked_url(f))), log_long_text(slice_str(why.text)));
+                        "url=%s reason=%s hint=\"%s\"", log_text(slice_str(asked_url(f))),
+                        log_long_text(slice_str(why.text)), "if this lasts, check that URL from the gateway's machine");
         ask(f, KEY_SET);
     } else {
         fail(f, why.text, a->retry_after_s);

@@ -49,7 +49,8 @@ static void on_proxy(struct conn *c)
         conn_close(c);
     } else if (rc != BG_EMORE || c->failure || c->eof) {
         metric_inc(c->all->limits->metrics, METRIC_PROXY_REFUSED);
-        log_limited(LOG_WARNING, "edge", "proxy refused", "peer=%s reason=\"%s\"", c->from.text, why_no_header(c, rc));
+        log_limited(LOG_WARNING, "edge", "proxy refused", "peer=%s reason=\"%s\" hint=\"%s\"", c->from.text,
+                    why_no_header(c, rc), "with proxy_protocol, each connection must begin with a PROXY header");
         if (c->in.len) /* A load balancer's check may send nothing. */
             client_source_count(&c->from, c->all->limits->metrics, OUTCOME_REFUSED,
                                 "no header of the PROXY protocol, which listen.proxy_protocol demands");

@@ -293,7 +293,9 @@ static void on_answer(struct host_lookup *lookup, const struct host_addresses *f
         name->valid_us = name->asked_us;
     e->looked_up(e->ctx, any_name_fails(name->scan));
     if (!name->has_address && log_repeat_pass(&name->failing, "failed"))
-        log_warning("cluster", "cannot look up a name of discovery.dns", "name=%s reason=\"%s\"", name->text, why);
+        log_warning("cluster", "cannot look up a name of discovery.dns", "name=%s reason=\"%s\" hint=\"%s\"",
+                    name->text, why,
+                    "check its spelling and the resolver; a platform may list a name only while a node is ready");
 }
 
 uint64_t address_scan_valid_us(const struct address_scan *s)

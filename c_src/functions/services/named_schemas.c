@@ -60,9 +60,10 @@ static bool visit_schema(struct search *search, struct slice name)
         s = add(search->all, name, schema);
     if (!s || !slice_eq(s->schema, schema)) {
         log_limited(LOG_WARNING, "config", "the types of a function are described without names",
-                    "service=%s request_type=%s type=%s reason=\"%s\"", log_text(search->fc->service),
+                    "service=%s request_type=%s type=%s reason=\"%s\" hint=\"%s\"", log_text(search->fc->service),
                     log_text(search->fc->request_type), log_text(name),
-                    s ? "another node defines this type differently" : "there is no room for this type");
+                    s ? "another node defines this type differently" : "there is no room for this type",
+                    s ? "generate clients when all nodes have the same code" : "expose fewer or smaller types");
         return false;
     }
     s->search = search->all->searches;

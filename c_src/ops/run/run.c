@@ -292,9 +292,11 @@ static void watch_deadlines(struct supervisor *s)
         send_signal(s->child.pid, SIGKILL);
     }
     if (is_over(&s->silence_deadline_us))
-        log_warning("run", "the port stays closed until the application serves", "reason=\"%s\"",
+        log_warning("run", "the port stays closed until the application serves", "reason=\"%s\" hint=\"%s\"",
                     s->vm ? "no Phoenix endpoint with a server has started"
-                          : "its VM still boots, or its script has dropped ERL_ZFLAGS or the open descriptors");
+                          : "its VM still boots, or its script has dropped ERL_ZFLAGS or the open descriptors",
+                    s->vm ? "check that the application starts its endpoint, with server: true or PHX_SERVER=true"
+                          : "if this lasts, let the script pass both on to the VM");
 }
 
 static void export_variables(struct slice list)

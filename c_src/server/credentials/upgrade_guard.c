@@ -151,7 +151,8 @@ static int check_host(const struct server *s, struct tls_context *client, struct
                        host);
     if (end == VISIT_REFUSED)
         log_limited(LOG_WARNING, "acme", "cannot tell whether the upgrade takes a certificate from a name",
-                    "host=%s reason=\"the port refuses a connection from this machine\"", host);
+                    "host=%s reason=\"the port refuses a connection from this machine\" hint=\"%s\"", host,
+                    "after the upgrade, check this name's certificate from another machine");
     if (end == VISIT_TIMED_OUT)
         return err_set(e, BG_EINVAL, 0,
                        "no worker has shown its certificate for %.100s, which the upgrade might take; "

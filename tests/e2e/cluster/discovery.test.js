@@ -503,7 +503,7 @@ describe("discovery", { skip }, () => {
     for (let i = 0; i < 1000; i++) platform.dns.add(SERVICE, `10.78.${i >> 7}.${(i & 127) + 1}`);
     platform.dns.mode = "hang";
     const gateway = await startGateway({ discovery: `dns: [unknown.internal, ${SERVICE}]` });
-    await gateway.waitLine(/cannot look up a name of discovery.dns.*myapp.internal/);
+    await gateway.waitLine(/cannot look up a name of discovery.dns.*myapp.internal.*hint="check its spelling/);
     platform.dns.mode = "answer";
     await linked(gateway, first.node);
     await gateway.waitLine(new RegExp(`cannot connect.*${stranger.node}.*cookie`));

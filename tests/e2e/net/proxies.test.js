@@ -137,6 +137,7 @@ describe("the PROXY protocol", () => {
     const bad = ["GET / HTTP/1.1\r\nHost: a\r\n\r\n", "PROXY TCP4 1.2.3.4\r\n", `PROXY ${"x".repeat(200)}`, v2("1.2.3.4", { command: 5 })];
     bad.push(v2("1.2.3.4", { tlv: Buffer.alloc(5000, 1) }), v2("1.2.3.4", { tlv: Buffer.from([1, 0, 9]) }));
     for (const header of bad) assert.equal(await answer(await forwarded(header), ""), "");
+    await gateway.waitLine(/proxy refused.*no header of the PROXY protocol.*hint="with proxy_protocol/);
     const slow = ["", "PROXY TCP4 1.2", v2("1.2.3.4").subarray(0, 20)];
     const answers = () => Promise.all(slow.map(async (header) => answer(await forwarded(header), "")));
     assert.deepEqual(await withTimeout(gateway, 1500, answers), ["", "", ""]);
