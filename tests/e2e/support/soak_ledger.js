@@ -12,6 +12,10 @@ const BROKEN = new RegExp(
     "result encoding failed|hook rejected: |unsupported function: )",
 );
 
+// A slow reader is closed with the same code as a socket whose token has expired (E-3100, P-086). Only the close for
+// the token waits for running calls, so only there does a missing answer mean that a call has not run.
+const cutsOffAnswers = (close) => close.code === 1008 && close.reason !== "token expired";
+
 class Ledger {
   gateways = []; // those that know each other
   calls = [];
@@ -39,6 +43,7 @@ class Ledger {
     const v = `${kind.prefix ?? ""}<${number}>${"v".repeat(r.chance(0.1) ? r.below(9000) : 5)}`;
     const args = { v, ...kind.args?.(r), ...given.args };
     const q = { number, name, kind, service, v, args, client, gateway, wasKilled: this.watchKills() };
+    client.conn?.closed?.then((close) => (q.isCutOff = cutsOffAnswers(close)));
     this.calls.push(q);
     return q;
   }
@@ -63,7 +68,8 @@ class Ledger {
   surplusRuns() {
     const runs = this.runs();
     const mayRepeat = (q) => q.kind.repeats || q.gateway.settings.requests.fallback_on_exit;
-    const most = (q) => (q.mustNotRun ? 0 : mayRepeat(q) ? Infinity : 1);
+    const hasLostItsAnswer = (q) => q.isCutOff && !q.outcome;
+    const most = (q) => (q.mustNotRun && !hasLostItsAnswer(q) ? 0 : mayRepeat(q) ? Infinity : 1);
     return this.calls.filter((q) => runs[q.number] > most(q)).map((q) => `${describe(q)} ran ${runs[q.number]} times`);
   }
 
