@@ -36,13 +36,15 @@ const TIMED = Boolean(process.env.TIMED);
 const askVersion = (binary) => execFileSync(binary, ["--version"], { encoding: "utf8" });
 let ownVersion;
 const versionOf = (binary) => (binary === BINARY ? (ownVersion ??= askVersion(binary)) : askVersion(binary));
-const isThisRelease = (binary) => binary === BINARY || versionOf(binary) === versionOf(BINARY);
 
 // The newest value of `defaults` that a program knows, or null before 0.4.
 function newestDefaults(binary = BINARY) {
   const [release] = /\d+\.\d+/.exec(versionOf(binary));
   return /^0\.[123]$/.test(release) ? null : release;
 }
+
+// Release 1.3.0 behaves as today's program only if it is told `defaults: 1.3`.
+const needsDefaults = (binary) => / 1\.3\./.test(versionOf(binary));
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
@@ -432,11 +434,10 @@ class Run {
       .replaceAll("@NAME@", `${name}@127.0.0.1`)
       .replaceAll("@COOKIE_FILE@", this.cookieFile)
       .replaceAll("@ROOT@", ROOT);
-    const release = defaults === "newest" ? newestDefaults(binary) : defaults;
+    const release = defaults === "newest" ? needsDefaults(binary) && "1.3" : defaults;
     if (release && !/^defaults:/m.test(text)) text += `\ndefaults: ${release}\n`;
-    if (this.borrows && /^defaults: (?!0\.[1-6]$)/m.test(text)) text = withRequests(text, "borrow_configs: true");
-    // Earlier releases can crash with traces on.
-    const watched = isWatched(text, { env: { ...this.env, ...env }, via }) && isThisRelease(binary);
+    if (this.borrows) text = withRequests(text, "borrow_configs: true");
+    const watched = isWatched(text, { env: { ...this.env, ...env }, via });
     if (watched && ALL_WATCHERS) text = withAllWatchers(text);
     fs.writeFileSync(file, WORKERS && !/^workers:/m.test(text) ? `${text}\nworkers: ${WORKERS}\n` : text);
     const sanitizerLog = path.join(this.dir, `sanitizer-${name}-${port}`);
@@ -496,4 +497,4 @@ function withRequests(text, setting) {
 // Returns the configuration with the errors of PhoenixGenApi, for tests that compare with that library's frames.
 const untypedErrors = (text) => withRequests(text, "typed_errors: false");
 
-module.exports = { BINARY, BeamNode, Child, LINUX_ONLY, POSIX, ROOT, Run, SANITIZED, TIMED, WORKERS, atLast, config, ctl, eventually, freePort, httpGet, linesOf, newestDefaults, patience, promptly, sleep, untypedErrors, within };
+module.exports = { BINARY, BeamNode, Child, LINUX_ONLY, POSIX, ROOT, Run, SANITIZED, TIMED, WORKERS, atLast, config, ctl, eventually, freePort, httpGet, linesOf, needsDefaults, newestDefaults, patience, promptly, sleep, untypedErrors, within };
