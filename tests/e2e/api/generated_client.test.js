@@ -15,7 +15,7 @@ const { compileClient, jwt, startGateway, startLine, startTill } = require("../s
 
 const LIMIT = `rate_limiter:
   api_limits: [{service: till, request_type: limited, key: user_id, max_requests: 1, window_ms: 1000}]`;
-let run, till, gateway, createClient;
+let run, till, gateway, createClient, createHttpClient;
 
 const job = (how = "ok") => ({ id: randomUUID(), how });
 const runsOf = async ({ id }) => (await till.ids("ran")).filter((other) => other === id).length;
@@ -70,7 +70,7 @@ before(async () => {
   run = await Run.start();
   till = await startTill(run);
   gateway = await startGateway(run, LIMIT);
-  ({ createClient } = runInThisContext(compileClient(await awaitTypes(gateway, "--client"))));
+  ({ createClient, createHttpClient } = runInThisContext(compileClient(await awaitTypes(gateway, "--client"))));
 });
 after(() => run?.stop());
 
@@ -181,15 +181,73 @@ describe("the generated client", { concurrency: true }, () => {
     const { client, line } = await connect(t, { retries: 3 });
     const args = job("hold");
     const controller = new AbortController();
-    const ends = [client.attempt("till/sync", args, { signal: controller.signal }), client.attempt("till/async", args)];
     const stream = await watch(client, args);
+    const ends = [client.attempt("till/async", args), client.attempt("till/sync", args, { signal: controller.signal })];
     await eventually(async () => (await runsOf(args)) === 2, "both calls run");
     controller.abort();
-    assert.equal((await soon(ends[0])).error.outcome, "unknown");
-    line.cut();
     assert.equal((await soon(ends[1])).error.outcome, "unknown");
+    line.cut();
+    assert.equal((await soon(ends[0])).error.outcome, "unknown");
     await assert.rejects(stream.next(), { interrupted: true, outcome: "unknown" });
     await release(args);
+  });
+
+  async function connectInOrder(t, options) {
+    const connection = await connect(t, { topic: "ordered:lobby", ...options });
+    await eventually(() => connection.channel.state === "joined", "the join");
+    return connection;
+  }
+
+  for (const how of ["timed out", "was aborted", "is another client's"])
+    it(`does not give up on calls that wait behind one that ${how} (F-5814)`, async (t) => {
+      const timeoutMs = 2000;
+      const { client, channel } = await connectInOrder(t, { timeoutMs });
+      const [held, controller, ...queued] = [job("hold"), new AbortController(), job(), job()];
+      const holder = how === "is another client's" ? createClient(channel, { event: "api" }) : client;
+      const first = holder.attempt("till/sync", held, { signal: controller.signal });
+      const ends = Promise.all(queued.map((args) => client.attempt("till/sync", args)));
+      await started(held);
+      if (how === "was aborted") controller.abort();
+      await sleep(timeoutMs * 1.25);
+      assert.equal(await runsOf(queued[0]), 0);
+      await release(held);
+      assert.deepEqual(await ends, [{ data: queued[0].id }, { data: queued[1].id }]);
+      assert.equal((await first).error?.outcome, holder === client ? "unknown" : undefined);
+    });
+
+  it("times a call out after its turn has come, also once an earlier one was lost (F-5814)", async (t) => {
+    const { client, channel, line, closes } = await connectInOrder(t, { timeoutMs: 300 });
+    const [lost, first, second] = [job("hold"), job("hold"), job("hold")];
+    await client.attempt("till/sync", lost);
+    line.cut();
+    await eventually(() => closes.length > 0 && channel.state === "joined", "the next join");
+    const ends = [first, second].map((args) => client.attempt("till/sync", args));
+    await soon(ends[0]);
+    await release(first);
+    const { error } = await soon(ends[1]);
+    assert.deepEqual([error.message, error.outcome], ["the gateway has not replied in time", "unknown"]);
+    await started(second);
+    await Promise.all([release(lost), release(second)]);
+  });
+
+  it("sends no integer that JavaScript may have rounded (F-5815)", async (t) => {
+    const { client, channel } = await connect(t);
+    const byHttp = createHttpClient("/api", { fetch: () => assert.fail("sent") });
+    const refusal = { code: "invalid_argument", outcome: "not_run", message: /integer at "(id|0)" is too large/ };
+    for (const id of [JSON.parse("9007199254740993"), -(2 ** 53), { ids: [2 ** 64] }]) {
+      for (const each of [client, byHttp]) {
+        assert.equal((await each.attempt("till/sync", { id })).error.outcome, "not_run");
+        await assert.rejects(each.call("till/sync", { id }), refusal);
+        await assert.rejects(each.stream("till/watch", { id }).next(), refusal);
+        await assert.rejects(each.live("till/sync", { id }).next(), refusal);
+      }
+    }
+    const push = t.mock.method(channel, "push");
+    const sound = [Number.MAX_SAFE_INTEGER, 6e23, "9007199254740993"];
+    for (const id of sound) await client.attempt("till/missing", { id });
+    assert.deepEqual(push.mock.calls.map((call) => call.arguments[1].args.id), sound);
+    const circle = {};
+    assert.match((await client.attempt("till/sync", Object.assign(circle, { circle }))).error.message, /be encoded/);
   });
 
   it("stops a quiet stream at once, by return() or by a signal", async (t) => {

@@ -121,24 +121,20 @@ for (const noticeMs of [0, 50]) {
   });
 }
 
-for (const [honoursMark, least, most] of [
-  [true, 70, 81],
-  [false, 25, 40],
-]) {
-  it(`refetches at most ${most} times a minute if the gateway's support is ${honoursMark} (F-7422)`, async () => {
-    const { world } = await worldWithTab({ honoursMark });
-    for (let n = 0; n < 300; n++) await Promise.all([save(world), world.pass(200)]);
-    const calls = world.sent("get").length;
-    assert.ok(calls >= least && calls <= most, `${calls} calls`);
-  });
-}
+it("refetches at most 81 times a minute for the page's own saves (F-7422)", async () => {
+  const { world } = await worldWithTab();
+  for (let n = 0; n < 300; n++) await Promise.all([save(world), world.pass(200)]);
+  const calls = world.sent("get").length;
+  assert.ok(calls >= 70 && calls <= 81, `${calls} calls`);
+});
 
 it("keeps the ordinary pace, and tells the page nothing, while early calls are declined (F-7417, F-7422)", async () => {
   const refusal = ({ background }) => background === "optional" && LIMITED;
   const timesOfCalls = [];
-  for (const honoursMark of [true, false]) {
-    const { world, tab } = await worldWithTab({ honoursMark, refusal });
-    for (let n = 0; n < 100; n++) await Promise.all([save(world), world.pass(400)]);
+  const colleagueSaves = (world) => world.later(world.lineMs, () => world.write(0));
+  for (const change of [save, colleagueSaves]) {
+    const { world, tab } = await worldWithTab({ refusal });
+    for (let n = 0; n < 100; n++) await Promise.all([change(world), world.pass(400)]);
     await world.pass(2500);
     const calls = world.sent("get").filter((request) => !refusal(request));
     assert.ok(world.sent("get").length <= 2 * calls.length);
@@ -156,7 +152,7 @@ it("reads a stream's waiting chunks in order, and moves each at most once", asyn
   await Promise.all([chunks.next(), world.pass(100)]);
   const { request_id } = world.requests[0];
   for (let result = 0; result < count; result++)
-    world.listeners.phoenix_gen_api({ request_id, success: true, async: true, has_more: true, result });
+    world.emit("phoenix_gen_api", { request_id, success: true, async: true, has_more: true, result });
   let moved = 0;
   for (const name of ["shift", "splice", "slice", "reverse"]) {
     const original = Array.prototype[name];
@@ -194,7 +190,7 @@ async function play(seed) {
   const row = () => pick([0, 0, 1, 2]);
   const world = new LiveWorld(random);
   const pages = [];
-  Object.assign(world, { honoursMark: random() < 0.8, hearsAll: random() < 0.5 });
+  world.hearsAll = random() < 0.5;
   world.workMs = world.noticeMs = () => pick([0, 0, 30, 400]);
   const refusals = [
     () => undefined,

@@ -24,7 +24,7 @@ class LiveWorld {
   connection = {}; // is replaced at each connect, and null in between
   listeners = {};
   lineMs = 20;
-  honoursMark = true;
+  pushes = 0;
   hearsAll = false;
   workMs = () => 0;
   noticeMs = () => 0;
@@ -70,21 +70,30 @@ class LiveWorld {
       socket: { isConnected, makeRef: () => "2", push: stop, conn: {} },
       canPush: isConnected,
       joinRef: () => "1",
-      on: (event, listener) => (this.listeners[event] = listener),
-      onError: (listener) => (this.listeners.error = listener),
+      on: (event, listener) => (this.listeners[event] ??= []).push(listener),
+      onError: (listener) => (this.listeners.error = [listener]),
       onClose() {},
       push: (_event, payload) => {
-        const push = { receive: (status, hook) => Object.assign(push, { [status]: hook }) };
+        const ref = `push ${++this.pushes}`;
+        const push = { ref, receive: (status, hook) => Object.assign(push, { [status]: hook }) };
+        const reply = () => {
+          this.emit("phx_reply", { status: "ok" }, ref);
+          push.ok();
+        };
         const request = JSON.parse(JSON.stringify(payload));
-        this.whileConnected(this.lineMs, () => this.serve(request, () => this.whileConnected(this.lineMs, push.ok)));
+        this.whileConnected(this.lineMs, () => this.serve(request, () => this.whileConnected(this.lineMs, reply)));
         return Object.assign(push, { cancelTimeout() {}, cancelRefEvent() {} });
       },
     };
   }
 
+  emit(event, ...args) {
+    for (const listener of this.listeners[event]) listener(...args);
+  }
+
   respond({ request_id }, fields) {
     const response = { request_id, success: !fields.error, ...fields };
-    this.whileConnected(this.lineMs, () => this.listeners.phoenix_gen_api(response));
+    this.whileConnected(this.lineMs, () => this.emit("phoenix_gen_api", response));
   }
 
   chunk(request, result, more) {
@@ -105,11 +114,9 @@ class LiveWorld {
   }
 
   startTwin(request, reply) {
-    const start = this.honoursMark ? { value_follows: false, background: true } : { value_follows: false };
     this.twins.set(request.request_id, request);
     this.chunk(request, "init");
     reply();
-    if (request.with_start) this.chunk(request, start, { started: true });
     this.chunk(request, true);
   }
 
@@ -127,13 +134,13 @@ class LiveWorld {
   disconnect() {
     this.connection = null;
     this.twins.clear();
-    this.listeners.error();
+    this.emit("error");
   }
 
   connect(user = this.user) {
     this.user = user;
     this.connection = {};
-    this.listeners.phx_reply({ status: "ok" }, "1");
+    this.emit("phx_reply", { status: "ok" }, "1");
   }
 
   sent(name) {
