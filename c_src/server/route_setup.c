@@ -51,7 +51,7 @@ static struct slice other_gateway(void *server)
 
 static bool is_read_only(void *server, const struct fun_config *fc)
 {
-    return api_is_read_only(((const struct server *)server)->live, fc);
+    return is_on(api_read_only(((const struct server *)server)->live, fc));
 }
 
 void route_setup(struct server *s, struct gateway_options *o)

@@ -40,8 +40,8 @@ struct api_options {
 struct api *api_new(const struct api_options *o, struct err *e) MUST_CHECK;
 /* Tells whether mcp.functions lists the function. api may be NULL. */
 bool api_offers_tool(const struct api *api, const struct fun_config *fc);
-/* Tells whether functions[].read_only marks the function. */
-bool api_is_read_only(const struct server_config *c, const struct fun_config *fc);
+/* Returns what functions[].read_only and the function's @expose say together (F-8650). */
+enum toggle api_read_only(const struct server_config *c, const struct fun_config *fc);
 /* Ends the subscriptions, and closes each connection after its answer from here on. NULL is allowed. */
 void api_drain(struct api *api);
 /* Enters idempotency keys of another member; rows may be any bytes. Returns false if a key has found no room. Without

@@ -62,6 +62,7 @@ static const struct {
 /* Since 2.24. A key that only those who use it send, so that hooks of older services see the struct that they know. */
 static const char result_encoder[] = "result_encoder";
 static const char expose_mark[] = "beamgate_expose";
+static const char read_only_mark[] = "beamgate_read_only";
 static const char struct_name[] = "Elixir.PhoenixGenApi.Structs.FunConfig";
 enum { DEFAULT_TIMEOUT_MS = 5000, UNKNOWN_KEYS_MAX = 64 };
 
@@ -152,7 +153,7 @@ static bool names_function(struct slice value)
 static bool is_optional_key(struct slice name)
 {
     return slice_is(name, result_encoder) || slice_is(name, expose_mark) || slice_is(name, TWIN_MARK) ||
-           slice_is(name, SCOPE_CHECK_MARK);
+           slice_is(name, SCOPE_CHECK_MARK) || slice_is(name, read_only_mark);
 }
 
 /* A field that is set and not known is told of, since it may be there to hide something (F-020). */
@@ -640,6 +641,16 @@ static enum verdict rule_expose_mark(struct compiler *c, struct slice v)
     return RULE_KEPT;
 }
 
+/* F-8650 */
+static enum verdict rule_read_only_mark(struct compiler *c, struct slice v)
+{
+    (void)v;
+    struct slice mark;
+    if (term_map_get(c->fc->term, read_only_mark, &mark) && !term_is_nil(mark))
+        c->fc->read_only = term_is_atom(mark, "true") ? TOGGLE_ON : TOGGLE_OFF;
+    return RULE_KEPT;
+}
+
 /* What it does is not known, so whom it protects is not either. */
 static enum verdict rule_unknown(struct compiler *c, struct slice v)
 {
@@ -701,6 +712,7 @@ static const struct {
     {FIELD_DISABLED, rule_disabled, "disabled must be a boolean"},
     {FIELD_MFA, rule_result_encoder, "result_encoder must be nil or a valid {module, function, args} tuple"},
     {FIELD_MFA, rule_expose_mark, ""},
+    {FIELD_MFA, rule_read_only_mark, ""},
     {FIELD_MFA, rule_unknown, ""},
 };
 

@@ -8,6 +8,7 @@
 
 #include "base/arena.h"
 #include "base/log.h"
+#include "base/option_members.h"
 #include "codec/term.h"
 
 enum response_type { RESPONSE_SYNC, RESPONSE_ASYNC, RESPONSE_STREAM, RESPONSE_NONE };
@@ -81,6 +82,7 @@ struct fun_config {
     enum response_type response_type;
     bool request_info;
     enum exposure exposure;
+    enum toggle read_only; /* what its @expose says (F-8650) */
     enum permission_kind permission;
     struct slice permission_arg;
     struct slice *roles;

@@ -59,7 +59,7 @@ defmodule Board do
   def unlisted(_scope), do: true
 
   @spec put(Scope.t(), String.t()) :: :ok
-  @expose allow: :any_authenticated
+  @expose allow: :any_authenticated, read_only: false
   def put(scope, title) do
     File.write!("database/#{scope.user}.new", title)
     File.rename!("database/#{scope.user}.new", "database/#{scope.user}")
@@ -78,7 +78,7 @@ defmodule Board do
   def front, do: with(:ok <- Process.sleep(20), do: File.read!("database/front"))
 
   @spec followers(String.t()) :: non_neg_integer()
-  @expose allow: :any_authenticated
+  @expose allow: :any_authenticated, read_only: true
   def followers(owner), do: length(:pg.get_members(owner))
 
   # It only has the name of a twin.

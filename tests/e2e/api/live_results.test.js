@@ -80,7 +80,7 @@ before(async () => {
   await promisify(execFile)("elixirc", ["--warnings-as-errors", ...compile]);
   node = await startNode("old");
   const more = `mcp: {path: /mcp, functions: ["board/*"], tool_names: portable}
-functions: [{match: "board/*", except: board/get, read_only: true}]
+functions: [{match: "board/*", except: board/get, read_only: true}, {match: board/save, read_only: false}]
 rate_limiter:
   api_limits: [{service: board, request_type: unlisted, key: user_id, max_requests: 1, window_ms: 600000}]`;
   [gateway, checking] = await Promise.all([startGateway(), run.gateway(settings(200, more), { name: "checking" })]);
@@ -256,6 +256,18 @@ it("treats a twin as its function in lists, marks and rate limits (F-5805)", asy
   await assert.rejects(byChannel.call("board/unlisted"), { code: "resource_exhausted" });
   const statusOfGet = async (name) => (await checking.get(`/api/board/${name}%3Achanges`)).status;
   assert.deepEqual([await statusOfGet("mine"), await statusOfGet("get")], [401, 405]);
+});
+
+it("takes read_only from the file and from @expose, where false wins (F-8650)", async () => {
+  const writes = (types) => [...types.matchAll(/"board\/(\w+)": \{\n(?: {4}.*\n)*? {4}write: true/g)].map((m) => m[1]);
+  assert.deepEqual(writes(source), ["put"]);
+  assert.deepEqual(writes(await awaitTypes(checking)), ["put", "save"]);
+  const headers = { authorization: `Bearer ${jwt("reader")}` };
+  const statusOfGet = async ({ port }, call) =>
+    (await fetch(`http://127.0.0.1:${port}/api/board/${call}`, { headers })).status;
+  assert.equal(await statusOfGet(checking, "put?title=new"), 405);
+  assert.equal(await statusOfGet(checking, "followers?owner=nobody"), 200);
+  assert.equal(await statusOfGet(gateway, "followers?owner=nobody"), 405);
 });
 
 it("disables a twin with its function (F-5805)", async (t) => {
