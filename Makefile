@@ -6,7 +6,7 @@
 #            ERL_INTERFACE=FOLDER (with include/ei.h; default: that of the erl on the PATH)
 #            ESCRIPT=PROGRAM (its OTP compiles the code for nodes; default: the escript on the PATH)
 
-VERSION := 1.3.0
+VERSION := 2.0.0
 # All cores are used unless the command line has -j. A make that another one has started shares that one's jobs.
 ifeq ($(MAKELEVEL)$(filter clean,$(MAKECMDGOALS)),0)
 MAKEFLAGS += -j$(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)

@@ -178,7 +178,7 @@ static void decide_without_times(const struct handover_facts *f, struct handover
 {
     bool keeps_stream = f->has_stream && !handover_refuses(step->state);
     bool may_await_reply = f->has_application && (is_busy(f) || f->awaits_reply);
-    bool may_be_pushing = f->stop.notifies_idle && buffers_pushes(f);
+    bool may_be_pushing = f->is_stopping && buffers_pushes(f);
     bool must_fetch_notice = f->polls && f->has_channels && !is_busy(f);
     if (keeps_stream)
         return;

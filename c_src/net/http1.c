@@ -13,7 +13,6 @@ enum {
     PROBE_US = 500000,
     HALF_CLOSE_US = 1000000 /* time after a request in which a client may close only its sending side */
 };
-#define KEEP_ALIVE_US UINT64_C(75000000)
 
 /* --- the head ----------------------------------------------------------------------------------------------------- */
 
@@ -162,7 +161,7 @@ static void await_next(struct http_exchange *x)
     from->kept = true;
     c->scanned = c->line = 0;
     http_connection_enter(c, CONNECTION_IDLE);
-    conn_deadline(x->conn, o->timers->now_us + (o->keep_alive_us ? o->keep_alive_us : KEEP_ALIVE_US), LIMIT_COUNT);
+    conn_deadline(x->conn, o->timers->now_us + http_keep_alive_us(o), LIMIT_COUNT);
 }
 
 /* Closing with unread input would send a reset, which may overtake the answer. So FIN goes first, and input is

@@ -306,4 +306,9 @@ static inline void http_free(struct http_exchange *x)
         free(x->connection);
 }
 
+static inline uint64_t http_keep_alive_us(const struct http_options *o)
+{
+    return o->keep_alive_us ? o->keep_alive_us : UINT64_C(75000000);
+}
+
 #endif

@@ -57,8 +57,9 @@ bool flag_is_switch(enum flag kind);
  * given, so that a file is needed. */
 const char *flags_source(const struct flags *f);
 
-/* Returns the value of --defaults, or NULL. This flag also goes with a file. */
-const char *flags_defaults(const struct flags *f);
+/* As config_load(), but --defaults, the only flag that goes with a file, wins over the file's own. */
+struct server_config *flags_file_config(const struct flags *f, const char *file,
+                                        struct config_report *report) MUST_CHECK;
 
 /* Completes a node name without a host in room, as --sname does, with this machine's name up to the first dot. Returns
  * any other text as it is. The first call may block. */

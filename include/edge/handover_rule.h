@@ -23,7 +23,6 @@ struct handover_stop {
     uint64_t serve_streams_until_us; /* from then on, a client with a stream has its requests refused too */
     uint64_t end_streams_us;         /* from then on, its streams are interrupted although it calls nothing */
     uint64_t reply_patience_us;      /* how long a client may wait for an application's reply */
-    bool notifies_idle;              /* whether an application's idle WebSockets get the notice (P-7210) */
 };
 
 /* The times of one client. In a stop it has none until HANDOVER_BEGIN, and all are 0. */

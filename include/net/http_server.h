@@ -55,7 +55,7 @@ struct http_options {
     size_t max_unsent_bytes; /* of a response in pieces (LIMIT_BUFFERED); 0: no bound */
     uint64_t max_unread_us;  /* of any response (LIMIT_UNREAD); 0: the time of LIMIT_HANDSHAKE */
     uint64_t keep_alive_us;  /* between two requests; 0: 75 s */
-    uint64_t http2_idle_us;  /* the same for HTTP/2; 0: keep_alive_us, but at most 10 s */
+    uint64_t http2_idle_us;  /* the same for HTTP/2; 0: keep_alive_us */
     const char *hsts;        /* Strict-Transport-Security for responses by HTTPS that have none; or NULL */
     bool gzip;               /* Responses of the type application/json are compressed for clients that accept it. */
     bool strict;             /* An invalid length is refused on every route, and a route may answer a body that is too long. */

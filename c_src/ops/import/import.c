@@ -256,7 +256,7 @@ int import_run(const struct import_request *r)
     timers_init(&im.timers, clock_now_us());
     config_report_init(&report);
     struct server_config *loaded =
-        r->file ? config_load_between(r->file, SLICE_LIT(UNUSED_OPTIONS), SLICE_LIT("{}"), NULL, &report) : NULL;
+        r->file ? config_load_between(r->file, SLICE_LIT(UNUSED_OPTIONS), SLICE_LIT("{}"), &report) : NULL;
     const struct server_config *c = r->file ? loaded : &no_file;
     if (c && find_cookie(&im, r, c, cookie, &report) == BG_OK)
         ask(&im, r, c, cookie);

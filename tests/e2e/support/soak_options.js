@@ -157,14 +157,9 @@ const DRAWN = {
 
 // Reasons, each with its options. `a.{b c}` stands for a.b and a.c.
 const EXCUSED = {
-  "It only chooses the values of other options, which are drawn.": ["defaults"],
+  "It has no effect.": ["defaults"],
   "It needs an authority and a network namespace; acme.test.js renews under calls.": [
     "acme.{hosts url ca_file folder publish_development}",
-  ],
-  "It is deprecated, and has no effect of its own.": [
-    "requests.{max_in_flight_per_channel max_in_flight_per_socket max_in_flight_per_user}",
-    "applications[].{max_socket_bytes transport ignore_callbacks}",
-    "pubsub.pool_size",
   ],
   "It is a name, a text or a place: the same code runs with each value.": [
     "node.{cookie listen_port}",

@@ -304,7 +304,6 @@ static void what_the_file_says_is_what_the_struct_holds(void **state)
     assert_int_equal(c->applications[0].rejoin_rate, 50);
     assert_string_equal(c->applications[0].transport, "node");
     assert_string_equal(c->pubsub.names[1], "Other.PubSub");
-    assert_int_equal(c->pubsub.pool_size, 2);
     assert_string_equal(c->pubsub.nodes[0], "web@10.0.0.1");
     assert_int_equal(c->pubsub.max_broadcast_bytes, 4096);
     assert_string_equal(c->presence[0].topics[1], "lobby");
@@ -417,10 +416,10 @@ static void names_are_written_as_an_elixir_developer_writes_them(void **state)
 static void a_missing_file_is_told_by_its_name(void **state)
 {
     (void)state;
-    assert_null(config_load_with("/nonexistent/beamgate.yml", NULL, &report));
+    assert_null(config_load("/nonexistent/beamgate.yml", &report));
     assert_string_equal(report_text(), "/nonexistent/beamgate.yml: cannot be read: No such file or directory\n");
     reset_report();
-    assert_null(config_load_with("/", NULL, &report));
+    assert_null(config_load("/", &report));
     assert_string_equal(report_text(), "/: cannot be read: Is a directory\n");
 }
 
@@ -720,36 +719,6 @@ static void a_push_token_may_be_missing_but_not_empty(void **state)
     config_free(c);
 }
 
-static void deprecated_limits_bound_the_limit_of_a_client(void **state)
-{
-    static const struct {
-        const char *requests;
-        uint32_t limit;
-        unsigned warnings;
-    } rows[] = {
-        {"max_in_flight_per_channel: 1000, max_in_flight_per_socket: 1000, max_in_flight_per_user: 2000", 1000, 3},
-        {"max_in_flight_per_channel: 9000, max_in_flight_per_socket: 8000, max_in_flight_per_user: 9000", 8000, 3},
-        {"max_in_flight_per_client: 7, max_in_flight_per_socket: 8", 7, 1},
-        {"max_in_flight_per_client: 9, max_in_flight_per_user: 8", 8, 1},
-    };
-    (void)state;
-    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-        char text[400];
-        reset_report();
-        snprintf(text, sizeof(text),
-                 "listen: {port: 1}\napplications: [{nodes: [a@b]}]\nrequests: {%s}\n"
-                 "limits: {dry_run: [max_in_flight_per_user, requests.max_in_flight_per_channel]}\n", rows[i].requests);
-        struct server_config *c = config_parse("F", slice_str(text), &report);
-        assert_non_null(c);
-        assert_int_equal(c->requests.max_in_flight_per_client, rows[i].limit);
-        assert_int_equal(report.warnings, rows[i].warnings + 2);
-        assert_non_null(strstr(report_text(), "is deprecated; it bounds requests.max_in_flight_per_client"));
-        assert_string_equal(c->limits.dry_run[0], "requests.max_in_flight_per_client");
-        assert_string_equal(c->limits.dry_run[1], "requests.max_in_flight_per_client");
-        config_free(c);
-    }
-}
-
 static void the_default_cookie_file_comes_last(void **state)
 {
     char cookie[513];
@@ -821,21 +790,6 @@ static const char *effective_fallback(const struct config_option *o)
     return o->fallback;
 }
 
-/* The newest default, and the earlier ones: `7000` (before 0.6: `15000`; before 0.5: `0`) */
-static void put_defaults(struct buf *out, const struct config_option *o)
-{
-    size_t end = 0;
-    while (o->since && o->since[end])
-        end += 2;
-    put_value(out, end ? o->since[end - 1] : effective_fallback(o));
-    for (size_t i = end; i > 0; i -= 2) {
-        buf_printf(out, "%sbefore %s: ", i == end ? " (" : "; ", o->since[i - 2]);
-        put_value(out, i > 2 ? o->since[i - 3] : o->fallback);
-    }
-    if (end)
-        buf_putc(out, ')');
-}
-
 /* | `sockets[].timeout_ms` | number, 1000 to 86400000 | `60000` | */
 static void table_row(const struct config_option *o, char *out, size_t size)
 {
@@ -847,7 +801,7 @@ static void table_row(const struct config_option *o, char *out, size_t size)
         buf_printf(&row, "%s `%s`", i ? "," : "", o->words[i]);
     buf_printf(&row, " | %s", o->required ? "required" : "");
     if (!o->required)
-        put_defaults(&row, o);
+        put_value(&row, effective_fallback(o));
     snprintf(out, size, "%.*s |", (int)row.len, (const char *)row.data);
     buf_fini(&row);
 }
@@ -862,10 +816,6 @@ static void the_documentation_names_every_option_with_its_range_and_default(void
         char row[256];
         if (strcmp(o.kind, "section") == 0 || strcmp(o.kind, "list of sections") == 0)
             continue;
-        if (strcmp(o.path, "pubsub.pool_size") == 0) { /* It is accepted, but has no effect. */
-            assert_null(strstr(text, o.path));
-            continue;
-        }
         table_row(&o, row, sizeof(row));
         const char *found = strstr(text, row);
         if (!found)
@@ -879,7 +829,7 @@ static void the_documentation_names_every_option_with_its_range_and_default(void
 static void the_example_configuration_loads_without_a_warning(void **state)
 {
     (void)state;
-    struct server_config *c = config_load_with("rel/beamgate.yml", NULL, &report);
+    struct server_config *c = config_load("rel/beamgate.yml", &report);
     if (!c || report.warnings || report.advice.len)
         fail_msg("%s", report_text());
     assert_false(is_on(c->console.enabled));
@@ -951,7 +901,6 @@ int main(void)
         TEST(a_cookie_that_is_too_long_is_refused_without_being_shown),
         TEST(the_push_token_comes_from_environment_or_file_in_this_order),
         TEST(a_push_token_may_be_missing_but_not_empty),
-        TEST(deprecated_limits_bound_the_limit_of_a_client),
         TEST(the_default_cookie_file_comes_last),
         TEST(functions_are_allowed_by_module_or_one_by_one),
         TEST(every_default_is_inside_its_range),

@@ -8,7 +8,7 @@
 #define AT(ms, name) .now_us = MS(ms), .state = HANDOVER_##name
 #define UPGRADE .times.patience_us = MS(12000)
 #define EXPIRED .times.patience_us = MS(2000), .has_expired = true
-#define STOP_WITH(streams_ms) .is_stopping = true, .stop = {MS(12000), MS(streams_ms), MS(3000), .notifies_idle = true}
+#define STOP_WITH(streams_ms) .is_stopping = true, .stop = {MS(12000), MS(streams_ms), MS(3000)}
 #define STOP STOP_WITH(3000)
 #define OLD_STOP STOP_WITH(3600000)
 #define RUN_STOP .is_stopping = true, .stop = {MS(3500), MS(3000), MS(875), true}
