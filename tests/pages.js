@@ -1,5 +1,5 @@
 // Checks the documents: links and anchors resolve, and so do the pages that sources name. The pages for users are in
-// docs/README.md, name only options that exist, and cite no numbered fact. They assume the newest `defaults`.
+// docs/README.md, name only options that exist, and cite no numbered fact. None writes `defaults`.
 // The README has the commands of the guides. No section for users is empty, and no task leads into docs/internals.
 // Usage: node tests/pages.js [--words], which also prints the words of each page.
 "use strict";
@@ -8,8 +8,8 @@ const fs = require("node:fs");
 const path = require("node:path");
 
 const CONTENTS = "docs/README.md";
-// The pages that say what older defaults do, or with which a figure was measured.
-const NAMES_OLDER_DEFAULTS = /\/(configuration|performance|upgrading|upgrades)\.md$/;
+// The pages that explain `defaults`.
+const EXPLAINS_DEFAULTS = /\/(configuration|upgrading)\.md$/;
 const EXAMPLE = /^ *```[^]*?^ *```/gm;
 const FACT = /\b(?:HC|[A-Z])-\d{2,4}\b|\b08 §/g;
 const NO_FACT = /^P-(256|384|521)$/; // curves of NIST
@@ -89,9 +89,8 @@ function checkOptions(file) {
 }
 
 function checkDefaults(file) {
-  const newest = /^VERSION := (\d+\.\d+)/m.exec(read("Makefile"))[1];
-  for (const [text, release] of read(file).matchAll(/defaults[:=", ]+(\d+\.\d+)/g))
-    if (release !== newest) problem(file, `it has ${text}; older defaults belong in docs/upgrading.md`);
+  for (const [text] of read(file).matchAll(/defaults[:=", ]+\d+\.\d+/g))
+    problem(file, `it has ${text}, which only an upgrade needs`);
 }
 
 function checkCommandsOfGuides() {
@@ -123,7 +122,7 @@ checkCommandsOfGuides();
 for (const file of userPages) {
   checkOptions(file);
   if (file !== CONTENTS) checkInternals(file, read(file));
-  if (!NAMES_OLDER_DEFAULTS.test(file)) checkDefaults(file);
+  if (!EXPLAINS_DEFAULTS.test(file)) checkDefaults(file);
   for (const fact of read(file).match(FACT) ?? []) if (!NO_FACT.test(fact)) problem(file, `it cites ${fact}`);
 }
 const manual = userPages.filter((file) => file.startsWith("docs/"));
