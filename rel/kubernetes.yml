@@ -45,7 +45,6 @@ spec:
           # epmd is optional, and lets nodes connect first. It ends with the container.
           command: [sh, -c, 'epmd -daemon && exec beamgate "$@"', beamgate]
           args:
-            - --defaults=1.3
             - --application=myapp*@*
             - --endpoint=MyappWeb.Endpoint
             - --pages

@@ -15,7 +15,8 @@ const ok = (push) => new Promise((resolve, reject) => push.receive("ok", resolve
 async function startAll({ start, env, dir, cookieFile }) {
   const port = await freePort();
   const file = path.join(dir, "application.yml");
-  fs.writeFileSync(file, `node: {name: demo_front@127.0.0.1}\nlisten: {port: ${port}}\napplications: [{nodes: [${NODES.join(", ")}]}]\n`);
+  const application = `{nodes: [${NODES.join(", ")}], endpoint: App.Endpoint}`;
+  fs.writeFileSync(file, `node: {name: demo_front@127.0.0.1}\nlisten: {port: ${port}}\napplications: [${application}]\n`);
   const apps = {};
   for (const name of NODES)
     apps[name] = start(new Child(name, "elixir", ["--name", name, "--erl", "-start_epmd false", "-r", STANDIN, "--no-halt"], { env, cwd: dir, detached: true }));

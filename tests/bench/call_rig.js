@@ -118,7 +118,7 @@ function certificate(run) {
   return certs.leaf("bench", certs.authority());
 }
 
-// The gateway has its program's newest `defaults`, and what edit makes of its settings.
+// The gateway has what edit makes of its settings.
 async function startBeamgate(run, pair, name, edit = (text) => text, binary = undefined, via = []) {
   const securePort = await freePort();
   const text = fs
@@ -130,12 +130,12 @@ async function startBeamgate(run, pair, name, edit = (text) => text, binary = un
     .replace("@FUNCTIONS@", "5")
     .replace("level: warning", "level: info");
   const listeners = `listeners: [{port: ${securePort}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}}]\n`;
-  const gateway = await run.gateway(edit(`${text}${listeners}`), { name, binary, via, defaults: "newest" });
+  const gateway = await run.gateway(edit(`${text}${listeners}`), { name, binary, via });
   return Object.assign(gateway, { securePort });
 }
 
 function measure(main) {
-  Run.start({ defaults: null })
+  Run.start()
     .then((run) => main(run).finally(() => run.stop()))
     .catch((e) => {
       console.error(e);

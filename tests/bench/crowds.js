@@ -111,7 +111,7 @@ const CASES = {
 };
 
 async function measure(what, prepare) {
-  const run = await Run.start({ defaults: null });
+  const run = await Run.start();
   try {
     const [svc, peer] = await Promise.all([run.beam("svc"), run.beam("peer")]);
     await svc.run(`TestPubSub.start(); TestApp.Presence.start(); defmodule Jason, do: def(encode!(p), do: ~s({"user":{"id":#{p.user.id}}}))`);

@@ -20,8 +20,7 @@ const duration = () => Math.round(10 * 500 ** Math.random());
 // ---- the fronts, which resolve with the ports for calls and for pages ----
 
 async function beamgate(run) {
-  const settings = `defaults: 1.3
-node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
+  const settings = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {address: 127.0.0.1, port: @PORT@}
 discovery: {dns: [localhost]}
 applications: [{nodes: ["app*@*"], endpoint: Deployed.Endpoint, pages: true}]
@@ -128,7 +127,7 @@ async function deploys(run, startFronts) {
 
 measure(async (run) => {
   if (!server("nginx")) return console.log("deploys: not measured; it needs nginx");
-  const other = await Run.start({ defaults: null });
+  const other = await Run.start();
   const both = [deploys(run, beamgate), deploys(other, elixirAndNginx)];
   await Promise.allSettled(both);
   await other.stop();

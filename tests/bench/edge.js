@@ -85,7 +85,7 @@ async function main() {
   console.log("edge: CPU time of the gateway, medians of rounds in turns");
   for (const [name, measure] of Object.entries({ crowd, large, compressed })) {
     if (!name.includes(process.env.CASES || "")) continue;
-    const run = await Run.start({ defaults: null });
+    const run = await Run.start();
     try {
       await measure(run);
     } finally {

@@ -48,7 +48,7 @@ async function startSite(run, { script = NOW, binary } = {}) {
   const [name, port] = [`guide${++started}`, await freePort()];
   const node = rig.startRelease(run, script, name, { GUIDE_PORT: port, GUIDE_DATABASE: run.database });
   await node.waitLine(/the guide is ready/, 300000);
-  const options = { name: `${name}_gateway`, binary, defaults: "newest" };
+  const options = { name: `${name}_gateway`, binary };
   const gateway = await run.gateway(settings(`${name}@127.0.0.1`), options);
   await gateway.waitLine(/ready for clients/);
   const site = { node, gateway, tabs: [], sessions: await logIn(port) };

@@ -86,7 +86,7 @@ async function main(run) {
   else console.log("  a Phoenix controller: not measured, since `make phoenix` has not built Phoenix with Bandit");
 }
 
-Run.start({ defaults: null })
+Run.start()
   .then((run) => main(run).finally(() => run.stop()))
   .catch((e) => {
     console.error(e);

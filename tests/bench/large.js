@@ -138,7 +138,7 @@ async function main(run) {
   }
 }
 
-Run.start({ defaults: null })
+Run.start()
   .then((run) => main(run).finally(() => run.stop()))
   .catch((e) => {
     console.error(e);

@@ -46,7 +46,7 @@ class Client {
 const all = () => eventually(() => crowd.joined === CLIENTS, "all have joined", 120000);
 
 (async () => {
-  const run = await Run.start({ defaults: null });
+  const run = await Run.start();
   const app = (name) => run.beam(name, { main: `Code.require_file(${JSON.stringify(STANDIN)}); TestNode.main()` });
   try {
     const gateway = await run.gateway(config("hosted.yml").replace(/limits:.*\n/, "") + LIMITS, { wait: false });

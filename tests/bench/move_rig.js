@@ -81,7 +81,7 @@ function runsOf(run, writers) {
 }
 
 async function inNewRun(work) {
-  const run = await Run.start({ defaults: null });
+  const run = await Run.start();
   return work(run).finally(() => run.stop());
 }
 

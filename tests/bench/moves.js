@@ -35,7 +35,7 @@ listen: {address: 127.0.0.1, port: @PORT@}
 limits: {max_connections_per_address: 1000000, connects_per_s_per_address: 1000000}
 applications: [{nodes: [app0@127.0.0.1, app1@127.0.0.1], endpoint: Deployed.Endpoint${pace}}]
 ${more}`;
-  const gateway = await run.gateway(settings, { binary, defaults: "newest" });
+  const gateway = await run.gateway(settings, { binary });
   return { port: gateway.port, knows: (n) => gateway.waitLine(new RegExp(`ready for clients.*app${n}@`), 60000, 0) };
 };
 

@@ -109,7 +109,7 @@ async function p99(port, peer) {
 }
 
 (async () => {
-  const run = await Run.start({ defaults: null });
+  const run = await Run.start();
   await run.beam("svc");
   // The clients that only sit there send no heartbeat.
   const text = config().replace("    user_id_param: user_id\n", "    user_id_param: user_id\n    timeout_ms: 3600000\n");

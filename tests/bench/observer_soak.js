@@ -75,7 +75,7 @@ async function start(run) {
 }
 
 async function main() {
-  const run = await Run.start({ defaults: null });
+  const run = await Run.start();
   try {
     const svc = await run.beam("svc");
     const gateway = await start(run);

@@ -31,7 +31,7 @@ async function repeat(save) {
 
 // Each of these resolves with save(type, user, value), which resolves with whether it has succeeded.
 async function byGateways(run, binary) {
-  const start = (name) => run.gateway(SETTINGS, { name, binary, defaults: "newest" });
+  const start = (name) => run.gateway(SETTINGS, { name, binary });
   const gateways = await Promise.all(["beamgate1", "beamgate2"].map(start));
   return (type, user, value) => {
     const { port } = gateways[Math.floor(Math.random() * gateways.length)];

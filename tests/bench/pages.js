@@ -54,7 +54,7 @@ listeners: [{port: ${secure}, tls_certificate: ${pair.crt}, tls_key: ${pair.key}
 applications: [{nodes: [app@127.0.0.1], endpoint: DemoWeb.Endpoint, pages: true, asset_cache: true}]
 limits: {connects_per_s_per_address: 1000000, max_connections_per_address: 100000, max_connections_per_user: 100000}
 `,
-    { wait: false, name: `beamgate${port}`, binary, defaults: "newest" },
+    { wait: false, name: `beamgate${port}`, binary },
   );
 
 // Each front has a plain port, and one with TLS and HTTP/2. None buffers a body or writes an access log. nginx serves
@@ -103,7 +103,7 @@ async function startFront(world, name) {
 
 // Runs the work with a fresh node and fresh fronts. The node gets the further variables.
 async function withWorld(names, work, variables = {}) {
-  const run = await Run.start({ defaults: null });
+  const run = await Run.start();
   try {
     const certs = new Certs(run);
     const [ca, port, file] = [certs.authority(), await freePort(), path.join(run.dir, "large")];

@@ -97,7 +97,7 @@ async function main(run) {
     for (const socket of [target.speaker, ...target.hearers]) socket.destroy();
 }
 
-Run.start({ defaults: null })
+Run.start()
   .then((run) => main(run).finally(() => run.stop()))
   .catch((e) => {
     console.error(e);

@@ -182,7 +182,7 @@ async function cpu(world) {
 }
 
 (async () => {
-  const run = await Run.start({ defaults: null });
+  const run = await Run.start();
   try {
     const world = await start(run);
     console.log(`phoenix: behind beamgate, as ratios to the application's own endpoint (CPU: medians of ${ROUNDS})`);

@@ -15,7 +15,7 @@ const PAUSE_MS = 100; // between the calls of one client
 async function startGateways(run) {
   const row = { ...rig.serviceRow(SERVICES[0]), version_module: undefined, version_function: undefined };
   const text = `${rig.settings(run, "beamgate", [row])}discovery: {dns: [localhost]}\n`;
-  const ours = await run.gateway(text, { defaults: "newest", wait: false });
+  const ours = await run.gateway(text, { wait: false });
   const port = await freePort();
   // The library runs nodes functions and permission callbacks on its gateway, which therefore has the newer code.
   startRelease(run, process.argv[2], "gateway", { SHOP_GATEWAY: "1", SHOP_RELEASE: "2" });

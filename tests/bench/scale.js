@@ -154,7 +154,7 @@ async function measure(run, svc, clients) {
 }
 
 async function main() {
-  const run = await Run.start({ defaults: null });
+  const run = await Run.start();
   try {
     const svc = await run.beam("svc");
     await svc.run("TestPubSub.start()");

@@ -6,7 +6,7 @@
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");
-const { BINARY, eventually, freePort, httpGet, newestDefaults, sleep, within } = require("../e2e/harness");
+const { BINARY, eventually, freePort, httpGet, needsDefaults, sleep, within } = require("../e2e/harness");
 const { descendants } = require("../e2e/support/run_rig");
 const { slowLink } = require("../hosted/slow_link");
 const { median, startRelease } = require("./call_rig");
@@ -38,7 +38,7 @@ const USUAL = {
 
 // ---- the servers, each of which has its `port` ----
 
-const settingsOf = (front, { workers }) => `defaults: ${newestDefaults(front.binary)}
+const settingsOf = (front, { workers }) => `${needsDefaults(front.binary) ? "defaults: 1.3" : ""}
 workers: ${workers}
 drain: {node_overlap: ${front.overlap}}
 ${LIMITS}

@@ -66,7 +66,7 @@ async function main(run) {
 }
 
 if (require.main === module)
-  Run.start({ defaults: null })
+  Run.start()
     .then((run) => main(run).finally(() => run.stop()))
     .catch((e) => {
       console.error(e);

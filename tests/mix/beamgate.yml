@@ -1,5 +1,4 @@
 # A team's file. No variable that begins with PRODUCTION is set, and none may reach the test gateway.
-defaults: 0.7
 fleet: ${PRODUCTION_FLEET}
 workers: auto
 node: {name: "beamgate@${PRODUCTION_IP}", cookie: "${PRODUCTION_COOKIE}"}

@@ -18,7 +18,7 @@ defmodule BatchTest do
   # Starts a stream that has sent so many items that it may run ahead. It then sends each Enumerable that it is given.
   defp start(info \\ []) do
     test = self()
-    usual = %{stream_pid: test, stream_credit: 1_000_000, stream_batches: true, item_encoder: {__MODULE__, nil}}
+    usual = %{stream_pid: test, stream_credit: 1_000_000, item_encoder: {__MODULE__, nil}}
 
     next = fn _ ->
       send(test, {:waits, self()})
@@ -74,15 +74,11 @@ defmodule BatchTest do
     assert Enum.concat(all) == Enum.to_list(1..3000)
   end
 
-  test "E-7601: with and without batches, the same items spend the credit" do
-    [batched, single] =
-      for offer <- [true, nil] do
-        Task.await(Task.async(fn -> until_held(start(stream_credit: 5000, stream_batches: offer)) end), @wait_ms)
-      end
-
-    assert Enum.concat(batched) == Enum.concat(single)
-    assert length(batched) < 5
-    assert Enum.all?(single, &match?([_], &1))
+  test "E-7601: batches spend the credit as single items would" do
+    batches = until_held(start(stream_credit: 5000))
+    spent = Enum.sum(Enum.map(Enum.concat([-40..-1 | batches]), &Credit.cost/1))
+    assert spent in 5000..(5000 + Credit.cost(3000) - 1)
+    assert length(batches) < 5
   end
 
   defp until_held(stream) do

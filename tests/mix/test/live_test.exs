@@ -11,7 +11,7 @@ defmodule LiveTest do
 
   defp start(name, args, user \\ "ada") do
     {module, wrapper, []} = config("#{name}:changes").mfa
-    apply(module, wrapper, args ++ [%{stream_pid: self(), user_id: user}])
+    apply(module, wrapper, args ++ [%{stream_pid: self(), stream_credit: 1_000_000, user_id: user}])
   end
 
   test "F-5800: a twin has its function's arguments and protections, and nothing that shapes a result" do

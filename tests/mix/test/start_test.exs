@@ -87,11 +87,11 @@ defmodule StartTest do
 
   test "the options of production apply" do
     limit = [key: :user_id, max_requests: 1, window_ms: 600_000]
-    config = [defaults: "0.3", rate_limiter: [global_limits: [limit]], security: [mfa_allowlist: [Shop]]]
+    config = [rate_limiter: [global_limits: [limit]], security: [mfa_allowlist: [Shop]]]
     start([fun("echo", :echo, @value)], config: config, channel: [require_verified_user_id: false])
     assert {:ok, 1} = call("shop", "echo", %{value: 1})
     assert {:ok, 1} = call("shop", "echo", %{value: 1}, user: "ada")
-    assert {:error, %{code: nil, can_retry: true}} = call("shop", "echo", %{value: 1}, user: "ada")
+    assert {:error, %{code: "resource_exhausted", can_retry: true}} = call("shop", "echo", %{value: 1}, user: "ada")
 
     start([fun("echo", :echo, @value)], channel: [roles: [:staff]])
     assert {:error, %{message: "unauthorized", reason: reason}} = call("shop", "echo", %{value: 1}, user: "ada")
@@ -121,7 +121,7 @@ defmodule StartTest do
   end
 
   @tag :tmp_dir
-  test "a file without defaults and http_api has neither, and a wrong file fails the start", %{tmp_dir: dir} do
+  test "a file without http_api has none, and a wrong file fails the start", %{tmp_dir: dir} do
     file = Path.join(dir, "beamgate.yml")
     assert_raise ArgumentError, ~r/No such file/, fn -> start([], file: file) end
 
@@ -131,17 +131,15 @@ defmodule StartTest do
     end
 
     File.write!(file, "\uFEFFlisten: {port: 4000}\r\nrequests:\r\nlimits: {max_connections: 5}\r\n")
-    warnings = &capture_io(:stderr, fn -> start([fun("taken", :taken, [])], file: file, config: &1) end)
-    refute warnings.(defaults: "0.4") =~ "has no defaults"
-    assert warnings.([]) =~ ~r/has no defaults.*beamgate run/
-    assert {:error, %{code: nil}} = call("shop", "taken", %{}, user: "ada")
+    assert capture_io(:stderr, fn -> start([fun("taken", :taken, [])], file: file) end) == ""
+    assert {:error, %{code: "already_exists"}} = call("shop", "taken", %{}, user: "ada")
     assert_raise ArgumentError, ~r/has http_api/, fn -> call("shop", "taken", %{}, user: "ada", via: :http) end
   end
 
   @tag :tmp_dir
   test "the file's options may name variables that begin with BEAMGATE", %{tmp_dir: dir} do
     file = Path.join(dir, "beamgate.yml")
-    File.write!(file, "defaults: 0.8\nrequests:\n  typed_errors: ${BEAMGATE_TYPED}\n")
+    File.write!(file, "requests:\n  typed_errors: ${BEAMGATE_TYPED}\n")
     System.put_env("BEAMGATE_TYPED", "false")
     on_exit(fn -> System.delete_env("BEAMGATE_TYPED") end)
     start([fun("taken", :taken, [])], file: file)

@@ -1,4 +1,4 @@
-# A twin's subscriber, and what the checks of a stream do with requests.strict_stream_checks. The test plays the gateway.
+# A twin's subscriber, and what the checks of a stream do. The test plays the gateway.
 defmodule StrictChecksTest do
   use ExUnit.Case, async: true
 
@@ -8,7 +8,8 @@ defmodule StrictChecksTest do
   # The first check begins at once, and then waits for the test to give it a scope.
   defp start(name, more) do
     {module, wrapper, []} = Enum.find(elem(Desks.get_config(), 1), &(&1.request_type == name)).mfa
-    info = Map.merge(%{stream_pid: self(), user_id: "ada", scope_check_interval_ms: 1, strict_checks: true}, more)
+    usual = %{stream_pid: self(), stream_credit: 1_000_000, user_id: "ada", scope_check_interval_ms: 1}
+    info = usual |> Map.put(:strict_checks, true) |> Map.merge(more)
     Task.start_link(module, wrapper, [info])
   end
 

@@ -17,10 +17,6 @@ defmodule Beamgate.Test.Callers do
     id
   end
 
-  @doc "Whether the gateway's calls come through this module. Those of a program before 0.8 do not."
-  @spec in_use?() :: boolean()
-  def in_use?, do: :ets.member(__MODULE__, :in_use)
-
   @doc "Whether the request's function has been called."
   @spec begun?(String.t()) :: boolean()
   def begun?(id), do: match?([{_, _, :begun}], :ets.lookup(__MODULE__, id))
@@ -39,8 +35,6 @@ defmodule Beamgate.Test.Callers do
 
   @spec adopt(term(), :call | :question) :: term()
   defp adopt(id, kind) do
-    :ets.insert(__MODULE__, {:in_use})
-
     with [{_, callers, _}] <- :ets.lookup(__MODULE__, id) do
       Process.put(:"$callers", callers)
       if kind == :call, do: :ets.insert(__MODULE__, {id, callers, :begun})

@@ -74,7 +74,7 @@ defmodule Beamgate.Test.Channel do
     class = Log.failure(call.log, call.log_position, call.request_id)["class"]
 
     cond do
-      Callers.begun?(call.request_id) or not Callers.in_use?() ->
+      Callers.begun?(call.request_id) ->
         :ok
 
       Log.queued?(call.log, call.log_position, call.request_id) ->

@@ -98,7 +98,7 @@ defmodule Beamgate.Test.Gateway do
     node_port = Distribution.ensure!("test")
     offers = for {_, supporter} <- options[:services], do: ask(supporter)
     folder = Path.join(tmp_dir(), "beamgate-test-#{random()}")
-    facts = facts(program, folder, node_port, options[:services])
+    facts = facts(folder, node_port, options[:services])
     config = Config.build(facts, ConfigFile.read!(program, options[:file]), options)
     Node.set_cookie(facts.name, String.to_atom(facts.cookie))
     {:ok, _} = GenServer.start(__MODULE__, {program, folder, Json.encode!(config), offers}, name: __MODULE__)
@@ -108,7 +108,6 @@ defmodule Beamgate.Test.Gateway do
       port = await_link(log, offers != [], System.monotonic_time(:millisecond) + @start_timeout_ms)
       check_functions!(facts.control)
       warn_of_other_services(log)
-      unless Callers.in_use?(), do: IO.warn("#{program} is too old to give functions their test in $callers", [])
       info = %{port: port, secret: facts.secret, log: log, name: facts.name, paths: Config.paths(config)}
       info = Map.merge(info, %{program: program, control: facts.control, log_in: Settings.log_in!()})
       GenServer.call(__MODULE__, {:serves, info})
@@ -170,13 +169,11 @@ defmodule Beamgate.Test.Gateway do
   @spec random(pos_integer()) :: String.t()
   defp random(bytes \\ 6), do: bytes |> :crypto.strong_rand_bytes() |> Base.encode16(case: :lower)
 
-  @spec facts(Path.t(), Path.t(), :inet.port_number() | :epmd, Enumerable.t()) :: Config.facts()
-  defp facts(program, folder, node_port, services) do
+  @spec facts(Path.t(), :inet.port_number() | :epmd, Enumerable.t()) :: Config.facts()
+  defp facts(folder, node_port, services) do
     [_, host] = String.split("#{node()}", "@")
-    {version, 0} = System.cmd(program, ["--version"])
 
     %{
-      release: hd(Regex.run(~r/\d+\.\d+/, version)),
       name: :"beamgate_test_#{random()}@#{host}",
       cookie: random(32),
       secret: random(32),

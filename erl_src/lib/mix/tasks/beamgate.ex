@@ -3,9 +3,9 @@ defmodule Mix.Tasks.Beamgate do
   @moduledoc """
   Runs the gateway with the given arguments, and exits with its exit code.
 
-      mix beamgate run --defaults 1.3 -- mix phx.server
-      mix beamgate run --defaults 1.3 -- iex -S mix phx.server
-      mix beamgate --defaults 1.3 --application myapp@127.0.0.1 --endpoint MyappWeb.Endpoint --pages
+      mix beamgate run -- mix phx.server
+      mix beamgate run -- iex -S mix phx.server
+      mix beamgate --application myapp@127.0.0.1 --endpoint MyappWeb.Endpoint --pages
       mix beamgate ctl health
       mix beamgate --help
 

@@ -14,18 +14,16 @@ defmodule Beamgate.Service.Runtime.Batch do
   @search_interval 16
 
   @typedoc "The relay's state. `plain` counts the latest items that have needed no encoder, and then the batched ones."
-  @type t :: :not_offered | {plain :: non_neg_integer(), withdrawn :: :atomics.atomics_ref() | nil}
+  @type t :: {plain :: non_neg_integer(), withdrawn :: :atomics.atomics_ref() | nil}
   @typedoc "The producer's state."
   @type lead :: :none | {bytes :: integer(), withdrawn :: :atomics.atomics_ref()}
 
-  @doc "Takes the `stream_batches` of a `request_info`, which gateways up to 1.1.0 do not give."
-  @spec new(true | nil) :: t()
-  def new(nil), do: :not_offered
-  def new(true), do: {0, nil}
+  @doc "Returns the state of a stream that has sent nothing."
+  @spec new(term()) :: t()
+  def new(_), do: {0, nil}
 
   @doc "Notes whether a lone item has gone as it was. Most subscriptions never get so far that they need the flag."
   @spec note(t(), is_plain :: boolean()) :: t()
-  def note(:not_offered, _), do: :not_offered
   def note({_, withdrawn}, false), do: {0, withdrawn}
   def note({plain, nil}, true) when plain + 1 == @plain_items_before_batches, do: {plain + 1, :atomics.new(1, [])}
   def note({plain, withdrawn}, true) when plain < @plain_items_before_batches, do: {plain + 1, withdrawn}
@@ -46,7 +44,7 @@ defmodule Beamgate.Service.Runtime.Batch do
   defp has_structs?(item, {module, _}), do: :erlang.module_loaded(module) and module.has_structs(item)
 
   @spec allowed?(t()) :: boolean()
-  defp allowed?(batch), do: match?({plain, _} when plain >= @plain_items_before_batches, batch)
+  defp allowed?({plain, _}), do: plain >= @plain_items_before_batches
 
   @doc "Returns the producer's next lead. It is a part of the credit, so the gateway gets no more than without batches."
   @spec lead(t(), Credit.t()) :: lead()
