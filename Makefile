@@ -124,10 +124,8 @@ $(patsubst c_src/%.c,$(BUILD)/%.o,$(shell grep -l BEAMGATE_VERSION $(SRC))): Mak
 $(BUILD)/ops/ctl/ctl_types.o: rel/client/typed_client.ts
 $(BUILD)/edge/console_assets.o: $(wildcard $(addprefix c_src/edge/console*.,html js css))
 
-# The earlier releases, from the history of this clone, for the tests of upgrades and of calls that they answered.
-RELEASED := f8d4e60 8d92644 db14daa fbce4b81 c27ffc74 76be770b 8c6521c8 6ce210b1 0c8fe466 1e889ad3 54f238a2 c00ed367 \
-            afe0b590
-released: $(RELEASED:%=build/released/%/beamgate)
+# The last release, from the history of this clone, for the tests of upgrades.
+released: build/released/16c5417c/beamgate
 build/released/%/beamgate:
 	$(Q)mkdir -p $(@D) && git archive $* | tar -x -C $(@D)
 	$(Q)$(MAKE) -s -C $(@D) BUILD=out CFLAGS="-O0 -U_FORTIFY_SOURCE" SANITIZE= WERROR= >/dev/null && cp $(@D)/out/beamgate $@

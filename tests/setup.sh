@@ -37,7 +37,7 @@ if [ "$what" = more ]; then
     commands="$commands cppcheck:cppcheck clang:clang valgrind:valgrind gcovr:gcovr jq:jq certbot:certbot buildah:buildah debootstrap:debootstrap"
     commands="$commands Xvfb:xvfb xdotool:xdotool import:imagemagick systemd-nspawn:systemd-container"
     commands="$commands aarch64-linux-gnu-gcc:gcc-aarch64-linux-gnu qemu-aarch64:qemu-user javac:default-jdk-headless"
-    packages="$packages libc6-dev-arm64-cross musl-dev libcyaml-dev" # Release 0.1.0 is built with libcyaml.
+    packages="$packages libc6-dev-arm64-cross musl-dev"
     for pair in nginx:nginx haproxy:haproxy prometheus:prometheus promtool:promtool pebble:pebble; do
         command -v "${pair%%:*}" >/dev/null 2>&1 || servers="$servers ${pair#*:}"
     done

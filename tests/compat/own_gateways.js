@@ -2,7 +2,7 @@
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");
-const { Child, ROOT, eventually, freePort, httpGet } = require("../e2e/harness");
+const { ROOT, eventually, freePort, httpGet } = require("../e2e/harness");
 const { compileOld, startOld } = require("../e2e/support/old_gateway");
 const { QUICK, buildRelease } = require("../e2e/support/run_rig");
 const { writeFiles } = require("../hosted/table/page_rows");
@@ -18,13 +18,12 @@ const TYPED_SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", lis
 listen: {port: @PORT@}
 sockets: [{path: /api, user_id_param: user_id, channels: [{topic: "api:*"}]}]
 http_api: {path: /http}
-requests: {typed_errors: true}
 `;
 
 async function startByFlags(s, name, flags, env = {}) {
   const [port, admin] = [await freePort(), await freePort()];
   const args = `--name ${name}@127.0.0.1 --port ${port} --admin-port ${admin} ${flags}`.split(" ");
-  const child = s.run.add(new Child(name, s.binary, args, { env: { ...s.run.env, ...env } }));
+  const child = s.spawn(name, args, { env: { ...s.run.env, ...env } });
   await child.waitLine(/msg="started"/);
   return { port, admin, child };
 }
@@ -62,13 +61,13 @@ async function supervised(s, line) {
   const port = await freePort();
   const own = { PORT: `${port}`, XDG_RUNTIME_DIR: fs.mkdtempSync(path.join(s.run.dir, "run-")) };
   const env = { ...s.run.env, ...QUICK, ...own, MIX_ENV: "prod", PHX_SERVER: "true" };
-  const child = s.run.add(new Child("run", s.binary, ["run", ...words, ...command], { env, cwd: project }));
+  const child = s.spawn("run", ["run", ...words, ...command], { env, cwd: project });
   const { status } = await eventually(() => child.exit ?? httpGet(port, "/text"), "the port opens");
   const config = (await s.exec(["ctl", "config"], own)).out.replace(/[ =:]+/g, " ");
   const { code } = await child.kill("SIGTERM");
   return [
     `status ${status}`,
-    ...(config.match(/^(defaults|workers|node\.call_way|drain\.timeout_ms|applications\S*\.pages) \S+/gm) ?? []),
+    ...(config.match(/^(workers|node\.call_way|drain\.timeout_ms|applications\S*\.pages) \S+/gm) ?? []),
     `exit ${code}`,
     child.lines.find((text) => text === "application stopped in order"),
   ];
@@ -98,7 +97,7 @@ async function startTyped(s) {
   return gateway;
 }
 
-// A call by HTTP with requests.typed_errors: "function", "hook" or "callback", and the Elixir that runs there.
+// A call by HTTP that fails: "function", "hook" or "callback", and the Elixir that runs there.
 async function typed(s, line) {
   const { port } = await (s.typed ??= startTyped(s));
   const [, place, code] = /^(\S+) (.*)$/.exec(line);

@@ -9,7 +9,8 @@ const path = require("node:path");
 const { Client, StreamableHTTPClientTransport } = require("@modelcontextprotocol/client");
 const { Certs } = require("../e2e/certs");
 const { Conn } = require("../e2e/client");
-const { Child, ROOT, Run, atLast, eventually, freePort, httpGet } = require("../e2e/harness");
+const { Child, ROOT, Run, atLast, eventually, freePort, httpGet, needsDefaults } = require("../e2e/harness");
+const { RECORD } = require("./offers");
 const { health, importing, page, supervised, typed } = require("./own_gateways");
 
 const STANDIN = path.join(ROOT, "tests", "hosted", "standin.exs");
@@ -47,8 +48,8 @@ function merged(a, b) {
 // One program with a service node and an application node, and the files that configurations name as @DIR@/NAME.
 class Subject {
   static async start(binary) {
-    const run = await Run.start({ defaults: null });
-    const subject = Object.assign(new Subject(), { binary, run, checks: 0 });
+    const run = await Run.start();
+    const subject = Object.assign(new Subject(), { binary, run, checks: 0, needsDefaults: needsDefaults(binary) });
     const certs = new Certs(run);
     const leaf = certs.leaf("leaf", certs.authority());
     const key = crypto.createPublicKey(fs.readFileSync(leaf.key));
@@ -79,31 +80,52 @@ class Subject {
     return text.replaceAll("@DIR@", this.run.dir);
   }
 
+  // Starts the program with these arguments.
+  spawn(name, args, options) {
+    return this.run.add(new Child(name, this.binary, this.withDefaults(args), options));
+  }
+
+  withDefaults(args) {
+    if (!this.needsDefaults || args[0] === "ctl" || args.includes("--import")) return args;
+    return args.toSpliced(args[0] === "run" ? 1 : 0, 0, ...(args.includes("--defaults") ? [] : ["--defaults", "1.3"]));
+  }
+
   // Runs the program to its end: {code, out}.
   exec(args, env = {}) {
     const options = { env: { ...this.run.env, ...env }, timeout: atLast(10000), maxBuffer: 1 << 26 };
     return new Promise((resolve) =>
-      execFile(this.binary, args, options, (error, out) => resolve({ code: error ? error.code : 0, out })));
+      execFile(this.binary, this.withDefaults(args), options, (error, out) => resolve({ code: error?.code ?? 0, out })));
   }
 
-  // Starts the gateway of a record's folder, with the snapshot there unless it has none yet.
-  async boot(dir, { withWorkers = false, defaults, inFleet = false } = {}) {
-    const snapshot = path.join(dir, inFleet ? "fleet.snapshot" : "pushed.snapshot");
-    if (fs.existsSync(snapshot)) this.write("pushed", fs.readFileSync(snapshot));
-    Object.assign(this, { dir, withWorkers, defaults, inFleet });
-    this.config = this.fill(fs.readFileSync(path.join(dir, "gateway.yml"), "utf8"));
+  // Starts the gateway of the record, without a snapshot, and pushes the service `kept` to it.
+  async boot({ withWorkers = false, inFleet = false } = {}) {
+    fs.rmSync(this.fill("@DIR@/pushed"), { force: true });
+    Object.assign(this, { withWorkers, inFleet });
+    this.config = this.fill(fs.readFileSync(path.join(RECORD, "gateway.yml"), "utf8"));
     if (withWorkers) this.config += "workers: 1\n"; // With more, chance decides which worker's rows a page shows.
-    if (defaults) this.config += `defaults: ${defaults}\n`;
     if (inFleet) this.config += "fleet: shop\n";
     const admin = await freePort();
     this.gateway = await this.run.gateway(this.config.replace("@ADMIN@", admin), { binary: this.binary });
     this.ports = { clients: this.gateway.port, admin };
+    await this.push();
+  }
+
+  async push() {
+    const fun = (type, more) => `TestPusher.fun(:kept, "${type}", :echo, [{"msg", :string}], [${more}])`;
+    const functions = [
+      fun("open", 'version: "1.2.0"'),
+      fun("guarded", 'check_permission: {:role, ["admin"]}'),
+      fun("sticky", 'choose_node_mode: {:sticky, "msg"}, nodes: [node(), :"app@127.0.0.1"]'),
+    ];
+    const answer = await this.svc.run(
+      `TestPusher.push(:"${this.gateway.node}", TestPusher.config(:kept, "1", [${functions}]))`);
+    if (answer !== "{:ok, :accepted}") throw new Error(`the push failed: ${answer}`);
   }
 
   // Replaces the gateway, which may be draining, by one with other settings.
   async reboot(settings) {
     await (this.gateway.stopping ? this.gateway.exited : this.gateway.stop());
-    await this.boot(this.dir, settings);
+    await this.boot(settings);
     await this.makeBusy();
   }
 
@@ -119,10 +141,10 @@ class Subject {
 
   async joinRooms() {
     const joins = [
-      [/^applications:/m, "/socket/websocket", "user=bob", "room:1"],
-      [/relay:/, "/api/websocket", "user_id=bob", "group:1"],
+      ["/socket/websocket", "user=bob", "room:1"],
+      ["/api/websocket", "user_id=bob", "group:1"],
     ];
-    for (const [, socket, user, topic] of joins.filter(([option]) => option.test(this.config))) {
+    for (const [socket, user, topic] of joins) {
       const conn = await eventually(() => Conn.open(this.gateway, `${user}&vsn=2.0.0`, { path: socket }), socket);
       conn.send(["1", "1", topic, "phx_join", {}]);
       await conn.recv();
@@ -147,7 +169,7 @@ const SMALLEST = {
 
 // Starts another gateway, and tells what its first log line about the start says.
 async function started(s, args, env = {}) {
-  const child = s.run.add(new Child("other", s.binary, args, { env: { ...s.run.env, ...env } }));
+  const child = s.spawn("other", args, { env: { ...s.run.env, ...env } });
   const line = await child.waitLine(/msg="started"(?!.* worker=2$)/).catch(() => "");
   const { code } = await child.kill("SIGTERM");
   return [/ node=\S+/.exec(line)?.[0].trim(), `exit ${code}`];
@@ -155,7 +177,7 @@ async function started(s, args, env = {}) {
 
 // A command that runs until it is ended, while a client makes requests.
 async function watched(s, args) {
-  const child = s.run.add(new Child("ctl", s.binary, args, { env: s.run.env }));
+  const child = s.spawn("ctl", args, { env: s.run.env });
   await eventually(async () => {
     await s.client.call("echo", { msg: "m" }, { request_id: "r1" });
     return child.exit || child.lines.length > 12;
@@ -190,7 +212,7 @@ const OBSERVERS = {
 
   // The release's example file: checked as it is, and started on other ports.
   async example(s) {
-    const file = path.join(s.dir, "example.yml");
+    const file = path.join(RECORD, "example.yml");
     const cookie = ["--cookie-file", s.run.cookieFile];
     const copy = s.write("example.yml", fs.readFileSync(file, "utf8").replace(/^( +port:) \d+/gm, "$1 0"));
     const check = await s.exec(["--check", file, ...cookie]);
@@ -209,7 +231,7 @@ const OBSERVERS = {
     return [`exit ${(await s.exec(args, env)).code}`];
   },
 
-  // A function that only the release's snapshot knows.
+  // A function that a node has pushed.
   async pushed(s, type) {
     const { success, result, error } = (await s.client.call(type, { msg: "m" }, { service: "kept" })).push;
     return [JSON.stringify({ success, result, error })];
@@ -265,14 +287,7 @@ const OBSERVERS = {
     return s.observe(probe);
   },
 
-  // A number for `defaults`, and another probe. The first of them replaces the gateway.
-  async defaults(s, line) {
-    const [, defaults, probe] = /^(\S+) (.*)$/.exec(line);
-    if (s.defaults !== defaults) await s.reboot({ defaults });
-    return s.observe(probe);
-  },
-
-  // Another probe, on a member of a fleet, with the snapshot of one. The first of them replaces the gateway.
+  // Another probe, on a member of a fleet. The first of them replaces the gateway.
   async fleet(s, probe) {
     if (!s.inFleet) await s.reboot({ inFleet: true });
     return s.observe(probe);

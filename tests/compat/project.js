@@ -1,6 +1,6 @@
-// A release's project with `@expose`, in tests/data/projects: its sources, the client that the release has generated,
+// A project from the last release's installer, in tests/data/released_project: its sources, its generated client,
 // and calls.json, whose rows are [method, function, arguments, the release's answer].
-// To record the client and the answers: BEAMGATE=PROGRAM node project.js RELEASE TREE
+// To record the client and the answers: BEAMGATE=PROGRAM node project.js TREE
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");
@@ -13,33 +13,22 @@ const { spySocket } = require("../e2e/support/phoenix_client");
 const { QUICK } = require("../e2e/support/run_rig");
 const { compileClient } = require("../e2e/support/till");
 
-const PROJECTS = path.join(ROOT, "tests/data/projects");
-const read = (release, name) => fs.readFileSync(path.join(PROJECTS, release, name), "utf8");
-const callsOf = (release) => JSON.parse(read(release, "calls.json"));
-
-// From 1.0.0 on, a project is what the release's generator has made of tests/generated_app, with a mix.exs of its own.
-const isGenerated = (release) => fs.existsSync(path.join(PROJECTS, release, "mix.exs"));
+const PROJECT = path.join(ROOT, "tests/data/released_project");
+const read = (name) => fs.readFileSync(path.join(PROJECT, name), "utf8");
+const recordedCalls = () => JSON.parse(read("calls.json"));
 
 function startMix(run, task, MIX_ENV) {
-  const cwd = path.join(run.dir, "desk"), STAND_IN = path.join(ROOT, "tests/hosted/standin/load.exs");
+  const cwd = path.join(run.dir, "shop"), STAND_IN = path.join(ROOT, "tests/hosted/standin/load.exs");
   const env = { ...QUICK, MIX_ENV, MIX_BUILD_PATH: `${cwd}/_build/test`, MIX_DEPS_PATH: undefined, STAND_IN };
   return start(run, `mix ${task}`, { cwd, env });
 }
 
 // Copies the project, with the package of that tree. Returns a function that runs a task of Mix there.
-function copyProject(run, release, tree = ROOT) {
-  const cwd = path.join(run.dir, "desk");
-  fs.cpSync(path.join(PROJECTS, release), cwd, { recursive: true });
-  const entry = dependency(cwd, "runtime: false", tree);
-  if (isGenerated(release)) {
-    write(cwd, "lib/json.ex", JSON_STAND_IN.slice(JSON_STAND_IN.indexOf("defmodule Jason")));
-  } else {
-    write(cwd, "lib/json.ex", JSON_STAND_IN);
-    write(cwd, "mix.exs", `defmodule Desk.MixProject do
-      use Mix.Project
-      def project, do: [app: :desk, version: "0.1.0", deps: [${entry}]]
-    end`);
-  }
+function copyProject(run, tree = ROOT) {
+  const cwd = path.join(run.dir, "shop");
+  fs.cpSync(PROJECT, cwd, { recursive: true });
+  dependency(cwd, "", tree);
+  write(cwd, "lib/json.ex", JSON_STAND_IN.slice(JSON_STAND_IN.indexOf("defmodule Jason")));
   return (task) => output(startMix(run, task, "test"), 300000);
 }
 
@@ -54,13 +43,6 @@ async function answerOf(client, [method, name, args]) {
   } catch ({ code, details }) {
     return { code, details: Object.keys(details ?? {}) };
   }
-}
-
-// Like a release, the node lacks the package.
-async function connectAsClaimedUser(run, release) {
-  await run.beam("desk", { flags: `-pa ${run.dir}/desk/_build/test/lib/desk/ebin` });
-  const gateway = await run.gateway(read(release, "beamgate.yml").replace("4000", "@PORT@"));
-  return spySocket(gateway, { params: { user_id: "ada" } }).socket;
 }
 
 async function connectBySession(run) {
@@ -79,25 +61,25 @@ async function connectBySession(run) {
 }
 
 // Returns the rows of calls.json with today's answers.
-async function observe(run, release) {
-  const socket = await (isGenerated(release) ? connectBySession(run) : connectAsClaimedUser(run, release));
+async function observe(run) {
+  const socket = await connectBySession(run);
   const channel = socket.channel("api:lobby");
   channel.join();
-  const client = vm.runInThisContext(compileClient(read(release, "beamgate.ts"))).createClient(channel);
+  const client = vm.runInThisContext(compileClient(read("beamgate.ts"))).createClient(channel);
   const rows = [];
-  for (const row of callsOf(release)) rows.push([...row.slice(0, 3), await answerOf(client, row)]);
+  for (const row of recordedCalls()) rows.push([...row.slice(0, 3), await answerOf(client, row)]);
   socket.disconnect();
   return rows;
 }
 
-async function record(run, release, tree) {
-  const mix = copyProject(run, release, tree);
+async function record(run, tree) {
+  const mix = copyProject(run, tree);
   for (const task of ["compile --warnings-as-errors", "test"]) await mix(task);
-  await mix(`beamgate.types --output '${PROJECTS}/${release}/beamgate.ts'`);
-  const rows = (await observe(run, release)).map((row) => JSON.stringify(row));
-  fs.writeFileSync(path.join(PROJECTS, release, "calls.json"), `[\n${rows.join(",\n")}\n]\n`);
+  await mix(`beamgate.types --output '${PROJECT}/beamgate.ts'`);
+  const rows = (await observe(run)).map((row) => JSON.stringify(row));
+  fs.writeFileSync(path.join(PROJECT, "calls.json"), `[\n${rows.join(",\n")}\n]\n`);
 }
 
-if (require.main === module) Run.start().then((run) => record(run, ...process.argv.slice(2)).finally(() => run.stop()));
+if (require.main === module) Run.start().then((run) => record(run, process.argv[2]).finally(() => run.stop()));
 
-module.exports = { callsOf, copyProject, observe, releases: fs.readdirSync(PROJECTS) };
+module.exports = { PROJECT, copyProject, observe, recordedCalls };

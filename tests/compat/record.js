@@ -1,21 +1,21 @@
-// Records what a release offers in offers.txt, and its files in releases/NAME: `make record-release`.
+// Records what a release offers in record/, and the files that it stores in stored/NAME: `make record-release`.
 // Usage: node record.js NAME TREE PROGRAM, where TREE has the sources from which PROGRAM was built.
 "use strict";
 const { execFileSync } = require("node:child_process");
 const fs = require("node:fs");
 const path = require("node:path");
-const { addLastRelease } = require("./offers");
+const { RECORD, STORED, writeRecord } = require("./offers");
 const { Subject } = require("./probes");
 const { optionProbes, optionRows } = require("./record_options");
 
 const [name, tree, binary] = process.argv.slice(2);
-const dir = path.join(__dirname, "releases", name);
+const stored = path.join(STORED, name);
 const read = (...parts) => fs.readFileSync(path.join(tree, ...parts), "utf8");
-// The releases of 0.1.0 have all headers in one folder.
-const header = (name) => read("include", fs.existsSync(path.join(tree, "include/base")) ? "base" : "", name);
+const header = (name) => read("include/base", name);
 const unique = (items) => [...new Set(items)];
 
-// Each flag of --help must stand in one of these. Those that the release does not know are left out.
+const APPLICATION = "--application app@127.0.0.1 --endpoint DemoWeb.Endpoint --port @PORT@";
+// Each flag of --help must stand in one of these.
 const COMMAND_LINES = [
   "--help",
   "-h",
@@ -25,16 +25,16 @@ const COMMAND_LINES = [
   "BEAMGATE_COOKIE=a BEAMGATE_PUSH_TOKEN=b @FILE@",
   "-c @FILE@ --cookie-file @DIR@/cookie",
   "--config @FILE@ --cookie-file @DIR@/cookie --name flag@127.0.0.1 --log-level debug",
-  "--application app@127.0.0.1 --port @PORT@ --name trial@127.0.0.1",
-  "--application app@127.0.0.1 --endpoint DemoWeb.Endpoint --port @PORT@ --address 127.0.0.1 --trusted-proxy 127.0.0.1",
-  "--application app@127.0.0.1 --port @PORT@ --admin-port 0 --admin-address 127.0.0.1 --workers 2",
-  "--application app@127.0.0.1 --port @PORT@ --pages --pages-ports 4100-4199 --access-log",
-  "--application app@127.0.0.1 --port @PORT@ --pages --asset-cache --defaults 0.4 --drain-timeout-ms 1000",
-  "--application app@127.0.0.1 --port @PORT@ --trusted-proxy private --client-address-header Fly-Client-IP",
-  "--application app@127.0.0.1 --port @PORT@ --drain-delay-ms 10 --log-format json",
+  `${APPLICATION} --name trial@127.0.0.1`,
+  `${APPLICATION} --address 127.0.0.1 --trusted-proxy 127.0.0.1`,
+  `${APPLICATION} --admin-port 0 --admin-address 127.0.0.1 --workers 2`,
+  `${APPLICATION} --pages --pages-ports 4100-4199 --access-log`,
+  `${APPLICATION} --pages --asset-cache --defaults 1.3 --drain-timeout-ms 1000`,
+  `${APPLICATION} --trusted-proxy private --client-address-header Fly-Client-IP`,
+  `${APPLICATION} --drain-delay-ms 10 --log-format json --prefer-listed`,
   "--service a=A.f --service-arg b --service-node svc@127.0.0.1 --auth param:u --topic a:* --port @PORT@",
   "--check --application app@127.0.0.1 --endpoint DemoWeb.Endpoint --pages --https shop.test --https www.shop.test",
-  "--check --application app@127.0.0.1 --https a.test --ca-url https://127.0.0.1:1/ --redirect-host www.a.test",
+  "--check --application app@127.0.0.1 --endpoint DemoWeb.Endpoint --https a.test --ca-url https://127.0.0.1:1/ --redirect-host www.a.test",
   "ctl -s @DIR@/ctl.sock stats",
   "ctl --help",
   "BEAMGATE_SOCKET=@DIR@/ctl.sock ctl stats",
@@ -66,12 +66,11 @@ const HTTP_PROBES = [
   'POST echo {"msg":"n"} Idempotency-Key:k',
 ].map((line) => `http ${line}`.trim());
 
-const tool = (name, args) => `callTool ${JSON.stringify({ name: `user_service.${name}`, arguments: args })}`;
+const tool = (name, args) => `callTool ${JSON.stringify({ name: `user-service_${name}`, arguments: args })}`;
 const MCP_PROBES = ["2025-11-25", "2026-07-28"].flatMap((revision) =>
   ["listTools {}", tool("echo", { msg: "m" }), tool("add", { a: 1, b: 2 }), tool("echo", {}), tool("stream", { n: 2 }),
     tool("fail_error", {}), tool("nothing", {})].map((call) => `mcp ${revision} ${call}`));
 
-// For releases that have --pages, --import, typed errors and `ctl health --strict`.
 const PAGE_PROBES = [
   "GET /seen/a%20b?c=d Cookie:a=1", "GET /seen X-Forwarded-For:10.1.1.1 X-Forwarded-Proto:https", "POST /upload",
   "DELETE /seen", "GET /text", "HEAD /text", "GET /cookies", "GET /hints", "GET /status/204", "GET /status/302",
@@ -83,7 +82,8 @@ const IMPORT_PROBES = [
   "--auth param:id --port 4010 --address 127.0.0.2 --trusted-proxy 10.0.0.0/8 --name new@127.0.0.1", "--port 4010",
 ].map((flags) => `import ${flags}`);
 const HEALTH_PROBES = [
-  "--service a=A.f --service-node nobody@127.0.0.1 --auth param:u", "--application nobody@127.0.0.1",
+  "--service a=A.f --service-node nobody@127.0.0.1 --auth param:u",
+  "--application nobody@127.0.0.1 --endpoint DemoWeb.Endpoint",
   "--service a=Absent.f --service-node svc@127.0.0.1 --auth param:u",
 ].map((flags) => `health ${flags}`);
 
@@ -95,55 +95,36 @@ const TYPED_PROBES = [
   "hook throw :no",
 ].map((line) => `typed ${line}`);
 
-// For releases that have `beamgate run`: its flags, and the kind of command behind them.
+// The flags of `beamgate run`, and the kind of command behind them.
 const SUPERVISED_PROBES = [
-  "-- release", "-- mix", "--defaults 0.4 --workers 2 --trusted-proxy private --asset-cache -- release",
-  "--defaults 0.5 -- release",
+  "-- release", "-- mix", "--defaults 1.3 --workers 2 --trusted-proxy private --asset-cache -- release",
 ].map((line) => `supervised ${line}`);
 
 const FLEET_PROBES = ["pushed open", "pushed guarded", "ctl --json fleet"].map((probe) => `fleet ${probe}`);
 
-// The gateway that the probes are observed on. A line that ends with "# needs OPTION" is for releases that have it.
-const gatewayConfig = (options) =>
-  fs.readFileSync(path.join(__dirname, "gateway.yml"), "utf8")
-    .replace(/^(.*?) +# needs (\S+)\n/gm, (_, line, option) => (options.includes(option) ? `${line}\n` : ""));
-
 async function writeSnapshot(subject, inFleet) {
-  await subject.boot(dir, { inFleet });
-  const fun = (type, more) => `TestPusher.fun(:kept, "${type}", :echo, [{"msg", :string}], [${more}])`;
-  const functions = [
-    fun("open", 'version: "1.2.0"'),
-    fun("guarded", 'check_permission: {:role, ["admin"]}'),
-    fun("sticky", 'choose_node_mode: {:sticky, "msg"}, nodes: [node(), :"app@127.0.0.1"]'),
-  ];
-  const answer = await subject.svc.run(
-    `TestPusher.push(:"${subject.gateway.node}", TestPusher.config(:kept, "1", [${functions}]))`);
-  if (answer !== "{:ok, :accepted}") throw new Error(`the push failed: ${answer}`);
+  await subject.boot({ inFleet });
   await subject.gateway.stop();
-  fs.copyFileSync(subject.fill("@DIR@/pushed"), path.join(dir, inFleet ? "fleet.snapshot" : "pushed.snapshot"));
-  fs.rmSync(subject.fill("@DIR@/pushed"));
+  fs.copyFileSync(subject.fill("@DIR@/pushed"), path.join(stored, inFleet ? "fleet.snapshot" : "pushed.snapshot"));
 }
 
 async function runProbes(subject) {
   const flags = (text) => text.match(/(?<![\w:-])--?[a-z][a-z-]*/g) ?? [];
   const help = (await subject.exec(["--help"])).out + (await subject.exec(["ctl", "--help"])).out.split("\n\n")[1];
-  const lines = COMMAND_LINES.filter((line) => flags(line).every((flag) => flags(help).includes(flag)));
-  const missing = flags(help).filter((flag) => !flags(`${lines} --json --socket --import`).includes(flag));
+  const missing = flags(help).filter((flag) => !flags(`${COMMAND_LINES} --json --socket --import`).includes(flag));
   if (missing.length) throw new Error(`no command line has ${missing}: see COMMAND_LINES in ${__filename}`);
-  const hasImport = flags(help).includes("--import");
-  const own = hasImport ? [...PAGE_PROBES, ...IMPORT_PROBES, ...HEALTH_PROBES, ...TYPED_PROBES] : [];
-  return [...lines.map((line) => `run ${line}`), ...own, ...(help.includes("beamgate run") ? SUPERVISED_PROBES : [])];
+  const own = [...PAGE_PROBES, ...IMPORT_PROBES, ...HEALTH_PROBES, ...TYPED_PROBES, ...SUPERVISED_PROBES];
+  return [...COMMAND_LINES.map((line) => `run ${line}`), ...own];
 }
 
 // The paths that the sources name, on each port that answers them.
 async function routeProbes(subject) {
-  const folders = ["edge", "admin", "ops/admin"].map((folder) => path.join("c_src", folder));
-  const sources = folders.filter((folder) => fs.existsSync(path.join(tree, folder))).flatMap((folder) =>
+  const sources = ["c_src/edge", "c_src/ops/admin"].flatMap((folder) =>
     fs.readdirSync(path.join(tree, folder)).filter((file) => file.endsWith(".c")).map((file) => read(folder, file)));
   const paths = unique(sources.join().match(/(?<=")\/[a-z.]*(?=")/g));
   paths.push("/http/openapi.json");
   const sockets = ["/api/longpoll?user_id=a&vsn=2.0.0", "/api/websocket?user_id=a&vsn=2.0.0 upgrade"];
-  const ports = subject.config.includes("@ADMIN@") ? ["clients", "admin"] : ["clients"];
+  const ports = ["clients", "admin"];
   const probes = [];
   for (const probe of ports.flatMap((port) => [...paths, ...sockets].map((route) => `route ${port} ${route}`)))
     if ((await subject.observe(probe)).some((result) => /^status [12]/.test(result))) probes.push(probe);
@@ -183,46 +164,39 @@ async function rpcProbes(subject) {
 }
 
 // The order counts: calls by rpc change the gateway, a disconnect ends its client, and a drain ends it.
-async function allProbes(subject, hasDefaults) {
+async function allProbes(subject) {
   const ctl = (await ctlProbes(subject)).filter((probe) => probe !== "ctl --json drain");
   const ending = ctl.filter((probe) => / (disconnect|drain)\b/.test(probe));
   const others = ctl.filter((probe) => !ending.includes(probe));
   const routes = await routeProbes(subject);
-  const ifConfigured = (section, probes) => (subject.config.includes(`\n${section}:`) ? probes : []);
   const withWorkers = [...others.filter((probe) => !/ --\w+=| upgrade/.test(probe)), ...routes, "ctl --json upgrade"];
-  const portable = MCP_PROBES.map((probe) => probe.replace("user_service.", "user-service_"));
-  // No "pushed" probe: without borrowing a snapshot serves only the start that pushed, and a replay has a new node.
-  const withDefaults = [...HTTP_PROBES, ...portable, "route clients /http/openapi.json"];
   return unique([
     "example", ...(await runProbes(subject)), "pushed open", "pushed guarded",
-    ...others, ...routes, ...ifConfigured("http_api", HTTP_PROBES), ...ifConfigured("mcp", MCP_PROBES),
+    ...others, ...routes, ...HTTP_PROBES, ...MCP_PROBES,
     ...header("metrics.h").match(/(?<=^ +X\(\w+, ")\w+/gm).map((metric) => `metric ${metric}`),
     ...(await rpcProbes(subject)), ...ending,
-    ...(ctl.includes("ctl --json workers") ? withWorkers.map((probe) => `workers ${probe}`) : []),
-    ...(hasDefaults ? withDefaults.map((probe) => `defaults ${name.replace(/\.\d+$/, "")} ${probe}`) : []),
-    ...(ctl.includes("ctl --json fleet") ? FLEET_PROBES : []),
+    ...withWorkers.map((probe) => `workers ${probe}`), ...FLEET_PROBES,
   ]);
 }
 
 async function main() {
-  if (fs.existsSync(dir)) throw new Error(`${dir} exists: a release is recorded once`);
+  if (fs.existsSync(stored)) throw new Error(`${stored} exists: a release is recorded once`);
   const rows = optionRows(read("docs", "configuration.md"));
   const subject = await Subject.start(path.resolve(binary));
   const record = new Map();
   try {
-    fs.mkdirSync(dir, { recursive: true });
-    fs.writeFileSync(path.join(dir, "example.yml"), read("rel", "beamgate.yml"));
-    fs.writeFileSync(path.join(dir, "beamgate.service"), read("rel", "beamgate.service"));
-    fs.writeFileSync(path.join(dir, "gateway.yml"), gatewayConfig(rows.map((row) => row.option)));
-    if (rows.some((row) => row.option === "acme.hosts"))
-      execFileSync(process.execPath, [path.join(__dirname, "record_acme.js"), path.join(dir, "acme"), binary]);
+    for (const folder of [RECORD, stored]) fs.mkdirSync(folder, { recursive: true });
+    fs.writeFileSync(path.join(RECORD, "example.yml"), read("rel", "beamgate.yml"));
+    fs.writeFileSync(path.join(RECORD, "beamgate.service"), read("rel", "beamgate.service"));
+    fs.copyFileSync(path.join(__dirname, "gateway.yml"), path.join(RECORD, "gateway.yml"));
+    execFileSync(process.execPath, [path.join(__dirname, "record_acme.js"), path.join(stored, "acme"), binary]);
     const options = optionProbes(subject, rows, header("limit.h"));
     options.catch(() => {}); // it is awaited below
     await writeSnapshot(subject, false);
-    if (rows.some((row) => row.option === "fleet")) await writeSnapshot(subject, true);
-    await subject.boot(dir);
+    await writeSnapshot(subject, true);
+    await subject.boot();
     await subject.makeBusy();
-    for (const probe of await allProbes(subject, read("docs", "configuration.md").includes("| `defaults` |"))) {
+    for (const probe of await allProbes(subject)) {
       // The table of sticky nodes has a row only in some runs.
       const results = (await subject.observe(probe)).filter((result) => !/ sticky$/.test(probe) || result[0] !== "[");
       // A field's type tells that it is there; wrong usage is nothing that a release offers.
@@ -231,14 +205,14 @@ async function main() {
       if (kept.length && !kept.includes("exit 2")) record.set(probe, kept);
     }
     for (const probe of await options) record.set(probe, ["exit 0"]);
-    addLastRelease(record);
+    writeRecord(name, record);
   } catch (error) {
-    fs.rmSync(dir, { recursive: true });
+    fs.rmSync(stored, { recursive: true });
     throw error;
   } finally {
     await subject.run.stop();
   }
-  console.log(`${dir}: ${rows.length} options, ${record.size} probes, ${[...record.values()].flat().length} results`);
+  console.log(`${name}: ${rows.length} options, ${record.size} probes, ${[...record.values()].flat().length} results`);
 }
 
 main();

@@ -116,7 +116,7 @@ async function probesOf(subject, row, limitNames) {
 
 // The rows of the manual's tables of options.
 function optionRows(manual) {
-  const row = /^\| `(\w+(?:\[\])?\.[\w.[\]]+|workers|fleet|defaults)` \| ([^|]*) \| ([^|]*) \|(.*)$/gm;
+  const row = /^\| `(\w+(?:\[\])?\.[\w.[\]]+|workers|fleet)` \| ([^|]*) \| ([^|]*) \|(.*)$/gm;
   return [...manual.matchAll(row)].map(([, option, kind, fallback, meaning]) => ({ option, kind, fallback, meaning }))
     .filter(({ kind }) => /^(text|string|number|true|one of|list|names)/.test(kind));
 }

@@ -488,13 +488,17 @@ class Run {
 
 const config = (name = "beamgate-test.yml") => fs.readFileSync(path.join(__dirname, "support", name), "utf8");
 
-// Returns the configuration with one more setting under `requests`.
-function withRequests(text, setting) {
-  if (!/^requests:/m.test(text)) return `${text}\nrequests: {${setting}}\n`;
-  return text.replace(/^requests: \{/m, `$&${setting}, `).replace(/^requests:$/m, `$&\n  ${setting}`);
+// Returns the configuration with more settings under `requests`, which commas separate.
+function withRequests(text, settings) {
+  if (!/^requests:/m.test(text)) return `${text}\nrequests: {${settings}}\n`;
+  return text.replace(/^requests: \{/m, `$&${settings}, `).replace(/^requests:$/m, `$&\n  ${settings.replaceAll(", ", "\n  ")}`);
 }
 
 // Returns the configuration with the errors of PhoenixGenApi, for tests that compare with that library's frames.
 const untypedErrors = (text) => withRequests(text, "typed_errors: false");
 
-module.exports = { BINARY, BeamNode, Child, LINUX_ONLY, POSIX, ROOT, Run, SANITIZED, TIMED, WORKERS, atLast, config, ctl, eventually, freePort, httpGet, linesOf, needsDefaults, newestDefaults, patience, promptly, sleep, untypedErrors, within };
+// Returns the configuration with those options of `--import` that choose PhoenixGenApi's errors, arguments and nodes.
+const asLibrary = (text) =>
+  withRequests(untypedErrors(text), "spec_arguments: false, borrow_configs: true, sort_nodes: false");
+
+module.exports = { BINARY, BeamNode, Child, LINUX_ONLY, POSIX, ROOT, Run, SANITIZED, TIMED, WORKERS, asLibrary, atLast, config, ctl, eventually, freePort, httpGet, linesOf, needsDefaults, newestDefaults, patience, promptly, sleep, untypedErrors, versionOf, withRequests, within };

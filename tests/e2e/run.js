@@ -24,7 +24,7 @@ const END_AFTER_FAILURE_MS = 5000;
 const SETTINGS = ["E2E_WORKERS", "E2E_SLOW", "SOAK_SECONDS", "PHOENIX_APP", "PHOENIX_GEN_API", "SEED", "ROUNDS",
   "TIMED", "E2E_WATCHERS"];
 // These take minutes, although they are small.
-const LONG_FILES = ["compat", "compat_early", "compat_project", "exposed_project", "soak"];
+const LONG_FILES = ["compat", "compat_project", "exposed_project", "soak"];
 const PLACES = ["@check", "@slow", "@timed", "@containers", "@clients"];
 const TAGS = [...PLACES, "@partly-timed", "@again", "@unsanitized", "@all-watchers", "@portable", "@posix",
   "@unwatched"];

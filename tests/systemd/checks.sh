@@ -213,28 +213,22 @@ expect "a purge leaves nothing behind" 0 '' sh -c 'dpkg --purge beamgate && syst
 rm -r /run/systemd/system/beamgate.service.d
 expect "nowhere" 0 '^$' echo "$(traces)"
 
-# ---- upgrading from each release -------------------------------------------------------------------------------
+# ---- upgrading from the last release ----------------------------------------------------------------------------
 # A package of that version, with its unit and its example as the configuration. The program in it is today's.
-for release in "$root"/tests/compat/releases/*; do
-    version=${release##*/}
-    dpkg-deb --raw-extract "$deb" /tmp/old
-    sed -i "s/^Version: .*/Version: ${version%%-*}/" /tmp/old/DEBIAN/control
-    expect "a package like $version installs" 0 '' sh -c "cp '$release/beamgate.service' /tmp/old/lib/systemd/system/ &&
-        dpkg-deb -Znone --build /tmp/old /tmp/old.deb && dpkg --install /tmp/old.deb && cp '$release/example.yml' $config"
-    rm -r /tmp/old
-    option snapshot_file /var/lib/beamgate/pushed
-    (umask 077 && echo secretcookie >/etc/beamgate/cookie)
-    if grep -q '^DynamicUser=yes' "$release/beamgate.service"; then
-        userdel beamgate
-    else
-        chgrp beamgate /etc/beamgate/cookie && chmod 640 /etc/beamgate/cookie
-    fi
-    expect "the unit of $version starts with its example" 0 '' systemctl start beamgate
-    main=$(unit MainPID)
-    expect "the upgrade from $version finds the file good" 0 'beamgate.yml: good' dpkg --install "$deb"
-    restarted
-    expect "and the gateway runs as its own user" 0 '^beamgate$' stat -c %U "/proc/$(unit MainPID)"
-    expect "who outlives a reboot" 0 '^beamgate:' grep beamgate /etc/passwd
-    dpkg --purge beamgate >/dev/null 2>&1
-done
+record=$root/tests/compat/record
+dpkg-deb --raw-extract "$deb" /tmp/old
+sed -i "s/^Version: .*/Version: $(sed -n '1s/^# What release \([^ ]*\) .*/\1/p' "$record/offers.txt")/" /tmp/old/DEBIAN/control
+expect "a package like the last release installs" 0 '' sh -c "cp '$record/beamgate.service' /tmp/old/lib/systemd/system/ &&
+    dpkg-deb -Znone --build /tmp/old /tmp/old.deb && dpkg --install /tmp/old.deb && cp '$record/example.yml' $config"
+rm -r /tmp/old
+option snapshot_file /var/lib/beamgate/pushed
+(umask 077 && echo secretcookie >/etc/beamgate/cookie)
+chgrp beamgate /etc/beamgate/cookie && chmod 640 /etc/beamgate/cookie
+expect "its unit starts with its example" 0 '' systemctl start beamgate
+main=$(unit MainPID)
+expect "the upgrade finds the file good" 0 'beamgate.yml: good' dpkg --install "$deb"
+restarted
+expect "and the gateway runs as its own user" 0 '^beamgate$' stat -c %U "/proc/$(unit MainPID)"
+expect "who outlives a reboot" 0 '^beamgate:' grep beamgate /etc/passwd
+dpkg --purge beamgate >/dev/null 2>&1
 checks_done

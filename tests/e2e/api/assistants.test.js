@@ -153,14 +153,11 @@ it("names only the limits that a function has set", async () => {
 it("makes an event stream of a slow answer, for a client that accepts one", async () => {
   const accept = { accept: "application/json, text/event-stream" };
   const params = (size) => ({ name: "shop_typed_slow", arguments: { size } });
-  const slow = (size, headers, to = gateway) => open(to, "/mcp", request("tools/call", params(size)), headers);
-  const section = 'mcp: {path: /mcp, functions: ["shop/*"]}';
-  const earlier = await run.gateway(settings(section), { name: "earlier", defaults: "0.8" });
-  await svc.run(`{:ok, _} = TestPusher.push(:"${earlier.node}", TestPusher.config("shop", "1", Shop.get_config()))`);
+  const slow = (size, headers) => open(gateway, "/mcp", request("tools/call", params(size)), headers);
   const client = await connect("2025-11-25");
   const answer = client.callTool(params(2));
   const refusals = ["application/json", "application/json, text/event-stream; q=0.0"];
-  const silent = [...refusals.map((value) => slow(1, { accept: value })), slow(1, accept, earlier)];
+  const silent = refusals.map((value) => slow(1, { accept: value }));
   const quick = await call(gateway, "shop_get_user", accept);
   const begun = await Promise.all([1, 600_000, 0].map((size) => slow(size, accept)));
   await svc.run(":persistent_term.put(:released, true)");

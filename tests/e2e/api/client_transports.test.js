@@ -14,7 +14,7 @@ const { awaitTypes } = require("../support/descriptions");
 const { SECRET, compileClient, jwt, startLine, startTill } = require("../support/till");
 
 const exec = promisify(execFile);
-const RELEASED = fs.readFileSync(`${ROOT}/tests/data/projects/0.9.0/beamgate.ts`, "utf8");
+const RELEASED = fs.readFileSync(`${ROOT}/tests/data/released_project/beamgate.ts`, "utf8");
 const settings = () => `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
 control: {socket: ${run.dir}/control.sock}

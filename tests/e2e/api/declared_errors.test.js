@@ -34,7 +34,7 @@ before(async () => {
   run = await Run.start();
   till = await startTill(run);
   gateway = await startGateway(run, settings("spec_arguments: false"));
-  hiding = await startGateway(run, settings(""), { name: "hiding", defaults: "0.7" });
+  hiding = await startGateway(run, settings("declared_errors: false"), { name: "hiding" });
 });
 after(() => run?.stop());
 
@@ -125,17 +125,11 @@ it("warns of a message and of details that differ from their type", async () => 
   await fresh.waitLine(/the details of an error are left out.*differ from their type/);
 });
 
-it("types those details, and has none with defaults 0.8", async () => {
-  const earlier = await startGateway(run, settings(""), { name: "earlier", defaults: "0.8" });
-  for (const reason of ["{:too_many, %{max: 3}}", '{:declined, "No funds"}']) {
-    const { json } = await byHttp("order", returning(`{:error, ${reason}}`), earlier);
-    assert.deepEqual([json.message, json.details], [json.code, undefined]);
-  }
+it("types those details", async () => {
   const types = await gateway.ctl("types");
   assert.match(types, /\{ "code": "too_many"; "details"\?: \{ "max": number \} \}/);
   assert.match(types, /\{ "code": "late"; "details"\?: \{ "since"\?: string \} \}/);
   assert.doesNotMatch(types, /"cause"|"code": "(rows|moved)"; "details"\?: (?!unknown)/);
-  assert.doesNotMatch(await earlier.ctl("types"), /"max"/);
 });
 
 it("counts one as a refusal, under its name", async () => {
@@ -151,7 +145,7 @@ it("counts one as a refusal, under its name", async () => {
   assert.deepEqual([failed, refused.map((row) => row.class)], [[], ["still_open"]]);
 });
 
-it("is retried as with earlier defaults", async () => {
+it("is retried as a hidden error is", async () => {
   for (const [at, code] of [[gateway, "out_of_stock"], [hiding, "unavailable"]]) {
     assert.equal((await byHttp("retried", { id: code, how: "refuse" }, at)).json.code, code);
     assert.equal((await till.ids("ran")).filter((id) => id === code).length, 2);
@@ -162,8 +156,8 @@ it("is retried as with earlier defaults", async () => {
 
 it("hides the atom if an after hook has replaced the error", async () => {
   const args = { id: "1", how: "refuse" };
-  const [masked, earlier] = [await byHttp("hooked", args), await byHttp("hooked", args, hiding)];
-  assert.deepEqual([masked.status, masked.json.code], [earlier.status, earlier.json.code]);
+  const [masked, hidden] = [await byHttp("hooked", args), await byHttp("hooked", args, hiding)];
+  assert.deepEqual([masked.status, masked.json.code], [hidden.status, hidden.json.code]);
   assert.equal((await byHttp("watched", args)).json.code, "out_of_stock");
 });
 

@@ -43,10 +43,7 @@ before(async () => {
   run = await Run.start();
   svc = await run.beam("svc");
   const traces = `opentelemetry: {endpoint: "http://127.0.0.1:${await freePort()}"}`;
-  const sections = manual.fill(manual.block("http.md", "yaml"), {
-    "defaults: 1.3\n": "",
-    "/socket}": "/socket, idempotency_by_value: true}",
-  });
+  const sections = manual.block("http.md", "yaml");
   gateway = await run.gateway(settings(`${sections}${LIMITS}\n${traces}`));
 });
 after(() => run?.stop());

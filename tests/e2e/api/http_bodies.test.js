@@ -14,7 +14,7 @@ const { Poller } = require("../support/poller");
 
 const COMMON = `mcp: {path: /mcp, functions: ["web/*"]}
 limits: {connects_per_s_per_address: 10000}`;
-const OPTIONS = `http_api: {path: /api, idempotency_by_value: true, openapi: {public: true}}
+const OPTIONS = `http_api: {path: /api, openapi: {public: true}}
 functions: [{match: web/text, read_only: true}]
 applications: [{nodes: [svc@127.0.0.1], endpoint: App.Endpoint}]`;
 const ACCEPT = { "accept-encoding": "gzip" };
@@ -46,7 +46,7 @@ function request(name, args, more = "", version = "1.1") {
 before(async () => {
   run = await Run.start();
   svc = await run.beam("svc", { main: `Code.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()` });
-  plain = await run.gateway(settings(`http_api: {path: /api}\n${COMMON}`), { name: "plain", defaults: null });
+  plain = await run.gateway(settings(`http_api: {path: /api}\n${COMMON}`), { name: "plain" });
   await pulled(plain);
 });
 after(() => run?.stop());
@@ -68,7 +68,7 @@ describe("with the options", () => {
   const call = (name, ...more) => post(gateway, `/api/${name}`, ...more);
 
   before(async () => {
-    const listen = manual.fill(manual.block("http.md", "yaml", "gzip"), { 4000: "@PORT@, strict_http: true" });
+    const listen = manual.fill(manual.block("http.md", "yaml", "gzip"), { 4000: "@PORT@" });
     const text = settings(`${OPTIONS}\n${COMMON}`).replace("/socket", "/own").replace("/open", "/api/open");
     gateway = await run.gateway(text.replace(/^listen: .*\n/m, listen));
     await pulled(gateway);
@@ -225,7 +225,7 @@ describe("without them", () => {
     const answer = await post(plain, "/api/web/count_none", { id: "x", ms: "x" });
     assert.equal(answer.status, 400);
     assert.match(answer.json.message, /"ms"/);
-    assert.equal((await post(plain, "/mcp", tool("web.count_none", { id: "x", ms: "x" }))).json.result.isError, true);
+    assert.equal((await post(plain, "/mcp", tool("web_count_none", { id: "x", ms: "x" }))).json.result.isError, true);
   });
 
   it("does not accept a request whose node is down", async () => {
@@ -237,6 +237,6 @@ describe("without them", () => {
       const answer = await post(plain, `/api/web/${name}`, args, headers);
       assert.deepEqual([answer.status, answer.json?.can_retry], [503, true], name);
     }
-    assert.equal((await post(plain, "/mcp", tool("web.count_none", args))).json.result.isError, true);
+    assert.equal((await post(plain, "/mcp", tool("web_count_none", args))).json.result.isError, true);
   });
 });

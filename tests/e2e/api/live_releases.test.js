@@ -4,7 +4,8 @@
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");
 const { Run, sleep } = require("../harness");
-const { BoardSite, EARLIER, buildReleases } = require("../support/board_site");
+const { BoardSite, buildReleases } = require("../support/board_site");
+const { RELEASE } = require("../support/releases");
 const { allShow } = require("../support/followers");
 
 const VERSIONS = ["1.1.0", "now"];
@@ -27,7 +28,7 @@ async function saveAndFollow(site, options) {
   await assert.rejects(stranger.live("board/get", { owner: api.user }).next(), { code: "permission_denied" });
 }
 
-describe("live results among releases (F-7410, F-7415, F-7422)", { skip: EARLIER.skip }, () => {
+describe("live results among releases (F-7410, F-7415, F-7422)", { skip: RELEASE.skip }, () => {
   before(async () => {
     run = await Run.start();
     releases = await buildReleases(run);

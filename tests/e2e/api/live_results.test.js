@@ -20,7 +20,7 @@ listen: {address: 127.0.0.1, port: @PORT@}
 control: {socket: ${run.dir}/@PORT@.sock}
 # A stop or an upgrade that waits for a twin outlasts its test.
 drain: {timeout_ms: 600000, stream_timeout_ms: 600000, node_timeout_ms: 600000, node_stream_timeout_ms: 600000}
-requests: {scope_check_interval_ms: ${checkMs}, declared_errors: true, named_types: true}
+requests: {scope_check_interval_ms: ${checkMs}}
 services: [{service: board, nodes: [old@127.0.0.1, new@127.0.0.1], module: Board, function: get_config}]
 sockets:
   - path: /socket
@@ -79,7 +79,7 @@ before(async () => {
   const compile = ["-pa", `${ROOT}/build/service`, "-o", run.dir, `${ROOT}/tests/data/exposed/board.ex`];
   await promisify(execFile)("elixirc", ["--warnings-as-errors", ...compile]);
   node = await startNode("old");
-  const more = `mcp: {path: /mcp, functions: ["board/*"], tool_names: portable}
+  const more = `mcp: {path: /mcp, functions: ["board/*"]}
 functions: [{match: "board/*", except: board/get, read_only: true}, {match: board/save, read_only: false}]
 rate_limiter:
   api_limits: [{service: board, request_type: unlisted, key: user_id, max_requests: 1, window_ms: 600000}]`;

@@ -33,11 +33,10 @@ const push = (to, service, count) =>
     {:ok, _} = TestPusher.push(:"${to.node}", TestPusher.config("${service}", "${count}", functions))`);
 
 before(async () => {
-  run = await Run.start({ defaults: null }); // assistants.test.js has the newer answers.
+  run = await Run.start();
   svc = await run.beam("svc");
   const more = { '"]}': `", ${LISTED}], instructions: Ask.}` };
-  const defaults = { "defaults: 1.3\n": "" };
-  const section = manual.fill(manual.block("mcp.md", "yaml", "socket"), { ...more, ...defaults });
+  const section = manual.fill(manual.block("mcp.md", "yaml", "socket"), more);
   gateway = await run.gateway(settings(`${section}${LIMITS}`));
   const list = { jsonrpc: "2.0", id: 1, method: "tools/list" };
   await eventually(async () => (await post(gateway, "/mcp", list)).status === 200, "the tools are loaded");
@@ -214,7 +213,6 @@ describe("as a resource server, with TOON", () => {
   before(async () => {
     const section = manual.fill(manual.block("mcp.md", "yaml", "resource"), {
       "demo/get_*": "web/table",
-      "defaults: 1.3\n": "",
       '  scopes: ["shop:read"]\n': "",
     });
     guarded = await run.gateway(settings(`${section}  text: toon\nhttp_api: {path: /api}`), { name: "guarded" });

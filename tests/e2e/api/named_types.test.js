@@ -25,7 +25,7 @@ const responses = (name) => document.paths[`/api/${name}`].post.responses;
 const schemaOf = (response, type = "application/json") => response.content[type].schema;
 
 before(async () => {
-  run = await Run.start({ defaults: "newest" });
+  run = await Run.start();
   const svc = await run.beam("svc");
   await svc.run(`Code.require_file("${ROOT}/tests/gen_api/standins.exs"); :ok`);
   await svc.run("Application.put_env(:phoenix, :json_library, Jason)");

@@ -35,7 +35,7 @@ async function validate(value) {
 }
 
 before(async () => {
-  run = await Run.start({ defaults: null }); // named_types and spec_arguments have the newer documents.
+  run = await Run.start();
   svc = await run.beam("svc");
   admin = await freePort();
   const more = `http_api: {path: /api}\ncontrol: {socket: ${run.dir}/ctl.sock}\nadmin: {port: ${admin}}\n`;

@@ -27,7 +27,7 @@ functions: [{match: club/bounded, max_running_per_node: 2}]
 http_api: {path: /api, channel: ${channel}}
 mcp: {path: /mcp, channel: ${channel}, functions: ["club/*"]}
 `;
-let run, usual, open, older;
+let run, usual, open;
 
 // A connection for each call could exceed limits.connects_per_s_per_address on a fast machine.
 const agent = new http.Agent({ keepAlive: true });
@@ -55,7 +55,6 @@ before(async () => {
   await Promise.all(["svc", "strict"].map((name) => run.beam(name, { flags: `-pa ${run.dir}` })));
   usual = await run.gateway(settings("usual"), { name: "usual" });
   open = await run.gateway(settings("open"), { name: "open" });
-  older = await run.gateway(settings("usual"), { name: "older", defaults: "0.9" });
 });
 after(() => run?.stop());
 
@@ -94,13 +93,11 @@ it("refuses the arguments of a function that has none (F-263)", async () => {
     assert.equal(await byChannel(usual, "open", "club/log_in", { args }), answer);
 });
 
-it("changes nothing for hand-written FunConfigs, or with older defaults", async () => {
-  for (const [gateway, service] of [[usual, "hand"], [older, "club"]]) {
-    assert.equal(await byChannel(gateway, "usual", `${service}/log_in`), "unauthenticated");
-    assert.equal(await byChannel(gateway, "open", `${service}/unbanned`), true);
-    assert.equal(await byChannel(gateway, "open", `${service}/me`), "permission_denied");
-    assert.equal((await byHttp(gateway, `${service}/me?user=ada`, { only: 3 })).json, "ada");
-  }
+it("changes nothing for hand-written FunConfigs", async () => {
+  assert.equal(await byChannel(usual, "usual", "hand/log_in"), "unauthenticated");
+  assert.equal(await byChannel(usual, "open", "hand/unbanned"), true);
+  assert.equal(await byChannel(usual, "open", "hand/me"), "permission_denied");
+  assert.equal((await byHttp(usual, "hand/me?user=ada", { only: 3 })).json, "ada");
 });
 
 for (const name of ["judged", "judged_async", "bounded", "hooked", "changed"]) {
@@ -109,7 +106,7 @@ for (const name of ["judged", "judged_async", "bounded", "hooked", "changed"]) {
     async function client(_, user) {
       for (let i = 0; i < 10 || answers.size < 2; i++) {
         assert.ok(i < 1000, "only one node is asked");
-        const { json } = await byHttp(older, `club/${name}?user=u${user}`);
+        const { json } = await byHttp(usual, `club/${name}?user=u${user}`);
         answers.add(json.code ?? json);
       }
     }

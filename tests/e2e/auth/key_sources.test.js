@@ -115,19 +115,16 @@ describe("keys", { concurrency: true }, () => {
 
   it("that are unknown while their issuer is down are no reason to refuse (P-007)", async () => {
     const text = settings({ rotated: byUrl("rotated") });
-    const both = await Promise.all([
-      run.gateway(text, { name: "rotated" }),
-      run.gateway(text, { name: "older", defaults: "0.6" }),
-    ]);
+    const gateway = await run.gateway(text, { name: "rotated" });
     const fresh = jwt(undefined, { pair: second, kid: "b" });
-    for (const gateway of both) await becomes(101, gateway, "rotated", jwt());
+    await becomes(101, gateway, "rotated", jwt());
     pages["/rotated"] = failing(503);
-    const statuses = (token) => Promise.all(both.map((gateway) => status(gateway, "rotated", token)));
     for (const attempt of ["that waits for the fetch", "after it"])
-      assert.deepEqual(await statuses(fresh), [503, 403], attempt);
-    assert.deepEqual(await statuses(jwt(undefined, { pair: second })), [403, 403], "a known key's bad signature");
+      assert.equal(await status(gateway, "rotated", fresh), 503, attempt);
+    const forged = jwt(undefined, { pair: second });
+    assert.equal(await status(gateway, "rotated", forged), 403, "a known key's bad signature");
     pages["/rotated"] = json(KEYS);
-    await becomes(403, both[0], "rotated", fresh);
+    await becomes(403, gateway, "rotated", fresh);
   });
 
   it("are taken from sets with oddities", async () => {

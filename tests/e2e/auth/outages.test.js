@@ -64,13 +64,6 @@ applications: [{nodes: ${AWAY}, endpoint: App.Endpoint${more}}]\n`;
   assert.equal((await unknown.get("/own/longpoll?vsn=2.0.0&token=u")).status, 503);
 });
 
-it("with defaults: 0.6 they give 403", async () => {
-  const gateway = await run.gateway(text, { name: "older", defaults: "0.6" });
-  assert.deepEqual(await statuses(gateway, "function"), [403, 500]);
-  assert.deepEqual(await statuses(gateway, "issuer"), [403, 403]);
-  assert.deepEqual(await statuses(gateway, "origin"), [403, 403]);
-});
-
 it("the clients that are refused are those that the own port refuses", OWN_PORT, async () => {
   const app = await startCompared(run, "app");
   const socket = `  - path: /socket

@@ -8,7 +8,6 @@ const { openClient } = require("../support/session_clients");
 const { newSession } = require("../support/sessions");
 
 const INTERVAL_MS = 100;
-const EARLIER = ", {service: earlier, nodes: [a@127.0.0.1], module: Crew, function: earlier}";
 const RED = { team: "red" };
 const opened = [];
 let run, node, adminPort, single, workers, unchecked;
@@ -67,9 +66,9 @@ before(async () => {
   node = await startCrew(run);
   adminPort = await freePort();
   [single, workers, unchecked] = await Promise.all([
-    run.gateway(`${settings(INTERVAL_MS, EARLIER)}admin: {port: ${adminPort}}\n`),
+    run.gateway(`${settings(INTERVAL_MS)}admin: {port: ${adminPort}}\n`),
     run.gateway(`${settings(INTERVAL_MS)}workers: 2\n`, { name: "workers" }),
-    run.gateway(settings(0, EARLIER), { name: "unchecked" }),
+    run.gateway(settings(0), { name: "unchecked" }),
   ]);
   for (const gateway of [single, unchecked]) await gateway.waitLine(/ready for clients/);
   for (const n of [1, 2]) await workers.waitLine(new RegExp(`ready for clients.* worker=${n}`));
@@ -119,21 +118,16 @@ it("F-5410: a stream for anyone is interrupted when its user becomes a guest, an
   assert.equal(await guest(), "more");
 });
 
-it("F-7402, F-7403: a changed scope and a callback's refusal interrupt a stream, with defaults: 1.2", async () => {
-  const older = await run.gateway(settings(INTERVAL_MS), { name: "older", defaults: "1.1" });
-  await older.waitLine(/ready for clients/);
+it("F-7402, F-7403: a changed scope and a callback's refusal interrupt a stream", async () => {
   for (const [name, args, change] of [
     ["follow", {}, '{:moved, "blue"}'],
     ["follow_room", { room: "hall" }, "{:left, :hall}"],
   ]) {
     const [member, bystander] = await Promise.all([newFollower(name, args), newFollower(name, args)]);
-    const atOlder = await follow(await open(older, "websocket", member), name, args);
     await put(bystander, "{:left, :attic}");
     await put(member, change);
     for (const error of await member.next()) assert.equal(error.interrupted, true, JSON.stringify(error));
     await assertGoesOn(bystander);
-    await tell(member, "more");
-    assert.equal(await atOlder(), "more");
   }
   assert.doesNotMatch(single.lines.join("\n"), /lost its producer/, "F-7416");
   await single.waitLine(/a check has interrupted a stream.* request_type="?follow"? reason="?scope_changed/, 60000, 0);
@@ -169,18 +163,11 @@ it("F-5410: no item waits for a check, which runs once at a time and has the str
   await assertEnds(follower, "unauthenticated");
 });
 
-it("F-5410: without the option, a stream builds its scope once", async () => {
+it("F-5410: with an interval of 0, a stream builds its scope once", async () => {
   const session = newSession("unchecked");
   await follow(await open(unchecked, "websocket", session), "follow");
   await assertGoesOn(await newFollower());
   assert.equal(await scopesBuilt(session), 1);
-});
-
-it("F-5412: with the option, health names a module whose streams lack the check", async () => {
-  const health = async (gateway) => (await ctl(gateway, "health")).out;
-  await eventually(async () => /streams of Crew outlive their session/.test(await health(single)), "the finding");
-  for (const gateway of [workers, unchecked]) assert.doesNotMatch(await health(gateway), /outlive/);
-  assert.doesNotMatch(workers.lines.join("\n"), /beamgate_checks_scope/);
 });
 
 it("F-5400, F-5404: OpenAPI, MCP, TypeScript and the console's list have the scope's arguments", async () => {

@@ -177,14 +177,14 @@ describe("files of keys", { concurrency: true }, () => {
 
   it("a reload applies all of a change to auth, or nothing (N-2803)", async () => {
     const file = write("whole", OLD);
-    const gateway = await startAlone(run, socket(phoenix(file)), { defaults: "0.7" });
-    write("whole", NEW);
+    const gateway = await startAlone(run, socket(phoenix(file)));
+    const next = write("whole-next", NEW);
     for (const added of [phoenix(`${file}-missing`), "{type: param, param: user}"]) {
-      gateway.rewrite(socket(phoenix(file), added));
+      gateway.rewrite(socket(phoenix(next), added));
       assert.equal((await gateway.ctl("reload")).code, 1);
       assert.deepEqual(await logins(gateway, salted, OLD, NEW), [101, 403]);
     }
-    write("whole", OLD);
+    write("whole-next", OLD);
     assert.deepEqual((await gateway.json("reload")).needs_restart, ["sockets[0].auth"]);
   });
 
@@ -220,15 +220,6 @@ describe("files of keys", { concurrency: true }, () => {
     assert.deepEqual(await logins(gateway, jwt, OLD, NEW), [101, 403]);
   });
 
-  it("earlier defaults follow only key files", async () => {
-    const keys = (secret) => JSON.stringify({ keys: [{ kty: "oct", alg: "HS256", k: secret }] });
-    const followed = `{type: jwt, audience: web, jwks_file: ${write("jwks", keys(OLD))}}`;
-    const gateway = await startAlone(run, socket(phoenix(write("unwatched", OLD)), followed), { defaults: "0.7" });
-    write("unwatched", NEW);
-    for (const secret of [NEW, THIRD]) await gateway.notices(/JWT keys read again/, () => write("jwks", keys(secret)));
-    assert.deepEqual(await logins(gateway, salted, OLD, NEW), [101, 403]);
-  });
-
   it("the operators' token follows its file (N-2801)", async () => {
     const gateway = await startAlone(run, "", { admin: `token_file: ${write("admin", OLD)}` });
     const status = async (token) =>
@@ -251,11 +242,8 @@ describe("files of keys", { concurrency: true }, () => {
       assert.deepEqual((await gateway.json("reload")).needs_restart, []);
     });
 
-  it("trailing spaces are no part of a secret, except with earlier defaults (N-2804)", async () => {
+  it("trailing spaces are no part of a secret (N-2804)", async () => {
     const text = socket(phoenix(write("spaces", `${OLD}  \n`)));
     assert.deepEqual(await logins(await startAlone(run, text), salted, OLD, `${OLD}  `), [101, 403]);
-    const earlier = await startAlone(run, text, { defaults: "0.7" });
-    assert.deepEqual(await logins(earlier, salted, OLD, `${OLD}  `), [403, 101]);
-    await earlier.waitLine(/ends with white space/);
   });
 });

@@ -19,13 +19,12 @@ const healthSays = (gateway, text) =>
 const count = (gateway, pattern) => gateway.lines.filter((line) => pattern.test(line)).length;
 
 describe("several gateways", { skip }, () => {
-  let sound, alone, workers, plain;
+  let sound, alone, workers;
   before(async () => {
     platform = await startCluster();
     sound = await addGateway(platform);
     [alone, workers] = [await addGateway(platform), await addGateway(platform, { more: "workers: 2" })];
-    plain = await addGateway(platform, { more: "defaults: 0.4" });
-    for (const gateway of [alone, workers, plain]) await gateway.waitLine(new RegExp(`link up.*@${sound.host.ipv4}"`));
+    for (const gateway of [alone, workers]) await gateway.waitLine(new RegExp(`link up.*@${sound.host.ipv4}"`));
   });
   after(() => platform?.stop());
 
@@ -41,19 +40,19 @@ describe("several gateways", { skip }, () => {
   });
 
   it("are not ready while they are cut off, and send their clients away", async () => {
-    const conns = await Promise.all([alone, workers, workers, plain].map(client));
-    const others = [sound, workers, plain].map((gateway) => gateway.host);
+    const conns = await Promise.all([alone, workers, workers].map(client));
+    const others = [sound, workers].map((gateway) => gateway.host);
     const cures = [await separate(alone.host, [platform.app.host, ...others]),
-      await separate(platform.app.host, [workers.host, plain.host])];
+      await separate(platform.app.host, [workers.host])];
     try {
-      for (const conn of conns.slice(0, 3)) assert.equal((await conn.closed).code, 1012);
+      for (const conn of conns) assert.equal((await conn.closed).code, 1012);
       for (const gateway of [alone, workers]) await eventually(() => isCutOff(gateway), "it is not ready");
       await assert.rejects(client(alone), /503/);
       assert.match((await alone.get("/order/a", { method: "POST", body: "x" })).body, /cannot reach the application/);
       assert.equal(JSON.parse((await call(alone.port, "echo", { msg: "m" })).body).can_retry, true);
       await healthSays(alone, /cut off.*no other gateway answers/);
       await healthSays(workers, new RegExp(`cut off.*beamgate@${sound.host.ipv4} reaches`));
-      assert.deepEqual([await sound.isReady(), await plain.isReady(), count(plain, /cut off/)], [true, true, 0]);
+      assert.equal(await sound.isReady(), true);
     } finally {
       conns.forEach((conn) => conn.terminate());
       for (const cure of cures) await cure();
@@ -80,16 +79,6 @@ describe("several gateways", { skip }, () => {
     await end(first);
     await eventually(twin.isReady, "the twin is ready when the name is free");
     await end(twin);
-  });
-
-  it("let such a newcomer become ready without defaults: 0.5, for a deploy that waits for that", async () => {
-    const settings = { name: `early@${sound.host.ipv4}`, more: "defaults: 0.4" };
-    const twins = [await addGateway(platform, settings), await addGateway(platform, { ...settings, wait: false })];
-    await eventually(twins[1].isReady, "the newcomer is ready");
-    await Promise.any(twins.map((twin) => healthSays(twin, /is connected to another gateway named early/)));
-    await end(twins[0]);
-    await eventually(() => serves(twins[1]), "the newcomer serves");
-    await end(twins[1]);
   });
 
   it("let such a newcomer wait if it dials only gateways", async () => {
@@ -120,7 +109,7 @@ sockets: [{path: /socket, channels: [{topic: "api:*", event: api}]}]\n`, { name:
     for (const cure of cures) await cure();
     const [winner, loser] = second.node < platform.app.node ? [twins[1], twins[0]] : twins;
     await eventually(() => count(winner, /link up.*myapp@/) >= 2, "the twin with the first node has both");
-    for (const { host } of [sound, alone, workers, plain])
+    for (const { host } of [sound, alone, workers])
       await eventually(() => count(winner, new RegExp(`link up.*beamgate@${host.ipv4}"`)), "it has the gateways too");
     await eventually(async () => (await winner.isReady()) && !(await loser.isReady()), "only that twin is ready");
     await eventually(() => serves(winner), "it serves");

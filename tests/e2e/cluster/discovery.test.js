@@ -11,7 +11,7 @@ const fs = require("node:fs");
 const net = require("node:net");
 const { promisify } = require("node:util");
 const { after, afterEach, before, describe, it } = require("node:test");
-const { BINARY, eventually, freePort, httpGet, newestDefaults, patience, sleep } = require("../harness");
+const { BINARY, eventually, freePort, httpGet, patience, sleep } = require("../harness");
 const { Certs, distFlags } = require("../certs");
 const { Conn } = require("../client");
 
@@ -28,8 +28,7 @@ let sockets = 0;
 function settings(options, socket) {
   const { discovery = DNS, node = "", name = "beamgate@10.77.0.1", list = '"myapp*@*"' } = options;
   const { history = "", more = "", interval = INTERVAL_MS } = options;
-  return `defaults: ${newestDefaults()}
-node: {name: "${name}", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 400, ${node}}
+  return `node: {name: "${name}", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 400, ${node}}
 discovery: {interval_ms: ${interval}, ${discovery}}
 listen: {address: 0.0.0.0, port: @PORT@}
 control: {socket: ${socket}}

@@ -261,7 +261,8 @@ describe("the gateway itself", () => {
   });
 
   it("told to stop: a stream goes on until it ends (P-083)", async () => {
-    const stopping = await run.gateway(config(), { name: "streaming", defaults: "0.9" });
+    const patient = `${config()}drain: {stream_timeout_ms: 600000}\n`;
+    const stopping = await run.gateway(patient, { name: "streaming" });
     const conn = await (await Conn.open(stopping)).join();
     const idle = await (await Conn.open(stopping)).join();
     sendMany(conn, 1, "stream_ticks", { ms: 50 }, "s");

@@ -64,9 +64,11 @@ for (const [what, more, workers] of [
   });
 }
 
+const BORROWS = "requests: {borrow_configs: true}";
+
 it("a node that has not said yet whether it is a runner moves no key", async (t) => {
   const runner = await startRunner(t);
-  const gateway = await start(t, "requests: {per_node_configs: false}");
+  const gateway = await start(t, BORROWS);
   const homes = await nodesOfKeys(gateway, "hashed");
   await runner.run(":sys.suspend(:rex)");
   await join(runner);
@@ -76,7 +78,7 @@ it("a node that has not said yet whether it is a runner moves no key", async (t)
 });
 
 it("a node that is known to be no runner keeps its place while it hangs after a lost link", async (t) => {
-  const gateway = await start(t, "requests: {per_node_configs: false}");
+  const gateway = await start(t, BORROWS);
   const c = await startPod();
   t.after(() => c.kill());
   await join(c);
@@ -89,9 +91,9 @@ it("a node that is known to be no runner keeps its place while it hangs after a 
   assert.deepEqual(ofOthers(await nodesOfKeys(gateway, "hashed")), ofOthers(homes));
 });
 
-it("with `defaults: 1.2` a runner is a node like any other", async (t) => {
+it("with avoid_runners: false, a runner is a node like any other", async (t) => {
   const runner = await startRunner(t);
-  const gateway = await start(t, "", { defaults: "1.2" });
+  const gateway = await start(t, "discovery: {avoid_runners: false}");
   await join(runner);
   await callsGoTo(gateway, [a, b, runner]);
 });

@@ -31,7 +31,7 @@ function among(release) {
       await svc.run("TestPubSub.start(2)");
       text = `${config().replace("    channels:\n", '    channels:\n      - {topic: "news:*", broadcasts: true}\n')}
 pubsub: {names: [MyApp.PubSub]}\n`;
-      gateway = await run.gateway(text, { defaults: null }); // Calls go by erpc; later gateways use batches.
+      gateway = await run.gateway(text.replace("node:\n", "node:\n  call_way: erpc\n")); // Later gateways use batches.
     });
     after(() => run?.stop());
     const isMember = async (group) => (await svc.run(`TestPubSub.members(${group})`)).includes("beamgate");
@@ -188,8 +188,7 @@ pubsub: {names: [MyApp.PubSub]}\n`;
     });
 
     it("answers in batches as it does by erpc (E-188)", async () => {
-      const inBatches = config().replace("node:\n", "node:\n  call_way: batch\n");
-      const batching = await run.gateway(inBatches, { name: "batching", defaults: null });
+      const batching = await run.gateway(config(), { name: "batching" });
       const record = release >= 29 ? ":records.create(__MODULE__, :point, [x: 1], %{is_exported: true})" : ":é";
       await svc.run(`defmodule Newest, do: def(term, do: {:ok, ${record}})`);
       const pushed = 'TestPusher.config("newest", "1", [TestPusher.fun("newest", "term", :term, [], mfa: {Newest, :term, []})])';

@@ -48,7 +48,7 @@ const LINKS = {
   async "not on Linux"(run) {
     const [svc, text] = await LINKS.plain(run);
     await svc.run(PLAY_MACOS);
-    return [svc, text.replace("node: {", "$&take_over_name: true, ")]; // A name is owned only after 30 s (D-2901).
+    return [svc, text];
   },
 };
 
@@ -249,7 +249,7 @@ listen: {port: @PORT@}\napplications: [{nodes: [app@127.0.0.1], endpoint: App.En
       proxy.close();
       for (const socket of pairs.flat()) socket.destroy();
     });
-    const gateway = await run.gateway(settings(`svc@127.0.0.1:${proxy.address().port}`, ", take_over_name: true"));
+    const gateway = await run.gateway(settings(`svc@127.0.0.1:${proxy.address().port}`));
     const from = gateway.lines.length;
     open = false;
     pairs[0][0].destroy(); // the node's half stays

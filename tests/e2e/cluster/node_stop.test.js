@@ -9,7 +9,7 @@ const { after, before, it } = require("node:test");
 const { Conn } = require("../client");
 const { BINARY, BeamNode, Child, ROOT, TIMED, config, ctl, eventually, freePort, promptly } = require("../harness");
 const pagesRig = require("../support/pages_rig");
-const { RELEASES } = require("../support/releases");
+const { RELEASE: LAST_RELEASE } = require("../support/releases");
 const { startWorkers } = require("../support/workers_rig");
 
 // Starts the application of tests/support/elixir/ledger.ex.
@@ -18,6 +18,7 @@ spawn(fn -> :ets.new(:ledger_gates, [:public, :named_table]) && Process.sleep(:i
 :ok = :application.load({:application, :ledger, mod: {Ledger, []}})
 :ok = Application.start(:ledger)`;
 
+const NO_WAIT = "drain: {node_timeout_ms: 0}\n";
 const RELEASE = "for {pid} <- :ets.tab2list(:ledger_gates), do: send(pid, :go)";
 const ENLISTED = `length(for {{:env, a, _}, e} <- :ets.tab2list(:ac_tab), is_tuple(e), "#{a}" =~ "drain", do: a)`;
 const ENLISTING = `Enum.any?(Process.list(), fn pid ->
@@ -300,10 +301,10 @@ for (const how of ["SIGTERM", "System.stop()"])
     await promptly(() => old.exit, "the node stops");
   });
 
-const { program, skip } = RELEASES.find(({ version }) => version === "0.5.0");
+const { program, skip } = LAST_RELEASE;
 for (const how of ["SIGTERM", "System.stop()"])
   for (const [which, programs] of [["first", [program, BINARY]], ["last", [BINARY, program]]])
-    it(`waits once after ${how} for this release and for 0.5.0, which came ${which} (E-2254)`, { skip }, async (t) => {
+    it(`waits once after ${how} for this release and the last, which came ${which} (E-2254)`, { skip }, async (t) => {
       const old = await startOld(t);
       const [gateways, conns] = [[], []];
       for (const [i, binary] of programs.entries()) {
@@ -368,7 +369,7 @@ it("a node that no list names gets no hook before it has served a client (E-2210
 it("is not held up by gateways that hang, die, or lack the option (E-2214)", async (t) => {
   const old = await startOld(t);
   const [hangs, dies, plain] = await Promise.all(
-    ["hangs", "dies", "plain"].map((name) => startGateway(t, name, name === "plain" ? "defaults: 0.4\n" : LONG)),
+    ["hangs", "dies", "plain"].map((name) => startGateway(t, name, name === "plain" ? NO_WAIT : LONG)),
   );
   const conns = await Promise.all([hangs, dies, plain].map((gateway) => ask(gateway, "sync", gateway.name)));
   await waiting(old, 3);
@@ -442,7 +443,7 @@ it("does not wait for a gateway that another of its name has replaced (E-2214)",
   await lastAnswer(await ask(first, "slow", "first"));
   await enlisted(old, 1);
   await first.stop();
-  await lastAnswer(await ask(await startGateway(t, "same", "defaults: 0.4\n"), "slow", "second"));
+  await lastAnswer(await ask(await startGateway(t, "same", NO_WAIT), "slow", "second"));
   const timed = "{m, f} = Application.get_env(:kernel, :shutdown_func); elem(:timer.tc(m, f, [:shutdown]), 0)";
   const microseconds = Number(await old.run(timed));
   if (TIMED) assert.ok(microseconds < 2000000, "less than the time for a silent gateway");
@@ -561,7 +562,7 @@ for (const [whose, code] of [["OTP's", ""], ["its own", OWN_HANDLER]])
     const main = `${application}; TestNode.main()`;
     const command = ["elixir", "--name", "old@127.0.0.1", "-pa", path.join(ROOT, "build/erl"), "-e", main];
     const options = { env: { ...run.env, PORT: `${port}`, PHX_SERVER: "true" }, cwd: run.dir };
-    const args = ["run", "--defaults=0.6", "--drain-timeout-ms", "600000", `--drain-delay-ms=${code ? 0 : 1000}`];
+    const args = ["run", "--drain-timeout-ms", "600000", `--drain-delay-ms=${code ? 0 : 1000}`];
     const app = run.add(new BeamNode("run", BINARY, [...args, "--config", file, "--", ...command], options));
     t.after(() => app.kill());
     await app.waitLine(/=> ready/);
@@ -569,9 +570,8 @@ for (const [whose, code] of [["OTP's", ""], ["its own", OWN_HANDLER]])
     const conn = await ask({ port }, "sync", "run", { path: "/calls/websocket" });
     const other = await startGateway(t, "other", ONLY_CALLS);
     const otherConn = await ask(other, "async", "other");
-    const older = await run.gateway(forLedger(config()), { name: "older", defaults: "0.5" });
-    t.after(() => older.stop());
-    await ask(older, "async", "older");
+    const unwaited = await startGateway(t, "unwaited", NO_WAIT);
+    await ask(unwaited, "async", "unwaited");
     await waiting(app, 3);
     await enlisted(app, 3);
     const signalledAt = performance.now();
@@ -582,19 +582,18 @@ for (const [whose, code] of [["OTP's", ""], ["its own", OWN_HANDLER]])
     const late = await startGateway(t, "late", ONLY_CALLS);
     assert.equal((await lastAnswer(await ask(late, "slow", "late"))).can_retry, true); // E-2253
     if (!code) {
-      const lateOlder = await run.gateway(forLedger(config()), { name: "lateolder", defaults: "0.5" });
-      t.after(() => lateOlder.stop());
-      await ask(lateOlder, "async", "served");
+      const lateUnwaited = await startGateway(t, "lateunwaited", NO_WAIT);
+      await ask(lateUnwaited, "async", "served");
       await waiting(app, 4);
       await enlisted(app, 4);
-      assert.doesNotMatch(older.log(), STOPPING);
+      assert.doesNotMatch(unwaited.log(), STOPPING);
     }
     await app.run(`Process.sleep(500); ${RELEASE}`);
     if (!code) assert.doesNotMatch(app.log(), STOPPING);
     assert.equal((await lastAnswer(otherConn)).result, "old@127.0.0.1");
     assert.equal((await lastAnswer(conn)).result, "old@127.0.0.1");
     await promptly(() => app.exit, "the application stops");
-    const written = ["after run", "older", "other", "run", ...(code ? [] : ["served"])];
+    const written = ["after run", "other", "run", ...(code ? [] : ["served"]), "unwaited"];
     assert.deepEqual([app.exit.code, ledger()], [0, written]);
   });
 

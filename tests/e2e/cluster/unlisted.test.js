@@ -80,7 +80,7 @@ it("a node gets no new pages, sockets or calls while DNS does not list it, but k
   await Promise.all(sockets.map((socket) => socket.close()));
 });
 
-it("no `defaults` turns the rule on, and a reload does", async () => {
+it("the rule is off by default, and a reload turns it on", async () => {
   const gateway = await start(EVERYTHING, [a, b], "port: 0");
   await statesAre(gateway, "ready", "ready", "ready");
   await callsGoTo(gateway, all);

@@ -8,7 +8,7 @@ const fs = require("node:fs");
 const os = require("node:os");
 const path = require("node:path");
 const { after, describe, it } = require("node:test");
-const { BINARY, Child, freePort, httpGet, newestDefaults } = require("../harness");
+const { BINARY, Child, freePort, httpGet } = require("../harness");
 
 const dir = fs.mkdtempSync(path.join(os.tmpdir(), "beamgate-config-"));
 const noCookies = { HOME: dir, BEAMGATE_COOKIE: undefined, RELEASE_COOKIE: undefined };
@@ -33,7 +33,6 @@ function sign(secret) {
 const file = (channel) => `node: {name: forms@127.0.0.1, epmd: false, listen_address: 127.0.0.1}
 listen: {port: 0}
 sockets: [{path: /socket, user_id_param: u, channels: [{topic: a${channel}}]}]
-defaults: ${newestDefaults()}
 `;
 
 describe("configuration", () => {
@@ -90,22 +89,6 @@ sockets: [{path: /socket, auth: [{type: application}], channels: [{topic: "api:*
     assert.equal(check([installed], { BEAMGATE_COOKIE: "cookie" }).stdout.split("\n")[0], `${installed}: good`);
   });
 
-  it("--check warns if only `defaults` lets an application's nodes overlap (N-7220)", () => {
-    const application = "applications: [{nodes: [shop@127.0.0.1], endpoint: ShopWeb.Endpoint}]\n";
-    const warns = (more) => {
-      const overlap = write("overlap.yml", `node: {name: gateway@127.0.0.1}\nlisten: {port: 4000}\n${more}`);
-      const { status, stderr } = check([overlap], { BEAMGATE_COOKIE: "cookie" });
-      assert.equal(status, 0, stderr);
-      return /warning: in a deploy, clients join the next node before/.test(stderr);
-    };
-    assert.ok(warns(`${application}defaults: 1.1`));
-    assert.ok(warns(`${application}defaults: 1.0\ndrain: {node_channel_timeout_ms: 3000}`));
-    assert.ok(!warns('sockets: [{path: /socket, channels: [{topic: "api:*"}]}]\ndefaults: 1.1'));
-    for (const defaults of ["1.0", "1.2"]) assert.ok(!warns(`${application}defaults: ${defaults}`), defaults);
-    for (const drain of ["node_overlap: true", "node_overlap: false", "node_channel_timeout_ms: 0"])
-      assert.ok(!warns(`${application}defaults: 1.1\ndrain: {${drain}}`), drain);
-  });
-
   it("systemd's credential is the cookie of a file that names none", () => {
     write("cookie", "");
     const { status, stderr } = check([write("plain.yml", file(""))], { CREDENTIALS_DIRECTORY: dir });
@@ -126,7 +109,7 @@ sockets: [{path: /socket, auth: [{type: application}], channels: [{topic: "api:*
 
   it("--application prefers RELEASE_COOKIE to the file in the home folder (N-068)", () => {
     write(".erlang.cookie", "");
-    const args = ["--application", "a@127.0.0.1", "--endpoint", "A", "--defaults", newestDefaults()];
+    const args = ["--application", "a@127.0.0.1", "--endpoint", "A"];
     assert.match(check(args).stderr, /\.erlang\.cookie: the cookie is empty/);
     const { status, stderr } = check(args, { RELEASE_COOKIE: "a'b: #c" });
     assert.deepEqual([status, stderr], [0, ""]);
@@ -136,9 +119,8 @@ sockets: [{path: /socket, auth: [{type: application}], channels: [{topic: "api:*
     for (const word of ["-h", "help"]) {
       const { status, stdout } = spawnSync(BINARY, [word], { cwd: dir, encoding: "utf8" });
       assert.equal(status, 0);
-      const defaults = `--defaults ${newestDefaults()}`;
-      assert.match(stdout, new RegExp(`^Examples:\n  beamgate run ${defaults} `, "m"));
-      assert.match(stdout, new RegExp(`^  beamgate --application .*${defaults}$`, "m"));
+      assert.match(stdout, /^Examples:\n {2}beamgate run -- .*\n(.*\n)* {2}beamgate --application /m);
+      assert.doesNotMatch(stdout.split("Examples:")[1], /--defaults/);
     }
   });
 });

@@ -167,31 +167,7 @@ describe("beamgate ctl without options (N-070)", { skip }, () => {
   });
 });
 
-// The flags that each release has added.
-const RELEASED_FLAGS = [
-  "config check cookie-file name log-level version help",
-  "application port",
-  "endpoint service service-arg service-node auth topic address trusted-proxy admin-address admin-port workers",
-  "pages pages-ports access-log import",
-  "asset-cache client-address-header drain-timeout-ms defaults",
-  "drain-delay-ms log-format",
-].map((names) => names.split(" "));
-
-it("each abbreviation of a flag that a release took still means that flag", () => {
-  const answer = (flag) => once(["--check", "--application=a@h", `--${flag}=?`]).stderr;
-  const all = once(["--help"]).stdout.match(/(?<=--)[a-z][a-z0-9-]+/g);
-  let overtaken = 0;
-  for (const [i, added] of RELEASED_FLAGS.entries())
-    for (const flag of added)
-      for (let length = 1; length < flag.length; length++) {
-        const short = flag.slice(0, length);
-        const isAmbiguous = (names) => names.some((name) => name !== flag && name.startsWith(short));
-        if (isAmbiguous(RELEASED_FLAGS.slice(0, i + 1).flat()) || !isAmbiguous(all)) continue;
-        if (flag === "help") assert.equal(once([`--${short}`]).stdout, once(["--help"]).stdout); // It takes no value.
-        else assert.equal(answer(short), answer(flag));
-        overtaken++;
-      }
-  assert.ok(overtaken >= 11);
+it("an abbreviation of a flag of ctl means that flag", () => {
   const health = (flag) => once(["ctl", "health", flag, path.join(run.dir, "absent")]).stderr;
   assert.equal(health("--s"), health("--socket"));
 });

@@ -20,7 +20,7 @@ const SOCKET = `  - path: /toon
       - {topic: "chat:*", event: chat, relay: {group: "{topic_rest}", create: public}}
 `;
 const PRESENCE = 'presence: [{module: TestApp.Presence, pubsub: TestApp.PubSub, topics: ["club:*"]}]\n';
-const MCP = `mcp: {path: /mcp, socket: /socket, functions: ["toon/*"], text: toon, tool_names: dotted}
+const MCP = `mcp: {path: /mcp, socket: /socket, functions: ["toon/*"], text: toon}
 limits: {connects_per_s_per_address: 10000}\n`;
 let run, svc, gateway, toon;
 
@@ -49,7 +49,7 @@ it("MCP's texts are those of the reference, byte for byte", async () => {
   const next = values(Number(process.env.SEED || 1));
   for (let i = 0; i < Number(process.env.ROUNDS || 600) / 10; i++) {
     const v = [...Array.from({ length: 10 }, () => ({ v: next() })), 1];
-    const call = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name: "toon.same", arguments: { v } } };
+    const call = { jsonrpc: "2.0", id: 1, method: "tools/call", params: { name: "toon_same", arguments: { v } } };
     const { json } = await post(gateway, "/mcp?user_id=ann", call, { authorization: null });
     assert.equal(json.result.content[0].text, toon.encode(v));
   }

@@ -1,5 +1,5 @@
 // `call_way: batch` beside `erpc` on one node (E-188).
-// @slow takes much CPU, and needs the program of 0.3.0
+// @slow takes much CPU, and needs the program of the last release
 // @unwatched it looks into the messages that carry calls, and has traces of its own
 "use strict";
 const assert = require("node:assert/strict");
@@ -8,7 +8,7 @@ const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { Conn } = require("../client");
 const { BINARY, Run, config, eventually, freePort } = require("../harness");
-const { RELEASES } = require("../support/releases");
+const { RELEASE } = require("../support/releases");
 const { awaitRunner, countRunners, runnersOf } = require("../support/runners");
 const rig = require("../support/workers_rig");
 
@@ -565,9 +565,9 @@ describe("workers", () => {
       eventually(async () => (await countRunners(svc, "several")) === 2, "two runners"),
     ));
 
-  const { program, skip } = RELEASES.find(({ version }) => version === "0.3.0");
+  const { program, skip } = RELEASE;
 
-  it("a gateway of 0.3.0 is upgraded, and a second upgrade brings batches", { skip }, () =>
+  it("a gateway of the last release is upgraded, and a second upgrade brings batches", { skip }, () =>
     upgradesUnderLoad("upgraded", { program, way: "erpc" }, async (gateway, installed) => {
       rig.install(BINARY, installed);
       await gateway.json("upgrade");
@@ -575,7 +575,7 @@ describe("workers", () => {
     }),
   );
 
-  it("a gateway of 0.3.0 shares the node", { skip }, async () => {
+  it("a gateway of the last release shares the node", { skip }, async () => {
     const old = await run.gateway(config(), { name: "old", binary: program });
     await (await openBatched()).close();
     const crowds = [old, batch].map((gateway) => new rig.Crowd(gateway, 10, 10));
@@ -585,7 +585,7 @@ describe("workers", () => {
       await Promise.all(crowds.map((crowd) => crowd.stop()));
     }
     for (const crowd of crowds) crowd.assertFaultless();
-    assert.deepEqual([await countRunners(svc, "old"), await countRunners(svc, "batch")], [0, 1]);
+    assert.deepEqual([await countRunners(svc, "old"), await countRunners(svc, "batch")], [1, 1]);
     await old.stop();
   });
 });

@@ -49,17 +49,17 @@ const byMcp = (gateway, name, id) => {
 };
 
 const VARIANTS = {
-  "with the newest defaults": { tool: "jobs_none" },
-  "without defaults": { tool: "jobs.none", options: { defaults: null } },
-  "with call_way: spawn": { tool: "jobs_none", node: ", call_way: spawn" },
-  "with workers": { tool: "jobs_none", more: "workers: 2" },
+  "by default": {},
+  "with call_way: erpc": { node: ", call_way: erpc" },
+  "with call_way: spawn": { node: ", call_way: spawn" },
+  "with workers": { more: "workers: 2" },
 };
 
 describe("acknowledged calls wait behind a stalled service, and all run (E-216)", () => {
-  for (const [name, { tool, options, node, more = "" }] of Object.entries(VARIANTS))
+  for (const [name, { node, more = "" }] of Object.entries(VARIANTS))
     it(name, async () => {
       const text = settings(`requests: {async_limit: 10, queue_timeout_ms: 1500}\n${more}`, node);
-      const gateway = await start(text, options);
+      const gateway = await start(text);
       const stays = await connect(gateway, "stays");
       await acknowledged(stays, "none", ids("stays", 30));
       await sendAndLeave(gateway, 4, "none", 20);
@@ -69,7 +69,7 @@ describe("acknowledged calls wait behind a stalled service, and all run (E-216)"
       for (const id of ids("web", 40)) assert.equal((await byHttp(gateway, "web", "none", id)).status, 202);
       assert.equal((await keyed()).status, 202);
       assert.equal((await byHttp(gateway, "web", "async", "preferred", { prefer: "respond-async" })).status, 202);
-      await eventually(async () => (await byMcp(gateway, tool, "tool")).json.result, "the tool is called");
+      await eventually(async () => (await byMcp(gateway, "jobs_none", "tool")).json.result, "the tool is called");
       // A caller who waits is told. All others have been in the queue for longer than that.
       const told = await byHttp(gateway, "web", "async", "told");
       assert.deepEqual([told.status, told.json.can_retry], [503, true]);

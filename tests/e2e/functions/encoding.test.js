@@ -9,11 +9,10 @@ const { after, before, describe, it } = require("node:test");
 const { LINUX_ONLY, ROOT, Run, eventually, sleep } = require("../harness");
 const { Conn } = require("../client");
 const { bearer, jwt, post, settings } = require("../support/http_client");
-const { RELEASES } = require("../support/releases");
+const { RELEASE } = require("../support/releases");
 
 const FIRST_SEED = Number(process.env.SEED ?? 1) * 100000;
 const DRAWS = 40;
-const EARLIER = RELEASES.find(({ version }) => version === "0.9.0");
 const SAME_ID = { "x-request-id": "r" };
 const EVENTS = { accept: "text/event-stream" };
 
@@ -109,7 +108,7 @@ const encoderWaits = () =>
 const releaseEncoder = () => svc.run("send(:waiting_encoder, :go)");
 
 before(async () => {
-  run = await Run.start({ defaults: "0.9" });
+  run = await Run.start();
   if (process.env.ELIXIR_BIN) run.env.PATH = `${process.env.ELIXIR_BIN}:${run.env.PATH}`;
   if (process.env.REAL_LIBS) run.env.ERL_LIBS = process.env.REAL_LIBS;
   const loadMacro = process.env.ELIXIR_BIN ? compileMacro(ROOT) : `Code.prepend_path("${ROOT}/build/service")`;
@@ -270,12 +269,12 @@ it("strangers get their own records from workers, through an upgrade", { skip: L
 });
 
 describe("drawn results have equal answers by channel, HTTP and MCP (E-236, E-2363)", () => {
-  it("from a gateway of 0.9.0", { skip: EARLIER.skip }, async () => {
-    await compare(await startGateway("earlier", { binary: EARLIER.program }), quick);
+  it("from a gateway of the last release", { skip: RELEASE.skip }, async () => {
+    await compare(await startGateway("earlier", { binary: RELEASE.program }), quick);
   });
 
-  it("from a node of 0.9.0", { skip: EARLIER.skip }, async () => {
-    const node = await startNode("old_svc", compileMacro(path.dirname(EARLIER.program)));
+  it("from a node of the last release", { skip: RELEASE.skip }, async () => {
+    const node = await startNode("old_svc", compileMacro(path.dirname(RELEASE.program)));
     await compare(await startGateway("later", { node }), slow);
   });
 

@@ -28,7 +28,7 @@ const UNIONS = `@spec unions([DateTime.t()] | [String.t()], %{at: DateTime.t()} 
   %{at: DateTime.t() | String.t()}) :: list()
 @expose allow: :any_authenticated
 def unions(lists, maps, field), do: lists ++ [maps.at, field.at]`;
-let run, admin, newest, older, paths, tools;
+let run, admin, newest, paths, tools;
 
 // A connection for each call would exceed limits.connects_per_s_per_address on a fast machine.
 const agent = new http.Agent({ keepAlive: true });
@@ -50,7 +50,6 @@ before(async () => {
   admin = await freePort();
   const forOperators = `control: {socket: ${run.dir}/ctl.sock}\nadmin: {port: ${admin}}\n`;
   newest = await run.gateway(SETTINGS + forOperators, { name: "newest" });
-  older = await run.gateway(SETTINGS, { name: "older", defaults: "0.9" });
   await awaitTypes(newest);
   ({ paths } = JSON.parse((await newest.get("/api/openapi.json")).body));
   const message = { jsonrpc: "2.0", id: 1, method: "tools/list" };
@@ -77,7 +76,7 @@ it("accepts what OpenAPI and MCP describe, for drawn types (F-222)", async () =>
     const [openApi, mcp] = [bodyOf(`f${n}`), inputOf(`f${n}`)].map((schema) => ajv.getValidator(schema));
     const hold = async (_, i) => {
       const isSound = i < 6, x = isSound ? type.draw() : damage(random, type.draw());
-      const { status, text } = await call(`f${n}`, { x }, i % 2 ? newest : older);
+      const { status, text } = await call(`f${n}`, { x });
       const label = `SEED=${SEED}: ${type.source} with ${JSON.stringify(x)}: ${text}`;
       if (isSound) assert.equal(status, 200, label);
       assert.equal(status, mcp({ x }).valid ? 200 : 400, label);
@@ -125,7 +124,6 @@ it("names all wrong arguments, although one is empty or of another kind (F-221)"
     assert.doesNotMatch(text, /secret/);
   }
   assert.match((await call("flat", { ...wrong, title: "x".repeat(21) })).json.message, /max 20 bytes/);
-  assert.deepEqual(Object.keys((await call("flat", wrong, older)).json.details), ["count", "title"]);
   assert.equal((await call("cast", { attrs: null })).status, 400);
 });
 
@@ -142,10 +140,7 @@ it("names the known keys, and the fields or tags of a union (F-221)", async () =
   assert.deepEqual((await detailsOf({ pay: { by: "cash" } }))["attrs.pay.by"], ['expected "card" or "bank"']);
 });
 
-it("names only arguments with older defaults, and for a call without an answer (F-221)", async () => {
-  for (const name of ["create", "judged"])
-    assert.deepEqual(Object.keys(await detailsOf({ title: "a", due: "x" }, name, older)), ["attrs"]);
-  assert.deepEqual(Object.keys((await call("search", { tags: [], options: {} }, older)).json.details), ["own.key"]);
+it("names only arguments for a call without an answer (F-221)", async () => {
   assert.deepEqual(Object.keys(await detailsOf(WRONG, "cast")), ["attrs"]);
 });
 
@@ -159,10 +154,8 @@ it("takes times without seconds, but no DateTime without an offset (F-202)", asy
 it("takes no range of hours for a time (F-5204)", async () => {
   const ranges = ["09:00-17:00", "09:00-17", "2026-03-01 10:00-12:00", "2026-03-01T10:00-12"];
   const times = { "09:00": "09:00:00", "09:00Z": "09:00:00", "2026-03-01 10:00+02:00": "2026-03-01T08:00:00Z" };
-  for (const gateway of [older, newest]) {
-    const { json } = await call("hours", { texts: [...ranges, ...Object.keys(times)] }, gateway);
-    assert.deepEqual(json, [...ranges, ...Object.values(times)]);
-  }
+  const { json } = await call("hours", { texts: [...ranges, ...Object.keys(times)] });
+  assert.deepEqual(json, [...ranges, ...Object.values(times)]);
   const sound = { time: "09:00:00-05:00", local: "2026-03-01T10:00+02:00", moment: "2026-03-01T10:00-05:00" };
   assert.deepEqual((await call("plan", sound)).json, ["09:00:00", "2026-03-01T10:00:00", "2026-03-01T15:00:00Z"]);
   const validate = new AjvJsonSchemaValidator().getValidator(bodyOf("plan"));
@@ -182,21 +175,19 @@ it("sees a range only beside a string of the same union (F-5150)", async () => {
 it("refuses wrong arguments before an acknowledgement that is the only answer (F-201, F-221)", async () => {
   const sound = { moment: "2026-03-01T10:00Z", local: "2026-03-01T10:00" };
   const faults = [{ moment: sound.local }, { moment: "" }, { moment: null }, { local: "2026-02-30T10:00" }];
-  for (const gateway of [older, newest]) {
-    const statusOf = async (name, fault) =>
-      (await call(name, { ...sound, ...fault }, gateway, { prefer: "respond-async" })).status;
-    for (const name of ["remind", "export"]) {
-      assert.equal(await statusOf(name, {}), 202);
-      for (const fault of faults) assert.equal(await statusOf(name, fault), 400, JSON.stringify([name, fault]));
-    }
-    assert.equal(await statusOf("export", { count: 10 }), 400);
+  const statusOf = async (name, fault) =>
+    (await call(name, { ...sound, ...fault }, newest, { prefer: "respond-async" })).status;
+  for (const name of ["remind", "export"]) {
+    assert.equal(await statusOf(name, {}), 202);
+    for (const fault of faults) assert.equal(await statusOf(name, fault), 400, JSON.stringify([name, fault]));
   }
+  assert.equal(await statusOf("export", { count: 10 }), 400);
   const awaited = await call("export", { moment: [], local: "", count: 10 });
   assert.deepEqual(Object.keys(awaited.json.details), ["count", "local", "moment"]);
 });
 
 it("keeps the zone of a DateTime that a before hook gives (F-201)", async () => {
-  for (const gateway of [older, newest]) assert.equal((await call("zone_of", {}, gateway)).json, "Europe/Berlin");
+  assert.equal((await call("zone_of", {})).json, "Europe/Berlin");
 });
 
 it("leaves the Idempotency-Key free after a wrapper's refusal, but not after the function's own (E-206)", async () => {

@@ -19,7 +19,7 @@ mcp: {path: /mcp, functions: ["desk/*"]}
 control: {socket: ${socket}}
 `;
 const TICKET = { id: 1, price: "9.90", due: "2026-03-01", votes: null, parent: { id: 2 }, siblings: [{ id: 2 }] };
-let run, svc, newest, older;
+let run, svc, newest;
 
 const call = (gateway, name, args = {}) => post(gateway, `/api/desk/${name}?user=ada`, args, { authorization: null });
 const ctl = async (name, ...args) =>
@@ -38,7 +38,6 @@ before(async () => {
   await svc.run(`Agent.start(fn -> 0 end, name: :writes); Agent.start(fn -> [] end, name: :events)
     :logger.add_handler(:tracker, Desk, %{level: :error})`);
   newest = await run.gateway(settings(`${run.dir}/newest.sock`), { name: "newest" });
-  older = await run.gateway(settings(`${run.dir}/older.sock`), { name: "older", defaults: "0.9" });
 });
 after(() => run?.stop());
 
@@ -89,14 +88,12 @@ it("keeps the rows that a stream throws out of the node's log (F-212)", async ()
   }
 });
 
-it("refuses a stream that only inherits an encoder, or names its leak (F-213)", async () => {
+it("refuses a stream that only inherits an encoder (F-213)", async () => {
   const refused = await call(newest, "inherits");
   assert.equal(refused.status, 500);
   assert.doesNotMatch(refused.text, /unencoded/);
   await newest.waitLine(/request_type="inherits".*result_encoder: nil/);
-  assert.match((await call(older, "inherits")).text, /unencoded/);
-  for (const [name, finding] of [["newest", /desk\/inherits is refused/], ["older", /desk\/inherits may send/]])
-    await eventually(async () => finding.test(await ctl(name, "health")), `the finding of ${name}`);
+  await eventually(async () => /desk\/inherits is refused/.test(await ctl("newest", "health")), "the finding");
 });
 
 it("serves a hand-written stream with an encoder, and warns once (F-213)", async () => {

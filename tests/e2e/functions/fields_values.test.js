@@ -21,7 +21,7 @@ const LIBRARIES = process.env.ECTO_LIBRARIES;
 const RECORDED_FILE = `${ROOT}/tests/data/exposed/bank_by_jason.json`;
 const RECORDED = { seed: 1, count: 40 };
 const DRAW = LIBRARIES ? { seed: Number(process.env.SEED ?? 1), count: 2000 } : RECORDED;
-let run, newest, older, byJason;
+let run, newest, byJason;
 
 const call = (name, args, gateway = newest) =>
   post(gateway, `/api/bank/${name}?user=ada`, args, { authorization: null });
@@ -54,7 +54,6 @@ before(async () => {
   const svc = await run.beam("svc", { flags: `-pa ${run.dir}` });
   await svc.run("Application.put_env(:phoenix, :json_library, Jason)");
   newest = await run.gateway(SETTINGS, { name: "newest" });
-  older = await run.gateway(SETTINGS, { name: "older", defaults: "1.0" });
   byJason = JSON.parse(LIBRARIES ? (await call("by_jason", DRAW)).json : fs.readFileSync(RECORDED_FILE));
 });
 after(() => run?.stop());
@@ -96,11 +95,10 @@ it("refuses an id beyond a bigint by a range", async () => {
 
 it("writes decimals without an exponent up to 100 digits, for exposed functions (F-5200)", async () => {
   const amounts = ["0E-8", "-2.5E-7", "2.0E+2", "1E+99", "1E+100", "1E-99", "1E-100"];
-  const written = async (name, gateway) => (await call(name, { amounts }, gateway)).json.amounts;
+  const written = async (name) => (await call(name, { amounts })).json.amounts;
   const [large, small] = [`1${"0".repeat(99)}`, `0.${"0".repeat(98)}1`];
   assert.deepEqual(await written("plain"), ["0.00000000", "-0.00000025", "200", large, "1E+100", small, "1E-100"]);
   assert.deepEqual(await written("by_hand"), amounts);
-  assert.deepEqual(await written("plain", older), amounts);
 });
 
 const skip = !LIBRARIES && "needs the real Ecto and Jason: make phoenix-ecto";

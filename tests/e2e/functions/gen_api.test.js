@@ -97,7 +97,7 @@ before(async () => {
   if (MODE === "record") await record();
   expected = JSON.parse(fs.readFileSync(RECORDING, "utf8"));
   assert.deepEqual(Object.keys(expected), rows.filter(isCalled).map((row) => row.name), "run make phoenix-record");
-  beamgate = await run.gateway(SETTINGS, { defaults: null });
+  beamgate = await run.gateway(SETTINGS.replace("node: {", "$&call_way: erpc, "));
   httpGateway = await run.gateway(SETTINGS, { name: "by_http" }); // with rate limit counters of its own
   batching = await run.gateway(SETTINGS, { name: "batching" });
   const conn = await (await Conn.open(batching)).join(TOPIC);
@@ -123,7 +123,7 @@ for (const [title, group] of Object.entries(table))
         if (row.differs) assert.notDeepEqual(ours[row.name], expected[row.name], "the row no longer differs");
       });
 
-    it("gives the same frames with the newest defaults, and so in batches (E-188)", async () => {
+    it("gives the same frames in batches (E-188)", async () => {
       assert.deepEqual(await converseAll(batching, group, (row) => wanted(row).count, 100), ours);
     });
 

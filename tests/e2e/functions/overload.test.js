@@ -90,7 +90,7 @@ describe("the operator's bound (E-240)", () => {
     });
 
   it("counts the wait from a call's arrival, also in an ordered line", async () => {
-    const gateway = await start(settings(bound(1)), { defaults: "0.7" });
+    const gateway = await start(settings(bound(1)));
     const [holder, conn] = [await connect(gateway, "holder"), await connect(gateway, "u", "api:ordered")];
     const held = call(holder, "sync", "held");
     await waitFor(svc, "waiting", 1);
@@ -106,7 +106,7 @@ describe("the operator's bound (E-240)", () => {
   });
 
   it("follows a reload, and keeps acknowledged calls through an upgrade", async () => {
-    const gateway = await start(settings(`${bound(2)}\nworkers: 2`), { defaults: "0.7" });
+    const gateway = await start(settings(`${bound(2)}\nworkers: 2`));
     const conns = await users(gateway, 8);
     await times(8, (i) => acknowledged(conns[i], "none", [`a${i}`, `b${i}`]));
     await leave(conns);

@@ -19,7 +19,7 @@ const PATIENT = "timeout: 60_000"; // On a busy machine a large push takes longe
 const bare = (more = "") => config().replace(/^services:\n(?: .*\n|\n)*/m, "") + more;
 
 before(async () => {
-  run = await Run.start({ defaults: null }); // Other files push with the newest.
+  run = await Run.start();
   gateway = await run.gateway(bare());
   const file = path.join(run.dir, "push_token");
   fs.writeFileSync(file, `${TOKEN}\n`, { mode: 0o400 });
@@ -273,7 +273,7 @@ describe("a gateway with a token and an allow-list", () => {
   it("follows the token's file (N-2801)", async () => {
     const [file, next] = [path.join(run.dir, "watched_token"), "n".repeat(32)];
     fs.writeFileSync(file, TOKEN, { mode: 0o600 });
-    const text = bare(`push: {token_file: ${file}}\nsecurity: {watch_files: true}\n`);
+    const text = bare(`push: {token_file: ${file}}\n`);
     const watching = await run.gateway(text, { name: "watching" });
     fs.writeFileSync(file, next);
     await watching.waitLine(/token read again/);

@@ -18,7 +18,7 @@ beforeEach(async () => (run = await Run.start()));
 afterEach(() => run?.stop());
 
 // Starts a, b and c in that order, each with its release. The function `probe` shows when all are called.
-async function start(releases, fields, { defaults = "0.8", main = HAS_STARTED } = {}) {
+async function start(releases, fields, { main = HAS_STARTED } = {}) {
   const nodes = {};
   const functions = `[f: [${fields}, timeout: 2000], probe: [nodes: ${ALL}]]`;
   for (const [name, release] of Object.entries(releases)) {
@@ -26,7 +26,7 @@ async function start(releases, fields, { defaults = "0.8", main = HAS_STARTED } 
     nodes[name] = await run.beam(name, { main: `${offer}; ${main}` });
   }
   const rows = [rig.pulled("shop", "a b c")];
-  const gateway = await rig.startGateway(run, "gw", { rows, defaults, more: "workers: 2" });
+  const gateway = await rig.startGateway(run, "gw", { rows, more: "workers: 2" });
   await eventually(async () => /^a.* b.* c/.test(await rig.answers(gateway, "shop", "probe")), "all nodes serve");
   return { gateway, ...nodes };
 }
@@ -49,12 +49,6 @@ async function othersKeepKeys(gateway, node) {
   await eventually(() => ended() >= 2, "both links are down");
   assert.deepEqual(ofOthers(await homes(gateway)), ofOthers(before));
 }
-
-it("with older defaults, [node()] stays when the node that has rolled its release back hangs", async () => {
-  const { gateway, c } = await start({ a: 1, b: 2, c: 1 }, "nodes: [node()]", { defaults: "0.5" });
-  await rig.settles(gateway, "shop", "f", "a/1");
-  await othersKeepKeys(gateway, c);
-});
 
 it("a hash over a nodes function goes on when an old node hangs beside a canary", async () => {
   const { gateway, b } = await start({ a: 1, b: 1, c: 2 }, `nodes: {Offering, :nodes, ["shop"]}, ${HASH}`);

@@ -8,10 +8,9 @@ const { after, before, it } = require("node:test");
 const { BINARY, Run, ctl, sleep } = require("../harness");
 const carts = require("../support/carts");
 const rig = require("../support/offering");
-const { RELEASES } = require("../support/releases");
+const { RELEASE } = require("../support/releases");
 const { byHttp } = require("../support/two_releases");
 
-const LAST = RELEASES.find(({ version }) => version === "0.8.0");
 const rows = carts.ROWS;
 let run, a, b, c, put;
 const homes = (gateway, type = "get") => carts.homes(byHttp(gateway, false), type);
@@ -68,13 +67,13 @@ it("waits for the pushers that its snapshot names", async () => {
   await gateway.stop();
 });
 
-it("misses no cart through an upgrade from 0.8.0, nor after the way back", { skip: LAST.skip }, async () => {
+it("misses no cart through an upgrade from the last release, nor after the way back", { skip: RELEASE.skip }, async () => {
   const binary = path.join(run.dir, "beamgate");
   function install(program) {
     fs.rmSync(binary, { force: true });
     fs.copyFileSync(program, binary);
   }
-  install(LAST.program);
+  install(RELEASE.program);
   const gateway = await rig.startGateway(run, "upgraded", { rows, more: "workers: 2", binary });
   await carts.settles(gateway);
   install(BINARY);
@@ -82,7 +81,7 @@ it("misses no cart through an upgrade from 0.8.0, nor after the way back", { ski
   const ended = ctl(gateway, "upgrade").then((result) => (upgrade = result));
   while (!upgrade) assert.deepEqual(await homes(gateway), put);
   assert.equal((await ended).code, 0);
-  install(LAST.program);
+  install(RELEASE.program);
   assert.equal((await ctl(gateway, "upgrade")).code, 0);
   await carts.settles(gateway);
   assert.deepEqual(await homes(gateway), put);
@@ -101,26 +100,4 @@ it("members of a fleet agree although one has seen the values without a node, an
   for (const gateway of [one, two, stranger]) assert.deepEqual(await homes(gateway), put, gateway.name);
   await stranger.waitLine(/another gateway may give a sticky value another node.*max_sticky/);
   assert.doesNotMatch(one.log(Infinity), /another gateway may give/);
-});
-
-it("waits for the node of the newest release, but not for a younger spare that still starts", async () => {
-  const [newest, spare] = [await rig.startNode(run, "newest"), await run.beam("spare")];
-  for (const [node, release] of [[a, 1], [newest, 2], [spare, 1]])
-    await rig.set(node, "back", release, `[f: [nodes: [node()], timeout: ${3000 + release}]]`);
-  const options = { rows: [rig.pulled("back", "a newest spare")], defaults: "0.5" };
-  const gateway = await rig.startGateway(run, "rollback", options);
-  await rig.settles(gateway, "back", "f", "newest/2");
-  async function holdLinkDown(node) {
-    const from = gateway.lines.length;
-    await node.run(`Node.disconnect(:"${gateway.node}"); :sys.suspend(:net_kernel)`);
-    await gateway.waitLine(new RegExp(`"link down" node="${node.node}"`), undefined, from);
-  }
-  await holdLinkDown(spare);
-  assert.equal(await rig.call(gateway, "back", "f"), "newest/2");
-  await holdLinkDown(newest);
-  const answer = rig.call(gateway, "back", "f");
-  await sleep(500);
-  for (const node of [newest, spare]) await node.run(":sys.resume(:net_kernel)");
-  assert.equal(await answer, "newest/2");
-  await gateway.stop();
 });

@@ -150,14 +150,6 @@ it("ctl pull names the FunConfigs that it refuses, and fails", async () => {
   assert.deepEqual([sound.code, sound.json], [0, { shop: "10 functions" }]);
 });
 
-it("with older defaults, ctl pull answers as it did", async () => {
-  const text = `${BASE}control: {socket: ${run.dir}/older.sock}\nservices: [${entry("refused")}]`;
-  const older = await run.gateway(text, { name: "older", defaults: "0.6" });
-  const { code, json } = await ctl(older, "--json", "pull");
-  assert.deepEqual([code, json], [0, { refused: "0 functions" }]);
-  await older.stop();
-});
-
 it("a FunConfig that names another service is logged once, with both names", async () => {
   assert.equal((await ctl(gateway, "pull", "user")).code, 0);
   await gateway.state();

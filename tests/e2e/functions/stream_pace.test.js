@@ -10,7 +10,6 @@ const { Conn } = require("../client");
 const { LINUX_ONLY, POSIX, ROOT, Run, ctl, eventually, sleep } = require("../harness");
 const { open, post, read } = require("../support/http_client");
 const { PollConn, Poller } = require("../support/poller");
-const { RELEASES } = require("../support/releases");
 
 const BACKLOG_BYTES = 2e6;
 const ROWS = { count: 1200, bytes: 20000 };
@@ -238,14 +237,14 @@ describe("an export waits for its reader (E-5500)", () => {
   });
 });
 
-describe("before defaults 1.1, an export fills the backlog first (E-7600)", () => {
+describe("with buffer_streams, an export fills the backlog first (E-7600)", () => {
   let buffering;
   const start = (type, name, count) => unpolled(type, { name, count, bytes: ROWS.bytes }, buffering);
   const hasPassed = (name, count) => eventually(async () => Number(await noted(name)) > count, `row ${count}`);
 
   before(async () => {
     const limits = withRequests(`max_stream_backlog_bytes: ${BACKLOG_BYTES}, max_kept_bytes: 12000000`);
-    buffering = await run.gateway(limits, { name: "buffering", defaults: "1.0" });
+    buffering = await run.gateway(limits.replace("max_kept_bytes", "buffer_streams: true, $&"), { name: "buffering" });
   });
   after(() => buffering?.stop());
 
@@ -348,20 +347,3 @@ describe("a deploy during an export (E-5503)", () => {
   });
 });
 
-const { program, skip } = RELEASES.find(({ version }) => version === "1.0.0");
-it("a gateway of 1.0.0 gives no credit, and its streams are not held (E-5500)", { skip }, async () => {
-  const older = await run.gateway(settings(), { name: "older", binary: program });
-  const conn = await stalled("rows", { name: "older", count: 60, bytes: ROWS.bytes }, older);
-  assertWhole(await itemsOf(conn), "older", 60);
-  await conn.close();
-  await older.stop();
-});
-
-const unbatched = RELEASES.find(({ version }) => version === "1.1.0");
-it("a gateway of 1.1.0 gets no batches (E-7601)", { skip: unbatched.skip }, async () => {
-  const older = await run.gateway(settings(), { name: "unbatched", binary: unbatched.program });
-  const conn = await stalled("rows", { name: "unbatched", count: 5000, bytes: 10 }, older);
-  assertWhole(await itemsOf(conn), "unbatched", 5000);
-  await conn.close();
-  await older.stop();
-});

@@ -6,7 +6,7 @@
 const assert = require("node:assert/strict");
 const net = require("node:net");
 const { after, before, describe, it } = require("node:test");
-const { Run, config, patience, sleep, within } = require("../harness");
+const { Run, asLibrary, config, patience, sleep, within, withRequests } = require("../harness");
 const { tlsListener } = require("../certs");
 const { Conn, RawConn, compareFrames } = require("../client");
 const { expand, expected, load, reasons, unescapeBinary } = require("../support/transcripts");
@@ -32,14 +32,18 @@ const TIMEOUTS = `defmodule Never do
 
 let run, gateway, detail, limited, secure;
 
+// The recordings hold for a file with the options that `--import` writes.
+const IMPORTED = "fallback_on_exit: true, retry_on_error: true, before_hook_ok: true, report_exceptions: true";
+const start = (text, options) => run.gateway(withRequests(asLibrary(text), IMPORTED), options);
+
 before(async () => {
-  run = await Run.start({ defaults: null }); // The recordings hold for a file without `defaults`.
+  run = await Run.start();
   await (await run.beam("svc")).run(TIMEOUTS);
   secure = await tlsListener(run);
-  gateway = await run.gateway(secure.settings + config().replace("user_id_param: user_id", "user_id_param: user_id\n    long_poll: false")
+  gateway = await start(secure.settings + config().replace("user_id_param: user_id", "user_id_param: user_id\n    long_poll: false")
     .replace("channels:\n", 'channels:\n      - {topic: "chat:*", event: api, relay: {group: "{topic_rest}"}}\n'));
-  detail = await run.gateway(`${config()}\nrequests:\n  detail_error: true\n`, { name: "detail" });
-  limited = await run.gateway(`${config()}\n${rateLimits}`, { name: "limited" });
+  detail = await start(`${config()}\nrequests:\n  detail_error: true\n`, { name: "detail" });
+  limited = await start(`${config()}\n${rateLimits}`, { name: "limited" });
 });
 after(() => run?.stop());
 

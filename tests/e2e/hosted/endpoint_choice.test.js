@@ -55,7 +55,8 @@ const separate = (nodes, more = "", top = "") =>
   run.gateway(
     `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 100}\nlisten: {port: @PORT@}\n${top}\n` +
       `control: {socket: ${run.dir}/choice${++count}.sock}\n` +
-      `applications: [{nodes: [${nodes.map((node) => `"${node}"`)}], pages: true, wait_ms: 0, ${more}}]\n`,
+      `applications: [{nodes: [${nodes.map((node) => `"${node}"`)}], pages: true, wait_ms: 0,
+        require_endpoint: false, ${more}}]\n`,
     { name: `gateway${count}`, wait: false },
   );
 
@@ -78,7 +79,7 @@ async function expect(gateway, wanted, ready) {
 
 describe("the choice of an endpoint", () => {
   before(async () => {
-    run = await Run.start({ defaults: null }); // Only older defaults let a separate gateway guess.
+    run = await Run.start();
     umbrella = buildUmbrella(run);
   });
   after(() => run?.stop());
@@ -134,7 +135,7 @@ describe("the choice of an endpoint", () => {
     for (let i = 0; i < 10; i++) assert.equal(await served(early), "Shop.Endpoint");
     await finds(early, new RegExp(`"error"[^}]*${differs.source}`));
 
-    const named = await separate(names, "endpoint: Shop.Endpoint", "defaults: 0.5");
+    const named = await separate(names, "endpoint: Shop.Endpoint");
     await expect(named, "Shop", /ready for pages/);
     for (const late of [await separate(names), await separate(["myapp*@*"], "", "discovery: {dns: [127.0.0.1]}")]) {
       await expect(late, differs, /ready for clients/);
@@ -339,8 +340,8 @@ describe("the choice of an endpoint", () => {
     await end(gateway, other, node);
   });
 
-  it("a separate gateway with defaults 0.5 needs the endpoint", async () => {
-    const gateway = start("gateway", [BINARY, "--defaults", "0.5", "--application", "a@127.0.0.1", "--check"], {});
+  it("a separate gateway needs the endpoint", async () => {
+    const gateway = start("gateway", [BINARY, "--application", "a@127.0.0.1", "--check"], {});
     assert.equal((await gateway.exited).code, 78);
     assert.match(gateway.log(), /needs its endpoint/);
   });

@@ -274,18 +274,13 @@ describe("beamgate --application NODE --port N", () => {
   });
 });
 
-it("the transport is a process of the application's node, and the options for that are accepted (HC-18)", async () => {
-  const old = "\n    transport: node\n    ignore_callbacks: true\n    max_socket_bytes: 1024";
-  const other = await run.gateway(PLAIN.replace('"app2@127.0.0.1"]', `$&${old}`), { name: "beamgate2" });
-  for (const option of ["transport", "ignore_callbacks", "max_socket_bytes"])
-    assert.match(other.log(1000), new RegExp(`applications\\[0\\].${option} is deprecated and has no effect`));
-  assert.doesNotMatch(plain.log(1000), /deprecated/);
-  const conn = await Conn.open(other, `user=ann&vsn=2.0.0&long=${"x".repeat(2000)}`);
+it("the transport is a process of the application's node (HC-18)", async () => {
+  const conn = await Conn.open(plain, `user=ann&vsn=2.0.0&long=${"x".repeat(2000)}`);
   conn.send(["1", "1", "room:1", "phx_join", {}]);
   assert.deepEqual(await conn.recvJson(), joined("1", "room:1"));
   conn.send(["1", "2", "room:1", "local", {}]);
   assert.deepEqual(await conn.recvJson(), reply("1", "2", "room:1", { alive: true }));
-  await other.stop();
+  await conn.close();
 });
 
 // Whatever the application's processes send to a client's, they end that client at most.

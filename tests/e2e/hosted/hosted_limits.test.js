@@ -64,8 +64,9 @@ describe("sockets that share an id", () => {
   }
 
   for (const workers of [1, 2])
-    it(`are limited to 100, which is named at the first refusal, with ${workers} workers (H-030)`, async () => {
-      const gateway = await start(`old${workers}`, `defaults: 0.4\n${workers > 1 ? `workers: ${workers}` : ""}`);
+    it(`can be limited, which is named at the first refusal, with ${workers} workers (H-030)`, async () => {
+      const limit = "limits: {max_connections_per_user: 100}";
+      const gateway = await start(`set${workers}`, `${limit}\n${workers > 1 ? `workers: ${workers}` : ""}`);
       if (workers > 1) await gateway.waitLine(/all workers are ready/);
       assert.equal(await guests(gateway, 101), 1);
       assert.match(await isNamed(gateway, "limits.max_connections_per_user"), /peer="127.0.1.101" subject="user:\*"/);
@@ -74,13 +75,10 @@ describe("sockets that share an id", () => {
       await gateway.stop();
     });
 
-  it("are limited with defaults 0.5 only if the file says so", async () => {
-    const free = await start("free", "defaults: 0.5");
+  it("are not limited by default", async () => {
+    const free = await start("free", "");
     assert.equal(await guests(free, 130), 0);
     await free.stop();
-    const set = await start("set", "defaults: 0.5\nlimits: {max_connections_per_user: 100}");
-    assert.equal(await guests(set, 102), 2);
-    await set.stop();
   });
 });
 

@@ -10,16 +10,15 @@ const { ANY_SOCKET } = require("../support/keys_rig");
 const manual = require("../support/manual");
 const { setDns, startIsolatedRun, startPebble } = require("../support/pebble");
 const { enterNamespaces } = require("../support/platform");
-const { RELEASES } = require("../support/releases");
+const { RELEASE } = require("../support/releases");
 const { lacking } = require("../support/servers");
 
 const skip = lacking("pebble") || enterNamespaces();
 const [SITE, WWW, OLD, NEW] = ["example.com", "www.example.com", "old.example.com", "new.example.com"];
 const STAGING = "https://acme-staging-v02.api.letsencrypt.org/directory";
-const FIRST_RELEASE = RELEASES.find(({ version }) => version === "0.8.0");
-const LAST_RELEASE = RELEASES.find(({ version }) => version === "0.9.0");
 const RENEWAL_MS = 180000;
-const REST = `defaults: 0.8
+// One file serves this release and the last.
+const REST = `defaults: 1.3
 node: {name: move@127.0.0.1, cookie_file: "@COOKIE_FILE@"}
 control: {socket: "@SOCKET@"}
 drain: {delay_ms: 0}
@@ -189,38 +188,12 @@ describe("a live site", { skip }, () => {
     assert.doesNotMatch(site.log(), /has expired/);
   });
 
-  it("moves by an upgrade from 0.8.0, which serves and renews again", { skip: FIRST_RELEASE.skip }, async (t) => {
-    const pebble = await startPebble(run, { lifetimeS: 60 });
-    const program = `${run.dir}/program`;
-    const install = (from) => (fs.rmSync(program, { force: true }), fs.copyFileSync(from, program));
-    await setDns(OLD, true);
-    install(FIRST_RELEASE.program);
-    const site = await startSite(t, [pebble], { binary: program });
-    const visits = keepVisiting(t, pebble, [SITE, WWW]);
-    install(BINARY);
-    assert.equal((await site.tryUpgrade(acme(pebble, [SITE, WWW]))).code, 1);
-    assert.match(site.log(), /would lose its certificate.*listen.tls_certificate/);
-    await site.upgrade(besideFiles(pebble));
-    await visits.see(2);
-
-    install(FIRST_RELEASE.program);
-    const from = site.lines.length;
-    await site.upgrade(acme(pebble, [SITE, WWW, OLD]));
-    await site.waitLine(/using the stored certificate/, 0, from);
-    await visits.see(3);
-    install(BINARY);
-    await site.upgrade(acme(pebble, [SITE, WWW, OLD]));
-    await visits.see(4);
-    await visits.finish();
-    assert.equal(pebble.issued(), 3);
-  });
-
-  it("shares its folder with 0.9.0, which serves and renews from it", { skip: LAST_RELEASE.skip }, async (t) => {
+  it("shares its folder with the last release, which serves and renews from it", { skip: RELEASE.skip }, async (t) => {
     const pebble = await startPebble(run, { lifetimeS: 60 });
     const program = `${run.dir}/shared`;
     const text = acme(pebble, [SITE, NEW]);
     await setDns(NEW, false);
-    fs.copyFileSync(LAST_RELEASE.program, program);
+    fs.copyFileSync(RELEASE.program, program);
     const site = await startSite(t, [pebble], { first: text, binary: program });
     const switchTo = async (next) => {
       const [from, { failures, reason }] = [site.lines.length, await site.name(NEW)];
@@ -244,7 +217,7 @@ describe("a live site", { skip }, () => {
     await retry(4);
     assert.equal((await site.name(NEW)).next_attempt, automatic);
     await visits.see(visits.serials.size + 1);
-    await switchTo(LAST_RELEASE.program);
+    await switchTo(RELEASE.program);
     await visits.see(visits.serials.size + 1);
 
     await switchTo(BINARY);

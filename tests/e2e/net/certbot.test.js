@@ -6,7 +6,7 @@ const assert = require("node:assert/strict");
 const { X509Certificate } = require("node:crypto");
 const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, Child, httpGet, newestDefaults } = require("../harness");
+const { BINARY, Child, httpGet } = require("../harness");
 const { block, output } = require("../support/manual");
 const { startIsolatedRun, startPebble } = require("../support/pebble");
 const { enterNamespaces, shell } = require("../support/platform");
@@ -32,8 +32,7 @@ export RUNTIME_DIRECTORY=/run/beamgate BEAMGATE_COOKIE=cookie
 echo $! >/run/pid
 until beamgate ctl stats >/dev/null 2>&1; do kill -0 $! || { cat /run/log; exit 1; }; sleep 0.2; done
 `;
-const REST = `defaults: ${newestDefaults()}
-node: {name: beamgate@127.0.0.1}
+const REST = `node: {name: beamgate@127.0.0.1}
 sockets: [{path: /socket, auth: [{type: none}], channels: [{topic: "api:*"}]}]
 `;
 let run, pebble;

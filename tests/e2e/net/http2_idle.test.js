@@ -85,7 +85,7 @@ it("no POST that undici reports as failed has run", (t) => {
   return postAroundTheIdleTime(t, "undici", process.execPath, [path.join(SUPPORT, "undici_poster.js"), folder]);
 });
 
-it("with the newest defaults, a connection outlasts a pause of more than 10 s (U-019)", async (t) => {
+it("by default, a connection outlasts a pause of more than 10 s (U-019)", async (t) => {
   const patient = await start("patient", "");
   const session = http2.connect(`https://localhost:${patient.secure}`, { ca: ca.pem, host: "127.0.0.1" });
   t.after(() => session.destroy());

@@ -380,7 +380,7 @@ describe("what is done", () => {
 
   it("drain waits for requests and streams (P-083)", async () => {
     const at = path.join(run.dir, "third.sock");
-    const third = await run.gateway(withSocket(at), { name: "third", defaults: "0.9" });
+    const third = await run.gateway(`${withSocket(at)}\ndrain: {stream_timeout_ms: 600000}\n`, { name: "third" });
     const { conn, over } = await atWork(third);
     third.stopping = true;
     assert.equal((await ctl(["drain"], { at })).code, 0);

@@ -6,7 +6,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, afterEach, before, describe, it } = require("node:test");
-const { BeamNode, ROOT, Run, atLast, eventually, freePort, newestDefaults } = require("../harness");
+const { BINARY, BeamNode, ROOT, Run, atLast, eventually, freePort, versionOf } = require("../harness");
 const { launchBrowser, needsBrowser } = require("../support/browser");
 const { CALLS, MARKUP, RECORDED, SECRET, connect, gatewayConfig, startScene } = require("../../dashboard/scene");
 
@@ -113,7 +113,7 @@ describe(`LiveDashboard (${VERSION})`, { skip }, () => {
   it("shows Home when the gateway is chosen in the switcher, and turns off what does not apply", async () => {
     await open("home", { node: "web@127.0.0.1" });
     await page.selectOption("#node-select", gateway.node);
-    await page.waitForSelector(`#system-info-card:has-text("beamgate ${newestDefaults()}.")`);
+    await page.waitForSelector(`#system-info-card:has-text("${versionOf(BINARY).trim()}")`);
     await isLive();
     const links = await page.locator("#menu-bar a.menu-item").allInnerTexts();
     const offered = ["Memory Allocators", "Applications", "Processes", "Ports", "Sockets", "ETS", "Ecto Stats"];

@@ -52,7 +52,7 @@ const post = (gateway, agent, target) =>
   });
 
 before(async () => {
-  run = await startRun({ defaults: null }); // The other files of pages have the newest.
+  run = await startRun();
   const certs = new Certs(run);
   ca = certs.authority();
   const leaf = certs.leaf("live", ca);

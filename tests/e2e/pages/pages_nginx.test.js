@@ -64,7 +64,7 @@ it("with strip_url_path, pages, sockets and polls are served below the path of t
 it("no default takes a prefix off, since a proxy may have taken one, and the log asks for the option", async () => {
   const warning = /level=warn.*URL has a path.* path="\/eu\/shop" .*strip_url_path.*true without.*false behind/;
   for (const [option, warnings] of [["", 1], ["strip_url_path: false", 0]]) {
-    const gateway = await start([entry(`pages: true, ${option}`)], { top: "defaults: 0.5\n" });
+    const gateway = await start([entry(`pages: true, ${option}`)]);
     assert.equal((await ask(gateway.port, "/eu/shop/seen")).status, 404);
     assert.equal(await upgrade(gateway, "/eu/shop/live/websocket"), 404);
     assert.equal(gateway.count(warning), warnings);

@@ -6,14 +6,13 @@ const { spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const { after, before, it } = require("node:test");
 const { CERTIFIED, PAUSED, acmeConfig } = require("../../compat/acme_folder");
-const { ROOT, Run, ctl, freePort } = require("../harness");
+const { storedAs } = require("../../compat/offers");
+const { Run, ctl, freePort } = require("../harness");
 const { visit } = require("../support/keys_rig");
 
-const RELEASES = `${ROOT}/tests/compat/releases`;
 const DAY_S = 86400;
 const LD_PRELOAD = "/usr/$LIB/faketime/libfaketime.so.1";
 const skip = spawnSync("true", { env: { LD_PRELOAD } }).stderr.length > 0 && "needs the package libfaketime";
-const hasAcme = (release) => release.localeCompare("0.8", "en", { numeric: true }) > 0;
 let run;
 
 const timeText = (seconds) => new Date(seconds * 1000).toISOString().replace(".000", "");
@@ -34,8 +33,7 @@ async function open(t, recorded, hosts, laterS) {
 before(async () => (run = await Run.start()));
 after(() => run?.stop());
 
-for (const release of fs.readdirSync(RELEASES).filter(hasAcme)) {
-  const recorded = `${RELEASES}/${release}/acme`;
+for (const [release, recorded] of storedAs("acme")) {
   const state = JSON.parse(stateText(recorded));
 
   for (const [what, hosts, waitS] of [

@@ -1,20 +1,23 @@
-// A project that uses a release's `@expose`, and the client that this release has generated, work unchanged.
+// A project from the last release's installer, and the client that this release has generated, work unchanged.
 // @check
+// @again
 "use strict";
 const assert = require("node:assert/strict");
 const { it } = require("node:test");
-const { callsOf, copyProject, observe, releases } = require("../../compat/project");
-const { Run } = require("../harness");
+const { copyProject, observe, recordedCalls } = require("../../compat/project");
+const { ROOT, Run } = require("../harness");
 const { allPassed } = require("../support/mix_project");
+const { RELEASE } = require("../support/releases");
 
-const TESTS = { "0.9.0": 1, "1.0.0": 1, "1.1.0": 4, "1.2.0": 9 };
-
-for (const release of releases)
-  it(`a project of ${release} compiles without warnings, passes its tests, and answers its client alike`, async (t) => {
+for (const [whose, tree, skip] of [
+  ["today's", ROOT, false],
+  ["its own", RELEASE.tree, RELEASE.skip],
+])
+  it(`with ${whose} package, it compiles without warnings, passes its tests, and answers alike`, { skip }, async (t) => {
     const run = await Run.start();
     t.after(() => run.stop());
-    const mix = copyProject(run, release);
+    const mix = copyProject(run, tree);
     await mix("compile --warnings-as-errors");
-    assert.match(await mix("test"), allPassed(TESTS[release]));
-    assert.deepEqual(await observe(run, release), callsOf(release));
+    assert.match(await mix("test"), allPassed(9));
+    assert.deepEqual(await observe(run), recordedCalls());
   });

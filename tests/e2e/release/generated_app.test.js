@@ -141,7 +141,7 @@ describe("development without a file", () => {
 it("F-244: the generator writes a sound file without HTTP or MCP, and overwrites nothing", async () => {
   const printed = await succeeds("beamgate.gen.api Blog");
   const written = text(FILE);
-  assert.deepEqual(written.match(/^\w+/gm), ["defaults", "listen", "sockets", "functions", "services"]);
+  assert.deepEqual(written.match(/^\w+/gm), ["listen", "sockets", "functions", "services"]);
   assert.match(written, /^ {2}trusted_proxies: \[.+\]/m, "force_ssl would redirect for ever behind a router");
   const addedByRun = `node: {name: a@127.0.0.1, cookie_file: ${run.cookieFile}}
 applications: [{nodes: [b@127.0.0.1], endpoint: ShopWeb.Endpoint}]

@@ -111,7 +111,7 @@ it("names the options for a cluster with TLS, and needs no others", async () => 
   const old = await oldWith("secure", distFlags(run, "secure", pair, ca));
   assert.match((await importFrom(old.node)).err, /--config a file with node.tls_certificate/);
   const tls = `node: {tls_certificate: ${pair.crt}, tls_key: ${pair.key}, tls_ca: ${ca.crt}}\n`;
-  for (const more of ["", "defaults: 0.6\nlisten: {port: 4001}\nsockets: [{path: /s, channels: [{topic: a}]}]\n"]) {
+  for (const more of ["", "listen: {port: 4001}\nsockets: [{path: /s, channels: [{topic: a}]}]\n"]) {
     const { code, err } = await importFrom(old.node, "--config", write(run.dir, "tls.yml", tls + more));
     assert.equal(code, 0, err);
   }

@@ -19,7 +19,7 @@ const { block, blocks, fill, output, read, start, write, userPages } = require("
 const { JSON_STAND_IN, allPassed, dependency } = require("../support/mix_project");
 const { demoEnv } = require("../support/demo");
 
-const { BINARY, ROOT, Run, TIMED, atLast, eventually, freePort, httpGet, linesOf, newestDefaults, sleep, within } =
+const { BINARY, ROOT, Run, TIMED, atLast, eventually, freePort, httpGet, linesOf, sleep, within } =
   harness;
 const REAL = Boolean(process.env.PHOENIX_APP);
 const PRODUCTION = {
@@ -172,7 +172,7 @@ describe(`a hand-written supporter, with ${REAL ? "PhoenixGenApi" : "the stand-i
 
   function startGateway(services) {
     const sockets = 'sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*"}]}]';
-    const lines = [`defaults: ${newestDefaults()}`, "node: {name: beamgate@127.0.0.1}", `listen: {port: ${port}}`];
+    const lines = ["node: {name: beamgate@127.0.0.1}", `listen: {port: ${port}}`];
     write(dir, "beamgate.yml", [...lines, sockets, "pull: {interval_ms: 1000}", services].join("\n"));
     gateway = Object.assign(start(run, GATEWAY, { cwd: dir }), { port });
   }
@@ -417,7 +417,7 @@ describe("the topic pages", () => {
     return paragraphs.filter(isYaml).map((text) => `${text.replace(/^ {4}/gm, "")}\n`);
   }
 
-  it("have YAML that passes --check with the newest defaults", async () => {
+  it("have YAML that passes --check", async () => {
     const pair = new Certs(run).authority();
     write(run.dir, "etc/fullchain.pem", fs.readFileSync(pair.crt));
     write(run.dir, "etc/privkey.pem", fs.readFileSync(pair.key));
@@ -427,7 +427,7 @@ describe("the topic pages", () => {
     assert.ok(examples.length >= 10);
     for (const text of examples) {
       const file = write(run.dir, "check.yml", complete(text).replaceAll("/etc/beamgate", `${run.dir}/etc`));
-      await output(start(run, `beamgate --check --defaults ${newestDefaults()} ${file}`, { env: PRODUCTION }));
+      await output(start(run, `beamgate --check ${file}`, { env: PRODUCTION }));
     }
   });
 

@@ -4,7 +4,7 @@
 const assert = require("node:assert/strict");
 const { execFileSync } = require("node:child_process");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, Run, newestDefaults } = require("../harness");
+const { BINARY, Run } = require("../harness");
 const { output, read, start, userPages } = require("../support/manual");
 
 const env = { DNS_CLUSTER_QUERY: "localhost", RELEASE_COOKIE: "c", SECRET_KEY_BASE: "s".repeat(64) };
@@ -14,7 +14,7 @@ const PLACEHOLDER = /\b(COMMAND|NODE|NAME)\b/;
 
 const commandsIn = (text) => [...text.matchAll(COMMAND)].map((m) => m[1]).filter((line) => !PLACEHOLDER.test(line));
 
-describe("with the newest defaults, --check accepts the commands", () => {
+describe("--check accepts the commands", () => {
   let run;
 
   before(async () => {
@@ -26,7 +26,7 @@ describe("with the newest defaults, --check accepts the commands", () => {
     const commands = new Set(commandsIn(text));
     assert.ok(commands.size >= atLeast, [...commands].join("\n"));
     for (const line of commands)
-      await output(start(run, line.replace(/^beamgate( run)?/, `$& --check --defaults ${newestDefaults()}`), { env }));
+      await output(start(run, line.replace(/^beamgate( run)?/, "$& --check"), { env }));
   }
 
   it("of the manual", async () => {

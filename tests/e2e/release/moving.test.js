@@ -165,7 +165,7 @@ it("it carries the settings over, and lists what it cannot", () => {
     "fallback_on_exit: true", "retry_on_error: true", "report_exceptions: true", "typed_errors: false",
     "spec_arguments: false", "borrow_configs: true"])
     assert.ok(file.includes(` ${line}\n`), line);
-  assert.match(file, /^defaults: 1.3$/m);
+  assert.doesNotMatch(file, /^defaults:/m);
   for (const note of [/socket "\/live"/, /"Old.RoomChannel" does not call/, /event "message:new"/,
     /"Old.PublicChannel" intercepts/,
     /join\/3 of "Old.UserChannel"/, /setting "unheard_of"/, /limits by ip_address/, /services push: "users"/,

@@ -5,7 +5,7 @@ const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, Child, ROOT, Run, atLast, eventually, freePort, newestDefaults, within } = require("../harness");
+const { BINARY, Child, ROOT, Run, atLast, eventually, freePort, within } = require("../harness");
 const { Conn } = require("../client");
 const { OWN_PORT } = require("../support/own_port");
 const { QUICK, connects, descendants, inTerminal } = require("../support/run_rig");
@@ -26,7 +26,7 @@ drain: {node_stream_timeout_ms: 300}
 // The function of this stream does not return.
 const INLINE = `TestService.Supporter.extra([TestService.Supporter.fun("inline", :slow, [{"ms", :num}],
   response_type: :stream, timeout: 300_000)])`.replace("\n", "");
-const RUN = [BINARY, "run", "--defaults", newestDefaults(), "--drain-timeout-ms", NEVER_MS];
+const RUN = [BINARY, "run", "--drain-timeout-ms", NEVER_MS];
 const [STARTED, OPEN] = [/has started/, /the port is open/];
 const GONE = "Stream producer is gone";
 let run;

@@ -4,7 +4,7 @@
 const assert = require("node:assert/strict");
 const path = require("node:path");
 const { describe, it } = require("node:test");
-const { BINARY, Child, Run, freePort, httpGet, newestDefaults, sleep } = require("../harness");
+const { BINARY, Child, Run, freePort, httpGet, sleep } = require("../harness");
 const { write } = require("../support/manual");
 const { OWN_PORT, libraries } = require("../support/own_port");
 const { QUICK } = require("../support/run_rig");
@@ -57,5 +57,5 @@ async function pagesWait(t, command, ready) {
 describe("pages wait for a long compilation of the endpoint", { concurrency: true }, () => {
   it("on the own port", OWN_PORT, (t) => pagesWait(t, [], /Running Shop.Endpoint/));
   it("under run (A-076)", OWN_PORT, (t) =>
-    pagesWait(t, [BINARY, "run", "--defaults", newestDefaults(), "--"], /the port is open/));
+    pagesWait(t, [BINARY, "run", "--"], /the port is open/));
 });

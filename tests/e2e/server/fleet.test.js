@@ -1,6 +1,6 @@
 // Gateways that name one fleet share changes, disconnects, rate limits and idempotency keys (W-2600 to W-2606). Member
 // a is one process, b has two workers, and c is the one that comes and goes.
-// @slow takes much CPU or time, and some cases need the program of 0.4.0
+// @slow takes much CPU or time, and some cases need the program of the last release
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
@@ -9,24 +9,22 @@ const { after, before, describe, it } = require("node:test");
 const { BINARY, Run, config, ctl, eventually, freePort, httpGet, sleep } = require("../harness");
 const { launchBrowser, needsBrowser } = require("../support/browser");
 const { Conn } = require("../client");
-const { RELEASES } = require("../support/releases");
+const { RELEASE } = require("../support/releases");
 const { install } = require("../support/workers_rig");
 
-const OLD = RELEASES.find(({ version }) => version === "0.4.0");
 const CLOSED = '[check_permission: {:role, ["admin"]}]';
 const SHARED_MS = 100;
 let run, svc, a, b, c;
 
 async function start(name, { fleet = "fleet: shop", push = "", node = "", svcName = "svc", ...options } = {}) {
   const adminPort = await freePort();
-  const paths = options.binary ? "" : ", await_paths: false"; // An earlier release lacks the option, and never waits.
   const text = `${config().replace("    user_id_param: user_id\n", '$&    id: "users:{user_id}"\n')}${fleet}
 ${name.startsWith("b") ? "workers: 2" : ""}
 admin: {port: ${adminPort}}
 control: {socket: ${run.dir}/${name}.sock}
 push: {snapshot_file: ${path.join(run.dir, `${name}.pushed`)}${push}}
 http_api: {path: /api}
-applications: [{nodes: [svc@127.0.0.1], endpoint: App.Endpoint${paths}}]
+applications: [{nodes: [svc@127.0.0.1], endpoint: App.Endpoint}]
 security: {admin_actions: [update_rate_limit_config]}
 rate_limiter:
   api_limits: [{service: user_service, request_type: add, key: user_id, max_requests: 10, window_ms: 600000}]\n`;
@@ -476,7 +474,7 @@ describe("gateways beside a fleet", () => {
   const strangers = [
     ["of another fleet", { fleet: "fleet: other" }],
     ["of none", { fleet: "" }],
-    ["of 0.4.0", { fleet: "", binary: OLD.program }, OLD.skip],
+    ["of the last release", { fleet: "", binary: RELEASE.program }, RELEASE.skip],
   ];
   for (const [i, [what, options, skip]] of strangers.entries()) {
     it(`shares nothing with one ${what}`, { skip }, async () => {
@@ -524,30 +522,29 @@ describe("gateways beside a fleet", () => {
     await Promise.all(joined.map((member) => member.stop()));
   });
 
-  // 0.4.0 has not saved which start of a node has pushed, so only members that borrow serve its pushes (S-209).
-  const borrowing = (fleet) => ({ fleet: `fleet: ${fleet}`, defaults: "0.6" });
-  const startFleet = (fleet) => Promise.all(["a", "b"].map((name) => start(`${name}_${fleet}`, borrowing(fleet))));
+  const member = (name, fleet) => start(name, { fleet: `fleet: ${fleet}` });
+  const startFleet = (fleet) => Promise.all(["a", "b"].map((name) => member(`${name}_${fleet}`, fleet)));
 
-  it("takes from a snapshot of 0.4.0 only what the fleet lacks", { skip: OLD.skip }, async () => {
+  it("takes from a snapshot of the last release only what the fleet lacks", { skip: RELEASE.skip }, async () => {
     const [a, b] = await startFleet("joined");
-    const old = await start("joins", { fleet: "", binary: OLD.program });
+    const old = await start("joins", { fleet: "", binary: RELEASE.program });
     await push(a, "both", 3, CLOSED);
     for (const service of ["both", "only"]) await push(old, service, 2);
     await old.stop();
-    const member = await start("joins", borrowing("joined"));
-    assert.equal(await statusOf(member, "both/f1"), 403);
-    await allAnswer("only/f1", 200, [a, b, member]);
-    await allAnswer("both/f1", 403, [a, b, member]);
-    await member.stop();
-    const back = await start("joins", { fleet: "", binary: OLD.program });
+    const joined = await member("joins", "joined");
+    assert.equal(await statusOf(joined, "both/f1"), 403);
+    await allAnswer("only/f1", 200, [a, b, joined]);
+    await allAnswer("both/f1", 403, [a, b, joined]);
+    await joined.stop();
+    const back = await start("joins", { fleet: "", binary: RELEASE.program });
     assert.equal(await statusOf(back, "both/f1"), 403);
     await Promise.all([back.stop(), a.stop(), b.stop()]);
   });
 
-  it("takes in workers of 0.4.0 by an upgrade, with their pushes", { skip: OLD.skip }, async () => {
+  it("takes in workers of the last release by an upgrade, with their pushes", { skip: RELEASE.skip }, async () => {
     const [a, b] = await startFleet("upgrading");
     const binary = path.join(run.dir, "program");
-    install(OLD.program, binary);
+    install(RELEASE.program, binary);
     const old = await start("upgraded", { fleet: "workers: 2", binary });
     await push(old, "before", 1);
     await push(a, "meanwhile", 1);

@@ -65,7 +65,6 @@ describe("beamgate run", () => {
     assert.equal((await app.get("/node")).body, node);
     assert.equal(await connects(app.port, "::1"), await connects(run.epmdPort, "::1"));
     assert.equal(await app.rpc("IO.write(node())"), node);
-    assert.match(await app.ctl("config"), /defaults\W+0\.4/);
     assert.doesNotMatch(await app.ctl("health", "--strict"), /warning|phoenix_gen_api/);
 
     const from = app.lines.length;
@@ -204,7 +203,7 @@ describe("beamgate run", () => {
     await stops(app);
   });
 
-  it("refuses to publish development by --https, and warns of it with older defaults or --address", async () => {
+  it("refuses to publish development by --https, and warns of it with --address", async () => {
     const env = { MIX_ENV: "prod", PHX_SERVER: "true", MIX_BUILD_PATH: undefined, MIX_DEPS_PATH: undefined };
     const startDevelopment = async (...more) => {
       const file = path.join(run.dir, "acme.yml");
@@ -213,15 +212,13 @@ describe("beamgate run", () => {
       const https = ["--https", "shop.test", "--ca-url", "https://127.0.0.1:1/", "--port", `${await freePort()}`];
       return start({ command: ["mix", "phx.server"], cwd: project, env, flags: ["--config", file, ...https, ...more] });
     };
-    const refused = await startDevelopment("--defaults", "0.9");
+    const refused = await startDevelopment();
     assert.equal((await refused.exited).code, 78);
     assert.match(refused.log(), /has code_reloader.*run a release.*--address/);
     assert.doesNotMatch(refused.log(), /ordering/);
-    for (const flags of [["--defaults", "0.8"], ["--defaults", "0.9", "--address", "0.0.0.0"]]) {
-      const app = await (await startDevelopment(...flags)).open();
-      assert.match(app.log(), /a development server is public/);
-      await stops(app);
-    }
+    const app = await (await startDevelopment("--address", "0.0.0.0")).open();
+    assert.match(app.log(), /a development server is public/);
+    await stops(app);
   });
 
   it("says what to change in an application that it cannot serve", async () => {

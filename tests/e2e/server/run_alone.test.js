@@ -9,14 +9,13 @@ const http2 = require("node:http2");
 const net = require("node:net");
 const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, Child, ROOT, Run, eventually, freePort, httpGet, newestDefaults } = require("../harness");
+const { BINARY, Child, ROOT, Run, eventually, freePort, httpGet } = require("../harness");
 const { write } = require("../support/manual");
 const { buildUmbrella, connects, inTerminal } = require("../support/run_rig");
 
 let run, umbrella;
 let count = 0;
 
-const NEWEST = ["--defaults", newestDefaults()];
 const UNSHARE = ["unshare", "--user", "--map-root-user"];
 const namespaces = spawnSync(UNSHARE[0], [...UNSHARE.slice(1), "--uts", "--pid", "--fork", "true"]).status === 0;
 const needsNamespaces = { skip: !namespaces && "needs user namespaces" };
@@ -78,15 +77,15 @@ describe("an application under beamgate run", () => {
         const { code } = await app.exited;
         return { page, code, heard: app.lines.filter((line) => /has SIGTERM/.test(line)).length };
       };
-      const { page, code, heard } = await same(way, () => ({ SHOP: "handler Shop" }), NEWEST, stops);
+      const { page, code, heard } = await same(way, () => ({ SHOP: "handler Shop" }), [], stops);
       assert.deepEqual([page, code, heard], ["Shop.Endpoint", 0, 1]);
     });
   }
 
-  it("stays on loopback in development, and with defaults 0.5", async () => {
+  it("stays on loopback in development and in a release", async () => {
     const cases = [
       ["Mix", { ENDPOINTS: "Shop:loopback3:PORT:true", DEVELOPMENT: "1" }, []],
-      ["a release", { ENDPOINTS: "Shop:loopback3:PORT:true" }, NEWEST],
+      ["a release", { ENDPOINTS: "Shop:loopback3:PORT:true" }, []],
     ];
     for (const [way, variables, flags] of cases) {
       const observe = async (_, port) => ({ at: [await connects(port, "127.0.0.3"), await connects(port)] });
@@ -182,7 +181,7 @@ describe("an application under beamgate run", () => {
       [{ HTTPS: "1" }, /HTTPS itself on port 8443.*listen.tls_key/],
       [{ ENDPOINTS: `Shop:any:${third}:true` }, new RegExp(`port ${third} whatever PORT says`)],
     ]) {
-      const app = await start(umbrella.commands["a release"](), port, variables, { flags: NEWEST }).open();
+      const app = await start(umbrella.commands["a release"](), port, variables).open();
       const warnings = app.lines.filter((line) => /level=warning/.test(line));
       assert.equal(warnings.length, 1, app.log());
       assert.match(warnings[0], warning);
@@ -191,19 +190,17 @@ describe("an application under beamgate run", () => {
     }
   });
 
-  it("takes HTTP/2 beside HTTP/1.1 on a plain port, from defaults 0.6 on (N-2171)", async () => {
-    for (const [flags, expected] of [[NEWEST, 200], [["--defaults", "0.5"], "refused"]]) {
-      const port = await freePort();
-      const app = await start(umbrella.commands["a release"](), port, {}, { flags }).open();
-      const session = http2.connect(`http://127.0.0.1:${port}`).on("error", () => {});
-      const status = await new Promise((resolve) => {
-        const stream = session.request({ ":path": "/" }).on("error", () => {});
-        stream.on("response", (head) => resolve(head[":status"])).on("close", () => resolve("refused"));
-      });
-      session.destroy();
-      assert.deepEqual([status, await app.get("/")], [expected, "Shop.Endpoint"]);
-      await app.end();
-    }
+  it("takes HTTP/2 beside HTTP/1.1 on a plain port (N-2171)", async () => {
+    const port = await freePort();
+    const app = await start(umbrella.commands["a release"](), port, {}).open();
+    const session = http2.connect(`http://127.0.0.1:${port}`).on("error", () => {});
+    const status = await new Promise((resolve) => {
+      const stream = session.request({ ":path": "/" }).on("error", () => {});
+      stream.on("response", (head) => resolve(head[":status"])).on("close", () => resolve("refused"));
+    });
+    session.destroy();
+    assert.deepEqual([status, await app.get("/")], [200, "Shop.Endpoint"]);
+    await app.end();
   });
 
   it("shows root the control socket of another user (N-070)", needsNamespaces, async () => {

@@ -19,7 +19,7 @@ async function crash(app, pid, signal) {
   await app.waitLine(new RegExp(`worker ended.* pid=${pid} `));
 }
 
-describe("the worker that the newest defaults give to run", () => {
+describe("the worker that run has by default", () => {
   let app, adminPort;
 
   before(async () => {

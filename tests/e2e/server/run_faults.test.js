@@ -148,8 +148,8 @@ it("a worker that is killed in its drain is not replaced, and the application st
   assert.equal(app.log(Infinity).match(/worker started/g).length, 1);
 });
 
-it("older defaults keep their single process", async () => {
-  const app = await (await startSupervised(run, { defaults: "1.1" })).open();
+it("workers: 0 gives a single process", async () => {
+  const app = await (await startSupervised(run, { workers: 0 })).open();
   assert.doesNotMatch(app.log(Infinity), /worker/);
   await assertServesAndStops(app);
 });

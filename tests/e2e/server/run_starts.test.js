@@ -6,7 +6,7 @@ const assert = require("node:assert/strict");
 const { spawnSync } = require("node:child_process");
 const { stripVTControlCharacters } = require("node:util");
 const { after, before, it } = require("node:test");
-const { BINARY, Child, ROOT, Run, freePort, httpGet, newestDefaults } = require("../harness");
+const { BINARY, Child, ROOT, Run, freePort, httpGet } = require("../harness");
 const { buildUmbrella, inTerminal } = require("../support/run_rig");
 
 const STARTS = Number(process.env.STARTS || 30);
@@ -51,6 +51,6 @@ for (const way of ["IEx", "a script"]) {
     const alone = await observe(way, []);
     assert.ok(alone.log.includes("[error] the log is on"), `${alone.log}`);
     for (let start = 1; start <= STARTS; start++)
-      assert.deepEqual(await observe(way, [BINARY, "run", "--defaults", newestDefaults(), "--"]), alone);
+      assert.deepEqual(await observe(way, [BINARY, "run", "--"]), alone);
   });
 }

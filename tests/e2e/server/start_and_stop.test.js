@@ -11,7 +11,7 @@ const path = require("node:path");
 const { after, before, describe, it } = require("node:test");
 const { LongPoll, Socket } = require("phoenix");
 const { WebSocket } = require("ws");
-const { BINARY, Child, ROOT, Run, TIMED, eventually, freePort, httpGet, newestDefaults, sleep } = require("../harness");
+const { BINARY, Child, ROOT, Run, TIMED, eventually, freePort, httpGet, sleep } = require("../harness");
 const { Conn } = require("../client");
 const { libraries } = require("../support/own_port");
 const { Poller } = require("../support/poller");
@@ -27,7 +27,7 @@ services:
 http_api: {path: /api}
 ${more}\n`;
 const JSON_TYPE = { "content-type": "application/json" };
-const RUN = [BINARY, "run", "--defaults", newestDefaults(), "--workers", "2"];
+const RUN = [BINARY, "run", "--workers", "2"];
 const NEEDS_PACE = { skip: !TIMED && "its reader must keep its pace: TIMED=1" };
 const ROOM = ["1", "1", "room:1", "phx_join", {}];
 // A parent that holds the port as systemd does, and restarts the gateway at SIGHUP.

@@ -7,21 +7,20 @@ const { promisify } = require("node:util");
 const { runInThisContext } = require("node:vm");
 const { BINARY, ROOT } = require("../harness");
 const { Tab, connect } = require("./followers");
-const { RELEASES } = require("./releases");
+const { RELEASE } = require("./releases");
 const { SECRET, compileClient, jwt } = require("./till");
 
-const EARLIER = RELEASES.find(({ version }) => version === "1.1.0");
 const PACKAGE = "erl_src/lib/beamgate/service erl_src/lib/beamgate/service.ex";
 const CLIENT = "rel/client/typed_client.ts";
 const shell = promisify(exec);
 let started = 0;
 
 // Resolves with the parts of both releases: `binary`, the folder `ebin` with Board, and `client`.
-async function buildReleases(run, earlierProgram = EARLIER.program) {
+async function buildReleases(run, earlierProgram = RELEASE.program) {
   const earlier = `${run.dir}/earlier`;
   fs.mkdirSync(`${run.dir}/database`);
   fs.mkdirSync(earlier);
-  await shell(`git archive ${EARLIER.commit} ${PACKAGE} ${CLIENT} | tar -x -C ${earlier}`, { cwd: ROOT });
+  await shell(`git archive ${RELEASE.commit} ${PACKAGE} ${CLIENT} | tar -x -C ${earlier}`, { cwd: ROOT });
   async function build(name, cwd, binary) {
     const ebin = `${run.dir}/ebin-${name}`;
     await shell(`elixirc -o ${ebin} ${PACKAGE} ${ROOT}/tests/data/exposed/board.ex`, { cwd });
@@ -39,7 +38,7 @@ class BoardSite {
     Object.assign(this, { run, parts });
   }
 
-  // The gateway has its release's newest defaults, the bound of a generated file, and `more`.
+  // The gateway has the bound of a generated file, and `more`.
   async start({ nodes = 1, more = "" } = {}) {
     const { run, parts } = this;
     while (this.nodes.length < nodes) {
@@ -58,7 +57,7 @@ sockets:
 http_api: {path: /api}
 ${more}
 `;
-    this.gateway = await run.gateway(text, { name: `gateway${++started}`, binary: parts.binary, defaults: "newest" });
+    this.gateway = await run.gateway(text, { name: `gateway${++started}`, binary: parts.binary });
     for (const { node } of this.nodes) await this.gateway.waitLine(new RegExp(`functions pulled.*${node}`));
     return this;
   }
@@ -88,4 +87,4 @@ ${more}
   }
 }
 
-module.exports = { BoardSite, EARLIER, buildReleases };
+module.exports = { BoardSite, buildReleases };

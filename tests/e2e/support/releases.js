@@ -1,4 +1,4 @@
-// The real programs of the earlier releases, which `make released` builds from the history of the clone.
+// The last release's program and sources, which `make released` builds from the history of the clone.
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");
@@ -21,4 +21,10 @@ const RELEASES = Object.entries(COMMITS).map(([commit, version]) => {
   return { commit, version, program, skip: !fs.existsSync(program) && `needs a build of ${commit}: make released` };
 });
 
-module.exports = { RELEASES };
+const commit = "16c5417c";
+const tree = path.join(ROOT, "build/released", commit);
+const program = path.join(tree, "beamgate");
+// skip is the reason to skip a test that needs the program, or false.
+const skip = !fs.existsSync(program) && "needs the last release: make released";
+
+module.exports = { RELEASE: { version: "1.3.0", commit, tree, program, skip }, RELEASES };

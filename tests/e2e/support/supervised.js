@@ -1,7 +1,7 @@
 // Starts a small application under `beamgate run`, for the tests that kill or stop its gateway's worker.
 "use strict";
 const fs = require("node:fs");
-const { BINARY, Child, ROOT, ctl, eventually, freePort, httpGet, newestDefaults } = require("../harness");
+const { BINARY, Child, ROOT, ctl, eventually, freePort, httpGet } = require("../harness");
 const { QUICK } = require("./run_rig");
 
 const START = 'Umbrella.start("SHOP"); IO.puts("the application has started"); Process.sleep(:infinity)';
@@ -11,7 +11,7 @@ const COMMAND = ["elixir", "--no-halt", "-r", `${ROOT}/tests/hosted/table/run_um
 async function startSupervised(run, settings = {}) {
   const port = await freePort();
   const [file, socket] = [`${run.dir}/${port}.yml`, `${run.dir}/${port}.sock`];
-  const usual = { defaults: newestDefaults(), control: { socket }, log: { level: "debug" } };
+  const usual = { control: { socket }, log: { level: "debug" } };
   fs.writeFileSync(file, JSON.stringify({ ...usual, ...settings }));
   const env = { ...run.env, ...QUICK, ENDPOINTS: "Shop:loopback:PORT:true", SHOP: "Shop", PORT: `${port}` };
   const app = run.add(new Child("run", BINARY, ["run", "--config", file, "--", ...COMMAND], { env, cwd: run.dir }));

@@ -1,2 +1,0 @@
-ExUnit.start()
-Beamgate.Test.start!()

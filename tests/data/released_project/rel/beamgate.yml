@@ -1,0 +1,18 @@
+# The gateway's configuration, for development, tests, types and the release.
+# To check it: mix beamgate run --check --config rel/beamgate.yml -- true
+defaults: 1.3
+listen:
+  # Your platform's router. Remove `listen` if clients reach this port directly.
+  trusted_proxies: [private]
+sockets:
+  - path: /api_socket
+    auth: [{type: application}] # ShopWeb.APISocket names the caller.
+    channels: [{topic: "api:*"}]
+functions:
+  # Twice Ecto's pool_size. Further calls wait here, so a burst does not overrun the pool.
+  - {match: "*/*", max_running_per_node: 20}
+services:
+  - {service: "notes", module: ShopWeb.NoteAPI, function: get_config, nodes: ["${BEAMGATE_NODE}"]}
+  - {service: "labels", module: ShopWeb.LabelAPI, function: get_config, nodes: ["${BEAMGATE_NODE}"]}
+  - {service: "remarks", module: ShopWeb.RemarkAPI, function: get_config, nodes: ["${BEAMGATE_NODE}"]}
+  - {service: "boards", module: ShopWeb.BoardAPI, function: get_config, nodes: ["${BEAMGATE_NODE}"]}
