@@ -46,6 +46,9 @@ rpc_advice(F) when F =:= add; F =:= batch_add ->
 rpc_advice(create_group) ->
     ["Relay groups are not copied, and beamgate forgets them when it stops. Create them by rpc after each of its "
      "starts, with nil for the pid, or give the channel's `relay` a `create`; see docs/relay.md."];
+rpc_advice(handle_relay) ->
+    ["Clients can send relay messages without handle_relay: add relay_msg to relay_groups.client_functions, and put "
+     "the service that they name into relay_groups.service. Your channel's own checks of a message then do not run."];
 rpc_advice(_) ->
     [].
 
@@ -66,5 +69,7 @@ relay_proposal(Channel, Callers) ->
 %% The built-in relay functions would pass by the application's own, and show members to each other.
 -spec relay_functions([caller()]) -> [entry()].
 relay_functions(Callers) ->
-    [{client_functions, [<<"leave_group">>]}
-     || [M || {_, Calls} <- Callers, {M, _} <- Calls, M =:= ?RELAY orelse M =:= ?RELAY_SERVER] =/= []].
+    [E || [M || {_, Calls} <- Callers, {M, _} <- Calls, M =:= ?RELAY orelse M =:= ?RELAY_SERVER] =/= [],
+          E <- [{comment, "Your code calls Relay itself, and its checks do not run here, so clients may only leave."},
+                {comment, "To let them send, add relay_msg, and set `service` to the service that they name."},
+                {client_functions, [<<"leave_group">>]}]].

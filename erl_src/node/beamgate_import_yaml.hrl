@@ -78,3 +78,8 @@ entries(Entries) ->
                      ({_, {maps, Maps}}) -> entries(lists:append(Maps));
                      (Entry) -> [Entry]
                   end, Entries).
+
+%% Returns each item of the lists of maps on all levels, such as sockets and their channels.
+-spec groups([entry()]) -> [map()].
+groups(Entries) ->
+    [Group || {_, {maps, Maps}} <- Entries, Map <- Maps, Group <- [maps:from_list(Map) | groups(Map)]].

@@ -14,7 +14,10 @@ const SOURCE = `defmodule Shop do
   def configs, do: {:ok, [config("get", "1.0.0"), config("read", nil)]}
 end
 defmodule Shop.Admin, do: def(off, do: PhoenixGenApi.ConfigDb.disable("shop", "get", nil))
-defmodule Shop.Rooms, do: def(enter(id), do: PhoenixGenApi.Relay.join_group(id, "ann", self()))
+defmodule Shop.Rooms do
+  def enter(id), do: PhoenixGenApi.Relay.join_group(id, "ann", self())
+  def say(request), do: PhoenixGenApi.Relay.handle_relay(request)
+end
 defmodule Shop.Chat do
   use Phoenix.Channel
   use PhoenixGenApi, event: "chat"
@@ -71,7 +74,15 @@ it("names the modules that call the library's state, also those that are not loa
 it("proposes `relay` for a channel that joins a group, and gives clients no new way to send", () => {
   assert.match(socket("/library"), /# relay: \{group: "\{topic_rest\}"\}/);
   assert.doesNotMatch(socket("/own"), /relay/);
-  assert.match(file, /client_functions: \[leave_group\]/);
+  assert.match(file, /# To let them send, add relay_msg, and set `service`.*\n *client_functions: \[leave_group\]/);
+  assert.match(notes, /relay_msg to relay_groups.client_functions.*relay_groups.service/);
+});
+
+it("lists above `code_nodes` the code for which the old application must stay", () => {
+  const [comment] = /(^ *#.*\n)+(?= *code_nodes:)/m.exec(file);
+  assert.match(comment, /The old application must run for this code/);
+  assert.match(comment, /# - the join\/3 of "Shop.Chat"/);
+  assert.match(comment, /# - "Old.Code.nodes"/);
 });
 
 it("shuts the file for a function that the library has refused, and names a version that would be lost", () => {
