@@ -1,6 +1,6 @@
 // Which FunConfig serves on which node, while nodes of two releases come and go. Twelve services share three nodes:
 // each way to deliver FunConfigs with each way to name nodes. Each case asks a lone gateway, one with workers and a
-// fleet, with the newest defaults and with those of 0.5.
+// fleet.
 // @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
@@ -12,31 +12,30 @@ const { SERVICES, TYPES } = rig;
 const OWN = SERVICES.filter((service) => service.endsWith("own"));
 const SPREAD = SERVICES.filter((service) => !OWN.includes(service));
 // Nodes push to `told`, and `member` hears of that.
-const KINDS = { alone: "", workers: "workers: 2", told: "fleet: @", member: "fleet: @\nworkers: 2" };
+const KINDS = { alone: "", workers: "workers: 2", told: "fleet: shop", member: "fleet: shop\nworkers: 2" };
 const gateways = {};
 const shops = {};
 let run;
 
 const named = (pattern) => Object.values(gateways).filter((gateway) => pattern.test(gateway.name));
-const [ALL, NEWEST, OLDER, TOLD] = [/./, /newest/, /older/, /alone|workers|told/];
+const [ALL, TOLD] = [/./, /alone|workers|told/];
 
 async function startGateway(name) {
-  const [age, kind] = name.split("_");
   gateways[name]?.channels.forEach((call) => call.end());
   await gateways[name]?.stop();
   // With HTTP or MCP, a process has the nodes read their documentation after each change, which is costly.
-  const settings = rig.settings(run, name).replace(/^(http_api|mcp):.*\n/gm, kind === "alone" ? "$&" : "");
-  const text = `${settings}${KINDS[kind].replace("@", age)}\n`;
-  const gateway = await run.gateway(text, { name, defaults: age === "older" ? "0.5" : age });
+  const settings = rig.settings(run, name).replace(/^(http_api|mcp):.*\n/gm, name === "alone" ? "$&" : "");
+  const text = `${settings}${KINDS[name]}\n`;
+  const gateway = await run.gateway(text, { name });
   gateway.channels = await rig.channelsToAll(gateway);
-  gateway.callers = [...gateway.channels, ...(kind === "alone" ? [rig.byHttp(gateway), rig.byMcp(gateway)] : [])];
+  gateway.callers = [...gateway.channels, ...(name === "alone" ? [rig.byHttp(gateway), rig.byMcp(gateway)] : [])];
   gateways[name] = gateway;
 }
 
 async function connectToAll(node) {
-  const processes = run.epmdNames().filter((name) => /^(newest|older)/.test(name));
+  const processes = run.epmdNames().filter((name) => name.split("-")[0] in KINDS);
   const code = `Enum.count(~w(${processes.join(" ")}), &Node.connect(:"#{&1}@127.0.0.1"))`;
-  await eventually(async () => (await node.run(code)) === "12", "the links to all processes");
+  await eventually(async () => (await node.run(code)) === "6", "the links to all processes");
 }
 
 // Another cookie keeps the gateways out until the node has booted, which their questions would slow down.
@@ -71,9 +70,9 @@ async function each(pattern, services, check) {
   assert.ok(callers.length > 0 && failures.length === 0, failures.join("\n"));
 }
 
-const serves = (release, pattern = ALL, types = TYPES) =>
+const serves = (release, pattern = ALL) =>
   each(pattern, SERVICES, (call, service) =>
-    eventually(() => rig.assertRelease(release, call, service, types), `release ${release} serves`));
+    eventually(() => rig.assertRelease(release, call, service, TYPES), `release ${release} serves`));
 
 async function assertOnly(names, call, service, count = 4) {
   for (let i = 0; i < count; i++) {
@@ -83,32 +82,25 @@ async function assertOnly(names, call, service, count = 4) {
   return true;
 }
 
-const staysOn = (name, services, pattern = ALL) =>
-  each(pattern, services, (call, service) => eventually(() => assertOnly([name], call, service), `${name} serves`));
+const staysOn = (name, services) =>
+  each(ALL, services, (call, service) => eventually(() => assertOnly([name], call, service), `${name} serves`));
 
 const reaches = (name, pattern = ALL) =>
   each(pattern, SPREAD, (call, service) =>
     eventually(async () => (await call(service, "where")).node === name, `${call.label}, ${service} reaches ${name}`));
 
 const assertAllRight = () =>
-  each(NEWEST, SERVICES, async (call, service) => {
+  each(ALL, SERVICES, async (call, service) => {
     for (const type of TYPES) {
       const answer = await call(service, type);
       assert.ok(rig.isRight(type, answer), `${call.label}, ${service}/${type}: ${JSON.stringify(answer)}`);
     }
   });
 
-async function withCanary() {
-  await deploy(1, 1, 2);
-  await serves(2, OLDER, ["report"]);
-}
-
 before(async () => {
   run = await Run.start();
   for (const name of ["shop1", "shop2"]) shops[name] = await rig.startShop(run, name, 1);
-  await Promise.all(["newest", "older"].map(async (age) => {
-    for (const kind of Object.keys(KINDS)) await startGateway(`${age}_${kind}`);
-  }));
+  for (const name of Object.keys(KINDS)) await startGateway(name);
   for (const name of ["shop2", "shop1"]) await rig.pushTo(named(TOLD), shops[name]);
   await serves(1);
 });
@@ -153,7 +145,7 @@ it("gives a cordoned node no calls, and has the next one take over", async (t) =
 });
 
 it("has the next node take over [node()] while the first one hangs", async () => {
-  const { node } = await gateways.newest_alone.channels[0]("pushed_own", "where");
+  const { node } = await gateways.alone.channels[0]("pushed_own", "where");
   const from = named(ALL).map((gateway) => gateway.lines.length);
   await shops[node].freeze();
   await each(ALL, OWN, (call, service) =>
@@ -166,44 +158,40 @@ it("has the next node take over [node()] while the first one hangs", async () =>
 it("calls each node by its own FunConfig while a canary runs", async () => {
   await deploy(1, 1, 2);
   await assertAllRight();
-  await reaches("shop3", NEWEST);
-  await reaches("shop1", NEWEST);
+  await reaches("shop3");
+  await reaches("shop1");
   await assertAllRight();
-  await each(NEWEST, SPREAD, async (call, service) => {
+  await each(ALL, SPREAD, async (call, service) => {
     await rig.assertRelease(1, call, service, ["old"]);
     await rig.assertRelease(2, call, service, ["new"]);
     const paged = await call(service, "list", { id: "bob", page: 2 });
     assert.equal(paged.node, "shop3", `${call.label}, ${service}: ${paged.value}`);
   });
-  await staysOn("shop2", ["pulled_own"], NEWEST);
+  await staysOn("shop2", ["pulled_own"]);
   await staysOn("shop3", ["pushed_own"]);
-  await staysOn("shop3", OWN, OLDER);
 });
 
 it("gives gateways and workers that start beside a canary the same answers", async () => {
-  await withCanary();
+  await deploy(1, 1, 2);
   await Promise.all(named(/workers|member/).map(({ name }) => startGateway(name)));
   await assertAllRight();
-  await serves(2, OLDER, ["report"]);
-  await reaches("shop3", /newest_(workers|member)/);
-  await staysOn("shop2", ["pulled_own"], NEWEST);
+  await reaches("shop3", /workers|member/);
+  await staysOn("shop2", ["pulled_own"]);
 });
 
 it("opens no old permission when links break and return", async () => {
-  await withCanary();
-  const assertClosed = () => each(OLDER, SERVICES, (call, service) => rig.assertRelease(2, call, service, ["report"]));
+  await deploy(1, 1, 2);
   for (const name of ["shop3", "shop1"]) {
     await shops[name].run("for gateway <- Node.list(:hidden), do: {Node.disconnect(gateway), Node.connect(gateway)}");
-    await assertClosed();
-    await reaches(name, OLDER);
+    await assertAllRight();
+    await reaches(name);
   }
-  for (const gateway of named(OLDER)) await ctl(gateway, "pull");
-  await assertClosed();
+  for (const gateway of named(ALL)) await ctl(gateway, "pull");
   await assertAllRight();
 });
 
 it("goes back to the old release when the canary stops", async () => {
-  await withCanary();
+  await deploy(1, 1, 2);
   await stop("shop3");
   await assertAllRight();
   await serves(1);

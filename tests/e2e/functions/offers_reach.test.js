@@ -10,16 +10,15 @@ const { CLOSED, answers, nodes, settles } = rig;
 const BOTH = `nodes: ${nodes("a b")}`;
 const ANY = "nodes: {Node, :list, []}";
 const FOR_BOTH = { listed: nodes("a b") };
-let run, a, b, script, oldest, borrowing, own;
+let run, a, b, script, borrowing, own;
 
 before(async () => {
   run = await Run.start();
-  [a, b, script, oldest, borrowing, own] = await Promise.all([
+  [a, b, script, borrowing, own] = await Promise.all([
     rig.startNode(run, "a"),
     rig.startNode(run, "b"),
     rig.startNode(run, "script", "-hidden"),
-    rig.startGateway(run, "oldest", { defaults: null }),
-    rig.startGateway(run, "borrowing", { defaults: "0.6" }),
+    rig.startGateway(run, "borrowing", { borrows: true }),
     rig.startGateway(run, "own"),
   ]);
 });
@@ -40,7 +39,7 @@ async function assertUnreached(gateway, service, node, sender) {
 }
 
 it("keeps the permission that a node has pushed for the one that had pushed for it", async () => {
-  const [c, gateways] = [await rig.startNode(run, "c"), [oldest, borrowing]];
+  const [c, gateways] = [await rig.startNode(run, "c"), [borrowing]];
   const push = (node, version, more) =>
     rig.push(node, gateways, "role", "1", `[f: [nodes: ${nodes("a c")}, ${more}]]`, { listed: nodes("a"), version });
   for (const round of ["1", "2"]) {
@@ -79,10 +78,10 @@ it("lets no node open a function by starting with an older release", async () =>
   await borrowing.waitLine(/first push does not replace another node's FunConfigs.*service="permission"/);
 });
 
-it("calls another node for {Node, :list, []} when the pulled one has stopped, with defaults 0.6", async () => {
+it("calls another node for {Node, :list, []} when the pulled one has stopped, with borrowing", async () => {
   const d = await rig.startNode(run, "d");
   await rig.set(d, "any", "1", `[f: [${ANY}]]`);
-  const gateway = await rig.startGateway(run, "puller", { defaults: "0.6", rows: [rig.pulled("any", "d")] });
+  const gateway = await rig.startGateway(run, "puller", { borrows: true, rows: [rig.pulled("any", "d")] });
   await a.run(`Node.connect(:"${gateway.node}")`);
   await settles(gateway, "any", "f", "d/1");
   await d.kill("SIGTERM");
@@ -119,7 +118,7 @@ it("takes a node's first push for a deploy, which is no trouble", async () => {
 });
 
 it("names the nodes that lose a lent permission when borrowing is turned off", async () => {
-  const earlier = await rig.startGateway(run, "adopts", { defaults: "0.6" });
+  const earlier = await rig.startGateway(run, "adopts", { borrows: true });
   for (const [service, sender] of Object.entries({ by_node: a, by_script: script })) {
     await bothPush([earlier], service, BOTH);
     await rig.push(sender, [earlier], service, "2", `[f: [${BOTH}, ${CLOSED}]]`, FOR_BOTH);

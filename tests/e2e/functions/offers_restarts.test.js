@@ -1,5 +1,5 @@
-// What a node is called by after nodes and gateways have stopped, restarted or hung (S-200..S-208). Each case asks the
-// defaults that it concerns, alone and as a member with workers that only hears of pushes from its fleet.
+// What a node is called by after nodes and gateways have stopped, restarted or hung (S-200..S-208). A gateway borrows
+// FunConfigs or not, and runs alone or as a member with workers that only hears of pushes from its fleet.
 // @slow nodes restart, and grace periods pass; needs jq
 "use strict";
 const assert = require("node:assert/strict");
@@ -37,19 +37,21 @@ async function stop(name, signal = "SIGTERM") {
 
 const up = async (name) => running[name] ?? start(name);
 
-async function gateway(defaults, options = {}, name = `gw${++names}`) {
-  const one = await rig.startGateway(run, name, { defaults, ...options });
+const [OWN, BORROWS] = [false, true];
+
+async function gateway(borrows, options = {}, name = `gw${++names}`) {
+  const one = await rig.startGateway(run, name, { borrows, ...options });
   started.push(one);
   return one;
 }
 
 // Resolves with the gateways to push to, and all to ask.
-async function fleets(...ages) {
+async function fleets(...kinds) {
   const [told, all] = [[], []];
-  for (const age of ages) {
+  for (const borrows of kinds) {
     const fleet = `fleet: f${++names}`;
-    told.push(await gateway(age, { more: fleet }));
-    all.push(told.at(-1), await gateway(age, { more: `${fleet}\nworkers: 2`, peer: told.at(-1) }));
+    told.push(await gateway(borrows, { more: fleet }));
+    all.push(told.at(-1), await gateway(borrows, { more: `${fleet}\nworkers: 2`, peer: told.at(-1) }));
   }
   return [told, all];
 }
@@ -60,7 +62,7 @@ async function allSettle(gateways, ...what) {
 
 it("follows the specification's timeline of offers", async () => {
   const [a, b] = [await up("a"), await up("b")];
-  const one = await gateway("newest");
+  const one = await gateway(OWN);
   const push = (node, version, more = "") => rig.push(node, [one], "story", version, `[f: [${BOTH}, ${more}]]`);
   const gets = (expected) => settles(one, "story", "f", expected);
   await push(a, "1");
@@ -80,7 +82,7 @@ it("follows the specification's timeline of offers", async () => {
 
 it("follows the specification's timeline of loans", async () => {
   const [a, b] = [await up("a"), await up("b")];
-  const one = await gateway("newest", { more: "requests: {borrow_configs: true}" });
+  const one = await gateway(OWN, { more: "requests: {borrow_configs: true}" });
   const push = (node, version) => rig.push(node, [one], "lent", version, `[f: [${BOTH}]]`, { listed: nodes("a b") });
   const gets = (expected) => settles(one, "lent", "f", expected);
   for (const node of [a, b]) await push(node, "1");
@@ -99,8 +101,8 @@ it("keeps a function that names one node on that node, through a change at run t
   const rows = [rig.pulled("pulled", "a b")];
   const shards = `[eu: [nodes: ${nodes("a")}], us: [nodes: ${nodes("b")}], own: []]`;
   for (const node of [a, b]) await rig.set(node, "pulled", "1", shards);
-  const [told, all] = await fleets("0.5", "0.6");
-  const puller = await gateway("0.6", { rows, more: "workers: 2" });
+  const [told, all] = await fleets(BORROWS);
+  const puller = await gateway(BORROWS, { rows, more: "workers: 2" });
   for (const node of [a, b]) await rig.push(node, told, "shards", "1", shards);
   await rig.push(a, told, "shards", "2", shards, { listed: nodes("a b") });
   await allSettle(all, "shards", "us", "b/2");
@@ -116,42 +118,9 @@ it("keeps a function that names one node on that node, through a change at run t
   assert.equal(await answers(puller, "pulled", "eu", undefined, 2), UNAVAILABLE);
 });
 
-it("serves the change of one node to all without per-node configs, although a younger node answers pulls", async () => {
-  const [a, b] = [await up("a"), await start("b")];
-  const one = await gateway("0.5");
-  const pulled = '[module: Offering, function: :get_config, args: ["followed"]]';
-  async function push(node, label) {
-    await rig.set(node, "followed", label, `[f: [${BOTH}]]`);
-    await node.run(`Offering.push(:"${one.node}", "followed", "${label}", ${nodes("a")}, ${pulled})`);
-    await ctl(one, "pull");
-  }
-  for (const node of [a, b]) await push(node, "1");
-  await settles(one, "followed", "f", "a/1 b/1");
-  await push(a, "2");
-  await sleep(GRACE_MS);
-  await ctl(one, "pull");
-  assert.equal(await answers(one, "followed", "f"), "a/2 b/2");
-});
-
-it("keeps a permission closed when the node that has verified, and then closed it, stops", async () => {
-  const [a, b] = [await up("a"), await up("b")];
-  const [told, all] = await fleets("0.5");
-  const listed = nodes("a b");
-  for (const service of ["verified", "for_all"]) await rig.push(a, told, service, "1", `[f: [${BOTH}]]`, { listed });
-  assert.match(await rig.push(b, told, "verified", "1", `[f: [${BOTH}]]`, { how: "verify_then_push" }), /matched/);
-  await allSettle(all, "for_all", "f", "a/1 b/1");
-  for (const service of ["verified", "for_all"])
-    await rig.push(b, told, service, "2", `[f: [${BOTH}, ${CLOSED}]]`, { listed });
-  await allSettle(all, "for_all", "f", "denied");
-  await stop("b");
-  await sleep(GRACE_MS);
-  for (const one of all)
-    for (const service of ["verified", "for_all"]) assert.equal(await answers(one, service, "f"), "denied", service);
-});
-
 it("lets a standby take over although its PushConfig lists only the primary", async () => {
   const [a, b] = [await up("a"), await up("b")];
-  const [told, all] = await fleets("0.5", "newest");
+  const [told, all] = await fleets(OWN);
   for (const node of [a, b]) await rig.push(node, told, "standby", "1", "[f: []]", { listed: nodes("a") });
   await allSettle(all, "standby", "f", "a/1");
   await stop("a");
@@ -160,11 +129,11 @@ it("lets a standby take over although its PushConfig lists only the primary", as
 
 it("gives a node no calls before it has pushed in this start, and names it", async () => {
   const [a, b] = [await up("a"), await up("b")];
-  const first = await gateway("newest", {}, "late");
+  const first = await gateway(OWN, {}, "late");
   for (const node of [a, b]) await rig.push(node, [first], "late", "1", `[f: [${BOTH}]]`);
   await started.pop().stop();
   await start("b");
-  const second = await gateway("newest", {}, "late");
+  const second = await gateway(OWN, {}, "late");
   await sleep(GRACE_MS);
   assert.equal(await answers(second, "late", "f"), "a/1");
   await second.waitLine(/gets no calls for lack of its own FunConfigs.*node="b@.*Let it push/);
@@ -179,7 +148,7 @@ it("gives a successor with a new name no calls before its push, and says that no
   const all = "nodes: {Node, :list, []}";
   const functions = `[f: [${all}], hooked: [${all}, before_execute: {Offering, :route}]]`;
   const [a, successor] = [await up("a"), await up("c")];
-  const one = await gateway("newest");
+  const one = await gateway(OWN);
   await rig.push(a, [one], "renamed", "1", functions);
   await settles(one, "renamed", "f", "a/1");
   await successor.run(`Node.connect(:"${one.node}")`);
@@ -211,7 +180,7 @@ it("tells a deploy script when the new node gets calls", async () => {
   const functions = "[f: [nodes: {Node, :list, []}]]";
   const [a, b] = [await up("a"), await up("b")];
   await rig.set(a, "asked", "1", functions);
-  const one = await gateway("newest", { rows: [rig.pulled("asked", "a b")], more: "workers: 2" });
+  const one = await gateway(OWN, { rows: [rig.pulled("asked", "a b")], more: "workers: 2" });
   await rig.push(a, [one], "told", "1", functions);
   await one.waitLine(/link up.*node="b@/);
   for (const service of ["asked", "told"]) {
@@ -238,7 +207,7 @@ it("tells a deploy script when the new node gets calls", async () => {
 
 it("calls a restarted node by no earlier FunConfig than the refused one of its answer", async () => {
   await rig.set(await up("a"), "slipped", "1", "[f: [], g: []]");
-  const one = await gateway("0.6", { rows: [rig.pulled("slipped", "a")] });
+  const one = await gateway(BORROWS, { rows: [rig.pulled("slipped", "a")] });
   await settles(one, "slipped", "f", "a/1");
   await rig.set(await start("a"), "slipped", "2", `[f: [${rig.INVALID}], g: []]`);
   const isPulled = async () => (await ctl(one, "pull")) && (await answers(one, "slipped", "g")) === "a/2";
@@ -248,7 +217,7 @@ it("calls a restarted node by no earlier FunConfig than the refused one of its a
 
 it("takes back an old node that has restarted beside a canary once it pushes with force", async () => {
   const functions = "[f: [nodes: {Node, :list, []}]]";
-  const one = await gateway("newest");
+  const one = await gateway(OWN);
   const text = fs.readFileSync(one.file, "utf8");
   fs.writeFileSync(one.file, text.replace("push: {", "push: {reject_downgrades: true, "));
   assert.equal((await ctl(one, "reload")).code, 0);
@@ -266,7 +235,7 @@ it("gives a node whose supporter fails no calls, however long that takes, and na
   await rig.set(await up("a"), "broken", "1", `[f: [${BOTH}]]`);
   await up("b");
   const options = { rows: [rig.pulled("broken", "a b")], more: "pull: {interval_ms: 1000}" };
-  const [own, borrowing] = [await gateway("newest", options), await gateway("0.6", options)];
+  const [own, borrowing] = [await gateway(OWN, options), await gateway(BORROWS, options)];
   await settles(borrowing, "broken", "f", "a/1 b/1");
   assert.equal(await answers(own, "broken", "f"), "a/1");
   await rig.shows(own, "health", /b@\S+ gets no calls of broken, because its supporter has failed/);
@@ -275,23 +244,23 @@ it("gives a node whose supporter fails no calls, however long that takes, and na
 
 it("names a node that a canary's push has reached, with borrowing", async () => {
   const [a, b, c] = [await up("a"), await up("b"), await up("c")];
-  const borrowing = await gateway("0.6");
+  const borrowing = await gateway(BORROWS);
   for (const node of [a, b]) await rig.push(node, [borrowing], "reached", "1", `[f: [${BOTH}]]`);
   await rig.push(c, [borrowing], "reached", "2", `[f: [${BOTH}]]`);
   await settles(borrowing, "reached", "f", "a/2 b/2");
   await rig.shows(borrowing, "health", /a@\S+ is called by the FunConfigs of reached that c@.*borrow_configs/);
   await started.pop().stop();
-  await settles(await gateway("newest", {}, borrowing.name), "reached", "f", "a/1 b/1");
+  await settles(await gateway(OWN, {}, borrowing.name), "reached", "f", "a/1 b/1");
 });
 
 it("ends a node's offer on all members when all its FunConfigs are refused", async () => {
   const [a, b] = [await up("a"), await up("b")];
-  const [told, all] = await fleets("0.6", "0.5");
+  const [told, all] = await fleets(BORROWS);
   for (const node of [a, b]) await rig.push(node, told, "slip", "1", `[f: [${BOTH}]]`);
   await allSettle(all, "slip", "f", "a/1 b/1");
   const slip = `[f: [${BOTH}, version: nil, ${rig.INVALID}]]`;
   assert.match(await rig.push(b, told, "slip", "2", slip), /validation_failed/);
-  await allSettle(all.slice(0, 2), "slip", "f", "a/1");
+  await allSettle(all, "slip", "f", "a/1");
   assert.equal((await ctl(all[1], "upgrade")).code, 0);
   assert.equal(await answers(all[1], "slip", "f"), "a/1");
   await rig.push(a, told, "part", "1", "[f: [], g: []]");
@@ -299,7 +268,6 @@ it("ends a node's offer on all members when all its FunConfigs are refused", asy
   await settles(all[1], "part", "g", "unknown");
   assert.equal((await ctl(all[1], "upgrade")).code, 0);
   assert.deepEqual([await answers(all[1], "part", "f"), await answers(all[1], "part", "g")], ["a/1", "unknown"]);
-  await rig.shows(told[1], "health", /b@\S+ has FunConfigs of slip that were refused, and earlier ones still serve/);
 });
 
 it("sends {Node, :list, []} to no other node while the service has none, unless nodes may borrow", async () => {
@@ -307,7 +275,7 @@ it("sends {Node, :list, []} to no other node while the service has none, unless 
   const functions = "[f: [nodes: {Node, :list, []}]]";
   await rig.set(a, "pulled_all", "1", functions);
   const rows = [rig.pulled("pulled_all", "a")];
-  const [own, borrowing] = [await gateway("newest", { rows }), await gateway("0.6", { rows })];
+  const [own, borrowing] = [await gateway(OWN, { rows }), await gateway(BORROWS, { rows })];
   await rig.push(a, [own, borrowing], "pushed_all", "1", functions);
   for (const { node } of [own, borrowing]) await c.run(`Node.connect(:"${node}")`);
   await allSettle([own, borrowing], "pulled_all", "f", "a/1");
@@ -323,7 +291,7 @@ it("tells the callers of a function whose only node has stopped to try again", a
   await rig.set(await up("a"), "parts", "1", "[browse: []]");
   await rig.set(await up("b"), "parts", "1", "[export: []]");
   const rows = [rig.pulled("parts", "a b")];
-  const both = [await gateway("0.5", { rows }), await gateway("newest", { rows })];
+  const both = [await gateway(BORROWS, { rows }), await gateway(OWN, { rows })];
   await allSettle(both, "parts", "export", "b/1");
   await stop("b");
   await sleep(1000);
@@ -336,7 +304,7 @@ it("tells the callers of a function whose only node has stopped to try again", a
 
 it("does not ask a hung canary for the nodes", async () => {
   const all = [await up("a"), await up("b"), await start("c")];
-  const one = await gateway("newest");
+  const one = await gateway(OWN);
   for (const [i, node] of all.entries()) {
     await node.run(`Offering.set_nodes("hung", ${nodes("a b c")})`);
     await rig.push(node, [one], "hung", i < 2 ? "1" : "2", '[f: [nodes: {Offering, :nodes, ["hung"]}, timeout: 1000]]');
@@ -352,7 +320,7 @@ it("does not ask a hung canary for the nodes", async () => {
 
 it("leaves [node()] with a node that answers calls but not the question for its status", async () => {
   const [a, b] = [await start("a"), await start("b")];
-  const one = await gateway("newest");
+  const one = await gateway(OWN);
   for (const node of [a, b]) await rig.push(node, [one], "busy", "1", "[f: []]");
   await settles(one, "busy", "f", "a/1");
   await a.run(":sys.suspend(:rex)");
@@ -367,7 +335,7 @@ it("leaves [node()] with a node that answers calls but not the question for its 
 
 it("lets no earlier permission return after a second script", async () => {
   const [a, b] = [await up("a"), await up("b")];
-  const [told, all] = await fleets("0.6");
+  const [told, all] = await fleets(BORROWS);
   const script = await start("script", "-hidden");
   const asked = '{Offering, :nodes, ["scripts"]}';
   for (const node of [a, b, script]) await node.run(`Offering.set_nodes("scripts", ${nodes("a b")})`);
@@ -379,13 +347,13 @@ it("lets no earlier permission return after a second script", async () => {
   await stop("script");
   await sleep(GRACE_MS);
   await started.shift().stop();
-  for (const one of [all[1], await gateway("0.6", {}, told[0].name)])
+  for (const one of [all[1], await gateway(BORROWS, {}, told[0].name)])
     for (const service of ["asked", "moved"]) assert.equal(await answers(one, service, "f"), "denied", service);
 });
 
 it("lets no node take over that a reload has taken out of push.allow", async () => {
   const [a, b] = [await start("a"), await start("b")];
-  const one = await gateway("0.5");
+  const one = await gateway(BORROWS);
   for (const node of [a, b]) await rig.push(node, [one], "allowed", "1", "[f: []]");
   await settles(one, "allowed", "f", "a/1");
   const text = fs.readFileSync(one.file, "utf8");
@@ -397,14 +365,14 @@ it("lets no node take over that a reload has taken out of push.allow", async () 
 
 it("leaves no unfinished snapshot behind when it cannot be written", async () => {
   fs.mkdirSync(`${run.dir}/blocked.pushed/in_the_way`, { recursive: true });
-  const one = await gateway("newest", {}, "blocked");
+  const one = await gateway(OWN, {}, "blocked");
   await rig.push(await up("b"), [one], "saved", "1", "[f: []]");
   await one.waitLine(/pushed functions not written/);
   assert.deepEqual(fs.readdirSync(run.dir).filter((name) => /pushed\.tmp/.test(name)), []);
 });
 
 it("lists the nodes that borrow, and names the services that an upgrade without borrowing has lost", async () => {
-  const one = await gateway("0.5", { more: "workers: 2" });
+  const one = await gateway(BORROWS, { more: "workers: 2" });
   const services = { listed: `[f: [${BOTH}]]`, alone: "[f: []]", any: "[f: [nodes: {Node, :list, []}]]" };
   async function pushAll(node, how) {
     for (const [service, functions] of Object.entries(services))
@@ -416,7 +384,7 @@ it("lists the nodes that borrow, and names the services that an upgrade without 
   for (const service of Object.keys(services)) await settles(one, service, "f", "a/1");
   const before = await borrowers();
   await rig.push(running.a, [one], "sound", "1", "[f: []]");
-  fs.writeFileSync(one.file, fs.readFileSync(one.file, "utf8").replace(/^defaults: .*/m, "defaults: 0.7"));
+  fs.writeFileSync(one.file, fs.readFileSync(one.file, "utf8").replace("borrow_configs: true", "borrow_configs: false"));
   const { code, err } = await ctl(one, "upgrade");
   const named = [...err.matchAll(/the service (\w+) has no ready node after the upgrade.*push/g)].map((m) => m[1]);
   assert.deepEqual([code, named.sort()], [0, ["alone", "any", "listed"]]);

@@ -1,6 +1,5 @@
 // FunConfigs that do not come from a visible node at its start: changes at run time, pushes for other nodes, an
-// imported gateway, and hidden nodes. Each case asks a lone gateway with the defaults of 0.5, and a fleet with the
-// newest and requests.borrow_configs.
+// imported gateway, and hidden nodes. Each case asks a lone gateway and a fleet, both with requests.borrow_configs.
 // @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
@@ -10,7 +9,7 @@ const { Run, ctl, eventually, freePort } = require("../harness");
 const rig = require("../support/two_releases");
 
 const SHOPS = '[:"shop1@127.0.0.1", :"shop2@127.0.0.1"]';
-const TOLD = "older@127.0.0.1 told@127.0.0.1";
+const TOLD = "lone@127.0.0.1 told@127.0.0.1";
 const CLOSE = 'Enum.map(&%{&1 | check_permission: {:arg, "id"}})';
 const on = (nodes) => `Enum.map(&%{&1 | nodes: ${nodes}})`;
 const ROWS = [
@@ -21,8 +20,9 @@ const ROWS = [
   rig.serviceRow("dialling_own", ["dialling*@*"]),
   rig.serviceRow("dialling_connected", ["dialling*@*"]),
 ];
-const FLEET = "fleet: shop\nrequests: {borrow_configs: true}";
-const MORE = { older: "defaults: 0.5", told: FLEET, member: `${FLEET}\nworkers: 2` };
+const BORROWS = "requests: {borrow_configs: true}";
+const FLEET = `fleet: shop\n${BORROWS}`;
+const MORE = { lone: BORROWS, told: FLEET, member: `${FLEET}\nworkers: 2` };
 const gateways = {};
 let run, shops;
 
@@ -56,7 +56,7 @@ async function push(node, service, version, edit = "Enum.to_list()", nodes = SHO
 }
 
 before(async () => {
-  run = await Run.start({ defaults: "newest" });
+  run = await Run.start();
   shops = await Promise.all(["shop1", "shop2"].map((name) => rig.startShop(run, name, 1)));
   await rig.startShop(run, "hidden", 1, "-hidden");
   for (const shop of shops)
@@ -177,22 +177,12 @@ admin: {port: ${port}}\n`;
 
 it("ends the push of a canary that was pulled too (S-201)", async () => {
   const canary = await rig.startShop(run, "canary", 2, "-hidden");
-  const both = [gateways.older, gateways.told];
+  const both = [gateways.lone, gateways.told];
   await rig.pushTo(both, canary, ["twice_connected"]);
   for (const gateway of both) await gateway.waitLine(/functions pulled.*twice_connected.*canary@/);
   await canary.kill("SIGTERM");
   for (const { callers } of both)
     await eventually(() => rig.assertRelease(1, callers[0], "twice_connected"), "the canary's functions have gone");
-});
-
-it("serves the last push to nodes that have only verified it, with older defaults (S-201)", async () => {
-  const pushers = await Promise.all(["first", "second"].map((name) => rig.startShop(run, name, 1, "-hidden")));
-  await push(pushers[0], "verified_asked", "1", undefined, "[node()]");
-  await push(pushers[1], "verified_asked", "2", CLOSE, "[node()]");
-  for (const expected of ["shop1 shop2", "denied"]) {
-    await pushers.pop().kill("SIGTERM");
-    await answers("verified_asked", expected, gateways.older.callers);
-  }
 });
 
 it("keeps a deploy script's push when the script has ended, also through a restart (S-203)", async () => {
@@ -205,7 +195,7 @@ it("keeps a deploy script's push when the script has ended, also through a resta
   for (const service of ["script_list", "script_asked", "copied_list"]) await push(script, service, "1");
   await push(shops[0], "copied_list", "2", CLOSE);
   await script.kill("SIGTERM");
-  for (const restarted of [[], ["older", "member"]]) {
+  for (const restarted of [[], ["lone", "member"]]) {
     await Promise.all(restarted.map(startGateway));
     for (const service of ["script_list", "script_asked"]) await answers(service, "shop1 shop2");
     for (const service of ["replaced_list", "unnamed_list", "copied_list"]) await answers(service, "denied");
@@ -230,20 +220,14 @@ it("lets a node whose supporter fails follow the others of its release (S-202)",
   await answers("stored_own", "shop1 shop2");
 });
 
-it("serves from a hidden node that is named, has pushed, or stands in with older defaults (N-059)", async () => {
+it("serves from a hidden node that is named or has pushed (N-059)", async () => {
   await answers("named_own", "hidden");
   const node = await rig.startShop(run, "dialling", 1, "-hidden");
-  await node.run('for gateway <- ~w(older@127.0.0.1 told@127.0.0.1)a, do: Node.connect(gateway)');
-  await answers("dialling_own", "dialling", gateways.older.callers);
-  const jobs = await run.beam("dialling_jobs", { flags: "+S 1" });
-  await jobs.run(`:code.del_path(:filename.dirname(:code.which(TwoReleases))); Node.connect(:"older@127.0.0.1")`);
-  await gateways.older.waitLine(/not asked until it has the function.*dialling_jobs@/);
-  const [call] = gateways.older.callers;
-  await eventually(async () => (await call("dialling_connected", "where")).node === "dialling", "it still serves");
+  await node.run('for gateway <- ~w(lone@127.0.0.1 told@127.0.0.1)a, do: Node.connect(gateway)');
   await gateways.told.waitLine(/taken for a visitor.*dialling@/);
   await eventually(async () => /dialling@\S+ is hidden/.test((await ctl(gateways.told, "health")).out), "the finding");
   await answers("dialling_own", '"Service temporarily unavailable"', gateways.told.callers);
-  await rig.pushTo([gateways.older, gateways.told], node, ["pushed_own"]);
+  await rig.pushTo([gateways.lone, gateways.told], node, ["pushed_own"]);
   for (const service of ["pushed_own", "dialling_own"]) await answers(service, "dialling");
 });
 
@@ -262,10 +246,9 @@ applications: [{nodes: ["found*@*"], endpoint: App.Endpoint}]\n`;
   assert.deepEqual(await members(), [node.node]);
 });
 
-it("has each node push that verifies first, with the newest defaults", async () => {
+it("has each node push that verifies first", async () => {
   const verify = (shop, { node }) => shop.run(`TestPusher.verify(:"${node}", "verified_own", "1.0.0")`);
-  await rig.pushTo([gateways.older, gateways.told], shops[0], ["verified_own"]);
+  await rig.pushTo([gateways.lone, gateways.told], shops[0], ["verified_own"]);
   assert.equal(await verify(shops[0], gateways.told), "{:ok, :matched}");
-  assert.equal(await verify(shops[1], gateways.older), "{:ok, :matched}");
   assert.equal(await verify(shops[1], gateways.told), "{:error, :not_found}");
 });

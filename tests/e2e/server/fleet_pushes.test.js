@@ -1,6 +1,6 @@
 // A pushed service through the life of its nodes: all members of a fleet know the nodes that one is told of, and a new
-// member serves what the running ones do (W-2601, W-2653). Member b has two workers. With the defaults of 0.5 one
-// release serves, so a single call shows which; functions/offers.test.js has the newest.
+// member serves what the running ones do (W-2601, W-2653). Member b has two workers. Each FunConfig names only its own node,
+// so a single call shows which release serves; functions/offers.test.js has calls that are spread.
 // @slow takes much CPU or time
 "use strict";
 const assert = require("node:assert/strict");
@@ -84,7 +84,7 @@ const linked = (node, gateway) =>
   eventually(async () => (await node.run(`:"${gateway.node}" in Node.list(:connected)`)) === "true", "the link");
 
 before(async () => {
-  run = await Run.start({ defaults: "0.5" });
+  run = await Run.start();
   svc = await startedNode("svc");
   a = await start("a");
   b = await start("b", "workers: 2");

@@ -70,7 +70,7 @@ describe("the files of a successor", () => {
     ];
     gateway = await startWorkers(run, 2, {
       name: "files",
-      more: `listeners: [{address: 127.0.0.1, port: ${tlsPort}, ${pair}}]\nsecurity: {watch_files: false}\n`,
+      more: `listeners: [{address: 127.0.0.1, port: ${tlsPort}, ${pair}}]\n`,
       edit: (text) =>
         withSockets(text, ...sockets)
           .replace("@COOKIE_FILE@", files.cookie)
@@ -80,8 +80,8 @@ describe("the files of a successor", () => {
   after(() => gateway.stop());
 
   it("are those in force, whatever is on disk", async () => {
-    for (const name of ["secret", "cookie", "admin"]) write(name, SECOND);
-    for (const name of ["key.pem", "ca.crt"]) fs.rmSync(path.join(run.dir, name));
+    write("cookie", SECOND);
+    for (const name of ["secret", "admin", "key.pem", "ca.crt"]) fs.rmSync(path.join(run.dir, name));
     putCertificate(leaves[1]);
     assert.equal((await gateway.ctl("reload")).code, 1);
     await gateway.replaceAll();
@@ -96,6 +96,7 @@ describe("the files of a successor", () => {
 
   it("include the secrets and certificates of the last reload, and the last good keys of a watched file", async () => {
     for (const name of ["cookie", "ca.crt"]) write(name, contents[name]);
+    for (const name of ["secret", "admin"]) write(name, SECOND);
     putKey(leaves[1]);
     write("key.pem", pem(pairs[1]));
     const from = gateway.lines.length;
@@ -195,14 +196,14 @@ describe("a successor", () => {
     const secret = secretSocket(write("secret", FIRST));
     const gateway = await startWorkers(run, 2, {
       name: "hosts",
-      more: "security: {watch_files: false}\napplications: [{nodes: [app@127.0.0.1], endpoint: App.Endpoint}]\n",
+      more: "applications: [{nodes: [app@127.0.0.1], endpoint: App.Endpoint}]\n",
       edit: (text) => withSockets(text.replace("path: /socket", "path: /functions"), secret),
     });
     for (const n of [1, 2]) await gateway.waitLine(new RegExp(`ready for clients.* worker=${n}$`));
     await allow(app, "hosts", "hosts-w2");
     write("secret", SECOND);
     const { upgraded } = await beginUpgrade(gateway);
-    write("secret", THIRD);
+    fs.rmSync(path.join(run.dir, "secret"));
     const statuses = new Set();
     let outcome;
     upgraded.then((got) => (outcome = got));

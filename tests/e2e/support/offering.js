@@ -1,7 +1,7 @@
 // The nodes of tests/support/elixir/offering.ex, their gateways, and callers that say who has answered by which list.
 "use strict";
 const assert = require("node:assert/strict");
-const { ctl, eventually } = require("../harness");
+const { ctl, eventually, withRequests } = require("../harness");
 const rig = require("./two_releases");
 
 const UNAVAILABLE = "unavailable";
@@ -22,8 +22,9 @@ const pulled = (service, names) => ({
   required: false,
 });
 
-async function startGateway(run, name, { rows = [], more = "", peer, ...options } = {}) {
-  const text = `${rig.settings(run, name, rows)}functions: [{match: "*/read", read_only: true}]\n${more}\n`;
+async function startGateway(run, name, { rows = [], more = "", peer, borrows, ...options } = {}) {
+  const usual = `${rig.settings(run, name, rows)}functions: [{match: "*/read", read_only: true}]\n${more}\n`;
+  const text = borrows ? withRequests(usual, "borrow_configs: true") : usual;
   return run.gateway(peer ? text.replace("node: {", `$&gateways: [${peer.node}], `) : text, { name, ...options });
 }
 
