@@ -7,7 +7,8 @@ const { describe, it } = require("node:test");
 const tanstack = require("@tanstack/query-core");
 const { BUSY, LIMITED, LiveWorld, MISSING } = require("../support/live_world");
 
-const { MutationObserver, QueryClient, QueryObserver, focusManager, onlineManager } = tanstack;
+const { InfiniteQueryObserver, MutationObserver, QueryClient, QueryObserver } = tanstack;
+const { focusManager, onlineManager, skipToken } = tanstack;
 const SEED = Number(process.env.SEED ?? 1);
 const SETTLE_MS = 15000; // outlasts the longest backoff
 const FORBIDDEN = { code: "permission_denied", error: "Permission denied" };
@@ -42,11 +43,11 @@ class Component {
 const showing = (version) => ({ status: "success", version, error: undefined, failure: undefined });
 
 class Page extends LiveWorld {
-  constructor(defaults = {}) {
+  constructor(defaults = {}, adapterOptions = undefined) {
     super();
     newestPage = this;
     this.queries = new QueryClient({ defaultOptions: { queries: defaults } });
-    this.adapter = this.client.createQueryAdapter(this.api, this.queries);
+    this.adapter = this.client.createQueryAdapter(this.api, this.queries, adapterOptions);
   }
 
   live(row = 0) {
@@ -127,6 +128,113 @@ describe("an ordinary query and a mutation (F-8540)", () => {
     page.queries.invalidateQueries();
     await page.pass(SETTLE_MS);
     assert.deepEqual(component.state, { status: "error", version: 0, error: "not_found", failure: "not_found" });
+  });
+});
+
+describe("paging, skipping and retries", () => {
+  function mountPages(page, args) {
+    const cursors = [0, "b", null];
+    const next = () => cursors[page.requests.length - 1];
+    const observer = new InfiniteQueryObserver(page.queries, page.adapter.infinite("rows/get", args, next));
+    observer.subscribe(() => {});
+    return observer;
+  }
+
+  it("an infinite query omits the first cursor, passes the others, and is not live (F-8546)", async () => {
+    const page = new Page();
+    const pages = mountPages(page, { row: 1 });
+    for (await page.pass(100); pages.getCurrentResult().hasNextPage; await page.pass(100)) pages.fetchNextPage();
+    await page.change(1);
+    const sent = page.requests.map(({ args }) => args);
+    assert.deepEqual(sent, [{ row: 1 }, { row: 1, cursor: 0 }, { row: 1, cursor: "b" }]);
+    const plain = await page.open(page.adapter.query("rows/get", { row: 1 }));
+    assert.deepEqual([plain.state, pages.getCurrentResult().data.pages.length], [showing(1), 3]);
+  });
+
+  it("a query with skipToken makes no call, and a live one follows only while it has arguments (F-8547)", async () => {
+    const page = new Page();
+    const skipped = page.adapter.live("rows/get", skipToken);
+    const component = page.mount(skipped);
+    page.mount(page.adapter.query("rows/get", skipToken));
+    mountPages(page, skipToken);
+    page.queries.invalidateQueries();
+    await page.pass(SETTLE_MS);
+    assert.deepEqual([page.requests, component.state.status], [[], "pending"]);
+    component.observer.setOptions(page.live());
+    await page.pass(SETTLE_MS);
+    await page.change();
+    assert.deepEqual(component.state, showing(1));
+    component.observer.setOptions(skipped);
+    await page.pass(SETTLE_MS);
+    assert.deepEqual([component.state.version, page.twins.size], [undefined, 0]);
+  });
+
+  it("a permanent error shows after one call (F-8548)", async () => {
+    const page = new Page();
+    page.refuse("get", MISSING);
+    const components = [page.mount(), page.mount(page.adapter.query("rows/get", {}))];
+    const queries = [...components.map(({ observer }) => observer), mountPages(page, {})];
+    await page.pass(100);
+    for (const observer of queries) assert.equal(observer.getCurrentResult().error?.code, "not_found");
+    await page.pass(SETTLE_MS);
+    assert.equal(page.requests.length, 3);
+  });
+
+  for (const [name, refusal, retry, calls] of [
+    ["by default", BUSY, undefined, 4],
+    ["with a number", BUSY, 1, 2],
+    ["with false", BUSY, false, 1],
+    ["with true", MISSING, true, 1],
+    ["with a function", MISSING, (count) => count < 2, 3],
+  ])
+    it(`${name} as retry, ${refusal.code} costs ${calls} calls, also in the defaults of a key (F-8548)`, async () => {
+      for (const isForKey of [false, true]) {
+        const page = new Page(isForKey ? {} : { retry });
+        if (isForKey) page.queries.setQueryDefaults(["rows/get"], { retry });
+        page.refuse("get", refusal);
+        const component = await page.open(page.adapter.query("rows/get", {}));
+        assert.deepEqual([component.state.error, page.requests.length], [refusal.code, calls]);
+      }
+    });
+});
+
+describe("data that others bring to a live query (F-8545)", () => {
+  const queryOf = (page) => page.queries.getQueryCache().getAll()[0];
+  const old = { version: "old" };
+
+  function dehydrated(page, changes, more) {
+    const [query] = tanstack.dehydrate(page.queries).queries;
+    const later = Date.now() + 5000; // by the server's clock
+    const state = { ...query.state, dataUpdatedAt: later, ...changes };
+    return { queries: [{ ...query, dehydratedAt: later, state, ...more }] };
+  }
+
+  const WAYS = {
+    hydration: (page) => tanstack.hydrate(page.queries, dehydrated(page, { data: old })),
+    "streamed hydration"(page) {
+      const pending = { status: "pending", data: undefined, dataUpdatedAt: 0 };
+      tanstack.hydrate(page.queries, dehydrated(page, pending, { promise: page.sleep(100).then(() => old) }));
+    },
+    "another tab": (page) => queryOf(page).setState({ ...queryOf(page).state, data: old }),
+  };
+
+  for (const [name, bringOldData] of Object.entries(WAYS))
+    it(`gives way to the server's result after ${name}`, async () => {
+      const page = new Page();
+      const component = await page.open();
+      await page.change();
+      bringOldData(page);
+      await page.pass(SETTLE_MS);
+      assert.deepEqual(component.versions, [0, 1, "old", 1]);
+    });
+
+  it("causes no call if it is equal, so two tabs do not keep each other busy", async () => {
+    const page = new Page();
+    await page.open();
+    page.requests = [];
+    queryOf(page).setState(structuredClone(queryOf(page).state));
+    await page.pass(SETTLE_MS);
+    assert.deepEqual(page.requests, []);
   });
 });
 
@@ -222,6 +330,21 @@ describe("a live query is followed while a component uses it (F-8541)", () => {
     assert.deepEqual(component.state, showing(0));
     await page.pass(SETTLE_MS);
     assert.deepEqual([component.state, page.names()], [showing(1), ["get:changes", "get"]]);
+  });
+
+  it("is followed in a web worker, and wherever the page says that it is no server", async (t) => {
+    t.after(() => Object.assign(globalThis, { window: {}, importScripts: undefined }));
+    for (const [globals, options, version] of [
+      [{ window: undefined }, { isServer: false }, 1],
+      [{ window: undefined, importScripts() {} }, undefined, 1],
+      [{ window: {} }, { isServer: true }, 0],
+    ]) {
+      Object.assign(globalThis, globals);
+      const page = new Page({}, options);
+      const component = await page.open();
+      await page.change();
+      assert.deepEqual(component.state, showing(version));
+    }
   });
 
   it("ends when the cache is cleared", async () => {
@@ -507,6 +630,7 @@ it(`ends with the current results after any mix of events (seed ${SEED}) (F-8541
   for (let round = 0; round < 100; round++) {
     const page = new Page({ retry: draw(2) });
     const components = [];
+    const hydrated = { status: "success", data: { version: "old" } };
     const events = [
       (row) => components.push(Object.assign(page.mount(page.live(row)), { row })),
       () => components.shift()?.unmount(),
@@ -514,6 +638,7 @@ it(`ends with the current results after any mix of events (seed ${SEED}) (F-8541
       (row) => page.saveOptimistically("mine", row),
       () => page.refuse(["get", "get:changes", "save", "nothing"][draw(4)], BUSY),
       (row) => page.queries.setQueryData(page.live(row).queryKey, { version: "written" }),
+      (row) => page.queries.getQueryCache().find(page.live(row))?.setState(hydrated),
       () => page.interruptTwins(),
       () => page.queries.invalidateQueries(),
       () => page.queries.cancelQueries(),

@@ -1,5 +1,5 @@
 // Is only compiled: the types that createQueryAdapter() gives to the real core of TanStack Query.
-import { MutationObserver, QueryClient, QueryObserver } from "@tanstack/query-core";
+import { InfiniteQueryObserver, MutationObserver, QueryClient, QueryObserver, skipToken } from "@tanstack/query-core";
 import { createHttpClient, createQueryAdapter, type Functions } from "./beamgate.js";
 
 const queries = new QueryClient();
@@ -29,3 +29,35 @@ live("board/get");
 query("board/followers");
 // @ts-expect-error: there is no such function.
 mutation("board/nothing");
+
+export const issue: string | undefined = put.getCurrentResult().error?.fieldIssues?.title?.[0]?.code;
+// @ts-expect-error: the function has no such argument.
+export const otherIssue = put.getCurrentResult().error?.fieldIssues?.body;
+
+declare const owner: string | undefined;
+const skipped = new QueryObserver(queries, query("board/followers", owner ? { owner } : skipToken));
+export const count: number | undefined = skipped.getCurrentResult().data;
+live("board/get", skipToken);
+
+interface Paged {
+  "posts/page": { kind: "sync"; args: { tag: string; cursor?: number | null }; result: { next: number | null } };
+  "posts/untyped": { kind: "sync"; args: Record<string, unknown>; result: unknown };
+  "posts/purge": { kind: "sync"; args: { cursor?: number }; result: number; write: true };
+}
+const paged = createQueryAdapter(createHttpClient<Paged>("/api"), queries);
+const pages = new InfiniteQueryObserver(queries, paged.infinite("posts/page", { tag: "a" }, (page) => page.next));
+export const next: number | null | undefined = pages.getCurrentResult().data?.pages[0]?.next;
+export const pagesOutcome: string | undefined = pages.getCurrentResult().error?.outcome;
+paged.infinite("posts/page", skipToken, (page) => page.next);
+// @ts-expect-error: the cursor has another type.
+paged.infinite("posts/page", { tag: "a" }, () => "next");
+// @ts-expect-error: the function names no cursor.
+paged.infinite("posts/untyped", {}, () => null);
+
+paged.mutation("posts/purge");
+// @ts-expect-error: TanStack would repeat the write.
+paged.query("posts/purge");
+// @ts-expect-error: TanStack would repeat the write.
+paged.query("posts/purge", {});
+// @ts-expect-error: TanStack would repeat the write.
+paged.infinite("posts/purge", {}, (last) => last);
