@@ -37,15 +37,8 @@ static bool is_der(struct slice text)
     return text.len > 2 && text.ptr[0] == SEQUENCE && (text.ptr[1] & 0x80 || memchr(text.ptr, '\x02', 3));
 }
 
-static bool is_utf16(struct slice text)
-{
-    return text.len && memmem(text.ptr, text.len, "B\0E\0G\0I\0N", strlen("BEGIN") * 2 - 1);
-}
-
 static const char *binary_problem(struct slice text, enum pem_wanted wanted)
 {
-    if (is_utf16(text))
-        return "it is UTF-16; convert it by `iconv -f UTF-16 -t UTF-8`";
     if (is_pkcs12(text))
         return "it is PKCS#12; convert it by `openssl pkcs12 -nodes -in FILE`";
     if (is_pkcs7(text))
@@ -54,7 +47,8 @@ static const char *binary_problem(struct slice text, enum pem_wanted wanted)
         return "it is DER; convert it by `openssl pkey -inform DER -in FILE`";
     if (is_der(text))
         return "it is DER; convert it by `openssl x509 -inform DER -in FILE`";
-    return text.len ? "it is not PEM, which has a line that begins with -----BEGIN" : "it is empty";
+    return text.len ? "it is not PEM, which has a line that begins with -----BEGIN; if it has one, save it as UTF-8"
+                    : "it is empty";
 }
 
 static const char *certificate_problem(struct slice text)

@@ -4,8 +4,8 @@
  */
 #include "config/auth_setup.h"
 
-#include "base/file.h"
 #include "base/map.h"
+#include "codec/text_file.h"
 #include "net/http_client.h"
 
 static const struct {
@@ -58,8 +58,7 @@ static int make_phoenix_key(const struct auth_settings *from, struct auth_method
 static int read_keys_file(const char *path, struct buf *out, struct err *e)
 {
     struct err why;
-    int rc = file_read(path, JWKS_BYTES_MAX, out, NULL, &why);
-    config_drop_byte_order_mark(out);
+    int rc = text_file_read(path, JWKS_BYTES_MAX, out, NULL, &why);
     return rc == BG_OK ? BG_OK : err_set(e, BG_ESYS, 0, "%s: cannot be read: %s", path, why.text);
 }
 

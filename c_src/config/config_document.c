@@ -12,12 +12,10 @@
 #include <yaml.h>
 
 #include "base/map.h"
-#include "codec/json.h"
 #include "config_schema.h"
 
 enum { DEPTH_MAX = 32, NODE_BYTES = 16, COPIES_MAX_MIB = 4 };
 
-#define REPLACEMENT "\xef\xbf\xbd"
 #define STANDARD_TAG "tag:yaml.org,2002:"
 
 struct open_node {
@@ -35,7 +33,6 @@ struct builder {
     unsigned depth;
     size_t document_line;
     size_t copied; /* bytes that aliases and merge keys have added */
-    bool repaired; /* whether bytes that are not UTF-8 have been replaced */
     bool failed;
 };
 
@@ -161,8 +158,6 @@ static void on_scalar(struct builder *b, const yaml_event_t *ev, size_t line)
     struct config_node *n = new_node(b, NODE_SCALAR, line, slice_make(ev->data.scalar.value, ev->data.scalar.length));
     n->plain = tag ? strcmp(tag, STANDARD_TAG "str") != 0 : style == YAML_PLAIN_SCALAR_STYLE;
     n->block = style == YAML_LITERAL_SCALAR_STYLE || style == YAML_FOLDED_SCALAR_STYLE;
-    if (b->repaired && memmem(n->text.ptr, n->text.len, REPLACEMENT, strlen(REPLACEMENT)))
-        FAIL(b, line, "this line is not UTF-8; save the file as UTF-8");
     finish(b, n, take_properties(b, ev->data.scalar.anchor, tag, line));
 }
 
@@ -224,6 +219,7 @@ static void report_syntax(struct builder *b, const yaml_parser_t *p, struct slic
         {"did not find expected ','", " (a missing bracket? inside [ ] and { }, ${NAME} needs quotes)"},
         {"expected alphabetic or numeric", " (a value that begins with * or & needs quotes)"},
         {"control characters", " (save the file as UTF-8)"},
+        {"UTF-", " (save the file as UTF-8)"},
     };
     const char *why = p->problem ? p->problem : "not readable as YAML", *hint = "";
     size_t line = p->error == YAML_READER_ERROR ? 1 : p->problem_mark.line + 1;
@@ -236,42 +232,24 @@ static void report_syntax(struct builder *b, const yaml_parser_t *p, struct slic
     if (text.len && memmem(text.ptr, text.len, "```", 3) && !memchr(text.ptr, '\t', text.len) &&
         strstr(why, "any token"))
         hint = " (remove the lines with ```, which belong to Markdown)";
-    if (text.len && memmem(text.ptr, text.len, "\xc2\xa0", 2))
+    if (p->error != YAML_READER_ERROR && text.len && memmem(text.ptr, text.len, "\xc2\xa0", 2))
         hint = " (the file holds a no-break space, U+00A0; was it copied from a web page?)";
     FAIL(b, line, "not YAML: %s%s%s%s", p->context ? p->context : "", p->context ? ", " : "", why, hint);
-}
-
-/* Copies the text and replaces each byte that is not UTF-8, so that Latin-1 in a comment does no harm. libyaml itself
- * reads UTF-16 that begins with a byte order mark. Returns whether a byte was replaced. */
-static bool repair_encoding(struct slice text, struct buf *out)
-{
-    bool utf16 = text.len >= 2 && (memcmp(text.ptr, "\xff\xfe", 2) == 0 || memcmp(text.ptr, "\xfe\xff", 2) == 0);
-    for (size_t at = 0; at < text.len; at++) {
-        size_t valid = utf16 ? text.len : utf8_valid_prefix(text.ptr + at, text.len - at);
-        buf_add(out, text.ptr + at, valid);
-        at += valid;
-        buf_puts(out, at < text.len ? REPLACEMENT : "");
-    }
-    assert_always(buf_ok(out));
-    return out->len != text.len;
 }
 
 struct config_document config_document_parse(const char *name, struct slice text, struct config_report *report)
 {
     struct builder b = {.name = name, .report = report};
-    struct buf input;
     yaml_parser_t parser;
-    buf_init(&input, 0);
     map_init(&b.anchors);
-    b.repaired = repair_encoding(text, &input);
     assert_always(yaml_parser_initialize(&parser));
-    yaml_parser_set_input_string(&parser, input.len ? input.data : (const uint8_t *)"", input.len);
+    yaml_parser_set_input_string(&parser, (const uint8_t *)(text.len ? text.ptr : ""), text.len);
     for (bool end = false; !end && !b.failed;) {
         yaml_event_t ev;
         if (yaml_parser_parse(&parser, &ev))
             on_event(&b, &ev);
         else
-            report_syntax(&b, &parser, buf_slice(&input));
+            report_syntax(&b, &parser, text);
         end = ev.type == YAML_STREAM_END_EVENT;
         yaml_event_delete(&ev);
     }
@@ -279,7 +257,6 @@ struct config_document config_document_parse(const char *name, struct slice text
         FAIL(&b, 0, "the file is empty");
     yaml_parser_delete(&parser);
     map_fini(&b.anchors);
-    buf_fini(&input);
     b.document.root = b.failed ? NULL : b.document.root;
     return b.document;
 }

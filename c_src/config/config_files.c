@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/file.h"
+#include "codec/text_file.h"
 #include "config/auth_setup.h"
 #include "config/tls_setup.h"
 #include "config_acme.h"
@@ -49,7 +49,7 @@ static void check_readable(const char *where, const char *path, size_t max_bytes
     struct err e, why = {.text = "is empty"};
     if (!path)
         return;
-    int rc = file_read(path, max_bytes, &text, NULL, &why);
+    int rc = text_file_read(path, max_bytes, &text, NULL, &why);
     if (rc == BG_ELIMIT)
         err_set(&why, rc, 0, "is larger than %zu MiB", max_bytes >> 20);
     err_set(&e, rc, 0, "%s: %s", path, why.text);

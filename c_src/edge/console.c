@@ -1,8 +1,8 @@
 /* console.c: serves the console. Its only file is read once, at the start, so no request can name a file. */
 #include "edge/console.h"
 
-#include "base/file.h"
 #include "codec/json.h"
+#include "codec/text_file.h"
 #include "codec/transcode.h"
 #include "functions/rules/arg_shape.h"
 #include "functions/rules/permission.h"
@@ -279,7 +279,7 @@ int console_start(struct console *c, struct http_routes *routes, struct err *e)
     http_routes_add(routes, (struct http_route){.path = "/functions.json", .get = get_functions}, c, c->admin_only);
     if (!c->phoenix_js)
         buf_puts(&c->script, console_client);
-    else if (file_read(c->phoenix_js, PHOENIX_JS_MAX, &c->script, NULL, &why) != BG_OK)
+    else if (text_file_read(c->phoenix_js, PHOENIX_JS_MAX, &c->script, NULL, &why) != BG_OK)
         return err_set(e, BG_ESYS, 0, "cannot read %s: %s", c->phoenix_js, why.text);
     return BG_OK;
 }

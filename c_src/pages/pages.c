@@ -4,7 +4,7 @@
 #include <ctype.h>
 #include <stdlib.h>
 
-#include "base/file.h"
+#include "codec/text_file.h"
 
 struct page_app *pages_application(struct pages *all, const struct http_head *h, uint16_t port)
 {
@@ -102,7 +102,7 @@ static void read_down_page(struct page_app *app)
 {
     struct buf page = {0};
     struct err why = {.text = "it is empty"};
-    if (file_read(app->set->down_page, CONFIG_DOWN_PAGE_MAX, &page, NULL, &why) != BG_OK || !page.len) {
+    if (text_file_read(app->set->down_page, CONFIG_DOWN_PAGE_MAX, &page, NULL, &why) != BG_OK || !page.len) {
         log_error("pages", "down_page not read, the old one stays", "file=%s reason=\"%s\"",
                   log_text(slice_str(app->set->down_page)), why.text);
         buf_fini(&page);

@@ -1,6 +1,6 @@
 /*
  * fuzz_config.c: any bytes as a configuration file. It is either refused with a message, or all its values are inside
- * their ranges. A byte order mark changes nothing. The same bytes are also read as the content of a secret's file.
+ * their ranges. A byte order mark changes nothing.
  */
 #include <stdint.h>
 #include <stdlib.h>
@@ -78,10 +78,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         config_free(marked);
     }
     config_free(c);
-    buf_reset(&copy);
-    buf_add_slice(&copy, text);
-    config_drop_byte_order_mark(&copy);
-    assert_always(copy.len <= size);
     buf_fini(&copy);
     return 0;
 }

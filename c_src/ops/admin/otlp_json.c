@@ -127,7 +127,6 @@ void otlp_read_status(struct slice answer, struct buf *message)
 
 bool otlp_is_page(struct slice answer)
 {
-    slice_take(&answer, SLICE_LIT("\xef\xbb\xbf"));
     const char *first = answer.len ? json_skip_space(answer.ptr, slice_end(answer)) : NULL;
     return first && first < slice_end(answer) && *first == '<';
 }
