@@ -1,6 +1,7 @@
 /* text_file.c: see text_file.h. */
 #include "codec/text_file.h"
 
+#include "base/text.h"
 #include "codec/json.h"
 
 int text_file_read(const char *path, size_t max, struct buf *out, struct stat *st, struct err *e)
