@@ -40,7 +40,8 @@ build/erl/.made: $(wildcard erl_src/*.ex tests/support/elixir/*.ex) build/servic
 	$(Q)rm -rf $(@D) && mkdir -p $(@D) && elixirc -pa build/service -o $(@D) $(filter %.ex,$^) && touch $@
 
 # Beamgate.Service has a folder of its own, since a node must do without it.
-build/service/.made: $(wildcard $(addprefix erl_src/lib/beamgate/,service.ex service/*.ex service/runtime/*.ex))
+build/service/.made: $(wildcard $(addprefix erl_src/lib/beamgate/,service.ex service/*.ex service/runtime/*.ex \
+		files.ex files/*.ex logger.ex))
 	$(Q)rm -rf $(@D) && mkdir -p $(@D) && elixirc -o $(@D) $^ && touch $@
 
 cli: $(BUILD)/beamgate ## the command line, exit codes, start and stop

@@ -12,6 +12,10 @@ static const char field_errors[] =
     "{\"type\":\"object\",\"additionalProperties\":{\"type\":[\"array\",\"object\"],\"additionalProperties\":true,"
     "\"items\":{\"type\":[\"string\",\"object\"],\"additionalProperties\":true}}}";
 
+static const char field_issue[] =
+    "{\"type\":\"object\",\"required\":[\"path\",\"code\",\"message\",\"params\"],\"properties\":{\"path\":" STRING
+    ",\"code\":" STRING ",\"message\":" STRING ",\"params\":{\"type\":\"object\",\"additionalProperties\":true}}}";
+
 static struct slice find_named(const void *ctx, struct slice name)
 {
     const struct named_schemas *named = ctx;
@@ -96,7 +100,7 @@ void openapi_put_schemas(struct buf *out, bool typed_errors, struct slice named)
     buf_puts(out, "\"schemas\":{\"Error\":");
     if (typed_errors) {
         put_error_schema(out, (struct spec_errors){0}, 0, &(struct named_schemas){0});
-        buf_printf(out, ",\"FieldErrors\":%s", field_errors);
+        buf_printf(out, ",\"FieldErrors\":%s,\"FieldIssue\":%s", field_errors, field_issue);
     } else {
         buf_puts(out, "{\"type\":\"object\",\"required\":[\"code\",\"message\"],\"properties\":{"
                       "\"code\":" STRING ",\"message\":" STRING ",\"request_id\":{\"type\":[\"string\",\"null\"]},"

@@ -151,7 +151,7 @@ void request_keep_failure(const struct request *r, const struct failure *f)
     enum request_result class = failure_rows[f->kind].class;
     bool is_refusal = class == RESULT_INVALID || class == RESULT_DENIED || class == RESULT_RATE_LIMITED;
     struct buf text = {0};
-    buf_add_slice(&text, shown_details(r, f));
+    (void)response_put_details(&text, shown_details(r, f));
     if (text.len == 0)
         request_put_cause(f, false, &text);
     bool is_typed = f->answer == ANSWER_EXPECTED && r->error.code != API_OK;
@@ -197,7 +197,7 @@ void request_log(const struct request *r, const struct failure *f, const char *c
     if (!may_write(r, f, &suppressed))
         return;
     buf_init(&text, 0);
-    buf_add_slice(&text, shown_details(r, f));
+    (void)response_put_details(&text, shown_details(r, f));
     if (text.len == 0)
         put_shown_reason(f, &text);
     buf_add_slice(&text, complaint_of(f));

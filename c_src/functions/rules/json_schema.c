@@ -379,6 +379,8 @@ static void put_error(struct buf *out, struct slice names, struct slice details,
                              "\"message\":{\"type\":\"string\"},\"request_id\":{\"type\":\"string\"},"
                              "\"can_retry\":{\"type\":\"boolean\"},"
                            : "{\"type\":\"object\",\"required\":[\"code\"],\"properties\":{");
+    if (for_http && slice_is(names, "\"invalid_argument\""))
+        buf_puts(out, "\"issues\":{\"type\":\"array\",\"items\":{\"$ref\":\"#/components/schemas/FieldIssue\"}},");
     buf_puts(out, "\"code\":{\"type\":\"string\",\"enum\":[");
     buf_add_slice(out, names);
     buf_puts(out, details_count > 1 ? "]},\"details\":{\"anyOf\":[" : "]},\"details\":");

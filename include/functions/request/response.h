@@ -41,7 +41,10 @@ struct response {
  * which. On failure the caller truncates out. */
 int response_put(struct buf *out, struct slice request_id, const struct response *resp, struct term_structs *structs,
                  struct err *e) MUST_CHECK;
-/* Appends the members code and details of a typed error, each behind a comma. */
+/* Appends an error's details, which are checked JSON or empty, without their member "$issues" (E-2080). Returns that
+ * member, or nothing. */
+struct slice response_put_details(struct buf *out, struct slice details);
+/* Appends the members code, details and issues of a typed error, each behind a comma. */
 void response_put_type(struct buf *out, const struct response *resp);
 /* The same for outcome and interrupted, of an error that has an outcome. */
 void response_put_outcome(struct buf *out, const struct response *resp);

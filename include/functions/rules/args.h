@@ -31,7 +31,8 @@ int args_build_from_term(const struct fun_config *fc, struct slice args, const s
 int args_build_for_wrapper(const struct fun_config *fc, struct slice args, bool is_term, const struct args_limits *lim,
                            struct buf *out, uint32_t *count, struct buf *message) MUST_CHECK;
 /* Appends a JSON object with a list of one message for each argument that is wrong, missing or unknown (E-208), as many
- * as fit into max_bytes. Nothing is appended unless args is an object, null or empty. is_term: args is a hook's. */
+ * as fit into max_bytes, and then with "$issues" (E-2080) if that fits too. Nothing is appended unless args is an object,
+ * null or empty. is_term: args is a hook's. */
 void args_put_errors(const struct fun_config *fc, struct slice args, bool is_term, const struct args_limits *lim,
                      size_t max_bytes, struct buf *out);
 /* For a FunConfig without arguments, whose args args_build() ignores: returns 0 if there are none, or else BG_EINVAL with

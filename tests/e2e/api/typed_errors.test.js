@@ -156,6 +156,49 @@ it("names all wrong arguments at once", () => {
   return assertEverywhere("pair", { age: "x", nick: 1 }, 400, { code: "invalid_argument", message, details });
 });
 
+async function assertIssues(name, args, expected) {
+  for (const answer of [(await byHttp(name, args)).json, await byChannel(name, args), await byMcp(name, args)]) {
+    assert.deepEqual(answer.issues, expected);
+    assert.deepEqual(Object.keys(answer.details).filter((key) => key.startsWith("$")), []);
+  }
+}
+const issue = (path, code, message, params = {}) => ({ path, code, message, params });
+const withErrors = (errors) => ({ code: `{:error, %Ecto.Changeset{errors: [${errors}]}}` });
+
+it("gives wrong arguments Ecto's codes (E-2080)", async () => {
+  const tooLong = issue("name", "length", "should be at most %{count} byte(s)", { count: 3000, kind: "max", type: "binary" });
+  const sorted = async (args) => (await byHttp("pair", args)).json.issues.sort((a, b) => a.path.localeCompare(b.path));
+  assert.deepEqual(await sorted({ name: "я".repeat(1600) }), [issue("age", "required", "can't be blank"), tooLong]);
+  await assertIssues("pair", { name: "a", age: "x", $issues: [] }, [issue("age", "cast", "is invalid", { type: "float" })]);
+});
+
+it("gives a changeset's errors their codes and parameters (E-2080)", async () => {
+  const [short, large] = ["should be at least %{count} character(s)", "must be less than %{number}"];
+  const errors = `email: {"has already been taken", [constraint: :unique, constraint_name: "secret"]},
+    name: {"${short}", [count: 3, validation: :length, kind: :min, type: :string]},
+    price: {"is invalid", [type: :decimal, validation: :cast]},
+    size: {"${large}", [validation: :number, kind: :less_than, number: 9]}`;
+  await assertIssues("run", withErrors(errors), [
+    issue("email", "unique", "has already been taken"),
+    issue("name", "length", short, { count: 3, kind: "min", type: "string" }),
+    issue("price", "cast", "is invalid", { type: "decimal" }),
+    issue("size", "number", large, { kind: "less_than", number: 9 }),
+  ]);
+});
+
+it("tells no more in an issue than in its message (E-2080)", async () => {
+  const errors = `email: {"is invalid", [constraint: :unique, code: :taken, kind: :secret]},
+    name: {"needs %{count}", [count: 3, validation: :length, kind: :min]}`;
+  const expected = [issue("email", "invalid", "is invalid"), issue("name", "invalid", "needs %{count}", { count: 3 })];
+  await assertIssues("run", withErrors(errors), expected);
+});
+
+it("leaves the issues out where they would cost the details (E-2080)", async () => {
+  const args = withErrors('body: {String.duplicate("x", 40_000), []}');
+  await assertIssues("run", args, undefined);
+  assert.equal((await byHttp("run", args)).json.details.body[0].length, 40000);
+});
+
 it("types the errors of async functions and streams, and keeps the type through an after hook", async () => {
   const args = { code: `{:error, ${CHANGESET}}` };
   await assertEverywhere("later", args, 422, INVALID);

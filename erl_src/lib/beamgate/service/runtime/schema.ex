@@ -27,6 +27,16 @@ defmodule Beamgate.Service.Runtime.Schema do
     end
   end
 
+  @doc "Returns the keywords that explain an upload, whose rule is only the file's description (F-1631)."
+  @spec of_upload(pos_integer()) :: map()
+  def of_upload(max_bytes) do
+    text =
+      "A file of at most #{max_bytes} bytes. Call without `receipt` first: the error failed_precondition has " <>
+        "details.upload_url. PUT the bytes there, and call again with the body of that response as `receipt`."
+
+    %{description: text}
+  end
+
   @spec covered?(Cast.rule(), [Cast.rule()]) :: boolean()
   defp covered?({:integer, _, _}, rules), do: :float in rules
   defp covered?({:atom, _, word}, rules), do: is_binary(word) and {:string, 0} in rules

@@ -1,0 +1,110 @@
+defmodule Beamgate.Files.Transfer do
+  @moduledoc false
+  # Carries a file from the process that holds it to a reader, which may be on another node (F-1638).
+  #
+  # A reader claims a holder, which answers only its first claim. The holder then sends a part at a time and waits until
+  # the reader has written it, so a slow reader fills neither a mailbox nor a link. Only the message `:done` makes a
+  # file whole. The reader monitors the holder throughout, so a part that a broken link has lost always ends the transfer.
+
+  @typedoc "The process at the other end, and the tag of the messages. The tag is also the reader's monitor."
+  @type peer :: {pid(), reference()}
+
+  @part_bytes 256_000
+
+  ## The reader
+
+  @doc "Returns the holder's first answer, or `:gone`. Call `close/1` afterwards."
+  @spec claim(pid()) :: {peer(), term()}
+  def claim(holder) do
+    tag = Process.monitor(holder)
+    send(holder, {__MODULE__, :claim, {self(), tag}})
+    {{holder, tag}, next({holder, tag})}
+  end
+
+  @spec close(peer()) :: boolean()
+  def close({_, tag}), do: Process.demonitor(tag, [:flush])
+
+  @doc "Calls `write` with each part. Returns `{:done, state}`, an error of `write`, or the holder's last word."
+  @spec read(peer(), state, (binary(), state -> {:ok, state} | {:error, term()})) :: {:done, state} | term()
+        when state: var
+  def read({holder, tag} = peer, state, write) do
+    with {:part, part} <- next(peer), {:ok, state} <- write.(part, state) do
+      send(holder, {tag, :next})
+      read(peer, state, write)
+    else
+      :done -> {:done, state}
+      failure -> failure
+    end
+  end
+
+  @spec next(peer()) :: term()
+  defp next({_, tag}) do
+    receive do
+      {^tag, message} -> message
+      {:DOWN, ^tag, _, _, _} -> :gone
+    end
+  end
+
+  ## The holder
+
+  @spec await_claim(timeout()) :: {:ok, peer()} | :expired
+  def await_claim(ms) do
+    receive do
+      {__MODULE__, :claim, reader} -> {:ok, reader}
+    after
+      ms -> :expired
+    end
+  end
+
+  @spec tell(peer(), term()) :: term()
+  def tell({reader, tag}, message), do: send(reader, {tag, message})
+
+  @doc "Sends an enumerable of iodata. It is halted if the reader ends."
+  @spec write(peer(), Enumerable.t()) :: term()
+  def write(reader, items) do
+    parts = items |> Stream.chunk_while({[], 0}, &gather/2, &{:cont, elem(&1, 0), nil}) |> Stream.flat_map(&split/1)
+    if Enum.all?(parts, &hand_over(reader, &1)), do: tell(reader, :done)
+  end
+
+  # An application's enumerable may receive any message, so the mailbox has ours only while this function waits.
+  @spec hand_over(peer(), binary()) :: boolean()
+  defp hand_over({pid, tag} = reader, part) do
+    monitor = Process.monitor(pid)
+    tell(reader, {:part, part})
+
+    receive do
+      {^tag, :next} -> tap(true, fn _ -> Process.demonitor(monitor, [:flush]) end)
+      {:DOWN, ^monitor, _, _, _} -> false
+    end
+  end
+
+  # The lines of an export would otherwise cost a round trip each.
+  @spec gather(iodata(), {iodata(), non_neg_integer()}) :: tuple()
+  defp gather(item, {earlier, earlier_bytes}) do
+    bytes = earlier_bytes + IO.iodata_length(item)
+    if bytes < div(@part_bytes, 4), do: {:cont, {[earlier, item], bytes}}, else: {:cont, [earlier, item], {[], 0}}
+  end
+
+  @spec split(iodata()) :: [binary()]
+  defp split(data) when not is_binary(data), do: split(IO.iodata_to_binary(data))
+  defp split(<<part::binary-size(@part_bytes), rest::binary>>), do: [part | split(rest)]
+  defp split(""), do: []
+  defp split(rest), do: [rest]
+
+  @doc "Opens a file, which stays open until this process ends. Returns its size, and exactly that many bytes in parts."
+  @spec open_file!(Path.t()) :: {non_neg_integer(), Enumerable.t()}
+  def open_file!(path) do
+    file = File.open!(path, [:read, :raw, :binary])
+    {:ok, size} = :file.position(file, :eof)
+    {size, Stream.unfold(0, &if(&1 < size, do: read_part!(file, &1, min(size - &1, @part_bytes), path)))}
+  end
+
+  @spec read_part!(:file.fd(), non_neg_integer(), pos_integer(), Path.t()) :: {binary(), pos_integer()}
+  defp read_part!(file, offset, bytes, path) do
+    case :file.pread(file, offset, bytes) do
+      {:ok, part} -> {part, offset + byte_size(part)}
+      :eof -> raise "#{path} has shrunk while it was sent"
+      {:error, reason} -> raise File.Error, reason: reason, action: "read", path: path
+    end
+  end
+end
