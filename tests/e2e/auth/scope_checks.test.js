@@ -133,17 +133,20 @@ it("F-7402, F-7403: a changed scope and a callback's refusal interrupt a stream"
   await single.waitLine(/a check has interrupted a stream.* request_type="?follow"? reason="?scope_changed/, 60000, 0);
 });
 
-it("F-5411: an outage ends no stream, a 4xx exception does, and no log has the token", async () => {
+it("F-5411: a lasting outage interrupts a stream, a 4xx exception ends it, and no log has the token", async () => {
   const follower = await newFollower();
-  for (const failure of [":outage", ":exits", ":killed"]) {
-    await put(follower, failure);
-    await assertGoesOn(follower);
-  }
-  await node.waitLine(/a stream of Crew goes on unchecked .* after KeyError/);
+  const outlast = async (failure) => {
+    const other = await newFollower();
+    await put(other, failure);
+    for (const error of await other.next()) assert.equal(error.interrupted, true, JSON.stringify(error));
+    return other;
+  };
+  const others = await Promise.all([":outage", ":exits", ":killed"].map(outlast));
+  await node.waitLine(/a stream of Crew goes on unchecked .* after KeyError/, 60000, 0);
   await put(follower, ":no_results");
   await assertEnds(follower, "not_found");
-  const bytes = [...Buffer.from(follower.secret).subarray(0, 12)];
-  const forms = new RegExp(`${follower.secret}|${bytes.join(", ?")}`);
+  const formsOf = ({ secret }) => [secret, [...Buffer.from(secret).subarray(0, 12)].join(", ?")];
+  const forms = new RegExp([follower, ...others].flatMap(formsOf).join("|"));
   for (const process of [node, single, workers]) assert.doesNotMatch(process.lines.join("\n"), forms);
 });
 

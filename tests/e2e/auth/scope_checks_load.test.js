@@ -19,7 +19,7 @@ async function answers({ tab }, count) {
   return [...found];
 }
 
-it("they are spread over their period, an outage ends none, and a deletion ends all", async (t) => {
+it("they are spread over their period, a short outage ends none, and a deletion ends all", async (t) => {
   const run = await Run.start();
   t.after(() => run.stop());
   const node = await startCrew(run);

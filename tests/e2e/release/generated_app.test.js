@@ -270,6 +270,7 @@ it("F-7308: a wrong --only is refused before anything is written", async () => {
   for (const only of ["list,show", "list,update", "''"])
     assert.match(await fails(`beamgate.gen.api Notes.Task --only ${only}`), /Expected --only .* need get/);
   assert.match(await fails("beamgate.gen.api Blog --only list"), /Expected a schema with --only/);
+  assert.match(await fails("beamgate.gen.api Notes.Task --open show"), /Expected --open with some of/);
   assert.ok(!fs.existsSync(path.join(cwd, "lib/shop_web/api/task_api.ex")));
 });
 
@@ -289,7 +290,7 @@ it("F-7306, F-7307, F-7308: a module opens no more than the application, and is 
   const unchecked = "send(self(), scope.user.id) && :ets.lookup_element(:sessions, id, 2)";
   edit(cwd, "lib/shop/notes.ex", "Store.get!(Remark, scope, id)", unchecked);
 
-  const { printed, tested } = await generateAgain(["Notes.Note", "Notes.Remark --only list,get"]);
+  const { printed, tested } = await generateAgain(["Notes.Note --open list,get", "Notes.Remark --only list,get"]);
   assert.equal(`${printed.match(/(?<=signed in may call )[^.]+/g)}`, "list, get,list, get");
   assert.match(text("test/shop_web/api/note_api_test.exs"), /nobody may call create or update or delete/);
   assert.match(text("test/shop_web/api/remark_api_test.exs"), /"not_found"}} =\s+call\("remarks", "get".*as\(bob\)/);

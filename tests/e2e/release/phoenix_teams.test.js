@@ -202,16 +202,15 @@ describe("two teams and an admin", { skip }, () => {
       assert.equal(names(await (await gus.open("websocket")).call("projects/list", RED)), "unauthenticated");
     });
 
-    it("F-5411: an outage of the database ends no stream", async () => {
+    it("F-5411: a lasting outage of the database interrupts the streams, which start again after it", async () => {
       const ada = await logIn("ada");
       const [follower, author] = [await followRed(ada), await ada.open("websocket")];
       database.cut();
-      const failures = () => dev.lines.filter((line) => /goes on unchecked .* DBConnection.ConnectionError/.test(line));
-      await eventually(() => failures().length >= 12, "two failed checks of each stream", 120000);
+      for (const next of follower.streams) assert.equal((await next()).interrupted, true);
+      await dev.waitLine(/goes on unchecked .* DBConnection.ConnectionError/, 60000, 0);
       database.isCut = false;
       await eventually(async () => Array.isArray(await author.call("projects/list", RED)), "the database", 120000);
-      await assertHears(follower, author, "After the outage");
-      for (const next of follower.twins) assert.equal(await next(), true);
+      await assertHears(await followRed(ada), author, "After the outage");
     });
   });
 });

@@ -29,6 +29,22 @@ defmodule ScopeCheckTest do
     refute_received {:error, _}
   end
 
+  test "F-5411: the third undecided check in a row interrupts the stream" do
+    {test, outcomes} = {self(), start_supervised!({Agent, fn -> ~w(fails fails passes fails fails fails)a end})}
+    ScopeCheck.keep(fn -> :passes = Agent.get_and_update(outcomes, &List.pop_at(&1, 0)) end, test)
+    ScopeCheck.start(test, %{stream_pid: test, scope_check_interval_ms: 1})
+    assert_receive {ScopeCheck, %{} = due}
+
+    for kind <- ~w(undecided undecided passed undecided undecided)a do
+      ScopeCheck.run(due)
+      assert_receive {ScopeCheck, :ended, {^kind, _}}
+    end
+
+    refute_received {:error, _}
+    ScopeCheck.run(due)
+    assert_receive {:error, {:exit, {:shutdown, :scope_changed}}}, 20_000
+  end
+
   defp report_kill(test), do: receive(do: ({:trace, _, :exit, :killed} -> send(test, :killed)))
 
   test "F-5410: a stream whose check has been purged is interrupted, and not left unchecked" do

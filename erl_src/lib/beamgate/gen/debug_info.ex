@@ -30,4 +30,16 @@ defmodule Beamgate.Gen.DebugInfo do
   @spec variables(Macro.t()) :: [variable()]
   def variables(code),
     do: for({name, meta, context} when is_atom(context) <- Macro.prewalker(code), do: {name, meta[:version]})
+
+  @doc "Tells whether the code has one of these variables."
+  @spec mentions?(Macro.t(), [variable()]) :: boolean()
+  def mentions?(code, variables), do: Enum.any?(variables(code), &(&1 in variables))
+
+  @doc "Returns the parameter's variables, and those that the expressions assign from them, as a query or a record is."
+  @spec derived(Macro.t(), [Macro.t()]) :: [variable()]
+  def derived(parameter, expressions) do
+    for {operator, _, [pattern, value]} when operator in [:=, :<-] <- expressions, reduce: variables(parameter) do
+      found -> if mentions?(value, found), do: variables(pattern) ++ found, else: found
+    end
+  end
 end

@@ -3,42 +3,39 @@ defmodule Beamgate.Gen.Getter do
   # Tells whether a context's getter can refuse a record because of the scope (F-7307). A getter that only logs the
   # scope, and leaves the check to its controller, returns anybody's record.
 
-  alias Beamgate.Gen.{DebugInfo, EctoCalls}
+  import Beamgate.Gen.DebugInfo, only: [derived: 2, mentions?: 2]
+
+  alias Beamgate.Gen.{DebugInfo, EctoCalls, ScopeFilter}
 
   @reads [:get, :get!, :get_by, :get_by!, :one, :one!]
 
   @doc """
-  Tells whether a clause loads the record itself, and either gives the scope to each of its queries, or raises after
-  a condition that concerns both the scope and the record.
+  Tells whether a clause of the module loads the record itself, and either filters each of its queries by the scope,
+  or raises after a condition that concerns both the scope and the record.
   """
-  @spec checks_scope?(DebugInfo.clause()) :: boolean()
-  def checks_scope?({_, [scope, id | _], _, body}) do
-    expressions = body |> Macro.postwalk(&without_preload/1) |> Macro.prewalker() |> Enum.to_list()
-    [from_scope, from_id] = for parameter <- [scope, id], do: derived(parameter, expressions)
-    queries = Enum.filter(expressions, &query?/1)
-    conditions = for code <- expressions, raises?(code), condition <- conditions(code), do: condition
+  @spec checks_scope?(module(), DebugInfo.clause()) :: boolean()
+  def checks_scope?(module, {_, [scope, id | _], _, body}) do
+    clause = ScopeFilter.new(module, scope, Macro.postwalk(body, &without_preload/1))
+    queries = Enum.filter(clause.expressions, &query?/1)
+    unfiltered = Enum.reject(queries, &ScopeFilter.filtered_read?(&1, clause))
+    from_id = derived(id, clause.expressions)
+    # What such a query finds, or does not find, says nothing about the caller.
+    blind = Macro.prewalk(clause.body, &if(&1 in unfiltered and mentions?(&1, from_id), do: id, else: &1))
+    queries != [] and (unfiltered == [] or raises_for_stranger?(blind, scope, id))
+  end
 
-    filters_by_scope = Enum.all?(queries, &mentions?(&1, from_scope))
-    raises_for_stranger = Enum.any?(conditions, &(mentions?(&1, from_scope) and mentions?(&1, from_id)))
-    queries != [] and (filters_by_scope or raises_for_stranger)
+  @spec raises_for_stranger?(Macro.t(), Macro.t(), Macro.t()) :: boolean()
+  defp raises_for_stranger?(body, scope, id) do
+    expressions = Enum.to_list(Macro.prewalker(body))
+    [from_scope, from_id] = for parameter <- [scope, id], do: derived(parameter, expressions)
+    conditions = for code <- expressions, raises?(code), condition <- conditions(code), do: condition
+    Enum.any?(conditions, &(mentions?(&1, from_scope) and mentions?(&1, from_id)))
   end
 
   # A preload that uses the scope narrows only the record's associations.
   @spec without_preload(Macro.t()) :: Macro.t()
   defp without_preload({{:., _, [_repo, :preload]}, _, [record | _]}), do: record
   defp without_preload(code), do: code
-
-  # Returns the parameter's variables, and those that are assigned from them, as a query or a record is.
-  @spec derived(Macro.t(), [Macro.t()]) :: [DebugInfo.variable()]
-  defp derived(parameter, expressions) do
-    for {operator, _, [pattern, value]} when operator in [:=, :<-] <- expressions,
-        reduce: DebugInfo.variables(parameter) do
-      variables -> if mentions?(value, variables), do: DebugInfo.variables(pattern) ++ variables, else: variables
-    end
-  end
-
-  @spec mentions?(Macro.t(), [DebugInfo.variable()]) :: boolean()
-  defp mentions?(code, variables), do: Enum.any?(DebugInfo.variables(code), &(&1 in variables))
 
   @spec query?(Macro.t()) :: boolean()
   defp query?({{:., _, [module, name]}, _, _}) when is_atom(module) and name in @reads, do: EctoCalls.repo?(module)
