@@ -2,12 +2,9 @@
 "use strict";
 const { Conn } = require("../e2e/client");
 const { sleep } = require("../e2e/harness");
-const { RELEASES } = require("../e2e/support/releases");
 const rig = require("./call_rig");
 
 const { ROUNDS, certificate, inTurns, load, measure, median, publish, startBeamgate, startService } = rig;
-
-const EARLIER = RELEASES.find(({ version }) => version === "0.4.0");
 
 const cpu = (report) => report.gateway.us_per_request + report.node.us_per_request;
 const roundTrip = (report) => report.p50_us;
@@ -66,13 +63,6 @@ measure(async (run) => {
   const rows = LOADS.map((row) => compare(gateways, service, row));
   const share = await runnerShare(service, gateways[1]);
   console.log(`With 64 busy clients the runner has ${(100 * share).toFixed(0)} % of the node's reductions.`);
-  if (EARLIER.skip) {
-    console.log(`Not compared with ${EARLIER.version}, which ${EARLIER.skip}`);
-  } else {
-    const earlier = await startBeamgate(run, pair, "earlier", undefined, EARLIER.program);
-    const row = [`a function that calls a GenServer, in ${EARLIER.version} and now`, BY_SERVER, cpu, 1];
-    console.log(compare([earlier, gateways[1]], service, row).join(" | "));
-  }
   const conns = await Promise.all(gateways.map(keepCallOpen));
   await service.run("for _ <- 1..200, do: spawn(:bench_service, :spin, [])");
   await sleep(2000); // The schedulers first share these out.

@@ -6,7 +6,7 @@ const os = require("node:os");
 const path = require("node:path");
 const { Certs } = require("../e2e/certs");
 const { Child, ROOT, Run, eventually, freePort } = require("../e2e/harness");
-const { RELEASES } = require("../e2e/support/releases");
+const { RELEASE } = require("../e2e/support/releases");
 
 const LOADGEN = path.join(path.dirname(process.env.BEAMGATE), "bench", "loadgen");
 const ROUNDS = Number(process.env.ROUNDS || 5);
@@ -102,9 +102,10 @@ async function startElixir(run, service, pair, name, source = service.node) {
   return node;
 }
 
-// `make released` builds without optimisation, which would flatter this program. Returns null without git's history.
-function buildRelease(wanted) {
-  const { commit } = RELEASES.find(({ version }) => version === wanted);
+// Returns the last release's program, or null without git's history. `make released` builds it without optimisation,
+// which would flatter this program.
+function buildRelease() {
+  const { commit } = RELEASE;
   if (spawnSync("git", ["cat-file", "-e", commit], { cwd: ROOT }).status !== 0) return null;
   const dir = `build/bench-${commit}`;
   const build = `mkdir -p ${dir} && git archive ${commit} | tar -x -C ${dir} && make -s -C ${dir} BUILD=out`;

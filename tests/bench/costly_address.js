@@ -1,5 +1,5 @@
 // `make bench ONLY=costly_address`: what one address can do to others, and what its share costs honest clients.
-// The control is release 1.2.0, or BASELINE. CASE=pattern chooses rows.
+// The control is the last release, or BASELINE. CASE=pattern chooses rows.
 "use strict";
 const { once } = require("node:events");
 const net = require("node:net");
@@ -161,7 +161,7 @@ async function measureWaits(bench, control) {
     await add(`${flood[1]} connections: ${name}`, (binary) => waitBesideFlood(bench, binary, flood));
   if (isWanted("refused connects"))
     await add("8,000 refused connects a second", (binary) => waitBesideRefusedConnects(bench, binary));
-  if (!process.env.CASE) rig.publish(["worst wait of a call beside one address", "1.3.0", "1.2.0"], rows);
+  if (!process.env.CASE) rig.publish(["worst wait of a call beside one address", "now", "the last release"], rows);
 }
 
 // ---- honest clients behind one address ----
@@ -186,12 +186,12 @@ async function measureOneAddress({ run, pair, service }, control) {
     };
     rows.push([name, ratio((report) => report.per_second), ratio((report) => report.p99_us)]);
   }
-  rig.publish(["all from one address, ÷ 1.2.0", "calls a second", "p99 latency"], rows);
+  rig.publish(["all from one address, ÷ the last release", "calls a second", "p99 latency"], rows);
 }
 
 async function main(run) {
-  const control = process.env.BASELINE || rig.buildRelease("1.2.0");
-  if (!control) throw new Error("this case needs a git clone, or release 1.2.0 in BASELINE");
+  const control = process.env.BASELINE || rig.buildRelease();
+  if (!control) throw new Error("this case needs a git clone, or the last release in BASELINE");
   const certs = new Certs(run);
   const ca = certs.authority();
   const bench = { run, ca: ca.pem, pair: certs.leaf("bench", ca), service: await rig.startService(run) };

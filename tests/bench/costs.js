@@ -5,7 +5,7 @@ const os = require("node:os");
 const { sleep } = require("../e2e/harness");
 const { PAGES, ROUNDS, medianRound, publishCost } = require("./call_rig");
 
-const LAST_RELEASE = "1.1.0";
+const LAST_RELEASE = require("../e2e/support/releases").RELEASE.version;
 const IDLE_US = 10000;
 
 const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);

@@ -1,5 +1,5 @@
 // `make bench ONLY=guide`: the guide's application with its session and PostgreSQL, beside a controller, a channel and
-// a LiveView. The arguments are the start scripts of tests/bench/guide with this package and with that of 1.1.0.
+// a LiveView. The arguments are the start scripts of tests/bench/guide with this package and with the last release's.
 //   PUBLISH=1          rewrites those rows that the manual has
 //   CASE=pattern       only the rows that match this regular expression
 //   ROUNDS=5           of each row of CPU or time
@@ -7,7 +7,7 @@
 //   FOLLOWERS=10000    tabs that hear of a change
 //   CALLS=2000         calls in a round
 //   EXPORT=1500000     rows of the large export; the others have a tenth
-//   BASELINE=program   release 1.1.0, which is built otherwise
+//   BASELINE=program   the last release, which is built otherwise
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
@@ -60,7 +60,7 @@ async function startSite(run, { script = NOW, binary } = {}) {
 }
 
 const startLastRelease = (run) =>
-  startSite(run, { script: OLD, binary: process.env.BASELINE || rig.buildRelease(LAST_RELEASE) });
+  startSite(run, { script: OLD, binary: process.env.BASELINE || rig.buildRelease() });
 
 async function stopSites(run) {
   for (const { tabs, gateway, node } of run.sites.splice(0)) {
@@ -359,7 +359,7 @@ const ROWS = [
   ["peak memory of a large export to a slow reader", "a tenth of it", 1.2, largeExport, "MB"],
   ["CPU for an exported row, beside a chunk for each row", "controller", null, exportBesideController(1)],
   ["CPU for an exported row, beside chunks of 100 rows", "controller", null, exportBesideController(100)],
-  ["CPU for an exported record by `fields`", LAST_RELEASE, 0.25, exportBesideRelease("export_posts")],
+  ["CPU for an exported record by `fields`", LAST_RELEASE, 1.05, exportBesideRelease("export_posts")],
   ["CPU for an exported map with two dates", LAST_RELEASE, null, exportBesideRelease("export")],
   ["the client's CPU for a row among 150,000 unread ones", "among 15,000", 2, unreadRows],
   ["the node's memory with 10,000 waiting calls", LAST_RELEASE, 1.2, waitingCalls, "MB"],

@@ -1,5 +1,5 @@
 // `make bench ONLY=instructions`: the gateway's instructions for a call, by callgrind. CASES="busy bound" chooses
-// cases. BEFORE names release 1.0.0, built with the same optimisation. With E2E_KEEP=1 the profiles stay.
+// cases. BASELINE names the last release, built with the same optimisation. With E2E_KEEP=1 the profiles stay.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
@@ -131,19 +131,15 @@ async function countWaitingCall(bench, calls) {
 // A case resolves with its rows: a name, a figure, and its budget if it has one.
 const CASES = {
   async busy(bench) {
-    const binary = process.env.BEFORE || rig.buildRelease("1.0.0");
-    assert.ok(binary, "the case busy needs a git clone, or release 1.0.0 in BEFORE");
-    const old = await countSyncCall({ ...bench, binary }, undefined, "echo");
-    const now = await countSyncCall(bench, undefined, "echo");
-    return [["a busy call", now], ["÷ 1.0.0", now / old, 1.02]];
-  },
-  async shares(bench) {
-    const binary = process.env.BASELINE || rig.buildRelease("1.2.0");
-    assert.ok(binary, "the case shares needs a git clone, or release 1.2.0 in BASELINE");
-    const ratio = async (isSecure) =>
-      (await countSyncCall(bench, undefined, "echo", isSecure)) /
-      (await countSyncCall({ ...bench, binary }, undefined, "echo", isSecure));
-    return [["a busy call ÷ 1.2.0", await ratio(false), 1.01], ["the same with TLS", await ratio(true), 1.01]];
+    const binary = process.env.BASELINE || rig.buildRelease();
+    assert.ok(binary, "the case busy needs a git clone, or the last release in BASELINE");
+    const count = (more, isSecure) => countSyncCall({ ...bench, ...more }, undefined, "echo", isSecure);
+    const [plain, secure] = [await count({}, false), await count({}, true)];
+    return [
+      ["a busy call", plain],
+      ["÷ the last release", plain / (await count({ binary }, false)), 1.02],
+      ["the same with TLS", secure / (await count({ binary }, true)), 1.02],
+    ];
   },
   async bound(bench) {
     const names = Array.from({ length: 30 }, (_, i) => `spread_${i + 1}@127.0.0.1`);

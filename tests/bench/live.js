@@ -1,9 +1,9 @@
-// `make bench ONLY=live`: pages with live results, beside the gateway, the package and the client of 1.1.0.
+// `make bench ONLY=live`: pages with live results, beside the gateway, the package and the client of the last release.
 //   CASE=pattern     only the scenes whose names match this regular expression
 //   FOLLOWERS=5000   of the popular list
 //   WORKERS=1        of the gateway that serves that list
-//   CONTROL=0        leaves 1.1.0 out, whose upgrade and frozen node take over a minute each
-//   BASELINE=program release 1.1.0, which is built otherwise
+//   CONTROL=0        leaves the last release out
+//   BASELINE=program the last release, which is built otherwise
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
@@ -130,13 +130,13 @@ const SCENES = [
 ];
 
 async function main() {
-  const baseline = CONTROL !== "0" && (process.env.BASELINE || buildRelease("1.1.0"));
+  const baseline = CONTROL !== "0" && (process.env.BASELINE || buildRelease());
   const run = await Run.start();
   try {
     const releases = await buildReleases(run, baseline);
     for (const [name, scene] of SCENES.filter(([name]) => new RegExp(CASE).test(name))) {
       console.log(name);
-      for (const version of baseline ? ["now", "1.1.0"] : ["now"]) {
+      for (const version of baseline ? Object.keys(releases) : ["now"]) {
         const site = new BoardSite(run, releases[version]);
         console.log(`  ${version}: ${await scene(site)} (load ${os.loadavg()[0].toFixed(1)})`);
         await site.stop();

@@ -65,7 +65,7 @@ async function besideElixir(run) {
 }
 
 async function besideLastRelease(run, name) {
-  const binary = process.env.BASELINE || rig.buildRelease(LAST_RELEASE);
+  const binary = process.env.BASELINE || rig.buildRelease();
   assert.ok(binary, `this needs a git clone, or release ${LAST_RELEASE} in BASELINE`);
   const blog = await startBlog(run, PLAIN);
   const gateways = [await startGateway(run, blog), await startGateway(run, blog, { binary })];

@@ -1,5 +1,5 @@
 // `make bench ONLY=wake_ups`: what a new client costs on 16 workers and on one process, and the system calls of a lone
-// call. Release 0.7.0 is measured in turns with this program. BEFORE names a build of it with the same optimisation.
+// call. The last release is measured in turns with this program. BASELINE names an optimised build of it.
 "use strict";
 const assert = require("node:assert/strict");
 const { spawn, spawnSync } = require("node:child_process");
@@ -81,8 +81,8 @@ const ROWS = [
 ];
 
 rig.measure(async (run) => {
-  const before = process.env.BEFORE || rig.buildRelease("0.7.0");
-  if (!before) return console.log("wake_ups: not measured; it needs a git clone, or release 0.7.0 in BEFORE");
+  const before = process.env.BASELINE || rig.buildRelease();
+  if (!before) return console.log("wake_ups: not measured; it needs a git clone, or the last release in BASELINE");
   const programs = [before, BINARY].map((binary) => ({ binary, rounds: [] }));
   const pair = rig.certificate(run);
   await rig.startService(run);
@@ -98,7 +98,7 @@ rig.measure(async (run) => {
       rounds.push({ calls, one, many: await measureConnects(parent) });
       await parent.stop();
     }
-  console.log("| | 0.7.0 | now |\n| --- | ---: | ---: |");
+  console.log("| | the last release | now |\n| --- | ---: | ---: |");
   for (const [name, figure] of ROWS)
     console.log(`| ${name} | ${programs.map(({ rounds }) => rig.median(rounds.map(figure)).toFixed(2)).join(" | ")} |`);
 });

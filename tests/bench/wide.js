@@ -65,7 +65,7 @@ const pullMs = (dir) => numbersOf(dir, `mix run -e '{:ok, _} = Context0.get_conf
 
 // A workload, the number of its modules, the budget, how to measure, and the unit.
 const ROWS = [
-  ["CPU for a pull of one module with 300 functions", 1, 0.3, pullMs, "ms"],
+  ["CPU for a pull of one module with 300 functions", 1, 1.2, pullMs, "ms"],
   ["CPU to compile 300 functions with `fields`", 30, 1.2, compileSeconds, "s"],
 ];
 

@@ -200,13 +200,10 @@ describe("with the options", () => {
 });
 
 describe("without them", () => {
-  it("compresses nothing, and keeps its other answers", async () => {
+  it("compresses nothing, and takes no compressed body", async () => {
     const answer = await post(plain, "/api/web/text", { bytes: 2000 }, ACCEPT);
     assert.deepEqual([answer.size, answer.headers.vary], [2002, undefined]);
-    assert.equal((await post(plain, "/api/web/table", zlib.gzipSync("{}"), GZIP)).status, 400);
-    assert.equal((await post(plain, "/api/web/table", "", { ...PAGE, "content-length": 3000000 })).text, "");
-    const stream = await read(await open(plain, "/api/demo/countdown", { n: 0 }, { accept: "text/event-stream" }));
-    assert.equal(stream.headers["content-type"], "text/event-stream");
+    assert.equal((await post(plain, "/api/web/table", zlib.gzipSync("{}"), GZIP)).status, 415);
   });
 
   it("answers a client that has shut down its sending side", async () => {

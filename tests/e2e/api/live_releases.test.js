@@ -1,5 +1,5 @@
-// Live results with each combination of the gateway, the package and the client of 1.1.0 and of this release.
-// @slow needs the program of 1.1.0
+// Live results with each combination of the gateway, the package and the client of the last release and of this one.
+// @slow needs the last release
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, describe, it } = require("node:test");
@@ -8,7 +8,7 @@ const { BoardSite, buildReleases } = require("../support/board_site");
 const { RELEASE } = require("../support/releases");
 const { allShow } = require("../support/followers");
 
-const VERSIONS = ["1.1.0", "now"];
+const VERSIONS = [RELEASE.version, "now"];
 const SAVES = 25;
 // With its pauses, a follower makes at most 15 requests while these saves last. A reload for each save would not fit.
 const more = `requests: {scope_check_interval_ms: 1000}

@@ -10,7 +10,7 @@ const { bearer, jwt, post, settings } = require("../support/http_client");
 const manual = require("../support/manual");
 
 const MODERN = "2026-07-28";
-const LISTED = '"web/*", "kinds/may_role", "kinds/may_arg", "kinds/sync", "kinds/stream", "many.things/*"';
+const LISTED = '"web/*", "kinds/may_role", "kinds/may_arg", "kinds/sync", "kinds/stream", "many/*"';
 const LIMITS = "limits: {connects_per_s_per_address: 10000, max_connections_per_user: 2}";
 
 let run, svc, gateway;
@@ -55,63 +55,66 @@ for (const revision of [MODERN, "2025-11-25"])
 
     it("lists each listed function that the caller may call, once and in order", async () => {
       const web = ["count", "count_async", "count_none", "flood", "info", "limited", "limited_after", "table", "text"];
-      const others = ["demo.countdown", "demo.get_user", "kinds.may_arg", "kinds.stream", "kinds.sync"];
-      assert.deepEqual(await names(client), [...others, ...web.map((name) => `web.${name}`)]);
+      const others = ["demo_countdown", "demo_get_user", "kinds_may_arg", "kinds_stream", "kinds_sync"];
+      const odd = "web_a_b_____-050632324cfa";
+      assert.deepEqual(await names(client), [...others, odd, ...web.map((name) => `web_${name}`)]);
       const admin = await connect(revision, { token: jwt("a", { roles: "admin" }) });
-      assert.ok((await names(admin)).includes("kinds.may_role"));
+      assert.ok((await names(admin)).includes("kinds_may_role"));
       assert.deepEqual([client.getServerVersion().name, client.getInstructions()], ["beamgate", "Ask."]);
-      await gateway.waitLine(/a function is not offered as a tool/);
-      await gateway.waitLine(/the names of MCP tools have a dot/);
     });
 
     it("describes tools", async () => {
       const described = async () => {
         const list = (await (await connect(revision)).listTools()).tools;
         const byName = Object.fromEntries(list.map((tool) => [tool.name, tool]));
-        return byName["web.count"].description && byName["demo.get_user"].description && byName;
+        return byName.web_count.description && byName.demo_get_user.description && byName;
       };
       const tools = await eventually(described, "the node has given its documentation");
-      assert.equal(tools["web.count"].description, "Waits, and says how often it has run for this id.");
-      assert.deepEqual(tools["web.count"].inputSchema.required, ["id", "ms"]);
-      assert.equal(tools["kinds.may_arg"].inputSchema.properties?.v, undefined);
-      assert.equal(tools["demo.get_user"].outputSchema.type, "object");
+      assert.equal(tools.web_count.description, "Waits, and says how often it has run for this id.");
+      assert.deepEqual(tools.web_count.inputSchema.required, ["id", "ms"]);
+      assert.equal(tools.kinds_may_arg.inputSchema.properties?.v, undefined);
+      assert.equal(tools.demo_get_user.outputSchema, undefined);
     });
 
     it("calls every kind of function", async () => {
-      assert.equal((await call("demo.get_user", { user_id: "7" })).structuredContent.v, 2);
-      const table = await call("web.table");
+      assert.equal((await call("demo_get_user", { user_id: "7" })).structuredContent.v, 2);
+      const table = await call("web_table");
       assert.deepEqual(value(table), [{ id: 1 }, { id: 2 }]);
       assert.deepEqual(table.structuredContent, revision === MODERN ? value(table) : undefined);
-      assert.equal(value(await call("kinds.may_arg", {})), '"u1"');
-      assert.equal(value(await call("web.count_async", { id: revision, ms: 0 })), 1);
-      assert.equal((await call("web.count_none", { id: "none", ms: 0 })).content[0].text, "accepted");
-      assert.deepEqual(value(await call("demo.countdown", { n: 0 })), [{ from: 0 }, { left: 0 }]);
+      assert.equal(value(await call("kinds_may_arg", {})), "u1");
+      assert.equal(value(await call("web_count_async", { id: revision, ms: 0 })), 1);
+      assert.equal((await call("web_count_none", { id: "none", ms: 0 })).content[0].text, "accepted");
+      assert.deepEqual(value(await call("demo_countdown", { n: 0 })), [{ from: 0 }, { left: 0 }]);
     });
 
     it("gives errors to the model", async () => {
       for (const [name, args, text] of [
-        ["web.count", { id: 1, ms: 0 }, /"id"/],
-        ["kinds.may_role", { v: 1 }, /^Permission denied$/],
-        ["kinds.may_arg", { v: "u2" }, /^Permission denied$/],
-        ["kinds.sync", { v: "raise" }, /^Internal Server Error$/],
-        ["kinds.sync", { v: "pid" }, /^Internal Server Error$/],
-        ["kinds.stream", { id: "x", words: [{ chunk: 1 }, { error: "no" }] }, /^Internal Server Error$/],
+        ["web_count", { id: 1, ms: 0 }, /"id"/],
+        ["kinds_may_role", { v: 1 }, /^Permission denied$/],
+        ["kinds_may_arg", { v: "u2" }, /^Permission denied$/],
+        ["kinds_sync", { v: "raise" }, /^Internal Server Error$/],
+        ["kinds_sync", { v: "pid" }, /^Internal Server Error$/],
+        ["kinds_stream", { id: "x", words: [{ chunk: 1 }, { error: "no" }] }, /^Internal Server Error$/],
       ]) {
         const result = await call(name, args, { onprogress() {} });
         assert.equal(result.isError, true);
-        assert.match(result.content[0].text, text);
+        assert.match(value(result).message, text);
       }
       assert.match(await gateway.waitLine(/result cannot be sent/), /cannot encode a pid as JSON/);
     });
 
+    it("calls a tool by its dotted name too", async () => {
+      assert.deepEqual(value(await call("web.table")), [{ id: 1 }, { id: 2 }]);
+    });
+
     it("cannot call what is not listed", async () => {
-      for (const name of ["demo.echo", "demo", "web.nothing", "web.a+b é/?"])
+      for (const name of ["demo_echo", "demo.echo", "demo", "web_nothing"])
         await assert.rejects(call(name, { msg: "x" }), { code: -32602 });
     });
 
     it("gets the items of a stream as progress", async () => {
       const seen = [];
-      const result = await call("demo.countdown", { n: 2 }, { onprogress: (p) => seen.push([p.progress, p.message]) });
+      const result = await call("demo_countdown", { n: 2 }, { onprogress: (p) => seen.push([p.progress, p.message]) });
       assert.deepEqual(seen.slice(0, 3), [[1, '{"from":2}'], [2, '{"left":2}'], [3, '{"left":1}']]);
       assert.deepEqual(value(result), [{ from: 2 }, { left: 2 }, { left: 1 }, { left: 0 }]);
     });
@@ -122,10 +125,13 @@ for (const revision of [MODERN, "2025-11-25"])
   });
 
 describe("requests by hand", () => {
-  const meta = (version = MODERN) => ({ "io.modelcontextprotocol/protocolVersion": version });
+  const meta = (version = MODERN) => ({
+    "io.modelcontextprotocol/protocolVersion": version,
+    "io.modelcontextprotocol/clientCapabilities": {},
+  });
   const request = (method, params = {}) => ({ jsonrpc: "2.0", id: 1, method, params: { _meta: meta(), ...params } });
   const headers = (method, more) => ({ "mcp-protocol-version": MODERN, "mcp-method": method, ...more });
-  const table = request("tools/call", { name: "web.table" });
+  const table = request("tools/call", { name: "web_table" });
   const future = { "mcp-protocol-version": "2099-01-01" };
 
   for (const [what, body, sent, status, code] of [
@@ -133,9 +139,9 @@ describe("requests by hand", () => {
     ["a batch", [request("ping")], {}, 400, -32600],
     ["a call without an id", { ...table, id: undefined }, {}, 400, -32600],
     ["no version header", request("tools/list"), { "mcp-method": "tools/list" }, 400, -32020],
-    ["no version in _meta", request("tools/list", { _meta: {} }), headers("tools/list"), 400, -32020],
-    ["another method in the header", table, headers("tools/list", { "mcp-name": "web.table" }), 400, -32020],
-    ["another tool in the header", table, headers("tools/call", { "mcp-name": "web.info" }), 400, -32020],
+    ["no version in _meta", request("tools/list", { _meta: {} }), headers("tools/list"), 400, -32602],
+    ["another method in the header", table, headers("tools/list", { "mcp-name": "web_table" }), 400, -32020],
+    ["another tool in the header", table, headers("tools/call", { "mcp-name": "web_info" }), 400, -32020],
     ["no tool in the header", table, headers("tools/call"), 400, -32020],
     ["an unknown version", request("ping", { _meta: meta("2099-01-01") }), headers("ping", future), 400, -32022],
     ["an unknown method", request("prompts/list"), headers("prompts/list"), 404, -32601],
@@ -172,7 +178,7 @@ describe("changes", () => {
     const control = new AbortController();
     const options = { signal: control.signal, onprogress: () => control.abort() };
     const args = { id: "cancelled", n: 0, bytes: 0 };
-    await assert.rejects((await connect(MODERN)).callTool({ name: "web.flood", arguments: args }, options));
+    await assert.rejects((await connect(MODERN)).callTool({ name: "web_flood", arguments: args }, options));
     await eventually(async () => (await runs("cancelled")) === 1, "the stream has ended");
   });
 
@@ -181,14 +187,14 @@ describe("changes", () => {
     let changes = 0;
     client.setNotificationHandler("notifications/tools/list_changed", () => changes++);
     const subscription = await client.listen({ toolsListChanged: true });
-    await push(gateway, "many.things", 250);
+    await push(gateway, "many", 250);
     await eventually(() => changes > 0, "the notification");
-    const pushed = Array.from({ length: 250 }, (_, i) => `many.things.f${1001 + i}`);
+    const pushed = Array.from({ length: 250 }, (_, i) => `many_f${1001 + i}`);
     assert.deepEqual((await names(client)).filter((name) => name.startsWith("many")), pushed);
     assert.equal((await client.callTool({ name: pushed[0] })).isError, false);
 
     const seen = changes;
-    fs.writeFileSync(gateway.file, fs.readFileSync(gateway.file, "utf8").replace(', "many.things/*"', ""));
+    fs.writeFileSync(gateway.file, fs.readFileSync(gateway.file, "utf8").replace(', "many/*"', ""));
     gateway.process.kill("SIGHUP");
     await gateway.waitLine(/configuration reloaded/);
     await eventually(() => changes > seen, "the second notification");
@@ -236,6 +242,6 @@ describe("as a resource server, with TOON", () => {
 
   it("writes results as TOON", async () => {
     const client = await connect(MODERN, { to: guarded, token: jwt("u1", { aud: resource }) });
-    assert.equal((await client.callTool({ name: "web.table" })).content[0].text, "[2]{id}:\n  1\n  2");
+    assert.equal((await client.callTool({ name: "web_table" })).content[0].text, "[2]{id}:\n  1\n  2");
   });
 });

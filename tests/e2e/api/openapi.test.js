@@ -52,7 +52,7 @@ describe("the OpenAPI document", () => {
     await validate(await document());
     assert.ok(resultOf(await operation("demo/get_user")).properties.v);
     assert.equal(await operation("docs/off"), undefined);
-    assert.deepEqual(Object.keys((await operation("demo/notify")).responses), ["202", "default"]);
+    assert.deepEqual(Object.keys((await operation("demo/notify")).responses), ["202", "400", "default"]);
     assert.ok((await operation("demo/countdown")).responses[200].content["text/event-stream"]);
   });
 
@@ -88,9 +88,8 @@ describe("the OpenAPI document", () => {
     assert.deepEqual(resultOf(await operation("docs/mine")).additionalProperties, { type: "number", format: "double" });
   });
 
-  it("promises nothing about structs, recursion and what a hook may change", async () => {
-    const { account, tree } = resultOf(await operation("docs/account")).properties;
-    assert.deepEqual([account, tree.properties.children.items], [{}, {}]);
+  it("promises nothing about a struct without an encoder, or what a hook may change", async () => {
+    assert.deepEqual(resultOf(await operation("docs/account")).properties.account, {});
     assert.deepEqual(resultOf(await operation("docs/hooked")), {});
   });
 
@@ -180,7 +179,7 @@ describe("TypeScript", () => {
       chunks: [{ from: 2 }, { left: 2 }, { left: 1 }, { left: 0 }],
       completed: ["started", { chunk: 1 }],
     });
-    assert.equal(errors[0], "Internal Server Error");
+    assert.equal(errors[0], "not_found");
     assert.match(errors[1], /invalid argument size for "msg"/);
     assert.equal(typeof errors[2], "string");
   });

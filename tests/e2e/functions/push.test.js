@@ -98,12 +98,13 @@ describe("a push", () => {
   });
 
   it("says what is wrong with it (S-113, S-114, S-120)", async () => {
-    assert.equal(await pushed(":users", "", [fun("a")]),
+    const a = fun("a", { service: ":wrong" });
+    assert.equal(await pushed(":wrong", "", [a]),
       '{:error, {:validation_failed, ["config_version must be a non-empty string"]}}');
     assert.equal(await receiver("push", ":x, [force: false]"), "{:error, :invalid_push_config_data}");
-    assert.equal(await pushed(":users", "2", [fun("a"), fun("b", { service: ":other" })]),
+    assert.equal(await pushed(":wrong", "2", [a, fun("b", { service: ":other" })]),
       '{:error, {:validation_failed, ["all fun_configs must have the same service name as the push config"]}}');
-    assert.equal(await pushed(":users", "2", [fun("a")], { more: "nodes: nil" }),
+    assert.equal(await pushed(":wrong", "2", [a], { more: "nodes: nil" }),
       '{:error, {:validation_failed, ["nodes must be a non-empty list of atoms or strings"]}}');
   });
 

@@ -28,7 +28,7 @@ for (const [name, more] of Object.entries({ "pushed.snapshot": "", "fleet.snapsh
         const call = async (type) => (await conn.call(type, { msg: "m" }, { service: "kept" })).push;
         await eventually(async () => (await call("open")).result === "m", `a call in the ${round} start`);
         assert.equal((await call("guarded")).code, "permission_denied");
-        const kept = (await ctl(gateway, "--json", "functions")).json.filter(({ service }) => service === "kept");
+        const kept = (await ctl(gateway, "--json", "flows", "kept")).json;
         assert.deepEqual(kept.map((row) => row.request_type).sort(), ["guarded", "open", "sticky"]);
         assert.equal(kept.find((row) => row.request_type === "open").version, "1.2.0");
         // A push makes the gateway write its snapshot.

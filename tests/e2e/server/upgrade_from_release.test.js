@@ -1,5 +1,5 @@
-// `ctl upgrade` from the real programs of earlier releases, whose parent then has this release's workers (W-057).
-// @slow needs the programs of earlier releases
+// `ctl upgrade` from the last release's program, whose parent then has this release's workers (W-057).
+// @slow needs the last release
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");
@@ -9,34 +9,33 @@ const { after, before, describe, it } = require("node:test");
 const { promisify } = require("node:util");
 const { Conn } = require("../client");
 const { BINARY, ROOT, Run, eventually, httpGet } = require("../harness");
-const { RELEASES } = require("../support/releases");
+const { RELEASE: LAST_RELEASE } = require("../support/releases");
 const rig = require("../support/workers_rig");
 
-const [FIRST, SECOND] = ["a", "b"].map((letter) => letter.repeat(32));
+const SECRET = "a".repeat(32);
 const ABSENT = "  - {service: absent, nodes: [nobody@127.0.0.1], module: Absent, function: get}\n";
 const MORE = `http_api: {path: /api}
 applications: [{nodes: [svc@127.0.0.1], endpoint: App.Endpoint}]
 rate_limiter:
   api_limits: [{service: user_service, request_type: slow, key: user_id, max_requests: 1, window_ms: 600000}]\n`;
 
-function upgradesFrom({ version, program: RELEASE, skip }) {
+const { version, program: RELEASE, skip } = LAST_RELEASE;
+
+describe(`an upgrade from ${version}`, { skip }, () => {
   let run, svc, issuer, gateway, program, secret;
 
   before(async () => {
-    if (skip) return;
     run = await Run.start();
     const main = `Code.require_file("${ROOT}/tests/hosted/standin_second.exs"); TestNode.main()`;
     [svc, issuer] = await Promise.all([run.beam("svc", { main }), rig.startIssuer()]);
     [program, secret] = ["beamgate", "secret"].map((name) => path.join(run.dir, name));
-    fs.writeFileSync(secret, FIRST, { mode: 0o600 });
+    fs.writeFileSync(secret, SECRET, { mode: 0o600 });
     rig.install(RELEASE, program);
     const sockets =
       rig.jwtSocket("url", `jwks_url: "${issuer.url}"`) +
       rig.jwtSocket("secret", `algorithm: HS256, secret_file: "${secret}"`);
-    // A case changes the secret's file, which must stay out of force.
-    const unwatched = version >= "0.8" ? "security: {watch_files: false}\n" : "";
     const edit = (text) =>
-      text.replace("event: api\n", `$&${sockets}`).replace("services:\n", `$&${ABSENT}`) + MORE + unwatched;
+      text.replace("event: api\n", `$&${sockets}`).replace("services:\n", `$&${ABSENT}`) + MORE;
     gateway = await rig.startWorkers(run, 2, { binary: program, edit });
     for (const n of [1, 2]) await gateway.waitLine(new RegExp(`ready for clients.* worker=${n}$`));
   });
@@ -53,7 +52,7 @@ function upgradesFrom({ version, program: RELEASE, skip }) {
 
   async function assertServes() {
     assert.equal(await rig.login(gateway, "url", issuer.token), 101);
-    assert.equal(await rig.login(gateway, "secret", rig.jwt(FIRST)), 101);
+    assert.equal(await rig.login(gateway, "secret", rig.jwt(SECRET)), 101);
     assert.equal((await post("pushed/echo", { msg: "x" })).status, 200);
     assert.equal((await limited({ "idempotency-key": "one" })).status, 200, "the answer is replayed");
     assert.equal((await limited()).status, 429);
@@ -64,7 +63,7 @@ function upgradesFrom({ version, program: RELEASE, skip }) {
     await conn.close();
   }
 
-  it("keeps keys, clients, pushes, limits and counters", { skip }, async () => {
+  it("keeps keys, clients, pushes, limits and counters", async () => {
     const fun = 'TestPusher.fun(:pushed, "echo", :echo, [{"msg", :string}], [])';
     await svc.run(`TestPusher.push(:"${gateway.node}", TestPusher.config(:pushed, "1", [${fun}], []), [])`);
     await assertServes();
@@ -75,16 +74,7 @@ function upgradesFrom({ version, program: RELEASE, skip }) {
       await crowd.served();
       issuer.down = true;
       rig.install(BINARY, program);
-      const upgraded = gateway.ctl("upgrade");
-      // Keys cannot be copied from workers of 0.2.0, so their successor waits for the issuer.
-      if (version === "0.2.0") {
-        await gateway.waitLine(/msg="ready" .* worker=3$/);
-        await gateway.waitLine(/JWT keys not fetched.* worker=3$/);
-        await gateway.json("stats");
-        assert.deepEqual((await gateway.json("workers")).map((w) => w.state), ["ready", "ready", "not ready"]);
-        issuer.down = false;
-      }
-      const { code, err } = await upgraded;
+      const { code, err } = await gateway.ctl("upgrade");
       assert.equal(code, 0, err + gateway.log());
       await crowd.served();
     } finally {
@@ -97,18 +87,18 @@ function upgradesFrom({ version, program: RELEASE, skip }) {
     await assertServes();
   });
 
-  it("leaves a parent that gives successors the files in force, and answers the old ctl", { skip }, async () => {
+  it("leaves a parent that gives successors the files in force, and answers the old ctl", async () => {
     await gateway.json("reload");
-    fs.writeFileSync(secret, SECOND);
+    fs.rmSync(secret);
     issuer.down = true;
     await gateway.replaceAll();
     await assertServes();
-    fs.writeFileSync(secret, FIRST);
+    fs.writeFileSync(secret, SECRET, { mode: 0o600 });
     const { stdout } = await promisify(execFile)(RELEASE, ["ctl", "-s", gateway.socket, "--json", "workers"]);
     assert.equal(JSON.parse(stdout).length, 2);
   });
 
-  it("leaves a parent that shows the findings of all workers once (O-160)", { skip }, async () => {
+  it("leaves a parent that shows the findings of all workers once (O-160)", async () => {
     await eventually(async () => {
       const { findings } = (await gateway.json("health")).checks.beamgate;
       const errors = findings.filter((f) => f.severity === "error");
@@ -117,22 +107,17 @@ function upgradesFrom({ version, program: RELEASE, skip }) {
     }, "the finding and its gauge");
     assert.equal((await gateway.ctl("health", "--strict")).code, 6);
     const old = await promisify(execFile)(RELEASE, ["ctl", "-s", gateway.socket, "health"]).catch((error) => error);
-    assert.match(old.stdout, version === "0.2.0" ? /^status: ok/ : /service absent has never/);
+    assert.match(old.stdout, /service absent has never/);
   });
 
-  it("says that a command which the parent lacks needs a restart", { skip }, async () => {
-    const { code, err } = await gateway.ctl("missing");
-    assert.deepEqual([code, /earlier release; restart it/.test(err)], version === "0.2.0" ? [1, true] : [0, false]);
-  });
-
-  it("can be followed by another, and taken back", { skip }, async () => {
+  it("can be followed by another, and taken back", async () => {
     fs.writeFileSync(gateway.file, fs.readFileSync(gateway.file, "utf8").replace("workers: 2", "workers: 3"));
     await gateway.json("upgrade");
     assert.deepEqual((await gateway.json("reload")).needs_restart, ["workers"]);
     await assertServes();
     issuer.down = false;
     const from = gateway.lines.length;
-    const crowd = new rig.Crowd(gateway, version >= "0.7" ? 10 : 0, 100);
+    const crowd = new rig.Crowd(gateway, 10, 100);
     try {
       await crowd.served();
       rig.install(RELEASE, program);
@@ -148,10 +133,10 @@ function upgradesFrom({ version, program: RELEASE, skip }) {
     await assertServes();
   });
 
-  it("works the other way round: this release's parent supervises its workers", { skip }, async () => {
+  it("works the other way round: this release's parent supervises its workers", async () => {
     await gateway.stop();
     rig.install(BINARY, program);
-    gateway = await rig.startWorkers(run, 1, { binary: program, name: "newer", defaults: null });
+    gateway = await rig.startWorkers(run, 1, { binary: program, name: "newer", more: "defaults: 1.3\n" });
     rig.install(RELEASE, program);
     await gateway.json("upgrade");
     await gateway.replaceAll();
@@ -160,7 +145,4 @@ function upgradesFrom({ version, program: RELEASE, skip }) {
     await gateway.json("upgrade");
     assert.notDeepEqual(await versions(), [version]);
   });
-}
-
-for (const release of RELEASES.filter(({ version }) => version >= "0.2"))
-  describe(`an upgrade from ${release.version}`, () => upgradesFrom(release));
+});

@@ -26,7 +26,7 @@ async function buildReleases(run, earlierProgram = RELEASE.program) {
     await shell(`elixirc -o ${ebin} ${PACKAGE} ${ROOT}/tests/data/exposed/board.ex`, { cwd });
     return { binary, ebin, client: runInThisContext(compileClient(fs.readFileSync(`${cwd}/${CLIENT}`, "utf8"))) };
   }
-  return { now: await build("now", ROOT, BINARY), "1.1.0": await build("earlier", earlier, earlierProgram) };
+  return { now: await build("now", ROOT, BINARY), [RELEASE.version]: await build("earlier", earlier, earlierProgram) };
 }
 
 class BoardSite {
