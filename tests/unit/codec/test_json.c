@@ -1,6 +1,7 @@
 /* test_json.c: the JSON scanner and writer. */
 #include "unit.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
@@ -652,6 +653,43 @@ static void floats_are_written_as_a_real_node_wrote_them(void **state)
     fclose(f);
 }
 
+/* Copies the digits of a number's text, without its exponent and the zeros at both ends. */
+static void significant_digits(struct slice text, char *digits)
+{
+    size_t n = 0;
+    for (size_t i = 0; i < text.len && text.ptr[i] != 'e'; i++)
+        if (isdigit((unsigned char)text.ptr[i]) && (n > 0 || text.ptr[i] != '0'))
+            digits[n++] = text.ptr[i];
+    while (n > 0 && digits[n - 1] == '0')
+        n--;
+    digits[n] = '\0';
+}
+
+/* E-225. The C library is the oracle: the first precision that reads back is the shortest. */
+static void drawn_floats_have_their_shortest_digits(void **state)
+{
+    (void)state;
+    struct buf b = {0};
+    for (int i = 0; i < 20000; i++) {
+        char text[40], want[40], got[40];
+        /* Short decimals as people type them, and quotients of those, from 1e-22 to 1e18. */
+        const uint64_t digits = 1 + unit_random() % (UINT64_C(1) << (1 + unit_random() % 53));
+        snprintf(text, sizeof(text), "%" PRIu64 "e%d", digits, (int)(unit_random() % 25) - 22);
+        const double v = strtod(text, NULL) / (i % 2 ? 1 : 3 + i % 1000);
+        int precision = 0;
+        do
+            snprintf(text, sizeof(text), "%.*e", precision++, v);
+        while (strtod(text, NULL) != v);
+        significant_digits(slice_str(text), want);
+        buf_reset(&b);
+        json_put_float(&b, v);
+        significant_digits(buf_slice(&b), got);
+        assert_string_equal(got, want);
+        assert_true(json_number_double(buf_slice(&b)) == v);
+    }
+    buf_fini(&b);
+}
+
 static void numbers_become_the_nearest_double(void **state)
 {
     (void)state;
@@ -733,6 +771,7 @@ int main(void)
         cmocka_unit_test(integers_are_written_with_all_their_digits),
         cmocka_unit_test(floats_are_written_as_erlang_writes_them),
         cmocka_unit_test(floats_are_written_as_a_real_node_wrote_them),
+        cmocka_unit_test(drawn_floats_have_their_shortest_digits),
         cmocka_unit_test(numbers_become_the_nearest_double),
         cmocka_unit_test(utf8_prefix_ends_at_the_first_bad_byte),
     };
