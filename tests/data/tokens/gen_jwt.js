@@ -71,7 +71,7 @@ also("ok", "-", { sub: "" });
 add("content", "HS256", "-", make("HS256", "not json"));
 add("content", "HS256", "-", make("HS256", "[1]"));
 add("content", "HS256", "-", make("HS256", `${JSON.stringify(claims)} x`));
-add("content", "HS256", "-", make("HS256", `{"a":${"[".repeat(40)}${"]".repeat(40)}}`));
+add("deep", "HS256", "-", make("HS256", `{"a":${"[".repeat(40)}${"]".repeat(40)}}`));
 add("malformed", "HS256", "-", "a.b");
 add("malformed", "HS256", "-", "..");
 add("malformed", "HS256", "-", `${make("HS256")}.x`);

@@ -48,8 +48,8 @@ static enum token_verdict verify(const char *alg, const char *file, const struct
 static void tokens_of_openssl_are_judged_as_the_generator_says(void **state)
 {
     (void)state;
-    static const char *const names[] = {"ok",      "malformed", "signature", "content", "expired",
-                                        "no memory", "key",      "early",     "issuer",  "audience"};
+    static const char *const names[] = {"ok",  "malformed", "signature", "content",  "expired", "no memory",
+                                        "key", "early",     "issuer",    "audience", "claim",   "deep"};
     char want[16], alg[16], file[32], user[64], token[TOKEN_MAX], got[64];
     unsigned rows = 0;
     FILE *f = fopen(DIR "jwt.txt", "r");
