@@ -38,10 +38,8 @@ static void on_proxy(struct conn *c)
     size_t used = 0;
     int rc = c->failure || !c->in.len ? BG_EMORE : proxy_header_parse(buf_slice(&c->in), &h, &used);
     if (rc == BG_OK) {
-        if (h.has_address) {
-            client_source_set(&c->from, &h.address);
+        if (h.has_address && client_source_believe(&c->from, &h.address))
             c->from.port = h.port;
-        }
         c->from.tls = h.tls;
         conn_consume(c, used);
         finish(c);

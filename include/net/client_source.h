@@ -32,8 +32,11 @@ struct client_source {
 
 /* From the peer's socket address: the client itself, without TLS. */
 void client_source_init(struct client_source *from, const struct sockaddr *peer, uint64_t now_us);
-/* A trusted proxy says who the client is. */
+/* Replaces the client's address, and forgets its port. */
 void client_source_set(struct client_source *from, const struct ip_address *address);
+/* The same for an address that a trusted proxy names. False: it is ignored, because no header makes a client local that
+ * has come through the network. */
+bool client_source_believe(struct client_source *from, const struct ip_address *address);
 /* Where from->address is one of the trusted proxies': takes the client's address from the header of that name, the
  * rightmost that is not trusted, and from X-Forwarded-Proto whether it speaks TLS. The header Forwarded is read as
  * RFC 7239 says, and its proto goes first. No other header counts, because proxies pass on those that they do not set. */

@@ -6,10 +6,10 @@
 #include "base/buf.h"
 #include "net/client_source.h"
 
-/* The client, after a request from peer with these headers; 10.0.0.0/8 and 2001:db8:ffff::/48 are trusted. */
+/* The client, after a request from peer with these headers; 10.0.0.0/8, 127.0.0.1 and 2001:db8:ffff::/48 are trusted. */
 static struct client_source after_with(const char *name, const char *peer, const char *headers)
 {
-    struct ip_range trusted[2];
+    struct ip_range trusted[3];
     struct client_source from = {.tls = false};
     struct http_head h;
     struct err e;
@@ -18,10 +18,11 @@ static struct client_source after_with(const char *name, const char *peer, const
     snprintf(head, sizeof(head), "GET / HTTP/1.1\r\nHost: a\r\n%s\r\n", headers);
     assert_int_equal(ip_range_parse(SLICE_LIT("10.0.0.0/8"), &trusted[0]), BG_OK);
     assert_int_equal(ip_range_parse(SLICE_LIT("2001:db8:ffff::/48"), &trusted[1]), BG_OK);
+    assert_int_equal(ip_range_parse(SLICE_LIT("127.0.0.1"), &trusted[2]), BG_OK);
     assert_int_equal(ip_parse(slice_str(peer), &from.peer), BG_OK);
     client_source_set(&from, &from.peer);
     assert_int_equal(http_head_parse(slice_str(head), &h, &used, &e), BG_OK);
-    client_source_forwarded(&from, &h, name, trusted, 2);
+    client_source_forwarded(&from, &h, name, trusted, 3);
     return from;
 }
 
@@ -86,6 +87,13 @@ static void the_rightmost_address_that_is_no_proxy_is_the_client(void **state)
         {"10.0.0.1", XFF "::ffff:203.0.113.7" END, "203.0.113.7"},
         {"2001:db8:ffff::1", XFF "203.0.113.7, 2001:db8:ffff:1::2" END, "203.0.113.7"},
         {"::ffff:10.0.0.1", XFF "203.0.113.7" END, "203.0.113.7"},
+        /* N-8704: loopback may be a hop, but it is no client's address once the request has crossed the network. */
+        {"10.0.0.1", XFF "127.0.0.1" END, "10.0.0.1"},
+        {"10.0.0.1", XFF "::1" END, "10.0.0.1"},
+        {"10.0.0.1", XFF "::ffff:127.0.0.2" END, "10.0.0.1"},
+        {"127.0.0.1", XFF "127.0.0.1, 10.1.1.1" END, "10.1.1.1"},
+        {"10.0.0.1", XFF "203.0.113.7, 127.0.0.1" END, "203.0.113.7"},
+        {"127.0.0.1", XFF "127.0.0.2" END, "127.0.0.2"},
     };
     for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
         const struct client_source from = after(cases[i].peer, cases[i].headers);
