@@ -479,10 +479,13 @@ static void send_message(struct channel *ch, bool wants_position, struct message
         return;
     enum serializer v = ch->socket->config->toon ? SERIALIZER_TOON : client_serializer(ch->socket);
     struct shared_frames *frames = message_frames(msg, v, wants_position);
+    const bool is_broadcast = msg->kind == MESSAGE_BROADCAST;
     if (msg->kind == MESSAGE_PUSH)
         push(ch, msg->event.len ? msg->event : result_event(ch), msg->payload, frames);
     else if (frames)
         transport_share(ch->socket->transport, frames);
+    else if (is_broadcast && ch->config->broadcasts && channel_member(ch)->of) /* too large as TOON, or no memory */
+        topics_lose_member(&ch->socket->px->topics, channel_member(ch));
 }
 
 /* All at once, so that they leave in one write. */
@@ -492,7 +495,7 @@ void phoenix_deliver(void *phoenix, const struct member *m, struct message *firs
     if (!ch)
         return;
     struct transport *t = ch->socket->transport;
-    for (struct message *msg = first; msg && t->state == TRANSPORT_OPEN; msg = msg == last ? NULL : msg->next)
+    for (struct message *msg = first; msg && !m->lost && t->state == TRANSPORT_OPEN; msg = msg == last ? NULL : msg->next)
         if (member_gets(m, msg))
             send_message(ch, m->wants_position, msg);
     transport_flush(t);

@@ -185,7 +185,7 @@ struct recovery recovery_find(struct channel *ch, struct slice recover)
     if (r.comes_back)
         metric_inc(px->metrics, r.recovered ? METRIC_RECOVERIES : METRIC_RECOVERIES_FAILED);
     r.position = r.recovered ? r.missed.position : histories_begin(&px->topics.histories);
-    topics_follow(&px->topics, channel_member(ch), &px->replay);
+    topics_follow(&px->topics, channel_member(ch));
     return r;
 }
 

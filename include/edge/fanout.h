@@ -74,7 +74,7 @@ struct member {
     uint32_t since;      /* it has the messages up to this one, or they came before it */
     bool wants_position;
     bool behind; /* it gets everything from the history for now */
-    bool lost;   /* it has missed a message and gets no later one: see topics_follow() */
+    bool lost;   /* it has missed a message and gets no later one: see topics_lose_member() */
     struct list follower; /* in its topic, or among those who are lost */
 };
 

@@ -45,7 +45,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     timers_init(&timers, 1000);
     client_bufs_init(&bufs, &timers, &metrics, 1000000);
     fanout_init(&fanout, &timers, &metrics, &bufs, NULL, NULL);
-    topics_init(&ts, &fanout, MAX_BYTES, limits, NULL);
+    topics_init(&ts, &fanout, NULL, MAX_BYTES, limits, NULL);
     buf_init(&question, 0);
     buf_init(&answer, 0);
     ts.histories.heard_us = timers.now_us += 1000000;

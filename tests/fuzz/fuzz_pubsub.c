@@ -101,6 +101,11 @@ void histories_compare(struct histories *all, const struct position *theirs, uin
     (void)asked_us;
 }
 
+void topics_lose_all(struct topics *ts)
+{
+    (void)ts;
+}
+
 void topics_gap(struct topics *ts, struct slice topic)
 {
     (void)ts;

@@ -765,7 +765,7 @@ static void start(struct groups *w, uint32_t i)
     ed->news = &w->news_of[i];
     client_bufs_init(&ed->transports.bufs, &w->s->timers, &w->s->metrics, 100000000);
     fanout_init(&ed->phoenix.fanout, &w->s->timers, &w->s->metrics, &ed->transports.bufs, deliver, ed);
-    topics_init(&ed->phoenix.topics, &ed->phoenix.fanout, 1000000, history_limits, NULL);
+    topics_init(&ed->phoenix.topics, &ed->phoenix.fanout, &ed->phoenix.replay, 1000000, history_limits, NULL);
     start_groups(w, i);
 }
 

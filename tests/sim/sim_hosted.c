@@ -412,7 +412,7 @@ static void start_edge(struct hosting *w)
     ed->phoenix.timers = &s->timers;
     transports_init(&ed->transports, &o);
     fanout_init(&ed->phoenix.fanout, &s->timers, &s->metrics, &ed->transports.bufs, phoenix_deliver, &ed->phoenix);
-    topics_init(&ed->phoenix.topics, &ed->phoenix.fanout, 1000000, NULL, NULL);
+    topics_init(&ed->phoenix.topics, &ed->phoenix.fanout, &ed->phoenix.replay, 1000000, NULL, NULL);
 }
 
 static void start_gateway(struct hosting *w)

@@ -18,6 +18,7 @@ struct tracker;
 struct tracker_node {
     struct list node;
     struct tracker *tracker;
+    bool is_gateway;
     bool answered;   /* whether it runs the Presence module: */
     bool has_module;
     bool has_periods;
@@ -98,8 +99,10 @@ void room_enter(struct room *r, struct member *m, handle_t channel);
 void room_leave(struct room *r, struct member *m);
 /* Somebody is there or has gone, of whom those in the room are to be told. */
 void room_changed(struct room *r, struct presence *p, bool joined);
-/* There is an application to ask: those who were told without what it adds are told again. */
+/* There is an application to ask: those who were shown without its answer are told again. */
 void room_enrich(struct room *r);
+/* Another gateway has become known: its clients, who were taken for a node's, are told again with their metas. */
+void room_gateway_came(struct room *r);
 /* What they were told may no longer be right: everybody is told anew who is there. */
 void room_renew(struct room *r);
 

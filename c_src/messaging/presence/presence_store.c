@@ -26,7 +26,7 @@ void presence_release(struct presence *p)
     free(p);
 }
 
-void presence_extra(struct presence *p, struct slice text)
+bool presence_extra(struct presence *p, struct slice text)
 {
     struct presence_budget *b = p->budget;
     b->bytes -= p->extra.cap;
@@ -36,18 +36,19 @@ void presence_extra(struct presence *p, struct slice text)
     if (!buf_ok(&p->extra))
         buf_fini(&p->extra);
     b->bytes += p->extra.cap;
+    return p->extra.len == text.len;
 }
 
 /* {Pid, Topic, Key, Meta}. */
 struct fields {
+    struct term_pid pid;
     struct slice topic, key, meta;
 };
 
 static int read_fields(struct slice value, struct fields *f)
 {
     struct term_reader t = term_reader(value);
-    struct term_pid pid;
-    if (!term_read_tuple_of(&t, 4) || term_read_pid(&t, &pid) != BG_OK || term_read_binary(&t, &f->topic) != BG_OK ||
+    if (!term_read_tuple_of(&t, 4) || term_read_pid(&t, &f->pid) != BG_OK || term_read_binary(&t, &f->topic) != BG_OK ||
         term_skip(&t, &f->key) != BG_OK || term_peek(&t) != TERM_MAP)
         return BG_EINVAL;
     return term_skip(&t, &f->meta);
@@ -57,6 +58,12 @@ int presence_check_value(struct slice value)
 {
     struct fields f;
     return read_fields(value, &f);
+}
+
+struct slice presence_node(const struct presence *p)
+{
+    struct fields f;
+    return read_fields(p->value, &f) == BG_OK ? f.pid.node : SLICE_NONE;
 }
 
 /* What Elixir's to_string/1 makes of the usual keys (T-004). */

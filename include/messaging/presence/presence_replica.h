@@ -20,6 +20,14 @@ struct presence_budget {
     uint64_t malformed; /* messages found to be so in presence_replica_work() */
 };
 
+/* What clients are shown of a presence. */
+enum presence_view {
+    PRESENCE_AS_TRACKED,
+    PRESENCE_AS_FETCHED, /* the meta that fetch/2 has returned */
+    PRESENCE_REF_ONLY,   /* no meta but phx_ref */
+    PRESENCE_HIDDEN      /* fetch/2 has dropped its key */
+};
+
 /* Somebody in a topic. What the slices point to lives as long as this does. */
 struct presence {
     struct slice topic; /* text */
@@ -27,8 +35,12 @@ struct presence {
     struct slice meta;  /* JSON, an object with phx_ref (T-003) */
     struct slice value; /* {Pid, Topic, Key, Meta}, as between nodes */
     uint64_t clock;     /* of its node, when it joined: by it nodes know it */
-    struct buf extra;   /* the caller's, set by presence_extra() */
-    bool asked;         /* the caller's */
+    /* These are the caller's. */
+    struct buf extra; /* set by presence_extra(): the fetched meta, then the entry's other members, each behind a comma */
+    uint32_t fetched_meta_len;
+    enum presence_view view;
+    bool asked;
+    bool shown_unfetched; /* clients may know it as it was before fetch/2 answered */
     /* The rest is private. */
     struct presence_budget *budget;
     struct list in_topic;
@@ -45,8 +57,15 @@ static inline struct presence *presence_hold(struct presence *p)
     return p;
 }
 void presence_release(struct presence *p);
-/* Keeps a copy of text with it, in place of what was there. Without room there is none. */
-void presence_extra(struct presence *p, struct slice text);
+/* Keeps a copy of text with it, in place of what was there. False: there is no room, and it has none. */
+bool presence_extra(struct presence *p, struct slice text);
+/* False once it has left. */
+static inline bool presence_is_there(const struct presence *p)
+{
+    return list_linked(&p->in_topic);
+}
+/* Returns the name of the node that tracks it. */
+struct slice presence_node(const struct presence *p);
 
 struct presence_replica;
 

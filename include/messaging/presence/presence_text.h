@@ -6,10 +6,12 @@
 
 #include "messaging/presence/presence_replica.h"
 
+/* Sets its view, and forgets what fetch/2 has said of it. */
+void presence_show(struct presence *p, enum presence_view view);
 /* Sorts by key. */
 void presence_sort(struct presence **all, uint32_t n);
 /* Those with the same key stand together: {KEY: {"metas": [META, ...], ...}, ...}, each with the extra of its first presence
- * (T-001, T-004). */
+ * (T-001, T-004). The caller leaves out those that are hidden. */
 void presence_put_json(struct presence *const *all, uint32_t n, struct buf *out);
 /* Likewise: #{Key => #{metas => [Meta, ...]}, ...}, the second argument of fetch/2 (T-006). */
 void presence_put_term(struct presence *const *all, uint32_t n, struct buf *out);
@@ -22,8 +24,8 @@ struct presence_change {
  * the joins first, so of one who has left and is back only the last join is told. */
 void presence_put_diff(const struct presence_change *all, uint32_t n, struct buf *out);
 
-/* Keeps what fetch/2 has added to the entries beside metas. all: sorted. json: what it returned, unchecked. False: that is no
- * object of objects; then nothing is kept of what follows. */
+/* Sets the view of each to what fetch/2 has made of it. all: sorted. json: what it returned, unchecked. False: that is no
+ * object of objects, or there is no memory; the caller must then set their views. */
 bool presence_take_fetched(struct presence *const *all, uint32_t n, struct slice json);
 
 #endif

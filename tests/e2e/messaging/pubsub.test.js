@@ -138,11 +138,15 @@ describe("a broadcast", () => {
     await Promise.all([caller.close(), device.close()]);
   });
 
-  it("that no client can be sent is refused, and the next arrives", async () => {
+  it("that no client can be sent ends the topic's channels, and the next arrives after a new join", async () => {
     for (const bad of [`%{text: String.duplicate("x", 200_000)}`, "self()", "%{pid: self()}", "[1]"]) {
       const answer = await svc.run(`:rpc.call(:"one@127.0.0.1", Beamgate, :broadcast, ["news:1", "bad", ${bad}])`);
       assert.match(answer, /^\{:error, "/, bad);
       await svc.run(`TestPubSub.send_all("news:1", %{__struct__: Phoenix.Socket.Broadcast, topic: "news:1", event: "bad", payload: ${bad}}, Phoenix.PubSub)`);
+      for (const conn of conns.slice(0, 3)) {
+        assert.deepEqual((await conn.recvJson()).slice(2, 4), ["news:1", "phx_error"], bad);
+        await conn.join("news:1");
+      }
     }
     await svc.run(`TestPubSub.send_all("news:1", %{__struct__: Phoenix.Socket.Broadcast, topic: "news:1", event: "good", payload: %{}}, Phoenix.PubSub)`);
     for (const conn of conns.slice(0, 3)) assert.deepEqual(await conn.recvJson(), [null, null, "news:1", "good", {}]);

@@ -26,7 +26,15 @@ defmodule TestApp.Presence do
   def untrack(pid), do: GenServer.call(@group, {:untrack, pid})
   def list(topic), do: GenServer.call(@group, {:list, topic})
 
-  # As an application's own fetch/2: it knows users by their keys.
+  # As an application's own fetch/2: it knows users by their keys. In "private:" topics it also removes things.
+  def fetch("private:" <> _, presences) do
+    if :persistent_term.get(:fetch_fails, false), do: raise("the database is down")
+
+    for {key, %{metas: metas}} <- presences, key != "invisible", into: %{} do
+      {key, %{metas: Enum.map(metas, &Map.delete(&1, :ip))}}
+    end
+  end
+
   def fetch(topic, presences) when is_binary(topic) do
     for {key, %{metas: [_ | _]} = entry} <- presences, into: %{}, do: {key, Map.put(entry, :user, %{name: "Name of " <> key})}
   end

@@ -15,6 +15,7 @@ struct client {
     struct member member;
     unsigned states;
     unsigned plain;       /* entries that came without what fetch/2 adds */
+    unsigned whole;       /* the others */
     uint8_t sees[PEOPLE]; /* metas of each */
 };
 
@@ -61,6 +62,7 @@ static void take(struct client *c, struct slice entries, bool joined)
     for (json_iter_init(&it, entries); json_iter_next(&it, &key, &entry);) {
         c->sees[strtoul(key.ptr + 1, NULL, 10)] = joined ? (uint8_t)occurrences(entry, "phx_ref") : 0;
         c->plain += joined && !occurrences(entry, "user");
+        c->whole += joined && occurrences(entry, "user");
     }
 }
 
@@ -214,6 +216,8 @@ static int setup(void **state)
     w.settings.fetch = TOGGLE_ON;
     w.ps.o = (struct presences_options){
         .timers = &w.timers, .metrics = &w.metrics, .call = {.begin = call_begin, .commit = call_commit, .cancel = call_cancel}};
+    static const struct node_identity self = {.name = "gw@h"};
+    w.ps.o.self = &self;
     w.ps.budget.max_bytes = 1 << 26;
     rooms_init(&w.ps);
     w.tracker = (struct tracker){.of = &w.ps, .settings = &w.settings, .shards = &w.shard, .shards_count = 1};
@@ -319,6 +323,27 @@ static void after_a_node_that_hangs_the_next_is_asked(void **state)
     assert_int_equal(second->plain, 0);
 }
 
+/* T-8700: its presences may come through a third gateway before it is known itself. */
+static void the_metas_of_a_gateway_are_shown_once_it_is_known(void **state)
+{
+    (void)state;
+    struct buf meta = {0}, pid = {0};
+    w.nodes[0].has_module = w.nodes[1].has_module = false;
+    w.nodes[0].answered = w.nodes[1].answered = true;
+    term_put_pid(&pid, &(struct term_pid){SLICE_LIT("b@h"), 1, 1, 1});
+    struct slice tracked = term_of(&meta, "%{phx_ref: \"r\", user: 1}");
+    assert_non_null(presence_replica_join(w.shard.replica, buf_slice(&pid), TOPIC, SLICE_LIT("0"), tracked));
+    const struct client *c = enter(0);
+    settle();
+    assert_int_equal(c->plain, 1);
+    w.nodes[1].is_gateway = true;
+    room_gateway_came(room_find(&w.tracker, TOPIC));
+    settle();
+    assert_int_equal(c->whole, 1);
+    buf_fini(&meta);
+    buf_fini(&pid);
+}
+
 static void something_happens(unsigned *seed)
 {
     enum { FEW = 12, TOO_MANY = 10001 };
@@ -366,6 +391,7 @@ int main(void)
         T(those_who_enter_together_share_one_state),
         T(a_client_that_leaves_during_a_fetch_costs_the_next_nothing),
         T(after_a_node_that_hangs_the_next_is_asked),
+        T(the_metas_of_a_gateway_are_shown_once_it_is_known),
         T(whatever_happens_all_see_the_same_in_the_end),
     };
     return cmocka_run_group_tests_name("presence rooms", tests, NULL, NULL);

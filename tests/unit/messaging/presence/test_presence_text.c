@@ -72,6 +72,35 @@ static void those_with_one_key_are_one_entry(void **state)
     people_fini(&p);
 }
 
+static void diff_is(const struct people *p, bool joined, const char *want)
+{
+    struct presence_change changes[PEOPLE];
+    struct buf out = {0};
+    for (unsigned i = 0; i < PEOPLE; i++)
+        changes[i] = (struct presence_change){p->all[i], joined};
+    presence_put_diff(changes, PEOPLE, &out);
+    assert_slice_is(buf_slice(&out), want);
+    buf_fini(&out);
+}
+
+static void what_fetch_returns_replaces_the_metas(void **state)
+{
+    (void)state;
+    struct people p;
+    people_init(&p);
+    static const char reordered[] = "{\"u1\":{\"metas\":[{\"n\":2,\"phx_ref\":\"d\"},{\"phx_ref\":\"a\",\"n\":1}]}}";
+    static const char without_refs[] = "{\"u1\":{\"metas\":[{\"n\":1},{\"n\":2}]}}";
+#define U1 "{\"u1\":{\"metas\":[{\"phx_ref\":\"a\",\"n\":1},{\"phx_ref\":\"d\",\"n\":2}]}}"
+    assert_true(presence_take_fetched(p.all, PEOPLE, slice_str(reordered)));
+    diff_is(&p, true, "{\"joins\":" U1 ",\"leaves\":{}}");
+    assert_true(presence_take_fetched(p.all, PEOPLE, slice_str(without_refs)));
+    diff_is(&p, false, "{\"joins\":{},\"leaves\":" U1 "}");
+    p.budget.max_bytes = 0;
+    assert_true(presence_take_fetched(p.all, PEOPLE, slice_str(reordered)));
+    assert_int_equal(p.all[PEOPLE - 1]->view, PRESENCE_REF_ONLY);
+    people_fini(&p);
+}
+
 static void what_fetch_adds_is_told(void **state)
 {
     (void)state;
@@ -92,6 +121,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(those_with_one_key_are_one_entry),
+        cmocka_unit_test(what_fetch_returns_replaces_the_metas),
         cmocka_unit_test(what_fetch_adds_is_told),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -69,6 +69,12 @@ void histories_gap(struct histories *all)
     say("missed;");
 }
 
+void topics_lose_all(struct topics *ts)
+{
+    (void)ts;
+    say("lost all;");
+}
+
 void topics_gap(struct topics *ts, struct slice topic)
 {
     (void)ts;
