@@ -7,7 +7,7 @@ acme: {hosts: ["${PRODUCTION_HOST}"]}
 listen: {address: "${PRODUCTION_IP}", port: 4000}
 sockets:
   - path: /socket
-    auth: [{type: jwt, jwks_url: "${PRODUCTION_KEYS}"}]
+    auth: [{type: jwt, jwks_url: "${PRODUCTION_KEYS}", audience: shop}]
     channels:
       - &public {topic: "api:*", require_verified_user_id: false}
       - {<<: *public, topic: "staff:*", roles: [staff]}

@@ -219,22 +219,8 @@ static int make_list(struct server *s, const struct socket_settings *settings, s
     return fill_list(*list, e);
 }
 
-/* Cognito's access tokens name their application in client_id, and Keycloak's and Clerk's in azp. */
-static void tell_any_audience(const struct socket_settings *from)
-{
-    for (uint32_t i = 0; i < from->auth_count; i++) {
-        const struct auth_settings *a = &from->auth[i];
-        struct slice claims = buf_slice(&a->required_claims), value;
-        bool named = claims.len && (term_map_get(claims, "client_id", &value) || term_map_get(claims, "azp", &value));
-        if (strcmp(a->type, "jwt") == 0 && !a->audience_count && !named)
-            log_warning("server", "this socket accepts JWTs that are meant for other applications",
-                        "path=%s hint=\"set audience, or client_id or azp in required_claims\"", from->path);
-    }
-}
-
 static void use_list(struct server *s, uint32_t socket, struct method_list *list)
 {
-    tell_any_audience(list->settings);
     s->auth[socket].in_use = list;
     s->sockets[socket].auth = list->methods;
     s->sockets[socket].auth_count = list->settings->auth_count;

@@ -17,7 +17,9 @@ const remote = (what, name, ms = LONG) =>
 const socket = (path, connect, join, origin, ms = {}) => `
   - path: /${path}
     auth: [{type: remote, ${remote("", connect, ms.connect)}}]
-    channels: [{topic: "room:*", event: api, ${remote("join_", join, ms.join)}}, {topic: "api:*", event: api}]
+    channels:
+      - {topic: "room:*", event: api, functions: ["*/*"], ${remote("join_", join, ms.join)}}
+      - {topic: "api:*", event: api, functions: ["*/*"]}
     check_origin: remote
     ${remote("origin_", origin, ms.origin).replaceAll(", ", "\n    ")}`;
 const sockets = `sockets:${socket("guard", "connect", "join", "origin?")}

@@ -16,10 +16,10 @@ let run, svc, pages, gateway, jwks;
 
 const CHANNELS = `
     channels:
-      - {topic: "api:*", event: api}
-      - {topic: "user:{user_id}", event: api}
-      - {topic: staff, event: api, roles: [admin]}
-      - {topic: "room:*", event: api, join_module: AuthService, join_function: join, join_nodes: ["svc@127.0.0.1"], join_timeout_ms: 60000}
+      - {topic: "api:*", event: api, functions: ["*/*"]}
+      - {topic: "user:{user_id}", event: api, functions: ["*/*"]}
+      - {topic: staff, event: api, roles: [admin], functions: ["*/*"]}
+      - {topic: "room:*", event: api, functions: ["*/*"], join_module: AuthService, join_function: join, join_nodes: ["svc@127.0.0.1"], join_timeout_ms: 60000}
 `;
 // Each socket has its way to tell who a client is. Only functions that hang are asked through the hasty ones, so that a
 // busy machine cannot turn another answer into a timeout.
@@ -29,7 +29,7 @@ const sockets = (jwksFile) => `sockets:
     auth:
       - {type: phoenix_token, secret: "${SECRET}", salt: user socket, user_id_path: id, roles_path: roles, device_id_path: device}
       - {type: phoenix_encrypted, secret: "${SECRET}", salt: user socket, user_id_path: id, roles_path: roles}
-      - {type: jwt, jwks_file: "${jwksFile}", issuer: me, roles_path: roles}${CHANNELS}
+      - {type: jwt, jwks_file: "${jwksFile}", issuer: me, audience: web, roles_path: roles}${CHANNELS}
   - path: /remote
     id: "users_socket:{user_id}"
     auth: [{type: remote, module: AuthService, function: connect, nodes: ["svc@127.0.0.1"], timeout_ms: 60000}]${CHANNELS}
@@ -49,10 +49,10 @@ ${["/pages", "/pages/hasty", "/pages/kept"].map((p) => `  - path: ${p}
 
 const b64 = (v) => Buffer.from(v).toString("base64url");
 function jwt(claims, header = {}, key = KEY) {
-  const text = `${b64(JSON.stringify({ alg: "HS256", kid: "a", ...header }))}.${b64(JSON.stringify(claims))}`;
+  const text = `${b64(JSON.stringify({ alg: "HS256", kid: "a", ...header }))}.${b64(JSON.stringify({ aud: "web", ...claims }))}`;
   return `${text}.${crypto.createHmac("sha256", key).update(text).digest("base64url")}`;
 }
-const soon = () => Math.floor(Date.now() / 1000) + 60;
+const soon = () => Math.floor(Date.now() / 1000) + 600;
 const keySet = (kid, key) => JSON.stringify({ keys: [{ kty: "oct", alg: "HS256", kid, k: b64(key) }] });
 
 // Plug.Crypto.sign/4 and encrypt/4 (2.0) in Erlang's words.

@@ -2,12 +2,10 @@
 // reload come last.
 "use strict";
 const assert = require("node:assert/strict");
-const { spawnSync } = require("node:child_process");
 const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
-const { BINARY, Run, eventually, httpGet } = require("../harness");
+const { Run, eventually, httpGet } = require("../harness");
 const { bearer, jwt, post } = require("../support/http_client");
-const { write } = require("../support/manual");
 const { Tab } = require("../support/sessions");
 const { startWorkers } = require("../support/workers_rig");
 
@@ -137,24 +135,6 @@ it("F-5700: the console knows which socket offers a function", async () => {
   const who = Object.fromEntries(functions.filter((f) => f.request_type === "who").map((f) => [f.service, f]));
   assert.deepEqual([who.front.sockets, who.front.http], [["/users"], true]);
   assert.deepEqual([who.office.sockets, who.office.http], [["/admins"], undefined]);
-});
-
-it("F-5703: --check warns of each channel without a list, if two sockets have an application's login", () => {
-  const warned = (...lists) => {
-    const entry = (list, i) => `  - {path: /s${i}, auth: [{type: application}], channels: [{topic: a${list}}]}\n`;
-    const text = `node: {name: a@127.0.0.1, cookie_file: ${run.cookieFile}}
-listen: {port: 4000}
-applications: [{nodes: [b@127.0.0.1], endpoint: A.Endpoint}]
-sockets:\n${lists.map(entry).join("")}`;
-    const checked = spawnSync(BINARY, ["--check", write(run.dir, "logins.yml", text)], { encoding: "utf8" });
-    assert.equal(checked.status, 0, checked.stderr);
-    return checked.stderr.match(/sockets\[\d\](?=.channels\[0\] offers every function)/g) ?? [];
-  };
-  const LIST = ', functions: ["a/*"]';
-  assert.deepEqual(warned(""), []);
-  assert.deepEqual(warned("", ""), ["sockets[0]", "sockets[1]"]);
-  assert.deepEqual(warned(LIST, ""), ["sockets[1]"]);
-  assert.deepEqual(warned(LIST, LIST), []);
 });
 
 describe("F-5702: a reload", () => {

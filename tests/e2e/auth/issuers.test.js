@@ -74,7 +74,8 @@ before(async () => {
     scope: `${local}, audience: web, roles_path: scope`,
     groups: `${local}, audience: web, roles_path: groups`,
   };
-  const channels = '[{topic: "api:*", event: api}, {topic: staff, event: api, roles: [admin]}]';
+  const channels = `[{topic: "api:*", event: api, functions: ["*/*"]},
+    {topic: staff, event: api, roles: [admin], functions: ["*/*"]}]`;
   const sockets = Object.entries(methods).map(
     ([name, method]) => `  - {path: /${name}, auth: [{type: jwt, ${method}}], channels: ${channels}}\n`,
   );
@@ -140,11 +141,9 @@ describe("claims", () => {
     for (const aud of ["x", [], undefined]) assert.equal(await status("all", jwt({ aud })), 403);
   });
 
-  it("client_id stands in for the audience, and the start warns without either", async () => {
+  it("client_id stands in for the audience", async () => {
     assert.equal(await status("cognito", jwt({ aud: undefined, client_id: "12345" })), 101);
     assert.equal(await status("cognito", jwt({ aud: undefined, client_id: "1234" })), 403);
-    const warned = [...gateway.log(1000).matchAll(/meant for other applications" path=(\S+)/g)].map((m) => m[1]);
-    assert.deepEqual(warned, ["/guardian"]);
   });
 
   it("names with dots, scopes and maps give roles", async () => {

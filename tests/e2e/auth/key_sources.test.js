@@ -55,7 +55,7 @@ function tunnel(request, client) {
 // Each method gets a socket of its name. The HTTP API and MCP use the first.
 function settings(methods) {
   const socket = ([name, method]) =>
-    `  - {path: /${name}, auth: [{type: jwt, audience: web, ${method}}], channels: [{topic: api}]}\n`;
+    `  - {path: /${name}, auth: [{type: jwt, audience: web, ${method}}], channels: [{topic: api, functions: ["*/*"]}]}\n`;
   return `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
 http_api: {path: /api}
@@ -247,7 +247,7 @@ describe("certificate authorities", { concurrency: true }, () => {
       [`jwks_url: "${base}", jwks_proxy: true`, /HTTPS_PROXY is not an http/],
       ["issuer: my-app", /its issuer must be a URL/],
     ]) {
-      const socket = `{path: /s, auth: [{type: jwt, ${method}}], channels: [{topic: api}]}`;
+      const socket = `{path: /s, auth: [{type: jwt, audience: web, ${method}}], channels: [{topic: api}]}`;
       fs.writeFileSync(file, `node: {cookie_file: "${run.cookieFile}"}\nlisten: {port: 0}\nsockets: [${socket}]\n`);
       const env = { ...process.env, https_proxy: "socks5://localhost" };
       const checked = spawnSync(BINARY, ["--check", file], { env, encoding: "utf8" });

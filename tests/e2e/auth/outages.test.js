@@ -20,10 +20,10 @@ listen: {address: 127.0.0.1, port: @PORT@}
 sockets:
   - path: /function
     auth: [{type: remote, param: token, module: Auth, function: connect, nodes: ${AWAY}}]
-    channels: [{topic: "*"}]
+    channels: [{topic: "*", functions: ["*/*"]}]
   - path: /issuer
     auth: [{type: jwt, jwks_url: "http://127.0.0.1:${await freePort()}/keys", audience: web}]
-    channels: [{topic: "*"}]
+    channels: [{topic: "*", functions: ["*/*"]}]
   - path: /origin
     auth: [{type: param, param: token}]
     check_origin: remote
@@ -68,7 +68,7 @@ it("the clients that are refused are those that the own port refuses", OWN_PORT,
   const app = await startCompared(run, "app");
   const socket = `  - path: /socket
     auth: [{type: remote, module: Compared.Auth, function: connect, nodes: [${app.node}]}]
-    channels: [{topic: "*"}]\n`;
+    channels: [{topic: "*", functions: ["*/*"]}]\n`;
   const gateway = await run.gateway(text + socket, { name: "compared" });
   await gateway.waitLine(/link up.*app@/);
   const opened = (conn) => conn.close().then(() => 101);

@@ -1,4 +1,4 @@
-// With close_on_expiry, sockets and event streams end with their token (P-086).
+// With close_on_expiry, which is the default for JWTs, sockets and event streams end with their token (P-086).
 // @partly-timed
 "use strict";
 const assert = require("node:assert/strict");
@@ -30,10 +30,10 @@ const SOCKETS = `sockets:
   - path: /socket
     channels: ${CHANNELS}
     auth:
-      - {${JWT}, close_on_expiry: true}
+      - {${JWT}}
       - {type: phoenix_token, secret: "${SECRET}", salt: salt, close_on_expiry: true, renewable: true}
-  - {path: /aged, auth: [{${JWT}, close_on_expiry: true, max_age_s: 60, leeway_s: 30}], channels: ${CHANNELS}}
-  - {path: /lasting, auth: [{${JWT}}], channels: ${CHANNELS}}
+  - {path: /aged, auth: [{${JWT}, max_age_s: 60, leeway_s: 30}], channels: ${CHANNELS}}
+  - {path: /lasting, auth: [{${JWT}, close_on_expiry: false}], channels: ${CHANNELS}}
 `;
 const STAND_IN = { main: `Code.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()` };
 const MORE = `pubsub: {names: [App.PubSub]}
@@ -109,7 +109,7 @@ describe("a token's end", { concurrency: true }, () => {
     });
   }
 
-  it("closes no socket without the option, and none whose token goes on", async () => {
+  it("closes no socket with the option off, and none whose token goes on", async () => {
     const [lasting, ending] = await inTime((exp) =>
       Promise.all([open(jwt({ exp }), "lasting"), open(jwt({ exp: exp + 0.5 }))]),
     );

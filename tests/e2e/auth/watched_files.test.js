@@ -115,13 +115,13 @@ describe("files of keys", { concurrency: true }, () => {
     assert.equal(/taken within seconds/.test(gateway.log()), wasFirst);
   });
 
-  it("a reload warns of a new method without an audience", async () => {
+  it("a reload refuses a new method without an audience", async () => {
     const method = hs256(write("audience", OLD));
     const gateway = await startAlone(run, socket(method));
-    gateway.rewrite(socket(method.replace("audience: web,", "")));
-    await gateway.json("reload");
-    await gateway.waitLine(/configuration reloaded/);
-    assert.match(gateway.log(), /meant for other applications/);
+    gateway.rewrite(socket(method, `{type: jwt, jwks_url: "https://127.0.0.1:${gateway.port}/keys"}`));
+    gateway.process.kill("SIGHUP");
+    await gateway.waitLine(/tokens for other applications would be accepted/);
+    assert.doesNotMatch(gateway.log(), /configuration reloaded/);
   });
 
   it("health scales its warning by the lifetime, and sees an intermediate expire (N-2805)", async () => {

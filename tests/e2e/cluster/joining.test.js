@@ -215,8 +215,9 @@ describe("a node in DNS that refuses the gateway", () => {
 
   it("because only the gateway has TLS is shown as refusing", async () => {
     const certs = new Certs(run);
-    const { crt, key } = certs.leaf("gateway", certs.authority());
-    const node = `tls_certificate: ${crt}, tls_key: ${key}, handshake_timeout_s: 2`;
+    const ca = certs.authority();
+    const { crt, key } = certs.leaf("gateway", ca);
+    const node = `tls_certificate: ${crt}, tls_key: ${key}, tls_ca: ${ca.crt}, handshake_timeout_s: 2`;
     const pod = await startPod(run, 1);
     await isShownAsRefusing(await start({ listed: [pod], node }), pod, "peer does not answer the handshake of TLS");
   });

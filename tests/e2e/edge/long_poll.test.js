@@ -20,7 +20,7 @@ const BRIEF = [undefined, "/brief/longpoll"];
 const KEY = "k".repeat(32);
 const b64 = (v) => Buffer.from(v).toString("base64url");
 function jwt(user) {
-  const text = `${b64('{"alg":"HS256","kid":"a"}')}.${b64(JSON.stringify({ sub: user, exp: Math.floor(Date.now() / 1000) + 600 }))}`;
+  const text = `${b64('{"alg":"HS256","kid":"a"}')}.${b64(JSON.stringify({ sub: user, aud: "web", exp: Math.floor(Date.now() / 1000) + 600 }))}`;
   return `${text}.${crypto.createHmac("sha256", KEY).update(text).digest("base64url")}`;
 }
 
@@ -28,8 +28,9 @@ let run, svc, gateway, settings;
 
 const CHANNELS = `
     channels:
-      - {topic: "api:*", event: api}
-      - {topic: "room:*", event: api, join_module: AuthService, join_function: join, join_nodes: ["svc@127.0.0.1"]}
+      - {topic: "api:*", event: api, functions: ["*/*"]}
+      - {topic: "room:*", event: api, join_module: AuthService, join_function: join, join_nodes: ["svc@127.0.0.1"],
+         functions: ["*/*"]}
 `;
 const sockets = (keys, window = LONGEST) => `sockets:
   - path: /socket
@@ -44,7 +45,7 @@ const sockets = (keys, window = LONGEST) => `sockets:
     user_id_param: token
     long_poll_ms: ${window}${CHANNELS}
   - path: /jwt
-    auth: [{type: jwt, jwks_file: "${keys}"}]
+    auth: [{type: jwt, jwks_file: "${keys}", audience: web}]
     check_origin: "false"
     long_poll_ms: ${window}${CHANNELS}
   - path: /asked

@@ -18,6 +18,7 @@ const rig = require("../support/troubles_rig");
 const { awaitFinding, findingsOf, keepTrying, request, set, talk } = rig;
 const WINDOW_MS = 4000;
 const SECRET = "trouble".repeat(10);
+const ANY = 'channels: [{topic: "api:*", functions: ["*/*"]}]';
 const ON_A = "nodes: [a@127.0.0.1]";
 let run, a, b, gateways, collector;
 
@@ -32,11 +33,12 @@ sockets:
   - {path: /small, max_frame_bytes: 1024, channels: [{topic: "api:*"}]}
   - {path: /topics, channels: [{topic: "api:*"}]}
   - {path: /origins, origins: ["https://shop.test"], channels: [{topic: "api:*"}]}
-  - {path: /remote, auth: [{type: remote, module: Trouble, function: connect, ${ON_A}}], channels: [{topic: "api:*"}]}
-  - {path: /salt, auth: [{type: phoenix_token, secret: ${SECRET}, salt: user}], channels: [{topic: "api:*"}]}
-  - {path: /jwt, auth: [{type: jwt, algorithm: HS256, secret: ${SECRET}}], channels: [{topic: "api:*", event: api}]}
-  - {path: /clock, auth: [{type: jwt, algorithm: HS256, secret: ${SECRET}}], channels: [{topic: "api:*"}]}
-  - {path: /members, auth: [{type: jwt, algorithm: HS256, secret: ${SECRET}}], channels: [{topic: "api:*"}]}
+  - {path: /remote, auth: [{type: remote, module: Trouble, function: connect, ${ON_A}}], ${ANY}}
+  - {path: /salt, auth: [{type: phoenix_token, secret: ${SECRET}, salt: user}], ${ANY}}
+  - {path: /jwt, auth: [{type: jwt, algorithm: HS256, secret: ${SECRET}}],
+     channels: [{topic: "api:*", event: api, functions: ["*/*"]}]}
+  - {path: /clock, auth: [{type: jwt, algorithm: HS256, secret: ${SECRET}}], ${ANY}}
+  - {path: /members, auth: [{type: jwt, algorithm: HS256, secret: ${SECRET}}], ${ANY}}
 services:
 ${["shop", "empty", "raising"].map(service).join("\n")}
 pull: {interval_ms: 1000}

@@ -19,7 +19,7 @@ const FILE = "config/beamgate.yml";
 const TOKEN_SOCKET = `  - path: /token
     auth: [{type: phoenix_token, secret: "\${SECRET_KEY_BASE}", salt: salt}]
     origins: ["http://10.0.2.2:4000", "https://\${NO_SUCH_HOST}"]
-    channels: [{topic: "api:*"}]
+    channels: [{topic: "api:*", functions: ["*/*"]}]
 http_api: {path: /calls, socket: /token}
 requests: {request_info: [roles]}
 `;
@@ -153,6 +153,7 @@ listen:
   followSteps(cwd, printed);
   const attributes = "@spec author(%Scope{}) :: String.t()\n@expose allow: :any_authenticated";
   edit(cwd, "lib/shop/blog.ex", "def author", `${attributes}\n$&`);
+  edit(cwd, FILE, '{topic: "api:*"}', '{topic: "api:*", functions: ["*/*"]}');
   edit(cwd, FILE, /^functions:/m, () => `${TOKEN_SOCKET}functions:`);
   edit(cwd, FILE, /.*Shop.Info.*\n/, "");
   const edited = text(FILE);

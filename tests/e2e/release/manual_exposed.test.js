@@ -23,10 +23,10 @@ sockets:
     auth:
       - {type: jwt, algorithm: HS256, secret: ${"s".repeat(32)}, roles_path: scope}
       - {type: param, param: user_id}
-    channels: [{topic: "api:*"}, {topic: "news:*", broadcasts: true}]
+    channels: [{topic: "api:*", functions: ["*/*"]}, {topic: "news:*", broadcasts: true, functions: ["*/*"]}]
   - path: /remote
     auth: [{type: remote, module: MyApp.Auth, function: connect, nodes: [app@127.0.0.1]}]
-    channels: [{topic: "api:*"}]
+    channels: [{topic: "api:*", functions: ["*/*"]}]
 services:
   - {service: shop, nodes: [app@127.0.0.1], module: Shop, function: get_config}
   - {service: chat, nodes: [app@127.0.0.1], module: MyApp.Chat, function: get_config}

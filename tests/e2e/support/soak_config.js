@@ -23,6 +23,9 @@ const service = (name, nodes) => ({
   version_function: "get_config_version",
 });
 
+// An id means the same user on all three sockets.
+const withAllFunctions = (channel) => ({ ...channel, functions: ["*/*"] });
+
 const socket = (nodes) => ({
   path: "/socket",
   id: "users:{user_id}",
@@ -51,7 +54,7 @@ const socket = (nodes) => ({
       relay: { group: "{topic_rest}", create: "public" },
     },
     yaml.load(CHANNEL),
-  ],
+  ].map(withAllFunctions),
 });
 
 // A socket with a connect function cannot be the application's too.
@@ -66,7 +69,7 @@ const sessionSocket = () => ({
   timeout_ms: LONG_MS,
   origins: ["//shop.test"],
   auth: [{ type: "application" }],
-  channels: [{ topic: "api:*", event: "api" }],
+  channels: [withAllFunctions({ topic: "api:*", event: "api" })],
 });
 
 // What each gateway has. Its place is { name, dir, adminPort, tlsPort, certificate, collector, steadyNode }.

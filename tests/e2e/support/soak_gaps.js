@@ -8,7 +8,7 @@ const { PollConn } = require("./poller");
 const { BOOT_MS } = require("./soak_nodes");
 
 const TOPIC = "count:soak";
-const CHANNEL = `{topic: "count:*", broadcasts: true, history: {size: 5000}}`;
+const CHANNEL = `{topic: "count:*", broadcasts: true, require_user: false, history: {size: 5000}}`;
 // A node hears of a gateway a moment after the gateway has heard of the node. No reload is over by then.
 const RELOAD_MS = TIMED ? patience(1000) : atLast(1000);
 

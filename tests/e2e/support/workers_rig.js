@@ -95,7 +95,8 @@ async function startIssuer() {
 
 // Returns a row of `sockets` for tokens that are checked with these keys.
 const jwtSocket = (name, keys) =>
-  `  - {path: /${name}, auth: [{type: jwt, audience: web, ${keys}}], channels: [{topic: "api:*", event: api}]}\n`;
+  `  - {path: /${name}, auth: [{type: jwt, audience: web, ${keys}}],
+     channels: [{topic: "api:*", event: api, functions: ["*/*"]}]}\n`;
 
 // Resolves with the status of a login at the socket of that name.
 const login = (gateway, name, token) =>
