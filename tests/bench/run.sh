@@ -15,6 +15,7 @@
 #   ONLY=wide       needs a git clone, and runs only when it is named
 #   ONLY=overload   needs PostgreSQL, and runs only when it is named; overload.js and database.js list its settings
 #   ONLY=records    needs PostgreSQL, and runs only when it is named; records.js lists its settings
+#   ONLY=messages   needs hex or DEPS_DIR, and runs only when it is named; messages.js lists its settings
 #   ONLY=guide      needs PostgreSQL, and runs only when it is named; guide.js lists its settings
 #   ONLY=live       takes ten minutes, and runs only when it is named; live.js lists its settings
 #   ONLY=stalls     needs `make phoenix`, and runs only when it is named
@@ -42,7 +43,7 @@ only=${ONLY:-ceiling echo list checked budget compare spawn functions discovery 
 if [ "$only" = costs ] || [ "$only" = performance ]; then
     export PUBLISH=1 MAIN_ROWS=1 PART="^a (small )?page( with TLS)?$|LiveViews" BROWSERS="${BROWSERS:-2000}"
     [ "$only" = costs ] || only="deploys overload wake_ups scale"
-    only="$only gen_api records guide pages"
+    only="$only gen_api records messages guide pages"
 fi
 [ -z "${ELIXIR_BIN:-}" ] || PATH=$ELIXIR_BIN:$PATH
 connections="1 16 64 256"
@@ -626,6 +627,11 @@ if wants records; then
         die "the releases need Elixir 1.18, and hex or DEPS_DIR: $(tail -n 20 "$dir/release.txt")"
     BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/records.js" "$gen_api/release/bin/compatibility" \
         "$blog/plain/release/bin/blog" "$blog/nestru/release/bin/blog" || die "case records failed"
+fi
+if wants messages; then
+    blog=$(dirname "$build")/blog
+    blog_release plain > "$dir/release.txt" 2>&1 || die "the release needs hex or DEPS_DIR: $(tail -n 20 "$dir/release.txt")"
+    BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/messages.js" "$blog/plain/release/bin/blog" || die "case messages failed"
 fi
 guide_release() ( # NAME [PACKAGE]
     export MIX_ENV=prod MIX_BUILD_PATH="$guide/app" MIX_DEPS_PATH="$guide/deps" HOME="$home"

@@ -20,6 +20,7 @@ defmodule Blog.Router do
   use Phoenix.Router
 
   post("/api/blog/:name", Blog.Controller, :show)
+  post("/api/messages/:name", Blog.MessageController, :show)
 end
 
 defmodule Blog.Endpoint do
