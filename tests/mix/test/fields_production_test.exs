@@ -12,7 +12,7 @@ defmodule FieldsProductionTest do
   """
 
   @tag :tmp_dir
-  test "F-212: in production, a write that returns the map of an Ecto.Multi still succeeds", %{tmp_dir: folder} do
+  test "F-212: in production, a write that returns the map of an Ecto.Multi succeeds, and is logged", %{tmp_dir: folder} do
     Mix.env(:prod)
     on_exit(fn -> Mix.env(:test) end)
     modules = Code.compile_string(@source)
@@ -23,6 +23,9 @@ defmodule FieldsProductionTest do
     {stored, _} = List.keyfind(modules, Stored, 0)
     {:ok, [%{mfa: {module, wrapper, arguments}}]} = stored.get_config()
     arity = module.module_info(:exports)[wrapper]
-    assert apply(module, wrapper, arguments ++ List.duplicate(%{}, arity - length(arguments))) == {:ok, %{}}
+    call = fn -> apply(module, wrapper, arguments ++ List.duplicate(%{}, arity - length(arguments))) end
+    assert {{:ok, result}, log} = ExUnit.CaptureLog.with_log(call)
+    assert result == %{}
+    assert log =~ "Stored.create/0 has sent an empty record"
   end
 end

@@ -73,7 +73,7 @@ defmodule Beamgate.Test.Gateway do
       Settings.file!() ||
         raise ArgumentError, "name the services, as in [services: [MyApp.Users, shop: MyApp.Supporter]]"
 
-    Project.warn_of_modules(file, Project.service_modules())
+    Project.check_modules!(file, Project.service_modules())
     Project.services!([])
   end
 

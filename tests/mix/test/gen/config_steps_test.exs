@@ -104,7 +104,7 @@ defmodule Beamgate.Gen.ConfigStepsTest do
   test "F-7351: Mix warns of a service that no channel offers", %{tmp_dir: dir} do
     warnings = fn list ->
       File.write!("#{dir}/beamgate.yml", usual_with(~s(, functions: ["blog/*"]), list))
-      capture_io(:stderr, fn -> Beamgate.Project.warn_of_modules("#{dir}/beamgate.yml", [Blog]) end)
+      capture_io(:stderr, fn -> Beamgate.Project.check_modules!("#{dir}/beamgate.yml", [Blog]) end)
     end
 
     assert warnings.(~s(, functions: ["blogs/*"])) =~ ~r/no channel .* offers the service blog.*"blog\/\*"/

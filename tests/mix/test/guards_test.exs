@@ -1,0 +1,87 @@
+# What a wrapper keeps from its caller, called as the gateway does.
+defmodule GuardsTest do
+  use ExUnit.Case
+
+  @source """
+  defmodule Guarded.Scope do
+    defstruct [:user]
+    def for_caller(caller), do: %__MODULE__{user: caller.user_id}
+    def roles(scope), do: if(scope.user == "root", do: [:editor, :admin], else: [:editor])
+  end
+
+  defmodule Guarded.User do
+    defstruct id: 1, reset_code: "secret"
+    def __schema__(_), do: []
+    def __schema__(_, _), do: nil
+  end
+
+  defmodule Guarded do
+    use Beamgate.Service, name: :guarded, scope: {Guarded.Scope, :for_caller}
+
+    @spec refund() :: :refunded
+    @expose allow: {:role, ["admin", "owner"]}
+    def refund, do: :refunded
+
+    @spec fetch() :: {:ok, integer} | :error
+    @expose allow: :anyone
+    def fetch, do: :error
+
+    @spec undeclared() :: {:ok, %{id: integer}}
+    @expose allow: :anyone, fields: [:id]
+    def undeclared, do: Function.identity(:error)
+
+    @spec save() :: :ok | :error
+    @expose allow: :anyone
+    def save, do: :error
+
+    @spec state() :: :ok | :warning | :error
+    @expose allow: :anyone
+    def state, do: :error
+
+    @spec one(integer) :: {:ok, %{id: integer}} | {:error, term}
+    @expose allow: :anyone, fields: [:id], live: {Integer, :digits, [:id]}
+    def one(id), do: {:error, {:conflict, %{id: id, by: [%Guarded.User{}], on: ~D[2026-03-01]}}}
+
+    @spec all(integer) :: Enumerable.t(%{id: integer}) | {:error, term}
+    @expose allow: :anyone, fields: [:id]
+    def all(id), do: one(id)
+  end
+  """
+
+  setup_all do
+    folder = Path.join(System.tmp_dir!(), "guards#{System.unique_integer([:positive])}")
+    File.mkdir_p!(folder)
+    Code.put_compiler_option(:debug_info, true)
+    {modules, _notes} = ExUnit.CaptureIO.with_io(:stderr, fn -> Code.compile_string(@source) end)
+    for {module, beam} <- modules, do: File.write!(Path.join(folder, "#{module}.beam"), beam)
+    Code.prepend_path(folder)
+    on_exit(fn -> Code.delete_path(folder) && File.rm_rf!(folder) end)
+    {service, _} = List.keyfind(modules, Guarded, 0)
+    {:ok, configs} = service.get_config()
+    {:ok, wrappers: Map.new(configs, &{&1.request_type, &1.mfa})}
+  end
+
+  defp call(%{wrappers: wrappers}, name, args \\ [], info \\ %{}) do
+    {module, wrapper, []} = wrappers[name]
+    apply(module, wrapper, args ++ [Map.merge(%{user_id: "ada", request_id: "r", stream_pid: self()}, info)])
+  end
+
+  test "F-8653: a caller with a session needs the role at each call, and one without keeps its token's", context do
+    assert call(context, "refund", [], %{user_id: "root", session: "token"}) == :refunded
+    assert {:error, %{code: :permission_denied}} = call(context, "refund", [], %{session: "token"})
+    assert call(context, "refund") == :refunded
+  end
+
+  test "F-8651: a bare :error is a failure beside a success, and a value among other states", context do
+    for name <- ~w(fetch undeclared save), do: assert(call(context, name) == {:error, :error})
+    assert call(context, "state") == :error
+  end
+
+  test "F-8654: under fields, an error has no record, but keeps other values", context do
+    for name <- ~w(one one:changes all),
+        do: assert(call(context, name, [7]) == {:error, {:conflict, %{id: 7, by: [nil], on: ~D[2026-03-01]}}})
+
+    for kept <- [%{__struct__: Ecto.Changeset, data: struct(Guarded.User)}, %KeyError{term: struct(Guarded.User)}],
+        do: assert(Beamgate.Service.Runtime.Selection.without_records({:error, kept}) == {:error, kept})
+  end
+end
