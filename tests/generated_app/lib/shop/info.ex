@@ -1,5 +1,5 @@
 defmodule Shop.Info do
-  use Beamgate.Service, name: "info"
+  use Beamgate.Service, name: "info", scope: nil
 
   @spec who(Beamgate.Service.caller()) :: map()
   @expose allow: :anyone
