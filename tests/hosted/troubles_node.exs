@@ -23,7 +23,7 @@ if Code.ensure_loaded?(Phoenix.Token) do
   Process.unlink(pubsub)
 else
   Code.require_file("standin/load.exs", __DIR__)
-  StandIn.load([Path.join(__DIR__, "standin/router.exs"), Path.join(__DIR__, "troubles.exs")])
+  StandIn.load(for file <- ~w(standin/telemetry.exs standin/router.exs troubles.exs), do: Path.join(__DIR__, file))
   StandIn.PubSub.start(:trouble_pubsub)
 end
 

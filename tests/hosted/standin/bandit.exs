@@ -237,11 +237,15 @@ defmodule Bandit.Adapter do
   defp with_length(headers, _, length), do: [{"content-length", "#{length}"} | headers]
 
   def send_chunked(state, status, headers) do
-    :ok = send_head(state, status, [{"transfer-encoding", "chunked"} | headers])
-    {:ok, nil, state}
+    has_length = List.keymember?(headers, "content-length", 0)
+    :ok = send_head(state, status, if(has_length, do: headers, else: [{"transfer-encoding", "chunked"} | headers]))
+    {:ok, nil, Map.put(state, :has_length, has_length)}
   end
 
   def chunk(%{method: "HEAD"} = state, _), do: {:ok, nil, state}
+
+  def chunk(%{has_length: true} = state, data),
+    do: with(:ok <- state.transport.send(state.socket, data), do: {:ok, nil, state})
 
   def chunk(state, data) do
     size = Integer.to_string(IO.iodata_length(data), 16)
@@ -255,6 +259,8 @@ defmodule Bandit.Adapter do
     lines = for {name, value} <- headers, do: [to_string(name), ": ", value, "\r\n"]
     state.transport.send(state.socket, ["HTTP/1.#{minor} #{status} \r\n", lines, "\r\n", body])
   end
+
+  def get_http_protocol(%{version: {1, minor}}), do: if(minor == 1, do: :"HTTP/1.1", else: :"HTTP/1.0")
 
   def get_peer_data(%{transport: transport, socket: socket}) do
     {:ok, {address, port}} = transport.peername(socket)

@@ -310,6 +310,8 @@ defmodule Phoenix.Endpoint do
         do: (Application.get_env(unquote(otp_app), __MODULE__) ++ :persistent_term.get(__MODULE__, []))[key]
 
       def host, do: config(:url)[:host]
+      def url, do: to_string(%URI{scheme: "http", host: host(), port: config(:url)[:port]})
+      def path(path), do: Enum.map_join(script_name(), &"/#{&1}") <> path
       def script_name, do: String.split(config(:url)[:path] || "/", "/", trim: true)
       def subscribe(topic), do: StandIn.PubSub.subscribe(topic)
 
@@ -323,6 +325,7 @@ defmodule Phoenix.Endpoint do
 
       def call(conn, _options) do
         first = [&Phoenix.Endpoint.force_ssl(&1, config(:force_ssl)), &StandIn.Transport.dispatch(&1, __MODULE__)]
+        conn = %{conn | secret_key_base: config(:secret_key_base)}
         Enum.reduce(first ++ plugs(), conn, &if(&2.halted, do: &2, else: &1.(&2)))
       end
 
@@ -336,7 +339,12 @@ defmodule Phoenix.Endpoint do
   defmacro plug(function), do: quote(do: @plugs(unquote(function)))
 
   defmacro __before_compile__(env) do
-    plugs = for name <- Enum.reverse(Module.get_attribute(env.module, :plugs)), do: quote(do: &unquote(name)(&1, []))
+    plugs =
+      for name <- Enum.reverse(Module.get_attribute(env.module, :plugs)) do
+        if String.starts_with?("#{name}", "Elixir."),
+          do: quote(do: &unquote(name).call(&1, unquote(name).init([]))),
+          else: quote(do: &unquote(name)(&1, []))
+      end
 
     quote do
       # The last declaration comes first. A test can add some at run time, as a code reload does.

@@ -28,7 +28,7 @@ defmodule Plug.Exception do
 end
 
 defmodule Plug.Conn do
-  defstruct [:adapter, :owner, :remote_ip, :status, :resp_body, script_name: []] ++
+  defstruct [:adapter, :owner, :remote_ip, :status, :resp_body, :secret_key_base, script_name: []] ++
               [method: "GET", scheme: :http, host: "www.example.com", port: 0, request_path: "", path_info: []] ++
               [query_string: "", query_params: %{}, params: %{}, req_headers: [], private: %{}, halted: false] ++
               [state: :unset, resp_headers: [{"cache-control", "max-age=0, private, must-revalidate"}]]
@@ -37,6 +37,7 @@ defmodule Plug.Conn do
   def put_private(conn, key, value), do: put_in(conn.private[key], value)
   def get_req_header(conn, name), do: for({^name, value} <- conn.req_headers, do: value)
   def get_peer_data(conn), do: ask(conn, :get_peer_data, [])
+  def get_http_protocol(conn), do: ask(conn, :get_http_protocol, [])
   def get_sock_data(conn), do: ask(conn, :get_sock_data, [])
   def resp(conn, status, body), do: %{conn | state: :set, status: status, resp_body: body}
   def send_resp(conn, status, body), do: conn |> resp(status, body) |> send_resp()
@@ -63,6 +64,9 @@ defmodule Plug.Conn do
 
     %{conn | resp_headers: List.keystore(conn.resp_headers, name, 0, {name, value})}
   end
+
+  def merge_resp_headers(conn, headers),
+    do: Enum.reduce(headers, conn, fn {name, value}, conn -> put_resp_header(conn, name, value) end)
 
   def fetch_query_params(conn) do
     query = conn.query_string |> URI.query_decoder() |> Map.new() |> Map.delete("")
@@ -113,6 +117,7 @@ defmodule Plug.Adapters.Test.Conn do
   def inform(state, status, headers), do: send(state.owner, {state.ref, :inform, {status, headers}})
   def get_peer_data(state), do: state.peer
   def get_sock_data(state), do: state.sock
+  def get_http_protocol(_state), do: :"HTTP/1.1"
 
   def upgrade(state, protocol, arguments) do
     send(state.owner, {state.ref, :upgrade, {protocol, arguments}})
@@ -124,7 +129,9 @@ defmodule Plug.Test do
   def conn(method, path, body) do
     local = %{address: {127, 0, 0, 1}, port: 111_317}
     state = %{owner: self(), ref: make_ref(), body: body, peer: local, sock: local, ssl: nil}
-    %Plug.Conn{adapter: {Plug.Adapters.Test.Conn, state}, method: method, request_path: path}
+    uri = URI.parse(path)
+    conn = %Plug.Conn{adapter: {Plug.Adapters.Test.Conn, state}, method: method, request_path: uri.path}
+    %{conn | path_info: String.split(uri.path || "", "/", trim: true), query_string: uri.query || ""}
   end
 
   def put_peer_data(conn, data), do: put(conn, :peer, data)

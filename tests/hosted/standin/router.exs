@@ -1,15 +1,5 @@
 # Phoenix's router, for routes to plugs, and the signed session of a LiveView's page.
 
-# It keeps one handler for each event.
-defmodule :telemetry do
-  def attach(_id, event, function, config), do: :persistent_term.put({:telemetry, event}, {function, config})
-
-  def execute(event, measurements, metadata) do
-    with {function, config} <- :persistent_term.get({:telemetry, event}, :ok),
-         do: function.(event, measurements, metadata, config)
-  end
-end
-
 defmodule Phoenix.Router do
   defmacro __using__(_) do
     quote do

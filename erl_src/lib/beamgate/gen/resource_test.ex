@@ -184,7 +184,7 @@ defmodule Beamgate.Gen.ResourceTest do
     """
     defp as(scope) do
       caller = #{inspect(login.caller.module)}.log_in(to_string(scope.#{login.user}.#{login.id}))
-      [user: caller.user_id, session: caller.session]
+      [user: caller.user_id, session: caller.session, roles: Map.get(caller, :roles, [])]
     end
     """
   end

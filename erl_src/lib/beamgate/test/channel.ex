@@ -219,6 +219,7 @@ defmodule Beamgate.Test.Channel do
       code: response["code"],
       message: response["error"],
       details: response["details"],
+      issues: response["issues"] || [],
       can_retry: response["can_retry"] == true,
       reason: Log.cause(Log.failure(call.log, call.log_position, call.request_id))
     }

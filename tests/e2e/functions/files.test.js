@@ -1,0 +1,262 @@
+// Uploads and downloads of exposed functions (F-1630..F-1638). Calls run on one node. The bytes reach that node by the
+// host NEAR, and another one by FAR. `make phoenix` runs this with Phoenix.
+// @partly-timed
+"use strict";
+const assert = require("node:assert/strict");
+const crypto = require("node:crypto");
+const { once } = require("node:events");
+const fs = require("node:fs");
+const http = require("node:http");
+const { after, before, it } = require("node:test");
+const { Run, SANITIZED, TIMED, eventually, sleep } = require("../harness");
+const { awaitTypes } = require("../support/descriptions");
+const desk = require("../support/helpdesk");
+const { read } = require("../support/http_client");
+
+const [NEAR, FAR] = [desk.HOST, "far.example"];
+const BYTES = crypto.createHash("shake256", { outputLength: 600_000 }).update("a file").digest();
+const LINE = `${"x".repeat(999)}\n`;
+
+let run, near, far, gateway;
+
+const call = (...args) => desk.call(gateway, ...args);
+const put = (url, bytes, host = NEAR, headers = {}) => desk.put(gateway, url, bytes, { host, headers });
+const get = (url, host = NEAR) => desk.visit(gateway, "GET", url, { host });
+const count = async (key) => Number(await near.run(`Helpdesk.count(:${key})`));
+const setState = (user, state) => near.run(`:persistent_term.put({:state, "${user}"}, ${state})`);
+const files = () => [near, far].flatMap((node) => desk.temporaryFiles(run, node));
+const noFileIsLeft = () => eventually(() => files().length === 0, "the temporary files are deleted");
+const describe = (bytes, more) => ({ name: "a.pdf", type: "application/pdf", size: bytes.length, ...more });
+const attach = (user, file, headers) => call(user, "attach", { id: 1, file }, headers);
+
+function uploadUrl({ status, json }) {
+  assert.deepEqual([status, json.code], [400, "failed_precondition"]);
+  return json.details.upload_url;
+}
+
+// Takes the first two steps, and returns the file for the third.
+async function send(user, bytes, host, more) {
+  const file = describe(bytes, more);
+  const { status, text } = await put(uploadUrl(await attach(user, file)), bytes, host);
+  assert.equal(status, 200, text);
+  return { ...file, receipt: text };
+}
+
+// Sends the head and the first bytes of a PUT.
+function beginPut(url, host) {
+  const { pathname, search } = new URL(url);
+  const headers = { host, "content-length": BYTES.length };
+  const request = http.request({ port: gateway.port, host: "127.0.0.1", method: "PUT", path: pathname + search, headers });
+  request.on("error", () => {}).write(BYTES.subarray(0, 200_000));
+  return request;
+}
+
+async function exportUrl(args, user = "ada") {
+  const { status, json } = await call(user, "export", { text: LINE, ...args });
+  assert.equal(status, 200);
+  return json;
+}
+
+before(async () => {
+  run = await Run.start();
+  near = await desk.startDesk(run, "near");
+  far = await desk.startDesk(run, "far");
+  gateway = await run.gateway(desk.settings(near, { [NEAR]: near, [FAR]: far }));
+  for (const name of ["near", "far"]) await gateway.waitLine(new RegExp(`ready for pages.*${name}@`));
+});
+after(() => run?.stop());
+
+for (const host of [NEAR, FAR]) {
+  it(`gives a function on its own node the file that has reached ${host}, and deletes it afterwards`, async () => {
+    for (const bytes of [BYTES, Buffer.alloc(0)]) {
+      const { json } = await attach("ada", await send("ada", bytes, host));
+      const expected = { name: "a.pdf", type: "application/pdf", digest: desk.digestOf(bytes) };
+      assert.deepEqual(json, { ...expected, id: 1, user: "ada", node: near.node });
+    }
+    await noFileIsLeft();
+  });
+
+  it(`leaves nothing of a PUT to ${host} that is aborted or has another size`, async () => {
+    const url = uploadUrl(await attach("ada", describe(BYTES)));
+    const request = beginPut(url, host);
+    await eventually(() => files()[0] > 0, "the first bytes are stored");
+    assert.equal((await put(url, "", host, { "transfer-encoding": "chunked" })).status, 409);
+    request.destroy();
+    await noFileIsLeft();
+    for (const text of ["1234", "123456"])
+      for (const headers of [{}, { "transfer-encoding": "chunked" }])
+        assert.equal((await put(uploadUrl(await attach("ada", describe("12345"))), text, host, headers)).status, 400);
+    await noFileIsLeft();
+  });
+
+  it(`serves each kind of download by ${host}, as an attachment`, async () => {
+    fs.writeFileSync(`${run.dir}/stored`, LINE.repeat(700));
+    for (const args of [{ kind: "file", text: "stored" }, { kind: "binary" }, { kind: "lines" }]) {
+      const { status, headers, text } = await read(await get(await exportUrl({ ...args, count: 700, name: 'é"\r\n.html' }), host));
+      assert.deepEqual([status, text === LINE.repeat(700)], [200, true]);
+      assert.equal(headers["content-length"], args.kind === "lines" ? undefined : "700000");
+      assert.equal(headers["content-type"], "application/octet-stream");
+      assert.equal(headers["x-content-type-options"], "nosniff");
+      assert.equal(headers["content-disposition"], "attachment; filename*=utf-8''%C3%A9%22%0D%0A.html");
+    }
+    assert.equal((await read(await get(await exportUrl({ kind: "lines", count: 0 }), host))).text, "");
+  });
+
+  it(`fails a download by ${host} whose export crashes, and stops an export whose client leaves`, async () => {
+    await assert.rejects(async () => read(await get(await exportUrl({ kind: "fails", count: 700 }), host)), /aborted/);
+    assert.equal((await read(await get(await exportUrl({ kind: "missing" }), host))).status, 404);
+    const closed = await count("closed");
+    const endless = await get(await exportUrl({ kind: "lines", count: 1e12 }), host);
+    await once(endless, "data");
+    endless.destroy();
+    await eventually(async () => (await count("closed")) === closed + 1, "the export has cleaned up");
+  });
+}
+
+it("hands out no URL before the permission, the scope and the checks", async () => {
+  await setState("banned", ":banned");
+  for (const user of [null, "banned"]) assert.equal((await attach(user, describe(BYTES))).status, 401);
+  assert.equal((await call("ada", "attach", { id: 0, file: describe(BYTES) })).json.code, "invalid_argument");
+  for (const [name, args, count] of [["attach", { id: 1 }, 100_000_000], ["report", {}, 8_000_000]]) {
+    uploadUrl(await call("ada", name, { ...args, file: describe({ length: count }) }));
+    const { json } = await call("ada", name, { ...args, file: describe({ length: count + 1 }) });
+    assert.deepEqual([json.code, json.issues[0].path, json.issues[0].params.count], ["invalid_argument", "file", count]);
+  }
+  assert.equal((await call(null, "report", {})).json, null);
+});
+
+it("counts a receipt once, and only for its user, function and size", async () => {
+  const [file, runs] = [await send("ada", BYTES, FAR), await count("uploads")];
+  uploadUrl(await attach("bob", file));
+  uploadUrl(await call("ada", "report", { file }));
+  uploadUrl(await attach("ada", { ...file, size: 1 }));
+  const url = uploadUrl(await attach("ada", { ...file, receipt: "forged" }));
+  uploadUrl(await attach("ada", { ...file, receipt: new URL(url).searchParams.get("token") }));
+  for (const wrong of [`${url}x`, url.replace(/=.*/, `=${file.receipt}`), url.replace(/=.*/, "[a]=1")])
+    assert.equal((await put(wrong, "x")).status, 403);
+  assert.equal((await read(await get(url))).status, 403);
+  const answers = await Promise.all([1, 2, 3].map(() => attach("ada", file)));
+  assert.deepEqual(answers.map(({ status }) => status).sort(), [200, 400, 400]);
+  assert.equal(await count("uploads"), runs + 1);
+  await noFileIsLeft();
+});
+
+it("takes one Idempotency-Key for both calls", async () => {
+  const key = { "idempotency-key": "upload" };
+  const { text: receipt } = await put(uploadUrl(await attach("ada", describe(BYTES), key)), BYTES);
+  const first = await attach("ada", describe(BYTES, { receipt }), key);
+  const again = await attach("ada", describe(BYTES, { receipt }), key);
+  assert.deepEqual([first.status, again.json, again.headers["idempotent-replayed"]], [200, first.json, "true"]);
+});
+
+it("cleans a file's name and type", async () => {
+  for (const [name, expected] of [["../../etc/x", "x"], ["C:\\a\\b\0\r\n\x7f.é", "b.é"], ["..", "file"], ["a/", "file"]]) {
+    const { json } = await attach("ada", await send("ada", Buffer.from("x"), NEAR, { name, type: "a\r\nb: c" }));
+    assert.deepEqual([json.name, json.type], [expected, "application/octet-stream"]);
+  }
+});
+
+it("holds eight files for a user or a guest's address, whatever strangers do at the same time", async () => {
+  const sendNine = async (user) => {
+    const asked = await Promise.all(Array.from({ length: 9 }, () => call(user, "report", { file: describe("12") })));
+    const answers = await Promise.all(asked.map((answer) => put(uploadUrl(answer), "12")));
+    assert.deepEqual(answers.map(({ status }) => status).sort(), [...Array(8).fill(200), 429]);
+    return answers.filter(({ status }) => status === 200).map(({ text }) => [user, describe("12", { receipt: text })]);
+  };
+  const held = (await Promise.all([null, "u1", "u2", "u3"].map(sendNine))).flat();
+  for (const [user, file] of held) assert.equal((await call(user, "report", { file })).status, 200);
+  await noFileIsLeft();
+  assert.equal((await attach("u1", await send("u1", BYTES))).status, 200);
+});
+
+it("serves a download's URL once, and a HEAD does not use it up", async () => {
+  const [url, runs] = [await exportUrl({ kind: "lines", count: 1e12 }), await count("downloads")];
+  await read(await desk.visit(gateway, "HEAD", url));
+  const responses = await Promise.all([NEAR, FAR, NEAR, FAR].map((host) => get(url, host)));
+  assert.deepEqual(responses.map(({ statusCode }) => statusCode).sort(), [200, 403, 403, 403]);
+  assert.equal(await count("downloads"), runs + 1);
+  for (const response of responses) response.destroy();
+});
+
+it("keeps a download's arguments out of its URL", async () => {
+  const [short, long] = await Promise.all(["a", LINE].map((text) => exportUrl({ kind: "binary", text })));
+  assert.equal(short.length, long.length);
+});
+
+it("asks the scope again at the GET, and refuses if that fails", async () => {
+  const runs = await count("downloads");
+  for (const state of [":banned", ":outage"]) {
+    const url = await exportUrl({ kind: "binary" }, state);
+    await setState(state, state);
+    assert.equal((await read(await get(url, FAR))).status, 403);
+  }
+  assert.equal(await count("downloads"), runs);
+  assert.equal((await read(await get(await exportUrl({ kind: "binary" }, null)))).text, LINE);
+  assert.doesNotMatch(near.log() + far.log(), new RegExp(desk.SECRET));
+});
+
+it("describes an upload in OpenAPI", async () => {
+  await awaitTypes(gateway);
+  const { paths } = JSON.parse((await gateway.get("/api/openapi.json")).body);
+  const { requestBody, responses } = paths[Object.keys(paths).find((path) => path.endsWith("/attach"))].post;
+  const { file } = requestBody.content["application/json"].schema.properties;
+  assert.deepEqual(Object.keys(file.properties).sort(), ["name", "receipt", "size", "type"]);
+  assert.match(file.description, /at most 100000000 bytes.*PUT/);
+  assert.match(JSON.stringify(responses[400]), /upload_url/);
+});
+
+it("passes 100 MB each way between the nodes, while the gateway stays small and answers other calls", async (t) => {
+  const large = Buffer.alloc(100_000_000, BYTES);
+  const [atStart, digest] = [gateway.rss(), desk.digestOf(large)];
+  let peak = atStart;
+  const sampler = setInterval(() => (peak = Math.max(peak, gateway.rss())), 20).unref();
+  assert.equal((await attach("ada", await send("ada", large, FAR))).json.digest, digest);
+  fs.writeFileSync(`${run.dir}/large`, large);
+  const response = await get(await exportUrl({ kind: "file", text: "large" }), FAR);
+  // Nobody reads the download yet, so all buffers on its way are full.
+  for (let n = 0; n < 20; n++) assert.equal((await call("bob", "report", {})).status, 200);
+  assert.ok(Number(await far.run(":erlang.memory(:binary)")) < 20e6, "the node has buffered the download");
+  const hash = crypto.createHash("md5");
+  for await (const part of response) hash.update(part);
+  clearInterval(sampler);
+  assert.equal(hash.digest("hex"), digest);
+  t.diagnostic(`the gateway has grown by ${peak - atStart} bytes`);
+  if (!SANITIZED) assert.ok(peak - atStart < 5e6, `the gateway has grown by ${peak - atStart} bytes`);
+  await noFileIsLeft();
+});
+
+it("ends an unused download after 30 s, and an unclaimed file after a minute", { skip: !TIMED && "takes a minute: TIMED=1" }, async () => {
+  const [file, url] = [await send("ada", BYTES, FAR), await exportUrl({ kind: "binary" })];
+  await sleep(31000);
+  assert.deepEqual([(await read(await get(url))).status, files().length], [403, 1]);
+  await sleep(30000);
+  assert.deepEqual(files(), []);
+  uploadUrl(await attach("ada", file));
+});
+
+it("fails the downloads of many users when the link between the nodes breaks", async () => {
+  const begin = async (_, n) => get(await exportUrl({ kind: "stalls", count: 100 }, `u${n}`), FAR);
+  const responses = await Promise.all(Array.from({ length: 10 }, begin));
+  const failed = responses.map((response) => assert.rejects(read(response), /aborted/));
+  await near.run(`Node.disconnect(:"${far.node}")`);
+  await Promise.all(failed);
+});
+
+it("asks for the file again, and keeps no part, when its node dies during the copy", async () => {
+  // This holder stalls after its first part.
+  const receipt = await far.run(`alias Beamgate.Files.{Token, Transfer}
+    holder = spawn(fn ->
+      {:ok, call} = Transfer.await_claim(:infinity)
+      Transfer.tell(call, :parts_follow)
+      Transfer.write(call, Stream.concat([:binary.copy("x", 100_000)], Stream.timer(600_000)))
+    end)
+    purpose = {{Helpdesk, :"exposed_attach+scope"}, "ada", ${BYTES.length}}
+    Token.seal(Token.secret(Helpdesk.Endpoint), {:receipt, purpose, holder})`);
+  const runs = await count("uploads");
+  const answer = attach("ada", describe(BYTES, { receipt: JSON.parse(receipt) }));
+  await eventually(() => files()[0] === 100_000, "the first part has arrived");
+  far.process.kill("SIGKILL");
+  uploadUrl(await answer);
+  assert.equal(await count("uploads"), runs);
+  await noFileIsLeft();
+});
