@@ -138,6 +138,33 @@ static void who_does_not_read_is_closed_and_others_are_served(void **state)
     rig_stop(&r);
 }
 
+/* B-8700 */
+static void who_misses_a_message_because_too_many_wait_is_told(void **state)
+{
+    (void)state;
+    enum { LEN = 30000 };
+    static char payload[LEN + 3];
+    struct rig r;
+    rig_init(&r);
+    r.channels[0].broadcasts = true;
+    r.options.max_held_bytes = 1024 * 1024;
+    rig_start(&r);
+    int fd = ws_open(&r, V2), elsewhere = ws_open(&r, V2);
+    join_as(&r, fd, "room:a", "1", OK_REPLY);
+    join_as(&r, elsewhere, "room:b", "1", OK_REPLY);
+    memset(payload, 'x', LEN + 2);
+    payload[0] = payload[LEN + 1] = '"';
+    while (say(&r, "room:a", payload) == BG_OK)
+        continue;
+    expect_text(&r, fd, "[\"1\",\"1\",\"room:a\",\"phx_error\",{\"reason\":\"channel_crash\"}]");
+    expect_heartbeat(&r, elsewhere, false);
+    topics_lose_all(edge_topics(r.edge));
+    expect_text(&r, elsewhere, "[\"1\",\"1\",\"room:b\",\"phx_error\",{\"reason\":\"channel_crash\"}]");
+    close(fd);
+    close(elsewhere);
+    rig_stop(&r);
+}
+
 /* ---- relay groups: each member gets the message with the join_ref of his own channel (R-051) ----------- */
 
 enum { GROUP = 6 };
@@ -453,6 +480,7 @@ int main(void)
         cmocka_unit_test(bytes_go_to_those_who_can_read_them),
         cmocka_unit_test(long_messages_come_in_fragments),
         cmocka_unit_test(who_does_not_read_is_closed_and_others_are_served),
+        cmocka_unit_test(who_misses_a_message_because_too_many_wait_is_told),
         cmocka_unit_test(a_group_keeps_a_message_once_for_all_who_read_slowly),
         cmocka_unit_test(a_group_has_members_of_both_versions),
         cmocka_unit_test(who_comes_back_gets_what_was_missed),

@@ -601,6 +601,8 @@ static void what_another_gateway_sends_is_for_clients_here_alone(void **state)
     const char *member = our_part();
     feed(textf("{2,'',%s}", member), textf("{<<\"room:1\">>,%s}", sent_message));
     expect_said("[room:1 ev {\"n\":1}]");
+    feed(textf("{2,'',%s}", member), "{<<\"room:1\">>,dropped}"); /* B-8700 */
+    expect_said("lost room:1;");
     feed(textf("{2,'',%s}", member), "{<<\"room:1\">>}");
     feed(textf("{2,'',%s}", member), "{room,x}");
     expect_said("");
