@@ -29,7 +29,6 @@ struct api *api_new(const struct api_options *o, struct err *e)
     api->o = *o;
     api->keys.ttl_us = (uint64_t)c->http_api.idempotency_ttl_ms * 1000;
     api->keys.sharing = o->sharing;
-    api->keys.by_value = is_on(c->http_api.idempotency_by_value);
     if (c->http_api.path)
         api->keys.table = shared_table_open(o->memory, SHARED_IDEMPOTENCY, c->http_api.idempotency_max_bytes, e);
     if (c->http_api.path && !api->keys.table) {

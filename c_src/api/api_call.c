@@ -306,11 +306,7 @@ static void drop_client(struct api_call *c)
 static void open_stream(struct api_call *c)
 {
     struct http_response *res = begin_response(c);
-    bool strict = is_on(api_of(c)->o.config->listen.strict_http);
-    res->content_type = c->format->events ? "text/event-stream" : "application/x-ndjson";
-    if (strict)
-        res->content_type =
-            c->format->events ? "text/event-stream; charset=utf-8" : "application/x-ndjson; charset=utf-8";
+    res->content_type = c->format->events ? "text/event-stream; charset=utf-8" : "application/x-ndjson; charset=utf-8";
     res->cache_control = c->format->tagged ? "private, no-store, no-transform" : "no-cache, no-transform";
     buf_puts(&res->headers, "x-accel-buffering: no\r\n");
     c->out.failed |= !buf_ok(&res->headers);

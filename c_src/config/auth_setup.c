@@ -30,7 +30,7 @@ static int read_secret(const struct auth_settings *from, struct buf *secret, str
         return BG_OK;
     }
     config_report_init(&report);
-    int rc = config_auth_secret(from, secret, &report);
+    int rc = config_auth_secret(from->secret_file, secret, &report);
     struct slice text = buf_slice(&report.text);
     if (text.len)
         text.len--; /* its line end */

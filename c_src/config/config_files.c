@@ -19,7 +19,7 @@ static void warn_of_secret(const struct auth_settings *a, const struct auth_meth
 {
     struct buf secret = {0};
     bool is_phoenix = method->type == AUTH_PHOENIX_TOKEN || method->type == AUTH_PHOENIX_ENCRYPTED;
-    bool is_usable = !a->secret_file || config_auth_secret(a, &secret, report) == BG_OK;
+    bool is_usable = !a->secret_file || config_auth_secret(a->secret_file, &secret, report) == BG_OK;
     if (is_usable && is_phoenix && method->secret_bytes < AUTH_SECRET_MIN)
         config_note(report, false, where,
                     "the secret is shorter than 20 bytes, so tokens are easy to forge; is it the secret_key_base?");

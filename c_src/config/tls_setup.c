@@ -28,7 +28,6 @@ struct tls_options tls_listener_options(const struct server_config *c, const str
 {
     bool names_managed_file =
         c->acme.hosts_count && slice_is(slice_optional(l->tls_certificate), c->acme.certificate_file);
-    bool offers_http2 = config_has_pages(c) && (config_certificate_count(l) || is_on(c->listen.h2c));
     return (struct tls_options){
         .certificate = l->tls_certificate,
         .key = l->tls_key,
@@ -37,7 +36,7 @@ struct tls_options tls_listener_options(const struct server_config *c, const str
         .http = true,
         .is_managed = names_managed_file,
         .prefers_trusted = l->has_acme || names_managed_file,
-        .http2 = c->listen.http2 == TOGGLE_UNSET ? offers_http2 : is_on(c->listen.http2),
+        .http2 = c->listen.http2 == TOGGLE_UNSET ? config_has_pages(c) : is_on(c->listen.http2),
     };
 }
 

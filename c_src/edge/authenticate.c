@@ -485,9 +485,9 @@ static bool is_token(const struct auth_method *method)
 }
 
 /* An issuer that cannot be asked may have begun to use a new key. */
-static bool may_have_other_keys(const struct socket_config *config, const struct auth_method *m, bool is_unanswered)
+static bool may_have_other_keys(const struct auth_method *m, bool is_unanswered)
 {
-    return !m->jwt_keys || (is_unanswered && config->outage_status != 403);
+    return !m->jwt_keys || is_unanswered;
 }
 
 /* A signature is not checked twice: without keys, only the form of the token is. */
@@ -506,7 +506,7 @@ static int ask_issuers(struct inquiry *q)
         if (!m->key_source || !find_token(q, token_param(q, m)) || !may_be_of_issuer(q, m))
             continue;
         m->key_source->refresh(m->key_source);
-        if (may_have_other_keys(q->config, m, q->unknown_key && m->key_source->is_down)) {
+        if (may_have_other_keys(m, q->unknown_key && m->key_source->is_down)) {
             q->who->verdict = TOKEN_KEYS_UNKNOWN;
             q->refusal = token_verdict_text(TOKEN_KEYS_UNKNOWN);
         }
@@ -541,7 +541,7 @@ int edge_authenticate_again(const struct socket_config *config, uint64_t now_ms,
         forget(who);
         enum token_verdict v = verify_jwt(m, who, buf_slice(&who->token), now_ms, &scratch, &content);
         has_key = has_key || v != TOKEN_NO_KEY;
-        unknown = unknown || may_have_other_keys(config, m, m->key_source->is_down || owes_answer(m->key_source, came_us));
+        unknown = unknown || may_have_other_keys(m, m->key_source->is_down || owes_answer(m->key_source, came_us));
         note_verdict(who, v);
         if (v != TOKEN_NO_KEY)
             *why = v == TOKEN_OK ? take_identity(m, &content, who) : token_verdict_text(v);

@@ -35,7 +35,6 @@ void socket_config_default(struct socket_config *c)
 {
     *c = (struct socket_config){
         .path = "/socket",
-        .outage_status = 403,
         .timeout_ms = 60000,
         .poll_ms = 10000,
         .max_channels = 100,

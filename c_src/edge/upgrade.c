@@ -132,10 +132,9 @@ unsigned upgrade_refusal_status(const struct upgrade *up)
 {
     const bool function_failed = up->undecided || up->origin == ORIGIN_UNDECIDED;
     const bool issuer_failed = up->who.verdict == TOKEN_KEYS_UNKNOWN;
-    const unsigned status = function_failed || issuer_failed ? up->config->outage_status : 403;
-    if (up->polls) /* phoenix.js knows no other status. */
-        return function_failed || status != 403 ? 500 : 403;
-    return status;
+    if (!function_failed && !issuer_failed)
+        return 403;
+    return up->polls ? 500 : 503; /* phoenix.js knows no other status of a poll. */
 }
 
 static void log_bad_handshake(const struct upgrade *up, const struct http_response *res)

@@ -63,7 +63,7 @@ static bool route_explains(struct http_exchange *x)
     x->keep = false;
     x->request = REQUEST_TOO_LONG;
     buf_fini(&x->body);
-    return o->strict && o->handlers.explains && parse_stored(x, &h) && o->handlers.explains(o->handlers.ctx, &h);
+    return o->handlers.explains && parse_stored(x, &h) && o->handlers.explains(o->handlers.ctx, &h);
 }
 
 static int collect(struct http_exchange *x, struct slice *in)
@@ -172,16 +172,12 @@ static void begin_proxied(struct http_exchange *x, const struct http_head *h)
     http_handle(x, h, false);
 }
 
-/* A route that takes no body is asked at once, even if the length is invalid. */
-static void begin_buffered(struct http_exchange *x, const struct http_head *h, bool invalid_length)
+/* A route that takes no body is asked at once. */
+static void begin_buffered(struct http_exchange *x, const struct http_head *h)
 {
     const struct http_handlers *on = &x->server->o.handlers;
     int rc = BG_OK;
     x->body_max = on->body(on->ctx, h);
-    if (x->body_max && invalid_length) {
-        refuse(x, 400);
-        return;
-    }
     if (x->body_max && x->body_left != HTTP_NO_LENGTH && body_is_too_long(x, x->body_left)) {
         if (!route_explains(x)) {
             refuse(x, 413);
@@ -215,14 +211,14 @@ void http_begin_request(struct http_exchange *x, struct http_head *h)
     x->is_head = slice_is(h->method, "HEAD");
     x->keep = rc != BG_EINVAL && h->minor && !http_header_has(h, "connection", "close");
     x->gzip.state = x->server->deflater && gzip_is_accepted(h) ? GZIP_ACCEPTED : GZIP_UNWANTED;
-    if (!refused && rc == BG_EINVAL && (o->strict || x->proxied))
+    if (!refused && rc == BG_EINVAL)
         refused = 400;
     if (refused)
         refuse(x, refused);
     else if (x->proxied)
         begin_proxied(x, h);
     else
-        begin_buffered(x, h, rc == BG_EINVAL);
+        begin_buffered(x, h);
 }
 
 /* Mostly there is a token in a parameter. */

@@ -68,7 +68,7 @@ void page_gzip_consider(struct page *p, struct slice lines, size_t length)
 struct slice page_gzip_plain_lines(const struct page *p, size_t length)
 {
     struct buf *lines = &part_of(p)->text;
-    bool has_variant = is_on(p->app->set->asset_gzip) && asset_is_compressible(buf_slice(lines), length);
+    bool has_variant = asset_is_compressible(buf_slice(lines), length);
     if (has_variant && !slice_begins_nocase(http_line_value(buf_slice(lines), SLICE_LIT("vary")), "accept-encoding"))
         buf_puts(lines, "vary: accept-encoding\r\n");
     return buf_slice(lines);

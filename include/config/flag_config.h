@@ -57,6 +57,8 @@ bool flag_is_switch(enum flag kind);
  * given, so that a file is needed. */
 const char *flags_source(const struct flags *f);
 
+/* Returns false, with an error in the report, if --defaults names a release that is refused. */
+bool flags_accept_defaults(const struct flags *f, struct config_report *report) MUST_CHECK;
 /* As config_load(), but --defaults, the only flag that goes with a file, wins over the file's own. */
 struct server_config *flags_file_config(const struct flags *f, const char *file,
                                         struct config_report *report) MUST_CHECK;

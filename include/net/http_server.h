@@ -58,7 +58,6 @@ struct http_options {
     uint64_t http2_idle_us;  /* the same for HTTP/2; 0: keep_alive_us */
     const char *hsts;        /* Strict-Transport-Security for responses by HTTPS that have none; or NULL */
     bool gzip;               /* Responses of the type application/json are compressed for clients that accept it. */
-    bool strict;             /* An invalid length is refused on every route, and a route may answer a body that is too long. */
     struct http_handlers handlers;
 };
 
@@ -73,8 +72,8 @@ void http_server_adopt(struct http_server *s, struct conn *conn);
 void http_server_expect_half_close(struct http_server *s);
 /* The body of the request that request() is called for. */
 struct slice http_server_body(const struct http_server *s);
-/* Whether the body of the request that request() is called for is too long, and has not been read. This happens only with
- * `strict`, and only to requests for which explains() is true. */
+/* Whether the body of the request that request() is called for is too long, and has not been read. This happens only to
+ * requests for which explains() is true. */
 bool http_server_body_is_too_long(const struct http_server *s);
 /* Closes the connection that has waited longest for another request, one of HTTP/2 if possible. False: there is none. */
 bool http_server_make_room(struct http_server *s);

@@ -77,7 +77,7 @@ static void read_message(const struct http_head *h, struct slice json)
 {
     struct buf room = {0};
     struct mcp_request r;
-    enum mcp_error error = mcp_request_read(h, json, json.len % 2, &r, &room);
+    enum mcp_error error = mcp_request_read(h, json, &r, &room);
     check_json(r.id);
     assert_always((error == MCP_FINE) == (r.message == NULL));
     if (error == MCP_FINE && r.progress_token.len)

@@ -243,8 +243,7 @@ static void world_init(struct sim *s, uint64_t seed)
     s->limits.dry_run[LIMIT_IN_FLIGHT] = sim_chance(s, 20);
     s->o.limits = sim_chance(s, 50) ? &s->limits : NULL;
     sim_told_init(s);
-    s->o.set.auto_limit = s->o.set.avoid_bad_nodes = sim_chance(s, 50) ? TOGGLE_ON : TOGGLE_OFF;
-    s->o.set.fair_admission = sim_chance(s, 60) ? TOGGLE_ON : TOGGLE_OFF;
+    s->o.set.auto_limit = sim_chance(s, 50) ? TOGGLE_ON : TOGGLE_OFF;
     s->gw = gateway_new(&s->o);
     s->bound = sim_chance(s, 25) ? 1 + sim_random(s, 8) : 0;
     s->node_bound = sim_chance(s, 30) ? 1 + sim_random(s, 4) : 0;

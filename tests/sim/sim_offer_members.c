@@ -89,7 +89,6 @@ static void start_requests(struct shop_member *m)
 {
     struct gateway_options o;
     gateway_options_default(&o);
-    o.set.per_node_configs = m->mode != OFFERS_NEWEST ? TOGGLE_ON : TOGGLE_OFF;
     o.db = m->store.db;
     o.offers = &m->store;
     o.timers = m->store.timers;
@@ -132,7 +131,6 @@ void member_start(struct shop_member *m)
     struct sim *s = m->w->s;
     node_registry_init(&m->registry, NULL, NULL, m);
     m->registry.is_uninvited = is_uninvited;
-    m->registry.visitors_stand_in = m->mode == OFFERS_NEWEST;
     m->store = (struct offer_store){.call = shops_attach(m),
                                     .db = config_db_new(&s->metrics, 100),
                                     .failed = config_failed_new(10),

@@ -122,8 +122,6 @@ static void check_call(const struct shop_world *w, const struct shop_call *c)
     bool is_work = calls(c, "work") || calls(c, "permit");
     if (is_work)
         sim_trace(w->s, "%s calls %s on %s by release %u", l->member->name, c->function, l->shop->name, release_in(c));
-    if (w->mode == OFFERS_NEWEST)
-        return;
     sim_rule(w->s, l->shop != &w->shops[VISITOR], "%s calls %s on the visitor", l->member->name, c->function);
     bool has_offer = l->is_pulled || (l->member->pushes & l->shop->push);
     sim_rule(w->s, !is_work || !(has_offer || w->is_calm || w->mode == OFFERS_OWN) || release_in(c) == l->shop->release,

@@ -49,12 +49,6 @@ static void end_shop(struct shop_world *w, struct shop *shop)
         shop_link_set(link_to(m, shop), false);
 }
 
-static const struct offer_node *record_of(const struct shop_member *m, const struct shop *shop)
-{
-    const struct offer_service *service = map_get(&m->store.services, SLICE_LIT("shop"));
-    return service ? offer_node_find(service, slice_str(shop->name)) : NULL;
-}
-
 /* A node pushes at some time in its boot, or soon after it. */
 static void tick_shop(struct shop_world *w, struct shop *shop)
 {
@@ -65,8 +59,6 @@ static void tick_shop(struct shop_world *w, struct shop *shop)
         sim_chance(w->s, shop->phase == BOOTING ? 10 : 70)) {
         shop_link_set(link_to(told, shop), true);
         member_take_push(told, shop);
-        const struct offer_node *n = record_of(told, shop);
-        w->has_misread_push = w->has_misread_push || (n && n->sources[CONFIG_PUSH].own.is_change);
     }
     if (shop->phase == BOOTING && w->s->timers.now_us >= shop->phase_ends_us)
         shop->phase = RUNNING;
@@ -160,7 +152,7 @@ static void ask_for_own_function(struct shop_world *w, const struct shop *shop)
 {
     struct shop_member *m = any_member(w);
     bool has_offered = w->delivery == PULLED ? link_to(m, shop)->is_pulled : (m->pushes & shop->push) != 0;
-    if (!w->is_calm || w->mode == OFFERS_NEWEST || shop->phase != RUNNING || !shop_has_joined(w, shop) ||
+    if (!w->is_calm || shop->phase != RUNNING || !shop_has_joined(w, shop) ||
         !has_offered || !link_to(m, shop)->state.has_started)
         return;
     pass_time(w, SECOND_US, 0);
@@ -190,11 +182,6 @@ static void event(struct shop_world *w)
 }
 
 /* ---- what must hold after the events ---- */
-
-static bool is_per_node(const struct shop_world *w)
-{
-    return w->mode != OFFERS_NEWEST;
-}
 
 static bool runs(const struct shop_world *w, uint32_t release)
 {
@@ -251,21 +238,20 @@ static uint32_t stored_release(const struct shop_member *m)
 
 static void check_member(const struct shop_world *w, struct shop_member *m, uint32_t serving)
 {
-    const struct shop *single = single_shop(w, is_per_node(w) && w->delivery != PUSHED ? 0 : serving);
+    const struct shop *single = single_shop(w, w->delivery != PUSHED ? 0 : serving);
     sim_rule(w->s, stored_release(m) == serving, "%s has release %u, not %u", m->name, stored_release(m), serving);
     for (uint32_t i = 0; i < PROBES; i++) {
         ask(m, 0);
         const struct shop *shop = &w->shops[m->answer_shop];
-        sim_rule(w->s, m->answer_release == (is_per_node(w) ? shop->release : serving), "%s answers wrongly", m->name);
+        sim_rule(w->s, m->answer_release == shop->release, "%s answers wrongly", m->name);
         sim_rule(w->s, w->naming != NAMES_ITSELF || shop == single, "%s does not call %s", m->name, single->name);
     }
     for (uint32_t release = 1; release <= VISITOR_RELEASE; release++) {
-        bool exists = is_per_node(w) || w->delivery != PUSHED ? runs(w, release) : release == serving;
+        bool exists = runs(w, release);
         if (may_have_lost_its_node(w, release))
             continue;
         ask(m, release);
-        /* A visitor that has stood in for all nodes is missed like one of them (S-200). */
-        bool may_be_missed = release < VISITOR_RELEASE || m->registry.visitors_stand_in;
+        bool may_be_missed = release < VISITOR_RELEASE;
         bool is_refused = strstr(m->error, "unsupported") || (may_be_missed && strstr(m->error, "unavailable"));
         sim_rule(w->s, exists ? m->answer_release == release : is_refused, "%s %s the function of release %u", m->name,
                  exists ? "lacks" : "keeps", release);
@@ -274,28 +260,11 @@ static void check_member(const struct shop_world *w, struct shop_member *m, uint
 
 static void check_members(struct shop_world *w, const struct shop *newest)
 {
-    bool is_by_start = w->delivery == PULLED && !(is_per_node(w) && w->naming == NAMES_ITSELF);
+    bool is_by_start = w->delivery == PULLED && w->naming != NAMES_ITSELF;
     uint32_t serving = is_by_start ? newest->release : stored_release(&w->members[0]);
     sim_rule(w->s, runs(w, serving), "release %u serves, but does not run", serving);
     for (struct shop_member *m = w->members; m < w->members + GATEWAYS; m++)
         check_member(w, m, serving);
-}
-
-/* S-202: where the newest list serves all, the first push of a node that was listed while it ran counts as a change at
- * run time. Its release then stays on the other nodes until they offer again. */
-static bool has_lent_first_push(const struct shop_world *w)
-{
-    if (is_per_node(w) || !w->has_misread_push)
-        return false;
-    for (const struct shop_member *m = w->members; m < w->members + GATEWAYS; m++) {
-        for (const struct shop *shop = w->shops; shop < w->shops + SHOPS; shop++) {
-            const struct offer_node *n = record_of(m, shop);
-            const struct offer *list = n && n->latest == CONFIG_PUSH ? offer_current(n, CONFIG_PUSH) : NULL;
-            if (list && list->lender && list->is_change && offer_counts(list))
-                return true;
-        }
-    }
-    return false;
 }
 
 static void settle(struct shop_world *w)
@@ -309,12 +278,9 @@ static void settle(struct shop_world *w)
             m->is_split = link_to(m, shop)->is_cut = false;
     }
     pass_time(w, SECOND_US, 20);
-    bool had_loan = has_lent_first_push(w);
     pass_time(w, SETTLE_US, 0);
-    if (had_loan && !has_lent_first_push(w)) /* A pull has ended it, and its functions await the second look (S-058). */
-        pass_time(w, SETTLE_US, 0);
     const struct shop *newest = newest_shop(w);
-    if (newest && !has_lent_first_push(w))
+    if (newest)
         check_members(w, newest);
     w->nodes_delay_us = nodes_delay_us;
 }
@@ -355,7 +321,7 @@ static void begin(struct shop_world *w)
     w->is_calm = sim_chance(w->s, 25);
     if (w->naming == NAMES_BY_FUNCTION && sim_chance(w->s, 70)) {
         w->nodes_delay_us = w->is_calm ? TICK_US : 2 * SECOND_US; /* The FunConfigs' timeout is a second. */
-        w->nodes_lag_us = w->mode == OFFERS_NEWEST ? 0 : SECOND_US;
+        w->nodes_lag_us = SECOND_US;
     }
     sim_trace(w->s, "offers: mode=%d delivery=%d naming=%d by_pattern=%d retries=%d calm=%d", w->mode, w->delivery,
               w->naming, w->by_pattern, w->retries, w->is_calm);
@@ -383,8 +349,6 @@ static void change_at_run_time(struct shop_world *w)
         return;
     keep_one_release(w);
     settle(w);
-    if (has_lent_first_push(w)) /* The gateways then see several releases, and a change reaches only its sender's. */
-        return;
     const struct shop *oldest = single_shop(w, 0);
     bool by_script = (w->naming == NAMES_LIST || w->naming == NAMES_BY_FUNCTION) && sim_chance(w->s, 50);
     struct shop pusher = by_script ? w->shops[VISITOR] : *oldest;
@@ -424,6 +388,4 @@ static void run(struct sim *s, enum offer_mode mode)
 void sim_offers_run(struct sim *s)
 {
     run(s, sim_chance(s, 50) ? OFFERS_OWN : OFFERS_BORROWED);
-    buf_reset(&s->trace);
-    run(s, OFFERS_NEWEST);
 }

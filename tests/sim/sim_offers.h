@@ -105,7 +105,6 @@ struct shop_world {
     bool is_calm;            /* whether no link, node or gateway fails, so that no call may */
     bool must_answer;
     bool is_changing;      /* whether a push lists all nodes that run */
-    bool has_misread_push; /* whether a first push has been taken for a change at run time */
     struct shop shops[SHOPS + 1];
     struct shop_member members[GATEWAYS];
     struct shared_push pushes[PUSHES_MAX];

@@ -126,10 +126,7 @@ static bool is_known_sender(const struct play *p, uint32_t sender)
 {
     if (sender == SCRIPT)
         return p->setup.naming != SENDER;
-    if (offer_of_start(p, 0, sender) || (p->has_matched[sender] && !p->notes[0].has_forgotten))
-        return true;
-    bool has_run_from_the_start = sender < 2 && p->w.shops[sender].creation == 1;
-    return mode_of(p, 0) == OFFERS_NEWEST && has_run_from_the_start;
+    return offer_of_start(p, 0, sender) || (p->has_matched[sender] && !p->notes[0].has_forgotten);
 }
 
 void rules_note_change(struct play *p, uint32_t sender, uint32_t number)
@@ -189,7 +186,7 @@ static bool names(const struct play *p, uint32_t gateway, const struct delivery_
         return d->content.has[f] && (play_listed_by(&p->setup, d->sender, f) & (1U << node));
     /* S-209: with borrowing, a pusher may have been a script, and other nodes stand in for a pulled one. */
     bool may_borrow = mode_of(p, gateway) == OFFERS_BORROWED && (!d->is_pulled || !has_pulled_node(p, gateway));
-    return d->sender == node || mode_of(p, gateway) == OFFERS_NEWEST || may_borrow;
+    return d->sender == node || may_borrow;
 }
 
 static bool is_named(const struct play *p, uint32_t gateway, uint32_t node, uint32_t function)
@@ -215,7 +212,7 @@ void rules_check_call(struct play *p, uint32_t gateway, uint32_t node, uint32_t 
     bool is_its_own = offer && offer->content.number == number && is_valid(&offer->content, function);
     notes->calls[function][node] = number;
     sim_trace(p->w.s, "g%u calls f%u on s%u by list %u", gateway, function, node, number);
-    require(p, node != VISITOR || mode == OFFERS_NEWEST, "invariant 7: the visitor is called");
+    require(p, node != VISITOR, "invariant 7: the visitor is called");
     require(p, is_named(p, gateway, node, function), "invariant 1: f%u runs on s%u, which nothing has named", function,
             node);
     if (mode == OFFERS_OWN)
@@ -256,14 +253,11 @@ static bool may_await_nodes(const struct play *p, uint32_t gateway)
     bool may_name_sender = p->setup.naming == SENDER || p->setup.naming == ONE_EACH;
     uint64_t now_us = p->w.s->timers.now_us;
     bool pushes_are_due = now_us < notes->first_offer_us + UNKNOWN_US && now_us < notes->pushed_us + UNKNOWN_US;
-    return may_name_sender && mode_of(p, gateway) != OFFERS_NEWEST && pushes_are_due && lacks_an_offer(p, gateway);
+    return may_name_sender && pushes_are_due && lacks_an_offer(p, gateway);
 }
 
 static bool must_be_served(const struct play *p, uint32_t gateway, uint32_t function)
 {
-    /* Where the newest list serves all nodes, only equal lists have a sure answer. */
-    if (mode_of(p, gateway) == OFFERS_NEWEST && (!has_one_content(&p->notes[gateway]) || p->setup.naming == ALL_OTHERS))
-        return false;
     for (uint32_t node = 0; node < PLAY_NODES; node++) {
         const struct delivery_note *offer = is_linked(p, gateway, node) ? offer_of_start(p, gateway, node) : NULL;
         if (offer && is_valid(&offer->content, function) && names(p, gateway, offer, node, function) &&
@@ -276,7 +270,7 @@ static bool must_be_served(const struct play *p, uint32_t gateway, uint32_t func
 static bool has_just_lost(const struct play *p, uint32_t gateway, uint32_t function)
 {
     const struct gateway_notes *notes = &p->notes[gateway];
-    if (notes->has_restarted || mode_of(p, gateway) == OFFERS_NEWEST)
+    if (notes->has_restarted)
         return false;
     for (const struct delivery_note *d = notes->deliveries; d < notes->deliveries + notes->count; d++) {
         bool is_last_of_start = true;
@@ -300,14 +294,6 @@ static void ask(struct play *p, uint32_t times)
     play_wait(p, 0);
     if (p->w.members[0].waiting.count + p->w.members[1].waiting.count > 0)
         play_wait(p, 3ULL * SECOND_US);
-}
-
-static bool has_refusal(const struct gateway_notes *notes)
-{
-    for (uint32_t i = 0; i < notes->count; i++)
-        if (notes->deliveries[i].content.is_invalid[0])
-            return true;
-    return false;
 }
 
 static bool has_offering_node(const struct play *p, uint32_t gateway)
@@ -338,14 +324,12 @@ static bool may_differ_in_last_release(const struct play *p)
     return p->notes[0].has_restarted && mode_of(p, 0) != OFFERS_OWN && has_changed && !has_offering_node(p, 0);
 }
 
-/* A snapshot has neither the answers of nodes, nor the last good FunConfig of older defaults. Which one that is also
- * depends on the order of the pulls. */
+/* A snapshot does not have the answers of nodes. */
 static bool hold_the_same(const struct play *p)
 {
     bool is_pulled = p->setup.source == PULL_ALL || p->setup.source == PULL_ONE || p->setup.source == PUSH_AND_PULL;
-    bool keeps_last_good = mode_of(p, 1) == OFFERS_NEWEST && has_refusal(&p->notes[1]);
-    bool has_lost_some = p->notes[0].has_forgotten || (p->notes[0].has_restarted && (is_pulled || keeps_last_good));
-    return mode_of(p, 0) == mode_of(p, 1) && !has_lost_some && !(keeps_last_good && is_pulled) &&
+    bool has_lost_some = p->notes[0].has_forgotten || (p->notes[0].has_restarted && is_pulled);
+    return mode_of(p, 0) == mode_of(p, 1) && !has_lost_some &&
            !may_differ_in_last_release(p) && !(is_pulled && may_differ_in_loan(p));
 }
 

@@ -81,7 +81,7 @@ static void print_sequence(const struct sequence *q)
     static const char *const namings[] = {"[node()]",  "all",       "all others", "s0 and s1", "one for each function",
                                           "Node.list", "a function"};
     static const char *const listings[] = {"the sender", "all", "s0"};
-    static const char *const modes[] = {"older defaults", "defaults 0.6", "defaults 0.7"};
+    static const char *const modes[] = {"own offers", "borrowing"};
     static const char *const actions[] = {"starts release 1",
                                           "starts release 2",
                                           "offers",

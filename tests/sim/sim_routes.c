@@ -53,8 +53,6 @@ struct store {
     bool has_rare_links;           /* whether links end in the middle of a turn, and by silence */
     struct shop_link *closing;     /* the link that ends in the turn of its worker's next call; NULL: none */
     uint64_t restarted_us;         /* the gateway's last start */
-    uint64_t offer_ends_us[SHOPS]; /* end of each dead node's offer; 0: none */
-    bool is_missed_by_one[SHOPS];  /* whether only one worker had that offer */
 };
 
 static struct {
@@ -237,25 +235,10 @@ static void end_node(struct store *st, uint32_t node)
     sim_trace(st->w.s, "%s ends", st->w.shops[node].name);
     st->w.shops[node].phase = DOWN;
     st->push_us[node] = 0;
-    st->offer_ends_us[node] = now_us(st) + OFFER_GRACE_US;
     st->changes++;
     outdate_answers(st);
     for (uint32_t worker = 0; worker < WORKERS; worker++)
         cut(st, &st->w.members[worker].links[node]);
-    st->is_missed_by_one[node] = has_offer(&st->w.members[0].links[node]) != has_offer(&st->w.members[1].links[node]);
-}
-
-/* S-205: before `defaults: 0.6` one release serves on all nodes. While releases differ, a dead node's offer can keep
- * its release in the lead, and [node()] moves when that offer ends. Each worker sees that at its next review, and
- * one that has missed the offer has moved already. */
-static bool moves_the_one_node(const struct store *st, uint32_t node)
-{
-    bool releases_differ = false;
-    for (const struct shop *other = st->w.shops; other < st->w.shops + SHOPS; other++)
-        releases_differ = releases_differ || (other->phase != DOWN && other->release != st->w.shops[node].release);
-    bool has_begun = st->is_missed_by_one[node] || now_us(st) >= st->offer_ends_us[node];
-    bool offer_ends = has_begun && now_us(st) <= st->offer_ends_us[node] + TICK_US + STEP_US;
-    return st->w.mode == OFFERS_NEWEST && st->w.naming == NAMES_ITSELF && releases_differ && offer_ends;
 }
 
 /* A worker dials a node that somebody has named again and again. */
@@ -275,7 +258,7 @@ static void step_silent_link(struct store *st, struct shop_link *l)
 static void step_node(struct store *st, uint32_t node)
 {
     struct shop *shop = &st->w.shops[node];
-    if (shop->phase == STOPPING || (shop->phase != DOWN && !st->has_come[node]) || moves_the_one_node(st, node))
+    if (shop->phase == STOPPING || (shop->phase != DOWN && !st->has_come[node]))
         st->changes++;
     if (shop->phase == STOPPING && now_us(st) >= shop->phase_ends_us)
         end_node(st, node);
@@ -464,8 +447,6 @@ static void delay_links(struct store *st, struct shop_member *m)
 static void restart_worker(struct store *st, uint32_t worker)
 {
     sim_trace(st->w.s, "%s restarts", st->w.members[worker].name);
-    for (uint32_t node = 0; node < SHOPS; node++)
-        st->is_missed_by_one[node] = true;
     join_memory(st, worker, st->memory[worker].fd);
     member_restart(&st->w.members[worker], &st->w.members[worker]);
     delay_links(st, &st->w.members[worker]);
@@ -477,9 +458,6 @@ static void restart_gateway(struct store *st)
     bool loses_records = st->is_sticky && !st->w.has_no_records && st->w.naming != NAMES_ITSELF;
     sim_trace(st->w.s, "the gateway restarts");
     st->restarted_us = now_us(st);
-    for (uint32_t node = 0; node < SHOPS; node++)
-        if (st->offer_ends_us[node] > now_us(st))
-            st->offer_ends_us[node] = now_us(st);
     for (uint32_t worker = 0; worker < WORKERS; worker++)
         member_stop(&st->w.members[worker]);
     close(st->memory[0].fd);

@@ -12,6 +12,7 @@
 #include "base/node_code.h"
 #include "functions/request/request.h"
 #include "base/slots.h"
+#include "base/text.h"
 #include "term_text.h"
 
 enum { FAKE_CALLS = 64, FAKE_FRAMES = 256, FAKE_NODES = 8 };
@@ -50,6 +51,7 @@ struct fake_world {
     uint64_t stream_tag; /* of the newest stream */
     int streams;         /* open now */
     uint32_t pids;       /* streams opened so far: stream_pid_1, ... */
+    bool tells_specs;    /* whether the test plays the nodes' answers about @specs; see fake_is_about_specs() */
     bool no_streams;
     bool gone;        /* the client has left: push_begin gives NULL */
     struct buf push;
@@ -84,6 +86,13 @@ static inline uint32_t fake_nodes(void *ctx, struct buf *out)
     return n;
 }
 
+/* Unless a test is about @specs, its nodes cannot be asked for them. Calls then go on at once, as they do when the
+ * gateway has learned that a module has none. */
+static inline bool fake_is_about_specs(struct slice module)
+{
+    return slice_begins(module, SLICE_LIT("beamgate_docs_"));
+}
+
 static inline struct buf *fake_begin(void *ctx, struct slice node, struct slice module, struct slice function, uint32_t nargs,
                                      enum call_outcome *why)
 {
@@ -96,7 +105,8 @@ static inline struct buf *fake_begin(void *ctx, struct slice node, struct slice 
     if (w->loading && slice_is(node, w->loading))
         return NULL;
     *why = CALL_BUSY;
-    if (w->busy && slice_is(node, w->busy))
+    bool asks_for_specs = fake_is_about_specs(module) || fake_is_about_specs(function);
+    if ((w->busy && slice_is(node, w->busy)) || (asks_for_specs && !w->tells_specs))
         return NULL;
     struct fake_call *c = &w->call[w->calls % FAKE_CALLS];
     slice_cstr(node, c->node, sizeof(c->node));

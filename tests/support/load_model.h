@@ -180,6 +180,9 @@ static inline bool model_node_up(void *ctx, struct slice node)
 static inline struct buf *model_begin(void *ctx, struct slice node, struct slice module, struct slice function,
                                       uint32_t nargs, enum call_outcome *why)
 {
+    *why = CALL_BUSY;
+    if (fake_is_about_specs(module))
+        return NULL;
     (void)nargs;
     *why = CALL_NODEDOWN;
     if (!model_node_up(ctx, node))
@@ -355,7 +358,7 @@ static inline struct tally model_tally(uint32_t functions, unsigned from, unsign
 static inline void model_adjust(struct gateway_options *o)
 {
     o->calls_run_on = true;
-    o->set.auto_limit = o->set.avoid_bad_nodes = TOGGLE_ON;
+    o->set.auto_limit = TOGGLE_ON;
     o->call = (struct call_ops){.node_up = model_node_up,
                                 .begin = model_begin,
                                 .ask = model_begin,

@@ -45,7 +45,6 @@ static inline void rig_adjust(struct gateway_options *o)
     o->call.node_state = rig_state;
     o->call.node_rank = rig_rank;
     o->call.node_ready = rig_is_ready;
-    o->set.per_node_configs = o->set.avoid_bad_nodes = TOGGLE_ON;
     o->offers = &store;
     store = (struct offer_store){.call = o->call,
                                  .db = o->db,

@@ -86,19 +86,19 @@ static bool is_newer(const struct offer_candidate *a, const struct offer_candida
 
 /* ---- which node takes all calls of a `nodes: [node()]` function ---- */
 
-/* Returns whether a newer release has replaced this offer. With requests.per_node_configs that never holds for a pulled
- * service, so that its calls and their state do not move when a canary node starts. */
-static bool is_superseded(const struct offer_candidate *c, const struct offer_candidate *newest, bool per_node)
+/* Returns whether a newer release has replaced this offer. With keeps_pulled that never holds for a pulled service, so
+ * that its calls and their state do not move when a canary node starts. */
+static bool is_superseded(const struct offer_candidate *c, const struct offer_candidate *newest, bool keeps_pulled)
 {
     if (c->is_pulled)
-        return !per_node && c->release != newest->release;
+        return !keeps_pulled && c->release != newest->release;
     return c->release != newest->release || c->pushed_us != newest->pushed_us;
 }
 
 /* Returns whether a's node is a better choice than b's. No criterion depends on the function's version, so all
  * functions of a service pick the same node. */
 static bool is_better_node(const struct offer_candidate *a, const struct offer_candidate *b,
-                           const struct offer_candidate *newest, bool per_node)
+                           const struct offer_candidate *newest, bool keeps_pulled)
 {
     const int reasons[] = {
         avoid(a->is_disabled, b->is_disabled),
@@ -106,7 +106,7 @@ static bool is_better_node(const struct offer_candidate *a, const struct offer_c
         prefer(a->counts, b->counts),
         avoid(a->is_misfit, b->is_misfit),
         lower(a->rank, b->rank),
-        avoid(is_superseded(a, newest, per_node), is_superseded(b, newest, per_node)),
+        avoid(is_superseded(a, newest, keeps_pulled), is_superseded(b, newest, keeps_pulled)),
         higher(a->changed_us, b->changed_us),
         lower(a->position, b->position),
         longer_running(a, b),
@@ -131,7 +131,7 @@ static const struct offer_candidate *find_original(const struct offer_candidate 
     return NULL;
 }
 
-struct offer_choice offer_choose(const struct offer_candidate *all, uint32_t count, bool per_node)
+static struct offer_choice choose(const struct offer_candidate *all, uint32_t count, bool keeps_pulled)
 {
     const struct offer_candidate *newest = NULL;
     const struct offer_candidate *soundest = NULL;
@@ -144,10 +144,20 @@ struct offer_choice offer_choose(const struct offer_candidate *all, uint32_t cou
         is_single = is_single && (all[i].names_itself || is_borrowed_copy(&all[i], original));
     for (uint32_t i = 0; i < count; i++) {
         bool competes = is_single ? all[i].names_itself : all[i].definition == newest->definition;
-        if (competes && (!soundest || is_better_node(&all[i], soundest, newest, is_single && per_node)))
+        if (competes && (!soundest || is_better_node(&all[i], soundest, newest, is_single && keeps_pulled)))
             soundest = &all[i];
     }
     return (struct offer_choice){is_single ? soundest : newest, soundest, is_single};
+}
+
+struct offer_choice offer_choose(const struct offer_candidate *all, uint32_t count)
+{
+    return choose(all, count, true);
+}
+
+const struct offer_candidate *offer_choose_lead(const struct offer_candidate *all, uint32_t count)
+{
+    return choose(all, count, false).serving;
 }
 
 /* ---- which node has run longest ---- */

@@ -147,9 +147,8 @@ bool after_may_succeed(struct request *r, const struct response *resp)
     if (r->progress.is_permitted)
         return true;
     const struct session *who = request_session(r);
-    bool may_undo_rejection = resp->failure == FAILURE_REJECTED && !is_on(r->gw->o.set.final_rejections);
     struct asked a;
-    if (!who || (r->fc->before_execute.present && !may_undo_rejection) || !is_shown(r, resp))
+    if (!who || r->fc->before_execute.present || !is_shown(r, resp))
         return false;
     request_recall(r, who, &a);
     if (exposed_bars_guest(r))

@@ -19,7 +19,7 @@ static bool holds_up_drain(const struct request *r)
 static bool would_use_reserved_slot(const struct request *r)
 {
     const struct client_limits *limits = r->gw->o.limits;
-    if (!is_on(r->gw->o.set.protect_calls) || !limits || r->progress.is_acknowledged || r->progress.restarts > 0)
+    if (!limits || r->progress.is_acknowledged || r->progress.restarts > 0)
         return false;
     const uint32_t max = limits->value[LIMIT_CLIENT_IN_FLIGHT];
     const uint32_t reserve = max / (live_is_twin(r) ? TWINS_LEAVE_ONE_IN : BACKGROUND_LEAVES_ONE_IN);

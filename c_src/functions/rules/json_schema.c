@@ -299,9 +299,7 @@ static bool next_declared(struct spec_errors errors, struct json_iter *it, struc
         struct slice name = json_kind(error) == JSON_OBJECT ? json_member(error, SLICE_LIT("reason")) : SLICE_NONE;
         if (json_kind(name) != JSON_STRING || slice_is(json_member(error, SLICE_LIT("hidden")), "true"))
             continue;
-        *found = (struct declared_error){name, SLICE_NONE};
-        if (errors.have_payloads)
-            found->details = json_member(error, SLICE_LIT("payload"));
+        *found = (struct declared_error){name, json_member(error, SLICE_LIT("payload"))};
         if (api_code_is_free(json_unquoted(name)))
             return true;
     }

@@ -39,8 +39,7 @@ static void put_service(struct ctl_job *job, const struct config_puller_status *
         err_set(&job->error, BG_EINVAL, 0, "not all could be pulled");
     } else {
         buf_printf(&text, "%zu functions", config_db_source_count(job->o->facts->db, s->config->service));
-        bool is_strict = is_on(job->o->facts->config->control.strict_pull);
-        if (is_strict && put_refusals(job, s->config->service, &text) > 0 && !job->error.text[0])
+        if (put_refusals(job, s->config->service, &text) > 0 && !job->error.text[0])
             err_set(&job->error, BG_EINVAL, 0, "some FunConfigs were refused");
     }
     json_put_text(&job->later, s->config->service);

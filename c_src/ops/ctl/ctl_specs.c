@@ -131,19 +131,17 @@ static void put_arguments(const struct ctl_specs *s, const struct fun_config *fc
 }
 
 /* Returns NULL if the result has a type. */
-static const char *result_reason(const struct fun_config *fc, const struct function_doc *doc, bool named_types,
-                                 const char *no_spec)
+static const char *result_reason(const struct fun_config *fc, const struct function_doc *doc, const char *no_spec)
 {
     if (doc->plain.result.len || doc->named.result.len)
         return NULL;
     if (!doc->has_spec)
         return no_spec;
     if (fc->response_type == RESPONSE_STREAM)
-        return named_types ? "no @type FUNCTION_item describes the chunks" : "a stream needs requests.named_types";
+        return "no @type FUNCTION_item describes the chunks";
     if (fc->result_encoder.present || fc->after_execute.present)
         return "a result_encoder or an after_execute hook may change it";
-    return named_types ? "the @spec allows any value, or is too large"
-                       : "the @spec allows any value, or names a struct, which needs requests.named_types";
+    return "the @spec allows any value, or is too large";
 }
 
 static void put_function(void *ctx, const struct fun_config *fc, bool latest)
@@ -157,7 +155,7 @@ static void put_function(void *ctx, const struct fun_config *fc, bool latest)
     const char *general = module_reason(s, fc, &doc);
     const char *no_spec = general ? general : "the function has no @spec of this arity";
     const char *no_doc = general ? general : "the function has no @doc, or the release has stripped it";
-    const char *untyped = result_reason(fc, &doc, function_docs_options(s->job->o->docs).named_types, no_spec);
+    const char *untyped = result_reason(fc, &doc, no_spec);
     put_row(s, fc, SLICE_LIT("(description)"), doc.description.len ? "@doc" : "none", SLICE_NONE,
             doc.description.len ? NULL : no_doc);
     if (fc->response_type != RESPONSE_NONE)

@@ -268,8 +268,7 @@ static void on_second(struct timer *t)
     struct cut_off *c = container_of(t, struct cut_off, second);
     if (c->s->closing)
         return;
-    if (is_on(c->s->config->drain.when_cut_off))
-        judge(c);
+    judge(c);
     step_aside(c, facts_stands_aside(&c->s->facts) != NULL);
     if (timer_arm_in(&c->s->timers, t, SECOND_US) != BG_OK)
         log_error("server", "no memory for a timer: a gateway that is cut off stays ready", "hint=\"%s\"",

@@ -10,7 +10,7 @@
 struct server;
 struct cut_off;
 
-/* Answers other gateways' questions, and with drain.when_cut_off watches this one and sets s->facts.is_cut_off. It
+/* Answers other gateways' questions, and watches this one and sets s->facts.is_cut_off. It
  * needs s->gateways. Returns BG_OK, or BG_ENOMEM with *e. */
 int server_start_cut_off(struct server *s, struct err *e) MUST_CHECK;
 /* Lets clients in, unless the gateway stands aside or has not caught up with its fleet (W-2650). */

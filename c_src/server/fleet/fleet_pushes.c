@@ -2,16 +2,11 @@
  * fleet_pushes.c: gives a process that starts, or was out of reach, the pushed offers of a running one (W-2653).
  *
  * Only the newest changes are kept, and a node may outlast any number of them. A page is a row of terms {Service,
- * Digest, Records}. Only release 0.5.0 reads the digest.
+ * 0, Records}. Members of 1.3 demand the integer.
  */
 #include "../workers/changes_internal.h"
 
 enum { PAGE_BYTES = 1024 * 1024, PAGE_SERVICES = 50, RECORDS_BYTES_MAX = 16 * 1024 * 1024, TURNS_MAX = 100 };
-
-static int64_t digest_of(const struct worker_changes *c, struct slice service)
-{
-    return (int64_t)(change_set_digest_of(&c->s->change_set, change_subject_of_service(service)) >> 1);
-}
 
 static bool has_run_all(const struct worker_changes *c)
 {
@@ -26,7 +21,7 @@ static void put_service(const struct worker_changes *c, struct slice service, st
     if (buf_ok(&records)) {
         term_put_tuple(rows, 3);
         term_put_binary(rows, service);
-        term_put_int(rows, digest_of(c, service));
+        term_put_int(rows, 0);
         term_put_raw(rows, buf_slice(&records));
     }
     if (!buf_ok(&records))
@@ -56,9 +51,9 @@ static void take_service(struct worker_changes *c, struct slice term)
     struct slice service;
     struct slice records;
     uint32_t arity = 0;
-    int64_t digest = 0;
+    int64_t unused = 0;
     if (term_read_tuple(&r, &arity) != BG_OK || arity < 3 || term_read_binary(&r, &service) != BG_OK ||
-        term_read_int(&r, &digest) != BG_OK || term_skip(&r, &records) != BG_OK)
+        term_read_int(&r, &unused) != BG_OK || term_skip(&r, &records) != BG_OK)
         return;
     const struct change *last = change_set_last(&c->s->change_set, change_subject_of_service(service));
     if (last && last->topic.role == ROLE_PUSH &&

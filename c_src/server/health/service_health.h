@@ -13,8 +13,6 @@ void check_undescribed(const struct server *s, struct health *h);
 void check_unchecked_specs(const struct server *s, struct health *h);
 /* F-213: reports each service with an exposed stream that only inherits a result_encoder. */
 void check_stream_encoders(const struct server *s, struct health *h);
-/* Reports modules whose streams have a scope, and do not build it again although the option asks for that (F-5412). */
-void check_unchecked_scopes(const struct server *s, struct health *h);
 /* Reports nodes that should be connected to each other and are not. */
 void check_mesh(const struct server *s, struct health *h);
 /* S-207, S-208: reports nodes that get no calls after a refused push, or calls by the FunConfig of another release. */

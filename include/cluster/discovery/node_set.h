@@ -30,7 +30,6 @@ struct node_registry {
     node_release_fn *release;
     bool (*is_gateway)(const struct dist_link *link);              /* may be set later; NULL: no node is one */
     bool (*is_uninvited)(void *ctx, const struct dist_link *link); /* likewise; see cluster_is_uninvited() */
-    bool visitors_stand_in; /* whether a visitor fits a pattern for which no other node serves */
     void *ctx;
     struct list sets;
     struct list connected; /* the nodes that are up, for patterns that come later */

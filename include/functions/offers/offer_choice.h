@@ -39,8 +39,11 @@ struct offer_choice {
     bool is_single;
 };
 
-/* Picks the winning offer. The order of the candidates does not matter. per_node is requests.per_node_configs. */
-struct offer_choice offer_choose(const struct offer_candidate *all, uint32_t count, bool per_node);
+/* Picks the winning offer. The order of the candidates does not matter. */
+struct offer_choice offer_choose(const struct offer_candidate *all, uint32_t count);
+/* Picks the offer whose release stands for the service, or NULL. Unlike in offer_choose(), the newest release wins also
+ * among pulled `nodes: [node()]` offers. */
+const struct offer_candidate *offer_choose_lead(const struct offer_candidate *all, uint32_t count);
 /* Returns whether a's node ranks before b's: it is in a better state, or in the same state and has run longer. Ties are
  * broken by name, so two nodes are never equal. */
 bool offer_is_senior(const struct offer_candidate *a, const struct offer_candidate *b);

@@ -28,8 +28,7 @@ bool offer_pushed(struct offer_service *s, struct offer_list *list, const struct
 /* Call this last for each push. It updates the times by which the push's version ranks against other versions.
  * was_taken says whether the push was stored for any node, as an offer or a loan. */
 void offer_push_ends(struct offer_service *s, struct offer_list *list, const struct push_event *e, bool was_taken);
-/* Records that a push of the node was refused. With requests.per_node_configs, this can keep calls away from the
- * node. */
+/* Records that a push of the node was refused. This can keep calls away from the node. */
 void offer_refused(struct offer_service *s, struct slice node, struct offer_refusal refusal);
 /* Records that this start of the node has checked its version with `verify` and got :matched, so that it will not
  * push. */

@@ -40,7 +40,6 @@ enum { DECLARED_ERROR_STATUS = 422 };
 struct spec_errors {
     struct slice json;  /* checked array of {"reason": atom}, perhaps with "details"; or empty */
     bool are_all_named; /* whether clients are also told the atoms that are no codes */
-    bool have_payloads; /* whether those come with the details that their member "payload" describes (E-3202) */
 };
 
 /* Tells whether a @spec may declare this atom as a code of its own. */

@@ -12,7 +12,7 @@
 /* Returns whether the early_ functions below need to be called at all. */
 static inline bool early_applies(const struct gateway *gw)
 {
-    return gw->bounds_count > 0 && is_on(gw->o.set.fair_admission);
+    return gw->bounds_count > 0;
 }
 
 /* Call this only if the request's function has a before hook. */

@@ -67,8 +67,6 @@ static void add_busy(struct request *r)
 
 void send_queue_note_credit(struct request *r)
 {
-    if (!is_on(r->gw->o.set.short_stream_queue))
-        return;
     r->stream.has_asked_credit = true;
     if (r->stream.is_busy)
         /* Repeat this each time, because another stream of the client may have ended and restored the queue. */

@@ -182,7 +182,7 @@ void structs_ready(struct request *r)
     struct term_structs *structs = &r->gw->structs;
     structs->overridden = overridden;
     structs->ctx = r;
-    structs->plain_decimals = r->fc && r->fc->exposure != NOT_EXPOSED && is_on(r->gw->o.set.plain_decimals);
+    structs->plain_decimals = r->fc && r->fc->exposure != NOT_EXPOSED;
     if (structs->known || structs->count == 0)
         return;
     structs->count = 0;

@@ -16,13 +16,13 @@ static inline bool exposed_bars_guest(const struct request *r)
  * through. */
 static inline bool exposed_needs_user(const struct request *r)
 {
-    return r->fc->exposure == EXPOSED_RESTRICTED && is_on(r->gw->o.set.exposed_guests);
+    return r->fc->exposure == EXPOSED_RESTRICTED;
 }
 
 /* Returns whether the function takes no arguments and refuses a request that has some, instead of ignoring them. */
-static inline bool exposed_refuses_arguments(const struct gateway *gw, const struct fun_config *fc)
+static inline bool exposed_refuses_arguments(const struct fun_config *fc)
 {
-    return fc->args_count == 0 && fc->exposure != NOT_EXPOSED && is_on(gw->o.set.refuse_extra_arguments);
+    return fc->args_count == 0 && fc->exposure != NOT_EXPOSED;
 }
 
 /* Returns whether a request with wrong arguments is still sent to the node, so that the @expose wrapper there can name
@@ -31,7 +31,7 @@ static inline bool exposed_leaves_refusal_to_node(const struct request *r)
 {
     const bool calls_wrapper =
         r->fc->exposure != NOT_EXPOSED && slice_begins(r->fc->mfa.function, SLICE_LIT("exposed_"));
-    const bool sends_paths = is_on(r->gw->o.set.field_errors) && is_on(r->gw->o.set.typed_errors);
+    const bool sends_paths = is_on(r->gw->o.set.typed_errors);
     const bool is_only_acknowledged =
         r->fc->response_type == RESPONSE_NONE || (r->fc->response_type == RESPONSE_ASYNC && r->may_detach);
     return calls_wrapper && sends_paths && !is_only_acknowledged;

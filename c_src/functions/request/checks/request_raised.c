@@ -25,11 +25,11 @@ static bool keep_reason(struct request *r, struct slice reason)
     return r->raised.reason.len > 0 && buf_ok(&r->text);
 }
 
-bool raised_is_of_ash(const struct request *r, struct slice exception)
+bool raised_is_of_ash(struct slice exception)
 {
     struct slice atom, module;
-    return is_on(r->gw->o.set.ash_errors) && term_map_get(exception, "__struct__", &atom) &&
-           term_as_atom(atom, &module) && slice_begins(module, slice_str("Elixir.Ash.Error."));
+    return term_map_get(exception, "__struct__", &atom) && term_as_atom(atom, &module) &&
+           slice_begins(module, slice_str("Elixir.Ash.Error."));
 }
 
 bool raised_ask(struct request *r, struct slice node, struct slice reason, call_done_fn *done)
@@ -39,7 +39,7 @@ bool raised_ask(struct request *r, struct slice node, struct slice reason, call_
     if (!is_on(r->gw->o.set.typed_errors) || !node.len || !read_exception(reason, &exception) ||
         !keep_reason(r, reason))
         return false;
-    term_put_tagged(&question, raised_is_of_ash(r, exception) ? "ash_status" : "error", 2);
+    term_put_tagged(&question, raised_is_of_ash(exception) ? "ash_status" : "error", 2);
     term_put_raw(&question, exception);
     const struct node_json_call call = {.kind = NODE_JSON_RESULT,
                                         .terms = buf_slice(&question),

@@ -7,9 +7,8 @@
 
 #include "../record/request_record.h"
 
-/* Returns whether the exception comes from the Ash framework and requests.ash_errors is on, so that it gets an HTTP
- * status (E-5205). */
-bool raised_is_of_ash(const struct request *r, struct slice exception);
+/* Returns whether the exception comes from the Ash framework, so that it gets an HTTP status (E-5205). */
+bool raised_is_of_ash(struct slice exception);
 
 /* Asks the node for the HTTP status of the exception in an exit reason, and keeps a copy of the reason. Returns false
  * if typed errors are off, the reason holds no exception, or the node cannot be asked. Otherwise `done` is called later

@@ -33,10 +33,9 @@ struct balance_choice {
 
 /* Returns whether balance_order() may reorder this function's nodes. It never does for hash and sticky modes, where the
  * key decides the node. */
-static inline bool balance_applies(const struct gateway *gw, const struct fun_config *fc)
+static inline bool balance_applies(const struct fun_config *fc)
 {
-    bool may_move = fc->choose_node_mode == CHOOSE_RANDOM || fc->choose_node_mode == CHOOSE_ROUND_ROBIN;
-    return may_move && is_on(gw->o.set.avoid_bad_nodes);
+    return fc->choose_node_mode == CHOOSE_RANDOM || fc->choose_node_mode == CHOOSE_ROUND_ROBIN;
 }
 
 /* Reorders the candidates so that the least busy healthy node comes first. Only nodes for which

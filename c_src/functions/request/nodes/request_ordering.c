@@ -115,7 +115,7 @@ enum choice_doubt ordering_apply(struct request *r, const struct ordering *o)
         return doubt;
     }
     const struct node_order result = sort(&s, nodes, count, order);
-    if (balance_applies(r->gw, o->fc))
+    if (balance_applies(o->fc))
         balance_order(r, &(const struct balance_choice){o->fc, nodes, count, order, result.count, is_first_choice, &s});
     route_set_candidates(&r->route, order, result.count);
     if (r->route.key.keeps_state)

@@ -20,8 +20,7 @@ static bool serves_live_result(const struct request *r)
  * needs no such rule, since it has only one candidate. */
 bool silence_should_avoid_node(const struct request *r, struct slice node)
 {
-    const bool may_move = !r->route.key.keeps_state && (is_on(r->gw->o.set.protect_calls) || serves_live_result(r));
-    return may_move && call_node_state(&r->gw->o.call, node).is_silent;
+    return !r->route.key.keeps_state && call_node_state(&r->gw->o.call, node).is_silent;
 }
 
 /* Returns whether a node of this rank can take over work. Starting nodes are included, because a node that is run by

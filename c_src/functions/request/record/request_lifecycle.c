@@ -209,8 +209,7 @@ static void abandon(struct request *r)
  * concurrency limit (E-3104). */
 static bool runs_bounded_callback(const struct request *r)
 {
-    return request_is(r, REQUEST_CHECKING) && r->call != HANDLE_NONE && admit_holds_bound(r) &&
-           is_on(r->gw->o.set.fair_admission);
+    return request_is(r, REQUEST_CHECKING) && r->call != HANDLE_NONE && admit_holds_bound(r);
 }
 
 void request_finish(struct request *r)

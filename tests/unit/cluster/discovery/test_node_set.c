@@ -231,24 +231,6 @@ static void a_visitor_fits_no_pattern_until_it_is_named_or_found(void **state)
     expect_visitor(set, false);
 }
 
-static void a_visitor_stands_in_only_while_no_other_node_fits(void **state)
-{
-    (void)state;
-    bool uninvited = true;
-    registry.visitors_stand_in = true;
-    struct node_set *set = start_with_visitor(&uninvited);
-    node_registry_notify(&registry, SLICE_LIT("shell@h"), true, (struct dist_link *)&uninvited);
-    assert_true(node_registry_lists(&registry, SLICE_LIT("shell@h")));
-    node_registry_notify(&registry, SLICE_LIT("other@h"), true, NULL);
-    assert_false(node_registry_lists(&registry, SLICE_LIT("shell@h")));
-    expect_visitor(set, false);
-    assert_int_equal(node_registry_unmatched(&registry, NULL, NULL), 0);
-    node_registry_notify(&registry, SLICE_LIT("app1@h"), true, NULL);
-    expect_visitor(set, true);
-    node_registry_notify(&registry, SLICE_LIT("app1@h"), false, NULL);
-    expect_visitor(set, false);
-}
-
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -260,7 +242,6 @@ int main(void)
         TEST(a_node_that_fits_is_a_member_while_it_is_connected),
         TEST(replacing_the_entries_keeps_the_members_that_stay),
         TEST(a_visitor_fits_no_pattern_until_it_is_named_or_found),
-        TEST(a_visitor_stands_in_only_while_no_other_node_fits),
         TEST(the_cheapest_node_is_chosen_and_a_free_one_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

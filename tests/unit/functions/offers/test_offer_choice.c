@@ -29,32 +29,31 @@ static struct offer_candidate lent_by_gone_node(const char *node, uint64_t start
     return c;
 }
 
-static bool runs_on(const struct offer_candidate *all, uint32_t count, bool per_node, const char *node)
+static bool runs_on(const struct offer_candidate *all, uint32_t count, const char *node)
 {
-    return slice_is(offer_choose(all, count, per_node).serving->sender, node);
+    return slice_is(offer_choose(all, count).serving->sender, node) &&
+           slice_is(offer_choose_lead(all, count)->sender, node);
 }
 
 static void the_node_that_has_run_longest_takes_the_calls(void **state)
 {
     const struct offer_candidate all[] = {own("a@h", 30, &earlier), own("b@h", 10, &earlier), own("c@h", 20, &earlier)};
     (void)state;
-    assert_true(runs_on(all, ARRAY_SIZE(all), false, "b@h"));
-    assert_true(runs_on(all, ARRAY_SIZE(all), true, "b@h"));
+    assert_true(runs_on(all, ARRAY_SIZE(all), "b@h"));
 }
 
 static void a_loan_gives_way_to_a_node_that_offers_the_same(void **state)
 {
     const struct offer_candidate all[] = {lent_by_gone_node("b@h", 10), own("c@h", 20, &changed)};
     (void)state;
-    assert_true(runs_on(all, ARRAY_SIZE(all), false, "c@h"));
-    assert_true(runs_on(all, ARRAY_SIZE(all), true, "c@h"));
+    assert_true(runs_on(all, ARRAY_SIZE(all), "c@h"));
 }
 
 static void but_not_to_an_earlier_fun_config(void **state)
 {
     const struct offer_candidate all[] = {lent_by_gone_node("b@h", 10), own("c@h", 20, &earlier)};
     (void)state;
-    assert_true(runs_on(all, ARRAY_SIZE(all), false, "gone@h"));
+    assert_true(runs_on(all, ARRAY_SIZE(all), "gone@h"));
 }
 
 int main(void)

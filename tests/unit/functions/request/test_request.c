@@ -11,9 +11,9 @@
 #define ACK_PUSH(id)                                                                                             \
     "push 7 {\"error\":null,\"async\":true,\"success\":true,\"result\":null,\"request_id\":\"" id                \
     "\",\"can_retry\":false,\"has_more\":false}"
-#define ERROR_PUSH(id, text, retry)                                                                              \
-    "push 7 {\"error\":\"" text "\",\"async\":false,\"success\":false,\"result\":null,\"request_id\":\"" id      \
-    "\",\"can_retry\":" retry ",\"has_more\":false}"
+#define ERROR_PUSH(id, code, text, retry)                                                                        \
+    "push 7 {\"error\":\"" text "\",\"code\":\"" code "\",\"async\":false,\"success\":false,\"result\":null,"  \
+    "\"request_id\":\"" id "\",\"can_retry\":" retry ",\"has_more\":false}"
 #define ASK(type, id, rest) "{\"service\":\"svc\",\"request_type\":\"" type "\",\"request_id\":\"" id "\"" rest "}"
 #define ONE_STRING ", arg_types: %{\"msg\" => :string}, arg_orders: [\"msg\"]"
 
@@ -58,15 +58,15 @@ static void results_are_mapped(void **state)
         {":done", OK_PUSH("r", "\"done\"")},
         {"nil", OK_PUSH("r", "null")},
         {"%{plain: true}", OK_PUSH("r", "{\"plain\":true}")},
-        {"{:error, :not_found}", ERROR_PUSH("r", "Internal Server Error", "false")},
-        {"{:error, :a, :b}", ERROR_PUSH("r", "Internal Server Error", "false")},
-        {"{:a, :b, :c}", ERROR_PUSH("r", "Unexpected execution result", "false")},
-        {"{:ok, 1, 2}", ERROR_PUSH("r", "Unexpected execution result", "false")},
-        {"{}", ERROR_PUSH("r", "Unexpected execution result", "false")},
-        {"{:EXIT, :boom}", ERROR_PUSH("r", "Internal Server Error", "false")},
+        {"{:error, :not_found}", ERROR_PUSH("r", "internal", "Internal Server Error", "false")},
+        {"{:error, :a, :b}", ERROR_PUSH("r", "internal", "Internal Server Error", "false")},
+        {"{:a, :b, :c}", ERROR_PUSH("r", "internal", "Unexpected execution result", "false")},
+        {"{:ok, 1, 2}", ERROR_PUSH("r", "internal", "Unexpected execution result", "false")},
+        {"{}", ERROR_PUSH("r", "internal", "Unexpected execution result", "false")},
+        {"{:EXIT, :boom}", ERROR_PUSH("r", "internal", "Internal Server Error", "false")},
         {"%{'ab' => 2, [] => 3}", OK_PUSH("r", "{\"ab\":2,\"\":3}")}, /* E-227 */
-        {"{:ok, {:a, :b}}", ERROR_PUSH("r", "Internal Server Error", "false")},
-        {"[{:a, 1}]", ERROR_PUSH("r", "Internal Server Error", "false")},
+        {"{:ok, {:a, :b}}", ERROR_PUSH("r", "internal", "Internal Server Error", "false")},
+        {"[{:a, 1}]", ERROR_PUSH("r", "internal", "Internal Server Error", "false")},
     };
     for (uint32_t i = 0; i < ARRAY_SIZE(rows); i++) {
         fake_request(w, "1", ASK("echo", "r", ",\"args\":{\"msg\":\"x\"}"));
@@ -80,7 +80,7 @@ static void results_are_mapped(void **state)
 static void what_cannot_be_decoded_is_refused_with_its_reason(void **state)
 {
     struct fake_world *w = *state;
-#define INVALID(id, text) ERROR_PUSH(id, "Invalid request: " text, "false"), "reply 7 \"1\" error \"" text "\""
+#define INVALID(id, text) ERROR_PUSH(id, "invalid_argument", "Invalid request: " text, "false"), "reply 7 \"1\" error \"" text "\""
     static const struct {
         const char *payload;
         const char *push;
@@ -115,7 +115,8 @@ static void an_error_bears_the_request_id_as_it_was_sent(void **state)
         char payload[128], push[256];
         snprintf(payload, sizeof(payload), "{\"service\":\"svc\",\"request_type\":\"echo\",\"request_id\":%s}", rows[i][0]);
         snprintf(push, sizeof(push),
-                 "push 7 {\"error\":\"Invalid request: %s\",\"async\":false,\"success\":false,\"result\":null,\"request_id\":%s,"
+                 "push 7 {\"error\":\"Invalid request: %s\",\"code\":\"invalid_argument\","
+                 "\"async\":false,\"success\":false,\"result\":null,\"request_id\":%s,"
                  "\"can_retry\":false,\"has_more\":false}", rows[i][1], rows[i][0]);
         fake_request(w, "1", payload);
         assert_frame(w, i * 2, push);
@@ -132,10 +133,10 @@ static void numbers_in_fields_behave_as_recorded(void **state)
                  "push 7 {\"error\":null,\"async\":false,\"success\":true,\"result\":\"x\",\"request_id\":304,"
                  "\"can_retry\":false,\"has_more\":false}");
     fake_request(w, "1", "{\"service\":5,\"request_type\":\"echo\",\"request_id\":\"r\"}");
-    assert_frame(w, 2, ERROR_PUSH("r", "unsupported function: echo version latest", "false"));
+    assert_frame(w, 2, ERROR_PUSH("r", "not_found", "unsupported function: echo version latest", "false"));
     assert_frame(w, 3, "reply 7 1 ok \"echo\"");
     fake_request(w, "1", ASK("echo", "r", ",\"version\":1"));
-    assert_frame(w, 4, ERROR_PUSH("r", "unsupported function: echo version 1", "false"));
+    assert_frame(w, 4, ERROR_PUSH("r", "not_found", "unsupported function: echo version 1", "false"));
 }
 
 /* E-030, E-031 want, E-034 */
@@ -149,12 +150,12 @@ static void versions_are_found_or_named_in_the_error(void **state)
         const char *payload;
         const char *push;
     } rows[] = {
-        {ASK("nope", "r", ""), ERROR_PUSH("r", "unsupported function: nope version latest", "false")},
-        {ASK("get", "r", ",\"version\":\"9.9.9\""), ERROR_PUSH("r", "unsupported function: get version 9.9.9", "false")},
-        {ASK("get", "r", ",\"version\":\"0.9.0\""), ERROR_PUSH("r", "disabled function: get version 0.9.0", "false")},
-        {ASK("get", "r", ",\"version\":\"\""), ERROR_PUSH("r", "unsupported function: get version ", "false")},
-        {ASK("old", "r", ""), ERROR_PUSH("r", "disabled function: old version latest", "false")},
-        {"{\"service\":\"other\",\"request_type\":\"get\",\"request_id\":\"r\"}", ERROR_PUSH("r", "unsupported function: get version latest", "false")},
+        {ASK("nope", "r", ""), ERROR_PUSH("r", "not_found", "unsupported function: nope version latest", "false")},
+        {ASK("get", "r", ",\"version\":\"9.9.9\""), ERROR_PUSH("r", "not_found", "unsupported function: get version 9.9.9", "false")},
+        {ASK("get", "r", ",\"version\":\"0.9.0\""), ERROR_PUSH("r", "not_found", "disabled function: get version 0.9.0", "false")},
+        {ASK("get", "r", ",\"version\":\"\""), ERROR_PUSH("r", "not_found", "unsupported function: get version ", "false")},
+        {ASK("old", "r", ""), ERROR_PUSH("r", "not_found", "disabled function: old version latest", "false")},
+        {"{\"service\":\"other\",\"request_type\":\"get\",\"request_id\":\"r\"}", ERROR_PUSH("r", "not_found", "unsupported function: get version latest", "false")},
     };
     for (uint32_t i = 0; i < ARRAY_SIZE(rows); i++) {
         fake_request(w, "1", rows[i].payload);
@@ -171,7 +172,7 @@ static void bad_arguments_of_sync_are_told_in_the_reply(void **state)
 {
     struct fake_world *w = *state;
     fake_request(w, "\"4\"", ASK("echo", "r", ""));
-    assert_frame(w, 0, ERROR_PUSH("r", "Request processing failed", "false"));
+    assert_frame(w, 0, ERROR_PUSH("r", "internal", "Request processing failed", "false"));
     assert_frame(w, 1, "reply 7 \"4\" error \"missing or nil argument \\\"msg\\\" in \\\"echo\\\"\"");
     assert_int_equal(w->waiting.count, 0);
 }
@@ -188,7 +189,7 @@ static void async_is_acknowledged_and_answered_later(void **state)
     assert_frame(w, 2, OK_PUSH("r", "\"x\""));
     assert_int_equal(w->frames, 3);
     fake_request(w, "1", ASK("later", "r", ""));
-    assert_frame(w, 5, ERROR_PUSH("r", "missing or nil argument \\\"msg\\\" in \\\"later\\\"", "false"));
+    assert_frame(w, 5, ERROR_PUSH("r", "internal", "missing or nil argument \\\"msg\\\" in \\\"later\\\"", "false"));
     assert_int_equal(w->frames, 6);
 }
 
@@ -213,7 +214,7 @@ static void the_socket_proves_the_user(void **state)
     assert_call_args(w, 0, "[%{request_id: \"r\", user_id: \"u1\", device_id: \"d\"}]");
     w->session.user_id = SLICE_NONE;
     fake_request(w, "1", ASK("whoami", "r", ""));
-    assert_frame(w, 0, ERROR_PUSH("r", "Authentication required", "false"));
+    assert_frame(w, 0, ERROR_PUSH("r", "unauthenticated", "Authentication required", "false"));
     assert_frame(w, 1, "reply 7 1 error \"Authentication required\"");
     w->rules.require_verified_user_id = false;
     fake_request(w, "1", ASK("whoami", "r", ",\"user_id\":\"client\""));
@@ -282,8 +283,8 @@ static void permissions_are_checked_before_the_call(void **state)
     fake_function(w, "admin", ", check_permission: {:role, [\"admin\"]}");
     fake_request(w, "1", ASK("own", "r", ",\"args\":{\"user_id\":\"u2\"}"));
     fake_request(w, "1", ASK("admin", "r", ",\"user_roles\":[\"admin\"]"));
-    assert_frame(w, 0, ERROR_PUSH("r", "Permission denied", "false"));
-    assert_frame(w, 2, ERROR_PUSH("r", "Permission denied", "false"));
+    assert_frame(w, 0, ERROR_PUSH("r", "permission_denied", "Permission denied", "false"));
+    assert_frame(w, 2, ERROR_PUSH("r", "permission_denied", "Permission denied", "false"));
     assert_int_equal(w->calls, 0);
     const struct slice roles[] = {SLICE_LIT("admin")};
     w->session.roles = roles;
@@ -310,10 +311,10 @@ static void the_next_node_is_tried_when_one_is_down(void **state)
 
     fake_request(w, "1", ASK("two", "r", ""));
     fake_answer(w, 2, CALL_NODEDOWN, NULL);
-    assert_frame(w, 2, ERROR_PUSH("r", "Internal Server Error", "false"));
+    assert_frame(w, 2, ERROR_PUSH("r", "internal", "Internal Server Error", "false"));
     fake_request(w, "1", ASK("two", "r", ""));
     fake_answer(w, 3, CALL_EXIT, "{:undef, []}");
-    assert_frame(w, 4, ERROR_PUSH("r", "Internal Server Error", "false"));
+    assert_frame(w, 4, ERROR_PUSH("r", "internal", "Internal Server Error", "false"));
     assert_int_equal(w->calls, 4);
 }
 
@@ -323,7 +324,7 @@ static void no_node_at_all_is_an_error(void **state)
     struct fake_world *w = *state;
     w->up[0] = NULL;
     fake_request(w, "1", ASK("echo", "r", ",\"args\":{\"msg\":\"x\"}"));
-    assert_frame(w, 0, ERROR_PUSH("r", "Service temporarily unavailable", "true"));
+    assert_frame(w, 0, ERROR_PUSH("r", "unavailable", "Service temporarily unavailable", "true"));
     assert_frame(w, 1, "reply 7 1 ok \"echo\"");
 }
 
@@ -333,7 +334,7 @@ static void a_payload_too_long_to_be_looked_at_is_refused(void **state)
     struct fake_world *w = *state;
     static char unread[5000000];
     gateway_refuse_unread(w->gw, 7, &w->waiting, &w->session, &w->rules, SLICE_LIT("1"), slice_make(unread, sizeof(unread)));
-    assert_frame(w, 0, ERROR_PUSH("unknown", "Invalid request: Request payload exceeds maximum size of 1000000 bytes (got 5000000 bytes)", "false"));
+    assert_frame(w, 0, ERROR_PUSH("unknown", "invalid_argument", "Invalid request: Request payload exceeds maximum size of 1000000 bytes (got 5000000 bytes)", "false"));
     assert_frame(w, 1, "reply 7 1 error \"Request payload exceeds maximum size of 1000000 bytes (got 5000000 bytes)\"");
 }
 
@@ -343,7 +344,7 @@ static void bounds_have_their_answer(void **state)
     struct fake_world *w = *state;
     w->busy = "svc@localhost";
     fake_request(w, "1", ASK("echo", "r", ",\"args\":{\"msg\":\"x\"}"));
-    assert_frame(w, 0, ERROR_PUSH("r", "Service temporarily unavailable", "true"));
+    assert_frame(w, 0, ERROR_PUSH("r", "unavailable", "Service temporarily unavailable", "true"));
     assert_frame(w, 1, "reply 7 1 ok \"echo\"");
     assert_int_equal(w->waiting.count, 0);
 }
@@ -368,7 +369,7 @@ static void requests_in_flight_of_all_are_counted_refused_and_let_be_in_a_dry_ru
     for (int i = 0; i < 3; i++)
         fake_request(w, "1", ASK("echo", "r", ""));
     assert_int_equal(w->calls, 2);
-    assert_frame(w, 0, ERROR_PUSH("r", "Service temporarily unavailable", "true"));
+    assert_frame(w, 0, ERROR_PUSH("r", "unavailable", "Service temporarily unavailable", "true"));
     assert_int_equal(limit_metrics.value[METRIC_LIMIT_IN_FLIGHT], before + 1);
     few.dry_run[LIMIT_IN_FLIGHT] = true; /* as a reload does it */
     for (int i = 0; i < 3; i++)
@@ -476,7 +477,7 @@ static void options_give_details_and_the_library_fall_over(void **state)
     fake_answer(w, 0, CALL_EXIT, "{:undef, []}");
     assert_string_equal(w->call[1].node, "b@h");
     fake_answer(w, 1, CALL_RETURN, "{:error, :not_found}");
-    assert_frame(w, 0, ERROR_PUSH("r", "Internal Server Error: {:error, :not_found}", "false"));
+    assert_frame(w, 0, ERROR_PUSH("r", "internal", "Internal Server Error: {:error, :not_found}", "false"));
 }
 
 static void pass_reason(struct gateway_options *o)
@@ -493,10 +494,10 @@ static void a_service_reason_may_reach_the_client(void **state)
     fake_function(w, "f", "");
     fake_request(w, "1", ASK("f", "r", ""));
     fake_answer(w, 0, CALL_RETURN, "{:error, \"no such user\"}");
-    assert_frame(w, 0, ERROR_PUSH("r", "no such user", "false"));
+    assert_frame(w, 0, ERROR_PUSH("r", "internal", "no such user", "false"));
     fake_request(w, "1", ASK("f", "r", ""));
     fake_answer(w, 1, CALL_RETURN, "{:error, {:secret, 1}}");
-    assert_frame(w, 2, ERROR_PUSH("r", "Internal Server Error", "false"));
+    assert_frame(w, 2, ERROR_PUSH("r", "internal", "Internal Server Error", "false"));
 }
 
 /* E-042: the hook's Request and FunConfig take the places of the originals */
@@ -526,14 +527,14 @@ static void a_before_hook_may_reject(void **state)
         const char *term;
         const char *push;
     } rows[] = {
-        {CALL_RETURN, "{:error, :not_today}", ERROR_PUSH("r", "hook rejected: :not_today", "false")},
+        {CALL_RETURN, "{:error, :not_today}", ERROR_PUSH("r", "permission_denied", "hook rejected: :not_today", "false")},
         {CALL_EXIT, "{%{__struct__: RuntimeError, __exception__: true, message: \"boom\"}, []}",
-         ERROR_PUSH("r", "hook rejected: \\\"\\\\\\\"boom\\\\\\\"\\\"", "false")},
-        {CALL_EXIT, ":hook", ERROR_PUSH("r", "hook rejected: \\\"{:exit, :hook}\\\"", "false")},
+         ERROR_PUSH("r", "permission_denied", "hook rejected: \\\"\\\\\\\"boom\\\\\\\"\\\"", "false")},
+        {CALL_EXIT, ":hook", ERROR_PUSH("r", "permission_denied", "hook rejected: \\\"{:exit, :hook}\\\"", "false")},
         {CALL_EXIT, "{:undef, [{H, :before, [1, 2], []}]}",
-         ERROR_PUSH("r", "hook rejected: \\\"\\\\\\\"function H.before/2 is undefined or private\\\\\\\"\\\"", "false")},
-        {CALL_EXIT, "{:nocatch, :no}", ERROR_PUSH("r", "hook rejected: \\\"{:throw, :no}\\\"", "false")},
-        {CALL_TIMEOUT, NULL, ERROR_PUSH("r", "hook rejected: \\\"hook timed out after 700ms\\\"", "true")},
+         ERROR_PUSH("r", "permission_denied", "hook rejected: \\\"\\\\\\\"function H.before/2 is undefined or private\\\\\\\"\\\"", "false")},
+        {CALL_EXIT, "{:nocatch, :no}", ERROR_PUSH("r", "permission_denied", "hook rejected: \\\"{:throw, :no}\\\"", "false")},
+        {CALL_TIMEOUT, NULL, ERROR_PUSH("r", "unavailable", "hook rejected: \\\"hook timed out after 700ms\\\"", "true")},
     };
     for (uint32_t i = 0; i < ARRAY_SIZE(rows); i++) {
         fake_request(w, "1", ASK("hooked", "r", ""));
@@ -553,7 +554,7 @@ static void a_before_hook_that_does_not_say_ok_rejects(void **state)
     for (uint32_t i = 0; i < ARRAY_SIZE(answers); i++) {
         fake_request(w, "1", ASK("hooked", "r", ""));
         fake_answer(w, i, CALL_RETURN, answers[i]);
-        assert_frame(w, i * 2, ERROR_PUSH("r", "hook rejected: \\\"before_execute returned neither {:ok, request, fun_config} nor "
+        assert_frame(w, i * 2, ERROR_PUSH("r", "permission_denied", "hook rejected: \\\"before_execute returned neither {:ok, request, fun_config} nor "
                                                "{:error, reason}\\\"", "false"));
         assert_int_equal(w->calls, i + 1);
     }
@@ -591,7 +592,7 @@ static void roles_of_a_hooks_request_take_the_place_of_the_sessions(void **state
         fake_answer(w, w->calls - 1, CALL_RETURN, text);
         if (rows[i].allowed)
             fake_answer(w, w->calls - 1, CALL_RETURN, "1");
-        assert_frame(w, before, rows[i].allowed ? OK_PUSH("r", "1") : ERROR_PUSH("r", "Permission denied", "false"));
+        assert_frame(w, before, rows[i].allowed ? OK_PUSH("r", "1") : ERROR_PUSH("r", "permission_denied", "Permission denied", "false"));
     }
 }
 
@@ -639,7 +640,7 @@ static void the_allow_list_holds_for_what_a_hook_returns(void **state)
     fake_function(&w, "hooked", ", before_execute: {H, :before}");
     fake_request(&w, "1", ASK("hooked", "r", ""));
     fake_answer(&w, 0, CALL_RETURN, HOOK_REPLY(HOOK_REQUEST(""), "%{request_type: \"hooked\", service: \"svc\", nodes: [:svc@localhost], mfa: {Other, :f, []}}"));
-    assert_frame(&w, 0, ERROR_PUSH("r", "hook rejected: \\\"before_execute returned a FunConfig that is not allowed\\\"", "false"));
+    assert_frame(&w, 0, ERROR_PUSH("r", "permission_denied", "hook rejected: \\\"before_execute returned a FunConfig that is not allowed\\\"", "false"));
     fake_request(&w, "2", ASK("hooked", "r2", ""));
     fake_answer(&w, 1, CALL_RETURN, HOOK_REPLY(HOOK_REQUEST(""), HOOK_CONFIG(", timeout: 100")));
     assert_string_equal(w.call[2].function, "Elixir.M:f");
@@ -660,7 +661,7 @@ static void hooks_run_on_the_companion_node(void **state)
     fake_world_init(&w, adjust_hook_node);
     fake_function(&w, "hooked", ", before_execute: {H, :before}, after_execute: {H, :after}, permission_callback: {P, :ask, []}");
     fake_request(&w, "1", ASK("hooked", "r", ""));
-    assert_frame(&w, 0, ERROR_PUSH("r", "hook rejected: \\\"hook could not be run\\\"", "true"));
+    assert_frame(&w, 0, ERROR_PUSH("r", "unavailable", "hook rejected: \\\"hook could not be run\\\"", "true"));
     assert_int_equal(w.calls, 0);
     w.up[1] = "hooks@localhost";
     fake_request(&w, "2", ASK("hooked", "r", ""));
@@ -705,14 +706,14 @@ static void a_permission_callback_decides(void **state)
     for (uint32_t i = 0; i < ARRAY_SIZE(denies); i++) {
         fake_request(w, "1", ASK("guarded", "r", ""));
         fake_answer(w, i, CALL_RETURN, denies[i]);
-        assert_frame(w, i * 2, ERROR_PUSH("r", "Permission denied", "false"));
+        assert_frame(w, i * 2, ERROR_PUSH("r", "permission_denied", "Permission denied", "false"));
     }
     fake_request(w, "1", ASK("guarded", "r", ""));
     fake_answer(w, 4, CALL_EXIT, "{:undef, []}");
-    assert_frame(w, 8, ERROR_PUSH("r", "Permission denied", "false"));
+    assert_frame(w, 8, ERROR_PUSH("r", "permission_denied", "Permission denied", "false"));
     fake_request(w, "1", ASK("guarded", "r", ""));
     fake_answer(w, 5, CALL_TIMEOUT, NULL); /* nobody has said no */
-    assert_frame(w, 10, ERROR_PUSH("r", "Service temporarily unavailable", "true"));
+    assert_frame(w, 10, ERROR_PUSH("r", "unavailable", "Service temporarily unavailable", "true"));
     fake_request(w, "1", ASK("guarded", "r", ""));
     fake_answer(w, 6, CALL_RETURN, "true");
     fake_answer(w, 7, CALL_RETURN, "1");
@@ -735,11 +736,11 @@ static void retry_runs_further_rounds_after_growing_pauses(void **state)
     assert_true(pause >= 100000 && pause <= 300000);
     timers_run(&w->timers, w->timers.now_us + 300000, 0);
     fake_answer(w, 2, CALL_TIMEOUT, NULL);
-    assert_frame(w, 0, ERROR_PUSH("r", "all retry attempts exhausted", "false"));
+    assert_frame(w, 0, ERROR_PUSH("r", "unavailable", "all retry attempts exhausted", "false"));
     assert_frame(w, 1, "reply 7 1 ok \"again\"");
     fake_request(w, "1", ASK("again", "r", ""));
     fake_answer(w, 3, CALL_RETURN, "{:error, :business}");
-    assert_frame(w, 2, ERROR_PUSH("r", "Internal Server Error", "false"));
+    assert_frame(w, 2, ERROR_PUSH("r", "internal", "Internal Server Error", "false"));
     assert_int_equal(w->calls, 4);
 }
 
@@ -787,9 +788,9 @@ static void every_stream_ends_with_one_last_frame(void **state)
     struct fake_world *w = *state;
     fake_function(w, "stream", ", response_type: :stream");
     static const char *const last[] = {
-        ERROR_PUSH("r", "Internal Server Error", "false"), CHUNK("r", "null", "false"), ERROR_PUSH("r", "Internal Server Error", "false"),
-        ERROR_PUSH("r", "Stream timed out", "false"), ERROR_PUSH("r", "Stream producer is gone", "false"), CHUNK("r", "null", "false"),
-        ERROR_PUSH("r", "Internal Server Error", "false"),
+        ERROR_PUSH("r", "internal", "Internal Server Error", "false"), CHUNK("r", "null", "false"), ERROR_PUSH("r", "internal", "Internal Server Error", "false"),
+        ERROR_PUSH("r", "deadline_exceeded", "Stream timed out", "false"), ERROR_PUSH("r", "unavailable", "Stream producer is gone", "false"), CHUNK("r", "null", "false"),
+        ERROR_PUSH("r", "internal", "Internal Server Error", "false"),
     };
     for (uint32_t i = 0; i < ARRAY_SIZE(last); i++) {
         fake_request(w, "1", ASK("stream", "r", ""));
@@ -830,7 +831,7 @@ static void nodes_may_be_a_question_to_the_service(void **state)
     fake_request(w, "1", ASK("dyn", "r", ""));
     assert_string_equal(w->call[3].node, "svc@localhost");
     fake_answer(w, 3, CALL_RETURN, "[]");
-    assert_frame(w, 4, ERROR_PUSH("r", "Service temporarily unavailable", "true"));
+    assert_frame(w, 4, ERROR_PUSH("r", "unavailable", "Service temporarily unavailable", "true"));
     fake_function(w, "all", ", nodes: {:erlang, :nodes, []}");
     fake_request(w, "1", ASK("all", "r", ""));
     assert_int_equal(w->calls, 5);
@@ -890,7 +891,7 @@ static void async_requests_wait_for_their_turn(void **state)
     for (int i = 0; i < 4; i++)
         fake_request(w, "1", ASK("later", "r", ""));
     assert_int_equal(w->calls, 2);
-    assert_frame(w, 6, ERROR_PUSH("r", "Service temporarily unavailable", "true"));
+    assert_frame(w, 6, ERROR_PUSH("r", "unavailable", "Service temporarily unavailable", "true"));
     assert_frame(w, 7, "reply 7 1 ok \"later\"");
     fake_answer(w, 0, CALL_RETURN, "1");
     assert_int_equal(w->calls, 3);
@@ -925,7 +926,7 @@ static void begin_limited(struct fake_world *w)
     w->session.ip_address = SLICE_LIT("10.0.0.1");
 }
 
-#define LIMITED(id, n) ERROR_PUSH(id, "Rate limit exceeded. Please retry after " n " seconds.", "true")
+#define LIMITED(id, n) ERROR_PUSH(id, "resource_exhausted", "Rate limit exceeded. Please retry after " n " seconds.", "true")
 
 /* E-072 want, E-076 */
 static void a_rate_limit_refuses_with_the_time_to_wait(void **state)
@@ -986,7 +987,7 @@ static void a_full_limiter_that_fails_closed_says_so(void **state)
         s.user_id.len = (size_t)snprintf(user, sizeof(user), "user-%u", n++);
     while (rate_limiter_check(limiter, w->timers.now_us, &s, &res) == RATE_ALLOWED);
     fake_request(w, "1", ASK("unlimited", "r", ""));
-    assert_frame(w, 0, ERROR_PUSH("r", "Rate limit service unavailable", "true"));
+    assert_frame(w, 0, ERROR_PUSH("r", "unavailable", "Rate limit service unavailable", "true"));
     assert_frame(w, 1, "reply 7 1 ok \"unlimited\"");
     assert_int_equal(w->metrics.value[METRIC_REQUESTS_REFUSED], 1);
     rate_limiter_free(limiter);

@@ -10,7 +10,6 @@
 
 enum { QUICK, JOB, OTHER, CALLBACK }; /* the functions */
 
-static bool is_fair, never_avoids;
 static struct client_limits limits;
 static struct rate_limiter *limiter;
 static struct work on_first_node; /* us 0: as on the others */
@@ -35,9 +34,6 @@ static void adjust(struct gateway_options *o)
     o->limiter = limiter =
         rate_limiter_new(&(struct rate_limiter_options){.max_bytes = 1 << 20, .metrics = o->metrics});
     o->set.auto_limit = TOGGLE_OFF;
-    o->set.fair_admission = is_fair ? TOGGLE_ON : TOGGLE_OFF;
-    if (never_avoids)
-        o->set.avoid_bad_nodes = TOGGLE_OFF;
     o->set.max_kept_bytes = 4 << 20;
 }
 
@@ -48,9 +44,8 @@ static void bound(const char *match, uint32_t per_node)
 }
 
 /* A node can answer 50 calls a second. */
-static void begin(bool fair, uint32_t nodes, const char *fields)
+static void begin(uint32_t nodes, const char *fields)
 {
-    is_fair = fair;
     on_first_node = (struct work){0};
     memset(node_of_user, 0, sizeof(node_of_user));
     moves = 0;
@@ -100,7 +95,7 @@ static void a_rush_fills_each_node_and_none_beyond_its_bound(void **state)
     static const char *const modes[] = {SYNC, SYNC ", choose_node_mode: :round_robin", SYNC BY_USER};
     (void)state;
     for (size_t i = 0; i < ARRAY_SIZE(modes); i++) {
-        begin(true, 3, modes[i]);
+        begin(3, modes[i]);
         model_offer(450, 10, 1);
         assert_in_range(model_tally(1, 1, 10).useful, 9 * 148, 9 * 151);
         assert_int_equal(model_tally(1, 6, 10).slow, 0);
@@ -113,7 +108,7 @@ static void a_rush_fills_each_node_and_none_beyond_its_bound(void **state)
 
 static uint64_t useful_beside(struct work trouble, const char *fields, uint32_t per_node, double rate)
 {
-    begin(true, 3, fields);
+    begin(3, fields);
     bound("svc/*", per_node);
     on_first_node = trouble;
     for (uint32_t user = 0; user < 1500; user++) {
@@ -138,15 +133,13 @@ static void a_node_that_raises_does_not_get_a_burst_for_its_room(void **state)
     assert_in_range(useful_beside((struct work){.us = MS, .raises = true}, SYNC, 4, 40), 1570, 1650);
 }
 
-/* The node is not avoided yet, or never will be. */
+/* The node is not avoided yet. */
 static void a_node_that_fails_at_once_gets_only_its_share_of_a_first_burst(void **state)
 {
     static const char *const modes[] = {SYNC, SYNC ", choose_node_mode: :round_robin, response_type: :none"};
     (void)state;
-    for (size_t i = 0; i < 2 * ARRAY_SIZE(modes); i++) {
-        never_avoids = i % 2;
-        begin(true, 2, modes[i / 2]);
-        never_avoids = false;
+    for (size_t i = 0; i < ARRAY_SIZE(modes); i++) {
+        begin(2, modes[i]);
         on_first_node = (struct work){.us = MS, .raises = true};
         crowd(100);
         model_pass(5 * SECOND);
@@ -158,7 +151,7 @@ static void a_node_that_fails_at_once_gets_only_its_share_of_a_first_burst(void 
 static void a_backlog_obeys_the_bound_that_replaces_its_own(void **state)
 {
     (void)state;
-    begin(true, 1, SYNC);
+    begin(1, SYNC);
     assert_true(gateway_set_bounds(model.world.gw, &(struct bound_settings){{.match = "svc/f1"}, 8, false}, 1));
     ask(40, JOB, 0);
     bound("svc/f1", 4);
@@ -171,7 +164,7 @@ static void a_backlog_obeys_the_bound_that_replaces_its_own(void **state)
 static void a_burst_keeps_its_retries(void **state)
 {
     (void)state;
-    begin(true, 2, SYNC ", choose_node_mode: :round_robin, retry: {:all_nodes, 2}");
+    begin(2, SYNC ", choose_node_mode: :round_robin, retry: {:all_nodes, 2}");
     on_first_node = (struct work){.us = MS, .raises = true};
     crowd(100);
     model_pass(5 * SECOND);
@@ -182,7 +175,7 @@ static void a_burst_keeps_its_retries(void **state)
 static void the_turns_of_an_avoided_node_are_shared(void **state)
 {
     (void)state;
-    begin(true, 3, SYNC ", choose_node_mode: :round_robin");
+    begin(3, SYNC ", choose_node_mode: :round_robin");
     on_first_node = (struct work){.us = MS, .raises = true};
     model_offer(30, 50, 1);
     assert_in_range(100 * model.nodes[1].calls / model.nodes[2].calls, 80, 125);
@@ -192,7 +185,7 @@ static void the_turns_of_an_avoided_node_are_shared(void **state)
 static void a_backlog_reaches_a_node_that_comes(void **state)
 {
     (void)state;
-    begin(true, 2, SYNC ", response_type: :none");
+    begin(2, SYNC ", response_type: :none");
     on_first_node = (struct work){.us = 4 * SECOND};
     model_set_down(1, true);
     ask(20, QUICK, 0);
@@ -205,7 +198,7 @@ static void a_backlog_reaches_a_node_that_comes(void **state)
 static void calls_that_wait_for_a_lost_node_keep_the_bound_of_the_next(void **state)
 {
     (void)state;
-    begin(true, 2, SYNC BY_USER ", retry: {:all_nodes, 2}");
+    begin(2, SYNC BY_USER ", retry: {:all_nodes, 2}");
     crowd(80);
     model_set_down(0, true);
     model_pass(3 * SECOND);
@@ -213,11 +206,11 @@ static void calls_that_wait_for_a_lost_node_keep_the_bound_of_the_next(void **st
     assert_in_range(finish().useful, 76, 80);
 }
 
-/* ---- with the switch, and without ---- */
+/* ---- bursts, jobs and callbacks ---- */
 
-static uint64_t refused_of_bursts(bool fair)
+static uint64_t refused_of_bursts(void)
 {
-    begin(fair, 1, SYNC);
+    begin(1, SYNC);
     for (int i = 0; i < 3; i++) {
         crowd(120);
         model_pass(3 * SECOND);
@@ -228,14 +221,13 @@ static uint64_t refused_of_bursts(bool fair)
 static void a_burst_waits(void **state)
 {
     (void)state;
-    assert_int_equal(refused_of_bursts(true), 0);
-    assert_true(refused_of_bursts(false) > 180);
+    assert_int_equal(refused_of_bursts(), 0);
 }
 
 static void patience_returns_when_the_queue_has_emptied(void **state)
 {
     (void)state;
-    begin(true, 1, SYNC);
+    begin(1, SYNC);
     model_offer(200, 6, 1);
     model_pass(SECOND);
     crowd(60);
@@ -249,7 +241,7 @@ static void one_hiccup_costs_no_later_burst_a_call(void **state)
 {
     enum { BURSTS = 20, USERS = 40, APART_MS = 2500 };
     (void)state;
-    begin(true, 1, SYNC);
+    begin(1, SYNC);
     on_first_node = (struct work){.us = APART_MS * MS, .needs_pool = true};
     crowd(2);
     on_first_node = (struct work){0};
@@ -272,7 +264,7 @@ static uint64_t reads_refused_beside_checkouts(uint32_t exceptions)
 {
     char checkout[] = "svc/f2";
     const struct bound_settings set = {{"svc/*", (char *[]){checkout}, exceptions}, 4, true};
-    begin(true, 1, SYNC);
+    begin(1, SYNC);
     model.work = checkout_or_read;
     assert_true(gateway_set_bounds(model.world.gw, &set, 1));
     for (uint32_t tick = 0; tick < 450; tick++) {
@@ -292,11 +284,11 @@ static void an_excepted_function_takes_no_place(void **state)
     assert_true(reads_refused_beside_checkouts(0) > 10);
 }
 
-static uint64_t refused_beside_jobs(bool fair)
+static uint64_t refused_beside_jobs(void)
 {
-    begin(fair, 1, SYNC);
+    begin(1, SYNC);
     ask(12, JOB, 0);
-    assert_int_equal(model.nodes[0].running, fair ? 3 : 4);
+    assert_int_equal(model.nodes[0].running, 3);
     model_offer(10, 10, 1);
     model_pass(10 * SECOND);
     assert_int_equal(model.nodes[0].calls, 12 + model_tally(1, 0, 20).useful);
@@ -306,14 +298,13 @@ static uint64_t refused_beside_jobs(bool fair)
 static void jobs_leave_room_for_sync_calls(void **state)
 {
     (void)state;
-    assert_int_equal(refused_beside_jobs(true), 0);
-    assert_true(refused_beside_jobs(false) > 40);
+    assert_int_equal(refused_beside_jobs(), 0);
 }
 
 static void jobs_fill_a_bound_of_their_own_and_are_not_starved_by_a_rush(void **state)
 {
     (void)state;
-    begin(true, 1, SYNC);
+    begin(1, SYNC);
     model_offer(200, 1, 1);
     ask(3, JOB, 0);
     model_offer(200, 1, 1);
@@ -325,16 +316,15 @@ static void jobs_fill_a_bound_of_their_own_and_are_not_starved_by_a_rush(void **
     finish();
 }
 
-static uint64_t refused_beside_a_backlog(bool fair, uint32_t users)
+static uint64_t refused_beside_a_backlog(uint32_t users)
 {
-    begin(fair, 1, SYNC);
+    begin(1, SYNC);
     limits.value[LIMIT_CLIENT_IN_FLIGHT] = 300;
     bound("svc/f1", 4);
     for (uint32_t i = 0; i < 400 * users; i++)
         model_ask(JOB, i % users);
     assert_in_range(view_of("svc/f1").waiting, 296, 300 * users - 4);
-    if (fair)
-        assert_in_range(model.world.metrics.value[METRIC_REQUESTS_KEPT_BYTES], 1, 2 << 20);
+    assert_in_range(model.world.metrics.value[METRIC_REQUESTS_KEPT_BYTES], 1, 2 << 20);
     crowd(users);
     return finish().refused;
 }
@@ -342,14 +332,12 @@ static uint64_t refused_beside_a_backlog(bool fair, uint32_t users)
 static void a_backlog_takes_nothing_from_its_users_other_calls(void **state)
 {
     (void)state;
-    assert_int_equal(refused_beside_a_backlog(true, 1) + refused_beside_a_backlog(true, 30), 0);
-    assert_int_equal(refused_beside_a_backlog(false, 1), 1);
-    assert_true(refused_beside_a_backlog(false, 30) > 0);
+    assert_int_equal(refused_beside_a_backlog(1) + refused_beside_a_backlog(30), 0);
 }
 
-static bool a_newcomer_runs(bool fair)
+static bool a_newcomer_runs(void)
 {
-    begin(fair, 1, SYNC);
+    begin(1, SYNC);
     bound("", 0);
     for (uint32_t user = 0; user < 16; user++)
         ask(user == 0 ? 500 : 100, JOB, user);
@@ -363,8 +351,7 @@ static bool a_newcomer_runs(bool fair)
 static void the_last_places_of_async_limit_are_for_newcomers(void **state)
 {
     (void)state;
-    assert_true(a_newcomer_runs(true));
-    assert_false(a_newcomer_runs(false));
+    assert_true(a_newcomer_runs());
 }
 
 static int unused_permissions[3]; /* of each node */
@@ -380,9 +367,9 @@ static struct work work_with_permission(const struct model_call *c)
 static void a_call_stays_on_the_node_of_its_callback(void **state)
 {
     (void)state;
-    for (unsigned i = 0; i < 4; i++) {
-        begin(i % 2, 3, SYNC GUARDED);
-        bound("svc/*", i / 2 * 2);
+    for (unsigned i = 0; i < 2; i++) {
+        begin(3, SYNC GUARDED);
+        bound("svc/*", i * 2);
         memset(unused_permissions, 0, sizeof(unused_permissions));
         model.work = work_with_permission;
         model_offer(50, 20, 1);
@@ -391,13 +378,12 @@ static void a_call_stays_on_the_node_of_its_callback(void **state)
     }
 }
 
-static uint64_t useful_with_a_callback(bool fair)
+static uint64_t useful_with_a_callback(void)
 {
-    begin(fair, 2, SYNC GUARDED);
+    begin(2, SYNC GUARDED);
     model_offer(250, 20, 1);
     uint64_t useful = model_tally(1, 10, 20).useful;
-    if (fair)
-        assert_int_equal(model.nodes[0].running * model.nodes[1].running, 4 * 4);
+    assert_int_equal(model.nodes[0].running * model.nodes[1].running, 4 * 4);
     finish();
     return useful;
 }
@@ -405,8 +391,7 @@ static uint64_t useful_with_a_callback(bool fair)
 static void a_call_that_is_refused_for_room_has_cost_no_callback(void **state)
 {
     (void)state;
-    assert_in_range(useful_with_a_callback(true), 490, 510);
-    assert_true(useful_with_a_callback(false) < 250);
+    assert_in_range(useful_with_a_callback(), 490, 510);
 }
 
 static void limit_rate(uint32_t max)
@@ -415,9 +400,9 @@ static void limit_rate(uint32_t max)
     assert_int_equal(rate_limiter_set_global(limiter, &limit, 1, NULL), BG_OK);
 }
 
-static uint64_t limited_after_refusals(bool fair)
+static uint64_t limited_after_refusals(void)
 {
-    begin(fair, 1, SYNC);
+    begin(1, SYNC);
     limit_rate(200);
     crowd(200);
     model_pass(10 * SECOND);
@@ -428,8 +413,7 @@ static uint64_t limited_after_refusals(bool fair)
 static void a_refusal_for_room_uses_up_no_rate_limit(void **state)
 {
     (void)state;
-    assert_int_equal(limited_after_refusals(true), 0);
-    assert_int_equal(limited_after_refusals(false), 10);
+    assert_int_equal(limited_after_refusals(), 0);
 }
 
 static void what_the_gateway_refuses_by_itself_waits_for_no_place(void **state)
@@ -438,7 +422,7 @@ static void what_the_gateway_refuses_by_itself_waits_for_no_place(void **state)
                                           ", arg_types: %{\"user\" => :num}, arg_orders: [\"user\"]", GUARDED, ""};
     char fields[200];
     (void)state;
-    begin(true, 1, SYNC);
+    begin(1, SYNC);
     limit_rate(5); /* The call with wrong arguments is the fifth. */
     crowd(4);
     for (size_t i = 0; i < ARRAY_SIZE(refused); i++) {
@@ -455,7 +439,7 @@ static void what_the_gateway_refuses_by_itself_waits_for_no_place(void **state)
 static uint32_t proposal_after(double rate, struct work trouble)
 {
     uint32_t proposal;
-    begin(true, 1, SYNC);
+    begin(1, SYNC);
     bound("", 0);
     model_offer(20, 30, 1);
     on_first_node = trouble;

@@ -180,7 +180,7 @@ static void thirty_equal_nodes_share_evenly(void **state)
 
 static void balance_and_take_ok(struct gateway_options *o)
 {
-    o->set.avoid_bad_nodes = o->set.before_hook_ok = TOGGLE_ON;
+    o->set.before_hook_ok = TOGGLE_ON;
 }
 
 static unsigned calls_on(const struct fake_world *w, const char *node, const char *function)

@@ -11,7 +11,6 @@
 static void adjust(struct gateway_options *o)
 {
     rig_adjust(o);
-    o->set.fair_admission = TOGGLE_ON;
     o->calls_run_on = true;
 }
 

@@ -11,7 +11,8 @@ static struct fake_world world;
 
 static void with_declared_errors(struct gateway_options *o)
 {
-    o->set.typed_errors = o->set.declared_errors = TOGGLE_ON;
+    world.tells_specs = true;
+    o->set.spec_arguments = TOGGLE_OFF;
 }
 
 static int setup(void **state)
@@ -104,12 +105,6 @@ struct outage {
     bool is_node_avoided;
 };
 
-static void with_balance(struct gateway_options *o)
-{
-    with_declared_errors(o);
-    o->set.avoid_bad_nodes = TOGGLE_ON;
-}
-
 static void answer_with_text(struct fake_call *c, const char *text)
 {
     struct buf term = {0};
@@ -124,7 +119,7 @@ static struct outage play_outage(const char *specs)
     struct outage seen = {0};
     struct outcome_row row;
     struct avoided_view avoided;
-    fake_world_init(&world, with_balance);
+    fake_world_init(&world, with_declared_errors);
     struct outcomes outcomes = {&world.timers, OUTCOME_STEP_US, calloc(1, outcome_pages_size(1)), 1, 0, NULL};
     world.metrics.outcomes = &outcomes;
     world.up[1] = "bad@localhost";

@@ -14,7 +14,7 @@ enum { CLIENT_MAX = 20 };
 
 static struct client_limits limits;
 static uint32_t of_socket;
-static bool has_older_defaults, is_a_silent;
+static bool is_a_silent;
 
 /* As in call_status.c, only a node's state knows of its silence. */
 static struct node_state state_of(void *ctx, struct slice node)
@@ -32,13 +32,11 @@ static void adjust(struct gateway_options *o)
     limits.value[LIMIT_CLIENT_IN_FLIGHT] = CLIENT_MAX;
     o->limits = &limits;
     o->call.node_state = state_of;
-    o->set.fair_admission = TOGGLE_ON;
-    o->set.protect_calls = has_older_defaults ? TOGGLE_OFF : TOGGLE_ON;
 }
 
 static int setup(void **state)
 {
-    has_older_defaults = *state != NULL;
+    (void)state;
     is_a_silent = false;
     fake_world_init(&world, adjust);
     world.waiting.of_socket = &of_socket;
@@ -147,10 +145,10 @@ static void a_background_call_takes_the_end_of_a_lasting_queue(void **state)
 static void live_results_leave_their_client_room(void **state)
 {
     (void)state;
-    assert_int_equal(ask(CLIENT_MAX, "get:changes", PLAIN), has_older_defaults ? CLIENT_MAX : CLIENT_MAX - 2);
-    assert_int_equal(ask(2, "get", MARKED), !has_older_defaults);
-    assert_int_equal(ask(2, "save", PLAIN), !has_older_defaults);
-    assert_int_equal(frames_with("unavailable: too many live results"), has_older_defaults ? 0 : 3);
+    assert_int_equal(ask(CLIENT_MAX, "get:changes", PLAIN), CLIENT_MAX - 2);
+    assert_int_equal(ask(2, "get", MARKED), 1);
+    assert_int_equal(ask(2, "save", PLAIN), 1);
+    assert_int_equal(frames_with("unavailable: too many live results"), 3);
     assert_int_equal(refusals(), 4);
 }
 
@@ -214,7 +212,7 @@ static void free_calls_avoid_a_silent_node_while_it_is_silent(void **state)
     assert_int_equal(ask(2, "any", MARKED) + ask(2, "any", PLAIN), 4);
     is_a_silent = false;
     (void)ask(2, "any", MARKED);
-    assert_string_equal(open_on(":f"), has_older_defaults ? "bbabab" : "bbbbab");
+    assert_string_equal(open_on(":f"), "bbbbab");
 }
 
 static void a_full_node_sends_no_call_to_a_silent_one(void **state)
@@ -266,7 +264,6 @@ static void a_node_that_its_nodes_function_leaves_out_cannot_take_it(void **stat
 }
 
 #define TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, rig_teardown)
-#define WITH_OLDER_DEFAULTS(fn) cmocka_unit_test_prestate_setup_teardown(fn, setup, rig_teardown, &has_older_defaults)
 
 int main(void)
 {
@@ -276,13 +273,10 @@ int main(void)
         TEST(a_lasting_queue_of_background_calls_does_not_shorten_a_saves_wait),
         TEST(a_background_call_takes_the_end_of_a_lasting_queue),
         TEST(live_results_leave_their_client_room),
-        WITH_OLDER_DEFAULTS(live_results_leave_their_client_room),
         TEST(only_other_streams_are_work_for_a_drain),
         TEST(a_drain_ends_and_refuses_twins_without_a_socket),
         TEST(live_results_leave_a_silent_node),
-        WITH_OLDER_DEFAULTS(live_results_leave_a_silent_node),
         TEST(free_calls_avoid_a_silent_node_while_it_is_silent),
-        WITH_OLDER_DEFAULTS(free_calls_avoid_a_silent_node_while_it_is_silent),
         TEST(a_full_node_sends_no_call_to_a_silent_one),
         TEST(keyed_requests_stay_with_a_silent_node),
         TEST(a_live_result_stays_unless_another_node_can_take_it),

@@ -13,7 +13,8 @@
 #define OK_PUSH(result) PUSH("r", "\"error\":null,\"async\":false,\"success\":true,\"result\":" result) "false}"
 #define CHUNK(result) PUSH("r", "\"error\":null,\"async\":true,\"success\":true,\"result\":" result) "true}"
 #define LAST(result) PUSH("r", "\"error\":null,\"async\":true,\"success\":true,\"result\":" result) "false}"
-#define ERROR_PUSH(text) PUSH("r", "\"error\":\"" text "\",\"async\":false,\"success\":false,\"result\":null") "false}"
+#define ERROR_PUSH(code, text) \
+    PUSH("r", "\"error\":\"" text "\",\"code\":\"" code "\",\"async\":false,\"success\":false,\"result\":null") "false}"
 #define ASK(type) "{\"service\":\"svc\",\"request_type\":\"" type "\",\"request_id\":\"r\"}"
 #define USER(id) "%{__struct__: App.User, id: " id ", password_hash: \"secret\"}"
 #define SHOWN_USER(id) "%App.User{id: " id ", password_hash: \"secret\"}"
@@ -151,7 +152,7 @@ static void a_date_is_not_sent_when_its_node_has_never_answered(void **state)
     struct fake_world *w = *state;
     calls(w, "get", "", DATE);
     fake_answer(w, asked(w, OVERRIDES, NULL), CALL_TIMEOUT, NULL);
-    assert_frame(w, 0, ERROR_PUSH(INTERNAL));
+    assert_frame(w, 0, ERROR_PUSH("internal", INTERNAL));
 }
 
 /* E-227 */
@@ -164,7 +165,7 @@ static void structs_as_keys_become_their_text(void **state)
     assert_frame(w, 0, OK_PUSH("{\"2026-03-01\":1,\"ann\":2}"));
     calls(w, "get", "", "%{" USER("1") " => 2}");
     encodes(w, "[5]");
-    assert_frame(w, 2, ERROR_PUSH(INTERNAL));
+    assert_frame(w, 2, ERROR_PUSH("internal", INTERNAL));
 }
 
 /* Nothing of the struct gets out, to the client or into the log; the log says what went wrong. */
@@ -197,7 +198,7 @@ static void a_struct_without_json_is_an_error(void **state)
             fake_answer(w, asked(w, "load:" NODE_JSON, NULL), CALL_RETURN, ":module");
         fake_answer(w, w->calls - 1, rows[i].outcome, rows[i].value);
         const char *said = log_caught();
-        assert_frame(w, 2 * i, ERROR_PUSH(INTERNAL));
+        assert_frame(w, 2 * i, ERROR_PUSH("internal", INTERNAL));
         assert_frame(w, 2 * i + 1, "reply 7 1 ok \"get\"");
         assert_non_null(strstr(said, rows[i].logged));
         assert_non_null(strstr(said, "request_id=\"r\""));
@@ -211,7 +212,7 @@ static void what_else_is_wrong_with_a_result_is_said_first(void **state)
     struct fake_world *w = *state;
     calls(w, "get", "", "[" USER("1") ", {:a}]");
     assert_int_equal(w->calls, 1);
-    assert_frame(w, 0, ERROR_PUSH(INTERNAL));
+    assert_frame(w, 0, ERROR_PUSH("internal", INTERNAL));
 }
 
 static void structs_of_async_results_are_encoded(void **state)
@@ -309,7 +310,7 @@ static void a_piece_without_json_does_not_cost_the_pieces_before_it(void **state
     assert_frame(w, 4, CHUNK("2"));
     fake_answer(w, asked(w, NODE_JSON, "[:result, [" SHOWN_USER("3") "]]"), CALL_RETURN,
                 "{:error, \"no\"}");
-    assert_frame(w, 5, ERROR_PUSH(INTERNAL));
+    assert_frame(w, 5, ERROR_PUSH("internal", INTERNAL));
     assert_int_equal(w->streams, 0);
 }
 
@@ -320,7 +321,7 @@ static void a_stream_ends_where_a_piece_has_no_json(void **state)
     sends(w, "{:result, " USER("1") "}");
     sends(w, "{:result, 2}");
     fake_answer(w, asked(w, NODE_JSON, NULL), CALL_TIMEOUT, NULL);
-    assert_frame(w, 3, ERROR_PUSH(INTERNAL));
+    assert_frame(w, 3, ERROR_PUSH("internal", INTERNAL));
     assert_int_equal(w->frames, 4);
     assert_int_equal(w->streams, 0);
 }
@@ -334,7 +335,7 @@ static void a_batch_stands_for_its_messages(void **state) /* E-7601 */
     sends(w, "{:\"$batch\", [{:\"$batch\", [{:result, 0}]}, :noise]}");
     assert_int_equal(w->frames, 3);
     sends(w, "{:\"$batch\", [{:result, 2}, {:result, 3}, {:result, {:no, :json}}, {:result, 5}]}");
-    assert_frame(w, 5, ERROR_PUSH(INTERNAL));
+    assert_frame(w, 5, ERROR_PUSH("internal", INTERNAL));
     assert_int_equal(w->frames, 6);
     assert_int_equal(w->streams, 0);
 }
@@ -363,7 +364,6 @@ static void note_queue(void *ctx, handle_t channel, bool is_short)
 
 static void with_short_queue(struct gateway_options *o)
 {
-    o->set.short_stream_queue = TOGGLE_ON;
     o->client.shorten_queue = note_queue;
     o->client.is_behind = tell_behind;
 }
@@ -415,7 +415,7 @@ static void a_stream_that_outruns_its_encoder_ends(void **state)
     for (int i = 0; i < 12; i++)
         sends(w, big);
     free(big);
-    assert_frame(w, 3, ERROR_PUSH(INTERNAL));
+    assert_frame(w, 3, ERROR_PUSH("internal", INTERNAL));
     assert_int_equal(w->cancelled, 1);
 }
 
@@ -434,7 +434,7 @@ static void a_stream_ends_where_a_piece_cannot_be_kept(void **state)
     calls(w, "feed", ", response_type: :stream", "1");
     snprintf(big, sizeof(big), "{:result, %%{__struct__: App.User, name: \"%09000d\"}}", 0);
     sends(w, big);
-    assert_frame(w, 3, ERROR_PUSH(INTERNAL));
+    assert_frame(w, 3, ERROR_PUSH("internal", INTERNAL));
     assert_int_equal(w->cancelled, 1);
     sends(w, "{:result, 2}");
     assert_int_equal(w->frames, 4);
@@ -451,8 +451,8 @@ static void a_result_encoder_makes_what_the_client_gets(void **state)
     } rows[] = {
         {"{:ok, %{id: 1, email: \"e\"}}", "[%{id: 1, email: \"e\"}, [:id]]", "%{id: 1}", OK_PUSH("{\"id\":1}")},
         {"%{id: 1}", "[%{id: 1}, [:id]]", "{:ok, 5}", OK_PUSH("5")},
-        {"1", NULL, "{:error, :no}", ERROR_PUSH("result encoding failed")},
-        {"1", NULL, "{:a, :b}", ERROR_PUSH(INTERNAL)},
+        {"1", NULL, "{:error, :no}", ERROR_PUSH("internal", "result encoding failed")},
+        {"1", NULL, "{:a, :b}", ERROR_PUSH("internal", INTERNAL)},
     };
     for (uint32_t i = 0; i < ARRAY_SIZE(rows); i++) {
         calls(w, "get", ", result_encoder: {E, :public, [[:id]]}", rows[i].returned);
@@ -473,13 +473,13 @@ static void a_result_encoder_that_fails_is_an_error(void **state)
     for (uint32_t i = 0; i < ARRAY_SIZE(how); i++) {
         calls(w, "get", ", result_encoder: {E, :public}", "\"secret\"");
         fake_answer(w, asked(w, "Elixir.E:public", "[\"secret\"]"), how[i], how[i] == CALL_EXIT ? "{:undef, []}" : NULL);
-        assert_frame(w, 2 * i, ERROR_PUSH("result encoding failed"));
+        assert_frame(w, 2 * i, ERROR_PUSH("internal", "result encoding failed"));
     }
     fake_function(w, "get", ", result_encoder: {E, :public}");
     fake_request(w, "1", ASK("get"));
     w->busy = "svc@localhost";
     fake_answer(w, w->calls - 1, CALL_RETURN, "\"secret\"");
-    assert_frame(w, 6, ERROR_PUSH("result encoding failed"));
+    assert_frame(w, 6, ERROR_PUSH("internal", "result encoding failed"));
 }
 
 /* ---- after_execute (E-044) ---- */
@@ -493,8 +493,8 @@ static void the_response_that_an_after_hook_returns_is_the_answer(void **state)
     } rows[] = {
         {CALL_RETURN, RESPONSE("success: true, result: 2"), OK_PUSH("2")},
         {CALL_RETURN, RESPONSE("success: true, async: true, has_more: true, result: nil"), OK_PUSH("null")},
-        {CALL_RETURN, RESPONSE("success: false, error: \"no\", result: 1"), ERROR_PUSH("no")},
-        {CALL_RETURN, RESPONSE("success: false, error: nil"), ERROR_PUSH(INTERNAL)},
+        {CALL_RETURN, RESPONSE("success: false, error: \"no\", result: 1"), ERROR_PUSH("internal", "no")},
+        {CALL_RETURN, RESPONSE("success: false, error: nil"), ERROR_PUSH("internal", INTERNAL)},
         {CALL_RETURN, ":ok", OK_PUSH("1")},
         {CALL_RETURN, "%{result: 5, success: true}", OK_PUSH("1")},
         {CALL_EXIT, "{:undef, []}", OK_PUSH("1")},
@@ -510,12 +510,11 @@ static void the_response_that_an_after_hook_returns_is_the_answer(void **state)
     assert_int_equal(w->metrics.value[METRIC_AFTER_HOOKS_DROPPED], 2); /* the exit and the timeout (E-047) */
 }
 
-static void admit_fairly(struct gateway_options *o)
+static void with_limits(struct gateway_options *o)
 {
     static struct client_limits limits;
     limit_init(&limits, o->metrics);
     o->limits = &limits;
-    o->set.fair_admission = TOGGLE_ON;
 }
 
 /* E-3104: a full bound refuses before the callback is asked. */
@@ -530,7 +529,7 @@ static void an_after_hook_answers_only_a_caller_who_has_the_permission(void **st
                 {", after_execute: {H, :after}, before_execute: {H, :before}", false}};
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
         fake_world_fini(w);
-        fake_world_init(w, admit_fairly);
+        fake_world_init(w, with_limits);
         assert_true(gateway_set_bounds(w->gw, &(struct bound_settings){{.match = "svc/*"}, 1, false}, 1));
         fake_function(w, "slow", ", timeout: 100000");
         fake_function(w, "get", rows[i].fields);
@@ -543,12 +542,12 @@ static void an_after_hook_answers_only_a_caller_who_has_the_permission(void **st
     }
 }
 
-static void it_may_mask_any_rejection_but_makes_a_success_only_for_such_a_caller(void **state)
+static void it_may_mask_any_rejection_but_makes_no_success(void **state)
 {
     struct fake_world *w = *state;
     static const struct {
         const char *permission, *answer, *heard;
-    } rows[] = {{":any_authenticated", RESPONSE("success: true, result: \"cached\""), "cached"},
+    } rows[] = {{":any_authenticated", RESPONSE("success: true, result: \"cached\""), "hook rejected"},
                 {"{:role, [\"root\"]}", RESPONSE("success: true, result: \"cached\""), "hook rejected"},
                 {"{:role, [\"root\"]}", RESPONSE("success: false, error: \"masked\""), "masked"}};
     char fields[160];
@@ -563,21 +562,14 @@ static void it_may_mask_any_rejection_but_makes_a_success_only_for_such_a_caller
     }
 }
 
-static void reject_finally(struct gateway_options *o)
-{
-    o->set.final_rejections = TOGGLE_ON;
-}
-
-static void with_final_rejections_it_answers_no_rejected_caller(void **state)
+static void an_after_hook_answers_no_rejected_caller(void **state)
 {
     struct fake_world *w = *state;
-    fake_world_fini(w);
-    fake_world_init(w, reject_finally);
     fake_function(w, "get", ", before_execute: {H, :before}, after_execute: {H, :after}");
     fake_request(w, "1", ASK("get"));
     fake_answer(w, asked(w, "Elixir.H:before", NULL), CALL_RETURN, "{:error, :forbidden}");
     fake_answer(w, asked(w, "Elixir.H:after", NULL), CALL_RETURN, RESPONSE("success: true, result: 1"));
-    assert_frame(w, 0, ERROR_PUSH("hook rejected: :forbidden"));
+    assert_frame(w, 0, ERROR_PUSH("permission_denied", "hook rejected: :forbidden"));
 }
 
 /* E-047 */
@@ -601,10 +593,10 @@ static void an_after_hook_may_change_errors_but_no_denial(void **state)
     struct fake_world *w = *state;
     calls(w, "get", ", after_execute: {H, :after}", "{:error, :x}");
     fake_answer(w, asked(w, "Elixir.H:after", NULL), CALL_RETURN, RESPONSE("success: false, error: \"shown\""));
-    assert_frame(w, 0, ERROR_PUSH("shown"));
+    assert_frame(w, 0, ERROR_PUSH("internal", "shown"));
     fake_function(w, "denied", ", after_execute: {H, :after}, check_permission: {:role, [\"admin\"]}");
     fake_request(w, "1", ASK("denied"));
-    assert_frame(w, 2, ERROR_PUSH("Permission denied"));
+    assert_frame(w, 2, ERROR_PUSH("permission_denied", "Permission denied"));
     fake_answer(w, asked(w, "Elixir.H:after", NULL), CALL_RETURN, RESPONSE("success: true, result: 1"));
     assert_int_equal(w->frames, 4);
 }
@@ -648,11 +640,11 @@ static void errors_show_no_fields_of_structs(void **state)
     fake_world_fini(w);
     fake_world_init(w, show_details);
     calls(w, "get", "", "{:error, " USER("1") "}");
-    assert_frame(w, 0, ERROR_PUSH(INTERNAL ": {:error, %App.User{...}}"));
+    assert_frame(w, 0, ERROR_PUSH("internal", INTERNAL ": {:error, %App.User{...}}"));
     fake_function(w, "hooked", ", before_execute: {H, :before}");
     fake_request(w, "1", ASK("hooked"));
     fake_answer(w, w->calls - 1, CALL_RETURN, "{:error, " USER("1") "}");
-    assert_frame(w, 2, ERROR_PUSH("hook rejected: %App.User{...}"));
+    assert_frame(w, 2, ERROR_PUSH("permission_denied", "hook rejected: %App.User{...}"));
 }
 
 /* At info and above a line has the shape of what a service said, at debug all of it. */
@@ -716,8 +708,8 @@ int main(void)
         TEST(a_result_encoder_that_fails_is_an_error),
         TEST(the_response_that_an_after_hook_returns_is_the_answer),
         TEST(an_after_hook_answers_only_a_caller_who_has_the_permission),
-        TEST(with_final_rejections_it_answers_no_rejected_caller),
-        TEST(it_may_mask_any_rejection_but_makes_a_success_only_for_such_a_caller),
+        TEST(an_after_hook_answers_no_rejected_caller),
+        TEST(it_may_mask_any_rejection_but_makes_no_success),
         TEST(an_after_hook_may_change_errors_but_no_denial),
         TEST(a_hook_that_is_missing_for_a_minute_is_not_worth_another_try),
         TEST(an_after_hook_ends_its_work_when_the_client_leaves),

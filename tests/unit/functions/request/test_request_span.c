@@ -45,7 +45,8 @@ static void on_span(void *ctx, const struct trace_span *s)
 static void adjust(struct gateway_options *o)
 {
     o->span = (struct span_ops){NULL, on_span, one_in, max_per_s, ignores_parent};
-    o->set.typed_errors = o->set.declared_errors = is_declared ? TOGGLE_ON : TOGGLE_OFF;
+    world.tells_specs = is_declared;
+    o->set.spec_arguments = is_declared ? TOGGLE_OFF : TOGGLE_ON;
 }
 
 static void begin(uint32_t one_of, uint32_t most)

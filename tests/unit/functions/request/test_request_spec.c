@@ -10,7 +10,8 @@ static struct fake_world world;
 
 static void with_specs(struct gateway_options *o)
 {
-    o->set.spec_arguments = TOGGLE_ON;
+    (void)o;
+    world.tells_specs = true;
 }
 
 static int setup(void **state)
@@ -95,9 +96,10 @@ static void a_refusal_needs_a_question_sent_after_the_request(void **state)
     assert_answered("expected integer up to 9, got 10");
 }
 
-static void with_declared_errors(struct gateway_options *o)
+static void with_specs_only_for_errors(struct gateway_options *o)
 {
-    o->set.typed_errors = o->set.declared_errors = TOGGLE_ON;
+    with_specs(o);
+    o->set.spec_arguments = TOGGLE_OFF;
 }
 
 /* O-170 */
@@ -105,7 +107,7 @@ static void the_wait_for_the_spec_of_an_error_has_its_name(void **state)
 {
     (void)state;
     fake_world_fini(&world);
-    fake_world_init(&world, with_declared_errors);
+    fake_world_init(&world, with_specs_only_for_errors);
     fake_function(&world, "f", N);
     request("1");
     fake_answer(&world, 0, CALL_RETURN, "{:error, :sold_out}");

@@ -223,17 +223,15 @@ static void what_a_source_no_longer_offers_disappears(void **state)
     mark = config_db_mark(f->db, SLICE_LIT("user"));
     put_from(f, "user", "user", "a", "");
     put_from(f, "user", "user", "d", "");
-    config_db_keep(f->db, SLICE_LIT("user"), SLICE_LIT("user"), SLICE_LIT("b"), SLICE_NONE);
-    config_db_keep(f->db, SLICE_LIT("user"), SLICE_LIT("chat"), SLICE_LIT("a"), SLICE_NONE);
-    assert_int_equal(sweep(f->db, SLICE_LIT("user")), 1);
+    assert_int_equal(sweep(f->db, SLICE_LIT("user")), 2);
     expect(f, "user", "a", NULL, "nil");
-    expect(f, "user", "b", NULL, "nil");
+    expect(f, "user", "b", NULL, "none");
     expect(f, "user", "c", NULL, "none");
     expect(f, "user", "d", NULL, "nil");
     expect(f, "chat", "a", NULL, "nil");
     assert_int_equal(sweep(f->db, SLICE_LIT("user")), 0);
     mark = config_db_mark(f->db, SLICE_LIT("user"));
-    assert_int_equal(sweep(f->db, SLICE_LIT("user")), 3);
+    assert_int_equal(sweep(f->db, SLICE_LIT("user")), 2);
     assert_int_equal(config_db_source_count(f->db, SLICE_LIT("user")), 0);
     assert_int_equal(sweep(f->db, SLICE_LIT("nobody")), 0);
 }

@@ -1171,7 +1171,7 @@ static void what_is_no_list_or_too_long_is_not_read(void **state)
 static void releases_are_shown_with_what_differs(void **state)
 {
     struct fixture *f = *state;
-    struct slice texts[OFFER_RELEASES_SHOWN], node;
+    struct slice texts[OFFER_RELEASES_SHOWN];
     static const char *const pushes[][4] = {{"a@h", OWN "\"1\"", "timeout", "100"},
                                             {"b@h", OWN "\"2\"", "timeout", "200"},
                                             {"b@h", OWN "\"3\"", "check_permission", ":any_authenticated"}};
@@ -1183,11 +1183,9 @@ static void releases_are_shown_with_what_differs(void **state)
         push_term_from(f, push_term(f, 2, pushes[i][1]), NULL, pushes[i][0], ACCEPTED);
         const struct offer_service *s = map_get(&f->store.services, SLICE_LIT("user"));
         assert_int_equal(offer_put_releases(s, &f->out, texts), i == 0 ? 0 : 2);
-        assert_int_equal(offer_find_foreign(s, &node) != NULL, i == 2);
     }
     assert_slice_is(texts[0], "1 on a@h with its own get_user");
     assert_slice_is(texts[1], "3 on b@h with its own get_user");
-    assert_slice_is(node, "a@h");
 }
 
 static const struct offer_service *offers_of_user(const struct fixture *f)
