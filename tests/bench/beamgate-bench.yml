@@ -14,6 +14,7 @@ sockets:
     user_id_param: user_id
     channels:
       - topic: "api:*"
+        in_order: false
         event: api
 
   # For clients that show a Phoenix.Token: the secret is that of the tests.
@@ -23,7 +24,7 @@ sockets:
         secret: 0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
         salt: user socket
         max_age_s: 1000000000
-    channels: [{topic: "api:*", event: api}]
+    channels: [{topic: "api:*", event: api, in_order: false}]
 
 services:
   - service: bench_service

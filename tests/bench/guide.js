@@ -38,7 +38,8 @@ function settings(node) {
 listen: {address: 127.0.0.1, port: @PORT@}
 applications: [{nodes: [${node}], endpoint: Guide.Endpoint}]
 sockets:
-  - {path: /socket, auth: [{type: application}], timeout_ms: 3600000, channels: [{topic: "api:*", event: api}]}
+  - {path: /socket, auth: [{type: application}], timeout_ms: 3600000,
+     channels: [{topic: "api:*", event: api, in_order: false}]}
 services: [${services.join(", ")}]
 ${LIMITS}`;
 }

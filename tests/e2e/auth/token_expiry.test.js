@@ -23,7 +23,7 @@ const HELD = `defmodule Held do
   end
 end
 TestService.Supporter.extra([TestService.Supporter.fun("held", :call, [], mfa: {Held, :call, []}, timeout: 120_000)])`;
-const CHANNELS = '[{topic: "api:*", event: api, broadcasts: true}]';
+const CHANNELS = '[{topic: "api:*", event: api, broadcasts: true, in_order: false}]';
 const JWT = `type: jwt, algorithm: HS256, secret: "${SECRET}", audience: web`;
 // /socket is also the application's.
 const SOCKETS = `sockets:

@@ -15,7 +15,7 @@ node: {name: "${name}", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 500${mor
 listen: {port: @PORT@}
 sockets:
   - {path: /socket, user_id_param: user_id,
-     channels: [{topic: "news:*", broadcasts: true}, {topic: "api:*", event: api}]}
+     channels: [{topic: "news:*", broadcasts: true}, {topic: "api:*", event: api, in_order: false}]}
 services:
   - {service: user_service, nodes: ["${svc}"], module: TestService.Supporter,
      function: get_config, args: [user_service]}

@@ -28,7 +28,7 @@ let run, svc, gateway, settings;
 
 const CHANNELS = `
     channels:
-      - {topic: "api:*", event: api, functions: ["*/*"]}
+      - {topic: "api:*", event: api, in_order: false, functions: ["*/*"]}
       - {topic: "room:*", event: api, join_module: AuthService, join_function: join, join_nodes: ["svc@127.0.0.1"],
          functions: ["*/*"]}
 `;

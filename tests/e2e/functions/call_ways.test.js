@@ -135,7 +135,7 @@ describe("calls as the library makes them", () => {
   describe("in_order (E-012)", () => {
     let ordered;
     before(async () => {
-      ordered = await run.gateway(config().replace("event: api\n", "event: api\n        in_order: true\n"), {
+      ordered = await run.gateway(config().replace("in_order: false", "in_order: true"), {
         name: "ordered",
       });
     });
@@ -168,7 +168,7 @@ describe("calls as the library makes them", () => {
       await conn.close();
     });
 
-    const inOrder = () => config().replace("event: api\n", "event: api\n        in_order: true\n");
+    const inOrder = () => config().replace("in_order: false", "in_order: true");
     const leave = async (conn) => {
       conn.send(["1", "leave", "api:lobby", "phx_leave", {}]);
       while ((await conn.recvJson())[3] !== "phx_close");

@@ -58,7 +58,7 @@ const MORE_SOCKETS = `\
 `;
 const SETTINGS = `${config()
   .replace("    user_id_param: user_id\n", "$&    compress: true\n")
-  .replace("event: api", "$&\n        in_order: true")
+  .replace("in_order: false", "in_order: true")
   .replace("\nservices:", `${MORE_SOCKETS}$&`)}
 http_api: {path: /api, socket: /open}
 mcp: {path: /mcp, socket: /open, functions: ["user_service/rows", "user_service/feed"]}

@@ -28,7 +28,7 @@ sockets:
   - path: /socket
     user_id_param: user
     channels:
-      - {topic: "api:*", event: api}
+      - {topic: "api:*", event: api, in_order: false}
       - {topic: "asked:*", join_module: Trouble, join_function: join, join_nodes: [a@127.0.0.1]}
   - {path: /small, max_frame_bytes: 1024, channels: [{topic: "api:*"}]}
   - {path: /topics, channels: [{topic: "api:*"}]}
@@ -277,7 +277,7 @@ push: {token: right, snapshot_file: ${run.dir}/${name}.pushes}\n`;
 
   it("a typo in pubsub.names, and one in mcp.functions", async () => {
     const typos = await startBoth("typos", () => `listen: {port: @PORT@}
-sockets: [{path: /socket, channels: [{topic: "api:*", event: api}]}]
+sockets: [{path: /socket, channels: [{topic: "api:*", event: api, in_order: false}]}]
 services:\n${service("shop")}
 pubsub: {names: [Shop.PubSub, Shop.PubSbu]}
 mcp: {path: /mcp, functions: ["shop/pl*", "shpo/*"]}\n`);
@@ -498,7 +498,7 @@ inTurn("pages", [
 // Functions and pages share each outage, because a node is slow to start.
 describe("a lost node", () => {
   const config = () => `listen: {port: @PORT@}
-sockets: [{path: /socket, user_id_param: user, channels: [{topic: "api:*", event: api}]}]
+sockets: [{path: /socket, user_id_param: user, channels: [{topic: "api:*", event: api, in_order: false}]}]
 services: [{service: far, nodes: [b@127.0.0.1], module: Trouble, function: offer, args: [far]}]
 requests: {breaker_threshold: 2, breaker_cooldown_ms: 500}
 applications: [{endpoint: Trouble.Endpoint, nodes: [b@127.0.0.1], pages: true, wait_ms: 100}]\n`;

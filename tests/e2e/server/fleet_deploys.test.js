@@ -26,7 +26,7 @@ drain: {delay_ms: 700}
 push: {snapshot_file: ${platform.run.dir}/${host.name}.pushed}
 services:
   - {service: user_service, nodes: [${app.node}], module: TestService.Supporter, function: get_config, args: [a]}
-sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
+sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api, in_order: false}]}]
 limits: {messages_per_s: 100000}
 http_api: {path: /api}\n`;
 

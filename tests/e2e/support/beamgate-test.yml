@@ -1,5 +1,6 @@
 # The gateway of the end-to-end tests. @...@ is filled in by harness.js. As in the recordings: the socket /socket takes
-# the user from the connect parameter user_id, and the channel event is "api".
+# the user from the connect parameter user_id, and the channel event is "api". Many tests run calls side by side on one
+# channel, so it keeps no order; functions/order.test.js has the default.
 node:
   name: "@NAME@"
   cookie_file: "@COOKIE_FILE@"
@@ -16,6 +17,7 @@ sockets:
     user_id_param: user_id
     channels:
       - topic: "api:*"
+        in_order: false
         event: api
 
 services:

@@ -29,7 +29,7 @@ node: {name: "${name}", cookie_file: "@COOKIE_FILE@"}
 control: {socket: ${platform.run.dir}/${host.name}.sock}
 applications: [{${nodes}, endpoint: Pages.Endpoint, pages: true}]
 services: [{service: user_service, ${nodes}, module: TestService.Supporter, function: get_config, args: [user_service]}]
-sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
+sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api, in_order: false}]}]
 http_api: {path: /api}
 ${more}\n`;
   const gateway = await platform.gateway(host, text, { name: host.name, wait: false, ...(binary && { binary }) });

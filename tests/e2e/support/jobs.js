@@ -11,7 +11,7 @@ listen: {address: 127.0.0.1, port: @PORT@}
 sockets:
   - path: /socket
     user_id_param: user_id
-    channels: [{topic: "api:ordered", event: api, in_order: true}, {topic: "api:*", event: api}]
+    channels: [{topic: "api:ordered", event: api, in_order: true}, {topic: "api:*", event: api, in_order: false}]
 services: [{service: jobs, nodes: [svc@127.0.0.1], module: Jobs, function: get_config}]
 http_api: {path: /api}
 mcp: {path: /mcp, socket: /socket, functions: ["jobs/*"]}

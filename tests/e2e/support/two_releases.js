@@ -102,7 +102,8 @@ const settings = (run, name, rows = SERVICES.filter(isPulled).map((service) => s
   `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1, reconnect_max_ms: 500}
 listen: {address: 127.0.0.1, port: @PORT@}
 control: {socket: ${run.dir}/${name}.sock}
-sockets: [{path: /socket, user_id_param: user_id, timeout_ms: 3600000, channels: [{topic: "api:*", event: api}]}]
+sockets: [{path: /socket, user_id_param: user_id, timeout_ms: 3600000,
+  channels: [{topic: "api:*", event: api, in_order: false}]}]
 services: ${JSON.stringify(rows)}
 push: {snapshot_file: ${run.dir}/${name}.pushed}
 limits: {messages_per_s: 100000, connects_per_s_per_address: 100000}
