@@ -117,6 +117,9 @@ it("shuts a channel with a helper on any socket, and gives it neither --auth nor
   assert.match(channelsOf(known).elsewhere, new RegExp(`if not, keep.*\n +${SHUT}[^]*join_function`));
   assert.match(channelsOf(lost).elsewhere, new RegExp(`if not, delete.*\n +${SHUT}`));
   assert.doesNotMatch(lost, /type: param/);
+  for (const socket of [known, lost]) // F-5703
+    for (const channel of Object.values(channelsOf(socket))) assert.match(channel, /functions: \["\*\/\*"\]/);
+  assert.doesNotMatch(imported.out, /functions: \["\*/, "one socket needs no list");
 });
 
 it("tells a deleted version from one that the library has evicted", async (t) => {
