@@ -62,6 +62,9 @@ struct conn {
     bool borrows;
     /* whether output is sent while input waits for the CPU, because the owner cannot slow down what it has to send */
     bool sends_while_waiting;
+    /* whether a reset is no failure: output is then discarded, and `eof` follows the input that has arrived. Other
+     * owners get that input only as long as they want more, and then CONN_BROKEN (W-015). */
+    bool outlives_reset;
     struct cpu_waiter cpu; /* its key is CPU_KEY_EXEMPT until the owner knows the client */
     /* read by the owner */
     struct conns *all;
@@ -78,7 +81,8 @@ struct conn {
     bool has_decrypted;
     bool is_unread;       /* whether it is in queue->unread */
     bool is_aside;        /* whether the TLS session lies in the side heap */
-    bool end_seen, reset; /* what the poll has said of the client's end */
+    bool end_seen;        /* whether the poll has told of the client's end */
+    bool reset;           /* whether the socket has failed, so that nothing more can be sent or will arrive */
     struct list leaving;  /* while it waits for its turn among a crowd that leaves */
     enum limit deadline_limit;
     uint64_t deadline_waited_us;     /* the part of its waits that `deadline` already allows for */

@@ -5,6 +5,7 @@
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
 const { once } = require("node:events");
+const net = require("node:net");
 const { after, before, describe, it } = require("node:test");
 const tls = require("node:tls");
 const { Certs } = require("../certs");
@@ -14,14 +15,14 @@ const { hello, keyUpdates, openMany, resetAll } = require("../support/costly");
 
 const COSTLY = "127.0.0.2";
 const OFFICE = "127.0.0.3";
-let run, ca, pair;
+let run, ca, pair, svc;
 
 before(async () => {
   run = await Run.start();
   const certs = new Certs(run);
   ca = certs.authority();
   pair = certs.leaf("gateway", ca);
-  await run.beam("svc");
+  svc = await run.beam("svc");
 });
 after(() => run?.stop());
 
@@ -151,6 +152,23 @@ describe("a costly address", { skip: LINUX_ONLY }, () => {
     resetAll(flood);
   });
 });
+
+for (const scheme of ["ws", "wss"]) {
+  it(`W-015: a call runs although its client has reset the connection before it was read (${scheme})`, async (t) => {
+    const gateway = await start(t, { more: "workers: 0\n" });
+    const target = scheme === "wss" ? gateway.secure : gateway;
+    const tcp = net.connect(target.port, "127.0.0.1");
+    const createConnection = () => (target.ca ? tls.connect({ socket: tcp, host: "127.0.0.1", ca: target.ca }) : tcp);
+    const conn = await (await Conn.open(target, undefined, { createConnection })).join();
+    await echo(conn, "first"); // A node's first call waits for it, and would end with its client.
+    const call = { service: "user_service", request_type: "say", request_id: "last", args: { msg: `bye ${scheme}` } };
+    await gateway.freeze();
+    await new Promise((resolve) => conn.ws.send(JSON.stringify(["1", "2", "api:lobby", "api", call]), resolve));
+    await once(tcp.resetAndDestroy(), "close");
+    gateway.thaw();
+    await svc.waitLine(new RegExp(`said: bye ${scheme}$`));
+  });
+}
 
 it("W-8106: counts what a TOON table expands to against limits.bytes_per_s", async (t) => {
   const toon = '  - {path: /toon, serializer: toon, channels: [{topic: "api:*"}]}\n\nservices:';

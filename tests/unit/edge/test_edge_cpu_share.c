@@ -365,6 +365,67 @@ static void the_last_message_of_a_client_that_leaves_during_its_wait_is_served(v
     rig_stop(&rig);
 }
 
+static void reset(int fd)
+{
+    assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1}, sizeof(struct linger)), 0);
+    close(fd);
+}
+
+static void what_a_client_has_sent_before_its_reset_is_served(void **state)
+{
+    enum { LEAVING = 80 };
+    int fds[LEAVING];
+    (void)state;
+    start();
+    for (int i = 0; i < LEAVING; i++)
+        fds[i] = ws_open(&rig, V2);
+    rig_turn(&rig);
+    for (int i = 0; i < LEAVING; i++) {
+        deliver_frame(fds[i], BEAT);
+        reset(fds[i]);
+    }
+    while (edge_connections(rig.edge))
+        assert_in_range(one_turn(), 0, 2);
+    assert_int_equal(rig.metrics.value[METRIC_CLIENT_FRAMES_IN], LEAVING);
+    rig_stop(&rig);
+}
+
+/* The input takes several turns, so the first replies are written, and draw a reset, while most of it is unread. */
+static void a_reply_that_cannot_be_written_discards_no_input(void **state)
+{
+    enum { BEATS = 400 };
+    static uint8_t frames[BEATS * 64];
+    size_t len = 0;
+    (void)state;
+    start();
+    int fd = ws_open(&rig, V2);
+    rig_turn(&rig);
+    for (int i = 0; i < BEATS; i++)
+        len += frame_make(frames + len, 0x81, BEAT, strlen(BEAT));
+    deliver(fd, frames, len);
+    close(fd);
+    WAIT_FOR(&rig, edge_connections(rig.edge) == 0);
+    assert_int_equal(rig.metrics.value[METRIC_CLIENT_FRAMES_IN], BEATS);
+    rig_stop(&rig);
+}
+
+static void a_request_that_came_before_a_reset_is_served(void **state)
+{
+    int fds[CROWD];
+    (void)state;
+    start();
+    open_connections(fds);
+    uint64_t before = heads;
+    for (int i = 0; i < CROWD; i++) {
+        deliver_text(fds[i], HEALTH);
+        reset(fds[i]);
+    }
+    while (edge_connections(rig.edge))
+        assert_in_range(one_turn(), 0, 2);
+    assert_int_equal(heads - before, CROWD);
+    rig_stop(&rig);
+}
+
 static void a_wait_does_not_count_against_the_time_for_a_message(void **state)
 {
     uint8_t frame[512];
@@ -579,6 +640,9 @@ int main(void)
         cmocka_unit_test(a_wait_does_not_count_against_the_time_of_an_http2_stream),
         cmocka_unit_test(a_socket_whose_heartbeat_waits_is_not_silent),
         cmocka_unit_test(the_last_message_of_a_client_that_leaves_during_its_wait_is_served),
+        cmocka_unit_test(what_a_client_has_sent_before_its_reset_is_served),
+        cmocka_unit_test(a_reply_that_cannot_be_written_discards_no_input),
+        cmocka_unit_test(a_request_that_came_before_a_reset_is_served),
         cmocka_unit_test(a_wait_does_not_count_against_the_time_for_a_message),
         cmocka_unit_test(a_stop_answers_what_waits_before_it_closes),
         cmocka_unit_test(a_stop_takes_the_waiting_message_of_a_polling_client),
