@@ -153,6 +153,14 @@ bool certificates_serve(const struct server *s, struct slice host)
     return is_of_present_authority || is_configured_file(s, shown.file);
 }
 
+bool certificates_serve_acme(const struct server *s)
+{
+    for (uint32_t i = 0; i < s->config->acme.hosts_count; i++)
+        if (certificates_serve(s, slice_str(s->config->acme.hosts[i])))
+            return true;
+    return false;
+}
+
 struct slice certificates_first_name(const struct server *s)
 {
     for (const struct certificate *c = s->certificates; c < s->certificates + s->certificates_count; c++)

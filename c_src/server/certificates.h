@@ -24,6 +24,8 @@ bool certificates_cover(const struct server *s, struct slice host, uint32_t port
 /* Tells whether the visitors of a host can be expected to accept its certificate on `listen`. An untrusted one counts
  * only if it is the operator's file or from acme.url: one of an earlier authority is most likely a trial's. */
 bool certificates_serve(const struct server *s, struct slice host);
+/* The same for any name of acme.hosts. */
+bool certificates_serve_acme(const struct server *s);
 /* Returns the first host name on a certificate for clients, or SLICE_NONE. It is valid until the loop turns. */
 struct slice certificates_first_name(const struct server *s);
 /* The health checks for certificates that expire, and for served hosts without one. */

@@ -241,12 +241,19 @@ static void free_client(struct acme_client *c)
     free(c);
 }
 
+/* The gateway may have started with a folder that could not be written. */
+static int acquire_store(struct acme_client *c, struct store_job *job)
+{
+    int rc = c->store.lock_fd < 0 ? acme_store_open(&c->store, c->store.folder, &job->result) : BG_OK;
+    return rc == BG_OK ? acme_store_acquire(&c->store, &job->state, &job->result) : rc;
+}
+
 static void run_job(uv_work_t *work)
 {
     struct acme_client *c = container_of(work, struct acme_client, job.work);
     struct store_job *job = &c->job;
-    job->result.code = c->task == ACQUIRE_STORE ? acme_store_acquire(&c->store, &job->state, &job->result)
-                                                : acme_store_save(&c->store, &job->state, &job->result);
+    job->result.code =
+        c->task == ACQUIRE_STORE ? acquire_store(c, job) : acme_store_save(&c->store, &job->state, &job->result);
 }
 
 static void on_job_done(uv_work_t *work, int status)
@@ -304,7 +311,8 @@ static void on_timer(struct timer *t)
     }
 }
 
-/* Every worker opens the store, so that an upgrade to a wrong folder fails at its spare. */
+/* Every worker opens the store, so that an upgrade to a wrong folder fails at its spare, while the old workers go on.
+ * Any other process needs the folder only for the next renewal, if it has a certificate to serve. */
 int acme_client_start(struct server *s, struct err *e)
 {
     const struct acme_settings *set = &s->config->acme;
@@ -313,9 +321,12 @@ int acme_client_start(struct server *s, struct err *e)
     struct acme_client *c = calloc(1, sizeof(*c));
     if (!c)
         return err_set(e, BG_ENOMEM, 0, "no memory for ACME");
+    bool is_spare = s->worker && s->worker->slot == s->worker->board->count;
     int rc = acme_store_open(&c->store, set->authority_folder, e);
-    if (rc == BG_OK && s->worker && s->worker->slot == s->worker->board->count)
+    if (rc == BG_OK && is_spare)
         rc = upgrade_guard_check(s, e);
+    else if (!is_spare && certificates_serve_acme(s))
+        rc = BG_OK;
     if (rc != BG_OK || (s->worker && s->worker->slot != 0)) {
         free_client(c);
         return rc;

@@ -28,14 +28,6 @@ static const char *trust_note(const struct server *s, const char *host)
     return shown_for(s, host).standing == TLS_UNTRUSTED ? " That of an earlier acme.url is not trusted." : "";
 }
 
-static bool serves_any_name(const struct server *s)
-{
-    for (uint32_t i = 0; i < s->config->acme.hosts_count; i++)
-        if (is_served(s, s->config->acme.hosts[i]))
-            return true;
-    return false;
-}
-
 /* ---- failures ---- */
 
 static void report_folder(const struct server *s, const struct err *store, struct health *h)
@@ -44,7 +36,7 @@ static void report_folder(const struct server *s, const struct err *store, struc
     bool awaits_predecessor = store->code == BG_EEXIST && has_just_started;
     if (store->code == BG_OK || awaits_predecessor)
         return;
-    if (serves_any_name(s))
+    if (certificates_serve_acme(s))
         health_warning(h, SLICE_LIT("folder"), "No certificate can be ordered: %s.", store->text);
     else
         health_error(h, SLICE_LIT("folder"), "There is no valid certificate: %s.", store->text);
@@ -105,7 +97,7 @@ static void report_name(const struct server *s, const struct acme_state *state, 
                        name->host, acme_time_text(shown.validity.expires_s, end), remedy(name), at, reason_label(name),
                        name->reason);
     else
-        (serves_any_name(s) ? health_warning : health_error)(
+        (certificates_serve_acme(s) ? health_warning : health_error)(
             h, slice_str(name->host), "There is no valid certificate for %s.%s%s " NEXT_ATTEMPT " %s: %s.", name->host,
             trust_note(s, name->host), remedy(name), at, reason_label(name), name->reason);
 }

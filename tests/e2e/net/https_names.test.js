@@ -2,6 +2,7 @@
 "use strict";
 const assert = require("node:assert/strict");
 const { execFileSync, spawnSync } = require("node:child_process");
+const { createHash } = require("node:crypto");
 const fs = require("node:fs");
 const https = require("node:https");
 const { once } = require("node:events");
@@ -100,6 +101,30 @@ it("beside acme, a name gets the best certificate at hand, and no upgrade takes 
   await isServedAsWanted();
   await gateway.stop();
 });
+
+for (const workers of [0, 1]) {
+  it(`a folder that cannot be written stops no site that has a certificate (${workers} workers)`, async () => {
+    const folder = fs.mkdtempSync(`${run.dir}/acme-`);
+    const digest = createHash("sha256").update("https://127.0.0.1:1/directory").digest("base64url");
+    const own = `127.0.0.1-${digest.slice(0, 8)}`;
+    const lock = `${folder}/${own}/lock`;
+    fs.mkdirSync(lock, { recursive: true }); // Unlike a mode, this also stops root.
+    const stored = write(folder, `${own}/certificate.pem`, whole(shop));
+    const text = await acme("shop.test", folder);
+    const gateway = await startAlone(run, text, { listen: "address: 127.0.0.1", workers, wait: false });
+    await gateway.finds(/No certificate can be ordered: .* cannot be written/);
+    assert.equal((await visit(gateway.port, { servername: "shop.test" })).name, "shop");
+    fs.rmdirSync(lock);
+    await gateway.waitLine(/ordering a certificate/);
+    await gateway.stop();
+
+    for (const file of [lock, stored]) fs.rmSync(file);
+    fs.mkdirSync(lock);
+    const { status, stderr } = spawnSync(BINARY, [gateway.file], { env: run.env, encoding: "utf8" });
+    assert.equal(status, 1);
+    assert.match(stderr, /cannot start.*cannot be written/);
+  });
+}
 
 it("the certificate of a trial does not hide that a site is down", async () => {
   const folder = fs.mkdtempSync(`${run.dir}/acme-`);
