@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "cluster/discovery/discovery.h"
 #include "net/listener.h"
 #include "system/system.h"
 #include "workers/worker.h"
@@ -68,8 +69,16 @@ static void warn_of_missing(struct server *s)
                     log_text(slice_str(missing)), "beamgate ctl health says why");
 }
 
+/* A gateway that served as soon as one node answers would give that node all calls, and move their keys later. */
+static bool is_dialling(const struct server *s)
+{
+    bool is_overdue = facts_uptime_us(&s->facts) >= (uint64_t)s->config->node.handshake_timeout_s * 1000000U;
+    return !is_overdue && (discovery_is_searching(s->discovery) || cluster_has_untried_node(s->cluster));
+}
+
 void server_watch_start(struct server *s)
 {
+    s->facts.is_dialling = s->facts.is_dialling && is_dialling(s);
     if (!s->started_told && (cluster_registered(s->cluster) || !facts_patient(&s->facts)))
         s->started_told = server_notify("READY=1");
     if (!s->facts.ready && facts_ready(&s->facts, NULL, 0))

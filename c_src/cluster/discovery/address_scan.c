@@ -381,6 +381,18 @@ void address_scan_round(struct address_scan *s, uint64_t keep_us)
     }
 }
 
+bool address_scan_is_busy(const struct address_scan *s)
+{
+    size_t pos = 0;
+    list_each (name, const struct dns_name, item, &s->names)
+        if (name->is_asked)
+            return true;
+    for (const struct target *t = map_next(&s->targets, &pos, NULL); t; t = map_next(&s->targets, &pos, NULL))
+        if (is_busy(t))
+            return true;
+    return false;
+}
+
 struct address_scan *address_scan_new(const struct scan_options *o)
 {
     struct address_scan *s = calloc(1, sizeof(*s));

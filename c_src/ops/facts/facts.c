@@ -70,13 +70,18 @@ const char *facts_stands_aside(const struct facts *f)
     return f->is_cut_off ? "cut off from the nodes" : NULL;
 }
 
+static bool can_serve(const struct facts *f)
+{
+    return (cluster_registered(f->cluster) || !facts_patient(f)) && has_services(f) && has_applications(f);
+}
+
 static bool is_ready(const struct facts *f)
 {
     if (facts_stands_aside(f))
         return false;
     if (f->draining || f->ready)
         return !f->draining;
-    return (cluster_registered(f->cluster) || !facts_patient(f)) && has_services(f) && has_applications(f);
+    return can_serve(f) && !f->is_dialling;
 }
 
 uint32_t facts_missing_services(const struct facts *f, char *text, size_t size)
@@ -182,6 +187,8 @@ static void put_reason(const struct facts *f, char *reason, size_t size)
         add(reason, size, "; ", slice_str(aside));
     if (!cluster_registered(f->cluster))
         add(reason, size, "; ", SLICE_LIT("not registered with epmd"));
+    if (f->is_dialling && can_serve(f))
+        add(reason, size, "; ", SLICE_LIT("still connecting to nodes"));
     if (hosted_unavailable(f->hosted) > 0)
         add(reason, size, "; ", SLICE_LIT("no node of an application is ready"));
     if (lacks_pages(f))

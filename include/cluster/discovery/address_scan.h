@@ -44,6 +44,8 @@ int address_scan_configure(struct address_scan *s, char *const *names, uint32_t 
 /* Begins a round, and forgets the addresses that were last listed more than keep_us ago. A name or address whose last
  * question is still open is not asked again. */
 void address_scan_round(struct address_scan *s, uint64_t keep_us);
+/* Returns whether a name or an address has yet to answer. */
+bool address_scan_is_busy(const struct address_scan *s);
 /* Returns whether the address, as the events write it, is still visited. */
 bool address_scan_visits(const struct address_scan *s, const char *address);
 /* Returns when DNS last gave the IP address, or 0 if that is longer ago than keep_us. */

@@ -41,6 +41,8 @@ void discovery_free(struct discovery *d);
 int discovery_configure(struct discovery *d, const struct discovery_sources *sources) MUST_CHECK;
 /* Begins a round now, or 100 ms after the last one if that is later. NULL is allowed. */
 void discovery_look_again(struct discovery *d);
+/* Returns whether a source of nodes has yet to be asked, or to answer. */
+bool discovery_is_searching(const struct discovery *d);
 /* Takes a node that has begun to stop or is lost. If it fits a pattern, a round begins, and further ones follow every
  * 250 ms while that pattern has no usable node, for 30 s at most (N-0411). NULL is allowed. */
 void discovery_node_leaves(struct discovery *d, struct slice node);

@@ -127,6 +127,8 @@ bool cluster_is_uninvited(const struct cluster *c, const struct dist_link *l);
 bool cluster_expects(const struct cluster *c, struct slice node);
 /* Returns whether a handshake that this side began with the node is under way. */
 bool cluster_is_dialling(const struct cluster *c, struct slice node);
+/* Returns whether the first attempt to reach some node has yet to end. Known gateways do not count. */
+bool cluster_has_untried_node(const struct cluster *c);
 /* Returns whether this node may use its name: it is not stopping, and no epmd has given the name to another. */
 bool cluster_may_dial(const struct cluster *c);
 /* Returns the link that this side has opened to the address, which is written as in dist_link_stats, or NULL. */

@@ -73,8 +73,8 @@ limits: {connects_per_s_per_address: 10000}
 discovery: {${dns ? `dns: [${DNS_NAME}], interval_ms: ${interval}, ` : ""}${discovery}}
 ${settings}
 `;
-  const env = { ...dns?.env, BEAMGATE_TEST_HEALTH_STEP_MS: "200" };
-  const gateway = await run.gateway(text, { name, env, wait: false, ...options });
+  const env = { ...dns?.env, BEAMGATE_TEST_HEALTH_STEP_MS: "200", ...options.env };
+  const gateway = await run.gateway(text, { name, wait: false, ...options, env });
   await eventually(async () => (await ctl(gateway, "nodes")).code === 0, `${name} answers ctl`);
   return Object.assign(gateway, { dns });
 }
