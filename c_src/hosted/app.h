@@ -35,7 +35,6 @@ struct drain_pace {
     uint64_t begun_us;
     uint64_t channels; /* those that were there at the beginning */
     uint64_t left;     /* those that have had their turn */
-    bool is_slow;      /* whether the pauses that the `drainer` asks for add up to a second (H-7206) */
 };
 
 /* A socket path of an application. It stays, whatever nodes come and go. */
@@ -76,7 +75,7 @@ struct app {
     bool described;      /* whether a node has told its paths */
     bool has_pubsub;
     bool warned_of_path;       /* whether the log has named strip_url_path */
-    uint64_t warned_order;     /* hash of the children after the endpoint that the log has named last */
+    uint64_t warned_obstacles; /* hash of the reasons against a notice that the log has named last */
     bool delays;               /* whether the edge holds requests until a node is ready */
     uint64_t grace_until_us;   /* end of the wait for a successor of the node that was lost last */
     char *joined[PUBSUBS_MAX]; /* PubSubs that the gateway has joined; a deploy may rename one */

@@ -26,7 +26,7 @@ static bool may_be_shared(void *ctx)
 {
     const struct hosted *h = ctx;
     for (const struct app *app = h->apps; app < h->apps + h->o.applications_count; app++) {
-        if (app->described || app->set->paths_count > 0 || !is_on(app->set->await_paths))
+        if (app->described || app->set->paths_count > 0)
             continue;
         log_limited(LOG_INFO, "hosted", "sockets admit nobody until an application has named its own", "hint=\"%s\"",
                     "to admit clients on other paths meanwhile, list its sockets in applications[].paths");
@@ -159,13 +159,6 @@ static bool awaits_reply(const struct hosted_client *c)
     return c->session ? session_awaits_reply(c->session) : topics_await_reply(c) || move_has_pushes(c);
 }
 
-/* A client whose topics wait for old channels has had its phx_error already. */
-static bool announce_restart(struct hosted_client *c)
-{
-    bool is_told = topics_announce_restart(c);
-    return is_told || (c->move && !list_empty(&c->move->lingers));
-}
-
 struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
 {
     struct hosted *h = calloc(1, sizeof(*h));
@@ -199,7 +192,7 @@ struct hosted *hosted_new(const struct hosted_options *o, struct err *e)
                                 .channels = drain_channels_of,
                                 .release = session_release,
                                 .awaits_reply = awaits_reply,
-                                .announce_restart = announce_restart,
+                                .announce_restart = topics_announce_restart,
                                 .has_pubsub = has_pubsub};
     h->apps = calloc(o->applications_count, sizeof(*h->apps));
     int rc = h->apps ? replies_due_init(&h->replies, o->workers, o->metrics, e) : BG_ENOMEM;

@@ -86,11 +86,11 @@ void admit_accepted(struct hosted_client *c, struct app_node *n, struct app_admi
     } else if (c->request->wants_caller && !term_equal(request_caller(c->request), a->caller)) {
         log_limited(LOG_INFO, "hosted", "the next node names another caller, closing", "conn=%u path=%s",
                     c->transport->id, c->x.host->path);
-        move_turn_away(c);
+        transport_close(c->transport, CLOSE_RESTART);
     } else if (edge_set_socket_id(c->transport, a->id) == BG_OK) {
         client_moved(c);
     } else {
-        move_turn_away(c);
+        transport_close(c->transport, CLOSE_RESTART);
     }
 }
 
@@ -117,7 +117,7 @@ void admit_note_refusal(struct exchange *x, struct app_node *n, unsigned status,
 static void turn_away(struct hosted_client *c, unsigned status)
 {
     if (c->transport) {
-        move_turn_away(c);
+        transport_close(c->transport, CLOSE_RESTART);
         return;
     }
     forward_status(client_part(c), take_ticket(c), status);

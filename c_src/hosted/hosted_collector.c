@@ -92,13 +92,9 @@ static struct shared_frames *share(struct known_frames *known, struct known_fram
 
 static void deliver(struct known_frames *known, struct known_frame *f, struct exchange *x, bool repeated)
 {
-    if (!x)
+    if (!x || !x->upgraded)
         return;
     struct slice payload = f->len ? slice_make(known->bytes.data + f->at, f->len) : SLICE_NONE;
-    if (!x->upgraded) {
-        linger_take_frame(x, f->type, payload);
-        return;
-    }
     struct hosted_client *c = container_of(x, struct hosted_client, x);
     if (f->type >= FRAME_CLOSE && f->len > CONTROL_MAX) {
         transport_close(c->transport, CLOSE_SERVER_ERROR);

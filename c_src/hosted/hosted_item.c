@@ -42,11 +42,6 @@ static bool read_tagged(struct term_reader *r, struct item *to)
         to->kind = ITEM_CREDIT;
         return read_number(r, 0, UINT32_MAX, &to->number);
     }
-    if (arity == 2 && slice_is(tag, "busy")) {
-        to->kind = ITEM_BUSY;
-        to->number = 0;
-        return term_skip(r, &to->bytes) == BG_OK;
-    }
     if (arity == 4 && slice_is(tag, "upgraded")) {
         to->kind = ITEM_UPGRADED;
         bool is_read = term_read_pid(r, &to->pid) == BG_OK && term_skip(r, &to->headers) == BG_OK &&

@@ -13,7 +13,6 @@ enum item_kind {
     ITEM_CREDIT,      /* the number of bytes that the client's process has taken */
     ITEM_IDLE,        /* no frame handled by the client's process within the timeout */
     ITEM_VIEW,        /* the module of a LiveView in bytes, with its channel */
-    ITEM_BUSY,        /* the socket has ended as asked; bytes lists the topics of the channels that run on */
     ITEM_TOO_LARGE,   /* a frame or response above node.max_packet_bytes; the request's end follows */
     ITEM_UPGRADED,    /* with pid, headers and options */
     ITEM_SESSION,     /* with the pid of a long-polling session, and the socket's id in bytes */

@@ -89,22 +89,3 @@ bool parting_take_frame(struct hosted_client *c, enum frame_type type, struct sl
     bool is_broadcast = f.binary ? payload.ptr[0] == BINARY_KIND_BROADCAST : slice_is(f.join_ref, "null");
     return is_broadcast && payload.len <= COPIED_BROADCAST_MAX && write_with(c, type, payload, channel_join_ref(ch));
 }
-
-void parting_take_late_frame(struct hosted_client *c, enum frame_type type, struct slice payload)
-{
-    struct channel_frame f;
-    if (!read_frame(c, type, payload, &f))
-        return;
-    const struct hosted_channel *ch = channel_of(c, f.topic);
-    bool is_on_no_socket = (ch && ch->is_absent) || !client_has_socket(c);
-    bool is_clients_channel = ch && !ch->is_warned && !ch->is_superseded && is_on_no_socket;
-    bool is_end = slice_is(f.event, "\"phx_close\"") || slice_is(f.event, "\"phx_error\"");
-    if (!is_reply(&f, payload)) {
-        if (is_clients_channel && !is_end)
-            write_frame(c, type, payload);
-        return;
-    }
-    if (is_clients_channel || !write_with(c, type, payload, SLICE_LIT("null")))
-        write_frame(c, type, payload);
-    (void)topics_watch(c, type == FRAME_BINARY, payload);
-}

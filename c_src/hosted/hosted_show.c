@@ -58,7 +58,7 @@ bool hosted_next_node(struct hosted *h, size_t *pos, struct hosted_node *to)
                                .cordoned = n->cordoned,
                                .endpoint = n->learnt ? n->learnt->endpoint : SLICE_NONE,
                                .other_endpoints = node_other_endpoints(n),
-                               .later_children = node_later_children(n),
+                               .why_no_notice = node_why_no_notice(n),
                                .has_wrong_endpoint = n->member && !n->stopping && n->offer.is_refused,
                                .phoenix = n->learnt && n->learnt->phoenix.len ? n->learnt->phoenix : SLICE_NONE,
                                .plug = n->learnt && n->learnt->plug.len ? n->learnt->plug : SLICE_NONE,

@@ -1,11 +1,9 @@
 /* move_pace.c: see move_pace.h. */
 #include "hosted/move_pace.h"
 
-#include "hosted/move_rule.h"
-
 enum { NOTICE_S = 5, BACKLOG_S = 3 };
 
-/* How far clients may be ahead of the pace. All go in batches, to save timers. Those of the backlog have been paced
+/* How far clients may be ahead of the pace. All go in batches, to save timers. Those of the backlog have waited
  * once, and miss broadcasts while they wait again. */
 enum { BATCH_US = 10000, BACKLOG_LEAD_US = 240000 };
 
@@ -53,33 +51,13 @@ bool move_pace_is_in(const struct pace_place *place, enum pace_queue queue)
     return list_linked(&place->link) && place->queue == queue;
 }
 
-uint64_t move_pace_waiting(const struct move_pace *p)
-{
-    uint64_t clients = 0;
-    for (int queue = 0; queue < PACE_QUEUES; queue++)
-        clients += p->lengths[queue];
-    return clients;
-}
-
 /* ---- the two quotas ---- */
-
-bool move_pace_is_in_backlog(const struct pace_place *place)
-{
-    return place->has_turn || place->owes_join;
-}
 
 void move_pace_set_turn(struct move_pace *p, struct pace_place *place, bool has_turn)
 {
-    p->backlog -= move_pace_is_in_backlog(place);
+    p->backlog -= place->has_turn;
     place->has_turn = has_turn;
-    p->backlog += move_pace_is_in_backlog(place);
-}
-
-void move_pace_set_owed(struct move_pace *p, struct pace_place *place, bool owes_join)
-{
-    p->backlog -= move_pace_is_in_backlog(place);
-    place->owes_join = owes_join;
-    p->backlog += move_pace_is_in_backlog(place);
+    p->backlog += place->has_turn;
 }
 
 bool move_pace_backlog_has_room(const struct move_pace *p, uint32_t rate)
@@ -115,18 +93,11 @@ static uint64_t slot_us(const struct move_pace *p, const struct pace_place *plac
     switch (place->queue) {
     case PACE_ARRIVALS:
         return ahead_by(p->next_connect_us, BACKLOG_LEAD_US);
-    case PACE_RELEASES:
-        return ahead_by(p->next_join_us, BACKLOG_LEAD_US);
     case PACE_REJOINS:
         return p->next_connect_us;
     default:
         return 0;
     }
-}
-
-static void count(uint64_t *next_us, uint64_t now_us, uint32_t rate)
-{
-    *next_us = (*next_us > now_us ? *next_us : now_us) + 1000000 / rate;
 }
 
 static void end_pauses(struct move_pace *p, uint64_t now_us)
@@ -141,12 +112,8 @@ struct pace_place *move_pace_take(struct move_pace *p, uint64_t now_us, uint32_t
     struct pace_place *place = front(p);
     if (!place || slot_us(p, place) > now_us + BATCH_US)
         return NULL;
-    const bool connects = place->queue == PACE_ARRIVALS || place->queue == PACE_REJOINS;
-    const bool joins = place->queue == PACE_RELEASES || (connects && !place->owes_join);
-    if (connects)
-        count(&p->next_connect_us, now_us, rate);
-    if (joins)
-        count(&p->next_join_us, now_us, rate);
+    if (place->queue != PACE_URGENT)
+        p->next_connect_us = (p->next_connect_us > now_us ? p->next_connect_us : now_us) + 1000000 / rate;
     move_pace_leave(p, place);
     return place;
 }
@@ -159,18 +126,4 @@ uint64_t move_pace_due_us(const struct move_pace *p, uint32_t rate)
     if (next)
         return slot_us(p, next);
     return pausing ? pausing->at_us : UINT64_MAX;
-}
-
-/* A short wait of an arrival is usual, and a pause for it would only cost the last clients their turns. */
-bool move_pace_allows_turn(const struct move_pace *p, uint64_t now_us, uint32_t rate)
-{
-    const struct pace_place *arrival = first_of(p, PACE_ARRIVALS);
-    const bool has_late_arrival = arrival && arrival->at_us < now_us;
-    const bool is_awaited = has_late_arrival || p->lengths[PACE_RELEASES] > 0 || p->lengths[PACE_REJOINS] > 0;
-    return now_us >= p->next_turn_us && !is_awaited && move_pace_backlog_has_room(p, rate);
-}
-
-void move_pace_count_turn(struct move_pace *p, uint64_t now_us, uint32_t rate)
-{
-    p->next_turn_us = move_next_turn_us(p->next_turn_us, now_us, 1000000 / rate);
 }

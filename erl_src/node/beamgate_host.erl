@@ -30,7 +30,6 @@
                    | {beamgate, idle, Ms :: pos_integer()}      % The client has sent nothing for so long (A-088).
                    | {beamgate, view, {Tag :: integer(), Session :: binary(), Url :: binary()}} % See O-2701.
                    | {beamgate, leave, 0}                       % End behind the frames so far, with `left` (A-5320).
-                   | {beamgate, kill, 0}                        % Kill the channels that are still busy since `leave`.
                    | {beamgate, gone, remote | timeout | draining | {error, term()}}. % The connection has ended.
 
 -type to_gateway() :: {beamgate, Collector :: pid(), [item()]}. % Each client's items are in order.
@@ -44,7 +43,6 @@
               | {id(), {credit, pos_integer()}}                 % Credit for frames from the client (A-081).
               | {id(), idle}                                    % The process has handled no frame for that time either.
               | {id(), {view, Tag :: integer(), binary()}}      % The module of the LiveView that is joined next.
-              | {id(), {busy, Topics :: [binary()]}}            % After `leave`: these channels outlast the socket.
               | {id(), too_large}                               % A frame or response exceeds max_frame_bytes.
               | {id(), last()}.                                 % Nothing follows for this Id.
 -type last() :: {response, 100..999, headers(), binary()}
@@ -190,8 +188,8 @@ take(_, L) ->
 
 %% The gateway loads its code again when the collector ends, so the collector ends if somebody has removed a module.
 check_code() ->
-    Modules = [?MODULE, beamgate_host_conn, beamgate_host_drainers, beamgate_host_endpoint, beamgate_host_request,
-               beamgate_host_socket, beamgate_host_owner],
+    Modules = [?MODULE, beamgate_host_conn, beamgate_host_drainers, beamgate_host_endpoint, beamgate_host_notice,
+               beamgate_host_request, beamgate_host_socket, beamgate_host_owner],
     lists:all(fun erlang:module_loaded/1, Modules) orelse exit({shutdown, code_removed}).
 
 forget(L) -> add(forget, 0, L#link{known = #{}, known_bytes = 0, newest = undefined}).

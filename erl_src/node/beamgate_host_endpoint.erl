@@ -1,14 +1,12 @@
 %% Reads an endpoint's configuration, and describes it to the gateway.
 -module(beamgate_host_endpoint).
 
--export([describe/1, await_reload/1, stopping/0, drainer/2, waiting_gateways/0]).
+-export([describe/1, await_reload/1, stopping/0, drainer/2, has_channels/1, waiting_gateways/0]).
 -export([listeners/1, minor_version/1, option/3, is_on/1, segments/1]).
 
 -include("beamgate_endpoints.hrl").
 -include("beamgate_mix.hrl").
 -include("beamgate_tested.hrl").
-
--define(SUPERVISOR_MS, 100). % A supervisor answers only when it has started all its children.
 
 %% While beamgate_drain waits for calls, no application has begun to stop (E-2251).
 -spec stopping() -> boolean().
@@ -61,7 +59,9 @@ description(Endpoint) ->
     Listeners = listeners(Endpoint),
     Enabled = [option([websocket_options, enabled], Listener, true) || Listener <- Listeners],
     Untested = [[atom_to_binary(Name), $\s, version(Name)] || {Name, _} <- ?NEWEST_TESTED, is_untested(Name)],
-    #{endpoint => Endpoint, phoenix => version(phoenix), plug => version(plug),
+    Forecast = beamgate_host_notice:forecast(Endpoint),
+    Forecast#{
+      endpoint => Endpoint, phoenix => version(phoenix), plug => version(plug),
       server => has_server(Endpoint:config(server)),
       private => is_private(endpoint(Endpoint, Endpoint:config(otp_app), true, fun Endpoint:config/1)),
       others => words([inspect(Other) || Other <- lists:sort(running()), Other =/= Endpoint]),
@@ -73,35 +73,7 @@ description(Endpoint) ->
       untested => iolist_to_binary(lists:join(", ", Untested)),
       warnings => adapter_warning(beamgate_host_conn:adapter()) ++ dispatch_warning(Listeners)
                   ++ connections_warning(Listeners),
-      later_children => iolist_to_binary(lists:join(", ", later_children(Endpoint))),
       sockets => [socket(Socket, Endpoint) || Socket <- lists:reverse(Endpoint:'__sockets__'())]}.
-
-%% Names the children that stop before the endpoint, on each level of its supervision tree (H-7207).
--spec later_children(module()) -> [binary()].
-later_children(Endpoint) ->
-    try
-        {dictionary, Keys} = process_info(whereis(Endpoint), dictionary),
-        Ancestors = [if is_atom(Name) -> whereis(Name); true -> Name end || Name <- option(['$ancestors'], Keys, [])],
-        later_children(whereis(Endpoint), lists:takewhile(fun is_supervisor/1, Ancestors))
-    catch _:_ -> [] % The gateway asks again in a few seconds.
-    end.
-
-%% A supervisor lists its youngest child first.
-later_children(_, []) ->
-    [];
-later_children(Child, [Supervisor | Above]) ->
-    Children = gen_server:call(Supervisor, which_children, ?SUPERVISOR_MS),
-    {Later, [_ | _]} = lists:splitwith(fun({_, Pid, _, _}) -> Pid =/= Child end, Children),
-    [child_name(Id, Modules) || {Id, Pid, _, Modules} <- lists:reverse(Later), Id =/= undefined, is_pid(Pid)]
-        ++ later_children(Supervisor, Above).
-
-is_supervisor(Pid) ->
-    is_pid(Pid) andalso node(Pid) =:= node() andalso element(1, proc_lib:translate_initial_call(Pid)) =:= supervisor.
-
-%% Any other id can hold a reference or a secret.
-child_name(Id, _) when is_atom(Id) -> inspect(Id);
-child_name(_, [Module | _]) -> inspect(Module);
-child_name(_, _) -> <<"an unnamed child">>.
 
 url_path(Path) when is_binary(Path) -> iolist_to_binary([[$/, Segment] || Segment <- segments(Path)]);
 url_path(_) -> <<>>.
@@ -121,6 +93,7 @@ socket({Path, Module, Options}, Endpoint) ->
       has_channels => has_channels(Module), drainer => drainer(Module, [{endpoint, Endpoint} | Options])}.
 
 %% The clients of Phoenix's own sockets are not moved.
+-spec has_channels(module()) -> boolean().
 has_channels('Elixir.Phoenix.LiveView.Socket') -> false;
 has_channels('Elixir.Phoenix.LiveReloader.Socket') -> false;
 has_channels(Module) ->
@@ -128,23 +101,21 @@ has_channels(Module) ->
 
 %% The socket is asked as its endpoint asks it, since the option may be a function, or stand in `use Phoenix.Socket`.
 %% Early releases of Phoenix 1.7 give the drainer's options alone. What is left out has Phoenix's default.
--spec drainer(module(), list()) ->
-          #{batch_size := term(), batch_interval := term(), gateways := non_neg_integer()} | nil.
+-spec drainer(module(), list()) -> #{batch_size := term(), batch_interval := term()} | nil.
 drainer(Module, Options) ->
     try Module:drainer_spec(Options) of
         {'Elixir.Phoenix.Socket.PoolDrainer', {_, _, All}} ->
             case option([drainer], All, All) of
                 [] -> nil;
                 Own -> #{batch_size => option([batch_size], Own, 10000),
-                         batch_interval => option([batch_interval], Own, 2000),
-                         gateways => length(waiting_gateways())}
+                         batch_interval => option([batch_interval], Own, 2000)}
             end;
         _ -> nil
     catch _:_ -> nil % The callback is optional.
     end.
 
-%% Returns the gateways and workers that this node waits for when it stops, which share a drainer's pace. The table is
-%% beamgate_drain's, which has this name and form in every release.
+%% Returns the gateways and workers that this node waits for when it stops. The table is beamgate_drain's, which
+%% has this name and form in every release.
 -spec waiting_gateways() -> [pid()].
 waiting_gateways() ->
     [Pid || {_, {Pid, _, _, _}} <- application:get_all_env(beamgate_drain_14329b06),

@@ -47,12 +47,6 @@ static inline void *slots_get(const struct slots *s, handle_t h)
     return s->slot[index].object;
 }
 
-/* Lets a handle that is in use stand for another object (not NULL). */
-static inline void slots_replace(struct slots *s, handle_t h, void *object)
-{
-    s->slot[handle_index(h)].object = object;
-}
-
 /* limit: most objects held at once. */
 void slots_init(struct slots *s, uint32_t limit);
 void slots_fini(struct slots *s);

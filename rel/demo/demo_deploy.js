@@ -47,7 +47,7 @@ async function deploy(demo) {
   const from = Date.now();
   let after = before;
   await apps[before].kill("SIGTERM");
-  say(`   ${before} has been stopped, as in a deploy`);
+  say(`   ${before} has been stopped with SIGTERM, as in a deploy. Its endpoint is its last child, so it gave notice.`);
   await eventually(async () => channel.state === "joined" && (after = await where()) !== before, "the room is up on the other node");
   say(`   ${((Date.now() - from) / 1000).toFixed(1)} s later she is in room:1 again, now on ${after}. Her connection was never closed.`);
   assert.equal(closed, 0);

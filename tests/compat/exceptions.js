@@ -5,4 +5,5 @@
 
 module.exports = [
   { probe: /^import /, result: /^defaults: 1\.3$/, why: "no break: a new file needs no such line" },
+  { probe: /"node_overlap"/, result: /./, why: "drain.node_overlap lost confirmed writes, and is deleted" },
 ];

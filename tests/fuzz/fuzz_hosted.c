@@ -54,9 +54,11 @@ static void happen(unsigned what)
         rig_answer(CALL_TIMEOUT, SLICE_NONE);
     } else if (what == 26) {
         rig.clients[0].deaf = !rig.clients[0].deaf;
-    } else if (what == 29 || what == 30) { /* The only node stops, so its sockets are fenced at once. */
-        const struct hosted_wait wait = {0, 7000, 3000, .overlaps = what == 30};
-        (void)hosted_awaits_clients(rig.h, SLICE_LIT("svc@h"), &wait);
+    } else if (what == 29) {
+        (void)hosted_awaits_clients(rig.h, SLICE_LIT("svc@h"), &(struct hosted_wait){0, 7000});
+    } else if (what == 30) { /* The node stops without a notice, so first joins are held. */
+        rig.h->o.holds_endpoints = true;
+        hosted_node_shuts_down(rig.h, SLICE_LIT("svc@h"), SHUTDOWN_ENDPOINT_ENDS);
     } else if (what == 31) {
         rig.wants_caller = !rig.wants_caller;
     } else {

@@ -23,5 +23,5 @@ else
   StandIn.PubSub.start(:moves_pubsub)
 end
 
-:ok = :application.load({:application, :moves, mod: {Moves, []}})
+:ok = :application.load({:application, :moves, mod: {Moves.Application, []}})
 :ok = Application.start(:moves)

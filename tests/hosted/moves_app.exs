@@ -24,6 +24,18 @@ defmodule Moves.PacedSocket do
   def id(_socket), do: nil
 end
 
+# Only this socket's name matters, since its default drainer can be slow.
+unless Code.ensure_loaded?(Phoenix.LiveView.Socket) do
+  defmodule Phoenix.LiveView.Socket do
+    use Phoenix.Socket
+
+    channel("lv:*", Moves.Channel)
+
+    def connect(_params, socket, _info), do: {:ok, socket}
+    def id(_socket), do: nil
+  end
+end
+
 if Code.ensure_loaded?(Phoenix.Presence) do
   defmodule Moves.Presence do
     use Phoenix.Presence, otp_app: :moves, pubsub_server: :moves_pubsub
@@ -75,8 +87,9 @@ defmodule Moves.Endpoint do
   use Phoenix.Endpoint, otp_app: :moves
 
   # Phoenix drains its sockets in this order.
-  socket("/paced", Moves.PacedSocket, drainer: [batch_size: 2, batch_interval: 1000])
   socket("/socket", Moves.Socket, longpoll: true)
+  socket("/live", Phoenix.LiveView.Socket)
+  socket("/paced", Moves.PacedSocket, drainer: [batch_size: 2, batch_interval: 1000])
 
   plug(:page)
 
@@ -175,10 +188,13 @@ defmodule Moves.Late do
   end
 end
 
-defmodule Moves do
-  use Application
+# The application's callback module, which Moves.add_prep_stop/1 replaces.
+defmodule Moves.Application do
+  defdelegate start(type, arguments), to: Moves
+  def stop(_state), do: :ok
+end
 
-  @impl true
+defmodule Moves do
   def start(_type, _arguments) do
     {:ok, _} = Agent.start(fn -> 0 end, name: :database)
     real = Code.ensure_loaded?(Moves.Presence)
@@ -186,12 +202,50 @@ defmodule Moves do
     Supervisor.start_link(children ++ [Moves.Store, Moves.Endpoint], strategy: :one_for_one, name: Moves)
   end
 
-  @impl true
-  def prep_stop(state) do
-    if :persistent_term.get(:stops_web_server, false),
-      do: Supervisor.terminate_child(Moves.Endpoint, {Moves.Endpoint, :http})
+  def add_prep_stop(body) do
+    Code.put_compiler_option(:ignore_module_conflict, true)
 
-    state
+    callbacks =
+      quote do
+        def prep_stop(_state), do: unquote(body)
+        def stop(_state), do: :ok
+      end
+
+    {:module, _, _, _} = Module.create(Moves.Application, callbacks, __ENV__)
+    :ok
+  end
+
+  # Leaves at SIGTERM what the hook of another release leaves once it has waited. The newest hook runs first.
+  def wait_as_another_release do
+    hook = fn
+      _, {:in, {:notify, :sigterm}}, _ ->
+        Application.put_all_env(beamgate_drain_14329b06: [has_waited: true, stops_at_sigterm: false])
+
+      _, _, _ ->
+        :ok
+    end
+
+    :sys.install(:erl_signal_server, {:another_release, hook, :ok})
+  end
+
+  # The reply of the channel that waits at the gate will be in its socket's mailbox, behind the order to close.
+  def open_when_socket_closes(gate) do
+    {:monitored_by, [channel]} = Process.info(Process.whereis(gate), :monitored_by)
+    {:dictionary, keys} = Process.info(channel, :dictionary)
+    [socket | _] = keys[:"$callers"]
+
+    spawn(fn ->
+      :erlang.suspend_process(socket)
+      await_message(socket, :EXIT)
+      open(gate)
+      await_message(socket, :socket_push)
+      :erlang.resume_process(socket)
+    end)
+  end
+
+  defp await_message(pid, tag) do
+    {:messages, messages} = Process.info(pid, :messages)
+    List.keymember?(messages, tag, 0) or (Process.sleep(5) && await_message(pid, tag))
   end
 
   # Adds what Phoenix takes for channels of the endpoint's own port. Each notes its end if there are only a few.

@@ -246,13 +246,6 @@ void host_leave(struct proc *p)
     tell_last(p, ":left");
 }
 
-void host_tell_busy(struct proc *p, const char *topics)
-{
-    char item[80];
-    (void)snprintf(item, sizeof(item), "{:busy, [%s]}", topics);
-    tell(p, item);
-}
-
 void host_close(struct proc *p)
 {
     p->close_code = APP_CLOSE_CODE;
@@ -291,8 +284,6 @@ void host_judge_sent(struct proc *p, struct slice message)
     struct term_reader r;
     struct slice frame;
     const struct slice kind = open_message(p, message, &r);
-    if (w->moves && slice_is(kind, "leave"))
-        moves_judge_fence(p);
     if (!slice_is(kind, "text"))
         return;
     assert_always(term_read_binary(&r, &frame) == BG_OK);
@@ -336,8 +327,6 @@ static void take_message(struct proc *p, struct slice message)
         proc_end(p, "its client has gone");
     } else if (slice_is(what, "leave")) {
         moves_leave(p);
-    } else if (slice_is(what, "kill")) {
-        moves_kill(p);
     } else if (slice_is(what, "written")) {
         if (term_read_int(&r, &bytes) != BG_OK || bytes <= 0 || (size_t)bytes > p->unwritten)
             sim_violation(p->beam->w->s, "process %u gets credit for what it has not sent (A-083)", p->number);

@@ -285,7 +285,10 @@ static bool must_stay(const struct hosting *w, const struct visitor *v)
 {
     if (policy_is(w, "close") || v->v == SERIALIZER_OWN)
         return false;
-    return v->quick || policy_is(w, "keep") || !v->join[TOPIC_LIVE_VIEW];
+    if (v->quick || policy_is(w, "keep"))
+        return true;
+    const bool has_rejoin_topic = v->join[TOPIC_KEPT] && w->settings.rejoin_topics_count;
+    return !v->join[TOPIC_LIVE_VIEW] && (has_rejoin_topic || (!v->join[TOPIC_PLAIN] && !v->join[TOPIC_KEPT]));
 }
 
 static void lose_node(struct hosting *w, struct beam *b)
@@ -475,7 +478,8 @@ static void start_parts(struct hosting *w)
                                                     .timers = &s->timers,
                                                     .metrics = &s->metrics,
                                                     .applications = &w->settings,
-                                                    .applications_count = 1},
+                                                    .applications_count = 1,
+                                                    .holds_endpoints = true},
                            NULL);
     assert_always(w->groups && w->hosted);
     w->processes_at_rest = process_count(w->processes);

@@ -200,12 +200,8 @@ void moves_heard(struct hosting *w, struct visitor *v, struct slice message);
 void moves_closed(struct hosting *w, struct visitor *v);
 /* Tells whether connect/3 refuses this request. */
 bool moves_refuses(const struct proc *p);
-/* The gateway sends the request of moves_leave(), which a socket that stalls reads only later. */
-void moves_judge_fence(const struct proc *p);
 /* The socket is asked to end behind its channels (A-5320). */
 void moves_leave(struct proc *p);
-/* Its channels that are still busy are killed (H-5307). */
-void moves_kill(struct proc *p);
 
 /* ---- sim_beam.c ---- */
 
@@ -251,8 +247,6 @@ void host_stop_endpoint(struct beam *b);
 void host_push(struct proc *p, bool binary, struct slice frame, uint32_t join);
 /* Ends the socket with `left`. */
 void host_leave(struct proc *p);
-/* Names the channels that outlast the socket. topics are strings with commas between them. */
-void host_tell_busy(struct proc *p, const char *topics);
 /* Ends the socket with APP_CLOSE_CODE. */
 void host_close(struct proc *p);
 /* Adds an item that is about nobody, or one that cannot be read. */

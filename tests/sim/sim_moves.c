@@ -1,34 +1,30 @@
 /*
  * sim_moves.c: deploys and crashes in the world of sim_hosted.h, with clients that behave like phoenix.js and check
- * each push. It draws the clients' habits and delays, the handlers' times, the pace, drain.node_overlap, the
- * socket's drainer, and how the nodes go.
+ * each push. It draws the clients' habits and delays, the handlers' times, the pace, on_node_loss, the socket's
+ * drainer, how the nodes go, and whether a stop gives notice.
  *
- * - Without overlap, a client joins elsewhere only after its old node has ended, or has had its time for that (H-7203).
- *   Its topics wait no longer than that, and the endpoint waits for 5 s at most (H-7202).
- * - A slow drainer goes first, and its clients may lose pushes. The batches of any other cost no client a push or its
- *   wait for the old node's end (H-7206). With overlap, the turns keep the drainer's pace (H-5304).
+ * - After a notice, a client joins elsewhere only when its old node has ended, or has had its time for that (H-7203).
+ *   Its topics wait no longer than that, and the endpoint waits for 1.5 s at most (H-7202).
+ * - Without a notice, a client is closed unless it has asked to be moved (A-057). The first join of a new connection
+ *   waits for the old node in the same way (H-7209).
+ * - A slow drainer goes first, and no notice follows it. The batches of any other cost no client a push (H-7206).
  * - A push runs once at most, in its topic's order, and under the payload that it was meant for (H-5310).
- * - A lost push was sent to a node that ended out of order, or is counted as dropped. A stop with a successor loses
- *   none (H-5300).
- * - No push begins on the old node after its topic's new join, although a mailbox outlives its socket (H-5307).
- * - With overlap, a topic waits for no other topic's channel. While a successor serves, or its own node can take the
- * client back, its new join has its reply soon after its own old channel's end. The pace adds 5 s at most.
- * - A node that has taken a client back waits for it, since the client sends all that it has buffered (H-5301).
+ * - A lost push was sent to a node that ended out of order, or is counted as dropped. A notice with a successor
+ *   loses none (H-7200).
+ * - A client has one socket at a time.
  * - A reply reaches its push, whatever the client's join_ref is by then (H-5302).
  * - A broadcast comes once at most, and a join gets phx_error once at most.
- * - A client has all its topics in the end, and is closed only if it does not join or no node takes it (H-5312).
- * - That close does not let the pushes of its next connection pass those in an old mailbox. Nor does it wait for that
- *   mailbox until the client's buffered pushes expire (H-5307).
+ * - A client has all its topics in the end. After a notice, it is closed only if it does not join or no node takes it.
  */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "sim_hosted.h"
 
-enum { ROOMS = 3, ROUNDS = 2, STEP_MS = 25, BUSY_MS = 9000, NODE_TIMEOUT_MS = 7000, HANDLER_MAX_MS = 1500 };
-enum { PATIENCE_MS = 10000, UNPACED_PATIENCE_MS = 3500, LATE_SHUTDOWN_MS = 12000, REPORT_MS = 250 };
-enum { TURNS_MS = 3000, SECOND_WAIT_MS = 7500 };
-enum { ENDPOINT_MS = 5000, SHUTDOWN_MS = 1500 }; /* H-7202, H-7203 */
+enum { ROOMS = 3, ROUNDS = 2, STEP_MS = 25, LONGEST_STEP_MS = 500 };
+enum { BUSY_MS = 9000, NODE_TIMEOUT_MS = 7000, HANDLER_MAX_MS = 400 };
+enum { PATIENCE_MS = 10000, UNPACED_PATIENCE_MS = 3500, LATE_SHUTDOWN_MS = 12000 };
+enum { ENDPOINT_MS = 1500, SHUTDOWN_MS = 1500 }; /* H-7202, H-7203 */
 enum { SLOW_DRAINER_MS = 1000 };                 /* H-7206 */
 enum { KEPT_MS = 8000 };                         /* H-5310 */
 
@@ -50,8 +46,8 @@ enum fate {
     FATE_BOTH_STOP,  /* the successor stops too, and a third node comes */
     FATE_STOP_CRASH, /* the node dies in its planned stop */
     FATE_LONE,       /* the only node restarts */
-    FATE_LOCKED,     /* a planned stop, in which rooms or sockets wait for one lock, and the endpoint runs on */
-    FATE_ALL_STOP,   /* the successor stops too, both endpoints outlive the wait, and a third node comes late */
+    FATE_LOCKED,     /* a planned stop, in which rooms or sockets wait for one lock */
+    FATE_ALL_STOP,   /* the successor stops too, both endpoints stop late, and a third node comes late */
     FATES
 };
 
@@ -60,7 +56,7 @@ enum room_state { ROOM_UNWANTED, ROOM_ERRORED, ROOM_JOINING, ROOM_JOINED };
 struct room {
     enum room_state state;
     uint32_t join_ref, told_join_ref, doc, last_run, last_tick;
-    uint32_t join_at_ms, told_at_ms, worked_at_ms; /* the last is when an old channel was last seen busy */
+    uint32_t join_at_ms, told_at_ms, worked_at_ms; /* the last is when its old node last held it up */
 };
 
 struct writer {
@@ -69,6 +65,8 @@ struct writer {
     struct mail to_gateway, to_client;
     struct room room[ROOMS];
     uint32_t closes;
+    uint32_t visit, first_join_ms; /* its last connection that has sent a join, and when, until a node has that */
+    bool has_asked_for_move; /* whether it may stay without a notice, when its round begins */
 };
 
 struct push {
@@ -88,17 +86,16 @@ struct channel_state {
 
 struct socket_state {
     struct channel_state channel[ROOMS];
-    bool is_leaving, has_ended; /* the process of a socket that has ended passes on its channels' replies */
-    uint32_t since_ms, fenced_at_ms, left_at_ms, report_at_ms;
+    bool is_leaving;
+    uint32_t left_at_ms;
 };
 
 struct node_wait {
-    enum { NODE_SERVES, NODE_WAITS, NODE_SHUTS_DOWN, NODE_DRAINS, NODE_ENDPOINT_WAITS, NODE_ENDS } phase;
-    uint64_t since_us;
+    enum { NODE_SERVES, NODE_SHUTS_DOWN, NODE_DRAINS, NODE_ENDPOINT_WAITS, NODE_ENDS } phase;
     uint32_t endpoint_until_ms; /* when its endpoint begins to stop */
     uint32_t endpoint_ended_ms, saved_at_ms;
     uint32_t next_batch_ms; /* of its slow drainer */
-    uint32_t fenced;        /* sockets that the gateway has asked to end */
+    bool gives_notice;
 };
 
 struct moves {
@@ -109,8 +106,8 @@ struct moves {
     uint32_t pushes, first_of_round, joins, ticks;
     struct socket_state *socket; /* by the number of the process */
     uint32_t sockets;
-    bool has_slow_handlers, overlaps;
-    bool has_drained; /* whether a slow drainer has run in this round */
+    bool has_slow_handlers;
+    bool has_skipped_notice; /* whether a node has ended without one in this round */
     enum fate fate;
     const struct beam *locked; /* the node whose handlers wait for a lock, or NULL */
     uint32_t locked_rooms;     /* a bit for each room whose handlers do that */
@@ -210,6 +207,22 @@ static void note_outwaited(struct moves *m, uint32_t writer, uint32_t room)
     }
 }
 
+/* A hold that has begun is not extended by a further stop. */
+static void check_first_join_was_held(struct moves *m, const struct proc *p)
+{
+    const struct visitor *v = &m->w->visitor[p->visitor];
+    struct writer *writer = &m->writer[p->visitor];
+    const bool is_first = v->visit == p->visit && v->sockets == 1 && writer->first_join_ms;
+    for (const struct node_wait *wait = m->wait; is_first && wait < m->wait + HOSTING; wait++) {
+        const bool may_be_saving = wait->phase == NODE_ENDS && now_ms(m) < wait->endpoint_ended_ms + SHUTDOWN_MS;
+        sim_rule(m->w->s, wait->gives_notice || !may_be_saving || writer->first_join_ms <= wait->endpoint_ended_ms,
+                 "client %u joins while a node without a notice is saving", p->visitor);
+    }
+    sim_rule(m->w->s, !is_first || now_ms(m) - writer->first_join_ms <= SHUTDOWN_MS + LONGEST_STEP_MS,
+             "the first join of client %u is held for too long", p->visitor);
+    writer->first_join_ms = 0;
+}
+
 void moves_judge_sent(struct proc *p, struct slice frame)
 {
     struct moves *m = p->beam->w->moves;
@@ -218,6 +231,7 @@ void moves_judge_sent(struct proc *p, struct slice frame)
     struct push *push = push_of(m, &f);
     sim_rule(m->w->s, !socket_state(m, p)->is_leaving, "a message follows the fence");
     if (!push) {
+        check_first_join_was_held(m, p);
         note_outwaited(m, p->visitor, room_of(m, &f));
         return;
     }
@@ -225,17 +239,14 @@ void moves_judge_sent(struct proc *p, struct slice frame)
     push->sent_to = p;
 }
 
-/* A client has one socket at a time, and a topic one channel. A new connection knows nothing of the old ones. */
-static void check_one_channel(struct moves *m, const struct proc *p, uint32_t room)
+/* A new connection knows nothing of the old ones. */
+static void check_one_socket(struct moves *m, const struct proc *p)
 {
     for (uint32_t i = 0; i < m->w->procs; i++) {
         const struct proc *other = m->w->proc[i];
-        if (other == p || !other->alive || other->kind != PROC_SOCKET || other->visitor != p->visitor ||
-            other->visit != p->visit)
-            continue;
-        const struct socket_state *socket = socket_state(m, other);
-        sim_rule(m->w->s, socket->has_ended, "client %u has two sockets", p->visitor);
-        sim_rule(m->w->s, socket->channel[room].busy_until_ms <= now_ms(m), "a join passes its topic's old channel");
+        const bool is_of_connection = other->visitor == p->visitor && other->visit == p->visit;
+        sim_rule(m->w->s, other == p || !other->alive || other->kind != PROC_SOCKET || !is_of_connection,
+                 "client %u has two sockets", p->visitor);
     }
 }
 
@@ -245,7 +256,7 @@ static bool holds_clients(const struct moves *m, const struct node_wait *wait)
     const uint32_t latest_ms = wait->endpoint_until_ms + ENDPOINT_MS;
     const uint32_t ended_ms = wait->endpoint_ended_ms < latest_ms ? wait->endpoint_ended_ms : latest_ms;
     const bool may_be_saving = wait->phase == NODE_ENDS && now_ms(m) < ended_ms + SHUTDOWN_MS;
-    return !m->overlaps && (wait->phase == NODE_ENDPOINT_WAITS || may_be_saving);
+    return wait->phase == NODE_ENDPOINT_WAITS || may_be_saving;
 }
 
 /* Tells whether the client of a socket that was fenced in its node's current stop must still wait for that node. */
@@ -274,7 +285,7 @@ void moves_handle_in(struct proc *p, struct slice frame)
     struct channel_state *channel = &socket_state(m, p)->channel[room];
     struct push *push = push_of(m, &f);
     if (!push) {
-        check_one_channel(m, p, room);
+        check_one_socket(m, p);
         check_old_node_has_saved(m, p);
         *channel = (struct channel_state){.join_ref = join_ref, .doc = number_after(f.payload, "\"doc\":")};
         app_send(m, p, &(struct frame){join_ref, join_ref, room, "phx_reply", "{\"status\":\"ok\"}"});
@@ -292,37 +303,11 @@ void moves_handle_in(struct proc *p, struct slice frame)
     push->is_in_mailbox = true;
 }
 
-/* Each client has a channel at least. What is left when the turns end may go as one more batch. */
-void moves_judge_fence(const struct proc *p)
-{
-    struct moves *m = p->beam->w->moves;
-    struct node_wait *wait = &m->wait[p->beam - m->w->beam];
-    const uint32_t size = m->w->drainer.batch_size, interval_ms = m->w->drainer.batch_interval_ms;
-    socket_state(m, p)->fenced_at_ms = now_ms(m);
-    if (!size || !m->overlaps || m->fate != FATE_STOP)
-        return;
-    const uint32_t batches = 2 + (now_ms(m) - (uint32_t)(wait->since_us / 1000)) / interval_ms;
-    sim_rule(m->w->s, ++wait->fenced <= batches * size, "the turns are ahead of the drainer's pace");
-}
-
 void moves_leave(struct proc *p)
 {
     struct moves *m = p->beam->w->moves;
     socket_state(m, p)->is_leaving = true;
     socket_state(m, p)->left_at_ms = now_ms(m);
-    socket_state(m, p)->report_at_ms = now_ms(m) + REPORT_MS;
-}
-
-void moves_kill(struct proc *p)
-{
-    struct moves *m = p->beam->w->moves;
-    sim_rule(m->w->s, now_ms(m) - socket_state(m, p)->fenced_at_ms >= UNPACED_PATIENCE_MS, "channels are killed early");
-    sim_rule(m->w->s, m->writer[p->visitor].habit == HABIT_EXPIRES || m->fate != FATE_LOCKED,
-             "channels are killed although a node takes client %u", p->visitor);
-    for (uint32_t i = m->first_of_round; i < m->pushes; i++)
-        m->push[i].is_in_mailbox = m->push[i].is_in_mailbox && m->push[i].sent_to != p;
-    for (uint32_t room = 0; room < ROOMS; room++)
-        socket_state(m, p)->channel[room].busy_until_ms = 0;
 }
 
 /* A channel learns of its socket's end only behind its mailbox. */
@@ -348,38 +333,12 @@ static void run_push(struct moves *m, struct push *push)
              &(struct frame){join_ref, FIRST_PUSH_REF + number, push->room, "phx_reply", "{\"status\":\"ok\"}"});
 }
 
-static void check_refused_is_closed(struct moves *m, const struct proc *p)
+static bool is_idle(struct moves *m, const struct proc *p)
 {
-    const struct visitor *v = &m->w->visitor[p->visitor];
-    const bool is_refused_at_once = m->writer[p->visitor].habit == HABIT_EXPIRES && m->fate == FATE_LOCKED &&
-                                    m->w->settings.rejoin_rate >= VISITORS;
-    const bool is_open = v->conn && v->visit == p->visit;
-    if (is_refused_at_once && is_open)
-        sim_rule(m->w->s, now_ms(m) - socket_state(m, p)->left_at_ms <= KEPT_MS + 4 * REPORT_MS,
-                 "client %u waits for its close until its pushes expire", p->visitor);
-}
-
-/* Does what the process of a socket does after `leave`. */
-static void await_channels(struct moves *m, struct proc *p)
-{
-    struct socket_state *socket = socket_state(m, p);
-    struct buf busy = {0};
-    for (uint32_t room = 0; room < ROOMS; room++) {
-        if (socket->channel[room].busy_until_ms <= now_ms(m))
-            continue;
-        buf_printf(&busy, "%s\"%s\"", busy.len ? ", " : "", room_names[room]);
-        m->writer[p->visitor].room[room].worked_at_ms = now_ms(m);
-    }
-    if (!busy.len) {
-        host_leave(p);
-    } else if (now_ms(m) >= socket->report_at_ms) {
-        socket->has_ended = true;
-        socket->report_at_ms = now_ms(m) + REPORT_MS;
-        buf_putc(&busy, '\0');
-        host_tell_busy(p, (const char *)busy.data);
-        check_refused_is_closed(m, p);
-    }
-    buf_fini(&busy);
+    for (uint32_t room = 0; room < ROOMS; room++)
+        if (socket_state(m, p)->channel[room].busy_until_ms > now_ms(m))
+            return false;
+    return p->busy_until_us <= m->w->s->timers.now_us;
 }
 
 /* A socket inside a join/3 holds up all topics of its client, and so does the wait for a node's end. */
@@ -408,13 +367,11 @@ static void run_sockets(struct moves *m)
             note_stalled(m, p);
             continue;
         }
-        if (!socket_state(m, p)->since_ms)
-            socket_state(m, p)->since_ms = now_ms(m);
         for (uint32_t room = 0; room < ROOMS; room++)
             if (broadcasts && socket_state(m, p)->channel[room].join_ref)
                 app_send(m, p, &(struct frame){0, 0, room, "tick", tick});
-        if (socket_state(m, p)->is_leaving)
-            await_channels(m, p);
+        if (socket_state(m, p)->is_leaving && is_idle(m, p))
+            host_leave(p);
     }
 }
 
@@ -462,16 +419,6 @@ static void take_error(struct moves *m, struct writer *writer, struct room *room
     room->join_at_ms = now_ms(m) + pause_ms[writer->habit];
 }
 
-/* Once it has its socket, a topic waits for the pace only as long as the backlog allows. */
-static void check_no_second_wait(struct moves *m, uint32_t index, uint32_t free_at_ms)
-{
-    const struct proc *p = socket_of(m->w, &m->w->visitor[index]);
-    const uint32_t since_ms = p ? socket_state(m, p)->since_ms : 0;
-    const uint32_t waited_ms = now_ms(m) - (since_ms > free_at_ms ? since_ms : free_at_ms);
-    sim_rule(m->w->s, !since_ms || waited_ms <= SECOND_WAIT_MS, "client %u has waited twice, for %u ms", index,
-             waited_ms);
-}
-
 static void check_patience(struct moves *m, uint32_t index, const struct room *room)
 {
     const struct writer *writer = &m->writer[index];
@@ -479,8 +426,6 @@ static void check_patience(struct moves *m, uint32_t index, const struct room *r
     const bool joins_soon = writer->habit != HABIT_SLOW && writer->habit != HABIT_DEAF;
     const bool is_paced = m->w->settings.rejoin_rate < VISITORS || m->fate == FATE_ALL_STOP;
     const uint32_t free_at_ms = room->worked_at_ms > room->told_at_ms ? room->worked_at_ms : room->told_at_ms;
-    if (m->fate == FATE_LOCKED && joins_soon && room->told_at_ms)
-        check_no_second_wait(m, index, free_at_ms);
     if (room->told_at_ms && has_endpoint && joins_soon)
         sim_rule(m->w->s, now_ms(m) - free_at_ms <= (is_paced ? PATIENCE_MS : UNPACED_PATIENCE_MS),
                  "client %u has waited %u ms for a join", index, now_ms(m) - free_at_ms);
@@ -550,6 +495,10 @@ static void deliver(struct moves *m, uint32_t writer)
         push_of(m, &f)->has_arrived = true;
         push_of(m, &f)->arrived_ms = now_ms(m);
     }
+    if (m->writer[writer].visit != m->w->visitor[writer].visit) {
+        m->writer[writer].visit = m->w->visitor[writer].visit;
+        m->writer[writer].first_join_ms = now_ms(m);
+    }
     transport_deliver(&m->w->visitor[writer].conn->t, false, letter_bytes(letter));
     free(letter);
 }
@@ -601,66 +550,16 @@ static void kill_node(struct moves *m, uint32_t i)
         beam_die(&m->w->beam[i]);
 }
 
-/* Without overlap, a lock only concerns a move if it lasts into the endpoint's wait. */
-static bool has_late_endpoints(const struct moves *m)
-{
-    return (m->fate == FATE_LOCKED && m->overlaps) || m->fate == FATE_ALL_STOP;
-}
-
 static void stop_node(struct moves *m, uint32_t i)
 {
     sim_trace(m->w->s, "%s begins to stop", sim_node_name(i));
-    m->wait[i] = (struct node_wait){.phase = NODE_WAITS, .since_us = m->w->s->timers.now_us};
-    if (has_late_endpoints(m))
+    m->wait[i] = (struct node_wait){.phase = NODE_SHUTS_DOWN};
+    if (m->fate == FATE_ALL_STOP)
         m->wait[i].endpoint_until_ms = now_ms(m) + LATE_SHUTDOWN_MS;
+    else
+        m->wait[i].gives_notice = sim_chance(m->w->s, 65);
+    m->w->beam[i].open = false;
     hosted_node_stops(m->w->hosted, slice_str(sim_node_name(i)));
-}
-
-static bool has_channel(const struct socket_state *socket)
-{
-    for (uint32_t room = 0; room < ROOMS; room++)
-        if (socket->channel[room].join_ref)
-            return true;
-    return false;
-}
-
-/* Tells whether the node has channels of a client that has left an earlier socket there. */
-static bool has_taken_back(struct moves *m, const struct beam *b)
-{
-    for (uint32_t i = 0; i < m->w->procs; i++) {
-        const struct proc *p = m->w->proc[i];
-        if (p->beam != b || !p->alive || p->kind != PROC_SOCKET || !has_channel(socket_state(m, p)))
-            continue;
-        for (uint32_t k = 0; k < i; k++) {
-            const struct proc *earlier = m->w->proc[k];
-            if (earlier->collector == p->collector && earlier->visitor == p->visitor && earlier->visit == p->visit &&
-                socket_state(m, earlier)->is_leaving)
-                return true;
-        }
-    }
-    return false;
-}
-
-/* With overlap, Phoenix ends the clients whose batches the turns have no time for (H-5304). */
-static bool may_outlast_turns(const struct moves *m)
-{
-    const bool is_slow = m->w->drainer.batch_interval_ms >= SLOW_DRAINER_MS || m->w->settings.rejoin_rate < VISITORS;
-    return m->overlaps && m->w->drainer.batch_size && is_slow;
-}
-
-static void run_first_wait(struct moves *m, uint32_t i)
-{
-    struct node_wait *wait = &m->wait[i];
-    const struct hosted_wait question = {m->w->s->timers.now_us - wait->since_us, NODE_TIMEOUT_MS, TURNS_MS, true};
-    const bool has_time = question.waited_us < NODE_TIMEOUT_MS * UINT64_C(1000);
-    if (m->overlaps && hosted_awaits_clients(m->w->hosted, slice_str(sim_node_name(i)), &question)) {
-        sim_rule(m->w->s, has_time, "a node waits beyond its time");
-        return;
-    }
-    sim_rule(m->w->s, !has_time || may_outlast_turns(m) || !has_taken_back(m, &m->w->beam[i]),
-             "a node leaves a client that has returned");
-    wait->phase = NODE_SHUTS_DOWN;
-    m->w->beam[i].open = false; /* It admits nobody after its wait. */
 }
 
 static uint32_t count_channels(struct moves *m, const struct proc *p, const struct beam *b)
@@ -678,14 +577,6 @@ static bool has_slow_drainer(struct moves *m, const struct beam *b)
     for (uint32_t i = 0; i < m->w->procs; i++)
         channels += count_channels(m, m->w->proc[i], b);
     return size && channels / size * m->w->drainer.batch_interval_ms >= SLOW_DRAINER_MS;
-}
-
-static bool is_idle(struct moves *m, const struct proc *p)
-{
-    for (uint32_t room = 0; room < ROOMS; room++)
-        if (socket_state(m, p)->channel[room].busy_until_ms > now_ms(m))
-            return false;
-    return p->busy_until_us <= m->w->s->timers.now_us;
 }
 
 /* A channel hears of the drain behind its mailbox, so only idle sockets end. Returns whether the batch was full. */
@@ -709,7 +600,7 @@ static void run_slow_drainer(struct moves *m, uint32_t i)
     struct node_wait *wait = &m->wait[i];
     if (now_ms(m) < wait->next_batch_ms)
         return;
-    m->has_drained = true;
+    wait->gives_notice = false;
     wait->next_batch_ms = now_ms(m) + m->w->drainer.batch_interval_ms;
     if (drain_batch(m, &m->w->beam[i]))
         return;
@@ -720,16 +611,17 @@ static void run_slow_drainer(struct moves *m, uint32_t i)
 static void run_endpoint_wait(struct moves *m, uint32_t i)
 {
     struct node_wait *wait = &m->wait[i];
-    const struct hosted_wait question = {0, NODE_TIMEOUT_MS, TURNS_MS, false};
-    if (!m->overlaps && hosted_awaits_clients(m->w->hosted, slice_str(sim_node_name(i)), &question)) {
+    const struct hosted_wait question = {0, NODE_TIMEOUT_MS};
+    if (wait->gives_notice && hosted_awaits_clients(m->w->hosted, slice_str(sim_node_name(i)), &question)) {
         sim_rule(m->w->s, now_ms(m) - wait->endpoint_until_ms < ENDPOINT_MS, "an endpoint waits beyond its time");
         return;
     }
     hosted_node_shuts_down(m->w->hosted, slice_str(sim_node_name(i)), SHUTDOWN_ENDPOINT_ENDS);
     wait->phase = NODE_ENDS;
     wait->endpoint_ended_ms = wait->saved_at_ms = now_ms(m);
-    if (!m->overlaps)
-        wait->saved_at_ms += sim_random(m->w->s, sim_chance(m->w->s, 70) ? SHUTDOWN_MS : LATE_SHUTDOWN_MS);
+    m->has_skipped_notice = m->has_skipped_notice || !wait->gives_notice;
+    sim_trace(m->w->s, "the endpoint of %s ends %s a notice", sim_node_name(i), wait->gives_notice ? "after" : "without");
+    wait->saved_at_ms += sim_random(m->w->s, sim_chance(m->w->s, 70) ? SHUTDOWN_MS : LATE_SHUTDOWN_MS);
     host_stop_endpoint(&m->w->beam[i]);
 }
 
@@ -742,10 +634,8 @@ static void run_node(struct moves *m, uint32_t i)
             hosted_node_shuts_down(m->w->hosted, slice_str(sim_node_name(i)), SHUTDOWN_APPLICATIONS_ENDED);
         kill_node(m, i);
     }
-    if (wait->phase == NODE_WAITS)
-        run_first_wait(m, i);
     if (wait->phase == NODE_SHUTS_DOWN && now_ms(m) >= wait->endpoint_until_ms) {
-        wait->phase = !m->overlaps && has_slow_drainer(m, &m->w->beam[i]) ? NODE_DRAINS : NODE_ENDPOINT_WAITS;
+        wait->phase = has_slow_drainer(m, &m->w->beam[i]) ? NODE_DRAINS : NODE_ENDPOINT_WAITS;
         wait->endpoint_until_ms = now_ms(m);
     }
     if (wait->phase == NODE_DRAINS)
@@ -773,7 +663,7 @@ static bool needs_third_node(enum fate fate)
     return fate == FATE_BOTH_STOP || fate == FATE_ALL_STOP || fate == FATE_LONE;
 }
 
-/* Handlers that begin on that node from now on wait for a lock. With overlap, it opens before the endpoint stops. */
+/* Handlers that begin on that node from now on wait for a lock. */
 static void lock(struct moves *m, uint32_t i)
 {
     m->locked = &m->w->beam[i];
@@ -826,12 +716,12 @@ static void befall(struct moves *m, enum fate fate, uint32_t old)
         start_node(m, third);
     pass(m, BUSY_MS / 2, STEP_MS, true);
     pass(m, BUSY_MS / 2, 4 * STEP_MS, false);
-    pass(m, 30000, 500, false);
+    pass(m, 30000, LONGEST_STEP_MS, false);
 }
 
 static bool is_lossless_stop(const struct moves *m, enum fate fate)
 {
-    return fate == FATE_STOP && !m->has_drained && !may_outlast_turns(m);
+    return fate == FATE_STOP && !m->has_skipped_notice;
 }
 
 /* Tells whether the rule promises that the gateway drops none of this client's pushes. */
@@ -864,11 +754,13 @@ static void check_client(struct moves *m, uint32_t index, enum fate fate)
 {
     const struct writer *writer = &m->writer[index];
     const struct proc *p = socket_of(m->w, &m->w->visitor[index]);
-    /* A late fence and then the pace can use up the time in which its own node would take it back (H-5301). */
-    bool may_return_late = writer->habit == HABIT_SLOW && m->w->settings.rejoin_rate < VISITORS;
-    bool may_lack_node = fate == FATE_LONE || fate == FATE_BOTH_STOP || (fate == FATE_ALL_STOP && may_return_late);
+    bool may_lack_node = fate == FATE_LONE || fate == FATE_BOTH_STOP || fate == FATE_ALL_STOP;
     bool needs_connection = writer->habit == HABIT_DEAF || writer->habit == HABIT_EXPIRES;
-    sim_rule(m->w->s, writer->closes == 0 || needs_connection || may_lack_node, "client %u is closed", index);
+    bool must_be_closed = m->has_skipped_notice && !writer->has_asked_for_move;
+    bool may_miss_notice = fate != FATE_STOP && !writer->has_asked_for_move;
+    sim_rule(m->w->s, writer->closes == 0 || needs_connection || may_lack_node || must_be_closed || may_miss_notice,
+             "client %u is closed", index);
+    sim_rule(m->w->s, writer->closes > 0 || !must_be_closed, "client %u is moved without a notice", index);
     for (uint32_t in = 0; in < ROOMS; in++) {
         const struct room *room = &writer->room[in];
         bool hears = p && room->state == ROOM_JOINED && socket_state(m, p)->channel[in].join_ref == room->join_ref;
@@ -882,11 +774,14 @@ static uint32_t play_round(struct moves *m, uint32_t old)
     enum fate fate = sim_chance(m->w->s, 30) ? FATE_STOP : (enum fate)sim_random(m->w->s, FATES);
     const uint64_t *dropped = &m->w->s->metrics.value[METRIC_HOSTED_DROPPED], before = *dropped;
     m->fate = fate;
-    m->has_drained = false;
+    m->has_skipped_notice = fate == FATE_CRASH;
     m->first_of_round = m->pushes;
     m->has_slow_handlers = sim_chance(m->w->s, 50);
-    for (uint32_t i = 0; i < VISITORS; i++)
+    for (uint32_t i = 0; i < VISITORS; i++) {
+        const bool has_rejoin_topic = m->writer[i].room[ROOMS - 1].state != ROOM_UNWANTED;
+        m->writer[i].has_asked_for_move = has_rejoin_topic || m->w->visitor[i].quick || policy_is(m->w, "keep");
         m->writer[i].closes = 0;
+    }
     befall(m, fate, old);
     check_pushes(m, fate, *dropped - before);
     for (uint32_t i = 0; i < VISITORS; i++)
@@ -923,16 +818,15 @@ static void draw_drainer(struct hosting *w)
 
 void moves_play(struct hosting *w)
 {
-    static char policy[] = "auto";
+    static char policies[][5] = {"auto", "auto", "keep"};
     struct moves *m = w->moves = calloc(1, sizeof(*m));
     assert_always(m);
     m->w = w;
     w->calm = true;
-    w->settings.on_node_loss = policy;
+    w->settings.on_node_loss = policies[sim_random(w->s, ARRAY_SIZE(policies))];
     w->settings.rejoin_topics_count = 1;
-    w->settings.rejoin_rate = sim_chance(w->s, 60) ? 1000 : 1;
-    m->overlaps = sim_chance(w->s, 50);
-    sim_trace(w->s, "drain.node_overlap is %d", m->overlaps);
+    w->settings.rejoin_rate = sim_chance(w->s, 60) ? 1000000 : 1;
+    sim_trace(w->s, "on_node_loss is %s", w->settings.on_node_loss);
     draw_clients(m);
     draw_drainer(w);
     for (uint32_t i = 1; i < HOSTING; i++)

@@ -374,7 +374,7 @@ static const struct fact_column application_columns[] = {
     {"phoenix", FACT_TEXT, "PHOENIX"},    {"plug", FACT_TEXT, "PLUG"},     {"application", FACT_NUMBER, ""},
     {"pages", FACT_NUMBER, "PAGES"},      {"page_failures", FACT_NUMBER, "FAILED"},
     {"pages_in_flight", FACT_NUMBER, "IN FLIGHT"}, {"reason", FACT_TEXT, "REASON"},
-    {"children_after_endpoint", FACT_TEXT, "AFTER ENDPOINT"},
+    {"why_no_notice", FACT_TEXT, "WHY NO NOTICE"},
 };
 
 /* Why the node does not get its share of new clients. The result may point into text. */
@@ -423,7 +423,7 @@ static bool step_applications(struct fact_walk *w)
          NUMBER(n.asked), TEXT(n.paths.len ? n.paths : SLICE_NONE), TEXT(n.phoenix), TEXT(n.plug),
          NUMBER(n.application), NUMBER(histogram_count(&n.traffic->pages)), NUMBER(n.traffic->page_failures),
          NUMBER(pages_in_flight_on(w->f->pages, n.application, n.name)), TEXT(why_not_in_use(&n, reason, sizeof(reason))),
-         TEXT(n.later_children));
+         TEXT(n.why_no_notice));
     return true;
 }
 

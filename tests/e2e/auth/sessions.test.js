@@ -16,7 +16,7 @@ const RECIPE = "{type: remote, param: token, module: Login, function: connect, n
 const [PHONE_ID] = /id: ".*?"/.exec(block("phones.md", "yaml"));
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {port: @PORT@}
-applications: [{nodes: [a@127.0.0.1, b@127.0.0.1], endpoint: App.Endpoint}]
+applications: [{nodes: [a@127.0.0.1, b@127.0.0.1], endpoint: App.Endpoint, on_node_loss: keep}]
 services: [{service: sessions, nodes: [a@127.0.0.1], module: SessionService, function: get_config}]
 http_api: {path: /api, socket: /phone}
 sockets:

@@ -291,7 +291,7 @@ describe("an application", () => {
     const { one: removed, two: added } = await nodes();
     assert.deepEqual([removed.state, removed.clients, added.clients], ["removed", 1, 2]);
     await one.kill();
-    assert.equal((await old.recvJson())[3], "phx_error");
+    assert.equal((await old.closed).code, 1012);
     await eventually(async () => !(await nodes()).one, "the removed node is forgotten");
     await kill(two);
     assert.equal(await reason(), "no node of an application is ready");

@@ -11,7 +11,7 @@ const { PollConn, Poller } = require("../support/poller");
 
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {port: @PORT@}
-applications: [{nodes: [a@127.0.0.1, b@127.0.0.1], endpoint: App.Endpoint}]
+applications: [{nodes: [a@127.0.0.1, b@127.0.0.1], endpoint: App.Endpoint, on_node_loss: keep}]
 pubsub: {names: [App.PubSub]}
 sockets:
   - {path: /socket, long_poll_binary: false, channels: [{topic: "api:*", broadcasts: true}]}

@@ -1,4 +1,4 @@
-// A client hears of its node's loss before any other node has taken it, so phoenix.js keeps its pushes (A-057).
+// A client that stays hears of its node's loss before another node has taken it, so phoenix.js keeps its pushes (A-057).
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
@@ -9,7 +9,7 @@ const { ROOT, Run, eventually } = require("../harness");
 const settings = (workers) => `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 200}
 listen: {port: @PORT@}
 workers: ${workers}
-applications: [{nodes: [a@127.0.0.1], endpoint: App.Endpoint}]
+applications: [{nodes: [a@127.0.0.1], endpoint: App.Endpoint, on_node_loss: keep}]
 `;
 const CLIENTS = 6; // of each gateway
 const sockets = [];

@@ -1,4 +1,5 @@
-// What a client of an application sees when it loses its node, by applications[].on_node_loss (A-054, A-057).
+// What a client of an application sees when it loses its node without a notice, by applications[].on_node_loss
+// (A-054, A-057).
 // @timed its clients must move within the gateway's deadline
 "use strict";
 const assert = require("node:assert/strict");
@@ -18,7 +19,7 @@ const lost = (ref, topic) => [ref, ref, topic, "phx_error", { reason: "channel_c
 
 // Each client has its query, its topics, and what it gets by auto, keep and close.
 const CLIENTS = {
-  "a plain channel": ["", ["room:1"], [[lost("0", "room:1")], [lost("0", "room:1")], CLOSED]],
+  "a plain channel": ["", ["room:1"], [CLOSED, [lost("0", "room:1")], CLOSED]],
   "a LiveView": ["", ["room:1", "lv:1"], [CLOSED, [lost("0", "room:1"), lost("1", "lv:1")], CLOSED]],
   "a LiveView with the quick rejoin": [
     "&quick_rejoin=true",
@@ -58,7 +59,7 @@ before(async () => {
   for (const policy of POLICIES)
     for (const [what, [query, topics]] of Object.entries(CLIENTS))
       conns[`${policy} ${what}`] = await joined(Conn, gateways[policy], query, topics);
-  v1 = await Conn.open(gateways.auto, "vsn=1.0.0");
+  v1 = await Conn.open(gateways.keep, "vsn=1.0.0");
   v1.send({ topic: "room:1", event: "phx_join", payload: {}, ref: "1", join_ref: "1" });
   await v1.recvJson();
   bridged = await joined(PollConn, gateways.shared, "", ["room:1", "room:feed", "api:1"]);
@@ -109,15 +110,15 @@ it("a session of the gateway's long polling stays, and is opened anew on the nex
 });
 
 it("without another node heartbeats are answered, no join is refused, and the client is closed", async () => {
-  const conn = conns["auto a plain channel"];
-  const from = gateways.auto.lines.length;
+  const conn = conns["keep a plain channel"];
+  const from = gateways.keep.lines.length;
   await b.kill();
-  await gateways.auto.waitLine(/clients have lost their node/, 10000, from);
+  await gateways.keep.waitLine(/clients have lost their node/, 10000, from);
   conn.send([null, "h", "phoenix", "heartbeat", {}]);
   conn.send(["7", "7", "room:late", "phx_join", {}]);
   assert.deepEqual(await conn.recvJson(), [null, "h", "phoenix", "phx_reply", { status: "ok", response: {} }]);
   assert.equal(await conn.recv(15000), CLOSED); // A move waits 7.5 s for a node (A-057).
-  await assert.rejects(Conn.open(gateways.auto, "vsn=2.0.0"), { status: 503 });
+  await assert.rejects(Conn.open(gateways.keep, "vsn=2.0.0"), { status: 503 });
 });
 
 it("a message that comes in the turn in which the node dies changes nothing about the close", async () => {

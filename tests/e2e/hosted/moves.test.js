@@ -1,12 +1,14 @@
-// A deploy loses no push, and after a crash the gateway loses none that it holds.
+// A deploy loses no push, and after a crash the gateway loses none that it holds for a client that stays.
 // `make phoenix` runs this with Phoenix.
 "use strict";
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
 const { eventually } = require("../harness");
-const { MovesRig, PATIENT, V1, checkMoved, enlisted, whileWriting, writersOf } = require("../support/moves_rig");
+const moves = require("../support/moves_rig");
 const { settled } = require("../support/phoenix_client");
 
+const { MovesRig, PATIENT, V1, checkClosed, checkMoved, enlisted, movedTo, whileWriting, writersOf } = moves;
+const KEEP = { application: ", on_node_loss: keep" };
 const CALLS = 'sockets: [{path: /socket, user_id_param: user, channels: [{topic: "api:*", event: api}]}]\n';
 const SOON = { rejoinAfterMs: () => 100 };
 const NULL_JOIN_REFS = {
@@ -18,13 +20,9 @@ let rig;
 before(async () => (rig = await MovesRig.start()));
 after(() => rig?.run.stop());
 
-// Replaces the node of each kind of client, on a gateway with calls and on one with workers.
-async function deployAllKinds(t, overlap) {
+it("a planned stop loses no push, and no client joins before the old application has saved (H-7200)", async (t) => {
   const old = await rig.onlyNode();
-  const gateways = [
-    await rig.gateway(t, { more: PATIENT + CALLS, overlap }),
-    await rig.gateway(t, { workers: 2, overlap }),
-  ];
+  const gateways = [await rig.gateway(t, { more: PATIENT + CALLS }), await rig.gateway(t, { workers: 2 })];
   const kinds = [
     {},
     V1,
@@ -52,47 +50,8 @@ async function deployAllKinds(t, overlap) {
   checkMoved(clients);
   assert.deepEqual([callErrors, calls.isJoined()], [0, true]);
   assert.doesNotMatch(old.log(), /error/i);
-  return { old, clients };
-}
-
-it("a planned stop loses no push, and no client joins before the old application has saved (H-7200)", async (t) => {
-  const { old, clients } = await deployAllKinds(t, false);
   rig.checkSavedFirst(clients, old);
 });
-
-it("with overlap, a join waits only for its old channel's end, and so does the node (A-5320)", async (t) => {
-  const old = await rig.onlyNode();
-  const gateway = await rig.gateway(t, { overlap: true });
-  const clients = await rig.clients(t, gateway, [{ ...SOON, topics: ["room:1", "room:2"] }, { topics: ["kept:1"] }]);
-  const [quick] = await rig.clients(t, gateway, [SOON]);
-  const next = await rig.successor(gateway);
-  await enlisted(old, gateway);
-  await old.run("Moves.shut(:slow)");
-  const busy = clients.map((client) => client.writers[0]);
-  for (const writer of busy) writer.push({ gate: "slow" });
-  await eventually(async () => (await old.run("Moves.waiting(:slow)")) === "2", "the pushes run");
-
-  await whileWriting(clients, async () => {
-    old.process.kill("SIGTERM");
-    await eventually(() => quick.writers[0].node === next.node, "an idle client has moved");
-    await eventually(() => clients[0].writers[1].node === next.node, "so has a busy client's idle topic (H-5307)");
-    for (const writer of busy) assert.ok(rig.ledger(writer).every(({ node }) => node === old.node));
-    await old.run("Moves.open(:slow)");
-    await old.exited;
-  });
-  await rig.checkPushes(clients, next);
-  checkMoved(clients);
-  for (const writer of writersOf(clients)) {
-    const life = rig.ledger(writer).filter(({ what }) => !/^\d/.test(what));
-    const expected = [`joined ${old.node}`, `ended:{:shutdown,:draining} ${old.node}`, `joined ${next.node}`];
-    assert.deepEqual(
-      life.map(({ what, node }) => `${what} ${node}`),
-      expected,
-    );
-  }
-});
-
-it("with overlap, a planned stop loses no push and no reply either (H-5300, H-5302)", (t) => deployAllKinds(t, true));
 
 it("the gateway's own stop warns an idle client, and serves a push that crosses the notice (P-7210)", async (t) => {
   await rig.onlyNode();
@@ -106,14 +65,16 @@ it("the gateway's own stop warns an idle client, and serves a push that crosses 
   await eventually(() => rig.ran(writer).length > 0, "the push has run");
 });
 
-it("after a crash, a push that crosses phx_error follows a join with the same payload (H-5310)", async (t) => {
+it("with keep, a push that crosses a crash follows a join with the same payload; others are closed (H-5310)", async (t) => {
   const old = await rig.onlyNode();
-  const gateway = await rig.gateway(t, { defaults: "1.0", more: "" });
+  const gateway = await rig.gateway(t, KEEP);
+  const usual = await rig.gateway(t);
+  const closed = await rig.clients(t, usual, [{}]);
   let doc = "first";
   const kinds = [{}, V1, NULL_JOIN_REFS, { topics: ["room:1", "room:bytes"] }].map((kind) => ({ ...SOON, ...kind }));
   const clients = await rig.clients(t, gateway, kinds);
   const [editor] = await rig.clients(t, gateway, [{ ...SOON, payload: () => ({ doc }) }]);
-  const next = await rig.successor(gateway);
+  const next = await rig.successor(gateway, usual);
   const all = [...clients, editor];
   for (const { socket } of all) socket.conn.pause();
   await old.kill();
@@ -130,11 +91,13 @@ it("after a crash, a push that crosses phx_error follows a join with the same pa
   await eventually(() => writer.replies.length > 0, "the editor's reply");
   assert.deepEqual([writer.replies, rig.ran(writer)], [[3], [3]]);
   assert.equal(await gateway.metric("hosted_messages_dropped_total"), 2);
+  await movedTo(closed, next);
+  checkClosed(closed);
 });
 
 it("but not one of Absinthe, whose client sends it again itself (H-5310)", async (t) => {
   const old = await rig.onlyNode();
-  const gateway = await rig.gateway(t);
+  const gateway = await rig.gateway(t, KEEP);
   const clients = await rig.clients(t, gateway, [{ ...SOON, topics: ["__absinthe__:control"] }]);
   const [writer] = writersOf(clients);
   const next = await rig.successor(gateway);

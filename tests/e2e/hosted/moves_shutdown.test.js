@@ -1,6 +1,6 @@
 // A deploy in which the old application ends before its clients join the next node, beside all that can delay that end.
 // `make phoenix` runs this with Phoenix.
-// @slow waits for real timeouts, and needs the programs of 1.1.0 and 1.2.0
+// @slow waits for real timeouts, and needs the last release
 // @partly-timed
 "use strict";
 const assert = require("node:assert/strict");
@@ -8,16 +8,13 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { after, before, it } = require("node:test");
 const { Conn } = require("../client");
-const { BINARY, TIMED, ctl, eventually, httpGet, sleep } = require("../harness");
-const { RELEASES } = require("../support/releases");
+const { TIMED, ctl, eventually, httpGet, sleep } = require("../harness");
+const { RELEASE } = require("../support/releases");
 const moves = require("../support/moves_rig");
 
-const { MovesRig, PATIENT, REAL, areTold, checkMoved, enlisted, many, movedTo, openSoon, waitAt } = moves;
+const { MovesRig, REAL, areTold, checkMoved, enlisted, many, movedTo, openSoon, waitAt } = moves;
 const { whileWriting, writersOf } = moves;
-const [RELEASE, LAST_RELEASE] = ["1.1.0", "1.2.0"].map((wanted) => RELEASES.find(({ version }) => version === wanted));
-const NEEDS_LAST = { skip: LAST_RELEASE.skip };
 const HAS_COWBOY = REAL && fs.existsSync(path.join(process.env.MIX_BUILD_PATH, "lib/plug_cowboy"));
-const LONGEST_WAIT_MS = 5000;
 const QUICK = { params: { quick_rejoin: true }, rejoinAfterMs: () => 0 };
 const KINDS = [{}, QUICK, { topics: ["kept:1", "room:bytes"] }];
 const STREAMS = `sockets: [{path: /api, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}]
@@ -35,34 +32,31 @@ it("clients wait for a slow handler, and for a silent client only a second (H-72
   const scene = await rig.deploy(t, [{}, ...KINDS], { more: "" });
   const [silent, ...clients] = scene.clients;
   silent.socket.conn.pause();
-  clients[0].writers[0].push({ ms: 2500 });
+  clients[0].writers[0].push({ ms: 700 });
   await replace({ ...scene, clients });
   silent.socket.conn.resume();
   await movedTo([silent], scene.next);
   assert.doesNotMatch(scene.gateway.log(Infinity), /still busy|cannot be warned/);
 });
 
-it("after System.stop/0 too, and on Cowboy", { skip: REAL && !HAS_COWBOY && "needs plug_cowboy" }, async (t) => {
-  if (REAL) {
-    await (await rig.onlyNode()).kill();
-    await rig.node("a", { server: "cowboy" });
-  }
-  const scene = await rig.deploy(t, KINDS);
-  await replace(scene, () => scene.old.run("System.stop()"));
+it("on Cowboy too", { skip: !HAS_COWBOY && "needs Phoenix with plug_cowboy: make phoenix" }, async (t) => {
+  await (await rig.onlyNode()).kill();
+  await rig.node("a", { server: "cowboy" });
+  await replace(await rig.deploy(t, KINDS));
 });
 
-it("clients are served while other applications stop before the endpoint's (H-7200)", async (t) => {
-  const scene = await rig.deploy(t, KINDS);
+it("clients are served while another application stops, and then get no notice (H-7200)", async (t) => {
+  const scene = await rig.deploy(t, many(2));
   const { old, clients } = scene;
   await old.run("Moves.Late.start()");
   old.process.kill("SIGTERM");
   await waitAt(old, "late");
   await rig.checkPushes(clients, old);
   checkMoved(clients, 0);
-  await replace(scene, () => openSoon(old, "late"));
+  await rig.replaceWithoutNotice(scene, "another application has already stopped", () => openSoon(old, "late"));
 });
 
-it("and while the page of an older gateway runs (H-7200)", async (t) => {
+it("the notice follows the page of a gateway that came earlier (H-7200)", async (t) => {
   const old = await rig.onlyNode();
   const first = await rig.gateway(t, { application: ", pages: true" });
   await first.waitLine(/ready for pages/, 60000, 0);
@@ -74,13 +68,13 @@ it("and while the page of an older gateway runs (H-7200)", async (t) => {
   const next = await rig.successor(first, second);
   await enlisted(old, first, second);
   old.process.kill("SIGTERM");
-  await sleep(2000); // The second gateway's sentinel ends now.
+  await sleep(1000); // The second gateway's sentinel ends now.
   checkMoved(clients, 0);
   await replace({ old, next, clients }, () => openSoon(old, "page"));
   assert.equal((await page).body, "done");
 });
 
-it("a function's stream on the node leaves the endpoint enough time (H-7202)", async (t) => {
+it("a function's stream on the node leaves the time for a notice (H-7200)", async (t) => {
   const old = await rig.onlyNode();
   const scene = await rig.deploy(t, KINDS, { more: STREAMS.replace("@OLD@", old.node) });
   const conn = await (await Conn.open(scene.gateway, undefined, { path: "/api/websocket" })).join();
@@ -90,24 +84,6 @@ it("a function's stream on the node leaves the endpoint enough time (H-7202)", a
   conn.send(["1", "s", "api:lobby", "api", stream]);
   while (!/"tick":1/.test(await conn.recv()));
   await replace(scene);
-});
-
-it("the clients of two endpoints wait for the later one, and for the application's end (H-7203)", async (t) => {
-  const old = await rig.onlyNode();
-  const second = "}, {nodes: [a@127.0.0.1, b@127.0.0.1, c@127.0.0.1], endpoint: Moves.Admin";
-  const gateway = await rig.gateway(t, { application: second });
-  async function startAdmin(node) {
-    await node.run("Moves.start_admin(2500)");
-    await gateway.waitLine(new RegExp(`ready for clients.*${node.node}.*Moves.Admin`), 60000, 0);
-  }
-  await startAdmin(old);
-  const clients = await rig.clients(t, gateway, [...KINDS, { path: "/admin" }, { ...QUICK, path: "/admin" }]);
-  const next = await rig.successor(gateway);
-  t.after(() => next.kill());
-  await startAdmin(next);
-  await enlisted(old, gateway);
-  await replace({ old, next, clients });
-  rig.checkSavedFirst(clients, old, LONGEST_WAIT_MS);
 });
 
 it("clients beyond the backlog wait too, and the log names the remedy (H-7201)", async (t) => {
@@ -155,8 +131,8 @@ it("a gateway that hangs is awaited only once (H-7200)", async (t) => {
   assert.equal(old.lines.filter((line) => /the shutdown waits/.test(line)).length, 1, old.log());
 });
 
-it("without a successor, nobody is told early, and the clients outlast the restart (H-5305)", async (t) => {
-  const { old, next, gateway, clients } = await rig.deploy(t, many(3));
+it("without a successor nobody is told early, and clients with keep outlast the restart (H-5305)", async (t) => {
+  const { old, next, gateway, clients } = await rig.deploy(t, many(3), { application: ", on_node_loss: keep" });
   assert.equal((await ctl(gateway, "cordon", next.node)).code, 0);
   await old.kill("SIGTERM");
   await whileWriting(clients, () => ctl(gateway, "uncordon", next.node));
@@ -167,7 +143,7 @@ it("without a successor, nobody is told early, and the clients outlast the resta
 it("an upgrade takes over clients that wait for the application's end (H-5306)", async (t) => {
   const { old, next, gateway, clients } = await rig.deploy(t, many(4), { workers: 2 });
   await old.run("Moves.Store.set_save_ms(500)");
-  for (const writer of writersOf(clients)) writer.push({ ms: 3000 });
+  for (const writer of writersOf(clients)) writer.push({ ms: 1000 });
   old.process.kill("SIGTERM");
   await areTold(clients);
   await Promise.all([ctl(gateway, "upgrade"), old.exited]);
@@ -175,67 +151,17 @@ it("an upgrade takes over clients that wait for the application's end (H-5306)",
   await rig.checkPushes(clients, next);
 });
 
+// The oldest sentinel waits, and the newest hook for SIGTERM.
 for (const oldFirst of [true, false])
-  it(`1.1.0 shares the node, as its ${oldFirst ? "first" : "last"} gateway`, { skip: RELEASE.skip }, async (t) => {
+  it(`the last release shares a node, and comes ${oldFirst ? "first" : "last"}`, { skip: RELEASE.skip }, async (t) => {
     await (await rig.onlyNode()).kill();
     const old = await rig.onlyNode();
-    const kinds = [{ binary: RELEASE.program, more: `defaults: 1.1\n${PATIENT}` }, {}];
-    const gateways = [];
-    for (const options of oldFirst ? kinds : kinds.reverse()) {
-      gateways.push(await rig.gateway(t, options));
-      await enlisted(old, ...gateways);
-    }
-    const [earlier, current] = oldFirst ? gateways : [...gateways].reverse();
-    const [theirs, clients] = [await rig.clients(t, earlier, KINDS), await rig.clients(t, current, KINDS)];
-    const next = await rig.successor(...gateways);
-    await whileWriting(theirs, () => replace({ old, next, clients }));
-    await rig.checkPushes(theirs, next);
-    checkMoved(theirs);
-  });
-
-// The oldest sentinel waits, and the last gateway's beamgate_drain asks.
-for (const oldFirst of [true, false])
-  it(`1.2.0 shares a node with a slow drainer, and comes ${oldFirst ? "first" : "last"}`, NEEDS_LAST, async (t) => {
-    await (await rig.onlyNode()).kill();
-    const old = await rig.onlyNode();
-    const kinds = [{ binary: LAST_RELEASE.program }, {}];
+    const kinds = [{ binary: RELEASE.program }, {}];
     const gateways = [];
     for (const options of oldFirst ? kinds : kinds.reverse()) {
       gateways.push(await rig.gateway(t, options));
       await enlisted(old, ...gateways);
     }
     const clients = (await Promise.all(gateways.map((gateway) => rig.clients(t, gateway, KINDS)))).flat();
-    await old.run("Moves.add_own_channels(Moves.PacedSocket, 7)");
     await replace({ old, next: await rig.successor(...gateways), clients });
   });
-
-it("beside a gateway of 1.2.0, the clients of run stay until that one's have left (P-7211)", NEEDS_LAST, async (t) => {
-  await (await rig.onlyNode()).kill();
-  const old = await rig.underRun(t, "a", "");
-  const gateway = await rig.gateway(t, { binary: LAST_RELEASE.program });
-  const [own, clients] = [await rig.clients(t, old, many(2)), await rig.clients(t, gateway, many(2))];
-  const next = await rig.successor(gateway);
-  await enlisted(old, gateway, { workers: 1 });
-  await old.run("Moves.shut(:slow)");
-  clients[0].writers[0].push({ gate: "slow" });
-  await waitAt(old, "slow");
-  old.process.kill("SIGTERM");
-  await areTold(clients);
-  await rig.checkPushes(own, old);
-  checkMoved(own, 0);
-  await openSoon(old, "slow");
-  await rig.checkPushes(clients, next);
-  assert.equal((await old.exited).code, 0, old.log());
-});
-
-it("a worker whose supervisor is of 1.2.0 ends, so that the application is stopped (P-7211)", NEEDS_LAST, async (t) => {
-  const binary = path.join(rig.run.dir, "upgraded");
-  fs.symlinkSync(LAST_RELEASE.program, binary);
-  const app = await rig.underRun(t, "upgraded", "", { binary });
-  fs.rmSync(binary);
-  fs.symlinkSync(path.resolve(BINARY), binary);
-  assert.equal((await ctl(app.socket, "upgrade")).code, 0, app.log());
-  const [client] = await rig.clients(t, app, many(1));
-  assert.equal((await app.kill("SIGTERM")).code, 0, app.log());
-  assert.equal(client.closes[0], 1012);
-});

@@ -281,7 +281,7 @@ it("Absinthe answers alike: a query, and a subscription that a mutation triggers
   assert.deepEqual(seen[0], seen[1]);
 });
 
-it("its channels go on on another node when theirs stops, on the same connection (HC-10, H-081)", { skip }, async (t) => {
+it("its channels go on on another node when theirs stops, moved unless it has Absinthe (HC-10, H-7200)", { skip }, async (t) => {
   const { socket, frames } = spySocket(gateway, { params: { user: "ann" } });
   t.after(() => socket.disconnect());
   const channel = socket.channel("room:deploy");
@@ -291,7 +291,9 @@ it("its channels go on on another node when theirs stops, on the same connection
   await app("a2");
   apps.a1.process.kill("SIGTERM");
   await eventually(isAt("a2"), "joined on the other node");
-  assert.deepEqual(frames.closes, []);
+  const hasAbsinthe = fs.existsSync(path.join(process.env.MIX_BUILD_PATH, "lib/absinthe_phoenix"));
+  assert.equal(frames.closes.length, hasAbsinthe ? 1 : 0);
+  assert.equal(/no notice in a deploy.*Absinthe.Subscription.*hint="change nothing/.test(gateway.log(Infinity)), hasAbsinthe);
   await apps.a1.exited;
 });
 

@@ -64,7 +64,7 @@ async function checkEnds(app, conns) {
 for (const workers of [0, 2])
   it(`with ${workers} workers, no socket is told or closed before its endpoint stops`, async (t) => {
     const app = await rig.underRun(t, `order${workers}`, `${PATIENT}workers: ${workers}\n`);
-    const belowBatch = { path: "/paced", topics: ["room:1"] }; // but it fills a worker's share of one
+    const belowBatch = { path: "/paced", topics: ["room:1"] };
     const clients = await rig.clients(t, app, [...many(3), { topics: ["lv:1"] }, belowBatch]);
     const [silent, busy] = [await joined(t, app, "room:1"), await joined(t, app, "room:1")];
     const empty = await Conn.open(app);
@@ -125,29 +125,30 @@ it("after the drain's timeout, the node does not wait again for a call or a page
   await checkEnds(app, [conn]);
 });
 
-it("the clients of a slow drainer leave before the signal, also after `ctl drain`", async (t) => {
-  const app = await rig.underRun(t, "paced", PATIENT);
-  const paced = await rig.clients(t, app, many(5, { path: "/paced", topics: ["room:1"] }));
+// Neither worker has a full batch. Phoenix alone would close the socket of the later line first, and then pause.
+it("a slow drainer runs first, by the channels of all workers, also after `ctl drain` (H-7206)", async (t) => {
+  const app = await rig.underRun(t, "paced", `${PATIENT}workers: 2\n`);
+  const paced = await rig.clients(t, app, many(2, { path: "/paced", topics: ["room:1"] }));
   const conn = await joined(t, app, "room:1");
-  await app.run("Moves.Job.start()");
+  await app.run("Moves.shut(:save)");
   const begun = performance.now();
   assert.equal((await ctl(app.socket, "drain")).code, 0);
-  await waitAt(app, "job");
-  assert.ok(performance.now() - begun >= 2000, "its batches keep their pace");
+  assert.equal((await conn.closed).code, 1012);
+  assert.ok(performance.now() - begun >= 1000, "Phoenix pauses even after a full last batch");
   await eventually(() => paced.every(({ closes }) => closes[0] === 1012), "they are closed");
-  await checkServed(conn, "room:1");
-  await checkEnds(app, [conn]);
+  await openSoon(app, "save");
+  assert.equal((await app.exited).code, 0, app.log());
 });
 
-it("exactly one full batch makes a drainer slow, since Phoenix pauses after it", async (t) => {
+it("but it keeps its place if something has stopped, and the gateway does not hurry it", async (t) => {
   const app = await rig.underRun(t, "full", PATIENT);
-  const paced = await rig.clients(t, app, many(2, { path: "/paced", topics: ["room:1"] }));
+  const paced = await rig.clients(t, app, many(3, { path: "/paced", topics: ["room:1"] }));
   const conn = await joined(t, app, "room:1");
   await app.run("Moves.Job.start()");
   app.process.kill("SIGTERM");
   await waitAt(app, "job");
-  await eventually(() => paced.every(({ closes }) => closes[0] === 1012), "they are closed before the endpoint stops");
-  await checkServed(conn, "room:1");
+  await rig.checkPushes(paced, app);
+  checkMoved(paced, 0);
   await checkEnds(app, [conn]);
 });
 
@@ -179,18 +180,3 @@ it("a gateway that is replaced ends, although the application goes on", async (t
   await checkServed(await joined(t, app, "room:1"), "room:1");
   assert.doesNotMatch(app.log(Infinity), /stopping the application/);
 });
-
-for (const [defaults, text, isTold] of [
-  ["1.2", "drain: {node_overlap: true}\n", true],
-  ["1.1", "", false],
-])
-  it(`with overlap and defaults ${defaults}, clients leave first, ${isTold ? "told" : "untold"}`, async (t) => {
-    const app = await rig.underRun(t, `overlap${isTold}`, text, { defaults });
-    const conn = await joined(t, app, "room:1");
-    await app.run("Moves.Job.start()");
-    app.process.kill("SIGTERM");
-    assert.match(await conn.recv(), isTold ? /phx_error/ : /WS close code=1012/);
-    await conn.closed;
-    await waitAt(app, "job");
-    await checkEnds(app, [conn]);
-  });

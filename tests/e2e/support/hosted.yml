@@ -17,5 +17,6 @@ sockets:
 applications:
   - nodes: ["app1@127.0.0.1", "app2@127.0.0.1"]
     endpoint: App.Endpoint
+    on_node_loss: keep
     rejoin_topics: ["room:feed*"]
 limits: {connects_per_s_per_address: 10000, max_connections_per_address: 10000}

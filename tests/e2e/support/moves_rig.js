@@ -5,15 +5,15 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { Socket } = require("phoenix");
 const WebSocket = require("ws");
-const { BINARY, ROOT, Run, eventually, freePort, newestDefaults } = require("../harness");
+const { BINARY, ROOT, Run, eventually, freePort } = require("../harness");
 
 const REAL = Boolean(process.env.PHOENIX_APP);
 const NEEDS_PHOENIX = !REAL && "needs the real Phoenix: make phoenix";
 const NODES = ["a", "b", "c"];
 const PUSH_MS = 50;
 const NEVER_MS = 1e9;
-// No turn and no mailbox runs out of time on a slow machine.
-const PATIENT = "drain: {node_timeout_ms: 600000, node_channel_timeout_ms: 500000}\n";
+// No call runs out of time on a slow machine.
+const PATIENT = "drain: {node_timeout_ms: 600000}\n";
 const SHUTDOWN_MS = 1500; // H-7203
 const CLOCKS_MS = 200; // A gateway reads its clock once in each turn of its loop.
 const V1 = {
@@ -27,10 +27,6 @@ const IS_ENLISTING = `Enum.any?(Process.list(), fn pid ->
 end)`;
 
 const textOf = (payload, key) => (payload instanceof ArrayBuffer ? Buffer.from(payload).toString() : payload[key]);
-const withOverlap = (yaml) =>
-  yaml.includes("drain: {")
-    ? yaml.replace("drain: {", "drain: {node_overlap: true, ")
-    : `${yaml}drain: {node_overlap: true}\n`;
 const upTo = (count) => Array.from({ length: count }, (_, i) => i + 1);
 
 // One channel of a client. Its pushes are numbered from 1.
@@ -72,9 +68,8 @@ class Client {
 
 // A run with the nodes a, b and c in its gateways' lists. Clients and gateways end with the test that has made them.
 class MovesRig {
-  // overlap: whether its gateways have drain.node_overlap, unless a test says otherwise.
-  static async start({ overlap = false } = {}) {
-    const rig = Object.assign(new MovesRig(), { run: await Run.start(), nodes: new Map(), names: 0, overlap });
+  static async start() {
+    const rig = Object.assign(new MovesRig(), { run: await Run.start(), nodes: new Map(), names: 0 });
     if (REAL) rig.run.env.ERL_LIBS = path.join(process.env.MIX_BUILD_PATH, "lib");
     return rig;
   }
@@ -90,10 +85,10 @@ class MovesRig {
   }
 
   // Starts a node under `beamgate run`, whose file is this text. The result has the gateway's port and log.
-  async underRun(t, name, text, { first, binary = BINARY, defaults = newestDefaults(binary) } = {}) {
+  async underRun(t, name, text, { first, binary = BINARY } = {}) {
     const [port, script, file] = [await freePort(), ...["sh", "yml"].map((end) => `${this.run.dir}/${name}.${end}`)];
     const command = `"${binary}" run --endpoint Moves.Endpoint --config "${file}" -- elixir "$@"`;
-    fs.writeFileSync(file, `defaults: ${defaults}\ncontrol: {socket: "${this.run.dir}/${name}.sock"}\n${text}`);
+    fs.writeFileSync(file, `control: {socket: "${this.run.dir}/${name}.sock"}\n${text}`);
     fs.writeFileSync(script, `#!/bin/sh\nPORT=${port} exec ${command}\n`, { mode: 0o755 });
     const node = await this.node(name, { first, elixir: script });
     t.after(() => node.kill());
@@ -122,14 +117,14 @@ class MovesRig {
   }
 
   // application: more keys of its entry. The gateway is ready for the nodes that run.
-  async gateway(t, { application = "", more = PATIENT, workers = 1, overlap = this.overlap, ...options } = {}) {
+  async gateway(t, { application = "", more = PATIENT, workers = 1, ...options } = {}) {
     const names = NODES.map((name) => `${name}@127.0.0.1`);
     const text = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 200}
 listen: {port: @PORT@}
 ${workers > 1 ? `workers: ${workers}` : ""}
 limits: {connects_per_s_per_address: 10000, max_connections_per_address: 10000}
 applications: [{nodes: [${names}], endpoint: Moves.Endpoint, rejoin_topics: ["kept:*"]${application}}]
-${overlap && !options.binary ? withOverlap(more) : more}`;
+${more}`;
     const gateway = Object.assign(await this.run.gateway(text, { name: `g${++this.names}`, ...options }), { workers });
     t.after(() => gateway.exit || gateway.stop());
     await Promise.all(this.running().map((node) => isReady(gateway, node, 0)));
@@ -193,6 +188,20 @@ ${overlap && !options.binary ? withOverlap(more) : more}`;
     await this.checkPushes(clients, next);
     checkMoved(clients);
     this.checkSavedFirst(clients, old);
+  }
+
+  // Stops the old node, whose log must give this reason against a notice. The clients are closed, and join only after
+  // its save.
+  async replaceWithoutNotice({ old, next, clients }, reason, stop = () => old.kill("SIGTERM")) {
+    await old.run("Moves.Store.set_save_ms(500)");
+    await stop();
+    await Promise.all([old.exited, movedTo(clients, next)]);
+    checkClosed(clients);
+    this.checkSavedFirst(clients, old);
+    assert.ok(
+      old.lines.some((line) => line.includes("get no notice") && line.includes(reason)),
+      old.log(),
+    );
   }
 
   // Waits for the reply to one more push of each writer, from that node. All earlier ones must then have run once and
@@ -265,7 +274,15 @@ function checkMoved(clients, moves = 1) {
   }
 }
 
+// Each client was closed as Phoenix would close it, and without the gateway's phx_error.
+function checkClosed(clients) {
+  for (const { name, closes, writers } of clients) {
+    assert.deepEqual(closes, [1012], name);
+    for (const { errors } of writers) assert.ok(!errors.some((error) => error?.reason === "channel_crash"), name);
+  }
+}
+
 module.exports = {
   MovesRig, NEEDS_PHOENIX, NEVER_MS, PATIENT, REAL, V1,
-  areTold, checkMoved, enlisted, many, movedTo, openSoon, waitAt, whileWriting, writersOf,
+  areTold, checkClosed, checkMoved, enlisted, many, movedTo, openSoon, waitAt, whileWriting, writersOf,
 };

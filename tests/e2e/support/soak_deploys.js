@@ -1,5 +1,5 @@
 // The soak's deploy of the application, under writers of phoenix.js on each gateway. No push may run twice or out of
-// order. A writer who has kept its connection loses none, and gets each reply (H-5300, H-5310).
+// order. A writer who has kept its connection loses none, and gets each reply (H-7200, H-5310).
 // Only a killed worker excuses the order: its client joins anew, and nobody is left to wait for the old channel.
 "use strict";
 const assert = require("node:assert/strict");
@@ -8,8 +8,7 @@ const { ctl, eventually, sleep } = require("../harness");
 const { spySocket } = require("./phoenix_client");
 
 const PUSH_MS = 100;
-const SLOW_JOIN_MS = 2300; // Such a join/3 holds up its socket's end (H-5303).
-const SLOW_MS = 3200; // Such a handler outlasts even that socket (H-5307).
+const SLOW_MS = 150; // of a handler and of a join/3, which are running when the notice comes
 const NEVER_MS = 1e9;
 const CONNECTS_MAX = 12;
 
@@ -41,7 +40,7 @@ class Writer {
 
   stall() {
     this.push(SLOW_MS);
-    const payloads = [{ ms: SLOW_JOIN_MS }];
+    const payloads = [{ ms: SLOW_MS }];
     this.second = this.socket.channel("room:stalled", () => payloads.pop() ?? {});
     this.second.join();
   }
@@ -78,7 +77,7 @@ async function writerOn(world, gateway, node) {
   }
 }
 
-// Returns such a writer that the successor will refuse, and that is then closed behind its busy channel (H-5307).
+// Returns such a writer that the successor will refuse, and that is then closed behind its busy channel.
 async function refusedWriter(world, gateway) {
   const writer = await writerOn(world, gateway, world.nodes.app2);
   if (writer) await world.nodes.app1.run(`:persistent_term.put(:banned, ["${writer.name}"])`);

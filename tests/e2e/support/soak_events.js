@@ -206,7 +206,7 @@ const RARE = {
   "a node of the application stops in order under writers": (world) => onApplication(world, deployUnderWriters),
   "a node of the application ends its channels, or dies": (world, r) =>
     onApplication(world, async () => {
-      if (r.chance(0.7)) await world.nodes.app2.run("App.Endpoint.stop()").catch(() => {});
+      if (r.chance(0.7)) await world.nodes.app2.run(r.pick(["App.Endpoint.stop()", "System.stop()"])).catch(() => {});
       await sleep(r.below(1000));
       await world.nodes.app2.kill();
       await world.startNode("app2");

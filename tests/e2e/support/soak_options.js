@@ -150,7 +150,6 @@ const DRAWN = {
   "drain.forward_sigterm": SWITCH,
   "drain.node_stream_timeout_ms": [500, 1500],
   "drain.node_channel_timeout_ms": [20000, 20000, 0],
-  "drain.node_overlap": [false, true],
   "drain.stream_timeout_ms": [500, 3000],
   "control.strict_pull": SWITCH,
 };

@@ -10,6 +10,7 @@
 #define REPLY(topic, status) "[\"1\",\"1\",\"" topic "\",\"phx_reply\",{\"response\":{},\"status\":\"" status "\"}]"
 #define LOST(topic) "[\"1\",\"1\",\"" topic "\",\"phx_error\",{\"reason\":\"channel_crash\"}]\n"
 
+static char keep[] = "keep", by_default[] = "auto";
 static struct dist_link *wire;
 static struct rig_client *const ann = &rig.clients[0], *const bob = &rig.clients[1];
 
@@ -102,6 +103,7 @@ static int setup(void **state)
     (void)state;
     fake_self_init();
     rig_begin(&fake_cluster, &fake_self);
+    rig.settings.on_node_loss = keep;
     wire = fake_link_up(0, "svc@h");
     rig_link(wire, true);
     rig_make_ready(wire);
@@ -653,6 +655,106 @@ static void the_joins_of_the_first_second_keep_the_pace(void **state)
     assert_int_equal(rig_node()->busy, 2);
 }
 
+/* Connects client i, and lets it join the topic. */
+static handle_t connect_to(unsigned i, const char *topic)
+{
+    char frame[120];
+    const handle_t id = connect_client(i);
+    (void)snprintf(frame, sizeof(frame), JOIN("%s"), topic);
+    say(&rig.clients[i], frame);
+    (void)snprintf(frame, sizeof(frame), REPLY("%s", "ok"), topic);
+    tell_frame(id, slice_str(frame));
+    buf_reset(&rig.clients[i].heard);
+    return id;
+}
+
+/* */
+static void without_a_notice_only_clients_with_no_channel_or_a_rejoin_topic_stay(void **state)
+{
+    (void)state;
+    rig.settings.on_node_loss = by_default;
+    const handle_t ids[] = {connect_to(0, "room:1"), connect_to(1, "feed:1"), connect_client(2), connect_client(3)};
+    say(&rig.clients[3], JOIN("room:unanswered"));
+    for (unsigned i = 0; i < ARRAY_SIZE(ids); i++)
+        tell(ids[i], "leaving");
+    rig_turn(1);
+    expect_heard(ann, "");
+    for (unsigned i = 0; i < ARRAY_SIZE(ids); i++)
+        assert_int_equal(rig.clients[i].close_code, i == 0 || i == 3 ? CLOSE_RESTART : 0);
+}
+
+static void tell_of_shutdown(enum shutdown_step step)
+{
+    rig.h->o.holds_endpoints = true;
+    hosted_node_shuts_down(rig.h, SLICE_LIT("svc@h"), step);
+}
+
+/* H-7209 */
+static void a_first_join_is_held_until_the_old_application_has_ended(void **state)
+{
+    (void)state;
+    (void)connect_to(2, "room:1");
+    (void)connect_client(0);
+    (void)connect_client(1);
+    tell_of_shutdown(SHUTDOWN_ENDPOINT_ENDS);
+    say(ann, JOIN("room:1"));
+    say(ann, CROSSED("1"));
+    assert_int_equal(sent("room:1"), 0);
+    say(ann, "[null,\"3\",\"phoenix\",\"heartbeat\",{}]");
+    say(bob, JOIN("lv:1"));
+    say(&rig.clients[2], JOIN("room:2"));
+    assert_int_equal(sent("beamgate,text"), 3);
+
+    tell_of_shutdown(SHUTDOWN_APPLICATIONS_ENDED);
+    rig_turn(1);
+    static const char *const order[] = {"phx_join", "crossed"};
+    for (size_t i = 0; i < ARRAY_SIZE(order); i++) {
+        char *packet = fake_sent(wire);
+        assert_non_null(strstr(packet, order[i]));
+        free(packet);
+    }
+}
+
+static void a_join_is_held_for_one_and_a_half_seconds_however_many_nodes_stop(void **state)
+{
+    (void)state;
+    (void)connect_client(0);
+    tell_of_shutdown(SHUTDOWN_ENDPOINT_ENDS);
+    say(ann, JOIN("room:1"));
+    pass_seconds(1, 0);
+    tell_of_shutdown(SHUTDOWN_ENDPOINT_ENDS);
+    say(ann, JOIN("room:2"));
+    pass_ms(450);
+    assert_int_equal(sent("phx_join"), 0);
+    pass_ms(100);
+    assert_int_equal(sent("phx_join"), 2);
+}
+
+static void a_held_client_that_loses_its_node_is_closed(void **state)
+{
+    (void)state;
+    const handle_t id = connect_client(0);
+    tell_of_shutdown(SHUTDOWN_ENDPOINT_ENDS);
+    say(ann, JOIN("room:1"));
+    tell(id, "leaving");
+    rig_turn(1);
+    assert_int_equal(ann->close_code, CLOSE_RESTART);
+}
+
+static void no_join_is_held_after_the_links_end_or_if_the_notice_is_off(void **state)
+{
+    (void)state;
+    tell_of_shutdown(SHUTDOWN_ENDPOINT_ENDS);
+    rig_link(wire, false);
+    rig_link(wire, true);
+    rig_make_ready(wire);
+    rig.h->o.holds_endpoints = false;
+    hosted_node_shuts_down(rig.h, SLICE_LIT("svc@h"), SHUTDOWN_ENDPOINT_ENDS);
+    (void)connect_client(0);
+    say(ann, JOIN("room:1"));
+    assert_int_equal(sent("phx_join"), 1);
+}
+
 static void a_second_join_with_the_same_join_ref_outlives_the_close_of_the_first(void **state)
 {
     (void)state;
@@ -898,6 +1000,11 @@ int main(void)
         TEST(a_move_waits_for_a_restart_but_not_until_pushes_expire),
         TEST(a_move_without_a_node_does_not_hold_a_drain),
         TEST(the_joins_of_the_first_second_keep_the_pace),
+        TEST(without_a_notice_only_clients_with_no_channel_or_a_rejoin_topic_stay),
+        TEST(a_first_join_is_held_until_the_old_application_has_ended),
+        TEST(a_join_is_held_for_one_and_a_half_seconds_however_many_nodes_stop),
+        TEST(a_held_client_that_loses_its_node_is_closed),
+        TEST(no_join_is_held_after_the_links_end_or_if_the_notice_is_off),
         TEST(a_second_join_with_the_same_join_ref_outlives_the_close_of_the_first),
         TEST(a_client_that_joins_during_the_gateways_rejoin_is_still_followed),
         TEST(a_client_with_more_topics_than_are_followed_is_served_but_does_not_move),

@@ -10,8 +10,8 @@ static void a_queue_is_served_only_while_those_above_it_are_empty(void **state)
     static const struct {
         enum pace_queue queue;
         unsigned at_ms, taken_ms;
-    } rows[] = {{PACE_URGENT, 0, 0},      {PACE_URGENT, 1, 0},     {PACE_ARRIVALS, 0, 0},     {PACE_ARRIVALS, 1, 760},
-                {PACE_RELEASES, 0, 1760}, {PACE_REJOINS, 0, 2000}, {PACE_PAUSING, 9000, 9000}};
+    } rows[] = {{PACE_URGENT, 0, 0},     {PACE_URGENT, 1, 0},     {PACE_ARRIVALS, 0, 0},
+                {PACE_ARRIVALS, 1, 760}, {PACE_REJOINS, 0, 2000}, {PACE_PAUSING, 9000, 9000}};
     struct pace_place places[ARRAY_SIZE(rows)];
     struct move_pace p;
     (void)state;
@@ -21,7 +21,6 @@ static void a_queue_is_served_only_while_those_above_it_are_empty(void **state)
         move_pace_enter(&p, &places[i], rows[i].queue, MS(rows[i].at_ms));
     }
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
-        assert_int_equal(move_pace_waiting(&p), ARRAY_SIZE(rows) - i);
         assert_int_equal(move_pace_due_us(&p, 1), MS(rows[i].taken_ms));
         if (rows[i].taken_ms > 0)
             assert_null(move_pace_take(&p, MS(rows[i].taken_ms - 11), 1));
@@ -30,37 +29,17 @@ static void a_queue_is_served_only_while_those_above_it_are_empty(void **state)
     assert_int_equal(move_pace_due_us(&p, 1), UINT64_MAX);
 }
 
-static void turns_wait_for_those_who_need_the_pace(void **state)
-{
-    struct pace_place place;
-    struct move_pace p;
-    (void)state;
-    move_pace_init(&p);
-    move_pace_place_init(&place);
-    move_pace_enter(&p, &place, PACE_ARRIVALS, MS(2000));
-    assert_true(move_pace_allows_turn(&p, MS(2000), 1));
-    assert_false(move_pace_allows_turn(&p, MS(2001), 1));
-    move_pace_enter(&p, &place, PACE_RELEASES, 0);
-    assert_false(move_pace_allows_turn(&p, 0, 1));
-    move_pace_enter(&p, &place, PACE_REJOINS, 0);
-    assert_false(move_pace_allows_turn(&p, 0, 1));
-    move_pace_leave(&p, &place);
-    move_pace_count_turn(&p, 0, 1);
-    assert_false(move_pace_allows_turn(&p, MS(999), 1));
-    assert_true(move_pace_allows_turn(&p, MS(1000), 1));
-}
-
 /* ---- crowds ---- */
 
 enum { CROWDS = 100, CLIENTS_MAX = 200, STEP_MS = 10, END_MS = 200000 };
-enum { PAUSE_MS = 1000, NOTICE_MS = 5000, BACKLOG_MS = 3000, LEAD_MS = 500 };
+enum { PAUSE_MS = 1000, TURNS_MS = 1000, NOTICE_MS = 5000, BACKLOG_MS = 3000, LEAD_MS = 500 };
 
-enum stage { SERVED, DUE, PARTING, WAITING, HELD, JOINED };
+enum stage { SERVED, DUE, PARTING, WAITING, JOINED };
 
 struct client {
     struct pace_place place;
     enum stage stage;
-    uint32_t socket_end_ms, channel_end_ms; /* the earliest times of those ends */
+    uint32_t socket_end_ms; /* the earliest time of that end */
     uint32_t queued_ms;                     /* since when it has been told, and waits only for the pace */
 };
 
@@ -72,8 +51,8 @@ struct meter {
 struct crowd {
     struct move_pace pace;
     struct client client[CLIENTS_MAX];
-    struct meter connects, joins;
-    uint32_t count, joined, rate, now_ms, turns_end_ms, crash_ms;
+    struct meter connects;
+    uint32_t count, joined, rate, now_ms, crash_ms;
 };
 
 static uint32_t draw(uint32_t bound)
@@ -96,10 +75,9 @@ static void wait_in(struct crowd *w, struct client *c, enum pace_queue queue, ui
 
 static void ask_for_turn(struct crowd *w, struct client *c)
 {
-    if (w->now_ms >= w->turns_end_ms) {
+    if (w->now_ms >= TURNS_MS) {
         c->stage = PARTING;
-    } else if (move_pace_allows_turn(&w->pace, MS(w->now_ms), w->rate)) {
-        move_pace_count_turn(&w->pace, MS(w->now_ms), w->rate);
+    } else if (move_pace_backlog_has_room(&w->pace, w->rate)) {
         move_pace_set_turn(&w->pace, &c->place, true);
         c->stage = PARTING;
         if (c->socket_end_ms < w->now_ms + PAUSE_MS)
@@ -107,64 +85,40 @@ static void ask_for_turn(struct crowd *w, struct client *c)
     }
 }
 
-static void end_socket(struct crowd *w, struct client *c)
-{
-    const bool is_busy = w->now_ms < c->channel_end_ms;
-    if (is_busy && !c->place.has_turn && !move_pace_backlog_has_room(&w->pace, w->rate))
-        return;
-    move_pace_set_owed(&w->pace, &c->place, is_busy);
-    wait_in(w, c, c->place.has_turn ? PACE_ARRIVALS : PACE_UNTOLD, w->now_ms + PAUSE_MS);
-}
-
 static void run_client(struct crowd *w, struct client *c)
 {
-    const bool has_channel_ended = w->now_ms >= c->channel_end_ms;
     if (c->stage == SERVED && w->now_ms >= w->crash_ms)
         wait_in(w, c, PACE_UNTOLD, w->now_ms + PAUSE_MS);
     else if (c->stage == DUE)
         ask_for_turn(w, c);
     else if (c->stage == PARTING && w->now_ms >= c->socket_end_ms)
-        end_socket(w, c);
-    else if (c->stage == HELD && has_channel_ended)
-        wait_in(w, c, PACE_RELEASES, w->now_ms);
-    else if (c->stage == WAITING && has_channel_ended && !move_pace_is_in(&c->place, PACE_RELEASES))
-        move_pace_set_owed(&w->pace, &c->place, false);
+        wait_in(w, c, c->place.has_turn ? PACE_ARRIVALS : PACE_UNTOLD, w->now_ms + PAUSE_MS);
 }
 
 static void go_on(struct crowd *w, struct client *c)
 {
-    const bool is_release = c->place.queue == PACE_RELEASES;
     const uint32_t notice_ms = c->place.queue == PACE_REJOINS ? PAUSE_MS + NOTICE_MS : 0;
     assert_in_range(w->now_ms - c->queued_ms, 0, notice_ms + BACKLOG_MS + LEAD_MS);
     move_pace_set_turn(&w->pace, &c->place, false);
-    if (is_release)
-        move_pace_set_owed(&w->pace, &c->place, false);
-    else
-        meter_count(w, &w->connects);
-    c->stage = c->place.owes_join ? HELD : JOINED;
-    if (c->stage == JOINED) {
-        meter_count(w, &w->joins);
-        w->joined++;
-    }
+    meter_count(w, &w->connects);
+    c->stage = JOINED;
+    w->joined++;
 }
 
 static void draw_crowd(struct crowd *w)
 {
     static const uint32_t rates[] = {2, 5, 10, 20};
     const uint32_t stall_ms = draw(12000), stalled_percent = draw(130), crashed_percent = draw(70);
-    const bool stalls_sockets = draw(2);
     *w = (struct crowd){.rate = rates[draw(ARRAY_SIZE(rates))]};
     w->count = 1 + draw(CLIENTS_MAX);
-    w->turns_end_ms = draw(2) ? 3000 : END_MS;
     w->crash_ms = draw(12000);
     w->connects.burst_ms = LEAD_MS / 2;
-    w->joins.burst_ms = LEAD_MS + 1000 / w->rate;
     move_pace_init(&w->pace);
     for (struct client *c = w->client; c < w->client + w->count; c++) {
         move_pace_place_init(&c->place);
         c->stage = draw(100) < crashed_percent ? SERVED : DUE;
         if (c->stage == DUE && draw(100) < stalled_percent)
-            *(stalls_sockets ? &c->socket_end_ms : &c->channel_end_ms) = stall_ms;
+            c->socket_end_ms = stall_ms;
     }
 }
 
@@ -193,7 +147,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_queue_is_served_only_while_those_above_it_are_empty),
-        cmocka_unit_test(turns_wait_for_those_who_need_the_pace),
         cmocka_unit_test(no_stall_raises_the_pace_or_outlasts_the_patience_of_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

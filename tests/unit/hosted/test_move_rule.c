@@ -1,14 +1,13 @@
-/* test_move_rule.c: the tables of H-5300 to H-5312, for a client's next step, its messages, and the turns of a stop. */
+/* test_move_rule.c: the tables of H-7201 and H-5310, for a client's next step, its messages, and the turns of a stop. */
 #include "unit.h"
 
 #include "hosted/move_rule.h"
 
 #define MS(n) ((uint64_t)(n)*1000)
-/* The client's state, so many milliseconds into its node's wait of 7 s. */
+/* The client's state, so many milliseconds into its node's wait, which is long here. */
 #define AT(ms, name) .now_us = MS(ms), .state = CLIENT_##name, .stop_end_us = MS(7000)
-#define GIVEN_AT_ENDPOINT .turn = TURN_GIVEN, .may_part = true
-#define GIVEN GIVEN_AT_ENDPOINT, .overlaps = true
-#define WARNED_AT(ms) GIVEN, .join_end_us = MS((ms) + 2000)
+#define GIVEN .turn = TURN_GIVEN, .may_part = true
+#define WARNED_AT(ms) GIVEN, .join_end_us = MS((ms) + 1000)
 #define OWES(end_ms) .owes_joins = true, .rejoin_end_us = MS(end_ms)
 #define DO(name, what, ms) .state = CLIENT_##name, .action = MOVE_##what, .until_us = MS(ms)
 #define JOIN_END(ms) .join_end_us = MS(ms)
@@ -21,45 +20,44 @@ static const struct {
     {"before its turn", {AT(100, AWAITING_TURN), .may_part = true, .has_unwarned = true}, {DO(AWAITING_TURN, WAIT, 0)}},
     {"its turn",
      {AT(100, AWAITING_TURN), GIVEN, .has_unwarned = true},
-     {DO(AWAITING_REJOIN, WAIT, 2100), JOIN_END(2100), .warns = true}},
-    {"only rejoin_topics", {AT(100, AWAITING_TURN), GIVEN}, {DO(DRAINING, FENCE, 0), JOIN_END(2100)}},
+     {DO(AWAITING_REJOIN, WAIT, 1100), JOIN_END(1100), .warns = true}},
+    {"only rejoin_topics", {AT(100, AWAITING_TURN), GIVEN}, {DO(DRAINING, FENCE, 0), JOIN_END(1100)}},
     {"a join runs",
      {AT(100, AWAITING_TURN), GIVEN, .awaits_join = true},
-     {DO(AWAITING_REJOIN, WAIT, 2100), JOIN_END(2100)}},
+     {DO(AWAITING_REJOIN, WAIT, 1100), JOIN_END(1100)}},
     {"that join has its reply",
      {AT(900, AWAITING_REJOIN), WARNED_AT(100), .has_unwarned = true},
-     {DO(AWAITING_REJOIN, WAIT, 2900), JOIN_END(2900), .warns = true}},
+     {DO(AWAITING_REJOIN, WAIT, 1900), JOIN_END(1900), .warns = true}},
     {"a join is missing",
-     {AT(2099, AWAITING_REJOIN), WARNED_AT(100), .awaits_join = true},
-     {DO(AWAITING_REJOIN, WAIT, 2100), JOIN_END(2100)}},
-    {"all have joined", {AT(1100, AWAITING_REJOIN), WARNED_AT(100)}, {DO(DRAINING, FENCE, 0), JOIN_END(2100)}},
+     {AT(1099, AWAITING_REJOIN), WARNED_AT(100), .awaits_join = true},
+     {DO(AWAITING_REJOIN, WAIT, 1100), JOIN_END(1100)}},
+    {"all have joined", {AT(600, AWAITING_REJOIN), WARNED_AT(100)}, {DO(DRAINING, FENCE, 0), JOIN_END(1100)}},
     {"it does not join",
-     {AT(2100, AWAITING_REJOIN), WARNED_AT(100), .awaits_join = true},
-     {DO(DRAINING, FENCE, 0), JOIN_END(2100)}},
+     {AT(1100, AWAITING_REJOIN), WARNED_AT(100), .awaits_join = true},
+     {DO(DRAINING, FENCE, 0), JOIN_END(1100)}},
     {"its join is behind a long message",
-     {AT(2100, AWAITING_REJOIN), WARNED_AT(100), .awaits_join = true, .is_sending = true},
-     {DO(AWAITING_REJOIN, WAIT, 2350), JOIN_END(2100)}},
+     {AT(1100, AWAITING_REJOIN), WARNED_AT(100), .awaits_join = true, .is_sending = true},
+     {DO(AWAITING_REJOIN, WAIT, 1350), JOIN_END(1100)}},
     {"that message outlasts the wait",
      {AT(7000, AWAITING_REJOIN), WARNED_AT(100), .awaits_join = true, .is_sending = true},
-     {DO(DRAINING, FENCE, 0), JOIN_END(2100)}},
+     {DO(DRAINING, FENCE, 0), JOIN_END(1100)}},
     {"a long message follows its joins",
-     {AT(1100, AWAITING_REJOIN), WARNED_AT(100), .is_sending = true},
-     {DO(DRAINING, FENCE, 0), JOIN_END(2100)}},
+     {AT(600, AWAITING_REJOIN), WARNED_AT(100), .is_sending = true},
+     {DO(DRAINING, FENCE, 0), JOIN_END(1100)}},
     {"the wait ends before its join",
-     {AT(7000, AWAITING_REJOIN), WARNED_AT(6000), .awaits_join = true},
-     {DO(AWAITING_REJOIN, WAIT, 8000), JOIN_END(8000)}},
-    {"mailboxes", {AT(1200, DRAINING), WARNED_AT(100)}, {DO(DRAINING, WAIT, 0), JOIN_END(2100)}},
-    {"no timer ends a socket", {AT(60000, DRAINING), WARNED_AT(100)}, {DO(DRAINING, WAIT, 0), JOIN_END(2100)}},
+     {AT(7000, AWAITING_REJOIN), WARNED_AT(6500), .awaits_join = true},
+     {DO(AWAITING_REJOIN, WAIT, 7500), JOIN_END(7500)}},
+    {"mailboxes", {AT(1200, DRAINING), WARNED_AT(100)}, {DO(DRAINING, WAIT, 0), JOIN_END(1100)}},
+    {"no timer ends a socket", {AT(60000, DRAINING), WARNED_AT(100)}, {DO(DRAINING, WAIT, 0), JOIN_END(1100)}},
     {"no turn in time",
      {AT(3000, AWAITING_TURN), .turn = TURN_MISSED, .may_part = true, .has_unwarned = true},
-     {DO(DRAINING, FENCE, 0), JOIN_END(5000)}},
+     {DO(DRAINING, FENCE, 0)}},
     {"mailboxes, not told",
      {AT(3100, DRAINING), .turn = TURN_MISSED, JOIN_END(5000), .has_unwarned = true},
      {DO(DRAINING, WAIT, 0), JOIN_END(5000)}},
     {"it pushes meanwhile",
      {AT(3100, DRAINING), .turn = TURN_MISSED, JOIN_END(5000), .has_unwarned = true, .has_kept_push = true},
      {DO(DRAINING, WAIT, 0), JOIN_END(5000), .warns = true}},
-    {"left to the drainer", {AT(3000, AWAITING_TURN), .turn = TURN_NONE, .may_part = true}, {DO(SETTLED, WAIT, 0)}},
     {"it has joined a LiveView",
      {AT(100, AWAITING_TURN), .turn = TURN_GIVEN, .has_unwarned = true},
      {DO(SETTLED, WAIT, 0)}},
@@ -67,9 +65,6 @@ static const struct {
      {AT(7000, AWAITING_TURN), .turn = TURN_MISSED, .may_part = true},
      {DO(SETTLED, WAIT, 0)}},
 
-    {"its turn without overlap (H-7201)",
-     {AT(100, AWAITING_TURN), GIVEN_AT_ENDPOINT, .has_unwarned = true},
-     {DO(AWAITING_REJOIN, WAIT, 1100), JOIN_END(1100), .warns = true}},
     {"the application ends, not told",
      {AT(1200, AWAITING_SHUTDOWN), .turn = TURN_MISSED, .has_unwarned = true},
      {DO(AWAITING_SHUTDOWN, WAIT, 0)}},
@@ -84,7 +79,7 @@ static const struct {
     {"it owes a join", {AT(14999, SETTLED), OWES(15000)}, {DO(SETTLED, WAIT, 15000)}},
     {"it is deaf", {AT(15000, SETTLED), OWES(15000)}, {DO(SETTLED, RECONNECT, 0)}},
     {"deaf before its turn", {AT(100, AWAITING_TURN), OWES(100), .may_part = true}, {DO(AWAITING_TURN, RECONNECT, 0)}},
-    {"deaf, and about to move", {AT(100, DRAINING), WARNED_AT(0), OWES(100)}, {DO(DRAINING, WAIT, 0), JOIN_END(2000)}},
+    {"deaf, and about to move", {AT(100, DRAINING), WARNED_AT(0), OWES(100)}, {DO(DRAINING, WAIT, 0), JOIN_END(1000)}},
     {"without a socket", {AT(20000, CONNECTING), OWES(15000)}, {DO(CONNECTING, WAIT, 0)}},
 };
 
@@ -145,15 +140,6 @@ static void each_message_goes_as_in_the_table(void **state)
     }
 }
 
-static void a_topic_stays_behind_the_fence_until_its_old_channel_has_ended(void **state)
-{
-    (void)state;
-    for (enum move_state s = CLIENT_NEW; s <= CLIENT_CLOSING; s++) {
-        assert_int_equal(move_state_of_topic(s, false), s);
-        assert_int_equal(move_state_of_topic(s, true), move_has_socket(s) ? CLIENT_DRAINING : s);
-    }
-}
-
 static void without_a_successor_nobody_is_told(void **state)
 {
     (void)state;
@@ -163,76 +149,12 @@ static void without_a_successor_nobody_is_told(void **state)
     assert_int_equal(move_turns(false, true), TURNS_PAUSED);
 }
 
-static void a_client_returns_only_while_its_node_has_the_time_for_its_buffer(void **state)
-{
-    (void)state;
-    assert_int_equal(move_return_end_us(MS(2000), MS(7000)), MS(3500));
-    assert_int_equal(move_return_end_us(MS(5000), MS(7000)), MS(5000));
-}
-
-static void the_turns_leave_time_for_the_last_client(void **state)
-{
-    (void)state;
-    assert_int_equal(move_turns_ms(3000, 7000), 3000);
-    assert_int_equal(move_turns_ms(20000, 7000), 4000);
-    assert_int_equal(move_turns_ms(3000, 1000), 500);
-}
-
 static void an_endpoint_waits_for_what_the_calls_have_left(void **state)
 {
     (void)state; /* H-7202 */
-    assert_int_equal(move_endpoint_wait_us(0, 600000), MS(5000));
-    assert_int_equal(move_endpoint_wait_us(MS(3000), 7000), MS(4000));
+    assert_int_equal(move_endpoint_wait_us(0, 600000), MS(1500));
+    assert_int_equal(move_endpoint_wait_us(MS(6000), 7000), MS(1000));
     assert_int_equal(move_endpoint_wait_us(MS(7100), 7000), 0);
-}
-
-static void a_late_timer_is_made_up_for_and_a_pause_is_not(void **state)
-{
-    (void)state;
-    assert_int_equal(move_next_turn_us(MS(100), MS(115), MS(1)), MS(101));
-    assert_int_equal(move_next_turn_us(MS(100), MS(900), MS(1)), MS(881));
-}
-
-/* Returns how many clients of one channel get their turn at that time, of turns that end after 3 s. */
-static unsigned batch_at(struct move_batches *b, uint64_t ms)
-{
-    unsigned count = 0;
-    while (b->channels > 0 && move_batches_take(b, 1, MS(ms), MS(3000)))
-        count++;
-    return count;
-}
-
-static void a_drainers_batch_begins_only_if_its_pause_fits(void **state)
-{
-    (void)state;
-    struct move_batches b = {.size = 10, .interval_us = MS(1200), .channels = 100};
-    assert_int_equal(batch_at(&b, 0), 10);
-    assert_int_equal(batch_at(&b, 1199), 0);
-    assert_int_equal(batch_at(&b, 1205), 10);
-    assert_true(move_batches_remain(&b, MS(2399), MS(3000)));
-    assert_false(move_batches_remain(&b, MS(2400), MS(3000)));
-    assert_int_equal(batch_at(&b, 2400), 0);
-    assert_false(move_batches_take_all(&b));
-}
-
-static void the_last_batch_needs_no_pause(void **state)
-{
-    (void)state;
-    struct move_batches b = {.size = 10, .interval_us = MS(60000), .channels = 11};
-    assert_false(move_batches_remain(&b, 0, MS(3000)));
-    b.channels = 10;
-    assert_true(move_batches_take_all(&b));
-    assert_int_equal(batch_at(&b, 0), 10);
-}
-
-static void a_batch_counts_channels(void **state)
-{
-    (void)state;
-    struct move_batches b = {.size = 10, .interval_us = MS(1000), .channels = 100}, no_pace = {0};
-    assert_true(move_batches_take(&b, 7, 0, MS(3000)));
-    assert_true(move_batches_take(&b, 7, 0, MS(3000)));
-    assert_false(move_batches_take(&b, 1, 0, MS(3000)));
-    assert_true(move_batches_take(&no_pace, 7, 0, MS(3000)) && move_batches_remain(&no_pace, 0, MS(3000)));
 }
 
 int main(void)
@@ -240,15 +162,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_step_is_as_in_the_table),
         cmocka_unit_test(each_message_goes_as_in_the_table),
-        cmocka_unit_test(a_topic_stays_behind_the_fence_until_its_old_channel_has_ended),
         cmocka_unit_test(without_a_successor_nobody_is_told),
-        cmocka_unit_test(a_client_returns_only_while_its_node_has_the_time_for_its_buffer),
-        cmocka_unit_test(the_turns_leave_time_for_the_last_client),
         cmocka_unit_test(an_endpoint_waits_for_what_the_calls_have_left),
-        cmocka_unit_test(a_late_timer_is_made_up_for_and_a_pause_is_not),
-        cmocka_unit_test(a_drainers_batch_begins_only_if_its_pause_fits),
-        cmocka_unit_test(the_last_batch_needs_no_pause),
-        cmocka_unit_test(a_batch_counts_channels),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
