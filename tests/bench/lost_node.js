@@ -49,7 +49,7 @@ const all = () => eventually(() => crowd.joined === CLIENTS, "all have joined", 
   const run = await Run.start();
   const app = (name) => run.beam(name, { main: `Code.require_file(${JSON.stringify(STANDIN)}); TestNode.main()` });
   try {
-    const gateway = await run.gateway(config("hosted.yml").replace(/limits:.*\n/, "") + LIMITS, { wait: false });
+    const gateway = await run.gateway(config("hosted.yml").replace(/limits:.*\n/, `    rejoin_rate: ${PACE}\n`) + LIMITS, { wait: false });
     os.setPriority(10); // clients and nodes take no processor from it, or its turns would look long
     const [first, peer] = [await app("app1"), await run.beam("peer")];
     await gateway.ready();

@@ -60,9 +60,9 @@ function withCrowd(work) {
 }
 
 // Resolves with the number of its pushes, once each has had its reply or its timeout.
-async function write(channel, name, ms, isOver) {
+async function write(channel, name, ms, isOver, everyMs = 1000) {
   const pushes = [];
-  for (await sleep(Math.random() * 1000); !isOver(); await sleep(1000)) {
+  for (await sleep(Math.random() * everyMs); !isOver(); await sleep(everyMs)) {
     const id = `${name} ${pushes.length}`;
     const push = channel.push("note", { id, ms }).receive("ok", () => channel.confirmed.push(id));
     pushes.push(new Promise((end) => ["ok", "error", "timeout"].forEach((how) => push.receive(how, end))));

@@ -1,5 +1,5 @@
 // `make bench ONLY=moves`, a part of ONLY=deploys: what phoenix.js clients lose when their node is replaced, crashes or
-// restarts, behind this program with and without drain.node_overlap, and with Phoenix alone behind nginx.
+// restarts, behind this program and with Phoenix alone behind nginx.
 // The argument is the release's start script.
 // It rewrites its table in docs/internals/benchmarks.md, unless CASE=text chooses scenes or BASELINE=program adds a
 // front.
@@ -28,13 +28,13 @@ const USUAL = { clients: 40, writers: 40, handlerMs: 0, signal: "SIGTERM" };
 
 // ---- the fronts, which resolve with their port and a function that waits until they know a node ----
 
-const beamgate = ({ binary, more = "" }) => async (run, _nodePorts, rate) => {
+const beamgate = ({ binary }) => async (run, _nodePorts, rate) => {
   const pace = rate ? `, rejoin_rate: ${rate}` : "";
   const settings = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {address: 127.0.0.1, port: @PORT@}
 limits: {max_connections_per_address: 1000000, connects_per_s_per_address: 1000000}
 applications: [{nodes: [app0@127.0.0.1, app1@127.0.0.1], endpoint: Deployed.Endpoint${pace}}]
-${more}`;
+`;
   const gateway = await run.gateway(settings, { binary });
   return { port: gateway.port, knows: (n) => gateway.waitLine(new RegExp(`ready for clients.*app${n}@`), 60000, 0) };
 };
@@ -119,7 +119,7 @@ async function rowOf(what, fronts) {
   const results = await inTurns(what, fronts, (run, front) =>
     withCrowd((askCrowd) => play(run, askCrowd, front ? beamgate(front) : nginx, scene)),
   );
-  const disorder = sum(results.slice(0, 2).flat().map((result) => result.disorder));
+  const disorder = sum(results[0].map((result) => result.disorder));
   if (disorder) throw new Error(`${what}: ${disorder} pushes or broadcasts came twice or out of order`);
   const cells = (applies, cell) => results.map((runs) => (applies ? cell(runs) : "–"));
   const middle = (runs, key) => median(runs.map((result) => result[key]));
@@ -136,14 +136,13 @@ async function main() {
   const { BASELINE, BEAMGATE, CASE = "" } = process.env;
   const fronts = Object.entries({
     beamgate: { binary: BEAMGATE },
-    "with overlap": { binary: BEAMGATE, more: "drain: {node_overlap: true}\n" },
     "Phoenix alone": null,
     ...(BASELINE && { baseline: { binary: BASELINE } }),
   });
   const rows = [];
   for (const what of Object.keys(SCENES).filter((name) => name.includes(CASE))) rows.push(await rowOf(what, fronts));
   const overwritten = "HTTP users of 30 whose confirmed write a `none` call overwrites";
-  const programs = fronts.filter(([, front]) => !front?.more).map(([name, front]) => [name, front?.binary ?? null]);
+  const programs = fronts.map(([name, front]) => [name, front?.binary ?? null]);
   if (overwritten.includes(CASE)) await inTurns(overwritten, programs, overwrites);
   const losers = fronts.map(([name], i) => (i ? name : `writers who lose a push: ${name}`));
   const head = ["scene", ...losers, "missed broadcasts", "stop, s"];

@@ -9,7 +9,7 @@
 #   ROUNDS=5     of the cases budget and compare
 #   BASELINE=path/to/beamgate   another program, which the cases compare, edge, gen_api and overload measure beside this one
 #   ONLY="echo"  some of: ceiling echo list checked budget compare spawn functions discovery heartbeat pipeline join rpc idle hosted lost_node auth
-#                start broadcast tls crowds edge large workers one_worker wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys moves states shutdowns releases phoenix pages
+#                start broadcast tls crowds edge large workers one_worker wake_ups micro http batch specs exposed compile_time fleet dashboard memory gen_api deploys moves states shutdowns notices releases phoenix pages
 #   ONLY=costs      measures and rewrites each row under Costs in docs/performance.md
 #   ONLY=performance   does that, and then measures all else on that page
 #   ONLY=wide       needs a git clone, and runs only when it is named
@@ -18,7 +18,6 @@
 #   ONLY=messages   needs hex or DEPS_DIR, and runs only when it is named; messages.js lists its settings
 #   ONLY=guide      needs PostgreSQL, and runs only when it is named; guide.js lists its settings
 #   ONLY=live       takes ten minutes, and runs only when it is named; live.js lists its settings
-#   ONLY=stalls     needs `make phoenix`, and runs only when it is named
 #   ONLY=soak_memory   takes MINUTES=30, and runs only when it is named
 #   ONLY=costly_address   takes ten minutes, and runs only when it is named
 #   ONLY=instructions   needs valgrind, and runs only when it is named
@@ -590,8 +589,8 @@ gen_api_release() (
     cd "$here/../gen_api" || exit 1
     { [ -n "${DEPS_DIR:-}" ] || mix deps.get </dev/null; } && mix release --overwrite --path "$gen_api/release"
 )
-for each in gen_api deploys moves states shutdowns releases overload; do
-    wants $each || { { [ $each = moves ] || [ $each = states ] || [ $each = shutdowns ] || [ $each = releases ]; } && wants deploys; } || continue
+for each in gen_api deploys moves states shutdowns notices releases overload; do
+    wants $each || { { [ $each = moves ] || [ $each = states ] || [ $each = shutdowns ] || [ $each = notices ] || [ $each = releases ]; } && wants deploys; } || continue
     echo
     gen_api=$(dirname "$build")/phoenix-gen-api
     if gen_api_release > "$dir/release.txt" 2>&1; then
@@ -657,10 +656,6 @@ if wants guide; then
         die "the releases need a git clone, Elixir 1.18, and hex or DEPS_DIR: $(tail -n 20 "$dir/release.txt")"
     (ulimit -n "$(ulimit -Hn)" && BEAMGATE="$build/beamgate" ROUNDS="$rounds" node "$here/guide.js" \
         "$guide/now/bin/guide" "$guide/last/bin/guide") || die "case guide failed"
-fi
-if wants stalls; then
-    [ -d "$MIX_BUILD_PATH" ] || die "case stalls needs the application that \`make phoenix\` builds"
-    PHOENIX_APP=1 BEAMGATE="$build/beamgate" node "$here/stalls.js" || die "case stalls failed"
 fi
 if wants phoenix && [ -d "$MIX_BUILD_PATH" ]; then
     echo

@@ -7,24 +7,13 @@ const fs = require("node:fs");
 const path = require("node:path");
 const { sleep } = require("../e2e/harness");
 const { measure, median, publish } = require("./call_rig");
-const { inTurns, join, joinOn, sum } = require("./move_rig");
-const { deploy } = require("./state_rig");
+const { inTurns, joinOn, sum } = require("./move_rig");
+const { deploy, longPush, pacedClients } = require("./state_rig");
 
 const { BASELINE, CASE = "" } = process.env;
-const FRONTS = [
-  ["beamgate", { overlap: false }],
-  ["Phoenix alone", null],
-  ...(BASELINE ? [["baseline", { overlap: false, binary: BASELINE }]] : []),
-];
+const FRONTS = [["beamgate", {}], ["Phoenix alone", null], ...(BASELINE ? [["baseline", { binary: BASELINE }]] : [])];
 const ROOMS = Array.from({ length: 10 }, (_, i) => `room:${i}`);
 const RUN = { replaces: "both", workers: 1 };
-
-// Joins clients on the socket whose drainer ends three channels a second. `where` chooses their server.
-const pacedClients = (count, where) => async (deployment) => {
-  const joining = Array.from({ length: count }, () => join(deployment[where].port, "idle", {}, "/paced"));
-  const channels = await Promise.all(joining);
-  return () => channels.forEach(({ socket }) => socket.disconnect());
-};
 
 function call(channel, type, id, ms) {
   return channel.push("api", { service: "deployed", request_type: type, request_id: id, args: { id, ms } }, 30000);
@@ -55,8 +44,6 @@ async function steadyCalls({ run, front, channels }) {
 
 const longCall = (front, [{ socket }]) =>
   front && joinOn(socket, "api:lobby").then((api) => call(api, "work", "long", 14000));
-const longPush = (_, [{ socket }]) =>
-  joinOn(socket, "notes").then((notes) => notes.push("note", { id: "", ms: 30000 }));
 
 // Phoenix alone has no balancer to lead these clients to the next node, so only their first joins count there.
 async function manyChannels({ entry, askCrowd }) {

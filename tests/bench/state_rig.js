@@ -1,7 +1,7 @@
-// What states.js and shutdowns.js share: one deploy of the application Deployed, whose clients edit rooms. The
-// program's argument is the release's start script.
+// What states.js, shutdowns.js and notices.js share: one deploy of the application Deployed, whose clients edit rooms.
+// The program's argument is the release's start script.
 //
-// A front is null for Phoenix alone, or {overlap, binary}. In a scene, `replaces` is the node, the gateway, or both
+// A front is null for Phoenix alone, or {binary}. In a scene, `replaces` is the node, the gateway, or both
 // under `beamgate run`. USUAL has most of its other keys.
 "use strict";
 const fs = require("node:fs");
@@ -10,7 +10,7 @@ const { BINARY, eventually, freePort, httpGet, needsDefaults, sleep, within } = 
 const { descendants } = require("../e2e/support/run_rig");
 const { slowLink } = require("../hosted/slow_link");
 const { median, startRelease } = require("./call_rig");
-const { disorderOf, haveRejoined, join, runsOf, serves, sum, withCrowd, write } = require("./move_rig");
+const { disorderOf, haveRejoined, join, joinOn, runsOf, serves, sum, withCrowd, write } = require("./move_rig");
 
 const ROUND_TRIP_MS = Number(process.env.ROUND_TRIP_MS || 100);
 const WRITERS = 40;
@@ -22,7 +22,7 @@ sockets: [{path: /live, user_id_param: user_id, channels: [{topic: "api:*", even
 const USUAL = {
   replaces: "node",
   workers: 0,
-  rate: 1000,
+  everyMs: 1000, // between the pushes of a writer
   saveMs: 3,
   topics: Array.from({ length: 10 }, (_, i) => (i < 6 ? `room:${i}` : `global:${i}`)),
   env: {}, // for the nodes; tests/gen_api/lib/deployed.ex reads it
@@ -40,7 +40,6 @@ const USUAL = {
 
 const settingsOf = (front, { workers }) => `${needsDefaults(front.binary) ? "defaults: 1.3" : ""}
 workers: ${workers}
-drain: {node_overlap: ${front.overlap}}
 ${LIMITS}
 `;
 
@@ -72,7 +71,8 @@ async function startGateway(run, name, front, scene) {
 node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", reconnect_max_ms: 500}
 listen: {address: 127.0.0.1, port: @PORT@}
 applications:
-  - {nodes: [app0@127.0.0.1, app1@127.0.0.1], endpoint: Deployed.Endpoint, pages: true, rejoin_rate: ${scene.rate}}
+  - {nodes: [app0@127.0.0.1, app1@127.0.0.1], endpoint: Deployed.Endpoint, pages: true}
+${scene.env.DEPLOYED_ADMIN ? "  - {nodes: [app0@127.0.0.1, app1@127.0.0.1], endpoint: Deployed.Admin}" : ""}
 `;
   const gateway = await run.gateway(settings, { name, binary: front.binary });
   await knows(gateway, 0, scene);
@@ -139,11 +139,14 @@ function editsOf(channel) {
   });
 }
 
-async function countLosses(run, channels, sent) {
+async function countLosses(run, channels, sent, scene) {
   const edits = await within(60000, Promise.all(channels.map(editsOf)), "each client has read its room");
   const robbed = channels.filter(({ confirmed }, i) => confirmed.some((id) => !edits[i].includes(id)));
+  const journal = scene.env.DEPLOYED_JOURNAL && fs.readFileSync(path.join(run.dir, "journal"), "utf8").split("\n");
+  const lostOf = ({ confirmed }, i) => confirmed.filter((id) => !(journal || edits[i]).includes(id)).length;
   const runs = runsOf(run, WRITERS);
   return {
+    writes: sum(channels.map(lostOf)),
     rooms: new Set(robbed.map(({ topic }) => topic)).size,
     losers: sent.filter((count, i) => new Set(runs[i]).size < count).length,
     offline: channels.filter((_, i) => fs.readFileSync(path.join(run.dir, `w${i}`), "utf8") !== "online").length,
@@ -157,6 +160,16 @@ function askForSlowPages(port, ms) {
   const ask = (id) => fetch(`http://127.0.0.1:${port}/${id}/${ms}`, { method: "POST" }).then((page) => page.text());
   return Promise.all(["a", "b", "c", "d"].map(ask));
 }
+
+// Joins clients on the socket whose drainer ends three channels a second. `where` chooses their server.
+const pacedClients = (count, where) => async (deployment) => {
+  const joining = Array.from({ length: count }, () => join(deployment[where].port, "idle", {}, "/paced"));
+  const channels = await Promise.all(joining);
+  return () => channels.forEach(({ socket }) => socket.disconnect());
+};
+
+const longPush = (_, [{ socket }]) =>
+  joinOn(socket, "notes").then((notes) => notes.push("note", { id: "", ms: 30000 }));
 
 async function joinWriters(links, entry, askCrowd, scene) {
   const joining = [];
@@ -180,7 +193,7 @@ async function play(run, askCrowd, front, scene) {
   const afterwards = await scene.disturb({ run, front, entry, node, link: links[0], channels, askCrowd });
   targets = await startNext();
 
-  const written = channels.map((channel, i) => write(channel, `w${i}`, 10, () => isOver));
+  const written = channels.map((channel, i) => write(channel, `w${i}`, 10, () => isOver, scene.everyMs));
   await sleep(2000);
   if (silent) silent.conn.pause();
   const pages = scene.pageMs && askForSlowPages(entry.port, scene.pageMs);
@@ -191,7 +204,8 @@ async function play(run, askCrowd, front, scene) {
   await Promise.all([haveRejoined(channels), pages, front && askCrowd({})]);
   await sleep(2000);
   isOver = true;
-  const losses = { ...(await countLosses(run, channels, await Promise.all(written))), ...(await afterwards?.()) };
+  const sent = await Promise.all(written);
+  const losses = { ...(await countLosses(run, channels, sent, scene)), ...(await afterwards?.()) };
   for (const { socket } of channels) socket.disconnect();
   if (silent) silent.conn.resume();
   if (silent) silent.disconnect();
@@ -202,4 +216,4 @@ async function play(run, askCrowd, front, scene) {
 // Resolves with what the scene's clients have lost, and with the seconds of the stop.
 const deploy = (run, front, scene) => withCrowd((askCrowd) => play(run, askCrowd, front, { ...USUAL, ...scene }));
 
-module.exports = { deploy };
+module.exports = { deploy, longPush, pacedClients };

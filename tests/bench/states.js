@@ -1,6 +1,6 @@
 // `make bench ONLY=states`, a part of ONLY=deploys: what a deploy costs an application that keeps state in processes,
-// behind this program with and without drain.node_overlap, and with Phoenix alone. The argument is the release's start
-// script. It rewrites its table in docs/internals/benchmarks.md, unless CASE=text chooses scenes.
+// behind this program and with Phoenix alone. The argument is the release's start script.
+// It rewrites its table in docs/internals/benchmarks.md, unless CASE=text chooses scenes.
 // RUNS=5 ROUND_TRIP_MS=100
 "use strict";
 const { measure, median, publish } = require("./call_rig");
@@ -12,14 +12,14 @@ const SCENES = {
   "a silent client, and a save of 500 ms": { isSilent: true, saveMs: 500 },
   "a page of 3 s, two workers": { pageMs: 3000, workers: 2 },
   "a page opens one room on the next node": { opensRoom: true },
-  "10,000 clients, with their settings": { idle: 10000, rate: 3500 },
+  "10,000 clients": { idle: 10000 },
   "a separate gateway is replaced": { replaces: "gateway" },
   "the same with one worker": { replaces: "gateway", workers: 1 },
   "`run`, a silent client": { replaces: "both", isSilent: true, workers: 1 },
   "the same without a worker": { replaces: "both", isSilent: true },
   "the same with two workers": { replaces: "both", isSilent: true, workers: 2 },
 };
-const FRONTS = [["beamgate", { overlap: false }], ["with overlap", { overlap: true }], ["Phoenix alone", null]];
+const FRONTS = [["beamgate", {}], ["Phoenix alone", null]];
 
 // Phoenix alone has no gateway to replace, and its idle clients have no balancer to lead them to the next node.
 const hasControl = (scene) => scene.replaces !== "gateway" && !scene.idle;

@@ -2,9 +2,7 @@
 # by a process of the application, when they begin and when they end.
 defmodule Deployed do
   @moduledoc false
-  use Application
 
-  @impl true
   def start(_type, _args) do
     if ms = System.get_env("DEPLOYED_BOOT_MS") do
       IO.puts("#{node()} boots")
@@ -14,17 +12,34 @@ defmodule Deployed do
     ledger = %{id: Ledger, start: {Agent, :start_link, [fn -> "ledger" end, [name: Deployed.Ledger]]}}
     pubsub = {Phoenix.PubSub, name: Deployed.PubSub}
     state = if System.get_env("DEPLOYED_SAVE_MS"), do: Deployed.StateChannel.children(), else: []
-    web = [ledger, pubsub] ++ state ++ [Deployed.Endpoint, {Task, &join/0}] ++ job()
+    web = [ledger, pubsub] ++ state ++ [Deployed.Endpoint, {Task, &join/0}] ++ job() ++ admin()
     children = if System.get_env("DEPLOYED_PORT"), do: web, else: []
     shop = if System.get_env("SHOP_LEDGER"), do: [{Task, &push/0}], else: []
     ticker = if System.get_env("DEPLOYED_TICKS"), do: [Supervisor.child_spec({Task, &tick/0}, id: Ticker)], else: []
-    Supervisor.start_link(children ++ shop ++ ticker ++ pooled(), strategy: :one_for_one)
+    {:ok, supervisor} = Supervisor.start_link(children ++ shop ++ ticker ++ pooled(), strategy: :one_for_one)
+    Deployed.Journal.add(System.get_env("DEPLOYED_JOURNAL"), supervisor)
+    if System.get_env("DEPLOYED_PREP_STOP"), do: add_prep_stop()
+    {:ok, supervisor}
+  end
+
+  # The mere existence of that callback costs the notice, so only some scenes may have it.
+  defp add_prep_stop do
+    Code.put_compiler_option(:ignore_module_conflict, true)
+
+    callbacks =
+      quote do
+        defdelegate prep_stop(state), to: Deployed
+        def stop(_state), do: :ok
+      end
+
+    Module.create(Deployed.Application, callbacks, __ENV__)
   end
 
   # A number of milliseconds makes the stop slow. "server" drains the endpoint by hand, as some applications do.
-  @impl true
   def prep_stop(state) do
-    case System.get_env("DEPLOYED_PREP_STOP", "0") do
+    Deployed.Journal.save()
+
+    case System.fetch_env!("DEPLOYED_PREP_STOP") do
       "server" ->
         ids = [{:terminator, Deployed.PacedSocket}, {:terminator, Deployed.Socket}, {Deployed.Endpoint, :http}]
         for id <- ids, do: :ok = Supervisor.terminate_child(Deployed.Endpoint, id)
@@ -37,6 +52,8 @@ defmodule Deployed do
   end
 
   defp job, do: for(ms <- List.wrap(System.get_env("DEPLOYED_JOB_MS")), do: {Deployed.Job, String.to_integer(ms)})
+
+  defp admin, do: if(System.get_env("DEPLOYED_ADMIN"), do: [{Deployed.Admin, server: false}], else: [])
 
   defp tick, do: Enum.each(Stream.interval(50), &Deployed.Endpoint.broadcast("notes", "tick", %{n: &1}))
 
@@ -91,6 +108,12 @@ defmodule Deployed do
   end
 
   defp note(line), do: Agent.get(Deployed.Ledger, &File.write!(&1, line <> "\n", [:append]))
+end
+
+defmodule Deployed.Application do
+  @moduledoc false
+  defdelegate start(type, arguments), to: Deployed
+  def stop(_state), do: :ok
 end
 
 defmodule Deployed.Job do
@@ -180,4 +203,11 @@ defmodule Deployed.Endpoint do
     do: send_resp(conn, 200, "#{length(GenServer.call(Deployed.Room.find(topic), :edits))} edits")
 
   defp answer(conn, _options), do: send_resp(conn, 200, "up")
+end
+
+defmodule Deployed.Admin do
+  @moduledoc false
+  use Phoenix.Endpoint, otp_app: :compatibility
+
+  socket("/admin", Deployed.Socket)
 end

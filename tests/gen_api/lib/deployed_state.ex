@@ -74,11 +74,14 @@ defmodule Deployed.StateChannel do
   @impl true
   def handle_in("note", %{"id" => id} = payload, socket) do
     :ok = GenServer.call(socket.assigns.room, {:edit, id})
+    Deployed.Journal.note(id)
     Deployed.Channel.handle_in("note", payload, socket)
   end
 
-  def handle_in("edits", _payload, socket),
-    do: {:reply, {:ok, %{edits: GenServer.call(socket.assigns.room, :edits)}}, socket}
+  def handle_in("edits", _payload, socket) do
+    Deployed.Journal.save()
+    {:reply, {:ok, %{edits: GenServer.call(socket.assigns.room, :edits)}}, socket}
+  end
 
   @impl true
   def handle_info({:tick, at}, socket) do
