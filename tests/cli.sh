@@ -94,8 +94,8 @@ done <<'FILES'
 0|auth|type: phoenix_token, salt: s, secret_file: @secret|files.yml: good
 78|auth|type: phoenix_token, salt: s, secret_file: @nowhere|auth.0.: .*nowhere
 78|auth|type: phoenix_token, salt: s, secret_file: @empty|auth.0.: .*empty
-78|auth|type: jwt, jwks_file: @x|auth.0.: .*/x
-78|auth|type: jwt, jwks_file: @nowhere|auth.0.: .*nowhere
+78|auth|type: jwt, audience: web, jwks_file: @x|auth.0.: .*/x
+78|auth|type: jwt, audience: web, jwks_file: @nowhere|auth.0.: .*nowhere
 78|auth|type: jwt, algorithm: ES256, key_file: @x|auth.0.: .*/x
 78|console|enabled: true, phoenix_js: @nowhere|phoenix_js: .*nowhere
 78|push|token_file: @nowhere|nowhere: the push token file cannot be read

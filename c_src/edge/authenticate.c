@@ -422,11 +422,13 @@ static int check_token(struct inquiry *q, const struct auth_method *method, stru
     const char *why = v == TOKEN_OK ? take_identity(method, content, q->who) : token_verdict_text(v);
     if (!why)
         return BG_OK;
-    if (!q->refusal || v != TOKEN_MALFORMED) /* of several methods, the one whose token it was */
+    const bool is_verified = v != TOKEN_MALFORMED && !may_need_new_key(v);
+    /* Of several methods, the one whose token it was gives the reason. */
+    if (!q->refusal || is_verified || (v != TOKEN_MALFORMED && !q->signed_by_known_key))
         q->refusal = q->token.len > TOKEN_MAX || !buf_ok(&q->token) ? "the token is longer than 16 KiB" : why;
     note_verdict(q->who, v);
     q->unknown_key = q->unknown_key || (v == TOKEN_NO_KEY && method->key_source);
-    q->signed_by_known_key = q->signed_by_known_key || (v != TOKEN_MALFORMED && !may_need_new_key(v));
+    q->signed_by_known_key = q->signed_by_known_key || is_verified;
     forget(q->who);
     return BG_EINVAL;
 }

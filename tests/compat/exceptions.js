@@ -4,6 +4,11 @@
 "use strict";
 
 module.exports = [
+  {
+    probe: /^options (?!.*"jwt"[^}]*"audience").*"jwt".*"jwks_(file|url)"/,
+    result: /^exit /,
+    why: "a key set without an audience took tokens for other applications",
+  },
   { probe: /^import /, result: /^defaults: 1\.3$/, why: "no break: a new file needs no such line" },
   { probe: /"node_overlap"/, result: /./, why: "drain.node_overlap lost confirmed writes, and is deleted" },
 ];
