@@ -132,13 +132,9 @@ it("gives Ash's refusals their statuses, without values (E-5205)", async () => {
       await assertEverywhere("run", { code: form }, status, { code, message: code });
 });
 
-it("hides Ash's other errors, and with older defaults all of them", async () => {
+it("hides Ash's other errors", async () => {
   for (const error of [ashInvalid(HIDDEN, NO_FIELD), ashInvalid(), ash("Unknown", `errors: [${NOT_FOUND}]`)])
     await assertEverywhere("run", { code: `{:error, ${error}}` }, 500, INTERNAL);
-  const older = await run.gateway(settings(`${MORE}http_api: {path: /api}`), { name: "before_ash", defaults: "0.9" });
-  for (const error of [ashInvalid(REQUIRED), NOT_FOUND])
-    assert.deepEqual(typed((await post(older, "/api/typed/run", { code: `{:error, ${error}}` })).json), INTERNAL);
-  await older.stop();
 });
 
 it("answers as the manual shows", async () => {
@@ -260,8 +256,8 @@ it("keeps the 4xx status of what a before hook or a permission callback raises (
   assert.doesNotMatch(gateway.log(1000), /level=warn.*NotYours/);
 });
 
-it("changes nothing without the option", async () => {
-  const plain = await run.gateway(settings(`${MORE}http_api: {path: /api}`), { name: "plain", defaults: null });
+it("hides them all with typed_errors: false", async () => {
+  const plain = await run.gateway(asLibrary(settings(`${MORE}http_api: {path: /api}`)), { name: "plain" });
   for (const code of ["{:error, :not_found}", `{:error, ${CHANGESET}}`, "raise TypedService.Gone"]) {
     const answer = await post(plain, "/api/typed/run", { code });
     assert.deepEqual([answer.status, typed(answer.json)], [500, INTERNAL]);

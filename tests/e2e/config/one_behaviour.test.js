@@ -64,7 +64,7 @@ it("takes a deleted option for an unknown key, and names its line", () => {
 
 it("admits nobody to a socket that it shares with an application, until it can ask that one (H-057)", async () => {
   const applications = "applications: [{nodes: [app@127.0.0.1], endpoint: App.Endpoint, wait_ms: 0}]\n";
-  const gateway = await run.gateway(FILE + applications, { wait: false });
+  const gateway = await run.gateway(FILE + applications, { name: "sharing", wait: false });
   await gateway.waitLine(/msg="started"/);
   await assert.rejects(Conn.open(gateway, "user_id=stranger&vsn=2.0.0"), { status: 503 });
   await run.beam("app", { main: `Code.require_file("${ROOT}/tests/hosted/standin.exs"); TestNode.main()` });
@@ -76,7 +76,7 @@ it("admits nobody to a socket that it shares with an application, until it can a
 it("answers the running calls of a node that gets SIGTERM, with only flags", async () => {
   const [port, node] = [await freePort(), await run.beam("svc")];
   await node.run(`defmodule Gate do
-    def get_config, do: {:ok, [TestPusher.fun("gate", "pass", :pass, [], mfa: {Gate, :pass, []}, timeout: 600_000)]}
+    def get_config, do: {:ok, [TestPusher.fun("gate", "pass", :pass, [], mfa: {Gate, :pass, []}, timeout: 300_000)]}
     def pass, do: :ets.insert(Gate, {self()}) && receive(do: (:go -> {:ok, true}))
   end
   Agent.start(fn -> :ets.new(Gate, [:named_table, :public]) end)`);

@@ -7,13 +7,13 @@ const { execFile } = require("node:child_process");
 const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const { promisify } = require("node:util");
-const { BINARY, LINUX_ONLY, Run, ctl, eventually, versionOf } = require("../harness");
+const { BINARY, LINUX_ONLY, Run, ctl, eventually, sleep, versionOf } = require("../harness");
 const { post } = require("../support/http_client");
 const { RELEASE } = require("../support/releases");
 const { install } = require("../support/workers_rig");
 
 const JOURNAL = `defmodule Journal do
-  use Beamgate.Service, name: "journal", timeout: 600_000
+  use Beamgate.Service, name: "journal", timeout: 300_000
 
   @spec write(String.t()) :: String.t()
   @expose allow: :any_authenticated
@@ -74,7 +74,7 @@ class Writers {
         const [id, all] = [`call${++count}`, targets()];
         const answer = call(all[count % all.length], "journal/write", { id });
         this.answers.set(id, answer.then(({ json }) => json, String));
-        await this.answers.get(id);
+        await Promise.all([this.answers.get(id), sleep(10)]);
       }
     });
   }

@@ -19,8 +19,8 @@ defmodule Beamgate.Service.Runtime.Batch do
   @type lead :: :none | {bytes :: integer(), withdrawn :: :atomics.atomics_ref()}
 
   @doc "Returns the state of a stream that has sent nothing."
-  @spec new(term()) :: t()
-  def new(_), do: {0, nil}
+  @spec new() :: t()
+  def new, do: {0, nil}
 
   @doc "Notes whether a lone item has gone as it was. Most subscriptions never get so far that they need the flag."
   @spec note(t(), is_plain :: boolean()) :: t()
