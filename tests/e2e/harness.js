@@ -37,12 +37,6 @@ const askVersion = (binary) => execFileSync(binary, ["--version"], { encoding: "
 let ownVersion;
 const versionOf = (binary) => (binary === BINARY ? (ownVersion ??= askVersion(binary)) : askVersion(binary));
 
-// The newest value of `defaults` that a program knows, or null before 0.4.
-function newestDefaults(binary = BINARY) {
-  const [release] = /\d+\.\d+/.exec(versionOf(binary));
-  return /^0\.[123]$/.test(release) ? null : release;
-}
-
 // Release 1.3.0 behaves as today's program only if it is told `defaults: 1.3`.
 const needsDefaults = (binary) => / 1\.3\./.test(versionOf(binary));
 
@@ -374,11 +368,10 @@ class Run {
     this.cookie = `cookie${process.pid}${Math.floor(Math.random() * 1e9)}`;
   }
 
-  // defaults: what gateway() takes for each gateway of this run.
-  // borrows: whether its FunConfigs name nodes that offer nothing themselves, which the newest defaults do not call.
-  static async start({ defaults = "newest", borrows = false } = {}) {
+  // borrows: whether its FunConfigs name nodes that offer nothing themselves, which by default get no calls.
+  static async start({ borrows = false } = {}) {
     const run = new Run(fs.mkdtempSync(path.join(os.tmpdir(), "beamgate-e2e-")));
-    Object.assign(run, { defaults, borrows });
+    run.borrows = borrows;
     run.epmdPort = await freePort();
     run.env = { ...process.env, ERL_EPMD_PORT: String(run.epmdPort), ERL_EPMD_ADDRESS: "", HOME: run.dir };
     run.env.XDG_RUNTIME_DIR = run.dir; // for the default control socket
@@ -424,9 +417,8 @@ class Run {
   }
 
   // Starts the gateway with the configuration text; @PORT@, @NAME@ and @COOKIE_FILE@ are filled in. via: a command that
-  // becomes the program which it is given. defaults: "newest", a release, or null for none, unless the text has its own.
-  async gateway(config, { name = "beamgate", wait = true, args = [], env = {}, via = [], binary = BINARY,
-    defaults = this.defaults } = {}) {
+  // becomes the program which it is given.
+  async gateway(config, { name = "beamgate", wait = true, args = [], env = {}, via = [], binary = BINARY } = {}) {
     const port = await freePort();
     const file = path.join(this.dir, `${name}-${port}.yml`);
     let text = config
@@ -434,8 +426,7 @@ class Run {
       .replaceAll("@NAME@", `${name}@127.0.0.1`)
       .replaceAll("@COOKIE_FILE@", this.cookieFile)
       .replaceAll("@ROOT@", ROOT);
-    const release = defaults === "newest" ? needsDefaults(binary) && "1.3" : defaults;
-    if (release && !/^defaults:/m.test(text)) text += `\ndefaults: ${release}\n`;
+    if (needsDefaults(binary) && !/^defaults:/m.test(text)) text += "\ndefaults: 1.3\n";
     if (this.borrows) text = withRequests(text, "borrow_configs: true");
     const watched = isWatched(text, { env: { ...this.env, ...env }, via });
     if (watched && ALL_WATCHERS) text = withAllWatchers(text);
@@ -501,4 +492,4 @@ const untypedErrors = (text) => withRequests(text, "typed_errors: false");
 const asLibrary = (text) =>
   withRequests(untypedErrors(text), "spec_arguments: false, borrow_configs: true, sort_nodes: false");
 
-module.exports = { BINARY, BeamNode, Child, LINUX_ONLY, POSIX, ROOT, Run, SANITIZED, TIMED, WORKERS, asLibrary, atLast, config, ctl, eventually, freePort, httpGet, linesOf, needsDefaults, newestDefaults, patience, promptly, sleep, untypedErrors, versionOf, withRequests, within };
+module.exports = { BINARY, BeamNode, Child, LINUX_ONLY, POSIX, ROOT, Run, SANITIZED, TIMED, WORKERS, asLibrary, atLast, config, ctl, eventually, freePort, httpGet, linesOf, needsDefaults, patience, promptly, sleep, untypedErrors, versionOf, withRequests, within };

@@ -3,7 +3,7 @@
 const assert = require("node:assert/strict");
 const { after, before, it } = require("node:test");
 const { Conn } = require("../client");
-const { Run } = require("../harness");
+const { Run, asLibrary } = require("../harness");
 const { jwt, post, settings } = require("../support/http_client");
 const manual = require("../support/manual");
 
