@@ -98,12 +98,12 @@ sockets: [{path: /socket, auth: [{type: application}], channels: [{topic: "api:*
 
   it("--application takes several nodes, also as atoms (N-068)", () => {
     const nodes = ["a@127.0.0.1", ":b@127.0.0.1", ':"c@127.0.0.1"'].flatMap((node) => ["--application", node]);
-    const { stdout } = check(nodes, { BEAMGATE_COOKIE: "cookie" });
+    const { stdout } = check([...nodes, "--endpoint", "A"], { BEAMGATE_COOKIE: "cookie" });
     assert.match(stdout, /learned from a@127.0.0.1, b@127.0.0.1, c@127.0.0.1;/);
   });
 
   it("--application completes a name without a host as --sname does (N-068)", () => {
-    const { stdout } = check(["--application", "s"], { BEAMGATE_COOKIE: "cookie" });
+    const { stdout } = check(["--application", "s", "--endpoint", "A"], { BEAMGATE_COOKIE: "cookie" });
     assert.ok(stdout.includes(`learned from s@${require("node:os").hostname().split(".")[0]};`), stdout);
   });
 

@@ -12,6 +12,7 @@ const { BINARY, Child, Run, freePort, httpGet } = require("../harness");
 
 const SERVICE = ["--service", "demo=DemoService.Supporter.get_config", "--service-arg", "demo"];
 const DEMO = [...SERVICE, "--service-node", "svc@127.0.0.1"];
+const APPLICATION = ["--application", "a@127.0.0.1", "--endpoint", "A"];
 const skip = fs.existsSync("/run/beamgate") && "ctl would prefer the installed gateway: run it on another machine";
 let run;
 let count = 0;
@@ -103,7 +104,7 @@ describe("flags in place of a file", () => {
 describe("the cookie", () => {
   it("is refused on the command line, and not printed", () => {
     for (const words of [["--cookie", "SECRET"], ["--cookie=SECRET"], ["--cook", "SECRET"], ["--setcookie=SECRET"]]) {
-      const { status, stdout, stderr } = once(["--check", "--application", "a@127.0.0.1", ...words]);
+      const { status, stdout, stderr } = once(["--check", ...APPLICATION, ...words]);
       assert.equal(status, 2);
       assert.match(stderr, /BEAMGATE_COOKIE.*--cookie-file/);
       assert.doesNotMatch(stdout + stderr, /SECRET/);
@@ -112,15 +113,15 @@ describe("the cookie", () => {
 
   it("comes from a file that follows an abbreviation of --cookie-file", () => {
     for (const words of [["--cookie", run.cookieFile], [`--cook=${run.cookieFile}`]]) {
-      const { status, stderr } = once(["--check", "--application", "a@127.0.0.1", ...words]);
+      const { status, stderr } = once(["--check", ...APPLICATION, ...words]);
       assert.equal(status, 0, stderr);
     }
-    assert.equal(once(["--check", "--application", "a@127.0.0.1", "--cookie", run.dir]).status, 2);
+    assert.equal(once(["--check", ...APPLICATION, "--cookie", run.dir]).status, 2);
   });
 
   it("of the home folder is named in the log, and the other ways when it is missing", async () => {
     await (await startDemo()).waitLine(/default cookie file.*\.erlang\.cookie/);
-    const { status, stderr } = once(["--check", "--application", "a@127.0.0.1"], { HOME: freshFolder() });
+    const { status, stderr } = once(["--check", ...APPLICATION], { HOME: freshFolder() });
     assert.equal(status, 78);
     assert.match(stderr, /\.erlang\.cookie[^]*RELEASE_COOKIE or BEAMGATE_COOKIE, or give --cookie-file/);
   });

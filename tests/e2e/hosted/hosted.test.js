@@ -254,10 +254,10 @@ describe("a broadcast of disconnect", () => {
   });
 });
 
-describe("beamgate --application NODE --port N", () => {
+describe("beamgate --application NODE --endpoint MODULE --port N", () => {
   it("serves the application without a file, and says how to reach it", async () => {
     const port = await freePort();
-    const args = ["--application", "app1@127.0.0.1", "--port", `${port}`, "--name", "other@127.0.0.1"];
+    const args = `--application app1@127.0.0.1 --endpoint App.Endpoint --port ${port} --name other@127.0.0.1`.split(" ");
     const other = run.add(new Child("other", BINARY, args, { env: run.env }));
     await other.waitLine(new RegExp(`ready for clients.*page=ws://localhost:${port}/socket`));
     const conn = await Conn.open({ port }, "user=ann&vsn=2.0.0");

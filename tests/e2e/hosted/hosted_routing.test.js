@@ -132,14 +132,14 @@ describe("two endpoints with one path", () => {
     await to.stop();
   });
 
-  it("are chosen by --endpoint, which the log asks for", async () => {
+  it("are chosen by --endpoint, which the flags need", async () => {
     const begin = async (name, ...more) => {
       const port = await freePort();
       const args = ["--application", "app@127.0.0.1", "--port", `${port}`, "--name", `${name}@127.0.0.1`, ...more];
       return Object.assign(run.add(new Child(name, BINARY, args, { env: run.env })), { port });
     };
     const [unsure, sure] = [await begin("unsure"), await begin("sure", "--endpoint", "Admin.Endpoint")];
-    await unsure.waitLine(/several endpoints.*--endpoint: Admin.Endpoint App.Endpoint/);
+    await unsure.waitLine(/needs its endpoint.*--endpoint/);
     await sure.waitLine(/ready for clients/);
     assert.equal(await userAt(sure), "admin");
     await Promise.all([unsure.kill(), sure.kill()]);

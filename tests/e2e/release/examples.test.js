@@ -89,7 +89,7 @@ describe("the examples for containers", { skip }, () => {
   it("--application completes a short name as --sname does, where /etc/hosts says localhost", async () => {
     const hosts = path.join(platform.run.dir, "hosts");
     fs.writeFileSync(hosts, "127.0.0.1 localhost box\n");
-    const script = `hostname box; mount --bind "$1" /etc/hosts; "$0" --check --application myapp
+    const script = `hostname box; mount --bind "$1" /etc/hosts; "$0" --check --application myapp --endpoint E
       erl -noinput -sname myapp -dist_listen false -start_epmd false -eval 'io:format("~s~n", [node()]), halt().'`;
     const words = ["--mount", "--uts", "sh", "-ec", script, BINARY, hosts];
     const both = await output(platform.run.add(new Child("names", "unshare", words, { env: platform.run.env })));

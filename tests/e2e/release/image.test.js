@@ -166,7 +166,7 @@ describe("the image", { skip }, () => {
 
   it("names the user who may not read a mounted cookie, and a missing /dev", async () => {
     const host = await platform.host({ epmd: false });
-    const command = ["beamgate", "--application", "app@127.0.0.1"];
+    const command = ["beamgate", "--application", "app@127.0.0.1", "--endpoint", "App.Endpoint"];
     const cookie = write(platform.run.dir, "cookie", "secret");
     const start = container("beamgate", host, {});
     const denied = start([...command, "--cookie-file", "/cookie"], [`--volume=${cookie}:/cookie`]);

@@ -250,7 +250,7 @@ describe("the parent", () => {
   });
 
   it("takes --workers, and refuses what is no number of workers", () => {
-    const flags = ["--check", "--application", "app@127.0.0.1", "--workers"];
+    const flags = ["--check", "--application", "app@127.0.0.1", "--endpoint", "App.Endpoint", "--workers"];
     const check = (value) => spawnSync(BINARY, [...flags, value], { env: run.env, encoding: "utf8" });
     for (const value of ["auto", "0", "128"]) assert.equal(check(value).status, 0, value);
     for (const value of ["129", "-1", "many"]) assert.match(check(value).stderr, /neither auto nor a number/);
