@@ -54,7 +54,7 @@ struct facts {
     uint64_t started_wall_ms; /* the same since 1970 */
     uint32_t max_connections; /* as configured, or fewer by the limit of open files */
     bool ready;               /* it was, so it stays so until it drains or stands aside */
-    bool is_dialling;         /* whether a new gateway's first round of dials still lasts (N-8700) */
+    bool is_dialling;         /* whether a new gateway's first round of dials still lasts (N-8950) */
     bool draining;
     bool is_cut_off; /* no way to nodes that may be sound; see server/fleet/cut_off.h */
 };
