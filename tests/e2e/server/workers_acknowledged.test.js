@@ -38,6 +38,39 @@ async function replaced(gateway, pid) {
   await eventually(async () => (await gateway.whole()).every((w) => w.pid !== pid), "the successor is ready");
 }
 
+it("relay groups outlive the crashes of a lone worker, also after upgrades (R-8950)", async (t) => {
+  const gateway = await startWorkers(run, 1, { name: "lone", edit: withRooms });
+  t.after(() => gateway.stop());
+  const change = async (fun, args) => assert.match(await svc.run(relay("lone", fun, args)), /^{?:ok/, fun);
+  async function crashAndExpect(group, members) {
+    await gateway.replaceAll();
+    const found = await svc.run(`with {:ok, info} <- ${relay("lone", "get_group_info", `"${group}"`)},
+      do: Enum.map_join(info.members, " ", fn {user, member} -> "#{user}:#{member.status}" end)`);
+    assert.equal(found, members);
+  }
+  await change("create_group", '"board", :strict_private, "ann", nil');
+  await change("create_group", '"doomed", :public, "ann", nil');
+  for (const user of ["bob", "eve"]) await change("join_group", `"board", "${user}", nil`);
+  await change("accept_member", '"board", "ann", "bob"');
+  await change("delete_group", '"doomed"');
+  await crashAndExpect("board", '"ann:active bob:active eve:pending"');
+
+  // These changes take more than a megabyte of the log, so it is compacted.
+  await svc.run(`for _ <- 1..1800 do
+    user = String.duplicate("x", 250)
+    {:ok, _} = ${relay("lone", "join_group", '"board", user, nil')}
+    :ok = ${relay("lone", "leave_group", '"board", user')}
+  end; :ok`);
+  await change("mute_member", '"board", "ann", "bob"');
+  await crashAndExpect("board", '"ann:active bob:muted eve:pending"');
+
+  await gateway.json("upgrade");
+  await gateway.whole();
+  await change("leave_group", '"board", "eve"');
+  await crashAndExpect("board", '"ann:active bob:muted"');
+  await crashAndExpect("doomed", "{:error, :not_found}");
+});
+
 describe("a gateway with two workers", () => {
   let gateway;
   const pidOf = async (worker) => (await gateway.whole())[worker - 1].pid;
