@@ -259,7 +259,7 @@ it("--check names the form of a wrong certificate or key, and the remedy", () =>
     [openssl("x509", "-in", shop.crt, "-outform", "DER"), key, /it is DER.*openssl x509 -inform DER/],
     [crt, openssl("pkey", "-in", shop.key, "-outform", "DER"), /it is DER.*openssl pkey -inform DER/],
     [pkcs12, pkcs12, /it is PKCS#12.*openssl pkcs12/],
-    [Buffer.from(`\ufeff${crt}`, "utf16le"), key, /it is UTF-16.*iconv/],
+    [Buffer.from(`\ufeff${crt}`, "utf16le"), key, /it is not PEM.*save it as UTF-8/],
     [fs.readFileSync(`${certs.dir}/shop.csr`), key, /it is a signing request/],
     [crt.replace(/^/gm, "  "), key, /its lines are indented/],
     [crt.replaceAll("\n", "\\n"), key, /in place of line ends/],
