@@ -162,10 +162,12 @@ const issue = (path, code, message, params = {}) => ({ path, code, message, para
 const withErrors = (errors) => ({ code: `{:error, %Ecto.Changeset{errors: [${errors}]}}` });
 
 it("gives wrong arguments Ecto's codes (E-2080)", async () => {
-  const tooLong = issue("name", "length", "should be at most %{count} byte(s)", { count: 3000, kind: "max", type: "binary" });
+  const limit = { count: 3000, kind: "max", type: "binary" };
+  const tooLong = issue("name", "length", "should be at most %{count} byte(s)", limit);
   const sorted = async (args) => (await byHttp("pair", args)).json.issues.sort((a, b) => a.path.localeCompare(b.path));
   assert.deepEqual(await sorted({ name: "я".repeat(1600) }), [issue("age", "required", "can't be blank"), tooLong]);
-  await assertIssues("pair", { name: "a", age: "x", $issues: [] }, [issue("age", "cast", "is invalid", { type: "float" })]);
+  const noNumber = issue("age", "cast", "is invalid", { type: "float" });
+  await assertIssues("pair", { name: "a", age: "x", $issues: [] }, [noNumber]);
 });
 
 it("gives a changeset's errors their codes and parameters (E-2080)", async () => {

@@ -46,7 +46,7 @@ async function send(user, bytes, host, more) {
 function beginPut(url, host) {
   const { pathname, search } = new URL(url);
   const headers = { host, "content-length": BYTES.length };
-  const request = http.request({ port: gateway.port, host: "127.0.0.1", method: "PUT", path: pathname + search, headers });
+  const request = http.request(`http://127.0.0.1:${gateway.port}${pathname}${search}`, { method: "PUT", headers });
   request.on("error", () => {}).write(BYTES.subarray(0, 200_000));
   return request;
 }
@@ -92,7 +92,8 @@ for (const host of [NEAR, FAR]) {
   it(`serves each kind of download by ${host}, as an attachment`, async () => {
     fs.writeFileSync(`${run.dir}/stored`, LINE.repeat(700));
     for (const args of [{ kind: "file", text: "stored" }, { kind: "binary" }, { kind: "lines" }]) {
-      const { status, headers, text } = await read(await get(await exportUrl({ ...args, count: 700, name: 'é"\r\n.html' }), host));
+      const url = await exportUrl({ ...args, count: 700, name: 'é"\r\n.html' });
+      const { status, headers, text } = await read(await get(url, host));
       assert.deepEqual([status, text === LINE.repeat(700)], [200, true]);
       assert.equal(headers["content-length"], args.kind === "lines" ? undefined : "700000");
       assert.equal(headers["content-type"], "application/octet-stream");
@@ -120,7 +121,8 @@ it("hands out no URL before the permission, the scope and the checks", async () 
   for (const [name, args, count] of [["attach", { id: 1 }, 100_000_000], ["report", {}, 8_000_000]]) {
     uploadUrl(await call("ada", name, { ...args, file: describe({ length: count }) }));
     const { json } = await call("ada", name, { ...args, file: describe({ length: count + 1 }) });
-    assert.deepEqual([json.code, json.issues[0].path, json.issues[0].params.count], ["invalid_argument", "file", count]);
+    const [{ path, params }] = json.issues;
+    assert.deepEqual([json.code, path, params.count], ["invalid_argument", "file", count]);
   }
   assert.equal((await call(null, "report", {})).json, null);
 });
@@ -150,7 +152,8 @@ it("takes one Idempotency-Key for both calls", async () => {
 });
 
 it("cleans a file's name and type", async () => {
-  for (const [name, expected] of [["../../etc/x", "x"], ["C:\\a\\b\0\r\n\x7f.é", "b.é"], ["..", "file"], ["a/", "file"]]) {
+  const names = { "../../etc/x": "x", "C:\\a\\b\0\r\n\x7f.é": "b.é", "..": "file", "a/": "file" };
+  for (const [name, expected] of Object.entries(names)) {
     const { json } = await attach("ada", await send("ada", Buffer.from("x"), NEAR, { name, type: "a\r\nb: c" }));
     assert.deepEqual([json.name, json.type], [expected, "application/octet-stream"]);
   }
@@ -225,7 +228,9 @@ it("passes 100 MB each way between the nodes, while the gateway stays small and 
   await noFileIsLeft();
 });
 
-it("ends an unused download after 30 s, and an unclaimed file after a minute", { skip: !TIMED && "takes a minute: TIMED=1" }, async () => {
+const SLOW = { skip: !TIMED && "takes a minute: TIMED=1" };
+
+it("ends an unused download after 30 s, and an unclaimed file after a minute", SLOW, async () => {
   const [file, url] = [await send("ada", BYTES, FAR), await exportUrl({ kind: "binary" })];
   await sleep(31000);
   assert.deepEqual([(await read(await get(url))).status, files().length], [403, 1]);

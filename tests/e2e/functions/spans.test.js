@@ -37,8 +37,8 @@ const LOGIN = { name: "ada", password: "hunter2" };
 async function byChannel(user, ids) {
   const headers = { authorization: `Bearer ${encodeURIComponent(user)}.${desk.SECRET}` };
   const conn = await (await Conn.open(gateway, "vsn=2.0.0", { path: "/token_socket/websocket", headers })).join();
-  for (const id of ids)
-    conn.send(["1", "2", "api:lobby", "api", { service: "helpdesk", request_type: "log_in", request_id: id, args: LOGIN }]);
+  const request = { service: "helpdesk", request_type: "log_in", args: LOGIN };
+  for (const id of ids) conn.send(["1", "2", "api:lobby", "api", { ...request, request_id: id }]);
   const results = new Map();
   while (results.size < ids.length) {
     const [, , , event, response] = await conn.recvJson();
@@ -59,11 +59,12 @@ after(() => run?.stop());
 
 it("emits a span with the call's metadata", async () => {
   await call("ada", "r1", "log_in", LOGIN);
-  const facts = '"helpdesk/log_in", {Helpdesk, :log_in, 3}, "ada", %{"name" => "ada", "password" => "hunter2", "tries" => 1}';
-  const picked = `{e.name, Enum.sort(Map.keys(e.measured)), e[:status], {e.call, e.mfa, e.user_id, e.params} == {${facts}}}`;
+  const params = '%{"name" => "ada", "password" => "hunter2", "tries" => 1}';
+  const facts = `{"helpdesk/log_in", {Helpdesk, :log_in, 3}, "ada", ${params}}`;
+  assert.equal(await pick("r1", "{e.call, e.mfa, e.user_id, e.params}"), `[${facts}, ${facts}]`);
   assert.equal(
-    await pick("r1", picked),
-    '[{"call.start", [:monotonic_time, :system_time], nil, true}, {"call.stop", [:duration, :monotonic_time], :ok, true}]',
+    await pick("r1", "{e.name, Enum.sort(Map.keys(e.measured)), e[:status]}"),
+    '[{"call.start", [:monotonic_time, :system_time], nil}, {"call.stop", [:duration, :monotonic_time], :ok}]',
   );
 });
 
@@ -75,19 +76,27 @@ it("covers the scope and the conversion, and has an error's code as its status",
   assert.equal(await pick("r2", "e[:status]"), "[nil, :unauthenticated, nil, :invalid_argument, nil, :not_found]");
 });
 
+it("names the scope function in the gateway's log when that has refused a caller (F-220)", async () => {
+  const { json } = await call("banned", "r7", "crash", {});
+  assert.deepEqual([json.code, json.details], ["unauthenticated", undefined]);
+  await gateway.waitLine(/user="banned".*scope: \{Helpdesk, :for_caller, :returned, nil\}/);
+});
+
 it("keeps the token out of a crash's event, also without its prefix, and in a stream", async () => {
   await node.run(':persistent_term.put({:state, "outage"}, :outage)');
-  for (const [user, name] of [["ada", "crash"], ["outage", "crash"], ["ada", "crash_later"]]) await call(user, "r3", name, {});
+  for (const [user, name] of [["ada", "crash"], ["outage", "crash"], ["ada", "crash_later"]])
+    await call(user, "r3", name, {});
   const names = ["start", "exception", "start", "exception", "start", "stop"].map((name) => `call.${name}`);
   assert.deepEqual(JSON.parse(await pick("r3", "e.name")), [...names, "stream.exception"]);
   const forms = `["${desk.SECRET}", "${[...Buffer.from(desk.SECRET)].join(", ")}"]`;
   const shown = `for e <- Recorder.of(:event, "r3"), e[:kind] == :error,
-    do: {Exception.normalize(:error, e.reason, e.stacktrace).__struct__, :binary.match(:erlang.term_to_binary(e), ${forms})}`;
+    do: {Exception.normalize(:error, e.reason, e.stacktrace).__struct__,
+         :binary.match(:erlang.term_to_binary(e), ${forms})}`;
   assert.equal(await node.run(shown), `[${Array(3).fill("{KeyError, :nomatch}").join(", ")}]`);
 });
 
 it("gives each call of a batch its own Logger metadata, without an id that could forge a field or a line", async () => {
-  const forged = ["1 user_id=admin", "1\n[info] x", "1\u2028x", "1\u3000x", "1\u00a0x", "1\u0085x", "1\u202ex", "1\x1b[2J"];
+  const forged = [..." \n\x1b\u0085\u00a0\u2028\u202e\u3000"].map((separator) => `1${separator}user_id=admin`);
   const ids = ["é-1", ...forged, "last"];
   const common = { call: "helpdesk/log_in", tries: 1 };
   const expected = ids.map((id) => ({ ...common, user_id: "ada", ...(!forged.includes(id) && { request_id: id }) }));

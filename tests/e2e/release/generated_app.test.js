@@ -225,10 +225,12 @@ it("F-240: types and tests take the file", async () => {
   assert.match(await succeeds("test", "test"), allPassed(3));
 });
 
-it("F-245: a release packs the file, warns of what it lacks, and fails if a service would offer nothing", async () => {
+it("F-245: a release packs the file, and fails if that lacks a service or a service would offer nothing", async () => {
   edit(cwd, "mix.exs", /copy\/1\], strip_beams: .*/, "copy/1, :tar]]");
-  const printed = await succeeds("release", "prod");
-  assert.match(printed, UNLISTED);
+  const refusal = await fails("release", "prod");
+  assert.match(refusal, UNLISTED);
+  edit(cwd, FILE, /^services:\n/m, (head) => `${head}${/^ {2}- \{service: "info".*/m.exec(refusal)[0]}\n`);
+  const printed = await succeeds("release --overwrite", "prod");
   assert.match(printed, /offers nothing in a release without strip_beams/);
   assert.equal(`${execFileSync("tar", ["xOf", "_build/all/shop-0.1.0.tar.gz", "beamgate.yml"], { cwd })}`, text(FILE));
 

@@ -105,6 +105,7 @@ describe("a team's application", { skip }, () => {
     for (const entry of [/\{:beamgate.*/, /beamgate: \[[^\]]*\],/, /"phx.server":.*/, /releases: \[[^]*?\n {6}\],/])
       app.edit("mix.exs", entry, "");
     app.edit("lib/shop_web/endpoint.ex", /socket "\/api_socket".*\n.*\n.*/, "");
+    app.edit("lib/shop_web/telemetry.ex", /.*beamgate.*\n/gi, "");
     app.edit("test/test_helper.exs", "Beamgate.Test.start!()", "");
     app.edit("lib/shop_web/user_auth.ex", /defp disconnect_previous_session[^]*?\n {2}end/, "");
     app.edit("lib/shop_web/user_auth.ex", /.*disconnect_previous_session.*\n/, "");

@@ -5,19 +5,24 @@ defmodule SchemasTest do
   @records """
   defmodule Ecto.Association.NotLoaded, do: defstruct([:__field__])
 
+  defmodule Schemas.Sms, do: defstruct([:number])
+  defmodule Schemas.Mail, do: defstruct([:address, :secret])
+
   defmodule Schemas.Post do
-    defstruct [:user, :likers, :settings, :groups, :length, :pauses, :avatar, :photo, :token]
+    defstruct [:via, :user, :likers, :settings, :groups, :length, :pauses, :avatar, :photo, :token]
 
     @type t :: %__MODULE__{
             user: Blog.Author.t() | %Ecto.Association.NotLoaded{},
             likers: [Blog.Author.t()] | %Ecto.Association.NotLoaded{},
             settings: %{String.t() => %{name: String.t()}},
             groups: %{String.t() => [%{name: String.t()}]},
+            via: %Schemas.Sms{} | %Schemas.Mail{},
             photo: binary() | nil,
             token: String.t()
           }
 
     @types [settings: :map, length: :duration, pauses: {:array, :duration}, avatar: :binary, photo: :binary, token: :binary]
+    def __schema__(:type, :via), do: {:parameterized, {PolymorphicEmbed, %{}}}
     def __schema__(:type, field), do: @types[field]
     def __schema__(_, _), do: nil
   end
@@ -54,6 +59,20 @@ defmodule SchemasTest do
   test "F-5201: only a column may be a map of records" do
     assert compile(settings: [:theme]) == ""
     assert catch_error(compile(groups: [:theme])).description =~ "a map of records"
+  end
+
+  test "F-5201: each struct in a column gives the listed fields that it has" do
+    assert compile(via: [:number, :address]) == ""
+    assert catch_error(compile(via: [:nmuber])).description =~ "names via.nmuber"
+
+    select = fn fields, post ->
+      Beamgate.Service.Runtime.Selection.result(fn -> post end, fields, fn _, _ -> :unusual end, :text, [])
+    end
+
+    [sms, mail] = [struct(Schemas.Sms, number: "1"), struct(Schemas.Mail, address: "a", secret: "s")]
+    posts = for via <- [sms, mail], do: struct(Schemas.Post, via: via, user: via)
+    assert select.([via: [number: nil, address: nil]], posts) == [%{via: %{number: "1"}}, %{via: %{address: "a"}}]
+    assert {:"$unsendable", [:user, :address], _} = select.([user: [number: nil, address: nil]], posts)
   end
 
   test "F-5203: a column without JSON has a note, unless its type says that it is text" do

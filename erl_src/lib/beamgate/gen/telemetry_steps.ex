@@ -27,13 +27,13 @@ defmodule Beamgate.Gen.TelemetrySteps do
     end
   end
 
-  @spec edit(String.t()) :: {:ok, String.t()} | :error
+  @spec edit(String.t()) :: Beamgate.Gen.ElixirEdits.result()
   defp edit(text) do
     with [head, rest] <- String.split(text, @init), [body, tail] <- String.split(rest, @metrics) do
       logger = if text =~ @logger, do: "", else: "    #{@logger}\n"
       {:ok, Enum.join([head, @init, logger, body, "      # Exposed Functions\n      #{@metric}\n", @metrics, tail])}
     else
-      _ -> :error
+      _ -> :unsure
     end
   end
 end

@@ -10,7 +10,7 @@ defmodule Beamgate.Test.Upload do
   @doc "Returns the last answer of `call`, which gets the arguments for the wire."
   @spec around(map(), (map() -> answer)) :: answer when answer: term()
   def around(args, call) do
-    case Enum.find(args, fn {_, value} -> is_struct(value, Plug.Upload) end) do
+    case Enum.find(Map.to_list(args), fn {_, value} -> is_struct(value, Plug.Upload) end) do
       nil -> call.(args)
       {name, upload} -> send_file(upload, &call.(%{args | name => &1}))
     end
@@ -19,7 +19,12 @@ defmodule Beamgate.Test.Upload do
   @spec send_file(map(), (map() -> answer)) :: answer when answer: term()
   defp send_file(upload, call) do
     bytes = File.read!(upload.path)
-    file = %{name: upload.filename || Path.basename(upload.path), type: upload.content_type || "", size: byte_size(bytes)}
+
+    file = %{
+      name: upload.filename || Path.basename(upload.path),
+      type: upload.content_type || "",
+      size: byte_size(bytes)
+    }
 
     with {:error, %{code: "failed_precondition", details: %{"upload_url" => url}}} <- call.(file),
          do: call.(Map.put(file, :receipt, put!(url, bytes)))

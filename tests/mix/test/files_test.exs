@@ -1,0 +1,58 @@
+# Uploads in the test kit. tests/e2e/functions/files.test.js has the transfers.
+defmodule FilesTest do
+  use ExUnit.Case
+
+  @moduletag :tmp_dir
+
+  # Other tests rely on a VM without Plug and Phoenix, so these run in one of their own.
+  @script ~S"""
+  standin = Path.join(System.fetch_env!("CHECKOUT"), "tests/hosted/standin")
+  Code.require_file("load.exs", standin)
+  StandIn.load([Path.join(standin, "uploads.exs")])
+  Code.put_compiler_option(:debug_info, true)
+  Code.prepend_path(".")
+  Application.put_env(:plug, Desk.Endpoint, url: [host: "desk.test", path: "/app"], secret_key_base: "secret")
+
+  source = ~S'''
+  defmodule Desk.Endpoint do
+    use Phoenix.Endpoint, otp_app: :plug
+    plug Beamgate.Files
+  end
+
+  defmodule Desk do
+    use Beamgate.Service, name: "desk", timeout: 60_000
+    @spec attach(Plug.Upload.t()) :: [String.t()]
+    @expose allow: :any_authenticated, max_bytes: [file: 4]
+    def attach(file), do: [file.filename, file.content_type, File.read!(file.path)]
+  end
+  '''
+
+  for {module, beam} <- Code.compile_string(source), do: File.write!("#{module}.beam", beam)
+  Beamgate.Test.start!(services: [Desk], program: System.fetch_env!("PROGRAM"), config: [http_api: [path: "/api"]])
+
+  attach = fn text, options ->
+    File.write!("sent", text)
+    file = struct(Plug.Upload, path: "sent", filename: "a.txt", content_type: "text/plain")
+    with {:error, error} <- Beamgate.Test.call("desk", "attach", %{file: file}, options), do: {error.code, error.issues}
+  end
+
+  answers = [attach.("1234", user: "ada"), attach.("12", user: "ada", via: :http), attach.("12345", user: "ada")]
+  File.write!("answers", :erlang.term_to_binary(answers ++ [attach.("1", []), Process.info(self(), :messages)]))
+  """
+
+  test "F-1631: call/4 sends a Plug.Upload through the endpoint", %{tmp_dir: folder} do
+    File.write!("#{folder}/script.exs", @script)
+    paths = Enum.flat_map([:beamgate, :shop], &["-pa", "#{Mix.Project.build_path()}/lib/#{&1}/ebin"])
+    env = [{"PROGRAM", Mix.Tasks.Compile.Beamgate.program()}, {"PLUG_TMPDIR", folder}]
+    {output, status} = System.cmd("elixir", paths ++ ["script.exs"], cd: folder, env: env, stderr_to_stdout: true)
+    assert status == 0, output
+
+    assert [
+             {:ok, ["a.txt", "text/plain", "1234"]},
+             {:ok, ["a.txt", "text/plain", "12"]},
+             {"invalid_argument", [%{"path" => "file", "code" => "length"}]},
+             {"unauthenticated", []},
+             {:messages, []}
+           ] = :erlang.binary_to_term(File.read!("#{folder}/answers"))
+  end
+end
