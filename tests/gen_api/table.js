@@ -33,6 +33,10 @@ const NO_JSON = {
   differs: "A result without JSON is answered with an error; the library's channel crashes (E-010).",
   beamgate: fails(INTERNAL),
 };
+const HIDDEN_CRASH = {
+  differs: "What a before hook has raised may hold a secret, and is not shown (E-043).",
+  beamgate: fails('hook rejected: "hook failed"'),
+};
 const withoutNestru = (result) => ({
   differs: "A struct without Nestru.Encoder is encoded all the same; the library's channel crashes (E-229, E-231).",
   beamgate: succeeds(result),
@@ -349,8 +353,8 @@ const hooks = [
   before("hook_sets_timeout", ":shorten", { does: "Process.sleep(5000)" }),
   before("hook_rejects", ":give, [{:error, :closed}]"),
   before("hook_rejects_with_text", ':give, [{:error, "closed"}]'),
-  before("hook_raises", ":crash"),
-  before("hook_exits", ":leave"),
+  before("hook_raises", ":crash", HIDDEN_CRASH),
+  before("hook_exits", ":leave", HIDDEN_CRASH),
   before("hook_returns_ok", ":give, [:ok]", {
     differs: "A before hook with an unknown return value refuses the request; the library goes on (E-042).",
     beamgate: fails('hook rejected: "before_execute returned neither {:ok, request, fun_config} nor {:error, reason}"'),

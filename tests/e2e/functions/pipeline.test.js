@@ -154,9 +154,9 @@ describe("hooks that fail (E-043, E-046)", () => {
     assert.equal(later.request_id, "clock");
   });
 
-  it("a hook that raises rejects with its message", async () => {
+  it("a hook that raises rejects without its message", async () => {
     const { push } = await conn.call("hook_raise", { msg: "x" });
-    assert.equal(push.error, 'hook rejected: "\\"no luck\\""');
+    assert.equal(push.error, 'hook rejected: "hook failed"');
   });
 });
 

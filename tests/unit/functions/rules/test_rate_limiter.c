@@ -278,10 +278,10 @@ static void each_key_counts_its_own_part_of_the_request(void **state)
     } rows[] = {
         {USER, {.user_id = {"u", 1}}, {{.device_id = {"\"u\"", 3}}, {.ip_address = {"u", 1}}}},
         {DEVICE, {.device_id = {"\"d\"", 3}},
-         {{.device_id = {"5", 1}}, {.device_id = {"\"\"", 2}}, {.device_id = {"[1]", 3}}, {.user_id = {"d", 1}}}},
+         {{.device_id = {"true", 4}}, {.device_id = {"\"\"", 2}}, {.device_id = {"[1]", 3}}, {.user_id = {"d", 1}}}},
         {ADDRESS, {.ip_address = {"::1", 3}}, {{.user_id = {"::1", 3}}, {.args = {"{\"ip_address\":\"::1\"}", 20}}}},
         {ARG("a"), {.args = {"{\"b\":1,\"a\":\"x\",\"a\":2}", 21}},
-         {{.args = {"{\"a\":5,\"a\":\"x\"}", 15}}, {.args = {"{\"a\":\"\"}", 8}}, {.args = {"[\"a\"]", 5}},
+         {{.args = {"{\"a\":[],\"a\":\"x\"}", 16}}, {.args = {"{\"a\":\"\"}", 8}}, {.args = {"[\"a\"]", 5}},
           {.args = {"{\"b\":{\"a\":\"x\"}}", 15}}}},
     };
     for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -307,6 +307,27 @@ static void a_value_is_the_same_however_its_json_spells_it(void **state)
     assert_int_equal(ask(100, &plain), RATE_ALLOWED);
     assert_int_equal(ask(100, &escaped), RATE_LIMITED);
     assert_int_equal(current_of(100, RATE_GLOBAL, (struct rate_key)ARG("k\"y"), "a/b"), 1);
+}
+
+/* E-071 */
+static void a_number_counts_by_its_value(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *args;
+        enum rate_verdict verdict;
+    } rows[] = {{"{\"k\":50}", RATE_ALLOWED},
+                {"{\"k\":50}", RATE_LIMITED},
+                {"{\"k\":50.0}", RATE_LIMITED},
+                {"{\"k\":5e1}", RATE_LIMITED},
+                {"{\"k\":0}", RATE_ALLOWED},
+                {"{\"k\":-0}", RATE_LIMITED},
+                {"{\"k\":9007199254740992}", RATE_ALLOWED},
+                {"{\"k\":9007199254740992.0}", RATE_LIMITED},
+                {"{\"k\":9007199254740993}", RATE_ALLOWED}};
+    set_global(&(struct rate_limit){EVERY, ARG("k"), 1, 1000, false}, 1);
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
+        assert_int_equal(ask(100, &(struct rate_subject){.args = slice_str(rows[i].args)}), rows[i].verdict);
 }
 
 /* E-072 and its want */
@@ -778,6 +799,7 @@ int main(void)
         T(a_limit_of_zero_refuses_always),
         T(each_key_counts_its_own_part_of_the_request),
         T(a_value_is_the_same_however_its_json_spells_it),
+        T(a_number_counts_by_its_value),
         T(a_request_counts_only_when_all_limits_let_it_pass),
         T(two_limits_over_the_same_value_do_not_share_a_counter),
         T(limits_of_functions_hold_for_their_function_only),
