@@ -229,6 +229,7 @@ static void world_init(struct sim *s, uint64_t seed)
     s->o.set.max_kept_bytes = kept[sim_random(s, ARRAY_SIZE(kept))];
     s->o.awaits = sim_chance(s, 20) ? awaits : NULL;
     s->o.awaits_ctx = s;
+    s->o.is_read_only = load_is_read_only;
     s->o.set.nodes_cache_ms = sim_chance(s, 50) ? 0 : 7000;
     s->o.set.detail_error = sim_chance(s, 30) ? TOGGLE_ON : TOGGLE_OFF;
     s->o.set.pass_error_reason = sim_chance(s, 30) ? TOGGLE_ON : TOGGLE_OFF;

@@ -198,6 +198,7 @@ void sim_client_join(struct sim *s, uint32_t client)
                                   .topic = SLICE_LIT("\"api:lobby\"")};
     c->rules = (struct channel_rules){.override_user_id = sim_chance(s, 80), .require_verified_user_id = sim_chance(s, 30)};
     c->rules.in_order = sim_chance(s, 40);
+    c->rules.orders_only_writes = c->rules.in_order && client % 2 == 0;
     sim_trace(s, "client %u joins: user=%.*s override=%d verified=%d in_order=%d room=%zu goes_after=%u", client,
               (int)c->session.user_id.len, c->session.user_id.ptr ? c->session.user_id.ptr : "", c->rules.override_user_id,
               c->rules.require_verified_user_id, c->rules.in_order, c->room, c->frames_until_gone);

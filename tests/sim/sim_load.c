@@ -230,6 +230,17 @@ int load_type_of(const struct sim *s, const struct sim_request *q)
     return found == CONFIG_FOUND ? (int)fc->response_type : -1;
 }
 
+static bool only_reads(struct slice name)
+{
+    return name.len == 2 && name.ptr[1] < '0' + SIM_FUNS / 2;
+}
+
+bool load_is_read_only(void *ctx, const struct fun_config *fc)
+{
+    (void)ctx;
+    return only_reads(fc->request_type);
+}
+
 static void send_request(struct sim *s, struct sim_client *c, struct sim_request *q, struct slice payload)
 {
     char *ref = numbered(s, q, "", 50);
@@ -237,6 +248,7 @@ static void send_request(struct sim *s, struct sim_client *c, struct sim_request
               payload.ptr ? payload.ptr : "(binary frame)");
     s->current = q;
     q->arriving = true;
+    q->is_read = c->rules.orders_only_writes && q->type >= 0 && only_reads(slice_str(q->type_name));
     struct json_reader r = json_reader(payload);
     struct json_members members = {0};
     bool found = payload.ptr && sim_chance(s, 60) && json_value_members(&r, &json_limits_default, &payload, &members, NULL) == BG_OK;

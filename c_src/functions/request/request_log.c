@@ -9,6 +9,7 @@
 
 #include <stdio.h>
 
+#include "admission/request_order.h"
 #include "base/development.h"
 #include "base/recent_failures.h"
 #include "base/text.h"
@@ -110,6 +111,8 @@ void request_log_ended(const struct request *r)
     log_begin(&line, level, "request", all ? "request" : "slow request");
     log_add(&line, "result=%s", request_result_name[r->result]);
     request_log_facts(&line, r, node_of(r, &none));
+    if (!all && order_has_delayed(r) && r->order_role != ROLE_STRICT)
+        log_add(&line, "hint=\"it waited behind a slow call of its channel; if that call only reads, mark it read_only\"");
     log_end(&line, suppressed);
 }
 
@@ -228,7 +231,8 @@ void after_hook_log(struct fun_config *fc, const struct request *r, const char *
     else
         buf_puts(&text, words);
     struct log_line line;
-    log_begin(&line, LOG_WARNING, "request", "after_execute failed, the answer stays as it was");
+    log_begin(&line, LOG_WARNING, "request",
+              fc->exposure == NOT_EXPOSED ? "after_execute failed, the answer stays as it was" : "after_execute failed");
     if (r)
         request_log_facts(&line, r, call_node_now(r));
     else

@@ -102,14 +102,15 @@ static uint64_t calm_mean_of(const struct overload *o, uint64_t now_us)
 
 /* ---- the collapse ---- */
 
-/* A function may raise for any reason, so that counts only if the call was also late. */
+/* A function may raise for any reason, and a client may send a long queue of calls to a sound one. So these ends count
+ * only if the call itself was slow. */
 static bool is_lost(const struct overload *o, const struct overload_call *call, uint64_t now_us)
 {
-    if (call->end != OVERLOAD_RAISED)
+    if (call->end == OVERLOAD_RETURNED || call->end == OVERLOAD_TIMED_OUT)
         return call->end == OVERLOAD_TIMED_OUT;
     uint64_t took_us = now_us - call->sent_us;
     uint64_t usual_us = best_of(o, now_us).usual_us;
-    return usual_us > 0 && took_us > SECOND_US && took_us > 2 * usual_us;
+    return usual_us > 0 && took_us > 2 * usual_us && (took_us > SECOND_US || call->end == OVERLOAD_RETURNED_LATE);
 }
 
 static uint64_t set_of(uint64_t client)
@@ -283,7 +284,7 @@ void overload_ended(struct overload *o, const struct overload_call *call, uint64
     overload_look(o, now_us);
     if (is_lost(o, call, now_us))
         count_lost(o, call->client);
-    else if (call->end == OVERLOAD_RETURNED)
+    else if (call->end != OVERLOAD_RAISED)
         count_success(o, call, now_us);
 }
 

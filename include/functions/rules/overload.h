@@ -69,7 +69,12 @@ struct overload {
 };
 
 /* How a call has ended. That its caller has left says nothing of the service, so the call is judged by its end too. */
-enum overload_end { OVERLOAD_RETURNED, OVERLOAD_TIMED_OUT, OVERLOAD_RAISED };
+enum overload_end {
+    OVERLOAD_RETURNED,
+    OVERLOAD_RETURNED_LATE, /* Earlier calls of its channel have delayed its answer beyond its timeout. */
+    OVERLOAD_TIMED_OUT,
+    OVERLOAD_RAISED
+};
 
 struct overload_call {
     enum overload_end end;

@@ -72,23 +72,6 @@ sockets:
     }
   });
 
-  it("--check notes a channel without in_order, and still says good (N-067)", () => {
-    const env = { BEAMGATE_COOKIE: "cookie" };
-    const silent = check([write("silent.yml", file(""))], env);
-    assert.deepEqual([silent.status, silent.stderr], [0, ""]);
-    assert.match(silent.stdout, /silent.yml:3: note: sockets\[0\].channels\[0\].in_order is not set.*\n.*: good\n$/);
-    const stated = write("stated.yml", file(", in_order: false"));
-    assert.equal(check([stated], env).stdout, `${stated}: good\n`);
-  });
-
-  it("--check has no such note for a socket with the application's session (N-067)", () => {
-    const installed = write("installed.yml", `node: {name: gateway@127.0.0.1}
-listen: {port: 4000}
-applications: [{nodes: [shop@127.0.0.1], endpoint: ShopWeb.Endpoint}]
-sockets: [{path: /socket, auth: [{type: application}], channels: [{topic: "api:*"}]}]`);
-    assert.equal(check([installed], { BEAMGATE_COOKIE: "cookie" }).stdout.split("\n")[0], `${installed}: good`);
-  });
-
   it("systemd's credential is the cookie of a file that names none", () => {
     write("cookie", "");
     const { status, stderr } = check([write("plain.yml", file(""))], { CREDENTIALS_DIRECTORY: dir });

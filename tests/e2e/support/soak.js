@@ -18,6 +18,7 @@ const { speakToon } = require("./toon_conn");
 const LONG = 1500;
 const CLUB = "club:soak";
 const ORDERED = "ordered:soak"; // a channel with in_order
+const WRITES = "writes:soak"; // a channel without it, which orders only writes
 const ROOM = "room:soak"; // a channel of an application, on its own nodes
 
 // Each chunk costs a turn of the test's loop, which is long on a busy machine.
@@ -61,7 +62,8 @@ class Client {
       this.conn = await (polls ? PollConn.open(gateway, query, { through })
         : Conn.open(r.chance(1 / 3) ? gateway.tls : gateway, query, { path, perMessageDeflate: compresses && DEFLATE }));
       if (!polls && socket.serializer === "toon") await speakToon(this.conn);
-      await (await this.conn.join()).join(ORDERED);
+      this.orderedTopic = r.pick([ORDERED, WRITES]);
+      await (await this.conn.join()).join(this.orderedTopic);
     } catch {
       this.conn?.terminate();
       return false;
@@ -204,7 +206,7 @@ class Client {
     const q = this.open.get(p.request_id);
     if (!q) return this.wrong("an answer without a request, or a second one", text);
     if (!p.success) return this.failed(q, p, text);
-    if (q.topic === ORDERED && this.ordered()[0] !== q) this.wrong("a result before that of an earlier call (E-012)", text);
+    if (this.overtakes(q)) this.wrong("a result before that of an earlier call (E-012, E-8650)", text);
     if (q.kind.type === "async" && p.async) return (q.isAcknowledged = q.isAcknowledged ? this.wrong("two acknowledgements", text) : true);
     if (q.kind.type === "stream") return this.piece(q, p, text);
     const isExcused = q.service !== "steady" && q.kind.meanwhile?.(q, p.result);
@@ -248,9 +250,15 @@ class Client {
     q.hasEnd();
   }
 
-  // The open requests of the channel with in_order, the oldest first.
+  // The open requests of the channel that keeps an order, the oldest first.
   ordered() {
-    return [...this.open.values()].filter((q) => q.topic === ORDERED);
+    return [...this.open.values()].filter((q) => q.topic === this.orderedTopic);
+  }
+
+  // The drawn options may mark soak/slow as read-only.
+  overtakes(q) {
+    const holdsUp = ({ topic, service, name }) => topic === ORDERED || `${service}/${name}` !== "soak/slow";
+    return q.topic === this.orderedTopic && this.ordered().some((other) => other.number < q.number && holdsUp(other));
   }
 
   // Returns the call's record. `given` may have its service and args; with `keeps` the client does not stop an endless stream.
@@ -299,7 +307,7 @@ async function live(client, gateways, over, pauseMs = 300) {
     }
     if (!client.isOpen() || client.isSentAway) continue;
     for (let n = 1 + r.below(8); n > 0 && client.open.size < 20; n--) client.send(r.pick(names));
-    if (!client.ordered().length && r.chance(0.3)) for (const name of ["slow", "echo", "fails", "echo"]) client.send(name, { topic: ORDERED });
+    if (!client.ordered().length && r.chance(0.3)) for (const name of ["slow", "echo", "fails", "echo"]) client.send(name, { topic: client.orderedTopic });
     if (!client.onlyCalls && r.chance(0.2)) client.say();
     if (client.hasToken && client.gateway.settings.sockets[0].auth[0].renewable && r.chance(0.1)) client.renew();
     if (client.inRoom && client.echoes.size < 50) client.echo();

@@ -36,7 +36,8 @@ const socket = (nodes) => ({
     { type: "none" },
   ],
   channels: [
-    { topic: "api:*", event: "api" },
+    { topic: "api:*", event: "api", in_order: false },
+    { topic: "writes:*", event: "api" },
     {
       topic: "ordered:*",
       event: "api",
@@ -69,7 +70,7 @@ const sessionSocket = () => ({
   timeout_ms: LONG_MS,
   origins: ["//shop.test"],
   auth: [{ type: "application" }],
-  channels: [withAllFunctions({ topic: "api:*", event: "api" })],
+  channels: [withAllFunctions({ topic: "api:*", event: "api", in_order: false })],
 });
 
 // What each gateway has. Its place is { name, dir, adminPort, tlsPort, certificate, collector, steadyNode }.

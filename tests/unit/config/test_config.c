@@ -830,7 +830,7 @@ static void the_example_configuration_loads_without_a_warning(void **state)
 {
     (void)state;
     struct server_config *c = config_load("rel/beamgate.yml", &report);
-    if (!c || report.warnings || report.advice.len)
+    if (!c || report.warnings)
         fail_msg("%s", report_text());
     assert_false(is_on(c->console.enabled));
     assert_true(is_on(c->sockets[0].channels[0].in_order));

@@ -3,7 +3,10 @@
  * channel is one process (E-012). A request blocks the next one until it has had its reply: a sync request until it is
  * answered, and any other until it is accepted.
  *
- * Invariant: the requests that have not had their reply form the end of the channel's list, in the order of arrival.
+ * By default, only requests that may write block others (E-8650). A read queues like them, and leaves the queue as soon
+ * as it is the first. A live result never queues.
+ *
+ * Invariant: the queued requests form the end of the channel's list, in the order of arrival.
  * The first of them is ORDER_FIRST, and the others are ORDER_WAITS. The first one waits too if an earlier channel with
  * the same socket and topic has left requests behind. Waiting requests count as in flight, so the limits on requests
  * and memory also limit this queue.
@@ -13,6 +16,7 @@
  */
 #include "request_order.h"
 #include "../record/request_wait.h"
+#include "functions/rules/twin.h"
 
 /* A waiting request's timer is armed from the start, with this distant deadline. Waking the request then only moves the
  * timer, which cannot run out of memory. */
@@ -28,8 +32,11 @@ static void on_turn(struct timer *t)
     static const struct failure late = {.ending = ENDING_REFUSED,
                                         .what = "the earlier requests of its channel took an hour"};
     struct request *r = waiter_of_timer(t);
+    const bool has_turn = r->order == ORDER_FIRST;
     wait_end(r);
-    r->go_on(r, r->order == ORDER_FIRST ? NULL : &late);
+    if (has_turn && r->order_role == ROLE_READ)
+        order_leave(r);
+    r->go_on(r, has_turn ? NULL : &late);
 }
 
 static bool follows_another(const struct request *r)
@@ -82,13 +89,34 @@ static void line_passed(struct gateway *gw, struct line *line)
     give_turn(request_find(gw, line->successor));
 }
 
-enum step order_enter(struct request *r, const struct session *who, struct failure *f)
+/* A live result need not wait for a write, because the write's notice reloads it. */
+enum order_role order_role_of(const struct gateway *gw, const struct fun_config *fc)
 {
+    if (!fc)
+        return ROLE_WRITE;
+    const bool may_be_live = fc->exposure != NOT_EXPOSED && fc->read_only != TOGGLE_OFF;
+    if (twin_is(fc) || (may_be_live && twin_is_offered(gw->o.db, fc)))
+        return ROLE_FREE;
+    return gw->o.is_read_only && gw->o.is_read_only(gw->o.service_ctx, fc) ? ROLE_READ : ROLE_WRITE;
+}
+
+struct list *order_place_of(const struct request *r)
+{
+    struct list *head = &r->waiting->head;
+    const struct request *last = request_at(r, head->prev);
+    return r->order == ORDER_NONE && last && last->order != ORDER_NONE ? head->next : head;
+}
+
+enum step order_enter(struct request *r, enum order_role role, const struct session *who, struct failure *f)
+{
+    r->order_role = role;
+    if (role == ROLE_FREE)
+        return STEP_NEXT;
     const struct request *last = request_at(r, r->waiting->head.prev);
     bool is_next = !last || last->order == ORDER_NONE;
     struct line *line = is_next ? predecessor(r->gw, who) : NULL;
     if (is_next && !line) {
-        r->order = ORDER_FIRST;
+        r->order = role == ROLE_READ ? ORDER_NONE : ORDER_FIRST;
         return STEP_NEXT;
     }
     if (!wait_at_most(r, AWAITS_TURN, WAIT_MAX_US, on_turn))

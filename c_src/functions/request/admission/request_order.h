@@ -7,8 +7,17 @@
 
 #include "../record/request_record.h"
 
-/* Queues the request behind the unanswered requests of its channel (E-012). Returns STEP_NEXT if there are none. */
-enum step order_enter(struct request *r, const struct session *who, struct failure *f);
+/* Returns the role of a call on a channel that orders only writes. fc is NULL if the call names no known function. */
+enum order_role order_role_of(const struct gateway *gw, const struct fun_config *fc);
+/* Queues the request behind the unanswered requests of its channel (E-012). Returns STEP_NEXT if it need not wait. */
+enum step order_enter(struct request *r, enum order_role role, const struct session *who, struct failure *f);
+/* Returns the node of the channel's list before which the request belongs. */
+struct list *order_place_of(const struct request *r);
+/* Returns whether waiting for earlier requests of its channel has been the longest of the request's finished waits. */
+static inline bool order_has_delayed(const struct request *r)
+{
+    return r->wait.times.longest == AWAITS_TURN;
+}
 /* Lets the channel's next request begin, because r has had its reply or is ending. r must still be in its channel's
  * list. */
 void order_leave(struct request *r);

@@ -46,7 +46,7 @@ static void count_by_verdict(const struct request *r)
         [VERDICT_LEFT] = {OUTCOME_ABANDONED, "the function has not answered"},
         [VERDICT_DEADLINE] = {OUTCOME_FAILED, "the function has not answered within the caller's Connect-Timeout-Ms"},
         [VERDICT_LINE] = {OUTCOME_FAILED,
-                          "the call has waited 10 s or more for earlier calls of a channel with in_order"},
+                          "the call has waited 10 s or more for earlier calls of its channel (see in_order)"},
     };
     count(r, asker_client(r->asker), verdicts[r->verdict].how, verdicts[r->verdict].reason);
 }

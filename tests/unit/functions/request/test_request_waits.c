@@ -17,8 +17,15 @@ static bool is_behind(void *ctx, handle_t channel)
     return behind;
 }
 
+static bool is_read_only(void *ctx, const struct fun_config *fc)
+{
+    (void)ctx;
+    return slice_is(fc->request_type, "read");
+}
+
 static void adjust(struct gateway_options *o)
 {
+    o->is_read_only = is_read_only;
     o->client.is_behind = is_behind;
     o->set.max_kept_bytes = KEPT_BYTES;
 }
@@ -100,6 +107,31 @@ static void a_line_of_refusals_takes_a_turn_of_the_loop_each(void **state)
         assert_int_equal(w->frames, 2 * answered);
         pass(w, 1);
     }
+}
+
+/* E-8650 */
+static void only_writes_hold_up_others_and_a_live_result_waits_for_nothing(void **state)
+{
+    struct fake_world *w = *state;
+    w->rules.in_order = w->rules.orders_only_writes = true;
+    fake_function(w, "read", ", timeout: 1000");
+    fake_function(w, "row", ", beamgate_expose: :anyone");
+    fake_function(w, "row:changes", ", beamgate_expose: :anyone, response_type: :stream, beamgate_twin: true");
+    fake_request(w, "1", ASK("read", "a"));
+    fake_request(w, "2", ASK("echo", "b"));
+    fake_request(w, "3", ASK("read", "c"));
+    fake_request(w, "4", ASK("row", "d"));
+    fake_request(w, "5", ASK("echo", "e"));
+    fake_request(w, "6", ASK("echo", "f"));
+    pass(w, 1);
+    assert_int_equal(w->calls, 3); /* a, b and d */
+    fake_answer(w, 1, CALL_RETURN, "1");
+    for (int turn = 0; turn < 3; turn++)
+        pass(w, 1);
+    assert_int_equal(w->calls, 5); /* c and e */
+    fake_answer(w, 4, CALL_RETURN, "1");
+    pass(w, 1);
+    assert_int_equal(w->calls, 6);
 }
 
 static void a_running_stream_holds_up_no_request(void **state)
@@ -201,6 +233,7 @@ int main(void)
         TEST(a_timeout_lets_the_next_request_begin_with_its_full_time),
         TEST(a_line_of_refusals_takes_a_turn_of_the_loop_each),
         TEST(a_running_stream_holds_up_no_request),
+        TEST(only_writes_hold_up_others_and_a_live_result_waits_for_nothing),
         TEST(a_complete_stream_outlasts_its_timeout_and_its_producer),
         TEST(what_was_sent_in_time_comes_before_the_timeout),
         TEST(only_a_stream_that_times_out_without_data_is_a_failure),
