@@ -242,7 +242,7 @@ static void the_encodings_of_windows_are_read(void **state)
 {
     static const char *const same[][2] = {
         {"\xef\xbb\xbf" BASE, BASE},
-        {"# gr\xfc\xdf\r\n" BASE "# \xe9", BASE},
+        {"# gr\xc3\xbc\xc3\x9f\r\n" BASE "# \xc3\xa9", BASE},
         {"---\n# Source: chart\n---\n" BASE "---\n", BASE},
     };
     (void)state;
@@ -253,7 +253,8 @@ static void the_encodings_of_windows_are_read(void **state)
         assert_same(buf_slice(&text), BASE);
         buf_fini(&text);
     }
-    assert_refused(BASE "node: {cookie: topsecret\xfc}\n", "F:3: this line is not UTF-8");
+    assert_refused(BASE "node: {cookie: topsecret\xfc}\n", "F:3: not YAML: invalid leading UTF-8 octet (save the file as UTF-8)");
+    assert_refused("# gr\xfc\xdf\r\n" BASE, "F:1: not YAML: invalid leading UTF-8 octet (save the file as UTF-8)");
     assert_refused(BASE "log:\n  level:\xc2\xa0info\n  format: json\n", "no-break space");
     assert_refused(BASE "\x01", "F:3: not YAML: control characters");
 }
@@ -287,11 +288,37 @@ static void unseen_bytes_of_a_secret_file_are_dropped_or_named(void **state)
     assert_secret(SLICE_LIT("xyz\n   \n\t"), "xyz", 0);
     assert_secret(SLICE_LIT("xyz \n"), "xyz ", 1);
     assert_secret(SLICE_LIT(" xyz"), " xyz", 1);
-    assert_secret(SLICE_LIT("\xff\xfe\x80\x81"), "\xff\xfe\x80\x81", 0);
+    assert_secret(SLICE_LIT("gr\xc3\xbcn\n"), "gr\xc3\xbcn", 0);
+}
+
+static void assert_secret_refused(struct slice bytes)
+{
+    char path[] = "/tmp/beamgate_secret_XXXXXX", cookie[64];
+    struct buf secret = {0};
+    int fd = mkstemp(path);
+    assert_int_equal(write(fd, bytes.ptr, bytes.len), bytes.len);
+    close(fd);
+    struct server_config *c = parse(SLICE_LIT(BASE));
+    const struct config_overrides o = {.cookie_file = path};
+    assert_int_equal(config_cookie(c, &o, "F", cookie, sizeof(cookie), &report), BG_EINVAL);
+    assert_int_equal(config_secret_file(path, &secret, &report), BG_EINVAL);
+    unlink(path);
+    assert_non_null(strstr(messages(), path));
+    assert_non_null(strstr(messages(), "save it as UTF-8"));
+    buf_fini(&secret);
+    config_free(c);
+}
+
+/* N-066: read as bytes, such a file would be another secret than its owner sees. */
+static void a_secret_file_in_another_encoding_is_refused(void **state)
+{
+    (void)state;
+    assert_secret_refused(SLICE_LIT("gr\xfcn\n"));
+    assert_secret_refused(SLICE_LIT("x\0y\0z\0"));
     for (int big_endian = 0; big_endian < 2; big_endian++) {
         struct buf text = {0};
         put_utf16(&text, "xyz\r\n", big_endian);
-        assert_secret(buf_slice(&text), "xyz", 0);
+        assert_secret_refused(buf_slice(&text));
         buf_fini(&text);
     }
 }
@@ -324,6 +351,7 @@ int main(void)
         cmocka_unit_test(numbers_switches_and_atoms_have_several_spellings),
         cmocka_unit_test(the_encodings_of_windows_are_read),
         cmocka_unit_test(unseen_bytes_of_a_secret_file_are_dropped_or_named),
+        cmocka_unit_test(a_secret_file_in_another_encoding_is_refused),
     };
     return cmocka_run_group_tests_name("config_forms", tests, set_variables, free_report);
 }
