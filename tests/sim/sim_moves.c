@@ -107,7 +107,8 @@ struct moves {
     struct socket_state *socket; /* by the number of the process */
     uint32_t sockets;
     bool has_slow_handlers;
-    bool has_skipped_notice; /* whether a node has ended without one in this round */
+    uint32_t old;            /* the node that has all clients when the round begins */
+    bool has_skipped_notice; /* whether it has ended without one */
     enum fate fate;
     const struct beam *locked; /* the node whose handlers wait for a lock, or NULL */
     uint32_t locked_rooms;     /* a bit for each room whose handlers do that */
@@ -619,7 +620,7 @@ static void run_endpoint_wait(struct moves *m, uint32_t i)
     hosted_node_shuts_down(m->w->hosted, slice_str(sim_node_name(i)), SHUTDOWN_ENDPOINT_ENDS);
     wait->phase = NODE_ENDS;
     wait->endpoint_ended_ms = wait->saved_at_ms = now_ms(m);
-    m->has_skipped_notice = m->has_skipped_notice || !wait->gives_notice;
+    m->has_skipped_notice = m->has_skipped_notice || (i == m->old && !wait->gives_notice);
     sim_trace(m->w->s, "the endpoint of %s ends %s a notice", sim_node_name(i), wait->gives_notice ? "after" : "without");
     wait->saved_at_ms += sim_random(m->w->s, sim_chance(m->w->s, 70) ? SHUTDOWN_MS : LATE_SHUTDOWN_MS);
     host_stop_endpoint(&m->w->beam[i]);
@@ -774,6 +775,7 @@ static uint32_t play_round(struct moves *m, uint32_t old)
     enum fate fate = sim_chance(m->w->s, 30) ? FATE_STOP : (enum fate)sim_random(m->w->s, FATES);
     const uint64_t *dropped = &m->w->s->metrics.value[METRIC_HOSTED_DROPPED], before = *dropped;
     m->fate = fate;
+    m->old = old;
     m->has_skipped_notice = fate == FATE_CRASH;
     m->first_of_round = m->pushes;
     m->has_slow_handlers = sim_chance(m->w->s, 50);
