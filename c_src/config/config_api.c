@@ -18,11 +18,6 @@ const char *config_check_mcp_text(const char *text)
     return strcmp(text, "json") == 0 || strcmp(text, "toon") == 0 ? NULL : "is neither json nor toon";
 }
 
-const char *config_check_tool_names(const char *text)
-{
-    return strcmp(text, "dotted") == 0 || strcmp(text, "portable") == 0 ? NULL : "is neither dotted nor portable";
-}
-
 const char *config_check_scope(const char *text)
 {
     return token_is_scope(slice_str(text)) ? NULL : "is not one OAuth scope; write it as shop:read";

@@ -53,7 +53,6 @@ static void tell_ready(struct server *s)
 {
     enum { STRAGGLERS_US = 3000000 };
     s->facts.ready = true;
-    cluster_has_started(s->cluster);
     s->warn_missing_us = s->timers.now_us + STRAGGLERS_US;
     log_info("server", "ready", "functions=%zu ready_ms=%.1f", config_db_count(s->db),
              (double)(clock_now_us() - s->facts.started_us) / 1000.0);

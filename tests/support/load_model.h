@@ -355,6 +355,14 @@ static inline struct tally model_tally(uint32_t functions, unsigned from, unsign
     return sum;
 }
 
+/* Only the module that reads @specs is ever missing, and these nodes do not take it. */
+static inline handle_t model_load(void *ctx, struct slice node, const struct node_module *m, uint64_t timeout_us,
+                                  call_done_fn *done, void *owner, uint64_t tag)
+{
+    (void)ctx, (void)node, (void)m, (void)timeout_us, (void)done, (void)owner, (void)tag;
+    return HANDLE_NONE;
+}
+
 static inline void model_adjust(struct gateway_options *o)
 {
     o->calls_run_on = true;
@@ -364,7 +372,8 @@ static inline void model_adjust(struct gateway_options *o)
                                 .ask = model_begin,
                                 .commit = model_commit,
                                 .abort = model_abort,
-                                .cancel = model_cancel};
+                                .cancel = model_cancel,
+                                .load = model_load};
     o->client = (struct client_ops){
         .session = model_session, .push_begin = model_push_begin, .push_end = model_push_end, .reply = model_reply};
 }

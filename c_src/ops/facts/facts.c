@@ -65,7 +65,7 @@ static bool has_applications(const struct facts *f)
 const char *facts_stands_aside(const struct facts *f)
 {
     const char *node;
-    if (f->cluster && cluster_name_clash(f->cluster, &node) == NAME_TAKEN && !is_on(f->config->node.take_over_name))
+    if (f->cluster && cluster_name_clash(f->cluster, &node) == NAME_TAKEN)
         return "another gateway has this one's name";
     return f->is_cut_off ? "cut off from the nodes" : NULL;
 }

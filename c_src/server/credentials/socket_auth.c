@@ -148,7 +148,7 @@ static bool watch_secrets(struct method_list *list)
                                          .take = take_secrets,
                                          .free = free_secrets};
     const char **paths = calloc(list->settings->auth_count + 1, sizeof(*paths));
-    struct key_watch_options o = {&kind, list, paths, 0, server_watch_interval_ms(list->server)};
+    struct key_watch_options o = {&kind, list, paths, 0, KEY_WATCH_INTERVAL_MS};
     if (!paths)
         return false;
     for (uint32_t i = 0; i < list->settings->auth_count; i++)
@@ -318,10 +318,10 @@ int socket_auth_prepare(struct server *s, const struct server_config *now, struc
     int rc = BG_OK;
     for (uint32_t i = 0; rc == BG_OK && i < s->config->sockets_count; i++)
         rc = prepare_socket(s, &s->auth[i], now, &e);
-    if (rc != BG_OK)
+    if (rc != BG_OK) {
         config_note(report, true, "sockets[].auth", e.text);
-    if (rc != BG_OK && server_watch_interval_ms(s))
         config_note(report, false, "secret_file", "a new content is still taken within seconds");
+    }
     return rc;
 }
 

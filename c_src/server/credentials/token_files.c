@@ -93,8 +93,6 @@ static const char *push_token_path(const struct server *s)
 
 int token_files_start(struct server *s, struct err *e)
 {
-    if (!server_watch_interval_ms(s))
-        return BG_OK;
     struct token_files *files = s->token_files = malloc(sizeof(*files));
     if (files)
         *files = (struct token_files){.admin = {.server = s, .use = use_admin_token},

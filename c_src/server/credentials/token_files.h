@@ -1,4 +1,4 @@
-/* token_files.h: follows admin.token_file and push.token_file, with security.watch_files. */
+/* token_files.h: follows admin.token_file and push.token_file. */
 #ifndef BEAMGATE_TOKEN_FILES_H
 #define BEAMGATE_TOKEN_FILES_H
 

@@ -54,7 +54,6 @@ struct cluster_options {
                                    * oldest that has not said its name is dropped (else the oldest) */
     struct tls_context *tls;      /* borrowed; NULL: links are plain. Else all are TLS, as with inet_tls_dist */
     bool tls_check_host;          /* the certificate of a node we connect to must be for its host; default true */
-    bool takes_over;              /* a start may replace a link that a node has under our name; default true */
     bool is_successor;            /* a process of this name has just ended, and nodes may still hold its links */
 };
 
@@ -162,8 +161,6 @@ enum name_clash {
     NAME_TAKEN,    /* A node is connected to another of our name, to which this one gives way. */
     NAME_CONTESTED /* Another of our name keeps taking a link, which this one takes back. */
 };
-/* Ends the start, during which takes_over replaces links as often as it takes. */
-void cluster_has_started(struct cluster *c);
 /* Returns whether another node uses this one's name (D-2901). If so, *node is the node at which that shows. */
 enum name_clash cluster_name_clash(const struct cluster *c, const char **node);
 

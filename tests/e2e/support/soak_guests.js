@@ -8,9 +8,9 @@ const { ROOT } = require("../harness");
 const { pause } = require("./soak_pace");
 const { compileClient } = require("./till");
 
-function mayGuestsCall({ requests, sockets }) {
+function mayGuestsCall({ sockets }) {
   const [channel] = sockets[0].channels;
-  return !channel.require_user && (requests.exposed_guests || !channel.require_verified_user_id);
+  return !channel.require_user;
 }
 
 // The stream ends only by the check of its scope (F-5410).
@@ -27,7 +27,7 @@ async function leaveTeam(api, team) {
 async function visit(api, settings, v) {
   assert.ok((await api.attempt("steady/for_users")).error, "a function for users has answered");
   const { error } = await api.attempt("steady/for_guests", { stray: 1 });
-  assert.ok(error || !settings.requests.refuse_extra_arguments, "a stray argument was ignored");
+  assert.ok(error, "a stray argument was ignored");
   let seen = [];
   const options = { restart: true, onStart: () => (seen = ["start"]) };
   for await (const item of api.chunks("steady/guest_stream", { v }, options)) seen.push(item);

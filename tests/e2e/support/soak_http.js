@@ -50,8 +50,7 @@ async function byApi(gateway, name, q, headers, signal) {
 const untyped = (message) => ({ message, can_retry: message.startsWith("Service temporarily") });
 
 async function byMcp(gateway, name, q, _headers, signal) {
-  const separator = gateway.settings.mcp.tool_names === "dotted" ? "." : "_";
-  const params = { name: q.service + separator + name, arguments: q.args };
+  const params = { name: `${q.service}_${name}`, arguments: q.args };
   const request = { jsonrpc: "2.0", id: q.number, method: "tools/call", params };
   const answer = JSON.parse((await post(gateway, "/mcp", q, request, {}, signal)).text);
   assert.equal(answer.id, q.number);
@@ -59,7 +58,7 @@ async function byMcp(gateway, name, q, _headers, signal) {
   const { text } = answer.result.content[0];
   if (answer.result.isError)
     return { error: gateway.settings.requests.typed_errors ? JSON.parse(text) : untyped(text) };
-  const isPlain = gateway.settings.mcp.strict && !text.startsWith("[");
+  const isPlain = !text.startsWith("[");
   return KINDS[name].type === "none" ? { accepted: true } : { result: isPlain ? text : JSON.parse(text) };
 }
 

@@ -25,8 +25,7 @@ const onDay = (day) => () => ({ lines: [{ day, order: "desc" }] });
 const few = (r) => ({ n: r.below(10), ms: r.below(3) });
 const endless = () => ({ n: "endless", ms: 50 });
 const selected = (q, result) => isDeepStrictEqual(result, [{ v: q.v, day: "2024-01-01", link: { host: "shown" } }]);
-const decimal = (q, result) =>
-  isDeepStrictEqual(result, [q.v, q.gateway.settings.requests.plain_decimals ? "1500" : "1.5E+3"]);
+const decimal = (q, result) => isDeepStrictEqual(result, [q.v, "1500"]);
 const last = (q) => q.args.n + 1;
 
 // Which of these texts a client gets depends on the drawn options.

@@ -14,6 +14,12 @@
 #define ERROR_PUSH(id, code, text, retry)                                                                        \
     "push 7 {\"error\":\"" text "\",\"code\":\"" code "\",\"async\":false,\"success\":false,\"result\":null,"  \
     "\"request_id\":\"" id "\",\"can_retry\":" retry ",\"has_more\":false}"
+#define LACKS_MSG(type) "missing or nil argument \\\"msg\\\" in \\\"" type "\\\""
+#define LACKS_MSG_PUSH(type)                                                                                     \
+    "push 7 {\"error\":\"" LACKS_MSG(type) "\",\"code\":\"invalid_argument\","                                   \
+    "\"details\":{\"msg\":[\"" LACKS_MSG(type) "\"]},"                                                           \
+    "\"issues\":[{\"path\":\"msg\",\"code\":\"required\",\"message\":\"can't be blank\",\"params\":{}}],"        \
+    "\"async\":false,\"success\":false,\"result\":null,\"request_id\":\"r\",\"can_retry\":false,\"has_more\":false}"
 #define ASK(type, id, rest) "{\"service\":\"svc\",\"request_type\":\"" type "\",\"request_id\":\"" id "\"" rest "}"
 #define ONE_STRING ", arg_types: %{\"msg\" => :string}, arg_orders: [\"msg\"]"
 
@@ -58,7 +64,8 @@ static void results_are_mapped(void **state)
         {":done", OK_PUSH("r", "\"done\"")},
         {"nil", OK_PUSH("r", "null")},
         {"%{plain: true}", OK_PUSH("r", "{\"plain\":true}")},
-        {"{:error, :not_found}", ERROR_PUSH("r", "internal", "Internal Server Error", "false")},
+        {"{:error, :not_found}", ERROR_PUSH("r", "not_found", "not_found", "false")},
+        {"{:error, :other}", ERROR_PUSH("r", "internal", "Internal Server Error", "false")},
         {"{:error, :a, :b}", ERROR_PUSH("r", "internal", "Internal Server Error", "false")},
         {"{:a, :b, :c}", ERROR_PUSH("r", "internal", "Unexpected execution result", "false")},
         {"{:ok, 1, 2}", ERROR_PUSH("r", "internal", "Unexpected execution result", "false")},
@@ -172,7 +179,7 @@ static void bad_arguments_of_sync_are_told_in_the_reply(void **state)
 {
     struct fake_world *w = *state;
     fake_request(w, "\"4\"", ASK("echo", "r", ""));
-    assert_frame(w, 0, ERROR_PUSH("r", "internal", "Request processing failed", "false"));
+    assert_frame(w, 0, LACKS_MSG_PUSH("echo"));
     assert_frame(w, 1, "reply 7 \"4\" error \"missing or nil argument \\\"msg\\\" in \\\"echo\\\"\"");
     assert_int_equal(w->waiting.count, 0);
 }
@@ -189,7 +196,7 @@ static void async_is_acknowledged_and_answered_later(void **state)
     assert_frame(w, 2, OK_PUSH("r", "\"x\""));
     assert_int_equal(w->frames, 3);
     fake_request(w, "1", ASK("later", "r", ""));
-    assert_frame(w, 5, ERROR_PUSH("r", "internal", "missing or nil argument \\\"msg\\\" in \\\"later\\\"", "false"));
+    assert_frame(w, 5, LACKS_MSG_PUSH("later"));
     assert_int_equal(w->frames, 6);
 }
 
@@ -311,7 +318,7 @@ static void the_next_node_is_tried_when_one_is_down(void **state)
 
     fake_request(w, "1", ASK("two", "r", ""));
     fake_answer(w, 2, CALL_NODEDOWN, NULL);
-    assert_frame(w, 2, ERROR_PUSH("r", "internal", "Internal Server Error", "false"));
+    assert_frame(w, 2, ERROR_PUSH("r", "unavailable", "Internal Server Error", "false"));
     fake_request(w, "1", ASK("two", "r", ""));
     fake_answer(w, 3, CALL_EXIT, "{:undef, []}");
     assert_frame(w, 4, ERROR_PUSH("r", "internal", "Internal Server Error", "false"));
@@ -476,8 +483,8 @@ static void options_give_details_and_the_library_fall_over(void **state)
     fake_request(w, "1", ASK("f", "r", ""));
     fake_answer(w, 0, CALL_EXIT, "{:undef, []}");
     assert_string_equal(w->call[1].node, "b@h");
-    fake_answer(w, 1, CALL_RETURN, "{:error, :not_found}");
-    assert_frame(w, 0, ERROR_PUSH("r", "internal", "Internal Server Error: {:error, :not_found}", "false"));
+    fake_answer(w, 1, CALL_RETURN, "{:error, :other}");
+    assert_frame(w, 0, ERROR_PUSH("r", "internal", "Internal Server Error: {:error, :other}", "false"));
 }
 
 static void pass_reason(struct gateway_options *o)
@@ -538,8 +545,11 @@ static void a_before_hook_may_reject(void **state)
     };
     for (uint32_t i = 0; i < ARRAY_SIZE(rows); i++) {
         fake_request(w, "1", ASK("hooked", "r", ""));
-        assert_int_equal(w->call[i].timeout_us, 700000);
-        fake_answer(w, i, rows[i].outcome, rows[i].term);
+        const uint32_t hook = w->calls - 1;
+        assert_int_equal(w->call[hook].timeout_us, 700000);
+        fake_answer(w, hook, rows[i].outcome, rows[i].term);
+        if (w->calls > hook + 1) /* The node is asked for an exception's status (E-2300). */
+            fake_answer(w, hook + 1, CALL_RETURN, "\"500\"");
         assert_frame(w, i * 2, rows[i].push);
         assert_frame(w, i * 2 + 1, "reply 7 1 ok \"hooked\"");
     }
@@ -710,7 +720,7 @@ static void a_permission_callback_decides(void **state)
     }
     fake_request(w, "1", ASK("guarded", "r", ""));
     fake_answer(w, 4, CALL_EXIT, "{:undef, []}");
-    assert_frame(w, 8, ERROR_PUSH("r", "permission_denied", "Permission denied", "false"));
+    assert_frame(w, 8, ERROR_PUSH("r", "internal", "Permission denied", "false"));
     fake_request(w, "1", ASK("guarded", "r", ""));
     fake_answer(w, 5, CALL_TIMEOUT, NULL); /* nobody has said no */
     assert_frame(w, 10, ERROR_PUSH("r", "unavailable", "Service temporarily unavailable", "true"));
@@ -789,7 +799,7 @@ static void every_stream_ends_with_one_last_frame(void **state)
     fake_function(w, "stream", ", response_type: :stream");
     static const char *const last[] = {
         ERROR_PUSH("r", "internal", "Internal Server Error", "false"), CHUNK("r", "null", "false"), ERROR_PUSH("r", "internal", "Internal Server Error", "false"),
-        ERROR_PUSH("r", "deadline_exceeded", "Stream timed out", "false"), ERROR_PUSH("r", "unavailable", "Stream producer is gone", "false"), CHUNK("r", "null", "false"),
+        ERROR_PUSH("r", "deadline_exceeded", "Stream timed out", "false"), ERROR_PUSH("r", "internal", "Stream producer is gone", "false"), CHUNK("r", "null", "false"),
         ERROR_PUSH("r", "internal", "Internal Server Error", "false"),
     };
     for (uint32_t i = 0; i < ARRAY_SIZE(last); i++) {

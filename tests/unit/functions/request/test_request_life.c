@@ -517,19 +517,19 @@ static void a_retry_that_waits_for_a_bound_holds_no_place(void **state)
     begin(adjust);
     fake_function(&world, "db_sync", ", timeout: 100000");
     fake_function(&world, "db_none", ", response_type: :none, retry: 1");
-    assert_true(gateway_set_bounds(world.gw, &(struct bound_settings){{.match = "svc/db_*"}, 2, false}, 1));
+    assert_true(gateway_set_bounds(world.gw, &(struct bound_settings){{.match = "svc/db_*"}, 3, false}, 1));
     ask(2, ASK("db_none", "n"));
-    ask(2, ASK("db_sync", "s"));
+    ask(3, ASK("db_sync", "s"));
     fake_answer(&world, 0, CALL_EXIT, ":boom");
     fake_answer(&world, 1, CALL_EXIT, ":boom");
     pass_ms(1000);
     ask(1, ASK("async", "a"));
-    assert_int_equal(world.calls, 5);
+    assert_int_equal(world.calls, 6);
     for (int i = 0; i < 2; i++) {
         answer_all();
         pass_ms(300);
     }
-    assert_int_equal(world.calls, 7);
+    assert_int_equal(world.calls, 8);
 }
 
 static void a_call_that_finds_no_node_is_counted_as_lost(void **state)

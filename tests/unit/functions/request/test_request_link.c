@@ -304,9 +304,9 @@ static void a_node_that_we_come_to_see_is_soon_called(void **state)
     assert_string_not_equal(w->call[1].node, w->call[2].node);
 }
 
-static void with_sorted_nodes(struct gateway_options *o)
+static void with_unsorted_nodes(struct gateway_options *o)
 {
-    o->set.sort_nodes = TOGGLE_ON;
+    o->set.sort_nodes = TOGGLE_OFF;
 }
 
 /* Returns whether a key stays on its node when the nodes function names the same nodes in another order. */
@@ -330,10 +330,10 @@ static bool keeps_key(struct fake_world *w)
 static void with_sort_nodes_the_order_of_an_answer_moves_no_key(void **state)
 {
     struct fake_world *w = *state;
-    assert_false(keeps_key(w));
-    fake_world_fini(w);
-    fake_world_init(w, with_sorted_nodes);
     assert_true(keeps_key(w));
+    fake_world_fini(w);
+    fake_world_init(w, with_unsorted_nodes);
+    assert_false(keeps_key(w));
 }
 
 int main(void)

@@ -7,7 +7,9 @@
 #define ON_BOTH ", nodes: [:a@h, :b@h]"
 #define IN_TURN ", choose_node_mode: :round_robin"
 #define TAKES_KEY ", arg_types: %{\"k\" => :num}, arg_orders: [\"k\"]"
-#define TWIN ", response_type: :stream, timeout: :infinity, beamgate_twin: true, beamgate_expose: :anyone"
+#define TWIN                                                                                                           \
+    ", arg_types: %{\"k\" => :num}, arg_orders: [\"k\"]"                                                               \
+    ", response_type: :stream, timeout: :infinity, beamgate_twin: true, beamgate_expose: :anyone"
 
 enum mark { PLAIN, MARKED };
 enum { CLIENT_MAX = 20 };

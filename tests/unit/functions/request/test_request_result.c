@@ -648,9 +648,17 @@ static void errors_show_no_fields_of_structs(void **state)
 }
 
 /* At info and above a line has the shape of what a service said, at debug all of it. */
+/* With typed errors, a changeset is an answer and no failure. */
+static void without_typed_errors(struct gateway_options *o)
+{
+    o->set.typed_errors = TOGGLE_OFF;
+}
+
 static void the_log_shows_shapes_and_whose_request_it_was(void **state)
 {
     struct fake_world *w = *state;
+    fake_world_fini(w);
+    fake_world_init(w, without_typed_errors);
     static const char changeset[] = "{:error, %{__struct__: Ecto.Changeset, changes: %{email: \"a@b\", password: \"hunter2\"}, "
                                     "params: %{\"ann\" => 5}, valid?: false}}";
     static const char stack[] = "{{:badmatch, \"hunter2\"}, [{App.Users, :get, [\"hunter2\", 1], [file: 'lib/users.ex', line: 12]}]}";

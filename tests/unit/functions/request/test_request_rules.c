@@ -12,6 +12,7 @@
 #define ASK(type, id, rest) "{\"service\":\"svc\",\"request_type\":\"" type "\",\"request_id\":\"" id "\"" rest "}"
 #define TWO_NODES ", nodes: [:a@h, :b@h], choose_node_mode: {:hash, \"none\"}"
 #define UNAVAILABLE "\"error\":\"Service temporarily unavailable\""
+#define TIMED_OUT "\"error\":\"Call timed out\""
 #define INTERNAL "\"error\":\"Internal Server Error\""
 
 static struct fake_world world;
@@ -88,6 +89,10 @@ static void every_response_has_its_seven_keys_and_only_those(void **state)
         uint32_t n = 0;
         assert_int_equal(json_value(&r, &json_limits_default, &raw, NULL), BG_OK);
         for (json_iter_init(&it, raw); json_iter_next(&it, &key, &value); n++) {
+            if (error && n == 1) { /* Only an error has a code, which follows its text. */
+                assert_true(json_string_is(key, SLICE_LIT("code")));
+                assert_true(json_iter_next(&it, &key, &value));
+            }
             assert_true(n < ARRAY_SIZE(keys) && json_string_is(key, slice_str(keys[n])));
             success |= n == 2 && json_kind(value) == JSON_TRUE;
             error |= n == 0 && json_kind(value) == JSON_STRING;
@@ -259,7 +264,7 @@ static void what_may_have_run_is_run_again_only_by_option(void **state)
             assert_string_not_equal(w->call[0].node, w->call[1].node);
             fake_answer(w, 1, CALL_RETURN, "1");
         } else if (k / 2 % ARRAY_SIZE(types) == 0) {
-            answer_has(w, INTERNAL);
+            answer_has(w, rows[i].outcome == CALL_TIMEOUT ? TIMED_OUT : INTERNAL);
             answer_has(w, "\"can_retry\":false");
         }
         assert_int_equal(gateway_in_flight(w->gw), k / 2 % ARRAY_SIZE(types) == 2 && next ? 1 : 0);
@@ -354,7 +359,8 @@ static void can_retry_says_whether_it_can_help(void **state)
         for (uint32_t n = 0; n < 2 && rows[i].outcome[n] != CALL_BUSY; n++)
             fake_answer(w, n, rows[i].outcome[n], rows[i].outcome[n] == CALL_EXIT ? "{:undef, [{M, :f, [], []}]}" : NULL);
         answer_has(w, rows[i].can_retry ? "\"can_retry\":true" : "\"can_retry\":false");
-        answer_has(w, rows[i].can_retry ? UNAVAILABLE : INTERNAL);
+        const char *final = rows[i].outcome[1] == CALL_TIMEOUT ? TIMED_OUT : INTERNAL;
+        answer_has(w, rows[i].can_retry ? UNAVAILABLE : final);
     }
 }
 

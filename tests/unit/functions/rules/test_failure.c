@@ -226,7 +226,8 @@ static void check_way(const struct way *way)
         fail_msg("%s: telemetry says \"%s\"", way->name, told);
     snprintf(want, sizeof(want), "\"can_retry\":%s", expected[way->kind].can_retry ? "true" : "false");
     assert_non_null(strstr(frame, want));
-    snprintf(want, sizeof(want), "\"error\":\"%s", failure_rows[way->kind].text);
+    snprintf(want, sizeof(want), "\"error\":\"%s",
+             way->kind == FAILURE_TIMEOUT ? "Call timed out" : failure_rows[way->kind].text);
     if (!strstr(frame, want))
         fail_msg("%s: want %s, got %s", way->name, want, frame);
     fake_world_fini(&w);

@@ -286,7 +286,9 @@ static void long_requests_are_told_to_their_end(void **state)
                 fake_answer(w, w->calls - 1, end[e], end[e] == CALL_RETURN ? "{:error, :no}" : ":boom");
             gateway_channel_closed(w->gw, &w->waiting);
             bool failed = e < ARRAY_SIZE(end) && t != 0;
-            assert_true(!failed || strstr(told[told_count - 1], "reason: \"Internal Server Error\""));
+            const char *reason = failed && end[e] == CALL_TIMEOUT ? "reason: \"Call timed out\""
+                                                                  : "reason: \"Internal Server Error\"";
+            assert_true(!failed || strstr(told[told_count - 1], reason));
             told_count = 0;
             memset(id, 0, len);
             for (; w->frames > 0; w->frames--)

@@ -628,6 +628,7 @@ static struct slice origin(struct fixture *f, const char *service)
 static void a_pushed_function_knows_who_can_answer_for_it(void **state)
 {
     struct fixture *f = *state;
+    f->store.mode = OFFERS_BORROWED;
     push_as(f, "a@h", "chat", "[:b@h]", ACCEPTED);
     assert_slice_is(origin(f, "chat"), "b@h");
     assert_served_by(f, "chat", "b@h");
@@ -1104,6 +1105,7 @@ static void an_overtaken_push_does_not_count_if_it_only_repeats_an_offer(void **
 static void a_push_whose_functions_run_elsewhere_outlives_its_node(void **state)
 {
     struct fixture *f = *state;
+    f->store.mode = OFFERS_BORROWED;
     begin_deploy(f);
     push_version(f, "c@h", "1.2.0", "d@h", ACCEPTED);
     lose(f, "c@h", "a@h b@h d@h");
@@ -1129,8 +1131,8 @@ static void the_earlier_pushes_outlive_a_restart(void **state)
     assert_serves(f, "c@h", "\"1.1.0\"");
 }
 
-/* S-029: a broken new FunConfig leaves the last good one of the same version working. */
-static void a_refused_config_keeps_its_last_good_one(void **state)
+/* S-029: a broken new FunConfig ends the last good one, whose permissions may be outdated. */
+static void a_refused_config_ends_its_last_good_one(void **state)
 {
     struct fixture *f = *state;
     config(f, "request_type", "\"a\"", "version", "\"1.0.0\"", NULL);
@@ -1141,7 +1143,7 @@ static void a_refused_config_keeps_its_last_good_one(void **state)
     config(f, "request_type", "\"b\"", "mfa", "{:os, :cmd, []}", NULL);
     one(f, "c");
     push(f, 3, USER "\"2\"", NULL, ACCEPTED);
-    assert_true(!known(f, "a") && known(f, "b") && known(f, "c"));
+    assert_true(!known(f, "a") && !known(f, "b") && known(f, "c"));
 }
 
 static void a_full_store_is_told(void **state)
@@ -1221,7 +1223,6 @@ static void a_split_takes_no_offer_of_a_large_service(void **state)
     struct fixture *f = *state;
     char nodes[NODES][8], all[NODES * 8] = "";
     in_pieces(f);
-    f->store.mode = OFFERS_OWN;
     f->up = all;
     for (int i = 0; i < NODES; i++) {
         snprintf(nodes[i], sizeof(nodes[i]), "p%d@h", i);
@@ -1239,7 +1240,6 @@ static void a_function_is_missed_for_half_a_minute_after_its_last_node(void **st
 {
     struct fixture *f = *state;
     in_pieces(f);
-    f->store.mode = OFFERS_OWN;
     f->up = "a@h b@h";
     push_version(f, "a@h", "1.0.0", NULL, ACCEPTED);
     no_configs(f);
@@ -1349,7 +1349,7 @@ int main(void)
         TEST(an_overtaken_push_does_not_count_if_it_only_repeats_an_offer),
         TEST(a_push_whose_functions_run_elsewhere_outlives_its_node),
         TEST(the_earlier_pushes_outlive_a_restart),
-        TEST(a_refused_config_keeps_its_last_good_one),
+        TEST(a_refused_config_ends_its_last_good_one),
         TEST(a_full_store_is_told),
         TEST(what_is_no_list_or_too_long_is_not_read),
         TEST(releases_are_shown_with_what_differs),
