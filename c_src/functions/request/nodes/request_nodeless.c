@@ -2,10 +2,12 @@
 #include "request_nodeless.h"
 
 #include "../record/request_wait.h"
+#include "../request_call.h"
 #include "../request_link.h"
 #include "../request_report.h"
 #include "../request_share.h"
 #include "cluster/discovery/node_exports.h"
+#include "functions/rules/breaker.h"
 #include "request_choice.h"
 #include "request_client_queue.h"
 #include "request_node_queue.h"
@@ -17,6 +19,11 @@ const struct failure nodeless_backlog_first = {.kind = FAILURE_NODE_LOST,
                                                .ending = ENDING_REFUSED,
                                                .what = "earlier calls of its client go first",
                                                .words = "they wait for a node that boots, or still catch up"};
+
+const struct failure nodeless_no_node = {.kind = FAILURE_NODE_LOST,
+                                         .ending = ENDING_REFUSED,
+                                         .what = "no service node took the call",
+                                         .words = "its nodes are away, or do not answer"};
 
 bool nodeless_has_become_stream(const struct request *r)
 {
@@ -144,6 +151,26 @@ bool nodeless_lacks_room(const struct request *r)
 bool nodeless_would_wait(const struct request *r)
 {
     return !r->fc->is_native && (!has_usable_node(r) || boots(r, call_node_name(r, 0)) || client_queue_has_backlog(r));
+}
+
+static bool may_take_calls(const struct request *r, struct slice node)
+{
+    const struct call_ops *call = &r->gw->o.call;
+    bool is_up = call->node_up(call->ctx, node); /* Asking has the node dialled. */
+    const struct node_state state = call_node_state(call, node);
+    return is_up || state.is_connected ? breaker_allows(r->gw->breakers, node) : state.is_dialled;
+}
+
+/* A caller by HTTP or MCP hears the refusal in place of the acknowledgement anyway. */
+bool nodeless_is_hopeless(const struct request *r)
+{
+    bool would_be_told = r->fc->response_type == RESPONSE_ASYNC && !line_of(r) && !r->waiting->withholds_ack;
+    if (!would_be_told || r->fc->is_native || call_has_round_left(r))
+        return false;
+    for (uint8_t i = 0; i < r->route.count; i++)
+        if (may_take_calls(r, call_node_name(r, i)))
+            return false;
+    return !choice_is_in_doubt(r) || !choice_is_outdated(r, 0);
 }
 
 /* A caller's next request may reach another worker or gateway, so only the caller can keep its requests in order.

@@ -14,6 +14,7 @@ enum clearance {
 };
 
 extern const struct failure nodeless_backlog_first;
+extern const struct failure nodeless_no_node;
 
 /* The slow path of nodeless_clear(). */
 enum clearance nodeless_clear_slowly(struct request *r, struct slice node);
@@ -40,6 +41,9 @@ bool nodeless_lacks_room(const struct request *r);
 /* Returns whether the call would have to wait: for a usable node, for a node's boot, or for its client's earlier
  * calls. */
 bool nodeless_would_wait(const struct request *r);
+/* Returns whether an async call that is not acknowledged yet would be refused right after that, since no node can take
+ * it. A client that leaves at the acknowledgement would miss the refusal. */
+bool nodeless_is_hopeless(const struct request *r);
 /* Returns whether the function of an acknowledged async or none call has meanwhile been redefined as a stream. The call
  * can then no longer be run. */
 bool nodeless_has_become_stream(const struct request *r);

@@ -4,10 +4,12 @@
 #include "route_rig.h"
 
 #include "caught_log.h"
+#include "functions/rules/breaker.h"
 
 #define ONE "nodes: [:a@h], timeout: 20000"
 #define BOTH "nodes: [:a@h, :b@h], timeout: 20000"
 #define NONE ", response_type: :none"
+#define ASYNC ", response_type: :async"
 #define HASH ", choose_node_mode: {:hash, \"k\"}"
 #define STICKY ", choose_node_mode: {:sticky, \"k\"}"
 #define running_are(keys) assert_string_equal(running(), keys)
@@ -94,6 +96,74 @@ static void write_while_down(unsigned count)
 static uint64_t lost(void)
 {
     return world.metrics.value[METRIC_REQUESTS_ACKNOWLEDGED_LOST];
+}
+
+/* ---- before the acknowledgement ---- */
+
+/* Asks, and returns whether the client was told that its call is accepted. */
+static bool is_acknowledged(unsigned key)
+{
+    const uint32_t first = world.frames;
+    ask_for(key);
+    for (uint32_t i = first; i < world.frames; i++)
+        if (strstr(world.frame[i], "\"async\":true"))
+            return true;
+    return false;
+}
+
+static void an_async_call_that_no_node_can_take_is_refused_before_its_acknowledgement(void **state)
+{
+    (void)state;
+    offers('a', 1, ONE ASYNC);
+    pass_ms(UNKNOWN_MS);
+    is_down('a');
+    assert_false(is_acknowledged(1));
+    assert_int_equal(refusals(), 1);
+    assert_int_equal(lost(), 0);
+
+    world.coming = "a@h";
+    set_state('a', (struct node_state){NODE_RANK_AWAY, .is_dialled = true});
+    assert_true(is_acknowledged(2));
+    has_started('a');
+    pass_ms(LOOK_MS);
+    running_are("2");
+}
+
+static void adjust_with_breaker(struct gateway_options *o)
+{
+    rig_adjust(o);
+    o->set.breaker_threshold = 1;
+}
+
+static int setup_with_breaker(void **state)
+{
+    (void)state;
+    fake_world_init(&world, adjust_with_breaker);
+    service = offer_service_open(&store, SLICE_LIT("svc"));
+    set_linked('a', NODE_RANK_READY);
+    return 0;
+}
+
+static void an_open_breaker_refuses_an_async_call_before_its_acknowledgement(void **state)
+{
+    (void)state;
+    offers('a', 1, ONE ASYNC);
+    pass_ms(UNKNOWN_MS);
+    assert_true(is_acknowledged(1));
+    fake_answer(&world, world.calls - 1, CALL_TIMEOUT, NULL);
+    fake_answer(&world, world.calls - 1, CALL_TIMEOUT, NULL); /* the breaker's question */
+    assert_int_equal(breakers_open(gateway_breakers(world.gw)), 1);
+    assert_false(is_acknowledged(2));
+    assert_int_equal(lost(), 0);
+}
+
+static void an_async_call_with_a_retry_is_acknowledged_without_a_node(void **state)
+{
+    (void)state;
+    offers('a', 1, ONE ASYNC ", retry: {:same_node, 3}");
+    pass_ms(UNKNOWN_MS);
+    is_down('a');
+    assert_true(is_acknowledged(1));
 }
 
 /* ---- catching up ---- */
@@ -691,6 +761,10 @@ static void the_wait_for_an_offer_has_its_name(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        RIG_TEST(an_async_call_that_no_node_can_take_is_refused_before_its_acknowledgement),
+        cmocka_unit_test_setup_teardown(an_open_breaker_refuses_an_async_call_before_its_acknowledgement,
+                                        setup_with_breaker, rig_teardown),
+        RIG_TEST(an_async_call_with_a_retry_is_acknowledged_without_a_node),
         RIG_TEST(a_clients_calls_catch_up_one_at_a_time_and_in_order),
         RIG_TEST(later_sync_calls_wait_for_those_and_not_for_each_other),
         RIG_TEST(a_later_acknowledged_call_catches_up_too),
