@@ -38,6 +38,8 @@ handle_t dist_link_handle(const struct dist_link *l);
 uint32_t dist_link_creation(const struct dist_link *l);
 /* The packets that have come so far, without ticks. */
 uint64_t dist_link_packets_in(const struct dist_link *l);
+/* Reads what has come, including the link's end, without waiting for the poller. It is not for a link's callbacks. */
+void dist_link_catch_up(struct dist_link *l);
 /* The node is a hidden one: another gateway, a remote shell, a C-node. */
 bool dist_link_is_hidden(const struct dist_link *l);
 /* The node is a gateway, as the flags of its handshake show: no BEAM offers that set. */

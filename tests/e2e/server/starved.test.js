@@ -24,6 +24,7 @@ const SERVICE = `defmodule Starved do
     functions = [
       fun.("gated", mfa: {Starved, :gated, []}),
       fun.("brief", mfa: {Starved, :gated, []}, timeout: 2000),
+      fun.("told", mfa: {Starved, :gated, []}, response_type: :none),
       fun.("home", mfa: {Starved, :home, []}, nodes: nodes, choose_node_mode: {:sticky, "k"})
     ]
     :ok = elem(TestPusher.push(gateway, TestPusher.config("starved", version, functions)), 0)
@@ -118,4 +119,26 @@ it("an answer that came in time counts, although the worker stood still beyond t
   await sleep(2100);
   process.kill(worker, "SIGCONT");
   assert.equal((await answer).body, '"paused"');
+});
+
+// The call comes first, so the kernel reports the client before the link.
+it("a call that came during a standstill waits for a new link, if the node has closed the old one", async () => {
+  const [, worker] = gateway.pids();
+  const conn = await (await Conn.open(gateway, "vsn=2.0.0&user_id=ann")).join();
+  const tell = (k) =>
+    conn.send(["1", k, "api:lobby", "api", { service: "starved", request_type: "told", request_id: k, args: { k } }]);
+  for (const name of ["before", "during"]) openGate(name);
+  await svc.run(`Starved.push(:"${gateway.node}", "3", [node()])`);
+  await other.kill();
+  tell("before");
+  await svc.waitLine(/before returns/);
+  await conn.fence();
+  process.kill(worker, "SIGSTOP");
+  tell("during");
+  await sleep(2100);
+  assert.equal(await svc.run(`Node.disconnect(:"${gateway.node}")`), "true");
+  await sleep(100);
+  process.kill(worker, "SIGCONT");
+  await svc.waitLine(/during runs/);
+  await conn.close();
 });
