@@ -353,15 +353,25 @@ describe("whatever comes and goes", () => {
   });
 
   it("a gateway that has started anew knows no position from before (B-205, B-310)", async () => {
+    let joins = 0;
     const join = async (gateway, recover) => {
-      const conn = await Conn.open(gateway);
+      const user = `anew${++joins}`;
+      const conn = await Conn.open(gateway, `user_id=${user}&vsn=2.0.0`);
       conn.send(["1", "1", "feed:1", "phx_join", { recover }]);
       const [, , , , { response }] = await conn.recvJson();
+      const worker = WORKERS && (await ctl(gateway, "--json", "clients", `--user=${user}`)).json[0].worker;
       await conn.close();
-      return response;
+      return { ...response, worker };
     };
-    const { position } = await join(two, "");
-    for (let i = 0; i < 6; i++) assert.equal((await join(two, position)).recovered, true);
+    const { position, worker } = await join(two, "");
+    // Another worker may not have been connected to this one at the position's time, and then says false (B-206).
+    for (let answers = 0; answers < 6; ) {
+      assert.ok(joins < 200, "the worker gets no clients");
+      const again = await join(two, position);
+      if (again.worker !== worker) continue;
+      assert.equal(again.recovered, true);
+      answers++;
+    }
     await Promise.all(gateways().map((gateway) => gateway.stop())); // Nobody is left to copy from (B-211).
     two = await run.gateway(text, { name: "two" });
     assert.equal((await join(two, position)).recovered, false);
