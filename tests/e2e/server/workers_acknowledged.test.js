@@ -1,10 +1,12 @@
 // What a gateway with workers has acknowledged holds when a worker drains or dies, and its workers are no trouble.
 "use strict";
 const assert = require("node:assert/strict");
+const { execFileSync } = require("node:child_process");
+const fs = require("node:fs");
 const { after, before, describe, it } = require("node:test");
 const { LongPoll, Socket } = require("phoenix");
 const { WebSocket } = require("ws");
-const { ROOT, Run, atLast, eventually, httpGet } = require("../harness");
+const { ROOT, Run, SANITIZED, atLast, eventually, httpGet } = require("../harness");
 const { Conn } = require("../client");
 const { settled } = require("../support/phoenix_client");
 const { isRunning, startWorkers } = require("../support/workers_rig");
@@ -69,6 +71,32 @@ it("relay groups outlive the crashes of a lone worker, also after upgrades (R-89
   await change("leave_group", '"board", "eve"');
   await crashAndExpect("board", '"ann:active bob:muted"');
   await crashAndExpect("doomed", "{:error, :not_found}");
+});
+
+it("a process that joins again after a lone worker's crash keeps its role, and gets messages (R-8950)", async (t) => {
+  const more = "security: {admin_actions: [relay]}\n";
+  const gateway = await startWorkers(run, 1, { name: "single", edit: withRooms, more });
+  t.after(() => gateway.stop());
+  await svc.run(`Process.register(spawn(fn -> receive do: ({:relay_message, _} -> IO.puts("bot has heard")) end), :bot)`);
+  const create = relay("single", "create_group", '"club", :private, "bot", Process.whereis(:bot)');
+  assert.equal(await svc.run(create), ":ok");
+  await gateway.replaceAll();
+  assert.equal(await svc.run(create), "{:error, :already_exists}");
+  assert.equal(await svc.run(relay("single", "join_group", '"club", "bot", Process.whereis(:bot)')), "{:ok, :active}");
+  assert.equal(await svc.run(`:rpc.call(:"single@127.0.0.1", Beamgate, :relay, ["club", "ann", "hi"])`), "{:ok, 1}");
+  await svc.waitLine(/bot has heard/);
+});
+
+const noLimit = SANITIZED && "a sanitizer needs unlimited address space: run it without SANITIZE";
+it("a lone worker without address space for the copy still has groups (R-8950)", { skip: noLimit }, async (t) => {
+  const gateway = await startWorkers(run, 1, { name: "tight", edit: withRooms });
+  t.after(() => gateway.stop());
+  const [{ pid }] = await gateway.whole();
+  const usedKb = Number(/VmSize:\s+(\d+)/.exec(fs.readFileSync(`/proc/${pid}/status`, "utf8"))[1]);
+  execFileSync("prlimit", [`--pid=${pid}`, `--as=${(usedKb + 128 * 1024) * 1024}`]);
+  assert.equal(await svc.run(relay("tight", "create_group", '"board", :public, "ann", nil')), ":ok");
+  await gateway.waitLine(/no copy of the groups is kept.*ulimit -v/);
+  assert.equal(await svc.run(relay("tight", "join_group", '"board", "bob", nil')), "{:ok, :active}");
 });
 
 describe("a gateway with two workers", () => {
