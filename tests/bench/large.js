@@ -116,7 +116,7 @@ async function main(run) {
       byHttp(gateway, (n) => Array(2).fill(["/api/user_service/rows", { n }, { "idempotency-key": `k${n}` }])),
     MCP: () =>
       byHttp(gateway, (n) => {
-        const params = { name: "user_service.rows", arguments: { n } };
+        const params = { name: "user-service_rows", arguments: { n } };
         return [["/mcp", { jsonrpc: "2.0", id: 1, method: "tools/call", params }]];
       }),
     "long polling": async () => (await PollConn.open(gateway, "user_id=u1&vsn=2.0.0")).join(),

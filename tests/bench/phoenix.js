@@ -21,7 +21,7 @@ const SERVERS = on(`1-${CPUS - 1}`);
 const QUIET = "+sbwt none +sbwtdcpu none +sbwtdio none"; // Busy waiting would count as work.
 const SETTINGS = `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
 listen: {port: @PORT@}
-applications: [{nodes: [app@127.0.0.1]}]
+applications: [{nodes: [app@127.0.0.1], endpoint: DemoWeb.Endpoint}]
 pubsub: {names: [Demo.PubSub]}
 sockets:
   - {path: /functions, check_origin: "false", channels: [{topic: "room:*", event: api, broadcasts: true}]}

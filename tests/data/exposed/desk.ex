@@ -77,7 +77,13 @@ defmodule Desk do
 
   def by_hand do
     {:ok, configs} = __MODULE__.__exposed__(:configs)
-    {:ok, [%{Map.delete(List.last(configs), :beamgate_expose) | request_type: "by_hand"}]}
+    config = Map.delete(List.last(configs), :beamgate_expose)
+    {:ok, [%{config | request_type: "by_hand", mfa: {Desk, :stream_by_hand, []}}]}
+  end
+
+  def stream_by_hand(%{stream_pid: pid}) do
+    for message <- [{:result, "unencoded"}, :complete], do: send(pid, message)
+    {:ok, nil}
   end
 
   # A handler of Logger, as an error tracker has one.

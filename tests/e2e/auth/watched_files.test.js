@@ -176,15 +176,14 @@ describe("files of keys", { concurrency: true }, () => {
   }
 
   it("a reload applies all of a change to auth, or nothing (N-2803)", async () => {
-    const file = write("whole", OLD);
-    const gateway = await startAlone(run, socket(phoenix(file)));
-    const next = write("whole-next", NEW);
-    for (const added of [phoenix(`${file}-missing`), "{type: param, param: user}"]) {
-      gateway.rewrite(socket(phoenix(next), added));
+    const inline = (secret) => `{type: phoenix_token, salt: s, secret: ${secret}}`;
+    const [gateway, param] = [await startAlone(run, socket(inline(OLD))), "{type: param, param: user}"];
+    for (const added of [phoenix(`${run.dir}/missing`), param]) {
+      gateway.rewrite(socket(inline(NEW), added));
       assert.equal((await gateway.ctl("reload")).code, 1);
       assert.deepEqual(await logins(gateway, salted, OLD, NEW), [101, 403]);
     }
-    write("whole-next", OLD);
+    gateway.rewrite(socket(inline(OLD), param));
     assert.deepEqual((await gateway.json("reload")).needs_restart, ["sockets[0].auth"]);
   });
 

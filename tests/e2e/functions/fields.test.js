@@ -111,6 +111,6 @@ it("leaves a date to the application's Nestru.Encoder (F-210, E-2311)", async ()
     def gather_fields_from_struct(_, _), do: {:ok, "a day"}
   end; :ok`, 60000);
   const selected = `{:ok, [%{mfa: {Desk, list, []}} | _]} = Desk.get_config()
-    {:ok, [ticket]} = apply(Desk, list, []); {ticket.due, ticket.price}`;
+    {:ok, [ticket]} = apply(Desk, list, [%{user_id: "ada"}]); {ticket.due, ticket.price}`;
   assert.equal(await svc.run(selected, 60000), '{~D[2026-03-01], "9.90"}');
 });

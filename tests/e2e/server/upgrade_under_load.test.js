@@ -60,7 +60,9 @@ const push = (gateway, service) =>
 async function assertServes(gateway, ...pushed) {
   for (const service of pushed) assert.equal((await call(gateway, `${service}/echo`, { msg: "m" })).json, "m", service);
   const numbers = Array.from({ length: 100 }, (_, i) => i + 1);
-  assert.deepEqual((await call(gateway, "journal/count", { to: numbers.length })).json, numbers);
+  const { text } = await call(gateway, "journal/count", { to: numbers.length });
+  const items = text.trim().split("\n").map((line) => JSON.parse(line).result);
+  assert.deepEqual(items.filter(Number.isInteger), numbers, text);
 }
 
 // Clients that write through the gateways which `targets` returns, as through a load balancer.
