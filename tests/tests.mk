@@ -203,7 +203,7 @@ phoenix: phoenix-app ## a real Phoenix application, PHOENIX=1.5 to 1.8, behind t
 phoenix-app: all erl_src
 	$(Q)$(PEER_PATH) cd tests/hosted/phoenix_app && $(GET_DEPS) && mix compile
 	$(Q)$(PEER_PATH) PHOENIX_APP=1 BEAMGATE=$(BUILD)/beamgate node tests/e2e/run.js endpoint_table pages/ application_stop run_shutdown start_and_stop code_reloader outages sessions hosted_bridge lost_packets \
-		host_module phoenix_app hosted_sockets hosted_nodes moves moves_drainers moves_limits moves_notice moves_shutdown presence gaps presence_options manual mix_test exposed_project phoenix_guide phoenix_functions
+		host_module phoenix_app hosted_sockets hosted_nodes moves moves_drainers moves_limits moves_notice moves_shutdown presence gaps presence_options manual mix_test exposed_project phoenix_guide phoenix_functions files spans
 
 # DASHBOARD_MAIN: a checkout of LiveDashboard's main branch, which is driven after the release. RECORD=1 writes the calls
 # for `make test` into tests/dashboard/recorded.json.

@@ -13,6 +13,7 @@ const { withoutRuntime } = require("../support/generator_steps");
 const { DATABASE, GUIDE_AUTH, GuideApp, STEP_MS, command, skipReason } = require("../support/guide_app");
 const { block, blocks, fill, read, write } = require("../support/manual");
 const { Tab } = require("../support/sessions");
+const { addTickets, callAsScript, checkTickets, sendAndSave } = require("../support/ticket_steps");
 
 const PAGE = "phoenix-api.md";
 const PASSWORD = "a rather long password";
@@ -124,7 +125,7 @@ async function startDev(t) {
   t.after(() => dev.kill("SIGTERM", WAIT_MS));
   await dev.waitLine(/ready for pages/, STEP_MS);
   await dev.waitLine(/msg="ready"/, WAIT_MS);
-  return adminPort;
+  return { adminPort, dev };
 }
 
 async function curl(name, values = {}) {
@@ -183,7 +184,7 @@ describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip: skipReason() },
   });
 
   it("step 5 writes the types, keeps two users apart, and a logout or new password ends the other tabs", async (t) => {
-    const adminPort = await startDev(t);
+    const { adminPort } = await startDev(t);
     await eventually(() => fs.existsSync(`${app.dir}/assets/js/beamgate.ts`), "the types", WAIT_MS);
     await app.bundle();
     const [ada, bob] = [await register(t, "ada@example.com"), await register(t, "bob@example.com")];
@@ -249,6 +250,23 @@ describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip: skipReason() },
     assert.ok(burst.some(([status]) => status === 429));
   });
 
+  it("a browser and a script with an API token send and save files, which the log and LiveDashboard show", async (t) => {
+    addTickets(app);
+    const { dev } = await startDev(t);
+    const types = () => fs.readFileSync(`${app.dir}/assets/js/beamgate.ts`, "utf8");
+    await eventually(() => types().includes('"tickets/attach": {'), "the types", WAIT_MS);
+    await checkTickets(app);
+    await app.bundle();
+    const agent = await register(t, `agent${port}@example.com`);
+    const dashboard = await agent.context().newPage();
+    await dashboard.goto("/dev/dashboard/metrics?nav=beamgate");
+    await dashboard.getByText("beamgate.call.stop.duration").first().waitFor();
+    await sendAndSave(agent);
+    await dashboard.getByText("tickets/attach").first().waitFor();
+    await dev.waitLine(/CALL tickets\/attach ok in \d+/);
+    await callAsScript(port, await agent.evaluate('api.call("tickets/new_token")'));
+  });
+
   it("step 6 passes its test, beside those of Phoenix's generators and of usage-rules.md", async (t) => {
     const [module, test] = blocks("../usage-rules.md", "elixir");
     const files = [write(app.dir, "lib/shop/drafts.ex", module), write(app.dir, "test/shop/drafts_test.exs", test)];
@@ -277,6 +295,9 @@ describe(`the guide to a typed API, with ${GUIDE_AUTH}`, { skip: skipReason() },
     await editAndLogOut(await logIn(t, "ada@example.com"), await logIn(t, "bob@example.com"), "Released");
     await assert.rejects(listAs({ socket: "/beamgate_dev", params: "&user_id=1" }), /404/);
     assert.equal((await curl("posts/list"))[0], 401);
+    const upload = 'api.attempt("tickets/attach", { id: 1, file: { name: "a", type: "", size: 1 } })';
+    const ada = await logIn(t, "ada@example.com");
+    assert.match(await ada.evaluate(`${upload}.then(({ error }) => error.details.upload_url)`), /^https:\/\/localhost\//);
     const hasLogIn = "IO.inspect(Shop.Accounts.Caller.__info__(:functions)[:log_in])";
     assert.equal(await app.succeeds(`bin/shop rpc '${hasLogIn}'`, ...release), "nil");
   });
