@@ -6,6 +6,7 @@
 #include "codec/transcode.h"
 #include "functions/rules/arg_shape.h"
 #include "functions/rules/permission.h"
+#include "functions/rules/twin.h"
 #include "functions/services/function_docs.h"
 
 enum { PHOENIX_JS_MAX = 4 * 1024 * 1024 };
@@ -185,6 +186,8 @@ static void put_function(struct buf *out, const struct console *c, const struct 
     put_offering(out, c, fc);
     if (c->http_api.path && c->http_api.offers(c->http_api.ctx, fc))
         buf_puts(out, ",\"http\":true");
+    if (twin_is_offered(c->db, fc))
+        buf_puts(out, ",\"live\":true");
     buf_printf(out, ",\"response_type\":\"%s\",\"args\":[", response_type_name(fc->response_type));
     put_args(out, c, fc);
     buf_puts(out, "]}");

@@ -4,8 +4,8 @@ var Phoenix = (() => {
   const HEARTBEAT_MS = 30000, TIMEOUT_MS = 10000, RETRY_MS = [10, 50, 100, 250, 500, 1000, 2000, 5000];
 
   class Push {
-    constructor(channel, event, payload) {
-      Object.assign(this, {channel, event, payload, hooks: [], answer: null});
+    constructor(channel, event, payload, timeout = TIMEOUT_MS) {
+      Object.assign(this, {channel, event, payload, timeout, hooks: [], answer: null});
     }
     receive(status, callback) {
       if (this.answer && this.answer.status === status) callback(this.answer.response);
@@ -23,7 +23,7 @@ var Phoenix = (() => {
       if (this.event === "phx_join") channel.joinRef = this.ref;
       socket.replies.set(this.ref, this);
       clearTimeout(this.timer);
-      this.timer = setTimeout(() => { socket.replies.delete(this.ref); this.settle("timeout", {}); }, TIMEOUT_MS);
+      this.timer = setTimeout(() => { socket.replies.delete(this.ref); this.settle("timeout", {}); }, this.timeout);
       socket.write([channel.joinRef, this.ref, channel.topic, this.event, this.payload]);
     }
   }
@@ -41,17 +41,11 @@ var Phoenix = (() => {
     }
     rejoin() {
       this.state = "joining";
-      if (this.socket.isOpen()) this.joinPush.send();
+      if (this.socket.isConnected()) this.joinPush.send();
     }
-    leave() {
-      const push = new Push(this, "phx_leave", {});
-      this.state = "leaving";
-      if (this.socket.isOpen()) push.send();
-      return push;
-    }
-    push(event, payload) {
-      const push = new Push(this, event, payload);
-      if (this.state === "joined" && this.socket.isOpen()) push.send();
+    push(event, payload, timeout) {
+      const push = new Push(this, event, payload, timeout);
+      if (this.state === "joined" && this.socket.isConnected()) push.send();
       else this.buffer.push(push);
       return push;
     }
@@ -61,16 +55,16 @@ var Phoenix = (() => {
     trigger(event, payload) {
       if (event === "phx_close") this.state = "closed";
       for (const binding of this.bindings) if (binding.event === event) binding.callback(payload);
-      if (event === "phx_error" && this.state !== "leaving") {
+      if (event === "phx_error") {
         this.state = "errored";
-        if (this.socket.isOpen()) setTimeout(() => this.rejoin(), 1000);
+        if (this.socket.isConnected()) setTimeout(() => this.rejoin(), 1000);
       }
     }
   }
 
   class Socket {
-    constructor(path, {params = {}, transport = WebSocket} = {}) {
-      Object.assign(this, {path, params, transport, ref: 0, tries: 0, channels: [], replies: new Map()});
+    constructor(path, {params, transport, decode}) {
+      Object.assign(this, {path, params, transport, decode, ref: 0, tries: 0, channels: [], replies: new Map()});
       this.hooks = {open: [], close: [], error: [], message: []};
     }
     onOpen(callback) { this.hooks.open.push(callback); }
@@ -79,8 +73,8 @@ var Phoenix = (() => {
     onMessage(callback) { this.hooks.message.push(callback); }
     fire(kind, value) { this.hooks[kind].forEach(callback => callback(value)); }
     nextRef() { return String(++this.ref); }
-    isOpen() { return !!this.conn && this.conn.readyState === 1; }
-    write(message) { if (this.isOpen()) this.conn.send(JSON.stringify(message)); }
+    isConnected() { return !!this.conn && this.conn.readyState === 1; }
+    write(message) { if (this.isConnected()) this.conn.send(JSON.stringify(message)); }
     url() {
       const scheme = location.protocol === "https:" ? "wss://" : "ws://";
       const query = new URLSearchParams({...this.params, vsn: "2.0.0"});
@@ -97,18 +91,18 @@ var Phoenix = (() => {
       conn.onopen = () => {
         this.tries = 0;
         this.beat = setInterval(() => this.write([null, this.nextRef(), "phoenix", "heartbeat", {}]), HEARTBEAT_MS);
-        this.channels.filter(c => c.joinPush && c.state !== "leaving").forEach(c => c.rejoin());
+        this.channels.filter(c => c.joinPush).forEach(c => c.rejoin());
         this.fire("open");
       };
       conn.onerror = error => this.fire("error", error);
-      conn.onmessage = event => this.receive(event.data);
+      conn.onmessage = event => this.decode(event.data, message => this.receive(message));
       conn.onclose = event => this.lost(conn, event);
     }
     lost(conn, event) {
       if (conn !== this.conn) return;
       clearInterval(this.beat);
       this.conn = null;
-      this.channels.forEach(c => { if (c.state !== "closed" && c.state !== "leaving") c.trigger("phx_error", {}); });
+      this.channels.forEach(c => { if (c.state !== "closed") c.trigger("phx_error", {}); });
       this.fire("close", event);
       const wait = RETRY_MS[Math.min(this.tries++, RETRY_MS.length - 1)];
       if (this.wanted) this.retry = setTimeout(() => this.connect(), wait);
@@ -121,9 +115,9 @@ var Phoenix = (() => {
       this.conn = null;
       if (conn) conn.close(1000);
     }
-    receive(data) {
-      const [joinRef, ref, topic, event, payload] = JSON.parse(data);
-      this.fire("message", {join_ref: joinRef, ref, topic, event, payload});
+    receive(message) {
+      const {join_ref: joinRef, ref, topic, event, payload} = message;
+      this.fire("message", message);
       if (event === "phx_reply") {
         const push = this.replies.get(ref);
         this.replies.delete(ref);

@@ -179,8 +179,9 @@ function showFunctions() {
     page.permissionOf(f.service, f.request_type) || null]);
   const rest = called.length - rows.length;
   tables.functions.hidden = rows.length + page.functionCount() === 0;
+  const span = looks.length > 1 ? `of the last ${age(looks.at(-1).at - looks[0].at)}` : "averages since the start";
   tables.functions.fill(rows, rows.length
-    ? `Rates are of the last 30 s, and "all" counts since the start.${rest ? ` ${rest} more were called.` : ""}`
+    ? `Rates are ${span}, and "all" counts since the start.${rest ? ` ${rest} more were called.` : ""}`
     : `${page.functionCount()} loaded, none called yet`);
 }
 
@@ -332,16 +333,32 @@ async function get(path) {
   return path.endsWith(".json") ? response.json() : response.text();
 }
 
+// A gateway that drains, or still waits for its nodes, need not have a finding.
+async function unreadiness() {
+  if (sum(looks.at(-1).ready) > 0) return [];
+  const response = await fetch("/ready", { signal: AbortSignal.timeout(5 * LOOK_MS) });
+  const { reason = "no reason is given" } = await response.json();
+  return response.ok ? [] : [{ severity: "warning", text: `The gateway is not ready: ${reason}.` }];
+}
+
+// The tables of states are hidden, since they would show a stopped gateway's nodes as up.
+function showSilence(error) {
+  const since = looks.length ? ` The figures are from ${new Date(looks.at(-1).at * 1000).toLocaleTimeString()}.` : "";
+  showFindings([{ severity: "error", text: `The gateway does not answer: ${error.message}.${since}` }]);
+  page.element.classList.add("silent");
+}
+
 async function show() {
   const names = ["findings", "history", "failures", "routes", "nodes", "fleet", "applications", "sockets", "channels",
     "releases"];
   const [list, history, failures, routes, nodes, fleet, ...hosted] =
     await Promise.all(names.map((name) => get(`/${name}.json`)));
-  showFindings(list);
   for (const each of charts) each.draw(history);
   showRecent((lastFailures = failures));
   looks.push(parse(await get("/metrics")));
   while (looks.length > 2 && looks.at(-1).at - looks[0].at > (LOOKS_KEPT * LOOK_MS) / 1000) looks.shift();
+  showFindings([...list, ...(await unreadiness())]);
+  page.element.classList.remove("silent");
   showVitals(looks.at(-1));
   showRoutes(routes);
   showFunctions();
@@ -358,7 +375,7 @@ async function show() {
 export async function look() {
   clearTimeout(timer);
   if (page.element.hidden || document.hidden) return;
-  await show().catch((e) => showFindings([{ severity: "error", text: `The gateway does not answer: ${e.message}.` }]));
+  await show().catch(showSilence);
   clearTimeout(timer); // Two looks may overlap.
   timer = setTimeout(look, LOOK_MS);
 }

@@ -87,8 +87,12 @@ it("shows the types of a @spec in the console's form", async () => {
   const type = "non-empty [{count: integer from 1 up to 99, note?: string or null, sku: non-empty string}]";
   await page.getByText(type).waitFor();
   await choose("page");
-  const attribute = (name) => page.getByTestId("arg-page").getAttribute(name);
-  assert.deepEqual([await attribute("step"), await attribute("min")], ["1", "1"]);
+  for (const wrong of ["0", "1.5"]) {
+    await page.getByTestId("arg-page").fill(wrong);
+    await page.getByTestId("send").click();
+    const complaint = await page.getByTestId("arg-page").evaluate((field) => field.validationMessage);
+    assert.match(complaint, /^expected integer from 1/);
+  }
 });
 
 it("stops an EventSource after an error that the producer has sent", async () => {

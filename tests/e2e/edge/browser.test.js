@@ -113,7 +113,6 @@ describe("the console page", needsBrowser, () => {
   it("offers the functions that the gateway knows, with a field for each argument and its rules", async () => {
     await choose("add");
     assert.match(await page.locator("#args").innerText(), /a num.*\n.*b num/s);
-    assert.equal(await at("arg-a").getAttribute("type"), "number");
     await at("search").fill("nothing has this name");
     assert.equal(await at("list").innerText(), "");
   });

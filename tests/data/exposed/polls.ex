@@ -1,0 +1,46 @@
+# The service of console_calls.test.js.
+defmodule Polls do
+  use Beamgate.Service, name: "polls"
+
+  def start do
+    :pg.start(Polls.Followers)
+    {:ok, _} = Agent.start(fn -> 0 end, name: __MODULE__)
+    :ok
+  end
+
+  def subscribe, do: :pg.join(Polls.Followers, :votes, self())
+  def followers, do: length(:pg.get_members(Polls.Followers, :votes))
+
+  def set(votes) do
+    Agent.update(__MODULE__, fn _ -> votes end)
+    Enum.each(:pg.get_members(Polls.Followers, :votes), &send(&1, :voted))
+  end
+
+  @spec count() :: {:ok, non_neg_integer} | {:error, :not_found}
+  @expose allow: :any_authenticated, live: {__MODULE__, :subscribe}
+  def count, do: if(votes = Agent.get(__MODULE__, & &1), do: {:ok, votes}, else: {:error, :not_found})
+
+  @spec vote() :: :ok
+  @expose allow: :any_authenticated
+  def vote, do: set(Agent.get(__MODULE__, & &1) + 1)
+
+  @spec whoami(Beamgate.Service.caller()) :: String.t()
+  @expose allow: :any_authenticated
+  def whoami(caller), do: caller.user_id
+
+  @spec echo(number, [integer] | nil) :: map
+  @expose allow: :any_authenticated
+  def echo(number, ids), do: %{seen: inspect({number, ids}), number: number}
+
+  @spec recount() :: :ok
+  @expose allow: {:role, ["admin"]}, response_type: :none
+  def recount, do: :ok
+
+  @spec await_the_end_of_the_election() :: :ok
+  @expose allow: :any_authenticated, response_type: :async, timeout: 300_000
+  def await_the_end_of_the_election, do: Process.sleep(:infinity)
+
+  @spec ballots(non_neg_integer) :: Enumerable.t(pos_integer)
+  @expose allow: :any_authenticated
+  def ballots(count), do: Stream.take(Stream.iterate(1, &(&1 + 1)), count)
+end
