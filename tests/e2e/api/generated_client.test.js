@@ -169,6 +169,32 @@ describe("the generated client", { concurrency: true }, () => {
     assert.deepEqual([await runsOf(kept), await runsOf(aborted), await runsOf(late)], [1, 0, 0]);
   });
 
+  const withFallback = (name) =>
+    class extends require(name).Socket {
+      constructor(url, options) {
+        super(url, { ...options, longPollFallbackMs: atLast(10000) });
+      }
+    };
+
+  for (const name of ["phoenix", "phoenix-1.7"])
+    it(`${name} returns to a WebSocket that has worked, although connects fail (F-5816)`, async (t) => {
+      const { client, line, socket, closes } = await connect(t, { Phoenix: withFallback(name) });
+      await client.call("till/sync", job());
+      line.isDown = true;
+      line.cut();
+      await eventually(() => closes.length > 2 || socket.transport !== WebSocket, "failed connects");
+      assert.equal(socket.transport, WebSocket);
+      line.isDown = false;
+      await client.call("till/sync", job());
+    });
+
+  it("still falls back to long polling if no WebSocket has worked (F-5816)", async (t) => {
+    const { client, line, socket } = await connect(t, { Phoenix: withFallback("phoenix"), isDown: true });
+    await eventually(() => socket.transport === LongPoll, "the fallback");
+    line.isDown = false;
+    await client.call("till/sync", job());
+  });
+
   it("names a refused join, and fails at once on a channel that was left", async (t) => {
     const { client, channel } = await connect(t, { topic: "other", timeoutMs: 100 });
     const message = async () => (await client.attempt("till/sync", job())).error.message;
