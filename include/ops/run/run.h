@@ -29,8 +29,6 @@ bool run_hears_of_drain(void);
 /* Has the supervisor stop the application although the gateway still runs (P-7211). A worker leaves this to its parent.
  * After false the gateway must end, since the supervisor waits for that. */
 bool run_tell_drained(void) MUST_CHECK;
-/* Tells whether the gateway must keep its visitors from endpoints without Bandit (N-3500). */
-bool run_requires_bandit(const struct server_config *c);
 /* Tells whether this process is such a one, and leaves the signal to the supervisor. */
 bool run_ignores(int signum);
 

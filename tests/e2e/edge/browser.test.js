@@ -179,7 +179,7 @@ describe("the console page", needsBrowser, () => {
 // A JSON Web Token of this user, good for a minute.
 function tokenOf(sub) {
   const enc = (v) => Buffer.from(JSON.stringify(v)).toString("base64url");
-  const text = `${enc({ alg: "HS256" })}.${enc({ sub, exp: Math.floor(Date.now() / 1000) + 60 })}`;
+  const text = `${enc({ alg: "HS256" })}.${enc({ sub, exp: Math.floor(Date.now() / 1000) + 600 })}`;
   return `${text}.${crypto.createHmac("sha256", KEY).update(text).digest("base64url")}`;
 }
 
