@@ -85,8 +85,8 @@ struct server_config *flags_run_config(const struct flags *f, const char *file, 
 bool flags_run_state_address(const struct flags *f, const char *file);
 
 /* Returns the configuration for flags that have passed flags_check() and have a source, or NULL with the problems in
- * the report. It reads RELEASE_COOKIE, DNS_CLUSTER_QUERY and SECRET_KEY_BASE. has_name says that --name was given.
+ * the report. It reads RELEASE_COOKIE, DNS_CLUSTER_QUERY and SECRET_KEY_BASE.
  * The caller frees the result with config_free(). */
-struct server_config *flags_config(const struct flags *f, bool has_name, struct config_report *report);
+struct server_config *flags_config(const struct flags *f, struct config_report *report);
 
 #endif

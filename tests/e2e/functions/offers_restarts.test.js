@@ -96,6 +96,15 @@ it("follows the specification's timeline of loans", async () => {
   await gets("a/4 b/4");
 });
 
+it("with borrowing, calls the only node of a function after it has restarted without a push", async () => {
+  const one = await gateway(BORROWS);
+  await rig.push(await up("a"), [one], "once", "1", "[f: []]");
+  await settles(one, "once", "f", "a/1");
+  await start("a");
+  await sleep(GRACE_MS);
+  await settles(one, "once", "f", "a/1");
+});
+
 it("keeps a function that names one node on that node, through a change at run time", async () => {
   const [a, b] = [await up("a"), await up("b")];
   const rows = [rig.pulled("pulled", "a b")];

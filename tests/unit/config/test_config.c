@@ -131,7 +131,7 @@ static void the_smallest_file_has_every_default(void **state)
     assert_int_equal(c->node.tick_interval_s, 15);
     assert_int_equal(c->node.handshake_timeout_s, 7); /* D-02 */
     assert_int_equal(c->node.max_packet_bytes, 64 * 1024 * 1024);
-    assert_int_equal(c->node.call_way, CALL_WAY_ERPC);
+    assert_int_equal(c->node.call_way, CALL_WAY_BATCH);
     assert_string_equal(c->listen.address, "127.0.0.1");
     assert_int_equal(c->listen.port, 4000);
     assert_int_equal(c->sockets_count, 1);
@@ -302,7 +302,6 @@ static void what_the_file_says_is_what_the_struct_holds(void **state)
     assert_string_equal(c->applications[0].endpoint, "Elixir.MyAppWeb.Endpoint");
     assert_string_equal(c->applications[0].paths[1], "/live");
     assert_int_equal(c->applications[0].rejoin_rate, 50);
-    assert_string_equal(c->applications[0].transport, "node");
     assert_string_equal(c->pubsub.names[1], "Other.PubSub");
     assert_string_equal(c->pubsub.nodes[0], "web@10.0.0.1");
     assert_int_equal(c->pubsub.max_broadcast_bytes, 4096);
@@ -719,6 +718,28 @@ static void a_push_token_may_be_missing_but_not_empty(void **state)
     config_free(c);
 }
 
+static void a_node_with_a_loopback_name_listens_only_there(void **state)
+{
+    static const struct {
+        const char *node, *flag, *address;
+    } rows[] = {{"name: gw@127.0.0.1", NULL, "127.0.0.1"},
+                {"name: gw@10.0.0.1", "gw@127.0.0.2", "127.0.0.2"},
+                {"name: gw@127.0.0.1, listen_address: 0.0.0.0", NULL, "0.0.0.0"},
+                {"name: gw@127.0.0.1", "gw@10.0.0.1", ""},
+                {"name: gw@127.example.com", NULL, ""}};
+    (void)state;
+    for (size_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        char text[200];
+        snprintf(text, sizeof(text), "listen: {port: 1}\napplications: [{nodes: [a@b], endpoint: E}]\nnode: {%s}\n",
+                 rows[i].node);
+        struct server_config *c = config_parse("F", slice_str(text), &report);
+        assert_non_null(c);
+        assert_int_equal(config_override(c, &(struct config_overrides){.name = rows[i].flag}, &report), BG_OK);
+        assert_string_equal(c->node.listen_address ? c->node.listen_address : "", rows[i].address);
+        config_free(c);
+    }
+}
+
 static void the_default_cookie_file_comes_last(void **state)
 {
     char cookie[513];
@@ -901,6 +922,7 @@ int main(void)
         TEST(a_cookie_that_is_too_long_is_refused_without_being_shown),
         TEST(the_push_token_comes_from_environment_or_file_in_this_order),
         TEST(a_push_token_may_be_missing_but_not_empty),
+        TEST(a_node_with_a_loopback_name_listens_only_there),
         TEST(the_default_cookie_file_comes_last),
         TEST(functions_are_allowed_by_module_or_one_by_one),
         TEST(every_default_is_inside_its_range),

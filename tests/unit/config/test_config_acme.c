@@ -33,7 +33,8 @@ static void assert_ports(struct server_config *c, const char *expected)
 
 static void one_line_or_flag_gives_both_ports(void **state)
 {
-    struct flags flags = {.given = {{FLAG_HTTPS, "a.test"}, {FLAG_APPLICATION, "app@127.0.0.1"}}, .count = 2};
+    struct flags flags = {.given = {{FLAG_HTTPS, "a.test"}, {FLAG_APPLICATION, "app@127.0.0.1"}, {FLAG_ENDPOINT, "E"}},
+                          .count = 3};
     struct config_report report;
     (void)state;
     setenv("STATE_DIRECTORY", "/one:/two", 1);
@@ -43,7 +44,7 @@ static void one_line_or_flag_gives_both_ports(void **state)
     assert_string_equal(c->acme.certificate_file, "/one/acme/acme-v02.api.letsencrypt.org-XnbTFRfs/certificate.pem");
     assert_ports(c, ":: 443, :: 80 to 443");
     config_report_init(&report);
-    assert_ports(flags_config(&flags, false, &report), ":: 443, :: 80 to 443");
+    assert_ports(flags_config(&flags, &report), ":: 443, :: 80 to 443");
     flags.count = 1;
     setenv("PORT", "4000", 1);
     assert_ports(flags_run_config(&flags, NULL, &report), ":: 443, :: 80 to 443");

@@ -6,7 +6,7 @@
 
 #include "config/config.h"
 
-#define BASE "listen: {port: 4000}\nsockets: [{path: /s, channels: [{topic: t}]}]\n"
+#define BASE "listen: {port: 4000}\napplications: [{nodes: [a@h], endpoint: E}]\n"
 
 static void add_value(void *lines, struct slice path, struct slice value, bool is_default)
 {

@@ -8,7 +8,7 @@
 #include "config/config_files.h"
 
 #define PORT "listen: {port: 1}\n"
-#define APP "applications: [{nodes: [a@b]}]\n"
+#define APP "applications: [{nodes: [a@b], endpoint: E}]\n"
 #define BASE PORT APP
 #define SOCKET(keys) PORT "sockets: [{path: /s, channels: [{topic: a}], " keys "}]\n"
 #define AUTH(keys) SOCKET("auth: [{type: phoenix_token, salt: s, " keys "}]")
@@ -157,9 +157,9 @@ static void an_empty_value_is_the_default_unless_that_opens_something(void **sta
 static void aliases_and_merge_keys_are_resolved(void **state)
 {
     static const char *const same[][2] = {
-        {PORT "applications: [{nodes: &id001 [a@b]}]\npubsub: {nodes: *id001}\n", BASE "pubsub: {nodes: [a@b]}\n"},
-        {PORT "applications: [&a {nodes: [a@b], rejoin_rate: 5}, {rejoin_rate: 6, <<: *a}]\n",
-         PORT "applications: [{nodes: [a@b], rejoin_rate: 5}, {nodes: [a@b], rejoin_rate: 6}]\n"},
+        {PORT "applications: [{nodes: &id001 [a@b], endpoint: E}]\npubsub: {nodes: *id001}\n", BASE "pubsub: {nodes: [a@b]}\n"},
+        {PORT "applications: [&a {nodes: [a@b], endpoint: E, rejoin_rate: 5}, {rejoin_rate: 6, <<: *a}]\n",
+         PORT "applications: [{nodes: [a@b], endpoint: E, rejoin_rate: 5}, {nodes: [a@b], endpoint: E, rejoin_rate: 6}]\n"},
         {BASE "x-a: &a {batch: 1}\nx-b: &b {<<: *a, delay_ms: 2}\nx-c: &c {batch: 9, interval_ms: 3}\n"
               "drain: {<<: [*b, *c]}\n",
          BASE "drain: {batch: 1, delay_ms: 2, interval_ms: 3}\n"},

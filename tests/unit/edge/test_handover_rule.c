@@ -11,8 +11,7 @@
 #define STOP_WITH(streams_ms) .is_stopping = true, .stop = {MS(12000), MS(streams_ms), MS(3000)}
 #define STOP STOP_WITH(3000)
 #define OLD_STOP STOP_WITH(3600000)
-#define RUN_STOP .is_stopping = true, .stop = {MS(3500), MS(3000), MS(875), true}
-#define OLD_RUN_STOP .is_stopping = true, .stop = {MS(3500), MS(3000), MS(875), false}
+#define RUN_STOP .is_stopping = true, .stop = {MS(3500), MS(3000), MS(875)}
 #define LEFT .ends_with_endpoint = true
 #define CHANNEL .has_application = true, .has_application_channels = true
 #define VIEW .has_application = true, .has_live_views = true
@@ -103,8 +102,6 @@ static const struct {
      {STOP, UPGRADE, AT(1, ANNOUNCED), .times.notice_end_us = MS(3000)},
      {DO(CLOSING, CLOSE, 0)}},
 
-    {"run: an idle channel, with overlap", {OLD_RUN_STOP, AT(0, STAYING), CHANNEL}, {DO(REFUSING, CLOSE, 0)}},
-    {"run: a LiveView, with overlap", {OLD_RUN_STOP, AT(0, STAYING), VIEW}, {DO(REFUSING, CLOSE, 0)}},
     {"run: a slow drainer's channel", {RUN_STOP, AT(0, STAYING), CHANNEL}, {DO(KEEPING_ORDER, BEGIN, 875)}},
     {"run: a slow drainer's LiveView", {RUN_STOP, AT(0, STAYING), VIEW}, {DO(REFUSING, CLOSE, 0)}},
     {"run: an idle channel (P-7211)", {RUN_STOP, LEFT, AT(0, STAYING), CHANNEL}, {DO(REFUSING, WAIT, 0)}},

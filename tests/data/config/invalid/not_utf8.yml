@@ -1,2 +1,2 @@
-# expect: FILE:2: this line is not UTF-8; save the file as UTF-8
+# expect: FILE:2: not YAML: invalid leading UTF-8 octet (save the file as UTF-8)
 listen: ÿþ

@@ -330,20 +330,19 @@ static void another_gateway_of_our_name_is_noticed(void **state)
     (void)state;
     struct rig_node *svc = rig_start(&rig, "svc@127.0.0.1", "secret");
     struct rig_node *first = rig_start(&rig, "gw@127.0.0.1", "secret"), *second = rig_start(&rig, "gw@127.0.0.1", "secret");
-    cluster_has_started(first->cluster);
-    cluster_has_started(second->cluster);
     log_catch(LOG_WARNING);
     rig_connect(&rig, first, svc);
     assert_null(strstr(log_caught(), "have our name"));
     log_catch(LOG_WARNING);
-    rig_connect(&rig, second, svc);
-    const char *told = strstr(log_caught(), "another node seems to have our name"), *at;
+    const char *at;
+    rig_add_peer(second, svc);
+    rig_until(&rig, 5000, cluster_name_clash(second->cluster, &at) == NAME_TAKEN); /* D-2901 */
+    const char *told = strstr(log_caught(), "another node seems to have our name");
     assert_non_null(told);
     assert_non_null(strstr(told, "node.name must differ"));
-    rig_until(&rig, 5000, cluster_name_clash(second->cluster, &at) == NAME_TAKEN); /* D-2901 */
     assert_string_equal(at, "svc@127.0.0.1");
     rig_run(&rig, 500);
-    assert_int_equal(first->downs, 1);
+    assert_int_equal(first->downs, 0);
     assert_non_null(rig_link(first, svc));
     assert_int_equal(cluster_name_clash(first->cluster, &at), NAME_OURS);
 }
@@ -361,11 +360,10 @@ static struct rig_node *start_service(const char *name)
     return n;
 }
 
-static struct rig_node *start_twin(bool takes_over)
+static struct rig_node *start_twin(void)
 {
     struct rig_node *n = rig_new_node(&rig);
     struct cluster_options o = rig_options(&rig, n, "gw@127.0.0.1", "secret");
-    o.takes_over = takes_over;
     o.handshake_timeout_s = LONG_HANDSHAKE_S;
     o.reconnect_min_ms = o.reconnect_max_ms = 2;
     return rig_start_with(n, &o);
@@ -375,7 +373,7 @@ static void of_two_owners_the_one_that_has_waited_gives_way(void **state) /* D-2
 {
     (void)state;
     const char *at;
-    struct rig_node *svc = start_service("svc@127.0.0.1"), *first = start_twin(false), *second = start_twin(false);
+    struct rig_node *svc = start_service("svc@127.0.0.1"), *first = start_twin(), *second = start_twin();
     rig_connect(&rig, first, svc);
     rig_add_peer(second, svc);
     rig_until(&rig, 5000, cluster_name_clash(second->cluster, &at) == NAME_TAKEN);
@@ -392,10 +390,13 @@ static void of_two_owners_the_one_that_has_waited_gives_way(void **state) /* D-2
 static void an_owner_that_has_never_waited_keeps_its_name(void **state) /* D-2901 */
 {
     (void)state;
-    struct rig_node *svc = start_service("svc@127.0.0.1"), *first = start_twin(false);
+    struct rig_node *svc = start_service("svc@127.0.0.1"), *first = start_twin();
     rig_connect(&rig, first, svc);
     skipped_us += 31 * 1000000;
-    rig_add_peer(start_twin(true), svc);
+    struct rig_node *second = start_twin();
+    rig_connect(&rig, second, start_service("web@127.0.0.1"));
+    skipped_us += 31 * 1000000;
+    rig_add_peer(second, svc);
     rig_until(&rig, 5000, first->ups > 70);
     const char *at;
     assert_int_equal(cluster_name_clash(first->cluster, &at), NAME_CONTESTED);
@@ -405,7 +406,7 @@ static void a_link_that_is_taken_once_is_no_contest(void **state) /* D-2901 */
 {
     (void)state;
     const char *at;
-    struct rig_node *svc = start_service("svc@127.0.0.1"), *gone = start_twin(false), *next = start_twin(false);
+    struct rig_node *svc = start_service("svc@127.0.0.1"), *gone = start_twin(), *next = start_twin();
     rig_connect(&rig, gone, svc);
     cluster_remove_peer(gone->cluster, slice_str(svc->id.name));
     rig_add_peer(next, svc);
@@ -420,7 +421,7 @@ static void a_tie_is_broken_only_once(void **state) /* D-2901 */
 {
     (void)state;
     const char *at;
-    struct rig_node *svc = start_service("svc@127.0.0.1"), *owner = start_twin(true), *next = start_twin(false);
+    struct rig_node *svc = start_service("svc@127.0.0.1"), *owner = start_twin(), *next = start_twin();
     rig_connect(&rig, owner, svc);
     skipped_us += UINT64_C(20000000);
     rig_connect(&rig, next, start_service("a@127.0.0.1"));
@@ -437,8 +438,8 @@ static void a_twin_that_gives_way_keeps_its_backoff(void **state) /* D-2901 */
     (void)state;
     const char *at;
     const struct slice web = SLICE_LIT("web@127.0.0.1");
-    struct rig_node *svc = start_service("svc@127.0.0.1"), *twin = start_twin(false);
-    rig_connect(&rig, start_twin(false), svc);
+    struct rig_node *svc = start_service("svc@127.0.0.1"), *twin = start_twin();
+    rig_connect(&rig, start_twin(), svc);
     rig_add_peer(twin, rig_start(&rig, web.ptr, "another cookie"));
     rig_until(&rig, 5000, !cluster_want(twin->cluster, web, false));
     cluster_dial_now(twin->cluster, web);
