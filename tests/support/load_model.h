@@ -301,7 +301,8 @@ static inline void model_reply(void *ctx, handle_t channel, struct slice ref, co
     (void)ctx, (void)channel, (void)ref, (void)status, (void)response;
 }
 
-static inline void model_ask(uint32_t function, uint32_t user)
+/* `channel` is a list that the user's calls share, or NULL for one of the call's own. */
+static inline void model_ask_on(struct request_list *channel, uint32_t function, uint32_t user)
 {
     char payload[160];
     struct visit *v = calloc(1, sizeof(*v));
@@ -317,8 +318,13 @@ static inline void model_ask(uint32_t function, uint32_t user)
     snprintf(payload, sizeof(payload),
              "{\"service\":\"svc\",\"request_type\":\"f%u\",\"request_id\":\"r\",\"args\":{\"user\":\"%03u\"}}",
              function, user);
-    gateway_request(model.world.gw, v->self, &v->waiting, &v->session, &model.world.rules, SLICE_LIT("1"),
-                    slice_str(payload), NULL);
+    gateway_request(model.world.gw, v->self, channel ? channel : &v->waiting, &v->session, &model.world.rules,
+                    SLICE_LIT("1"), slice_str(payload), NULL);
+}
+
+static inline void model_ask(uint32_t function, uint32_t user)
+{
+    model_ask_on(NULL, function, user);
 }
 
 /* ---- the test's side ---- */

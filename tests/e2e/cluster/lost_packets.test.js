@@ -110,7 +110,7 @@ it("calls and a stream outlast eight seconds, as behind the library's gateway (D
   const pulled = `match?({:ok, _}, PhoenixGenApi.ConfigDb.get_fast("table", "ticks"))`;
   await eventually(async () => (await library.run(pulled)) === "true", "the library has pulled");
   const ours = await run.gateway(`${HEAD}sockets:
-  - {path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api}]}
+  - {path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api, in_order: false}]}
 services: [{service: table, nodes: [${svc.node}], module: Table, function: configs}]`);
   const endings = await Promise.all([library, ours].map(startCalls));
   assert.equal(await svc.run(losePackets(LINK_PEERS, 8000), 30000), "2");

@@ -524,6 +524,20 @@ static void a_before_hook_replaces_request_and_config(void **state)
     assert_frame(w, 0, OK_PUSH("r", "1"));
 }
 
+#define HOOK_FAILED ERROR_PUSH("r", "internal", "hook rejected: \\\"hook failed\\\"", "false")
+
+/* E-043 */
+static void development_shows_what_a_before_hook_has_raised(void **state)
+{
+    struct fake_world *w = *state;
+    fake_function(w, "hooked", ", before_execute: {H, :before}");
+    fake_request(w, "1", ASK("hooked", "r", ""));
+    assert_int_equal(setenv("BEAMGATE_DEVELOPMENT", "1", 1), 0);
+    fake_answer(w, 0, CALL_EXIT, "{%{__struct__: RuntimeError, message: \"boom\"}, []}");
+    assert_int_equal(unsetenv("BEAMGATE_DEVELOPMENT"), 0);
+    assert_non_null(strstr(w->frame[0], "boom"));
+}
+
 /* E-042, E-043 */
 static void a_before_hook_may_reject(void **state)
 {
@@ -536,11 +550,12 @@ static void a_before_hook_may_reject(void **state)
     } rows[] = {
         {CALL_RETURN, "{:error, :not_today}", ERROR_PUSH("r", "permission_denied", "hook rejected: :not_today", "false")},
         {CALL_EXIT, "{%{__struct__: RuntimeError, __exception__: true, message: \"boom\"}, []}",
-         ERROR_PUSH("r", "permission_denied", "hook rejected: \\\"\\\\\\\"boom\\\\\\\"\\\"", "false")},
-        {CALL_EXIT, ":hook", ERROR_PUSH("r", "permission_denied", "hook rejected: \\\"{:exit, :hook}\\\"", "false")},
+         HOOK_FAILED},
+        {CALL_EXIT, "{{:badmatch, \"password\"}, []}", HOOK_FAILED},
+        {CALL_EXIT, ":hook", HOOK_FAILED},
         {CALL_EXIT, "{:undef, [{H, :before, [1, 2], []}]}",
-         ERROR_PUSH("r", "permission_denied", "hook rejected: \\\"\\\\\\\"function H.before/2 is undefined or private\\\\\\\"\\\"", "false")},
-        {CALL_EXIT, "{:nocatch, :no}", ERROR_PUSH("r", "permission_denied", "hook rejected: \\\"{:throw, :no}\\\"", "false")},
+         ERROR_PUSH("r", "internal", "hook rejected: \\\"\\\\\\\"function H.before/2 is undefined or private\\\\\\\"\\\"", "false")},
+        {CALL_EXIT, "{:nocatch, :no}", HOOK_FAILED},
         {CALL_TIMEOUT, NULL, ERROR_PUSH("r", "unavailable", "hook rejected: \\\"hook timed out after 700ms\\\"", "true")},
     };
     for (uint32_t i = 0; i < ARRAY_SIZE(rows); i++) {
@@ -1111,6 +1126,7 @@ int main(void)
         T(a_service_reason_may_reach_the_client),
         T(a_before_hook_replaces_request_and_config),
         T(a_before_hook_may_reject),
+        T(development_shows_what_a_before_hook_has_raised),
         T(a_before_hook_that_does_not_say_ok_rejects),
         T(roles_of_a_hooks_request_take_the_place_of_the_sessions),
         T(what_a_hook_returns_must_be_valid_and_allowed),

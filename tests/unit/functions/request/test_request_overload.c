@@ -430,6 +430,77 @@ static void long_and_uneven_calls_are_served_again_after_an_outage(void **state)
     }
 }
 
+/* ---- channels that keep an order (E-8650) ---- */
+
+enum { CHANNELS = 64 };
+static struct request_list channels[CHANNELS];
+
+static void open_ordered_channels(struct work (*work)(const struct model_call *c))
+{
+    model_init(1, ", timeout: 5000", model_adjust);
+    model.pool = 4;
+    model.work = work;
+    model.world.rules.in_order = model.world.rules.orders_only_writes = true;
+    for (uint32_t user = 0; user < CHANNELS; user++) {
+        request_list_init(&channels[user]);
+        channels[user].asker = &model.users[user];
+    }
+}
+
+static void offer_on_channels(unsigned per_second, unsigned seconds)
+{
+    for (unsigned i = 0; i < per_second * seconds; i++) {
+        const uint32_t user = (uint32_t)(unit_random() % CHANNELS);
+        model_ask_on(&channels[user], 0, user);
+        model_pass(SECOND / per_second);
+    }
+}
+
+static void close_ordered_channels(void)
+{
+    for (uint32_t user = 0; user < CHANNELS; user++)
+        gateway_channel_closed(model.world.gw, &channels[user]);
+    model_fini();
+}
+
+static struct work pooled_20_ms(const struct model_call *c)
+{
+    (void)c;
+    return (struct work){.us = 20 * MS, .needs_pool = true};
+}
+
+static struct work takes_20_ms(const struct model_call *c)
+{
+    (void)c;
+    return (struct work){.us = 20 * MS};
+}
+
+/* No call times out here, since each channel runs only one. Without a limit, 12,000 would wait at the end. */
+static void overload_is_noticed_on_ordered_channels(void **state)
+{
+    (void)state;
+    enum { PER_SECOND = 200 };
+    open_ordered_channels(pooled_20_ms);
+    offer_on_channels(PER_SECOND / 2, CALM_S);
+    offer_on_channels(PER_SECOND * 2, RUSH_S);
+    assert_in_range(gateway_in_flight(model.world.gw), 0, 20 * PER_SECOND);
+    assert_true(model_tally(1, CALM_S, CALM_S + RUSH_S).useful > PER_SECOND * RUSH_S * 9 / 10);
+    close_ordered_channels();
+}
+
+static void long_queues_before_a_sound_function_are_no_overload(void **state)
+{
+    (void)state;
+    enum { CALLS_EACH = 400 };
+    open_ordered_channels(takes_20_ms);
+    offer_on_channels(100, CALM_S);
+    for (uint32_t i = 0; i < CHANNELS * CALLS_EACH; i++)
+        model_ask_on(&channels[i % CHANNELS], 0, i % CHANNELS);
+    model_pass(20 * SECOND);
+    assert_int_equal(model_tally(1, 0, MODEL_SECONDS).useful, 100 * CALM_S + CHANNELS * CALLS_EACH);
+    close_ordered_channels();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -439,6 +510,8 @@ int main(void)
         cmocka_unit_test(the_limit_proposes_a_bound_and_ends_by_itself),
         cmocka_unit_test(after_an_outage_a_function_is_served_again_within_15_s),
         cmocka_unit_test(a_limit_is_for_one_version),
+        cmocka_unit_test(overload_is_noticed_on_ordered_channels),
+        cmocka_unit_test(long_queues_before_a_sound_function_are_no_overload),
         cmocka_unit_test(long_and_uneven_calls_are_served_again_after_an_outage),
     };
     return cmocka_run_group_tests_name("request_overload", tests, NULL, NULL);

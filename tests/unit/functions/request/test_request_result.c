@@ -484,6 +484,23 @@ static void a_result_encoder_that_fails_is_an_error(void **state)
 
 /* ---- after_execute (E-044) ---- */
 
+/* E-8652 */
+static void an_exposed_result_does_not_go_out_without_its_after_hook(void **state)
+{
+    struct fake_world *w = *state;
+    static const struct {
+        enum call_outcome outcome;
+        const char *value, *push;
+    } rows[] = {{CALL_RETURN, ":ok", OK_PUSH("1")},
+                {CALL_EXIT, "{:badarg, []}", ERROR_PUSH("internal", INTERNAL)},
+                {CALL_TIMEOUT, NULL, ERROR_PUSH("internal", INTERNAL)}};
+    for (uint32_t i = 0; i < ARRAY_SIZE(rows); i++) {
+        calls(w, "get", ", after_execute: {H, :after}, beamgate_expose: :anyone", "1");
+        fake_answer(w, asked(w, "Elixir.H:after", NULL), rows[i].outcome, rows[i].value);
+        assert_frame(w, 2 * i, rows[i].push);
+    }
+}
+
 static void the_response_that_an_after_hook_returns_is_the_answer(void **state)
 {
     struct fake_world *w = *state;
@@ -715,6 +732,7 @@ int main(void)
         TEST(a_result_encoder_makes_what_the_client_gets),
         TEST(a_result_encoder_that_fails_is_an_error),
         TEST(the_response_that_an_after_hook_returns_is_the_answer),
+        TEST(an_exposed_result_does_not_go_out_without_its_after_hook),
         TEST(an_after_hook_answers_only_a_caller_who_has_the_permission),
         TEST(an_after_hook_answers_no_rejected_caller),
         TEST(it_may_mask_any_rejection_but_makes_no_success),
