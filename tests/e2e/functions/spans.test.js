@@ -88,11 +88,13 @@ it("keeps the token out of a crash's event, also without its prefix, and in a st
     await call(user, "r3", name, {});
   const names = ["start", "exception", "start", "exception", "start", "stop"].map((name) => `call.${name}`);
   assert.deepEqual(JSON.parse(await pick("r3", "e.name")), [...names, "stream.exception"]);
-  const forms = `["${desk.SECRET}", "${[...Buffer.from(desk.SECRET)].join(", ")}"]`;
+  const forms = `["${desk.SECRET}", "ada.", "${[...Buffer.from(desk.SECRET)].join(", ")}"]`;
   const shown = `for e <- Recorder.of(:event, "r3"), e[:kind] == :error,
     do: {Exception.normalize(:error, e.reason, e.stacktrace).__struct__,
          :binary.match(:erlang.term_to_binary(e), ${forms})}`;
   assert.equal(await node.run(shown), `[${Array(3).fill("{KeyError, :nomatch}").join(", ")}]`);
+  await node.waitLine(/key :tenant not found/);
+  assert.doesNotMatch(node.log(1000) + gateway.log(1000), new RegExp(desk.SECRET));
 });
 
 it("gives each call of a batch its own Logger metadata, without an id that could forge a field or a line", async () => {

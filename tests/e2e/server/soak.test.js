@@ -11,6 +11,7 @@ const { eventually, patience, sleep } = require("../harness");
 const { random } = require("../support/attack");
 const { CLUB, Client, live } = require("../support/soak");
 const { Events, tick } = require("../support/soak_events");
+const { noFileIsLeft, transferFiles } = require("../support/soak_files");
 const { followAlarms } = require("../support/soak_followers");
 const { callAsGuests } = require("../support/soak_guests");
 const { visitApplication } = require("../support/soak_hosted");
@@ -38,8 +39,10 @@ async function shake(world, newRandom) {
   const { ledger, gateways, gaps } = world;
   const end = Date.now() + (SECONDS / ROUNDS) * 1000;
   const hosted = { frames: 0, moved: 0, closed: 0, sessionCalls: 0 };
+  const files = { uploads: 0, downloads: 0 };
+  const hasFiles = () => files.uploads > 0 && files.downloads > 0;
   const hasAllHappened = () => !world.events.missing.size && gaps.hasHadAll() && hosted.frames > 0 && hosted.sessionCalls > 0;
-  const over = () => world.hasEnded || (hasAllHappened() && Date.now() > end);
+  const over = () => world.hasEnded || (hasAllHappened() && hasFiles() && Date.now() > end);
   world.events = new Events(world, over);
   const clients = Array.from({ length: 12 }, (_, i) => new Client(ledger, newRandom(), `u${i >> 1}`));
   const strangers = async (gateway, i) => {
@@ -58,6 +61,7 @@ async function shake(world, newRandom) {
     events: [world.events.run(newRandom, SECONDS > 0)],
     gaps: [gaps.live(Array.from({ length: 4 }, newRandom), over, SECONDS > 0)],
     sessions: ["websocket", "longpoll"].map((transport) => visitWithSessions(world, hosted, transport, newRandom(), over)),
+    files: ["ada", "bob"].map((name) => transferFiles(world, files, name, newRandom(), over)),
   };
   world.busy = new Set(Object.keys(parts));
   await Promise.all(Object.entries(parts).map(([name, all]) => Promise.all(all).then(() => world.busy.delete(name))));
@@ -132,6 +136,7 @@ async function round(world) {
   await club(world, clients);
   for (const client of clients) await client.leave();
 
+  await noFileIsLeft(world);
   for (const [i, gateway] of gateways.entries()) {
     await returnsToZero(gateway, atStart[i]);
     const counted = (await metricsOf(gateway, "counter")).requests_acknowledged_lost_total;

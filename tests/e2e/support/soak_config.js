@@ -112,6 +112,7 @@ const clusterSettings = (place) => ({
     // The steady node may be drawn as a code node, which an exposed service's default nodes leave out.
     { service: "sessions", nodes: nodesNamed("s1", "s2"), module: "SessionService", function: "get_config" },
     podService(),
+    { service: "helpdesk", nodes: nodesNamed("desk"), module: "Helpdesk", function: "get_config" },
   ],
   applications: [
     {
@@ -123,6 +124,7 @@ const clusterSettings = (place) => ({
       wait_ms: MINUTE_MS,
     },
     { nodes: nodesNamed("app1", "app2"), endpoint: "App.Endpoint", paths: ["/socket", "/session"] },
+    { nodes: nodesNamed("front"), endpoint: "Helpdesk.Endpoint", hosts: ["desk.example"], pages: true },
   ],
   pubsub: { names: ["MyApp.PubSub"], nodes: [place.steadyNode] },
   presence: [

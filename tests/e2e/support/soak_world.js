@@ -7,6 +7,7 @@ const http = require("node:http");
 const { Certs } = require("../certs");
 const { POSIX, ROOT, WORKERS, eventually, freePort, httpGet } = require("../harness");
 const { killTree } = require("../../process_tree");
+const { startDesk } = require("./helpdesk");
 const pages = require("./pages_rig");
 const { clusterSettings, draw, ownSettings, textOf } = require("./soak_config");
 const { CHANNEL, Gaps } = require("./soak_gaps");
@@ -54,7 +55,7 @@ class World {
     }
     // A gateway with services is ready without an application.
     for (const gateway of this.gateways)
-      for (const line of [/ready for clients.*app1@/, /ready for clients.*app2@/, /ready for pages/])
+      for (const line of [/ready for clients.*app1@/, /ready for clients.*app2@/, /ready for pages.*pages@/])
         await gateway.waitLine(line);
     await eventually(() => this.push(), "the first push");
     this.gaps = new Gaps(run, this.boots, this.nodes.steady, this.gateways, PASSING);
@@ -73,6 +74,10 @@ class World {
     this.boots = new Boots(this.run);
     nodes.pages = await pages.startNode(this.run, "pages", SMALL_VM); // The first may have to compile the stand-in.
     await Promise.all(["steady", "s1", "s2", "s3", "deployed", "app1"].map((name) => this.startNode(name)));
+    for (const name of ["desk", "front"]) {
+      nodes[name] = await startDesk(this.run, name, SMALL_VM);
+      await nodes[name].run("Logger.configure(level: :critical)");
+    }
     await this.boots.prepareSlow("s3", nodes.steady);
     const spares = ["deployed", "app2", "app2", "news", "guest"]; // Two kinds of event end app2.
     await Promise.all([this.startNode("app2"), ...spares.map((name) => this.boots.prepare(name))]);

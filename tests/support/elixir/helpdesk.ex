@@ -12,11 +12,11 @@ defmodule Helpdesk do
 
   def for_caller(%{user_id: nil}), do: nil
 
-  def for_caller(%{user_id: user, session: session}) do
+  def for_caller(%{user_id: user} = caller) do
     case :persistent_term.get({:state, user}, nil) do
       nil -> %__MODULE__{user: user}
       :banned -> nil
-      :outage -> Map.fetch!(%{token: session.()}, :connection)
+      :outage -> Map.fetch!(%{token: caller.session.()}, :connection)
     end
   end
 
