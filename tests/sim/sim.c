@@ -231,6 +231,7 @@ static void world_init(struct sim *s, uint64_t seed)
     s->o.awaits_ctx = s;
     s->o.is_read_only = load_is_read_only;
     s->o.set.nodes_cache_ms = sim_chance(s, 50) ? 0 : 7000;
+    s->o.set.typed_errors = sim_chance(s, 75) ? TOGGLE_ON : TOGGLE_OFF;
     s->o.set.detail_error = sim_chance(s, 30) ? TOGGLE_ON : TOGGLE_OFF;
     s->o.set.pass_error_reason = sim_chance(s, 30) ? TOGGLE_ON : TOGGLE_OFF;
     s->o.set.retry_on_error = sim_chance(s, 30) ? TOGGLE_ON : TOGGLE_OFF;

@@ -130,6 +130,8 @@ static void run(struct beam *b, struct call *c)
         beam_put_pid(b, &c->result, b->link->up ? host_start(b, first) : FIRST_WORKER);
     } else if (slice_is(c->function, "describe")) {
         put_description(b, &c->result);
+    } else if (slice_is(c->function, "encode")) { /* The module has no @specs. */
+        term_put_text(&c->result, "{}");
     } else if (slice_is(c->function, "ensure_loaded")) {
         term_of(&c->result, "{:module, M}");
     } else if (slice_is(c->function, "run")) {

@@ -1,6 +1,7 @@
 /* sim_offer_nodes.c: the nodes of sim_offers.h. A link answers in order, and tells a status as call_status.c does. */
 #include "sim_offers.h"
 
+#include "base/text.h"
 #include "term_text.h"
 
 enum { LATENCY_US = 5000, SILENT_US = 5 * SECOND_US };
@@ -224,7 +225,10 @@ static struct buf *op_begin(void *member, struct slice node, struct slice module
                             enum call_outcome *why)
 {
     struct shop_link *l = link_of(member, node);
-    (void)module, (void)nargs;
+    (void)nargs;
+    *why = CALL_BUSY;
+    if (slice_begins(module, SLICE_LIT("beamgate_docs_")))
+        return NULL;
     l->is_wanted = true;
     *why = l->is_unreachable ? CALL_NODEDOWN : CALL_CONNECTING;
     if (!l->state.is_connected)
@@ -399,6 +403,14 @@ void shop_link_tick(struct shop_link *l)
     }
 }
 
+/* The shops do not take the module that reads @specs, so their functions are called unchecked. */
+static handle_t op_load(void *member, struct slice node, const struct node_module *m, uint64_t timeout_us,
+                        call_done_fn *done, void *owner, uint64_t tag)
+{
+    (void)member, (void)node, (void)m, (void)timeout_us, (void)done, (void)owner, (void)tag;
+    return HANDLE_NONE;
+}
+
 struct call_ops shops_attach(struct shop_member *m)
 {
     for (uint32_t i = 0; i <= VISITOR; i++) {
@@ -413,6 +425,7 @@ struct call_ops shops_attach(struct shop_member *m)
                              .abort = op_abort,
                              .cancel = op_cancel,
                              .nodes = op_nodes,
+                             .load = op_load,
                              .node_ready = op_ready,
                              .node_rank = op_rank,
                              .node_state = op_state};

@@ -504,10 +504,10 @@ static void a_call_without_room_to_wait_is_refused_before_its_acknowledgement(vo
     (void)state;
     begin("[:a@h]");
     boots('a');
-    for (unsigned key = 1; key <= 6; key++)
+    for (unsigned key = 1; key <= 14; key++)
         ask_for(key);
     assert_int_equal(refusals(), 2);
-    assert_int_equal(gateway_in_flight(world.gw), 4);
+    assert_int_equal(gateway_in_flight(world.gw), 12);
     running_are("");
     assert_int_equal(lost(), 0);
 }
