@@ -114,15 +114,21 @@ for (const way of WAYS) {
       assert.equal(await stranger.call("board/followers", { owner }), 0);
     });
 
-    it("ends the notices of a reader who has lost access, but not while the database is away (F-5803)", async (t) => {
+    it("ends the notices of a reader who has lost access (F-5803)", async (t) => {
       const [owner, reader] = [newUser(t, way).user, newUser(t, way, checking.port)];
       fs.writeFileSync(file(`${owner}+${reader.user}`), "");
       const notices = reader.chunks("board/get:changes", { owner });
       await notices.next();
-      fs.rmSync(file(owner));
-      for (let periods = 0; periods < 3; periods++) assert.equal((await notices.next()).value, true);
       fs.rmSync(file(`${owner}+${reader.user}`));
       await assert.rejects(drain(notices), { code: "permission_denied" });
+    });
+
+    it("only interrupts the notices while the database stays away (F-5411)", async (t) => {
+      const reader = newUser(t, way, checking.port);
+      const notices = reader.chunks("board/get:changes", { owner: reader.user });
+      await notices.next();
+      fs.rmSync(file(reader.user));
+      await assert.rejects(drain(notices), { interrupted: true });
     });
 
     it("keeps the code of a declared error at a check (F-5803)", async (t) => {
