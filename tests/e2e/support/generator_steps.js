@@ -28,6 +28,10 @@ function follow(project, file, instruction, code) {
   } else if (instruction.includes("|> renew_session")) {
     const [step, ...definition] = code.split("\n");
     edit(project, file, /( +\|> renew_session\(user\)[^]*?\n {2}end\n)/, `${step}\n$1${definition.join("\n")}`);
+  } else if (instruction.includes("metrics/0")) {
+    const [logger, metric] = code.split("\n");
+    edit(project, file, "def init(_arg) do\n", (found) => `${found}${logger}\n`);
+    edit(project, file, /def metrics do\s+\[\n/, (found) => `${found}${metric}\n`);
   } else {
     edit(project, file, INSERTIONS.find(([words]) => instruction.includes(words))[1], (found) => found + code);
   }
