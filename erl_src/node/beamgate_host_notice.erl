@@ -87,10 +87,14 @@ forecast(Name) ->
                     Endpoint = whereis(Name),
                     named(children, later_children(Endpoint, supervisors(Endpoint))) ++ later_applications(Endpoint)
                         ++ hooks(Endpoint) ++ other_endpoints(Endpoint)
-                        ++ [signal_handler || application:get_env(?SHARED, stops_at_sigterm) =:= {ok, false}]
+                        ++ [signal_handler || has_signal_handler()]
                 catch _:_ -> [] % The gateway asks again in a few seconds.
                 end,
     #{why_no_notice => join("; ", lists:map(fun reason/1, Obstacles)), notice_hint => advice(Obstacles)}.
+
+%% beamgate_drain also clears the first key when it has waited at SIGTERM.
+has_signal_handler() ->
+    not (application:get_env(?SHARED, stops_at_sigterm, true) orelse application:get_env(?SHARED, has_waited, false)).
 
 %% Nobody can tell what these callbacks have done. Each release of beamgate_drain is a shutdown_func too.
 -spec hooks(Endpoint :: pid()) -> [obstacle()].

@@ -48,7 +48,7 @@ async function joined(way, to, query, topics) {
   return conn;
 }
 
-// All clients connect to the node a. Then the endpoint of b starts, and a stops.
+// All clients connect to the node a. Then the endpoint of b starts, and a stops in a way that gives no notice.
 before(async () => {
   run = await Run.start();
   [a, b] = await Promise.all([node("a"), node("b")]);
@@ -67,7 +67,8 @@ before(async () => {
   await b.run("App.Endpoint.start()");
   for (const gateway of Object.values(gateways)) await gateway.waitLine(/ready for clients.*node=b@/);
   waiting = poller.request("GET");
-  await a.kill("SIGTERM");
+  await a.run("System.stop()");
+  await a.exited;
   for (const gateway of Object.values(gateways)) await gateway.waitLine(/link down.*node="a@/);
 });
 after(() => {
