@@ -88,11 +88,12 @@ function addTickets(app) {
   app.edit("lib/shop_web/endpoint.ex", "  plug Plug.Parsers", "  plug Beamgate.Files\n$&");
   app.edit("assets/js/app.js", /$/, 'import "./tickets"\n');
   app.edit("test/shop_web/api/post_api_test.exs", "  defp as(", `${TEST}$&`);
+  const withAllFunctions = (socket) => ({ ...socket, channels: [{ functions: ["*/*"], ...socket.channels[0] }] });
   const more = yaml.load(block("authentication.md", "yaml", "token_socket"));
   changeConfig(app, (file) => ({
     ...file,
     ...more,
-    sockets: [...file.sockets, ...more.sockets],
+    sockets: [...file.sockets.map(withAllFunctions), ...more.sockets],
     services: [...file.services, { ...file.services[0], service: "tickets", module: "ShopWeb.TicketAPI" }],
   }));
 }
