@@ -93,6 +93,7 @@ void server_hold_clients(struct server *s)
 {
     enum { HOLD_US = 2000000 };
     bool is_successor = s->worker && s->worker->board->started;
+    s->facts.is_dialling = !is_successor; /* A successor awaits what its predecessor had instead. */
     if (listener_is_deferring() || is_successor)
         return;
     s->hold_until_us = s->timers.now_us + HOLD_US;
