@@ -499,15 +499,31 @@ static void an_http_caller_hears_that_its_call_is_given_up(void **state)
     assert_int_equal(refusals(), 1);
 }
 
+/* Calls without a node get a quarter of the queue. */
+static void adjust_with_short_queue(struct gateway_options *o)
+{
+    rig_adjust(o);
+    o->set.async_queue = 16;
+}
+
+static int setup_with_short_queue(void **state)
+{
+    (void)state;
+    fake_world_init(&world, adjust_with_short_queue);
+    service = offer_service_open(&store, SLICE_LIT("svc"));
+    set_linked('a', NODE_RANK_READY);
+    return 0;
+}
+
 static void a_call_without_room_to_wait_is_refused_before_its_acknowledgement(void **state)
 {
     (void)state;
     begin("[:a@h]");
     boots('a');
-    for (unsigned key = 1; key <= 14; key++)
+    for (unsigned key = 1; key <= 6; key++)
         ask_for(key);
     assert_int_equal(refusals(), 2);
-    assert_int_equal(gateway_in_flight(world.gw), 12);
+    assert_int_equal(gateway_in_flight(world.gw), 4);
     running_are("");
     assert_int_equal(lost(), 0);
 }
@@ -785,7 +801,7 @@ int main(void)
         RIG_TEST(an_http_caller_hears_that_its_call_is_given_up),
         RIG_TEST(at_its_deadline_a_call_goes_to_the_booting_node),
         cmocka_unit_test_setup_teardown(a_call_without_room_to_wait_is_refused_before_its_acknowledgement,
-                                        setup_with_limits, rig_teardown),
+                                        setup_with_short_queue, rig_teardown),
         RIG_TEST(a_stop_gives_calls_without_a_node_two_seconds),
         RIG_TEST(a_stop_ends_catching_up_and_shortens_the_wait_for_a_boot),
         RIG_TEST(a_node_is_unknown_from_the_moment_that_its_link_is_closed),

@@ -228,6 +228,8 @@ static void check_way(const struct way *way)
     assert_non_null(strstr(frame, want));
     snprintf(want, sizeof(want), "\"error\":\"%s",
              way->kind == FAILURE_TIMEOUT ? "Call timed out" : failure_rows[way->kind].text);
+    if (way->kind == FAILURE_ARGUMENTS) /* The text names the argument. */
+        snprintf(want, sizeof(want), "\"code\":\"invalid_argument\"");
     if (!strstr(frame, want))
         fail_msg("%s: want %s, got %s", way->name, want, frame);
     fake_world_fini(&w);
