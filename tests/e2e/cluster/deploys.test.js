@@ -11,7 +11,8 @@ const { BINARY, ROOT, Run, eventually, freePort, httpGet, sleep } = require("../
 const { Conn } = require("../client");
 
 const STANDIN = `Code.require_file(${JSON.stringify(path.join(ROOT, "tests/hosted/standin.exs"))})`;
-const API = 'sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api, in_order: false}]}]';
+const API =
+  'sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api, in_order: false}]}]';
 const at = (name) => `${name}@127.0.0.1`;
 let run, gateway, adminPort;
 

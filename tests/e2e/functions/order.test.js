@@ -1,4 +1,4 @@
-// With default settings, a channel's writes keep their order, and no failure of an exposed function passes for a success.
+// By default, a channel's writes keep their order, and no failure of an exposed function passes for a success.
 "use strict";
 const assert = require("node:assert/strict");
 const { execFile } = require("node:child_process");

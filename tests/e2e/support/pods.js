@@ -8,7 +8,8 @@ const { Conn } = require("../client");
 const { BeamNode, ROOT, ctl, eventually } = require("../harness");
 
 const DNS_NAME = "pods.test";
-const API = 'sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api, in_order: false}]}]';
+const API =
+  'sockets: [{path: /socket, user_id_param: user_id, channels: [{topic: "api:*", event: api, in_order: false}]}]';
 const SERVICE = 'services: [{service: pods, nodes: ["pod*@*"], module: PodService, function: get_config}]';
 const KEYS = Array.from({ length: 60 }, (_, i) => `key ${i}`);
 const PAGES = `Code.require_file("${ROOT}/tests/hosted/table/pages_node.exs")`;
