@@ -176,15 +176,17 @@ describe("files of keys", { concurrency: true }, () => {
   }
 
   it("a reload applies all of a change to auth, or nothing (N-2803)", async () => {
-    const inline = (secret) => `{type: phoenix_token, salt: s, secret: ${secret}}`;
-    const [gateway, param] = [await startAlone(run, socket(inline(OLD))), "{type: param, param: user}"];
-    for (const added of [phoenix(`${run.dir}/missing`), param]) {
-      gateway.rewrite(socket(inline(NEW), added));
-      assert.equal((await gateway.ctl("reload")).code, 1);
-      assert.deepEqual(await logins(gateway, salted, OLD, NEW), [101, 403]);
-    }
-    gateway.rewrite(socket(inline(OLD), param));
+    const [old, next, third] = [OLD, NEW, THIRD].map((secret, i) => phoenix(write(`whole${i}`, secret)));
+    const [gateway, param] = [await startAlone(run, socket(old)), "{type: param, param: user}"];
+    gateway.rewrite(socket(old, param));
     assert.deepEqual((await gateway.json("reload")).needs_restart, ["sockets[0].auth"]);
+    gateway.rewrite(socket(old, next));
+    await gateway.json("reload");
+    for (const added of [phoenix(`${run.dir}/missing`), param]) {
+      gateway.rewrite(socket(old, third, added));
+      assert.equal((await gateway.ctl("reload")).code, 1);
+      assert.deepEqual(await logins(gateway, salted, OLD, NEW, THIRD), [101, 101, 403]);
+    }
   });
 
   for (const workers of [0, 2])

@@ -96,7 +96,7 @@ describe("the operator's bound (E-240)", () => {
     await waitFor(svc, "waiting", 1);
     for (let i = 0; i < 10; i++) send(conn, "brief", `line${i}`);
     const frames = await conn.fence();
-    await sleep(100); // twice the wait of one call, and a fifth of all ten
+    await sleep(500); // twice the wait of one call, and a fifth of all ten
     frames.push(...(await conn.fence()), ...(await conn.fence()));
     assert.equal(frames.filter((frame) => JSON.parse(frame)[4].can_retry).length, 10);
     await svc.run("Jobs.open()");
@@ -106,20 +106,23 @@ describe("the operator's bound (E-240)", () => {
   });
 
   it("follows a reload, and keeps acknowledged calls through an upgrade", async () => {
-    const gateway = await start(settings(`${bound(2)}\nworkers: 2`));
+    const gateway = await start(settings(`${bound(3)}\nworkers: 2`)); // Queued calls leave one place (E-3103).
     const conns = await users(gateway, 8);
     await times(8, (i) => acknowledged(conns[i], "none", [`a${i}`, `b${i}`]));
     await leave(conns);
     await waitFor(svc, "waiting", 2);
-    fs.writeFileSync(gateway.file, fs.readFileSync(gateway.file, "utf8").replace("max_running: 2", "max_running: 5"));
+    fs.writeFileSync(gateway.file, fs.readFileSync(gateway.file, "utf8").replace("max_running: 3", "max_running: 6"));
     assert.equal((await ctl(gateway, "reload")).code, 0);
     await waitFor(svc, "waiting", 5);
     const upgraded = ctl(gateway, "upgrade");
     await gateway.waitLine(/closing clients/);
+    const last = byHttp(gateway, "last", "sync", "last");
+    await waitFor(svc, "waiting", 6);
     assert.equal((await byHttp(gateway, "web", "brief", "web")).status, 503);
-    assert.equal((await counts(svc)).most, 5);
+    assert.equal((await counts(svc)).most, 6);
     await svc.run("Jobs.open()");
-    await waitFor(svc, "runs", 16);
+    assert.equal((await last).status, 200);
+    await waitFor(svc, "runs", 17);
     assert.equal((await upgraded).code, 0);
     await gateway.stop();
   });

@@ -42,6 +42,9 @@ async function waitingRequest(app) {
   return { answer };
 }
 
+// run_crashes and run_faults signal the worker that run has by default.
+const ONE_PROCESS = ["--workers", "0"];
+
 const stops = async (app) => assert.equal((await app.kill("SIGTERM")).code, 0, app.log());
 
 describe("beamgate run", () => {
@@ -74,7 +77,7 @@ describe("beamgate run", () => {
     await stops(app);
   });
 
-  for (const workers of [[], ["--workers", "2"]]) {
+  for (const workers of [ONE_PROCESS, ["--workers", "2"]]) {
     it(`serves until the drain is over when all processes get SIGTERM ${workers.join(" ")}`, async () => {
       const app = await (await start({ flags: [...workers, "--drain-timeout-ms", "120000"] })).open();
       const { answer } = await waitingRequest(app);
@@ -111,7 +114,7 @@ describe("beamgate run", () => {
   });
 
   it("answers the requests that wait in the kernel's queue when the drain begins", async () => {
-    const app = await (await start({ flags: ["--drain-timeout-ms", "120000"] })).open();
+    const app = await (await start({ flags: [...ONE_PROCESS, "--drain-timeout-ms", "120000"] })).open();
     const gateway = await app.gateway();
     process.kill(gateway, "SIGSTOP");
     const clients = Array.from({ length: 300 }, () => net.connect(app.port, "127.0.0.1").setEncoding("utf8"));
@@ -169,7 +172,7 @@ describe("beamgate run", () => {
   });
 
   it("stops the application when the gateway dies", async () => {
-    const app = await (await start()).open();
+    const app = await (await start({ flags: ONE_PROCESS })).open();
     process.kill(await app.gateway(), "SIGKILL");
     assert.equal((await app.exited).code, 137);
     assert.match(app.log(), /the gateway has failed[^]*stopped in order/);
@@ -178,7 +181,7 @@ describe("beamgate run", () => {
   });
 
   it("fails when the gateway dies in its drain (N-095)", async () => {
-    const app = await (await start({ flags: ["--drain-timeout-ms", "120000"] })).open();
+    const app = await (await start({ flags: [...ONE_PROCESS, "--drain-timeout-ms", "120000"] })).open();
     await waitingRequest(app);
     app.process.kill("SIGTERM");
     await app.waitLine(/closing clients/);
