@@ -152,8 +152,8 @@ static void ask_for_own_function(struct shop_world *w, const struct shop *shop)
 {
     struct shop_member *m = any_member(w);
     bool has_offered = w->delivery == PULLED ? link_to(m, shop)->is_pulled : (m->pushes & shop->push) != 0;
-    if (!w->is_calm || shop->phase != RUNNING || !shop_has_joined(w, shop) ||
-        !has_offered || !link_to(m, shop)->state.has_started)
+    if (!w->is_calm || shop->phase != RUNNING || !shop_has_joined(w, shop) || !has_offered ||
+        !link_to(m, shop)->state.has_started)
         return;
     pass_time(w, SECOND_US, 0);
     member_request(m, shop->release);

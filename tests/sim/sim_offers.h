@@ -104,7 +104,7 @@ struct shop_world {
     uint64_t nodes_lag_us;   /* the time after its boot in which only a node itself knows that it is there */
     bool is_calm;            /* whether no link, node or gateway fails, so that no call may */
     bool must_answer;
-    bool is_changing;      /* whether a push lists all nodes that run */
+    bool is_changing; /* whether a push lists all nodes that run */
     struct shop shops[SHOPS + 1];
     struct shop_member members[GATEWAYS];
     struct shared_push pushes[PUSHES_MAX];

@@ -329,8 +329,8 @@ static bool hold_the_same(const struct play *p)
 {
     bool is_pulled = p->setup.source == PULL_ALL || p->setup.source == PULL_ONE || p->setup.source == PUSH_AND_PULL;
     bool has_lost_some = p->notes[0].has_forgotten || (p->notes[0].has_restarted && is_pulled);
-    return mode_of(p, 0) == mode_of(p, 1) && !has_lost_some &&
-           !may_differ_in_last_release(p) && !(is_pulled && may_differ_in_loan(p));
+    return mode_of(p, 0) == mode_of(p, 1) && !has_lost_some && !may_differ_in_last_release(p) &&
+           !(is_pulled && may_differ_in_loan(p));
 }
 
 static bool have_chosen_alike(const struct play *p)

@@ -50,9 +50,9 @@ struct store {
     uint64_t stale_until_us;               /* end of the cached answers from before a node's last start or end */
     uint32_t answers[WORKERS][CANARY + 1]; /* each release's last answer of the nodes function, as a set; 0: none */
     struct cart carts[CARTS];
-    bool has_rare_links;           /* whether links end in the middle of a turn, and by silence */
-    struct shop_link *closing;     /* the link that ends in the turn of its worker's next call; NULL: none */
-    uint64_t restarted_us;         /* the gateway's last start */
+    bool has_rare_links;       /* whether links end in the middle of a turn, and by silence */
+    struct shop_link *closing; /* the link that ends in the turn of its worker's next call; NULL: none */
+    uint64_t restarted_us;     /* the gateway's last start */
 };
 
 static struct {

@@ -57,13 +57,15 @@ static void a_known_number_changes_nothing(void **state)
 static void any_other_number_is_refused_with_the_upgrade_page(void **state)
 {
     (void)state;
-    static const char *const numbers[] = {"0.1", "0.4", "1", "1.0", "1.2", "1.2.0", "1.30", "1.3.", "1.3.x", "2.1", "20"};
+    static const char *const numbers[] = {"0.1",  "0.4",  "1",     "1.0", "1.2", "1.2.0",
+                                          "1.30", "1.3.", "1.3.x", "2.1", "20"};
     for (size_t i = 0; i < ARRAY_SIZE(numbers); i++) {
         char yaml[128], error[128];
         snprintf(yaml, sizeof(yaml), "defaults: %s\n" BASE, numbers[i]);
-        snprintf(error, sizeof(error),
-                 "f.yml:1: defaults: \"%s\" is neither 1.3 nor 2.0; read docs/upgrading.md before you raise or remove it\n",
-                 numbers[i]);
+        snprintf(
+            error, sizeof(error),
+            "f.yml:1: defaults: \"%s\" is neither 1.3 nor 2.0; read docs/upgrading.md before you raise or remove it\n",
+            numbers[i]);
         expect(yaml, error);
     }
 }

@@ -157,9 +157,10 @@ static void an_empty_value_is_the_default_unless_that_opens_something(void **sta
 static void aliases_and_merge_keys_are_resolved(void **state)
 {
     static const char *const same[][2] = {
-        {PORT "applications: [{nodes: &id001 [a@b], endpoint: E}]\npubsub: {nodes: *id001}\n", BASE "pubsub: {nodes: [a@b]}\n"},
-        {PORT "applications: [&a {nodes: [a@b], endpoint: E, rejoin_rate: 5}, {rejoin_rate: 6, <<: *a}]\n",
-         PORT "applications: [{nodes: [a@b], endpoint: E, rejoin_rate: 5}, {nodes: [a@b], endpoint: E, rejoin_rate: 6}]\n"},
+        {PORT "applications: [{nodes: &id001 [a@b], endpoint: E}]\npubsub: {nodes: *id001}\n",
+         BASE "pubsub: {nodes: [a@b]}\n"},
+        {PORT "applications: [&a {nodes: [a@b], endpoint: E, rejoin_rate: 5}, {rejoin_rate: 6, <<: *a}]\n", PORT
+         "applications: [{nodes: [a@b], endpoint: E, rejoin_rate: 5}, {nodes: [a@b], endpoint: E, rejoin_rate: 6}]\n"},
         {BASE "x-a: &a {batch: 1}\nx-b: &b {<<: *a, delay_ms: 2}\nx-c: &c {batch: 9, interval_ms: 3}\n"
               "drain: {<<: [*b, *c]}\n",
          BASE "drain: {batch: 1, delay_ms: 2, interval_ms: 3}\n"},
@@ -253,7 +254,8 @@ static void the_encodings_of_windows_are_read(void **state)
         assert_same(buf_slice(&text), BASE);
         buf_fini(&text);
     }
-    assert_refused(BASE "node: {cookie: topsecret\xfc}\n", "F:3: not YAML: invalid leading UTF-8 octet (save the file as UTF-8)");
+    assert_refused(BASE "node: {cookie: topsecret\xfc}\n",
+                   "F:3: not YAML: invalid leading UTF-8 octet (save the file as UTF-8)");
     assert_refused("# gr\xfc\xdf\r\n" BASE, "F:1: not YAML: invalid leading UTF-8 octet (save the file as UTF-8)");
     assert_refused(BASE "log:\n  level:\xc2\xa0info\n  format: json\n", "no-break space");
     assert_refused(BASE "\x01", "F:3: not YAML: control characters");

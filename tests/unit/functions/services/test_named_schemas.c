@@ -56,8 +56,8 @@ static void test_one_document(void **state)
     fake_function(&world, "a", ", mfa: {A, :f, []}");
     fake_function(&world, "b", ", mfa: {B, :f, []}");
     fake_function(&world, "c", ", mfa: {C, :f, []}, result_encoder: {E, :public}");
-    struct function_docs *docs = function_docs_new(&call, world.db, &world.timers,
-                                                   (struct docs_options){.typed_errors = true});
+    struct function_docs *docs =
+        function_docs_new(&call, world.db, &world.timers, (struct docs_options){.typed_errors = true});
     assert_false(function_docs_refresh(docs, NULL));
     timers_run(&world.timers, world.timers.now_us + 1, 1);
     assert_int_equal(world.calls, 3);
