@@ -1,5 +1,5 @@
 // Results of the last release that today's program deliberately does not give. A row is
-// { probe: /^ctl --json stats$/, result: /^\.old_field/, why: "..." }, with patterns for the lines of record/offers.txt.
+// { probe: /^ctl --json stats$/, result: /^\.old_field/, why: "..." }, with patterns for record/offers.txt.
 // A break for users also stands in docs/upgrading.md. A row that nothing needs fails the test.
 "use strict";
 
@@ -16,7 +16,7 @@ module.exports = [
   { probe: /^metric hosted_orphans_total$/, result: /./, why: "it was always 0" },
   { probe: /\/metrics$/, result: /^beamgate_hosted_orphans_total$/, why: "it was always 0" },
   { probe: /\/metrics$/, result: /check="scope_check"/, why: "the check found only packages before 1.1" },
-  { probe: /applications/, result: /\.children_after_endpoint$/, why: "it served only drain.node_overlap" },
+  { probe: /applications/, result: /\.children_after_endpoint$/, why: "why_no_notice replaces it" },
   {
     probe: /^mcp \S+ callTool \{"name":"user-service_echo","arguments":\{\}\}$/,
     result: /^\.content\.0\.text = /,

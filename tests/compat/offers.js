@@ -18,7 +18,8 @@ const readRecord = () => parseRecord(fs.readFileSync(FILE, "utf8"));
 
 function writeRecord(release, record) {
   const head = `# What release ${release} offers, written by \`make record-release\`. Do not edit it.\n`;
-  fs.writeFileSync(FILE, head + [...record].map(([probe, results]) => `${[probe, ...results].join("\n  ")}\n`).join(""));
+  const blocks = [...record].map(([probe, results]) => `${[probe, ...results].join("\n  ")}\n`);
+  fs.writeFileSync(FILE, head + blocks.join(""));
 }
 
 // The files or folders of that name which releases have stored, as [release, path].

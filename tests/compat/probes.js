@@ -93,8 +93,9 @@ class Subject {
   // Runs the program to its end: {code, out}.
   exec(args, env = {}) {
     const options = { env: { ...this.run.env, ...env }, timeout: atLast(10000), maxBuffer: 1 << 26 };
+    const all = this.withDefaults(args);
     return new Promise((resolve) =>
-      execFile(this.binary, this.withDefaults(args), options, (error, out) => resolve({ code: error?.code ?? 0, out })));
+      execFile(this.binary, all, options, (error, out) => resolve({ code: error?.code ?? 0, out })));
   }
 
   // Starts the gateway of the record, without a snapshot, and pushes the service `kept` to it.

@@ -34,7 +34,8 @@ const COMMAND_LINES = [
   `${APPLICATION} --drain-delay-ms 10 --log-format json --prefer-listed`,
   "--service a=A.f --service-arg b --service-node svc@127.0.0.1 --auth param:u --topic a:* --port @PORT@",
   "--check --application app@127.0.0.1 --endpoint DemoWeb.Endpoint --pages --https shop.test --https www.shop.test",
-  "--check --application app@127.0.0.1 --endpoint DemoWeb.Endpoint --https a.test --ca-url https://127.0.0.1:1/ --redirect-host www.a.test",
+  "--check --application app@127.0.0.1 --endpoint DemoWeb.Endpoint --https a.test " +
+    "--ca-url https://127.0.0.1:1/ --redirect-host www.a.test",
   "ctl -s @DIR@/ctl.sock stats",
   "ctl --help",
   "BEAMGATE_SOCKET=@DIR@/ctl.sock ctl stats",

@@ -606,7 +606,8 @@ describe("in a stop (P-083)", { concurrency: true }, () => {
     });
 
   it("a client with a stream is served for a while, can queue nothing, and stays for its none calls", async (t) => {
-    const more = "drain: {timeout_ms: 16000, stream_timeout_ms: 16000}\nfunctions: [{match: till/none, max_running: 1}]";
+    const more = `drain: {timeout_ms: 16000, stream_timeout_ms: 16000}
+functions: [{match: till/none, max_running: 1}]`;
     const at = await startGateway(run, more, { name: "ending" });
     const [writer, idle] = [await connect(t, { at }), await connect(t, { at })];
     const [watched, first, last] = [job("hold"), job("hold"), job("hold")];

@@ -8,7 +8,7 @@ const net = require("node:net");
 const { after, before, describe, it } = require("node:test");
 const zlib = require("node:zlib");
 const { ROOT, Run, atLast, eventually, within } = require("../harness");
-const { jwt, open, post, read, settings } = require("../support/http_client");
+const { jwt, open, post, settings } = require("../support/http_client");
 const manual = require("../support/manual");
 const { Poller } = require("../support/poller");
 

@@ -67,7 +67,7 @@ it("waits for the pushers that its snapshot names", async () => {
   await gateway.stop();
 });
 
-it("misses no cart through an upgrade from the last release, nor after the way back", { skip: RELEASE.skip }, async () => {
+it("misses no cart in an upgrade from the last release, or a rollback", { skip: RELEASE.skip }, async () => {
   const binary = path.join(run.dir, "beamgate");
   function install(program) {
     fs.rmSync(binary, { force: true });

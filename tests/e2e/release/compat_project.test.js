@@ -13,7 +13,7 @@ for (const [whose, tree, skip] of [
   ["today's", ROOT, false],
   ["its own", RELEASE.tree, RELEASE.skip],
 ])
-  it(`with ${whose} package, it compiles without warnings, passes its tests, and answers alike`, { skip }, async (t) => {
+  it(`with ${whose} package, it compiles cleanly, passes its tests, and answers alike`, { skip }, async (t) => {
     const run = await Run.start();
     t.after(() => run.stop());
     const mix = copyProject(run, tree);

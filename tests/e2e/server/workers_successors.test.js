@@ -13,7 +13,7 @@ const { Conn } = require("../client");
 const { ROOT, Run, eventually, freePort, httpGet } = require("../harness");
 const { jwt, jwtSocket, login, startIssuer, startWorkers } = require("../support/workers_rig");
 
-const [FIRST, SECOND, THIRD] = ["a", "b", "c"].map((letter) => letter.repeat(32));
+const [FIRST, SECOND] = ["a", "b"].map((letter) => letter.repeat(32));
 const OTHER = "  - {service: other, nodes: [svc@127.0.0.1], module: Other, function: get}\n";
 let run, svc;
 
