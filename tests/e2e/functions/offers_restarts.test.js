@@ -100,9 +100,11 @@ it("with borrowing, calls the only node of a function after it has restarted wit
   const one = await gateway(BORROWS);
   await rig.push(await up("a"), [one], "once", "1", "[f: []]");
   await settles(one, "once", "f", "a/1");
-  await start("a");
-  await sleep(GRACE_MS);
+  await stop("a");
+  // This node stays in its command line, as a script does, and so never says that it has started.
+  running.a = await run.beam("a");
   await settles(one, "once", "f", "a/1");
+  await stop("a");
 });
 
 it("keeps a function that names one node on that node, through a change at run time", async () => {
