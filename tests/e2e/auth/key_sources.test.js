@@ -55,7 +55,8 @@ function tunnel(request, client) {
 // Each method gets a socket of its name. The HTTP API and MCP use the first.
 function settings(methods) {
   const socket = ([name, method]) =>
-    `  - {path: /${name}, auth: [{type: jwt, audience: web, ${method}}], channels: [{topic: api, functions: ["*/*"]}]}\n`;
+    `  - {path: /${name}, auth: [{type: jwt, audience: web, ${method}}],
+     channels: [{topic: api, functions: ["*/*"]}]}\n`;
   return `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@", listen_address: 127.0.0.1}
 listen: {address: 127.0.0.1, port: @PORT@}
 http_api: {path: /api}

@@ -89,7 +89,8 @@ const statusOf = (token) =>
     (conn) => conn.close().then(() => 101),
     (error) => error.status,
   );
-const broadcast = (topic, event, payload = "%{}") => svc.run(`TestPubSub.broadcast("${topic}", "${event}", ${payload})`);
+const broadcast = (topic, event, payload = "%{}") =>
+  svc.run(`TestPubSub.broadcast("${topic}", "${event}", ${payload})`);
 
 describe("a socket with a JWT", () => {
   it("ends when the token expires (P-086)", async () => {

@@ -10,7 +10,8 @@ const { Tab, newSession } = require("../support/sessions");
 
 const IS_REAL = !OWN_PORT.skip;
 const TRANSPORTS = ["websocket", "longpoll"];
-const CHANNELS = 'check_origin: false, timeout_ms: 600000, channels: [{topic: "api:*", event: api, functions: ["*/*"]}]';
+const CHANNELS =
+  'check_origin: false, timeout_ms: 600000, channels: [{topic: "api:*", event: api, functions: ["*/*"]}]';
 const REMOTE = "{type: remote, module: SessionService, function: connect, nodes: [a@127.0.0.1]}";
 const RECIPE = "{type: remote, param: token, module: Login, function: connect, nodes: [a@127.0.0.1], cache_ms: 600000}";
 const [PHONE_ID] = /id: ".*?"/.exec(block("phones.md", "yaml"));

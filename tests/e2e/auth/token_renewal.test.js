@@ -15,7 +15,7 @@ requests: {claims: [org]}
 sockets:
   - path: /socket
     channels: [{topic: "api:*"}]
-    auth: [${method(SECRET, ", close_on_expiry: true, renewable: true")}, ${method(NEXT_SECRET, ", close_on_expiry: false")}]
+    auth: [${method(SECRET, ", renewable: true")}, ${method(NEXT_SECRET, ", close_on_expiry: false")}]
   - {path: /plain, channels: [{topic: "api:*"}], auth: [${method(SECRET, ", close_on_expiry: true")}]}
 `;
 const ANN = { iss: "one", sub: "ann", aud: "web", roles: ["a", "b"], dev: "phone", org: { id: 1, plan: "pro" } };

@@ -55,7 +55,8 @@ describe("the portable programs", { skip }, () => {
     });
   }
 
-  const keys = (source) => fill(config(), { "user_id_param: user_id": `auth: [{type: jwt, audience: web, ${source}}]` });
+  const keys = (source) =>
+    fill(config(), { "user_id_param: user_id": `auth: [{type: jwt, audience: web, ${source}}]` });
   const NEEDS = /needs libcurl4; install that package/;
   const start = (text, more) => run.gateway(text, { binary: portable("amd64"), wait: false, ...more });
 

@@ -4,7 +4,8 @@ const { execFile } = require("node:child_process");
 const { promisify } = require("node:util");
 const { ROOT } = require("../harness");
 
-const CHANNELS = 'check_origin: false, timeout_ms: 600000, channels: [{topic: "api:*", event: api, functions: ["*/*"]}]';
+const CHANNELS =
+  'check_origin: false, timeout_ms: 600000, channels: [{topic: "api:*", event: api, functions: ["*/*"]}]';
 const REMOTE = "{type: remote, module: SessionService, function: connect, nodes: [a@127.0.0.1], cache_ms: 600000}";
 
 const settings = (intervalMs, services = "") => `node: {name: "@NAME@", cookie_file: "@COOKIE_FILE@"}
