@@ -38,7 +38,7 @@ const USUAL = {
 
 // ---- the servers, each of which has its `port` ----
 
-const settingsOf = (front, { workers }) => `${needsDefaults(front.binary) ? "defaults: 1.3" : ""}
+const settingsOf = (front, { workers }) => `${needsDefaults(front.binary ?? BINARY) ? "defaults: 1.3" : ""}
 workers: ${workers}
 ${LIMITS}
 `;
